@@ -1,7 +1,6 @@
 package swim
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -58,14 +57,18 @@ type ownCertificate struct {
 	node string
 	log  *logqueue.Queue
 
-	mu       sync.Mutex
-	last     []byte // that was looked at
-	reminder reminder
+	mu sync.Mutex
+	// Each certificate has a reminder of its own. Handshakes run at the same time: one with the certificate
+	// that was just replaced may come between two with the new one.
+	refused map[string]*reminder
 }
+
+// refusedMost is how many refused certificates are remembered. Beyond it, all are forgotten.
+const refusedMost = 16
 
 // newOwnCertificate returns one that has looked at the certificate that a node starts with.
 func newOwnCertificate(cfg Config, log *logqueue.Queue) *ownCertificate {
-	o := &ownCertificate{node: cfg.Name, log: log}
+	o := &ownCertificate{node: cfg.Name, log: log, refused: map[string]*reminder{}}
 	if c, err := secure.Config(cfg.TLS, secure.Acceptor, nil); err == nil { // else each connection says so
 		o.look(c)
 	}
@@ -81,15 +84,22 @@ func (o *ownCertificate) look(c *tls.Config) {
 	if c.Time != nil {
 		now = c.Time()
 	}
-	err := flaw(c, o.node, now)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if own := c.Certificates[0].Certificate[0]; err == nil || !bytes.Equal(own, o.last) {
-		o.last, o.reminder = own, reminder{}
-	}
-	if err != nil && o.reminder.isDue(time.Now()) {
+	if err := flaw(c, o.node, now); err != nil && o.isDue(string(c.Certificates[0].Certificate[0])) {
 		o.log.Log(slog.LevelWarn, "swim: other nodes refuse this node's certificate", "err", err)
 	}
+}
+
+// isDue reports whether it is time to log that a certificate is refused.
+func (o *ownCertificate) isDue(der string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.refused[der] == nil {
+		if len(o.refused) == refusedMost {
+			clear(o.refused)
+		}
+		o.refused[der] = new(reminder)
+	}
+	return o.refused[der].isDue(time.Now())
 }
 
 // flaw returns why others refuse a node's certificate, if they trust the same authorities.

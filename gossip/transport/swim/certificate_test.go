@@ -120,6 +120,28 @@ func TestOwnCertificate(t *testing.T) {
 	eventually(t, "a node that starts says that its certificate has expired", func() bool { return len(j.lines("the certificate expired at ")) == 1 })
 }
 
+// Handshakes with different certificates overtake each other while one is replaced. Each bad one is told once.
+func TestOwnCertificatesInTurn(t *testing.T) {
+	t.Parallel()
+	var j journal
+	cfg := fast("a")
+	certified(&cfg)
+	cfg.Logger = j.logger()
+	a, begin := start(t, cfg), time.Now()
+	settings := map[rune]*tls.Config{}
+	for _, name := range "babcbacd" {
+		if settings[name] == nil {
+			settings[name] = authority.Config(string(name))
+			settings[name].ClientAuth = tls.RequireAndVerifyClientCert
+		}
+		a.LookAtOwn(settings[name])
+	}
+	eventually(t, "the last one is told", func() bool { return len(j.lines(`[\"d\"]`)) > 0 })
+	if told := j.lines("refuse this node's certificate"); len(told) != 3 && time.Since(begin) < 10*time.Second { // then they are told again
+		t.Errorf("told %d times, want once each of b, c and d: %q", len(told), told)
+	}
+}
+
 // The authority changes while nodes run, one file after the other: first all trust both authorities, then they
 // get new certificates, and then they forget the old authority. A node that gets all at once is cut off.
 func TestAuthorityChanges(t *testing.T) {

@@ -2,6 +2,7 @@ package swim
 
 import (
 	"bytes"
+	"crypto/tls"
 	"io"
 	"net"
 	"reflect"
@@ -36,6 +37,9 @@ func (t *Transport) Drop(f func(addr string) bool) {
 		return addr
 	})
 }
+
+// LookAtOwn has t look at its certificate, as a handshake with these settings does.
+func (t *Transport) LookAtOwn(c *tls.Config) { t.socks.own.look(c) }
 
 // Unlisted reports whether t knows that its name is listed at another address.
 func (t *Transport) Unlisted() bool { return t.unlisted.Load() }
