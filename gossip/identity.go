@@ -18,13 +18,12 @@ func (h *host) Self() clock.Replica { return h.node.engine.Self() }
 
 // Next implements model.VersionHost.
 func (h *host) Next() clock.Version {
-	return h.node.engine.Vector().Version(h.node.engine.Self()) + 1
+	return h.node.engine.LastVersion() + 1
 }
 
 // Stable implements model.StableHost.
 func (h *host) Stable() clock.Timestamp {
-	through, _ := h.node.engine.Stable()
-	return through
+	return h.node.engine.StableTime()
 }
 
 // Seed implements model.SeedHost.

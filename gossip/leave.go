@@ -149,7 +149,7 @@ func departs(e *engine.Engine, now time.Time) bool {
 	if e.HasDeparted() {
 		return true
 	}
-	if !e.IsDeparting() && e.Published() >= e.Vector().Version(e.Self()) {
+	if !e.IsDeparting() && e.Published() >= e.LastVersion() {
 		e.Depart(now)
 	}
 	return false

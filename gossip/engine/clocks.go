@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -25,7 +26,8 @@ type clocks struct {
 
 	again *dating // of own updates that are issued anew in the next life; nil: they keep their times
 
-	waits time.Time // since when others' updates wait for their time; zero: none do
+	waits   time.Time   // since when others' updates wait for their time; zero: none do
+	waiting replicaList // whose updates may
 }
 
 // lastWrite is what a node remembers of a write.
@@ -164,13 +166,13 @@ func (e *identity) keepTime(now time.Time, out *Output) {
 	if c.waits.IsZero() {
 		return
 	}
-	limit, waits := e.limit(now), false
-	for _, r := range e.order {
+	limit := e.limit(now)
+	c.waiting = slices.DeleteFunc(c.waiting, func(r *replica) bool {
 		t := r.waitsFor()
 		r.believed = t > limit && now.Sub(c.waits) > 2*e.cfg.Timeout && !e.isEarlier(now, r.id)
-		waits = waits || t > 0 // not only above the limit: that is too high while this node's clock is wrong
-	}
-	if !waits {
+		return t == 0 // not all up to the limit: that is too high while this node's clock is wrong
+	})
+	if len(c.waiting) == 0 {
 		c.waits = time.Time{}
 	}
 }
@@ -234,8 +236,8 @@ func (e *identity) dateExpiry(at time.Time, u *model.Update) {
 	if !e.corrects() || lead <= clock.Tolerance {
 		return
 	}
-	for _, p := range e.peerOrder {
-		if p.state == PeerAlive && p.format < FormatClocks && !p.heard.IsZero() {
+	for _, p := range e.earlier {
+		if p.state == PeerAlive {
 			return
 		}
 	}

@@ -34,13 +34,6 @@ type Inquiry struct {
 	reissued uint64 // the value of Engine.reissued when written was taken
 }
 
-// holding says which of this node's writes a member has.
-type holding struct {
-	has   []DigestEntry // up to where it has confirmed them
-	asked []DigestEntry // the inquiry that it has not answered yet; nil: there is none
-	hasty bool          // it answers at once, even if it lacks the writes, as earlier releases do
-}
-
 // inquiries are the inquiries of this node that are under way. The zero value has none.
 type inquiries struct {
 	wanted []DigestEntry // the writes of the latest inquiry, which include those of all others
@@ -52,7 +45,7 @@ type inquiries struct {
 // Written returns the latest version that this node has written in each of its last lives, this one
 // included. The caller may change the slice.
 func (e *identity) Written() []DigestEntry {
-	i, _ := slices.BinarySearchFunc(e.order, e.self, func(r *replica, id clock.Replica) int { return r.id.Compare(id) })
+	i, _ := e.order.search(e.self)
 	var all []DigestEntry
 	for ; i >= 0 && len(all) < livesMost; i-- {
 		if i == len(e.order) {
@@ -88,8 +81,7 @@ func (e *confirming) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 		e.inquiries.pause = max(e.cfg.MinInterval/2, time.Millisecond)
 		e.inquiries.again = now.Add(e.inquiries.pause)
 	}
-	_, members := e.holders(now, q.written)
-	e.inquiries.most = max(e.inquiries.most, copies.of(members)) // without this node that is one to spare
+	e.inquiries.most = max(e.inquiries.most, e.needed(now, copies)) // without this node that is one to spare
 	e.askMembers(now, begins, &out)
 	return q, out
 }
@@ -113,41 +105,42 @@ func (e *confirming) IsConfirmed(now time.Time, q *Inquiry) bool {
 		e.renew(q)
 		e.inquiries.again = now
 	}
-	have, members := e.holders(now, q.written)
-	return have >= q.copies.of(members)
-}
-
-// holders returns the number of members that have the given writes, and the number of all members. Both
-// include this node.
-func (e *confirming) holders(now time.Time, written []DigestEntry) (have, members int) {
-	have, members = 1, 1
-	for _, p := range e.peerOrder {
-		if !e.counts(now, p) {
-			continue
-		}
-		members++
-		if covers(p.holding.get().has, written) {
-			have++
+	others := e.needed(now, q.copies) - 1
+	if len(q.written) == 0 {
+		return e.takeView(now).Confirming >= others
+	}
+	candidates := e.holders.from(q.written)
+	for ; others > 0 && len(candidates) >= others; candidates = candidates[1:] {
+		if p := candidates[0]; e.counts(now, p) && covers(p.holding.get().has, q.written) {
+			others--
 		}
 	}
-	return have, members
+	return others <= 0
+}
+
+// needed returns how many nodes must have a write, this one included.
+func (e *confirming) needed(now time.Time, copies Copies) int {
+	return copies.of(e.takeView(now).Confirming + 1)
 }
 
 // Lacking returns the names of the members that have not confirmed an inquiry, and the number of nodes that
 // have its writes.
 func (e *confirming) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	for _, p := range e.peerOrder {
-		if e.counts(now, p) && !covers(p.holding.get().has, q.written) {
+		switch {
+		case !e.counts(now, p):
+		case covers(p.holding.get().has, q.written):
+			have++
+		default:
 			names = append(names, p.name)
 		}
 	}
-	have, _ = e.holders(now, q.written)
-	return names, have
+	return names, have + 1
 }
 
 // counts reports whether a peer is one of the members among which Copies are counted: it is alive, or
 // failed not long ago, and was not declared lost.
-func (e *confirming) counts(now time.Time, p *peer) bool {
+func (e *membership) counts(now time.Time, p *peer) bool {
 	return !p.isGuest() && e.isMember(now, p) && !e.isOver(clock.Replica{Node: p.name, Epoch: p.epoch})
 }
 
@@ -161,11 +154,17 @@ func covers(has, wanted []DigestEntry) bool {
 // follow this node's, so that not all nodes ask the same members.
 func (e *confirming) askMembers(now time.Time, again bool, out *Output) {
 	left := e.inquiries.most
-	next, _ := e.peerOrder.search(e.self.Node)
-	for _, linked := range []bool{true, false} {
-		for i := range e.peerOrder {
-			p := e.peerOrder[(next+i)%len(e.peerOrder)]
-			if p.state != PeerAlive || !e.counts(now, p) || linked != (e.links.To(p.name) != nil) {
+	linked := make(peerList, 0, 32)
+	for _, l := range e.links.All() {
+		if p := e.peers[l.Peer]; p != nil && p.state == PeerAlive {
+			linked = append(linked, p)
+		}
+	}
+	for pass, all := range []peerList{linked, e.living} {
+		next, _ := all.search(e.self.Node)
+		for i := range all {
+			p := all[(next+i)%len(all)]
+			if !e.counts(now, p) || pass > 0 && e.links.To(p.name) != nil {
 				continue
 			}
 			if left--; left < 0 {
@@ -197,7 +196,7 @@ func (e *confirming) askAgain(now time.Time, out *Output) {
 	q.pause = min(2*q.pause, e.cfg.Interval, e.cfg.Timeout/2)
 	q.again = now.Add(q.pause)
 	q.most = min(2*q.most, e.cfg.MaxPeers)
-	if slices.ContainsFunc(e.peerOrder, func(p *peer) bool { return p.holding.get().hasty && !covers(p.holding.get().has, q.wanted) }) {
+	if slices.ContainsFunc(e.holders.hasty, func(p *peer) bool { return !covers(p.holding.get().has, q.wanted) }) {
 		e.hurry(now)
 	}
 	e.askMembers(now, true, out)
@@ -209,10 +208,11 @@ func (e *confirming) onConfirmation(now time.Time, p *peer, m *Message, out *Out
 	h := p.holding.edit()
 	e.noteHas(p, m.Digest.Entries)
 	if h.asked != nil && !covers(h.has, h.asked) {
-		h.hasty = answersAtOnce(m)
+		e.holders.hasty.set(p, answersAtOnce(m))
 		return // it is asked again after a pause
 	}
-	h.asked, h.hasty = nil, false
+	h.asked = nil
+	e.holders.hasty.remove(p)
 	if !e.inquiries.again.IsZero() && p.state == PeerAlive && !covers(h.has, e.inquiries.wanted) {
 		e.inquireOf(now, p, out)
 	}
@@ -228,7 +228,7 @@ func (e *confirming) noteHas(p *peer, digest []DigestEntry) {
 	for i, d := range all {
 		all[i].Version = max(versionOf(digest, d.Replica), versionOf(p.holding.get().has, d.Replica))
 	}
-	p.holding.edit().has = all
+	e.holders.note(p, all)
 }
 
 // noteDigest notes what an ACK says about the writes that a node of an earlier release has.

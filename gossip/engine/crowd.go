@@ -9,7 +9,7 @@ import (
 )
 
 // crowd is all peers, and those of them that matter in a round, which does not go through all. Only
-// its methods change what it holds, and the state of a peer.
+// its methods add and remove peers, and change their states.
 type crowd struct {
 	peers     map[string]*peer
 	peerOrder peerList
@@ -18,6 +18,10 @@ type crowd struct {
 	stirred   peerList // with whom something may be under way, and who is only answered
 	met       peerList // who has a guest's goal
 	guests    peerList // who is a guest
+	earlier   peerList // who was heard, and goes by its own clock for all that is known, as earlier releases do
+	silent    peerList // who has a goal of the first synchronisation, and has not said yet what that is
+	ahead     peerList // … or has, and this node may not have reached it
+	holders   holders  // who has confirmed writes of this node
 	near      *schedule.Neighbours
 	ownName   string // the name of this node
 	ownPlace  int    // … and how many of the living come before that
@@ -43,6 +47,15 @@ func (l *peerList) add(p *peer) {
 func (l *peerList) remove(p *peer) {
 	if i, ok := l.search(p.name); ok {
 		*l = slices.Delete(*l, i, i+1)
+	}
+}
+
+// set adds or removes a peer.
+func (l *peerList) set(p *peer, listed bool) {
+	if listed {
+		l.add(p)
+	} else {
+		l.remove(p)
 	}
 }
 
@@ -78,8 +91,10 @@ func (c *crowd) exclude(p *peer) {
 	c.setGuest(p, guest{})
 	c.setState(p, PeerRemoved)
 	delete(c.peers, p.name)
-	c.peerOrder.remove(p)
-	c.stirred.remove(p)
+	for _, l := range []*peerList{&c.peerOrder, &c.stirred, &c.earlier, &c.silent, &c.ahead} {
+		l.remove(p)
+	}
+	c.holders.forget(p)
 	p.stirred = false
 }
 
@@ -117,16 +132,8 @@ func (c *crowd) setGuest(p *peer, g guest) {
 	if p.guest.drop(); g.here || g.goal != nil {
 		*p.guest.edit() = g
 	}
-	if g.here {
-		c.guests.add(p)
-	} else {
-		c.guests.remove(p)
-	}
-	if g.goal != nil {
-		c.met.add(p)
-	} else {
-		c.met.remove(p)
-	}
+	c.guests.set(p, g.here)
+	c.met.set(p, g.goal != nil)
 }
 
 // stir notes that something is under way with a peer.

@@ -64,7 +64,7 @@ func (e *peering) Early(now time.Time) (id clock.Replica, until clock.Timestamp)
 	if e.clocks.waits.IsZero() {
 		return id, 0
 	}
-	for _, r := range e.order {
+	for _, r := range e.clocks.waiting {
 		if t := e.early(now, r); t > 0 {
 			return r.id, t
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -29,6 +30,7 @@ func (e *linking) Follow(now time.Time, name string) {
 	}
 	g := p.guest.edit()
 	g.leads, g.since, e.live.stale = true, now, true
+	e.census.Touch(name)
 	e.noteExact(now)
 	if l := e.links.To(name); l != nil { // of an earlier stream that went both ways
 		l.Mute = true
@@ -62,6 +64,9 @@ type gone struct {
 	through clock.Timestamp // it has collected all updates that were dead at this time, …
 	vector  []DigestEntry   // … among those that it knew
 	done    clock.Timestamp // this node has done the same up to this time
+
+	lacker string // who was last found to lack something of vector: this node or a member; "": nobody
+	lacked DigestEntry
 }
 
 // tellGone returns the report that a follower gets instead of the members' reports: what was collected here.
@@ -101,7 +106,7 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 	}
 	for i := range m.Reports {
 		if g := &p.guest.edit().gone; m.Reports[i].Member == m.From && m.Reports[i].Safe > g.done {
-			g.through, g.vector = m.Reports[i].Safe, vector
+			g.through, g.vector, g.lacker = m.Reports[i].Safe, vector, ""
 		}
 	}
 }
@@ -129,7 +134,7 @@ func (e *membership) retiredSum(p *peer) uint64 {
 // isCompetent reports whether a peer with this vector can tell which updates are dead here. For that it must
 // know everything that was collected here. A leader need not know what was collected while this node was clean.
 func (e *membership) isCompetent(now time.Time, p *peer, theirs []DigestEntry) bool {
-	return e.floorsBelow(theirs, e.exactFor(p)) && (!p.isLeader() || e.isWhole(now, p, vectorOf(theirs)))
+	return e.floorsBelow(theirs, e.exactFor(p).entries()) && (!p.isLeader() || e.isWhole(now, p, vectorOf(theirs)))
 }
 
 // isWhole reports whether a leader with this vector knows everything that it knew earlier. A leader that has
@@ -155,7 +160,7 @@ func (e *membership) collectFollowed(now time.Time) (more bool) {
 			e.noteExact(now)
 		}
 		g := &p.guest.edit().gone
-		if !p.isLeader() || g.through <= g.done || !e.isKnownToAll(now, g.vector) {
+		if !p.isLeader() || g.through <= g.done || !e.isKnownToAll(now, g) {
 			continue
 		}
 		for n := 0; e.isDue(g.through); n++ {
@@ -177,13 +182,29 @@ func (e *membership) collectFollowed(now time.Time) (more bool) {
 	return false
 }
 
-// isKnownToAll reports whether this node and all its members know everything in a vector.
-func (e *membership) isKnownToAll(now time.Time, vector []DigestEntry) bool {
-	distant := false // there are members of which this node does not know what they know
-	e.distant(now, func(clock.Replica) bool { distant = true; return false })
-	return !distant && e.Clean() && e.covers(vector) && !slices.ContainsFunc(e.peerOrder, func(p *peer) bool {
-		return e.isMember(now, p) && !e.knows(p.knew, vector)
-	})
+// isKnownToAll reports whether this node and all its members know everything that a leader knew. While the same
+// one lacks the same update, it looks no further.
+func (e *membership) isKnownToAll(now time.Time, g *gone) bool {
+	lacks := func(node string, d DigestEntry) bool {
+		if node == e.self.Node {
+			return !e.covers([]DigestEntry{d})
+		}
+		p := e.peers[node]
+		return p != nil && e.isMember(now, p) && !e.knows(p.knew, []DigestEntry{d})
+	}
+	// What distant members know is not known here.
+	if !e.Clean() || e.takeView(now).Has(members.Distant) || lacks(g.lacker, g.lacked) {
+		return false
+	}
+	for _, node := range slices.AppendSeq([]string{e.self.Node}, e.peerOrder.names) {
+		for _, d := range g.vector {
+			if lacks(node, d) {
+				g.lacker, g.lacked = node, d
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // endSparing puts the spared updates back among those that wait to be collected.
@@ -197,16 +218,16 @@ func (e *membership) endSparing() {
 // noteExact remembers what this node knows, if its state is exact at the moment.
 func (e *membership) noteExact(now time.Time) {
 	if e.Clean() {
-		e.exact = e.snapshot(now).entries()
+		e.exact = e.snapshot(now)
 	} else if e.exact == nil {
-		e.exact = []DigestEntry{}
+		e.exact = new(vector)
 	}
 }
 
 // exactFor returns the vector at which this node's state was last exact, if the peer is a leader. This node
 // does not accept updates within that vector again: those that it no longer retains were replaced or deleted
 // here, possibly by updates that the leader does not know.
-func (e *membership) exactFor(p *peer) []DigestEntry {
+func (e *membership) exactFor(p *peer) *vector {
 	if !p.isLeader() {
 		return nil
 	}

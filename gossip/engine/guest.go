@@ -165,6 +165,7 @@ func (e *membership) Hear(lives []clock.Replica) {
 			e.abroad = map[string]uint64{}
 		}
 		e.abroad[id.Node] = max(e.abroad[id.Node], id.Epoch)
+		e.census.Touch(id.Node)
 	}
 }
 

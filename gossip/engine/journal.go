@@ -237,7 +237,7 @@ func (e *Engine) Standing() *record.Changes {
 // there are none. In between the state may change.
 func (e *Engine) RetainedAfter(after clock.Dot, most int) []*model.Update {
 	var all []*model.Update
-	i, _ := slices.BinarySearchFunc(e.order, after.Replica, func(r *replica, id clock.Replica) int { return r.id.Compare(id) })
+	i, _ := e.order.search(after.Replica)
 	for _, r := range e.order[i:] {
 		if r.id != after.Replica {
 			after.Version = 0

@@ -27,19 +27,22 @@ type history struct {
 	stats  Stats // each layer counts its own
 
 	replicas map[clock.Replica]*replica
-	order    []*replica                 // all replicas, ascending by id
-	hollow   bool                       // some may have written and retain nothing
+	order    replicaList                // all replicas
+	remains  replicaList                // those that have vanished, and are not forgotten yet
+	lagging  replicaList                // those that are behind their horizon, and some that were
 	last     *replica                   // of the latest lookup
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
 	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
+	raisedTo *vector                    // H is at or above this, and so is raised; nil: nothing is known of that
 	changes  uint64                     // grows with every change of the vector
 	digest   *vector                    // what snapshot returned last
 	held     []DigestEntry              // its entries that are held
 	moved    []*replica                 // which may have other entries now
 
 	journal       journal
-	restoredAt    uint64    // changes, when all was restored; 0: nothing was
-	restoredUntil time.Time // until then models may be missing that the node had before; zero: it had none
+	restoredAt    uint64         // changes, when all was restored; 0: nothing was
+	restoredUntil time.Time      // until then models may be missing that the node had before; zero: it had none
+	census        members.Census // of all nodes; each layer touches those of which it changes something
 	retired       members.Retired
 	heads         map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
 	doubts        uint64                          // how often this node found that something dead may be retained
@@ -63,7 +66,7 @@ type store struct {
 	lifts       uint64                  // how often a floor rose
 	collecting  bool                    // somebody may have collected something
 	written     written
-	agreed      *agreement // the latest
+	agreed      *members.Agreement // the latest
 
 	scrubbed   clock.Dot                    // the last update that was looked at again
 	scrubPlace int                          // of its replica in order, unless some have come or gone since
@@ -105,7 +108,7 @@ type membership struct {
 	followers  map[string]bool                 // nodes that follow this one: they only receive updates
 	followed   clock.Timestamp                 // up to here this node has collected what its leaders had collected
 	spared     []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
-	exact      []DigestEntry                   // what this node knew when it was last clean; nil: it has never followed another one
+	exact      *vector                         // what this node knew when it was last clean; nil: it has never followed another one
 	led        map[string][]DigestEntry        // what each leader was last known to have
 	abroad     map[string]uint64               // the epochs of nodes that guests have as members, or have heard of
 	removed    map[string]uint64               // of members that are none any more: they may live on, behind a cut
@@ -116,7 +119,7 @@ type membership struct {
 	collectAt  time.Time
 	unfinished bool            // what is stable was too much to collect at once
 	stableAt   clock.Timestamp // R7, of the latest look; 0: not usable
-	unstable   []string        // why
+	blocked    bool            // … though something waited for it
 }
 
 // linking is the links, over which fresh updates go at once.
@@ -161,8 +164,8 @@ type confirming struct {
 
 // Engine is the pure core of a node: the protocol, on top of all layers. It is not safe for
 // concurrent use, except that any number of goroutines may read (Self, Clean, Vector,
-// Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, and the models) while none calls anything
-// else. What a model lets be read meanwhile is its own affair.
+// LastVersion, Stable, StableTime, Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, and the models)
+// while none calls anything else. What a model lets be read meanwhile is its own affair.
 type Engine struct {
 	confirming
 

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -57,6 +56,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 	}
 	for _, t := range c.Retired {
 		e.retired.Set(e.hasher, t)
+		e.census.Touch(t.Node)
 	}
 	return e.verify(c.Check)
 }
@@ -105,7 +105,6 @@ func (e *repairing) restoreMark(m record.Mark) {
 	case m == record.Mark{Replica: m.Replica}:
 		delete(e.heads, m.Replica)
 		if r != nil && r.log.Len() == 0 && r.id != e.self {
-			e.order = slices.DeleteFunc(e.order, func(o *replica) bool { return o == r })
 			e.place(r, 0, 0)
 			e.release(r)
 		}
@@ -125,10 +124,9 @@ func (e *Engine) Restored(now time.Time) {
 		first := e.lookup(e.self)
 		next := e.nextEpoch(now, clock.Replica{Node: e.self.Node, Epoch: life.Epoch})
 		if first.version == 0 && first.log.Len() == 0 {
-			e.order = slices.DeleteFunc(e.order, func(r *replica) bool { return r == first })
 			e.release(first)
 		}
-		e.self, e.hollow = next, true
+		e.self = next
 		e.restored(next)
 	}
 	e.changes++
@@ -136,6 +134,9 @@ func (e *Engine) Restored(now time.Time) {
 		r.grown, r.supersededElsewhere, r.changed = e.changes, r.version, e.hlc.Last()
 		e.collecting = e.collecting || r.floor > 0
 		e.lifts += min(uint64(r.floor), 1)
+		if r.vanished {
+			e.remains.add(r)
+		}
 	}
 	e.collected, e.safe = life.Collected, life.Safe
 	e.collecting = e.collecting || life.Collected > 0 || life.Safe > 0
@@ -185,5 +186,6 @@ func (e *repairing) doubtEnd() {
 	doubted := *t
 	doubted.Gone, doubted.Final = 0, 0
 	e.retired.Set(e.hasher, doubted)
+	e.census.Touch(t.Node)
 	e.journal.retire(t.Node)
 }

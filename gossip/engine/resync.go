@@ -32,6 +32,7 @@ type resync struct {
 	until    time.Time     // without progress it is over, up to the ACK that shows Q
 	exchange uint64        // fetching: the cleaning exchange; asking: the first that shows Q
 	vector   []DigestEntry // P; waiting: Q
+	known    int           // waiting: so many entries of Q were found to be known
 	spaces   []*space      // that both have models for
 	floors   map[clock.Replica]clock.Version
 	dead     []clock.Dot // retained here and not at the peer, which covers them
@@ -91,7 +92,7 @@ func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs []Di
 		return false
 	}
 	vouched, heard := e.vouchedFor(p, m.Hashes), e.isCompetent(now, p, theirs) && m.RetiredSum == e.retiredSum(p)
-	fit := vouched && heard && !e.holesAbove(theirs, e.exactFor(p))
+	fit := vouched && heard && !e.holesAbove(theirs, e.exactFor(p).entries())
 	rs := resync{
 		stage: first, peer: p, exchange: m.Exchange, until: now.Add(e.cfg.Timeout), vector: theirs,
 		floors: map[clock.Replica]clock.Version{},
@@ -112,7 +113,7 @@ func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs []Di
 			e.resync.spaces = append(e.resync.spaces, s)
 		}
 	}
-	e.raised = map[*replica]clock.Version{}
+	e.raised, e.raisedTo = map[*replica]clock.Version{}, nil
 	e.raiseExceptions(m.Exceptions)
 	return true
 }
@@ -180,6 +181,7 @@ func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 		}
 	}
 	lost := false
+	e.raisedTo = nil // all horizons may fall
 	for _, r := range e.order {
 		if r.vanished {
 			for en := range r.log.After(0) {
@@ -208,8 +210,17 @@ func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 // finishResync removes what was found dead, when all is known that the peer knew then: before,
 // what took its place may be missing.
 func (e *repairing) finishResync(out *Output) {
+	if e.resync.stage != waiting {
+		return
+	}
+	for rs := &e.resync; rs.known < len(rs.vector); rs.known++ {
+		if !e.covers(rs.vector[rs.known:][:1]) {
+			return
+		}
+	}
 	rs := e.resync
-	if rs.stage != waiting || !e.covers(rs.vector) {
+	if !e.covers(rs.vector) { // a replica was cut short meanwhile
+		e.resync.known = 0
 		return
 	}
 	e.resync = resync{}

@@ -205,10 +205,11 @@ func TestWhoCanTellIsWaitedFor(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.lookup(n.other).head = 5
 	n.becomeUnsure(n.now)
-	n.peer.agreed, n.peer.vouches, n.peer.epoch = n.agreement(), true, 1
+	n.peer.epoch = 1
+	n.noteAgreed(n.peer, true)
 	n.giveUp(n.now)
 	n.want(5, false)
-	n.peer.vouches = false
+	n.noteAgreed(n.peer, false)
 	n.giveUp(n.now)
 	n.want(5, true)
 }

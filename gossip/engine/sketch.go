@@ -185,9 +185,11 @@ func (e *peering) released(own *vector) *vector {
 	return own.with(held)
 }
 
+// isEmpty reports whether an entry says nothing.
+func isEmpty(d DigestEntry) bool { return d.Version == 0 && !d.Held }
+
 // without returns a digest that does not name what its sender knows nothing of.
 func without(entries []DigestEntry) []DigestEntry {
-	isEmpty := func(d DigestEntry) bool { return d.Version == 0 && !d.Held }
 	if !slices.ContainsFunc(entries, isEmpty) {
 		return entries
 	}

@@ -75,7 +75,10 @@ func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
 	if p.epoch != 0 && p.epoch != m.From.Epoch {
 		e.restart(p)
 	}
-	p.epoch = m.From.Epoch
+	if p.epoch != m.From.Epoch {
+		p.epoch = m.From.Epoch
+		e.census.Touch(p.name)
+	}
 	e.agreeOn(p, m, out)
 	p.unheard = 0
 	p.maxUpdate = m.MaxUpdate
@@ -120,7 +123,7 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 		if m = e.assemble(now, p, m); m != nil && e.show(now, m) {
 			out.Fresh = out.Fresh || p.guest.get().isNew() && len(e.links.Fresh()) > 0
 			e.hearGuest(p, m)
-			e.hearGoal(p, m)
+			e.hearGoal(now, p, m)
 			e.hearVector(now, p, m)
 		}
 	}
@@ -197,7 +200,7 @@ func (e *repairing) restart(p *peer) {
 	e.forgetResync(p)
 	p.its, p.repair = nil, nil
 	p.parts.drop()
-	p.holding.drop()
+	e.holders.forget(p)
 	e.resetLink(p.name)
 	p.lacking, p.answered, p.hlc, p.format, p.knew, p.cells = 0, 0, 0, FormatBase, nil, 0
 	clear(p.pulls)
@@ -210,6 +213,7 @@ func (e *repairing) restart(p *peer) {
 // It ignores a clock that is too far ahead.
 func (e *identity) observePeer(now time.Time, p *peer, m *Message) {
 	p.heard = now
+	e.earlier.set(p, p.format < FormatClocks)
 	if e.isGuess(m) {
 		return
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -15,17 +16,16 @@ type firstSync struct {
 // goal is what a peer knew when a node that had just started first heard from it.
 type goal struct {
 	epoch uint64        // of the life of the peer that has shown its digest; 0: none has
-	left  []DigestEntry // of that digest, from the first entry on that this node does not know
+	left  []DigestEntry // what this node lacked of that digest, from the first entry on that it still does
 }
 
 // Await begins the first synchronisation of a node that has just started: it is to get what
 // the peers have that are alive now. [Engine.Synced] tells when it has.
 func (e *peering) Await(now time.Time) {
 	e.firstSync = firstSync{since: now}
-	for _, p := range e.peerOrder {
-		if p.state == PeerAlive {
-			p.goal = &goal{}
-		}
+	for _, p := range e.living {
+		p.goal = &goal{}
+		e.silent.add(p)
 	}
 }
 
@@ -41,13 +41,8 @@ func (e *peering) Await(now time.Time) {
 // If it is false, and time alone may make it true, due is when. Nobody may read the engine
 // meanwhile.
 func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
-	silent := false
-	for _, p := range e.peerOrder {
-		switch {
-		case p.goal == nil || p.state != PeerAlive:
-		case p.goal.epoch == 0:
-			silent = true
-		case !e.reaches(now, p.goal):
+	for _, p := range e.ahead {
+		if p.state == PeerAlive && !e.reaches(now, p.goal) {
 			e.firstSync.covered = time.Time{}
 			if hasRefused(e, p.goal.left[0].Replica) {
 				due = e.firstSync.since.Add(e.cfg.JoinTimeout)
@@ -55,6 +50,7 @@ func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
 			return false, due
 		}
 	}
+	silent := slices.ContainsFunc(e.silent, func(p *peer) bool { return p.state == PeerAlive })
 	if due = e.firstSync.since.Add(e.cfg.JoinTimeout); silent && now.Before(due) {
 		return false, due
 	}
@@ -70,10 +66,22 @@ func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
 
 // hearGoal notes what a peer knows whose digest is the first that this node gets of it, or of
 // its present life.
-func (e *peering) hearGoal(p *peer, m *Message) {
+func (e *peering) hearGoal(now time.Time, p *peer, m *Message) {
 	for _, g := range []*goal{p.goal, p.guest.get().goal} {
-		if g != nil && g.epoch != m.From.Epoch && !e.isOver(m.From) {
-			*g = goal{m.From.Epoch, e.atHand.vector.entries()} // none if the ACK says that it knows the same
+		if g == nil || g.epoch == m.From.Epoch || e.isOver(m.From) {
+			continue
+		}
+		if *g = (goal{epoch: m.From.Epoch}); !m.SaysEqual() {
+			for d := range differences(e.atHand.vector, e.digest) {
+				if d.Version > e.versionOf(d.Replica) {
+					g.left = append(g.left, d)
+				}
+			}
+		}
+		if g == p.goal {
+			e.silent.remove(p)
+			e.ahead = slices.DeleteFunc(e.ahead, func(o *peer) bool { return o != p && e.reaches(now, o.goal) })
+			e.ahead.add(p)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestVectorAgainstMap(t *testing.T) {
 		return all
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		most := rapid.SampledFrom([]int{5, 150, 500}).Draw(t, "replicas")
+		most := rapid.SampledFrom([]int{5, 150, 1200}).Draw(t, "replicas")
 		now := map[int]DigestEntry{}
 		v := vectorOf(nil)
 		older, before := v, maps.Clone(now)
@@ -48,6 +48,11 @@ func TestVectorAgainstMap(t *testing.T) {
 		}
 		if got, want := older.entries(), sorted(before); !slices.Equal(got, want) {
 			t.Fatalf("an older vector has changed: %v\nwant %v", got, want)
+		}
+		first := id(rapid.IntRange(0, most).Draw(t, "first"))
+		rest := slices.DeleteFunc(sorted(now), func(d DigestEntry) bool { return d.Replica.Compare(first) < 0 })
+		if got := slices.Collect(v.from(first)); !slices.Equal(got, rest) {
+			t.Fatalf("from %v on: %v\nwant %v", first, got, rest)
 		}
 		want := map[clock.Replica][2]DigestEntry{}
 		for i := range most {

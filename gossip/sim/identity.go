@@ -26,7 +26,7 @@ func (h *host) Next() clock.Version {
 	if h.node == nil {
 		return 0
 	}
-	return h.node.engine.Vector().Version(h.node.engine.Self()) + 1
+	return h.node.engine.LastVersion() + 1
 }
 
 // Stable implements model.StableHost.
@@ -34,8 +34,7 @@ func (h *host) Stable() clock.Timestamp {
 	if h.node == nil {
 		return 0
 	}
-	through, _ := h.node.engine.Stable()
-	return through
+	return h.node.engine.StableTime()
 }
 
 // Standing implements model.MemberHost; for an oracle everybody is present.

@@ -8,12 +8,16 @@
 //
 // # Views
 //
-// A [View] is what a node takes for the cluster at one moment ([Look]). [View.Stable] returns the
-// time up to which every member knows everything, or all that stands against it:
+// A [View] is what a node takes for the cluster at one moment ([Census.Look]). [View.Stable] returns the
+// time up to which every member knows everything. [Census.Obstacles] says what stands against it:
 //
 //   - a member has not reported, or with another view than this node's;
 //   - updates of former members exist somewhere, and are not here;
 //   - the members are no majority of the nodes that are known.
+//
+// A view is made of sums, minima and the like over all nodes. A [Census] keeps them in a tree, and is told which
+// nodes change. So a view costs as much as has changed, however large the cluster is. What a member
+// writes changes nothing there, once all has arrived that it has reported: such a life is steady.
 //
 // # Retirements
 //

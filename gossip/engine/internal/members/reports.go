@@ -2,9 +2,8 @@ package members
 
 import (
 	"cmp"
+	"container/list"
 	"errors"
-	"fmt"
-	"iter"
 	"math/rand"
 	"slices"
 	"strings"
@@ -20,17 +19,16 @@ const reportsPerMessage = 32
 
 // Reports are the members' reports, the newest of each (R6). The zero value has none.
 type Reports struct {
-	slots   []*report // ascending by node
-	sum     uint64
-	changes uint64
-	waiting int // reports that say that their members wait
+	slots  []*report // ascending by node
+	sum    uint64
+	recent recent[report]
 }
 
 // report is a slot.
 type report struct {
 	message.Report
-	changed uint64
-	left    clock.Timestamp // when membership last said that the node is gone
+	place *list.Element   // in Reports.recent
+	left  clock.Timestamp // when membership last said that the node is gone
 }
 
 // Len returns how many there are.
@@ -41,11 +39,17 @@ func (rs *Reports) Sum() uint64 { return rs.sum }
 
 // Of returns the newest report of a node, nil if there is none. It must not be changed.
 func (rs *Reports) Of(node string) *message.Report {
-	i, ok := rs.find(node)
-	if !ok {
-		return nil
+	if s := rs.slot(node); s != nil {
+		return &s.Report
 	}
-	return &rs.slots[i].Report
+	return nil
+}
+
+func (rs *Reports) slot(node string) *report {
+	if i, ok := rs.find(node); ok {
+		return rs.slots[i]
+	}
+	return nil
 }
 
 func (rs *Reports) find(node string) (int, bool) {
@@ -63,20 +67,11 @@ func (rs *Reports) Take(h *updates.Hasher, r *message.Report) bool {
 			return false
 		}
 		rs.sum -= h.Report(&s.Report)
-		rs.waiting -= count(s.Waits)
 	}
-	rs.changes++
-	rs.slots[i].Report, rs.slots[i].changed = *r, rs.changes
+	s := rs.slots[i]
+	s.Report, s.place = *r, rs.recent.note(s, s.place)
 	rs.sum += h.Report(r)
-	rs.waiting += count(r.Waits)
 	return true
-}
-
-func count(yes bool) int {
-	if yes {
-		return 1
-	}
-	return 0
 }
 
 // Leave notes that membership says of a node, at a time, that it is gone.
@@ -86,55 +81,36 @@ func (rs *Reports) Leave(node string, at clock.Timestamp) {
 	}
 }
 
-// Since iterates over the members that have reported after a time, and after they were last said
-// to be gone.
-func (rs *Reports) Since(t clock.Timestamp) iter.Seq[clock.Replica] {
-	return func(yield func(clock.Replica) bool) {
-		for _, s := range rs.slots {
-			if s.HLC > max(t, s.left) && !yield(s.Member) {
-				return
-			}
-		}
-	}
-}
-
 // Choose returns reports for a peer that has others.
 func (rs *Reports) Choose(rng *rand.Rand) []message.Report {
-	chosen := slices.SortedFunc(slices.Values(rs.slots), func(a, b *report) int { return cmp.Compare(b.changed, a.changed) })
+	chosen := rs.recent.latest(reportsPerMessage)
 	if rng.Intn(4) == 0 { // those that a peer missed, too
+		if len(rs.slots) > len(chosen) {
+			first := rng.Intn(len(rs.slots))
+			for i := range chosen {
+				chosen[i] = rs.slots[(first+i)%len(rs.slots)]
+			}
+		}
 		rng.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 	}
-	all := make([]message.Report, min(len(chosen), reportsPerMessage))
+	all := make([]message.Report, len(chosen))
 	for i := range all {
 		all[i] = chosen[i].Report
 	}
 	return all
 }
 
-// Waits reports whether another member waits for reports, and has said so since self reported.
-func (rs *Reports) Waits(self clock.Replica) bool {
-	own := rs.Of(self.Node)
-	return rs.waiting > 0 && slices.ContainsFunc(rs.slots, func(s *report) bool {
-		return s.Waits && &s.Report != own && (own == nil || own.Member != self || s.HLC > own.HLC)
-	})
-}
-
 // Check returns the first invariant that is broken, nil if all hold.
 func (rs *Reports) Check(h *updates.Hasher) error {
 	var sum uint64
-	waiting := 0
 	for i, s := range rs.slots {
 		if i > 0 && rs.slots[i-1].Member.Node >= s.Member.Node {
 			return errors.New("members: reports are out of order")
 		}
 		sum += h.Report(&s.Report)
-		waiting += count(s.Waits)
 	}
 	if sum != rs.sum {
 		return errors.New("members: reports have another sum")
-	}
-	if waiting != rs.waiting {
-		return fmt.Errorf("members: %d wait, counted %d", waiting, rs.waiting)
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 package members
 
 import (
-	"cmp"
+	"container/list"
 	"errors"
 	"math/rand"
 	"slices"
@@ -26,17 +26,17 @@ const (
 
 // Retired is what is over, of all nodes. The zero value is empty.
 type Retired struct {
-	slots   []*retirement // ascending by node
-	sum     uint64
-	gone    message.Hash
-	changes uint64
-	proofs  []agreed // that this node agreed to, in its latest reports
+	slots  []*retirement // ascending by node
+	sum    uint64
+	gone   message.Hash
+	recent recent[retirement]
+	proofs []agreed // that this node agreed to, in its latest reports
 }
 
 // retirement is a slot.
 type retirement struct {
 	message.Retirement
-	changed uint64
+	place *list.Element // in Retired.recent
 }
 
 // agreed is a proof, and the engine's changes when this node last agreed to it.
@@ -99,8 +99,8 @@ func (rt *Retired) Set(h *updates.Hasher, t message.Retirement) {
 	} else {
 		rt.slots = slices.Insert(rt.slots, i, &retirement{})
 	}
-	rt.changes++
-	rt.slots[i].Retirement, rt.slots[i].changed = t, rt.changes
+	s := rt.slots[i]
+	s.Retirement, s.place = t, rt.recent.note(s, s.place)
 	rt.sum += h.Retirement(&t)
 	rt.gone = rt.gone.Plus(h.Gone(&t))
 }
@@ -108,10 +108,11 @@ func (rt *Retired) Set(h *updates.Hasher, t message.Retirement) {
 // Choose returns retirements for a peer that has others, first those that changed last. tries is
 // how many exchanges in a row have ended no better, everything that all are to come.
 func (rt *Retired) Choose(tries int, everything bool, rng *rand.Rand) []message.Retirement {
-	chosen := slices.SortedFunc(slices.Values(rt.slots), func(a, b *retirement) int { return cmp.Compare(b.changed, a.changed) })
-	if n := retireFirst << min(tries, 16); !everything && n < len(chosen) {
-		chosen = chosen[:n]
+	n := retireFirst << min(tries, 16)
+	if everything {
+		n = len(rt.slots)
 	}
+	chosen := rt.recent.latest(n)
 	if tries%2 == 1 { // those that there was no room for, too
 		rng.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 	}

@@ -45,20 +45,42 @@ func TestNewestReportStays(t *testing.T) {
 	}
 }
 
-// Who has reported counts until that is too long ago, or membership says that it is gone.
-func TestSince(t *testing.T) {
+// Who has reported is a member until that is too long ago, or membership says that it is gone.
+func TestDistant(t *testing.T) {
+	k := newKnown()
+	c := k.census()
+	for i, node := range []string{"x", "y", "z"} {
+		k.reports.Take(hasher, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(10 + i)})
+		c.Touch(node)
+	}
+	k.reports.Leave("z", 20)
+	k.reports.Leave("nobody", 20)
+	if got := c.Look(Moment{Since: 10}).With(Distant); !slices.Equal(got, []string{"y"}) {
+		t.Errorf("got %v, want y", got)
+	}
+	k.reports.Take(hasher, &message.Report{Member: id("z", 1), HLC: 21})
+	c.Touch("z")
+	if got := c.Look(Moment{Since: 20}).With(Distant); !slices.Equal(got, []string{"z"}) {
+		t.Errorf("after another report: %v, want z", got)
+	}
+}
+
+// A message mostly has the reports that changed last, and in the long run all have their turn.
+func TestChoose(t *testing.T) {
 	var rs Reports
-	for i, node := range []string{"a", "b", "c"} {
-		rs.Take(hasher, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(10 + i)})
+	for i := range 301 {
+		rs.Take(hasher, &message.Report{Member: id(fmt.Sprint(i%200), 1), HLC: clock.Timestamp(i)})
 	}
-	rs.Leave("c", 20)
-	rs.Leave("x", 20)
-	if got := slices.Collect(rs.Since(10)); !slices.Equal(got, []clock.Replica{id("b", 1)}) {
-		t.Errorf("got %v, want b", got)
+	rng, latest, seen := rand.New(rand.NewSource(1)), 0, map[string]bool{}
+	for range 400 {
+		all := rs.Choose(rng)
+		latest += count(all[0].HLC == 300 && all[reportsPerMessage-1].HLC == 301-reportsPerMessage)
+		for _, r := range all {
+			seen[r.Member.Node] = true
+		}
 	}
-	rs.Take(hasher, &message.Report{Member: id("c", 1), HLC: 21})
-	if got := slices.Collect(rs.Since(20)); !slices.Equal(got, []clock.Replica{id("c", 1)}) {
-		t.Errorf("after another report: %v, want c", got)
+	if latest < 250 || len(seen) != 200 {
+		t.Errorf("%d of 400 messages had the latest reports, want about 300; %d nodes had their turn, want 200", latest, len(seen))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
@@ -46,28 +47,33 @@ func (k *known) report(spoil func(*message.Report)) {
 // hasher is for one test at a time: none that uses it is parallel.
 var hasher = updates.NewHasher("test")
 
-func (k *known) look() *View {
-	find := func(r clock.Replica) (Replica, bool) {
-		i := slices.IndexFunc(k.replicas, func(o Replica) bool { return o.ID == r })
-		if i < 0 {
-			return Replica{}, false
-		}
-		return k.replicas[i], true
+// census returns one that has heard of everything.
+func (k *known) census() *Census {
+	nodes := map[string]Node{"a": {Epoch: 1}}
+	for _, m := range k.members {
+		nodes[m.Node] = Node{Epoch: m.Epoch, Peer: true}
 	}
-	return Look(&Cluster{
-		Self: id("a", 1), Members: slices.Values(k.members), Replicas: slices.Values(k.replicas), Heads: k.heads, Abroad: k.abroad,
-		Latest: func(node string) (epoch uint64) {
-			for _, r := range k.replicas {
-				if r.ID.Node == node && r.Version > 0 {
-					epoch = r.ID.Epoch
-				}
-			}
-			return epoch
-		},
-		Version: func(r clock.Replica) clock.Version { one, _ := find(r); return one.Version },
-		Reports: &k.reports, Retired: &k.retired, Hasher: hasher,
-	})
+	for _, r := range k.replicas {
+		n := nodes[r.ID.Node]
+		n.Replicas = append(n.Replicas, r)
+		nodes[r.ID.Node] = n
+	}
+	for name, epoch := range k.abroad {
+		n := nodes[name]
+		n.Elsewhere = epoch
+		nodes[name] = n
+	}
+	c := &Census{
+		Self: "a", Heads: k.heads, Reports: &k.reports, Retired: &k.retired, Hasher: hasher,
+		Describe: func(_ time.Time, name string) Node { return nodes[name] }, Counted: func(string, clock.Replica) {},
+	}
+	for name := range nodes {
+		c.Touch(name)
+	}
+	return c
 }
+
+func (k *known) look() View { return k.census().Look(Moment{}) }
 
 // A time is stable when all members have reported, with the same view, to know everything up to it,
 // and nothing is missing. Each row spoils one of these.
@@ -110,7 +116,8 @@ func TestStable(t *testing.T) {
 		if tt.after != nil {
 			tt.after(k)
 		}
-		through, why := k.look().Stable(20, false)
+		c := k.census()
+		through, why := c.Look(Moment{}).Stable(20), c.Obstacles(hasher)
 		switch {
 		case tt.why == "" && (through != 5 || len(why) > 0):
 			t.Errorf("%s: stable up to %d, against it %q; want 5", tt.name, through, why)
@@ -134,7 +141,7 @@ func TestSafe(t *testing.T) {
 		k := newKnown()
 		k.report(nil)
 		tt.spoil(k)
-		if got := k.look().Safe(20, false); got != tt.want {
+		if got := k.look().Safe(20); got != tt.want {
 			t.Errorf("%s: %d, want %d", tt.name, got, tt.want)
 		}
 	}
@@ -157,7 +164,8 @@ func TestIsIdle(t *testing.T) {
 	} {
 		k := newKnown()
 		k.retired.Take(hasher, message.Retirement{Node: "x", Gone: 1, Final: 4})
-		if got := k.look().IsIdle(tt.r); got != tt.want {
+		k.replicas = []Replica{tt.r}
+		if got := slices.Contains(k.look().IdleOf(tt.r.ID.Node), tt.r.ID.Epoch); got != tt.want {
 			t.Errorf("%s: %t, want %t", tt.name, got, tt.want)
 		}
 	}

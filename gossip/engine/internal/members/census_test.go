@@ -1,0 +1,141 @@
+package members
+
+import (
+	"fmt"
+	"maps"
+	"math/rand"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// crowd is a census of nodes that a test makes up.
+type crowd struct {
+	*Census
+	nodes     map[string]Node
+	described int // how often the census has asked for a node
+}
+
+func newCrowd() *crowd {
+	c := &crowd{nodes: map[string]Node{}}
+	c.Census = &Census{
+		Self: "self", RemoveAfter: time.Minute, Reports: new(Reports), Retired: new(Retired), Hasher: hasher,
+		Counted: func(string, clock.Replica) {},
+		Describe: func(now time.Time, name string) Node {
+			c.described++
+			n := c.nodes[name]
+			n.Peer = n.Peer && (n.Failed.IsZero() || now.Sub(n.Failed) < time.Minute)
+			return n
+		},
+	}
+	c.set("self", Node{Epoch: 1})
+	return c
+}
+
+func (c *crowd) set(name string, n Node) {
+	c.nodes[name] = n
+	c.Touch(name)
+}
+
+func second(s int) Moment { return Moment{Now: time.Unix(int64(s), 0), Since: clock.Timestamp(s - 60)} }
+
+// change changes something of a node at random.
+func (c *crowd) change(rng *rand.Rand, name string, now int) {
+	n, life, version := c.nodes[name], id(name, uint64(1+rng.Intn(2))), clock.Version(rng.Intn(3))
+	switch rng.Intn(7) {
+	case 0:
+		n = Node{}
+	case 1:
+		n.Peer, n.Confirms, n.Epoch, n.Failed = true, true, life.Epoch, time.Time{}
+	case 2:
+		n.Failed = second(now).Now
+	case 3:
+		n.Replicas = []Replica{{ID: life, Version: version, Head: 2, Empty: rng.Intn(2) == 0}}
+	case 4:
+		c.Reports.Take(hasher, &message.Report{Member: life, Head: version, HLC: clock.Timestamp(now), Safe: clock.Timestamp(rng.Intn(now)), Waits: version == 0})
+	case 5:
+		c.Retired.Take(hasher, message.Retirement{Node: name, Gone: 1})
+	case 6:
+		n.Agreed = &Agreement{Changes: uint64(version)}
+	}
+	c.set(name, n)
+}
+
+// Whatever changes, and whichever way the clocks go, a view has what a pass over all nodes finds.
+func TestCensusAgainstObvious(t *testing.T) {
+	for _, size := range []int{3, 40, 700} {
+		c, rng, now := newCrowd(), rand.New(rand.NewSource(int64(size))), 10_000
+		for step := range 300 {
+			for range rng.Intn(2 + size/20) {
+				c.change(rng, fmt.Sprint(rng.Intn(size)), now)
+			}
+			now += rng.Intn(50) - 20
+			v := c.Look(second(now))
+			var want tally
+			var idle []string
+			for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
+				s := c.standing(name)
+				one := c.tallyOf(&s, hasher)
+				if want.add(&one); len(v.IdleOf(name)) > 0 {
+					idle = append(idle, name)
+				}
+			}
+			if *v.tally != want || !slices.Equal(v.With(Idle), idle) {
+				t.Fatalf("%d nodes, step %d: %+v, idle %v\nwant %+v, %v", size, step, *v.tally, v.With(Idle), want, idle)
+			}
+			if err := c.Check(hasher, maps.Keys(c.nodes)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// Among 10,000 members a look counts only what has changed, and the last report makes a time stable. Those
+// that are gone leave nothing behind.
+func TestCensusFollowsChanges(t *testing.T) {
+	const size = 10_000
+	c := newCrowd()
+	for i := range size {
+		c.set(fmt.Sprint(i), Node{Peer: true, Epoch: 1})
+	}
+	v := c.Look(second(100))
+	for i := range size {
+		if got := v.Stable(100); got != 0 {
+			t.Fatalf("stable up to %d after %d reports", got, i)
+		}
+		c.Reports.Take(hasher, &message.Report{Member: id(fmt.Sprint(i), 1), HLC: 90, Safe: clock.Timestamp(80 - count(i == 4711)), View: v.Hash})
+		c.Touch(fmt.Sprint(i))
+		c.described = 0
+		if v = c.Look(second(100)); c.described > width {
+			t.Fatalf("%d nodes were counted after one report, want %d at most", c.described, width)
+		}
+	}
+	if got := v.Stable(100); got != 79 {
+		t.Errorf("stable up to %d, want 79: %q", got, c.Obstacles(hasher))
+	}
+	for i := range size {
+		c.Reports.Leave(fmt.Sprint(i), 100)
+		c.set(fmt.Sprint(i), Node{})
+	}
+	c.Look(second(100))
+	left := 0
+	if c.walk(&c.root, 0, func(*standing) { left++ }); left != 1 {
+		t.Errorf("%d nodes are left, want this one", left)
+	}
+}
+
+// Check sees a node that has changed or come without a Touch.
+func TestCensusCheckSees(t *testing.T) {
+	for _, name := range []string{"known", "new"} {
+		c := newCrowd()
+		c.set("known", Node{Peer: true, Epoch: 1})
+		c.Look(second(100))
+		c.nodes[name] = Node{Peer: true, Epoch: 2}
+		if c.Check(hasher, maps.Keys(c.nodes)) == nil {
+			t.Errorf("a %s node has changed, and Check finds nothing", name)
+		}
+	}
+}

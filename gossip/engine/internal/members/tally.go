@@ -1,0 +1,189 @@
+package members
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// tally is all that a view needs to know of some nodes. Tallies add up; the zero value is that of no node.
+type tally struct {
+	others     int // members beside this node
+	complete   int // … that have reported, and of which all is here that they had written then
+	confirming int // … that count when writes are confirmed
+	known      int // nodes that ever wrote or are members, and are not gone
+	traits     Trait
+
+	members message.Hash  // of their names and epochs
+	outside message.Hash  // of the vector over replicas that are no member's
+	lacking clock.Replica // the first of those of which something is missing
+
+	reported clock.Timestamp         // of the earliest complete report
+	safe     clock.Timestamp         // the least that those say to be safe
+	views    common[[2]message.Hash] // their View and Outside
+	waits    clock.Timestamp         // of the latest report of another node which says that it waits
+	agreed   common[Agreement]       // by peers
+
+	// Time alone changes a tally, when a failure or a report becomes older than RemoveAfter. If a clock is set
+	// back, one may become younger again.
+	failures ages[int64] // nanoseconds since Census.origin
+	reports  ages[clock.Timestamp]
+}
+
+// Trait is something that holds for a node.
+type Trait uint8
+
+// The traits.
+const (
+	Idle      Trait = 1 << iota // one of its lives may vanish
+	Former                      // … which is not the present one of a member
+	Missing                     // more is known to exist of one of its lives than is here; a steady life does not count
+	Distant                     // it is a member with which this node does not gossip
+	Vouching                    // it is a peer that was clean when it last agreed
+	unsettled                   // it is a peer that has never agreed
+)
+
+// common is the value that several have in common.
+type common[T comparable] struct {
+	value T
+	some  bool // there is at least one
+	mixed bool // they differ
+}
+
+func only[T comparable](v T) common[T] { return common[T]{value: v, some: true} }
+
+func (c *common[T]) add(o common[T]) {
+	if !c.some {
+		*c = o
+	} else if o.some {
+		c.mixed = c.mixed || o.mixed || c.value != o.value
+	}
+}
+
+// is reports whether none of them has another value.
+func (c common[T]) is(v T) bool { return !c.some || !c.mixed && c.value == v }
+
+// ages are the two events that are nearest to a limit of age, on either side of it.
+type ages[T cmp.Ordered] struct {
+	young, old       T
+	hasYoung, hasOld bool
+}
+
+// ageOf returns the ages of one event. It is young if it came after the limit.
+func ageOf[T cmp.Ordered](event, limit T) ages[T] {
+	if event > limit {
+		return ages[T]{young: event, hasYoung: true}
+	}
+	return ages[T]{old: event, hasOld: true}
+}
+
+func (a *ages[T]) add(o ages[T]) {
+	if o.hasYoung && (!a.hasYoung || o.young < a.young) {
+		a.young, a.hasYoung = o.young, true
+	}
+	if o.hasOld && (!a.hasOld || o.old > a.old) {
+		a.old, a.hasOld = o.old, true
+	}
+}
+
+// hold reports whether all events are on the same side of another limit.
+func (a ages[T]) hold(limit T) bool {
+	return (!a.hasYoung || a.young > limit) && (!a.hasOld || a.old <= limit)
+}
+
+// add adds the tally of nodes that come later by name.
+func (t *tally) add(o *tally) {
+	if t.complete == 0 {
+		t.reported, t.safe = o.reported, o.safe
+	} else if o.complete > 0 {
+		t.reported, t.safe = min(t.reported, o.reported), min(t.safe, o.safe)
+	}
+	t.others += o.others
+	t.complete += o.complete
+	t.confirming += o.confirming
+	t.known += o.known
+	t.traits |= o.traits
+	t.members, t.outside = t.members.Plus(o.members), t.outside.Plus(o.outside)
+	t.lacking, t.waits = cmp.Or(t.lacking, o.lacking), max(t.waits, o.waits)
+	t.views.add(o.views)
+	t.agreed.add(o.agreed)
+	t.failures.add(o.failures)
+	t.reports.add(o.reports)
+}
+
+// note adds a trait, if it holds.
+func (t *tally) note(trait Trait, holds bool) {
+	if holds {
+		t.traits |= trait
+	}
+}
+
+// tallyOf returns the tally of one node.
+func (c *Census) tallyOf(s *standing, h *updates.Hasher) tally {
+	t := c.tallyOfLives(s, h)
+	if s.member {
+		t.known, t.others, t.members = 1, count(!s.self), h.Member(clock.Dot{Replica: s.life}, 0)
+	}
+	if r := s.report; r != nil && !s.behind {
+		t.complete, t.reported, t.safe, t.views = 1, r.HLC, r.Safe, only([2]message.Hash{r.View, r.Outside})
+	}
+	if s.slot != nil && s.slot.Waits && !s.self {
+		t.waits = s.slot.HLC
+	}
+	if s.Peer {
+		t.confirming = count(s.Confirms)
+		t.note(Vouching, s.Vouches)
+		if t.note(unsettled, s.Agreed == nil); s.Agreed != nil {
+			t.agreed = only(*s.Agreed)
+		}
+	}
+	if s.remote {
+		t.note(Distant, s.member)
+		t.reports = ageOf(s.slot.HLC, c.at.Since)
+	}
+	elsewhere := clock.Replica{Node: s.life.Node, Epoch: s.Elsewhere}
+	if !s.Failed.IsZero() { // it may live on behind a cut
+		elsewhere.Epoch = max(elsewhere.Epoch, s.Epoch, 1)
+		t.failures = ageOf(c.elapsed(s.Failed), c.failedSince)
+	}
+	if elsewhere.Epoch > 0 && !s.member && s.wrote == 0 && c.Retired.Stage(elsewhere) == Living {
+		t.known++
+	}
+	return t
+}
+
+// tallyOfLives returns what the replicas of a node add to its tally.
+func (c *Census) tallyOfLives(s *standing, h *updates.Hasher) (t tally) {
+	steady := s.steady(c.Retired)
+	for _, r := range s.Replicas {
+		idle := s.isIdle(r, c.Retired)
+		t.note(Idle, idle)
+		t.note(Missing, r.Head != r.Version && r.ID != steady)
+		if s.member && r.ID == s.life || r.Head == 0 && r.Version == 0 || r.Vanished {
+			continue
+		}
+		t.note(Former, idle)
+		if r.Version > 0 {
+			t.outside = t.outside.Plus(h.Member(clock.Dot{Replica: r.ID, Version: r.Version}, 0))
+		}
+		if r.lacks() {
+			t.lacking = cmp.Or(t.lacking, r.ID)
+		}
+		if !c.Retired.HasLeft(r.ID) {
+			t.known = 1
+		}
+	}
+	return t
+}
+
+func (c *Census) elapsed(t time.Time) int64 { return int64(t.Sub(c.origin)) }
+
+func count(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
