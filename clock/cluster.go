@@ -2,6 +2,7 @@ package clock
 
 import (
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -19,9 +20,9 @@ const Tolerance = time.Second
 // The zero value is a node that is alone: it goes by its own clock.
 type Cluster struct {
 	clocks map[string]seen
-	far    sides         // how many of them are not near the own one
-	shift  time.Duration // the cluster's time less the own clock's
-	begun  bool          // the node has a time that others may take over
+	offs   []time.Duration // how far each of them is off, ascending
+	shift  time.Duration   // the cluster's time less the own clock's
+	begun  bool            // the node has a time that others may take over
 	off    time.Duration
 	unsure bool
 
@@ -43,20 +44,32 @@ func (s seen) off() time.Duration {
 	return s.ahead
 }
 
-// sides counts clocks on either side of the own one.
-type sides struct{ behind, ahead int }
+// count adds a clock to offs. Most are equal: it goes behind those, so that they need not move.
+func (c *Cluster) count(s seen) { c.offs = slices.Insert(c.offs, c.above(s.off()), s.off()) }
 
-// near is how far a clock may be off and change nothing: two of them differ by no more than Tolerance.
-const near = Tolerance / 2
+// uncount takes a clock out of offs.
+func (c *Cluster) uncount(s seen) {
+	i := c.above(s.off())
+	c.offs = slices.Delete(c.offs, i-1, i)
+}
 
-// count adds a clock (sign +1) or takes it out (-1).
-func (c *sides) count(s seen, sign int) {
-	switch off := s.off(); {
-	case off > near:
-		c.ahead += sign
-	case off < -near:
-		c.behind += sign
+// above returns the first place in offs of a clock that is further ahead than d.
+func (c *Cluster) above(d time.Duration) int {
+	if n := len(c.offs); n == 0 || c.offs[n-1] <= d {
+		return n
 	}
+	return sort.Search(len(c.offs), func(i int) bool { return c.offs[i] > d })
+}
+
+// nth returns how far the nth of all clocks is ahead, from 0 on. The own one is among them: it is 0 ahead.
+func (c *Cluster) nth(n int) time.Duration {
+	switch {
+	case n < len(c.offs) && c.offs[n] < 0:
+		return c.offs[n]
+	case n > 0 && c.offs[n-1] > 0:
+		return c.offs[n-1]
+	}
+	return 0
 }
 
 // Reading is what a member's clock said, as seen from another member.
@@ -130,12 +143,13 @@ const jitter = Tolerance / 10
 
 // step goes on with the same time though the own clock was set by d. A node alone follows.
 func (c *Cluster) step(d time.Duration) {
-	c.far = sides{}
-	for name, s := range c.clocks { // order: each is for itself
+	c.offs = c.offs[:0]
+	for name, s := range c.clocks { // order: sorted below
 		s.ahead -= d
 		c.clocks[name] = s
-		c.far.count(s, +1)
+		c.offs = append(c.offs, s.off())
 	}
+	slices.Sort(c.offs)
 	c.shift -= d
 	c.settle(Reading{})
 }
@@ -161,9 +175,9 @@ func (c *Cluster) Hear(member string, r Reading, others int) {
 		c.clocks = map[string]seen{}
 	}
 	if known {
-		c.far.count(old, -1)
+		c.uncount(old)
 	}
-	c.far.count(now, +1)
+	c.count(now)
 	c.clocks[member] = now
 	r.Told = r.Told && (!c.begun || len(c.clocks) >= others) // more of them may tell who is right
 	c.settle(r)
@@ -172,25 +186,15 @@ func (c *Cluster) Hear(member string, r Reading, others int) {
 // Forget takes notice that a member is gone.
 func (c *Cluster) Forget(member string) {
 	if s, ok := c.clocks[member]; ok {
-		c.far.count(s, -1)
+		c.uncount(s)
 		delete(c.clocks, member)
 		c.settle(Reading{})
 	}
 }
 
-// settle finds the cluster's time anew, after a member has told its own. Nearly always the middle ones of all
-// clocks are near the own one: then that is right, and nobody need sort them.
+// settle finds the cluster's time anew, after a member has told its own.
 func (c *Cluster) settle(told Reading) {
-	if half := len(c.clocks) / 2; c.begun && c.far.behind <= half && c.far.ahead <= half {
-		c.shift, c.off, c.unsure = 0, 0, false
-		return
-	}
-	all := make([]time.Duration, 1, 1+len(c.clocks)) // the own clock is 0 ahead
-	for _, s := range c.clocks {                     // order: sorted below
-		all = append(all, s.off())
-	}
-	slices.Sort(all)
-	low, high := all[(len(all)-1)/2], all[len(all)/2]
+	low, high := c.nth(len(c.offs)/2), c.nth((len(c.offs)+1)/2)
 	want := c.shift
 	switch {
 	case !told.Told:
@@ -201,7 +205,7 @@ func (c *Cluster) settle(told Reading) {
 		want = max(want, told.Time)
 	}
 	want = min(max(want, low), high)
-	if len(all) > 2 && low == high {
+	if len(c.offs) > 1 && low == high {
 		c.begun = true
 	}
 	switch {

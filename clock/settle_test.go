@@ -2,15 +2,15 @@ package clock
 
 import (
 	"fmt"
-	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 )
 
-// Where the middle clocks are near the own one, nobody sorts them: what comes of that is the same.
-func TestSettleWithoutSorting(t *testing.T) {
+// The clocks are kept in the order that sorting all of them gives.
+func TestClocksStaySorted(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		var c Cluster
@@ -34,21 +34,17 @@ func TestSettleWithoutSorting(t *testing.T) {
 					Told: rapid.Bool().Draw(t, "told"), Firm: rapid.Bool().Draw(t, "firm"),
 				}, 6)
 			}
-			told := Reading{Time: duration("then"), Told: rapid.Bool().Draw(t, "tells")}
-			fast, slow := c, c
-			slow.far = sides{math.MaxInt, math.MaxInt}
-			fast.settle(told)
-			slow.settle(told)
-			if fast.shift != slow.shift || fast.off != slow.off || fast.unsure != slow.unsure || fast.begun != slow.begun {
-				t.Fatalf("the time is %v ahead (off %v, unsure %t), sorted %v (off %v, unsure %t)",
-					fast.shift, fast.off, fast.unsure, slow.shift, slow.off, slow.unsure)
+			want := []time.Duration{0} // the own one
+			for _, s := range c.clocks {
+				want = append(want, s.off())
 			}
-			var far sides
-			for _, s := range c.clocks { // order: they are counted
-				far.count(s, +1)
+			slices.Sort(want)
+			var got []time.Duration
+			for n := range len(c.offs) + 1 {
+				got = append(got, c.nth(n))
 			}
-			if c.far != far {
-				t.Fatalf("counted %+v, want %+v", c.far, far)
+			if !slices.Equal(got, want) {
+				t.Fatalf("the clocks are %v ahead, want %v", got, want)
 			}
 		}
 	})
