@@ -25,8 +25,9 @@ type host struct {
 
 	// Guarded by Node.mu.
 	detached bool
-	conflict string   // of model types, if one was logged
-	tx       model.Tx // of the write under way
+	told     []func(node string) // of changes of standings
+	conflict string              // of model types, if one was logged
+	tx       model.Tx            // of the write under way
 }
 
 // RLock implements model.Host.

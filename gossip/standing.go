@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var _ model.MemberHost = (*host)(nil)
+var _ model.StandingHost = (*host)(nil)
 
 // standings is what membership said last of every other node that it named, for models
 // that ask. It changes under Node.order and Node.mu.
@@ -41,6 +41,9 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 	return model.Removed
 }
 
+// OnStanding implements model.StandingHost.
+func (h *host) OnStanding(changed func(node string)) { h.told = append(h.told, changed) }
+
 // First implements model.MemberHost.
 func (h *host) First() bool {
 	for name, s := range h.node.standings.of { // order: any is enough
@@ -66,6 +69,13 @@ func (n *Node) setStandings(moved []peerMove) {
 	}
 	if len(n.standings.of) > maxStandings {
 		maps.DeleteFunc(n.standings.of, func(_ string, s model.Standing) bool { return s == model.Removed })
+	}
+	for _, h := range n.spaces {
+		for _, changed := range h.told {
+			for _, m := range moved {
+				changed(m.name)
+			}
+		}
 	}
 	for _, m := range moved {
 		n.watches.noteMember(m.name)

@@ -206,13 +206,14 @@
 //
 // So may the host. A handle checks for these interfaces in Bind:
 //
-//	interface   what the host tells or does         who needs it
-//	SelfHost    which replica it writes as          Counter, Log, Presence, List, Text
-//	VersionHost which version comes next            List, Text; Counter: what it adds for a while
-//	StableHost  what all members have               Set, Register: their updates get smaller
-//	MemberHost  which nodes are there               Presence, Log, List, Text
-//	SeedHost    a number that nobody can guess      Map: no choice of keys makes it slow
-//	DraftHost   takes a draft without a function    writes that do not depend on the state
+//	interface     what the host tells or does         who needs it
+//	SelfHost      which replica it writes as          Counter, Log, Presence, List, Text
+//	VersionHost   which version comes next            List, Text; Counter: what it adds for a while
+//	StableHost    what all members have               Set, Register: their updates get smaller
+//	MemberHost    which nodes are there               Presence, Log, List, Text
+//	StandingHost  who has come or gone                Presence: it need not look at all nodes
+//	SeedHost      a number that nobody can guess      Map: no choice of keys makes it slow
+//	DraftHost     takes a draft without a function    writes that do not depend on the state
 //
 // Some updates must supersede exactly what their writer had seen, whatever the clocks say. Such an
 // update carries a version vector of its key in Update.Context. The vector is made of the dots of the

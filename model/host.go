@@ -81,6 +81,15 @@ type MemberHost interface {
 	First() bool
 }
 
+// StandingHost is a [MemberHost] that tells its model whose standing changes. With one, [Presence] need not
+// go through all nodes to find those that are gone. Its Standing may be called in Apply, too.
+type StandingHost interface {
+	MemberHost
+	// OnStanding is called by Bind. From then on the host calls changed whenever a node has become Present, or
+	// is not any more. It does that under the lock that it holds for Apply. changed may call Standing.
+	OnStanding(changed func(node string))
+}
+
 // Standing is what membership says of a node.
 type Standing uint8
 

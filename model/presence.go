@@ -43,9 +43,10 @@ type Presence[V any] struct {
 	self    SelfHost
 	members MemberHost // nil: everybody is present
 	codec   Codec[V]
-	nodes   table[*Update] // the retained update about each node
-	own     *Update        // the value that this life set last; nil if none, or deleted
-	last    [1]*Update     // backs the last Effect's Superseded
+	nodes   table[*Update]  // the retained update about each node
+	away    map[string]bool // nodes that have a value and are not present; nil: the host does not tell who is
+	own     *Update         // the value that this life set last; nil if none, or deleted
+	last    [1]*Update      // backs the last Effect's Superseded
 }
 
 // Set gives this node a value, here at once and on all other nodes in time. It returns
@@ -172,7 +173,7 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 		return due
 	}
 	var gone []string
-	for name, u := range m.nodes.all() { // order: sorted below
+	for name, u := range m.candidates {
 		if isLive(u) && name != self.Node && m.members.Standing(name, u.Time) == Removed {
 			gone = append(gone, name)
 		}
@@ -182,6 +183,31 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 		put(withdrawal(m.nodes.get(name)))
 	}
 	return due
+}
+
+// candidates iterates over the nodes that may be gone for good, and their updates, in no order.
+func (m *Presence[V]) candidates(yield func(string, *Update) bool) {
+	if m.away == nil {
+		m.nodes.all()(yield)
+		return
+	}
+	for name := range m.away { // order: the caller sorts them
+		if !yield(name, m.nodes.get(name)) {
+			return
+		}
+	}
+}
+
+// noteAway notes whether a node has a value and is not present, after either has changed.
+func (m *Presence[V]) noteAway(node string) {
+	if m.away == nil {
+		return
+	}
+	if isLive(m.nodes.get(node)) && m.shown(node) == nil {
+		m.away[strings.Clone(node)] = true // the name may alias an update
+	} else {
+		delete(m.away, node)
+	}
 }
 
 // Type implements [Typed].
@@ -201,6 +227,7 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 		m.nodes.remove(name) // the key may alias the old update
 	}
 	m.nodes.set(name, u)
+	m.noteAway(name)
 	if self := m.writer(); self == u.Replica && self.Node == name {
 		if m.own = u; u.IsTombstone() {
 			m.own = nil
@@ -217,6 +244,7 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		m.nodes.remove(nodeOf(u))
+		m.noteAway(nodeOf(u))
 	}
 }
 
@@ -243,6 +271,10 @@ func (m *Presence[V]) Bind(h Host) error {
 		return err
 	}
 	m.host, m.self, m.codec = h, self, codec
+	if s, ok := h.(StandingHost); ok {
+		m.away = map[string]bool{}
+		s.OnStanding(m.noteAway)
+	}
 	return nil
 }
 

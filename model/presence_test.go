@@ -222,3 +222,45 @@ func TestPresenceWatch(t *testing.T) {
 		t.Errorf("got\n%q\nwant\n%q", got, want)
 	}
 }
+
+// tellingHost tells its model whose standing changes, and counts how often it is asked.
+type tellingHost struct {
+	*memberHost
+	changed func(string)
+	asked   int
+}
+
+func (h *tellingHost) OnStanding(changed func(string)) { h.changed = changed }
+
+func (h *tellingHost) Standing(node string, _ clock.Timestamp) model.Standing {
+	h.asked++
+	return h.standing[node]
+}
+
+// With a host that tells who comes and goes, Tend looks only at who is away: whether that was so when its value
+// came, or since.
+func TestPresenceTendsWhoIsAway(t *testing.T) {
+	var m model.Presence[string]
+	h := &tellingHost{memberHost: attachMember(new(model.Map[int]))}
+	h.model, h.first, h.standing["1"] = &m, true, model.Absent
+	if err := m.Bind(h); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 1000 {
+		m.Apply(of(fmt.Sprint(i), 1, 1, "v"))
+	}
+	h.standing["1"] = model.Removed // by time alone
+	h.standing["2"], h.standing["3"] = model.Removed, model.Absent
+	h.changed("2")
+	h.changed("3")
+	h.asked = 0
+	if err := m.Tend(t.Context()); err != nil || h.asked > 10 {
+		t.Fatalf("Tend returns %v, and has asked %d times about 3 nodes that are away", err, h.asked)
+	}
+	clear(h.standing)
+	for node, want := range map[string]bool{"0": true, "1": false, "2": false, "3": true} {
+		if _, ok := m.Get(node); ok != want {
+			t.Errorf("node %s has a value: %t, want %t", node, ok, want)
+		}
+	}
+}
