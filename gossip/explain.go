@@ -156,8 +156,8 @@ func ago(d time.Duration) string {
 	return d.String() + " ago"
 }
 
-// list joins names as a sentence does.
-func list(names []string) string {
+// listed joins names as a sentence does.
+func listed(names []string) string {
 	if len(names) < 2 {
 		return strings.Join(names, "")
 	}

@@ -84,7 +84,7 @@ func (c *inquest) verdict() Explanation {
 	}
 	e.Text += c.wrongClock()
 	if len(c.silent) > 0 {
-		e.Text += fmt.Sprintf("; %s did not answer, last heard %s: what is only there is not considered", list(c.silent), ago(time.Since(c.heard)))
+		e.Text += fmt.Sprintf("; %s did not answer, last heard %s: what is only there is not considered", listed(c.silent), ago(time.Since(c.heard)))
 	}
 	return e
 }

@@ -96,122 +96,9 @@ func memberEvents(seen map[string]Member, members []Member) []MemberEvent {
 	return events
 }
 
-// roster turns what a transport says of members into what the engine wants to
-// know: who failed is removed after some time, who left or is forgotten at
-// once.
-type roster struct {
-	removeAfter time.Duration
-	peers       map[string]*rosterPeer
-}
-
-type rosterPeer struct {
-	format uint8 // as the engine knows it
-	state  engine.PeerState
-	failed time.Time // when it was first seen as failed; zero: it is not
-}
-
-// peerStates names the engine's peer states in logs.
-var peerStates = map[engine.PeerState]string{
-	engine.PeerAlive: "alive", engine.PeerFailed: "failed", engine.PeerRemoved: "removed",
-}
-
-// peerMove is a peer's new state.
-type peerMove struct {
-	name  string
-	state engine.PeerState
-}
-
-// update takes the newest list of members and returns which peers moved, by name.
-func (r *roster) update(now time.Time, members []transport.Member) []peerMove {
-	var moved []peerMove
-	listed := make(map[string]bool, len(members))
-	for _, m := range members {
-		if m.Self {
-			continue
-		}
-		listed[m.Name] = true
-		p := r.peers[m.Name]
-		if p == nil {
-			p = &rosterPeer{state: engine.PeerRemoved}
-			r.peers[m.Name] = p
-		}
-		if state := p.observe(now, m.State, r.removeAfter); state != p.state {
-			p.state = state
-			moved = append(moved, peerMove{m.Name, state})
-		}
-	}
-	for name, p := range r.peers {
-		if listed[name] {
-			continue
-		}
-		delete(r.peers, name)
-		if p.state != engine.PeerRemoved {
-			moved = append(moved, peerMove{name, engine.PeerRemoved})
-		}
-	}
-	slices.SortFunc(moved, func(a, b peerMove) int { return strings.Compare(a.name, b.name) })
-	return moved
-}
-
-// formats returns the living members whose formats the engine does not know yet, and notes them.
-func (r *roster) formats(members []transport.Member) (all []transport.Member) {
-	for _, m := range members {
-		p := r.peers[m.Name]
-		switch {
-		case p == nil:
-		case p.state != engine.PeerAlive:
-			p.format = 0 // the engine forgets it
-		case p.format != m.Format:
-			p.format = m.Format
-			all = append(all, m)
-		}
-	}
-	return all
-}
-
-// alive returns how many peers are alive, for all that is known.
-func (r *roster) alive() int {
-	n := 0
-	for _, p := range r.peers {
-		if p.state == engine.PeerAlive {
-			n++
-		}
-	}
-	return n
-}
-
-// next returns when update has something to do though the list stays the same.
-func (r *roster) next() (next time.Time, ok bool) {
-	for _, p := range r.peers {
-		if p.state != engine.PeerFailed {
-			continue
-		}
-		if due := p.failed.Add(r.removeAfter); !ok || due.Before(next) {
-			next, ok = due, true
-		}
-	}
-	return next, ok
-}
-
-func (p *rosterPeer) observe(now time.Time, s transport.State, removeAfter time.Duration) engine.PeerState {
-	if s != transport.Failed {
-		p.failed = time.Time{}
-	} else if p.failed.IsZero() {
-		p.failed = now
-	}
-	switch {
-	case s == transport.Alive || s == transport.Suspect:
-		return engine.PeerAlive
-	case s == transport.Failed && now.Sub(p.failed) < removeAfter:
-		return engine.PeerFailed
-	default:
-		return engine.PeerRemoved
-	}
-}
-
 const (
-	// settling is how long a change of membership waits for others, for each member: to go through all
-	// of them takes about a tenth of that. Many changes come at once when many nodes start.
+	// settling is how long a change of membership waits for others, for each member. Many changes come at once
+	// when many nodes start: links are chosen once for all of them.
 	settling = 200 * time.Microsecond
 	// settlingMost is how long it waits at most.
 	settlingMost = 50 * time.Millisecond
@@ -220,10 +107,11 @@ const (
 // membership tells the engine who is there.
 func (n *Node) membership() {
 	r := roster{removeAfter: n.cfg.RemoveAfter, peers: map[string]*rosterPeer{}}
+	changes := changesOf(n.transport)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		members, changed := n.transport.Members()
+		members, changed := changes()
 		now := time.Now()
 		moved := r.update(now, members)
 		formats := r.formats(members)
@@ -237,9 +125,9 @@ func (n *Node) membership() {
 			for _, m := range formats {
 				n.engine.SetFormat(m.Name, engine.Format(m.Format))
 			}
-			n.meet(now, r.alive())
+			n.meet(now, r.alive)
 			n.setStandings(moved)
-			n.throttle.setPeers(now, r.alive())
+			n.throttle.setPeers(now, r.alive)
 			n.waits.look(now, n.engine, nil)
 			neighbours = n.streams.without(n.engine.Neighbours())
 			return engine.Output{}, nil
@@ -260,7 +148,7 @@ func (n *Node) membership() {
 		case <-changed:
 		case <-timer.C:
 		}
-		timer.Reset(time.Until(now.Add(min(time.Duration(len(members))*settling, settlingMost))))
+		timer.Reset(time.Until(now.Add(min(time.Duration(len(r.peers)+1)*settling, settlingMost))))
 		select {
 		case <-n.done:
 			return

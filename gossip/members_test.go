@@ -35,6 +35,7 @@ func parseMembers(s string) []transport.Member {
 
 func TestRosterTimeline(t *testing.T) {
 	start := time.Unix(1000, 0)
+	var last listing
 	r := roster{removeAfter: 10 * time.Second, peers: map[string]*rosterPeer{}}
 	for _, e := range []struct {
 		at      int // seconds
@@ -60,7 +61,7 @@ func TestRosterTimeline(t *testing.T) {
 		{60, "c- me*", "[{c removed}]", 0},
 	} {
 		var moves []string
-		for _, m := range r.update(start.Add(time.Duration(e.at)*time.Second), parseMembers(e.members)) {
+		for _, m := range r.update(start.Add(time.Duration(e.at)*time.Second), last.changes(parseMembers(e.members))) {
 			moves = append(moves, fmt.Sprintf("{%s %s}", m.name, peerStates[m.state]))
 		}
 		got := ""
@@ -77,6 +78,7 @@ func TestRosterTimeline(t *testing.T) {
 // The engine is told what a member reads when that is new: also of one that has come back, for it
 // forgets who is gone.
 func TestRosterFormats(t *testing.T) {
+	var last listing
 	r := roster{removeAfter: 10 * time.Second, peers: map[string]*rosterPeer{}}
 	for i, e := range []struct {
 		members string
@@ -95,6 +97,7 @@ func TestRosterFormats(t *testing.T) {
 		for j := range members {
 			members[j].Format = e.format
 		}
+		members = last.changes(members)
 		r.update(time.Unix(int64(i), 0), members)
 		var got []string
 		for _, m := range r.formats(members) {

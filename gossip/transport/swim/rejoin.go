@@ -3,7 +3,6 @@ package swim
 import (
 	"context"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -99,8 +98,8 @@ func (t *Transport) rejoin() {
 // that may know of more.
 func (t *Transport) redial(young bool) {
 	failed := shuffled(t.roster.failed())
-	present := t.roster.present()
-	if len(present) == 0 {
+	present, _ := t.roster.counts()
+	if present == 0 {
 		var wg sync.WaitGroup
 		wg.Go(func() { t.dialAll(failed[:min(len(failed), redials)], nil) })
 		t.seek(nil)
@@ -109,25 +108,25 @@ func (t *Transport) redial(young bool) {
 	}
 	t.noteCompany()
 	if t.unlisted.Load() {
-		t.dialAll(shuffled(present)[:min(len(present), redials)], nil)
+		t.dialAll(some(t.roster.present(), redials), nil)
 	}
-	there := make(map[netip.AddrPort]bool, len(present))
-	for _, c := range present {
-		there[c.addr] = true
-	}
-	informed, missing := present, failed
+	var informed []contact
+	missing := failed
 	for _, c := range t.seedContacts() {
 		switch {
-		case !there[c.addr]:
+		case !t.roster.isPresent(c.addr):
 			missing = append(missing, c)
-		case rand.IntN(len(present)) < seedAnswers:
+		case rand.IntN(present) < seedAnswers:
 			informed = []contact{c}
 		}
 	}
-	missing = slices.DeleteFunc(missing, func(c contact) bool { return there[c.addr] })
-	targets := shuffled(missing)[:min(len(missing), redials)]
+	missing = slices.DeleteFunc(missing, func(c contact) bool { return t.roster.isPresent(c.addr) })
+	targets := some(missing, redials)
 	if young {
-		targets = append(targets, informed[rand.IntN(len(informed))])
+		if informed == nil {
+			informed = t.roster.present()
+		}
+		targets = append(targets, some(informed, 1)...)
 	}
 	t.dialAll(targets, nil)
 }
@@ -178,6 +177,9 @@ func (t *Transport) dial(addr string) error {
 func jitter(d time.Duration) time.Duration {
 	return d/2 + time.Duration(rand.Int64N(int64(d)+1))
 }
+
+// some returns at most n contacts, at random.
+func some(a []contact, n int) []contact { return shuffled(a)[:min(len(a), n)] }
 
 func shuffled(a []contact) []contact {
 	rand.Shuffle(len(a), func(i, j int) { a[i], a[j] = a[j], a[i] })

@@ -3,6 +3,7 @@ package swim
 import (
 	"container/list"
 	"errors"
+	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -29,14 +30,17 @@ type roster struct {
 	removeAfter time.Duration
 	suspectFor  func(nodes int) time.Duration // the longest that memberlist suspects a node
 
-	mu      sync.Mutex
-	self    transport.Member
-	peers   map[string]*peer
-	count   [transport.Left + 1]int // of those, by state
-	gone    list.List               // of those, *peer: who failed or left, the first one in front
-	list    []transport.Member      // sorted; nil: to be made
-	changed chan struct{}           // closed at the next change
-	closed  bool
+	mu       sync.Mutex
+	self     transport.Member
+	peers    map[string]*peer
+	count    [transport.Left + 1]int  // of those, by state
+	gone     list.List                // of those, *peer: who failed or left, the first one in front
+	suspects list.List                // … and who is suspected
+	at       map[netip.AddrPort]int32 // how many at each address are alive or suspect
+	moved    map[string]bool          // who has changed since changes was called; nil: it never was
+	list     []transport.Member       // sorted; nil: to be made
+	changed  chan struct{}            // closed at the next change
+	closed   bool
 }
 
 // peer is another node.
@@ -46,7 +50,7 @@ type peer struct {
 	text  string // addr
 	state transport.State
 	since time.Time     // when it got that state
-	gone  *list.Element // in roster.gone; nil: it is there
+	place *list.Element // in roster.gone or roster.suspects; nil: it is alive
 }
 
 func newRoster(cfg Config, self transport.Member) *roster {
@@ -61,6 +65,7 @@ func newRoster(cfg Config, self transport.Member) *roster {
 		},
 		self:    self,
 		peers:   map[string]*peer{},
+		at:      map[netip.AddrPort]int32{},
 		changed: make(chan struct{}),
 	}
 }
@@ -92,39 +97,62 @@ func (r *roster) join(n *memberlist.Node) {
 		}
 		p = &peer{}
 		r.peers[n.Name] = p
-		r.count[p.state]++
+	} else {
+		r.leave(p)
 	}
-	r.enter(p, transport.Alive)
 	ip, _ := netip.AddrFromSlice(n.Addr)
 	if addr := netip.AddrPortFrom(ip.Unmap(), n.Port); addr != p.addr {
 		p.addr, p.text = addr, addr.String()
 	}
 	p.node = *n
-	r.touch()
+	r.enter(p, transport.Alive)
 }
 
 // forget drops a member that failed or left.
 func (r *roster) forget(p *peer) {
 	r.leave(p)
 	delete(r.peers, p.node.Name)
+	r.note(p)
 }
 
-// enter gives a member a state in place of the one that it has.
-func (r *roster) enter(p *peer, s transport.State) {
+// move gives a member a state in place of the one that it has.
+func (r *roster) move(p *peer, s transport.State) {
 	r.leave(p)
+	r.enter(p, s)
+}
+
+// enter adds a member to those of a state.
+func (r *roster) enter(p *peer, s transport.State) {
 	p.state, p.since = s, time.Now()
 	r.count[s]++
-	if s >= transport.Failed {
-		p.gone = r.gone.PushBack(p)
+	if s <= transport.Suspect {
+		r.at[p.addr]++
 	}
+	if s != transport.Alive {
+		p.place = r.queue(s).PushBack(p)
+	}
+	r.note(p)
+}
+
+// queue returns the list of the members in a state other than Alive.
+func (r *roster) queue(s transport.State) *list.List {
+	if s == transport.Suspect {
+		return &r.suspects
+	}
+	return &r.gone
 }
 
 // leave takes a member out of those of its state.
 func (r *roster) leave(p *peer) {
 	r.count[p.state]--
-	if p.gone != nil {
-		r.gone.Remove(p.gone)
-		p.gone = nil
+	if p.state <= transport.Suspect {
+		if r.at[p.addr]--; r.at[p.addr] == 0 {
+			delete(r.at, p.addr)
+		}
+	}
+	if p.place != nil {
+		r.queue(p.state).Remove(p.place)
+		p.place = nil
 	}
 }
 
@@ -133,8 +161,7 @@ func (r *roster) set(name string, s transport.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p := r.peers[name]; p != nil && p.state != s {
-		r.enter(p, s)
-		r.touch()
+		r.move(p, s)
 	}
 }
 
@@ -146,8 +173,7 @@ func (r *roster) swap(name string, from, to transport.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p := r.peers[name]; p != nil && p.state == from {
-		r.enter(p, to)
-		r.touch()
+		r.move(p, to)
 	}
 }
 
@@ -158,17 +184,10 @@ func (r *roster) sweep(now time.Time) {
 	defer r.mu.Unlock()
 	for e := r.gone.Front(); e != nil && now.Sub(e.Value.(*peer).since) >= r.removeAfter; e = r.gone.Front() {
 		r.forget(e.Value.(*peer))
-		r.touch()
-	}
-	if r.count[transport.Suspect] == 0 {
-		return
 	}
 	longest := r.suspectFor(len(r.peers) + 1)
-	for _, p := range r.peers {
-		if p.state == transport.Suspect && now.Sub(p.since) > longest {
-			r.enter(p, transport.Alive)
-			r.touch()
-		}
+	for e := r.suspects.Front(); e != nil && now.Sub(e.Value.(*peer).since) > longest; e = r.suspects.Front() {
+		r.move(e.Value.(*peer), transport.Alive)
 	}
 }
 
@@ -182,12 +201,36 @@ func (r *roster) members() ([]transport.Member, <-chan struct{}) {
 	if r.list == nil {
 		r.list = make([]transport.Member, 0, len(r.peers)+1)
 		r.list = append(r.list, r.self)
-		for name, p := range r.peers {
-			r.list = append(r.list, transport.Member{Name: name, Addr: p.text, State: p.state, Format: formatOf(p.node.Meta)})
+		for _, p := range r.peers {
+			r.list = append(r.list, p.member())
 		}
 		slices.SortFunc(r.list, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	}
 	return slices.Clone(r.list), r.changed
+}
+
+// changes returns the other members that have changed since its last call, at first all, and the channel that the
+// next change closes.
+func (r *roster) changes() (all []transport.Member, next <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	names := maps.Keys(r.moved)
+	if r.moved == nil {
+		names = maps.Keys(r.peers)
+	}
+	for _, name := range slices.Sorted(names) {
+		if p := r.peers[name]; p != nil && !r.closed {
+			all = append(all, p.member())
+		} else {
+			all = append(all, transport.Member{Name: name, State: transport.Left})
+		}
+	}
+	r.moved = map[string]bool{}
+	return all, r.changed
+}
+
+func (p *peer) member() transport.Member {
+	return transport.Member{Name: p.node.Name, Addr: p.text, State: p.state, Format: formatOf(p.node.Meta)}
 }
 
 // find returns a copy of a peer that a message can be sent to.
@@ -225,12 +268,7 @@ func (r *roster) packetKey(name string) []byte {
 func (r *roster) isPresent(a netip.AddrPort) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, p := range r.peers {
-		if p.addr == a && p.state <= transport.Suspect {
-			return true
-		}
-	}
-	return false
+	return r.at[a] > 0
 }
 
 // counts returns how many members are alive or suspect, and how many have failed.
@@ -246,26 +284,28 @@ func (r *roster) isAlone() bool {
 	return present == 0
 }
 
-// present returns where the members are that are alive or suspect, failed where those were
-// that failed.
-func (r *roster) present() []contact {
-	return r.where(func(s transport.State) bool { return s <= transport.Suspect })
-}
-
-func (r *roster) failed() []contact {
-	return r.where(func(s transport.State) bool { return s == transport.Failed })
-}
-
-func (r *roster) where(ok func(transport.State) bool) []contact {
+// present returns where the members are that are alive or suspect.
+func (r *roster) present() (all []contact) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var list []contact
 	for _, p := range r.peers {
-		if ok(p.state) {
-			list = append(list, contact{p.addr, processOf(p.node.Meta)})
+		if p.state <= transport.Suspect {
+			all = append(all, contact{p.addr, processOf(p.node.Meta)})
 		}
 	}
-	return list
+	return all
+}
+
+// failed returns where the members were that have failed.
+func (r *roster) failed() (all []contact) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for e := r.gone.Front(); e != nil; e = e.Next() {
+		if p := e.Value.(*peer); p.state == transport.Failed {
+			all = append(all, contact{p.addr, processOf(p.node.Meta)})
+		}
+	}
+	return all
 }
 
 // close empties the list for good and wakes all who wait.
@@ -273,6 +313,17 @@ func (r *roster) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed = true
+	for _, p := range r.peers {
+		r.note(p)
+	}
+	r.touch()
+}
+
+// note announces that a member has changed. r.mu is held.
+func (r *roster) note(p *peer) {
+	if r.moved != nil {
+		r.moved[p.node.Name] = true
+	}
 	r.touch()
 }
 
