@@ -63,7 +63,8 @@ type awaitCall struct {
 // awaited is what one life of a node has written.
 type awaited struct {
 	written
-	life clock.Replica // zero: this node has not heard of it yet
+	life   clock.Replica // zero: this node has not heard of it yet
+	sought uint64        // Engine.Named when it was last searched for
 }
 
 // look reports whether the call can return. Only with all it searches for the lives of nodes of which this
@@ -72,7 +73,8 @@ type awaited struct {
 func (s *awaitCall) look(e *engine.Engine, all bool) (over bool) {
 	for ; len(s.left) > 0; s.left = s.left[1:] {
 		a := &s.left[0]
-		if a.life == (clock.Replica{}) && all {
+		if a.life == (clock.Replica{}) && all && a.sought != e.Named() {
+			a.sought = e.Named()
 			a.life, _ = e.FindLife(a.epoch, func(name string) bool { return string(hashOfNode(s.cluster, name)) == a.node })
 		}
 		if a.life == (clock.Replica{}) {

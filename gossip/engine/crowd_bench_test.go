@@ -2,48 +2,189 @@ package engine_test
 
 import (
 	"fmt"
+	"math/rand"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// BenchmarkCrowd measures what a node does in clusters of 100 and 10,000: a round, a write, and a member that
-// comes and goes. None of it takes longer in the larger one. No member has written anything: what digests
-// cost is another matter.
+// BenchmarkCrowd measures what a node does in clusters of 1,000 and 10,000 in which all have written. None of
+// it may grow with the cluster: .ci/growth counts the statements of each case.
 func BenchmarkCrowd(b *testing.B) {
-	for _, n := range []int{100, 10_000} {
-		now := time.UnixMilli(1_700_000_000_000)
-		e := newBare(b, "node-05000", wire.New("bench"))
-		for i := range n {
-			e.SetPeer(now, fmt.Sprintf("node-%05d", i*10_000/n+1), engine.PeerAlive)
-		}
-		for _, peer := range e.Neighbours() {
-			e.SetLink(now, peer, true)
-		}
-		run := func(what string, f func(i int)) {
-			b.Run(fmt.Sprintf("%s/%d", what, n), func(b *testing.B) {
+	for _, tt := range crowdCases {
+		for _, n := range []int{1000, 10_000} {
+			b.Run(fmt.Sprintf("%s/%d", tt.name, n), func(b *testing.B) {
+				c := newCrowd(b, n)
+				if tt.before != nil {
+					tt.before(c)
+				}
 				b.ReportAllocs()
-				for i := 0; b.Loop(); i++ {
-					f(i)
+				for b.Loop() {
+					tt.each(c)
+				}
+				if tt.reached != nil && !tt.reached(c.node) {
+					b.Fatalf("the node has not done what the case is about: %+v", c.node.Stats())
 				}
 			})
 		}
-		run("round", func(int) {
-			now = e.Next()
-			e.Tick(now)
-		})
-		run("write", func(i int) {
-			d := model.Draft{Key: []byte("k"), Value: fmt.Append(nil, i)}
-			if _, err := e.Write(now, "map", []model.Draft{d}); err != nil {
-				b.Fatal(err)
-			}
-		})
-		run("member", func(i int) {
-			e.SetPeer(now, "node-comes", engine.PeerState(i%2)*engine.PeerRemoved)
-			e.Neighbours()
-		})
+	}
+}
+
+var crowdCases = []struct {
+	name         string
+	before, each func(*crowd)
+	reached      func(*engine.Engine) bool
+}{
+	{name: "rest", each: (*crowd).round},
+	{name: "write", each: func(c *crowd) { c.write(model.Draft{Value: []byte("v")}) }},
+	{name: "difference", each: func(c *crowd) { c.news(c.any(), c.now, c.twin); c.round() }},
+	{name: "open-hole", each: func(c *crowd) { c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
+		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
+	{name: "dirty", before: func(c *crowd) { c.node.Raise(c.now, clock.Dot{Replica: c.others[0], Version: 1 << 40}) },
+		each: func(c *crowd) {
+			c.write(model.Draft{Value: []byte("v")})
+			c.carry(c.node.Meet(c.now, c.others[1].Node).Send)
+		},
+		reached: func(e *engine.Engine) bool { return !e.Clean() }},
+	{name: "early-update", before: func(c *crowd) { c.news(c.any(), c.now.Add(1e4*time.Hour), c.node) }, each: (*crowd).round,
+		reached: func(e *engine.Engine) bool { return e.Stats().Held > 0 }},
+	{name: "first-sync", before: func(c *crowd) { c.node.Await(c.now) },
+		each: func(c *crowd) { c.news(c.any(), c.now, c.twin); c.round(); c.node.Synced(c.now) }},
+	{name: "confirm", each: (*crowd).confirm},
+	{name: "delete-waits", before: (*crowd).delete, each: (*crowd).round,
+		reached: func(e *engine.Engine) bool { _, why := e.Stable(); return len(why) > 900 }},
+	{name: "reports", before: (*crowd).allReport, each: func(c *crowd) { c.delete(); c.report(c.any(), c.node); c.round() },
+		reached: func(e *engine.Engine) bool { return e.StableTime() > 0 }},
+	{name: "member", before: (*crowd).delete, each: func(c *crowd) {
+		name := c.any().Node
+		for _, s := range []engine.PeerState{engine.PeerFailed, engine.PeerRemoved, engine.PeerAlive} {
+			c.node.SetPeer(c.now, name, s)
+			c.node.Neighbours()
+		}
+		c.node.SetFormat(name, engine.FormatProofs)
+		c.round()
+	}},
+}
+
+// crowd is a node of a large cluster, and a twin that answers for whomever the node turns to.
+type crowd struct {
+	b          *testing.B
+	now        time.Time
+	rng        *rand.Rand
+	node, twin *engine.Engine
+	others     []clock.Replica
+	versions   map[clock.Replica]clock.Version
+}
+
+func newCrowd(b *testing.B, n int) *crowd {
+	c := &crowd{b: b, now: time.UnixMilli(1_700_000_000_000), rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
+	c.node, c.twin = c.start("node", false), c.start("twin", true)
+	for i := range n - 1 {
+		id := clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: 1}
+		c.others = append(c.others, id)
+		c.node.SetPeer(c.now, id.Node, engine.PeerAlive)
+		c.news(id, c.now, c.node, c.twin)
+	}
+	c.now = c.now.Add(time.Minute)
+	for range 50 {
+		c.round()
+	}
+	return c
+}
+
+func (c *crowd) start(name string, silent bool) *engine.Engine {
+	e, err := engine.New(c.now, engine.Config{
+		Self: clock.Replica{Node: name, Epoch: 1}, Cluster: "bench", Codec: wire.New("bench"), Rand: rand.New(rand.NewSource(1)),
+		Collect: true, Silent: silent,
+	})
+	m := &model.Map[[]byte]{}
+	c.must(err)
+	c.must(m.Bind(noHost{}))
+	c.must(e.Attach("map", m))
+	return e
+}
+
+func (c *crowd) must(err error) {
+	if err != nil {
+		c.b.Fatal(err)
+	}
+}
+
+func (c *crowd) any() clock.Replica { return c.others[c.rng.Intn(len(c.others))] }
+
+// tell gives engines a message of one of the others.
+func (c *crowd) tell(m engine.Message, to ...*engine.Engine) {
+	m.Format, m.To, m.HLC = engine.FormatProofs, 1, max(m.HLC, clock.TimestampOf(c.now))
+	for _, e := range to {
+		_, err := e.Step(c.now, &m)
+		c.must(err)
+	}
+}
+
+// news lets one of the others write at a time, and engines hear of it.
+func (c *crowd) news(of clock.Replica, at time.Time, to ...*engine.Engine) clock.Dot {
+	c.versions[of]++
+	dot := clock.Dot{Replica: of, Version: c.versions[of]}
+	u := &model.Update{Dot: dot, Space: "map", Key: fmt.Append(nil, dot), Value: []byte("v"), Time: clock.TimestampOf(at)}
+	b := engine.Batch{Replica: of, From: dot.Version - 1, Through: dot.Version, Updates: []*model.Update{u}}
+	c.tell(engine.Message{Kind: engine.Live, From: of, Exchange: 1, HLC: u.Time, Batches: []engine.Batch{b}}, to...)
+	return dot
+}
+
+func (c *crowd) write(d model.Draft) {
+	d.Key = []byte("k")
+	_, err := c.node.Write(c.now, "map", []model.Draft{d})
+	c.must(err)
+}
+
+func (c *crowd) delete() { c.write(model.Draft{Kind: model.Tombstone}) }
+
+func (c *crowd) report(of clock.Replica, to ...*engine.Engine) {
+	c.tell(engine.Message{Kind: engine.Fin, From: c.others[0], Reports: []engine.Report{c.node.Report(c.now, of)}}, to...)
+}
+
+func (c *crowd) allReport() {
+	for _, id := range c.others {
+		c.report(id, c.node, c.twin)
+	}
+	c.now = c.now.Add(time.Second)
+}
+
+// confirm writes, and lets two others confirm that.
+func (c *crowd) confirm() {
+	c.write(model.Draft{Value: []byte("v")})
+	q, out := c.node.Inquire(c.now, 3)
+	for i, env := range out.Send[:2] {
+		c.tell(engine.Message{Kind: engine.Receipt, From: clock.Replica{Node: env.To, Epoch: 1}, Digest: env.Message.Digest}, c.node)
+		if got := c.node.IsConfirmed(c.now, q); got != (i == 1) {
+			c.b.Fatalf("confirmed after %d answers: %t", i+1, got)
+		}
+	}
+	c.node.EndInquiries()
+}
+
+// round lets a second or more pass, until the node begins a round, and carries all of that.
+func (c *crowd) round() {
+	if c.now = c.now.Add(time.Second); c.node.Next().After(c.now) {
+		c.now = c.node.Next()
+	}
+	c.carry(c.node.Tick(c.now).Send)
+}
+
+// carry takes messages of the node to the twin, and its answers back.
+func (c *crowd) carry(all []engine.Envelope) {
+	for _, env := range all {
+		answers, err := c.twin.Step(c.now, env.Message)
+		c.must(err)
+		for _, a := range answers.Send {
+			a.Message.From.Node = env.To
+			out, err := c.node.Step(c.now, a.Message)
+			c.must(err)
+			c.carry(out.Send)
+		}
 	}
 }

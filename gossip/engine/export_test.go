@@ -141,3 +141,15 @@ func (e *Engine) Window(peer string) int { return e.links.To(peer).Size() }
 func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
 	e.resync = resync{stage: waiting, vector: at, dead: dots}
 }
+
+// Raise raises the horizon of a replica, as an open hole does.
+func (e *Engine) Raise(now time.Time, d clock.Dot) {
+	e.dirtySince = now
+	e.raise(e.lookup(d.Replica), d.Version)
+}
+
+// Report returns a report of a member that has this node's view, and knows everything up to now.
+func (e *Engine) Report(now time.Time, of clock.Replica) Report {
+	v, at := e.takeView(now), e.Now(now)
+	return Report{Member: of, HLC: at, Safe: at, View: v.Hash, Outside: v.Outside, Waits: true}
+}

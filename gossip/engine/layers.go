@@ -30,6 +30,7 @@ type history struct {
 	order    replicaList                // all replicas
 	remains  replicaList                // those that have vanished, and are not forgotten yet
 	lagging  replicaList                // those that are behind their horizon, and some that were
+	named    uint64                     // grows with each replica, peer and retirement that is new
 	last     *replica                   // of the latest lookup
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
 	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
@@ -164,7 +165,7 @@ type confirming struct {
 
 // Engine is the pure core of a node: the protocol, on top of all layers. It is not safe for
 // concurrent use, except that any number of goroutines may read (Self, Clean, Vector,
-// LastVersion, Stable, StableTime, Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, and the models)
+// LastVersion, Stable, StableTime, Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, Named, and the models)
 // while none calls anything else. What a model lets be read meanwhile is its own affair.
 type Engine struct {
 	confirming

@@ -58,7 +58,7 @@ func (e *store) HasSeen(d clock.Dot) (seen, void bool) {
 }
 
 // FindLife returns the life that a node began at an epoch, if this node has heard of the other one. isNode
-// reports whether a name is that node's.
+// reports whether a name is that node's. It goes through all nodes.
 func (e *peering) FindLife(epoch uint64, isNode func(name string) bool) (clock.Replica, bool) {
 	for _, r := range e.order {
 		if r.id.Epoch == epoch && isNode(r.id.Node) {
@@ -77,6 +77,10 @@ func (e *peering) FindLife(epoch uint64, isNode func(name string) bool) (clock.R
 	}
 	return clock.Replica{}, false
 }
+
+// Named returns a number above 0 that grows when this node hears of other nodes or lives. While it stays the same,
+// FindLife finds nothing that it has not found before.
+func (e *membership) Named() uint64 { return e.named }
 
 // inquiryMost is the largest number of replicas in an inquiry.
 const inquiryMost = 16

@@ -1,0 +1,90 @@
+// Package growth shows that the work of an engine does not grow with its cluster. It counts statements and
+// allocated bytes, which do not depend on the machine or its load.
+package growth
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A case runs twice, so that what it takes to set it up cancels out.
+const few, many = 100, 300
+
+// added is how many more nodes the large cluster has.
+const added = 9000
+
+// In each case of BenchmarkCrowd, a node more costs less than one statement and one byte. That leaves room for
+// the depth of trees, and none for a pass over all nodes.
+func TestGrowth(t *testing.T) {
+	binary := filepath.Join(t.TempDir(), "engine.test")
+	run(t, "go", "test", "-C", "../..", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model", "./gossip/engine")
+	listed := run(t, binary, "-test.run=^$", "-test.bench=^BenchmarkCrowd$/./^1000$", "-test.benchtime=5x")
+	cases := regexp.MustCompile(`BenchmarkCrowd/([^/]+)/`).FindAllStringSubmatch(listed, -1)
+	if len(cases) == 0 {
+		t.Fatalf("no cases in\n%s", listed)
+	}
+	for _, c := range cases {
+		t.Run(c[1], func(t *testing.T) {
+			t.Parallel()
+			small, large := measure(t, binary, c[1], 1000), measure(t, binary, c[1], 10_000)
+			t.Logf("1,000 nodes: %.0f statements, %.0f bytes; 10,000: %.0f, %.0f", small.statements, small.bytes, large.statements, large.bytes)
+			if small.statements <= 0 || large.statements-small.statements >= added || large.bytes-small.bytes >= added {
+				blocks := slices.SortedFunc(maps.Keys(large.blocks), func(a, b string) int {
+					return cmp.Compare(large.blocks[b]-small.blocks[b], large.blocks[a]-small.blocks[a])
+				})
+				t.Errorf("the work grows with the cluster, most of all in\n%s", strings.Join(blocks[:5], "\n"))
+			}
+		})
+	}
+}
+
+// work is what one turn of a case takes.
+type work struct {
+	statements, bytes float64
+	blocks            map[string]float64 // statements, by their place in the code
+}
+
+func measure(t *testing.T, binary, name string, nodes int) work {
+	w, profile := work{blocks: map[string]float64{}}, filepath.Join(t.TempDir(), "profile")
+	for turns, sign := range map[int]float64{few: -1, many: +1} {
+		weight := sign / (many - few)
+		out := run(t, binary, "-test.run=^$", fmt.Sprintf("-test.bench=^BenchmarkCrowd$/^%s$/^%d$", name, nodes),
+			fmt.Sprintf("-test.benchtime=%dx", turns), "-test.coverprofile="+profile)
+		var bytes float64
+		if _, err := fmt.Sscan(regexp.MustCompile(`\d+ B/op`).FindString(out), &bytes); err != nil {
+			t.Fatalf("no bytes in\n%s", out)
+		}
+		w.bytes += weight * bytes * float64(turns)
+		counts, err := os.ReadFile(profile)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range slices.Collect(strings.Lines(string(counts)))[1:] { // the first has the mode
+			var block string
+			var statements, count float64
+			if _, err := fmt.Sscan(line, &block, &statements, &count); err != nil {
+				t.Fatalf("%q: %v", line, err)
+			}
+			w.blocks[block] += weight * statements * count
+			w.statements += weight * statements * count
+		}
+	}
+	return w
+}
+
+func run(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s %q: %v\n%s", name, args, err, out)
+	}
+	return string(out)
+}
