@@ -44,6 +44,7 @@ func TestImpossible(t *testing.T) {
 		{"idle", "-n", "0"}, {"idle", "-rate", "1"}, {"idle", "-duration", "1ms"},
 		{"scale", "more"}, {"scale", "-nodes", ""}, {"scale", "-nodes", "2"}, {"scale", "-nodes", "10,"}, {"scale", "-nodes", "10,000"}, {"scale", "-nodes", "1e3"},
 		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "501"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
+		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(t.Context(), args, &stdout, &stderr)

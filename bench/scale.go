@@ -15,8 +15,10 @@ import (
 
 const scaleHelp = `scale measures what a node of a large cluster costs. In simulated clusters two nodes that know
 all others have exchanges: when there is nothing new, and when one of the two lacks a write of each
-of 1, 10 and 100 others. Each begins with cold caches, as on a node at rest. Then real nodes start
-on loopback sockets, all at once.
+of 1, 10, 100 and a tenth of the others. Each begins with cold caches, as on a node at rest. Then the
+whole cluster runs: at rest, with one writer, and while a tenth of the nodes write. Last, real nodes
+start on loopback sockets, all at once, and do the same. Everything is measured with sketches, and
+with whole version vectors.
 
 usage: bench scale [flags]
 
@@ -24,11 +26,12 @@ usage: bench scale [flags]
 
 // scaleOptions are the command line, checked.
 type scaleOptions struct {
-	sizes  []int // of simulated clusters
-	real   int   // nodes of the real cluster; 0: there is none
-	json   bool
-	trades time.Duration // how long exchanges of one kind are measured, at least
-	rest   time.Duration // how long the real cluster comes to rest, and then is measured
+	sizes   []int // of simulated clusters
+	real    int   // nodes of the real cluster; 0: there is none
+	digests []digest
+	json    bool
+	trades  time.Duration // how long exchanges of one kind are measured, at least
+	rest    time.Duration // how long the real cluster comes to rest, and then is measured
 }
 
 const (
@@ -42,7 +45,8 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
 	sizes := fs.String("nodes", "100,1000", "how many `nodes` simulated clusters have, separated by commas")
 	fs.IntVar(&o.real, "real", 50, "how many real `nodes` there are; 0: none")
-	fs.DurationVar(&o.rest, "rest", 10*time.Second, "how long the real nodes are left alone, and after that are measured at rest")
+	fs.DurationVar(&o.rest, "rest", 10*time.Second, "how long the real nodes are left alone, and after that are measured under each load")
+	digests := fs.String("digests", "sketch,vector", "`what` nodes tell each other of what they know: sketch, vector, or both with a comma between")
 	quick := fs.Bool("quick", false, "a small version, of seconds: short measurements, -nodes 10,100, -real 8 and -rest 500ms unless they are given")
 	fs.BoolVar(&o.json, "json", false, "one JSON object per result instead of tables")
 	if err := parse(fs, args, scaleHelp, stdout); err != nil {
@@ -69,6 +73,12 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 		}
 		o.sizes = append(o.sizes, n)
 	}
+	for name := range strings.SplitSeq(*digests, ",") {
+		if d := digest(name); d != sketched && d != wholeVector {
+			return o, usagef("scale: -digests: %q, want sketch or vector, or both with a comma between", name)
+		}
+		o.digests = append(o.digests, digest(name))
+	}
 	if o.real != 0 && (o.real < leastReal || o.real > mostReal) {
 		return o, usagef("scale: -real: %d, want %d to %d, or 0", o.real, leastReal, mostReal)
 	}
@@ -83,41 +93,61 @@ func runScale(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	if err != nil {
 		return err
 	}
-	lines := json.NewEncoder(stdout)
-	t := text{title: "an exchange between two nodes of a simulated cluster", head: tradeHead}
-	for _, n := range o.sizes {
-		fmt.Fprintf(stderr, "scale: %d simulated nodes\n", n)
-		results, err := simulate(ctx, n, o.trades)
-		if err != nil {
-			return err
-		}
-		for _, r := range results {
-			t.add(r.row()...)
-			if o.json {
-				err = errors.Join(err, lines.Encode(r))
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if !o.json {
-		t.write(stdout)
-	}
-	if o.real == 0 {
-		return nil
-	}
-	fmt.Fprintf(stderr, "scale: %d real nodes\n", o.real)
-	r, err := crowd(ctx, o.real, o.rest)
-	if err != nil {
+	if err := o.runSimulated(ctx, stdout, stderr); err != nil || o.real == 0 {
 		return err
 	}
-	if o.json {
-		return lines.Encode(r)
+	var crowds []crowdResult
+	var loads []loadResult
+	for _, by := range o.digests {
+		fmt.Fprintf(stderr, "scale: %d real nodes, %s\n", o.real, by)
+		r, err := crowd(ctx, o.real, by, o.rest)
+		if err != nil {
+			return err
+		}
+		crowds, loads = append(crowds, r), append(loads, r.loads...)
 	}
-	t = text{title: "a cluster of real nodes in one process", head: crowdHead}
-	t.add(r.row()...)
-	t.write(stdout)
+	return errors.Join(
+		writeRows(stdout, o.json, text{title: "a cluster of real nodes in one process", head: crowdHead}, crowds),
+		writeRows(stdout, o.json, text{title: "one of these real nodes, while some write once a second", head: loadHead}, loads),
+	)
+}
+
+// runSimulated measures the simulated clusters.
+func (o scaleOptions) runSimulated(ctx context.Context, stdout, stderr io.Writer) error {
+	var trades []tradeResult
+	var loads []loadResult
+	for _, n := range o.sizes {
+		for _, by := range o.digests {
+			fmt.Fprintf(stderr, "scale: %d simulated nodes, %s\n", n, by)
+			t, err := simulate(ctx, n, by, o.trades)
+			if err != nil {
+				return err
+			}
+			l, err := simulateLoads(ctx, n, by, n > mostWhole)
+			if err != nil {
+				return err
+			}
+			trades, loads = append(trades, t...), append(loads, l...)
+		}
+	}
+	return errors.Join(
+		writeRows(stdout, o.json, text{title: "an exchange between two nodes of a simulated cluster", head: tradeHead}, trades),
+		writeRows(stdout, o.json, text{title: "a node of a whole simulated cluster, while some write once a second", head: loadHead}, loads),
+	)
+}
+
+// writeRows writes results as a table, or each as a line of JSON.
+func writeRows[R interface{ row() []string }](w io.Writer, asJSON bool, t text, results []R) error {
+	for _, r := range results {
+		if !asJSON {
+			t.add(r.row()...)
+		} else if err := json.NewEncoder(w).Encode(r); err != nil {
+			return err
+		}
+	}
+	if !asJSON {
+		t.write(w)
+	}
 	return nil
 }
 

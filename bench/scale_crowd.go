@@ -7,12 +7,15 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
 // crowdResult is what a cluster showed whose nodes all started at once.
 type crowdResult struct {
 	Case   string `json:"case"` // "real"
 	Nodes  int    `json:"nodes"`
+	Digest digest `json:"digest"`
 	Known  number `json:"known_s"` // from the first start until each node knows all others
 	Links  [3]int `json:"links"`   // of a node: fewest, median, most
 	P50    number `json:"p50_ms"`  // from a write until all nodes show it
@@ -20,15 +23,17 @@ type crowdResult struct {
 	Memory number `json:"memory_bytes_per_node"` // objects in use and stacks, at rest
 	CPU    number `json:"cpu_per_node"`          // seconds per second, at rest
 	Bytes  number `json:"bytes_per_s_per_node"`  // sent on sockets, at rest
+
+	loads []loadResult
 }
 
 var crowdHead = []string{
-	"nodes", "all know all (s)", "links: fewest", "median", "most", "a write everywhere: p50 (ms)", "longest",
+	"nodes", "digest", "all know all (s)", "links: fewest", "median", "most", "a write everywhere: p50 (ms)", "longest",
 	"at rest: MB/node", "CPU % of a core/node", "bytes/s/node",
 }
 
 func (r crowdResult) row() []string {
-	row := []string{fixed(float64(r.Nodes), 0), fixed(float64(r.Known), 2)}
+	row := []string{fixed(float64(r.Nodes), 0), string(r.Digest), fixed(float64(r.Known), 2)}
 	for _, links := range r.Links {
 		row = append(row, fixed(float64(links), 0))
 	}
@@ -40,10 +45,10 @@ func (r crowdResult) row() []string {
 const crowdWrites = 20
 
 // crowd starts real nodes, lets each of them write, and measures them: at rest, and then at work.
-func crowd(ctx context.Context, nodes int, d time.Duration) (r crowdResult, err error) {
-	r = crowdResult{Case: "real", Nodes: nodes}
+func crowd(ctx context.Context, nodes int, by digest, d time.Duration) (r crowdResult, err error) {
+	r = crowdResult{Case: "real", Nodes: nodes, Digest: by}
 	before, begin := liveBytes(), time.Now()
-	f, err := gather(ctx, nodes)
+	f, err := gather(ctx, nodes, by)
 	defer func() { err = errors.Join(err, f.close()) }()
 	if err != nil {
 		return r, err
@@ -58,13 +63,15 @@ func crowd(ctx context.Context, nodes int, d time.Duration) (r crowdResult, err 
 	if err := rest(ctx, d); err != nil {
 		return r, err
 	}
-	cpu, sent, at := cpuSeconds(), f.traffic().wire, time.Now()
-	if err := rest(ctx, d); err != nil {
-		return r, err
+	for _, writers := range loadsOf(nodes) {
+		l, err := f.load(ctx, writers, d)
+		if err != nil {
+			return r, err
+		}
+		l.Digest, l.Memory = by, number((liveBytes()-before)/float64(nodes))
+		r.loads = append(r.loads, l)
 	}
-	total := time.Since(at).Seconds() * float64(nodes)
-	r.CPU, r.Bytes = number((cpuSeconds()-cpu)/total), number(float64(f.traffic().wire-sent)/total)
-	r.Memory = number((liveBytes() - before) / float64(nodes))
+	r.CPU, r.Bytes, r.Memory = r.loads[0].CPU, r.loads[0].Bytes, r.loads[0].Memory
 	times, err := f.spread(ctx, crowdWrites, d/100)
 	if err != nil {
 		return r, err
@@ -79,12 +86,37 @@ func crowd(ctx context.Context, nodes int, d time.Duration) (r crowdResult, err 
 	return r, nil
 }
 
+// load measures the cluster for a while, in which so many nodes write once a second. It does not time the
+// writes: to look for them would take more processor time than they do.
+func (f fleet) load(ctx context.Context, writers int, d time.Duration) (loadResult, error) {
+	r := loadResult{Case: "real load", Nodes: len(f), Writers: writers, P50: none, Max: none}
+	keys := f[0].size()
+	cpu, sent, begin := cpuSeconds(), f.traffic(), time.Now()
+	for at, node := range turns(writers, len(f), d) {
+		if err := rest(ctx, at-time.Since(begin)); err != nil {
+			return r, err
+		}
+		if err := f[node].put(ctx, fmt.Sprint(keys), make([]byte, 100)); err != nil {
+			return r, err
+		}
+		keys++
+	}
+	if err := rest(ctx, d-time.Since(begin)); err != nil {
+		return r, err
+	}
+	err := f.all(ctx, "have all writes", func(c competitor) bool { return c.size() == keys })
+	r.spent(time.Since(begin), cpuSeconds()-cpu, sent, f.traffic())
+	return r, err
+}
+
 // gather starts nodes: the first one, and then all others at once, which join it.
-func gather(ctx context.Context, nodes int) (fleet, error) {
+func gather(ctx context.Context, nodes int, by digest) (fleet, error) {
 	f, errs := make(fleet, nodes), make([]error, nodes)
 	start := func(i int, join ...string) {
 		if f[i], errs[i] = (network{}).open(ctx, fmt.Sprintf("node-%03d", i), join); errs[i] == nil {
-			errs[i] = f[i].begin(ctx)
+			o := f[i].(*scuttlebuttNode)
+			o.adjust = func(c *gossip.Config) { c.Transport, c.WholeVectors = o.tr.Transport, by == wholeVector }
+			errs[i] = o.begin(ctx)
 		}
 	}
 	start(0)

@@ -21,6 +21,7 @@ import (
 // pair is two nodes of a simulated cluster that know all the others, and what each has written. Every
 // other node has an engine, too, but knows only the second of the two, which hears of its writes.
 type pair struct {
+	digest        digest
 	now           time.Time
 	codec         *wire.Codec
 	rng           *rand.Rand
@@ -35,6 +36,7 @@ type pair struct {
 type tradeResult struct {
 	Case     string `json:"case"` // "exchange"
 	Nodes    int    `json:"nodes"`
+	Digest   digest `json:"digest"`
 	Differ   int    `json:"differ"` // writers of which one node lacks an update
 	Messages number `json:"messages"`
 	Updates  number `json:"updates"`
@@ -43,22 +45,24 @@ type tradeResult struct {
 	Heap     number `json:"heap_bytes_per_node"` // that a node needs for each other one, and a write of it
 }
 
-var tradeHead = []string{"nodes", "writers that differ", "messages", "updates", "bytes", "CPU (ms)", "heap/other node (bytes)"}
+var tradeHead = []string{"nodes", "digest", "writers that differ", "messages", "updates", "bytes", "CPU (ms)", "heap/other node (bytes)"}
 
 func (r tradeResult) row() []string {
 	return []string{
-		fixed(float64(r.Nodes), 0), fixed(float64(r.Differ), 0), fixed(float64(r.Messages), 0), fixed(float64(r.Updates), 0),
+		fixed(float64(r.Nodes), 0), string(r.Digest), fixed(float64(r.Differ), 0), fixed(float64(r.Messages), 0), fixed(float64(r.Updates), 0),
 		fixed(float64(r.Bytes), 0), fixed(1000*float64(r.CPU), 3), fixed(float64(r.Heap), 0),
 	}
 }
 
 // simulate measures exchanges in a cluster of so many nodes, each kind for a while.
-func simulate(ctx context.Context, nodes int, d time.Duration) (results []tradeResult, err error) {
-	p, err := newPair(ctx, nodes)
+func simulate(ctx context.Context, nodes int, by digest, d time.Duration) (results []tradeResult, err error) {
+	p, err := newPair(ctx, nodes, by)
 	if err != nil {
 		return nil, err
 	}
-	for _, differ := range []int{0, 1, 10, 100} {
+	differing := []int{0, 1, 10, 100, nodes / 10}
+	slices.Sort(differing)
+	for _, differ := range slices.Compact(differing) {
 		if differ > len(p.others) {
 			break
 		}
@@ -80,27 +84,18 @@ const (
 const leastExchanges = 5
 
 // newPair returns a cluster in which every node has written once, and nothing else is to be said.
-func newPair(ctx context.Context, nodes int) (*pair, error) {
+func newPair(ctx context.Context, nodes int, by digest) (*pair, error) {
 	p := &pair{
-		now: time.UnixMilli(1_750_000_000_000), codec: wire.New(cluster),
+		digest: by, now: time.UnixMilli(1_750_000_000_000), codec: wire.New(cluster),
 		rng: rand.New(rand.NewSource(1)), lives: map[string]clock.Replica{}, ballast: make([]byte, ballastSize),
 	}
 	all := make([]*engine.Engine, nodes)
 	for i := range all {
-		// One node starts each second.
-		self := clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: uint64(p.now.UnixMilli() - 1000*int64(nodes-i))}
-		p.lives[self.Node] = self
-		e, err := engine.New(p.now, engine.Config{
-			Self: self, Cluster: cluster, Codec: p.codec, Rand: rand.New(rand.NewSource(int64(i))),
-			Window: 1 << 20, Collect: true, Flow: unhurried{}, MaxPeers: nodes,
-		})
+		e, err := newEngine(p.now, i, nodes, by, 0)
 		if err != nil {
 			return nil, err
 		}
-		all[i] = e
-		if err := e.Attach(space, newSlots()); err != nil {
-			return nil, err
-		}
+		all[i], p.lives[e.Self().Node] = e, e.Self()
 	}
 	p.first, p.second, p.others = all[0], all[1], all[2:]
 	var news []*engine.Message
@@ -124,12 +119,32 @@ func newPair(ctx context.Context, nodes int) (*pair, error) {
 	if err := p.settle(ctx); err != nil {
 		return nil, err
 	}
+	if by == wholeVector { // what follows would take minutes, and is little beside the vectors
+		return p, nil
+	}
 	for range 5 * nodes { // it turns to nearly each other one, and compares clocks with it for the first time
 		if err := errors.Join(context.Cause(ctx), p.round(p.first, p.second, new(tradeResult))); err != nil {
 			return nil, err
 		}
 	}
 	return p, nil
+}
+
+// newEngine returns the i-th of so many simulated nodes, with a Config.Mesh. One of them has started each second.
+func newEngine(now time.Time, i, nodes int, by digest, mesh int) (*engine.Engine, error) {
+	cfg := engine.Config{
+		Self:    clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: uint64(now.UnixMilli() - 1000*int64(nodes-i))},
+		Cluster: cluster, Codec: wire.New(cluster), Rand: rand.New(rand.NewSource(int64(i))),
+		Window: 1 << 20, Collect: true, Flow: unhurried{}, MaxPeers: nodes, Mesh: mesh,
+	}
+	if by == wholeVector {
+		cfg.Sketches.From = -1
+	}
+	e, err := engine.New(now, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return e, e.Attach(space, newSlots())
 }
 
 // meet lets a node hear of all others, and what they have written, and write itself.
@@ -235,7 +250,7 @@ func (p *pair) settle(ctx context.Context) error {
 // trade measures exchanges for a while. Before each of them so many others have written, which only
 // the second node knows.
 func (p *pair) trade(ctx context.Context, differ int, d time.Duration) (tradeResult, error) {
-	r := tradeResult{Case: "exchange", Nodes: len(p.lives), Differ: differ, Heap: p.heap}
+	r := tradeResult{Case: "exchange", Nodes: len(p.lives), Digest: p.digest, Differ: differ, Heap: p.heap}
 	// Garbage is collected between exchanges: that goes through the engines of all nodes.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	exchanges, times := number(0), []float64(nil)

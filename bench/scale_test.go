@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"strings"
 	"testing"
 )
@@ -11,10 +12,10 @@ import (
 // nodes all come to know each other, and what each writes.
 func TestScale(t *testing.T) {
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"scale", "-quick", "-json"}, &out, &errs); code != 0 {
+	if code := run(t.Context(), []string{"scale", "-quick", "-json", "-nodes", "10,40"}, &out, &errs); code != 0 {
 		t.Fatalf("exit status %d: %s", code, &errs)
 	}
-	var seen []string
+	seen := map[string]int{}
 	for line := range strings.Lines(out.String()) {
 		var r struct {
 			tradeResult
@@ -24,7 +25,10 @@ func TestScale(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
 			t.Fatalf("%v: %s", err, line)
 		}
-		seen = append(seen, r.Case)
+		seen[r.Case]++
+		if r.Case == "exchange" && r.Nodes == 40 && r.Differ == 0 && (r.Bytes > 400) != (r.Digest == wholeVector) {
+			t.Errorf("want about 300 bytes with a sketch, and more with the vector: %s", line)
+		}
 		if r.Case == "exchange" && (r.Updates != number(r.Differ) || r.Messages < 2 || r.Bytes <= 100*r.Updates) {
 			t.Errorf("want %d updates of 100 bytes: %s", r.Differ, line)
 		}
@@ -32,8 +36,24 @@ func TestScale(t *testing.T) {
 			t.Errorf("want times of 8 nodes: %s", line)
 		}
 	}
-	if got, want := strings.Join(seen, " "), "exchange exchange exchange exchange exchange real"; got != want {
-		t.Errorf("results: %s, want %s", got, want)
+	if want := map[string]int{"exchange": 12, "simulated load": 10, "real": 2, "real load": 4}; !maps.Equal(seen, want) {
+		t.Errorf("results: %v, want %v", seen, want)
+	}
+}
+
+// In a whole simulated cluster each write comes everywhere within a few hops, and to each node about once.
+func TestScaleLoads(t *testing.T) {
+	for _, partial := range []bool{false, true} {
+		all, err := simulateLoads(t.Context(), 60, sketched, partial)
+		if err != nil || len(all) != 3 {
+			t.Fatalf("partial %t: %v, %v", partial, all, err)
+		}
+		if r := all[0]; r.Writers != 0 || r.Messages <= 0 || r.Bytes > 100 {
+			t.Errorf("at rest: %+v, want 100 bytes a second at most", r)
+		}
+		if r := all[2]; r.Writers != 6 || r.Messages < 6 || r.Messages > 18 || !(r.P50 >= 1 && r.Max <= 5) {
+			t.Errorf("6 writers: %+v, want 6 to 18 messages a second, and 1 to 5 ms", r)
+		}
 	}
 }
 
@@ -51,7 +71,7 @@ func TestScaleTables(t *testing.T) {
 
 // The few others of a small cluster write more than a link carries without receipts.
 func TestScaleWritersGoOn(t *testing.T) {
-	p, err := newPair(t.Context(), 3)
+	p, err := newPair(t.Context(), 3, sketched)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,8 +37,9 @@ type competitor interface {
 
 // traffic is what a member has sent so far, in bytes.
 type traffic struct {
-	wire    uint64 // on its sockets
-	payload uint64 // of the application, before the transport's overhead
+	wire     uint64 // on its sockets
+	payload  uint64 // of the application, before the transport's overhead
+	messages uint64 // how many that were; 0: nobody counts them
 }
 
 // systems are all that are compared, in the order in which they run.
@@ -126,6 +127,7 @@ func (f fleet) traffic() traffic {
 	for _, c := range f {
 		t := c.traffic()
 		sum.wire += t.wire
+		sum.messages += t.messages
 		sum.payload += t.payload
 	}
 	return sum

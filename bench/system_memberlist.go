@@ -147,8 +147,10 @@ func (l *memberlistNode) merge(key string, e entry) bool {
 	return true
 }
 
-func (l *memberlistNode) traffic() traffic { return traffic{l.net.sent.Load(), l.payload.Load()} }
-func (l *memberlistNode) close() error     { return l.list.Shutdown() }
+func (l *memberlistNode) traffic() traffic {
+	return traffic{wire: l.net.sent.Load(), payload: l.payload.Load()}
+}
+func (l *memberlistNode) close() error { return l.list.Shutdown() }
 
 // NodeMeta implements memberlist.Delegate.
 func (l *memberlistNode) NodeMeta(int) []byte { return nil }

@@ -27,7 +27,8 @@ type scuttlebuttNode struct {
 	table model.Map[[]byte]
 	worse *atomic.Bool // the network is a bad one from now on
 
-	signed bool // the node signs what it writes, and verifies what it gets
+	signed bool                 // the node signs what it writes, and verifies what it gets
+	adjust func(*gossip.Config) // changes what it begins with; nil: nothing
 }
 
 var _ competitor = (*scuttlebuttNode)(nil)
@@ -157,6 +158,9 @@ func (o *scuttlebuttNode) begin(ctx context.Context) error {
 	if o.signed {
 		cfg.Sign, cfg.Verify = signing.Key(signingKey(self)), verify
 	}
+	if o.adjust != nil {
+		o.adjust(&cfg)
+	}
 	node, err := gossip.Start(ctx, cfg)
 	if err != nil {
 		return err
@@ -182,8 +186,9 @@ func (o *scuttlebuttNode) size() int                     { return o.table.Len() 
 func (o *scuttlebuttNode) traffic() traffic {
 	c := o.tr.Counters()
 	return traffic{
-		wire:    c["udp_bytes_out"] + c["tcp_bytes_out"],
-		payload: c["datagram_bytes_out"] + c["stream_bytes_out"],
+		wire:     c["udp_bytes_out"] + c["tcp_bytes_out"],
+		payload:  c["datagram_bytes_out"] + c["stream_bytes_out"],
+		messages: c["datagrams_out"] + c["streams_out"],
 	}
 }
 

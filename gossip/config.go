@@ -81,8 +81,13 @@ type Config struct {
 	Window      int           // bytes of updates that may be under way to this node while it catches up, outside of Budget; default 1 MiB, at most 1 GiB
 	Flow        FlowControl   // how local writes are held back while gossip cannot keep up; default FlowQuota
 	RoundsOnly  bool          // no live updates, and catching up keeps to Budget: what is new waits for a round; default: it goes out at once
-	Order       engine.Order  // which updates go first when the budget is too small for all; default engine.Hybrid
-	MaxUpdate   int           // bytes of one encoded update that this node writes, key, value and overhead; default 1 MiB, at most 15 MiB
+
+	// WholeVectors makes this node begin each exchange with its whole version vector, as the paper does. That
+	// is for comparison: it takes about 20 bytes for each writer. By default a short sketch stands for a vector of
+	// 16 writers or more. Nodes need not agree on it.
+	WholeVectors bool
+	Order        engine.Order // which updates go first when the budget is too small for all; default engine.Hybrid
+	MaxUpdate    int          // bytes of one encoded update that this node writes, key, value and overhead; default 1 MiB, at most 15 MiB
 	// MaxDatagram is the size of the largest datagram, in bytes; default 1,200: with the
 	// cluster's name and encryption that fits into packets of 1,400. Nodes refuse datagrams
 	// that are larger than their own, and than 1,400: who wants larger ones sets all alike.
@@ -239,4 +244,12 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
+}
+
+// sketches returns when the engine is to make sketches.
+func (c Config) sketches() engine.Sketches {
+	if c.WholeVectors {
+		return engine.Sketches{From: -1}
+	}
+	return engine.Sketches{}
 }

@@ -265,7 +265,7 @@ func newNode(cfg Config, lines *logqueue.Queue) (*Node, error) {
 		Interval: cfg.Interval, MinInterval: cfg.MinInterval, MaxInterval: cfg.MaxInterval,
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
 		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: joinTimeout,
-		Persist: cfg.Dir != "", Silent: cfg.passing,
+		Persist: cfg.Dir != "", Silent: cfg.passing, Sketches: cfg.sketches(),
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: rightsOf(cfg),
 	})
 	if err != nil {

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"iter"
+	"slices"
+	"time"
+)
+
+// digest is how nodes tell each other what they know.
+type digest string
+
+const (
+	sketched    digest = "sketch"
+	wholeVector digest = "vector"
+)
+
+// loadResult is what a node of a whole cluster took, while some nodes wrote once a second.
+type loadResult struct {
+	Case     string `json:"case"` // "simulated load" or "real load"
+	Nodes    int    `json:"nodes"`
+	Digest   digest `json:"digest"`
+	Writers  int    `json:"writers"`
+	Partial  bool   `json:"partial"`                 // nodes know only their neighbours, and the writers
+	Messages number `json:"messages_per_s_per_node"` // sent, without those of membership
+	Bytes    number `json:"bytes_per_s_per_node"`
+	CPU      number `json:"cpu_per_node"` // seconds per second
+	Memory   number `json:"memory_bytes_per_node"`
+	P50      number `json:"p50_ms"` // from a write until all nodes show it
+	Max      number `json:"max_ms"`
+}
+
+var loadHead = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "longest"}
+
+func (r loadResult) row() []string {
+	knows := "all"
+	if r.Partial {
+		knows = "neighbours"
+	}
+	return []string{
+		fixed(float64(r.Nodes), 0), string(r.Digest), knows, fixed(float64(r.Writers), 0), fixed(float64(r.Messages), 1), fixed(float64(r.Bytes), 0),
+		fixed(100*float64(r.CPU), 4), fixed(float64(r.Memory)/1e6, 2), fixed(float64(r.P50), 1), fixed(float64(r.Max), 1),
+	}
+}
+
+// spent notes what all nodes together took in some time: seconds of processors, and what they sent.
+func (r *loadResult) spent(d time.Duration, cpu float64, before, after traffic) {
+	total := number(d.Seconds() * float64(r.Nodes))
+	r.CPU, r.Messages, r.Bytes = number(cpu)/total, number(after.messages-before.messages)/total, number(after.wire-before.wire)/total
+}
+
+// loadsOf returns how many of so many nodes write: none, one, a tenth.
+func loadsOf(nodes int) []int { return slices.Compact([]int{0, 1, max(1, nodes/10)}) }
+
+// turns iterates over the writes of some time: when each is made, and by which node. Each writer writes once a
+// second, and they take turns evenly.
+func turns(writers, nodes int, d time.Duration) iter.Seq2[time.Duration, int] {
+	return func(yield func(time.Duration, int) bool) {
+		for i := 0; writers > 0; i++ {
+			at := time.Duration(i) * time.Second / time.Duration(writers)
+			if at >= d || !yield(at, i%writers*nodes/writers) {
+				return
+			}
+		}
+	}
+}
