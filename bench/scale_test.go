@@ -81,3 +81,31 @@ func TestScaleWritersGoOn(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkEqualExchange compares the processor time of an exchange with nothing new in clusters of 100 and
+// 10,000, with cold caches. The two take turns: the speed of a machine varies by more than they differ.
+func BenchmarkEqualExchange(b *testing.B) {
+	var pairs [2]*pair
+	for i, nodes := range []int{100, 10_000} {
+		var err error
+		if pairs[i], err = newPair(b.Context(), nodes, sketched); err != nil {
+			b.Fatal(err)
+		}
+	}
+	var times [2][]float64
+	for b.Loop() {
+		for i, p := range pairs {
+			pairs[0].chill()
+			begin := cpuSeconds()
+			if err := p.round(p.first, p.second, new(tradeResult)); err != nil {
+				b.Fatal(err)
+			}
+			times[i] = append(times[i], cpuSeconds()-begin)
+		}
+	}
+	small, large := quantile(times[0], .5), quantile(times[1], .5)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(1e6*small, "µs/100-nodes")
+	b.ReportMetric(1e6*large, "µs/10000-nodes")
+	b.ReportMetric(large/small, "ratio")
+}

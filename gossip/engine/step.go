@@ -213,7 +213,10 @@ func (e *repairing) restart(p *peer) {
 // It ignores a clock that is too far ahead.
 func (e *identity) observePeer(now time.Time, p *peer, m *Message) {
 	p.heard = now
-	e.earlier.set(p, p.format < FormatClocks)
+	if earlier := p.format < FormatClocks; earlier != p.earlier {
+		p.earlier = earlier
+		e.earlier.set(p, earlier)
+	}
 	if e.isGuess(m) {
 		return
 	}
