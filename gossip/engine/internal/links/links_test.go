@@ -338,3 +338,25 @@ func BenchmarkBreak(b *testing.B) {
 		})
 	}
 }
+
+// A node further down the tree gets an update from an exchange now and then, and passes it up before it has come
+// from above. The link from above is not refused for that. One that is always late is.
+func TestOvertakenFromBelow(t *testing.T) {
+	t.Parallel()
+	ls, r := &Links[*known]{Sparse: true}, &known{writer: "x"}
+	ls.Set("above", true)
+	ls.Set("below", true)
+	for i := range 2 * missedMost {
+		ls.First(r, "above")
+		if ls.First(r, "below"); ls.Again(r, "above") {
+			t.Fatalf("time %d: the only link to the writer is refused", i)
+		}
+	}
+	ls.First(r, "above")
+	for range missedMost {
+		ls.First(r, "below")
+	}
+	if got := ls.Source(r); got != "below" {
+		t.Errorf("the source is %q, though another link was first %d times in a row", got, missedMost)
+	}
+}

@@ -7,13 +7,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// missedMost is how often in a row exchanges may be ahead of links.
+// missedMost is how often in a row exchanges may be ahead of links, or other links of the one over which a
+// replica comes.
 const missedMost = 3
 
 // route is how the updates of a replica come and go.
 type route struct {
-	peer   string // over the link to which they come first; "": not known
-	missed uint32 // exchanges in a row that have brought news first
+	peer      string // over the link to which they come first; "": not known
+	missed    uint16 // exchanges in a row that have brought news first
+	overtaken uint16 // times that other links have, since that one last did
 
 	at      uint32 // Links.changes when the signs were right
 	refused sign   // links whose far ends get them over others
@@ -85,7 +87,7 @@ func (ls *Links[R]) lead(r R, way *route, peer string) {
 	if l := ls.links[peer]; l != nil {
 		l.brings[r] = true
 	}
-	way.peer = peer
+	way.peer, way.overtaken = peer, 0
 }
 
 // Follow lets the updates of a new replica take the trees of others. A tree serves whoever writes: it is
@@ -108,12 +110,22 @@ func (ls *Links[R]) Follow(r R, others ...R) {
 	}
 }
 
-// First notes that a live message of a peer has brought news of a replica.
+// First notes that a live message of a peer has brought news of a replica. One such message does not make the
+// peer the source in place of another. It may be below this node in the tree, and have the news from an
+// exchange: then each of the two would wait for the other, and refuse everybody else. A peer that refuses the
+// replica from here is not below.
 func (ls *Links[R]) First(r R, peer string) {
 	way := ls.route(r)
 	way.missed = 0
-	if l := ls.links[peer]; ls.links[way.peer] == nil || !way.spare.has(l.sign) {
+	switch {
+	case way.peer == peer:
+		way.overtaken = 0
+	case ls.links[way.peer] == nil:
 		ls.lead(r, &way, peer)
+	case !way.spare.has(ls.links[peer].sign):
+		if way.overtaken++; way.overtaken >= missedMost || way.refused.has(ls.links[peer].sign) {
+			ls.lead(r, &way, peer)
+		}
 	}
 	ls.note(r, way)
 }
