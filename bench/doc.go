@@ -9,7 +9,7 @@
 //	go run ./bench store                 # acknowledged writes with the state on disk, beside bbolt: a minute
 //	go run ./bench confirm               # how long confirmed writes take, beside others: a minute
 //	go run ./bench idle                  # what 8 nodes cost at rest: minutes
-//	go run ./bench scale                 # what a node of a large cluster costs: a minute
+//	go run ./bench scale                 # what a node of a large cluster costs: five minutes
 //	go run ./bench limit                 # what this machine can do at best
 //	go run ./bench paper -h              # all flags
 //
@@ -214,9 +214,16 @@
 // These nodes have no links for live updates. CPU is that of both ends, with choosing a partner and
 // collecting garbage. Heap is what a node needs for another one and its write.
 //
+// Next the whole simulated cluster runs, with links over which a message takes 0.5 ms. It is measured for 8 s
+// each: at rest, with one writer, and while a tenth of the nodes write, each once a second. There is no
+// membership protocol. Above 2,000 nodes there is not memory enough for all to know all. Then each knows only its
+// neighbours and 20 writers at most, so the result shows how writes spread, not what a node needs.
+//
 // Then comes a cluster of real nodes in one process, without encryption. The first one starts, and then
 // all others at once, which join it. Each writes once. After a time of rest, -rest, another one as long is
-// measured: CPU and bytes as in the other tables, membership included. Memory is that of objects in use and
+// measured: CPU and bytes as in the other tables, membership included. So are one
+// writer and a tenth of the nodes. The time at rest still has lists of members, which nodes exchange after a start.
+// Memory is that of objects in use and
 // of stacks. Last, 20 writes are timed, one after the other, each from when it is handed over until all
 // nodes show it. All nodes share the processors: with more than about 300 on two cores they may not find
 // each other within a minute, and the command ends with an error.

@@ -62,7 +62,7 @@
 //	linking     fresh updates, over links           link, live, feed, prune, streamed, guest, follow
 //	repairing   what exchanges cannot mend          resync, cleaning, repair, union, giveup
 //	identity    who this node is                    epoch, stolen, past, retire, bequest, apply, restore
-//	confirming  who has what was written here       confirm, requests
+//	confirming  who has what was written here       confirm, holders, requests
 //	Engine      SYN, ACK, FIN, PULL, PUSH           engine, step, exchange, digest, pull, catchup
 //
 // These are no packages, because they would export more than they hide. Exchanges, links, resyncs
