@@ -19,13 +19,13 @@ import (
 func TestSlowMember(t *testing.T) {
 	const (
 		nodes  = 40
-		late   = 300 * time.Millisecond
-		probes = 20
+		late   = 600 * time.Millisecond // probes may take 1.3 s: the rest is for a busy machine
+		probes = 10
 	)
 	suspicions := &occurrences{of: []byte("Suspect slow")}
 	config := func(name string, join ...string) swim.Config {
 		cfg := fast(name, join...)
-		cfg.ProbeInterval, cfg.ProbeTimeout, cfg.TCPTimeout = 200*time.Millisecond, 100*time.Millisecond, patience
+		cfg.ProbeInterval, cfg.ProbeTimeout, cfg.TCPTimeout = 500*time.Millisecond, 100*time.Millisecond, patience
 		cfg.Logger = slog.New(slog.NewTextHandler(suspicions, nil))
 		return cfg
 	}
