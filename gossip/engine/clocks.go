@@ -233,13 +233,8 @@ func (e *history) expiryTime(now time.Time) (clock.Timestamp, bool) {
 // clocks, because somebody's did. Earlier releases go by its time.
 func (e *identity) dateExpiry(at time.Time, u *model.Update) {
 	lead := u.Time.Time().Sub(max(clock.TimestampOf(at), e.clocks.lapsed).Time())
-	if !e.corrects() || lead <= clock.Tolerance {
+	if !e.corrects() || lead <= clock.Tolerance || e.count.earlier > 0 {
 		return
-	}
-	for _, p := range e.earlier {
-		if p.state == PeerAlive {
-			return
-		}
 	}
 	u.Expires = earlier(u.Expires, lead)
 }

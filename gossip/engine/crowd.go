@@ -18,10 +18,10 @@ type crowd struct {
 	stirred   peerList // with whom something may be under way, and who is only answered
 	met       peerList // who has a guest's goal
 	guests    peerList // who is a guest
-	earlier   peerList // who was heard, and goes by its own clock for all that is known, as earlier releases do
 	silent    peerList // who has a goal of the first synchronisation, and has not said yet what that is
 	ahead     peerList // … or has, and this node may not have reached it
 	holders   holders  // who has confirmed writes of this node
+	count     headcount
 	near      *schedule.Neighbours
 	ownName   string // the name of this node
 	ownPlace  int    // … and how many of the living come before that
@@ -29,6 +29,26 @@ type crowd struct {
 
 func newCrowd(self string, hash schedule.Hash) crowd {
 	return crowd{ownName: self, peers: map[string]*peer{}, near: schedule.NewNeighbours(self, hash)}
+}
+
+// headcount counts the living peers that were heard, and those of them with each flag.
+type headcount struct{ heard, slow, joining, earlier int }
+
+// add takes a peer out (sign -1) before it changes, and counts it again (+1) afterwards.
+func (h *headcount) add(p *peer, sign int) {
+	if p.state != PeerAlive || p.heard.IsZero() {
+		return
+	}
+	h.heard += sign
+	if p.slow {
+		h.slow += sign
+	}
+	if p.joining {
+		h.joining += sign
+	}
+	if p.earlier {
+		h.earlier += sign
+	}
 }
 
 // peerList is peers, ascending by name.
@@ -91,7 +111,7 @@ func (c *crowd) exclude(p *peer) {
 	c.setGuest(p, guest{})
 	c.setState(p, PeerRemoved)
 	delete(c.peers, p.name)
-	for _, l := range []*peerList{&c.peerOrder, &c.stirred, &c.earlier, &c.silent, &c.ahead} {
+	for _, l := range []*peerList{&c.peerOrder, &c.stirred, &c.silent, &c.ahead} {
 		l.remove(p)
 	}
 	c.holders.forget(p)
@@ -103,6 +123,8 @@ func (c *crowd) setState(p *peer, s PeerState) {
 	if p.state == s {
 		return
 	}
+	c.count.add(p, -1)
+	defer c.count.add(p, +1)
 	if p.state == PeerAlive {
 		c.near.Remove(p.name)
 		c.ownPlace -= c.isBefore(p)
@@ -146,8 +168,9 @@ func (c *crowd) stir(p *peer) {
 
 // check returns the first list that does not have whom it should.
 func (c *crowd) check() error {
-	living, failed := 0, 0
+	living, failed, count := 0, 0, headcount{}
 	for _, p := range c.peerOrder {
+		count.add(p, +1)
 		l := c.of(p.state)
 		if l != nil {
 			if _, ok := l.search(p.name); !ok {
@@ -168,6 +191,9 @@ func (c *crowd) check() error {
 		if _, met := c.met.search(p.name); met != (p.guest.get().goal != nil) {
 			return fmt.Errorf("engine: whether this node has met %s is not listed", p.name)
 		}
+	}
+	if count != c.count {
+		return fmt.Errorf("engine: the living peers are %+v, counted %+v", count, c.count)
 	}
 	if place, _ := c.living.search(c.ownName); place != c.ownPlace {
 		return fmt.Errorf("engine: %d living peers come before this node, counted %d", place, c.ownPlace)

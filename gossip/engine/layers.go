@@ -34,7 +34,7 @@ type history struct {
 	last     *replica                   // of the latest lookup
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
 	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
-	raisedTo *vector                    // H is at or above this, and so is raised; nil: nothing is known of that
+	raisedTo *vector                    // H is at least this, whatever replicas and raised say; nil: they say all
 	changes  uint64                     // grows with every change of the vector
 	digest   *vector                    // what snapshot returned last
 	held     []DigestEntry              // its entries that are held

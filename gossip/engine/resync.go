@@ -113,7 +113,8 @@ func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs []Di
 			e.resync.spaces = append(e.resync.spaces, s)
 		}
 	}
-	e.raised, e.raisedTo = map[*replica]clock.Version{}, nil
+	e.spellHorizon()
+	e.raised = map[*replica]clock.Version{}
 	e.raiseExceptions(m.Exceptions)
 	return true
 }
@@ -181,7 +182,7 @@ func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 		}
 	}
 	lost := false
-	e.raisedTo = nil // all horizons may fall
+	e.spellHorizon() // all horizons may fall
 	for _, r := range e.order {
 		if r.vanished {
 			for en := range r.log.After(0) {

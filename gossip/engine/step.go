@@ -82,7 +82,9 @@ func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
 	e.agreeOn(p, m, out)
 	p.unheard = 0
 	p.maxUpdate = m.MaxUpdate
+	e.count.add(p, -1)
 	p.joining = m.Joining
+	e.count.add(p, +1)
 	e.observeClock(now, p, m) // first: it tells how far the message's time can be believed
 	e.observePeer(now, p, m)
 	e.expireDue(now, out) // a repair goes by what has expired
@@ -212,11 +214,9 @@ func (e *repairing) restart(p *peer) {
 // observePeer notes the sender's clock, so that this node's timestamps are later than all that it has seen.
 // It ignores a clock that is too far ahead.
 func (e *identity) observePeer(now time.Time, p *peer, m *Message) {
-	p.heard = now
-	if earlier := p.format < FormatClocks; earlier != p.earlier {
-		p.earlier = earlier
-		e.earlier.set(p, earlier)
-	}
+	e.count.add(p, -1)
+	defer e.count.add(p, +1)
+	p.heard, p.earlier = now, p.format < FormatClocks
 	if e.isGuess(m) {
 		return
 	}

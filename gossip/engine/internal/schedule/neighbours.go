@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"cmp"
-	"iter"
 	"math/bits"
 	"slices"
 )
@@ -23,54 +22,35 @@ func NewNeighbours(self string, hash Hash) *Neighbours {
 	return &Neighbours{self: self, hash: hash, begin: hash(self, "")}
 }
 
-func (n *Neighbours) places(name string) (ring, chosen place) {
-	return place{name, n.hash(name, "") - n.begin}, place{name, n.hash(n.self, name)}
-}
+func (n *Neighbours) onRing(name string) place   { return place{name, n.hash(name, "") - n.begin} }
+func (n *Neighbours) byChoice(name string) place { return place{name, n.hash(n.self, name)} }
 
 // Add notes that another node has come.
 func (n *Neighbours) Add(name string) {
-	ring, chosen := n.places(name)
-	n.ring.add(ring, n.others)
-	n.chosen.add(chosen, n.others)
+	n.ring.add(n.onRing(name))
+	n.chosen.add(n.byChoice(name))
 	n.others++
 }
 
 // Remove notes that one has gone.
 func (n *Neighbours) Remove(name string) {
-	ring, chosen := n.places(name)
-	n.ring.remove(ring)
-	n.chosen.remove(chosen)
+	n.ring.remove(n.onRing(name))
+	n.chosen.remove(n.byChoice(name))
 	n.others--
 }
 
-// Wanted returns to whom the node wants links, by name; all iterates over the others, of which there is
-// at least one. With those that want one to it, it has about log2 N + 3.
-func (n *Neighbours) Wanted(all iter.Seq[string]) []string {
+// Wanted returns to whom the node wants links, by name. There must be another node. With those that want one
+// to it, it has about log2 N + 3.
+func (n *Neighbours) Wanted() []string {
 	want := min((bits.Len(uint(n.others))+2)/2, n.others)
-	if len(n.chosen) < want || len(n.ring) == 0 {
-		n.list(all)
-	}
-	names := []string{n.ring[0].name}
-	for _, p := range n.chosen[:want] {
+	names := []string{n.ring.first(1, n.onRing)[0].name}
+	for _, p := range n.chosen.first(want, n.byChoice) {
 		if p.name != names[0] {
 			names = append(names, p.name)
 		}
 	}
 	slices.Sort(names)
 	return names
-}
-
-// list finds the nearest ones anew.
-func (n *Neighbours) list(all iter.Seq[string]) {
-	n.ring, n.chosen = nil, nil
-	for name := range all {
-		ring, chosen := n.places(name)
-		n.ring, n.chosen = append(n.ring, ring), append(n.chosen, chosen)
-	}
-	for _, l := range []*nearest{&n.ring, &n.chosen} {
-		slices.SortFunc(*l, compare)
-		*l = slices.Clone((*l)[:min(len(*l), mostNear)])
-	}
 }
 
 // place is where a name stands.
@@ -81,25 +61,28 @@ type place struct {
 
 func compare(a, b place) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.name, b.name)) }
 
-// mostNear is how many are listed at most: several times as many as are wanted, so that most of them must go
-// before all others are looked at again.
-const mostNear = 32
+// nearest is all names, in sets by the leading zeros of their places. Places are spread evenly, so each set has
+// about half as many as the one before: the first places are in the last few sets, and these are small.
+type nearest []map[string]struct{}
 
-// nearest is the first of all places, as many as are listed.
-type nearest []place
-
-// add adds a place to others, of which there are so many.
-func (l *nearest) add(p place, others int) {
-	i, _ := slices.BinarySearchFunc(*l, p, compare)
-	if i == len(*l) && i < others {
-		return // some that are not listed may come before it
+func (l *nearest) add(p place) {
+	i := bits.LeadingZeros64(p.at)
+	for len(*l) <= i {
+		*l = append(*l, map[string]struct{}{})
 	}
-	*l = slices.Insert(*l, i, p)
-	*l = (*l)[:min(len(*l), mostNear)]
+	(*l)[i][p.name] = struct{}{}
 }
 
-func (l *nearest) remove(p place) {
-	if i, ok := slices.BinarySearchFunc(*l, p, compare); ok {
-		*l = slices.Delete(*l, i, i+1)
+func (l *nearest) remove(p place) { delete((*l)[bits.LeadingZeros64(p.at)], p.name) }
+
+// first returns the first n places, ascending. There must be so many.
+func (l *nearest) first(n int, placeOf func(name string) place) []place {
+	var all []place
+	for i := len(*l) - 1; len(all) < n; i-- {
+		for name := range (*l)[i] { // order: sorted below
+			all = append(all, placeOf(name))
+		}
 	}
+	slices.SortFunc(all, compare)
+	return all[:n]
 }

@@ -121,7 +121,7 @@ func TestNeighboursAgainstObvious(t *testing.T) {
 			if len(there) == 0 || rapid.IntRange(0, 9).Draw(t, "look") > 0 {
 				continue
 			}
-			if got, want := n.Wanted(slices.Values(there)), obvious(self, there); !slices.Equal(got, want) {
+			if got, want := n.Wanted(), obvious(self, there); !slices.Equal(got, want) {
 				t.Fatalf("%d others: wants %v, not %v", len(there), got, want)
 			}
 		}
@@ -140,7 +140,7 @@ func TestMostLinks(t *testing.T) {
 					neighbours.Add(other)
 				}
 			}
-			for _, other := range neighbours.Wanted(slices.Values(without(names, name))) {
+			for _, other := range neighbours.Wanted() {
 				links[[2]string{min(name, other), max(name, other)}] = true
 			}
 		}
@@ -171,7 +171,7 @@ func TestNeighbours(t *testing.T) {
 			for _, other := range others {
 				n.Add(other)
 			}
-			for _, other := range n.Wanted(slices.Values(others)) {
+			for _, other := range n.Wanted() {
 				all[name][other], all[other][name] = true, true
 			}
 		}

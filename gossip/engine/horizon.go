@@ -1,0 +1,81 @@
+package engine
+
+import (
+	"cmp"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// An open hole raises the horizon to its sender's whole vector, most of which this node knows already. That part
+// is not written into each replica: history.raisedTo stands for it. It is not stored either, for it says nothing
+// that the vector does not. A replica's own horizon is exact wherever it is above the vector.
+
+// horizonOf returns H of a replica.
+func horizonOf(e *history, r *replica) clock.Version {
+	return max(r.horizon, e.raisedTo.version(r.id))
+}
+
+// raiseAll raises the horizon to everything that the sender of an open hole knew, or had behind its own
+// horizon (R4). It looks only at what differs from the last time, or at first from this node's vector.
+func (e *history) raiseAll(theirs *vector, exceptions []clock.Entry) {
+	last := e.raisedTo
+	e.raisedTo = theirs
+	raise := func(id clock.Replica) {
+		version := max(theirs.version(id), last.version(id))
+		if version == 0 {
+			return
+		}
+		if r := e.replica(id); r != nil {
+			e.raise(r, version)
+		} else {
+			e.raisedTo = e.raisedTo.lacking(id)
+		}
+	}
+	if last == nil {
+		for _, r := range e.moved { // the digest may say more of these than is known
+			raise(r.id)
+		}
+	}
+	for d := range differences(theirs, cmp.Or(last, e.digest)) {
+		raise(d.Replica)
+	}
+	e.raiseExceptions(exceptions)
+}
+
+// spellHorizon writes the whole horizon into the replicas, for a resync: O(replicas).
+func (e *repairing) spellHorizon() {
+	for _, d := range e.raisedTo.entries() {
+		if r := e.lookup(d.Replica); r != nil {
+			e.raise(r, d.Version)
+		}
+	}
+	e.raisedTo = nil
+}
+
+// raiseExceptions raises the horizon to what another node's was above its vector.
+func (e *history) raiseExceptions(exceptions []clock.Entry) {
+	for _, x := range exceptions {
+		if r := e.replica(x.Replica); r != nil {
+			e.raise(r, x.Version)
+		}
+	}
+}
+
+// raiseBatches raises the horizon to the last updates of a message's batches: a closed hole was superseded
+// by one of them, or by one that went before, in a message that may be lost. When all batches were applied this
+// changes nothing; when one was not, this node is dirty until it is.
+func (e *history) raiseBatches(m *Message) {
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		last := b.From
+		if n := len(b.Updates); n > 0 {
+			last = b.Updates[n-1].Version
+		}
+		if last == 0 {
+			continue
+		}
+		if r := e.replica(b.Replica); r != nil {
+			e.raise(r, last)
+		}
+	}
+}
