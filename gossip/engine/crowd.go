@@ -115,6 +115,7 @@ func (c *crowd) exclude(p *peer) {
 		l.remove(p)
 	}
 	c.holders.forget(p)
+	c.forgetKnown(p)
 	p.stirred = false
 }
 

@@ -44,6 +44,17 @@ var crowdCases = []struct {
 	{name: "difference", each: func(c *crowd) { c.news(c.any(), c.now, c.twin); c.round() }},
 	{name: "open-hole", each: func(c *crowd) { c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
 		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
+	{name: "first-open-hole", each: func(c *crowd) { c.node.ForgetHoles(); c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
+		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
+	{name: "own-clock", before: func(c *crowd) { c.node.ActAsEarliest() }, each: func(c *crowd) { c.write(model.Draft{Value: []byte("v")}) }},
+	{name: "guest", before: func(c *crowd) { c.node.SetGuest(c.now, "twin", true); c.visit() }, each: (*crowd).visit},
+	{name: "leader", before: (*crowd).follow, each: func(c *crowd) { c.visit(); c.round() }},
+	{name: "neighbours", each: func(c *crowd) {
+		for _, name := range c.node.Neighbours()[:2] {
+			c.node.SetPeer(c.now, name, engine.PeerRemoved)
+			c.node.SetPeer(c.now, fmt.Sprint("new-", c.rng.Int()), engine.PeerAlive)
+		}
+	}},
 	{name: "dirty", before: func(c *crowd) { c.node.Raise(c.now, clock.Dot{Replica: c.others[0], Version: 1 << 40}) },
 		each: func(c *crowd) {
 			c.write(model.Draft{Value: []byte("v")})
@@ -152,6 +163,24 @@ func (c *crowd) allReport() {
 		c.report(id, c.node, c.twin)
 	}
 	c.now = c.now.Add(time.Second)
+}
+
+// follow makes the twin a leader that has collected something.
+func (c *crowd) follow() {
+	c.twin.SetFollower("node", true)
+	c.twin.SetCollected(clock.TimestampOf(c.now))
+	c.node.SetGuest(c.now, "twin", true)
+	c.node.Follow(c.now, "twin")
+	c.visit()
+}
+
+// visit lets the node fetch news from the twin, under the twin's own name.
+func (c *crowd) visit() {
+	dot := c.news(c.any(), c.now, c.twin)
+	c.carry(c.node.Begin(c.now, "twin").Send)
+	if seen, _ := c.node.HasSeen(dot); !seen {
+		c.b.Fatalf("the node has not got %v", dot)
+	}
 }
 
 // confirm writes, and lets two others confirm that.

@@ -34,9 +34,9 @@
 // reports, and not that there are others. So the leader's members neither know of it nor wait for it.
 //
 // To the follower the leader is a guest that counts for no majority. With each ACK the leader says up to
-// which time its members have collected. The follower collects the same, once it knows what the leader
-// knew. The leader does not have what the follower and its members wrote, so their tombstones stay: they
-// may hide what the leader still has.
+// which time its members have collected. The follower collects the same, once it and its members know
+// what the leader knew. The leader does not have what the follower and its members wrote, so their tombstones
+// stay: they may hide what the leader still has.
 //
 // A follower that was away for long resyncs with its leader (R9). What it did not retain when it was last
 // clean it does not take back: that was replaced or deleted here, maybe by what the leader never gets.

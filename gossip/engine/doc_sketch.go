@@ -20,5 +20,5 @@
 //
 //   - when it is shorter, or has to go in parts;
 //   - when the node is dirty and asks to be cleaned;
-//   - to guests, and to peers that have not shown to read sketches.
+//   - to a guest that has just come, and to peers that have not shown to read sketches.
 package engine

@@ -153,3 +153,18 @@ func (e *Engine) Report(now time.Time, of clock.Replica) Report {
 	v, at := e.takeView(now), e.Now(now)
 	return Report{Member: of, HLC: at, Safe: at, View: v.Hash, Outside: v.Outside, Waits: true}
 }
+
+// ForgetHoles makes the next open hole the first one.
+func (e *Engine) ForgetHoles() { e.raisedTo = nil }
+
+// ActAsEarliest sets Config.Formats to 1.
+func (e *Engine) ActAsEarliest() { e.cfg.Formats = 1 }
+
+// SetCollected sets up to when something was collected.
+func (e *Engine) SetCollected(t clock.Timestamp) { e.collected = t }
+
+// Begin begins an exchange with a peer.
+func (e *Engine) Begin(now time.Time, peer string) (out Output) {
+	e.begin(now, e.peers[peer], &out)
+	return out
+}

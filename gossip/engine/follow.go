@@ -31,6 +31,7 @@ func (e *linking) Follow(now time.Time, name string) {
 	g := p.guest.edit()
 	g.leads, g.since, e.live.stale = true, now, true
 	e.census.Touch(name)
+	e.forgetKnown(p)
 	e.noteExact(now)
 	if l := e.links.To(name); l != nil { // of an earlier stream that went both ways
 		l.Mute = true
@@ -62,11 +63,10 @@ func isAnswer(k Kind) bool { return k == Ack || k == Push || k == Live || k == R
 // gone says what a leader's cluster has collected.
 type gone struct {
 	through clock.Timestamp // it has collected all updates that were dead at this time, …
-	vector  []DigestEntry   // … among those that it knew
+	vector  *vector         // … among those that it knew
 	done    clock.Timestamp // this node has done the same up to this time
 
-	lacker string // who was last found to lack something of vector: this node or a member; "": nobody
-	lacked DigestEntry
+	knowers map[*peer]bool // the members that were heard to know all of vector
 }
 
 // tellGone returns the report that a follower gets instead of the members' reports: what was collected here.
@@ -81,8 +81,7 @@ func (e *membership) tellGone() []Report {
 // mostLed is the largest size of membership.led. Beyond it, the node forgets all entries.
 const mostLed = 64
 
-// hearVector notes what a peer knows, according to a SYN or an ACK. For a leader it also notes what was
-// collected there.
+// hearVector notes what a peer knows, according to a SYN or an ACK.
 func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 	if e.exact == nil {
 		return // this node has never followed anybody
@@ -94,20 +93,46 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 		}
 		knew = p.mine.mine
 	}
-	if p.knew = knew; !p.isLeader() {
+	if p.isLeader() {
+		e.hearLeader(now, p, m, knew)
 		return
 	}
-	vector := knew.entries()
+	for _, leader := range e.guests {
+		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.knows(knew, g.vector) {
+			g.knowers[p] = true
+		} else {
+			delete(g.knowers, p)
+		}
+	}
+}
+
+// hearLeader notes what a leader knows, and what was collected there. While this node only waits for its members,
+// it takes no later vector: they might never catch up with a leader that keeps writing.
+func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector) {
+	own := e.snapshot(now)
+	knew = own.with(replaced(own, knew)) // the same, but it shares its parts with the vectors that it is compared to
 	if e.led == nil || len(e.led) >= mostLed {
-		e.led = map[string][]DigestEntry{}
+		e.led = map[string]*vector{}
 	}
 	if e.isWhole(now, p, knew) {
-		e.led[p.name] = vector
+		e.led[p.name] = knew
 	}
-	for i := range m.Reports {
-		if g := &p.guest.edit().gone; m.Reports[i].Member == m.From && m.Reports[i].Safe > g.done {
-			g.through, g.vector, g.lacker = m.Reports[i].Safe, vector, ""
+	g := &p.guest.edit().gone
+	for _, r := range m.Reports {
+		switch {
+		case r.Member != m.From || r.Safe <= g.done:
+		case g.through > g.done && same(g.vector, knew):
+			g.through = r.Safe
+		case g.through <= g.done || !e.knows(knew, g.vector) || !e.knows(own, g.vector):
+			g.through, g.vector, g.knowers = r.Safe, knew, map[*peer]bool{}
 		}
+	}
+}
+
+// forgetKnown forgets that a peer knows what leaders knew.
+func (c *crowd) forgetKnown(p *peer) {
+	for _, leader := range c.guests {
+		delete(leader.guest.edit().gone.knowers, p)
 	}
 }
 
@@ -144,11 +169,17 @@ func (e *membership) isWhole(now time.Time, p *peer, vector *vector) bool {
 	return e.knows(vector, e.led[p.name]) || now.Sub(p.guest.get().since) >= desperateAfter
 }
 
-// knows reports whether vector includes all of what, except for vanished replicas.
-func (e *membership) knows(vector *vector, what []DigestEntry) bool {
-	return !slices.ContainsFunc(what, func(d DigestEntry) bool {
-		return vector.version(d.Replica) < d.Version && !e.IsVanished(d.Replica)
-	})
+// knows reports whether has includes all of what, except for vanished replicas.
+func (e *membership) knows(has, what *vector) bool {
+	if what == nil {
+		return true
+	}
+	for d, wanted := range differences(has, what) {
+		if d.Version < wanted.Version && !e.IsVanished(d.Replica) {
+			return false
+		}
+	}
+	return true
 }
 
 // collectFollowed collects what this node's leaders have collected, once this node knows everything that they
@@ -167,7 +198,7 @@ func (e *membership) collectFollowed(now time.Time) (more bool) {
 			if n == collectMost {
 				return true
 			}
-			if item := e.collectable.Pop(); item.Version <= versionOf(g.vector, item.Replica.id) {
+			if item := e.collectable.Pop(); item.Version <= g.vector.version(item.Replica.id) {
 				e.collectOne(item, g.through)
 			} else {
 				e.spared = append(e.spared, item)
@@ -182,29 +213,19 @@ func (e *membership) collectFollowed(now time.Time) (more bool) {
 	return false
 }
 
-// isKnownToAll reports whether this node and all its members know everything that a leader knew. While the same
-// one lacks the same update, it looks no further.
+// isKnownToAll reports whether this node and all its members know everything that a leader knew.
 func (e *membership) isKnownToAll(now time.Time, g *gone) bool {
-	lacks := func(node string, d DigestEntry) bool {
-		if node == e.self.Node {
-			return !e.covers([]DigestEntry{d})
-		}
-		p := e.peers[node]
-		return p != nil && e.isMember(now, p) && !e.knows(p.knew, []DigestEntry{d})
-	}
 	// What distant members know is not known here.
-	if !e.Clean() || e.takeView(now).Has(members.Distant) || lacks(g.lacker, g.lacked) {
+	if !e.Clean() || e.takeView(now).Has(members.Distant) {
 		return false
 	}
-	for _, node := range slices.AppendSeq([]string{e.self.Node}, e.peerOrder.names) {
-		for _, d := range g.vector {
-			if lacks(node, d) {
-				g.lacker, g.lacked = node, d
-				return false
-			}
+	unheard := len(e.living) + len(e.failed) - len(g.knowers)
+	for _, p := range slices.Concat(e.guests, e.failed) { // all others are members
+		if !g.knowers[p] && !e.isMember(now, p) {
+			unheard--
 		}
 	}
-	return true
+	return unheard == 0 && e.knows(e.snapshot(now), g.vector)
 }
 
 // endSparing puts the spared updates back among those that wait to be collected.

@@ -35,6 +35,7 @@ type history struct {
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
 	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
 	raisedTo *vector                    // H is at least this, whatever replicas and raised say; nil: they say all
+	era      uint64                     // grows when it is forgotten what has replaced which update
 	changes  uint64                     // grows with every change of the vector
 	digest   *vector                    // what snapshot returned last
 	held     []DigestEntry              // its entries that are held
@@ -88,6 +89,7 @@ type peering struct {
 	packer
 
 	crowd
+	followers map[string]bool // nodes that follow this one: they only receive updates
 	sketching sketching
 	atHand    atHand
 	catchup   catchup
@@ -106,11 +108,10 @@ type membership struct {
 	peering
 
 	reports    members.Reports
-	followers  map[string]bool                 // nodes that follow this one: they only receive updates
 	followed   clock.Timestamp                 // up to here this node has collected what its leaders had collected
 	spared     []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
 	exact      *vector                         // what this node knew when it was last clean; nil: it has never followed another one
-	led        map[string][]DigestEntry        // what each leader was last known to have
+	led        map[string]*vector              // what each leader was last known to have
 	abroad     map[string]uint64               // the epochs of nodes that guests have as members, or have heard of
 	removed    map[string]uint64               // of members that are none any more: they may live on, behind a cut
 	harmless   map[clock.Replica]clock.Version // up to here nothing that was collected hides anything from this node

@@ -29,19 +29,19 @@ func TestReplacementsGrow(t *testing.T) {
 			r := &replica{version: clock.Version(tt.drops + 1)}
 			r.log.Insert(updates.Owned{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: r.version}}}}, updates.NewHasher(""))
 			for v := clock.Version(1); v < r.version; v++ {
-				r.replaced.add(v, r, r.version, tt.replicas)
+				r.replacedIn(0).add(v, r, r.version, tt.replicas)
 			}
 			known := 0
 			for v := clock.Version(1); v < r.version; v++ {
-				if by, next, ok := r.successor(v); ok {
+				if by, next, ok := r.successor(0, v); ok {
 					known++
 					if by != r || next != r.version {
 						t.Fatalf("next of %d is %d, want %d", v, next, r.version)
 					}
 				}
 			}
-			if len(r.replaced) != tt.length || known != tt.known {
-				t.Errorf("length %d with %d known, want %d with %d", len(r.replaced), known, tt.length, tt.known)
+			if len(*r.replacedIn(0)) != tt.length || known != tt.known {
+				t.Errorf("length %d with %d known, want %d with %d", len(*r.replacedIn(0)), known, tt.length, tt.known)
 			}
 		})
 	}

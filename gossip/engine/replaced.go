@@ -62,13 +62,30 @@ func (r *replacements) grow() {
 	*r = longer
 }
 
+// drops is the replacements of a replica, which hold for one era.
+type drops struct {
+	replacements
+	era uint64
+}
+
+// forgetSuccessors makes all holes open: what is remembered to have replaced something may be gone.
+func (e *history) forgetSuccessors() { e.era++ }
+
+// replacedIn returns the replacements of an era, to be added to.
+func (r *replica) replacedIn(era uint64) *replacements {
+	if r.replaced == nil || r.replaced.era != era {
+		r.replaced = &drops{era: era}
+	}
+	return &r.replaced.replacements
+}
+
 // successor returns the retained update that made version redundant, directly or
 // over others; ok is false when that is not remembered. It shortens the way that
 // it went, for the next time.
-func (r *replica) successor(version clock.Version) (by *replica, v clock.Version, ok bool) {
+func (r *replica) successor(era uint64, version clock.Version) (by *replica, v clock.Version, ok bool) {
 	var way []*replacement
 	for range replacementsLen {
-		if r.replaced == nil {
+		if r.replaced == nil || r.replaced.era != era {
 			return nil, 0, false
 		}
 		s := r.replaced.at(version)

@@ -16,10 +16,10 @@ func TestSuccessorShortensItsWay(t *testing.T) {
 	const last = replacementsLen
 	r.log.Insert(updates.Owned{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: last}}}}, updates.NewHasher(""))
 	for v := clock.Version(1); v < last; v++ {
-		r.replaced.add(v, r, v+1, 2)
+		r.replacedIn(0).add(v, r, v+1, 2)
 	}
 	for v := clock.Version(1); v < last; v++ {
-		if by, version, ok := r.successor(v); !ok || by != r || version != last {
+		if by, version, ok := r.successor(0, v); !ok || by != r || version != last {
 			t.Fatalf("successor of %d: %v:%d, %t; want %d", v, by, version, ok, last)
 		}
 		for w := v; w < last; w++ {
@@ -35,9 +35,23 @@ func TestSuccessorShortensItsWay(t *testing.T) {
 func TestSuccessorInACircle(t *testing.T) {
 	t.Parallel()
 	a, b := &replica{}, &replica{}
-	a.replaced.add(1, b, 1, 2)
-	b.replaced.add(1, a, 1, 2)
-	if by, version, ok := a.successor(1); ok {
+	a.replacedIn(0).add(1, b, 1, 2)
+	b.replacedIn(0).add(1, a, 1, 2)
+	if by, version, ok := a.successor(0, 1); ok {
 		t.Errorf("successor is %p:%d", by, version)
+	}
+}
+
+// What replaced an update in one era is not known in the next, also after more was replaced.
+func TestSuccessorsAreForgotten(t *testing.T) {
+	t.Parallel()
+	r := &replica{}
+	r.log.Insert(updates.Owned{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: 3}}}}, updates.NewHasher(""))
+	r.replacedIn(0).add(1, r, 3, 1)
+	_, _, atOnce := r.successor(1, 1)
+	r.replacedIn(1).add(2, r, 3, 1)
+	_, _, later := r.successor(1, 1)
+	if _, _, newer := r.successor(1, 2); atOnce || later || !newer {
+		t.Errorf("the old successor is known: %t, and later: %t; the new one: %t", atOnce, later, newer)
 	}
 }

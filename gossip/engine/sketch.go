@@ -84,10 +84,10 @@ func (s *sketching) noteDiffering(n int) { s.differing += (float64(n) - s.differ
 
 // takesSketch reports whether a SYN to p may have a sketch in place of the vector. Not to a peer that has
 // not shown to read them, or may be another life by now: it has not answered two of them. A node that is
-// dirty needs more than a sketch tells.
+// dirty needs more than a sketch tells, and so does one that has just met a guest.
 func (e *peering) takesSketch(p *peer, syn *Message, replicas int) bool {
 	from := e.cfg.Sketches.From
-	return from >= 0 && replicas >= from && max(p.format, p.reads) >= FormatSketch && p.unheard < 2 && !syn.Cleaning && !p.isGuest()
+	return from >= 0 && replicas >= from && max(p.format, p.reads) >= FormatSketch && p.unheard < 2 && !syn.Cleaning && !p.guest.get().isNew()
 }
 
 // cellsFor returns how many cells the sketch in a SYN to p has; 0: the whole vector is shorter.
@@ -141,7 +141,9 @@ func (e *peering) readSyn(now time.Time, p *peer, syn *Message, all bool, out *O
 		out.send(p.name, false, ack)
 		return nil, nil
 	}
-	e.sketching.noteDiffering(d.Len())
+	if !e.followers[p.name] { // it always differs by what its own cluster wrote
+		e.sketching.noteDiffering(d.Len())
+	}
 	r := &reading{said: e.released(own), sum: d.Sum, unknown: d.Unknown, missing: d.Versions, listed: syn.Digest.Entries}
 	differing := make([]DigestEntry, len(d.Entries))
 	for i := range d.Entries {
@@ -271,7 +273,9 @@ func (e *Engine) read(now time.Time, p *peer, m *Message, out *Output) *Message 
 	}
 	if !s.Unread {
 		if theirs, ok := e.readAck(x, &m.Digest); ok {
-			e.sketching.noteDiffering(len(m.Digest.Entries) + len(s.Unknown))
+			if !p.isLeader() {
+				e.sketching.noteDiffering(len(m.Digest.Entries) + len(s.Unknown))
+			}
 			e.atHand.vector = theirs
 			whole := *m
 			whole.Digest = Digest{Full: true, Base: m.Digest.Base, Entries: without(m.Digest.Entries)}

@@ -203,8 +203,9 @@ func (e *repairing) restart(p *peer) {
 	p.its, p.repair = nil, nil
 	p.parts.drop()
 	e.holders.forget(p)
+	e.forgetKnown(p)
 	e.resetLink(p.name)
-	p.lacking, p.answered, p.hlc, p.format, p.knew, p.cells = 0, 0, 0, FormatBase, nil, 0
+	p.lacking, p.answered, p.hlc, p.format, p.cells = 0, 0, 0, FormatBase, 0
 	clear(p.pulls)
 	if t := p.trouble.kept; t != nil {
 		t.mended, t.types, t.served = time.Time{}, nil, served{}

@@ -71,7 +71,7 @@ func (e *history) holesAbove(theirs, exact []DigestEntry) bool {
 			if _, ok := c.replica.log.Get(v); ok {
 				continue
 			}
-			if _, _, ok := c.replica.successor(v); !ok {
+			if _, _, ok := c.replica.successor(e.era, v); !ok {
 				return true
 			}
 			holes--

@@ -47,6 +47,9 @@ func clusters(seed int64, sizes []int) (*sim.Sim, error) {
 		Link:   sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: float64(seed%3) / 20},
 		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 30 * time.Second, Window: int(seed%2) << 20},
 	}
+	if seed%5 > 1 { // as large clusters do; some are too short at first
+		cfg.Engine.Sketches = engine.Sketches{From: 1, Cells: [...]int{1, 4, 16}[seed%5-2]}
+	}
 	if seed%4 > 0 {
 		cfg.Live = sim.Uniform(0, 20*time.Millisecond)
 	}
