@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,17 +24,17 @@ type MemberEvent struct {
 // Members returns all known nodes by name, this one included; nil once the node
 // is closed. Nodes that left or failed are known for a while.
 func (n *Node) Members() []Member {
-	members, _ := n.members()
-	return n.withMetadata(members)
+	return n.withMetadata(n.members())
 }
 
-// members returns the members, and a channel that is closed when they change.
-func (n *Node) members() ([]transport.Member, <-chan struct{}) {
+// members returns the members without their metadata.
+func (n *Node) members() []transport.Member {
 	select {
 	case <-n.done:
-		return nil, n.done
+		return nil
 	default:
-		return n.transport.Members()
+		all, _ := n.transport.Members()
+		return all
 	}
 }
 
@@ -44,14 +45,18 @@ func (n *Node) members() ([]transport.Member, <-chan struct{}) {
 // failed counts as left.
 func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 	return func(yield func(MemberEvent) bool) {
-		seen := map[string]Member{}
+		tracker, described := track(n.transport), n.described.listen()
+		defer tracker.Stop()
+		defer n.described.stop(described)
+		seen := seenMembers{byName: map[string]Member{}, metadata: n.described.values.Get}
 		for {
-			described := n.described.next()
-			members, changed := n.members()
-			if changed == n.done {
+			changes, changed := tracker.Changes()
+			select {
+			case <-n.done:
 				return
+			default:
 			}
-			for _, e := range memberEvents(seen, n.withMetadata(members)) {
+			for _, e := range seen.update(changes, n.described.take(described, maps.Keys(seen.byName))) {
 				if ctx.Err() != nil || !yield(e) {
 					return
 				}
@@ -62,34 +67,43 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 			case <-n.done:
 				return
 			case <-changed:
-			case <-described:
+			case <-described.wake:
 			}
 		}
 	}
 }
 
-// memberEvents returns how members differ from those seen, by name, and notes
-// them as seen.
-func memberEvents(seen map[string]Member, members []Member) []MemberEvent {
-	var events []MemberEvent
-	known := make(map[string]bool, len(members))
-	for _, m := range members {
-		known[m.Name] = true
-		old, ok := seen[m.Name]
-		seen[m.Name] = m
+// seenMembers is what a reader of MemberEvents was told.
+type seenMembers struct {
+	byName   map[string]Member
+	metadata func(node string) ([]byte, bool) // as it is now
+}
+
+// update takes what has changed, and whose metadata may have. It returns the events, by name.
+func (s seenMembers) update(c transport.Changes, described iter.Seq[string]) (events []MemberEvent) {
+	for _, name := range c.Forgotten {
+		if old, ok := s.byName[name]; ok && old.State <= transport.Suspect {
+			before := old.State
+			old.State = transport.Left
+			events = append(events, MemberEvent{Member: old, Before: before})
+		}
+		delete(s.byName, name)
+	}
+	look := func(listed transport.Member) {
+		m := Member{Member: listed}
+		m.Metadata, _ = s.metadata(m.Name)
+		old, ok := s.byName[m.Name]
+		s.byName[m.Name] = m
 		if !ok || old.State != m.State || old.Addr != m.Addr || !bytes.Equal(old.Metadata, m.Metadata) {
 			events = append(events, MemberEvent{Member: m, Before: old.State, Joined: !ok})
 		}
 	}
-	for name, old := range seen {
-		if known[name] {
-			continue
-		}
-		delete(seen, name)
-		if old.State == transport.Alive || old.State == transport.Suspect {
-			before := old.State
-			old.State = transport.Left
-			events = append(events, MemberEvent{Member: old, Before: before})
+	for _, m := range c.Members {
+		look(m)
+	}
+	for name := range described {
+		if m, ok := s.byName[name]; ok {
+			look(m.Member)
 		}
 	}
 	slices.SortStableFunc(events, func(a, b MemberEvent) int { return strings.Compare(a.Name, b.Name) })
@@ -107,12 +121,13 @@ const (
 // membership tells the engine who is there.
 func (n *Node) membership() {
 	r := roster{removeAfter: n.cfg.RemoveAfter, peers: map[string]*rosterPeer{}}
-	changes := changesOf(n.transport)
+	tracker := track(n.transport)
+	defer tracker.Stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		members, changed := changes()
-		now := time.Now()
+		changes, changed := tracker.Changes()
+		now, members := time.Now(), changedPeers(changes)
 		moved := r.update(now, members)
 		formats := r.formats(members)
 		var neighbours []string

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -61,7 +62,7 @@ func TestRosterTimeline(t *testing.T) {
 		{60, "c- me*", "[{c removed}]", 0},
 	} {
 		var moves []string
-		for _, m := range r.update(start.Add(time.Duration(e.at)*time.Second), last.changes(parseMembers(e.members))) {
+		for _, m := range r.update(start.Add(time.Duration(e.at)*time.Second), changedPeers(last.compare(parseMembers(e.members)))) {
 			moves = append(moves, fmt.Sprintf("{%s %s}", m.name, peerStates[m.state]))
 		}
 		got := ""
@@ -97,7 +98,7 @@ func TestRosterFormats(t *testing.T) {
 		for j := range members {
 			members[j].Format = e.format
 		}
-		members = last.changes(members)
+		members = changedPeers(last.compare(members))
 		r.update(time.Unix(int64(i), 0), members)
 		var got []string
 		for _, m := range r.formats(members) {
@@ -110,7 +111,9 @@ func TestRosterFormats(t *testing.T) {
 }
 
 func TestMemberEventsTimeline(t *testing.T) {
+	var last listing
 	seen := map[string]Member{}
+	reader := seenMembers{seen, func(string) ([]byte, bool) { return nil, false }}
 	for i, e := range []struct{ members, want string }{
 		{"me*", "me+alive"},
 		{"a b me*", "a+alive b+alive"},
@@ -123,11 +126,7 @@ func TestMemberEventsTimeline(t *testing.T) {
 		{"a me*", "a+alive"},
 	} {
 		var got []string
-		var members []Member
-		for _, m := range parseMembers(e.members) {
-			members = append(members, Member{Member: m})
-		}
-		for _, ev := range memberEvents(seen, members) {
+		for _, ev := range reader.update(last.compare(parseMembers(e.members)), maps.Keys(seen)) {
 			if ev.Joined {
 				got = append(got, ev.Name+"+"+ev.State.String())
 			} else {

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -23,30 +26,68 @@ const (
 type described struct {
 	values model.Presence[[]byte]
 
-	mu      sync.Mutex
-	changed chan struct{} // closed when values may show something else
-	wanted  []byte        // what this node could not say yet; nil if nothing
+	mu        sync.Mutex
+	listeners []*listener
+	wanted    []byte // what this node could not say yet; nil if nothing
 }
 
-// signal says that values may show something else.
-func (d *described) signal() {
+// listener collects the nodes whose metadata may have changed, for one reader of MemberEvents.
+type listener struct {
+	nodes map[string]bool // guarded by described.mu; if it has mostDescribed names, some may be missing
+	wake  chan struct{}   // capacity 1
+}
+
+// mostDescribed bounds the memory of a listener that nobody reads.
+const mostDescribed = 10_000
+
+// listen returns a new listener. The caller must stop it.
+func (d *described) listen() *listener {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.changed != nil {
-		close(d.changed)
-		d.changed = nil
+	l := &listener{map[string]bool{}, make(chan struct{}, 1)}
+	d.listeners = append(d.listeners, l)
+	return l
+}
+
+func (d *described) stop(l *listener) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.listeners = slices.DeleteFunc(d.listeners, func(o *listener) bool { return o == l })
+}
+
+// signal says that values may show something else of a node.
+func (d *described) signal(node string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, l := range d.listeners {
+		if len(l.nodes) < mostDescribed {
+			l.nodes[node] = true
+		}
+		select {
+		case l.wake <- struct{}{}:
+		default: // it has not seen the last one yet
+		}
 	}
 }
 
-// next returns a channel that is closed when values may show something else than they
-// do from now on.
-func (d *described) next() <-chan struct{} {
+// note signals the node that a change of values is about: the one that wrote the old value, or the new one.
+func (d *described) note(c model.Change) {
+	for _, u := range [...]*model.Update{c.Old, c.New} {
+		if u != nil {
+			d.signal(u.Replica.Node)
+		}
+	}
+}
+
+// take returns the nodes that were signalled since its last call, or all if there were too many.
+func (d *described) take(l *listener, all iter.Seq[string]) iter.Seq[string] {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.changed == nil {
-		d.changed = make(chan struct{})
+	nodes := l.nodes
+	if l.nodes = map[string]bool{}; len(nodes) == mostDescribed {
+		return all
 	}
-	return d.changed
+	return maps.Keys(nodes)
 }
 
 // settle says what could not be said before.

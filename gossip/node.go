@@ -307,7 +307,7 @@ func (n *Node) Status() Status {
 // status fills in a Status but for its Vector, and calls a function while the engine does
 // not change.
 func (n *Node) status(s *Status, also func()) {
-	members, _ := n.members()
+	members := n.members()
 	for _, m := range members {
 		switch {
 		case m.Self:

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"container/list"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -11,40 +12,52 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// changesOf returns a function that tells which members have changed since its last call, as
-// [swim.Transport.Changes] does. Of any other transport it compares the whole lists: also of one that embeds
-// that type, for it may have a Members of its own.
-func changesOf(t transport.Transport) func() ([]transport.Member, <-chan struct{}) {
-	if s, ok := t.(*swim.Transport); ok {
-		return s.Changes
+// track returns a tracker of a transport's members.
+func track(t transport.Transport) transport.Tracker {
+	switch t := t.(type) {
+	case *swim.Transport:
+		return swim.NewTracker(t)
+	case transport.Trackable:
+		return t.TrackMembers()
 	}
-	var last listing
-	return func() ([]transport.Member, <-chan struct{}) {
-		all, next := t.Members()
-		return last.changes(all), next
-	}
+	return &listing{transport: t}
 }
 
-// listing is the other members as a transport listed them last, by name.
-type listing map[string]transport.Member
+// listing tracks members by comparing whole lists.
+type listing struct {
+	transport transport.Transport
+	last      map[string]transport.Member
+}
 
-// changes takes a newer list, and returns who has changed. One that is no longer listed has left.
-func (l *listing) changes(all []transport.Member) (changed []transport.Member) {
-	next := make(listing, len(all))
+// Changes implements transport.Tracker.
+func (l *listing) Changes() (transport.Changes, <-chan struct{}) {
+	all, next := l.transport.Members()
+	return l.compare(all), next
+}
+
+// Stop implements transport.Tracker.
+func (*listing) Stop() {}
+
+// compare takes a newer list.
+func (l *listing) compare(all []transport.Member) (c transport.Changes) {
+	next := make(map[string]transport.Member, len(all))
 	for _, m := range all {
-		if m.Self {
-			continue
+		if next[m.Name] = m; l.last[m.Name] != m {
+			c.Members = append(c.Members, m)
 		}
-		if next[m.Name] = m; (*l)[m.Name] != m {
-			changed = append(changed, m)
-		}
-		delete(*l, m.Name)
+		delete(l.last, m.Name)
 	}
-	for name := range *l {
-		changed = append(changed, transport.Member{Name: name, State: transport.Left})
+	c.Forgotten, l.last = slices.Collect(maps.Keys(l.last)), next
+	return c
+}
+
+// changedPeers returns the other members that have changed. One that is forgotten has left.
+func changedPeers(c transport.Changes) []transport.Member {
+	all := slices.DeleteFunc(c.Members, func(m transport.Member) bool { return m.Self })
+	for _, name := range c.Forgotten {
+		all = append(all, transport.Member{Name: name, State: transport.Left})
 	}
-	*l = next
-	return changed
+	return all
 }
 
 // roster turns what a transport says of members into what the engine wants to

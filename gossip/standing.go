@@ -14,7 +14,9 @@ var _ model.StandingHost = (*host)(nil)
 // standings is what membership said last of every other node that it named, for models
 // that ask. It changes under Node.order and Node.mu.
 type standings struct {
-	of map[string]model.Standing
+	of      map[string]model.Standing
+	before  int // how many of those are present, and come before this node by name
+	removed int // … and how many are gone
 	// known is when this node has been there for RemoveAfter: who is gone by then, and
 	// was not named, may be forgotten by all.
 	known time.Time
@@ -45,30 +47,38 @@ func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
 func (h *host) OnStanding(changed func(node string)) { h.told = append(h.told, changed) }
 
 // First implements model.MemberHost.
-func (h *host) First() bool {
-	for name, s := range h.node.standings.of { // order: any is enough
-		if s == model.Present && name < h.node.cfg.Name {
-			return false
+func (h *host) First() bool { return h.node.standings.before == 0 }
+
+// set notes what has become of a peer of the node self.
+func (s *standings) set(self string, m peerMove) {
+	count := func(sign int) {
+		switch standing, ok := s.of[m.name]; {
+		case ok && standing == model.Removed:
+			s.removed += sign
+		case ok && standing == model.Present && m.name < self:
+			s.before += sign
 		}
 	}
-	return true
+	count(-1)
+	switch m.state {
+	case engine.PeerAlive:
+		s.of[m.name] = model.Present
+	case engine.PeerFailed:
+		s.of[m.name] = model.Absent
+	default:
+		s.of[m.name] = model.Removed
+	}
+	if count(+1); s.removed > maxStandings {
+		maps.DeleteFunc(s.of, func(_ string, s model.Standing) bool { return s == model.Removed })
+		s.removed = 0
+	}
 }
 
 // setStandings notes what has become of peers, and tells whoever wants to know. It is
 // called under order and mu.
 func (n *Node) setStandings(moved []peerMove) {
 	for _, m := range moved {
-		switch m.state {
-		case engine.PeerAlive:
-			n.standings.of[m.name] = model.Present
-		case engine.PeerFailed:
-			n.standings.of[m.name] = model.Absent
-		default:
-			n.standings.of[m.name] = model.Removed
-		}
-	}
-	if len(n.standings.of) > maxStandings {
-		maps.DeleteFunc(n.standings.of, func(_ string, s model.Standing) bool { return s == model.Removed })
+		n.standings.set(n.cfg.Name, m)
 	}
 	for _, h := range n.spaces {
 		for _, changed := range h.told {
@@ -79,9 +89,9 @@ func (n *Node) setStandings(moved []peerMove) {
 	}
 	for _, m := range moved {
 		n.watches.noteMember(m.name)
+		n.described.signal(m.name)
 	}
 	if len(moved) > 0 {
-		n.described.signal()
 		n.tenders.signal()
 	}
 }

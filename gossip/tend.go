@@ -50,10 +50,10 @@ func (n *Node) noteTended(changed []model.Change) {
 		if n.tenders.has(space) {
 			n.tenders.signal()
 		}
-		if space == metadataSpace {
-			n.described.signal()
-		}
-		for i++; i < len(changed) && spaceOf(changed[i]) == space; i++ {
+		for ; i < len(changed) && spaceOf(changed[i]) == space; i++ {
+			if space == metadataSpace {
+				n.described.note(changed[i])
+			}
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package growth shows that the work of an engine does not grow with its cluster. It counts statements and
+// Package growth shows that the work of a node does not grow with its cluster. It counts statements and
 // allocated bytes, which do not depend on the machine or its load.
 package growth
 
@@ -21,20 +21,37 @@ const few, many = 100, 300
 // added is how many more nodes the large cluster has.
 const added = 9000
 
-// In each case of BenchmarkCrowd, a node more costs less than one statement and one byte. That leaves room for
-// the depth of trees, and none for a pass over all nodes.
-func TestGrowth(t *testing.T) {
-	binary := filepath.Join(t.TempDir(), "engine.test")
-	run(t, "go", "test", "-C", "../..", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model", "./gossip/engine")
-	listed := run(t, binary, "-test.run=^$", "-test.bench=^BenchmarkCrowd$/./^1000$", "-test.benchtime=5x")
-	cases := regexp.MustCompile(`BenchmarkCrowd/([^/]+)/`).FindAllStringSubmatch(listed, -1)
+// In each case of BenchmarkCrowd, a node more costs an engine less than one statement and one byte. That leaves
+// room for the depth of trees, and none for a pass over all nodes.
+func TestEngine(t *testing.T) {
+	compare(t, "./gossip/engine", func(name string, nodes, turns int) []string {
+		return []string{"-test.run=^$", fmt.Sprintf("-test.bench=^BenchmarkCrowd$/^%s$/^%d$", name, nodes), fmt.Sprintf("-test.benchtime=%dx", turns)}
+	})
+}
+
+// The same holds for a whole node with all its goroutines, in each case of TestCrowd.
+func TestNode(t *testing.T) {
+	compare(t, "./gossip", func(name string, nodes, turns int) []string {
+		return []string{"-test.v", fmt.Sprintf("-test.run=^TestCrowd$/^%s$", name), fmt.Sprint("-crowd-nodes=", nodes), fmt.Sprint("-crowd-turns=", turns)}
+	})
+}
+
+// flags returns the flags that run the cases whose names match.
+type flags func(name string, nodes, turns int) []string
+
+// compare runs all cases of a package in a small cluster and in a large one.
+func compare(t *testing.T, pkg string, flags flags) {
+	binary := filepath.Join(t.TempDir(), "cases.test")
+	run(t, "go", "test", "-C", "../..", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model,./flowcontrol", pkg)
+	listed := run(t, binary, flags(".+", 1000, 5)...)
+	cases := regexp.MustCompile(`(?:Benchmark|PASS: Test)Crowd/([a-z-]+)`).FindAllStringSubmatch(listed, -1)
 	if len(cases) == 0 {
 		t.Fatalf("no cases in\n%s", listed)
 	}
 	for _, c := range cases {
 		t.Run(c[1], func(t *testing.T) {
 			t.Parallel()
-			small, large := measure(t, binary, c[1], 1000), measure(t, binary, c[1], 10_000)
+			small, large := measure(t, binary, flags, c[1], 1000), measure(t, binary, flags, c[1], 10_000)
 			t.Logf("1,000 nodes: %.0f statements, %.0f bytes; 10,000: %.0f, %.0f", small.statements, small.bytes, large.statements, large.bytes)
 			if small.statements <= 0 || large.statements-small.statements >= added || large.bytes-small.bytes >= added {
 				blocks := slices.SortedFunc(maps.Keys(large.blocks), func(a, b string) int {
@@ -52,12 +69,11 @@ type work struct {
 	blocks            map[string]float64 // statements, by their place in the code
 }
 
-func measure(t *testing.T, binary, name string, nodes int) work {
+func measure(t *testing.T, binary string, flags flags, name string, nodes int) work {
 	w, profile := work{blocks: map[string]float64{}}, filepath.Join(t.TempDir(), "profile")
 	for turns, sign := range map[int]float64{few: -1, many: +1} {
 		weight := sign / (many - few)
-		out := run(t, binary, "-test.run=^$", fmt.Sprintf("-test.bench=^BenchmarkCrowd$/^%s$/^%d$", name, nodes),
-			fmt.Sprintf("-test.benchtime=%dx", turns), "-test.coverprofile="+profile)
+		out := run(t, binary, append(flags(name, nodes, turns), "-test.cpu=1", "-test.coverprofile="+profile)...)
 		var bytes float64
 		if _, err := fmt.Sscan(regexp.MustCompile(`\d+ B/op`).FindString(out), &bytes); err != nil {
 			t.Fatalf("no bytes in\n%s", out)

@@ -3,7 +3,6 @@ package swim
 import (
 	"container/list"
 	"errors"
-	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -37,7 +36,8 @@ type roster struct {
 	gone     list.List                // of those, *peer: who failed or left, the first one in front
 	suspects list.List                // … and who is suspected
 	at       map[netip.AddrPort]int32 // how many at each address are alive or suspect
-	moved    map[string]bool          // who has changed since changes was called; nil: it never was
+	trackers []*tracker               // that have been read, and not stopped
+	shared   tracker                  // of Transport.Changes
 	list     []transport.Member       // sorted; nil: to be made
 	changed  chan struct{}            // closed at the next change
 	closed   bool
@@ -54,7 +54,7 @@ type peer struct {
 }
 
 func newRoster(cfg Config, self transport.Member) *roster {
-	return &roster{
+	r := &roster{
 		max:         cfg.MaxMembers,
 		removeAfter: cfg.RemoveAfter,
 		suspectFor: func(nodes int) time.Duration {
@@ -68,6 +68,8 @@ func newRoster(cfg Config, self transport.Member) *roster {
 		at:      map[netip.AddrPort]int32{},
 		changed: make(chan struct{}),
 	}
+	r.shared.roster = r
+	return r
 }
 
 // admit says whether memberlist may take a node in, or keep it.
@@ -90,6 +92,7 @@ func (r *roster) join(n *memberlist.Node) {
 	if n.Name == r.self.Name {
 		return
 	}
+	r.note(n.Name)
 	p := r.peers[n.Name]
 	if p == nil {
 		if oldest := r.gone.Front(); len(r.peers) >= r.max && oldest != nil {
@@ -111,12 +114,14 @@ func (r *roster) join(n *memberlist.Node) {
 // forget drops a member that failed or left.
 func (r *roster) forget(p *peer) {
 	r.leave(p)
+	r.noteForgotten(p.node.Name)
 	delete(r.peers, p.node.Name)
-	r.note(p)
+	r.touch()
 }
 
 // move gives a member a state in place of the one that it has.
 func (r *roster) move(p *peer, s transport.State) {
+	r.note(p.node.Name)
 	r.leave(p)
 	r.enter(p, s)
 }
@@ -131,7 +136,7 @@ func (r *roster) enter(p *peer, s transport.State) {
 	if s != transport.Alive {
 		p.place = r.queue(s).PushBack(p)
 	}
-	r.note(p)
+	r.touch()
 }
 
 // queue returns the list of the members in a state other than Alive.
@@ -195,38 +200,23 @@ func (r *roster) sweep(now time.Time) {
 func (r *roster) members() ([]transport.Member, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed {
-		return nil, r.changed
-	}
 	if r.list == nil {
-		r.list = make([]transport.Member, 0, len(r.peers)+1)
-		r.list = append(r.list, r.self)
-		for _, p := range r.peers {
-			r.list = append(r.list, p.member())
-		}
+		r.list = r.all()
 		slices.SortFunc(r.list, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
 	}
 	return slices.Clone(r.list), r.changed
 }
 
-// changes returns the other members that have changed since its last call, at first all, and the channel that the
-// next change closes.
-func (r *roster) changes() (all []transport.Member, next <-chan struct{}) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	names := maps.Keys(r.moved)
-	if r.moved == nil {
-		names = maps.Keys(r.peers)
+// all returns the members in any order. r.mu is held.
+func (r *roster) all() []transport.Member {
+	if r.closed {
+		return nil
 	}
-	for _, name := range slices.Sorted(names) {
-		if p := r.peers[name]; p != nil && !r.closed {
-			all = append(all, p.member())
-		} else {
-			all = append(all, transport.Member{Name: name, State: transport.Left})
-		}
+	all := append(make([]transport.Member, 0, len(r.peers)+1), r.self)
+	for _, p := range r.peers {
+		all = append(all, p.member())
 	}
-	r.moved = map[string]bool{}
-	return all, r.changed
+	return all
 }
 
 func (p *peer) member() transport.Member {
@@ -312,18 +302,11 @@ func (r *roster) failed() (all []contact) {
 func (r *roster) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.noteForgotten(r.self.Name)
+	for name := range r.peers {
+		r.noteForgotten(name)
+	}
 	r.closed = true
-	for _, p := range r.peers {
-		r.note(p)
-	}
-	r.touch()
-}
-
-// note announces that a member has changed. r.mu is held.
-func (r *roster) note(p *peer) {
-	if r.moved != nil {
-		r.moved[p.node.Name] = true
-	}
 	r.touch()
 }
 

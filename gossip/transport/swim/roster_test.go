@@ -39,7 +39,7 @@ func TestChangesAddUp(t *testing.T) {
 		if step == steps-1 {
 			r.close()
 		}
-		changes, _ := r.changes()
+		changes, _ := (&Transport{roster: r}).Changes()
 		for _, m := range changes {
 			if seen[m.Name] = m; m.Addr == "" && m.State == transport.Left {
 				delete(seen, m.Name)
@@ -50,7 +50,7 @@ func TestChangesAddUp(t *testing.T) {
 		for _, m := range slices.DeleteFunc(all, func(m transport.Member) bool { return m.Self }) {
 			want[m.Name], present[m.Addr] = m, present[m.Addr] || m.State <= transport.Suspect
 		}
-		if again, _ := r.changes(); !maps.Equal(seen, want) || len(again) > 0 {
+		if again, _ := (&Transport{roster: r}).Changes(); !maps.Equal(seen, want) || len(again) > 0 {
 			t.Fatalf("step %d: the changes come to %v, want %v; then there are %v", step, seen, want, again)
 		}
 		for port := range ports {
@@ -59,4 +59,39 @@ func TestChangesAddUp(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Each tracker has its own changes. One that nobody reads keeps nothing of members that came and went.
+func TestTrackers(t *testing.T) {
+	t.Parallel()
+	r := newRoster(Config{MaxMembers: 8}, transport.Member{Name: "self", Self: true})
+	join := func(name string) { r.join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: 1}) }
+	expect := func(of *tracker, want string) {
+		t.Helper()
+		c, _ := of.Changes()
+		var names []string
+		for _, m := range c.Members {
+			names = append(names, m.Name)
+		}
+		slices.Sort(c.Forgotten)
+		if got := fmt.Sprint(names, c.Forgotten); got != want {
+			t.Fatalf("changed and forgotten: %s, want %s", got, want)
+		}
+	}
+	fast, slow := &tracker{roster: r}, &tracker{roster: r}
+	join("0")
+	expect(fast, "[self 0] []")
+	expect(slow, "[self 0] []")
+	for i := range 100 {
+		r.set(fmt.Sprint(i), transport.Left)
+		r.sweep(time.Now())
+		join(fmt.Sprint(i + 1))
+		expect(fast, fmt.Sprintf("[%d] [%d]", i+1, i))
+	}
+	if fast.Stop(); len(slow.moved) != 2 || len(r.trackers) != 1 {
+		t.Errorf("%d names and %d trackers are kept, want 2 and 1", len(slow.moved), len(r.trackers))
+	}
+	expect(slow, "[100] [0]")
+	r.close()
+	expect(slow, "[] [100 self]")
 }

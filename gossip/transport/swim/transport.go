@@ -228,11 +228,6 @@ func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.next() }
 // changes.
 func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.members() }
 
-// Changes is Members for one caller that follows a large cluster: it returns only the other members that have
-// changed since its last call, by name, and at first all of them. One that is no longer listed has the state
-// Left. The slice is the caller's. If a gossip.Node uses the transport, that is the one caller.
-func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) { return t.roster.changes() }
-
 // Err returns nil while the transport works, ErrNameTaken when it had to stop
 // because of that, and transport.ErrClosed once it was closed.
 func (t *Transport) Err() error {

@@ -1,0 +1,84 @@
+package swim
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// NewTracker returns a tracker of what t.Members lists. The caller must stop it. It is safe for concurrent use.
+//
+// A gossip.Node calls it by itself, but not through a type that embeds the Transport: that may list other members.
+// One that lists the same can return this tracker, and so become a [transport.Trackable].
+func NewTracker(t *Transport) transport.Tracker { return &tracker{roster: t.roster} }
+
+// Changes returns the other members that have changed since its last call, by name, and at first all of them.
+// One that is no longer listed has the state Left. The slice is the caller's.
+//
+// Deprecated: it serves only one caller. Use [NewTracker].
+func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) {
+	c, next := t.roster.shared.Changes()
+	all := slices.DeleteFunc(c.Members, func(m transport.Member) bool { return m.Self })
+	for _, name := range c.Forgotten {
+		if name != t.roster.self.Name {
+			all = append(all, transport.Member{Name: name, State: transport.Left})
+		}
+	}
+	slices.SortFunc(all, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
+	return all, next
+}
+
+// tracker collects who has changed. A member that comes and goes between two calls leaves nothing behind, so
+// a tracker that nobody reads holds the names of two lists at most.
+type tracker struct {
+	roster *roster
+	moved  map[string]bool // whether each was listed at the last call; nil: there was none. Guarded by roster.mu
+}
+
+// Changes implements transport.Tracker.
+func (t *tracker) Changes() (c transport.Changes, next <-chan struct{}) {
+	r := t.roster
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t.moved == nil {
+		r.trackers = append(r.trackers, t)
+		c.Members = r.all()
+	}
+	for name, wasListed := range t.moved {
+		if p := r.peers[name]; p != nil && !r.closed {
+			c.Members = append(c.Members, p.member())
+		} else if wasListed {
+			c.Forgotten = append(c.Forgotten, name)
+		}
+	}
+	t.moved = map[string]bool{}
+	return c, r.changed
+}
+
+// Stop implements transport.Tracker.
+func (t *tracker) Stop() {
+	r := t.roster
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.trackers = slices.DeleteFunc(r.trackers, func(o *tracker) bool { return o == t })
+}
+
+// note tells the trackers that a member is about to come or to change. r.mu is held.
+func (r *roster) note(name string) {
+	for _, t := range r.trackers {
+		if _, ok := t.moved[name]; !ok {
+			t.moved[name] = !r.closed && (r.peers[name] != nil || name == r.self.Name)
+		}
+	}
+}
+
+// noteForgotten tells them that a member is about to be forgotten. r.mu is held.
+func (r *roster) noteForgotten(name string) {
+	r.note(name)
+	for _, t := range r.trackers {
+		if !t.moved[name] {
+			delete(t.moved, name)
+		}
+	}
+}
