@@ -38,6 +38,8 @@
 // what the leader knew. The leader does not have what the follower and its members wrote, so their tombstones
 // stay: they may hide what the leader still has.
 //
+// A follower that has just started gets the state of its own cluster first, and only then listens to its leader.
+//
 // A follower that was away for long resyncs with its leader (R9). What it did not retain when it was last
 // clean it does not take back: that was replaced or deleted here, maybe by what the leader never gets.
 //

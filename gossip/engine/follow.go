@@ -63,7 +63,7 @@ func isAnswer(k Kind) bool { return k == Ack || k == Push || k == Live || k == R
 // gone says what a leader's cluster has collected.
 type gone struct {
 	through clock.Timestamp // it has collected all updates that were dead at this time, …
-	vector  *vector         // … among those that it knew
+	vector  *target         // … among those that it knew
 	done    clock.Timestamp // this node has done the same up to this time
 
 	knowers map[*peer]bool // the members that were heard to know all of vector
@@ -83,9 +83,6 @@ const mostLed = 64
 
 // hearVector notes what a peer knows, according to a SYN or an ACK.
 func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
-	if e.exact == nil {
-		return // this node has never followed anybody
-	}
 	knew := e.atHand.vector
 	if m.SaysEqual() {
 		if p.mine == nil || p.mine.id != m.Exchange {
@@ -97,8 +94,11 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 		e.hearLeader(now, p, m, knew)
 		return
 	}
+	if !e.home.reached && p.state == PeerAlive && !p.isGuest() {
+		e.hearHome(now, knew)
+	}
 	for _, leader := range e.guests {
-		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.knows(knew, g.vector) {
+		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.includes(now, knew, g.vector) {
 			g.knowers[p] = true
 		} else {
 			delete(g.knowers, p)
@@ -109,8 +109,6 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 // hearLeader notes what a leader knows, and what was collected there. While this node only waits for its members,
 // it takes no later vector: they might never catch up with a leader that keeps writing.
 func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector) {
-	own := e.snapshot(now)
-	knew = own.with(replaced(own, knew)) // the same, but it shares its parts with the vectors that it is compared to
 	if e.led == nil || len(e.led) >= mostLed {
 		e.led = map[string]*vector{}
 	}
@@ -119,12 +117,11 @@ func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector
 	}
 	g := &p.guest.edit().gone
 	for _, r := range m.Reports {
-		switch {
-		case r.Member != m.From || r.Safe <= g.done:
-		case g.through > g.done && same(g.vector, knew):
-			g.through = r.Safe
-		case g.through <= g.done || !e.knows(knew, g.vector) || !e.knows(own, g.vector):
-			g.through, g.vector, g.knowers = r.Safe, knew, map[*peer]bool{}
+		if r.Member != m.From || r.Safe <= g.done {
+			continue
+		}
+		if g.through <= g.done || !e.includes(now, knew, g.vector) || !e.includes(now, e.snapshot(now), g.vector) {
+			g.through, g.vector, g.knowers = r.Safe, e.newTarget(now, knew), map[*peer]bool{}
 		}
 	}
 }
@@ -225,7 +222,7 @@ func (e *membership) isKnownToAll(now time.Time, g *gone) bool {
 			unheard--
 		}
 	}
-	return unheard == 0 && e.knows(e.snapshot(now), g.vector)
+	return unheard == 0 && e.includes(now, e.snapshot(now), g.vector)
 }
 
 // endSparing puts the spared updates back among those that wait to be collected.

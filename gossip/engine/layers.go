@@ -35,7 +35,7 @@ type history struct {
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
 	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
 	raisedTo *vector                    // H is at least this, whatever replicas and raised say; nil: they say all
-	era      uint64                     // grows when it is forgotten what has replaced which update
+	era      uint64                     // grows when updates are taken back: only then does the vector fall
 	changes  uint64                     // grows with every change of the vector
 	digest   *vector                    // what snapshot returned last
 	held     []DigestEntry              // its entries that are held
@@ -108,6 +108,7 @@ type membership struct {
 	peering
 
 	reports    members.Reports
+	home       home
 	followed   clock.Timestamp                 // up to here this node has collected what its leaders had collected
 	spared     []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
 	exact      *vector                         // what this node knew when it was last clean; nil: it has never followed another one

@@ -68,7 +68,8 @@ type drops struct {
 	era uint64
 }
 
-// forgetSuccessors makes all holes open: what is remembered to have replaced something may be gone.
+// forgetSuccessors makes all holes open: what is remembered to have replaced something may be gone. It must be
+// called whenever the vector falls.
 func (e *history) forgetSuccessors() { e.era++ }
 
 // replacedIn returns the replacements of an era, to be added to.

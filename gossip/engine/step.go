@@ -95,7 +95,7 @@ func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
 // where the others are known. It returns the rest of the message, to be handled by its kind; nil: there is
 // nothing to handle, or parts of the message are missing.
 func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message {
-	if p.isLeader() && !isAnswer(m.Kind) {
+	if p.isLeader() && (!isAnswer(m.Kind) || !e.isHome(now, p)) {
 		return nil
 	}
 	if m = e.read(now, p, m, out); m == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 var followSeeds = flag.Int("follow-seeds", 10, "histories of clusters that follow another one, for each two sizes")
@@ -27,6 +28,49 @@ func TestClustersFollow(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// In these histories a follower restarts, and its leader answers before it has the state of its own cluster. If it
+// listened, it would be clean with what was replaced (265) or deleted (558), or never agree with its members (609).
+func TestFollowerRestarts(t *testing.T) {
+	t.Parallel()
+	for seed, sizes := range map[int64][]int{265: {1, 3}, 558: {1, 3}, 609: {2, 2}} {
+		if err := followAndPause(seed, sizes); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+}
+
+// A follower collects what its leader has, also while the leader goes on writing. It waits for a member that lacks
+// the delete.
+func TestFollowerCollects(t *testing.T) {
+	t.Parallel()
+	s, err := clusters(3, []int{5, 4}) // the followers are no majority
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(err)
+	leaders, follower := s.Nodes()[:5], s.Nodes()[5:6]
+	write := func(seconds int) {
+		for i := range 5 * seconds {
+			must(s.Write(leaders[i%5], "s", model.Draft{Key: []byte("other"), Value: []byte("v")}))
+			must(s.Run(200 * time.Millisecond))
+		}
+	}
+	follower[0].Follow(leaders[0], true)
+	write(5)
+	s.Cut(sim.Isolate("n8"))
+	must(s.Write(leaders[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	if write(20); dead(leaders) != 0 || dead(follower) != 1 {
+		t.Fatalf("while a member is cut off the leaders have %d tombstones, the follower %d; want 0 and 1", dead(leaders), dead(follower))
+	}
+	s.Heal()
+	if write(20); dead(follower) != 0 {
+		t.Error("the follower keeps the tombstone")
 	}
 }
 
