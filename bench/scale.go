@@ -20,14 +20,20 @@ whole cluster runs: at rest, with one writer, and while a tenth of the nodes wri
 start on loopback sockets, all at once, and do the same. Everything is measured with sketches, and
 with whole version vectors.
 
+In a whole cluster of more than 2,000 nodes, one in 99 knows all members. The others know their
+neighbours and the writers. Each writer takes about 1.2 KB on each node: 12 GB with -nodes 10000
+-writers 1000. Set GOMEMLIMIT for that.
+
 usage: bench scale [flags]
 
 `
 
 // scaleOptions are the command line, checked.
 type scaleOptions struct {
-	sizes   []int // of simulated clusters
-	real    int   // nodes of the real cluster; 0: there is none
+	sizes   []int  // of simulated clusters
+	real    int    // nodes of the real cluster; 0: there is none
+	writers int    // under the heaviest load; 0: see writersOf
+	profile string // a file; "": none
 	digests []digest
 	json    bool
 	trades  time.Duration // how long exchanges of one kind are measured, at least
@@ -47,6 +53,8 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 	fs.IntVar(&o.real, "real", 50, "how many real `nodes` there are; 0: none")
 	fs.DurationVar(&o.rest, "rest", 10*time.Second, "how long the real nodes are left alone, and after that are measured under each load")
 	digests := fs.String("digests", "sketch,vector", "`what` nodes tell each other of what they know: sketch, vector, or both with a comma between")
+	fs.IntVar(&o.writers, "writers", 0, "how many `nodes` write under the heaviest load, at most all; 0: a tenth, but 20 of more than 2,000")
+	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the real nodes at rest to this `file`; needs a single one of -digests")
 	quick := fs.Bool("quick", false, "a small version, of seconds: short measurements, -nodes 10,100, -real 8 and -rest 500ms unless they are given")
 	fs.BoolVar(&o.json, "json", false, "one JSON object per result instead of tables")
 	if err := parse(fs, args, scaleHelp, stdout); err != nil {
@@ -82,10 +90,27 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 	if o.real != 0 && (o.real < leastReal || o.real > mostReal) {
 		return o, usagef("scale: -real: %d, want %d to %d, or 0", o.real, leastReal, mostReal)
 	}
+	if o.writers < 0 {
+		return o, usagef("scale: -writers: %d, want 0 or more", o.writers)
+	}
+	if o.profile != "" && (o.real == 0 || len(o.digests) != 1) {
+		return o, usagef("scale: -cpuprofile needs real nodes, and a single one of -digests")
+	}
 	if o.rest <= 0 {
 		return o, usagef("scale: -rest: %v, want more than 0", o.rest)
 	}
 	return o, nil
+}
+
+// writersOf returns how many of so many nodes write under the heaviest load.
+func (o scaleOptions) writersOf(nodes int) int {
+	switch {
+	case o.writers > 0:
+		return min(o.writers, nodes)
+	case nodes > mostWhole:
+		return partialWriters
+	}
+	return max(1, nodes/10)
 }
 
 func runScale(ctx context.Context, args []string, stdout, stderr io.Writer) error {
@@ -100,7 +125,7 @@ func runScale(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	var loads []loadResult
 	for _, by := range o.digests {
 		fmt.Fprintf(stderr, "scale: %d real nodes, %s\n", o.real, by)
-		r, err := crowd(ctx, o.real, by, o.rest)
+		r, err := o.crowd(ctx, by)
 		if err != nil {
 			return err
 		}
@@ -123,7 +148,7 @@ func (o scaleOptions) runSimulated(ctx context.Context, stdout, stderr io.Writer
 			if err != nil {
 				return err
 			}
-			l, err := simulateLoads(ctx, n, by, n > mostWhole)
+			l, err := simulateLoads(ctx, meshPlan{n, o.writersOf(n), by, n > mostWhole})
 			if err != nil {
 				return err
 			}

@@ -45,7 +45,8 @@ func (r crowdResult) row() []string {
 const crowdWrites = 20
 
 // crowd starts real nodes, lets each of them write, and measures them: at rest, and then at work.
-func crowd(ctx context.Context, nodes int, by digest, d time.Duration) (r crowdResult, err error) {
+func (o scaleOptions) crowd(ctx context.Context, by digest) (r crowdResult, err error) {
+	nodes, d := o.real, o.rest
 	r = crowdResult{Case: "real", Nodes: nodes, Digest: by}
 	before, begin := liveBytes(), time.Now()
 	f, err := gather(ctx, nodes, by)
@@ -63,9 +64,15 @@ func crowd(ctx context.Context, nodes int, by digest, d time.Duration) (r crowdR
 	if err := rest(ctx, d); err != nil {
 		return r, err
 	}
-	for _, writers := range loadsOf(nodes) {
+	for _, writers := range loadsOf(o.writersOf(nodes)) {
+		stop := func() error { return nil }
+		if writers == 0 {
+			if stop, err = startProfile(o.profile); err != nil {
+				return r, err
+			}
+		}
 		l, err := f.load(ctx, writers, d)
-		if err != nil {
+		if err = errors.Join(err, stop()); err != nil {
 			return r, err
 		}
 		l.Digest, l.Memory = by, number((liveBytes()-before)/float64(nodes))
@@ -105,7 +112,7 @@ func (f fleet) load(ctx context.Context, writers int, d time.Duration) (loadResu
 		return r, err
 	}
 	err := f.all(ctx, "have all writes", func(c competitor) bool { return c.size() == keys })
-	r.spent(time.Since(begin), cpuSeconds()-cpu, sent, f.traffic())
+	r.spent(len(f), time.Since(begin), cpuSeconds()-cpu, sent, f.traffic())
 	return r, err
 }
 

@@ -20,7 +20,7 @@ type loadResult struct {
 	Nodes    int    `json:"nodes"`
 	Digest   digest `json:"digest"`
 	Writers  int    `json:"writers"`
-	Partial  bool   `json:"partial"`                 // nodes know only their neighbours, and the writers
+	Partial  bool   `json:"partial"`                 // of the nodes that know only their neighbours, and the writers
 	Messages number `json:"messages_per_s_per_node"` // sent, without those of membership
 	Bytes    number `json:"bytes_per_s_per_node"`
 	CPU      number `json:"cpu_per_node"` // seconds per second
@@ -42,14 +42,14 @@ func (r loadResult) row() []string {
 	}
 }
 
-// spent notes what all nodes together took in some time: seconds of processors, and what they sent.
-func (r *loadResult) spent(d time.Duration, cpu float64, before, after traffic) {
-	total := number(d.Seconds() * float64(r.Nodes))
+// spent notes what some nodes together took in some time: seconds of processors, and what they sent.
+func (r *loadResult) spent(nodes int, d time.Duration, cpu float64, before, after traffic) {
+	total := number(d.Seconds() * float64(nodes))
 	r.CPU, r.Messages, r.Bytes = number(cpu)/total, number(after.messages-before.messages)/total, number(after.wire-before.wire)/total
 }
 
-// loadsOf returns how many of so many nodes write: none, one, a tenth.
-func loadsOf(nodes int) []int { return slices.Compact([]int{0, 1, max(1, nodes/10)}) }
+// loadsOf returns how many nodes write under each load.
+func loadsOf(most int) []int { return slices.Compact([]int{0, 1, most}) }
 
 // turns iterates over the writes of some time: when each is made, and by which node. Each writer writes once a
 // second, and they take turns evenly.

@@ -28,7 +28,7 @@ type pair struct {
 	lives         map[string]clock.Replica // by name
 	first, second *engine.Engine
 	others        []*engine.Engine
-	heap          number // bytes that the first one needs for each other one
+	member, heap  number // bytes that the first one needs for each other one, without and with its write
 	ballast       []byte // fills the processor's caches
 }
 
@@ -40,17 +40,18 @@ type tradeResult struct {
 	Differ   int    `json:"differ"` // writers of which one node lacks an update
 	Messages number `json:"messages"`
 	Updates  number `json:"updates"`
-	Bytes    number `json:"bytes"`               // of all messages
-	CPU      number `json:"cpu_s"`               // of both nodes, the median
-	Heap     number `json:"heap_bytes_per_node"` // that a node needs for each other one, and a write of it
+	Bytes    number `json:"bytes"`                 // of all messages
+	CPU      number `json:"cpu_s"`                 // of both nodes, the median
+	Heap     number `json:"heap_bytes_per_node"`   // that a node needs for each other one, and a write of it
+	Member   number `json:"heap_bytes_per_member"` // … without that write
 }
 
-var tradeHead = []string{"nodes", "digest", "writers that differ", "messages", "updates", "bytes", "CPU (ms)", "heap/other node (bytes)"}
+var tradeHead = []string{"nodes", "digest", "writers that differ", "messages", "updates", "bytes", "CPU (ms)", "heap/other node (bytes)", "without its write"}
 
 func (r tradeResult) row() []string {
 	return []string{
 		fixed(float64(r.Nodes), 0), string(r.Digest), fixed(float64(r.Differ), 0), fixed(float64(r.Messages), 0), fixed(float64(r.Updates), 0),
-		fixed(float64(r.Bytes), 0), fixed(1000*float64(r.CPU), 3), fixed(float64(r.Heap), 0),
+		fixed(float64(r.Bytes), 0), fixed(1000*float64(r.CPU), 3), fixed(float64(r.Heap), 0), fixed(float64(r.Member), 0),
 	}
 }
 
@@ -109,10 +110,13 @@ func newPair(ctx context.Context, nodes int, by digest) (*pair, error) {
 		news = append(news, m)
 	}
 	before := liveBytes()
+	p.introduce(p.first)
+	p.member = number((liveBytes() - before) / float64(nodes-1))
 	if err := p.meet(p.first, news); err != nil {
 		return nil, err
 	}
 	p.heap = number((liveBytes() - before) / float64(nodes-1))
+	p.introduce(p.second)
 	if err := p.meet(p.second, news); err != nil {
 		return nil, err
 	}
@@ -147,12 +151,16 @@ func newEngine(now time.Time, i, nodes int, by digest, mesh int) (*engine.Engine
 	return e, e.Attach(space, newSlots())
 }
 
-// meet lets a node hear of all others, and what they have written, and write itself.
-func (p *pair) meet(e *engine.Engine, news []*engine.Message) error {
+// introduce tells a node of all members.
+func (p *pair) introduce(e *engine.Engine) {
 	for _, name := range slices.Sorted(maps.Keys(p.lives)) {
 		e.SetPeer(p.now, name, engine.PeerAlive) // itself does not count
 		e.SetFormat(name, message.Formats-1)
 	}
+}
+
+// meet lets a node hear what all others have written, and write itself.
+func (p *pair) meet(e *engine.Engine, news []*engine.Message) error {
 	for _, m := range news {
 		if _, err := p.carry(m, e, new(tradeResult)); err != nil {
 			return err
@@ -250,7 +258,7 @@ func (p *pair) settle(ctx context.Context) error {
 // trade measures exchanges for a while. Before each of them so many others have written, which only
 // the second node knows.
 func (p *pair) trade(ctx context.Context, differ int, d time.Duration) (tradeResult, error) {
-	r := tradeResult{Case: "exchange", Nodes: len(p.lives), Digest: p.digest, Differ: differ, Heap: p.heap}
+	r := tradeResult{Case: "exchange", Nodes: len(p.lives), Digest: p.digest, Differ: differ, Heap: p.heap, Member: p.member}
 	// Garbage is collected between exchanges: that goes through the engines of all nodes.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	exchanges, times := number(0), []float64(nil)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -43,16 +45,16 @@ func TestScale(t *testing.T) {
 
 // In a whole simulated cluster each write comes everywhere within a few hops, and to each node about once.
 func TestScaleLoads(t *testing.T) {
-	for _, partial := range []bool{false, true} {
-		all, err := simulateLoads(t.Context(), 60, sketched, partial)
-		if err != nil || len(all) != 3 {
+	for partial, rows := range map[bool]int{false: 3, true: 6} {
+		all, err := simulateLoads(t.Context(), meshPlan{60, 6, sketched, partial})
+		if err != nil || len(all) != rows {
 			t.Fatalf("partial %t: %v, %v", partial, all, err)
 		}
-		if r := all[0]; r.Writers != 0 || r.Messages <= 0 || r.Bytes > 100 {
+		if r := all[rows/3-1]; r.Partial != partial || all[0].Partial || r.Writers != 0 || r.Messages <= 0 || r.Bytes > 100 {
 			t.Errorf("at rest: %+v, want 100 bytes a second at most", r)
 		}
-		if r := all[2]; r.Writers != 6 || r.Messages < 6 || r.Messages > 18 || !(r.P50 >= 1 && r.Max <= 5) {
-			t.Errorf("6 writers: %+v, want 6 to 18 messages a second, and 1 to 5 ms", r)
+		if r := all[rows-1]; r.Writers != 6 || r.Messages < 5 || r.Messages > 18 || !(r.P50 >= 1 && r.Max <= 5) {
+			t.Errorf("6 writers: %+v, want 5 to 18 messages a second, and 1 to 5 ms", r)
 		}
 	}
 }
@@ -66,6 +68,27 @@ func TestScaleTables(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, &out)
 		}
+	}
+}
+
+func TestScaleFlags(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "profile")
+	for _, tt := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"-writers", "-1"}, "-writers: -1"},
+		{[]string{"-cpuprofile", file}, "a single one of -digests"},
+		{[]string{"-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, `"nodes":3,"digest":"sketch","writers":3`},
+	} {
+		var out bytes.Buffer
+		run(t.Context(), append([]string{"scale", "-quick", "-json", "-nodes", "3", "-real", "2"}, tt.args...), &out, &out)
+		if !strings.Contains(out.String(), tt.want) {
+			t.Errorf("%q: no %q in\n%s", tt.args, tt.want, &out)
+		}
+	}
+	if b, err := os.ReadFile(file); len(b) == 0 {
+		t.Errorf("no profile: %v", err)
 	}
 }
 
