@@ -108,6 +108,7 @@ type crowd struct {
 	members []transport.Member
 	moves   []transport.Member
 	changed chan struct{}
+	closed  bool
 }
 
 // startCrowd returns a cluster that has come to rest.
@@ -189,6 +190,9 @@ func (c *crowd) move(member int, to transport.State) {
 func (c *crowd) Send(to string, _ transport.Channel, b []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.closed {
+		return transport.ErrClosed
+	}
 	m, err := c.codec.Decode(b)
 	if err != nil {
 		return err
@@ -213,6 +217,9 @@ func (c *crowd) Members() ([]transport.Member, <-chan struct{}) {
 }
 
 func (c *crowd) Close(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
 	close(c.inbox)
 	return nil
 }
