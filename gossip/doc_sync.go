@@ -49,7 +49,8 @@
 // each other until ctx is done.
 //
 // A follower may write, too. Its writes and deletes stay in its own cluster, and count there as usual:
-// the later write wins. One that has just started first gets the state of its own cluster, for 15 s at most.
+// the later write wins. A node that has just started first gets the state of its own cluster, for a minute at
+// most. Only then does it follow another node, or read a dump.
 //
 // The followed node's cluster does not count followers as members, and never waits for them. So there
 // may be any number, for any length of time. A follower that was away for long drops what was deleted

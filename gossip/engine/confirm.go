@@ -238,7 +238,10 @@ func (e *confirming) noteDigest(p *peer, m *Message) {
 	}
 	digest := m.Digest.Entries
 	if m.SaysEqual() && p.mine != nil && p.mine.id == m.Exchange {
-		digest = p.mine.mine.entries()
+		digest = e.Written()
+		for i, d := range digest {
+			digest[i].Version = p.mine.mine.version(d.Replica)
+		}
 	}
 	e.noteHas(p, digest)
 }

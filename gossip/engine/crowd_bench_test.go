@@ -40,6 +40,7 @@ var crowdCases = []struct {
 	reached      func(*engine.Engine) bool
 }{
 	{name: "rest", each: (*crowd).round},
+	{name: "rest-with-few-keys", before: (*crowd).empty, each: (*crowd).round},
 	{name: "write", each: func(c *crowd) { c.write(model.Draft{Value: []byte("v")}) }},
 	{name: "difference", each: func(c *crowd) { c.news(c.any(), c.now, c.twin); c.round() }},
 	{name: "open-hole", each: func(c *crowd) { c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
@@ -81,9 +82,28 @@ var crowdCases = []struct {
 	}},
 }
 
+// A scrub passes a bounded number of replicas that retain nothing, and still comes to every update.
+func TestScrubAmongEmptyReplicas(t *testing.T) {
+	t.Parallel()
+	c := newCrowd(t, 1000)
+	c.empty()
+	c.node.SetScrub(64, 1<<20)
+	for _, i := range []int{0, 65, 66, 500, 998} {
+		c.node.Flip(c.news(c.others[i], c.now, c.node))
+	}
+	c.node.Scrub()
+	first := c.node.Stats().Damaged
+	for range 1000 / 64 {
+		c.node.Scrub()
+	}
+	if all := c.node.Stats().Damaged; first == 5 || all != 5 {
+		t.Errorf("of 5 damaged updates one part finds %d, and a whole pass %d", first, all)
+	}
+}
+
 // crowd is a node of a large cluster, and a twin that answers for whomever the node turns to.
 type crowd struct {
-	b          *testing.B
+	b          testing.TB
 	now        time.Time
 	rng        *rand.Rand
 	node, twin *engine.Engine
@@ -91,7 +111,7 @@ type crowd struct {
 	versions   map[clock.Replica]clock.Version
 }
 
-func newCrowd(b *testing.B, n int) *crowd {
+func newCrowd(b testing.TB, n int) *crowd {
 	c := &crowd{b: b, now: time.UnixMilli(1_700_000_000_000), rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
 	c.node, c.twin = c.start("node", false), c.start("twin", true)
 	for i := range n - 1 {
@@ -165,12 +185,21 @@ func (c *crowd) allReport() {
 	c.now = c.now.Add(time.Second)
 }
 
+// empty leaves nothing of what the others wrote, as if it had been replaced.
+func (c *crowd) empty() {
+	for _, id := range c.others {
+		c.node.Lose(clock.Dot{Replica: id, Version: 1})
+		c.twin.Lose(clock.Dot{Replica: id, Version: 1})
+	}
+}
+
 // follow makes the twin a leader that has collected something.
 func (c *crowd) follow() {
 	c.twin.SetFollower("node", true)
 	c.twin.SetCollected(clock.TimestampOf(c.now))
 	c.node.SetGuest(c.now, "twin", true)
 	c.node.Follow(c.now, "twin")
+	c.now = c.now.Add(time.Minute) // the first synchronisation is over
 	c.visit()
 }
 

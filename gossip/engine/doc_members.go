@@ -34,11 +34,12 @@
 // reports, and not that there are others. So the leader's members neither know of it nor wait for it.
 //
 // To the follower the leader is a guest that counts for no majority. With each ACK the leader says up to
-// which time its members have collected. The follower collects the same, once it and its members know
-// what the leader knew. The leader does not have what the follower and its members wrote, so their tombstones
-// stay: they may hide what the leader still has.
+// which time its members have collected. The follower collects the same, once it knows what the leader
+// knew, and has heard from each of its members that they do. The leader does not have what the follower and its
+// members wrote, so their tombstones stay: they may hide what the leader still has.
 //
-// A follower that has just started gets the state of its own cluster first, and only then listens to its leader.
+// A follower that has just started gets the state of its own cluster first ([Engine.Synced]). It listens to
+// its leader after that, or after a minute.
 //
 // A follower that was away for long resyncs with its leader (R9). What it did not retain when it was last
 // clean it does not take back: that was replaced or deleted here, maybe by what the leader never gets.

@@ -20,5 +20,6 @@
 //
 //   - when it is shorter, or has to go in parts;
 //   - when the node is dirty and asks to be cleaned;
+//   - in the answer to an earlier life of a peer;
 //   - to a guest that has just come, and to peers that have not shown to read sketches.
 package engine

@@ -22,7 +22,8 @@ func (e *linking) SetFollower(name string, here bool) {
 }
 
 // Follow makes this node follow a guest, its leader: it only receives the leader's updates. The leader does
-// not count as a member here. This node also collects what the leader's cluster has collected.
+// not count as a member here. This node also collects what the leader's cluster has collected. It takes nothing
+// during its first synchronisation, which begins here unless [Engine.Await] was called.
 func (e *linking) Follow(now time.Time, name string) {
 	p := e.peers[name]
 	if p == nil || !p.isGuest() {
@@ -33,9 +34,30 @@ func (e *linking) Follow(now time.Time, name string) {
 	e.census.Touch(name)
 	e.forgetKnown(p)
 	e.noteExact(now)
+	if e.firstSync.since.IsZero() {
+		e.Await(now)
+	}
+	p.goal = nil // the leader waits for the first synchronisation, not the other way round
+	e.silent.remove(p)
+	e.ahead.remove(p)
 	if l := e.links.To(name); l != nil { // of an earlier stream that went both ways
 		l.Mute = true
 	}
+}
+
+// homeFirst is how long a leader waits for the first synchronisation at most.
+const homeFirst = time.Minute
+
+// isHome reports whether this node has the state of its own cluster, as Synced tells. Until then it takes nothing
+// from a leader. The leader would make it clean, though it cannot tell what the members have replaced or deleted.
+// And the members could no longer resync it, for they do not know all that the leader has collected (R9).
+func (e *membership) isHome(now time.Time) bool {
+	if !e.home {
+		synced, _ := e.Synced(now)
+		e.home = synced && !e.IsJoining(now) || now.Sub(e.firstSync.since) >= homeFirst
+		e.noteExact(now)
+	}
+	return e.home
 }
 
 // question returns the part of a follower's message that asks for something; nil: it asks for nothing.
@@ -83,6 +105,9 @@ const mostLed = 64
 
 // hearVector notes what a peer knows, according to a SYN or an ACK.
 func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
+	if e.exact == nil {
+		return // this node has never followed anybody
+	}
 	knew := e.atHand.vector
 	if m.SaysEqual() {
 		if p.mine == nil || p.mine.id != m.Exchange {
@@ -93,9 +118,6 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 	if p.isLeader() {
 		e.hearLeader(now, p, m, knew)
 		return
-	}
-	if !e.home.reached && p.state == PeerAlive && !p.isGuest() {
-		e.hearHome(now, knew)
 	}
 	for _, leader := range e.guests {
 		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.includes(now, knew, g.vector) {

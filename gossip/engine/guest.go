@@ -21,7 +21,7 @@ type guest struct {
 	retired members.Retired // what it has said to be over
 }
 
-// isGuest and isLeader are asked of all peers at once: they copy nothing.
+// isGuest and isLeader are asked for each message: they copy nothing.
 func (p *peer) isGuest() bool  { return p.guest.kept != nil && p.guest.kept.here }
 func (p *peer) isLeader() bool { return p.guest.kept != nil && p.guest.kept.leads }
 

@@ -7,8 +7,9 @@ import (
 )
 
 // An open hole raises the horizon to its sender's whole vector, most of which this node knows already. That part
-// is not written into each replica: history.raisedTo stands for it. It is not stored either, for it says nothing
-// that the vector does not. A replica's own horizon is exact wherever it is above the vector.
+// is not written into each replica: history.raisedTo stands for it. It is not stored either: it matters only
+// when the vector falls, and then the node stops being clean anyway.
+// A replica's own horizon is exact wherever it is above the vector.
 
 // horizonOf returns H of a replica.
 func horizonOf(e *history, r *replica) clock.Version {

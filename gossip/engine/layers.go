@@ -108,7 +108,7 @@ type membership struct {
 	peering
 
 	reports    members.Reports
-	home       home
+	home       bool                            // isHome has been true
 	followed   clock.Timestamp                 // up to here this node has collected what its leaders had collected
 	spared     []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
 	exact      *vector                         // what this node knew when it was last clean; nil: it has never followed another one

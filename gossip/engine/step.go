@@ -44,6 +44,9 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.beginAnew(now, &out)
 	e.sortOut(now, &out)
 	e.finishResync(&out)
+	if e.exact != nil && !e.home && e.isHome(now) {
+		e.pursue(now, &out) // leaders have waited for this
+	}
 	e.expireDue(now, &out) // some updates had expired before they arrived
 	e.confirmOthers(now, &out)
 	if e.changes-before != e.live.told-told && !(e.catchup.paced && e.catchup.isActive(now)) {
@@ -95,7 +98,7 @@ func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
 // where the others are known. It returns the rest of the message, to be handled by its kind; nil: there is
 // nothing to handle, or parts of the message are missing.
 func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message {
-	if p.isLeader() && (!isAnswer(m.Kind) || !e.isHome(now, p)) {
+	if p.isLeader() && (!isAnswer(m.Kind) || !e.isHome(now)) {
 		return nil
 	}
 	if m = e.read(now, p, m, out); m == nil {

@@ -20,12 +20,14 @@ type goal struct {
 }
 
 // Await begins the first synchronisation of a node that has just started: it is to get what
-// the peers have that are alive now. [Engine.Synced] tells when it has.
+// the peers have that are alive now, leaders apart. [Engine.Synced] tells when it has.
 func (e *peering) Await(now time.Time) {
 	e.firstSync = firstSync{since: now}
 	for _, p := range e.living {
-		p.goal = &goal{}
-		e.silent.add(p)
+		if !p.isLeader() {
+			p.goal = &goal{}
+			e.silent.add(p)
+		}
 	}
 }
 

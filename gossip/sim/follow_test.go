@@ -88,6 +88,10 @@ func followAndPause(seed int64, sizes []int) error {
 		if n := m.any(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
 			s.Restart(n, n == leaders[0] && len(leaders) == 1) // what only it knew would be gone
 		}
+		if seed%7 == 3 && len(followers) > 2 { // the first member that it hears may know nothing, either
+			s.Restart(followers[0], false)
+			s.Restart(followers[1], false)
+		}
 		followers[0].Follow(leaders[0], true)
 		if err := m.write(30); err != nil {
 			return fmt.Errorf("following: %w", err)
