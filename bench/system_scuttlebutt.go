@@ -14,6 +14,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -88,7 +89,7 @@ var authority = sync.OnceValue(gossiptest.NewAuthority)
 
 func (w network) open(ctx context.Context, name string, join []string) (competitor, error) {
 	o := &scuttlebuttNode{worse: new(atomic.Bool), signed: w.sign}
-	cfg := swim.Config{Name: name, Cluster: cluster, Bind: "127.0.0.1:0", Join: join}
+	cfg := swim.Config{Name: name, Cluster: cluster, Bind: "127.0.0.1:0", Join: join, Format: uint8(message.Formats - 1)}
 	if w.tls {
 		cfg.TLS = authority().Config(name)
 	}

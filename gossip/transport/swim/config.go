@@ -46,7 +46,9 @@ type Config struct {
 	// on this host. Empty: wait for others to join.
 	Join []string
 
-	// Format is told to all members, as transport.Member's Format.
+	// Format is told to all members, as transport.Member's Format. For a gossip.Node set it to
+	// message.Formats - 1, as a node does that starts its own transport. With 0 the first exchange of each two nodes
+	// carries a whole version vector, and in a large cluster most exchanges are first ones.
 	Format uint8
 
 	// MaxDatagram is the size of the largest datagram, in bytes, before the cluster's name and
