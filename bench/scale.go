@@ -21,7 +21,7 @@ start on loopback sockets, all at once, and do the same. Everything is measured 
 with whole version vectors.
 
 In a whole cluster of more than 2,000 nodes, one in 99 knows all members. The others know their
-neighbours and the writers. Each writer takes about 1.2 KB on each node: 12 GB with -nodes 10000
+neighbours and the writers. Each writer takes about 1.4 KB on each node: 14 GB with -nodes 10000
 -writers 1000. Set GOMEMLIMIT for that.
 
 usage: bench scale [flags]

@@ -96,7 +96,7 @@ func (o scaleOptions) crowd(ctx context.Context, by digest) (r crowdResult, err 
 // load measures the cluster for a while, in which so many nodes write once a second. It does not time the
 // writes: to look for them would take more processor time than they do.
 func (f fleet) load(ctx context.Context, writers int, d time.Duration) (loadResult, error) {
-	r := loadResult{Case: "real load", Nodes: len(f), Writers: writers, P50: none, Max: none}
+	r := loadResult{Case: "real load", Nodes: len(f), Writers: writers, P50: none, P99: none, Max: none}
 	keys := f[0].size()
 	cpu, sent, begin := cpuSeconds(), f.traffic(), time.Now()
 	for at, node := range turns(writers, len(f), d) {

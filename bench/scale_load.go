@@ -26,10 +26,11 @@ type loadResult struct {
 	CPU      number `json:"cpu_per_node"` // seconds per second
 	Memory   number `json:"memory_bytes_per_node"`
 	P50      number `json:"p50_ms"` // from a write until all nodes show it
+	P99      number `json:"p99_ms"`
 	Max      number `json:"max_ms"`
 }
 
-var loadHead = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "longest"}
+var loadHead = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "p99", "longest"}
 
 func (r loadResult) row() []string {
 	knows := "all"
@@ -38,7 +39,7 @@ func (r loadResult) row() []string {
 	}
 	return []string{
 		fixed(float64(r.Nodes), 0), string(r.Digest), knows, fixed(float64(r.Writers), 0), fixed(float64(r.Messages), 1), fixed(float64(r.Bytes), 0),
-		fixed(100*float64(r.CPU), 4), fixed(float64(r.Memory)/1e6, 2), fixed(float64(r.P50), 1), fixed(float64(r.Max), 1),
+		fixed(100*float64(r.CPU), 4), fixed(float64(r.Memory)/1e6, 2), fixed(float64(r.P50), 1), fixed(float64(r.P99), 1), fixed(float64(r.Max), 1),
 	}
 }
 

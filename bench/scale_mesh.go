@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -88,13 +89,20 @@ func simulateLoads(ctx context.Context, plan meshPlan) (results []loadResult, er
 			return nil, err
 		}
 		m.informed, m.others = group{nodes: m.informed.nodes}, group{nodes: m.others.nodes}
-		cpu, begin := cpuSeconds(), m.now
-		if err := m.load(ctx, writers, span); err != nil {
+		runtime.GC() // the garbage of the time before does not count
+		cpu := cpuSeconds()
+		if err := m.write(ctx, writers, span); err != nil {
 			return nil, err
 		}
 		r := loadResult{Case: "simulated load", Nodes: plan.nodes, Digest: plan.digest, Writers: writers}
-		r.P50, r.Max = number(quantile(m.times, .5)), number(quantile(m.times, 1))
-		results = append(results, m.byGroup(r, m.now.Sub(begin), cpuSeconds()-cpu, liveBytes()-before)...)
+		rows := m.byGroup(r, span, cpuSeconds()-cpu, liveBytes()-before)
+		if err := m.drain(ctx); err != nil {
+			return nil, err
+		}
+		for _, r := range rows {
+			r.P50, r.P99, r.Max = number(quantile(m.times, .5)), number(quantile(m.times, .99)), number(quantile(m.times, 1))
+			results = append(results, r)
+		}
 	}
 	return results, nil
 }
@@ -118,6 +126,14 @@ func (m *mesh) byGroup(r loadResult, d time.Duration, cpu, memory float64) (all 
 
 // load lets so many nodes write once a second for some time, and goes on until all have everything.
 func (m *mesh) load(ctx context.Context, writers int, d time.Duration) error {
+	if err := m.write(ctx, writers, d); err != nil {
+		return err
+	}
+	return m.drain(ctx)
+}
+
+// write lets so many nodes write once a second for some time.
+func (m *mesh) write(ctx context.Context, writers int, d time.Duration) error {
 	begin := m.now
 	m.times = nil
 	for at, i := range turns(writers, len(m.nodes), d) {
@@ -132,9 +148,14 @@ func (m *mesh) load(ctx context.Context, writers int, d time.Duration) error {
 		m.open[out.Changed[0].New.Dot] = &meshWrite{m.now, len(m.nodes)}
 		m.do(n, out)
 	}
-	err := m.run(ctx, begin.Add(d))
+	return m.run(ctx, begin.Add(d))
+}
+
+// drain lets time pass until all have everything.
+func (m *mesh) drain(ctx context.Context) (err error) {
+	begin := m.now
 	for err == nil && len(m.open) > 0 {
-		if m.now.Sub(begin) > d+time.Minute {
+		if m.now.Sub(begin) > time.Minute {
 			return fmt.Errorf("%d writes have not come to all of %d simulated nodes in a minute", len(m.open), len(m.nodes))
 		}
 		err = m.run(ctx, m.now.Add(meshHop))
