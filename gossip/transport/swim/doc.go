@@ -96,6 +96,9 @@
 //	a list of members              about 90 bytes for each of them
 //	a suspicion lasts for          Config.SuspicionMult × log10 N × Config.ProbeInterval at least
 //
+// Each node exchanges its whole list with another one now and then: by default every 2 minutes with 200 nodes, and
+// every 3 with 1,000. That is the only work of a node at rest that grows faster than log N.
+//
 // A member that answers no packet is asked over a connection. The time that it has to answer grows with
 // the cluster: (log10 N)² × Config.ProbeInterval, but no more than Config.TCPTimeout. That is 1 s with up
 // to 10 nodes, 5 s with 200 and 9 s with 1,000. So nodes that start together on one machine, and answer
