@@ -38,4 +38,7 @@
 // last ten seconds. So few of them come to a node twice (TestFirstUpdateOfWriter). Where no such tree is
 // known, they go over all links. Whom these trees leave out gets the first update in a round, and asks for what
 // follows at once (TestLeftOutByTrees).
+//
+// Rarely a round brings a writer's first update to a node ahead of all links. Its neighbours may then take it for their
+// source, though it has none itself. The writer's next updates reach that part of the tree only in rounds.
 package engine
