@@ -50,7 +50,7 @@ const homeFirst = time.Minute
 
 // isHome reports whether this node has the state of its own cluster, as Synced tells. Until then it takes nothing
 // from a leader. The leader would make it clean, though it cannot tell what the members have replaced or deleted.
-// And the members could no longer resync it, for they do not know all that the leader has collected (R9).
+// Nor could the members resync it afterwards: they do not know all that the leader has collected (R9).
 func (e *membership) isHome(now time.Time) bool {
 	if !e.home {
 		synced, _ := e.Synced(now)

@@ -2,7 +2,8 @@ package engine
 
 import "time"
 
-// target is a vector that nodes are to reach. To find out whether one has takes no longer as the vector gets old.
+// target is a vector that nodes are to reach. To check a node, it is enough to look where that differs from
+// this one, and at what this one lacked. So the check stays cheap, however old the vector is.
 type target struct {
 	*vector
 	lacked []DigestEntry // what this node did not know of it, …
