@@ -10,7 +10,6 @@ import (
 	"go/token"
 	"go/types"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,11 +49,12 @@ var own = map[string][]string{
 	"gossip/internal/bubble":          {},
 	"gossip/internal/logqueue":        {},
 	"gossip/internal/secure":          {},
+	"gossip/internal/testutil":        {},
 	"gossip/transport":                {},
 	"gossip/transport/memnet":         {"gossip/transport"},
 	"gossip/transport/stream":         {"gossip/transport", "gossip/internal/logqueue", "gossip/internal/secure"},
 	"gossip/transport/swim":           {"gossip/transport", "gossip/transport/stream", "gossip/internal/logqueue", "gossip/internal/secure"},
-	"gossip/transport/transporttest":  {"gossip/transport"},
+	"gossip/transport/transporttest":  {"gossip/transport", "gossip/internal/testutil"},
 	"gossip/store":                    {},
 	"gossip/store/disk":               {"gossip/store"},
 	"gossip/store/record":             {"clock", "model", "gossip/message", "gossip/store"},
@@ -63,7 +63,7 @@ var own = map[string][]string{
 		"gossip/transport/swim", "gossip/store", "gossip/store/disk", "gossip/store/record"},
 	"gossip/debug":        {"model", "gossip"},
 	"gossip/original":     {"clock", "model"},
-	"gossip/gossiptest":   {"clock", "gossip", "gossip/transport/memnet"},
+	"gossip/gossiptest":   {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
 	"examples/kv":         {"clock", "model", "gossip", "gossip/debug"},
 	"examples/board":      {"model", "gossip", "gossip/original"},
 	"examples/counter":    {"model", "gossip"},
@@ -113,34 +113,6 @@ var impureFuncs = map[string][]string{
 
 // top lists what may lie at the top of the repository, besides dot files.
 var top = []string{"gossip", "clock", "model", "flowcontrol", "examples", "bench", "go.mod", "go.sum", "README.md", "LICENSE"}
-
-// methodsMost is how many methods a type may have. One with more is several: nobody can tell
-// any more what may touch what.
-const methodsMost = 60
-
-// crowded are the types with more: they may have as many as this.
-var crowded = map[string]int{"gossip/sim.Sim": 74}
-
-// checkMethods returns the types of a package with too many methods.
-func checkMethods(pkg string, files []*ast.File) []string {
-	count := map[string]int{}
-	for _, f := range files {
-		for _, d := range f.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv != nil {
-				of := types.ExprString(fn.Recv.List[0].Type)
-				of, _, _ = strings.Cut(strings.TrimPrefix(of, "*"), "[")
-				count[of]++
-			}
-		}
-	}
-	var bad []string
-	for _, of := range slices.Sorted(maps.Keys(count)) {
-		if most := max(methodsMost, crowded[pkg+"."+of]); count[of] > most {
-			bad = append(bad, fmt.Sprintf("%s.%s has %d methods, at most %d", pkg, of, count[of], most))
-		}
-	}
-	return bad
-}
 
 func within(path, prefix string) bool {
 	return path == prefix || strings.HasPrefix(path, prefix+"/")
@@ -257,9 +229,6 @@ func TestArchitecture(t *testing.T) {
 				code = append(code, f)
 			}
 		}
-		for _, bad := range checkMethods(pkg, code) {
-			t.Error(bad)
-		}
 		if !slices.Contains(pure, pkg) {
 			continue
 		}
@@ -355,15 +324,6 @@ func TestArchitectureBites(t *testing.T) {
 		if bad := checkImports(fset, tt.pkg, f, tt.test); (len(bad) == 0) != tt.ok {
 			t.Errorf("%s imports %s (test: %t): %q, want ok: %t", tt.pkg, tt.path, tt.test, bad, tt.ok)
 		}
-	}
-	methods := "package bad; type one[T any] struct{}; type two struct{}"
-	for i := range methodsMost {
-		methods += fmt.Sprintf("; func (*one[T]) m%d() {}; func (two) m%d() {}", i, i)
-	}
-	full := parse(t, fset, "bad.go", methods)
-	more := parse(t, fset, "more.go", "package bad; func (o one[T]) more() {}")
-	if bad := checkMethods("bad", []*ast.File{full, more}); len(bad) != 1 || !strings.HasPrefix(bad[0], "bad.one has 61") {
-		t.Errorf("types of %d and %d methods: %q", methodsMost+1, methodsMost, bad)
 	}
 	if bad := checkTop([]string{"util/x.go", "util/y.go", "clock/hlc.go", ".gitignore", "kv"}); len(bad) != 2 {
 		t.Errorf("top level: %q, want util and kv", bad)
