@@ -12,18 +12,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
-
-// patience is how long nodes may take to agree before the test fails.
-const patience = time.Minute
 
 // Cluster is a cluster of nodes in one process. All methods are safe for concurrent use; those
 // that fail the test must be called from its goroutine.
@@ -99,23 +94,15 @@ func (c *Cluster) Partition(groups ...[]string) {
 // Heal ends a partition.
 func (c *Cluster) Heal() { c.Partition() }
 
-// Agree waits until all nodes that can reach each other know the same: what was written before
-// shows on all of them. The test fails if that takes a minute.
+// Agree waits until all nodes that can reach each other have the same updates, so that every earlier
+// write is visible on all of them. The test fails if that takes longer than [Timeout].
 func (c *Cluster) Agree() {
 	c.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(time.Millisecond) { // pace of polling
-		differ := c.differ()
-		if differ == "" {
-			return
-		}
-		if time.Now().After(end) {
-			c.t.Fatalf("gossiptest: the nodes do not agree: %s", differ)
-		}
-	}
+	Eventually(c.t, "the nodes agree", c.differ)
 }
 
-// differ returns what two nodes know that should agree and do not, "" if there are none.
-func (c *Cluster) differ() string {
+// differ returns an error that describes two nodes that should agree and do not, or nil.
+func (c *Cluster) differ() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	type seen struct {
@@ -134,8 +121,8 @@ func (c *Cluster) differ() string {
 		if f, ok := first[side]; !ok {
 			first[side] = now
 		} else if f.Compare(now.Vector) != clock.Equal {
-			return strings.TrimSpace(fmt.Sprintf("%s knows %v, %s knows %v", f.name, f.Vector, name, now.Vector))
+			return fmt.Errorf("%s knows %v, %s knows %v", f.name, f.Vector, name, now.Vector)
 		}
 	}
-	return ""
+	return nil
 }
