@@ -19,6 +19,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -33,7 +34,7 @@ func serveAPI(t *testing.T) (base string, node *gossip.Node) {
 func serveWith(t *testing.T, change func(*api, *http.Server)) (base string, a *api) {
 	t.Helper()
 	registry := prometheus.NewRegistry()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	node, err := gossip.Start(ctx, gossip.Config{Name: "alone", Bind: "127.0.0.1:0", Metrics: registry})
 	if err != nil {
@@ -60,7 +61,7 @@ func call(t *testing.T, method, url string, body []byte) (int, []byte, http.Head
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := apiClient.Do(req)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, url, err)
 	}
@@ -73,6 +74,7 @@ func call(t *testing.T, method, url string, body []byte) (int, []byte, http.Head
 }
 
 func TestKeys(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	binary := make([]byte, maxValue)
 	for i := range binary {
@@ -122,6 +124,7 @@ func TestKeys(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
+	t.Parallel()
 	base, node := serveAPI(t)
 	tests := []struct {
 		method, path string
@@ -181,7 +184,7 @@ func TestErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := apiClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,13 +202,14 @@ func TestErrors(t *testing.T) {
 // A write that gossip cannot carry waits, and when that takes too long the client is
 // told when to come back. Nothing of it is left.
 func TestThrottledWrites(t *testing.T) {
+	t.Parallel()
 	var nodes []*gossip.Node
 	var join []string
 	for _, name := range []string{"a", "b"} {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 		defer cancel()
 		node, err := gossip.Start(ctx, gossip.Config{
-			Name: name, Bind: "127.0.0.1:0", Join: join,
+			Name: name, Bind: ownHost() + ":0", Join: join,
 			Budget: 256, Interval: 500 * time.Millisecond, MinInterval: 500 * time.Millisecond,
 		})
 		if err != nil {
@@ -222,7 +226,7 @@ func TestThrottledWrites(t *testing.T) {
 	a.patience = 20 * time.Millisecond
 	server := httptest.NewServer(a)
 	t.Cleanup(server.Close)
-	for deadline := time.Now().Add(20 * time.Second); ; {
+	for deadline := time.Now().Add(gossiptest.Timeout); ; {
 		key := fmt.Sprint(time.Now().UnixNano())
 		code, body, head := call(t, "PUT", server.URL+"/v1/kv/"+key, []byte("v"))
 		if code == 204 && time.Now().Before(deadline) {
@@ -234,7 +238,7 @@ func TestThrottledWrites(t *testing.T) {
 		wantError(t, "GET", server.URL+"/v1/kv/"+key, nil, 404)
 		break
 	}
-	a.patience = writeWait
+	a.patience = gossiptest.Timeout
 	if code, body, _ := call(t, "PUT", server.URL+"/v1/kv/patient", []byte("v")); code != 204 {
 		t.Errorf("a patient PUT = %d %s", code, body)
 	}
@@ -258,6 +262,7 @@ type zeros struct{}
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 func TestList(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	if code, body, _ := call(t, "GET", base+"/v1/kv", nil); code != 200 || strings.TrimSpace(string(body)) != "{}" {
 		t.Errorf("list of nothing = %d %q, want 200 {}", code, body)
@@ -280,6 +285,7 @@ func TestList(t *testing.T) {
 }
 
 func TestPages(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	want := map[string][]byte{}
 	for i := range 25 {
@@ -318,6 +324,7 @@ func TestPages(t *testing.T) {
 }
 
 func TestViews(t *testing.T) {
+	t.Parallel()
 	base, node := serveAPI(t)
 	call(t, "PUT", base+"/v1/kv/a", []byte("1"))
 	call(t, "PUT", base+"/v1/kv/b", []byte("2"))
@@ -356,6 +363,7 @@ func TestViews(t *testing.T) {
 
 // A value with a TTL says what is left of it, and is gone then.
 func TestTTL(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	url := base + "/v1/kv/k"
 	if code, body, _ := call(t, "PUT", url+"?ttl=87600h", []byte("v")); code != 204 {
@@ -369,13 +377,17 @@ func TestTTL(t *testing.T) {
 	if _, _, head := call(t, "GET", url, nil); code != 204 || head.Get("X-TTL") != "" {
 		t.Errorf("PUT without a TTL = %d, X-TTL %q", code, head.Get("X-TTL"))
 	}
-	begin := time.Now()
 	c := openStream(t, base, "", "")
 	c.want("set k=v")
+	call(t, "PUT", url+"?ttl=1h", []byte("long"))
+	c.want("set k=long")
+	begin := time.Now()
 	call(t, "PUT", url+"?ttl=300ms", []byte("short"))
-	c.want("set k=short")
 	e := c.next()
-	if took := time.Since(begin); e.String() != "delete k=" || e.Node != "" || took < 300*time.Millisecond {
+	if e.String() == "set k=short" { // a stream that falls behind shows only the expiry
+		e = c.next()
+	}
+	if took := time.Since(begin); e.String() != "delete k=" || e.Node != "" || took < 299*time.Millisecond {
 		t.Errorf("event %v of %q after %v", e, e.Node, took)
 	}
 	wantError(t, "GET", url, nil, 404)

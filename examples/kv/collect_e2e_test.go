@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // quick makes daemons collect within seconds.
@@ -70,25 +72,28 @@ func (p *proc) keeps(n int) error {
 	return nil
 }
 
-// silence waits until the daemons have written no report for a while.
-func silence(t *testing.T, procs []*proc, while time.Duration) {
+// silence waits until the daemons have written no report for ten report intervals.
+func silence(t *testing.T, procs []*proc) {
 	t.Helper()
-	last, since := -1.0, time.Now()
-	took := until(t, 10*while, "an end of reports", func() error {
-		n := 0.0
-		for _, p := range procs {
-			n += p.metric("scuttlebutt_reports_total")
+	reports := -1.0
+	var changed, counted time.Time
+	gossiptest.Eventually(t, "an end of reports", func() error {
+		if time.Since(counted) >= quick { // reading the metrics at every poll is expensive
+			counted = time.Now()
+			n := 0.0
+			for _, p := range procs {
+				n += p.metric("scuttlebutt_reports_total")
+			}
+			if n != reports {
+				reports, changed = n, time.Now()
+			}
 		}
-		if n != last {
-			last, since = n, time.Now()
-		}
-		if quiet := time.Since(since); quiet < while {
-			return fmt.Errorf("%v reports, none for %v", n, quiet)
+		if quiet := counted.Sub(changed); quiet < 10*quick {
+			return fmt.Errorf("%v reports, none for %v", reports, max(quiet, 0))
 		}
 		return nil
 	})
-	t.Logf("no report after %v, of %v in all", (took - while).Round(time.Millisecond), last)
-	if last == 0 {
+	if reports == 0 {
 		t.Error("there were no reports")
 	}
 }
@@ -97,11 +102,8 @@ func silence(t *testing.T, procs []*proc, while time.Duration) {
 // it; and what it alone had written does not go.
 func TestDeletedStaysDeleted(t *testing.T) {
 	t.Parallel()
-	deletedStaysDeleted(t, 2000, quick, 5*time.Second)
-}
-
-func deletedStaysDeleted(t *testing.T, each int, report, remove time.Duration) {
-	args := []string{"-report-interval", report.String(), "-remove-after", remove.String()}
+	each := sized(40, 2000)
+	args := []string{"-report-interval", quick.String(), "-remove-after", "5s"}
 	var procs []*proc
 	var relays []*relay
 	for _, name := range []string{"a", "b", "c", "d", "e"} { // e, too: it writes over connections that others have made
@@ -112,9 +114,10 @@ func deletedStaysDeleted(t *testing.T, each int, report, remove time.Duration) {
 	four, e := procs[:4], procs[4]
 	together(t, procs)
 	want := load(t, procs, "k/", each)
-	took := until(t, 30*time.Second, "equal state", func() error { return same(procs) })
-	t.Logf("equal after another %v", took.Round(time.Millisecond))
-	everywhere(t, 0, "all keys", procs, func(p *proc) error { return p.hasAll("", want) })
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	if err := onAll(procs, func(p *proc) error { return p.hasAll("", want) }); err != nil {
+		t.Fatalf("all keys: %v", err)
+	}
 
 	// What e writes now cannot leave it: not even that there is something.
 	for _, r := range relays {
@@ -128,7 +131,7 @@ func deletedStaysDeleted(t *testing.T, each int, report, remove time.Duration) {
 	stopped := time.Now()
 	const early = "k/a/0"
 	four[0].must("DELETE", "/v1/kv/"+url.PathEscape(early), nil)
-	everywhere(t, remove, "waiting for e", four, func(p *proc) error { return p.blames("e has not reported") })
+	everywhere(t, "waiting for e", four, func(p *proc) error { return p.blames("e has not reported") })
 	for _, p := range four {
 		if p.metric("scuttlebutt_collection_blocked") == 0 || p.metric("scuttlebutt_stable_lag_seconds") == 0 {
 			t.Errorf("%s: the metrics do not say that a tombstone waits", p.name)
@@ -137,23 +140,24 @@ func deletedStaysDeleted(t *testing.T, each int, report, remove time.Duration) {
 	delete(want, early)
 	unload(t, four, want)
 	last := time.Now()
-	everywhere(t, 30*time.Second, "no keys", four, func(p *proc) error { return p.keeps(0) })
+	everywhere(t, "no keys", four, func(p *proc) error { return p.keeps(0) })
 	var streams []*sse
 	for _, p := range four {
 		streams = append(streams, openStream(t, "http://"+p.http, "k/", ""))
 	}
-	everywhere(t, 30*time.Second+remove+10*report, "collection without e", four, (*proc).collected)
+	everywhere(t, "collection without e", four, (*proc).collected)
 	t.Logf("collected %v after e was stopped, %v after the last delete", time.Since(stopped).Round(time.Millisecond), time.Since(last).Round(time.Millisecond))
 
 	e.resume()
 	begin := time.Now()
-	everywhere(t, 30*time.Second, "e as it should be", procs, func(p *proc) error { return errors.Join(p.keeps(1), p.has("unpublished", "of e alone")) })
+	everywhere(t, "e as it should be", procs, func(p *proc) error { return errors.Join(p.keeps(1), p.has("unpublished", "of e alone")) })
 	t.Logf("all have what e wrote alone, and nothing else, %v after its return", time.Since(begin).Round(time.Millisecond))
-	took = until(t, 30*time.Second, "equal state", func() error { return same(procs) })
-	t.Logf("equal after another %v", took.Round(time.Millisecond))
-	everywhere(t, 30*time.Second, "nothing waiting", procs, (*proc).collected)
-	silence(t, procs, 10*report)
-	everywhere(t, 0, "the end", procs, func(p *proc) error { return errors.Join(p.keeps(1), p.has("unpublished", "of e alone"), p.collected()) })
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	everywhere(t, "nothing waiting", procs, (*proc).collected)
+	silence(t, procs)
+	if err := onAll(procs, func(p *proc) error { return errors.Join(p.keeps(1), p.has("unpublished", "of e alone"), p.collected()) }); err != nil {
+		t.Fatalf("the end: %v", err)
+	}
 	four[0].put("k/mark", "1")
 	for _, c := range streams { // nothing came back meanwhile, not even for a moment
 		c.want("set k/mark=1")
@@ -179,7 +183,7 @@ func deletedStaysDeleted(t *testing.T, each int, report, remove time.Duration) {
 // nothing behind in the others' vectors.
 func TestRestartsLeaveNothing(t *testing.T) {
 	t.Parallel()
-	const restarts = 30
+	restarts := sized(6, 30)
 	procs := three(t, "-report-interval", quick.String())
 	others, c := procs[:2], procs[2]
 	want := make(map[string]string)
@@ -190,13 +194,13 @@ func TestRestartsLeaveNothing(t *testing.T) {
 			c.put(key, value)
 			want[key] = value
 		}
-		everywhere(t, 10*time.Second, fmt.Sprint("what life ", life, " wrote"), others, func(p *proc) error { return p.hasAll("k", want) })
+		everywhere(t, fmt.Sprint("what life ", life, " wrote"), others, func(p *proc) error { return p.hasAll("k", want) })
 	}
 	for _, p := range procs {
 		p.put("of "+p.name, "v")
 	}
 	overwrite(0)
-	everywhere(t, 10*time.Second, "what each wrote", others, func(p *proc) error {
+	everywhere(t, "what each wrote", others, func(p *proc) error {
 		return errors.Join(p.has("of a", "v"), p.has("of b", "v"), p.has("of c", "v"))
 	})
 	before := len(others[0].status().Vector)
@@ -212,16 +216,17 @@ func TestRestartsLeaveNothing(t *testing.T) {
 		longest = max(longest, len(others[0].status().Vector))
 	}
 	t.Logf("%d restarts in %v; at most %d replicas in the vector, %d before", restarts, time.Since(begin).Round(time.Millisecond), longest, before)
-	took := everywhere(t, 30*time.Second, "a short vector", others, func(p *proc) error {
+	everywhere(t, "a short vector", others, func(p *proc) error {
 		if v := p.status().Vector; len(v) > before+1 {
 			return fmt.Errorf("%s knows %d replicas, %d before: %v", p.name, len(v), before, v)
 		}
 		return nil
 	})
-	t.Logf("at most %d %v after the last", before+1, took.Round(time.Millisecond))
-	until(t, 10*time.Second, "equal state", func() error { return same(procs) })
-	everywhere(t, 0, "the keys", procs, func(p *proc) error { return p.hasAll("k", want) })
-	silence(t, procs, 10*quick)
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	if err := onAll(procs, func(p *proc) error { return p.hasAll("k", want) }); err != nil {
+		t.Fatalf("the keys: %v", err)
+	}
+	silence(t, procs)
 }
 
 // Without a majority nothing is collected, until those that are lost are retired.
@@ -234,8 +239,8 @@ func TestRetire(t *testing.T) {
 		args = append(args[:4:4], "-join", procs[0].gossip)
 	}
 	together(t, procs)
-	want := load(t, procs, "k/", 40)
-	until(t, 10*time.Second, "equal state", func() error { return same(procs) })
+	want := load(t, procs, "k/", sized(4, 40))
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
 	a, two, lost := procs[0], procs[:2], procs[2:]
 	for _, p := range lost {
 		p.kill()
@@ -247,23 +252,21 @@ func TestRetire(t *testing.T) {
 		}
 	}
 	unload(t, two, want)
-	took := everywhere(t, 60*time.Second, "no majority", two, func(p *proc) error { return p.blames("2 of 5 known nodes are members: no majority") })
-	t.Logf("no majority %v after the last delete", took.Round(time.Millisecond))
+	everywhere(t, "no majority", two, func(p *proc) error { return p.blames("2 of 5 known nodes are members: no majority") })
 
 	retire(http.MethodPost, "a", http.StatusConflict)
 	retire(http.MethodPost, "b", http.StatusConflict)
 	retire(http.MethodPost, "nobody", http.StatusNotFound)
 	retire(http.MethodGet, "c", http.StatusMethodNotAllowed)
 	retire(http.MethodPost, "c", http.StatusNoContent)
-	everywhere(t, 10*time.Second, "one of them", two, func(p *proc) error { return p.blames("2 of 4 known nodes are members: no majority") })
+	everywhere(t, "one of them", two, func(p *proc) error { return p.blames("2 of 4 known nodes are members: no majority") })
 	retire(http.MethodPost, "d", http.StatusNoContent)
 	retire(http.MethodPost, "d", http.StatusNoContent) // again: it is so already
-	took = everywhere(t, 30*time.Second, "collection", two, (*proc).collected)
-	t.Logf("collected %v after the second of them was retired", took.Round(time.Millisecond))
+	everywhere(t, "collection", two, (*proc).collected)
 	for _, p := range two {
 		if s := p.status(); s.Collection.Collected < uint64(len(want)) || s.Collection.Retired < 2 || s.Spaces[space].Keys != 0 {
 			t.Errorf("%s: %d keys, %+v", p.name, s.Spaces[space].Keys, s.Collection)
 		}
 	}
-	silence(t, two, 10*quick)
+	silence(t, two)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -19,12 +20,15 @@ import (
 	"time"
 
 	view "github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // at returns a command, as a process, that asks the node at addr.
 func at(t *testing.T, addr string, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), binary, args...)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Env = append(os.Environ(), nodeVar+"="+addr)
 	return cmd
 }
@@ -33,7 +37,7 @@ func at(t *testing.T, addr string, args ...string) *exec.Cmd {
 // p unless its arguments name another node.
 func (p *proc) finish(stdin string, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
-	args = slices.Insert(slices.Clone(args), 1, "-http", p.http)
+	args = slices.Insert(slices.Clone(args), 1, "-http", p.http, "-timeout", gossiptest.Timeout.String())
 	code = runCommand(p.t.Context(), args, strings.NewReader(stdin), &out, &errs)
 	return out.String(), errs.String(), code
 }
@@ -65,7 +69,7 @@ func nobody(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	t.Cleanup(func() { l.Close() }) // closing it now would reset the connection and free its port
 	c, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +113,7 @@ func TestStatusOfOneAlone(t *testing.T) {
 	t.Parallel()
 	other := launch(t, "a", "-key", strings.Repeat("0f", 16))
 	a := launch(t, "b", "-join", other.gossip)
-	until(t, 10*time.Second, "its seed was tried", func() error {
+	gossiptest.Eventually(t, "its seed was tried", func() error {
 		if out := a.prints("status"); !strings.Contains(out, "\nnot joined  "+other.gossip+": ") || !strings.Contains(out, "\nsyncing  ") {
 			return fmt.Errorf("it says %s", out)
 		}

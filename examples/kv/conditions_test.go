@@ -19,7 +19,7 @@ func ask(t *testing.T, method, url, body, field string) (int, http.Header) {
 	if name, value, ok := strings.Cut(field, ": "); ok {
 		req.Header.Set(name, value)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := apiClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,6 +30,7 @@ func ask(t *testing.T, method, url, body, field string) (int, http.Header) {
 // A request with a condition does what it is asked for if the condition holds, and
 // nothing if not.
 func TestConditions(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	one, two := tagOf([]byte("one")), tagOf([]byte("two"))
 	tests := []struct {
@@ -96,6 +97,7 @@ func TestConditions(t *testing.T) {
 // Clients that read, change and write back under If-Match lose nothing, however many do so
 // at one daemon.
 func TestConditionIsOneStep(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	url := base + "/v1/kv/list"
 	const clients, rounds = 8, 10

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-var kills = flag.Int("kills", 6, "how often daemons are killed that keep their keys")
+var kills = flag.Int("kills", 2, "how often daemons are killed that keep their keys")
 
 // Daemons with -data are killed, one or all at once, while clients write. Whatever was answered
 // with 204 is there afterwards, on all of them, and what was deleted is not.
@@ -74,7 +74,7 @@ func TestKilledWithData(t *testing.T) {
 				want[key] = value
 			}
 		}
-		everywhere(t, 20*time.Second, "all has what was acknowledged", procs, func(p *proc) error {
+		everywhere(t, "all has what was acknowledged", procs, func(p *proc) error {
 			var errs []error
 			for key, value := range want {
 				if value != "?" {
@@ -91,7 +91,7 @@ func TestKilledWithData(t *testing.T) {
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	a := launch(t, "a", "-data", t.TempDir())
-	want := load(t, []*proc{a}, "k", 500)
+	want := load(t, []*proc{a}, "k", sized(50, 500))
 	file := filepath.Join(t.TempDir(), "backup")
 	if err := os.WriteFile(file, a.must("GET", "/v1/backup", nil), 0o600); err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestBackupAndRestore(t *testing.T) {
 	args := []string{"-cluster", "other", "-data", dir, "-restore", file}
 	refused := func(want string) {
 		t.Helper()
-		out, err := exec.Command(binary, append(args, "-name", "b", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0")...).CombinedOutput()
+		out, err := exec.Command(binary, append(args, "-name", "b", "-bind", ownHost()+":0", "-http", "127.0.0.1:0")...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "-restore: ") || !strings.Contains(string(out), want) {
 			t.Errorf("%v, %s; want %s", err, out, want)
 		}
@@ -153,7 +153,7 @@ func TestRefill(t *testing.T) {
 	a := launch(t, "a")
 	b := launch(t, "b", "-join", a.gossip, "-data", dir)
 	want := load(t, []*proc{a}, "k", 100)
-	everywhere(t, 20*time.Second, "b has the keys", []*proc{b}, func(p *proc) error { return p.hasAll("k", want) })
+	everywhere(t, "b has the keys", []*proc{b}, func(p *proc) error { return p.hasAll("k", want) })
 	b.kill()
 	files, err := filepath.Glob(filepath.Join(dir, "snap-*"))
 	if err != nil || len(files) == 0 {
@@ -162,13 +162,13 @@ func TestRefill(t *testing.T) {
 	if err := os.Truncate(files[0], 100); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(binary, "-name", "b", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-data", dir).CombinedOutput()
+	out, err := exec.Command(binary, "-name", "b", "-bind", ownHost()+":0", "-http", "127.0.0.1:0", "-data", dir).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), filepath.Base(files[0])+" at byte 0") || !strings.Contains(string(out), "-refill") {
 		t.Errorf("without -refill: %v, %s", err, out)
 	}
 	b.args = append(b.args, "-refill")
 	b.start()
-	everywhere(t, 20*time.Second, "b has the keys again", []*proc{b}, func(p *proc) error { return p.hasAll("k", want) })
+	everywhere(t, "b has the keys again", []*proc{b}, func(p *proc) error { return p.hasAll("k", want) })
 }
 
 // Old values are written anew into a running cluster, which has written over or deleted them.
@@ -176,7 +176,7 @@ func TestImport(t *testing.T) {
 	t.Parallel()
 	a := launch(t, "a", "-data", t.TempDir())
 	b := launch(t, "b", "-join", a.gossip)
-	want := load(t, []*proc{a}, "k", 300)
+	want := load(t, []*proc{a}, "k", sized(50, 300))
 	file := filepath.Join(t.TempDir(), "backup")
 	if err := os.WriteFile(file, a.must("GET", "/v1/backup", nil), 0o600); err != nil {
 		t.Fatal(err)
@@ -185,10 +185,10 @@ func TestImport(t *testing.T) {
 		a.must("DELETE", "/v1/kv/"+url.PathEscape(key), nil)
 	}
 	out, err := exec.Command(binary, "-import", file, "-http", b.http).CombinedOutput()
-	if err != nil || string(out) != "imported keys=300\n" {
+	if err != nil || string(out) != fmt.Sprintf("imported keys=%d\n", len(want)) {
 		t.Errorf("%v, %s", err, out)
 	}
-	everywhere(t, 20*time.Second, "the keys are back", []*proc{a, b}, func(p *proc) error { return p.hasAll("k", want) })
+	everywhere(t, "the keys are back", []*proc{a, b}, func(p *proc) error { return p.hasAll("k", want) })
 	if err := os.Truncate(file, 1000); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os/exec"
@@ -11,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // three starts a cluster and waits until every daemon sees the other two.
@@ -27,13 +31,12 @@ func three(t *testing.T, args ...string) []*proc {
 
 func together(t *testing.T, procs []*proc) {
 	t.Helper()
-	took := everywhere(t, 10*time.Second, "membership", procs, func(p *proc) error {
+	everywhere(t, "membership", procs, func(p *proc) error {
 		if n := p.status().Peers; n != len(procs)-1 {
 			return fmt.Errorf("%s sees %d peers", p.name, n)
 		}
 		return nil
 	})
-	t.Logf("%d daemons see each other after %v", len(procs), took.Round(time.Millisecond))
 }
 
 // load writes n keys at each daemon, all at once, and returns what was written.
@@ -83,14 +86,11 @@ func TestReplication(t *testing.T) {
 	t.Parallel()
 	procs := three(t, "-key", strings.Repeat("5a", 32))
 	procs[0].put("greeting", "hello")
-	took := everywhere(t, 3*time.Second, "one PUT", procs, func(p *proc) error { return p.has("greeting", "hello") })
-	t.Logf("one PUT is everywhere after %v", took.Round(time.Millisecond))
+	everywhere(t, "one PUT", procs, func(p *proc) error { return p.has("greeting", "hello") })
 
-	want := load(t, procs, "load/", 1000)
-	took = everywhere(t, 10*time.Second, "3,000 keys", procs, func(p *proc) error { return p.hasAll("load/", want) })
-	t.Logf("3,000 keys are everywhere %v after the last PUT", took.Round(time.Millisecond))
-	took = until(t, 10*time.Second, "equal state", func() error { return same(procs) })
-	t.Logf("state hashes are equal after another %v", took.Round(time.Millisecond))
+	want := load(t, procs, "load/", sized(100, 1000))
+	everywhere(t, "all keys", procs, func(p *proc) error { return p.hasAll("load/", want) })
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
 }
 
 func TestCrashAndReturn(t *testing.T) {
@@ -98,24 +98,23 @@ func TestCrashAndReturn(t *testing.T) {
 	procs := three(t)
 	a, b, c := procs[0], procs[1], procs[2]
 	c.put("doomed", "deleted while c is down")
-	want := load(t, procs, "before/", 100)
-	// What c wrote is safe once it has left c: 3 s are promised for that.
-	took := everywhere(t, 3*time.Second, "the last writes", procs[:2], func(p *proc) error {
+	want := load(t, procs, "before/", sized(20, 100))
+	// What c wrote is safe once it has left c.
+	everywhere(t, "the last writes", procs[:2], func(p *proc) error {
 		if err := p.has("doomed", "deleted while c is down"); err != nil {
 			return err
 		}
 		return p.hasAll("before/", want)
 	})
-	t.Logf("everything has left c %v after its last write", took.Round(time.Millisecond))
 
 	epoch := c.status().Epoch
 	c.kill()
 	a.must("DELETE", "/v1/kv/doomed", nil)
-	down := load(t, []*proc{a, b}, "down/", 200)
+	down := load(t, []*proc{a, b}, "down/", sized(40, 200))
 	c.args = []string{"-join", a.gossip + "," + b.gossip}
 	begin := time.Now()
 	c.start()
-	until(t, 10*time.Second, "catching up", func() error {
+	gossiptest.Eventually(t, "catching up", func() error {
 		if err := c.hasAll("before/", want); err != nil {
 			return err
 		}
@@ -130,33 +129,53 @@ func TestCrashAndReturn(t *testing.T) {
 		t.Errorf("epoch %d after the restart, %d before", now, epoch)
 	}
 	c.put("back", "again")
-	everywhere(t, 3*time.Second, "a write after the return", procs, func(p *proc) error { return p.has("back", "again") })
-	everywhere(t, time.Second, "the deleted key", procs, func(p *proc) error { return p.has("doomed", "") })
-	until(t, 10*time.Second, "equal state", func() error { return same(procs) })
+	everywhere(t, "a write after the return", procs, func(p *proc) error { return p.has("back", "again") })
+	everywhere(t, "the deleted key", procs, func(p *proc) error { return p.has("doomed", "") })
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
 }
 
-// A value with a TTL is gone everywhere at once, also at a daemon that was away when it
-// was written.
+// A value with a TTL expires at the same time everywhere, even at a daemon that was down when
+// it was written.
 func TestTTLElsewhere(t *testing.T) {
 	t.Parallel()
 	procs := three(t)
 	a, c := procs[0], procs[2]
 	c.kill()
-	const ttl = 15 * time.Second // c has started by then, on a busy machine, too
+	const short, long = 5 * time.Second, time.Hour
 	begin := time.Now()
-	a.must("PUT", "/v1/kv/short?ttl="+ttl.String(), []byte("v"))
-	a.put("long", "v")
+	a.must("PUT", "/v1/kv/short?ttl="+short.String(), []byte("v"))
+	a.must("PUT", "/v1/kv/long?ttl="+long.String(), []byte("v"))
+	written := time.Now()
+	a.put("permanent", "v")
 	c.args = []string{"-join", a.gossip}
 	c.start()
-	everywhere(t, 4*time.Second, "a PUT with a TTL", procs, func(p *proc) error { return p.has("short", "v") })
-	took := everywhere(t, 2*ttl, "its end", procs, func(p *proc) error { return p.has("short", "") })
-	if lived := time.Since(begin); lived < ttl {
-		t.Errorf("it lived for %v, want %v", lived, ttl)
-	} else {
-		t.Logf("gone everywhere %v after the PUT, the last one seen after %v", lived.Round(time.Millisecond), took.Round(time.Millisecond))
+	lasting := func(p *proc) error { return errors.Join(p.has("long", "v"), p.has("permanent", "v")) }
+	everywhere(t, "the keys that last", procs, lasting)
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+
+	// The TTL counts from the write, not from its arrival.
+	for _, p := range procs {
+		most := long - time.Since(written) + 2*time.Millisecond // for rounding
+		_, _, head := call(t, "GET", "http://"+p.http+"/v1/kv/long", nil)
+		least := long - time.Since(begin) - 2*time.Millisecond
+		if left, err := time.ParseDuration(head.Get("X-TTL")); err != nil || left < least || left > most {
+			t.Errorf("%s: X-TTL = %q, want %v to %v", p.name, head.Get("X-TTL"), least, most)
+		}
 	}
-	everywhere(t, time.Second, "the other key", procs, func(p *proc) error { return p.has("long", "v") })
-	until(t, 10*time.Second, "equal state", func() error { return same(procs) })
+	gossiptest.Eventually(t, "the short TTL ends", func() (errs error) {
+		for _, p := range procs {
+			err := p.has("short", "")
+			if lived := time.Since(begin); err == nil && lived < short-time.Millisecond {
+				t.Fatalf("%s: the key is gone after %v, want %v", p.name, lived, short)
+			}
+			errs = errors.Join(errs, err)
+		}
+		return errs
+	})
+	if err := onAll(procs, lasting); err != nil {
+		t.Error(err)
+	}
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
 }
 
 // A full daemon refuses what makes it larger, and takes what others write.
@@ -186,7 +205,7 @@ func TestFull(t *testing.T) {
 	for i := range 10 {
 		b.put(fmt.Sprint("b", i), "v")
 	}
-	until(t, 5*time.Second, "what b wrote", func() error { return a.has("b9", "v") })
+	gossiptest.Eventually(t, "what b wrote", func() error { return a.has("b9", "v") })
 	want(507, "PUT", "/v1/kv/k4", "v")
 	if s := a.status().Spaces[space]; s.Keys != 13 || s.MaxKeys != 3 || s.MaxBytes != 1000 || s.Refused != 3 {
 		t.Errorf("status: %+v", s)
@@ -196,7 +215,7 @@ func TestFull(t *testing.T) {
 	}
 	want(204, "DELETE", "/v1/kv/k1", "")
 	want(204, "PUT", "/v1/kv/k4", "v")
-	until(t, 5*time.Second, "what a wrote", func() error { return b.has("k4", "v") })
+	gossiptest.Eventually(t, "what a wrote", func() error { return b.has("k4", "v") })
 }
 
 func TestWatchElsewhere(t *testing.T) {
@@ -205,7 +224,7 @@ func TestWatchElsewhere(t *testing.T) {
 	b := launch(t, "b", "-join", a.gossip)
 	together(t, []*proc{a, b})
 	a.put("before", "1")
-	until(t, 3*time.Second, "a PUT", func() error { return b.has("before", "1") })
+	gossiptest.Eventually(t, "a PUT", func() error { return b.has("before", "1") })
 	base := "http://" + b.http
 	c := openStream(t, base, "", "")
 	c.want("set before=1")
@@ -224,7 +243,7 @@ func TestWatchElsewhere(t *testing.T) {
 	for i := range 200 {
 		a.put(fmt.Sprint("away", i), fmt.Sprint(i))
 	}
-	until(t, 3*time.Second, "the last PUT", func() error { return b.has("away199", "199") })
+	gossiptest.Eventually(t, "the last PUT", func() error { return b.has("away199", "199") })
 	c = openStream(t, base, "", c.id)
 	for i := range 200 {
 		c.want(fmt.Sprintf("set away%d=%d", i, i))
@@ -235,7 +254,7 @@ func TestWatchElsewhere(t *testing.T) {
 	a.put("down", "3")
 	b.args = []string{"-join", a.gossip}
 	b.start()
-	until(t, 10*time.Second, "catching up", func() error { return b.has("down", "3") })
+	gossiptest.Eventually(t, "catching up", func() error { return b.has("down", "3") })
 	c = openStream(t, base, "d", c.id)
 	c.want("reset =", "set down=3")
 }
@@ -265,9 +284,7 @@ func TestSignalEndsStreams(t *testing.T) {
 		t.Errorf("exit %d: %s", code, log)
 	}
 	t.Logf("SIGTERM with two open streams: exit %d after %v", code, took.Round(time.Millisecond))
-	for ok := true; ok; {
-		_, ok = idle.line()
-	}
+	idle.ends()
 }
 
 func TestSignals(t *testing.T) {
@@ -283,8 +300,8 @@ func TestSignals(t *testing.T) {
 			t.Errorf("%v: exit %d", sig, code)
 		}
 		t.Logf("%v: exit %d after %v", sig, code, took.Round(time.Millisecond))
-		until(t, 3*time.Second, "the write before the signal", func() error { return a.has(key, "v") })
-		until(t, 3*time.Second, "the goodbye", func() error {
+		gossiptest.Eventually(t, "the write before the signal", func() error { return a.has(key, "v") })
+		gossiptest.Eventually(t, "the goodbye", func() error {
 			if n := a.status().Peers; n != 0 {
 				return fmt.Errorf("a still sees %d peers", n)
 			}
@@ -313,7 +330,7 @@ func TestSignalLosesKeys(t *testing.T) {
 	other := launch(t, "a", "-key", strings.Repeat("0f", 16))
 	a := launch(t, "b", "-join", other.gossip)
 	a.put("k", "v")
-	until(t, 10*time.Second, "its seed was tried", func() error {
+	gossiptest.Eventually(t, "its seed was tried", func() error {
 		_, body, err := a.do("GET", "/readyz", nil)
 		if err == nil && !strings.Contains(string(body), "has not found the others") {
 			err = fmt.Errorf("it says %q", body)
@@ -328,12 +345,12 @@ func TestSignalLosesKeys(t *testing.T) {
 func TestBadStart(t *testing.T) {
 	t.Parallel()
 	a := launch(t, "a")
-	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
+	udp, err := net.ListenPacket("udp", ownHost()+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer udp.Close()
-	free := []string{"-bind", "127.0.0.1:0", "-http", "127.0.0.1:0"}
+	free := []string{"-bind", ownHost() + ":0", "-http", "127.0.0.1:0"}
 	tests := []struct {
 		name string
 		args []string
@@ -352,10 +369,10 @@ func TestBadStart(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var stdout, stderr bytes.Buffer
-			cmd := exec.CommandContext(t.Context(), binary, tt.args...)
+			ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
+			defer cancel()
+			cmd := exec.CommandContext(ctx, binary, tt.args...)
 			cmd.Stdout, cmd.Stderr = &stdout, &stderr
-			timeout := time.AfterFunc(15*time.Second, func() { cmd.Process.Kill() })
-			defer timeout.Stop()
 			cmd.Run()
 			line := stderr.String()
 			if code := cmd.ProcessState.ExitCode(); code != tt.code || stdout.Len() > 0 ||

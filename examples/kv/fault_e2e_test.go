@@ -1,60 +1,63 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
-	"math"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// Of five daemons one is killed and one is stopped, while the others are written to without
-// pause. What is written to those shows at each other as before, costs them no memory for
-// the ones that are gone, and is there in the end, on all five, as is what those had sent.
+// Of five daemons, one is killed and one is suspended while clients keep writing to the others.
+// The writes still replicate among those three, which hold no memory for the two victims. In the
+// end all five have every write, including those that the victims had sent.
 func TestFaultsUnderLoad(t *testing.T) {
 	t.Parallel()
-	others := three(t)
-	killed := launch(t, "d", "-join", others[0].gossip)
-	stopped := launch(t, "e", "-join", others[0].gossip)
+	others, killed, stopped := five(t)
 	procs := append(slices.Clone(others), killed, stopped)
-	together(t, procs)
-	want := load(t, procs[3:], "fault/", 50)
-	everywhere(t, 10*time.Second, "what the victims wrote", others, func(p *proc) error { return p.hasAll("fault/", want) })
+	want := load(t, procs[3:], "fault/", sized(10, 50))
+	everywhere(t, "what the victims wrote", others, func(p *proc) error { return p.hasAll("fault/", want) })
 
 	w := keepWriting(others)
-	before, heap, size := w.measure(t, time.Second), w.heap(), w.size()
+	gossiptest.Eventually(t, "the keys are written twice", func() bool { return w.size() >= 2*len(others)*faultKeys*faultBytes })
+	heap, size := w.heap(), w.size()
 	killed.kill()
 	stopped.stop()
-	time.Sleep(time.Second) // the others may notice for so long: what is claimed begins after it
-	during := w.measure(t, 2*time.Second)
-	grown := 0.0
-	until(t, 20*time.Second, "much is written, and not held for the victims", func() error {
-		written := w.size() - size
+	gossiptest.Eventually(t, "much is written", func() bool { return w.size()-size >= muchWritten })
+	gossiptest.Eventually(t, "the writes are not held for the victims", func() error {
 		// Each daemon writes a third, and would hold at least that. What is not held is soon small beside it.
-		if grown = w.heap() - heap; written < muchWritten || grown > float64(written)/6 {
+		if written, grown := w.size()-size, w.heap()-heap; grown > float64(written)/6 {
 			return fmt.Errorf("%d bytes were written, and a heap grew by %.0f", written, grown)
 		}
 		return nil
 	})
+	for _, writer := range others {
+		key := "during the fault/" + writer.name
+		writer.put(key, "v")
+		everywhere(t, key, others, func(p *proc) error { return p.has(key, "v") })
+	}
 	killed.start()
 	stopped.resume()
 	maps.Copy(want, w.stop(t))
 
-	t.Logf("p99 of staleness: up to %v s before, %v s during the fault; heap %+.1f MB", before, during, grown/1e6)
-	// A machine that is busy otherwise has its ups and downs. Who waits for a victim
-	// does so for seconds: for a time-out, or for membership.
-	if most := max(1, 10*before); during > most {
-		t.Errorf("p99 of staleness up to %v s, %v s before; want at most %v s", during, before, most)
-	}
-	took := until(t, 15*time.Second, "equal state", func() error { return same(procs) })
-	t.Logf("all are equal %v after the victims are back", took.Round(time.Millisecond))
-	everywhere(t, 10*time.Second, "all that was written", procs, func(p *proc) error { return p.hasAll("fault/", want) })
+	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	everywhere(t, "all that was written", procs, func(p *proc) error { return p.hasAll("fault/", want) })
 	together(t, procs)
+}
+
+// five starts a cluster of five daemons: three that stay healthy, and two victims.
+func five(t *testing.T) (others []*proc, d, e *proc) {
+	t.Helper()
+	others = three(t)
+	d = launch(t, "d", "-join", others[0].gossip)
+	e = launch(t, "e", "-join", others[0].gossip)
+	together(t, append(slices.Clone(others), d, e))
+	return others, d, e
 }
 
 const (
@@ -127,44 +130,6 @@ func (w *writers) stop(t *testing.T) map[string]string {
 		t.Error(w.err)
 	}
 	return w.written
-}
-
-// measure returns below what 99 % of the ages of updates were, in seconds, that came in a
-// while.
-func (w *writers) measure(t *testing.T, d time.Duration) float64 {
-	t.Helper()
-	from := w.staleness()
-	time.Sleep(d) // what is measured is this while
-	to := w.staleness()
-	count := to[math.Inf(1)] - from[math.Inf(1)]
-	if count == 0 {
-		t.Fatalf("no update came in %v", d)
-	}
-	for _, le := range slices.Sorted(maps.Keys(to)) {
-		if to[le]-from[le] >= 0.99*count {
-			return le
-		}
-	}
-	return math.Inf(1)
-}
-
-// staleness returns how many updates were at most how old when they came, in seconds.
-func (w *writers) staleness() map[float64]float64 {
-	all := map[float64]float64{}
-	for _, p := range w.procs {
-		for line := range bytes.Lines(p.must("GET", "/metrics", nil)) {
-			var le, n float64
-			name, rest, ok := strings.Cut(string(line), `le="`)
-			if !ok || !strings.HasPrefix(name, "scuttlebutt_staleness_seconds_bucket") {
-				continue
-			}
-			if _, err := fmt.Sscanf(strings.Replace(rest, `"}`, " ", 1), "%g %g", &le, &n); err != nil {
-				p.t.Fatalf("%s: %q: %v", p.name, line, err)
-			}
-			all[le] += n
-		}
-	}
-	return all
 }
 
 // heap returns the largest heap of a daemon, as its last garbage collection left it: by

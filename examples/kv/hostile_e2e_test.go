@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 func TestStrangers(t *testing.T) {
@@ -25,7 +27,7 @@ func TestStrangers(t *testing.T) {
 	for _, p := range append(strangers, a) {
 		p.put("of "+p.name, "secret")
 	}
-	until(t, 3*time.Second, "a PUT between equals", func() error { return b.has("of a", "secret") })
+	gossiptest.Eventually(t, "a PUT between equals", func() error { return b.has("of a", "secret") })
 	// Absence has no event to wait for: watch for some rounds.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // pace of looking for what must not happen
 		for _, p := range strangers {
@@ -57,9 +59,8 @@ func TestTooLarge(t *testing.T) {
 	}
 	a.put("big", limit)
 	a.put("small", "next")
-	took := until(t, 3*time.Second, "the next PUT", func() error { return b.has("small", "next") })
-	t.Logf("the PUT after the refused one is at b after %v", took.Round(time.Millisecond))
-	until(t, 3*time.Second, "a value at the limit", func() error { return b.has("big", limit) })
+	gossiptest.Eventually(t, "the next PUT", func() error { return b.has("small", "next") })
+	gossiptest.Eventually(t, "a value at the limit", func() error { return b.has("big", limit) })
 }
 
 // TestGarbage sends bytes that mean nothing to the gossip ports.
@@ -69,8 +70,8 @@ func TestGarbage(t *testing.T) {
 	b := launch(t, "b", "-join", a.gossip)
 	together(t, []*proc{a, b})
 	b.put("before", "1")
-	until(t, 3*time.Second, "a PUT", func() error { return a.has("before", "1") })
-	until(t, 10*time.Second, "equal state", func() error { return same([]*proc{a, b}) })
+	gossiptest.Eventually(t, "a PUT", func() error { return a.has("before", "1") })
+	gossiptest.Eventually(t, "equal state", func() error { return same([]*proc{a, b}) })
 	before, counted := a.status(), a.garbage()
 
 	noise := make([]byte, 1400)
@@ -81,7 +82,7 @@ func TestGarbage(t *testing.T) {
 			send(t, "tcp", a.gossip, noise[:1+i*7])
 		}
 	}
-	until(t, 5*time.Second, "counting garbage", func() error {
+	gossiptest.Eventually(t, "counting garbage", func() error {
 		if n := a.garbage(); n <= counted {
 			return fmt.Errorf("%v, as before", n)
 		}
@@ -92,17 +93,17 @@ func TestGarbage(t *testing.T) {
 	}
 	t.Logf("counted garbage went from %v to %v", counted, a.garbage())
 	b.put("after", "2")
-	until(t, 3*time.Second, "a PUT afterwards", func() error { return a.has("after", "2") })
+	gossiptest.Eventually(t, "a PUT afterwards", func() error { return a.has("after", "2") })
 }
 
 func send(t *testing.T, network, addr string, b []byte) {
 	t.Helper()
-	conn, err := net.DialTimeout(network, addr, time.Second)
+	conn, err := net.DialTimeout(network, addr, gossiptest.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(time.Second))
+	conn.SetDeadline(time.Now().Add(gossiptest.Timeout))
 	conn.Write(b) // the other side may hang up on the first byte: fine
 }
 

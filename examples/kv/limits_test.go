@@ -19,25 +19,27 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // serveFew is serveWith for so many connections.
-func serveFew(t *testing.T, most int64) (addr string) {
+func serveFew(t *testing.T, most int64) *counted {
 	t.Helper()
 	_, a := serveWith(t, func(*api, *http.Server) {})
 	server := httptest.NewUnstartedServer(refuseExcess(a))
-	server.Listener = &counted{Listener: server.Listener, most: most}
+	l := &counted{Listener: server.Listener, most: most}
+	server.Listener = l
 	server.Config.ConnContext = connContext
 	server.Start()
 	t.Cleanup(server.Close)
-	return server.Listener.Addr().String()
+	return l
 }
 
 // get sends a request over a connection and returns the status and the header of the answer.
 func get(t *testing.T, conn net.Conn, path, accept string) (int, http.Header, error) {
 	t.Helper()
-	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(gossiptest.Timeout))
 	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: kv\r\nAccept: %s\r\n\r\n", path, accept); err != nil {
 		return 0, nil, err
 	}
@@ -53,10 +55,11 @@ func get(t *testing.T, conn net.Conn, path, accept string) (int, http.Header, er
 // Who is one connection too many is told so at once, far more are closed, and there is room
 // again as soon as somebody goes.
 func TestTooManyConnections(t *testing.T) {
+	t.Parallel()
 	const most = 3
-	addr := serveFew(t, most)
+	l := serveFew(t, most)
 	dial := func() net.Conn {
-		conn, err := net.Dial("tcp", addr)
+		conn, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,6 +85,7 @@ func TestTooManyConnections(t *testing.T) {
 	if code, _, err := get(t, dial(), "/v1/watch", "text/event-stream"); err != nil || code != 200 {
 		t.Errorf("an EventSource that is one too many: %d, %v; want a stream that ends", code, err)
 	}
+	gossiptest.Eventually(t, "the refused connections are closed", func() bool { return l.open.Load() == most })
 	for range maxRefused {
 		dial()
 	}
@@ -104,6 +108,7 @@ func wantRefusal(t *testing.T, method, url string, body []byte, text string) {
 
 // Values under way take a bounded amount of memory, and give it back.
 func TestTooManyValues(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	if code, _, _ := call(t, "PUT", base+"/v1/kv/eleven", make([]byte, 11)); code != 204 {
 		t.Fatal(code)
@@ -125,6 +130,7 @@ func TestTooManyValues(t *testing.T) {
 }
 
 func TestTooManyLists(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	if !a.lists.take(maxLists) {
 		t.Fatal("no room at first")
@@ -158,6 +164,7 @@ func TestListIsNotGathered(t *testing.T) {
 
 // Parts of a request that are too large get a status and a text that names the limit.
 func TestTooLargeRequests(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	long := strings.Repeat("k", maxKey+1)
 	for _, tt := range []struct {
@@ -182,7 +189,10 @@ func TestTooLargeRequests(t *testing.T) {
 
 // A body that does not come in time is refused, and does not hold its memory any longer.
 func TestSlowBody(t *testing.T) {
-	base, a := serveWith(t, func(_ *api, s *http.Server) { s.ReadTimeout = 50 * time.Millisecond })
+	t.Parallel()
+	base, a := serveWith(t, func(_ *api, s *http.Server) {
+		s.ReadHeaderTimeout, s.ReadTimeout = gossiptest.Timeout, 50*time.Millisecond
+	})
 	conn, err := net.Dial("tcp", strings.TrimPrefix(base, "http://"))
 	if err != nil {
 		t.Fatal(err)
@@ -198,7 +208,7 @@ func TestSlowBody(t *testing.T) {
 	if err != nil || resp.StatusCode != http.StatusRequestTimeout || !bytes.Contains(body, []byte("30s")) {
 		t.Errorf("a slow body = %d %s, %v; want 408 and 30s", resp.StatusCode, body, err)
 	}
-	until(t, 5*time.Second, "its memory is free", func() error {
+	gossiptest.Eventually(t, "its memory is free", func() error {
 		if n := a.bodies.taken.Load(); n != 0 {
 			return fmt.Errorf("%d bytes", n)
 		}
@@ -210,13 +220,14 @@ func TestSlowBody(t *testing.T) {
 func TestSlowHeader(t *testing.T) {
 	t.Parallel()
 	a := launch(t, "a")
+	deadline := time.Now().Add(requestWait) // any later, and the limit on whole requests would close it
 	conn, err := net.Dial("tcp", a.http)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	fmt.Fprintf(conn, "GET /healthz HTTP/1.1\r\nHost: k")
-	_ = conn.SetReadDeadline(time.Now().Add(4 * headerWait))
+	_ = conn.SetReadDeadline(deadline)
 	if got, err := io.ReadAll(conn); err != nil || len(got) > 0 {
 		t.Errorf("a slow header = %q, %v; want a closed connection", got, err)
 	}

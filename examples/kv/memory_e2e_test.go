@@ -1,3 +1,5 @@
+//go:build long
+
 package main
 
 import (
@@ -8,9 +10,9 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -32,9 +34,9 @@ func (p *proc) memory() int {
 // launchFull starts a daemon that gets n keys from another node.
 func launchFull(t *testing.T, n int) *proc {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	full, err := gossip.Start(ctx, gossip.Config{Name: "full", Cluster: "kv", Bind: "127.0.0.1:0"})
+	full, err := gossip.Start(ctx, gossip.Config{Name: "full", Cluster: "kv", Bind: ownHost() + ":0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +51,7 @@ func launchFull(t *testing.T, n int) *proc {
 		}
 	}
 	p := launch(t, "a", "-join", full.Status().Addr)
-	until(t, time.Minute, "the daemon has all keys", func() error {
+	gossiptest.Eventually(t, "the daemon has all keys", func() error {
 		if got := p.status().Spaces[space].Keys; got < n {
 			return fmt.Errorf("%d of %d", got, n)
 		}
@@ -91,12 +93,12 @@ func TestVisitsLeaveNothing(t *testing.T) {
 	most := p.memory()
 	// An allocator keeps some for each processor: what a quarter leaves for that is less than
 	// 100 KB a visit.
-	took := until(t, 10*time.Second, "memory as before, and at most a quarter more", func() error {
+	gossiptest.Eventually(t, "memory as before, and at most a quarter more", func() error {
 		p.metric("go_goroutines") // makes garbage: a process that does nothing collects none for two minutes
 		if after := p.memory(); after > before+before/4 {
 			return fmt.Errorf("%d bytes, before %d", after, before)
 		}
 		return nil
 	})
-	t.Logf("%d MiB before, %d MiB at the end of 300 visits, %d MiB %v later", before>>20, most>>20, p.memory()>>20, took.Round(time.Millisecond))
+	t.Logf("%d MiB before, %d MiB after 300 visits, %d MiB in the end", before>>20, most>>20, p.memory()>>20)
 }

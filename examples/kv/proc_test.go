@@ -4,10 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -23,13 +24,28 @@ import (
 	"time"
 
 	view "github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // binary is the daemon that the end-to-end tests run; empty with -short.
 var binary string
 
+var fullSize = flag.Bool("full", false, "run the end-to-end tests with many keys and restarts")
+
+// sized returns the size of a test: large with -full, and small otherwise.
+func sized(small, large int) int {
+	if *fullSize {
+		return large
+	}
+	return small
+}
+
 func TestMain(m *testing.M) {
+	// The tests mostly wait, so all of them run at once unless -parallel says otherwise.
+	flag.Set("test.parallel", "128")
 	flag.Parse()
+	// By default, a program built with -race sleeps for a second before it exits.
+	os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	os.Exit(func() int {
 		if testing.Short() {
 			return m.Run()
@@ -41,7 +57,7 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		binary = filepath.Join(dir, "kv")
-		args := []string{"build", "-o", binary}
+		args := []string{"build", "-o", binary, "-ldflags=-w"} // links faster without debug information
 		if raceEnabled() {
 			args = append(args, "-race")
 		}
@@ -71,13 +87,33 @@ type proc struct {
 	args         []string      // all but the addresses
 }
 
-// launch starts a daemon on free ports and waits until it serves.
+// hasLoopbackRange reports whether the system serves all of 127.0.0.0/8, as Linux does.
+var hasLoopbackRange = sync.OnceValue(func() bool {
+	l, err := net.Listen("tcp", "127.1.2.3:0")
+	if err == nil {
+		l.Close()
+	}
+	return err == nil
+})
+
+// ownHost returns a random loopback IP address, or 127.0.0.1 if the system has no other. When a
+// daemon on such an address ends, no other test takes its ports. So it can restart on them, and
+// its peers and clients cannot reach another test's daemon by mistake.
+func ownHost() string {
+	if !hasLoopbackRange() {
+		return "127.0.0.1"
+	}
+	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+}
+
+// launch starts a daemon on a loopback address of its own and waits until it serves.
 func launch(t *testing.T, name string, args ...string) *proc {
 	t.Helper()
 	if binary == "" {
 		t.Skip("end-to-end: not with -short") // it starts processes, which takes seconds
 	}
-	p := &proc{t: t, name: name, gossip: "127.0.0.1:0", http: "127.0.0.1:0", args: args}
+	addr := ownHost() + ":0"
+	p := &proc{t: t, name: name, gossip: addr, http: addr, args: args}
 	p.start()
 	return p
 }
@@ -86,6 +122,10 @@ func launch(t *testing.T, name string, args ...string) *proc {
 func (p *proc) start() {
 	p.t.Helper()
 	p.cmd = exec.Command(binary, append([]string{"-name", p.name, "-bind", p.gossip, "-http", p.http}, p.args...)...)
+	if !*fullSize && !raceEnabled() {
+		// Dozens of daemons share the machine, and their idle threads would spin.
+		p.cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+	}
 	p.stderr, p.ended = new(output), make(chan struct{})
 	p.cmd.Stderr = p.stderr
 	stdout, err := p.cmd.StdoutPipe()
@@ -117,7 +157,7 @@ func (p *proc) start() {
 		if _, err := fmt.Sscanf(line, "serving name=%s gossip=%s http=%s\n", &name, &p.gossip, &p.http); err != nil || name != p.name {
 			p.t.Fatalf("%s printed %q and wrote:\n%s", p.name, line, p.stderr.tail())
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(gossiptest.Timeout):
 		p.t.Fatalf("%s does not serve:\n%s", p.name, p.stderr.tail())
 	}
 }
@@ -133,7 +173,6 @@ func (p *proc) kill() {
 
 // terminate sends a signal and returns the exit status and how long it took.
 func (p *proc) terminate(sig os.Signal) (int, time.Duration) {
-	const within = time.Minute
 	p.t.Helper()
 	begin := time.Now()
 	if err := p.cmd.Process.Signal(sig); err != nil {
@@ -141,16 +180,20 @@ func (p *proc) terminate(sig os.Signal) (int, time.Duration) {
 	}
 	select {
 	case <-p.ended:
-	case <-time.After(within):
+	case <-time.After(gossiptest.Timeout):
 		p.cmd.Process.Signal(syscall.SIGQUIT) // for the goroutines
-		p.t.Fatalf("%s still runs %v after %v", p.name, within, sig)
+		p.t.Fatalf("%s still runs %v after %v", p.name, gossiptest.Timeout, sig)
 	}
 	return p.cmd.ProcessState.ExitCode(), time.Since(begin)
 }
 
 // client gives up: a daemon that hangs is a failure, not a hanging test. It asks for nothing
 // compressed: compressors take 0.8 MB each, and a daemon may keep one for each processor.
-var client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{DisableCompression: true}}
+var client = &http.Client{Timeout: gossiptest.Timeout, Transport: &http.Transport{DisableCompression: true}}
+
+// apiClient replaces http.DefaultClient, whose connections are closed whenever a parallel test
+// closes an httptest.Server. It does not limit how long a response body lasts, so it suits streams.
+var apiClient = &http.Client{Transport: &http.Transport{ResponseHeaderTimeout: gossiptest.Timeout}}
 
 func (p *proc) do(method, path string, body []byte) (int, []byte, error) {
 	req, err := http.NewRequest(method, "http://"+p.http+path, bytes.NewReader(body))
@@ -250,33 +293,20 @@ series:
 	return sum
 }
 
-// until polls until f returns nil, and returns how long that took. within is enough on an idle
-// machine; a busy one gets ten times as long.
-func until(t *testing.T, within time.Duration, what string, f func() error) time.Duration {
-	t.Helper()
-	begin := time.Now()
-	for {
-		err := f()
-		if err == nil {
-			return time.Since(begin)
+// onAll calls f for each daemon and returns the first error.
+func onAll(procs []*proc, f func(*proc) error) error {
+	for _, p := range procs {
+		if err := f(p); err != nil {
+			return err
 		}
-		if time.Since(begin) > 10*within {
-			t.Fatalf("%s: not within %v: %v", what, 10*within, err)
-		}
-		time.Sleep(10 * time.Millisecond) // pace of polling other processes
 	}
+	return nil
 }
 
-// everywhere is until on several daemons.
-func everywhere(t *testing.T, within time.Duration, what string, procs []*proc, f func(*proc) error) time.Duration {
+// everywhere waits until f returns nil for every daemon.
+func everywhere(t *testing.T, what string, procs []*proc, f func(*proc) error) {
 	t.Helper()
-	return until(t, within, what, func() error {
-		var errs []error
-		for _, p := range procs {
-			errs = append(errs, f(p))
-		}
-		return errors.Join(errs...)
-	})
+	gossiptest.Eventually(t, what, func() error { return onAll(procs, f) })
 }
 
 // reason says why a request failed.

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // A daemon that says that it is ready answers for all keys that there are.
@@ -12,9 +13,9 @@ func TestReady(t *testing.T) {
 	t.Parallel()
 	a := launch(t, "a")
 	a.must("GET", "/readyz", nil) // there is nobody to wait for
-	want := load(t, []*proc{a}, "", 5000)
+	want := load(t, []*proc{a}, "", sized(200, 5000))
 	b := launch(t, "b", "-join", a.gossip)
-	took := until(t, 10*time.Second, "ready", func() error {
+	gossiptest.Eventually(t, "ready", func() error {
 		code, body, err := b.do("GET", "/readyz", nil)
 		if err != nil || code != 200 && code != 503 {
 			t.Fatalf("GET /readyz = %d %s", code, reason(err, body))
@@ -24,7 +25,6 @@ func TestReady(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("ready after %v", took.Round(time.Millisecond))
 	if err := b.hasAll("", want); err != nil {
 		t.Error(err)
 	}

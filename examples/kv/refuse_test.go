@@ -73,6 +73,7 @@ func (s *eventSource) connect(t *testing.T, until string) bool {
 // A browser whose watch is refused comes back by itself, and gets it when there is room;
 // other clients get a status that says why.
 func TestRefusedWatch(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	call(t, "PUT", base+"/v1/kv/k", []byte("v"))
 	var seats []*seat
@@ -142,6 +143,7 @@ func TestClockError(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
+	t.Parallel()
 	if binary == "" {
 		t.Skip("end-to-end: not with -short") // it runs the program that TestMain builds
 	}

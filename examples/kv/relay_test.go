@@ -5,7 +5,8 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // relay is the way to a daemon: all that others send to its gossip port goes through
@@ -36,14 +37,13 @@ func launchBehind(t *testing.T, name string, args ...string) (*proc, *relay) {
 	return launch(t, name, append(args, "-bind", r.backend, "-advertise", r.tcp.Addr().String())...), r
 }
 
-// newRelay listens on a free port. The daemon's is the same of another loopback address,
-// which nobody else uses.
+// newRelay listens on a loopback address of its own. The daemon gets the same port on another one.
 func newRelay(t *testing.T) *relay {
 	t.Helper()
 	r := &relay{t: t}
 	for attempts := 100; r.udp == nil; attempts-- {
 		var err error
-		if r.tcp, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		if r.tcp, err = net.Listen("tcp", ownHost()+":0"); err != nil {
 			t.Fatal(err)
 		}
 		if r.udp, err = net.ListenPacket("udp", r.tcp.Addr().String()); err != nil {
@@ -54,7 +54,7 @@ func newRelay(t *testing.T) *relay {
 		}
 	}
 	_, port, _ := net.SplitHostPort(r.tcp.Addr().String())
-	r.backend = net.JoinHostPort("127.0.0.2", port)
+	r.backend = net.JoinHostPort(ownHost(), port)
 	out, err := net.Dial("udp", r.backend)
 	if err != nil {
 		t.Fatal(err)
@@ -96,14 +96,15 @@ func (r *relay) mend() {
 	r.mu.Lock()
 	r.last, r.dropped = udp.LocalAddr().String(), dropped
 	r.mu.Unlock()
-	for waiting := true; waiting; {
+	gossiptest.Eventually(r.t, "the relay drops the last datagram", func() bool {
 		udp.Write([]byte("last")) // is lost if there is no room
 		select {
 		case <-dropped:
-			waiting = false
-		case <-time.After(10 * time.Millisecond):
+			return true
+		default:
+			return false
 		}
-	}
+	})
 	tcp, err := net.Dial("tcp", r.tcp.Addr().String())
 	if err != nil {
 		r.t.Fatal(err)

@@ -22,17 +22,15 @@ func TestReplacedWhileSuspended(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return launch(t, name, append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA}, more...)...)
+		return launch(t, name, append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-http", certifiedHTTP}, more...)...)
 	}
 	run := func(p *proc, args ...string) string {
-		cmd := at(t, p.http, args...)
-		cmd.Env = append(cmd.Env, caVar+"="+filepath.Join(dir, "ca.pem"))
-		out, _ := cmd.CombinedOutput() // it says what is wrong
-		return string(out)
+		out, errs, _ := p.finish("", append(args, "-tls-ca", filepath.Join(dir, "ca.pem"))...)
+		return out + errs
 	}
 	gets := func(p *proc, key string) {
 		t.Helper()
-		until(t, 20*time.Second, p.name+" has "+key, func() error {
+		gossiptest.Eventually(t, p.name+" has "+key, func() error {
 			if run(p, "get", key) != "v" {
 				return errAbsent
 			}
@@ -43,8 +41,8 @@ func TestReplacedWhileSuspended(t *testing.T) {
 	old := begin("x", "-join", a.gossip)
 	run(old, "put", "old", "v")
 	gets(a, "old")
-	over := time.After(suspension)
 	old.stop()
+	over := time.After(suspension)
 	again := begin("x", "-join", a.gossip)
 	gets(again, "old")
 	run(again, "put", "new", "v")
@@ -58,7 +56,7 @@ func TestReplacedWhileSuspended(t *testing.T) {
 		}
 	case <-again.ended:
 		t.Fatal("the new one ends")
-	case <-time.After(time.Minute):
+	case <-time.After(gossiptest.Timeout):
 		t.Fatal("the old one goes on")
 	}
 }

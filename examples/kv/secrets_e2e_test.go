@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // Keys of the tests.
@@ -29,7 +31,7 @@ func (p *proc) rekey(file, keys, logs string) {
 	if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		p.t.Fatal(err)
 	}
-	until(p.t, 10*time.Second, p.name+" logs "+logs, func() error {
+	gossiptest.Eventually(p.t, p.name+" logs "+logs, func() error {
 		if strings.Count(p.stderr.all(), logs) == seen {
 			return fmt.Errorf("%s", p.stderr.tail())
 		}
@@ -60,7 +62,7 @@ func busy(ctx context.Context, procs []*proc) (map[string]string, error) {
 					errs = fmt.Errorf("%s and %s: %d %s", p.name, next.name, code, reason(err, body))
 				}
 				mu.Unlock()
-				time.Sleep(time.Millisecond) // pace of the clients: the test is not about load
+				time.Sleep(10 * time.Millisecond) // pace of the clients: the test is not about load
 			}
 		})
 	}
@@ -84,7 +86,7 @@ func TestKeysRoll(t *testing.T) {
 	}
 	together(t, procs)
 	procs[0].put("first", "value")
-	everywhere(t, 5*time.Second, "the first value", procs, func(p *proc) error { return p.has("first", "value") })
+	everywhere(t, "the first value", procs, func(p *proc) error { return p.has("first", "value") })
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -105,10 +107,10 @@ func TestKeysRoll(t *testing.T) {
 			}
 			key := fmt.Sprintf("step/%.4s/%d", to, step)
 			procs[step].put(key, "arrives")
-			everywhere(t, 10*time.Second, key, procs, func(p *proc) error { return p.has(key, "arrives") })
+			everywhere(t, key, procs, func(p *proc) error { return p.has(key, "arrives") })
 		}
 		newcomer := launch(t, "with-"+to[:4], "-key", to, "-join", procs[0].gossip)
-		until(t, 10*time.Second, "a daemon with the new key alone gets all", func() error { return newcomer.has("first", "value") })
+		gossiptest.Eventually(t, "a daemon with the new key alone gets all", func() error { return newcomer.has("first", "value") })
 		newcomer.terminate(syscall.SIGTERM)
 	}
 	stop()
@@ -116,7 +118,7 @@ func TestKeysRoll(t *testing.T) {
 	if wrote.err != nil {
 		t.Error(wrote.err)
 	}
-	everywhere(t, 20*time.Second, "all that was written", procs, func(p *proc) error { return p.hasAll("busy/", wrote.all) })
+	everywhere(t, "all that was written", procs, func(p *proc) error { return p.hasAll("busy/", wrote.all) })
 	t.Logf("%d writes while the key changed three times", len(wrote.all))
 }
 

@@ -6,7 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // A client that asks is told where the state ends, also when there is none.
@@ -17,12 +18,12 @@ func TestWatchStateEnd(t *testing.T) {
 	for query, want := range map[string]string{
 		"?prefix=k&state-end": "set, state-end", "?prefix=none&state-end=1": "state-end", "?prefix=k": "set, set",
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 		req, err := http.NewRequestWithContext(ctx, "GET", "http://"+a.http+"/v1/watch"+query, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := apiClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}

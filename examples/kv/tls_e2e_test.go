@@ -14,6 +14,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
+// certifiedHTTP is the -http of a daemon that serves HTTPS: test certificates are valid for this host.
+const certifiedHTTP = "127.0.0.1:0"
+
 // Daemons with certificates replicate, serve HTTPS, and let clients do what their token or
 // certificate allows. The file that says so can change.
 func TestProtected(t *testing.T) {
@@ -36,7 +39,7 @@ func TestProtected(t *testing.T) {
 	allow("# for tests\nread token look\nwrite token change\nwrite cert deployer\nread cert *\n")
 	flags := func(name string, more ...string) []string {
 		f := files(name)
-		return append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-access", access}, more...)
+		return append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-access", access, "-http", certifiedHTTP}, more...)
 	}
 	a := launch(t, "a", flags("a")...)
 	b := launch(t, "b", flags("b", "-join", a.gossip)...)
@@ -72,14 +75,14 @@ func TestProtected(t *testing.T) {
 			t.Errorf("%s with %q: %q, want %q", tt.args, tt.env, got, tt.want)
 		}
 	}
-	until(t, 10*time.Second, "b has it, too", func() error {
+	gossiptest.Eventually(t, "b has it, too", func() error {
 		if got := run(b, []string{trust, tokenVar + "=look"}, "get", "k"); got != "v3" {
 			return errAbsent
 		}
 		return nil
 	})
 	allow("read token another\n")
-	until(t, 10*time.Second, "the old token is of no use", func() error {
+	gossiptest.Eventually(t, "the old token is of no use", func() error {
 		if got := run(a, []string{trust, tokenVar + "=look"}, "get", "k"); !strings.Contains(got, "is needed") {
 			return errAbsent
 		}
@@ -94,7 +97,7 @@ func TestAccessNeedsAuthority(t *testing.T) {
 	if err := os.WriteFile(file, []byte("read token look\nwrite cert deployer\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // for a daemon that starts
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout) // for a daemon that starts
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	code := run(ctx, []string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-access", file}, &stdout, &stderr)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -45,7 +46,7 @@ func openStream(t *testing.T, base, prefix, id string) *sse {
 	if id != "" {
 		req.Header.Set("Last-Event-ID", id)
 	}
-	resp, err := http.DefaultClient.Do(req) //nolint:bodyclose // the goroutine that reads it closes it
+	resp, err := apiClient.Do(req) //nolint:bodyclose // the goroutine that reads it closes it
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,15 +65,39 @@ func openStream(t *testing.T, base, prefix, id string) *sse {
 	return c
 }
 
-// line returns the next line; false when the stream has ended.
-func (c *sse) line() (string, bool) {
+// line returns the next line, or false when the stream has ended. It fails the test at the deadline.
+func (c *sse) line(deadline <-chan time.Time) (string, bool) {
 	c.t.Helper()
 	select {
 	case line, ok := <-c.lines:
 		return line, ok
-	case <-time.After(5 * time.Second):
-		c.t.Fatal("no line within 5 s")
+	case <-deadline:
+		c.t.Fatal("timed out reading the stream")
 		return "", false
+	}
+}
+
+// ends reads the rest of the stream.
+func (c *sse) ends() {
+	c.t.Helper()
+	deadline := time.After(gossiptest.Timeout)
+	for ok := true; ok; {
+		_, ok = c.line(deadline)
+	}
+}
+
+// heartbeats reads ten heartbeats. At the default interval they would not arrive within the timeout.
+func (c *sse) heartbeats() {
+	c.t.Helper()
+	deadline := time.After(gossiptest.Timeout)
+	for beats := 0; beats < 10; {
+		line, ok := c.line(deadline)
+		if !ok {
+			c.t.Fatal("the stream has ended")
+		}
+		if line == ":" {
+			beats++
+		}
 	}
 }
 
@@ -80,8 +105,9 @@ func (c *sse) line() (string, bool) {
 func (c *sse) next() sseEvent {
 	c.t.Helper()
 	var e sseEvent
+	deadline := time.After(gossiptest.Timeout)
 	for {
-		line, ok := c.line()
+		line, ok := c.line(deadline)
 		if !ok {
 			c.t.Fatal("the stream has ended")
 		}
@@ -123,6 +149,7 @@ func (c *sse) silent(base, mark string) {
 }
 
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	put := func(key, value string) { call(t, "PUT", base+"/v1/kv/"+key, []byte(value)) }
 	put("a1", "one")
@@ -145,7 +172,7 @@ func TestWatch(t *testing.T) {
 	put("a2", "y")
 	c.want("set a2=y")
 	c.cancel()
-	until(t, 5*time.Second, "the stream waits for its client", func() error { return a.streams.count(1, 1) })
+	gossiptest.Eventually(t, "the stream waits for its client", func() error { return a.streams.count(1, 1) })
 
 	// The client comes back, twice at once: the first of them is let go.
 	put("a2", "z")
@@ -156,9 +183,7 @@ func TestWatch(t *testing.T) {
 	if e := d.next(); e.String() == "set a2=z" { // or both were one event
 		d.want("set a2=")
 	}
-	for ok := true; ok; {
-		_, ok = c.line()
-	}
+	c.ends()
 	d.silent(base, "a-mark")
 	if err := a.streams.count(1, 0); err != nil {
 		t.Error(err)
@@ -182,6 +207,7 @@ func (s *streams) count(open, parked int) error {
 }
 
 func TestWatchUnknownID(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	call(t, "PUT", base+"/v1/kv/k", []byte("v"))
 	c := openStream(t, base, "", "")
@@ -203,6 +229,7 @@ func TestWatchUnknownID(t *testing.T) {
 
 // Beyond what is kept of a stream there is only a new one.
 func TestWatchForgets(t *testing.T) {
+	t.Parallel()
 	base, _ := serveAPI(t)
 	c := openStream(t, base, "", "")
 	call(t, "PUT", base+"/v1/kv/k", []byte("0"))
@@ -218,13 +245,14 @@ func TestWatchForgets(t *testing.T) {
 // A client that does not read holds up nothing, costs no more than there are keys,
 // and is shown the latest when it reads again.
 func TestWatchSlowClient(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	c := openStream(t, base, "", "")
 	call(t, "PUT", base+"/v1/kv/first", nil)
 	c.want("set first=")
 	// The stream stands still, as it would behind a full socket.
 	c.cancel()
-	until(t, 5*time.Second, "the stream waits", func() error { return a.streams.count(1, 1) })
+	gossiptest.Eventually(t, "the stream waits", func() error { return a.streams.count(1, 1) })
 	const rounds, keys = 30, 20
 	for i := range rounds {
 		for k := range keys {
@@ -250,46 +278,33 @@ func TestWatchSlowClient(t *testing.T) {
 
 // The server's timeouts are for requests that end.
 func TestWatchOutlivesTimeouts(t *testing.T) {
-	base, _ := serveWith(t, func(a *api, s *http.Server) {
+	t.Parallel()
+	base, a := serveWith(t, func(a *api, s *http.Server) {
+		s.ReadHeaderTimeout = gossiptest.Timeout
 		s.ReadTimeout, s.WriteTimeout, s.IdleTimeout = 200*time.Millisecond, 200*time.Millisecond, 200*time.Millisecond
-		a.heartbeat = 50 * time.Millisecond
+		a.heartbeat = 100 * time.Millisecond
 	})
 	c := openStream(t, base, "", "")
-	beats := 0
-	for end := time.Now().Add(time.Second); time.Now().Before(end); {
-		if line, ok := c.line(); !ok {
-			t.Fatal("the stream has ended")
-		} else if line == ":" {
-			beats++
-		}
+	c.heartbeats() // takes several times as long as the timeouts
+	if err := a.keys.Set(t.Context(), "k", []byte("v")); err != nil {
+		t.Fatal(err)
 	}
-	if beats < 5 {
-		t.Errorf("%d comments within a second, want one each 50 ms", beats)
-	}
-	c.silent(base, "k")
+	c.want("set k=v")
 }
 
 // What -heartbeat says is what streams do.
 func TestHeartbeatFlag(t *testing.T) {
 	t.Parallel()
 	a := launch(t, "a", "-heartbeat", "100ms")
-	c := openStream(t, "http://"+a.http, "", "")
 	begin := time.Now()
-	for beats := 0; beats < 4; { // the first comment comes at once
-		line, ok := c.line()
-		if !ok {
-			t.Fatal("the stream has ended")
-		}
-		if line == ":" {
-			beats++
-		}
-	}
-	if took := time.Since(begin); took < 200*time.Millisecond {
-		t.Errorf("three comments within %v, want one each 100 ms", took)
+	openStream(t, "http://"+a.http, "", "").heartbeats()
+	if took := time.Since(begin); took < 900*time.Millisecond { // the first one comes at once
+		t.Errorf("ten heartbeats within %v, want one every 100 ms", took)
 	}
 }
 
 func TestWatchEnds(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	c, d := openStream(t, base, "", ""), openStream(t, base, "", "")
 	call(t, "PUT", base+"/v1/kv/last", []byte("v"))
@@ -298,11 +313,11 @@ func TestWatchEnds(t *testing.T) {
 	}
 	for _, c := range []*sse{c, d} {
 		c.want("set last=v")
-		if line, ok := c.line(); ok {
+		if line, ok := c.line(time.After(gossiptest.Timeout)); ok {
 			t.Errorf("%q after the end", line)
 		}
 	}
-	until(t, 5*time.Second, "streams are gone", func() error { return a.streams.count(0, 0) })
+	gossiptest.Eventually(t, "streams are gone", func() error { return a.streams.count(0, 0) })
 	a.end()
 	wantError(t, "GET", base+"/v1/watch", nil, 503)
 	if code, body, head := call(t, "HEAD", base+"/v1/watch", nil); code != 503 || len(body) > 0 || head.Get("Content-Type") == "" {
@@ -311,6 +326,7 @@ func TestWatchEnds(t *testing.T) {
 }
 
 func TestTooManyStreams(t *testing.T) {
+	t.Parallel()
 	base, a := serveWith(t, func(*api, *http.Server) {})
 	detach := func() {}
 	for range maxStreams {

@@ -1,0 +1,70 @@
+//go:build long
+
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A killed and a suspended daemon do not delay replication among the other three. This test
+// measures real processes in real time, so it is not parallel.
+func TestStalenessDuringFaults(t *testing.T) {
+	others, killed, stopped := five(t)
+	w := keepWriting(others)
+	defer w.stop(t)
+	before := w.measure(t, time.Second)
+	killed.kill()
+	stopped.stop()
+	time.Sleep(time.Second) // the claim begins after the others have had time to notice
+	during := w.measure(t, 2*time.Second)
+	// The limit allows for a busy machine. A daemon that waits for a victim takes seconds,
+	// until a timeout fires or the membership changes.
+	if most := max(1, 10*before); during > most {
+		t.Errorf("p99 of staleness up to %v s, %v s before; want at most %v s", during, before, most)
+	}
+}
+
+// measure returns below what 99 % of the ages of updates were, in seconds, that came in a
+// while.
+func (w *writers) measure(t *testing.T, d time.Duration) float64 {
+	t.Helper()
+	from := w.staleness()
+	time.Sleep(d) // what is measured is this while
+	to := w.staleness()
+	count := to[math.Inf(1)] - from[math.Inf(1)]
+	if count == 0 {
+		t.Fatalf("no update came in %v", d)
+	}
+	for _, le := range slices.Sorted(maps.Keys(to)) {
+		if to[le]-from[le] >= 0.99*count {
+			return le
+		}
+	}
+	return math.Inf(1)
+}
+
+// staleness returns how many updates were at most how old when they came, in seconds.
+func (w *writers) staleness() map[float64]float64 {
+	all := map[float64]float64{}
+	for _, p := range w.procs {
+		for line := range bytes.Lines(p.must("GET", "/metrics", nil)) {
+			var le, n float64
+			name, rest, ok := strings.Cut(string(line), `le="`)
+			if !ok || !strings.HasPrefix(name, "scuttlebutt_staleness_seconds_bucket") {
+				continue
+			}
+			if _, err := fmt.Sscanf(strings.Replace(rest, `"}`, " ", 1), "%g %g", &le, &n); err != nil {
+				p.t.Fatalf("%s: %q: %v", p.name, line, err)
+			}
+			all[le] += n
+		}
+	}
+	return all
+}
