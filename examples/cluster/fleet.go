@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"net"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -52,13 +54,25 @@ func (f fleet) running() int {
 func startFleet(ctx context.Context, n int, between *faults) (fleet, error) {
 	var f fleet
 	for i := range n {
-		m := &member{name: fmt.Sprintf("n%d", i+1), addr: "127.0.0.1:0", faults: between}
+		m := &member{name: fmt.Sprintf("n%d", i+1), addr: freeAddr(), faults: between}
 		f = append(f, m)
 		if err := f.start(ctx, m); err != nil {
 			return nil, cmp.Or(err, f.close())
 		}
 	}
 	return f, nil
+}
+
+// freeAddr returns an address with port 0 on a random loopback IP, so that no other program takes
+// a node's port while the node is down. It falls back to 127.0.0.1 on systems that have no other.
+func freeAddr() string {
+	addr := fmt.Sprintf("127.%d.%d.%d:0", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return "127.0.0.1:0"
+	}
+	l.Close()
+	return addr
 }
 
 // start starts a node, for the first time or again, and joins those that run.

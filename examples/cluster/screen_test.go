@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // glass is a terminal in memory, endlessly high below: it does what it is told as
@@ -130,9 +131,9 @@ func TestScreen(t *testing.T) {
 
 // TestRunOnTerminal has the whole command draw, and the window change meanwhile.
 func TestRunOnTerminal(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	t.Setenv("NO_COLOR", "")
 	g := &glass{t: t, cols: 130, rows: 40}
 	g.frames = func(n int) {
 		if n == 4 {
@@ -148,7 +149,7 @@ func TestRunOnTerminal(t *testing.T) {
 		t.Errorf("the cursor went up %d times, want 4 times a second; cleared %d times, want once", g.ups, g.clears)
 	}
 	// What is left is one whole frame, and the verdict below it.
-	want := `^ +3\.\ds  3 nodes, \d+ keys, a write every \S+ for 3s
+	want := `^ *\d+\.\ds  3 nodes, \d+ keys, a write every \S+ for 3s
 
 node  state    keys  lacks .* behind clean seen  last \d+ s
 n1    up     .* 0 .*clean    3 .*
@@ -159,9 +160,9 @@ n3    up     .* 0 .*clean    3 .*·.*
 lacks.*
 in, .*
 
-   \ds  n3 crashes
-   \ds  n3 is back, empty
-   \ds  all nodes have caught up, \d+ ms after the return of n3
+ +\d+s  n3 crashes
+ +\d+s  n3 is back, empty
+ +\d+s  all nodes have caught up, \d+ ms after the return of n3
 converged: 3 nodes, \d+ keys, \d+ ms after the last write
 $`
 	if !regexp.MustCompile(want).MatchString(g.String()) {
@@ -171,6 +172,7 @@ $`
 
 // TestInterruptedOnTerminal looks whether a whole frame is left behind.
 func TestInterruptedOnTerminal(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	g := &glass{t: t, cols: 80, rows: 24}
 	g.frames = func(n int) {

@@ -177,6 +177,13 @@ func (s *show) settle(ctx context.Context) error {
 		return equal(s.fleet, keys)
 	})
 	took := time.Since(s.last)
+	if err == nil {
+		// Membership may heal later than the data. Wait to report that, too; it is not part of the verdict.
+		_ = poll(ctx, settle, func() bool {
+			s.watch.look(time.Now())
+			return len(s.watch.goals) == 0
+		})
+	}
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}

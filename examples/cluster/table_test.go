@@ -112,6 +112,7 @@ func TestFrame(t *testing.T) {
 // TestFrameFits draws on all small screens: no line may reach the last column, nor
 // any the last row.
 func TestFrameFits(t *testing.T) {
+	t.Parallel()
 	for cols := 1; cols < 140; cols++ {
 		for rows := 1; rows < 25; rows++ {
 			lines := frame(aBoard(), cols, rows)
