@@ -1,15 +1,19 @@
 package page
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // build builds examples/kv. With a skew, in seconds, its clock is ahead by that: time.Now adds it.
@@ -54,43 +58,39 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-// port returns an address on loopback that is free.
-func port(t *testing.T) string {
+// daemon runs kv until the test ends, and returns the addresses that it listens on.
+func daemon(t *testing.T, binary, name string, args ...string) (gossip, serves string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	ctx, cancel := context.WithCancel(t.Context())
+	cmd := exec.CommandContext(ctx, binary, append([]string{"-name", name, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0"}, args...)...)
+	t.Cleanup(func() {
+		cancel()
+		_ = cmd.Wait() // it was killed
+	})
+	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
-// daemon runs kv until the test ends, and returns its HTTP address.
-func daemon(t *testing.T, binary, name, gossip string, args ...string) string {
-	t.Helper()
-	serves := port(t)
-	cmd := exec.CommandContext(t.Context(), binary, append([]string{"-name", name, "-bind", gossip, "-http", serves}, args...)...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it was killed
-	})
-	return serves
+	defer time.AfterFunc(gossiptest.Timeout, cancel).Stop()
+	if _, err := fmt.Fscanf(stdout, "serving name="+name+" gossip=%s http=%s\n", &gossip, &serves); err != nil {
+		t.Fatalf("%s does not serve: %v", name, err)
+	}
+	return gossip, serves
 }
 
 // The clock of one of three daemons is two hours ahead. It does no harm, and the page names it.
 func TestWrongClock(t *testing.T) {
 	right, wrong := build(t, ""), build(t, "7200")
-	seed := port(t)
-	amy := daemon(t, right, "amy", seed)
-	daemon(t, right, "bob", port(t), "-join", seed)
-	cid := daemon(t, wrong, "cid", port(t), "-join", seed)
-	await(t, func() bool {
+	seed, amy := daemon(t, right, "amy")
+	daemon(t, right, "bob", "-join", seed)
+	_, cid := daemon(t, wrong, "cid", "-join", seed)
+	gossiptest.Eventually(t, "amy notices the wrong clock", func() bool {
 		r, err := http.Get("http://" + amy + "/nodes")
 		if err != nil {
-			return false // it is still starting
+			t.Fatal(err)
 		}
 		defer r.Body.Close()
 		b, err := io.ReadAll(r.Body)
@@ -106,7 +106,7 @@ func TestWrongClock(t *testing.T) {
 	}
 	run("put", "-http", cid, "colour", "blue")
 	run("put", "-http", amy, "colour", "red")
-	await(t, func() bool { return run("get", "-http", cid, "colour") == "red" }) // the later write counts
+	gossiptest.Eventually(t, "cid has the later write", func() bool { return run("get", "-http", cid, "colour") == "red" }) // the later write counts
 	if got := run("explain", "-http", amy, "colour", "cid"); !strings.Contains(got, "cid shows it, as amy wrote it") || !strings.Contains(got, "the clock of cid is 2h0m0s ahead") {
 		t.Errorf("explain: %s", got)
 	}

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -61,17 +61,17 @@ func TestCutLink(t *testing.T) {
 	addr := amy.Status().Addr
 	_, settings, bobs := network.start(t, "bob", addr)
 	cid, copied, _ := network.start(t, "cid", addr)
-	await(t, func() bool { return len(gossip.Views(t.Context(), cid)[0].Links) == 2 })
+	gossiptest.Eventually(t, "cid has both links", func() bool { return len(gossip.Views(t.Context(), cid)[0].Links) == 2 })
 	network.cut(addr, cid.Status().Addr)
 	if err := settings.Set(t.Context(), "colour", "blue"); err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { return len(gossip.Views(t.Context(), amy)[0].Unreached) > 0 })
+	gossiptest.Eventually(t, "amy notices the cut", func() bool { return len(gossip.Views(t.Context(), amy)[0].Unreached) > 0 })
 	shows(t, amys, "amy cannot reach cid: the network between them is cut.")
 	shows(t, bobs, "amy cannot reach cid: the network between them is cut.")
-	await(t, func() bool { _, ok := copied.Get("colour"); return ok })
+	gossiptest.Eventually(t, "cid has the key", func() bool { _, ok := copied.Get("colour"); return ok })
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	e, err := gossip.Explain(ctx, amy, "settings", "colour", "cid")
 	if want := "cid is alive, but amy cannot connect to it: the network between them is cut"; err != nil || !strings.Contains(e.Text, want) {

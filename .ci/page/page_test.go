@@ -16,10 +16,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -36,7 +36,7 @@ func browser(t *testing.T, args ...string) string {
 	if os.Geteuid() == 0 { // it refuses to start otherwise
 		args = append(args, "--no-sandbox")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "chromium", args...).Output()
 	if err != nil {
@@ -84,7 +84,7 @@ func TestPage(t *testing.T) {
 	}
 	set("colour", "blue")
 	set("language", "en")
-	await(t, func() bool { return bob.Status().Spaces[0].Keys() == 2 })
+	gossiptest.Eventually(t, "bob has both keys", func() bool { return bob.Status().Spaces[0].Keys() == 2 })
 	question := page + "/?" + url.Values{"space": {"settings"}, "key": {"colour"}, "node": {"bob"}}.Encode()
 	shows(t, question, "All nodes answer, and nothing is wrong.", "3 nodes, as amy sees them", "bob shows it, as amy wrote it")
 	picture(t, question, "page.png", "900,1180")
@@ -98,7 +98,7 @@ func TestPage(t *testing.T) {
 	if err := cid.Close(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool {
+	gossiptest.Eventually(t, "amy sees that cid has failed", func() bool {
 		for _, m := range amy.Members() {
 			if m.Name == "cid" {
 				return m.State == transport.Failed
@@ -113,16 +113,6 @@ func TestPage(t *testing.T) {
 		"of nodes that have another key, or belong to another cluster",
 		`nobody has it, and amy refuses writes to "settings", which is full there`)
 	picture(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
-}
-
-// await waits until something is so.
-func await(t *testing.T, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(20 * time.Millisecond) { // pace of asking nodes that run in real time
-		if time.Now().After(end) {
-			t.Fatal("it does not become so within a minute")
-		}
-	}
 }
 
 // shows fails the test if a page does not have these texts.

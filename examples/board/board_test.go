@@ -15,6 +15,8 @@ import (
 
 	"github.com/coder/websocket"
 	"go.uber.org/goleak"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // page/test.js has the pages themselves, in a browser.
@@ -50,7 +52,7 @@ func begin(t *testing.T) (pages []string, end func() int) {
 // A page speaks the original's protocol over a WebSocket: what it sends to one node is at another.
 func TestPagesMeet(t *testing.T) {
 	pages, end := begin(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	dial := func(page, id string) (*websocket.Conn, *bufio.Reader) {
 		c, _, err := websocket.Dial(ctx, page+"/sync", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": pages[:1]}}) //nolint:bodyclose // Dial does that

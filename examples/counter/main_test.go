@@ -9,9 +9,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 func TestMain(m *testing.M) {
@@ -66,7 +67,7 @@ func (p *process) ask(t *testing.T, method, path string) (int, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: gossiptest.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {
 		t.Fatal(err)
@@ -82,13 +83,12 @@ func (p *process) ask(t *testing.T, method, path string) (int, string) {
 // lists waits until a server lists all this.
 func (p *process) lists(t *testing.T, want string) {
 	t.Helper()
-	got := ""
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) { // others' visits are on their way
-		if _, got = p.ask(t, http.MethodGet, "/"); got == want {
-			return
+	gossiptest.Eventually(t, "the list of visits", func() error {
+		if _, got := p.ask(t, http.MethodGet, "/"); got != want {
+			return fmt.Errorf("it lists\n%s\nwant\n%s", got, want)
 		}
-	}
-	t.Fatalf("it lists\n%s\nwant\n%s", got, want)
+		return nil
+	})
 }
 
 // Each server counts, all show one total, also after one has ended and begun again.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -33,7 +34,7 @@ type process struct {
 func begin(t *testing.T, args ...string) *process {
 	t.Helper()
 	p := &process{status: make(chan int, 1)}
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout) // ends a read that would hang
 	p.end = cancel
 	out, in := io.Pipe()
 	p.lines = bufio.NewReader(out)
