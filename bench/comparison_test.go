@@ -8,11 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // Every subcommand, as small as it gets: each system has its result, with all fields,
 // and what was measured makes sense.
 func TestContests(t *testing.T) {
+	t.Parallel()
 	all := []string{"scuttlebutt", "memberlist", "memberlist-tuned"}
 	for _, tt := range []struct {
 		args     string
@@ -110,14 +113,12 @@ func TestSampler(t *testing.T) {
 
 	time.Sleep(20*time.Millisecond - time.Since(begin)) // what is measured is at least this while: until then one node does not show it
 	show(2, 1)
-	if err := await(t.Context(), time.Minute, func() bool {
+	gossiptest.Eventually(t, "the sampler sees the write", func() bool {
 		c := f[2].(*fakeNode)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.shown
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	got := s.end()
 	if len(got) != 2 || got[0] < 20 || got[1] < got[0] {
 		t.Errorf("%v ms, want one of 20 ms or a little more, and a longer one", got)

@@ -9,6 +9,7 @@ import (
 
 // A short run has a line for each way to wait, with and without a store, and leaves no files.
 func TestConfirm(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), []string{"confirm", "-dir", dir, "-nodes", "3", "-duration", "1ms"}, &out, &errs); code != 0 {

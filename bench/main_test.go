@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// Many tests mostly wait, so more of them run at once unless -parallel says otherwise.
+	flag.Set("test.parallel", "32")
+	// These sizes only affect the measured values. TestQuick checks the real -quick in a subprocess.
+	quickScale, ballastSize = tinyScale, 1<<20
 	goleak.VerifyTestMain(m,
 		// The loop that memberlist starts for a probe's answers ends on its own time.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
@@ -93,7 +98,9 @@ func (f writerFunc) Write(p []byte) (int, error) {
 
 // An interrupt in the middle of a run ends it, and nothing is written.
 func TestInterrupted(t *testing.T) {
-	out := t.TempDir()
+	t.Parallel()
+	lockScale(t)
+	out := filepath.Join(t.TempDir(), "new", "folder")
 	for _, tt := range []struct {
 		args []string
 		sign string // interrupts when this is written

@@ -64,6 +64,7 @@ func TestWritesIn(t *testing.T) {
 // Both loads write equally often; the skewed one's first participant writes twice
 // as often as the second one, and so on.
 func TestLoads(t *testing.T) {
+	t.Parallel()
 	const seconds, n = 300, 4
 	for _, tt := range []struct {
 		name  string

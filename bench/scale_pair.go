@@ -76,10 +76,10 @@ func simulate(ctx context.Context, nodes int, by digest, d time.Duration) (resul
 	return results, nil
 }
 
-const (
-	ballastSize = 128 << 20 // more than any cache
-	cacheLine   = 64
-)
+// ballastSize is larger than any processor cache. Tests, which ignore the times, reduce it.
+var ballastSize = 128 << 20
+
+const cacheLine = 64
 
 // leastExchanges is how many are measured, however long they take.
 const leastExchanges = 5

@@ -7,14 +7,26 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
+
+var scaleMu sync.Mutex
+
+// lockScale waits until no other test runs the scale command. That command turns the garbage
+// collector off and restores the previous setting, which goes wrong if two runs overlap.
+func lockScale(t *testing.T) {
+	scaleMu.Lock()
+	t.Cleanup(scaleMu.Unlock)
+}
 
 // Nodes that know the same exchange no updates, others exactly those that one of them lacks; and real
 // nodes all come to know each other, and what each writes.
 func TestScale(t *testing.T) {
+	t.Parallel()
+	lockScale(t)
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"scale", "-quick", "-json", "-nodes", "10,40"}, &out, &errs); code != 0 {
+	if code := run(t.Context(), []string{"scale", "-quick", "-rest", "20ms", "-json", "-nodes", "10,40"}, &out, &errs); code != 0 {
 		t.Fatalf("exit status %d: %s", code, &errs)
 	}
 	seen := map[string]int{}
@@ -45,6 +57,7 @@ func TestScale(t *testing.T) {
 
 // In a whole simulated cluster each write comes everywhere within a few hops, and to each node about once.
 func TestScaleLoads(t *testing.T) {
+	t.Parallel()
 	for partial, rows := range map[bool]int{false: 3, true: 6} {
 		all, err := simulateLoads(t.Context(), meshPlan{60, 6, sketched, partial})
 		if err != nil || len(all) != rows {
@@ -60,8 +73,10 @@ func TestScaleLoads(t *testing.T) {
 }
 
 func TestScaleTables(t *testing.T) {
+	t.Parallel()
+	lockScale(t)
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"scale", "-quick", "-nodes", "3", "-real", "2"}, &out, &errs); code != 0 {
+	if code := run(t.Context(), []string{"scale", "-quick", "-rest", "20ms", "-nodes", "3", "-real", "2"}, &out, &errs); code != 0 {
 		t.Fatalf("exit status %d: %s", code, &errs)
 	}
 	for _, want := range []string{"simulated cluster\n", "\n3 ", "real nodes in one process\n", "\n2 "} {
@@ -72,6 +87,8 @@ func TestScaleTables(t *testing.T) {
 }
 
 func TestScaleFlags(t *testing.T) {
+	t.Parallel()
+	lockScale(t)
 	file := filepath.Join(t.TempDir(), "profile")
 	for _, tt := range []struct {
 		args []string
@@ -82,7 +99,7 @@ func TestScaleFlags(t *testing.T) {
 		{[]string{"-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, `"nodes":3,"digest":"sketch","writers":3`},
 	} {
 		var out bytes.Buffer
-		run(t.Context(), append([]string{"scale", "-quick", "-json", "-nodes", "3", "-real", "2"}, tt.args...), &out, &out)
+		run(t.Context(), append([]string{"scale", "-quick", "-rest", "20ms", "-json", "-nodes", "3", "-real", "2"}, tt.args...), &out, &out)
 		if !strings.Contains(out.String(), tt.want) {
 			t.Errorf("%q: no %q in\n%s", tt.args, tt.want, &out)
 		}
@@ -94,6 +111,7 @@ func TestScaleFlags(t *testing.T) {
 
 // The few others of a small cluster write more than a link carries without receipts.
 func TestScaleWritersGoOn(t *testing.T) {
+	t.Parallel()
 	p, err := newPair(t.Context(), 3, sketched)
 	if err != nil {
 		t.Fatal(err)
@@ -105,9 +123,14 @@ func TestScaleWritersGoOn(t *testing.T) {
 	}
 }
 
+// fullBallast is ballastSize before TestMain reduces it.
+var fullBallast = ballastSize
+
 // BenchmarkEqualExchange compares the processor time of an exchange with nothing new in clusters of 100 and
 // 10,000, with cold caches. The two take turns: the speed of a machine varies by more than they differ.
 func BenchmarkEqualExchange(b *testing.B) {
+	defer func(size int) { ballastSize = size }(ballastSize)
+	ballastSize = fullBallast
 	var pairs [2]*pair
 	for i, nodes := range []int{100, 10_000} {
 		var err error

@@ -10,6 +10,7 @@ import (
 )
 
 func TestSlotsKeepTheLaws(t *testing.T) {
+	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*slots]{
 		New: newSlots,
 		Drafts: func(rng *rand.Rand, _ *slots) []model.Draft {

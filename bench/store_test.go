@@ -9,6 +9,7 @@ import (
 
 // A short run has a line for everything that is compared, and leaves no files.
 func TestStore(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), []string{"store", "-dir", dir, "-duration", "1ms", "-n", "100"}, &out, &errs); code != 0 {
