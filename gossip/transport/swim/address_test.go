@@ -3,21 +3,30 @@ package swim_test
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
 // TestJoinForms: a node meets its seed whichever way the seed is written. Where no port
 // is given it is the node's own, so the two have different addresses then.
 func TestJoinForms(t *testing.T) {
+	t.Parallel()
 	const v4, v6 = "127.0.0.1", "::1"
+	hosts := []string{v4}
+	if l, err := net.Listen("tcp", "[::1]:0"); err == nil {
+		_ = l.Close()
+		hosts = append(hosts, v6)
+	}
 	for _, tt := range []struct{ seedAt, nodeAt, join string }{
 		{v4, v4, "127.0.0.1:PORT"},
 		{v4, v4, "localhost:PORT"},
@@ -33,12 +42,17 @@ func TestJoinForms(t *testing.T) {
 		{v4, v6, "localhost"},
 	} {
 		t.Run(tt.join, func(t *testing.T) {
-			port := freePort(t, tt.seedAt, tt.nodeAt)
-			seed, node := fast("seed"), fast("node", strings.ReplaceAll(tt.join, "PORT", port))
-			seed.Bind = net.JoinHostPort(tt.seedAt, port)
-			node.Bind = net.JoinHostPort(tt.nodeAt, port)
+			t.Parallel()
+			if !slices.Contains(hosts, tt.seedAt) || !slices.Contains(hosts, tt.nodeAt) {
+				t.Skip("this machine has no IPv6") // containers often have none
+			}
+			ports := openPorts(t, hosts...) // some forms lead to both hosts
+			seed, node := fast("seed"), fast("node", strings.ReplaceAll(tt.join, "PORT", ports[v4].number()))
+			ports[tt.seedAt].lend(&seed)
 			if tt.seedAt == tt.nodeAt {
 				node.Bind = net.JoinHostPort(tt.nodeAt, "0")
+			} else {
+				ports[tt.nodeAt].lend(&node)
 			}
 			a := start(t, seed)
 			b := start(t, node)
@@ -50,34 +64,9 @@ func TestJoinForms(t *testing.T) {
 	}
 }
 
-// freePort returns a port that was free a moment ago at all hosts.
-func freePort(t *testing.T, hosts ...string) string {
-	t.Helper()
-	for _, host := range hosts {
-		l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-		if err != nil {
-			t.Skipf("this machine has no %s: %v", host, err) // containers often have no IPv6
-		}
-		l.Close()
-	}
-search:
-	for range 100 {
-		_, port, _ := net.SplitHostPort(freeAddr(t))
-		for _, host := range hosts {
-			l, err := net.Listen("tcp", net.JoinHostPort(host, port))
-			if err != nil {
-				continue search
-			}
-			l.Close()
-		}
-		return port
-	}
-	t.Fatal("no port is free")
-	return ""
-}
-
 // TestAdvertise: what Advertise lacks is that of the socket.
 func TestAdvertise(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ advertise, want string }{
 		{":7999", "127.0.0.1:7999"},
 		{":0", "127.0.0.1:PORT"},
@@ -86,9 +75,10 @@ func TestAdvertise(t *testing.T) {
 		{"localhost:7999", "127.0.0.1:7999"},
 	} {
 		cfg := fast("a")
-		_, port, _ := net.SplitHostPort(freeAddr(t))
-		cfg.Bind, cfg.Advertise = "127.0.0.1:"+port, tt.advertise
-		if got, want := start(t, cfg).Addr(), strings.ReplaceAll(tt.want, "PORT", port); got != want {
+		p := openPort(t)
+		p.lend(&cfg)
+		cfg.Advertise = tt.advertise
+		if got, want := start(t, cfg).Addr(), strings.ReplaceAll(tt.want, "PORT", p.number()); got != want {
 			t.Errorf("bound to %s, Advertise %q gives %s, want %s", cfg.Bind, tt.advertise, got, want)
 		}
 	}
@@ -101,7 +91,7 @@ func TestNameOfSeedMoves(t *testing.T) {
 	seed := start(t, fast("seed"))
 	cfg := fast("node", "seed.example:"+strconv.Itoa(int(netip.MustParseAddrPort(seed.Addr()).Port())))
 	node := start(t, cfg)
-	eventually(t, "an attempt has failed", func() bool { return node.Counters()["joins_failed"] > 0 })
+	testutil.Eventually(t, "an attempt has failed", func() bool { return node.Counters()["joins_failed"] > 0 })
 	if n := node.Counters()["tcp_bytes_out"]; n > 0 {
 		t.Errorf("%d bytes sent to a link-local address", n)
 	}
@@ -112,7 +102,7 @@ func TestNameOfSeedMoves(t *testing.T) {
 // dialNames connects to a name server.
 type dialNames func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// names says which server this process asks for names; nil: the system's.
+// names says which server this process asks for names; nil: none, and lookups fail.
 var names atomic.Pointer[dialNames]
 
 func askNames(dial dialNames) {
@@ -126,12 +116,11 @@ func askNames(dial dialNames) {
 // routeLookups lets tests choose the name server. Look-ups outlast their tests, and read
 // net.DefaultResolver: so that is set once, before all of them.
 func routeLookups() {
-	system := &net.Dialer{Resolver: new(net.Resolver)}
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if dial := names.Load(); dial != nil {
 			return (*dial)(ctx, network, addr)
 		}
-		return system.DialContext(ctx, network, addr)
+		return nil, errors.New("the test has no name server")
 	}}
 }
 
@@ -181,7 +170,7 @@ func (s *nameServer) close() {
 
 func (s *nameServer) set(ip netip.Addr) { s.ip.Store(&ip) }
 
-// serveNames starts a name server on loopback, which takes the place of the system's
+// serveNames starts a name server on loopback, which answers this process
 // until the test ends.
 func serveNames(t *testing.T, ip netip.Addr) *nameServer {
 	t.Helper()

@@ -12,10 +12,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
@@ -74,72 +76,83 @@ func TestUsesOfCertificate(t *testing.T) {
 // A node whose certificate others refuse says why in its own log: when it starts, and when it has another one.
 func TestOwnCertificate(t *testing.T) {
 	t.Parallel()
-	const refused = "other nodes refuse this node's certificate"
-	good, ago := authority.Config("a").Certificates[0], -time.Minute
-	for want, bad := range map[string]tls.Certificate{
-		"the certificate expired at ":             authority.Issue(time.Now().Add(ago), "a"),
-		"signed by unknown authority":             gossiptest.NewAuthority().Config("a").Certificates[0],
-		`is for [\"b\"], not for node`:            authority.Config("b").Certificates[0],
-		"the certificate is not good for clients": trusted(t, x509.ExtKeyUsageServerAuth).Certificates[0],
-		"the certificate is not good before 2":    good,
-	} {
+	virtual(t, func(t *testing.T, nw network) {
+		const refused = "other nodes refuse this node's certificate"
+		good, ago := authority.Config("a").Certificates[0], -time.Minute
+		for want, bad := range map[string]tls.Certificate{
+			"the certificate expired at ":             authority.Issue(time.Now().Add(ago), "a"),
+			"signed by unknown authority":             gossiptest.NewAuthority().Config("a").Certificates[0],
+			`is for [\"b\"], not for node`:            authority.Config("b").Certificates[0],
+			"the certificate is not good for clients": trusted(t, x509.ExtKeyUsageServerAuth).Certificates[0],
+			"the certificate is not good before 2":    good,
+		} {
+			var j journal
+			var own atomic.Pointer[tls.Certificate]
+			var clock atomic.Int64 // how far it is behind
+			own.Store(&good)
+			cfg := nw.config("a")
+			cfg.Logger, cfg.TLS = j.logger(), &tls.Config{
+				RootCAs:        authority.Pool(),
+				Time:           func() time.Time { return time.Now().Add(-time.Duration(clock.Load())) },
+				GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own.Load(), nil },
+			}
+			a := start(t, cfg)
+			cfg = nw.config("b", a.Addr())
+			certified(&cfg)
+			b := start(t, cfg)
+			testutil.Eventually(t, "they connect", func() bool { return b.Ask(a.Addr()) == nil })
+			if told := j.lines(refused); len(told) > 0 {
+				t.Fatalf("with a good certificate: %q", told)
+			}
+			if own.Store(&bad); strings.Contains(want, "before") {
+				clock.Store(int64(24 * time.Hour))
+			}
+			for range 3 {
+				_ = b.Ask(a.Addr()) // it refuses a, or a refuses it
+			}
+			synctest.Wait()
+			if len(j.lines(want)) == 0 {
+				t.Errorf("the log does not say %q: %q", want, j.lines(""))
+			}
+			if told := j.lines(refused); len(told) != 1 {
+				t.Errorf("told %d times, want once: %q", len(told), told)
+			}
+		}
 		var j journal
-		var own atomic.Pointer[tls.Certificate]
-		var clock atomic.Int64 // how far it is behind
-		own.Store(&good)
-		cfg := fast("a")
-		cfg.Logger, cfg.TLS = j.logger(), &tls.Config{
-			RootCAs:        authority.Pool(),
-			Time:           func() time.Time { return time.Now().Add(-time.Duration(clock.Load())) },
-			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own.Load(), nil },
-		}
-		a := start(t, cfg)
-		cfg = fast("b", a.Addr())
-		certified(&cfg)
-		b := start(t, cfg)
-		eventually(t, "they connect", func() bool { return b.Ask(a.Addr()) == nil })
-		if told := j.lines(refused); len(told) > 0 {
-			t.Fatalf("with a good certificate: %q", told)
-		}
-		begin := time.Now()
-		if own.Store(&bad); strings.Contains(want, "before") {
-			clock.Store(int64(24 * time.Hour))
-		}
-		for range 3 {
-			_ = b.Ask(a.Addr()) // it refuses a, or a refuses it
-		}
-		eventually(t, "the log says "+want, func() bool { return len(j.lines(want)) > 0 })
-		if told := j.lines(refused); len(told) != 1 && time.Since(begin) < 10*time.Second { // then it is told again
-			t.Errorf("told %d times, want once: %q", len(told), told)
-		}
-	}
-	var j journal
-	cfg := fast("a")
-	cfg.Logger, cfg.TLS = j.logger(), &tls.Config{RootCAs: authority.Pool(), Certificates: []tls.Certificate{authority.Issue(time.Now().Add(ago), "a")}}
-	start(t, cfg)
-	eventually(t, "a node that starts says that its certificate has expired", func() bool { return len(j.lines("the certificate expired at ")) == 1 })
+		cfg := nw.config("a")
+		cfg.Logger, cfg.TLS = j.logger(), &tls.Config{RootCAs: authority.Pool(), Certificates: []tls.Certificate{authority.Issue(time.Now().Add(ago), "a")}}
+		start(t, cfg)
+		testutil.Eventually(t, "a node that starts says that its certificate has expired", func() bool { return len(j.lines("the certificate expired at ")) == 1 })
+	})
 }
 
 // Handshakes with different certificates overtake each other while one is replaced. Each bad one is told once.
 func TestOwnCertificatesInTurn(t *testing.T) {
 	t.Parallel()
-	var j journal
-	cfg := fast("a")
-	certified(&cfg)
-	cfg.Logger = j.logger()
-	a, begin := start(t, cfg), time.Now()
-	settings := map[rune]*tls.Config{}
-	for _, name := range "babcbacd" {
-		if settings[name] == nil {
-			settings[name] = authority.Config(string(name))
-			settings[name].ClientAuth = tls.RequireAndVerifyClientCert
+	virtual(t, func(t *testing.T, nw network) {
+		var j journal
+		cfg := nw.config("a")
+		certified(&cfg)
+		cfg.Logger = j.logger()
+		a := start(t, cfg)
+		settings := map[rune]*tls.Config{}
+		for _, name := range "babcbacd" {
+			if settings[name] == nil {
+				settings[name] = authority.Config(string(name))
+				settings[name].ClientAuth = tls.RequireAndVerifyClientCert
+			}
+			a.LookAtOwn(settings[name])
 		}
-		a.LookAtOwn(settings[name])
-	}
-	eventually(t, "the last one is told", func() bool { return len(j.lines(`[\"d\"]`)) > 0 })
-	if told := j.lines("refuse this node's certificate"); len(told) != 3 && time.Since(begin) < 10*time.Second { // then they are told again
-		t.Errorf("told %d times, want once each of b, c and d: %q", len(told), told)
-	}
+		synctest.Wait()
+		for _, name := range "bcd" {
+			if told := j.lines(fmt.Sprintf(`[\"%c\"]`, name)); len(told) != 1 {
+				t.Errorf("the certificate of %c was logged %d times, want once: %q", name, len(told), told)
+			}
+		}
+		if told := j.lines("refuse this node's certificate"); len(told) != 3 {
+			t.Errorf("told %d times, want once each of b, c and d: %q", len(told), told)
+		}
+	})
 }
 
 // The authority changes while nodes run, one file after the other: first all trust both authorities, then they
@@ -186,7 +199,7 @@ func TestAuthorityChanges(t *testing.T) {
 	} {
 		for _, name := range names {
 			change(name)
-			eventually(t, fmt.Sprintf("they meet after step %d of %s", step, name), func() bool { return meet() == nil })
+			testutil.Eventually(t, fmt.Sprintf("they meet after step %d of %s", step, name), func() bool { return meet() == nil })
 		}
 	}
 	third := write(gossiptest.NewAuthority(), "a")

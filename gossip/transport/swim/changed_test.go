@@ -2,11 +2,15 @@ package swim_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
-	"net"
+	"maps"
+	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -17,11 +21,11 @@ type traffic struct{ packets, streams, answers map[byte][]byte }
 
 // recordTraffic records a cluster in which nodes join, probe each other in every way, send
 // datagrams and streams, and fail.
-func recordTraffic(t *testing.T, key []byte) traffic {
+func recordTraffic(t *testing.T, nw network, key []byte) traffic {
 	t.Helper()
-	tape := newTape(t)
+	tape := newTape(nw)
 	begin := func(name, seed string, cut func(from, to string, ch transport.Channel) bool) *swim.Transport {
-		cfg := fast(name)
+		cfg := nw.config(name)
 		cfg.Key, cfg.Cut = key, cut
 		if seed != "" {
 			cfg.Join = []string{seed}
@@ -34,6 +38,7 @@ func recordTraffic(t *testing.T, key []byte) traffic {
 	seed := tape.relay(a.Addr())
 	b := begin("b", seed, nil)
 	begin("c", seed, nil)
+	time.Sleep(time.Second) // virtual time: gossip dies down, so the news of d gets packets of its own
 	// d hears packets, but what it sends is lost: it is probed over connections, and by others.
 	begin("d", seed, func(_, _ string, ch transport.Channel) bool { return ch == transport.Datagram })
 	for _, name := range []string{"b", "c", "d"} {
@@ -45,23 +50,35 @@ func recordTraffic(t *testing.T, key []byte) traffic {
 			kinds[k] = b
 		}
 	}
-	eventually(t, "every kind of message was sent", func() bool {
+	seen := 0 // packets
+	testutil.Eventually(t, "every kind of message was sent", func() error {
 		_ = b.Send("a", transport.Datagram, []byte("datagram"))
 		_ = b.Send("a", transport.Stream, []byte("stream"))
 		packets, streams := tape.recorded()
-		for _, p := range packets {
+		for _, p := range packets[seen:] {
 			keep(got.packets, p, func() (byte, error) { return a.PacketKind(p) })
 		}
+		seen = len(packets)
 		for _, s := range streams {
+			if len(got.streams) == 3 {
+				break
+			}
 			keep(got.streams, s, func() (byte, error) { return a.StreamKind(s, false) })
 		}
 		for _, s := range tape.answered() {
+			if len(got.answers) == 2 {
+				break
+			}
 			keep(got.answers, s, func() (byte, error) { return a.StreamKind(s, true) })
 		}
 		if len(got.packets) >= 7 { // nobody was missed so far
 			kill(b)
 		}
-		return len(got.packets) == 9 && len(got.streams) == 3 && len(got.answers) == 2
+		if len(got.packets) == 9 && len(got.streams) == 3 && len(got.answers) == 2 {
+			return nil
+		}
+		kinds := func(m map[byte][]byte) []byte { return slices.Sorted(maps.Keys(m)) }
+		return fmt.Errorf("kinds of packets %v, streams %v, answers %v; want 9, 3, and 2 kinds", kinds(got.packets), kinds(got.streams), kinds(got.answers))
 	})
 	return got
 }
@@ -88,10 +105,10 @@ func refusals(tr *swim.Transport) uint64 {
 func TestChangedBytes(t *testing.T) {
 	t.Parallel()
 	key := []byte("0123456789abcdef")
-	sent := recordTraffic(t, key)
-	victim := func(t *testing.T) *swim.Transport {
-		t.Parallel()
-		cfg := fast("victim")
+	var sent traffic
+	virtual(t, func(t *testing.T, nw network) { sent = recordTraffic(t, nw, key) })
+	victim := func(t *testing.T, nw network) *swim.Transport {
+		cfg := nw.config("victim")
 		cfg.Key = key
 		tr := start(t, cfg)
 		t.Cleanup(func() {
@@ -107,72 +124,69 @@ func TestChangedBytes(t *testing.T) {
 	// refused waits until the victim has counted one more than before.
 	refused := func(t *testing.T, tr *swim.Transport, before uint64, kind byte, at int) {
 		t.Helper()
-		for deadline := time.Now().Add(patience); refusals(tr) == before; time.Sleep(50 * time.Microsecond) { // a count makes no noise
-			if time.Now().After(deadline) {
-				t.Fatalf("kind %d, byte %d changed: it was not counted", kind, at)
-			}
-		}
+		testutil.Eventually(t, fmt.Sprintf("kind %d, byte %d changed: it is counted", kind, at), func() bool { return refusals(tr) > before })
 		if n := refusals(tr) - before; n != 1 {
 			t.Fatalf("kind %d, byte %d changed: counted %d times", kind, at, n)
 		}
 	}
 	t.Run("packets", func(t *testing.T) {
-		tr := victim(t)
-		udp, err := net.Dial("udp", tr.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer udp.Close()
-		for kind, b := range sent.packets {
-			changes(b, func(at int, changed []byte) {
-				before := refusals(tr)
-				_, _ = udp.Write(changed)
-				refused(t, tr, before, kind, at)
-			})
-		}
+		t.Parallel()
+		virtual(t, func(t *testing.T, nw network) {
+			tr := victim(t, nw)
+			_, udp := nw.listen()
+			for kind, b := range sent.packets {
+				changes(b, func(at int, changed []byte) {
+					before := refusals(tr)
+					_, _ = udp.WriteToUDPAddrPort(changed, netip.MustParseAddrPort(tr.Addr()))
+					refused(t, tr, before, kind, at)
+				})
+			}
+		})
 	})
 	t.Run("connections", func(t *testing.T) {
-		tr := victim(t)
-		for kind, b := range sent.streams {
-			if kind == stream.First {
-				continue // package stream changes what links say, and answers it
+		t.Parallel()
+		virtual(t, func(t *testing.T, nw network) {
+			tr := victim(t, nw)
+			for kind, b := range sent.streams {
+				if kind == stream.First {
+					continue // package stream changes what links say, and answers it
+				}
+				changes(b, func(at int, changed []byte) {
+					before := refusals(tr)
+					say(t, nw.Dial, tr.Addr(), changed)
+					refused(t, tr, before, kind, at)
+				})
 			}
-			changes(b, func(at int, changed []byte) {
-				before := refusals(tr)
-				say(t, tr.Addr(), changed)
-				refused(t, tr, before, kind, at)
-			})
-		}
+		})
 	})
 	t.Run("answers", func(t *testing.T) {
-		tr := victim(t)
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		answers := make(chan []byte, 1)
-		go func() {
-			for {
-				c, err := l.Accept()
-				if err != nil {
-					return
+		t.Parallel()
+		virtual(t, func(t *testing.T, nw network) {
+			tr := victim(t, nw)
+			l, _ := nw.listen()
+			answers := make(chan []byte, 1)
+			go func() {
+				for {
+					c, err := l.Accept()
+					if err != nil {
+						return
+					}
+					_, _ = c.Write(<-answers)
+					closeWrite(c)
+					_, _ = io.Copy(io.Discard, c)
+					_ = c.Close()
 				}
-				_, _ = c.Write(<-answers)
-				_ = c.(*net.TCPConn).CloseWrite()
-				_, _ = io.Copy(io.Discard, c)
-				_ = c.Close()
+			}()
+			for kind, b := range sent.answers {
+				changes(b, func(at int, changed []byte) {
+					before := refusals(tr)
+					answers <- changed
+					if err := tr.Ask(l.Addr().String()); err == nil {
+						t.Errorf("kind %d, byte %d changed: the answer was taken", kind, at)
+					}
+					refused(t, tr, before, kind, at)
+				})
 			}
-		}()
-		for kind, b := range sent.answers {
-			changes(b, func(at int, changed []byte) {
-				before := refusals(tr)
-				answers <- changed
-				if err := tr.Ask(l.Addr().String()); err == nil {
-					t.Errorf("kind %d, byte %d changed: the answer was taken", kind, at)
-				}
-				refused(t, tr, before, kind, at)
-			})
-		}
+		})
 	})
 }

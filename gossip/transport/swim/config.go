@@ -2,10 +2,13 @@ package swim
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -101,6 +104,11 @@ type Config struct {
 	Cut func(from, to string, ch transport.Channel) bool
 
 	renewals <-chan time.Time // when the packet key changes, in tests; nil: every packetKeyLife
+
+	// Tests set these to supply sockets that are already open, or an in-memory network.
+	// If nil, the operating system's sockets are used.
+	listen func(bind netip.AddrPort) (net.Listener, packetConn, error)
+	dial   func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 const defaultBind = "127.0.0.1:7946"

@@ -89,7 +89,7 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // CloseWrite tells the other side that nothing more will come.
 func (c *conn) CloseWrite() error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+	if tcp, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return tcp.CloseWrite()
 	}
 	return errors.ErrUnsupported

@@ -2,9 +2,11 @@ package swim
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
+	"net/netip"
 	"reflect"
 	"sync/atomic"
 	"time"
@@ -113,6 +115,21 @@ func (t *Transport) Settled() bool { return t.attendance.standing(time.Now(), t.
 
 // RenewPacketKeys makes the packet key of a node change at each tick, in place of every hour.
 func (c *Config) RenewPacketKeys(ticks <-chan time.Time) { c.renewals = ticks }
+
+// PacketConn is the UDP socket of a node.
+type PacketConn = packetConn
+
+// ListenBoth opens real sockets as a node does.
+var ListenBoth = listenBoth
+
+// InjectSockets replaces the functions that open a node's sockets and connections. A nil function
+// keeps the default.
+func (c *Config) InjectSockets(
+	listen func(bind netip.AddrPort) (net.Listener, PacketConn, error),
+	dial func(ctx context.Context, addr string) (net.Conn, error),
+) {
+	c.listen, c.dial = listen, dial
+}
 
 // PacketKey is t's latest, and PacketKeyOf that of another node, as far as t has heard.
 func (t *Transport) PacketKey() string              { return string(t.socks.packetKeys.told()) }

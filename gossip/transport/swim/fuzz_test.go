@@ -69,7 +69,7 @@ func FuzzPacket(f *testing.F) {
 	t := fuzzed(f)
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		if checkPacket(b, t.socks.datagram) == nil {
-			t.socks.packets <- &memberlist.Packet{Buf: b, From: t.socks.udp.LocalAddr(), Timestamp: time.Now()}
+			t.socks.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
 		}
 	})
 }

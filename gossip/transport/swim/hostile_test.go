@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -19,6 +21,7 @@ import (
 // TestStrangersDeliverNothing has two nodes that do not belong together dial each
 // other: neither may see the other or receive anything, and both must count why.
 func TestStrangersDeliverNothing(t *testing.T) {
+	t.Parallel()
 	const key1, key2 = "0123456789abcdef", "fedcba9876543210"
 	for _, tt := range []struct {
 		name               string
@@ -42,7 +45,7 @@ func TestStrangersDeliverNothing(t *testing.T) {
 			cfg = fast("c", b.Addr()) // of a's kind, dials b
 			cfg.Cluster, cfg.Key = tt.cluster1, []byte(tt.key1)
 			c := start(t, cfg)
-			eventually(t, "a and b have refused each other", func() bool {
+			testutil.Eventually(t, "a and b have refused each other", func() bool {
 				return a.Counters()[tt.counter1] > 2 && b.Counters()[tt.counter2] > 2
 			})
 			for _, tr := range []*swim.Transport{a, b, c} {
@@ -62,6 +65,7 @@ func TestStrangersDeliverNothing(t *testing.T) {
 // TestRandomBytes sends rubbish to both ports, some of it behind a valid label,
 // while the cluster works on.
 func TestRandomBytes(t *testing.T) {
+	t.Parallel()
 	a := start(t, fast("a"))
 	b := start(t, fast("b", a.Addr()))
 	await(t, a, "b", transport.Alive)
@@ -90,7 +94,7 @@ func TestRandomBytes(t *testing.T) {
 		}
 	}
 	reaches(t, b, a, "a")
-	eventually(t, "a has counted rubbish", func() bool {
+	testutil.Eventually(t, "a has counted rubbish", func() bool {
 		c := a.Counters()
 		return c["reject_label"] > 10 && c["reject_malformed"] > 10
 	})
@@ -102,6 +106,7 @@ func TestRandomBytes(t *testing.T) {
 // TestRandomLinks sends rubbish that begins like a link: it is refused and counted, and
 // links of members work on.
 func TestRandomLinks(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ name, key, counter string }{
 		{"plain", "", "reject_malformed"},
 		{"encrypted", "0123456789abcdef", "reject_key"},
@@ -119,8 +124,8 @@ func TestRandomLinks(t *testing.T) {
 			mode := byte(min(1, len(tt.key)))
 			for i := range 50 {
 				msg := append([]byte{stream.First, 1, mode}, make([]byte, 32)...)
-				say(t, a.Addr(), append(msg, 0, 0, 0, byte(17+i), 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20)[:40+i%20])
-				say(t, a.Addr(), append(msg, append([]byte{0, 0, 0, 17}, make([]byte, 17)...)...))
+				say(t, dialTCP, a.Addr(), append(msg, 0, 0, 0, byte(17+i), 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20)[:40+i%20])
+				say(t, dialTCP, a.Addr(), append(msg, append([]byte{0, 0, 0, 17}, make([]byte, 17)...)...))
 			}
 			if n := a.Counters()[tt.counter]; n < 50 {
 				t.Errorf("%s = %d of 100, want 50 or more", tt.counter, n)
@@ -136,80 +141,82 @@ func TestRandomLinks(t *testing.T) {
 // TestSilentConnections opens more connections than a node accepts, and says
 // nothing: others are served meanwhile, and the connections end.
 func TestSilentConnections(t *testing.T) {
-	cfg := fast("a")
-	cfg.MaxConns = 16
-	cfg.TCPTimeout = 300 * time.Millisecond
-	a := start(t, cfg)
-	var open []net.Conn
-	for i := range 40 {
-		c, err := net.Dial("tcp", a.Addr())
-		if err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		cfg := nw.config("a")
+		cfg.MaxConns = 16
+		cfg.TCPTimeout = 300 * time.Millisecond
+		a := start(t, cfg)
+		var open []net.Conn
+		for i := range 40 {
+			c, err := nw.Dial(t.Context(), a.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if i%2 == 1 {
+				_, _ = c.Write([]byte{244})
+			}
+			open = append(open, c)
 		}
-		defer c.Close()
-		if i%2 == 1 {
-			_, _ = c.Write([]byte{244})
+		b := start(t, nw.config("b", a.Addr()))
+		await(t, b, "a", transport.Alive)
+		reaches(t, b, a, "a")
+		for i, c := range open {
+			_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
+			if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+				t.Errorf("silent connection %d: %v, want it closed", i, err)
+			}
 		}
-		open = append(open, c)
-	}
-	b := start(t, fast("b", a.Addr()))
-	await(t, b, "a", transport.Alive)
-	reaches(t, b, a, "a")
-	for i, c := range open {
-		_ = c.SetReadDeadline(time.Now().Add(patience))
-		if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, syscall.EAGAIN) {
-			t.Errorf("silent connection %d: %v, want it closed", i, err)
+		if c := a.Counters(); c["evicted_connections"] < 20 || c["reject_stalled"] == 0 {
+			t.Errorf("counters %v, want 24 or more evicted connections and some stalled", c)
 		}
-	}
-	if c := a.Counters(); c["evicted_connections"] < 20 || c["reject_stalled"] == 0 {
-		t.Errorf("counters %v, want 24 or more evicted connections and some stalled", c)
-	}
+	})
 }
 
 // TestPeerThatDoesNotRead has streams for a peer whose kernel takes connections and
 // whose process reads nothing: others do not wait, and it ends at the deadline.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
-	dumb, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dumb.Close()
-	cfg := fast("a")
-	cfg.MaxStream, cfg.SendBytes, cfg.TCPTimeout = 16<<20, 40<<20, 3*time.Second
-	a := start(t, cfg)
-	b := start(t, fast("b", a.Addr()))
-	c := start(t, fast("c", a.Addr()))
-	await(t, a, "b", transport.Alive)
-	await(t, a, "c", transport.Alive)
-	a.Route(func(addr string) string {
-		if addr == b.Addr() {
-			return dumb.Addr().String()
+	virtual(t, func(t *testing.T, nw network) {
+		dumb := nw.silent()
+		cfg := nw.config("a")
+		cfg.MaxStream, cfg.SendBytes, cfg.TCPTimeout = 16<<20, 40<<20, 3*time.Second
+		a := start(t, cfg)
+		b := start(t, nw.config("b", a.Addr()))
+		c := start(t, nw.config("c", a.Addr()))
+		await(t, a, "b", transport.Alive)
+		await(t, a, "c", transport.Alive)
+		a.Route(func(addr string) string {
+			if addr == b.Addr() {
+				return dumb
+			}
+			return addr
+		})
+		refused, msg := 0, make([]byte, 16<<20)
+		for range 5 {
+			switch err := a.Send("b", transport.Stream, msg); {
+			case errors.Is(err, transport.ErrQueueFull):
+				refused++
+			case err != nil:
+				t.Fatal(err)
+			}
 		}
-		return addr
-	})
-	refused, msg := 0, make([]byte, 16<<20)
-	for range 5 {
-		switch err := a.Send("b", transport.Stream, msg); {
-		case errors.Is(err, transport.ErrQueueFull):
-			refused++
-		case err != nil:
-			t.Fatal(err)
+		if refused < 2 { // two wait, one may be under way
+			t.Errorf("%d of 5 messages of 16 MiB refused at a limit of 40 MiB, want 2 or 3", refused)
 		}
-	}
-	if refused < 2 { // two wait, one may be under way
-		t.Errorf("%d of 5 messages of 16 MiB refused at a limit of 40 MiB, want 2 or 3", refused)
-	}
-	reaches(t, a, c, "c")
-	if n := a.Counters()["drop_send_failed"]; n != 0 {
-		t.Errorf("c was reached after b was given up: that shows nothing")
-	}
-	eventually(t, "all that waited for b is dropped", func() bool {
-		return a.Counters()["drop_send_failed"] == uint64(5-refused)
+		reaches(t, a, c, "c")
+		if n := a.Counters()["drop_send_failed"]; n != 0 {
+			t.Errorf("c was reached after b was given up: that shows nothing")
+		}
+		testutil.Eventually(t, "all that waited for b is dropped", func() bool {
+			return a.Counters()["drop_send_failed"] == uint64(5-refused)
+		})
 	})
 }
 
 func TestPortBusy(t *testing.T) {
+	t.Parallel()
 	a := start(t, fast("a"))
 	cfg := fast("b")
 	cfg.Bind = a.Addr()
@@ -221,6 +228,7 @@ func TestPortBusy(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
+	t.Parallel()
 	good := swim.Config{Name: "a"}
 	if err := good.Validate(); err != nil {
 		t.Errorf("a name alone: %v", err)
@@ -257,6 +265,7 @@ func TestValidate(t *testing.T) {
 // TestLimits fills the receive queue, by bytes with streams, whose sender waits, and by
 // messages with datagrams, which are dropped.
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	cfg := fast("a")
 	cfg.ReceiveQueue, cfg.ReceiveBytes = 64, 10_000
 	a := start(t, cfg)
@@ -268,11 +277,11 @@ func TestLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "three quarters are full", func() bool { return a.Counters()["streams_in"] >= 7 })
+	testutil.Eventually(t, "three quarters are full", func() bool { return a.Counters()["streams_in"] >= 7 })
 	for range 200 {
 		_ = b.Send("a", transport.Datagram, nil) // no bytes, but messages
 	}
-	eventually(t, "more than 64 messages dropped", func() bool { return a.Counters()["drop_receive_queue_full"] >= 100 })
+	testutil.Eventually(t, "more than 64 messages dropped", func() bool { return a.Counters()["drop_receive_queue_full"] >= 100 })
 	c := a.Counters()
 	if n := c["streams_in"]; n > 8 {
 		t.Errorf("%d messages of 1000 bytes queued at a limit of 7,500 bytes", n)
@@ -286,7 +295,7 @@ func TestLimits(t *testing.T) {
 			if p.Channel == transport.Stream {
 				got++
 			}
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			t.Fatalf("%d of %d streams have come", got, streams)
 		}
 	}

@@ -12,54 +12,56 @@ import (
 // all stay members, reach each other, join, and refuse nothing that another one says.
 func TestSetKeys(t *testing.T) {
 	t.Parallel()
-	one, two := []byte("0123456789abcdef"), []byte("fedcba9876543210")
-	nodes := map[string]*swim.Transport{"a": start(t, fast("a"))}
-	for _, name := range []string{"b", "c"} {
-		nodes[name] = start(t, fast(name, nodes["a"].Addr()))
-	}
-	for _, n := range nodes {
-		for name := range nodes {
-			await(t, n, name, transport.Alive)
+	virtual(t, func(t *testing.T, nw network) {
+		one, two := []byte("0123456789abcdef"), []byte("fedcba9876543210")
+		nodes := map[string]*swim.Transport{"a": start(t, nw.config("a"))}
+		for _, name := range []string{"b", "c"} {
+			nodes[name] = start(t, nw.config(name, nodes["a"].Addr()))
 		}
-	}
-	for step, keys := range [][][]byte{
-		{nil, one}, {one, nil}, {one},
-		{one, two}, {two, one}, {two},
-		{two, nil}, {nil, two}, {nil},
-	} {
-		for name, n := range nodes {
-			if err := n.SetKeys(keys); err != nil {
-				t.Fatal(err)
+		for _, n := range nodes {
+			for name := range nodes {
+				await(t, n, name, transport.Alive)
 			}
-			for other, to := range nodes {
-				if other == name {
-					continue
+		}
+		for step, keys := range [][][]byte{
+			{nil, one}, {one, nil}, {one},
+			{one, two}, {two, one}, {two},
+			{two, nil}, {nil, two}, {nil},
+		} {
+			for name, n := range nodes {
+				if err := n.SetKeys(keys); err != nil {
+					t.Fatal(err)
 				}
-				reaches(t, n, to, other)
-				if err := n.Ask(to.Addr()); err != nil { // an exchange of lists
-					t.Errorf("step %d, %s asks %s: %v", step, name, other, err)
-				}
-				for _, m := range first(to.Members()) {
-					if m.State > transport.Suspect {
-						t.Errorf("step %d: %s is %s at %s", step, m.Name, m.State, other)
+				for other, to := range nodes {
+					if other == name {
+						continue
+					}
+					reaches(t, n, to, other)
+					if err := n.Ask(to.Addr()); err != nil { // an exchange of lists
+						t.Errorf("step %d, %s asks %s: %v", step, name, other, err)
+					}
+					for _, m := range first(to.Members()) {
+						if m.State > transport.Suspect {
+							t.Errorf("step %d: %s is %s at %s", step, m.Name, m.State, other)
+						}
 					}
 				}
 			}
 		}
-	}
-	for name, n := range nodes {
-		if refusals(n) > 0 {
-			t.Errorf("%s has refused something: %v", name, n.Counters())
+		for name, n := range nodes {
+			if refusals(n) > 0 {
+				t.Errorf("%s has refused something: %v", name, n.Counters())
+			}
 		}
-	}
-	a := nodes["a"]
-	if err := a.SetKeys([][]byte{make([]byte, 15)}); err == nil {
-		t.Error("a key of 15 bytes is taken")
-	}
-	kill(a)
-	if err := a.SetKeys(nil); !errors.Is(err, transport.ErrClosed) {
-		t.Errorf("SetKeys after Close: %v, want ErrClosed", err)
-	}
+		a := nodes["a"]
+		if err := a.SetKeys([][]byte{make([]byte, 15)}); err == nil {
+			t.Error("a key of 15 bytes is taken")
+		}
+		kill(a)
+		if err := a.SetKeys(nil); !errors.Is(err, transport.ErrClosed) {
+			t.Errorf("SetKeys after Close: %v, want ErrClosed", err)
+		}
+	})
 }
 
 func first[A, B any](a A, _ B) A { return a }

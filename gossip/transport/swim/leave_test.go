@@ -3,45 +3,43 @@ package swim_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// prompt is less than what a node takes that waits for somebody in vain: LeaveTimeout, 5 s.
-const prompt = 4 * time.Second
+// attempts is how often each scenario runs. Peers are told in random order, and every attempt
+// must be prompt.
+const attempts = 5
 
-// isPrompt fails the test when no try of something takes less than prompt: on a
-// busy machine some do not, whatever the code does.
-func isPrompt(t *testing.T, try func() time.Duration) {
-	t.Helper()
-	quickest := time.Hour
-	for range 5 {
-		if quickest = min(quickest, try()); quickest <= prompt {
-			return
-		}
-	}
-	t.Errorf("leaving took %v at best, want at most %v", quickest, prompt)
-}
+// roundTrips is enough virtual time for many exchanges, and is shorter than every timeout.
+const roundTrips = 100 * testenv.Latency
 
 // TestLeaveTogether: nodes that leave at the same moment, some or all of them, do
 // not wait for each other, and who stays hears of all.
 func TestLeaveTogether(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ nodes, leave int }{{2, 1}, {2, 2}, {3, 2}, {5, 5}, {8, 4}} {
 		t.Run(fmt.Sprintf("%d of %d", tt.leave, tt.nodes), func(t *testing.T) {
 			t.Parallel()
-			isPrompt(t, func() time.Duration { return leaveTogether(t, tt.nodes, tt.leave) })
+			for range attempts {
+				virtual(t, func(t *testing.T, nw network) {
+					if took := leaveTogether(t, nw, tt.nodes, tt.leave); took > roundTrips {
+						t.Errorf("leaving took %v, want at most %v", took, roundTrips)
+					}
+				})
+			}
 		})
 	}
 }
 
 // leaveTogether starts nodes, has some leave, and returns how long the slowest
 // takes.
-func leaveTogether(t *testing.T, size, leave int) time.Duration {
+func leaveTogether(t *testing.T, nw network, size, leave int) time.Duration {
 	t.Helper()
 	var nodes []*swim.Transport
 	for i := range size {
@@ -49,7 +47,7 @@ func leaveTogether(t *testing.T, size, leave int) time.Duration {
 		if i > 0 {
 			cfg.Join = []string{nodes[0].Addr()}
 		}
-		nodes = append(nodes, start(t, cfg))
+		nodes = append(nodes, start(t, nw.attach(cfg)))
 	}
 	for _, tr := range nodes {
 		for i := range nodes {
@@ -74,31 +72,32 @@ func leaveTogether(t *testing.T, size, leave int) time.Duration {
 // TestLeaveWithSilentPeer: who does not answer holds up nobody who leaves, once
 // somebody else has.
 func TestLeaveWithSilentPeer(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts in the kernel, says nothing
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	isPrompt(t, func() time.Duration {
-		a := start(t, fast("a"))
-		b := start(t, fast("b", a.Addr()))
-		cfg := fast("c", a.Addr())
-		cfg.TCPTimeout = 10 * time.Second
-		c := start(t, cfg)
-		await(t, c, "a", transport.Alive)
-		await(t, c, "b", transport.Alive)
-		await(t, b, "c", transport.Alive)
-		c.Route(func(addr string) string {
-			if addr == b.Addr() {
-				return silent.Addr().String()
+	t.Parallel()
+	for range attempts {
+		virtual(t, func(t *testing.T, nw network) {
+			silent := nw.silent()
+			a := start(t, nw.config("a"))
+			b := start(t, nw.config("b", a.Addr()))
+			cfg := nw.config("c", a.Addr())
+			cfg.TCPTimeout = 10 * time.Second
+			c := start(t, cfg)
+			await(t, c, "a", transport.Alive)
+			await(t, c, "b", transport.Alive)
+			await(t, b, "c", transport.Alive)
+			c.Route(func(addr string) string {
+				if addr == b.Addr() {
+					return silent
+				}
+				return addr
+			})
+			begin := time.Now()
+			_ = c.Close(context.Background())
+			// Once a has answered, b gets one more ProbeTimeout.
+			if took, want := time.Since(begin), cfg.ProbeTimeout+roundTrips; took > want {
+				t.Errorf("leaving took %v, want at most %v", took, want)
 			}
-			return addr
+			await(t, a, "c", transport.Left)
+			await(t, b, "c", transport.Left)
 		})
-		begin := time.Now()
-		_ = c.Close(context.Background())
-		took := time.Since(begin)
-		await(t, a, "c", transport.Left)
-		await(t, b, "c", transport.Left)
-		return took
-	})
+	}
 }

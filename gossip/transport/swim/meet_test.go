@@ -13,6 +13,7 @@ import (
 // every packet that would tell the earlier ones of the later ones is lost, and long
 // before membership exchanges whole lists by itself.
 func TestAllMeet(t *testing.T) {
+	t.Parallel()
 	const nodes = 8
 	var all []*swim.Transport
 	for i := range nodes {

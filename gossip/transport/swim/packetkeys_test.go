@@ -2,11 +2,11 @@ package swim_test
 
 import (
 	"errors"
-
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
@@ -14,17 +14,18 @@ import (
 // renewed is a cluster of nodes with certificates, whose packet keys change when a test says so.
 type renewed struct {
 	t     *testing.T
+	nw    network
 	nodes map[string]*swim.Transport
 	ticks map[string]chan time.Time
 	set   func(*swim.Config)
 }
 
-func newRenewed(t *testing.T, set func(*swim.Config)) *renewed {
-	return &renewed{t, map[string]*swim.Transport{}, map[string]chan time.Time{}, set}
+func newRenewed(nw network, set func(*swim.Config)) *renewed {
+	return &renewed{nw.t, nw, map[string]*swim.Transport{}, map[string]chan time.Time{}, set}
 }
 
 func (r *renewed) config(name string) swim.Config {
-	cfg := fast(name)
+	cfg := r.nw.config(name)
 	certified(&cfg)
 	cfg.PushPullInterval = time.Hour // keys are told in packets
 	r.set(&cfg)
@@ -52,7 +53,7 @@ func (r *renewed) renew(name string) {
 	n := r.nodes[name]
 	old := n.PacketKey()
 	r.ticks[name] <- time.Now()
-	eventually(r.t, name+" has a new key", func() bool { return n.PacketKey() != old })
+	testutil.Eventually(r.t, name+" has a new key", func() bool { return n.PacketKey() != old })
 }
 
 // heard waits until all know each other's latest keys.
@@ -60,7 +61,7 @@ func (r *renewed) heard() {
 	r.t.Helper()
 	for _, n := range r.nodes {
 		for name, other := range r.nodes {
-			eventually(r.t, "all know the key of "+name, func() bool { return n == other || n.PacketKeyOf(name) == other.PacketKey() })
+			testutil.Eventually(r.t, "all know the key of "+name, func() bool { return n == other || n.PacketKeyOf(name) == other.PacketKey() })
 		}
 	}
 }
@@ -69,77 +70,84 @@ func (r *renewed) heard() {
 // who joins just after a change can ask and be asked.
 func TestPacketKeysChange(t *testing.T) {
 	t.Parallel()
-	r := newRenewed(t, func(c *swim.Config) { c.ProbeTimeout, c.ProbeInterval = time.Second, 2*time.Second }) // the machine may be busy
-	names := []string{"a", "b", "c"}
-	for _, name := range names {
-		r.start(name)
-	}
-	var passed atomic.Int64 // how often a datagram has gone from one node to the next
-	for i, name := range names {
-		from, to := r.nodes[name], names[(i+1)%len(names)]
-		go func() {
-			for p := range from.Receive() { // until it is closed
-				passed.Add(1)
-				_ = from.Send(to, transport.Datagram, p.Bytes)
-			}
-		}()
-	}
-	goesOn := func() {
-		t.Helper()
-		was := passed.Load()
-		eventually(t, "the datagram goes round", func() bool { return passed.Load() > was+10 })
-	}
-	if err := r.nodes["a"].Send("b", transport.Datagram, []byte("round and round")); err != nil {
-		t.Fatal(err)
-	}
-	for range 4 {
+	virtual(t, func(t *testing.T, nw network) {
+		r := newRenewed(nw, func(*swim.Config) {})
+		names := []string{"a", "b", "c"}
 		for _, name := range names {
-			r.renew(name)
-			goesOn()
+			r.start(name)
 		}
-		r.heard()
-		goesOn()
-		for name, n := range r.nodes {
-			for _, m := range first(n.Members()) {
-				if m.State != transport.Alive {
-					t.Errorf("%s is %s at %s", m.Name, m.State, name)
+		var passed atomic.Int64 // how often a datagram has gone from one node to the next
+		for i, name := range names {
+			from, to := r.nodes[name], names[(i+1)%len(names)]
+			go func() {
+				for p := range from.Receive() { // until it is closed
+					passed.Add(1)
+					_ = from.Send(to, transport.Datagram, p.Bytes)
+				}
+			}()
+		}
+		goesOn := func() {
+			t.Helper()
+			was := passed.Load()
+			testutil.Eventually(t, "the datagram goes round", func() bool { return passed.Load() > was+10 })
+		}
+		if err := r.nodes["a"].Send("b", transport.Datagram, []byte("round and round")); err != nil {
+			t.Fatal(err)
+		}
+		for range 4 {
+			for _, name := range names {
+				r.renew(name)
+				goesOn()
+			}
+			r.heard()
+			goesOn()
+			for name, n := range r.nodes {
+				for _, m := range first(n.Members()) {
+					if m.State != transport.Alive {
+						t.Errorf("%s is %s at %s", m.Name, m.State, name)
+					}
 				}
 			}
 		}
-	}
-	cfg := r.config("a")
-	if tr, err := swim.Start(t.Context(), cfg); !errors.Is(err, swim.ErrNameTaken) {
-		t.Errorf("a second a just after a change: %v, want ErrNameTaken", err)
-		if err == nil {
-			kill(tr)
+		cfg := r.config("a")
+		if tr, err := swim.Start(t.Context(), cfg); !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("a second a just after a change: %v, want ErrNameTaken", err)
+			if err == nil {
+				kill(tr)
+			}
 		}
-	}
-	for name, n := range r.nodes {
-		if refusals(n) > 0 {
-			t.Errorf("%s has refused something: %v", name, n.Counters())
+		for name, n := range r.nodes {
+			if refusals(n) > 0 {
+				t.Errorf("%s has refused something: %v", name, n.Counters())
+			}
 		}
-	}
+	})
 }
 
 // A node is away while the packet keys of others change several times. It comes back, and packets arrive in
 // both directions.
 func TestAwayWhilePacketKeysChange(t *testing.T) {
+	t.Parallel()
 	t.Run("cut off", func(t *testing.T) {
 		t.Parallel()
-		r := newRenewed(t, func(*swim.Config) {})
-		r.bringBack(func(away *swim.Transport) {
-			await(t, away, "a", transport.Failed)
-			r.renew("away")
+		virtual(t, func(t *testing.T, nw network) {
+			r := newRenewed(nw, func(*swim.Config) {})
+			r.bringBack(func(away *swim.Transport) {
+				await(t, away, "a", transport.Failed)
+				r.renew("away")
+			})
 		})
 	})
 	t.Run("suspended", func(t *testing.T) { // it misses nobody
 		t.Parallel()
-		r := newRenewed(t, func(c *swim.Config) {
-			if c.Name == "away" {
-				c.ProbeInterval = time.Hour
-			}
+		virtual(t, func(t *testing.T, nw network) {
+			r := newRenewed(nw, func(c *swim.Config) {
+				if c.Name == "away" {
+					c.ProbeInterval = time.Hour
+				}
+			})
+			r.bringBack(func(*swim.Transport) {})
 		})
-		r.bringBack(func(*swim.Transport) {})
 	})
 }
 
@@ -185,7 +193,7 @@ func (r *renewed) delivers(from *swim.Transport, name string, to *swim.Transport
 		if string(p.Bytes) != msg {
 			r.t.Errorf("%s got %q, want %q", name, p.Bytes, msg)
 		}
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		r.t.Fatalf("no packet arrives at %s", name)
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
@@ -17,48 +17,52 @@ import (
 // TestSlowMember: in a large cluster nobody suspects a member that gets no packets, and answers over
 // connections after more than the interval between probes.
 func TestSlowMember(t *testing.T) {
-	const (
-		nodes  = 40
-		late   = 600 * time.Millisecond // probes may take 1.3 s: the rest is for a busy machine
-		probes = 10
-	)
-	suspicions := &occurrences{of: []byte("Suspect slow")}
-	config := func(name string, join ...string) swim.Config {
-		cfg := fast(name, join...)
-		cfg.ProbeInterval, cfg.ProbeTimeout, cfg.TCPTimeout = 500*time.Millisecond, 100*time.Millisecond, patience
-		cfg.Logger = slog.New(slog.NewTextHandler(suspicions, nil))
-		return cfg
-	}
-	all := []*swim.Transport{start(t, config("n0"))}
-	for i := 1; i < nodes; i++ {
-		all = append(all, start(t, config(fmt.Sprint("n", i), all[0].Addr())))
-	}
-	for _, tr := range all {
-		eventually(t, "all know all", func() bool { return len(alive(tr)) == nodes })
-	}
-
-	tape := newTape(t)
-	front, _ := listenBoth(t) // packets are lost there
-	cfg := config("slow", all[0].Addr())
-	cfg.Advertise = front.Addr().String()
-	cfg.Bind = strings.Replace(cfg.Advertise, "127.0.0.1", "127.0.0.2", 1)
-	tape.wg.Go(func() { tape.relayStreams(slowHost{front, late}, cfg.Bind) })
-	answered := func() (n int) {
-		for _, said := range tape.answered() {
-			if kind, err := all[0].StreamKind(said, true); err == nil && kind == swim.KindAck {
-				n++
-			}
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		const (
+			nodes  = 40
+			late   = 600 * time.Millisecond // more than ProbeInterval, and less than the 1.3 s that probes may take
+			probes = 10
+		)
+		suspicions := &occurrences{of: []byte("Suspect slow")}
+		config := func(name string, join ...string) swim.Config {
+			cfg := nw.config(name, join...)
+			cfg.ProbeInterval, cfg.ProbeTimeout, cfg.TCPTimeout = 500*time.Millisecond, 100*time.Millisecond, testutil.Timeout
+			cfg.GossipInterval, cfg.RedialInterval = 100*time.Millisecond, time.Second // cheaper with so many nodes
+			cfg.Logger = slog.New(slog.NewTextHandler(suspicions, nil))
+			return cfg
 		}
-		return n
-	}
-	start(t, cfg)
-	for _, tr := range all {
-		await(t, tr, "slow", transport.Alive)
-	}
-	eventually(t, "probes are answered", func() bool { return answered() >= probes })
-	if n := suspicions.seen.Load(); n > 0 {
-		t.Errorf("suspected %d times while it answered %d probes", n, answered())
-	}
+		all := []*swim.Transport{start(t, config("n0"))}
+		for i := 1; i < nodes; i++ {
+			all = append(all, start(t, config(fmt.Sprint("n", i), all[0].Addr())))
+		}
+		for _, tr := range all {
+			testutil.Eventually(t, "all know all", func() bool { return len(alive(tr)) == nodes })
+		}
+
+		tape := newTape(nw)
+		front, _ := nw.listen() // packets are lost there
+		cfg := config("slow", all[0].Addr())
+		cfg.Advertise = front.Addr().String()
+		cfg.Bind = nw.NewAddr().String()
+		tape.wg.Go(func() { tape.relayStreams(slowHost{front, late}, cfg.Bind) })
+		answered := func() (n int) {
+			for _, said := range tape.answered() {
+				if kind, err := all[0].StreamKind(said, true); err == nil && kind == swim.KindAck {
+					n++
+				}
+			}
+			return n
+		}
+		start(t, cfg)
+		for _, tr := range all {
+			await(t, tr, "slow", transport.Alive)
+		}
+		testutil.Eventually(t, "probes are answered", func() bool { return answered() >= probes })
+		if n := suspicions.seen.Load(); n > 0 {
+			t.Errorf("suspected %d times while it answered %d probes", n, answered())
+		}
+	})
 }
 
 // occurrences counts the lines of a log that have certain words.

@@ -2,18 +2,21 @@ package swim_test
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
+	"net/netip"
 	"sync"
-	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
 // tape records what nodes send over sockets, by relays in front of them.
 type tape struct {
-	t  *testing.T
+	nw network
 	wg sync.WaitGroup
 
 	mu      sync.Mutex
@@ -41,9 +44,9 @@ func (s *speech) bytes() []byte {
 	return bytes.Clone(s.buf.Bytes())
 }
 
-func newTape(t *testing.T) *tape {
-	r := &tape{t: t, relays: map[string]string{}}
-	t.Cleanup(r.wg.Wait) // relays are closed before: cleanups run last in, first out
+func newTape(nw network) *tape {
+	r := &tape{nw: nw, relays: map[string]string{}}
+	nw.t.Cleanup(r.wg.Wait) // relays are closed before: cleanups run last in, first out
 	return r
 }
 
@@ -62,59 +65,31 @@ func (r *tape) record(tr *swim.Transport) {
 
 // relay starts a relay in front of an address and returns where it listens.
 func (r *tape) relay(addr string) string {
-	r.t.Helper()
+	r.nw.t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if at, ok := r.relays[addr]; ok {
 		return at
 	}
-	tcp, udp := listenBoth(r.t)
+	tcp, udp := r.nw.listen()
 	r.relays[addr] = tcp.Addr().String()
 	r.wg.Go(func() { r.relayPackets(udp, addr) })
 	r.wg.Go(func() { r.relayStreams(tcp, addr) })
 	return tcp.Addr().String()
 }
 
-// listenBoth listens for both protocols at one port, until the test ends.
-func listenBoth(t *testing.T) (net.Listener, *net.UDPConn) {
-	t.Helper()
-	for range 20 {
-		tcp, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		at := tcp.Addr().(*net.TCPAddr)
-		udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: at.IP, Port: at.Port})
-		if err != nil {
-			_ = tcp.Close() // somebody has that port
-			continue
-		}
-		t.Cleanup(func() {
-			_ = tcp.Close()
-			_ = udp.Close()
-		})
-		return tcp, udp
-	}
-	t.Fatal("no port is free for both protocols")
-	return nil, nil
-}
-
-func (r *tape) relayPackets(udp *net.UDPConn, addr string) {
-	to, err := net.ResolveUDPAddr("udp", addr)
-	if err != nil {
-		r.t.Error(err)
-		return
-	}
+func (r *tape) relayPackets(udp *testenv.PacketConn, addr string) {
+	to := netip.MustParseAddrPort(addr)
 	buf := make([]byte, 1<<16)
 	for {
-		n, err := udp.Read(buf)
+		n, _, err := udp.ReadFromUDPAddrPort(buf)
 		if err != nil {
 			return
 		}
 		r.mu.Lock()
 		r.packets = append(r.packets, bytes.Clone(buf[:n]))
 		r.mu.Unlock()
-		_, _ = udp.WriteTo(buf[:n], to)
+		_, _ = udp.WriteToUDPAddrPort(buf[:n], to)
 	}
 }
 
@@ -131,16 +106,16 @@ func (r *tape) relayStreams(tcp net.Listener, addr string) {
 		r.mu.Unlock()
 		r.wg.Go(func() {
 			defer c.Close()
-			to, err := net.Dial("tcp", addr)
+			to, err := r.nw.Dial(context.Background(), addr)
 			if err != nil {
 				return
 			}
 			defer to.Close()
-			limit := time.Now().Add(patience)
+			limit := time.Now().Add(testutil.Timeout)
 			_, _ = c.SetDeadline(limit), to.SetDeadline(limit)
 			r.wg.Go(func() {
 				_, _ = io.Copy(io.MultiWriter(s, to), c)
-				_ = to.(*net.TCPConn).CloseWrite()
+				closeWrite(to)
 			})
 			_, _ = io.Copy(io.MultiWriter(answer, c), to)
 		})
@@ -170,3 +145,5 @@ func said(speeches []*speech) (list [][]byte) {
 	}
 	return list
 }
+
+func closeWrite(c net.Conn) { _ = c.(interface{ CloseWrite() error }).CloseWrite() }

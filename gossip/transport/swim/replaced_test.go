@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
@@ -13,83 +14,87 @@ import (
 // the one that ends, though it started earlier. It can come back under another name.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
-	a := start(t, fast("a"))
-	b := start(t, fast("b", a.Addr()))
-	old := start(t, fast("x", a.Addr()))
-	for _, tr := range []*swim.Transport{a, b} {
-		await(t, tr, "x", transport.Alive)
-		await(t, old, map[*swim.Transport]string{a: "a", b: "b"}[tr], transport.Alive)
-	}
-	old.Drop(func(string) bool { return true })
-	for _, tr := range []*swim.Transport{a, b} {
-		tr.Drop(func(addr string) bool { return addr == old.Addr() })
-	}
-	await(t, a, "x", transport.Failed)
-	await(t, old, "a", transport.Failed)
-	await(t, old, "b", transport.Failed)
-	eventually(t, "it knows that it is cut off", old.Returned)
-	replacement := start(t, fast("x", a.Addr()))
-	for _, tr := range []*swim.Transport{a, b} {
-		eventually(t, "all have the other x", func() bool { return has(tr, "x", replacement.Addr()) })
-	}
-	eventually(t, "that has settled", replacement.Settled)
-	for _, tr := range []*swim.Transport{a, b, old} {
-		tr.Drop(nil)
-	}
-	select {
-	case <-drained(old):
-	case <-time.After(patience):
-		t.Fatal("the one that was replaced goes on")
-	}
-	if err := old.Err(); !errors.Is(err, swim.ErrNameTaken) {
-		t.Errorf("old.Err() = %v, want %v", err, swim.ErrNameTaken)
-	}
-	if err := replacement.Err(); err != nil {
-		t.Errorf("the replacement stopped: %v", err)
-	}
-	reaches(t, a, replacement, "x")
-	again, err := old.Rename(t.Context(), "y")
-	if err != nil {
-		t.Fatal(err)
-	}
-	await(t, a, "y", transport.Alive)
-	await(t, again.(*swim.Transport), "a", transport.Alive)
-	if err := again.Close(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if _, err := replacement.Rename(t.Context(), "z"); err == nil {
-		t.Error("who has its name can come back under another one")
-	}
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		b := start(t, nw.config("b", a.Addr()))
+		old := start(t, nw.config("x", a.Addr()))
+		for _, tr := range []*swim.Transport{a, b} {
+			await(t, tr, "x", transport.Alive)
+			await(t, old, map[*swim.Transport]string{a: "a", b: "b"}[tr], transport.Alive)
+		}
+		old.Drop(func(string) bool { return true })
+		for _, tr := range []*swim.Transport{a, b} {
+			tr.Drop(func(addr string) bool { return addr == old.Addr() })
+		}
+		await(t, a, "x", transport.Failed)
+		await(t, old, "a", transport.Failed)
+		await(t, old, "b", transport.Failed)
+		testutil.Eventually(t, "it knows that it is cut off", old.Returned)
+		replacement := start(t, nw.config("x", a.Addr()))
+		for _, tr := range []*swim.Transport{a, b} {
+			testutil.Eventually(t, "all have the other x", func() bool { return has(tr, "x", replacement.Addr()) })
+		}
+		testutil.Eventually(t, "that has settled", replacement.Settled)
+		for _, tr := range []*swim.Transport{a, b, old} {
+			tr.Drop(nil)
+		}
+		select {
+		case <-drained(old):
+		case <-time.After(testutil.Timeout):
+			t.Fatal("the one that was replaced goes on")
+		}
+		if err := old.Err(); !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("old.Err() = %v, want %v", err, swim.ErrNameTaken)
+		}
+		if err := replacement.Err(); err != nil {
+			t.Errorf("the replacement stopped: %v", err)
+		}
+		reaches(t, a, replacement, "x")
+		again, err := old.Rename(t.Context(), "y")
+		if err != nil {
+			t.Fatal(err)
+		}
+		await(t, a, "y", transport.Alive)
+		await(t, again.(*swim.Transport), "a", transport.Alive)
+		if err := again.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if _, err := replacement.Rename(t.Context(), "z"); err == nil {
+			t.Error("who has its name can come back under another one")
+		}
+	})
 }
 
 // TestElsewhere: a process takes another one's place, and a peer still looks for that one at its old
 // address. What the peer sends arrives, over the connection that the new one has made.
 func TestElsewhere(t *testing.T) {
 	t.Parallel()
-	cfg := fast("a")
-	cfg.ProbeInterval = time.Hour // it never finds out
-	a := start(t, cfg)
-	old := start(t, fast("x", a.Addr()))
-	await(t, a, "x", transport.Alive)
-	await(t, old, "a", transport.Alive)
-	kill(old)
-	replacement := start(t, fast("x", a.Addr()))
-	replacement.Link([]string{"a"})
-	eventually(t, "they are connected", func() bool { return len(a.Links(nil)) == 1 })
-	for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {
-		if err := a.Send("x", ch, []byte("hello")); err != nil {
-			t.Fatal(err)
-		}
-		select {
-		case p := <-replacement.Receive():
-			if string(p.Bytes) != "hello" {
-				t.Errorf("%s: got %q", ch, p.Bytes)
+	virtual(t, func(t *testing.T, nw network) {
+		cfg := nw.config("a")
+		cfg.ProbeInterval = time.Hour // it never finds out
+		a := start(t, cfg)
+		old := start(t, nw.config("x", a.Addr()))
+		await(t, a, "x", transport.Alive)
+		await(t, old, "a", transport.Alive)
+		kill(old)
+		replacement := start(t, nw.config("x", a.Addr()))
+		replacement.Link([]string{"a"})
+		testutil.Eventually(t, "they are connected", func() bool { return len(a.Links(nil)) == 1 })
+		for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {
+			if err := a.Send("x", ch, []byte("hello")); err != nil {
+				t.Fatal(err)
 			}
-		case <-time.After(patience):
-			t.Fatalf("a %s does not arrive", ch)
+			select {
+			case p := <-replacement.Receive():
+				if string(p.Bytes) != "hello" {
+					t.Errorf("%s: got %q", ch, p.Bytes)
+				}
+			case <-time.After(testutil.Timeout):
+				t.Fatalf("a %s does not arrive", ch)
+			}
 		}
-	}
-	if !has(a, "x", old.Addr()) {
-		t.Error("a knows where x is, so this has shown nothing")
-	}
+		if !has(a, "x", old.Addr()) {
+			t.Error("a knows where x is, so this has shown nothing")
+		}
+	})
 }

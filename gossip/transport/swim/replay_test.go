@@ -1,16 +1,19 @@
 package swim_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -81,21 +84,22 @@ func converged(nodes []*replica) func() bool {
 // replicate does not change. Those who are there stay members; who is gone may
 // appear again, as a member that does not answer.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ name, key string }{
 		{"plain", ""},
 		{"encrypted", "0123456789abcdef"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			replay(t, []byte(tt.key))
+			virtual(t, func(t *testing.T, nw network) { replay(t, nw, []byte(tt.key)) })
 		})
 	}
 }
 
-func replay(t *testing.T, key []byte) {
-	tape := newTape(t)
+func replay(t *testing.T, nw network, key []byte) {
+	tape := newTape(nw)
 	config := func(name string, join ...string) swim.Config {
-		cfg := fast(name, join...)
+		cfg := nw.config(name, join...)
 		cfg.Key, cfg.GossipToTheDead = key, 500*time.Millisecond
 		return cfg
 	}
@@ -109,7 +113,7 @@ func replay(t *testing.T, key []byte) {
 		}
 		n.set(t, fmt.Sprint("large", i), large)
 	}
-	eventually(t, "all four agree", converged([]*replica{a, b, c, d}))
+	testutil.Eventually(t, "all four agree", converged([]*replica{a, b, c, d}))
 	if err := d.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -121,8 +125,8 @@ func replay(t *testing.T, key []byte) {
 		n.set(t, "again", fmt.Sprint(i))
 		_ = n.m.Delete(t.Context(), fmt.Sprint(i, 0))
 	}
-	eventually(t, "all three agree", converged(nodes))
-	eventually(t, "d is forgotten, c is back", func() bool {
+	testutil.Eventually(t, "all three agree", converged(nodes))
+	testutil.Eventually(t, "d is forgotten, c is back", func() bool {
 		for _, n := range nodes {
 			if n.tr.Known() != 3 || strings.Contains(n.listed(), "c failed") {
 				return false
@@ -133,7 +137,7 @@ func replay(t *testing.T, key []byte) {
 
 	packets, streams := tape.recorded()
 	before := a.state()
-	sent := resend(t, nodes, packets, streams)
+	sent := resend(t, nw, nodes, packets, streams)
 	for _, n := range nodes {
 		if err := n.Err(); err != nil {
 			t.Fatalf("%s stopped: %v", n.Status().Self, err)
@@ -149,12 +153,12 @@ func replay(t *testing.T, key []byte) {
 	for i, n := range nodes {
 		n.set(t, "after", fmt.Sprint("replay ", i))
 	}
-	eventually(t, "all agree after the replay", converged(nodes))
+	testutil.Eventually(t, "all agree after the replay", converged(nodes))
 	for _, n := range nodes {
 		for _, name := range []string{"a", "b", "c"} {
 			await(t, n.tr, name, transport.Alive)
 		}
-		eventually(t, "nobody believes that d is there", func() bool {
+		testutil.Eventually(t, "nobody believes that d is there", func() bool {
 			return !strings.Contains(n.listed(), "d alive") && !strings.Contains(n.listed(), "d suspect")
 		})
 	}
@@ -162,13 +166,9 @@ func replay(t *testing.T, key []byte) {
 
 // resend sends everything to all nodes, shuffled, from a socket of nobody's, and
 // waits until they have read it. It returns how many times it sent something.
-func resend(t *testing.T, nodes []*replica, packets, streams [][]byte) int {
+func resend(t *testing.T, nw network, nodes []*replica, packets, streams [][]byte) int {
 	t.Helper()
-	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer udp.Close()
+	_, udp := nw.listen()
 	rng := rand.New(rand.NewPCG(1, 2))
 	rng.Shuffle(len(packets), func(i, j int) { packets[i], packets[j] = packets[j], packets[i] })
 	rng.Shuffle(len(streams), func(i, j int) { streams[i], streams[j] = streams[j], streams[i] })
@@ -180,15 +180,14 @@ func resend(t *testing.T, nodes []*replica, packets, streams [][]byte) int {
 			<-pace.C
 		}
 		for _, n := range nodes {
-			to, _ := net.ResolveUDPAddr("udp", n.tr.Addr())
-			if _, err := udp.WriteTo(p, to); err != nil {
+			if _, err := udp.WriteToUDPAddrPort(p, netip.MustParseAddrPort(n.tr.Addr())); err != nil {
 				t.Fatal(err)
 			}
 			sent++
 		}
 		if len(streams) > 0 && i%max(1, len(packets)/(len(streams)+1)) == 0 {
 			for _, n := range nodes {
-				say(t, n.tr.Addr(), streams[0])
+				say(t, nw.Dial, n.tr.Addr(), streams[0])
 				sent++
 			}
 			streams = streams[1:]
@@ -203,16 +202,16 @@ func resend(t *testing.T, nodes []*replica, packets, streams [][]byte) int {
 }
 
 // say sends all of a stream to an address and waits until it is answered or closed.
-func say(t *testing.T, addr string, b []byte) {
+func say(t *testing.T, dial func(context.Context, string) (net.Conn, error), addr string, b []byte) {
 	t.Helper()
-	c, err := net.Dial("tcp", addr)
+	c, err := dial(t.Context(), addr)
 	if err != nil {
 		t.Error(err)
 		return
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 	_, _ = c.Write(b)
-	_ = c.(*net.TCPConn).CloseWrite()
+	closeWrite(c)
 	_, _ = io.Copy(io.Discard, c)
 }

@@ -26,17 +26,17 @@ import (
 // gives every connection a deadline, counts bytes, and stops with all it started. It also
 // seals and opens what memberlist says, and lets in only what other nodes send.
 type sockets struct {
-	count     *counters
-	envelope  *envelope
-	datagram  int // bytes of the largest datagram
-	listed    int // members in the longest list
-	tcp       *net.TCPListener
-	udp       *net.UDPConn
-	addr      netip.AddrPort // what others use
-	dialLimit time.Duration
-	patience  time.Duration // for the first byte of an incoming connection
-	maxConns  int
-	cut       func(from, to string, ch transport.Channel) bool // Config.Cut
+	count    *counters
+	envelope *envelope
+	datagram int // bytes of the largest datagram
+	listed   int // members in the longest list
+	tcp      net.Listener
+	udp      packetConn
+	connect  func(ctx context.Context, addr string) (net.Conn, error)
+	addr     netip.AddrPort // what others use
+	patience time.Duration  // for the first byte of an incoming connection
+	maxConns int
+	cut      func(from, to string, ch transport.Channel) bool // Config.Cut
 
 	repeated     *repeated
 	process      []byte                   // this one's incarnation
@@ -64,6 +64,13 @@ type sockets struct {
 	held  int                // bytes read for messages of membership, by all of them
 }
 
+// packetConn is the part of *net.UDPConn that sockets uses.
+type packetConn interface {
+	ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error)
+	WriteToUDPAddrPort(b []byte, addr netip.AddrPort) (int, error)
+	Close() error
+}
+
 var _ memberlist.NodeAwareTransport = (*sockets)(nil)
 
 const (
@@ -87,27 +94,35 @@ func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) 
 		return nil, fmt.Errorf("swim: Keys: %w", err)
 	}
 	s := &sockets{
-		tls:       cfg.TLS,
-		count:     count,
-		envelope:  envelope,
-		datagram:  max(cfg.MaxDatagram, leastLargest),
-		listed:    max(listedNodes*cfg.MaxMembers, leastListed),
-		dialLimit: cfg.DialTimeout,
-		patience:  cfg.TCPTimeout,
-		maxConns:  cfg.MaxConns,
-		cut:       cfg.Cut,
-		packets:   make(chan *memberlist.Packet),
-		streams:   make(chan net.Conn),
-		conns:     map[*conn]struct{}{},
-		repeated:  newRepeated(),
+		tls:      cfg.TLS,
+		count:    count,
+		envelope: envelope,
+		datagram: max(cfg.MaxDatagram, leastLargest),
+		listed:   max(listedNodes*cfg.MaxMembers, leastListed),
+		connect:  cfg.dial,
+		patience: cfg.TCPTimeout,
+		maxConns: cfg.MaxConns,
+		cut:      cfg.Cut,
+		packets:  make(chan *memberlist.Packet),
+		streams:  make(chan net.Conn),
+		conns:    map[*conn]struct{}{},
+		repeated: newRepeated(),
 	}
 	if s.tls != nil {
 		s.own = newOwnCertificate(cfg, count.log)
 		s.packetKeys = &packetKeys{}
 		s.packetKeys.renew()
 	}
+	if s.connect == nil {
+		d := net.Dialer{Timeout: cfg.DialTimeout}
+		s.connect = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
+	}
+	open := cfg.listen
+	if open == nil {
+		open = listenBoth
+	}
 	for attempt := 1; ; attempt++ {
-		if s.tcp, s.udp, err = listenBoth(bind); err == nil {
+		if s.tcp, s.udp, err = open(bind); err == nil {
 			break
 		}
 		if bind.Port() != 0 || attempt == bindAttempts {
@@ -130,7 +145,7 @@ func (s *sockets) run(serve func(net.Conn)) {
 	s.wg.Go(func() { s.accept(serve) })
 }
 
-func listenBoth(bind netip.AddrPort) (*net.TCPListener, *net.UDPConn, error) {
+func listenBoth(bind netip.AddrPort) (net.Listener, packetConn, error) {
 	network := "" // both families
 	if bind.Addr().Is4() {
 		network = "4"
@@ -194,7 +209,7 @@ func (s *sockets) readPackets() {
 // accept takes incoming connections.
 func (s *sockets) accept(serve func(net.Conn)) {
 	for {
-		raw, err := s.tcp.AcceptTCP()
+		raw, err := s.tcp.Accept()
 		if s.ctx.Err() != nil {
 			if err == nil {
 				_ = raw.Close()
@@ -325,8 +340,7 @@ func (s *sockets) dial(ctx context.Context, addr string) (*conn, error) {
 	if addr = s.routed(addr, transport.Stream); addr == "" {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.EHOSTUNREACH}
 	}
-	d := net.Dialer{Timeout: s.dialLimit}
-	raw, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := s.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

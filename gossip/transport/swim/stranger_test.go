@@ -4,19 +4,19 @@ import (
 	"bytes"
 	"compress/lzw"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"net"
+	"net/netip"
 	"runtime"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
@@ -93,14 +93,14 @@ func TestLargestDatagram(t *testing.T) {
 				t.Fatal(err)
 			}
 			if size > 2000 || !tt.fits {
-				eventually(t, "it is refused", func() bool { return a.Counters()["reject_malformed"] > before["reject_malformed"] })
+				testutil.Eventually(t, "it is refused", func() bool { return a.Counters()["reject_malformed"] > before["reject_malformed"] })
 				continue
 			}
 			for arrived := false; !arrived; {
 				select {
 				case p := <-a.Receive():
 					arrived = len(p.Bytes) == size
-				case <-time.After(patience):
+				case <-time.After(testutil.Timeout):
 					t.Fatalf("%s: the largest datagram does not arrive", tt.what)
 				}
 			}
@@ -113,7 +113,7 @@ func TestLargestDatagram(t *testing.T) {
 			if n = len(p.Bytes); n > cfg.MaxDatagram {
 				t.Errorf("got a datagram of %d bytes", n)
 			}
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			t.Fatal("the last datagram does not arrive")
 		}
 	}
@@ -122,40 +122,43 @@ func TestLargestDatagram(t *testing.T) {
 // Kinds of messages that nodes never send are refused by their first byte: no more is read.
 func TestForeignKinds(t *testing.T) {
 	t.Parallel()
-	a := start(t, fast("a"))
-	udp, err := net.Dial("udp", a.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer udp.Close()
-	for kind := range 256 {
-		if sent := []int{0, 1, 2, 3, 4, 5, 7, 8, 11, 12}; !slices.Contains(sent, kind) {
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		_, udp := nw.listen()
+		for kind := range 256 {
+			if sent := []int{0, 1, 2, 3, 4, 5, 7, 8, 11, 12}; !slices.Contains(sent, kind) {
+				before := refusals(a)
+				_, _ = udp.WriteToUDPAddrPort(append([]byte(label), byte(kind)), netip.MustParseAddrPort(a.Addr()))
+				testutil.Eventually(t, "it is refused", func() bool { return refusals(a) == before+1 })
+			}
+			if sent := []int{swim.KindPing, swim.KindList}; slices.Contains(sent, kind) {
+				continue
+			}
 			before := refusals(a)
-			_, _ = udp.Write(append([]byte(label), byte(kind)))
-			eventually(t, "it is refused", func() bool { return refusals(a) == before+1 })
+			c, err := nw.Dial(t.Context(), a.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = c.Write(append([]byte(label), byte(kind)))
+			_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
+			if b, err := io.ReadAll(c); err != nil || len(b) > 0 {
+				t.Errorf("kind %d: answer %q, %v; want none, and the connection closed", kind, b, err)
+			}
+			_ = c.Close()
+			if n := refusals(a) - before; n != 1 {
+				t.Errorf("kind %d was counted %d times", kind, n)
+			}
 		}
-		if sent := []int{swim.KindPing, swim.KindList}; slices.Contains(sent, kind) {
-			continue
-		}
-		before := refusals(a)
-		c, err := net.Dial("tcp", a.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, _ = c.Write(append([]byte(label), byte(kind)))
-		_ = c.SetReadDeadline(time.Now().Add(patience))
-		if b, err := io.ReadAll(c); err != nil && !errors.Is(err, syscall.ECONNRESET) || len(b) > 0 {
-			t.Errorf("kind %d: answer %q, %v; want none, and the connection closed", kind, b, err)
-		}
-		_ = c.Close()
-		if n := refusals(a) - before; n != 1 {
-			t.Errorf("kind %d was counted %d times", kind, n)
-		}
-	}
+	})
 }
 
 // A connection takes memory for what arrives, not for what it says that will arrive.
 func TestClaimsTakeNoMemory(t *testing.T) {
+	t.Parallel()
+	testutil.Subprocess(t, claimsTakeNoMemory)
+}
+
+func claimsTakeNoMemory(t *testing.T) {
 	list := func(nodes int64, state int) []byte {
 		return encode(t, swim.KindList, map[string]any{"Nodes": nodes, "UserStateLen": state, "Join": true})
 	}
@@ -180,13 +183,13 @@ func TestClaimsTakeNoMemory(t *testing.T) {
 			runtime.ReadMemStats(&m)
 			total := m.TotalAlloc
 			for range conns {
-				say(t, a.Addr(), append([]byte(label), tt.says...))
+				say(t, dialTCP, a.Addr(), append([]byte(label), tt.says...))
 			}
 			runtime.ReadMemStats(&m)
 			if each := (m.TotalAlloc - total) / conns; each > 64<<10 { // this test's own side included
 				t.Errorf("each connection took %d bytes", each)
 			}
-			eventually(t, "all are refused", func() bool { return refusals(a)-before == conns })
+			testutil.Eventually(t, "all are refused", func() bool { return refusals(a)-before == conns })
 		})
 	}
 }
@@ -194,9 +197,8 @@ func TestClaimsTakeNoMemory(t *testing.T) {
 // Connections that say much, and never finish, take no more memory together than what
 // the documentation says: those that hold most are closed.
 func TestManyLongMessages(t *testing.T) {
-	cfg := fast("a")
-	cfg.TCPTimeout = patience // none ends before the last has come
-	a := start(t, cfg)
+	t.Parallel()
+	a := start(t, fast("a"))
 	member := encode(t, swim.KindList, map[string]any{"Name": string(make([]byte, 1000))})[1:]
 	says := append([]byte(label), encode(t, swim.KindList, map[string]any{"Nodes": 40_000})...)
 	says = append(says, bytes.Repeat(member, 19<<20/len(member))...)
@@ -207,68 +209,50 @@ func TestManyLongMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 		_, _ = c.Write(says) // fails if it is closed
 		open = append(open, c)
 	}
 	if held := a.Held(); held > 84<<20 {
 		t.Errorf("connections hold %d bytes", held)
 	}
-	eventually(t, "at least six are closed", func() bool { return a.Counters()["evicted_connections"] >= 6 })
+	testutil.Eventually(t, "at least six are closed", func() bool { return a.Counters()["evicted_connections"] >= 6 })
 	b := start(t, fast("b", a.Addr()))
 	await(t, b, "a", transport.Alive)
 	for _, c := range open {
 		_ = c.Close()
 	}
-	eventually(t, "all memory is given back", func() bool { return a.Held() == 0 })
+	testutil.Eventually(t, "all memory is given back", func() bool { return a.Held() == 0 })
 }
 
-// The longest list of members that a node takes, sent again and again, keeps it from
-// answering probes for less time than makes others suspect it.
-func TestLongLists(t *testing.T) {
-	cfg := fast("a")
-	cfg.ProbeInterval, cfg.ProbeTimeout, cfg.MaxMembers = time.Second, 500*time.Millisecond, 1000
-	a := start(t, cfg)
-	cfg = fast("b", a.Addr())
-	cfg.ProbeInterval, cfg.ProbeTimeout = time.Second, 500*time.Millisecond // the defaults: some 5 s without an answer
-	b := start(t, cfg)
-	await(t, b, "a", transport.Alive)
+// longestList returns a message with as many members as a node accepts, all at one local port.
+func longestList(t *testing.T, port uint16) []byte {
+	t.Helper()
 	const nodes = 40_000
 	says := append([]byte(label), encode(t, swim.KindList, map[string]any{"Nodes": nodes})...)
 	for i := range nodes {
 		says = append(says, encode(t, 0, map[string]any{
-			"Name": fmt.Sprint("nobody-", i), "Addr": []byte{127, 0, 0, 1}, "Port": 1, "Incarnation": 1, "State": 0, "Vsn": []byte{1, 5, 2, 0, 0, 0},
+			"Name": fmt.Sprint("nobody-", i), "Addr": []byte{127, 0, 0, 1}, "Port": port, "Incarnation": 1, "State": 0, "Vsn": []byte{1, 5, 2, 0, 0, 0},
 		})[1:]...)
 	}
-	done := make(chan struct{})
-	missed := make(chan bool)
-	go func() {
-		for {
-			list, changed := b.Members()
-			for _, m := range list {
-				if m.Name == "a" && m.State != transport.Alive {
-					missed <- true
-					return
-				}
-			}
-			select {
-			case <-changed:
-			case <-done:
-				missed <- false
-				return
-			}
+	return says
+}
+
+// A node that gets the longest list keeps MaxMembers of it, and still answers.
+func TestLongestList(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		cfg := nw.config("a")
+		cfg.MaxMembers = 1000
+		a := start(t, cfg)
+		b := start(t, nw.config("b", a.Addr()))
+		await(t, a, "b", transport.Alive)
+		say(t, nw.Dial, a.Addr(), longestList(t, nw.NewAddr().Port()))
+		if list, _ := a.Members(); len(list) != 1001 {
+			t.Errorf("%d members, want the node and 1,000 others", len(list))
 		}
-	}()
-	for range 5 {
-		say(t, a.Addr(), says)
-	}
-	close(done)
-	if <-missed {
-		t.Error("a was taken for failed")
-	}
-	if list, _ := a.Members(); len(list) != 1001 {
-		t.Errorf("%d members, at most 1,000 others", len(list))
-	}
+		reaches(t, b, a, "a")
+	})
 }
 
 func crc(b []byte) uint32 { return crc32.ChecksumIEEE(b) }

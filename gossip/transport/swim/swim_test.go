@@ -2,36 +2,43 @@ package swim_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/transporttest"
 )
 
 func TestMain(m *testing.M) {
 	routeLookups()
+	testenv.RaiseParallel()
 	goleak.VerifyTestMain(m,
 		// A probe ends by its own time-out, one on behalf of another node, too.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).handleIndirectPing.func2"))
 }
 
-const patience = 20 * time.Second
-
-// fast returns a configuration whose nodes notice within a second what takes the
-// defaults many.
+// fast returns the configuration of a node on real sockets. It joins and gossips quickly, but
+// none of its timeouts fires during a test, and it detects no failures.
 func fast(name string, join ...string) swim.Config {
 	return swim.Config{
 		Name: name, Bind: "127.0.0.1:0", Join: join,
 		JoinInterval: 20 * time.Millisecond, JoinMax: 200 * time.Millisecond, RedialInterval: 100 * time.Millisecond,
-		ProbeInterval: 100 * time.Millisecond, ProbeTimeout: 50 * time.Millisecond,
 		GossipInterval: 10 * time.Millisecond, PushPullInterval: time.Second,
-		TCPTimeout: 2 * time.Second,
+		ProbeInterval: time.Hour, ProbeTimeout: testutil.Timeout,
+		JoinTimeout: testutil.Timeout, DialTimeout: testutil.Timeout, TCPTimeout: testutil.Timeout, LeaveTimeout: testutil.Timeout,
 	}
+}
+
+// detectFailures makes a node notice a failure within a second.
+func detectFailures(cfg *swim.Config) {
+	cfg.ProbeInterval, cfg.ProbeTimeout = 100*time.Millisecond, 50*time.Millisecond
 }
 
 func start(t *testing.T, cfg swim.Config) *swim.Transport {
@@ -54,7 +61,7 @@ func kill(tr transport.Transport) {
 // await waits until tr sees a member in a state.
 func await(t *testing.T, tr transport.Transport, name string, want transport.State) transport.Member {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testutil.Timeout)
 	for {
 		list, changed := tr.Members()
 		for _, m := range list {
@@ -70,20 +77,10 @@ func await(t *testing.T, tr transport.Transport, name string, want transport.Sta
 	}
 }
 
-// eventually waits for what nothing announces.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) { // pace of polling real sockets
-		if time.Now().After(deadline) {
-			t.Fatalf("waiting in vain: %s", what)
-		}
-	}
-}
-
 // reaches sends a stream message until it arrives, which it must do unchanged.
 func reaches(t *testing.T, from, to transport.Transport, name string) {
 	t.Helper()
-	for deadline := time.After(patience); ; {
+	for deadline := time.After(testutil.Timeout); ; {
 		_ = from.Send(name, transport.Stream, []byte("hello"))
 		select {
 		case p := <-to.Receive():
@@ -101,8 +98,8 @@ func reaches(t *testing.T, from, to transport.Transport, name string) {
 // cluster is what the conformance suite runs on: real sockets on loopback. A
 // restarted node has its old port.
 type cluster struct {
-	set  func(*swim.Config)
-	addr map[string]string
+	set   func(*swim.Config)
+	ports map[string]port
 }
 
 func (c cluster) MaxDatagram() int { return 1200 }
@@ -113,21 +110,26 @@ func (c cluster) Start(t *testing.T, name string) transport.Transport {
 	cfg := fast(name)
 	c.set(&cfg)
 	cfg.ReceiveQueue = 256
-	if old, ok := c.addr[name]; ok {
-		cfg.Bind = old
+	cfg.Cluster = t.Name()
+	if strings.HasSuffix(t.Name(), "/failure") {
+		detectFailures(&cfg)
 	}
-	for _, addr := range c.addr {
-		cfg.Join = append(cfg.Join, addr)
+	for _, p := range c.ports {
+		cfg.Join = append(cfg.Join, p.tcp.Addr().String())
 	}
+	if _, ok := c.ports[name]; !ok {
+		c.ports[name] = openPort(t)
+	}
+	c.ports[name].lend(&cfg)
 	tr, err := swim.Start(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.addr[name] = tr.Addr()
 	return tr
 }
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name string
 		set  func(*swim.Config)
@@ -137,8 +139,10 @@ func TestConformance(t *testing.T) {
 		{"certificates", certified},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			transporttest.Run(t, func(*testing.T) transporttest.Cluster {
-				return cluster{set: tt.set, addr: map[string]string{}}
+			t.Parallel()
+			transporttest.Run(t, func(t *testing.T) transporttest.Cluster {
+				t.Parallel()
+				return cluster{set: tt.set, ports: map[string]port{}}
 			})
 		})
 	}

@@ -1,0 +1,130 @@
+package swim_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+)
+
+// network is an in-memory network in virtual time.
+type network struct {
+	*testenv.Network
+	t *testing.T
+}
+
+// virtual runs f in virtual time. Tests belong there if they measure time, or if they need some
+// timeouts to fire and others not to.
+func virtual(t *testing.T, f func(t *testing.T, nw network)) {
+	t.Helper()
+	testenv.Virtual(t, func(t *testing.T, n *testenv.Network) { f(t, network{n, t}) })
+}
+
+// attach returns cfg with its sockets on the network.
+func (nw network) attach(cfg swim.Config) swim.Config {
+	cfg.InjectSockets(func(bind netip.AddrPort) (net.Listener, swim.PacketConn, error) {
+		time.Sleep(time.Millisecond) // start times order the processes of one name, so they must differ
+		return nw.Listen(bind)
+	}, nw.Dial)
+	return cfg
+}
+
+// config is like fast, for a node on the network. Its timeouts are short, because a busy machine
+// cannot make them fire in virtual time.
+func (nw network) config(name string, join ...string) swim.Config {
+	cfg := fast(name, join...)
+	detectFailures(&cfg)
+	cfg.TCPTimeout = 2 * time.Second
+	cfg.JoinTimeout, cfg.DialTimeout, cfg.LeaveTimeout = 0, 0, 0 // the defaults
+	return nw.attach(cfg)
+}
+
+// listen opens both sockets at a new address, until the test ends.
+func (nw network) listen() (net.Listener, *testenv.PacketConn) {
+	nw.t.Helper()
+	tcp, udp, err := nw.Listen(nw.NewAddr())
+	if err != nil {
+		nw.t.Fatal(err)
+	}
+	nw.t.Cleanup(func() { _, _ = tcp.Close(), udp.Close() })
+	return tcp, udp
+}
+
+// silent returns an address that accepts connections and packets, and never answers.
+func (nw network) silent() string {
+	tcp, _ := nw.listen()
+	return tcp.Addr().String()
+}
+
+// dialTCP is the counterpart of network.Dial for real sockets.
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+// port is a real TCP and UDP port that stays open until the test ends, so that no other process
+// can take it. One node at a time borrows its sockets.
+type port struct {
+	tcp *net.TCPListener
+	udp *net.UDPConn
+}
+
+// openPorts opens the same port number on each of the hosts.
+func openPorts(t *testing.T, hosts ...string) map[string]port {
+	t.Helper()
+	var err error
+	for range 100 { // a number that is free for one socket may be taken for the next
+		ports, number := map[string]port{}, uint16(0)
+		for _, host := range hosts {
+			var tcp net.Listener
+			var udp swim.PacketConn
+			if tcp, udp, err = swim.ListenBoth(netip.AddrPortFrom(netip.MustParseAddr(host), number)); err != nil {
+				break
+			}
+			t.Cleanup(func() { _, _ = tcp.Close(), udp.Close() })
+			ports[host] = port{tcp.(*net.TCPListener), udp.(*net.UDPConn)}
+			number = tcp.Addr().(*net.TCPAddr).AddrPort().Port()
+		}
+		if err == nil {
+			return ports
+		}
+	}
+	t.Fatalf("no port is free on %q: %v", hosts, err)
+	return nil
+}
+
+func openPort(t *testing.T) port {
+	t.Helper()
+	return openPorts(t, "127.0.0.1")["127.0.0.1"]
+}
+
+func (p port) number() string {
+	_, number, _ := net.SplitHostPort(p.tcp.Addr().String())
+	return number
+}
+
+// lend makes the node that starts with cfg use the port.
+func (p port) lend(cfg *swim.Config) {
+	cfg.Bind = p.tcp.Addr().String()
+	cfg.InjectSockets(func(bind netip.AddrPort) (net.Listener, swim.PacketConn, error) {
+		if bind.String() != p.tcp.Addr().String() {
+			return nil, nil, fmt.Errorf("asked to bind %v, want %v", bind, p.tcp.Addr())
+		}
+		err := errors.Join(p.tcp.SetDeadline(time.Time{}), p.udp.SetDeadline(time.Time{}))
+		return borrowedTCP{p.tcp}, borrowedUDP{p.udp}, err
+	}, nil)
+}
+
+// Closing a borrowed socket interrupts its reader, but leaves it open.
+type (
+	borrowedTCP struct{ *net.TCPListener }
+	borrowedUDP struct{ *net.UDPConn }
+)
+
+func (b borrowedTCP) Close() error { return b.SetDeadline(time.Unix(1, 0)) }
+func (b borrowedUDP) Close() error { return b.SetDeadline(time.Unix(1, 0)) }
