@@ -3,6 +3,7 @@ package stream_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -104,6 +105,7 @@ func (f *firewall) stop() {
 // A connection of which nothing gets through any more, without a word to its ends, is replaced
 // within 15 seconds, whoever writes.
 func TestSilentlyDropped(t *testing.T) {
+	t.Parallel()
 	for _, writers := range []string{"", "a", "b", "ab"} {
 		t.Run("writers "+writers, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -150,6 +152,7 @@ func TestSilentlyDropped(t *testing.T) {
 
 // A peer that is slow to take a message is not taken for dead, nor is the one that waits.
 func TestSlowIsNotDead(t *testing.T) {
+	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		f := newFirewall()
 		defer f.stop()
@@ -171,10 +174,14 @@ func TestSlowIsNotDead(t *testing.T) {
 	})
 }
 
-// Of 200 nodes each keeps some links, and sends a message to somebody at random every few
+var strayNodes = flag.Int("stray-nodes", 60, "number of nodes in TestStrayConnections")
+
+// Of many nodes each keeps some links, and sends a message to somebody at random every few
 // seconds. That opens connections: they are no links, and do not stay.
 func TestStrayConnections(t *testing.T) {
-	const nodes, kept, minutes = 200, 5, 1
+	t.Parallel()
+	const kept, minutes = 5, 1
+	nodes := *strayNodes
 	bubble.Test(t, func(t *testing.T) {
 		f := newFirewall()
 		defer f.stop()

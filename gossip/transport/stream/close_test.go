@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
@@ -32,6 +32,7 @@ func (h handler) Handle(_ context.Context, r slog.Record) error {
 // Close waits for calls of Dial, Deliver and encode functions under way; afterwards nothing is
 // called or logged.
 func TestCloseWaits(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name string
 		// block has a call under way that says so, and ends when it is let go.
@@ -75,7 +76,7 @@ func TestCloseWaits(t *testing.T) {
 			}, let)
 			<-first
 			go func() { a.Close(); close(closed) }()
-			eventually(t, "Close has begun", func() bool { return errors.Is(a.Send("b", nil), transport.ErrClosed) })
+			testutil.Eventually(t, "Close has begun", func() bool { return errors.Is(a.Send("b", nil), transport.ErrClosed) })
 			select {
 			case <-closed:
 				t.Error("Close has not waited")
@@ -90,6 +91,7 @@ func TestCloseWaits(t *testing.T) {
 
 // What waits to be written is not held after Close, whoever holds the links.
 func TestCloseFrees(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	a := w.start("a", func(c *stream.Config) {
 		c.Dial = func(ctx context.Context, _ string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
@@ -103,7 +105,7 @@ func TestCloseFrees(t *testing.T) {
 		}
 	}()
 	a.Close()
-	eventually(t, "what the function knows is freed", func() bool {
+	testutil.Eventually(t, "what the function knows is freed", func() bool {
 		runtime.GC()
 		select {
 		case <-freed:
@@ -120,57 +122,57 @@ func TestCloseFrees(t *testing.T) {
 // Refusals are logged once a second for each counter, by its name; a handler may call the
 // links that log.
 func TestRefusalsAreLimited(t *testing.T) {
-	w := newTown(t)
-	var mu sync.Mutex
-	lines := map[string]int{} // by counter
-	var a atomic.Pointer[node]
-	begin := time.Now()
-	a.Store(w.start("a", func(c *stream.Config) {
-		c.MaxPending = 2
-		c.Logger = slog.New(handler(func(line string) {
-			if a := a.Load(); a != nil {
-				a.Counters()
-				a.Links.Links(nil)
-				a.Keep(nil)
-				_ = a.Send("nobody", []byte("x"))
-			}
-			if _, counter, ok := strings.Cut(line, "counter="); ok {
-				counter, _, _ = strings.Cut(counter, " ")
-				mu.Lock()
-				defer mu.Unlock()
-				lines[counter]++
-			}
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		var mu sync.Mutex
+		lines := map[string]int{} // by counter
+		var a atomic.Pointer[node]
+		a.Store(w.start("a", func(c *stream.Config) {
+			c.MaxPending = 2
+			c.Logger = slog.New(handler(func(line string) {
+				if a := a.Load(); a != nil {
+					a.Counters()
+					a.Links.Links(nil)
+					a.Keep(nil)
+					_ = a.Send("nobody", []byte("x"))
+				}
+				if _, counter, ok := strings.Cut(line, "counter="); ok {
+					counter, _, _ = strings.Cut(counter, " ")
+					mu.Lock()
+					defer mu.Unlock()
+					lines[counter]++
+				}
+			}))
 		}))
-	}))
-	for i := range 50 {
-		c, err := net.Dial("tcp", a.Load().addr)
-		if err != nil {
-			t.Fatal(err)
+		for i := range 50 {
+			c, err := w.connect(t.Context(), a.Load().addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			_, _ = c.Write(append([]byte{stream.First, 9}, make([]byte, 100)...)) // of no version that there is
+			if i == 0 {                                                           // others may take its place before it is read
+				testutil.Eventually(t, "one is read", func() bool { return a.Load().Counters()["reject_malformed"] > 0 })
+			}
 		}
-		defer c.Close()
-		_, _ = c.Write(append([]byte{stream.First, 9}, make([]byte, 100)...)) // of no version that there is
-		if i == 0 {                                                           // others may take its place before it is read
-			eventually(t, "one is read", func() bool { return a.Load().Counters()["reject_malformed"] > 0 })
+		for range 10 {
+			c, err := w.connect(t.Context(), a.Load().addr) // says nothing
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
 		}
-	}
-	for range 10 {
-		c, err := net.Dial("tcp", a.Load().addr) // says nothing
-		if err != nil {
-			t.Fatal(err)
+		testutil.Eventually(t, "all are refused", func() bool {
+			c := a.Load().Counters()
+			return c["reject_malformed"]+c["evicted_connections"] >= 58
+		})
+		a.Load().Close()
+		mu.Lock()
+		defer mu.Unlock()
+		for _, counter := range []string{"reject_malformed", "evicted_connections"} {
+			if n := lines[counter]; n != 1 {
+				t.Errorf("%s was logged %d times, want once", counter, n)
+			}
 		}
-		defer c.Close()
-	}
-	eventually(t, "all are refused", func() bool {
-		c := a.Load().Counters()
-		return c["reject_malformed"]+c["evicted_connections"] >= 58
 	})
-	a.Load().Close()
-	most := 1 + int(time.Since(begin)/time.Second)
-	mu.Lock()
-	defer mu.Unlock()
-	for _, counter := range []string{"reject_malformed", "evicted_connections"} {
-		if n := lines[counter]; n < 1 || n > most {
-			t.Errorf("%s was logged %d times, want from 1 to %d", counter, n, most)
-		}
-	}
 }

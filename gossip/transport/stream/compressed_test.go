@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
@@ -24,6 +25,7 @@ func (c counting) Write(b []byte) (int, error) {
 // One end compresses and the other does not: large messages arrive as they were, in order
 // with small ones, and take less on the way.
 func TestCompressed(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
 			w := newTown(t)
@@ -51,7 +53,7 @@ func TestCompressed(t *testing.T) {
 				t.Errorf("%d bytes were written for messages of %d", n, 2*len(large)+len(made))
 			}
 			size := uint64(2*len(large) + len(made) + 2*len("small"))
-			eventually(t, "a counts its messages as they were", func() bool { // it does when they are written: b may have them before
+			testutil.Eventually(t, "a counts its messages as they were", func() bool { // it does when they are written: b may have them before
 				return a.Counters()["stream_bytes_out"] == size
 			})
 		})

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // noise is what cannot be compressed.
@@ -63,6 +65,11 @@ func TestCompressor(t *testing.T) {
 // What claims to be longer than it may, or is, or is nonsense, is refused, and takes no
 // more memory than the limit, whatever is in it.
 func TestExpandHostile(t *testing.T) {
+	t.Parallel()
+	testutil.Subprocess(t, expandHostile)
+}
+
+func expandHostile(t *testing.T) {
 	const limit = 1 << 16
 	writer, err := zstd.NewWriter(nil)
 	if err != nil {

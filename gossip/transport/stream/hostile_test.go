@@ -2,6 +2,7 @@ package stream_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
 	"math/rand/v2"
@@ -12,11 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
 // Nodes that do not belong together refuse each other, and both count why.
 func TestStrangers(t *testing.T) {
+	t.Parallel()
 	const key1, key2 = "0123456789abcdef", "fedcba9876543210"
 	for _, tt := range []struct {
 		name               string
@@ -35,8 +38,8 @@ func TestStrangers(t *testing.T) {
 			a := w.start("a", func(c *stream.Config) { c.Cluster, c.Key = tt.cluster1, []byte(tt.key1) })
 			b := w.start("b", func(c *stream.Config) { c.Cluster, c.Key = tt.cluster2, []byte(tt.key2) })
 			a.send("b", "secret")
-			eventually(t, "both count it", func() bool { return a.Counters()[tt.counter] > 0 && b.Counters()[tt.counter] > 0 })
-			eventually(t, "the message is dropped", func() bool { return a.Counters()["drop_send_failed"] == 1 })
+			testutil.Eventually(t, "both count it", func() bool { return a.Counters()[tt.counter] > 0 && b.Counters()[tt.counter] > 0 })
+			testutil.Eventually(t, "the message is dropped", func() bool { return a.Counters()["drop_send_failed"] == 1 })
 			b.nothing()
 		})
 	}
@@ -50,6 +53,7 @@ func counted(n *node) uint64 {
 
 // Somebody else at a peer's address is not taken for the peer, nor is this node itself.
 func TestSomebodyElse(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
 			w := newTown(t)
@@ -59,14 +63,14 @@ func TestSomebodyElse(t *testing.T) {
 				w.lead("b", addr)
 				before := a.Counters()["drop_send_failed"]
 				a.send("b", "for b only")
-				eventually(t, "it is dropped", func() bool { return a.Counters()["drop_send_failed"] > before })
+				testutil.Eventually(t, "it is dropped", func() bool { return a.Counters()["drop_send_failed"] > before })
 			}
 			c.nothing()
 			a.nothing()
 			twin := w.start("a", keyed)
 			w.lead("a", a.addr)
 			twin.send("a", "from a to a")
-			eventually(t, "a refuses its own name", func() bool { return a.Counters()["reject_malformed"] > 0 })
+			testutil.Eventually(t, "a refuses its own name", func() bool { return a.Counters()["reject_malformed"] > 0 })
 			a.nothing()
 		})
 	}
@@ -82,12 +86,9 @@ type relay struct {
 	change      func(answer bool, b []byte, at int) // of what one side says, from byte at on; may be nil
 }
 
-func newRelay(t *testing.T, to string) *relay {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+func (w *town) newRelay(to string) *relay {
+	w.t.Helper()
+	l := w.listen()
 	r := &relay{addr: l.Addr().String()}
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -96,18 +97,18 @@ func newRelay(t *testing.T, to string) *relay {
 			if err != nil {
 				return
 			}
-			far, err := net.Dial("tcp", to)
+			far, err := w.connect(context.Background(), to)
 			if err != nil {
 				_ = c.Close()
 				continue
 			}
-			limit := time.Now().Add(patience)
+			limit := time.Now().Add(testutil.Timeout)
 			_, _ = c.SetDeadline(limit), far.SetDeadline(limit)
 			wg.Go(func() { r.carry(far, c, &r.there, false) })
 			wg.Go(func() { r.carry(c, far, &r.back, true) })
 		}
 	})
-	t.Cleanup(func() {
+	w.t.Cleanup(func() {
 		_ = l.Close()
 		wg.Wait() // nodes are closed by now: cleanups run last in, first out
 	})
@@ -142,11 +143,12 @@ func (r *relay) recorded() (there, back []byte) {
 // What was recorded of a connection has no effect when it is sent again, to either side,
 // with or without a key; and with one the recording tells nothing.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
 			w := newTown(t)
 			b := w.start("node-b", mode.set)
-			tape := newRelay(t, b.addr)
+			tape := w.newRelay(b.addr)
 			w.lead("node-b", tape.addr)
 			a := w.start("node-a", mode.set)
 			a.send("node-b", "first words", "second words")
@@ -167,22 +169,22 @@ func TestReplay(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				_ = c.SetDeadline(time.Now().Add(patience))
+				_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 				_, _ = c.Write(there)
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
-				eventually(t, "b has refused it", func() bool { return counted(b) == before+uint64(i)+1 })
+				testutil.Eventually(t, "b has refused it", func() bool { return counted(b) == before+uint64(i)+1 })
 			}
 			b.nothing()
 			b.send("node-a", "still over the first connection")
 			a.expect("still over the first connection")
 
 			// To the other side: whoever answers with the recording is not node-b.
-			fake := newRelay(t, echo(t, back))
+			fake := w.newRelay(echo(t, back))
 			a.Drop("node-b")
 			w.lead("node-b", fake.addr)
 			a.send("node-b", "who is there?")
-			eventually(t, "a has dropped it", func() bool { return a.Counters()["drop_send_failed"] == 1 })
+			testutil.Eventually(t, "a has dropped it", func() bool { return a.Counters()["drop_send_failed"] == 1 })
 			a.nothing()
 		})
 	}
@@ -203,7 +205,7 @@ func echo(t *testing.T, b []byte) string {
 				return
 			}
 			wg.Go(func() {
-				_ = c.SetDeadline(time.Now().Add(patience))
+				_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 				_, _ = c.Write(b)
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
@@ -220,103 +222,110 @@ func echo(t *testing.T, b []byte) string {
 // With a key, whatever is changed on the way, nothing arrives but what was sent, once and
 // in order. Some may be missing: what was written to a connection that broke.
 func TestTampered(t *testing.T) {
-	w := newTown(t)
-	keyed := func(c *stream.Config) { modes[1].set(c); c.Timeout = 100 * time.Millisecond }
-	b := w.start("b", keyed)
-	r := rand.New(rand.NewPCG(1, 2))
-	msgs := []string{"one", "two", strings.Repeat("three", 100), "four"}
-	hits := 0
-	for range 80 {
-		at, mask := r.IntN(900), byte(1<<r.IntN(8))
-		middle := newRelay(t, b.addr)
-		middle.change = func(answer bool, p []byte, from int) {
-			if i := at - from; !answer && i >= 0 && i < len(p) {
-				p[i] ^= mask
-				hits++
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		keyed := func(c *stream.Config) { modes[1].set(c); c.Timeout = 100 * time.Millisecond }
+		b := w.start("b", keyed)
+		r := rand.New(rand.NewPCG(1, 2))
+		msgs := []string{"one", "two", strings.Repeat("three", 100), "four"}
+		hits := 0
+		for range 80 {
+			at, mask := r.IntN(900), byte(1<<r.IntN(8))
+			middle := w.newRelay(b.addr)
+			middle.change = func(answer bool, p []byte, from int) {
+				if i := at - from; !answer && i >= 0 && i < len(p) {
+					p[i] ^= mask
+					hits++
+				}
+			}
+			w.lead("b", middle.addr)
+			a := w.start("a", keyed)
+			a.send("b", msgs...)
+			testutil.Eventually(t, "all is written or given up", func() bool {
+				c := a.Counters()
+				return c["streams_out"]+c["drop_send_failed"] == uint64(len(msgs))
+			})
+			a.Close()
+			testutil.Eventually(t, "b is done with it", func() bool { n, _ := b.Open(); return n == 0 })
+			for rest := msgs; len(b.got) > 0; {
+				got := <-b.got
+				i := slices.Index(rest, got)
+				if i < 0 {
+					t.Fatalf("bit %#x of byte %d changed: got %.20q, of %.20q", mask, at, got, rest)
+				}
+				rest = rest[i+1:]
 			}
 		}
-		w.lead("b", middle.addr)
-		a := w.start("a", keyed)
-		a.send("b", msgs...)
-		eventually(t, "all is written or given up", func() bool {
-			c := a.Counters()
-			return c["streams_out"]+c["drop_send_failed"] == uint64(len(msgs))
-		})
-		a.Close()
-		eventually(t, "b is done with it", func() bool { n, _ := b.Open(); return n == 0 })
-		for rest := msgs; len(b.got) > 0; {
-			got := <-b.got
-			i := slices.Index(rest, got)
-			if i < 0 {
-				t.Fatalf("bit %#x of byte %d changed: got %.20q, of %.20q", mask, at, got, rest)
-			}
-			rest = rest[i+1:]
+		if hits < 40 {
+			t.Errorf("only %d of 80 changed something", hits)
 		}
-	}
-	if hits < 40 {
-		t.Errorf("only %d of 80 changed something", hits)
-	}
+	})
 }
 
 // Connections that say nothing, or too little, are bounded, and others are served
 // meanwhile.
 func TestSilentConnections(t *testing.T) {
-	w := newTown(t)
-	b := w.start("b", func(c *stream.Config) { c.MaxPending, c.Timeout = 8, 300*time.Millisecond })
-	var open []net.Conn
-	for i := range 40 {
-		c, err := net.Dial("tcp", b.addr)
-		if err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		b := w.start("b", func(c *stream.Config) { c.MaxPending, c.Timeout = 8, 300*time.Millisecond })
+		var open []net.Conn
+		for i := range 40 {
+			c, err := w.connect(t.Context(), b.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			_, _ = c.Write([]byte{stream.First, 1, 0}[:i%4]) // stops anywhere in its first words
+			open = append(open, c)
 		}
-		defer c.Close()
-		_, _ = c.Write([]byte{stream.First, 1, 0}[:i%4]) // stops anywhere in its first words
-		open = append(open, c)
-	}
-	eventually(t, "all but 8 are closed", func() bool {
-		_, pending := b.Open()
-		if pending > 8 {
-			t.Fatalf("%d connections pending, at most 8", pending)
+		testutil.Eventually(t, "all but 8 are closed", func() bool {
+			_, pending := b.Open()
+			if pending > 8 {
+				t.Fatalf("%d connections pending, at most 8", pending)
+			}
+			return b.Counters()["evicted_connections"] >= 32
+		})
+		a := w.start("a", nil)
+		a.reach(b, "served")
+		for i, c := range open {
+			_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
+			if _, err := io.Copy(io.Discard, c); err != nil && strings.Contains(err.Error(), "timeout") {
+				t.Errorf("connection %d is still open", i)
+			}
 		}
-		return b.Counters()["evicted_connections"] >= 32
+		if n := b.Counters()["reject_stalled"]; n == 0 {
+			t.Error("none ran into its deadline")
+		}
 	})
-	a := w.start("a", nil)
-	a.reach(b, "served")
-	for i, c := range open {
-		_ = c.SetReadDeadline(time.Now().Add(patience))
-		if _, err := io.Copy(io.Discard, c); err != nil && strings.Contains(err.Error(), "timeout") {
-			t.Errorf("connection %d is still open", i)
-		}
-	}
-	if n := b.Counters()["reject_stalled"]; n == 0 {
-		t.Error("none ran into its deadline")
-	}
 }
 
 // A peer that begins a message and does not get on with it is cut off, and its length
 // alone takes no memory.
 func TestStalledMessage(t *testing.T) {
-	w := newTown(t)
-	b := w.start("b", func(c *stream.Config) { c.Timeout = 200 * time.Millisecond })
-	c := shakeHands(t, b.addr, "town", "mallory", "b")
-	_, _ = c.Write(frame([]byte("whole")))
-	b.expect("whole")
-	_, _ = c.Write(append(binary.BigEndian.AppendUint32(nil, 4<<20), "and not one byte more"...))
-	eventually(t, "it is cut off", func() bool { return b.Counters()["reject_stalled"] == 1 })
-	b.nothing()
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		b := w.start("b", func(c *stream.Config) { c.Timeout = 200 * time.Millisecond })
+		c := w.shakeHands(b.addr, "town", "mallory", "b")
+		_, _ = c.Write(frame([]byte("whole")))
+		b.expect("whole")
+		_, _ = c.Write(append(binary.BigEndian.AppendUint32(nil, 4<<20), "and not one byte more"...))
+		testutil.Eventually(t, "it is cut off", func() bool { return b.Counters()["reject_stalled"] == 1 })
+		b.nothing()
+	})
 }
 
 // Frames too large, and hellos that are none, end a connection and are counted.
 func TestMalformed(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	b := w.start("b", nil)
 	for i, say := range []func(c net.Conn){
 		func(c net.Conn) { _, _ = c.Write(binary.BigEndian.AppendUint32(nil, 4<<20+1)) },
 		func(c net.Conn) { _, _ = c.Write(binary.BigEndian.AppendUint32(nil, 1<<32-1)) },
 	} {
-		c := shakeHands(t, b.addr, "town", "mallory", "b")
+		c := w.shakeHands(b.addr, "town", "mallory", "b")
 		say(c)
-		eventually(t, "it is refused", func() bool { return b.Counters()["reject_malformed"] == uint64(i+1) })
+		testutil.Eventually(t, "it is refused", func() bool { return b.Counters()["reject_malformed"] == uint64(i+1) })
 	}
 	before := b.Counters()["reject_malformed"]
 	for i, first := range [][]byte{
@@ -334,7 +343,7 @@ func TestMalformed(t *testing.T) {
 		}
 		defer c.Close()
 		_, _ = c.Write(first)
-		eventually(t, "it is refused", func() bool { return b.Counters()["reject_malformed"] == before+uint64(i)+1 })
+		testutil.Eventually(t, "it is refused", func() bool { return b.Counters()["reject_malformed"] == before+uint64(i)+1 })
 	}
 	b.nothing()
 }
@@ -349,14 +358,15 @@ func frame(msg []byte) []byte {
 
 // shakeHands dials without a key, by hand: the bytes are those that the package
 // documentation states. The connection ends with the test.
-func shakeHands(t *testing.T, addr, cluster, from, to string) net.Conn {
+func (w *town) shakeHands(addr, cluster, from, to string) net.Conn {
+	t := w.t
 	t.Helper()
-	c, err := net.Dial("tcp", addr)
+	c, err := w.connect(t.Context(), addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 	_, _ = c.Write(preface())
 	theirs := make([]byte, 35)
 	if _, err := io.ReadFull(c, theirs); err != nil {

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
@@ -14,7 +16,7 @@ import (
 // peer, and returns it.
 func (n *node) linked(peer string, ok func(transport.Link) bool) transport.Link {
 	n.t.Helper()
-	for deadline := time.After(patience); ; {
+	for deadline := time.After(testutil.Timeout); ; {
 		var l transport.Link
 		for _, x := range n.Links.Links(nil) {
 			if x.Peer == peer {
@@ -37,11 +39,12 @@ func up(l transport.Link) bool { return l.Life > 0 }
 // A connection that is to be kept is there without a message, at both ends, and again when
 // it broke or the peer was away; until it is not to be kept any more.
 func TestKeep(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	a, b := w.start("a", nil), w.start("b", nil)
 	a.Keep([]string{"b", "nobody"})
 	ours, theirs := a.linked("b", up).Life, b.linked("a", up).Life
-	eventually(t, "only nobody is out of reach", func() bool { return slices.Equal(a.Unreached(), []string{"nobody"}) })
+	testutil.Eventually(t, "only nobody is out of reach", func() bool { return slices.Equal(a.Unreached(), []string{"nobody"}) })
 	for range 3 {
 		b.Drop("a")
 		ours = a.linked("b", func(l transport.Link) bool { return up(l) && l.Life != ours }).Life
@@ -56,31 +59,33 @@ func TestKeep(t *testing.T) {
 		t.Errorf("%v are out of reach, but nobody is wanted", names)
 	}
 	a.Drop("b")
-	eventually(t, "nothing is dialled", a.AtRest)
+	testutil.Eventually(t, "nothing is dialled", a.AtRest)
 	a.linked("b", func(l transport.Link) bool { return !up(l) })
 }
 
 // A connection is busy while messages wait behind the one that is written, and says so
 // when it is not any more.
 func TestBusy(t *testing.T) {
-	w := newTown(t)
-	gate := make(chan struct{})
-	a := w.start("a", nil)
-	w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { <-gate } })
-	a.Keep([]string{"b"})
-	a.linked("b", up)
-	busy := func(l transport.Link) bool { return up(l) && l.Busy }
-	for found := false; !found; {
-		if err := a.Send("b", make([]byte, 1<<20)); errors.Is(err, transport.ErrQueueFull) {
-			t.Fatal("it is full, and was never busy")
-		} else if err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		gate := make(chan struct{})
+		a := w.start("a", nil)
+		w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { <-gate } })
+		a.Keep([]string{"b"})
+		a.linked("b", up)
+		busy := func(l transport.Link) bool { return up(l) && l.Busy }
+		for found := false; !found; {
+			if err := a.Send("b", make([]byte, 1<<20)); errors.Is(err, transport.ErrQueueFull) {
+				t.Fatal("it is full, and was never busy")
+			} else if err != nil {
+				t.Fatal(err)
+			}
+			for _, l := range a.Links.Links(nil) {
+				found = found || busy(l)
+			}
+			synctest.Wait() // the writer gets as far as it can
 		}
-		for _, l := range a.Links.Links(nil) {
-			found = found || busy(l)
-		}
-		time.Sleep(time.Millisecond) // the writer may not have got to it
-	}
-	close(gate)
-	a.linked("b", func(l transport.Link) bool { return up(l) && !l.Busy })
+		close(gate)
+		a.linked("b", func(l transport.Link) bool { return up(l) && !l.Busy })
+	})
 }

@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
 // The key of a cluster changes one node at a time, from none to one, to another, and back,
 // while messages go both ways. None is lost, and a key that was taken away opens nothing.
 func TestSetKeys(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	one, two := []byte("0123456789abcdef"), []byte("fedcba9876543210")
 	a, b := w.start("a", nil), w.start("b", nil)
@@ -37,7 +39,7 @@ func TestSetKeys(t *testing.T) {
 		}
 		stranger := w.start("stranger", func(c *stream.Config) { c.Key = []byte("a key of nobody's")[:16] })
 		stranger.send("a", "not for you")
-		eventually(t, "it is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
+		testutil.Eventually(t, "it is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
 		stranger.Close()
 	}
 	a.nothing()
@@ -49,6 +51,7 @@ func TestSetKeys(t *testing.T) {
 }
 
 func TestKeys(t *testing.T) {
+	t.Parallel()
 	key := make([]byte, 16)
 	for _, tt := range []struct {
 		key  []byte

@@ -18,12 +18,14 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
 // One connection carries messages of all sizes both ways, whole and in order.
 func TestDelivery(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
 			w := newTown(t)
@@ -35,7 +37,7 @@ func TestDelivery(t *testing.T) {
 			b.send("a", msgs...)
 			a.expect(msgs...)
 			for _, n := range []*node{a, b} {
-				eventually(t, "all is written", func() bool { return n.Counters()["streams_out"] == uint64(len(msgs)) })
+				testutil.Eventually(t, "all is written", func() bool { return n.Counters()["streams_out"] == uint64(len(msgs)) })
 				c := n.Counters()
 				if all, pending := n.Open(); all != 1 || pending != 0 || c["links_dialed"]+c["links_accepted"] != 1 {
 					t.Errorf("%s has %d connections, %d pending, counters %v; want one for all messages", n.name, all, pending, c)
@@ -51,12 +53,30 @@ func TestDelivery(t *testing.T) {
 // Both dial at once, again and again: no message is lost or comes twice, and one
 // connection stays, that of the smaller name.
 func TestBothDial(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
 			duplicates := uint64(0)
 			for round := range 20 {
 				w := newTown(t)
 				keyed := mode.set
+				if round == 0 { // at least once, neither connects before both have decided to dial
+					var dials atomic.Int32
+					both := make(chan struct{})
+					keyed = func(c *stream.Config) {
+						mode.set(c)
+						c.Dial = func(ctx context.Context, peer string) (net.Conn, error) {
+							if dials.Add(1) == 2 {
+								close(both)
+							}
+							select {
+							case <-both:
+							case <-ctx.Done():
+							}
+							return w.dial(ctx, peer)
+						}
+					}
+				}
 				a, b := w.start("a", keyed), w.start("b", keyed)
 				const each = 50
 				var wg sync.WaitGroup
@@ -74,7 +94,7 @@ func TestBothDial(t *testing.T) {
 						select {
 						case msg := <-n.got:
 							seen[msg]++
-						case <-time.After(patience):
+						case <-time.After(testutil.Timeout):
 							t.Fatalf("round %d: %s got %d of %d messages: %v, %v", round, n.name, len(seen), each, a.Counters(), b.Counters())
 						}
 					}
@@ -82,7 +102,7 @@ func TestBothDial(t *testing.T) {
 						t.Fatalf("round %d: %s got some messages twice: %v", round, n.name, seen)
 					}
 				}
-				eventually(t, "one connection is left", func() bool {
+				testutil.Eventually(t, "one connection is left", func() bool {
 					na, _ := a.Open()
 					nb, _ := b.Open()
 					return na == 1 && nb == 1 && a.DialedBy("b") == b.DialedBy("a")
@@ -109,6 +129,7 @@ func TestBothDial(t *testing.T) {
 
 // What breaks is dialled again by whoever has something to say.
 func TestReconnect(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	a, b := w.start("a", nil), w.start("b", nil)
 	for range 5 {
@@ -117,7 +138,7 @@ func TestReconnect(t *testing.T) {
 		b.send("a", "and back")
 		a.expect("and back")
 		a.Drop("b")
-		eventually(t, "b has noticed", func() bool { n, _ := b.Open(); return n == 0 })
+		testutil.Eventually(t, "b has noticed", func() bool { n, _ := b.Open(); return n == 0 })
 	}
 	if c := a.Counters(); c["links_dialed"]+c["links_accepted"] < 5 || c["links_broken"] > 0 {
 		t.Errorf("counters %v, want 5 connections, none of which broke by itself", c)
@@ -127,6 +148,7 @@ func TestReconnect(t *testing.T) {
 // A process that took the name of one that died replaces its connection, even where the
 // other one's would be preferred, and though nobody has noticed yet that it is dead.
 func TestRestartedPeer(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	a := w.start("a", nil)
 	b := w.start("b", nil)
@@ -135,7 +157,7 @@ func TestRestartedPeer(t *testing.T) {
 	second := w.start("b", nil)
 	second.send("a", "second life")
 	a.expect("second life")
-	eventually(t, "a uses the connection that the second life dialled", func() bool { return a.DialedBy("b") == "b" })
+	testutil.Eventually(t, "a uses the connection that the second life dialled", func() bool { return a.DialedBy("b") == "b" })
 	a.send("b", "welcome")
 	second.expect("welcome")
 	b.nothing()
@@ -144,6 +166,7 @@ func TestRestartedPeer(t *testing.T) {
 // Failed dials get rarer, messages do not pile up, and the peer is reached when it is
 // there again.
 func TestBackOff(t *testing.T) {
+	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		var dials, up atomic.Int64
 		var far *stream.Links
@@ -204,32 +227,32 @@ func TestBackOff(t *testing.T) {
 // Sending never waits: for a peer that reads nothing the queue fills up and then refuses,
 // others do not notice, and the peer is cut off.
 func TestPeerThatDoesNotRead(t *testing.T) {
-	w := newTown(t)
-	stuck := make(chan struct{})
-	release := sync.OnceFunc(func() { close(stuck) })
-	t.Cleanup(release)
-	a := w.start("a", func(c *stream.Config) { c.Timeout, c.SendQueue = 500*time.Millisecond, 64 })
-	b := w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { <-stuck } })
-	c := w.start("c", nil)
-	a.send("b", "swallowed")
-	full := false
-	for i := 0; !full; i++ {
-		err := a.Send("b", make([]byte, 256<<10))
-		full = errors.Is(err, transport.ErrQueueFull)
-		if err != nil && !full || i > 10_000 {
-			t.Fatalf("message %d: %v", i, err)
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		stuck := make(chan struct{})
+		defer close(stuck) // before the cleanups, which wait for Deliver
+		a := w.start("a", func(c *stream.Config) { c.Timeout, c.SendQueue = 500*time.Millisecond, 64 })
+		w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { <-stuck } })
+		c := w.start("c", nil)
+		a.send("b", "swallowed")
+		full := false
+		for i := 0; !full; i++ {
+			err := a.Send("b", make([]byte, 256<<10))
+			full = errors.Is(err, transport.ErrQueueFull)
+			if err != nil && !full || i > 10_000 {
+				t.Fatalf("message %d: %v", i, err)
+			}
 		}
-	}
-	a.send("c", "unhurt")
-	c.expect("unhurt")
-	eventually(t, "b is cut off", func() bool { return a.Counters()["links_broken"] > 0 })
-	release()
-	_ = b
+		a.send("c", "unhurt")
+		c.expect("unhurt")
+		testutil.Eventually(t, "b is cut off", func() bool { return a.Counters()["links_broken"] > 0 })
+	})
 }
 
 // One link too many ends another one: a stranger's if there is one, else that to which
 // nothing was sent for longest.
 func TestMaxLinks(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	members := map[string]bool{"b": true, "c": true, "d": true}
 	a := w.start("a", func(c *stream.Config) {
@@ -243,11 +266,11 @@ func TestMaxLinks(t *testing.T) {
 	link := func(name string) {
 		t.Helper()
 		a.reach(peers[name], "hello")
-		eventually(t, "all links are at rest", a.AtRest) // only those can be ended
+		testutil.Eventually(t, "all links are at rest", a.AtRest) // only those can be ended
 	}
 	gone := func(name string) {
 		t.Helper()
-		eventually(t, name+" has no link any more", func() bool { return a.DialedBy(name) == "" })
+		testutil.Eventually(t, name+" has no link any more", func() bool { return a.DialedBy(name) == "" })
 	}
 	link("b")
 	link("stranger")
@@ -255,7 +278,7 @@ func TestMaxLinks(t *testing.T) {
 	gone("stranger")
 	link("d")
 	gone("b")
-	eventually(t, "the stranger has noticed", func() bool { n, _ := peers["stranger"].Open(); return n == 0 })
+	testutil.Eventually(t, "the stranger has noticed", func() bool { n, _ := peers["stranger"].Open(); return n == 0 })
 	peers["stranger"].send("a", "let me in") // takes the place of whom a sent nothing to for longest
 	a.expect("let me in")
 	gone("c")
@@ -271,6 +294,7 @@ func TestMaxLinks(t *testing.T) {
 
 // Keys wear out: then another connection takes over, and nothing is lost.
 func TestNewKeys(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	keyed := modes[1].set
 	a, b := w.start("a", keyed), w.start("b", keyed)
@@ -283,13 +307,17 @@ func TestNewKeys(t *testing.T) {
 	if n := a.Counters()["links_dialed"]; n < 4 || n > 10 {
 		t.Errorf("%d connections for 50,000 bytes, want one for each 10,000", n)
 	}
-	eventually(t, "old connections are gone", func() bool { na, _ := a.Open(); nb, _ := b.Open(); return na <= 1 && nb <= 1 })
+	testutil.Eventually(t, "old connections are gone", func() bool { na, _ := a.Open(); nb, _ := b.Open(); return na <= 1 && nb <= 1 })
 }
 
 // Close is safe at any time, and all is refused after it.
 func TestClose(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
-	a, b := w.start("a", nil), w.start("b", nil)
+	arrived := make(chan struct{})
+	once := sync.OnceFunc(func() { close(arrived) })
+	a := w.start("a", func(c *stream.Config) { c.Deliver = func([]byte) {} })
+	b := w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { once() } })
 	var wg sync.WaitGroup
 	for _, n := range []*node{a, b} {
 		wg.Go(func() {
@@ -300,7 +328,7 @@ func TestClose(t *testing.T) {
 			}
 		})
 	}
-	<-b.got
+	<-arrived
 	for range 2 {
 		wg.Go(a.Close)
 		wg.Go(b.Close)
@@ -316,32 +344,36 @@ func TestClose(t *testing.T) {
 
 // Flush waits until all is written, and no longer than it may.
 func TestFlush(t *testing.T) {
-	w := newTown(t)
-	a, b := w.start("a", nil), w.start("b", nil)
-	for i := range 100 {
-		a.send("b", fmt.Sprint(i))
-	}
-	a.Flush(context.Background(), func(string) bool { return true })
-	if n := a.Counters()["streams_out"]; n != 100 {
-		t.Errorf("after Flush %d of 100 messages are written", n)
-	}
-	for i := range 100 {
-		b.expect(fmt.Sprint(i))
-	}
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	w.lead("nobody", silent.Addr().String())
-	a.send("nobody", "x")
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-	defer cancel()
-	a.Flush(ctx, func(string) bool { return true }) // returns
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		a, b := w.start("a", nil), w.start("b", nil)
+		for i := range 100 {
+			a.send("b", fmt.Sprint(i))
+		}
+		a.Flush(context.Background(), func(string) bool { return true })
+		if n := a.Counters()["streams_out"]; n != 100 {
+			t.Errorf("after Flush %d of 100 messages are written", n)
+		}
+		for i := range 100 {
+			b.expect(fmt.Sprint(i))
+		}
+		silent := w.listen()
+		defer silent.Close()
+		w.lead("nobody", silent.Addr().String())
+		a.send("nobody", "x")
+		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
+		defer cancel()
+		begin := time.Now()
+		a.Flush(ctx, func(string) bool { return true })
+		if took := time.Since(begin); took != 20*time.Millisecond {
+			t.Errorf("Flush to a silent peer took %v, want the 20ms that its context allows", took)
+		}
+	})
 }
 
 // A cut breaks the link, and what was written meanwhile does not arrive.
 func TestCut(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	var cut atomic.Bool
 	a := w.start("a", func(c *stream.Config) { c.IsCut = func(string) bool { return cut.Load() } })
@@ -350,7 +382,7 @@ func TestCut(t *testing.T) {
 	b.expect("before")
 	cut.Store(true)
 	a.send("b", "lost")
-	eventually(t, "it counts as lost", func() bool { return a.Counters()["drop_send_failed"] == 1 })
+	testutil.Eventually(t, "it counts as lost", func() bool { return a.Counters()["drop_send_failed"] == 1 })
 	cut.Store(false)
 	a.send("b", "after")
 	b.expect("after")
@@ -358,6 +390,7 @@ func TestCut(t *testing.T) {
 
 // TLS fits in front of it.
 func TestOverTLS(t *testing.T) {
+	t.Parallel()
 	_, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)

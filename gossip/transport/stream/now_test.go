@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
@@ -58,6 +59,7 @@ func (w *town) eagerly(made chan<- *eager, most int, breaks int64) func(context.
 // Messages keep their order, and arrive once, whatever part of them the connection takes
 // without waiting. What it takes at once is gone when Send returns.
 func TestWriteNow(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		for _, tt := range []struct {
 			name string
@@ -76,11 +78,11 @@ func TestWriteNow(t *testing.T) {
 					want = append(want, strings.Repeat(string(rune('a'+i%26)), i*i/5))
 					a.send("b", want[i])
 					if i%20 == 0 {
-						eventually(t, "all is written", a.AtRest)
+						testutil.Eventually(t, "all is written", a.AtRest)
 					}
 				}
 				b.expect(want...)
-				eventually(t, "all is written", a.AtRest)
+				testutil.Eventually(t, "all is written", a.AtRest)
 				before := conn.writes.Load()
 				a.send("b", "last")
 				if n := conn.writes.Load() - before; n != 1 {
@@ -90,7 +92,7 @@ func TestWriteNow(t *testing.T) {
 					t.Error("it was taken, and something is to be written yet")
 				}
 				b.expect("last")
-				eventually(t, "all is counted", func() bool { return a.Counters()["streams_out"] == 202 })
+				testutil.Eventually(t, "all is counted", func() bool { return a.Counters()["streams_out"] == 202 })
 			})
 		}
 	}
@@ -98,6 +100,7 @@ func TestWriteNow(t *testing.T) {
 
 // What is sent while somebody writes goes next, whether his message goes at once or not.
 func TestSendDuringWriteNow(t *testing.T) {
+	t.Parallel()
 	for _, most := range []int{0, 3, 1 << 20} {
 		w := newTown(t)
 		var a *node
@@ -109,21 +112,22 @@ func TestSendDuringWriteNow(t *testing.T) {
 		})
 		b := w.start("b", nil)
 		a.send("b", "first")
-		eventually(t, "the first is written", a.AtRest)
+		testutil.Eventually(t, "the first is written", a.AtRest)
 		a.send("b", "second")
 		b.expect("first", "second", "third", "fourth")
-		eventually(t, "all is written", a.AtRest)
+		testutil.Eventually(t, "all is written", a.AtRest)
 	}
 }
 
 // A connection that breaks in such a write is replaced, and what was written is given up.
 func TestWriteNowFails(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	made := make(chan *eager, 300)
 	a := w.start("a", func(c *stream.Config) { c.Dial = w.eagerly(made, 1<<20, 2) })
 	b := w.start("b", nil)
 	a.send("b", "first")
-	eventually(t, "the first is written", a.AtRest)
+	testutil.Eventually(t, "the first is written", a.AtRest)
 	a.send("b", "second", "lost")
 	if n := a.Counters()["drop_send_failed"]; n != 1 {
 		t.Errorf("%d messages were given up, want 1", n)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
@@ -12,6 +13,7 @@ import (
 // Messages that are made when they are written arrive as all others do, in order with
 // them. What is given back is used again, and no message shows it.
 func TestSendFunc(t *testing.T) {
+	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
 			w := newTown(t)
@@ -40,7 +42,7 @@ func TestSendFunc(t *testing.T) {
 				}
 			}
 			b.expect(want...)
-			eventually(t, "all is counted", func() bool { return a.Counters()["streams_out"] == 60 })
+			testutil.Eventually(t, "all is counted", func() bool { return a.Counters()["streams_out"] == 60 })
 			if got := a.Counters()["stream_bytes_out"]; got != uint64(bytes) {
 				t.Errorf("%d bytes were counted, want %d", got, bytes)
 			}

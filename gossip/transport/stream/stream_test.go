@@ -11,12 +11,15 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-const patience = 20 * time.Second
+func TestMain(m *testing.M) {
+	testenv.RaiseParallel()
+	goleak.VerifyTestMain(m)
+}
 
 // modes are what everything must work in.
 var modes = []struct {
@@ -33,7 +36,8 @@ var authority = gossiptest.NewAuthority()
 
 // town is where nodes find each other.
 type town struct {
-	t *testing.T
+	t  *testing.T
+	nw *testenv.Network // nil: real sockets
 
 	mu   sync.Mutex
 	addr map[string]string // by name; what leads there
@@ -50,6 +54,41 @@ type node struct {
 
 func newTown(t *testing.T) *town { return &town{t: t, addr: map[string]string{}} }
 
+// virtual runs f in virtual time, in a town with an in-memory network. Tests belong there if they
+// measure time, or if they need some timeouts to fire and others not to.
+func virtual(t *testing.T, f func(t *testing.T, w *town)) {
+	t.Helper()
+	testenv.Virtual(t, func(t *testing.T, nw *testenv.Network) {
+		w := newTown(t)
+		w.nw = nw
+		f(t, w)
+	})
+}
+
+// listen returns a listener at a new address, which the caller closes.
+func (w *town) listen() net.Listener {
+	w.t.Helper()
+	var l net.Listener
+	var err error
+	if w.nw != nil {
+		l, _, err = w.nw.Listen(w.nw.NewAddr())
+	} else {
+		l, err = net.Listen("tcp", "127.0.0.1:0")
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return l
+}
+
+// connect connects to an address.
+func (w *town) connect(ctx context.Context, addr string) (net.Conn, error) {
+	if w.nw != nil {
+		return w.nw.Dial(ctx, addr)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
 // lead makes dials to a name go to an address.
 func (w *town) lead(name, addr string) {
 	w.mu.Lock()
@@ -65,17 +104,16 @@ func (w *town) dial(ctx context.Context, peer string) (net.Conn, error) {
 	if !ok {
 		return nil, errors.New("nobody has that name")
 	}
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", addr)
+	return w.connect(ctx, addr)
 }
 
 // start starts a node, which ends with the test. set may change its configuration.
 func (w *town) start(name string, set func(*stream.Config)) *node {
 	w.t.Helper()
-	n := &node{t: w.t, name: name, got: make(chan string, 100_000)}
+	n := &node{t: w.t, name: name, got: make(chan string, 1000)}
 	cfg := stream.Config{
 		Name: name, Cluster: "town", Dial: w.dial, Deliver: func(msg []byte) { n.got <- string(msg) },
-		RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond,
+		RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond, Timeout: testutil.Timeout,
 	}
 	if set != nil {
 		set(&cfg)
@@ -84,10 +122,7 @@ func (w *town) start(name string, set func(*stream.Config)) *node {
 	if n.Links, err = stream.New(cfg); err != nil {
 		w.t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	l := w.listen()
 	n.addr = l.Addr().String()
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
@@ -127,7 +162,7 @@ func (n *node) expect(msgs ...string) {
 			if got != want {
 				n.t.Fatalf("%s got %.50q (%d bytes), want %.50q (%d bytes)", n.name, got, len(got), want, len(want))
 			}
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			n.t.Fatalf("%s does not get %.50q; counters %v", n.name, want, n.Counters())
 		}
 	}
@@ -146,7 +181,7 @@ func (n *node) nothing() {
 // reach sends until a message arrives.
 func (n *node) reach(to *node, msg string) {
 	n.t.Helper()
-	for deadline := time.After(patience); ; {
+	for deadline := time.After(testutil.Timeout); ; {
 		_ = n.Send(to.name, []byte(msg))
 		select {
 		case got := <-to.got:
@@ -156,16 +191,6 @@ func (n *node) reach(to *node, msg string) {
 		case <-time.After(10 * time.Millisecond):
 		case <-deadline:
 			n.t.Fatalf("%s does not reach %s: %v, %v", n.name, to.name, n.Counters(), to.Counters())
-		}
-	}
-}
-
-// eventually waits for what nothing announces.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) { // pace of polling real sockets
-		if time.Now().After(deadline) {
-			t.Fatalf("waiting in vain: %s", what)
 		}
 	}
 }

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
 // A certificate that one side refuses is of no use: no message gets through, whoever dials, and
 // both sides count why.
 func TestRefusedCertificates(t *testing.T) {
+	t.Parallel()
 	yesterday := func() time.Time { return time.Now().Add(-24 * time.Hour) }
 	for name, stranger := range map[string]func() *tls.Config{
 		"foreign": func() *tls.Config { return gossiptest.NewAuthority().Config("a") },
@@ -36,7 +38,7 @@ func TestRefusedCertificates(t *testing.T) {
 				from, to := pair[0], pair[1]
 				before := [2]uint64{from.Counters()["reject_certificate"], to.Counters()["reject_certificate"]}
 				from.send(to.name, "secret")
-				eventually(t, "both count it", func() bool {
+				testutil.Eventually(t, "both count it", func() bool {
 					return from.Counters()["reject_certificate"] > before[0] && to.Counters()["reject_certificate"] > before[1]
 				})
 				to.nothing()
@@ -47,49 +49,55 @@ func TestRefusedCertificates(t *testing.T) {
 
 // Who has a good certificate cannot take another one's name by it.
 func TestCertificateOfAnotherName(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	b := w.start("b", modes[3].set)
 	// It says that it is a, and has c's certificate. New refuses that, so it has to be a liar.
 	liar := w.start("c", func(c *stream.Config) { modes[3].set(c); c.Lie("a") })
 	liar.send("b", "from a, surely")
-	eventually(t, "b counts it", func() bool { return b.Counters()["reject_certificate"] > 0 })
+	testutil.Eventually(t, "b counts it", func() bool { return b.Counters()["reject_certificate"] > 0 })
 	b.nothing()
 	w.lead("a", liar.addr)
 	b.send("a", "for a only")
-	eventually(t, "b drops it", func() bool { return b.Counters()["drop_send_failed"] > 0 })
+	testutil.Eventually(t, "b drops it", func() bool { return b.Counters()["drop_send_failed"] > 0 })
 	liar.nothing()
 }
 
 // A connection ends when the peer's certificate expires, and another one takes its place if the
 // peer has a new certificate. Nothing is lost to that.
 func TestCertificateExpires(t *testing.T) {
-	w := newTown(t)
-	first := authority.Issue(time.Now().Add(2*time.Second), "a")
-	a := w.start("a", func(c *stream.Config) {
-		modes[3].set(c)
-		c.Timeout = 2 * time.Second
-		fine := c.TLS.Certificates[0]
-		c.TLS.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			if time.Now().Before(first.Leaf.NotAfter) {
-				return &first, nil
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *town) {
+		first := authority.Issue(time.Now().Add(2*time.Second), "a")
+		a := w.start("a", func(c *stream.Config) {
+			modes[3].set(c)
+			c.Timeout = 2 * time.Second
+			fine := c.TLS.Certificates[0]
+			c.TLS.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+				if time.Now().Before(first.Leaf.NotAfter) {
+					return &first, nil
+				}
+				return &fine, nil
 			}
-			return &fine, nil
+		})
+		b := w.start("b", func(c *stream.Config) { modes[3].set(c); c.Timeout = 2 * time.Second })
+		b.Keep([]string{"a"})
+		sent := 0
+		for end := first.Leaf.NotAfter.Add(time.Second); time.Now().Before(end); sent++ {
+			b.send("a", fmt.Sprint(sent))
+			a.expect(fmt.Sprint(sent))
+			time.Sleep(time.Millisecond) // virtual time
+		}
+		if c := b.Counters(); c["links_dialed"]+c["links_accepted"] < 2 {
+			t.Errorf("a second after the certificate expired, there has been no other connection: %v", c)
 		}
 	})
-	b := w.start("b", func(c *stream.Config) { modes[3].set(c); c.Timeout = 2 * time.Second })
-	b.Keep([]string{"a"})
-	sent := 0
-	for end := first.Leaf.NotAfter.Add(time.Second); time.Now().Before(end); sent++ {
-		b.send("a", fmt.Sprint(sent))
-		a.expect(fmt.Sprint(sent))
-		time.Sleep(time.Millisecond) // a pace that leaves the processors to others until the certificate has expired
-	}
-	eventually(t, "there is another connection", func() bool { return b.Counters()["links_dialed"]+b.Counters()["links_accepted"] > 1 })
 }
 
 // Nodes with a key, with certificates or with both work together as long as each two have
 // something in common, and a cluster changes from one to the other node by node.
 func TestFromKeyToCertificates(t *testing.T) {
+	t.Parallel()
 	w := newTown(t)
 	key := []byte("0123456789abcdef")
 	keyed := func(c *stream.Config) { c.Key = key }
@@ -113,7 +121,7 @@ func TestFromKeyToCertificates(t *testing.T) {
 		b.expect("a word")
 		stranger := w.start("stranger", keyed)
 		stranger.send(n.name, "not for you")
-		eventually(t, "it is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
+		testutil.Eventually(t, "it is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
 	}
 	if c := a.Counters(); c["links_dialed"]+c["links_accepted"] != 1 {
 		t.Errorf("%v, want one connection", c)
