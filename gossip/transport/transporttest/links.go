@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -64,7 +65,7 @@ func awaitLink(t *testing.T, tr transport.Linker, peer string) (life uint64) {
 
 func awaitLinks(t *testing.T, tr transport.Linker, what string, ok func([]transport.Link) bool) {
 	t.Helper()
-	for deadline := time.After(patience); ; {
+	for deadline := time.After(testutil.Timeout); ; {
 		links := tr.Links(nil)
 		if ok(links) {
 			return

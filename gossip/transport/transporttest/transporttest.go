@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -117,7 +118,7 @@ func testBoundedQueue(t *testing.T, s *suite) {
 			if err != nil {
 				t.Fatalf("Send(b, %s) = %v", ch, err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			t.Fatalf("Send(b, %s) waits for a receiver that does not read", ch)
 		}
 		deliver(t, n["a"], n["c"], "c", ch, []byte("unhurt by "+ch.String()))
@@ -178,7 +179,7 @@ func testMembers(t *testing.T, s *suite) {
 
 func testLeave(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b", "c")
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := n["c"].Close(ctx); err != nil {
 		t.Fatalf("Close: %v", err)
@@ -236,7 +237,7 @@ func testClose(t *testing.T, s *suite) {
 	}
 	select {
 	case <-changed:
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		t.Errorf("Close does not wake those who wait for a change of members")
 	}
 	_, _ = n["a"].Members()

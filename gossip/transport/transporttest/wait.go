@@ -7,11 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
-
-// patience is how long the suite waits for what must happen.
-const patience = 20 * time.Second
 
 // again is the time after which what may be lost is sent again.
 const again = 50 * time.Millisecond
@@ -44,7 +42,7 @@ func (s *suite) start(t *testing.T, names ...string) map[string]transport.Transp
 // await waits, by notification alone, until tr sees a member in a state.
 func await(t *testing.T, tr transport.Transport, self, name string, want transport.State) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testutil.Timeout)
 	for {
 		list, changed := tr.Members()
 		for _, m := range list {
@@ -80,7 +78,7 @@ func deliver(t *testing.T, from, to transport.Transport, name string, ch transpo
 // repeat sends msg until it arrives.
 func repeat(t *testing.T, from, to transport.Transport, name string, ch transport.Channel, msg []byte) transport.Packet {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testutil.Timeout)
 	ticker := time.NewTicker(again)
 	defer ticker.Stop()
 	for {
@@ -116,7 +114,7 @@ func receive(t *testing.T, tr transport.Transport) transport.Packet {
 			t.Fatal("the receive queue is closed")
 		}
 		return p
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		t.Fatal("nothing arrives")
 	}
 	panic("unreachable")
