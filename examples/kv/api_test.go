@@ -229,7 +229,9 @@ func TestThrottledWrites(t *testing.T) {
 	for deadline := time.Now().Add(gossiptest.Timeout); ; {
 		key := fmt.Sprint(time.Now().UnixNano())
 		code, body, head := call(t, "PUT", server.URL+"/v1/kv/"+key, []byte("v"))
-		if code == 204 && time.Now().Before(deadline) {
+		// On a busy machine the short timeout can end before the write reaches the throttle.
+		early := code == 503 && bytes.Contains(body, []byte("the request was given up"))
+		if (code == 204 || early) && time.Now().Before(deadline) {
 			continue // until the nodes have met, and the burst is over
 		}
 		if code != 503 || head.Get("Retry-After") != "1" || !bytes.Contains(body, []byte("error")) {

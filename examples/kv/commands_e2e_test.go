@@ -87,7 +87,8 @@ func TestMembersAndStatus(t *testing.T) {
 
 	lines := strings.Split(b.prints("members"), "\n")
 	slices.Sort(lines)
-	if want := []string{"", "a       " + a.gossip + "  alive", "longer  " + b.gossip + "  alive"}; !slices.Equal(lines, want) {
+	padded := func(p *proc) string { return fmt.Sprintf("%-*s", max(len(a.gossip), len(b.gossip)), p.gossip) }
+	if want := []string{"", "a       " + padded(a) + "  alive", "longer  " + padded(b) + "  alive"}; !slices.Equal(lines, want) {
 		t.Errorf("members: %q, want %q", lines, want)
 	}
 	want := []view.Member{{Name: "a", Addr: a.gossip, State: "alive"}, {Name: "longer", Addr: b.gossip, State: "alive", Self: true}}

@@ -42,7 +42,11 @@ func sized(small, large int) int {
 
 func TestMain(m *testing.M) {
 	// The tests mostly wait, so all of them run at once unless -parallel says otherwise.
+	// Under the race detector they are bound by the processor, and that many would starve the daemons.
 	flag.Set("test.parallel", "128")
+	if raceEnabled() {
+		flag.Set("test.parallel", "12")
+	}
 	flag.Parse()
 	// By default, a program built with -race sleeps for a second before it exits.
 	os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE"))
