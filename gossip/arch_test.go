@@ -1,8 +1,8 @@
 package gossip_test
 
 import (
+	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -27,38 +28,39 @@ const module = "github.com/insecure-scuttlebutt/scuttlebutt/"
 // own lists every package, and which of the others its code may import. Tests
 // may import any of them but examples and bench.
 var own = map[string][]string{
-	"clock":                           {},
-	"model":                           {"clock", "model/internal/sequence"},
-	"model/internal/sequence":         {},
-	"model/modeltest":                 {"clock", "model"},
-	"flowcontrol":                     {},
-	"gossip/message":                  {"clock", "model"},
-	"gossip/proof":                    {"clock", "model", "gossip/message"},
-	"gossip/signing":                  {},
-	"gossip/wire":                     {"clock", "model", "gossip/message"},
-	"gossip/engine/internal/schedule": {},
-	"gossip/engine/internal/repair":   {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/updates":  {"clock", "model", "gossip/message"},
-	"gossip/engine/internal/collect":  {"clock", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/links":    {"clock", "model", "gossip/message"},
-	"gossip/engine/internal/members":  {"clock", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/sketch":   {"clock", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/pack":     {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine":                   {"clock", "model", "gossip/message", "gossip/engine/internal/collect", "gossip/engine/internal/links", "gossip/engine/internal/members", "gossip/engine/internal/pack", "gossip/engine/internal/repair", "gossip/engine/internal/schedule", "gossip/engine/internal/sketch", "gossip/engine/internal/updates", "gossip/store/record"},
-	"gossip/sim":                      {"clock", "model", "gossip/engine", "gossip/message", "gossip/wire", "flowcontrol", "gossip/store", "gossip/store/record", "gossip/store/storetest"},
-	"gossip/internal/bubble":          {},
-	"gossip/internal/logqueue":        {},
-	"gossip/internal/secure":          {},
-	"gossip/internal/testutil":        {},
-	"gossip/transport":                {},
-	"gossip/transport/memnet":         {"gossip/transport"},
-	"gossip/transport/stream":         {"gossip/transport", "gossip/internal/logqueue", "gossip/internal/secure"},
-	"gossip/transport/swim":           {"gossip/transport", "gossip/transport/stream", "gossip/internal/logqueue", "gossip/internal/secure"},
-	"gossip/transport/transporttest":  {"gossip/transport", "gossip/internal/testutil"},
-	"gossip/store":                    {},
-	"gossip/store/disk":               {"gossip/store"},
-	"gossip/store/record":             {"clock", "model", "gossip/message", "gossip/store"},
-	"gossip/store/storetest":          {"gossip/store"},
+	"clock":                             {},
+	"model":                             {"clock", "model/internal/sequence"},
+	"model/internal/sequence":           {},
+	"model/modeltest":                   {"clock", "model"},
+	"flowcontrol":                       {},
+	"gossip/message":                    {"clock", "model"},
+	"gossip/proof":                      {"clock", "model", "gossip/message"},
+	"gossip/signing":                    {},
+	"gossip/wire":                       {"clock", "model", "gossip/message"},
+	"gossip/engine/internal/schedule":   {},
+	"gossip/engine/internal/repair":     {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
+	"gossip/engine/internal/updates":    {"clock", "model", "gossip/message"},
+	"gossip/engine/internal/collect":    {"clock", "gossip/engine/internal/updates"},
+	"gossip/engine/internal/links":      {"clock", "model", "gossip/message"},
+	"gossip/engine/internal/members":    {"clock", "gossip/message", "gossip/engine/internal/updates"},
+	"gossip/engine/internal/sketch":     {"clock", "gossip/message", "gossip/engine/internal/updates"},
+	"gossip/engine/internal/pack":       {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
+	"gossip/engine":                     {"clock", "model", "gossip/message", "gossip/engine/internal/collect", "gossip/engine/internal/links", "gossip/engine/internal/members", "gossip/engine/internal/pack", "gossip/engine/internal/repair", "gossip/engine/internal/schedule", "gossip/engine/internal/sketch", "gossip/engine/internal/updates", "gossip/store/record"},
+	"gossip/sim":                        {"clock", "model", "gossip/engine", "gossip/message", "gossip/wire", "flowcontrol", "gossip/store", "gossip/store/record", "gossip/store/storetest"},
+	"gossip/internal/bubble":            {},
+	"gossip/internal/logqueue":          {},
+	"gossip/internal/secure":            {},
+	"gossip/internal/testutil":          {},
+	"gossip/transport":                  {},
+	"gossip/transport/internal/testenv": {"gossip/internal/bubble"},
+	"gossip/transport/memnet":           {"gossip/transport"},
+	"gossip/transport/stream":           {"gossip/transport", "gossip/internal/logqueue", "gossip/internal/secure"},
+	"gossip/transport/swim":             {"gossip/transport", "gossip/transport/stream", "gossip/internal/logqueue", "gossip/internal/secure"},
+	"gossip/transport/transporttest":    {"gossip/transport", "gossip/internal/testutil"},
+	"gossip/store":                      {},
+	"gossip/store/disk":                 {"gossip/store"},
+	"gossip/store/record":               {"clock", "model", "gossip/message", "gossip/store"},
+	"gossip/store/storetest":            {"gossip/store"},
 	"gossip": {"clock", "model", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/wire", "gossip/internal/logqueue", "gossip/transport",
 		"gossip/transport/swim", "gossip/store", "gossip/store/disk", "gossip/store/record"},
 	"gossip/debug":        {"model", "gossip"},
@@ -162,27 +164,44 @@ type listed struct {
 	GoFiles, TestGoFiles, XTestGoFiles []string
 }
 
-// repository lists the packages of the repository, and an importer that knows
+// listPackages returns the packages of the repository by import path, once for all tests. Only the
+// pure packages are type-checked, so only they, their dependencies, and a bit of the standard
+// library are compiled for their export data.
+var listPackages = sync.OnceValues(func() (map[string]listed, error) {
+	exported := []string{"-export", "-deps", "maps", "math/rand", "math/rand/v2", "slices", "time", "context"}
+	for _, pkg := range pure {
+		exported = append(exported, "./"+pkg)
+	}
+	all := make(map[string]listed)
+	for _, args := range [][]string{{"./..."}, exported} {
+		cmd := exec.Command("go", append([]string{"list", "-e", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles"}, args...)...)
+		cmd.Dir, cmd.Stderr = "..", os.Stderr
+		out, err := cmd.Output()
+		if err != nil {
+			return nil, err
+		}
+		for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
+			var l listed
+			if err := d.Decode(&l); err != nil {
+				return nil, err
+			}
+			all[l.ImportPath] = l
+		}
+	}
+	return all, nil
+})
+
+// repository returns the packages of the repository, and an importer that knows
 // their dependencies and a bit of the standard library.
 func repository(t *testing.T) (map[string]listed, *token.FileSet, types.Importer) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles",
-		"./...", "maps", "math/rand", "math/rand/v2", "slices", "time", "context")
-	cmd.Dir, cmd.Stderr = "..", os.Stderr
-	out, err := cmd.Output()
+	all, err := listPackages()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
-	all, ours := make(map[string]listed), make(map[string]listed)
-	for d := json.NewDecoder(strings.NewReader(string(out))); ; {
-		var l listed
-		if err := d.Decode(&l); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			t.Fatal(err)
-		}
-		all[l.ImportPath] = l
-		if pkg, ok := strings.CutPrefix(l.ImportPath, module); ok {
+	ours := make(map[string]listed)
+	for path, l := range all {
+		if pkg, ok := strings.CutPrefix(path, module); ok {
 			ours[pkg] = l
 		}
 	}
