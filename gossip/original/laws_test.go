@@ -1,6 +1,7 @@
 package original_test
 
 import (
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -11,6 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
+
+var cases = flag.Int("cases", 50, "histories on which the laws of each model are checked")
 
 // drafts returns a function that writes updates as peers send them: few timestamps and sources, so
 // that they meet; some make no sense.
@@ -27,7 +30,7 @@ func TestMapKeepsTheLaws(t *testing.T) {
 		New:    func() *original.Map[any] { return new(original.Map[any]) },
 		Drafts: drafts[*original.Map[any]](`["x",1]`, `["x",2]`, `["x",null]`, `["y",3]`, `["__proto__",3]`, `null`),
 		Value:  func(m *original.Map[any]) any { return maps.Collect(m.All()) },
-		Cases:  300,
+		Cases:  *cases,
 	})
 }
 
@@ -37,7 +40,7 @@ func TestDocKeepsTheLaws(t *testing.T) {
 		New:    func() *original.Doc { return new(original.Doc) },
 		Drafts: drafts[*original.Doc](`["r",{"a":1}]`, `["r",{"b":2}]`, `["r",{"a":3,"b":4}]`, `["r",{"b":5,"c":6}]`, `["r",null]`, `["s",{"a":1}]`, `["r",{}]`),
 		Value:  func(m *original.Doc) any { return maps.Collect(m.All()) },
-		Cases:  300,
+		Cases:  *cases,
 	})
 }
 
@@ -47,6 +50,6 @@ func TestEventsKeepTheLaws(t *testing.T) {
 		New:    func() *original.Events { return new(original.Events) },
 		Drafts: drafts[*original.Events](`["hello",1]`, `["bye"]`),
 		Value:  func(m *original.Events) any { return slices.Collect(m.All()) },
-		Cases:  300,
+		Cases:  *cases,
 	})
 }

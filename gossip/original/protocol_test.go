@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
@@ -227,7 +226,7 @@ func TestSyncEnds(t *testing.T) {
 	if err := m.Sync(t.Context(), stream{}, original.SyncConfig{ReadOnly: true, WriteOnly: true}); err == nil || !strings.Contains(err.Error(), "SyncConfig.ReadOnly") {
 		t.Errorf("neither half: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	for _, tt := range []struct {
 		end  func()
 		want error

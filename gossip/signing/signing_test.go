@@ -7,12 +7,13 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
 )
 
@@ -65,11 +66,9 @@ func TestFolder(t *testing.T) {
 		}
 	}
 	write(t, filepath.Join(dir, "bob.pub"), "bob")
-	for end := time.Now().Add(time.Minute); keys.Verify("bob", message, signing.Key(key("bob"))(message)) != nil; time.Sleep(10 * time.Millisecond) { // pace of polling
-		if time.Now().After(end) {
-			t.Fatal("a new file does not count")
-		}
-	}
+	testutil.Eventually(t, "the new file counts", func() error {
+		return keys.Verify("bob", message, signing.Key(key("bob"))(message))
+	})
 }
 
 // pemOf returns a key as openssl writes it.
@@ -143,15 +142,13 @@ func TestFolderBreaks(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, filepath.Join(dir, "bob.pub"), "bob")
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) { // pace of polling
+	testutil.Eventually(t, "the error names the broken file", func() error {
 		err := keys.Verify("bob", message, signing.Key(key("bob"))(message))
 		if errors.Is(err, signing.ErrUnknown) && strings.Contains(err.Error(), broken) {
-			return
+			return nil
 		}
-		if time.Now().After(end) {
-			t.Fatalf("got %v, want the name of the file", err)
-		}
-	}
+		return fmt.Errorf("got %w, want ErrUnknown and %s", err, broken)
+	})
 }
 
 func TestLoadKey(t *testing.T) {
