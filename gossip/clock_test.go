@@ -54,7 +54,7 @@ func TestWrongClockIsTold(t *testing.T) {
 		{[]time.Duration{0, 9 * time.Minute}, 0, ""},
 	} {
 		t.Run(fmt.Sprint(tt.others), func(t *testing.T) {
-			t.Parallel()
+			parallelCompute(t)
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
 				log, registry := &journalOf{}, prometheus.NewPedanticRegistry()

@@ -18,6 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
@@ -35,7 +36,7 @@ func (h lineHandler) WithGroup(string) slog.Handler                 { return h }
 // startReal starts a node on loopback, closed when the test ends.
 func startReal(t *testing.T, name string, m *model.Map[string], change func(*Config)) *Node {
 	t.Helper()
-	cfg := Config{Name: name, Bind: "127.0.0.1:0", Interval: 50 * time.Millisecond}
+	cfg := Config{Name: name, Bind: testutil.Loopback() + ":0", Interval: 50 * time.Millisecond}
 	if change != nil {
 		change(&cfg)
 	}
@@ -50,16 +51,6 @@ func startReal(t *testing.T, name string, m *model.Map[string], change func(*Con
 	return n
 }
 
-// untilReal waits for what nothing announces, on real sockets.
-func untilReal(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) { // pace of polling
-		if time.Now().After(deadline) {
-			t.Fatalf("waiting in vain: %s", what)
-		}
-	}
-}
-
 // A closed node is freed, with its handles, though its registry lives on, its logger knows it,
 // and memberlist has something under way.
 func TestCloseFreesNode(t *testing.T) {
@@ -71,7 +62,7 @@ func TestCloseFreesNode(t *testing.T) {
 		var b model.Map[string]
 		other := startReal(t, "b", &b, nil)
 		var known atomic.Pointer[Node]
-		cfg := Config{Name: "a", Bind: "127.0.0.1:0", Join: []string{other.Status().Addr}, Metrics: registry, Interval: 50 * time.Millisecond}
+		cfg := Config{Name: "a", Bind: testutil.Loopback() + ":0", Join: []string{other.Status().Addr}, Metrics: registry, Interval: 50 * time.Millisecond}
 		cfg.Logger = slog.New(lineHandler(func(string) {
 			if n := known.Load(); n != nil {
 				n.Members()
@@ -96,13 +87,13 @@ func TestCloseFreesNode(t *testing.T) {
 			}
 		})
 		set(t, m, "k", "v")
-		untilReal(t, "b has it", has(&b, "k", "v"))
+		testutil.Eventually(t, "b has it", has(&b, "k", "v"))
 		_ = other.Close() // a has a probe under way, or a suspicion, when it is closed
 		_ = n.Close()
 		over.Store(true)
 		watching.Wait() // it ends by itself
 	}()
-	untilReal(t, "the node is freed", func() bool {
+	testutil.Eventually(t, "the node is freed", func() bool {
 		runtime.GC()
 		select {
 		case <-freed:
@@ -143,7 +134,7 @@ func TestHandlerCallsItsNode(t *testing.T) {
 	for range 3 { // peers come, send what is dropped, and leave
 		var b model.Map[string]
 		other := startReal(t, "b", &b, func(c *Config) { c.Join = []string{n.Status().Addr} })
-		untilReal(t, "b sees it", func() bool { _, ok := b.Get("last"); return ok })
+		testutil.Eventually(t, "b sees it", func() bool { _, ok := b.Get("last"); return ok })
 		for range 100 {
 			_ = other.transport.Send("a", transport.Stream, []byte("junk"))
 			n.drop(transport.ErrQueueFull)

@@ -4,16 +4,17 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // A newcomer that does not compress itself catches up with one that does: it gets
 // everything, in fewer bytes.
 func TestCompressAbove(t *testing.T) {
+	t.Parallel()
 	const keys = 3000
 	registry := prometheus.NewRegistry()
 	old, m := start(t, gossip.Config{Name: "old", CompressAbove: 4096, Flow: gossip.FlowOff, Metrics: registry})
@@ -24,7 +25,7 @@ func TestCompressAbove(t *testing.T) {
 		}
 	}
 	_, copied := start(t, gossip.Config{Name: "young", Join: []string{old.Status().Addr}})
-	waitFor(t, 20*time.Second, "the newcomer has everything", func() bool { return copied.Len() == keys })
+	testutil.Eventually(t, "the newcomer has everything", func() bool { return copied.Len() == keys })
 	for i := range keys {
 		if got, _ := copied.Get(fmt.Sprint("key-", i)); got != value(i) {
 			t.Fatalf("key-%d is %q, want %q", i, got, value(i))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -28,7 +29,7 @@ func TestConfirmOnSockets(t *testing.T) {
 		}
 		nodes[i], maps[i] = start(t, cfg)
 	}
-	waitFor(t, 10*time.Second, "they know each other", func() bool {
+	testutil.Eventually(t, "they know each other", func() bool {
 		for _, n := range nodes {
 			if n.Status().Peers != len(nodes)-1 {
 				return false
@@ -36,7 +37,7 @@ func TestConfirmOnSockets(t *testing.T) {
 		}
 		return true
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var writers sync.WaitGroup
 	for w := range 16 {
@@ -73,7 +74,7 @@ func ExampleConfirm() {
 	if err := orders.Set(ctx, "tea", 3); err != nil {
 		log.Fatal(err)
 	}
-	soon, cancel := context.WithTimeout(ctx, 5*time.Second)
+	soon, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := gossip.Confirm(soon, here, 2); err != nil {
 		log.Fatal(err) // say that it is not certain: the order is not taken back

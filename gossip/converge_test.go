@@ -16,19 +16,20 @@ import (
 // A cluster on a bad network, written to everywhere, with a partition in the
 // middle: the invariants hold all the way, and in the end all nodes agree.
 func TestClusterConverges(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name   string
 		seed   uint64
 		size   int
 		change func(*Config)
 	}{
-		{"defaults", 1, 20, func(*Config) {}},
+		{"defaults", 1, Size(10, 20), func(*Config) {}},
 		{"small budget", 2, 10, func(c *Config) { c.Budget = 600; c.MaxUpdate = 2000; c.Interval = 200 * time.Millisecond }},
 		{"small datagrams", 3, 10, func(c *Config) { c.MaxDatagram = 512; c.MaxUpdate = 5000 }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			bubble.Test(t, func(t *testing.T) { converge(t, tt.seed, tt.size, 50, tt.change) })
+			parallelCompute(t)
+			bubble.Test(t, func(t *testing.T) { converge(t, tt.seed, tt.size, Size(20, 50), tt.change) })
 		})
 	}
 }

@@ -84,7 +84,7 @@ func ExampleNode_AttachWith() {
 	if err := node.AttachWith("sessions", &sessions, gossip.SpaceConfig{MaxKeys: 1000}); err != nil {
 		log.Fatal(err)
 	}
-	if err := sessions.SetTTL(ctx, "4711", "bob", 50*time.Millisecond); err != nil {
+	if err := sessions.SetTTL(ctx, "4711", "bob", time.Hour); err != nil {
 		log.Fatal(err) // gossip.ErrQuota when it is full
 	}
 	for c := range sessions.Watch(ctx, model.WatchConfig{State: true}) {
@@ -92,7 +92,13 @@ func ExampleNode_AttachWith() {
 			fmt.Println(c.Key, "has ended,", sessions.Len(), "left")
 			break
 		}
-		fmt.Println(c.Key, "is", c.Value)
+		if !c.Existed {
+			fmt.Println(c.Key, "is", c.Value)
+			// Shorten the session, so that the example need not wait for an hour.
+			if err := sessions.SetTTL(ctx, c.Key, c.Value, 50*time.Millisecond); err != nil {
+				log.Fatal(err)
+			}
+		}
 	}
 	// Output:
 	// 4711 is bob

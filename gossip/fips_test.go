@@ -5,9 +5,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -15,6 +15,7 @@ import (
 // without a key, and with one where FIPS 140-3 mode is merely on, nodes work. The mode is
 // chosen when a process starts, so the test binary runs this test again in each.
 func TestFIPS(t *testing.T) {
+	t.Parallel()
 	const mode = "GOSSIP_TEST_FIPS"
 	key := []byte("0123456789abcdef")
 	switch os.Getenv(mode) {
@@ -27,7 +28,7 @@ func TestFIPS(t *testing.T) {
 			}
 		}
 	case "only":
-		_, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: "127.0.0.1:0", Key: key})
+		_, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: testutil.Loopback() + ":0", Key: key})
 		if err == nil || !strings.HasPrefix(err.Error(), "gossip: Config.Key: ") || !strings.Contains(err.Error(), "FIPS 140-only mode") {
 			t.Errorf("Start with a key: %v, want an error that names the key and the mode", err)
 		}
@@ -43,7 +44,7 @@ func meet(t *testing.T, key []byte) {
 	var maps [2]model.Map[string]
 	var seeds []string
 	for i := range maps {
-		n, err := gossip.Start(t.Context(), gossip.Config{Name: string(rune('a' + i)), Bind: "127.0.0.1:0", Join: seeds, Key: key})
+		n, err := gossip.Start(t.Context(), gossip.Config{Name: string(rune('a' + i)), Bind: testutil.Loopback() + ":0", Join: seeds, Key: key})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,5 +57,5 @@ func meet(t *testing.T, key []byte) {
 	if err := maps[0].Set(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 20*time.Second, "the other node has the value", func() bool { return maps[1].Len() == 1 })
+	testutil.Eventually(t, "the other node has the value", func() bool { return maps[1].Len() == 1 })
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -22,34 +23,19 @@ type firewall struct {
 	dropped chan struct{} // closed when what is open now leads nowhere
 }
 
-// newFirewall starts one in front of a node that will listen at the same port of another
-// loopback address, which it returns.
+// newFirewall starts a firewall in front of a node that will listen at the address it returns.
 func newFirewall(t *testing.T) (f *firewall, bind string) {
 	t.Helper()
-	for range 20 {
-		tcp, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		udp, err := net.ListenPacket("udp", tcp.Addr().String())
-		if err != nil {
-			_ = tcp.Close() // somebody has that port
-			continue
-		}
-		f = &firewall{addr: tcp.Addr().String(), dropped: make(chan struct{})}
-		_, port, _ := net.SplitHostPort(f.addr)
-		bind = net.JoinHostPort("127.0.0.2", port)
-		f.wg.Go(func() { f.packets(udp, bind) })
-		f.wg.Go(func() { f.streams(tcp, bind) })
-		t.Cleanup(func() {
-			_, _ = tcp.Close(), udp.Close()
-			f.drop()
-			f.wg.Wait()
-		})
-		return f, bind
-	}
-	t.Fatal("no port is free for both protocols")
-	return nil, ""
+	tcp, udp := listenBoth(t)
+	f, bind = &firewall{addr: tcp.Addr().String(), dropped: make(chan struct{})}, vacantAddr(t)
+	f.wg.Go(func() { f.packets(udp, bind) })
+	f.wg.Go(func() { f.streams(tcp, bind) })
+	t.Cleanup(func() {
+		_, _ = tcp.Close(), udp.Close()
+		f.drop()
+		f.wg.Wait()
+	})
+	return f, bind
 }
 
 func (f *firewall) packets(udp net.PacketConn, to string) {
@@ -115,6 +101,7 @@ func (f *firewall) drop() {
 // Writes arrive again soon after a firewall has begun to drop what goes over the open
 // connections of two nodes, whichever of them writes.
 func TestFirewallDropsLinks(t *testing.T) {
+	t.Parallel()
 	var nodes []*gossip.Node
 	var maps []*model.Map[string]
 	var walls []*firewall
@@ -140,7 +127,7 @@ func TestFirewallDropsLinks(t *testing.T) {
 		nodes, maps, walls, seeds = append(nodes, node), append(maps, m), append(walls, wall), append(seeds, wall.addr)
 	}
 	for writer, reader := range []int{1, 0} {
-		waitFor(t, 10*time.Second, "there are links", func() bool { return nodes[0].Status().Links == 1 && nodes[1].Status().Links == 1 })
+		testutil.Eventually(t, "there are links", func() bool { return nodes[0].Status().Links == 1 && nodes[1].Status().Links == 1 })
 		for _, w := range walls {
 			w.drop()
 		}
@@ -148,6 +135,6 @@ func TestFirewallDropsLinks(t *testing.T) {
 		if err := maps[writer].Set(t.Context(), key, "v"); err != nil {
 			t.Fatal(err)
 		}
-		waitFor(t, 15*time.Second, "the other node has what "+key+" wrote", func() bool { _, ok := maps[reader].Get(key); return ok })
+		testutil.Eventually(t, "the other node has what "+key+" wrote", func() bool { _, ok := maps[reader].Get(key); return ok })
 	}
 }

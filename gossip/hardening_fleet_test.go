@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -38,7 +39,7 @@ func startFleetOver(t *testing.T, size int, change func(*swim.Config), over func
 	for i := range size {
 		f.start(fmt.Sprintf("n%d", i), change)
 	}
-	waitFor(t, 20*time.Second, "all know all", func() bool {
+	testutil.Eventually(t, "all know all", func() bool {
 		for _, n := range f.nodes {
 			if n.Status().Peers != size-1 {
 				return false
@@ -77,7 +78,7 @@ const maxUpdate = 12 << 20
 // gives probes the time that they need on a busy machine.
 func swimConfig(name string) swim.Config {
 	return swim.Config{
-		Name: name, Bind: "127.0.0.1:0", TCPTimeout: 2 * time.Second, MaxStream: maxUpdate + 1<<20,
+		Name: name, Bind: testutil.Loopback() + ":0", TCPTimeout: 2 * time.Second, MaxStream: maxUpdate + 1<<20,
 		ProbeInterval: 500 * time.Millisecond, ProbeTimeout: 450 * time.Millisecond, SuspicionMult: 10,
 		GossipInterval: 20 * time.Millisecond, PushPullInterval: time.Second,
 		JoinInterval: 50 * time.Millisecond, JoinMax: 200 * time.Millisecond,
@@ -107,7 +108,7 @@ func (f *fleet) converge() time.Duration {
 			f.t.Fatal(err)
 		}
 	}
-	waitFor(f.t, 30*time.Second, "all nodes have all writes", func() bool {
+	testutil.Eventually(f.t, "all nodes have all writes", func() bool {
 		for _, m := range f.maps {
 			if m.Len() != f.written {
 				return false
@@ -156,6 +157,7 @@ func (f *fleet) counted(metric, label string) float64 {
 	return sum
 }
 
+// heap returns the size of the live heap. Tests that assert on it run in [testutil.Subprocess].
 func heap() int64 {
 	var m runtime.MemStats
 	runtime.GC()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
@@ -19,6 +20,7 @@ import (
 // each after nothing at all, a label, or the beginning of an exchange of member
 // lists: more than a node takes, and fewer. Nodes go on, and others can join.
 func TestSlowConnections(t *testing.T) {
+	t.Parallel()
 	const maxConns = 32
 	for _, tt := range []struct {
 		name    string
@@ -30,26 +32,29 @@ func TestSlowConnections(t *testing.T) {
 		{"fewer than fit", maxConns / 2, "reject_stalled", 4},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			few := func(c *swim.Config) { c.MaxConns = maxConns }
-			f := startFleet(t, 4, few)
-			before, begun := f.converge(), heap()
-			label := "\xf4\x0bscuttlebutt"
-			drip(t, f, tt.each, []slow{
-				{"", label}, {label + "\x06", "\xdf\x00\x00\x00"}, {label + "\x08", "\xdf\x00\x00\x00"},
+			t.Parallel()
+			testutil.Subprocess(t, func(t *testing.T) {
+				few := func(c *swim.Config) { c.MaxConns = maxConns }
+				f := startFleet(t, 4, few)
+				before, begun := f.converge(), heap()
+				label := "\xf4\x0bscuttlebutt"
+				drip(t, f, tt.each, []slow{
+					{"", label}, {label + "\x06", "\xdf\x00\x00\x00"}, {label + "\x08", "\xdf\x00\x00\x00"},
+				})
+				testutil.Eventually(t, tt.counter+" are counted", func() bool {
+					return f.counted("scuttlebutt_transport_total", tt.counter) >= tt.least
+				})
+				f.undisturbed(before)
+				start := time.Now()
+				f.start("n4", few)
+				testutil.Eventually(t, "a newcomer has all", func() bool { return f.maps[4].Len() == f.written })
+				t.Logf("a newcomer has all in %v", time.Since(start).Round(time.Millisecond))
+				grown := heap() - begun
+				if grown > 32<<20 {
+					t.Errorf("%d KiB more on the heap", grown>>10)
+				}
+				t.Logf("%v %s, %d KiB more on the heap", f.counted("scuttlebutt_transport_total", tt.counter), tt.counter, grown>>10)
 			})
-			waitFor(t, 20*time.Second, tt.counter+" are counted", func() bool {
-				return f.counted("scuttlebutt_transport_total", tt.counter) >= tt.least
-			})
-			f.undisturbed(before)
-			start := time.Now()
-			f.start("n4", few)
-			waitFor(t, 20*time.Second, "a newcomer has all", func() bool { return f.maps[4].Len() == f.written })
-			t.Logf("a newcomer has all in %v", time.Since(start).Round(time.Millisecond))
-			grown := heap() - begun
-			if grown > 32<<20 {
-				t.Errorf("%d KiB more on the heap", grown>>10)
-			}
-			t.Logf("%v %s, %d KiB more on the heap", f.counted("scuttlebutt_transport_total", tt.counter), tt.counter, grown>>10)
 		})
 	}
 }
@@ -103,6 +108,11 @@ func (s slow) say(addr string, done <-chan struct{}) bool {
 // A member that asks for everything, again and again, and reads none of it: what
 // waits for it is bounded, is dropped in time and counted, and others do not wait.
 func TestMemberThatDoesNotRead(t *testing.T) {
+	t.Parallel()
+	testutil.Subprocess(t, testMemberThatDoesNotRead)
+}
+
+func testMemberThatDoesNotRead(t *testing.T) {
 	const (
 		value   = 5 << 20 // more than the kernel takes
 		waiting = 8 << 20 // has room for one of these
@@ -112,7 +122,7 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.written++
-	waitFor(t, 20*time.Second, "all have the large value", func() bool { return f.maps[1].Len()*f.maps[2].Len() == 1 })
+	testutil.Eventually(t, "all have the large value", func() bool { return f.maps[1].Len()*f.maps[2].Len() == 1 })
 	before, begun := f.converge(), heap()
 	full := f.counted("scuttlebutt_dropped_total", "queue_full")
 	failed := f.counted("scuttlebutt_transport_total", "drop_send_failed")
@@ -121,7 +131,7 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 	cfg.Join = []string{f.addr(0)}
 	cfg.Bind, cfg.Advertise = deafAddr(t)
 	begging := beg(t, startSwim(t, cfg), "n0")
-	waitFor(t, 20*time.Second, "a queue is full", func() bool {
+	testutil.Eventually(t, "a queue is full", func() bool {
 		return f.counted("scuttlebutt_dropped_total", "queue_full") > full
 	})
 	// What waits, and a message under way: encoded, framed, and in memberlist's hands.
@@ -130,7 +140,7 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 		t.Errorf("%d MiB more on the heap, limit %d", grown>>20, limit>>20)
 	}
 	f.undisturbed(before)
-	waitFor(t, 20*time.Second, "what waited is dropped", func() bool {
+	testutil.Eventually(t, "what waited is dropped", func() bool {
 		return f.counted("scuttlebutt_transport_total", "drop_send_failed") >= failed+2
 	})
 	t.Logf("%d digests of nothing: %d MiB more on the heap", begging(), grown>>20)
@@ -141,10 +151,10 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 // connections are accepted and never read.
 func deafAddr(t *testing.T) (bind, advertise string) {
 	t.Helper()
-	free, packets := listenBoth(t)
-	to := packets.LocalAddr()
-	_ = free.Close() // for the member to take
-	_ = packets.Close()
+	to, err := net.ResolveUDPAddr("udp", vacantAddr(t))
+	if err != nil {
+		t.Fatal(err)
+	}
 	tcp, udp := listenBoth(t)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -179,12 +189,12 @@ func deafAddr(t *testing.T) (bind, advertise string) {
 	return to.String(), tcp.Addr().String()
 }
 
-// listenBoth listens for both protocols at one port. A port that is free for one
-// need not be for the other: thousands of connections have just been.
+// listenBoth listens for TCP and UDP on one port of a loopback address of its own. A port that
+// is free for one protocol need not be free for the other.
 func listenBoth(t *testing.T) (net.Listener, *net.UDPConn) {
 	t.Helper()
 	for range 20 {
-		tcp, err := net.Listen("tcp", "127.0.0.1:0")
+		tcp, err := net.Listen("tcp", testutil.Loopback()+":0")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -258,6 +268,7 @@ func (p *paced) Next() (transport.Packet, bool) {
 // fit are dropped and counted, streams are held back at their sender, the node itself
 // and all others go on.
 func TestFullReceiveQueue(t *testing.T) {
+	t.Parallel()
 	f := startFleetOver(t, 3, func(c *swim.Config) { c.ReceiveQueue = 32 }, newPaced)
 	before := f.converge()
 	cfg := swimConfig("flood")
@@ -285,7 +296,7 @@ func TestFullReceiveQueue(t *testing.T) {
 		close(done)
 		wg.Wait()
 	})
-	waitFor(t, 20*time.Second, "the queue has run over, and streams are held back", func() bool {
+	testutil.Eventually(t, "the queue has run over, and streams are held back", func() bool {
 		return f.counted("scuttlebutt_transport_total", "drop_receive_queue_full") > 1000 &&
 			flood.Counters()["drop_send_queue_full"] > 1000
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
@@ -124,6 +125,11 @@ func heapInUse() int64 {
 // order, to every node, again: nothing changes, nothing grows. Then some more
 // while the cluster works and a newcomer catches up: they agree all the same.
 func TestReplayOfAnHour(t *testing.T) {
+	parallelCompute(t)
+	testutil.Subprocess(t, testReplayOfAnHour)
+}
+
+func testReplayOfAnHour(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := &replayed{
 			t: t, w: newWitness(t), rng: rand.New(rand.NewPCG(1, 2)),

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -13,6 +14,7 @@ import (
 // a third connects them the later one stops by itself and says why; the earlier one
 // goes on, and nobody else is disturbed.
 func TestNamesakesMeetLater(t *testing.T) {
+	t.Parallel()
 	first, firstMap := startQuick(t, "x")
 	later, laterMap := startQuick(t, "x")
 	ctx := t.Context()
@@ -24,7 +26,7 @@ func TestNamesakesMeetLater(t *testing.T) {
 
 	select {
 	case <-later.Done():
-	case <-time.After(30 * time.Second):
+	case <-time.After(testutil.Timeout):
 		t.Fatal("the later x goes on")
 	}
 	if err := later.Err(); !errors.Is(err, gossip.ErrNameTaken) || !errors.Is(err, gossip.ErrClosed) {
@@ -39,13 +41,13 @@ func TestNamesakesMeetLater(t *testing.T) {
 	if err := firstMap.Set(ctx, "after", "v"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 20*time.Second, "c and d have what the first x writes", func() bool {
+	testutil.Eventually(t, "c and d have what the first x writes", func() bool {
 		_, one := cMap.Get("after")
 		_, two := dMap.Get("after")
 		return one && two
 	})
 	if n, err := gossip.Start(ctx, gossip.Config{
-		Name: "x", Bind: "127.0.0.1:0", Join: []string{c.Status().Addr},
+		Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Status().Addr},
 	}); !errors.Is(err, gossip.ErrNameTaken) {
 		t.Errorf("Start of another x: %v, %v, want ErrNameTaken", n, err)
 	}

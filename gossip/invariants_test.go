@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"sync"
@@ -48,7 +49,7 @@ func (w *witness) applied(u *model.Update) {
 	content := func(u *model.Update) string { return fmt.Sprint(u.Time, u.Space, u.Key, u.Value, u.Kind) }
 	if old := w.updates[u.Dot]; old == nil {
 		w.updates[u.Dot] = u
-	} else if content(old) != content(u) {
+	} else if old.Time != u.Time || old.Space != u.Space || old.Kind != u.Kind || !bytes.Equal(old.Key, u.Key) || !bytes.Equal(old.Value, u.Value) {
 		w.t.Errorf("%v is %s and %s", u.Dot, content(old), content(u))
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -34,7 +34,7 @@ func TestRollingKeys(t *testing.T) {
 			}
 			written++
 		}
-		waitFor(t, 5*time.Second, what+": all nodes have all", func() bool {
+		testutil.Eventually(t, what+": all nodes have all", func() bool {
 			for _, m := range maps {
 				if m.Len() != written {
 					return false

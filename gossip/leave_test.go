@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,6 +69,35 @@ func TestLeaveAtOnce(t *testing.T) {
 			t.Errorf("took %v, want at most 100 ms", d)
 		}
 	})
+}
+
+// Two nodes that leave at about the same moment, each with a new write, do not wait for each other.
+// A node that waited would take the five seconds of handOver.
+func TestLeaveTogether(t *testing.T) {
+	for seed := range int64(50) {
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})
+			a := startOn(t, net, "a", func(c *Config) { c.Seed = 2*seed + 1 })
+			b := startOn(t, net, "b", func(c *Config) { c.Seed = 2*seed + 2 })
+			eventually(t, time.Second, "they know each other", func() bool { return a.Status().Peers*b.Status().Peers == 1 })
+			time.Sleep(time.Duration(seed%2) * time.Minute) // they have just met, or have been idle
+			var wg sync.WaitGroup
+			for p, delay := range map[*peer]time.Duration{a: 0, b: time.Duration(seed%5) * 10 * time.Millisecond} {
+				set(t, &p.m, p.cfg.Name, "last words")
+				wg.Go(func() {
+					time.Sleep(delay)
+					start := time.Now()
+					if err := p.Leave(t.Context()); err != nil {
+						t.Errorf("seed %d: %s: Leave: %v", seed, p.cfg.Name, err)
+					}
+					if d := time.Since(start); d > time.Second {
+						t.Errorf("seed %d: %s took %v to leave, want at most 1s", seed, p.cfg.Name, d)
+					}
+				})
+			}
+			wg.Wait()
+		})
+	}
 }
 
 // Who finds nobody to hand over to says so if others were expected, and how many keys go.
@@ -236,8 +266,8 @@ func TestMemberEvents(t *testing.T) {
 // On a bad network, a Leave that did not give up has handed over everything,
 // also while others write all the time.
 func TestLeaveOnABadNetwork(t *testing.T) {
-	t.Parallel()
-	for seed := range 12 {
+	parallelCompute(t)
+	for seed := range Size(2, 12) {
 		busy := seed%2 == 1
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{Seed: int64(seed), Faults: memnet.Faults{

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// allocated returns the bytes that f allocates, garbage included.
+// allocated returns the bytes that f allocates, garbage included. It counts the whole process,
+// so its callers run in [testutil.Subprocess].
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -26,6 +28,11 @@ func allocated(f func()) uint64 {
 // Whatever is written and however: past Config.MaxUpdate it is refused by an error that
 // names the limit, for not much more memory than it has, and nothing was written.
 func TestWritesPastMaxUpdate(t *testing.T) {
+	parallelCompute(t)
+	testutil.Subprocess(t, testWritesPastMaxUpdate)
+}
+
+func testWritesPastMaxUpdate(t *testing.T) {
 	a := startOn(t, memnet.New(memnet.Config{}), "a")
 	var (
 		counter  model.Counter
@@ -42,7 +49,7 @@ func TestWritesPastMaxUpdate(t *testing.T) {
 	} {
 		attach(t, a.Node, name, h)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	large := strings.Repeat("x", 1<<20)
 	before := a.Status().Vector
@@ -143,6 +150,11 @@ func proportional(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 }
 
 func TestTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
+	parallelCompute(t)
+	testutil.Subprocess(t, testTenTimesTheDataTakesTenTimesTheMemory)
+}
+
+func testTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
 	keys := func(t *testing.T, n int) *peer {
 		a := startOn(t, memnet.New(memnet.Config{}), "a")
 		for i := range n {
@@ -168,9 +180,7 @@ func TestTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
 				for i := range n {
 					_ = a.m.SetTTL(t.Context(), fmt.Sprint(i), "v", time.Millisecond)
 				}
-				for a.m.Len() > 0 {
-					runtime.Gosched()
-				}
+				testutil.Eventually(t, "all keys have expired", func() bool { return a.m.Len() == 0 })
 			}
 		},
 		"keys of a full space": func(t *testing.T, n int) func() {
@@ -219,6 +229,11 @@ func TestTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
 // A write costs each watch of its space the same, however many there are. They are shown
 // nothing until all is written: how much a watch gathers does not depend on who runs when.
 func TestTenTimesTheWatches(t *testing.T) {
+	parallelCompute(t)
+	testutil.Subprocess(t, testTenTimesTheWatches)
+}
+
+func testTenTimesTheWatches(t *testing.T) {
 	proportional(t, 100, func(t *testing.T, n int) func() {
 		a := startOn(t, memnet.New(memnet.Config{}), "a")
 		var seen, begun sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -35,7 +36,7 @@ func mesh(t *testing.T, n int, change func(i int, cfg *gossip.Config)) []member 
 		all = append(all, member{node, m})
 	}
 	for _, x := range all {
-		waitFor(t, 20*time.Second, "all have links to each other", func() bool { return x.Status().Links == n-1 })
+		testutil.Eventually(t, "all have links to each other", func() bool { return x.Status().Links == n-1 })
 	}
 	quiet(t, all)
 	return all
@@ -45,7 +46,7 @@ func mesh(t *testing.T, n int, change func(i int, cfg *gossip.Config)) []member 
 func quiet(t *testing.T, all []member) {
 	t.Helper()
 	last, since := uint64(0), time.Now()
-	waitFor(t, 20*time.Second, "rounds are rare", func() bool {
+	testutil.Eventually(t, "rounds are rare", func() bool {
 		begun := uint64(0)
 		for _, x := range all {
 			begun += x.Status().Stats.Exchanges.Started
@@ -59,8 +60,9 @@ func quiet(t *testing.T, all []member) {
 
 // A write is on all nodes without a round, over real sockets.
 func TestLive(t *testing.T) {
+	t.Parallel()
 	const nodes, writes = 8, 50
-	all := mesh(t, nodes, nil)
+	all := mesh(t, nodes, func(_ int, cfg *gossip.Config) { cfg.MinInterval = time.Hour }) // no round, however slow the machine is
 	for i := range writes {
 		if err := all[i%nodes].m.Set(t.Context(), fmt.Sprint(i), "v"); err != nil {
 			t.Fatal(err)
@@ -68,7 +70,7 @@ func TestLive(t *testing.T) {
 	}
 	applied := uint64(0)
 	for _, x := range all {
-		waitFor(t, 10*time.Second, "everything is everywhere", func() bool { return x.m.Len() == writes })
+		testutil.Eventually(t, "everything is everywhere", func() bool { return x.m.Len() == writes })
 		applied += x.Status().Stats.LiveApplied
 	}
 	if want := uint64(writes * (nodes - 1)); applied < want*9/10 || applied > want { // a late round may bring some
@@ -78,12 +80,13 @@ func TestLive(t *testing.T) {
 
 // Without live updates there are no links, and rounds carry everything.
 func TestRoundsOnly(t *testing.T) {
+	t.Parallel()
 	a, am := start(t, gossip.Config{Name: "a", RoundsOnly: true})
 	b, bm := start(t, gossip.Config{Name: "b", Join: []string{a.Status().Addr}, RoundsOnly: true})
 	if err := am.Set(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 10*time.Second, "b has it", func() bool { return bm.Len() == 1 })
+	testutil.Eventually(t, "b has it", func() bool { return bm.Len() == 1 })
 	for _, n := range []*gossip.Node{a, b} {
 		if s := n.Status(); s.Links != 0 || s.Stats.LiveSent+s.Stats.LiveApplied != 0 {
 			t.Errorf("%d links, %d updates sent at once, %d received", s.Links, s.Stats.LiveSent, s.Stats.LiveApplied)
@@ -131,9 +134,10 @@ func (d *deaf) Next() (transport.Packet, bool) {
 // A peer that does not read holds up nobody else, and gets all that it missed when it
 // reads again; meanwhile what waits for it does not grow.
 func TestLiveDeafPeer(t *testing.T) {
+	t.Parallel()
 	const writes, keys = 20_000, 1000
 	all := mesh(t, 3, func(_ int, cfg *gossip.Config) { cfg.Flow = gossip.FlowOff })
-	d := newDeaf(t, swim.Config{Name: "deaf", Cluster: "scuttlebutt", Bind: "127.0.0.1:0", Key: []byte("0123456789abcdef"), Join: []string{all[0].Status().Addr}})
+	d := newDeaf(t, swim.Config{Name: "deaf", Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Key: []byte("0123456789abcdef"), Join: []string{all[0].Status().Addr}})
 	node, err := gossip.Start(t.Context(), gossip.Config{Name: "deaf", Transport: d, Interval: time.Hour})
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +147,7 @@ func TestLiveDeafPeer(t *testing.T) {
 	if err := node.Attach("s", &m); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 20*time.Second, "all have links to each other", func() bool { return all[0].Status().Links == 3 && node.Status().Links == 3 })
+	testutil.Eventually(t, "all have links to each other", func() bool { return all[0].Status().Links == 3 && node.Status().Links == 3 })
 	d.shut <- true
 	value := string(make([]byte, 200))
 	for i := range writes {
@@ -158,12 +162,12 @@ func TestLiveDeafPeer(t *testing.T) {
 			return v == last
 		}
 	}
-	waitFor(t, 10*time.Second, "another has the last write", has(all[1].m))
+	testutil.Eventually(t, "another has the last write", has(all[1].m))
 	if has(&m)() {
 		t.Error("the deaf one has it, too")
 	}
 	d.shut <- false
-	waitFor(t, 10*time.Second, "the deaf one has it", has(&m))
+	testutil.Eventually(t, "the deaf one has it", has(&m))
 	if s := node.Status(); s.Stats.LiveApplied > writes/2 {
 		t.Errorf("%d updates came over links, of which most were superseded", s.Stats.LiveApplied)
 	}
@@ -171,6 +175,7 @@ func TestLiveDeafPeer(t *testing.T) {
 
 // A peer that dies holds up nobody; one that comes back under its name has everything.
 func TestLivePeerDies(t *testing.T) {
+	t.Parallel()
 	all := mesh(t, 4, nil)
 	addr := all[3].Status().Addr
 	if err := all[3].Close(); err != nil {
@@ -182,21 +187,22 @@ func TestLivePeerDies(t *testing.T) {
 		}
 	}
 	for _, x := range all[:3] {
-		waitFor(t, 10*time.Second, "the others have all", func() bool { return x.m.Len() == 20 })
+		testutil.Eventually(t, "the others have all", func() bool { return x.m.Len() == 20 })
 	}
 	_, again := start(t, gossip.Config{Name: "n3", Bind: addr, Interval: time.Hour, Join: []string{all[0].Status().Addr}})
-	waitFor(t, 30*time.Second, "it is back and has all", func() bool { return again.Len() == 20 })
+	testutil.Eventually(t, "it is back and has all", func() bool { return again.Len() == 20 })
 }
 
 // From when on streams are refused rounds carry what is new, and soon, and what was under
 // way when the links broke.
 func TestStreamsRefused(t *testing.T) {
+	t.Parallel()
 	var all []member
 	var seeds []string
 	var refused atomic.Bool
 	for _, name := range []string{"a", "b", "c"} {
 		tr, err := swim.Start(t.Context(), swim.Config{
-			Name: name, Cluster: "scuttlebutt", Bind: "127.0.0.1:0", Join: seeds, Key: []byte("0123456789abcdef"),
+			Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: seeds, Key: []byte("0123456789abcdef"),
 			Cut: func(_, _ string, ch transport.Channel) bool { return ch == transport.Stream && refused.Load() },
 		})
 		if err != nil {
@@ -215,7 +221,7 @@ func TestStreamsRefused(t *testing.T) {
 		all = append(all, member{node, m})
 	}
 	for _, x := range all {
-		waitFor(t, 20*time.Second, "all have links to each other", func() bool { return x.Status().Links == 2 })
+		testutil.Eventually(t, "all have links to each other", func() bool { return x.Status().Links == 2 })
 	}
 	refused.Store(true)
 	for i := range 30 {
@@ -224,10 +230,10 @@ func TestStreamsRefused(t *testing.T) {
 		}
 	}
 	for _, x := range all {
-		waitFor(t, 10*time.Second, "everything is everywhere", func() bool { return x.m.Len() == 30 })
+		testutil.Eventually(t, "everything is everywhere", func() bool { return x.m.Len() == 30 })
 	}
 	for _, x := range all {
-		waitFor(t, 10*time.Second, "no link is left", func() bool {
+		testutil.Eventually(t, "no link is left", func() bool {
 			if err := x.m.Set(t.Context(), "last", "v"); err != nil { // a link breaks when something is sent
 				t.Fatal(err)
 			}

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // What an Edit writes shows at once on other nodes, in their watches and in what they read: over
 // links, and in rounds, small and large.
 func TestEditShowsAsAWhole(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name   string
 		keys   int
@@ -33,10 +35,12 @@ func TestEditShowsAsAWhole(t *testing.T) {
 				keys[i] = fmt.Sprint("k", i)
 			}
 			last := strings.Repeat("x", tt.value) + "last"
+			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+			defer cancel()
 			var readers sync.WaitGroup
 			for _, m := range others {
-				readers.Go(func() { readWhole(t, m, keys, last) })
-				readers.Go(func() { watchWhole(t, m, keys, last) })
+				readers.Go(func() { readWhole(ctx, t, m, keys, last) })
+				readers.Go(func() { watchWhole(ctx, t, m, keys, last) })
 			}
 			for i := range 101 {
 				value := strings.Repeat("x", tt.value) + fmt.Sprint(i)
@@ -76,8 +80,8 @@ func startThree(t *testing.T, change func(i int, cfg *gossip.Config)) (*model.Ma
 }
 
 // readWhole reads keys until they have the last value: they always have the same.
-func readWhole(t *testing.T, m *model.Map[string], keys []string, last string) {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Microsecond) { // pace of polling
+func readWhole(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Microsecond) { // sample often, to catch a partial edit
 		all := m.GetAll(keys...)
 		if len(all) == 0 {
 			continue
@@ -96,9 +100,7 @@ func readWhole(t *testing.T, m *model.Map[string], keys []string, last string) {
 }
 
 // watchWhole watches keys until they have the last value: they have the same at each moment.
-func watchWhole(t *testing.T, m *model.Map[string], keys []string, last string) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
+func watchWhole(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
 	now := map[string]string{}
 	for c := range m.Watch(ctx, model.WatchConfig{State: true}) {
 		if now[c.Key] = c.Value; c.More {
@@ -116,8 +118,5 @@ func watchWhole(t *testing.T, m *model.Map[string], keys []string, last string) 
 	}
 	t.Error("a watch has not shown the last value")
 }
-
-// patience is how long a reader waits for the last value.
-const patience = 3 * time.Minute
 
 func tail(s string) string { return s[max(0, len(s)-4):] }

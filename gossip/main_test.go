@@ -2,9 +2,12 @@ package gossip
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"os"
+	"runtime"
+	"runtime/debug"
 	"testing"
 	"time"
 
@@ -12,6 +15,28 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
+
+var full = flag.Bool("full", false, "run expensive tests at their full size")
+
+// Size returns the size of an expensive test: small by default, and large with -full.
+func Size[T any](small, large T) T {
+	if *full {
+		return large
+	}
+	return small
+}
+
+// computing has a slot for each test that may keep a processor busy.
+var computing = make(chan struct{}, runtime.GOMAXPROCS(0))
+
+// parallelCompute is t.Parallel for tests that compute instead of waiting, as those in virtual time
+// do. Only a few of them run at once, so that they do not starve the tests in real time. The
+// duration that go test reports includes the wait. A test and its subtest must not both call it.
+func parallelCompute(t *testing.T) {
+	t.Parallel()
+	computing <- struct{}{}
+	t.Cleanup(func() { <-computing })
+}
 
 // A probe of memberlist's that is under way when it shuts down ends by itself,
 // within a probe interval.
@@ -36,6 +61,15 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		return
+	}
+	// Most parallel tests only wait, so all of them may run at once. A -test.parallel flag is parsed
+	// later, and overrides this.
+	if err := flag.Set("test.parallel", "256"); err != nil {
+		panic(err)
+	}
+	// Collecting garbage less often saves about a tenth of the processor time. Benchmarks keep the default.
+	if flag.Parse(); os.Getenv("GOGC") == "" && flag.Lookup("test.bench").Value.String() == "" {
+		debug.SetGCPercent(400)
 	}
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }

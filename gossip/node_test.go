@@ -63,7 +63,7 @@ func TestWriteWakesTheTimer(t *testing.T) {
 }
 
 func TestLateJoinerGetsAll(t *testing.T) {
-	t.Parallel()
+	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
@@ -13,6 +14,7 @@ import (
 // A network is cut in two, for membership too: each side takes the other for
 // failed, and goes on. When it heals all see each other again and become equal.
 func TestPartition(t *testing.T) {
+	t.Parallel()
 	var sides atomic.Pointer[map[string]int] // by address; nil: not cut
 	f := startFleet(t, 4, func(c *swim.Config) {
 		c.ProbeInterval, c.ProbeTimeout, c.SuspicionMult = 200*time.Millisecond, 100*time.Millisecond, 3
@@ -40,7 +42,7 @@ func TestPartition(t *testing.T) {
 		}
 	}
 	f.written += 2
-	waitFor(t, 20*time.Second, "each side agrees", func() bool {
+	testutil.Eventually(t, "each side agrees", func() bool {
 		return f.nodes[0].Status().Spaces[0] == f.nodes[2].Status().Spaces[0] && f.nodes[1].Status().Spaces[0] == f.nodes[3].Status().Spaces[0]
 	})
 	for i, m := range f.maps {
@@ -54,7 +56,7 @@ func TestPartition(t *testing.T) {
 	f.sees("all are alive again", func(int, int) transport.State { return transport.Alive })
 	t.Logf("all see each other %v after the healing", time.Since(begin).Round(time.Millisecond))
 	f.converge()
-	waitFor(t, 20*time.Second, "all are equal", func() bool {
+	testutil.Eventually(t, "all are equal", func() bool {
 		want := f.nodes[0].Status().Spaces[0]
 		for _, n := range f.nodes {
 			if s := n.Status(); !s.Clean || s.Spaces[0] != want {
@@ -68,7 +70,7 @@ func TestPartition(t *testing.T) {
 // sees waits until each node sees each other one in the state that want returns.
 func (f *fleet) sees(what string, want func(i, j int) transport.State) {
 	f.t.Helper()
-	waitFor(f.t, 20*time.Second, what, func() bool {
+	testutil.Eventually(f.t, what, func() bool {
 		for i, n := range f.nodes {
 			for _, m := range n.Members() {
 				var j int

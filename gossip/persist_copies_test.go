@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -15,6 +16,7 @@ import (
 // apart. When they meet, the later one ends and says why. The first goes on, and nothing is lost:
 // what the other wrote is there when it is started again.
 func TestTwoCopiesTogether(t *testing.T) {
+	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
 	folders := []string{filepath.Join(dir, "first"), filepath.Join(dir, "second")}
 	open := func(name, folder string, join ...string) (*gossip.Node, *model.Map[string]) {
@@ -48,7 +50,7 @@ func TestTwoCopiesTogether(t *testing.T) {
 	other, otherMap := open("other", "", first.Status().Addr, second.Status().Addr)
 	select {
 	case <-second.Done():
-	case <-time.After(30 * time.Second):
+	case <-time.After(testutil.Timeout):
 		t.Fatal("both go on")
 	}
 	if err := second.Err(); !errors.Is(err, gossip.ErrNameTaken) {
@@ -57,14 +59,14 @@ func TestTwoCopiesTogether(t *testing.T) {
 	if err := firstMap.Set(ctx, "after", "v"); err != nil {
 		t.Errorf("the first does not write any more: %v", err)
 	}
-	waitFor(t, 20*time.Second, "what the first wrote is elsewhere", func() bool { return has(otherMap, "before", "by the first", "after") })
+	testutil.Eventually(t, "what the first wrote is elsewhere", func() bool { return has(otherMap, "before", "by the first", "after") })
 
 	if err := errors.Join(second.Close(), first.Leave(ctx)); err != nil && !errors.Is(err, gossip.ErrNameTaken) {
 		t.Fatal(err)
 	}
 	again, againMap := open("x", folders[1], other.Status().Addr)
 	for _, m := range []*model.Map[string]{againMap, otherMap} {
-		waitFor(t, 20*time.Second, "all is there", func() bool { return has(m, "before", "by the first", "by the second", "after") })
+		testutil.Eventually(t, "all is there", func() bool { return has(m, "before", "by the first", "by the second", "after") })
 	}
 	if forks := other.Status().Stats.Forks + again.Status().Stats.Forks; forks > 0 {
 		t.Errorf("%d updates had two contents", forks)

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -26,7 +26,7 @@ func writer(what string) error {
 	if _, err := fmt.Sscan(what, &name, &dir, &seed); err != nil {
 		return fmt.Errorf("%s=%q: %w", writerEnv, what, err)
 	}
-	c := Config{Name: name, Bind: "127.0.0.1:0", Dir: dir, Flow: FlowOff}
+	c := Config{Name: name, Bind: testutil.Loopback() + ":0", Dir: dir, Flow: FlowOff}
 	if seed != "-" {
 		c.Join = []string{seed}
 	}
@@ -113,6 +113,7 @@ func (v *writerProcess) kill(t *testing.T) int {
 // Three processes write all the time. One of them, or all at once, are killed with SIGKILL and
 // started again: each has everything that it had acknowledged.
 func TestKilled(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	names := []string{"a", "b", "c"}
 	all := make([]*writerProcess, len(names))
@@ -126,19 +127,15 @@ func TestKilled(t *testing.T) {
 	for i := range names {
 		start(i, seedOf(all, i))
 	}
-	for round := range 6 {
+	for round := range Size(2, 6) {
 		victims := []int{round % 3}
 		if round%2 == 1 {
 			victims = []int{0, 1, 2}
 		}
 		for _, i := range victims {
-			for least := int64(all[i].found + 100); all[i].acknowledged.Load() < least; {
-				select {
-				case <-t.Context().Done():
-					t.Fatal("it does not write")
-				case <-time.After(time.Millisecond):
-				}
-			}
+			testutil.Eventually(t, names[i]+" has written 100 more keys", func() bool {
+				return all[i].acknowledged.Load() >= int64(all[i].found+100)
+			})
 		}
 		for _, i := range victims {
 			acknowledged[i] = all[i].kill(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -82,6 +84,7 @@ func (s stopped) Handle(_ context.Context, r slog.Record) error {
 // A node that was cut off, and replaced under its name, ends when it is back. The others get what
 // it wrote alone, and what they have overwritten or deleted since then does not come back.
 func TestReplacedNodeEnds(t *testing.T) {
+	t.Parallel()
 	t.Run("plain", func(t *testing.T) { testReplaced(t, func(*swim.Config) {}) })
 	t.Run("certificates", func(t *testing.T) {
 		ca := gossiptest.NewAuthority()
@@ -92,12 +95,14 @@ func TestReplacedNodeEnds(t *testing.T) {
 func testReplaced(t *testing.T, protect func(*swim.Config)) {
 	t.Parallel()
 	var i island
-	var last *mute // the transport of the node that was started last
+	var last *mute                // the transport of the node that was started last
+	var removeAfter time.Duration // of the next transport
 	said := make(chan string, 1)
 	open := func(name string, join ...string) (*gossip.Node, *model.Map[string]) {
 		t.Helper()
 		cfg := swimConfig(name)
 		cfg.Join, cfg.Cut = join, i.loses
+		cfg.RemoveAfter = removeAfter
 		protect(&cfg)
 		last = &mute{Transport: startSwim(t, cfg)}
 		n, err := gossip.Start(t.Context(), gossip.Config{
@@ -131,33 +136,50 @@ func testReplaced(t *testing.T, protect func(*swim.Config)) {
 	oldTransport := last
 	set(oldMap, "old", "overwritten", "changed", "deleted")
 	for _, m := range []*model.Map[string]{am, bm} {
-		waitFor(t, 20*time.Second, "all have what x wrote", holds(m, "deleted", "old"))
+		testutil.Eventually(t, "all have what x wrote", holds(m, "deleted", "old"))
 	}
 	equal := old.Status().Stats.Exchanges.Equal
-	waitFor(t, 20*time.Second, "x knows that", func() bool { return old.Status().Stats.Exchanges.Equal > equal+2 }) // two may have begun before
+	testutil.Eventually(t, "x knows that", func() bool { return old.Status().Stats.Exchanges.Equal > equal+2 }) // two may have begun before
 
 	i.set(old.Status().Addr)
 	for _, n := range []*gossip.Node{a, b} {
-		waitFor(t, 20*time.Second, "x has failed", func() bool { return n.Status().Peers == 1 })
+		testutil.Eventually(t, "x has failed", func() bool { return n.Status().Peers == 1 })
 	}
-	waitFor(t, 20*time.Second, "x is alone", func() bool { return old.Status().Peers == 0 })
+	testutil.Eventually(t, "x is alone", func() bool { return old.Status().Peers == 0 })
 	set(oldMap, "alone", "alone", "changed", "deleted")
 	wrote := time.Now().UnixMilli()
-	waitFor(t, time.Second, "timestamps are later", func() bool { return time.Now().UnixMilli() > wrote })
+	testutil.Eventually(t, "timestamps are later", func() bool { return time.Now().UnixMilli() > wrote })
 	set(am, "new", "overwritten", "changed")
 	if err := am.Delete(t.Context(), "deleted"); err != nil {
 		t.Fatal(err)
 	}
+	removeAfter = 200 * time.Millisecond
 	again, againMap := open("x", a.Status().Addr)
-	waitFor(t, 20*time.Second, "the other x has what there is", holds(againMap, "changed", "new"))
+	testutil.Eventually(t, "the other x has what there is", holds(againMap, "changed", "new"))
 	set(againMap, "v", "again")
-	waitFor(t, 20*time.Second, "others have what it writes", holds(bm, "again", "v"))
-	time.Sleep(2 * time.Second) // it settles within a second, and nothing tells
+	testutil.Eventually(t, "others have what it writes", holds(bm, "again", "v"))
+	// The replacement counts as settled after its transport's next sweep, which also removes members
+	// that have left. Once two have been removed, one after the other, a whole sweep has run.
+	for _, name := range []string{"visitor1", "visitor2"} {
+		cfg := swimConfig(name)
+		cfg.Join = []string{again.Status().Addr}
+		protect(&cfg)
+		visitor := startSwim(t, cfg)
+		listed := func() bool {
+			members, _ := last.Members()
+			return slices.ContainsFunc(members, func(m transport.Member) bool { return m.Name == name })
+		}
+		testutil.Eventually(t, name+" is listed", listed)
+		if err := visitor.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		testutil.Eventually(t, name+" is removed", func() bool { return !listed() })
+	}
 	oldTransport.on.Store(true) // else it may get rid of its keys before it hears that it was replaced
 	i.set("")
 	select {
 	case <-old.Done():
-	case <-time.After(30 * time.Second):
+	case <-time.After(testutil.Timeout):
 		t.Fatal("the x that was replaced goes on")
 	}
 	if err := old.Err(); !errors.Is(err, gossip.ErrNameTaken) {
@@ -171,8 +193,8 @@ func testReplaced(t *testing.T, protect func(*swim.Config)) {
 	}
 	set(againMap, "v", "last")
 	for name, m := range map[string]*model.Map[string]{"a": am, "b": bm, "x": againMap} {
-		waitFor(t, 20*time.Second, name+" has what is written now", holds(m, "last", "v"))
-		waitFor(t, 20*time.Second, name+" has what the first x wrote alone", holds(m, "alone", "alone"))
+		testutil.Eventually(t, name+" has what is written now", holds(m, "last", "v"))
+		testutil.Eventually(t, name+" has what the first x wrote alone", holds(m, "alone", "alone"))
 		for key, want := range map[string]string{"overwritten": "new", "changed": "new", "deleted": ""} {
 			if !holds(m, key, want)() {
 				t.Errorf("%s has the old value of %q again", name, key)

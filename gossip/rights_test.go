@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // Who may not write reads everything and passes it on. What somebody writes who has no right, but does not
 // know that, shows nowhere else, and holds up nobody. The log says who wrote where.
 func TestRights(t *testing.T) {
+	t.Parallel()
 	log := &journalOf{}
 	rules := func(c *Config) {
 		c.MayWrite = func(node, space string, _ time.Time) bool { return space != "s" || node == "amy" }
@@ -28,24 +30,24 @@ func TestRights(t *testing.T) {
 		c.Logger = slog.New(slog.NewTextHandler(log, nil))
 	})
 	set(t, &amy.m, "key", "value")
-	soon(t, "bob shows it", has(&bob.m, "key", "value"))
+	testutil.Eventually(t, "bob shows it", has(&bob.m, "key", "value"))
 	if err := bob.m.Set(t.Context(), "key", "other"); !errors.Is(err, ErrNoRight) {
 		t.Errorf("bob writes: %v, want ErrNoRight", err)
 	}
 	mallory := startSigned(t, "mallory", joins(bob))
-	soon(t, "mallory shows it", has(&mallory.m, "key", "value"))
+	testutil.Eventually(t, "mallory shows it", has(&mallory.m, "key", "value"))
 	set(t, &mallory.m, "key", "other")
 	set(t, &mallory.m, "another key", "other")
-	soon(t, "both have refused it", func() bool { return amy.Status().Stats.Unauthorized > 0 && bob.Status().Stats.Unauthorized > 0 })
+	testutil.Eventually(t, "both have refused it", func() bool { return amy.Status().Stats.Unauthorized > 0 && bob.Status().Stats.Unauthorized > 0 })
 	set(t, &amy.m, "last", "word")
-	soon(t, "bob shows the last word", has(&bob.m, "last", "word"))
+	testutil.Eventually(t, "bob shows the last word", has(&bob.m, "last", "word"))
 	for _, p := range []*peer{amy, bob} {
 		if v, _ := p.m.Get("key"); v != "value" || p.m.Len() != 2 {
 			t.Errorf("%s shows %q and %d keys", p.cfg.Name, v, p.m.Len())
 		}
 	}
-	soon(t, "both are clean", func() bool { return amy.Status().Clean && bob.Status().Clean })
-	soon(t, "bob has logged who wrote where", func() bool { return len(log.lines("author=mallory space=s")) > 0 })
+	testutil.Eventually(t, "both are clean", func() bool { return amy.Status().Clean && bob.Status().Clean })
+	testutil.Eventually(t, "bob has logged who wrote where", func() bool { return len(log.lines("author=mallory space=s")) > 0 })
 	if lines := log.lines("does not count"); len(lines) > len(log.lines("author=mallory")) {
 		t.Errorf("bob has logged what was returned to it: %q", lines)
 	}
@@ -53,7 +55,7 @@ func TestRights(t *testing.T) {
 
 // A node that gets new rules with a restart shows what they allow of what it has stored, as the others do.
 func TestRulesOfRestart(t *testing.T) {
-	t.Parallel()
+	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
 		rule := func(names string) func(c *Config) {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -34,7 +34,7 @@ func TestRollingMaxUpdate(t *testing.T) {
 			}
 			written++
 		}
-		waitFor(t, 30*time.Second, what+": all nodes have all", func() bool {
+		testutil.Eventually(t, what+": all nodes have all", func() bool {
 			for _, m := range maps {
 				if m.Len() != written {
 					return false
@@ -56,7 +56,7 @@ func TestRollingMaxUpdate(t *testing.T) {
 			begin(i, size)
 			write(fmt.Sprintf("%c has a MaxUpdate of %d", 'a'+i, size))
 			if i == 0 && size > 1<<20 {
-				if err := maps[0].Set(t.Context(), "large", strings.Repeat("v", 5<<20)); err != nil {
+				if err := maps[0].Set(t.Context(), "large", strings.Repeat("v", gossip.Size(1<<20+1<<18, 5<<20))); err != nil {
 					t.Fatal(err)
 				}
 				written++

@@ -68,13 +68,15 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 
 // What takes the place of the little that a node has written never waits for links.
 func TestOverwritingLittleIsFree(t *testing.T) {
+	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")
 		eventually(t, 10*time.Second, "there is a link", func() bool { return a.Status().Links == 1 && b.Status().Links == 1 })
 		time.Sleep(5 * time.Second) // virtual time
 		value := strings.Repeat("x", 1000)
-		const keys, writes = 100, 200_000
+		const keys = 100
+		writes := Size(50_000, 200_000)
 		for i := range writes {
 			if err := a.m.TrySet(t.Context(), fmt.Sprint(i%keys), fmt.Sprint(i)+value); err != nil {
 				t.Fatalf("write %d: %v", i, err)
@@ -84,8 +86,8 @@ func TestOverwritingLittleIsFree(t *testing.T) {
 			}
 		}
 		eventually(t, time.Second, "both agree", agree(a, b))
-		if n := b.Status().Stats.LiveApplied; n > writes/10 {
-			t.Errorf("%d updates came over the link, of %d that were written in a second", n, writes)
+		if n := b.Status().Stats.LiveApplied; n > uint64(writes/10) {
+			t.Errorf("%d updates came over the link, of %d that were written", n, writes)
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -22,7 +23,7 @@ var rotateFor = flag.Duration("rotate", 4*time.Second, "`time` for which TestRot
 // begin starts a node on a free port, with a map in space "s".
 func begin(t *testing.T, cfg gossip.Config) (*gossip.Node, *model.Map[string]) {
 	t.Helper()
-	cfg.Bind = cmp.Or(cfg.Bind, "127.0.0.1:0")
+	cfg.Bind = cmp.Or(cfg.Bind, testutil.Loopback()+":0")
 	n, err := gossip.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -71,18 +72,18 @@ func TestStrangers(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			waitFor(t, 2*time.Second, "the stranger knows why", func() bool {
+			testutil.Eventually(t, "the stranger knows why", func() bool {
 				seeds := s.Status().FailedSeeds
 				return len(seeds) == 1 && strings.Contains(seeds[0].Cause, tt.why)
 			})
-			waitFor(t, 2*time.Second, "the members have what is theirs", func() bool { return bm.Len() == 1 })
+			testutil.Eventually(t, "the members have what is theirs", func() bool { return bm.Len() == 1 })
 			if am.Len()+bm.Len()+sm.Len() != 3 {
 				t.Errorf("%d, %d and %d keys, want one each", am.Len(), bm.Len(), sm.Len())
 			}
 		})
 	}
 	t.Run("certificate of another name", func(t *testing.T) {
-		_, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: "127.0.0.1:0", TLS: ca.Config("b")})
+		_, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: testutil.Loopback() + ":0", TLS: ca.Config("b")})
 		if want := `gossip: Config.TLS: the certificate is for ["b"], not for node "a"`; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
@@ -97,20 +98,20 @@ func TestRotation(t *testing.T) {
 	t.Run("certificates", func(t *testing.T) {
 		t.Parallel()
 		ca, dir := gossiptest.NewAuthority(), t.TempDir()
-		issue := func(name string, life time.Duration) gossip.TLSFiles {
-			files, err := ca.Write(dir, name, ca.Issue(time.Now().Add(life), name))
-			if err != nil {
-				t.Error(err)
-			}
-			return files
-		}
 		files := map[string]gossip.TLSFiles{}
-		renew := func() {
+		renew := func(life time.Duration) {
 			for _, name := range names {
-				files[name] = issue(name, 3*time.Second) // links end when that does
+				var err error
+				if files[name], err = ca.Write(dir, name, ca.Issue(time.Now().Add(life), name)); err != nil {
+					t.Error(err)
+				}
 			}
 		}
-		renew()
+		// A link ends when its certificate expires. On a busy machine a certificate may expire before it
+		// is renewed, which only delays the nodes: the last certificates outlast the test.
+		const short = 2 * time.Second
+		renew(short)
+		firstExpiry := time.Now().Add(short)
 		certs := map[string]*tls.Config{}
 		for _, name := range names {
 			var err error
@@ -118,36 +119,36 @@ func TestRotation(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		over := make(chan struct{})
-		var renewals sync.WaitGroup
-		defer renewals.Wait()
-		defer close(over)
-		renewals.Go(func() { // from the first join on
-			for {
-				select {
-				case <-over:
-					return
-				case <-time.After(200 * time.Millisecond): // the pace of changes
-					renew()
-				}
-			}
-		})
-		rotate(t, names, func(c *gossip.Config) { c.TLS = certs[c.Name] }, func(*gossip.Node, string, int) {})
+		converge := rotate(t, names, func(c *gossip.Config) { c.TLS = certs[c.Name] }, func([]*gossip.Node, int) { renew(short) })
+		renew(time.Hour)
+		nodes, written := converge()
+
+		// Every node accepts new connections after its first certificate has expired.
+		testutil.Eventually(t, "the first certificates have expired", func() bool { return time.Now().After(firstExpiry) })
+		for i, n := range nodes {
+			name := fmt.Sprint("newcomer", i)
+			_, m := begin(t, gossip.Config{Name: name, TLS: ca.Config(name), Join: []string{n.Status().Addr}})
+			testutil.Eventually(t, name+" has all writes", func() bool { return m.Len() == written })
+		}
 	})
 	t.Run("keys", func(t *testing.T) {
 		t.Parallel()
 		key := func(i int) []byte { return fmt.Appendf(nil, "key %012d", i) }
-		rotate(t, names, func(c *gossip.Config) { c.Key = key(0) }, func(n *gossip.Node, _ string, step int) {
+		converge := rotate(t, names, func(c *gossip.Config) { c.Key = key(0) }, func(nodes []*gossip.Node, step int) {
 			old, next := key(step/3), key(step/3+1)
-			if err := n.SetKeys([][][]byte{{old, next}, {next, old}, {next}}[step%3]...); err != nil {
-				t.Error(err)
+			for _, n := range nodes {
+				if err := n.SetKeys([][][]byte{{old, next}, {next, old}, {next}}[step%3]...); err != nil {
+					t.Error(err)
+				}
 			}
 		})
+		converge()
 	})
 }
 
-// rotate starts nodes, and has each write while change is called for all of them, step by step.
-func rotate(t *testing.T, names []string, set func(*gossip.Config), change func(n *gossip.Node, name string, step int)) {
+// rotate starts nodes, and has each write while change is called, step by step. It returns a
+// function that waits until every node has every write.
+func rotate(t *testing.T, names []string, set func(*gossip.Config), change func(nodes []*gossip.Node, step int)) (converge func() (nodes []*gossip.Node, writes int)) {
 	t.Helper()
 	var nodes []*gossip.Node
 	var maps []*model.Map[string]
@@ -166,9 +167,7 @@ func rotate(t *testing.T, names []string, set func(*gossip.Config), change func(
 	defer cancel()
 	changes.Go(func() {
 		for step := 0; ctx.Err() == nil; step++ {
-			for i, n := range nodes {
-				change(n, names[i], step)
-			}
+			change(nodes, step)
 			select {
 			case <-time.After(200 * time.Millisecond): // the pace of changes
 			case <-ctx.Done():
@@ -193,7 +192,10 @@ func rotate(t *testing.T, names []string, set func(*gossip.Config), change func(
 	writers.Wait()
 	written := int(total.Load())
 	t.Logf("%.0f writes a second", float64(written)/time.Since(begin).Seconds())
-	for i, m := range maps {
-		waitFor(t, 5*time.Second, fmt.Sprintf("%s has all %d writes", names[i], written), func() bool { return m.Len() == written })
+	return func() ([]*gossip.Node, int) {
+		for i, m := range maps {
+			testutil.Eventually(t, fmt.Sprintf("%s has all %d writes", names[i], written), func() bool { return m.Len() == written })
+		}
+		return nodes, written
 	}
 }

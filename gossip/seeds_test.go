@@ -1,25 +1,20 @@
 package gossip_test
 
 import (
-	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // A node whose seeds do not answer serves, and its status and metrics say that it is alone for
 // that; once it is not, they say nothing.
 func TestFailedSeeds(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	seed := l.Addr().String()
-	l.Close() // nobody is there
+	t.Parallel()
+	seed := vacantAddr(t)
 	registry := prometheus.NewRegistry()
 	a, _ := start(t, gossip.Config{Name: "a", Join: []string{seed}, Metrics: registry})
 	gauge := func() float64 {
@@ -34,7 +29,7 @@ func TestFailedSeeds(t *testing.T) {
 		}
 		return -1
 	}
-	waitFor(t, 10*time.Second, "an attempt has failed", func() bool { return len(a.Status().FailedSeeds) == 1 })
+	testutil.Eventually(t, "an attempt has failed", func() bool { return len(a.Status().FailedSeeds) == 1 })
 	if f := a.Status().FailedSeeds[0]; f.Seed != seed || !strings.Contains(f.Cause, "refused") {
 		t.Errorf("failed seed %+v, want %s, refused", f, seed)
 	}
@@ -42,7 +37,7 @@ func TestFailedSeeds(t *testing.T) {
 		t.Errorf("scuttlebutt_failed_seeds is %v, want 1", n)
 	}
 	start(t, gossip.Config{Name: "b", Join: []string{a.Status().Addr}})
-	waitFor(t, 10*time.Second, "a is not alone", func() bool { return a.Status().Peers == 1 })
+	testutil.Eventually(t, "a is not alone", func() bool { return a.Status().Peers == 1 })
 	if n := gauge(); n != 0 || len(a.Status().FailedSeeds) > 0 {
 		t.Errorf("with company: scuttlebutt_failed_seeds is %v, and Status says %v", n, a.Status().FailedSeeds)
 	}

@@ -6,19 +6,22 @@ import (
 	"log/slog"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
 // A backup has the signatures of all authors: whoever is made of it can pass on all that it has. They do not
 // count in another cluster. There a node signs anew what was written under its name, and the rest needs
 // SignedFrom.
 func TestSignedBackup(t *testing.T) {
+	t.Parallel()
 	amy := startSigned(t, "amy", storedIn(t.TempDir()))
 	bob := startSigned(t, "bob", joins(amy))
 	for i := range 300 {
 		set(t, &amy.m, fmt.Sprint("of amy ", i), "v")
 		set(t, &bob.m, fmt.Sprint("of bob ", i), "v")
 	}
-	soon(t, "amy has all", func() bool { return amy.m.Len() == 600 })
+	testutil.Eventually(t, "amy has all", func() bool { return amy.m.Len() == 600 })
 	saved := backUp(t, amy.Node)
 	for _, p := range []*peer{amy, bob} { // nobody else can help
 		if err := p.Close(); err != nil {
@@ -56,10 +59,10 @@ func TestSignedBackup(t *testing.T) {
 				joins(restored)(c)
 				c.Logger = slog.New(slog.NewTextHandler(log, nil))
 			})
-			soon(t, "dave has what is signed", func() bool { return dave.m.Len() >= tt.takes+1 })
+			testutil.Eventually(t, "dave has what is signed", func() bool { return dave.m.Len() >= tt.takes+1 })
 			if tt.takes < 600 {
-				soon(t, "dave refuses the rest", func() bool { return dave.refusedFrom(tt.node) > 0 })
-				soon(t, "dave's log says what to do", func() bool {
+				testutil.Eventually(t, "dave refuses the rest", func() bool { return dave.refusedFrom(tt.node) > 0 })
+				testutil.Eventually(t, "dave's log says what to do", func() bool {
 					return len(log.lines("backup of another cluster; nodes with Config.SignedFrom take it")) > 0
 				})
 			} else if n := dave.refusedFrom(tt.node); n > 0 {

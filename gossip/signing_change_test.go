@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
 )
 
@@ -58,6 +59,7 @@ func writing(t *testing.T, p *peer, prefix string) (end func() int) {
 // A node gets another key, or its first one, while all write. No write is refused or lost, and a node that
 // joins later takes what was signed with the old key from others.
 func TestSigningKeyChanges(t *testing.T) {
+	t.Parallel()
 	bob, old, next := keyOf("bob"), keyOf("old"), keyOf("next")
 	t.Run("folder", func(t *testing.T) {
 		t.Parallel()
@@ -75,7 +77,7 @@ func TestSigningKeyChanges(t *testing.T) {
 		testNewKey(t, with(bob), with(old), with(next), func() {
 			publish(t, dir, "amy", old, next)
 			message := []byte("message")
-			soon(t, "the new key counts", func() bool { return keys.Verify("amy", message, signing.Key(next)(message)) == nil })
+			testutil.Eventually(t, "the new key counts", func() bool { return keys.Verify("amy", message, signing.Key(next)(message)) == nil })
 		})
 	})
 	t.Run("authority", func(t *testing.T) {
@@ -103,19 +105,19 @@ func testNewKey(t *testing.T, bobs, old, next func(*Config), announce func()) {
 	t.Helper()
 	bob := startSigned(t, "bob", bobs)
 	bobEnds := writing(t, bob, "of bob ")
-	dir, addr, written := t.TempDir(), "127.0.0.1:0", 0
+	dir, addr, written := t.TempDir(), testutil.Loopback()+":0", 0
 	for life, key := range []func(*Config){old, next} {
 		amy := startSigned(t, "amy", func(c *Config) { joins(bob)(c); storedIn(dir)(c); key(c); c.Bind = addr })
 		prefix := fmt.Sprintf("of amy in life %d ", life)
 		amyEnds := writing(t, amy, prefix)
-		soon(t, "bob has something of amy", func() bool { _, ok := bob.m.Get(prefix + "100"); return ok })
+		testutil.Eventually(t, "bob has something of amy", func() bool { _, ok := bob.m.Get(prefix + "100"); return ok })
 		if life == 0 {
 			announce()
 		}
 		written += amyEnds()
 		if life == 1 {
 			written += bobEnds()
-			soon(t, "both have all", func() bool { return amy.m.Len() == written && bob.m.Len() == written })
+			testutil.Eventually(t, "both have all", func() bool { return amy.m.Len() == written && bob.m.Len() == written })
 		}
 		if n := amy.refusedFrom("bob"); n > 0 {
 			t.Errorf("amy has refused %d updates", n)
@@ -126,7 +128,7 @@ func testNewKey(t *testing.T, bobs, old, next func(*Config), announce func()) {
 		}
 	}
 	carol := startSigned(t, "carol", func(c *Config) { joins(bob)(c); bobs(c) })
-	soon(t, "carol has all from bob", func() bool { return carol.m.Len() == written })
+	testutil.Eventually(t, "carol has all from bob", func() bool { return carol.m.Len() == written })
 	if n := bob.refusedFrom("amy") + carol.refusedFrom("bob"); n > 0 {
 		t.Errorf("%d updates were refused", n)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -20,7 +21,7 @@ import (
 // startSigned starts a node with a map in space "s", and with a key that all others know.
 func startSigned(t *testing.T, name string, change func(*Config)) *peer {
 	t.Helper()
-	cfg := Config{Name: name, Bind: "127.0.0.1:0", Interval: 200 * time.Millisecond}
+	cfg := Config{Name: name, Bind: testutil.Loopback() + ":0", Interval: 200 * time.Millisecond}
 	signed(&cfg)
 	if change != nil {
 		change(&cfg)
@@ -42,16 +43,6 @@ func joins(others ...*peer) func(*Config) {
 	return func(c *Config) {
 		for _, o := range others {
 			c.Join = append(c.Join, o.Status().Addr)
-		}
-	}
-}
-
-// soon waits until something is so. It is patient: the machine may be busy.
-func soon(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) { // pace of polling real sockets
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
 		}
 	}
 }
@@ -83,7 +74,7 @@ func (l *liar) SendFunc(to string, _ int, encode func([]byte) []byte) error {
 // startLiar starts a node that alters what it passes on.
 func startLiar(t *testing.T, name string, join *peer, alter func(u *model.Update) *model.Update) *peer {
 	t.Helper()
-	sockets, err := swim.Start(t.Context(), swim.Config{Name: name, Cluster: "scuttlebutt", Bind: "127.0.0.1:0", Join: []string{join.Status().Addr}, MaxStream: maxStream})
+	sockets, err := swim.Start(t.Context(), swim.Config{Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: []string{join.Status().Addr}, MaxStream: maxStream})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,6 +86,7 @@ func startLiar(t *testing.T, name string, join *peer, alter func(u *model.Update
 // An update that somebody alters on its way is refused, and counted, and the genuine one is taken from the
 // next node that has it.
 func TestAlteredUpdate(t *testing.T) {
+	t.Parallel()
 	amy := startSigned(t, "amy", nil)
 	dir := t.TempDir()
 	bob := startSigned(t, "bob", func(c *Config) { joins(amy)(c); storedIn(dir)(c) })
@@ -107,19 +99,19 @@ func TestAlteredUpdate(t *testing.T) {
 		return &altered
 	})
 	set(t, &amy.m, "key", "genuine")
-	soon(t, "all have it", func() bool { return has(&bob.m, "key", "genuine")() && has(&mallory.m, "key", "genuine")() })
+	testutil.Eventually(t, "all have it", func() bool { return has(&bob.m, "key", "genuine")() && has(&mallory.m, "key", "genuine")() })
 	if err := errors.Join(amy.Close(), bob.Close()); err != nil {
 		t.Fatal(err)
 	}
 	carol := startSigned(t, "carol", joins(mallory))
-	soon(t, "carol refuses what mallory passes on", func() bool { return carol.refusedFrom("mallory") > 0 })
+	testutil.Eventually(t, "carol refuses what mallory passes on", func() bool { return carol.refusedFrom("mallory") > 0 })
 	if v, ok := carol.m.Get("key"); ok {
 		t.Errorf("carol shows %q", v)
 	}
 	set(t, &mallory.m, "own", "of mallory")
-	soon(t, "carol takes what mallory writes", has(&carol.m, "own", "of mallory"))
+	testutil.Eventually(t, "carol takes what mallory writes", has(&carol.m, "own", "of mallory"))
 	bob = startSigned(t, "bob", func(c *Config) { joins(carol)(c); storedIn(dir)(c) })
-	soon(t, "carol has it from bob", has(&carol.m, "key", "genuine"))
+	testutil.Eventually(t, "carol has it from bob", has(&carol.m, "key", "genuine"))
 	if n := carol.refusedFrom("bob"); n > 0 {
 		t.Errorf("%d updates of bob were refused", n)
 	}
@@ -128,19 +120,20 @@ func TestAlteredUpdate(t *testing.T) {
 // Who takes the name of a node, but does not have its key, writes for nobody. That does not keep the
 // node from writing later.
 func TestNameWithoutKey(t *testing.T) {
+	t.Parallel()
 	bob := startSigned(t, "bob", nil)
 	impostor := startSigned(t, "amy", func(c *Config) {
 		joins(bob)(c)
 		c.Sign, c.Verify = signing.Key(keyOf("mallory")), nil
 	})
 	set(t, &impostor.m, "key", "forged")
-	soon(t, "bob refuses it", func() bool { return bob.refusedFrom("amy") > 0 })
+	testutil.Eventually(t, "bob refuses it", func() bool { return bob.refusedFrom("amy") > 0 })
 	if err := impostor.Close(); err != nil {
 		t.Fatal(err)
 	}
 	amy := startSigned(t, "amy", joins(bob))
 	set(t, &amy.m, "other key", "genuine")
-	soon(t, "bob takes what amy writes", has(&bob.m, "other key", "genuine"))
+	testutil.Eventually(t, "bob takes what amy writes", has(&bob.m, "other key", "genuine"))
 	if v, ok := bob.m.Get("key"); ok {
 		t.Errorf("bob shows %q", v)
 	}
@@ -152,6 +145,7 @@ func TestNameWithoutKey(t *testing.T) {
 // A node that does not sign is refused by those who demand it, but for what it wrote before SignedFrom. Their
 // logs say what it lacks.
 func TestUnsigned(t *testing.T) {
+	t.Parallel()
 	begin, log := time.Now().Add(-time.Hour), &journalOf{}
 	amy := startSigned(t, "amy", func(c *Config) { c.Sign, c.Verify = nil, nil })
 	set(t, &amy.m, "key", "value")
@@ -160,11 +154,11 @@ func TestUnsigned(t *testing.T) {
 		c.SignedFrom, c.Logger = begin, slog.New(slog.NewTextHandler(log, nil))
 	})
 	carol := startSigned(t, "carol", func(c *Config) { joins(amy)(c); c.SignedFrom = begin.Add(2 * time.Hour) })
-	soon(t, "carol takes it, and bob refuses it", func() bool { return has(&carol.m, "key", "value")() && bob.refusedFrom("amy") > 0 })
+	testutil.Eventually(t, "carol takes it, and bob refuses it", func() bool { return has(&carol.m, "key", "value")() && bob.refusedFrom("amy") > 0 })
 	if v, ok := bob.m.Get("key"); ok {
 		t.Errorf("bob shows %q", v)
 	}
-	soon(t, "bob's log says why", func() bool { return len(log.lines("its author needs Config.Sign")) > 0 })
+	testutil.Eventually(t, "bob's log says why", func() bool { return len(log.lines("its author needs Config.Sign")) > 0 })
 }
 
 // A node that others would refuse all updates of does not start.
@@ -182,7 +176,7 @@ func TestWrongKey(t *testing.T) {
 		"Verify alone":            {nil, verifies, time.Time{}, nil, []string{"Config.Sign: is required with Verify"}},
 		"SignedFrom alone":        {nil, nil, time.Now(), nil, []string{"Config.SignedFrom"}},
 	} {
-		n, err := Start(t.Context(), Config{Name: "amy", Bind: "127.0.0.1:0", Sign: tt.sign, Verify: tt.verify, SignedFrom: tt.from})
+		n, err := Start(t.Context(), Config{Name: "amy", Bind: testutil.Loopback() + ":0", Sign: tt.sign, Verify: tt.verify, SignedFrom: tt.from})
 		if err == nil {
 			_ = n.Close()
 			t.Errorf("with %s it starts", what)

@@ -2,6 +2,7 @@ package gossip_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -13,15 +14,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// These tests use real sockets and real time.
+// These tests use real sockets and real time. Each node has a loopback address of its own, so it can
+// restart on the same port, and its peers never reach another test's node after it has closed.
 
 func start(t *testing.T, cfg gossip.Config) (*gossip.Node, *model.Map[string]) {
 	t.Helper()
-	cfg.Bind = cmp.Or(cfg.Bind, "127.0.0.1:0")
+	cfg.Bind = cmp.Or(cfg.Bind, testutil.Loopback()+":0")
 	if cfg.Keys == nil {
 		cfg.Key = []byte("0123456789abcdef")
 	}
@@ -37,23 +41,15 @@ func start(t *testing.T, cfg gossip.Config) (*gossip.Node, *model.Map[string]) {
 	return n, m
 }
 
-func waitFor(t *testing.T, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * limit); !ok(); time.Sleep(5 * time.Millisecond) { // pace of polling real sockets
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", 10*limit, what)
-		}
-	}
-}
-
 func TestSockets(t *testing.T) {
+	t.Parallel()
 	registry := prometheus.NewRegistry()
 	a, am := start(t, gossip.Config{Name: "a", Metrics: registry})
 	seeds := []string{a.Status().Addr}
 	b, bm := start(t, gossip.Config{Name: "b", Join: seeds, Metrics: registry})
 
 	if _, err := gossip.Start(t.Context(), gossip.Config{
-		Name: "a", Bind: "127.0.0.1:0", Join: seeds, Key: []byte("0123456789abcdef"),
+		Name: "a", Bind: testutil.Loopback() + ":0", Join: seeds, Key: []byte("0123456789abcdef"),
 	}); !errors.Is(err, gossip.ErrNameTaken) {
 		t.Errorf("second node of one name: %v, want ErrNameTaken", err)
 	}
@@ -68,7 +64,7 @@ func TestSockets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, 20*time.Second, "b has all", func() bool { return bm.Len() == 101 })
+	testutil.Eventually(t, "b has all", func() bool { return bm.Len() == 101 })
 	if v, _ := bm.Get("large"); v != large {
 		t.Errorf("the large value has %d bytes, want %d", len(v), len(large))
 	}
@@ -84,7 +80,7 @@ func TestSockets(t *testing.T) {
 	if v, _ := am.Get("last"); v != "words" {
 		t.Error("Leave did not hand over the last write")
 	}
-	waitFor(t, 10*time.Second, "a knows that b left", func() bool {
+	testutil.Eventually(t, "a knows that b left", func() bool {
 		for _, m := range a.Members() {
 			if m.Name == "b" {
 				return m.State == transport.Left
@@ -94,68 +90,62 @@ func TestSockets(t *testing.T) {
 	})
 }
 
-// Two nodes that leave at the same moment, both with something new, do not wait
-// for each other: at least one of a few tries is prompt, on a busy machine, too.
-func TestLeaveTogether(t *testing.T) {
-	const prompt = 4 * time.Second // a node that waits takes 5 s
-	quickest := time.Hour
+// Two nodes that leave at the same moment do not wait for each other's transport: with a leave
+// timeout of an hour, a node that waited would not return. TestLeaveTogether checks how long the
+// handover before that takes.
+func TestLeaveTogetherOnSockets(t *testing.T) {
+	t.Parallel()
 	for range 5 {
-		if quickest = min(quickest, leaveTogether(t)); quickest <= prompt {
+		f := startFleet(t, 2, func(c *swim.Config) { c.LeaveTimeout = time.Hour })
+		for _, m := range f.maps {
+			if err := m.Set(t.Context(), "last", "words"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+		var wg sync.WaitGroup
+		for i, n := range f.nodes {
+			wg.Go(func() {
+				if err := errors.Join(n.Leave(ctx), ctx.Err()); err != nil {
+					t.Errorf("n%d: Leave: %v", i, err)
+				}
+			})
+		}
+		wg.Wait()
+		cancel()
+		if t.Failed() {
 			return
 		}
 	}
-	t.Errorf("leaving took %v at best, want at most %v", quickest, prompt)
-}
-
-// leaveTogether returns how long it takes until both of two nodes have left.
-func leaveTogether(t *testing.T) time.Duration {
-	t.Helper()
-	a, am := start(t, gossip.Config{Name: "a"})
-	b, bm := start(t, gossip.Config{Name: "b", Join: []string{a.Status().Addr}})
-	waitFor(t, 10*time.Second, "they know each other", func() bool { return a.Status().Peers*b.Status().Peers == 1 })
-	for _, m := range []*model.Map[string]{am, bm} {
-		if err := m.Set(t.Context(), "last", "words"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	begin := time.Now()
-	var wg sync.WaitGroup
-	for _, n := range []*gossip.Node{a, b} {
-		wg.Go(func() {
-			if err := n.Leave(t.Context()); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
-	return time.Since(begin)
 }
 
 // A restarted node is another replica: it gets back what it wrote before.
 func TestRestart(t *testing.T) {
+	t.Parallel()
 	a, am := start(t, gossip.Config{Name: "a"})
 	seeds := []string{a.Status().Addr}
 	b, bm := start(t, gossip.Config{Name: "b", Join: seeds})
 	if err := bm.Set(t.Context(), "k", "first life"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 10*time.Second, "a has it", func() bool { return am.Len() == 1 })
+	testutil.Eventually(t, "a has it", func() bool { return am.Len() == 1 })
 	addr := b.Status().Addr
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
 	_, bm = start(t, gossip.Config{Name: "b", Bind: addr, Join: seeds})
-	waitFor(t, 20*time.Second, "b has it again", func() bool { return bm.Len() == 1 })
+	testutil.Eventually(t, "b has it again", func() bool { return bm.Len() == 1 })
 	if err := bm.Set(t.Context(), "k", "second life"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 20*time.Second, "a has the new one", func() bool {
+	testutil.Eventually(t, "a has the new one", func() bool {
 		v, _ := am.Get("k")
 		return v == "second life"
 	})
 }
 
 func TestStartErrors(t *testing.T) {
+	t.Parallel()
 	a, _ := start(t, gossip.Config{Name: "a"})
 	if n, err := gossip.Start(t.Context(), gossip.Config{Name: "b", Bind: a.Status().Addr}); err == nil {
 		n.Close()
@@ -163,26 +153,22 @@ func TestStartErrors(t *testing.T) {
 	}
 	registry := prometheus.NewRegistry()
 	start(t, gossip.Config{Name: "c", Metrics: registry})
-	if n, err := gossip.Start(t.Context(), gossip.Config{Name: "c", Bind: "127.0.0.1:0", Metrics: registry}); err == nil {
+	if n, err := gossip.Start(t.Context(), gossip.Config{Name: "c", Bind: testutil.Loopback() + ":0", Metrics: registry}); err == nil {
 		n.Close()
 		t.Error("two nodes of one name share a registry")
 	}
 }
 
-// A node that finds nobody when it starts does not take itself for alone at once.
-func TestSyncedWhenFoundLate(t *testing.T) {
+// A node whose seed is not there yet finds it once it starts, though the seed's own seed never answers.
+// TestSyncedWhenFoundLate checks that Synced waits for that.
+func TestFoundLate(t *testing.T) {
 	t.Parallel()
-	listen := func() net.Listener { // answers nothing
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { l.Close() })
-		return l
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
-	place, silent := listen(), listen()
-	addr := place.Addr().String()
-	place.Close()
+	defer silent.Close()
+	addr := vacantAddr(t)
 	_, am := start(t, gossip.Config{Name: "a", Join: []string{addr}})
 	for i := range 100 {
 		if err := am.Set(t.Context(), fmt.Sprint(i), "v"); err != nil {
@@ -190,12 +176,18 @@ func TestSyncedWhenFoundLate(t *testing.T) {
 		}
 	}
 	young, ym := start(t, gossip.Config{Name: "young", Bind: addr, Join: []string{silent.Addr().String()}})
-	if err := young.Synced(t.Context()); err != nil {
+	testutil.Eventually(t, "the late node is synced and has all keys", func() bool { return young.Status().Synced && ym.Len() == 100 })
+}
+
+// vacantAddr returns an address at which nothing listens. Its IP address belongs to the caller
+// alone, so it stays vacant until the caller binds it.
+func vacantAddr(t *testing.T) string {
+	t.Helper()
+	tcp, udp := listenBoth(t)
+	if err := errors.Join(tcp.Close(), udp.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if ym.Len() != 100 {
-		t.Errorf("synced with %d keys, want 100", ym.Len())
-	}
+	return tcp.Addr().String()
 }
 
 // Whose seeds are there but do not take it in has nobody to hand over to, and says so.
@@ -206,7 +198,7 @@ func TestLeaveWithoutCluster(t *testing.T) {
 	if err := m.Set(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 10*time.Second, "it has tried its seeds", func() bool { return len(n.Status().FailedSeeds) > 0 })
+	testutil.Eventually(t, "it has tried its seeds", func() bool { return len(n.Status().FailedSeeds) > 0 })
 	if err := n.Leave(t.Context()); !errors.Is(err, gossip.ErrNotHandedOver) {
 		t.Errorf("Leave: %v, want ErrNotHandedOver", err)
 	}
@@ -226,7 +218,7 @@ func TestLeaveBehindAnotherKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	start(t, gossip.Config{Name: "b", Bind: addr, Keys: [][]byte{make([]byte, 32)}})
-	waitFor(t, 20*time.Second, "it has seen that b is there", func() bool {
+	testutil.Eventually(t, "it has seen that b is there", func() bool {
 		failed := a.Status().FailedSeeds
 		return len(failed) == 1 && failed[0].Foreign
 	})
@@ -246,7 +238,7 @@ func TestLastLeaves(t *testing.T) {
 	if err := b.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, 20*time.Second, "it has tried its seed", func() bool { return len(a.Status().FailedSeeds) == 1 })
+	testutil.Eventually(t, "it has tried its seed", func() bool { return len(a.Status().FailedSeeds) == 1 })
 	if err := a.Leave(t.Context()); err != nil {
 		t.Error(err)
 	}

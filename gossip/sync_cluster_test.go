@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -162,7 +163,7 @@ func TestSyncConfig(t *testing.T) {
 const syncEnv = "GOSSIP_TEST_SYNC"
 
 func syncOverPipes(name string) error {
-	n, err := Start(context.Background(), Config{Name: name, Bind: "127.0.0.1:0"})
+	n, err := Start(context.Background(), Config{Name: name, Bind: testutil.Loopback() + ":0"})
 	if err != nil {
 		return err
 	}
@@ -179,7 +180,8 @@ func syncOverPipes(name string) error {
 
 // Two processes sync over pipes of the system.
 func TestSyncProcesses(t *testing.T) {
-	n, err := Start(t.Context(), Config{Name: "a", Bind: "127.0.0.1:0"})
+	t.Parallel()
+	n, err := Start(t.Context(), Config{Name: "a", Bind: testutil.Loopback() + ":0"})
 	if err != nil {
 		t.Fatal(err)
 	}

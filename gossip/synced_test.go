@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // isSynced reports what a node says without waiting.
@@ -21,8 +23,8 @@ func isSynced(n *Node) bool { return n.Status().Synced }
 // When Synced returns the node has every key that the others had, however many they are, and
 // whatever the network does.
 func TestSyncedHasEverything(t *testing.T) {
-	t.Parallel()
-	for seed := range 10 {
+	parallelCompute(t)
+	for seed := range Size(3, 10) {
 		bubble.Test(t, func(t *testing.T) {
 			faults := memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 10 * time.Millisecond, Loss: float64(seed%3) / 10}
 			net := memnet.New(memnet.Config{Seed: int64(seed), Faults: faults})
@@ -47,7 +49,7 @@ func TestSyncedHasEverything(t *testing.T) {
 
 // How long Synced takes when there is nothing to get, or nobody to get it from.
 func TestSyncedTakes(t *testing.T) {
-	t.Parallel()
+	parallelCompute(t)
 	for _, tt := range []struct {
 		name  string
 		start func(t *testing.T, net *memnet.Network) *Node
@@ -101,6 +103,44 @@ func TestSyncedTakes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node with seeds that finds nobody when it starts does not consider itself alone at once.
+func TestSyncedWhenFoundLate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
+		a := startOn(t, net, "a")
+		for i := range 100 {
+			set(t, &a.m, fmt.Sprint(i), "v")
+		}
+		endpoint, err := net.Join("young")
+		if err != nil {
+			t.Fatal(err)
+		}
+		net.Partition([]string{"young"})
+		time.Sleep(time.Minute) // until young has no live peer
+		// Start would reject Join together with Transport.
+		cfg := Config{Name: "young", Transport: endpoint, Join: []string{"seed"}, Seed: 1}.withDefaults()
+		young, err := start(t.Context(), cfg, logqueue.New(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer young.Close()
+		var m model.Map[string]
+		attach(t, young, "s", &m)
+		time.Sleep(joinTimeout / 2)
+		if isSynced(young) {
+			t.Fatal("synced before it found another node")
+		}
+
+		net.Heal()
+		if err := young.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if m.Len() != 100 {
+			t.Errorf("synced with %d keys, want 100", m.Len())
+		}
+	})
 }
 
 func TestSyncedErrors(t *testing.T) {
@@ -157,7 +197,7 @@ func TestSyncedWithForeignSeeds(t *testing.T) {
 
 // A new node is synced though somebody writes without a signature: it tells why it does not show that.
 func TestSyncedWithoutUnsigned(t *testing.T) {
-	t.Parallel()
+	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := startOn(t, net, "a", signed), startOn(t, net, "b")

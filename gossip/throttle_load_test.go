@@ -15,7 +15,7 @@ import (
 
 // A node alone writes as fast as it likes, whatever its budget is.
 func TestAloneIsNotThrottled(t *testing.T) {
-	t.Parallel()
+	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := startOn(t, memnet.New(memnet.Config{}), "a", narrow)
 		start := time.Now()
@@ -36,13 +36,13 @@ func TestAloneIsNotThrottled(t *testing.T) {
 // With default settings an idle cluster takes a burst of thousands at once, and more
 // of them in no time.
 func TestIdleClusterIsNotThrottled(t *testing.T) {
-	t.Parallel()
+	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		peers := []*peer{startOn(t, net, "a"), startOn(t, net, "b"), startOn(t, net, "c")}
 		set(t, &peers[0].m, "first", "v")
 		eventually(t, 10*time.Second, "all agree", agree(peers...))
-		for range 3 {
+		for range Size(2, 3) {
 			time.Sleep(time.Minute) // virtual time
 			for i := range 5000 {
 				for _, p := range peers {
@@ -66,9 +66,10 @@ func TestIdleClusterIsNotThrottled(t *testing.T) {
 // Four nodes write as fast as they may through a network that carries far less: none
 // falls far behind, and all get the same.
 func TestOverloadIsBoundedAndFair(t *testing.T) {
+	t.Parallel()
 	for _, flow := range []FlowControl{FlowQuota, FlowAIMD} {
 		t.Run(flow.String(), func(t *testing.T) {
-			t.Parallel()
+			parallelCompute(t)
 			bubble.Test(t, func(t *testing.T) { testOverload(t, flow) })
 		})
 	}
