@@ -92,7 +92,7 @@ func (h hastyHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error
 func TestNoInsertIsLaterThanItsTombstone(t *testing.T) {
 	t.Parallel()
 	found := false
-	for seed := range uint64(20) {
+	for seed := range uint64(max(*lawCases/10, 5)) {
 		if insert, dead := latecomer(t, seed, func() model.Handle { return new(model.Text) }); insert != nil {
 			t.Fatalf("seed %d: %v inserts %q after %v has removed it", seed, insert.Dot, insert.Value, dead.Dot)
 		}

@@ -139,6 +139,7 @@ type Unsafe struct {
 	PerReplica bool          // a floor above the vector says nothing of other replicas (against R9)
 	OwnClock   bool          // take no time from messages but their updates'
 	Parts      bool          // send writes in parts (R15)
+	NoInherit  bool          // an open hole raises the horizon to the sender's vector, but not to its horizon (R4)
 }
 
 const (

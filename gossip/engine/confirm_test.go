@@ -97,7 +97,7 @@ func TestConfirmLateAnswers(t *testing.T) {
 // (confirm), and all is in time.
 func TestConfirmFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range int64(*seeds) {
+	for seed := range randomSeeds {
 		w := newWorld(t, seed, 5, engine.Config{Interval: 100 * time.Millisecond, Mesh: 4 + int(seed%3)}) // or not all have links
 		w.faults = faults{loss: 0.3, duplicate: 0.2, delay: 20 * time.Millisecond}
 		if seed%2 == 0 {

@@ -12,14 +12,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var seeds = flag.Int("seeds", 5, "how many seeds the random runs of the engine try")
+var (
+	seeds     = flag.Int("seeds", 5, "how many seeds the random runs of the engine try")
+	firstSeed = flag.Int64("first", 0, "the first of these seeds")
+)
+
+// randomSeeds yields the seeds that the flags select.
+func randomSeeds(yield func(int64) bool) {
+	for seed := *firstSeed; seed < *firstSeed+int64(*seeds) && yield(seed); seed++ {
+	}
+}
 
 // A random cluster under loss, duplication, reordering, tiny budgets and
 // concurrent overwrites keeps every invariant on the way and ends equal.
 func TestRandomRuns(t *testing.T) {
 	t.Parallel()
 	sometimes := map[string]uint64{}
-	for seed := range int64(*seeds) {
+	for seed := range randomSeeds {
 		w := newWorld(t, seed, 0, engine.Config{})
 		cfg := engine.Config{
 			Budget:      []int{1, 200, 1000, 0}[w.rng.Intn(4)],
@@ -66,7 +75,7 @@ func TestRandomRuns(t *testing.T) {
 	}
 	t.Log(sometimes)
 	for what, n := range sometimes {
-		if n == 0 && (*seeds >= 100 || what != "batch refused") { // that is rare
+		if n == 0 && *firstSeed == 0 && (*seeds >= 100 || what != "batch refused") { // other seeds may miss it by chance
 			t.Errorf("never happened: %s", what)
 		}
 	}

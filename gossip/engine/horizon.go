@@ -40,7 +40,9 @@ func (e *history) raiseAll(theirs *vector, exceptions []clock.Entry) {
 	for d := range differences(theirs, cmp.Or(last, e.digest)) {
 		raise(d.Replica)
 	}
-	e.raiseExceptions(exceptions)
+	if !e.cfg.Unsafe.NoInherit {
+		e.raiseExceptions(exceptions)
+	}
 }
 
 // spellHorizon writes the whole horizon into the replicas, for a resync: O(replicas).

@@ -68,7 +68,7 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 // at the end of the writes. Survivors end equal and show the same.
 func TestSurvivorsAgree(t *testing.T) {
 	t.Parallel()
-	for seed := range int64(*seeds) {
+	for seed := range randomSeeds {
 		w := newWorld(t, seed, 6, engine.Config{Budget: 60, Interval: 100 * time.Millisecond})
 		w.faults.delay = 30 * time.Millisecond
 		for i := range 40 {

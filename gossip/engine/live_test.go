@@ -55,7 +55,7 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 // no live message makes a node dirty (checkLive), and nothing is left behind.
 func TestLiveContention(t *testing.T) {
 	t.Parallel()
-	for seed := range int64(*seeds) {
+	for seed := range randomSeeds {
 		w := linked(t, seed, 5, engine.Config{})
 		w.faults.delay = 10 * time.Millisecond
 		for range 200 {
@@ -70,7 +70,7 @@ func TestLiveContention(t *testing.T) {
 // one brings it.
 func TestLiveBrokenLink(t *testing.T) {
 	t.Parallel()
-	for seed := range int64(*seeds) {
+	for seed := range randomSeeds {
 		w := linked(t, seed, 4, rare)
 		w.faults.delay = 10 * time.Millisecond
 		for i := range 100 {

@@ -40,6 +40,10 @@ func TestChecksBite(t *testing.T) {
 			k := &knowledge{vector: clock.NewVector([]clock.Entry{{Replica: stranger, Version: 1}})}
 			s.check.checkHorizon(n, &packet{knew: k}, &engine.Message{})
 		}},
+		{"I5", func(s *Sim, n *Node) {
+			k := &knowledge{dirty: true, horizon: clock.NewVector([]clock.Entry{{Replica: stranger, Version: 1}})}
+			s.check.checkHorizon(n, &packet{knew: k}, &engine.Message{})
+		}},
 		{"I8", func(s *Sim, n *Node) {
 			n.watch.vector = clock.NewVector([]clock.Entry{n.watch.vector.At(0)})
 		}},

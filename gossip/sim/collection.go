@@ -28,11 +28,17 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 	}
 	w.buried = collected
 	for _, p := range c.sim.nodes {
-		if p == n || !c.sim.isMember(n, p) || isLost(n, p) {
+		if p == n || !c.sim.isMember(n, p) {
 			continue
 		}
 		for _, t := range removed {
-			if p.began <= t.at && !isCutAway(n, t.Dot) && !p.watch.vector.Covers(t.Dot) && !p.watch.cut.Covers(t.Dot) {
+			switch {
+			case p.began > t.at, p.watch.vector.Covers(t.Dot):
+			case isLost(n, p):
+				c.sim.counts.add(countExcusedLost, 1)
+			case isCutAway(n, t.Dot), p.watch.cut.Covers(t.Dot):
+				c.sim.counts.add(countExcusedCut, 1)
+			default:
 				_ = c.sim.violate("I6", n, "it has collected %s, which %s does not know at %v", describe(&t.Update), p.name, p.watch.vector)
 				return
 			}

@@ -73,6 +73,15 @@ const (
 	countSketch
 	countUnread
 	countUnknown
+	countExcusedTaken
+	countExcusedForgotten
+	countExcusedLate
+	countExcusedHorizon
+	countExcusedLost
+	countExcusedCut
+	countExcusedVanished
+	countExcusedDeps
+	countExcusedClock
 	counted
 )
 
@@ -97,6 +106,17 @@ var countNames = [counted]string{
 	countLiveLost: "link broke with updates under way", countLiveApplied: "live update applied", countLiveGap: "live message with a gap",
 	countPrune: "prune", countGraft: "graft",
 	countSketch: "sketch", countUnread: "sketch that is not read", countUnknown: "sketch with a replica that is not known",
+
+	// The checker applied one of the exceptions that the package comment lists.
+	countExcusedTaken:     "I3 exception: withdrawn update",
+	countExcusedForgotten: "I3 exception: lost update",
+	countExcusedLate:      "I3 exception: late write",
+	countExcusedHorizon:   "I5 exception: vanished replica",
+	countExcusedLost:      "I6 exception: member declared lost",
+	countExcusedCut:       "I6 exception: withdrawn tombstone",
+	countExcusedVanished:  "I17 exception: member has not agreed",
+	countExcusedDeps:      "Deps exception: incarnation has ended",
+	countExcusedClock:     "HLC exception: clock far ahead",
 }
 
 // counts is how often each happened, without what the engines of present lives

@@ -73,6 +73,8 @@
 //	I3, I4  What was superseded by an update that was taken away may be missing, or not. So may
 //	        what a node knew that gave up waiting for lost updates. A write may be shown that is
 //	        older than a collected delete of which its writer had not heard.
+//	I5      The horizon need not cover a replica that has vanished at the sender or the receiver.
+//	        Messages leave such replicas out, and nobody waits for their updates.
 //	I7      A delete does not count if what superseded it was taken away, or if somebody knew it
 //	        who gave up.
 //	I17     A member has not agreed that a replica may vanish if nobody has heard of its present
@@ -104,6 +106,11 @@
 //
 // Two others do the same with the models of package model, TestSwarmOfModels with each
 // of them and TestSwarmOfAllModels with all on 20 nodes; -model-seeds says how long.
+//
+// Mutants and regressions keep their seeds in testdata/seeds.json. A change to the engine can make a
+// seed miss its scenario; this command finds new ones:
+//
+//	go test -tags long ./gossip/sim -run 'TestRegressions|TestSwarmFinds' -update
 //
 // [Sim.Counts] tells how often rare things happened; a swarm in which one of them
 // never did has tested less than it seems to.

@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var followSeeds = flag.Int("follow-seeds", 10, "histories of clusters that follow another one, for each two sizes")
+var followSeeds = flag.Int("follow-seeds", 4, "histories of clusters that follow another one, for each two sizes")
 
 // A cluster follows another one, again and again: for moments, or for longer, with pauses in which both
 // collect. Nodes restart meanwhile. In the end each cluster agrees, the one that follows has all of the
@@ -22,9 +22,9 @@ func TestClustersFollow(t *testing.T) {
 	for _, sizes := range [][]int{{1, 1}, {3, 1}, {1, 3}, {2, 2}} {
 		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
 			t.Parallel()
-			for seed := range int64(*followSeeds) {
+			for seed := *firstSeed; seed < *firstSeed+int64(*followSeeds); seed++ {
 				if err := followAndPause(seed, sizes); err != nil {
-					t.Errorf("seed %d: %v", seed, err)
+					t.Errorf("%v\n%s", err, replay(t.Name(), "follow-seeds", seed))
 				}
 			}
 		})

@@ -86,6 +86,7 @@ func (c *checker) checkTime(n *Node, r *record, again bool) {
 		switch {
 		case known == nil, id == r.Replica, known.Time < r.Time:
 		case again && (id.Node == r.Replica.Node || known.Time > right), differ && n.watch.unseen[id]:
+			c.sim.counts.add(countExcusedClock, 1)
 		default:
 			_ = c.sim.violate("HLC", n, "%s is not after %s, which its writer knew", describe(&r.Update), describe(&known.Update))
 			return
@@ -104,7 +105,11 @@ func (c *checker) checkDeps(n *Node, u *model.Update) {
 	waited := waits && n.Clock().Sub(wait.since) >= n.timeout
 	v := c.known(n)
 	for _, d := range u.Deps.All() {
-		if !v.Covers(d) && !c.isCut(n, d.Replica) && !(waited && c.isOver(n, d.Replica)) {
+		switch {
+		case v.Covers(d):
+		case c.isCut(n, d.Replica), waited && c.isOver(n, d.Replica):
+			c.sim.counts.add(countExcusedDeps, 1)
+		default:
 			_ = c.sim.violate("Deps", n, "%s came before %v, on which it builds, at %v", describe(u), d, v)
 		}
 	}
@@ -161,7 +166,11 @@ func (c *checker) checkHorizon(n *Node, p *packet, m *engine.Message) {
 	h := c.withVanished(n, n.engine.Horizon())
 	for _, knew := range []clock.Vector{p.knew.vector, p.knew.horizon} {
 		for id, version := range knew.All() {
-			if late := p.knew.dirty && n.engine.IsVanished(id); h.Version(id) < version && !late {
+			switch {
+			case h.Version(id) >= version:
+			case p.knew.dirty && n.engine.IsVanished(id):
+				c.sim.counts.add(countExcusedHorizon, 1)
+			default:
 				_ = c.sim.violate("I5", n, "it applied an open hole from %v; its horizon is %v, the sender's vector was %v, its horizon %v",
 					m.From, h, p.knew.vector, p.knew.horizon)
 				return
@@ -174,7 +183,9 @@ func (c *checker) checkHorizon(n *Node, p *packet, m *engine.Message) {
 func (n *Node) toldHorizon() clock.Vector {
 	var told []clock.Entry
 	for id, version := range n.engine.Horizon().All() {
-		if !n.engine.IsVanished(id) {
+		if n.engine.IsVanished(id) {
+			n.sim.counts.add(countExcusedHorizon, 1)
+		} else {
 			told = append(told, clock.Entry{Replica: id, Version: version})
 		}
 	}

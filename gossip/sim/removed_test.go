@@ -12,6 +12,7 @@ import (
 // What was removed from a text by somebody who saw it does not come back, whatever breaks: each
 // character is inserted once in a swarm.
 func TestSwarmRemovedTextStaysAway(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, "model-seeds", *modelSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		next, gone := 'a', map[rune]bool{}
 		w := workload{

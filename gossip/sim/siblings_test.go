@@ -70,6 +70,7 @@ func (g *siblings) value() map[string][]string {
 }
 
 func TestSiblingsKeepTheLaws(t *testing.T) {
+	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*siblings]{
 		New: newSiblings,
 		Drafts: func(rng *rand.Rand, g *siblings) []model.Draft {

@@ -224,6 +224,7 @@ func TestCuts(t *testing.T) {
 // In the paper's setting an exchange is atomic, a node meets one peer per round, and
 // with flow control all get about the same rate.
 func TestUniformFlow(t *testing.T) {
+	t.Parallel()
 	codec := new(sim.CountUpdates)
 	cfg := paperEngine()
 	cfg.Codec = codec
@@ -261,6 +262,7 @@ func TestUniformFlow(t *testing.T) {
 // One peer at a time is enough, and all is checked: on a network that loses and
 // delays, while nodes come and go.
 func TestUniformChecked(t *testing.T) {
+	t.Parallel()
 	s := start(t, sim.Config{
 		Seed: 1, Nodes: 20, Uniform: true, Engine: engine.Config{Budget: 500, MaxInterval: time.Second},
 		Link: sim.Link{Delay: sim.Exponential(5 * time.Millisecond), Loss: 0.1, Duplicate: 0.1},
@@ -278,6 +280,7 @@ func TestUniformChecked(t *testing.T) {
 // Spread of one update without a budget (PAPER.md): with exchanges that take no time,
 // all know it after about 0.81·ln N + 0.6 rounds.
 func TestSpread(t *testing.T) {
+	t.Parallel()
 	const n, runs = 100, 20
 	sum := 0.0
 	for seed := range int64(runs) {

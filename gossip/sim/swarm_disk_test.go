@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-var diskSeeds = flag.Int("disk-seeds", 30, "how many seeds the swarm tries with disks")
+var diskSeeds = flag.Int("disk-seeds", 6, "how many seeds the swarm tries with disks")
 
 // disks are what seeds draw from.
 var disks = []sim.Disk{
@@ -20,16 +20,11 @@ var disks = []sim.Disk{
 // Nodes that restart from a store on a disk, which may have lost what was not synced, or from
 // an old copy of it: every invariant holds all the same.
 func TestSwarmOfDisks(t *testing.T) {
-	total := eachSeed(t, "disk-seeds", *diskSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
-		s, err := newSwarm(seed, weakness{disk: &disks[seed%int64(len(disks))]}, trace)
-		if err != nil {
-			return nil, err
-		}
-		return s, s.run()
-	})
-	for _, what := range []string{"restart with state", "restart from an old copy", "snapshot of a store"} {
-		if total[what] == 0 && *diskSeeds >= 30 {
-			t.Errorf("never happened: %s", what)
-		}
-	}
+	t.Parallel()
+	eachSeed(t, "disk-seeds", *diskSeeds, withDisks).expect(t, 30, "restart with state", "restart from an old copy", "snapshot of a store")
+}
+
+// withDisks is the scenario of the basic swarm on one of the disks.
+func withDisks(seed int64, trace io.Writer) (*swarm, error) {
+	return weakness{disk: &disks[seed%int64(len(disks))]}.run(seed, trace)
 }

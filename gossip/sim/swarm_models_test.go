@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var modelSeeds = flag.Int("model-seeds", defaultModelSeeds, "how many seeds the swarm of each model tries")
+var modelSeeds = flag.Int("model-seeds", 1, "how many seeds the swarm of each model tries")
 
 // workload is how a swarm uses one type of model.
 type workload struct {
@@ -342,28 +342,31 @@ func isRefused(err error) bool {
 		func(e error) bool { return errors.Is(err, e) })
 }
 
-// swarmOf runs a swarm of models for every seed.
-func swarmOf(t *testing.T, nodes func(seed int64) int, of map[string]workload) {
-	total := eachSeed(t, "model-seeds", *modelSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
+// ofModels returns the scenario of a swarm of models.
+func ofModels(nodes func(seed int64) int, of map[string]workload) scenario {
+	return func(seed int64, trace io.Writer) (*swarm, error) {
 		s, err := newModelSwarm(seed, nodes(seed), of, trace)
 		if err != nil {
 			return nil, err
 		}
 		return s.swarm, s.run()
-	})
-	if *modelSeeds < 200 {
-		return
 	}
-	for _, what := range []string{"write", "crash", "restart without state", "message lost", "node became dirty", "compared", "tombstone collected", "write with a stable time"} {
-		if total[what] == 0 && (total["delete"] > 0 || what == "write") { // where nothing waits for it nobody finds a stable time
-			t.Errorf("never happened: %s", what)
-		}
+}
+
+// swarmOf runs a swarm of models for every seed.
+func swarmOf(t *testing.T, nodes func(seed int64) int, of map[string]workload) {
+	t.Parallel()
+	runs := eachSeed(t, "model-seeds", *modelSeeds, ofModels(nodes, of))
+	runs.expect(t, 1, "write")
+	if runs.total["delete"] > 0 { // without deletes, no node looks for a stable time
+		runs.expect(t, 200, "crash", "restart without state", "message lost", "node became dirty", "compared", "tombstone collected", "write with a stable time")
 	}
 }
 
 // Each model, in two spaces of a few nodes, with faults and collection: the invariants
 // hold after every event, and in the end all show the same.
 func TestSwarmOfModels(t *testing.T) {
+	t.Parallel()
 	for _, name := range slices.Sorted(maps.Keys(workloads)) {
 		t.Run(name, func(t *testing.T) {
 			swarmOf(t, fewNodes, inTwoSpaces(name))

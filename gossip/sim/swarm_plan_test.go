@@ -299,11 +299,7 @@ func (s *swarm) load() {
 // traceOf returns the trace of a seed.
 func traceOf(t *testing.T, seed int64) []byte {
 	var b bytes.Buffer
-	s, err := newSwarm(seed, weakness{}, &b)
-	if err == nil {
-		err = s.run()
-	}
-	if err != nil {
+	if _, err := (weakness{}).run(seed, &b); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

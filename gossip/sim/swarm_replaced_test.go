@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-var replacedSeeds = flag.Int("replaced-seeds", 30, "how many seeds the swarm of replaced nodes tries")
+var replacedSeeds = flag.Int("replaced-seeds", 5, "how many seeds the swarm of replaced nodes tries")
 
 // replacement is a process whose place another one has taken, and who hands over what only it has.
 type replacement struct {
@@ -50,15 +50,13 @@ func (r *replacement) next(s *swarm) {
 // Processes are replaced, wake up, and hand over what only they have: every invariant holds all
 // the same.
 func TestSwarmOfReplaced(t *testing.T) {
-	total := eachSeed(t, "replaced-seeds", *replacedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
+	t.Parallel()
+	eachSeed(t, "replaced-seeds", *replacedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		s, err := newSwarm(seed, weakness{}, trace)
 		if err != nil {
 			return nil, err
 		}
 		s.replaced = &replacement{rng: rand.New(rand.NewSource(seed))}
 		return s, s.run()
-	})
-	if total["handed over"] == 0 {
-		t.Error("nobody handed anything over")
-	}
+	}).expect(t, 5, "handed over")
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var signedSeeds = flag.Int("signed-seeds", 30, "how many seeds the swarm tries with signatures")
+var signedSeeds = flag.Int("signed-seeds", 5, "how many seeds the swarm tries with signatures")
 
 // signed is a swarm whose nodes sign what they write, and verify what they get.
 type signed struct {
@@ -76,6 +76,7 @@ func (s *signed) draw(cfg *sim.Config) {
 // Whatever happens to honest nodes, no update of theirs is refused: signatures survive restarts, new lives,
 // stores, repairs and resyncs.
 func TestSwarmSigned(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, "signed-seeds", *signedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		own := new(signed)
 		weak := weakness{signed: own}

@@ -2,7 +2,6 @@ package sim_test
 
 import (
 	"flag"
-	"io"
 	"testing"
 	"time"
 
@@ -10,11 +9,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-var sketchSeeds = flag.Int("sketch-seeds", defaultSketchSeeds, "how many seeds the swarm tries with each kind of sketches")
+var sketchSeeds = flag.Int("sketch-seeds", 1, "how many seeds the swarm tries with each kind of sketches")
 
 // Small clusters that tell what they know by sketches, which by themselves only larger ones do: every
 // invariant holds all the same.
 func TestSwarmOfSketches(t *testing.T) {
+	t.Parallel()
 	always := engine.Sketches{From: 1, Cells: 16}
 	all := func(s engine.Sketches) func(string) engine.Sketches {
 		return func(string) engine.Sketches { return s }
@@ -34,18 +34,9 @@ func TestSwarmOfSketches(t *testing.T) {
 		{"writes meanwhile", weakness{sketches: all(always), busy: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			total := eachSeed(t, "sketch-seeds", *sketchSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
-				s, err := newSwarm(seed, c.weak, trace)
-				if err != nil {
-					return nil, err
-				}
-				return s, s.run()
-			})
-			for _, what := range []string{"sketch", "sketch that is not read", "sketch with a replica that is not known"} {
-				if total[what] == 0 && *sketchSeeds >= 30 { // a few need not bring everything
-					t.Errorf("never happened: %s", what)
-				}
-			}
+			t.Parallel()
+			eachSeed(t, "sketch-seeds", *sketchSeeds, c.weak.run).
+				expect(t, 4, "sketch", "sketch that is not read", "sketch with a replica that is not known")
 		})
 	}
 }

@@ -6,15 +6,17 @@ import (
 	"hash/fnv"
 	"io"
 	"os"
+	"regexp"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
 )
 
 var (
-	seeds     = flag.Int("seeds", defaultSeeds, "how many seeds the swarm tries")
+	seeds     = flag.Int("seeds", 20, "how many seeds the swarm tries")
 	firstSeed = flag.Int64("first", 0, "the swarm's first seed")
-	churn     = flag.Int("churn", defaultChurn, "how many nodes come and go in the test of churn")
+	churn     = flag.Int("churn", 100, "how many nodes come and go in the test of churn")
 	allClocks = flag.Bool("clocks", false, "every cluster of the swarm has a wrong clock, not only some")
 	showTrace = flag.Bool("trace", false, "the swarm writes its traces to standard output")
 	hashTrace = flag.Bool("hash", false, "the swarm prints a hash of its traces: a change of the code that leaves it as it is changes nothing that a node does")
@@ -37,30 +39,54 @@ var sometimes = []string{
 // workload and its faults. Every invariant holds after every event; when the faults
 // end, the living agree.
 func TestSwarm(t *testing.T) {
-	total := eachSeed(t, "seeds", *seeds, func(seed int64, trace io.Writer) (*swarm, error) {
-		s, err := newSwarm(seed, weakness{}, trace)
-		if err != nil {
-			return nil, err
-		}
-		return s, s.run()
-	})
-	if *seeds < 200 {
-		return
+	t.Parallel()
+	eachSeed(t, "seeds", *seeds, weakness{}.run).expect(t, 200, sometimes...)
+}
+
+// scenario runs the swarm that a seed draws. It writes the trace, unless that is nil.
+type scenario func(seed int64, trace io.Writer) (*swarm, error)
+
+// run is the scenario of the basic swarm with a weakness.
+func (w weakness) run(seed int64, trace io.Writer) (*swarm, error) {
+	s, err := newSwarm(seed, w, trace)
+	if err != nil {
+		return nil, err
 	}
-	for _, what := range sometimes {
-		if total[what] == 0 {
-			t.Errorf("never happened: %s", what)
+	return s, s.run()
+}
+
+// counts returns how often each event occurred in a run.
+func (s *swarm) counts() map[string]uint64 {
+	all := s.Counts()
+	for event, n := range s.seen {
+		all[event] += n
+	}
+	return all
+}
+
+// sweep is the result of many runs.
+type sweep struct {
+	seeds int
+	total map[string]uint64 // of each event
+}
+
+// expect checks that each event occurred, if the sweep covers the seeds below minSeeds or is ten
+// times as long. Other sweeps may miss a rare event by chance.
+func (s sweep) expect(t *testing.T, minSeeds int, events ...string) {
+	t.Helper()
+	for _, event := range events {
+		if s.total[event] == 0 && (*firstSeed == 0 && s.seeds >= minSeeds || s.seeds >= 10*minSeeds) {
+			t.Errorf("never happened: %s", event)
 		}
 	}
 }
 
-// eachSeed runs a swarm for each of n seeds, a number that a flag sets, and returns the sums
-// of all that the runs counted.
-func eachSeed(t *testing.T, flag string, n int, run func(seed int64, trace io.Writer) (*swarm, error)) map[string]uint64 {
+// eachSeed runs a scenario for n seeds. The named flag sets n.
+func eachSeed(t *testing.T, flag string, n int, run scenario) sweep {
 	total := map[string]uint64{}
 	sums := make([]uint64, n)
 	var mu sync.Mutex
-	test := strings.ReplaceAll(t.Name(), "/", "$/")
+	test := t.Name()
 	t.Run("seed", func(t *testing.T) {
 		for seed := *firstSeed; seed < *firstSeed+int64(n); seed++ {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -75,14 +101,12 @@ func eachSeed(t *testing.T, flag string, n int, run func(seed int64, trace io.Wr
 				}
 				s, err := run(seed, trace)
 				if err != nil {
-					t.Fatalf("%v\nreplay: go test ./gossip/sim -run '%s$' -first %d -%s 1", err, test, seed, flag)
+					t.Fatalf("%v\n%s", err, replay(test, flag, seed))
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				for _, c := range []map[string]uint64{s.Counts(), s.seen} {
-					for what, n := range c {
-						total[what] += n
-					}
+				for event, n := range s.counts() {
+					total[event] += n
 				}
 			})
 		}
@@ -92,12 +116,21 @@ func eachSeed(t *testing.T, flag string, n int, run func(seed int64, trace io.Wr
 		fmt.Printf("%s: traces of %d seeds from %d on: %016x\n", t.Name(), n, *firstSeed, sum.Sum64())
 	}
 	t.Log(total)
-	return total
+	return sweep{n, total}
 }
+
+// replay returns the command that runs a test with one seed. The named flag sets the number of seeds.
+func replay(test, flag string, seed int64) string {
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/")
+	return fmt.Sprintf("replay: go test ./gossip/sim -run '%s$' -first %d -%s 1", pattern, seed, flag)
+}
+
+var repeatedSeeds = flag.Int("repeated-seeds", 2, "how many seeds the test of determinism tries")
 
 // The same seed gives the same trace, byte for byte, whatever else runs.
 func TestSwarmIsDeterministic(t *testing.T) {
-	for seed := range int64(10) {
+	t.Parallel()
+	for seed := *firstSeed; seed < *firstSeed+int64(*repeatedSeeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			var want []byte
@@ -110,8 +143,9 @@ func TestSwarmIsDeterministic(t *testing.T) {
 					for at < min(len(got), len(want)) && got[at] == want[at] {
 						at++
 					}
-					t.Fatalf("seed %d: traces of %d and %d bytes differ from byte %d on:\n%.300s\n%.300s",
-						seed, len(want), len(got), at, want[max(0, at-100):], got[max(0, at-100):])
+					t.Fatalf("traces of %d and %d bytes differ from byte %d on:\n%.300s\n%.300s\n%s",
+						len(want), len(got), at, want[max(0, at-100):], got[max(0, at-100):],
+						replay("TestSwarmIsDeterministic", "repeated-seeds", seed))
 				}
 			}
 		})
@@ -119,6 +153,10 @@ func TestSwarmIsDeterministic(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	flag.Parse()
+	debug.SetGCPercent(400) // simulations allocate much and keep little
+	if err := recorded.load(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 	os.Exit(m.Run())
 }

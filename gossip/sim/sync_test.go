@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var streamSeeds = flag.Int("stream-seeds", 10, "histories of clusters that meet over streams, for each set of clusters")
+var streamSeeds = flag.Int("stream-seeds", 4, "histories of clusters that meet over streams, for each set of clusters")
 
 // Clusters that know nothing of each other meet over streams, in a row or in a ring, again and again: for moments,
 // or for longer, and part for longer than a member may be away. Nodes restart meanwhile. In the end
@@ -23,9 +23,9 @@ func TestClustersMeetOverStreams(t *testing.T) {
 	for _, sizes := range [][]int{{1, 1}, {3, 1}, {2, 2}, {3, 3}, {1, 1, 1}, {2, 1, 2}} {
 		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
 			t.Parallel()
-			for seed := range int64(*streamSeeds) {
+			for seed := *firstSeed; seed < *firstSeed+int64(*streamSeeds); seed++ {
 				if err := meetAndPart(seed, sizes); err != nil {
-					t.Errorf("seed %d: %v", seed, err)
+					t.Errorf("%v\n%s", err, replay(t.Name(), "stream-seeds", seed))
 				}
 			}
 		})

@@ -122,7 +122,9 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 			continue
 		case late && c.deleted(n, p.Model, e):
 			return "I7", fmt.Sprintf("it shows %s, though somebody deleted that who had seen it", describe(&e.Update)), false
-		case late || !n.clean && c.explained(n, p.Model, e):
+		case late:
+			c.sim.counts.add(countExcusedLate, 1)
+		case !n.clean && c.explained(n, p.Model, e):
 		case !slices.ContainsFunc(lost, func(o *record) bool { return p.Supersedes(&o.Update, &e.Update) }):
 			return differs("it has", e)
 		}
@@ -138,6 +140,8 @@ func (c *checker) explained(n *Node, m model.Model, e *record) bool {
 	for _, a := range c.history.authors { // order: it only asks whether there is one
 		for _, w := range a.written {
 			if w.Space == e.Space && !n.watch.vector.Covers(w.Dot) && (forgot || w.taken || horizon.Covers(w.Dot)) && m.Supersedes(&w.Update, &e.Update) {
+				c.sim.counts.when(countExcusedTaken, w.taken)
+				c.sim.counts.when(countExcusedForgotten, !w.taken && !horizon.Covers(w.Dot))
 				return true
 			}
 		}

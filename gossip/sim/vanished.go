@@ -62,6 +62,7 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 				continue
 			}
 			if !c.hasHeard(n, p) || p.watch.vector.Version(id) > version {
+				c.sim.counts.add(countExcusedVanished, 1)
 				continue // its present life has not agreed, or got something since: it learns that, and resyncs
 			}
 			for _, probe := range p.watch.probes { // order: it only asks whether there is one
@@ -76,6 +77,7 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 		return
 	}
 	if c.sim.cfg.Disk != nil && !slices.ContainsFunc(c.sim.nodes, func(p *Node) bool { return p != n && p.Up() && p.engine.IsVanished(id) }) {
+		c.sim.counts.add(countExcusedVanished, 1)
 		c.final[k].Version = version // all have begun again, from older copies
 		return
 	}

@@ -12,6 +12,7 @@ import (
 // What a store must keep: a node that does not find one of these things again when it restarts does
 // harm, and the swarm sees it.
 func TestSwarmFindsForgetfulStores(t *testing.T) {
+	t.Parallel()
 	eachMark := func(f func(*record.Mark)) func(*record.Changes) {
 		return func(c *record.Changes) {
 			for i := range c.Marks {
@@ -36,20 +37,6 @@ func TestSwarmFindsForgetfulStores(t *testing.T) {
 			}
 		}}},
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			const most = 500
-			for seed := range int64(most) {
-				s, err := newSwarm(seed, weakness{disk: &tt.disk}, nil)
-				if err == nil {
-					err = s.run()
-				}
-				if err != nil {
-					t.Logf("found at seed %d: %.300v", seed, err)
-					return
-				}
-			}
-			t.Errorf("no violation within %d seeds", most)
-		})
+		t.Run(tt.name, mutant{"store forgets " + tt.name, weakness{disk: &tt.disk}.run, ""}.find)
 	}
 }

@@ -13,38 +13,54 @@ import (
 // replica only, and collection in a minority, do harm too rarely to be found by chance:
 // TestDeletedValueReturnsWithout leads there.
 func TestSwarmFindsWeakEngines(t *testing.T) {
-	for _, tt := range []struct {
-		name  string
-		weak  weakness
-		first int64 // what is rare is looked for where it was seen
-		seeds int64 // within which it must be found
-	}{
-		{"no horizon", weakness{unsafe: engine.Unsafe{Classic: true}}, 0, 40},
-		{"no gap check", weakness{tamper: bridgeGaps}, 0, 40},
-		{"order within a replica broken", weakness{tamper: skipUpdates}, 0, 40},
-		{"collection after a grace period", weakness{unsafe: engine.Unsafe{Grace: time.Second}}, 0, 40},
-		{"clock of updates alone", weakness{unsafe: engine.Unsafe{OwnClock: true}}, 31, 1000},
-		{"state hashes compared though dirty", weakness{tamper: hideExceptions}, 40, 1000},
+	t.Parallel()
+	for _, m := range []mutant{
+		{"no horizon", weakness{unsafe: engine.Unsafe{Classic: true}}.run, ""},
+		{"sender's horizon ignored", weakness{unsafe: engine.Unsafe{NoInherit: true}}.run, "I5"},
+		{"no gap check", weakness{tamper: bridgeGaps}.run, ""},
+		{"order within a replica broken", weakness{tamper: skipUpdates}.run, ""},
+		{"collection after a grace period", weakness{unsafe: engine.Unsafe{Grace: time.Second}}.run, ""},
+		{"clock of updates alone", weakness{unsafe: engine.Unsafe{OwnClock: true}}.run, ""},
+		{"state hashes compared though dirty", weakness{tamper: hideExceptions}.run, ""},
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			for seed := tt.first; seed < tt.first+tt.seeds; seed++ {
-				s, err := newSwarm(seed, tt.weak, nil)
-				if err == nil {
-					err = s.run()
-				}
-				var v *sim.Violation
-				switch {
-				case errors.As(err, &v):
-					t.Logf("found at seed %d: %s", seed, v.Invariant)
-					return
-				case err != nil:
-					t.Fatal(err)
-				}
-			}
-			t.Errorf("no violation within %d seeds from %d on", tt.seeds, tt.first)
-		})
+		t.Run(m.name, m.find)
 	}
+}
+
+// mutant is a swarm with a deliberate defect.
+type mutant struct {
+	name      string
+	run       scenario
+	invariant string // the one that it must violate; "" accepts any
+}
+
+// find checks that some seed exposes the defect as a violation. It tries the recorded seed first,
+// and searches if that one no longer works. Any other error, such as one in the setup, fails the test.
+func (m mutant) find(t *testing.T) {
+	t.Parallel()
+	exposes := func(seed int64) bool {
+		_, err := m.run(seed, nil)
+		v, ok := errors.AsType[*sim.Violation](err)
+		if err != nil && !ok {
+			t.Fatalf("seed %d: got %v, want a violation", seed, err)
+		}
+		if ok {
+			t.Logf("%.300v", v)
+		}
+		return ok && (m.invariant == "" || v.Invariant == m.invariant)
+	}
+	name := "mutant/" + m.name
+	if exposes(recorded.seed(name, 0)) {
+		return
+	}
+	for seed := range int64(maxSearch) {
+		if exposes(seed) {
+			t.Log("the recorded seed is stale; -update records this one")
+			recorded.set(t, name, seed)
+			return
+		}
+	}
+	t.Errorf("no violation within %d seeds", maxSearch)
 }
 
 // bridgeGaps lets batches that start after what the receiver knows seem to start

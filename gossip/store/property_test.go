@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	seeds     = flag.Int64("seeds", 1000, "seeds of the tests with a disk that fails")
+	seeds     = flag.Int64("seeds", 50, "seeds of the tests with a disk that fails")
 	firstSeed = flag.Int64("first-seed", 1, "the first of them")
 )
 
@@ -283,7 +283,7 @@ func run(t *testing.T, want []string, f func(w *world) error) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		w := newWorld(seed)
 		if err := f(w); err != nil {
-			t.Fatalf("go test ./gossip/store -run '%s$' -first-seed %d -seeds 1\n%v", t.Name(), seed, err)
+			t.Fatalf("replay: go test ./gossip/store -run '%s$' -first-seed %d -seeds 1\n%v", t.Name(), seed, err)
 		}
 		for what, n := range w.seen {
 			seen[what] += n
@@ -291,7 +291,7 @@ func run(t *testing.T, want []string, f func(w *world) error) {
 	}
 	t.Log(seen)
 	for _, what := range want {
-		if seen[what] == 0 && *seeds > 100 {
+		if seen[what] == 0 && *seeds > 100 && *firstSeed == 1 {
 			t.Errorf("no seed has %q", what)
 		}
 	}

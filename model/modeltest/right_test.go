@@ -352,8 +352,10 @@ func draftLease(rng *rand.Rand, m *lease) []model.Draft {
 // their mistakes in fewer.
 var cases = flag.Int("cases", 25, "histories for each right model")
 
+var firstSeed = flag.Uint64("seed", 0, "seed of the first of these histories")
+
 func check[M model.Model](cfg modeltest.Config[M]) func(*testing.T) {
-	cfg.Cases = *cases
+	cfg.Cases, cfg.Seed = *cases, *firstSeed
 	return func(t *testing.T) {
 		t.Parallel()
 		modeltest.Check(t, cfg)
