@@ -150,9 +150,9 @@ func TestStoreAndClockBack(t *testing.T) {
 
 var writeStore = flag.String("write-store", "", "write a store into this new folder of testdata")
 
-// stores are folders of testdata, each written by a node of the first release with its format.
-// Nodes of every later release start with them.
-var stores = []string{"store-1"}
+// stores are directories in testdata: one for each disk format, written when the format was
+// introduced, and one for each release that has a disk format.
+var stores = []string{"store-1", "store-81a32fe"}
 
 // Every release opens what earlier ones wrote.
 func TestStoresOfReleases(t *testing.T) {

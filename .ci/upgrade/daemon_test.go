@@ -8,32 +8,51 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
 // client gives up: a daemon that hangs is a failure, not a hanging test.
-var client = &http.Client{Timeout: 15 * time.Second}
+var client = &http.Client{Timeout: gossiptest.Timeout}
 
 // daemon is a place for a kv daemon: a name and two addresses, whatever release runs there.
 type daemon struct {
 	t            *testing.T
 	name         string
 	gossip, http string
+	flags        []string // further flags
 	release      release
 	cmd          *exec.Cmd
 	log          *bytes.Buffer
 	ended        chan struct{}
 }
 
+// hosts counts the loopback addresses that were given to daemons.
+var hosts atomic.Int32
+
+// newDaemon returns a daemon that has not started. It gets a loopback address of its own, where
+// the system has several, so that no other socket can take its ports while it restarts.
+func newDaemon(t *testing.T, name string) *daemon {
+	addr := "127.0.0.1:0"
+	if runtime.GOOS == "linux" {
+		addr = fmt.Sprintf("127.%d.%d.%d:0", 1+os.Getpid()>>8%250, os.Getpid()%256, hosts.Add(1)%250+1)
+	}
+	return &daemon{t: t, name: name, gossip: addr, http: addr}
+}
+
 // start runs a release there, which joins the others, and waits until it serves.
 func (d *daemon) start(r release, join []string) {
 	d.t.Helper()
 	args := []string{"-name", d.name, "-bind", d.gossip, "-http", d.http, "-report-interval", "200ms", "-key", "30313233343536373839616263646566"}
+	args = append(args, d.flags...)
 	if len(join) > 0 {
 		args = append(args, "-join", strings.Join(join, ","))
 	}
@@ -96,8 +115,8 @@ func (d *daemon) do(method, path, body string) ([]byte, error) {
 	return got, err
 }
 
-// shows reports nil when the daemon shows exactly these keys, and nothing deleted is left.
-func (d *daemon) shows(want map[string]string) error {
+// has returns nil if the daemon has exactly these keys.
+func (d *daemon) has(want map[string]string) error {
 	body, err := d.do("GET", "/v1/kv", "")
 	if err != nil {
 		return err
@@ -119,11 +138,17 @@ func (d *daemon) shows(want map[string]string) error {
 	if len(got) != len(want) {
 		return fmt.Errorf("%s: %d keys, want %d", d.name, len(got), len(want))
 	}
+	return nil
+}
+
+// settled returns nil if the daemon is clean and has collected all tombstones.
+func (d *daemon) settled() error {
 	var status struct {
 		Clean  bool
 		Spaces map[string]struct{ Tombstones int }
 	}
-	if body, err = d.do("GET", "/v1/status", ""); err == nil {
+	body, err := d.do("GET", "/v1/status", "")
+	if err == nil {
 		err = json.Unmarshal(body, &status)
 	}
 	for _, s := range status.Spaces {
@@ -187,24 +212,25 @@ func (w *writer) write() {
 // agree waits, while nothing is written, until all daemons show what was written.
 func (w *writer) agree(t *testing.T, what string) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) { // pace of polling other processes
+	gossiptest.Eventually(t, what, func() error {
 		var errs []error
 		for _, d := range w.to {
-			errs = append(errs, d.shows(w.want))
+			errs = append(errs, d.has(w.want), d.settled())
 		}
-		err := errors.Join(errs...)
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
+		return errors.Join(errs...)
+	})
 }
 
 // A cluster is upgraded daemon by daemon, and back, while keys are written and deleted: all
 // show exactly what was written last, in every mixture.
 func TestRollingUpgrade(t *testing.T) {
+	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, false) })
+	if earlier.durable {
+		t.Run("on disk", func(t *testing.T) { rollingUpgrade(t, true) })
+	}
+}
+
+func rollingUpgrade(t *testing.T, durable bool) {
 	w := &writer{want: map[string]string{}}
 	others := func(d *daemon) (join []string) {
 		for _, o := range w.to {
@@ -215,7 +241,10 @@ func TestRollingUpgrade(t *testing.T) {
 		return join
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		d := &daemon{t: t, name: name, gossip: "127.0.0.1:0", http: "127.0.0.1:0"}
+		d := newDaemon(t, name)
+		if durable {
+			d.flags = []string{"-data", t.TempDir(), "-sync", "interval"}
+		}
 		d.start(earlier, others(d))
 		w.to = append(w.to, d)
 	}

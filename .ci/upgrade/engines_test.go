@@ -54,9 +54,12 @@ type engineProcess struct {
 	state   state
 }
 
-// longest is how many bytes a message to the earlier release may have, whose MaxUpdate is at
-// most 1 MiB here.
-const longest = 4 << 20
+// The first release accepts no message longer than longest, given its MaxUpdate of at most 1 MiB
+// here. Later releases accept the larger updates of other nodes.
+const (
+	firstRelease = "a77ffdc"
+	longest      = 4 << 20
+)
 
 // packet is a message on its way.
 type packet struct {
@@ -160,7 +163,7 @@ func (c *cluster) pass(steps, writes int) {
 		c.packets = nil
 		for _, p := range due {
 			n := c.node(p.To)
-			if n.release == earlier && len(p.Message) > longest {
+			if n.release.name == firstRelease && len(p.Message) > longest {
 				c.t.Fatalf("%d bytes to %s, of %s: more than it takes", len(p.Message), n.name, n.release.name)
 			}
 			// What was meant for an earlier life may be of a format that this release cannot read.

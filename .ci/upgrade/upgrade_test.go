@@ -1,6 +1,7 @@
-// Package upgrade runs the nodes of an earlier release and of this one in one cluster:
+// Package upgrade runs the nodes of an earlier release and of this one in one cluster, and
+// opens the data that the earlier one has stored:
 //
-//	go test ./.ci/upgrade
+//	go test ./.ci/upgrade -released 81a32fe
 //
 // It needs the history of the repository, in which it finds the earlier release.
 package upgrade
@@ -22,6 +23,8 @@ type release struct {
 	name   string
 	kv     string // the daemon of examples/kv
 	engine string // the command in ./engine
+
+	durable bool // it can store its data on disk
 }
 
 // earlier and present are the releases that the tests mix.
@@ -90,6 +93,8 @@ func extract(top, dir, source string) error {
 // build builds the commands of a tree.
 func build(tree, to, name string) (release, error) {
 	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine")}
+	_, err := os.Stat(filepath.Join(tree, "gossip/store"))
+	r.durable = err == nil
 	return r, run(tree, "go", "build", "-buildvcs=false", "-o", to+string(filepath.Separator), "./examples/kv", "./.ci/upgrade/engine")
 }
 

@@ -1,0 +1,72 @@
+package upgrade
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// The current daemon opens everything that a daemon of the earlier release has stored: its data
+// directory, after an orderly stop or a crash, and its backups. A release without a disk format
+// keeps its data in memory, and hands it to a current daemon, which stores it.
+func TestStoredData(t *testing.T) {
+	for _, stop := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		t.Run(stop.String(), func(t *testing.T) {
+			d := newDaemon(t, "a")
+			d.flags = []string{"-data", t.TempDir()}
+			var w *writer
+			if earlier.durable {
+				d.start(earlier, nil)
+				w = fill(t, d)
+			} else {
+				old := newDaemon(t, "old")
+				old.start(earlier, nil)
+				w = fill(t, old)
+				d.start(present, []string{old.gossip})
+				w.to = append(w.to, d)
+				w.agree(t, "the current daemon has the data")
+				old.stop(syscall.SIGTERM)
+			}
+			backup, err := d.do("GET", "/v1/backup", "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			d.stop(stop)
+
+			d.start(present, nil)
+			if err := d.has(w.want); err != nil {
+				t.Errorf("from the directory: %v", err)
+			}
+			d.stop(syscall.SIGKILL)
+
+			file := filepath.Join(t.TempDir(), "backup")
+			if err := os.WriteFile(file, backup, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			d.flags = []string{"-data", t.TempDir(), "-restore", file}
+			d.start(present, nil)
+			if err := d.has(w.want); err != nil {
+				t.Errorf("from the backup: %v", err)
+			}
+		})
+	}
+}
+
+// fill writes, overwrites, and deletes keys. It writes enough for a store to take a snapshot.
+func fill(t *testing.T, d *daemon) *writer {
+	w := &writer{to: []*daemon{d}, want: map[string]string{}}
+	for i := range 100 {
+		key, value := fmt.Sprint("large-", i%5), strings.Repeat(fmt.Sprint(i%10), 900_000)
+		if _, err := d.do("PUT", "/v1/kv/"+key+"?ttl=24h", value); err != nil {
+			t.Fatal(err)
+		}
+		w.want[key] = value
+	}
+	for range 700 {
+		w.write()
+	}
+	return w
+}
