@@ -18,7 +18,6 @@ import (
 
 // A question is asked until its answer comes, and a node with many questions answers all in time.
 func TestQuestionsAreAnswered(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 0.5, MaxDelay: 10 * time.Millisecond}})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")
@@ -49,7 +48,6 @@ func TestQuestionsAreAnswered(t *testing.T) {
 // What a node does not understand it says. Who is silent, or gone, is not waited for any longer than
 // the context allows.
 func TestQuestionsWithoutAnAnswer(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a := startOn(t, net, "a")
@@ -79,7 +77,6 @@ func TestQuestionsWithoutAnAnswer(t *testing.T) {
 
 // A question that is no JSON, an answer that nobody waits for, and one for another life change nothing.
 func TestOddNotes(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")

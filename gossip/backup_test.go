@@ -42,7 +42,6 @@ func (w *pairWriter) Write(b []byte) (int, error) {
 // A backup is the state of one moment, though writes go on, and writers do not wait for it. It
 // can be restored for another node in another cluster.
 func TestBackup(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := startOn(t, memnet.New(memnet.Config{}), "a", storedIn(t.TempDir()))
 		for i := range 3 * scanned {

@@ -36,7 +36,6 @@ func TestCatchUp(t *testing.T) {
 
 // A catch-up that takes long says how far it is, and when it is over; a short one says nothing.
 func TestCatchUpIsLogged(t *testing.T) {
-	parallelCompute(t)
 	for _, delay := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 		bubble.Test(t, func(t *testing.T) {
 			log := &journalOf{}

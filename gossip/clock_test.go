@@ -42,7 +42,6 @@ func (j *journalOf) lines(of string) []string {
 // A node whose clock differs from the others' says so: in its status, by a metric, and with one
 // line each ten minutes that names the difference. Others say nothing; of two alone both do.
 func TestWrongClockIsTold(t *testing.T) {
-	t.Parallel()
 	for _, tt := range []struct {
 		others []time.Duration // how far their clocks are ahead
 		want   time.Duration   // how far ahead this node's is of theirs
@@ -54,7 +53,7 @@ func TestWrongClockIsTold(t *testing.T) {
 		{[]time.Duration{0, 9 * time.Minute}, 0, ""},
 	} {
 		t.Run(fmt.Sprint(tt.others), func(t *testing.T) {
-			parallelCompute(t)
+			t.Parallel()
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
 				log, registry := &journalOf{}, prometheus.NewPedanticRegistry()

@@ -16,7 +16,6 @@ import (
 // A cluster on a bad network, written to everywhere, with a partition in the
 // middle: the invariants hold all the way, and in the end all nodes agree.
 func TestClusterConverges(t *testing.T) {
-	t.Parallel()
 	for _, tt := range []struct {
 		name   string
 		seed   uint64
@@ -28,7 +27,7 @@ func TestClusterConverges(t *testing.T) {
 		{"small datagrams", 3, 10, func(c *Config) { c.MaxDatagram = 512; c.MaxUpdate = 5000 }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			parallelCompute(t)
+			t.Parallel()
 			bubble.Test(t, func(t *testing.T) { converge(t, tt.seed, tt.size, Size(20, 50), tt.change) })
 		})
 	}

@@ -16,7 +16,6 @@ import (
 // What is counted for a while, and elements that are in a set for a while, are gone on all nodes
 // at once, and nothing stays of them. What comes later counts, also where the old is known still.
 func TestCountersAndSetsExpire(t *testing.T) {
-	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		names := []string{"a", "b", "c"}
 		cluster := gossiptest.Start(t, names...)

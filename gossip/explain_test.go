@@ -19,7 +19,6 @@ import (
 // Each case is something that happens to a cluster of a, b and c. Then a is asked why another node
 // shows the key k, or does not.
 func TestExplain(t *testing.T) {
-	t.Parallel()
 	type cluster struct {
 		t       *testing.T
 		net     *memnet.Network
@@ -103,7 +102,7 @@ func TestExplain(t *testing.T) {
 		}, "c", CauseClock, "c holds back what p writes: its timestamps are 59m"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			parallelCompute(t)
+			t.Parallel()
 			bubble.Test(t, func(t *testing.T) {
 				w := cluster{t: t, net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: time.Millisecond}})}
 				slow := func(c *Config) { c.RoundsOnly = tt.cause == CauseUnderway }
@@ -169,7 +168,6 @@ func TestVerdicts(t *testing.T) {
 
 // What has no keys cannot be asked for them.
 func TestExplainWithoutKeys(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		n := startBare(t, memnet.New(memnet.Config{}), "a")
 		if err := n.Attach("text", new(model.Text)); err != nil {
@@ -189,7 +187,6 @@ func TestExplainWithoutKeys(t *testing.T) {
 
 // By whose rules a writer has no right, that one says so.
 func TestExplainRights(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a := startOn(t, net, "a", func(c *Config) { c.MayWrite = func(node, _ string, _ time.Time) bool { return node == "a" } })

@@ -23,7 +23,6 @@ import (
 // on the others have each other's writes as soon as before; what they send to the one that
 // is gone does not grow with what is written; and when it is back all have everything.
 func TestPeerFaults(t *testing.T) {
-	t.Parallel()
 	tests := []struct {
 		name   string
 		writes bool // the victim goes on writing
@@ -48,7 +47,7 @@ func TestPeerFaults(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			parallelCompute(t)
+			t.Parallel()
 			bubble.Test(t, func(t *testing.T) {
 				f := startFaulty(t)
 				ctx, stop := context.WithCancel(t.Context())

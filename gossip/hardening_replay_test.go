@@ -125,7 +125,7 @@ func heapInUse() int64 {
 // order, to every node, again: nothing changes, nothing grows. Then some more
 // while the cluster works and a newcomer catches up: they agree all the same.
 func TestReplayOfAnHour(t *testing.T) {
-	parallelCompute(t)
+	t.Parallel()
 	testutil.Subprocess(t, testReplayOfAnHour)
 }
 

@@ -266,7 +266,6 @@ func TestMemberEvents(t *testing.T) {
 // On a bad network, a Leave that did not give up has handed over everything,
 // also while others write all the time.
 func TestLeaveOnABadNetwork(t *testing.T) {
-	parallelCompute(t)
 	for seed := range Size(2, 12) {
 		busy := seed%2 == 1
 		bubble.Test(t, func(t *testing.T) {

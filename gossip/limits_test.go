@@ -28,7 +28,7 @@ func allocated(f func()) uint64 {
 // Whatever is written and however: past Config.MaxUpdate it is refused by an error that
 // names the limit, for not much more memory than it has, and nothing was written.
 func TestWritesPastMaxUpdate(t *testing.T) {
-	parallelCompute(t)
+	t.Parallel()
 	testutil.Subprocess(t, testWritesPastMaxUpdate)
 }
 
@@ -150,7 +150,7 @@ func proportional(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 }
 
 func TestTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
-	parallelCompute(t)
+	t.Parallel()
 	testutil.Subprocess(t, testTenTimesTheDataTakesTenTimesTheMemory)
 }
 
@@ -229,7 +229,7 @@ func testTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
 // A write costs each watch of its space the same, however many there are. They are shown
 // nothing until all is written: how much a watch gathers does not depend on who runs when.
 func TestTenTimesTheWatches(t *testing.T) {
-	parallelCompute(t)
+	t.Parallel()
 	testutil.Subprocess(t, testTenTimesTheWatches)
 }
 

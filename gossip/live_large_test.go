@@ -13,7 +13,6 @@ import (
 // In a cluster in which not all have links to all, a write is everywhere after a few
 // messages in a row all the same, without a round.
 func TestLiveInALargeCluster(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		const nodes = 24
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 2 * time.Millisecond}})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"testing"
 	"time"
@@ -24,18 +23,6 @@ func Size[T any](small, large T) T {
 		return large
 	}
 	return small
-}
-
-// computing has a slot for each test that may keep a processor busy.
-var computing = make(chan struct{}, runtime.GOMAXPROCS(0))
-
-// parallelCompute is t.Parallel for tests that compute instead of waiting, as those in virtual time
-// do. Only a few of them run at once, so that they do not starve the tests in real time. The
-// duration that go test reports includes the wait. A test and its subtest must not both call it.
-func parallelCompute(t *testing.T) {
-	t.Parallel()
-	computing <- struct{}{}
-	t.Cleanup(func() { <-computing })
 }
 
 // A probe of memberlist's that is under way when it shuts down ends by itself,
@@ -62,9 +49,11 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	// Most parallel tests only wait, so all of them may run at once. A -test.parallel flag is parsed
-	// later, and overrides this.
-	if err := flag.Set("test.parallel", "256"); err != nil {
+	// Tests in real time mostly wait, so more of them run at once than there are processors. A
+	// -test.parallel flag is parsed later, and overrides this. Tests in virtual time stay serial: they
+	// would starve the others, most of all under the race detector, where a bubble leaves the process
+	// one processor.
+	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
 	// Collecting garbage less often saves about a tenth of the processor time. Benchmarks keep the default.

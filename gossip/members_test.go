@@ -144,7 +144,6 @@ func TestMemberEventsTimeline(t *testing.T) {
 
 // Deletes wait for a failed node until somebody declares it lost, and then no longer.
 func TestRetiredIsNotWaitedFor(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := startOn(t, net, "a"), startOn(t, net, "b"), startOn(t, net, "c")

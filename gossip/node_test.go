@@ -63,7 +63,6 @@ func TestWriteWakesTheTimer(t *testing.T) {
 }
 
 func TestLateJoinerGetsAll(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")

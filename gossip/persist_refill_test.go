@@ -12,7 +12,6 @@ import (
 // With Config.Refill a node whose store is damaged starts without it, and has soon what the others
 // have. The damaged files are kept.
 func TestRefill(t *testing.T) {
-	parallelCompute(t)
 	for _, name := range []string{"snap-*", "log-*"} {
 		t.Run(name[:len(name)-2], func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -64,7 +63,6 @@ func TestRefill(t *testing.T) {
 
 // A node whose files were damaged is not synced before it has found another one, however long that takes.
 func TestRefillWaitsForOthers(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
 		refill := func(c *Config) { c.Dir, c.Refill = dir, true }

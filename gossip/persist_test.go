@@ -110,7 +110,6 @@ func restart(t *testing.T, net *memnet.Network, p *peer, change ...func(*Config)
 
 // A node with a store that has ended says so to who writes, and not that its disk fails.
 func TestWriteAfterClose(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := startOn(t, memnet.New(memnet.Config{}), "a", func(c *Config) { c.Dir = t.TempDir() })
 		if err := a.Close(); err != nil {
@@ -125,7 +124,6 @@ func TestWriteAfterClose(t *testing.T) {
 // A node that is alone has all that it had when it starts again, and what was deleted stays
 // deleted. It is a new replica.
 func TestStoreOutlivesNode(t *testing.T) {
-	parallelCompute(t)
 	for name, mode := range map[string]Sync{"always": SyncAlways, "interval": SyncInterval, "never": SyncNever} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -289,7 +287,6 @@ func TestStartOnFullDisk(t *testing.T) {
 // A whole cluster that was stopped comes back with everything, and with nothing that was deleted.
 // Its state becomes exact, though nobody is there who could say so at first.
 func TestClusterComesBack(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		names := []string{"a", "b", "c"}
@@ -354,7 +351,7 @@ func TestLeaveWithStore(t *testing.T) {
 
 // A folder that cannot be this node's is refused with the reason, and is left as it is.
 func TestStoreRefused(t *testing.T) {
-	parallelCompute(t)
+	t.Parallel()
 	dir := t.TempDir()
 	start := func(change func(*Config)) error {
 		endpoint, err := memnet.New(memnet.Config{}).Join("a")

@@ -11,7 +11,6 @@ import (
 // A key that was deleted while a node was away does not come back with that node, though the life in which
 // it was deleted is over, and forgotten, and so both know the same.
 func TestDeletedInAForgottenLife(t *testing.T) {
-	parallelCompute(t)
 	for seed := range Size[int64](4, 20) {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})

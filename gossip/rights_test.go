@@ -55,7 +55,6 @@ func TestRights(t *testing.T) {
 
 // A node that gets new rules with a restart shows what they allow of what it has stored, as the others do.
 func TestRulesOfRestart(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
 		rule := func(names string) func(c *Config) {

@@ -68,7 +68,6 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 
 // What takes the place of the little that a node has written never waits for links.
 func TestOverwritingLittleIsFree(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")

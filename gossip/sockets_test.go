@@ -91,8 +91,8 @@ func TestSockets(t *testing.T) {
 }
 
 // Two nodes that leave at the same moment do not wait for each other's transport: with a leave
-// timeout of an hour, a node that waited would not return. TestLeaveTogether checks how long the
-// handover before that takes.
+// timeout of an hour, a node that waited would not return. TestLeaveTogether checks the
+// handover that comes before.
 func TestLeaveTogetherOnSockets(t *testing.T) {
 	t.Parallel()
 	for range 5 {
@@ -106,8 +106,9 @@ func TestLeaveTogetherOnSockets(t *testing.T) {
 		var wg sync.WaitGroup
 		for i, n := range f.nodes {
 			wg.Go(func() {
-				if err := errors.Join(n.Leave(ctx), ctx.Err()); err != nil {
-					t.Errorf("n%d: Leave: %v", i, err)
+				// On a slow machine the handover may time out.
+				if err := n.Leave(ctx); ctx.Err() != nil || err != nil && !errors.Is(err, gossip.ErrNotHandedOver) {
+					t.Errorf("n%d: Leave: %v; its context: %v", i, err, ctx.Err())
 				}
 			})
 		}

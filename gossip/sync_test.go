@@ -201,7 +201,6 @@ func TestSyncToAFileWhileOthersWrite(t *testing.T) {
 // A slow stream holds nobody up, and little waits for it. What is overwritten before its turn comes is
 // not sent: in the end the slow node has all that counts.
 func TestSyncSlowly(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := loners(t, "a", "b")
 		a, b := all[0], all[1]
@@ -223,7 +222,6 @@ func TestSyncSlowly(t *testing.T) {
 
 // A stream that is cut in the middle gives an error to both ends. Another one goes on from there.
 func TestSyncCut(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := loners(t, "a", "b")
 		a, b := all[0], all[1]

@@ -50,7 +50,6 @@ func TestSyncOneWay(t *testing.T) {
 // A cluster that follows another one, with long pauses, loses what is deleted there, and keeps what it
 // has written. What it has deleted itself does not come back, though the other cluster still has it.
 func TestSyncOneWayAfterLong(t *testing.T) {
-	parallelCompute(t)
 	for _, followers := range []int{1, 2, 3} {
 		bubble.Test(t, func(t *testing.T) {
 			here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
@@ -218,7 +217,6 @@ func TestSyncOneWayOverTCP(t *testing.T) {
 // Who follows slowly holds up neither writers nor others that follow, little waits for it, and what is
 // overwritten before its turn comes is not sent.
 func TestSyncOneWaySlowly(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := loners(t, "a", "b", "c")
 		a, b, c := all[0], all[1], all[2]

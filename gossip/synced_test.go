@@ -23,7 +23,6 @@ func isSynced(n *Node) bool { return n.Status().Synced }
 // When Synced returns the node has every key that the others had, however many they are, and
 // whatever the network does.
 func TestSyncedHasEverything(t *testing.T) {
-	parallelCompute(t)
 	for seed := range Size(3, 10) {
 		bubble.Test(t, func(t *testing.T) {
 			faults := memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 10 * time.Millisecond, Loss: float64(seed%3) / 10}
@@ -49,7 +48,6 @@ func TestSyncedHasEverything(t *testing.T) {
 
 // How long Synced takes when there is nothing to get, or nobody to get it from.
 func TestSyncedTakes(t *testing.T) {
-	parallelCompute(t)
 	for _, tt := range []struct {
 		name  string
 		start func(t *testing.T, net *memnet.Network) *Node
@@ -197,7 +195,6 @@ func TestSyncedWithForeignSeeds(t *testing.T) {
 
 // A new node is synced though somebody writes without a signature: it tells why it does not show that.
 func TestSyncedWithoutUnsigned(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := startOn(t, net, "a", signed), startOn(t, net, "b")

@@ -15,7 +15,6 @@ import (
 
 // A node alone writes as fast as it likes, whatever its budget is.
 func TestAloneIsNotThrottled(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := startOn(t, memnet.New(memnet.Config{}), "a", narrow)
 		start := time.Now()
@@ -36,7 +35,6 @@ func TestAloneIsNotThrottled(t *testing.T) {
 // With default settings an idle cluster takes a burst of thousands at once, and more
 // of them in no time.
 func TestIdleClusterIsNotThrottled(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		peers := []*peer{startOn(t, net, "a"), startOn(t, net, "b"), startOn(t, net, "c")}
@@ -66,10 +64,9 @@ func TestIdleClusterIsNotThrottled(t *testing.T) {
 // Four nodes write as fast as they may through a network that carries far less: none
 // falls far behind, and all get the same.
 func TestOverloadIsBoundedAndFair(t *testing.T) {
-	t.Parallel()
 	for _, flow := range []FlowControl{FlowQuota, FlowAIMD} {
 		t.Run(flow.String(), func(t *testing.T) {
-			parallelCompute(t)
+			t.Parallel()
 			bubble.Test(t, func(t *testing.T) { testOverload(t, flow) })
 		})
 	}

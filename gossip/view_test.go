@@ -12,7 +12,6 @@ import (
 
 // Any node shows what all others say of themselves, and who says nothing.
 func TestViews(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 40 * time.Millisecond, MaxDelay: 40 * time.Millisecond}})
 		begin := time.Now()

@@ -245,7 +245,6 @@ func TestWatchRemoval(t *testing.T) {
 // Nothing is missing and nothing repeated between the state and the first
 // change, while somebody writes as fast as he can.
 func TestWatchBeginsExactly(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := startOn(t, memnet.New(memnet.Config{}), "a")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -276,7 +275,6 @@ func TestWatchBeginsExactly(t *testing.T) {
 
 // Many watches come and go while many write; for the race detector.
 func TestManyWatches(t *testing.T) {
-	parallelCompute(t)
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := startOn(t, net, "a"), startOn(t, net, "b")
