@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -204,32 +205,159 @@ func TestMapApplyDoesNotAllocate(t *testing.T) {
 	}
 }
 
+// Writers, readers, and watchers use a map at the same time. No write is lost, a writer reads its own
+// writes, values never go back, an Edit shows as a whole, and a watch adds up to the map.
 func TestMapConcurrently(t *testing.T) {
 	t.Parallel()
+	const writers, rounds, readers, watchers = 4, 200, 2, 2
 	var m model.Map[int]
 	attach(&m)
 	ctx := t.Context()
-	var wg sync.WaitGroup
-	for g := range 4 {
-		wg.Go(func() {
-			for i := range 200 {
-				key := fmt.Sprint(i % 17)
-				switch (i + g) % 4 {
-				case 0:
-					_ = m.Set(ctx, key, i)
-				case 1:
-					_ = m.Delete(ctx, key)
-				case 2:
-					m.Get(key)
-				default:
-					for range m.All() {
-						m.Len()
-					}
+	key := func(kind string, id int) string { return fmt.Sprint(kind, "/", id) }
+
+	// write is one round of a writer. The values of every key only grow.
+	write := func(w, round int) error {
+		temp := key("temp", w)
+		if err := m.Set(ctx, temp, round); err != nil {
+			return err
+		}
+		if v, ok := m.Get(temp); !ok || v != round {
+			return fmt.Errorf("Get(%q) = %d, %t after Set", temp, v, ok)
+		}
+		err := errors.Join(
+			m.Update(ctx, "count", func(n int, _ bool) int { return n + 1 }),
+			m.Edit(ctx, func(e *model.MapEdit[int]) error {
+				return errors.Join(e.Set(key("left", w), round), e.Set(key("right", w), round))
+			}),
+			m.Delete(ctx, temp),
+		)
+		if v, ok := m.Get(temp); ok && err == nil {
+			return fmt.Errorf("Get(%q) = %d after Delete", temp, v)
+		}
+		return err
+	}
+	// checkState checks what must hold at every moment, and that no value is older than in seen.
+	checkState := func(state, seen map[string]int) error {
+		edits := 0
+		for w := range writers {
+			if state[key("left", w)] != state[key("right", w)] {
+				return fmt.Errorf("half of an edit by writer %d: %v", w, state)
+			}
+			edits += state[key("left", w)]
+		}
+		if ahead := state["count"] - edits; ahead < 0 || ahead > writers {
+			return fmt.Errorf("the count does not match %d edits: %v", edits, state)
+		}
+		for k, v := range state {
+			if v < seen[k] {
+				return fmt.Errorf("%s went back from %d to %d", k, seen[k], v)
+			}
+			seen[k] = v
+		}
+		return nil
+	}
+	var done atomic.Bool // the writers have returned
+	read := func() error {
+		for seen := map[string]int{}; !done.Load(); runtime.Gosched() {
+			state, last := map[string]int{}, ""
+			for k, v := range m.All() {
+				if k <= last {
+					return fmt.Errorf("All yields %q after %q", k, last)
 				}
+				state[k], last = v, k
+				if n, most := m.Len(), 1+3*writers+watchers; n < 0 || n > most {
+					return fmt.Errorf("Len = %d, want 0 to %d", n, most)
+				}
+			}
+			if err := checkState(state, seen); err != nil {
+				return err
+			}
+			if n, _ := m.Get("count"); n < state["count"] {
+				return fmt.Errorf("Get returns the count %d after All showed %d", n, state["count"])
+			}
+		}
+		return nil
+	}
+	want := map[string]int{"count": writers * rounds}
+	for w := range writers {
+		want[key("left", w)], want[key("right", w)] = rounds, rounds
+	}
+	checkFinal := func(state map[string]int) error {
+		maps.DeleteFunc(state, func(k string, _ int) bool { return strings.HasPrefix(k, "tick/") })
+		if !maps.Equal(state, want) {
+			return fmt.Errorf("final state %v, want %v", state, want)
+		}
+		return nil
+	}
+	watch := func(id int, begun func()) error {
+		state, seen, finished := map[string]int{}, map[string]int{}, false
+		for c := range m.Watch(ctx, model.WatchConfig{State: true, StateEnd: true}) {
+			begun()
+			if !c.StateEnd {
+				if old, ok := state[c.Key]; c.Old != old || c.Existed != ok {
+					return fmt.Errorf("change %+v, but the watch last showed %d, %t", c, old, ok)
+				}
+				if state[c.Key] = c.Value; c.Deleted {
+					delete(state, c.Key)
+				}
+			}
+			if c.More {
+				continue
+			}
+			if err := checkState(state, seen); err != nil {
+				return err
+			}
+			// The test host ends a watch that has nothing to show. A write keeps it going.
+			if !finished {
+				finished = done.Load()
+				if err := m.Set(ctx, key("tick", id), 0); err != nil {
+					return err
+				}
+				runtime.Gosched()
+			}
+		}
+		return checkFinal(state)
+	}
+
+	var watching, writing, observing sync.WaitGroup
+	for id := range watchers {
+		watching.Add(1)
+		begun := sync.OnceFunc(watching.Done)
+		observing.Go(func() {
+			defer begun()
+			if err := watch(id, begun); err != nil {
+				t.Errorf("watcher %d: %v", id, err)
 			}
 		})
 	}
-	wg.Wait()
+	for id := range readers {
+		observing.Go(func() {
+			if err := read(); err != nil {
+				t.Errorf("reader %d: %v", id, err)
+			}
+		})
+	}
+	watching.Wait()
+	for w := range writers {
+		writing.Go(func() {
+			for round := 1; round <= rounds; round++ {
+				if err := write(w, round); err != nil {
+					t.Errorf("writer %d, round %d: %v", w, round, err)
+					return
+				}
+				runtime.Gosched() // interleave on one processor, too
+			}
+		})
+	}
+	writing.Wait()
+	done.Store(true)
+	observing.Wait()
+	if n := m.Len(); n != len(want)+watchers {
+		t.Errorf("Len = %d, want %d", n, len(want)+watchers)
+	}
+	if err := checkFinal(maps.Collect(m.All())); err != nil {
+		t.Error(err)
+	}
 }
 
 // Find gives the update that a write would take the place of, a tombstone, too.
