@@ -41,16 +41,23 @@ func start(t *testing.T, cfg gossip.Config) (*gossip.Node, *model.Map[string]) {
 	return n, m
 }
 
+// This test is not parallel: Start and Leave have fixed timeouts, which a crowd of busy tests in the
+// same process could make them miss.
 func TestSockets(t *testing.T) {
-	t.Parallel()
 	registry := prometheus.NewRegistry()
 	a, am := start(t, gossip.Config{Name: "a", Metrics: registry})
 	seeds := []string{a.Status().Addr}
 	b, bm := start(t, gossip.Config{Name: "b", Join: seeds, Metrics: registry})
 
-	if _, err := gossip.Start(t.Context(), gossip.Config{
+	twin, err := gossip.Start(t.Context(), gossip.Config{
 		Name: "a", Bind: testutil.Loopback() + ":0", Join: seeds, Key: []byte("0123456789abcdef"),
-	}); !errors.Is(err, gossip.ErrNameTaken) {
+	})
+	if err == nil { // its first attempt to join has timed out, so it finds out later
+		defer twin.Close()
+		testutil.Eventually(t, "the second node of one name ends", func() bool { return twin.Err() != nil })
+		err = twin.Err()
+	}
+	if !errors.Is(err, gossip.ErrNameTaken) {
 		t.Errorf("second node of one name: %v, want ErrNameTaken", err)
 	}
 

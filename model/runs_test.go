@@ -96,10 +96,10 @@ func TestNoInsertIsLaterThanItsTombstone(t *testing.T) {
 		if insert, dead := latecomer(t, seed, func() model.Handle { return new(model.Text) }); insert != nil {
 			t.Fatalf("seed %d: %v inserts %q after %v has removed it", seed, insert.Dot, insert.Value, dead.Dot)
 		}
-		if !found {
-			insert, _ := latecomer(t, seed, func() model.Handle { return hasty{new(model.Text)} })
-			found = insert != nil
-		}
+	}
+	for seed := uint64(20); seed > 0 && !found; seed-- {
+		insert, _ := latecomer(t, seed-1, func() model.Handle { return hasty{new(model.Text)} })
+		found = insert != nil
 	}
 	if !found {
 		t.Error("a text that writes tombstones too early is not noticed")
