@@ -58,8 +58,8 @@ func TestStoredData(t *testing.T) {
 // fill writes, overwrites, and deletes keys. It writes enough for a store to take a snapshot.
 func fill(t *testing.T, d *daemon) *writer {
 	w := &writer{to: []*daemon{d}, want: map[string]string{}}
-	for i := range 100 {
-		key, value := fmt.Sprint("large-", i%5), strings.Repeat(fmt.Sprint(i%10), 900_000)
+	for i := range 150 {
+		key, value := fmt.Sprint("large-", i%5), strings.Repeat(fmt.Sprint(i%10), 500_000)
 		if _, err := d.do("PUT", "/v1/kv/"+key+"?ttl=24h", value); err != nil {
 			t.Fatal(err)
 		}
