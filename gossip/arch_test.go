@@ -38,6 +38,7 @@ var own = map[string][]string{
 	"gossip/signing":                    {},
 	"gossip/wire":                       {"clock", "model", "gossip/message"},
 	"gossip/engine/internal/schedule":   {},
+	"gossip/engine/internal/spec":       {},
 	"gossip/engine/internal/repair":     {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
 	"gossip/engine/internal/updates":    {"clock", "model", "gossip/message"},
 	"gossip/engine/internal/collect":    {"clock", "gossip/engine/internal/updates"},

@@ -1,0 +1,19 @@
+// Package spec checks the design of collection and recovery, as doc_repair.go in package engine
+// states it. The package has only tests, and shares no code with the engine.
+//
+// The tests hold a model of three nodes and one last-writer-wins key (model_test.go). They explore
+// every interleaving of writes, deletes, batches, resyncs, surveys, and collections
+// (explore_test.go), and check four properties in each state (spec_test.go). They also require a
+// counterexample when the accounted vector or the majority condition of collection is removed.
+//
+// The model simplifies the engine:
+//
+//   - A resync has two atomic steps, the fetch and the join. The peer's vectors P and Q are equal.
+//   - Collection reads the members' states directly, instead of their reports.
+//   - All holes are open, and a node's clock advances only with the updates that it covers.
+//   - There are no restarts, retirements, withdrawn updates, or changes to the set of voters.
+//   - Convergence is checked from every state, but with one fair schedule: round-robin.
+//
+// The flag -ops raises the number of operations. Each additional one multiplies the time and memory
+// many times over. The flag -cut lets a batch end at any version, as it can when there are more keys.
+package spec
