@@ -194,7 +194,7 @@ func (e *identity) comeBack(now time.Time, out *Output) {
 	if c.known > right || c.wrote.time <= c.known.Add(clock.Tolerance) || e.departed || e.isOver(e.self) || !e.canBegin(now) {
 		return
 	}
-	ends, knew := Retirement{Node: e.self.Node, Gone: e.self.Epoch}, c.wrote.known
+	ends, knew := Retirement{Node: e.self.Node, Gone: e.self.Epoch, Retracted: true}, c.wrote.known
 	for en := range e.lookup(e.self).log.After(0) {
 		if en.Update.Time <= right {
 			ends.Final, knew = en.Update.Version, max(knew, en.Update.Time)
@@ -204,7 +204,7 @@ func (e *identity) comeBack(now time.Time, out *Output) {
 	c.known, c.wrote = max(c.known, c.lapsed, knew), lastWrite{}
 	e.hlc = clock.HLC{}
 	e.hlc.Observe(c.known)
-	e.takeRetirement(now, ends, out)
+	e.takeRetirement(ends, out)
 	e.beginAnew(now, out)
 }
 

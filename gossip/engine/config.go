@@ -63,7 +63,7 @@ type Config struct {
 	MaxReplicas    int           // replicas, living and dead; default 100,000
 	Mesh           int           // nodes of the largest cluster in which each has a link to every other; default 16
 	MaxSpaces      int           // spaces, attached or relayed; default 1,000
-	RemoveAfter    time.Duration // a failed peer is a member for so long (R10); default 10 min
+	RemoveAfter    time.Duration // how long a failed peer stays a member, and holds back tombstones younger than this (R10); default 10 min
 	ReportInterval time.Duration // least time between two reports (R6); default 10 s
 	MaxDrift       time.Duration // an update whose time is further ahead of the cluster's is held; default 10 min
 
@@ -133,13 +133,15 @@ type Clock interface {
 
 // Unsafe turns rules off. A cluster with any of them set loses data.
 type Unsafe struct {
-	Classic    bool          // scuttlebutt as published: no horizon (R4), no state hashes (R12)
-	Minority   bool          // collect without a majority (R7)
-	Grace      time.Duration // collect what is so old, whoever knows it (against R6–R8); 0: no
-	PerReplica bool          // a floor above the vector says nothing of other replicas (against R9)
-	OwnClock   bool          // take no time from messages but their updates'
-	Parts      bool          // send writes in parts (R15)
-	NoInherit  bool          // an open hole raises the horizon to the sender's vector, but not to its horizon (R4)
+	Classic     bool          // scuttlebutt as published: no horizon (R4), no state hashes (R12)
+	Minority    bool          // collect without a majority (R7)
+	Grace       time.Duration // collect what is so old, whoever knows it (against R6–R8); 0: no
+	PerReplica  bool          // a floor above the vector says nothing of other replicas (against R9)
+	OwnClock    bool          // take no time from messages but their updates'
+	Parts       bool          // send writes in parts (R15)
+	NoInherit   bool          // an open hole raises the horizon to the sender's vector, but not to its horizon (R4)
+	Unaccounted bool          // never use the accounted vector to prove an update dead (R9)
+	NoReopen    bool          // apply the accounted vector even where an update was withdrawn (R9)
 }
 
 const (

@@ -32,7 +32,7 @@ func newCrowd(self string, hash schedule.Hash) crowd {
 }
 
 // headcount counts the living peers that were heard, and those of them with each flag.
-type headcount struct{ heard, slow, joining, earlier int }
+type headcount struct{ heard, slow, joining, earlier, legacy int }
 
 // add takes a peer out (sign -1) before it changes, and counts it again (+1) afterwards.
 func (h *headcount) add(p *peer, sign int) {
@@ -48,6 +48,9 @@ func (h *headcount) add(p *peer, sign int) {
 	}
 	if p.earlier {
 		h.earlier += sign
+	}
+	if p.legacy {
+		h.legacy += sign
 	}
 }
 

@@ -21,20 +21,24 @@
 //   - a log of the updates that it retains, in the order of their versions;
 //   - the vector V: everything up to here is known;
 //   - the horizon H: what is known may hide something that only updates up to here explain;
-//   - the floor: all members have known everything up to here, and what is gone of that may have hidden something.
+//   - the floor: all members have known everything up to here, so a hole below it may be a collected tombstone;
+//   - the accounted vector A: an update up to here that is not retained is dead (see "Recovery: the rule").
 //
 // A space is a name and the [model.Model] attached to it. The model decides which updates
-// supersede which. A version that a log does not have was superseded or collected, never lost.
+// supersede which. A version that a log lacks was superseded or collected, unless the node is unsure.
 //
-// A node is clean when V is at or above H everywhere, and nothing that it retains may be dead.
-// Then its state is exactly the models' value over all updates up to V. Else it is dirty.
+// A node is unsure if it may retain a dead update or lack a live one. It is clean if it is not unsure,
+// and V is at or above H everywhere. Then A is V, and its state is exactly the models' value over all
+// updates up to V. Otherwise it is dirty.
 //
 // # Where to look
 //
 //	a delete is collected      internal/members says when, internal/collect what; collect.go does it
 //	a live update is packed    internal/links says for whom, internal/pack how; feed.go does it
 //	a lost update is mended    internal/repair finds it; repair.go fetches it
-//	a node was away too long   resync.go
+//	a node was away too long   resync.go joins a peer's state; accounts.go says what is dead
+//	no peer is clean           survey.go
+//	the majority changes       internal/members decides; quorum.go spreads it
 //	a write is confirmed       confirm.go asks, requests.go answers
 //	a message arrives          step.go
 //
@@ -43,24 +47,25 @@
 //	gossip/message      what nodes send each other
 //	internal/collect    what is dead, or will expire, in the order in which it may go
 //	internal/links      what is on its way over links, and what their far ends have
-//	internal/members    what all members know, and so may be collected; former lives
+//	internal/members    what all members know, and so may be collected; seats; former lives
 //	internal/pack       which updates go into a message, and what its holes mean
 //	internal/repair     what two nodes retain that should retain the same, and do not
 //	internal/schedule   whom a node turns to
 //	internal/sketch     in a few bytes, how two vectors differ
+//	internal/spec       an exhaustive model of collection and recovery; tests only
 //	internal/updates    the log of a replica, and all hashes
 //
 // The state of the engine itself lies in layers (layers.go). Each embeds the one below and can touch
 // nothing of those above. [Engine] is the protocol, on top.
 //
 //	layer       what it holds                       files
-//	history     log, V, H and floor of each replica replica, replaced, clocks, unsure, journal
+//	history     each replica's log, V, H, A, floor  replica, replaced, clocks, accounts, unsure, journal
 //	store       spaces, and what waits to go        space, collect, expiry, scrub, quota
 //	packer      what goes into a message first      fill, size
 //	peering     peers, and whose turn it is         peers, crowd, partners, rounds, format, sketch, explain
-//	membership  what all members know               report, view
+//	membership  what all members know; seats        report, view, quorum
 //	linking     fresh updates, over links           link, live, feed, prune, streamed, guest, follow
-//	repairing   what exchanges cannot mend          resync, cleaning, repair, union, giveup
+//	repairing   what exchanges cannot mend          resync, cleaning, repair, union, survey
 //	identity    who this node is                    epoch, stolen, past, retire, bequest, apply, restore
 //	confirming  who has what was written here       confirm, holders, requests
 //	Engine      SYN, ACK, FIN, PULL, PUSH           engine, step, exchange, digest, pull, catchup
@@ -125,37 +130,45 @@
 //	     It is applied if From ≤ V < Through; then V is Through.
 //	R4   A hole in a batch whose reason is not in the same message is open. Who applies one
 //	     raises H to all that the sender knew, and to the sender's H.
-//	R5   Only clean nodes say what is dead, or report. Who is dirty for long asks a clean
-//	     peer for all that it lacks, untruncated.
+//	R5   Only a clean node collects, or reports a time as safe. A node that stays dirty resyncs
+//	     with a peer, starting from a complete snapshot of what it lacks.
 //	R6   Members report their last version, their clock, and up to when they know everything.
-//	R7   A time is stable when all members have reported to know everything up to it, and
-//	     they are a majority of all nodes that are known.
+//	R7   A time is stable when all live members have reported that they know everything up to
+//	     it, and they are a majority of the voters (R16).
 //	R8   What is dead is collected when its time is stable. That raises the floor.
-//	R9   A hole below the sender's floor proves nothing to a node that was not there. It needs
-//	     a resync with a clean peer: what that one covers and does not retain is dead.
-//	R10  A failed node is a member until RemoveAfter has passed, or somebody declares it lost. So is
-//	     one of which only reports come. One that leaves in order is none at once.
+//	R9   An update at or below A that a node does not retain is dead. A hole below the sender's
+//	     floor may hide a collected tombstone, so it makes the receiver unsure and needs a resync.
+//	R10  A failed node does not take part in collection, but holds back tombstones younger than
+//	     RemoveAfter. It stops doing so after RemoveAfter, or when it is declared lost. A node
+//	     known only by its reports is a member until the last one is RemoveAfter old. A node
+//	     that leaves in order stops being a member at once.
 //	R11  A node that joins writes nothing before a member has admitted it.
-//	R12  Clean nodes with equal vectors and different state hashes take the union of what
-//	     they retain. Nothing is removed because the other side does not have it.
-//	R13  A life that never writes again, and of which nothing is retained, is forgotten when
-//	     all members know all of it.
-//	R14  Updates of a space without a model are kept and passed on. Who does that says
-//	     nothing of what is dead in the space.
+//	R12  Nodes reconcile by one join, the resync: each takes what the other retains, unless its
+//	     own A says that the update is dead. Clean nodes with equal vectors and different state
+//	     hashes resync too. A node that no clean peer can help surveys all members.
+//	R13  An incarnation that never writes again, and of which nothing is retained, vanishes when
+//	     all live members know all of it, unless it is pinned. Retiring a node removes no update.
+//	R14  Updates of a space without a model are kept and passed on. A node that relays a space
+//	     can prove updates dead by A, but a resync with it cannot end another node's doubt.
 //	R15  Updates of one write that are to show together share a timestamp. No message parts
 //	     them, unless they fit into none.
+//	R16  A node's seat says whether it is a voter. Only a majority excludes a failed voter, or
+//	     readmits one that has returned. It does so in two steps, and between them a majority
+//	     must be one of both the old and the new voters. A node without a seat is a voter.
 //
 // # Invariants
 //
-// Package sim checks these after each event.
+// Package sim checks these after each event. Its comment lists the exceptions, and I16 to I18.
 //
 //	I1   V grows, but for a replica that is cut short or forgotten.
 //	I2   One dot, a replica and a version, has one content everywhere.
 //	I3   The state of a clean node is the models' value over all updates up to V.
 //	I4   Clean nodes with equal vectors have equal state hashes.
 //	I5   H is at or above all that the sender of an applied open hole knew.
-//	I6   What was collected was known to all members.
-//	I7   What was deleted by somebody who had seen it does not come back.
+//	I6   A collected tombstone was known to all live members, and to the failed ones too if it
+//	     was younger than RemoveAfter.
+//	I7   A value does not come back after a node that had seen it has deleted it. A node that
+//	     has known of the delete never accepts the value again, whether it is clean or not.
 //	I8   An applied batch begins at or below V.
 //	I9   Nothing that is retained supersedes anything else that is.
 //	I10  When all is quiet and connected, all nodes soon agree.
@@ -164,6 +177,7 @@
 //	I13  A message that comes late, twice or in another order changes nothing.
 //	I14  Restarts leave nothing behind.
 //	I15  All of this holds after any restarts.
+//	I19  A node discards a value only if another update supersedes it, or it is issued again.
 //
 // # The paper
 //

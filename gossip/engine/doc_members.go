@@ -1,10 +1,24 @@
 // # Members: collection
 //
-// With Config.Collect, tombstones are dropped once they are proved to be known to all members
-// (R6 to R8). Nothing happens by age. While any wait, members write reports. From these a clean
+// With Config.Collect, tombstones are dropped once they are proved to be known to all live members
+// (R6 to R8). Age alone never drops one. While any wait, members write reports. From these a clean
 // node finds the stable time, if all have reported with the same members and the same updates
-// of former members. [Engine.Stable] says who or what stands against it. Package members finds
-// that out; collect.go drops what is dead up to then.
+// of former members. So the live members must stay the same for about three ReportIntervals now and then.
+//
+// A failed node only keeps the stable time RemoveAfter in the past (R10). [Engine.Stable] and
+// [Engine.Awaited] say what holds collection back. Package members finds that out; collect.go drops
+// what is dead up to the stable time.
+//
+// # Members: seats
+//
+// Collection and surveys need a majority of the voters (R16). A node with a new name is a voter at once.
+// A majority excludes a failed voter in two steps, within about two ReportIntervals, and readmits it in
+// the same way when it returns. A minority can do neither. Exclusion never discards a node's writes. No
+// change begins while a member runs a release without FormatJoin.
+//
+// If half of the voters fail within one step, collection stops until they return, enough new nodes join,
+// or [Engine.Retire] is called. Each dead name keeps its seat. If it wrote, it also keeps a vector entry
+// until Retire lets that vanish. Config.MaxReplicas bounds both.
 //
 // # Members: guests
 //
@@ -41,8 +55,8 @@
 // A follower that has just started gets the state of its own cluster first ([Engine.Synced]). It listens to
 // its leader after that, or after a minute.
 //
-// A follower that was away for long resyncs with its leader (R9). What it did not retain when it was last
-// clean it does not take back: that was replaced or deleted here, maybe by what the leader never gets.
+// A follower that was away for long resyncs with its leader (R9). It refuses the updates that its own A
+// declares dead, because they may have been replaced or deleted by updates that the leader never gets.
 //
 // # Members: former nodes
 //
@@ -54,15 +68,21 @@
 // it is left out of digests and ignored in messages. The 64 latest such epochs of a node are
 // named, the older ones told by one number.
 //
-// The retirement carries a proof: the hash of what all members had agreed on. Who had reported
-// that knows what it needs. Who had not, and retains anything, may have missed what superseded
-// it, and needs a resync.
+// The retirement carries a proof: the hash of the view on which all members had agreed. A node that had
+// not reported that view may have missed tombstones, so it becomes unsure and resyncs. So does a node that
+// has received more of the incarnation since; it drops those late updates.
 //
-// A node is gone when it leaves in order ([Engine.Depart]), or when somebody declares it lost
-// ([Engine.Retire]). It does not count for majorities any more, and nobody waits for what is not
-// here of it. If it comes back, it is told so, begins a new life, and issues again what it wrote
-// after the last version that was known. So a value that a deleter had seen does not come back
-// (TestLostNodeReturns).
+// A node is gone when it leaves in order ([Engine.Depart]), or when another node declares it lost
+// ([Engine.Retire]). It no longer counts toward a majority, and nobody waits for its updates after the
+// final version in the retirement. A node that holds later updates raises the final version, so Retire
+// removes no write.
+//
+// If a lost node comes back, it is told so and begins a new incarnation. If the old one has vanished, it
+// issues again what it wrote after the final version. So a value that a deleter had seen does not come
+// back (TestLostNodeReturns).
+//
+// A Retire without a majority pins all existing incarnations, so that they never vanish. The other nodes
+// may be running behind a partition, and hold more of their updates.
 //
 // # Members: identity and clocks
 //
@@ -92,7 +112,7 @@
 // Such a time may be before the stable time of others. That does no harm: from when they know of the
 // new life they wait for its first report (R7), and that comes after all of these updates. But
 // others may have collected a delete that would win, if the node was no member meanwhile. Then the
-// value stays, as it does when any node comes back with what only it has.
+// value may stay or be removed, like any write that only a returning node has.
 //
 // Others hold updates that are more than MaxDrift ahead for two Timeouts, so that their writer
 // can do that. Then they take them as they are. Their own timestamps run ahead from then on,

@@ -1,64 +1,74 @@
-// # Repair: what makes a node dirty, and what ends it
+// # Recovery: the rule
 //
-//	a node is dirty when                        it becomes clean by
-//	it applied an open hole                     exchanges, until V has reached H
-//	that goes on for 3 s                        the first stage of a resync (R5)
-//	V cannot reach H: all who knew more died    a whole resync (R12)
-//	it may retain what is dead: it is unsure    a whole resync (R9)
+// Once a tombstone is collected, the absence of a value is the only record of its deletion. So each
+// node keeps an accounted vector A, and follows one rule:
 //
-// # Repair: a resync
+//	An update at or below A that this node does not retain is dead.
 //
-// One clean peer helps, while both go on:
+// A advances in two ways only. While a node is clean, A is V. When it completes a resync with a clean
+// peer, A rises to that peer's vector. Nodes collect only while they are clean, so a collector's A
+// covers each tombstone and the values that it deleted. A is stored with the state.
 //
-//	fetch     The peer takes a snapshot, at its vector P, of all that the node lacks. It sends
-//	          that whole and outside of the budget, also what is overwritten meanwhile.
-//	compare   The two take the union of what they retain up to P. With Config.Collect, what
-//	          only the node retains is taken for dead instead.
-//	settle    The peer says its vector Q. The node's horizon becomes Q, and what open holes
-//	          raised since P. What is dead goes when the node knows all of Q.
+// A node sometimes removes an update that nothing has superseded. It may be a damaged copy, the loser of
+// a fork, a retracted write, or a late write of a vanished replica. The node then exempts that
+// dot or key from A, stores the exemption, and is unsure until its peers have restored what it lacks.
 //
-// In the first stage the node applies no open holes of others, so that its horizon stands still.
-// If it is clean at the end of that, it needs no more. Nodes with equal vectors begin with the
-// second stage. A node serves two snapshots at a time. None of this takes a quiet moment
-// (TestLostHorizonUnderConstantWrites). Each condition of a resync has a test that fails without
-// it, in resync_conditions_test.go or resync_test.go.
+// # Recovery: states
 //
-// # Repair: who is unsure
+//	state   meaning                                  ends when
+//	clean   the state is exact up to V; A is V       an open hole arrives, or a doubt arises
+//	behind  V is below the horizon H                 V reaches H, a resync settles, or a survey concludes
+//	unsure  it may retain a dead update, or lack     a resync settles, or a survey concludes
+//	        a live one
 //
-// A node is unsure when it
+// A node becomes unsure when it
 //
-//   - was refused a batch because of a hole below the sender's floor;
-//   - attaches a space after something was collected;
-//   - hears that a replica was forgotten, and had not agreed, or learned more of it since;
-//   - takes anything from an unsure node: an open hole, or an update in a repair.
-//     In a repair that goes for any node that is not clean, where something was collected.
+//   - meets a hole below the sender's floor, which may hide a collected tombstone;
+//   - hears that a replica has vanished, and had not agreed to that, or has heard more of it since;
+//   - removes an update that nothing has superseded, or applies a hole from a node that did;
+//   - takes an update in a resync from a peer that is not clean, if anything was ever collected;
+//   - attaches a space after something was collected, or may lack what a dropped context had replaced.
 //
-// Three kinds of peers are no help:
-//   - one that is unsure itself (TestWhoWaitIsNoHelp);
-//   - one that does not know of all that was collected here (TestWhoKnowsLessIsNoHelp);
-//   - one that relays what this node retains (TestWhoRelaysIsNoHelp).
+// Timers decide when a resync begins, retries, or is abandoned, and which nodes are members. No timer
+// overrides the rule, or the need for a majority.
 //
-// They are no help to a node that cannot reach H, either. After 15 s that one takes what any clean peer has,
-// and is unsure from then on. If an unsure node finds no clean peer in 15 s, a dirty one
-// will do: then the node is as dirty as both were. Until then it sends no open holes, so that
-// others do not become unsure for nothing (TestWhoIsUnsureMisleadsNobody).
+// # Recovery: a resync
 //
-// A node gives up waiting when all members know and show the same and nobody else is known. A
-// lost node must be declared lost first ([Engine.Retire]).
+// A resync joins the state of one peer into this node's. Members, stream peers, and followers all use
+// it, and so do two clean nodes whose state hashes differ. Writes go on meanwhile.
 //
-// # Repair: the union
+//	fetching   The peer sends a snapshot of all that the node lacks, up to its vector P.
+//	comparing  The two compare what they retain up to P. Each takes what the other has, unless its
+//	           own A says that the update is dead. The peer names the node's dead updates.
+//	asking     The peer shows its present vector Q.
+//	waiting    When the node covers Q, it has all superseders, and removes the dead updates.
 //
-// An ACK that finds the vectors equal carries the state hashes. When two clean nodes differ in
-// them, something broke outside the protocol. They compare the hashes of what they retain of each
-// replica. A replica that differs is cut into 16 runs of versions, and so on, until a run has at
-// most 256 updates. Of that they tell each other the versions, drop copies that fail their
-// content hash, and take the union; the model decides.
+// The resync settles if the peer is clean, has models for all spaces (R14), and P or A covers each
+// hole whose superseder the node cannot name. Both nodes must know of the same retirements. A resync
+// repeats unanswered questions up to four times in a row, and is then abandoned.
 //
-// The log keeps a sum for each of its chunks. So one lost update among a million takes 6 KB to
-// mend, and nobody waits longer than for a usual message (BenchmarkMend).
+// The comparison goes by hashes of runs of versions; see package internal/repair. One difference among
+// a million updates takes about 6 KB to find (BenchmarkMend). A node serves two snapshots at a time.
 //
-// What was made up on one node is everywhere after a repair: nothing tells it from a write that
-// comes late (TestDamageIsHealed).
+// # Recovery: a survey
 //
-// A repair hands nothing to a node that has collected since it began.
+// If no clean peer can help, the node resyncs with every member, clean or not. A new doubt starts the
+// survey again. When all members are done and they are a majority, the node has all that they have,
+// and nothing that one of them knows to be dead. It stops waiting for lost updates, and is clean.
+// Collection also needs a majority (R16), so some member knows of each collected delete.
+//
+// A stream peer stands for the nodes behind it, so a node that has one needs no majority. It may then
+// become clean before it hears of a delete. The next resync with a node that knows removes the value.
+//
+// # Recovery: limits
+//
+// "Deleting" in package gossip has the full list for users. These limits follow from the rule:
+//
+//   - A delete is forgotten if all nodes that knew of it lose their state.
+//   - If a write is lost with all nodes that held it, the value that it overwrote can be lost too.
+//   - An update that disappears from a node without detectable damage looks like a delete, and spreads
+//     as one. If nothing was ever collected, the peers restore it instead.
+//   - Two clean nodes take the union of their states, whatever A says, if a member runs a release
+//     without FormatJoin, or if Config.Rights is set. Either can make a clean node lack a live update.
+//   - A store that an earlier release wrote while it was not clean opens with an empty A.
 package engine

@@ -19,8 +19,8 @@
 // clock may just have been set it lets nothing expire, for a Timeout at most.
 //
 // A floor says that all members know all of a replica up to there, not that all of it is dead:
-// what has not expired stays. Who adopts a floor in a repair drops what has expired up to there
-// by its own time and by the peer's. So both drop the same.
+// what has not expired stays. A resync removes an expired update that a clean peer has collected, like
+// any other dead update.
 //
 // Expiring updates are not in the state hashes. One that is lost is repaired only along with
 // another difference; one that is found damaged is fetched again, as are tombstones.
@@ -29,10 +29,11 @@
 //
 // The updates of a space without a model are relayed, tombstones below floors included: they may
 // be all that hides something when the space is attached (TestRepairLeavesRelayedTombstones).
-// Who relays a space takes no part in its repairs (R14).
+// A node that relays a space takes part in resyncs of it, because A needs no model. But such a resync
+// cannot end the other node's doubt (R14).
 //
 // The types of models travel beside the state hashes. A peer with a model of another type counts
-// as one that relays.
+// as one that relays, and a resync with it leaves that space out.
 //
 // [Limits] refuse local writes only. What a write would take the place of only the model knows:
 // near the limit the update is applied on trial, and removed again.
@@ -43,7 +44,7 @@
 // Once all members have applied an earlier update, a model leaves out what that one had replaced. But
 // a node may restart from an old copy of its store, without the earlier update, and with what that had
 // replaced. So to drop such an update raises the floor, as to collect one does (R9). A node that was no
-// member then may drop it before it gets what that had replaced. So it asks a clean node what is dead.
+// member then may drop it before it gets what that had replaced. So it becomes unsure, and resyncs.
 //
 // # The store: damage
 //
@@ -52,7 +53,10 @@
 // in about ten minutes, in a large store in more. A part has 64 to 2,048 updates, and 4 MiB at most
 // (TestDamageIsFoundAtTheNextExchange, TestPassOverLargeStore, BenchmarkScrub).
 //
-// No damaged copy leaves the node: it is left out of what is sent, so that it cannot pass for a
-// fork (TestDamageIsNotPassedOn). A model that is a [model.Verifier] is asked about its updates,
-// too, and is given again what it does not hold any more.
+// No damaged copy leaves the node, so it cannot pass for a fork (TestDamageIsNotPassedOn). The node drops
+// the copy, exempts its dot from A, and is unsure until a resync has brought the update back. A peer that
+// gets a hole in its place becomes unsure too, so the loss does not spread as a delete.
+//
+// A model that is a [model.Verifier] is asked about its updates too, and is given again those that it
+// no longer holds.
 package engine

@@ -14,6 +14,7 @@
 // These go through all replicas or all peers:
 //
 //   - exchanges that fall back to the whole vector;
-//   - resyncs and repairs;
-//   - calls about the whole state, such as Vector, Stable, FindLife, Attach and Standing.
+//   - resyncs, and surveys, which take one resync with each member;
+//   - reports while a seat is changing;
+//   - calls about the whole state, such as Vector, Stable, Awaited, FindLife, Attach and Standing.
 package engine

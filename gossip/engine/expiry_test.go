@@ -183,9 +183,9 @@ func TestFloorAboveWhatHasNotExpired(t *testing.T) {
 	}
 	damaged := w.nodes[1]
 	w.lax = true // the damage breaks I3
-	damaged.e.Lose(lasting.Dot)
-	damaged.e.Lose(damaged.models["s"].byKey["value"].Dot)
-	w.until(time.Minute, "the damage is repaired", func() bool { return damaged.status().Updates == 2 })
+	damaged.e.Flip(lasting.Dot)
+	damaged.e.Flip(damaged.models["s"].byKey["value"].Dot)
+	w.until(time.Minute, "the damage is repaired", func() bool { return damaged.e.Stats().Repaired == 2 })
 	for _, n := range w.nodes {
 		if n.models["s"].byKey["lasting"] == nil {
 			t.Errorf("%s lost what has not expired", n.name)
@@ -222,9 +222,9 @@ func TestReturnAfterExpiry(t *testing.T) {
 	}
 }
 
-// A repair drops what has expired at or below the floors, on both sides alike, so that
-// what it hid on one of them shows on both (R12).
-func TestRepairDropsWhatExpired(t *testing.T) {
+// A late write that an expired update hides on one node is removed from the node that had already
+// collected that update (R12).
+func TestRepairRemovesWhatExpiryHides(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
 	a, b := w.nodes[0], w.nodes[1]
@@ -241,10 +241,8 @@ func TestRepairDropsWhatExpired(t *testing.T) {
 	if a.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"].Dot != u.Dot {
 		t.Fatal("a should show the late write, b hide it behind what has expired")
 	}
-	w.until(time.Minute, "b shows it, too", func() bool {
-		u := b.models["s"].byKey["k"]
-		return u != nil && u.Dot == late.Dot
-	})
+	b.e.CollectSome(u.Expires)
+	w.until(time.Minute, "a does not show it either", func() bool { return a.models["s"].byKey["k"] == nil })
 	if a.status().Hash != b.status().Hash {
 		t.Error("the state hashes differ after the repair")
 	}

@@ -38,7 +38,7 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 }
 
 // BecomeUnsure makes the engine look for a resync.
-func (e *Engine) BecomeUnsure(now time.Time) { e.becomeUnsure(now) }
+func (e *Engine) BecomeUnsure(time.Time) { e.becomeUnsure() }
 
 // Flip changes the value of a retained update behind the engine's back.
 func (e *Engine) Flip(d clock.Dot) {
@@ -139,7 +139,7 @@ func (e *Engine) Window(peer string) int { return e.links.To(peer).Size() }
 
 // FindDead has a resync with a peer that has this vector find retained updates to be dead.
 func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
-	e.resync = resync{stage: waiting, vector: at, dead: dots}
+	e.resync = resync{stage: waiting, end: at, dead: dots, peer: new(peer), grade: adopts}
 }
 
 // Raise raises the horizon of a replica, as an open hole does.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
 // SetFollower says whether a node follows this one: it only receives updates. It gets what it asks for, and
@@ -33,7 +32,7 @@ func (e *linking) Follow(now time.Time, name string) {
 	g.leads, g.since, e.live.stale = true, now, true
 	e.census.Touch(name)
 	e.forgetKnown(p)
-	e.noteExact(now)
+	e.follows = true
 	if e.firstSync.since.IsZero() {
 		e.Await(now)
 	}
@@ -49,13 +48,11 @@ func (e *linking) Follow(now time.Time, name string) {
 const homeFirst = time.Minute
 
 // isHome reports whether this node has the state of its own cluster, as Synced tells. Until then it takes nothing
-// from a leader. The leader would make it clean, though it cannot tell what the members have replaced or deleted.
-// Nor could the members resync it afterwards: they do not know all that the leader has collected (R9).
+// from a leader, so that it does not show values that its own members have replaced or deleted.
 func (e *membership) isHome(now time.Time) bool {
 	if !e.home {
 		synced, _ := e.Synced(now)
 		e.home = synced && !e.IsJoining(now) || now.Sub(e.firstSync.since) >= homeFirst
-		e.noteExact(now)
 	}
 	return e.home
 }
@@ -63,7 +60,7 @@ func (e *membership) isHome(now time.Time) bool {
 // question returns the part of a follower's message that asks for something; nil: it asks for nothing.
 func question(m *Message) *Message {
 	q := *m
-	q.Batches, q.Reports, q.Retired = nil, nil, nil
+	q.Batches, q.Reports, q.Retired, q.Seats = nil, nil, nil, nil
 	switch m.Kind {
 	case Syn, Pull, Receipt, Prune, Graft:
 	case Repair:
@@ -100,12 +97,9 @@ func (e *membership) tellGone() []Report {
 	return []Report{{Member: e.self, Safe: through}}
 }
 
-// mostLed is the largest size of membership.led. Beyond it, the node forgets all entries.
-const mostLed = 64
-
 // hearVector notes what a peer knows, according to a SYN or an ACK.
 func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
-	if e.exact == nil {
+	if !e.follows {
 		return // this node has never followed anybody
 	}
 	knew := e.atHand.vector
@@ -131,12 +125,6 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 // hearLeader notes what a leader knows, and what was collected there. While this node only waits for its members,
 // it takes no later vector: they might never catch up with a leader that keeps writing.
 func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector) {
-	if e.led == nil || len(e.led) >= mostLed {
-		e.led = map[string]*vector{}
-	}
-	if e.isWhole(now, p, knew) {
-		e.led[p.name] = knew
-	}
 	g := &p.guest.edit().gone
 	for _, r := range m.Reports {
 		if r.Member != m.From || r.Safe <= g.done {
@@ -175,19 +163,6 @@ func (e *membership) retiredSum(p *peer) uint64 {
 	return e.retired.Sum()
 }
 
-// isCompetent reports whether a peer with this vector can tell which updates are dead here. For that it must
-// know everything that was collected here. A leader need not know what was collected while this node was clean.
-func (e *membership) isCompetent(now time.Time, p *peer, theirs []DigestEntry) bool {
-	return e.floorsBelow(theirs, e.exactFor(p).entries()) && (!p.isLeader() || e.isWhole(now, p, vectorOf(theirs)))
-}
-
-// isWhole reports whether a leader with this vector knows everything that it knew earlier. A leader that has
-// restarted gets its updates back from its members. If it still lacks some after desperateAfter, this
-// node trusts it all the same.
-func (e *membership) isWhole(now time.Time, p *peer, vector *vector) bool {
-	return e.knows(vector, e.led[p.name]) || now.Sub(p.guest.get().since) >= desperateAfter
-}
-
 // knows reports whether has includes all of what, except for vanished replicas.
 func (e *membership) knows(has, what *vector) bool {
 	if what == nil {
@@ -206,9 +181,6 @@ func (e *membership) knows(has, what *vector) bool {
 // It reports whether there is more to do in the next Tick.
 func (e *membership) collectFollowed(now time.Time) (more bool) {
 	for _, p := range e.guests {
-		if p.isLeader() {
-			e.noteExact(now)
-		}
 		g := &p.guest.edit().gone
 		if !p.isLeader() || g.through <= g.done || !e.isKnownToAll(now, g) {
 			continue
@@ -253,32 +225,4 @@ func (e *membership) endSparing() {
 		e.collectable.Add(item, e.dead)
 	}
 	e.spared = nil
-}
-
-// noteExact remembers what this node knows, if its state is exact at the moment.
-func (e *membership) noteExact(now time.Time) {
-	if e.Clean() {
-		e.exact = e.snapshot(now)
-	} else if e.exact == nil {
-		e.exact = new(vector)
-	}
-}
-
-// exactFor returns the vector at which this node's state was last exact, if the peer is a leader. This node
-// does not accept updates within that vector again: those that it no longer retains were replaced or deleted
-// here, possibly by updates that the leader does not know.
-func (e *membership) exactFor(p *peer) *vector {
-	if !p.isLeader() {
-		return nil
-	}
-	return e.exact
-}
-
-// above returns the part of a sorted list that is above a version.
-func above(version clock.Version, all []message.RepairDot) []message.RepairDot {
-	i := slices.IndexFunc(all, func(d message.RepairDot) bool { return d.Version > version })
-	if i < 0 {
-		return nil
-	}
-	return all[i:]
 }

@@ -93,9 +93,6 @@ func (e *repairing) Wait(now time.Time, name string) {
 			a.active = now
 		}
 	}
-	if p.repair != nil {
-		p.repair.active = now
-	}
 	if c := &e.catchup; c.peer == p && c.isActive(now) {
 		c.until = now.Add(e.cfg.Timeout)
 	}
@@ -197,12 +194,6 @@ func (e *history) isStrange(theirs []DigestEntry) bool {
 		r := e.lookup(d.Replica)
 		return r != nil && r.log.Len() > 0 && d.Version > 0
 	})
-}
-
-// isForsaken reports whether this node has been unsure for so long that nobody will come who knows
-// better, though there are nodes with which it exchanges nothing itself.
-func (e *membership) isForsaken(now time.Time) bool {
-	return len(e.abroad) > 0 && e.IsUnsure() && now.Sub(e.unsure) >= e.cfg.RemoveAfter
 }
 
 // isDirect reports whether the writer of a replica tells the members itself what it writes.

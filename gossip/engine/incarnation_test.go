@@ -150,8 +150,8 @@ func TestStolenIdentityIsDirtyUntilKnown(t *testing.T) {
 		t.Fatalf("clean %t as %v after its identity was used by another", n.e.Clean(), n.e.Self())
 	}
 	give(t, w, n, message(engine.Push, 9, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
-	if !n.e.Clean() || n.e.Vector().Version(old) != 2 {
-		t.Errorf("clean %t at %v, want clean with the thief's two", n.e.Clean(), n.e.Vector())
+	if v := n.e.Vector(); v.Version(old) != 2 || v.Version(old) < n.e.Horizon().Version(old) || !n.e.IsUnsure() {
+		t.Errorf("unsure %t at %v, want the thief's two, and doubt about what its own update had superseded", n.e.IsUnsure(), v)
 	}
 	if u := n.models["s"].byKey["k"]; u == nil || u.Replica != n.e.Self() {
 		t.Errorf("k is %v, want it issued again by %v", u, n.e.Self())

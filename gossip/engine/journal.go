@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -18,6 +19,8 @@ type journal struct {
 	replicas []touched       // of which V, H, the floor or the head may have moved
 	heads    []clock.Replica // of which only a head is known
 	retired  []string        // nodes of which something more is over
+	seats    []string        // nodes whose seats have changed
+	reopened []uint64        // added to accounts.reopened
 	spaces   []*space        // that are new, or have another model
 	life     record.Life     // as it was returned last
 	named    bool            // it was said whose state this is
@@ -33,8 +36,8 @@ type touched struct {
 
 // bounds are what a store has of a replica beside its updates.
 type bounds struct {
-	version, horizon, floor, head clock.Version
-	over                          bool
+	version, horizon, floor, head, unaccounted clock.Version
+	over                                       bool
 }
 
 // unsaid are bounds that no replica has. A store may have a head of a new one, which need not be
@@ -47,10 +50,15 @@ func (b *bounds) reach(version clock.Version) {
 	b.head = max(b.head, b.version)
 }
 
-func (r *replica) bounds() bounds { return bounds{r.version, r.horizon, r.floor, r.head, r.vanished} }
+func (r *replica) bounds() bounds {
+	return bounds{r.version, r.horizon, r.floor, r.head, r.version - r.accounted, r.vanished}
+}
 
 func (r *replica) mark() record.Mark {
-	return record.Mark{Replica: r.id, Version: r.version, Horizon: r.horizon, Floor: r.floor, Head: r.head, Over: r.vanished}
+	return record.Mark{
+		Replica: r.id, Version: r.version, Horizon: r.horizon, Floor: r.floor, Head: r.head, Over: r.vanished,
+		Unaccounted: r.version - r.accounted,
+	}
 }
 
 // touch notes that bounds of r are about to move, or that it is forgotten: a store has them as they are.
@@ -89,6 +97,18 @@ func (j *journal) retire(node string) {
 	}
 }
 
+func (j *journal) seat(node string) {
+	if j.on {
+		j.seats = append(j.seats, node)
+	}
+}
+
+func (j *journal) reopen(hash uint64) {
+	if j.on {
+		j.reopened = append(j.reopened, hash)
+	}
+}
+
 func (j *journal) attach(s *space) {
 	if j.on && !slices.Contains(j.spaces, s) {
 		j.spaces = append(j.spaces, s)
@@ -103,6 +123,7 @@ func (j *journal) clear() {
 	clear(j.replicas)
 	j.came, j.went, j.replicas = j.came[:0], j.went[:0], j.replicas[:0]
 	j.heads, j.retired, j.spaces = j.heads[:0], j.retired[:0], j.spaces[:0]
+	j.seats, j.reopened = nil, nil
 }
 
 // Changes returns what a store must keep of what changed since the last call, nil if there is
@@ -116,7 +137,7 @@ func (e *Engine) Changes() *record.Changes {
 	}
 	clear(c.Came) // updates that are superseded need not live on here
 	came, went := c.Came[:0], c.Went[:0]
-	*c = record.Changes{Went: j.went, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0]}
+	*c = record.Changes{Went: j.went, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0], Reopened: j.reopened}
 	if len(j.went) > 0 { // some may have gone again; others may be back
 		j.came = slices.DeleteFunc(j.came, func(u *model.Update) bool { return !e.replicas[u.Replica].retains(u) })
 	}
@@ -144,6 +165,9 @@ func (e *Engine) Changes() *record.Changes {
 		if t := e.retired.Of(node); t != nil {
 			c.Retired = append(c.Retired, *t)
 		}
+	}
+	for _, node := range j.seats {
+		c.Seats = append(c.Seats, e.seats.Of(node))
 	}
 	for _, s := range e.spaceOrder {
 		if s.modelled && !e.isModelled(s) {
@@ -207,7 +231,7 @@ func (e *repairing) owner() *record.Owner {
 func (e *repairing) life() record.Life {
 	return record.Life{
 		Epoch: e.self.Epoch, Clock: e.hlc.Last(), Collected: e.collected, Safe: e.safe,
-		Unsure: e.IsUnsure(),
+		Unsure: e.IsUnsure(), Accounts: e.accounts.generation,
 	}
 }
 
@@ -228,7 +252,8 @@ func (e *Engine) Standing() *record.Changes {
 		c.Marks = append(c.Marks, record.Mark{Replica: id, Head: head})
 	}
 	slices.SortFunc(c.Marks, func(a, b record.Mark) int { return a.Replica.Compare(b.Replica) })
-	c.Retired = e.retired.All()
+	c.Retired, c.Seats = e.retired.All(), e.seats.All()
+	c.Reopened = slices.Sorted(maps.Keys(e.accounts.reopened))
 	return c
 }
 

@@ -47,9 +47,10 @@ type history struct {
 	census        members.Census // of all nodes; each layer touches those of which it changes something
 	retired       members.Retired
 	heads         map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
-	doubts        uint64                          // how often this node found that something dead may be retained
-	unsure        time.Time                       // since when something dead may be retained: not clean until a resync (R9); zero: nothing may
-	dirtySince    time.Time                       // meaningful while behind > 0
+	accounts      accounts
+	doubt         doubt
+	survey        survey
+	dirtySince    time.Time // meaningful while behind > 0
 }
 
 // store is the spaces, their models, and what of the log waits to expire or to be collected.
@@ -68,7 +69,6 @@ type store struct {
 	lifts       uint64                  // how often a floor rose
 	collecting  bool                    // somebody may have collected something
 	written     written
-	agreed      *members.Agreement // the latest
 
 	scrubbed   clock.Dot                    // the last update that was looked at again
 	scrubPlace int                          // of its replica in order, unless some have come or gone since
@@ -107,22 +107,23 @@ type peering struct {
 type membership struct {
 	peering
 
-	reports    members.Reports
-	home       bool                            // isHome has been true
-	followed   clock.Timestamp                 // up to here this node has collected what its leaders had collected
-	spared     []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
-	exact      *vector                         // what this node knew when it was last clean; nil: it has never followed another one
-	led        map[string]*vector              // what each leader was last known to have
-	abroad     map[string]uint64               // the epochs of nodes that guests have as members, or have heard of
-	removed    map[string]uint64               // of members that are none any more: they may live on, behind a cut
-	harmless   map[clock.Replica]clock.Version // up to here nothing that was collected hides anything from this node
-	safe       clock.Timestamp                 // the highest that somebody reported (R6)
-	reportedAt time.Time                       // when this node last did
-	headless   bool                            // there were too many heads
-	collectAt  time.Time
-	unfinished bool            // what is stable was too much to collect at once
-	stableAt   clock.Timestamp // R7, of the latest look; 0: not usable
-	blocked    bool            // … though something waited for it
+	reports     members.Reports
+	seats       members.Seats
+	reportEvery time.Duration                   // the least time between two reports, by the latest view
+	home        bool                            // isHome has been true
+	followed    clock.Timestamp                 // up to here this node has collected what its leaders had collected
+	spared      []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
+	follows     bool                            // this node has followed another one
+	abroad      map[string]uint64               // the epochs of nodes that guests have as members, or have heard of
+	removed     map[string]uint64               // of members that are none any more: they may live on, behind a cut
+	harmless    map[clock.Replica]clock.Version // up to here nothing that was collected hides anything from this node
+	safe        clock.Timestamp                 // the highest that somebody reported (R6)
+	reportedAt  time.Time                       // when this node last did
+	headless    bool                            // there were too many heads
+	collectAt   time.Time
+	unfinished  bool            // what is stable was too much to collect at once
+	stableAt    clock.Timestamp // R7, of the latest look; 0: not usable
+	blocked     bool            // … though something waited for it
 }
 
 // linking is the links, over which fresh updates go at once.

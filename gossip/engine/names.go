@@ -68,6 +68,8 @@ const (
 	RepairAsk     = message.RepairAsk
 	RepairDots    = message.RepairDots
 	RepairUpdates = message.RepairUpdates
+	RepairJudge   = message.RepairJudge
+	RepairVerdict = message.RepairVerdict
 )
 
 // The formats of messages, and their limits.
@@ -78,6 +80,7 @@ const (
 	FormatNotes  = message.FormatNotes
 	FormatSketch = message.FormatSketch
 	FormatProofs = message.FormatProofs
+	FormatJoin   = message.FormatJoin
 
 	MaxSpan    = message.MaxSpan
 	MaxBatch   = message.MaxBatch

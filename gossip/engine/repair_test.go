@@ -261,7 +261,7 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 		return u
 	}
 	for what, s := range map[string]engine.RepairStep{
-		"another space":      {Phase: engine.RepairAsk, Space: "other", Range: engine.Range{Replica: self, Through: 1}},
+		"another space":      {Phase: engine.RepairUpdates, Space: "other", Range: engine.Range{Replica: self, Through: 1}, Dots: []engine.RepairDot{{Version: 1}}},
 		"nobody's dots":      {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: nobody, Through: 1}},
 		"dots of the future": {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, Through: 2}},
 		"an empty range":     {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, From: 1, Through: 1}},

@@ -18,9 +18,16 @@ func (e *Engine) Restore(c *record.Changes) error {
 		return fmt.Errorf("%w: it is of node %q in cluster %q, this is %q in %q", ErrOwner, o.Node, o.Cluster, e.self.Node, e.cfg.Cluster)
 	}
 	if c.Life != nil {
+		if c.Life.Accounts != e.journal.life.Accounts {
+			e.accounts.reopened = nil
+		}
 		e.journal.life = *c.Life
 		e.observe(c.Life.Clock)
 	}
+	for _, hash := range c.Reopened {
+		e.reopen(hash)
+	}
+	e.takeSeats(c.Seats)
 	for _, was := range c.Spaces {
 		s := e.space(was.Name)
 		if s == nil {
@@ -97,6 +104,7 @@ func (e *repairing) restored(id clock.Replica) *replica {
 func (e *repairing) bound(r *replica, b bounds) {
 	e.place(r, b.version, b.horizon)
 	r.head, r.floor, r.vanished = b.head, b.floor, b.over
+	e.setAccounted(r, b.version-min(b.version, b.unaccounted))
 }
 
 func (e *repairing) restoreMark(m record.Mark) {
@@ -111,7 +119,7 @@ func (e *repairing) restoreMark(m record.Mark) {
 	case r == nil && m == record.Mark{Replica: m.Replica, Head: m.Head}:
 		e.heads[m.Replica] = m.Head
 	default:
-		e.bound(e.restored(m.Replica), bounds{m.Version, m.Horizon, m.Floor, m.Head, m.Over})
+		e.bound(e.restored(m.Replica), bounds{m.Version, m.Horizon, m.Floor, m.Head, m.Unaccounted, m.Over})
 	}
 }
 
@@ -139,19 +147,33 @@ func (e *Engine) Restored(now time.Time) {
 		}
 	}
 	e.collected, e.safe = life.Collected, life.Safe
-	e.collecting = e.collecting || life.Collected > 0 || life.Safe > 0
+	e.collecting = e.collecting || life.Collected > 0 || life.Safe > 0 || e.retired.HasVanished()
 	if life.Unsure {
-		e.becomeUnsure(now)
+		e.doubtHoles()
 	}
 	if e.behind > 0 {
 		e.dirtySince = now
 	}
 	e.journal.clear()
 	e.journal.on = e.cfg.Persist
+	e.restoreAccounts(life)
 	e.refuseRestored()
 	e.sweep() // which the store is to know
 	e.restoredAt, e.restoredUntil = e.changes, now.Add(e.cfg.Timeout)
 	e.doubtEnd()
+}
+
+// restoreAccounts ends the restoring of A. An earlier release did not store it. If such a node was not
+// clean, it may have lacked any live update, so its A is empty.
+func (e *repairing) restoreAccounts(life record.Life) {
+	e.accounts.generation = max(life.Accounts, 1)
+	if life.Accounts == 0 && !e.Clean() {
+		for _, r := range e.order {
+			e.journal.touch(r)
+			e.setAccounted(r, 0)
+		}
+	}
+	e.closeAccounts()
 }
 
 // refuseRestored forgets updates whose authors had no right to write them, by the rules that hold in this life.

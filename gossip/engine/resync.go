@@ -1,66 +1,71 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/repair"
 )
 
-// cleanAfter is how long a node may be dirty before it begins a resync.
-const cleanAfter = 3 * time.Second
+const (
+	// cleanAfter is how long a node may be behind its horizon before it begins a resync.
+	cleanAfter = 3 * time.Second
+	// resyncRetries is how often in a row a resync repeats its questions before it is abandoned.
+	resyncRetries = 4
+)
 
-// resync is how a node becomes clean that cannot by itself: it waits for updates that may have
-// died with their holders (R4), or it may retain what is dead (R9). One peer helps, whatever is
-// written meanwhile, in three stages:
-//
-//   - fetch: the peer sends all that this node lacks of one moment (R5), at which it was clean
-//     and knew the vector P. If this node is clean then, that is all;
-//   - compare: the two unite what they retain up to P (R12). What only this node retains is
-//     dead if anything is ever collected;
-//   - settle: the next ACK of the peer shows its vector Q. The horizon becomes Q, and what open
-//     holes raised since P. When this node knows all of Q, what was found dead goes.
-//
-// Two nodes that know the same begin with the second stage.
-//
-// Then V ≥ H still means clean. What counts among the updates ≤ P the peer retained at first,
-// and at the union unless it had seen what supersedes it: that is ≤ Q. What is above P came in
-// batches since then, whose holes raised the horizon; or before, and then it must have been
-// without open holes: else the two do not compare.
+// resync joins the state of one peer into this node's, while both go on writing. It is the only way
+// in which a node removes a dead update, or takes an update that its vector already covers. A node
+// drives one resync at a time. doc_repair.go states the rule.
 type resync struct {
 	stage    stage
 	peer     *peer
-	until    time.Time     // without progress it is over, up to the ACK that shows Q
-	exchange uint64        // fetching: the cleaning exchange; asking: the first that shows Q
-	vector   []DigestEntry // P; waiting: Q
-	known    int           // waiting: so many entries of Q were found to be known
-	spaces   []*space      // that both have models for
-	floors   map[clock.Replica]clock.Version
-	dead     []clock.Dot // retained here and not at the peer, which covers them
-	fits     bool        // there is a second stage
-	dirty    bool        // the peer was, or this node is not fit: H does not fall
-	unsure   bool        // the peer cannot tell what is dead here: this node stays unsure
-	union    *driven
-	doubts   uint64 // the engine's, when the peer showed Q
+	until    time.Time     // without progress by then, the resync is retried or abandoned
+	retries  int           // that are left; none until the peer has answered a step
+	exchange uint64        // fetching, comparing: the exchange that began it; asking: the first that shows Q
+	start    []DigestEntry // P, the peer's vector at the start; only updates up to here are compared
+	end      []DigestEntry // waiting: Q, the peer's vector after the comparison
+	known    int           // waiting: the number of entries of Q that are known to be covered
+	grade    grade
+
+	spaces     []*space // still to be compared; the first is in progress
+	union      repair.Union
+	floors     map[clock.Replica]clock.Version // the peer's
+	dead       []clock.Dot                     // retained here, and dead according to the peer
+	recovering bool                            // this node was not clean at the start
+	doubts     uint64                          // doubt.count when the comparison began
+	lifts      uint64                          // store.lifts at that time
 }
 
-// stage is what a resync is about to finish.
+// stage is the state of a resync. It goes through the stages in order, and back to idle from any of
+// them. Nodes with equal vectors skip fetching.
 type stage uint8
 
 const (
 	idle      stage = iota
-	fetching        // everything up to P
-	comparing       // what both retain up to P
-	asking          // for Q
-	waiting         // for all of Q
+	fetching        // taking everything up to P from a snapshot of the peer
+	comparing       // exchanging the live updates up to P, and learning which are dead
+	asking          // waiting for the ACK that shows Q
+	waiting         // waiting to cover Q, which includes whatever superseded the dead updates
 )
 
-// isResyncing reports whether a peer is at work for this node.
+// grade says how much a resync can achieve. Each grade includes the ones before it.
+type grade uint8
+
+const (
+	fetchOnly grade = iota // the two know of different retirements, so they cannot compare
+	joins                  // the states are joined, which counts toward a survey
+	adopts                 // the peer is clean: A rises to P
+	settles                // P and A explain all holes: the horizon falls, and doubt ends
+)
+
+// isResyncing reports whether a resync needs answers from its peer.
 func (e *repairing) isResyncing(now time.Time) bool {
-	rs := &e.resync
-	return rs.stage != idle && rs.stage != waiting && now.Before(rs.until)
+	return e.resync.stage == comparing || e.resync.stage == asking || e.isFetching(now)
 }
 
-// isFetching reports whether the first stage is under way: open holes from others are not
+// isFetching reports whether the first stage is in progress. Open holes from other peers are not
 // applied meanwhile, so that the horizon stands still.
 func (e *repairing) isFetching(now time.Time) bool {
 	return e.resync.stage == fetching && now.Before(e.resync.until)
@@ -71,52 +76,92 @@ func (e *repairing) fetchesIn(now time.Time, p *peer, exchange uint64) bool {
 	return e.isFetching(now) && e.resync.peer == p && e.resync.exchange == exchange
 }
 
-// wantsCleaning reports whether the next exchange should be a cleaning one. Who catches
-// up is mostly clean when that is over. A resync that waits for all of Q does not help against
-// what has made this node unsure since: that may be why it never comes to know Q.
+// wantsCleaning reports whether the next exchange should begin a resync. A node that is catching up
+// is usually clean when that ends. A resync that waits for Q does not settle newer doubts, which may
+// be the reason why it never covers Q.
 func (e *repairing) wantsCleaning(now time.Time) bool {
-	if e.Clean() || e.isResyncing(now) {
+	switch rs := &e.resync; {
+	case e.Clean() || e.isResyncing(now):
 		return false
+	case e.IsUnsure() && (rs.stage != waiting || rs.doubts != e.doubt.count):
+		return true
 	}
-	return e.IsUnsure() && (e.resync.stage != waiting || e.resync.doubts != e.doubts) ||
-		now.Sub(e.dirtySince) >= cleanAfter && !(e.catchup.paced && e.catchup.isActive(now))
+	return now.Sub(e.dirtySince) >= cleanAfter && !(e.catchup.paced && e.catchup.isActive(now))
 }
 
-// startResync begins with a stage: a peer has this vector and, as its message says, attaches
-// spaces and knows what is over. It reports whether the two will compare what they have. Who has
-// not heard of all that has vanished here may be clean because it knows nothing: it cannot tell
-// what this node missed. Two that are dirty may each have collected what the other does not know
-// of: that is only for who has found nobody better for long.
-func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs []DigestEntry, m *Message) bool {
+// gradeOf returns what a resync can achieve with a peer that has this vector and has sent this ACK.
+func (e *repairing) gradeOf(p *peer, theirs *vector, ack *Message) grade {
+	switch {
+	case ack.RetiredSum != e.retiredSum(p) || !e.roomFor(theirs, ack.Exceptions, nil):
+		return fetchOnly
+	case len(ack.Exceptions) > 0 || !e.Clean() && !e.vouchedFor(p, ack.Hashes):
+		return joins
+	case !e.isExplained(theirs):
+		return adopts
+	}
+	return settles
+}
+
+// vouchedFor reports whether a peer with these spaces has a model for each space in which either
+// node retains updates (R14). A leader need not have the spaces that only its follower writes to.
+func (e *store) vouchedFor(p *peer, theirs []SpaceHash) bool {
+	known := map[string]bool{}
+	for _, h := range theirs {
+		if h.Relayed || e.space(h.Space) == nil {
+			return false
+		}
+		known[h.Space] = true
+	}
+	return p.isLeader() || !slices.ContainsFunc(e.spaceOrder, func(s *space) bool { return s.updates > 0 && !known[s.name] })
+}
+
+// sharedSpaces returns the spaces that a resync compares with a peer that has these hashes.
+func (e *store) sharedSpaces(p *peer, theirs []SpaceHash) []*space {
+	listed := map[*space]SpaceHash{}
+	for _, h := range theirs {
+		if !h.Relayed {
+			e.space(h.Space)
+		}
+		listed[e.spaces[h.Space]] = h
+	}
+	return slices.DeleteFunc(slices.Clone(e.spaceOrder), func(s *space) bool {
+		h, ok := listed[s]
+		if p.format < FormatJoin { // it answers only for its models
+			return !ok || h.Relayed
+		}
+		return h.Relayed && h.Type != "" // its model is of another type
+	})
+}
+
+// startResync begins a resync with a peer that has this vector and has sent this ACK. It reports
+// whether the two will compare their states.
+func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs *vector, ack *Message) bool {
 	if e.isResyncing(now) {
 		return false
 	}
-	vouched, heard := e.vouchedFor(p, m.Hashes), e.isCompetent(now, p, theirs) && m.RetiredSum == e.retiredSum(p)
-	fit := vouched && heard && !e.holesAbove(theirs, e.exactFor(p).entries())
-	rs := resync{
-		stage: first, peer: p, exchange: m.Exchange, until: now.Add(e.cfg.Timeout), vector: theirs,
-		floors: map[clock.Replica]clock.Version{},
-		fits:   (fit || e.isDesperate(now) || e.isStuck(now) && len(m.Exceptions) == 0) && e.roomFor(vectorOf(theirs), m.Exceptions, nil),
-		dirty:  !fit || len(m.Exceptions) > 0, unsure: m.Unsure || !fit,
-	}
-	if first == fetching {
-		rs.until = now.Add(p.standstill())
-	} else if !rs.fits {
+	g := e.gradeOf(p, theirs, ack)
+	if g == fetchOnly && first != fetching {
 		return false
 	}
-	e.resync = rs
-	if !rs.fits {
+	e.resync = resync{
+		stage: first, peer: p, exchange: ack.Exchange, until: now.Add(p.standstill()), grade: g, recovering: !e.Clean(),
+	}
+	if g == fetchOnly {
 		return false
 	}
-	for _, h := range m.Hashes {
-		if s := e.space(h.Space); s != nil && !h.Relayed {
-			e.resync.spaces = append(e.resync.spaces, s)
-		}
-	}
+	rs := &e.resync
+	rs.start, rs.spaces, rs.floors = theirs.entries(), e.sharedSpaces(p, ack.Hashes), map[clock.Replica]clock.Version{}
 	e.spellHorizon()
 	e.raised = map[*replica]clock.Version{}
-	e.raiseExceptions(m.Exceptions)
+	e.beginSurvey()
 	return true
+}
+
+// hearResync notes a message of the resync's peer. A peer that has become unsure vouches for nothing.
+func (e *repairing) hearResync(p *peer, m *Message) {
+	if rs := &e.resync; rs.peer == p && m.Unsure {
+		rs.grade = min(rs.grade, joins)
+	}
 }
 
 // keepFetching notes progress of the first stage, if it is this exchange.
@@ -126,51 +171,74 @@ func (e *repairing) keepFetching(now time.Time, p *peer, exchange uint64) {
 	}
 }
 
-// fetched ends the first stage. all: nothing is missing that the peer had.
+// fetched ends the first stage. all says that this node now covers P.
 func (e *Engine) fetched(now time.Time, p *peer, all bool, out *Output) {
-	if all && !e.Clean() && e.resync.fits && e.mayRepair(now, p) {
-		e.compare(now, p, e.resync.exchange, out) // what is missing is not above the vector
+	if all && !e.Clean() && e.resync.grade > fetchOnly && e.mayRepair(now, p) {
+		e.compare(now, out)
 		return
 	}
-	e.resync = resync{}
+	e.endResync()
 }
 
-// compare begins the second stage: a repair of all spaces.
-func (e *Engine) compare(now time.Time, p *peer, id uint64, out *Output) {
+// compare begins the second stage. The updates of vanished replicas go first, so that this node can
+// take back the live updates that they had superseded.
+func (e *Engine) compare(now time.Time, out *Output) {
+	e.dropVanished(out)
+	e.beginSurvey()
 	rs := &e.resync
-	r := &driven{id: id, theirs: rs.vector, spaces: rs.spaces}
-	rs.stage, rs.until, rs.union = comparing, now.Add(e.cfg.Timeout), r
-	e.startRepair(now, p, r, out)
+	rs.stage, rs.doubts, rs.lifts = comparing, e.doubt.count, e.lifts
+	rs.peer.trouble.edit().repairFrom = now.Add(repairEvery)
+	e.stats.Repairs++
+	e.compareSpace(now, out)
 }
 
-// compared ends the second stage: the peer is asked for its vector of now.
-func (e *Engine) compared(now time.Time, p *peer, out *Output) {
-	e.begin(now, p, out)
+// compared ends the second stage, and asks the peer for its present vector.
+func (e *Engine) compared(now time.Time, out *Output) {
 	rs := &e.resync
-	rs.stage, rs.union, rs.exchange, rs.until = asking, nil, p.mine.id, now.Add(e.cfg.Timeout)
-}
-
-// breakResync ends a resync before its peer has shown Q: that is gone, or something came in
-// between that it did not look at.
-func (e *repairing) breakResync() {
-	rs := &e.resync
-	if rs.stage == waiting {
+	if e.begin(now, rs.peer, out); rs.peer.mine == nil {
+		e.endResync()
 		return
 	}
-	if p := rs.peer; p != nil && rs.union != nil && p.repair == rs.union {
-		p.repair = nil
-	}
-	*rs, e.raised = resync{}, nil
+	rs.stage, rs.exchange, rs.until = asking, rs.peer.mine.id, now.Add(e.repairPatience(rs.peer))
 }
 
-// forgetResync ends a resync whose peer is gone, or lives anew.
+// retryResync repeats the questions that the peer has not answered in time, or abandons the resync.
+func (e *Engine) retryResync(now time.Time, out *Output) {
+	rs := &e.resync
+	if rs.stage == idle || rs.stage == waiting || now.Before(rs.until) {
+		return
+	}
+	if rs.retries--; rs.retries < 0 || rs.peer.state == PeerFailed {
+		e.endResync()
+		return
+	}
+	rs.until = now.Add(e.repairPatience(rs.peer))
+	if rs.stage == asking {
+		e.begin(now, rs.peer, out)
+		return
+	}
+	for _, hashes := range rs.union.Retry() {
+		e.sendHashes(now, hashes, out)
+	}
+	e.ask(now, out)
+}
+
+// endResync abandons or finishes the resync. The live updates that it has brought stay.
+func (e *repairing) endResync() { e.resync, e.raised = resync{}, nil }
+
+// forgetResync forgets what was done with a peer that is gone or has restarted.
 func (e *repairing) forgetResync(p *peer) {
-	if e.resync.peer == p {
-		e.breakResync()
+	delete(e.survey.peers, p)
+	if e.resync.peer == p && e.resync.stage != waiting {
+		e.endResync()
 	}
 }
 
 // settle takes Q, if this exchange with p shows it.
+//
+// With the grade settles, the horizon falls to Q and what open holes have raised since P. V ≥ H then
+// still implies an exact state. The peer retained each live update up to P, unless it had seen a
+// superseder, which Q covers. Each hole above P was explained at the start, or has raised the horizon.
 func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vector) {
 	rs := &e.resync
 	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !e.roomFor(theirs, nil, nil) {
@@ -181,78 +249,83 @@ func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 			e.lift(r, floor)
 		}
 	}
-	lost := false
-	e.spellHorizon() // all horizons may fall
-	for _, r := range e.order {
-		if r.vanished {
-			for en := range r.log.After(0) {
-				rs.dead = append(rs.dead, en.Update.Dot)
-			}
-		}
-		switch final, over := e.final(r.id); {
-		case !rs.dirty:
+	if rs.grade == settles {
+		e.spellHorizon()
+		for _, r := range e.order {
 			e.place(r, r.version, e.raised[r])
-		case over && r.version == final && r.horizon > final: // it waits for what does not count any more
-			e.place(r, r.version, r.version)
-			lost = true
 		}
 	}
-	rs.unsure = rs.unsure || lost // this peer does not know what is missing, either
 	e.raised = nil
 	e.raiseAll(theirs, nil)
-	if len(rs.dead) > 0 || lost {
-		e.becomeUnsure(now) // until they are gone, or somebody can tell what is missing
-	}
+	e.doubt.unsure = e.doubt.unsure || len(rs.dead) > 0 // until they are gone; this is no new doubt
 	e.dirtySince = now
 	e.stats.Rebased++
-	rs.stage, rs.vector, rs.doubts = waiting, theirs.entries(), e.doubts
+	rs.stage, rs.end = waiting, theirs.entries()
 }
 
-// finishResync removes what was found dead, when all is known that the peer knew then: before,
-// what took its place may be missing.
+// finishResync ends a resync once this node covers Q. Before that, a dead update must stay, because
+// its superseder may be missing.
 func (e *repairing) finishResync(out *Output) {
 	if e.resync.stage != waiting {
 		return
 	}
-	for rs := &e.resync; rs.known < len(rs.vector); rs.known++ {
-		if !e.covers(rs.vector[rs.known:][:1]) {
+	for rs := &e.resync; rs.known < len(rs.end); rs.known++ {
+		if d := rs.end[rs.known]; e.versionOf(d.Replica) < d.Version && !e.IsVanished(d.Replica) {
 			return
 		}
 	}
 	rs := e.resync
-	if !e.covers(rs.vector) { // a replica was cut short meanwhile
-		e.resync.known = 0
+	e.endResync()
+	e.dropDead(rs.dead, rs.grade >= adopts, out)
+	if rs.grade >= adopts {
+		e.adopt(rs.start)
+	}
+	if rs.doubts != e.doubt.count {
 		return
 	}
-	e.resync = resync{}
-	for _, d := range rs.dead {
-		if r := e.lookup(d.Replica); r != nil {
-			if en, ok := r.log.Get(d.Version); ok {
-				e.stats.Dead++
-				e.stats.DeadBytes += uint64(bytesOf(en.Update))
-				e.discard(r, en, out)
-			}
-		}
+	if rs.grade == settles {
+		e.becomeSure()
 	}
-	if len(rs.dead) > 0 {
-		e.stats.Resets++
-	}
-	if !rs.unsure && rs.doubts == e.doubts {
-		e.unsure = time.Time{}
+	if e.survey.peers != nil && e.peers[rs.peer.name] == rs.peer {
+		e.survey.peers[rs.peer] = true
 	}
 }
 
-// passFloor reports whether an open hole below the sender's floor may be applied: a
-// tombstone that this node never saw may have been collected there (R9). Only in the first stage
-// of a resync: the second finds out what else is dead. Otherwise this node needs one.
-func (e *repairing) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
-	if e.cfg.Unsafe.PerReplica || floor <= e.harmless[r.id] {
-		e.lift(r, floor)
-		return true
+// dropDead removes the updates that a peer has declared dead. A tombstone or an expired update goes
+// only if A is about to cover what it has superseded; otherwise it waits to be collected.
+func (e *store) dropDead(dead []clock.Dot, accounted bool, out *Output) {
+	before := e.stats.Dead
+	for _, d := range dead {
+		r := e.lookup(d.Replica)
+		if r == nil {
+			continue
+		}
+		en, ok := r.log.Get(d.Version)
+		if !ok || !accounted && (en.Update.IsTombstone() || e.spaces[en.Update.Space].isDead(en.Update)) {
+			continue
+		}
+		if !accounted {
+			e.bury(r, d.Version)
+		}
+		e.collecting = true // or the peer could not have declared it dead
+		e.stats.Dead++
+		e.stats.DeadBytes += uint64(bytesOf(en.Update))
+		e.discard(r, en, out)
 	}
-	e.becomeUnsure(now)
-	if !e.fetchesIn(now, p, m.Exchange) || !e.resync.fits {
-		return false
+	if e.stats.Dead > before {
+		e.stats.Resets++
+	}
+}
+
+// passFloor reports whether an open hole below the sender's floor may be applied. The hole may stand
+// for a collected tombstone that this node never saw (R9). So it is applied only in the first stage
+// of a resync, whose second stage finds out what the tombstone had deleted.
+func (e *repairing) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
+	if !e.cfg.Unsafe.PerReplica && floor > e.harmless[r.id] {
+		e.becomeUnsure()
+		if !e.fetchesIn(now, p, m.Exchange) || e.resync.grade == fetchOnly {
+			return false
+		}
 	}
 	e.lift(r, floor)
 	return true

@@ -46,12 +46,12 @@ func (n *resyncing) start(change func(m *Message)) bool {
 	if change != nil {
 		change(m)
 	}
-	return n.startResync(n.now, n.peer, comparing, n.knows(5), m)
+	return n.startResync(n.now, n.peer, comparing, vectorOf(n.knows(5)), m)
 }
 
 // settles lets the peer show what it knows when all was compared.
 func (n *resyncing) settles(version clock.Version, more ...DigestEntry) {
-	n.resync.stage = asking
+	n.resync.stage, n.resync.doubts = asking, n.doubt.count
 	n.settle(n.now, n.peer, n.resync.exchange, vectorOf(append(n.knows(version), more...)))
 }
 
@@ -69,7 +69,7 @@ func (n *resyncing) want(horizon clock.Version, clean bool) {
 // Who has not heard which lives are over may retain what went with them.
 func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.becomeUnsure(n.now)
+	n.becomeUnsure()
 	if n.start(func(m *Message) { m.RetiredSum++ }) {
 		t.Error("it compares with one that has not")
 	}
@@ -87,25 +87,33 @@ func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
 	n.want(7, false)
 }
 
-// With a peer that is no real help the horizon does not fall, and rises to that one's.
-func TestResyncInDespair(t *testing.T) {
+// The horizon does not fall with a peer that cannot vouch for all holes.
+func TestResyncThatCannotSettle(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.raise(n.lookup(n.other), 9)
-	n.becomeUnsure(n.now.Add(-desperateAfter))
-	for _, tt := range []struct {
-		what   string
-		change func(m *Message)
-		want   clock.Version
-	}{
-		{"it has not heard what is over", func(m *Message) { m.RetiredSum++ }, 9},
-		{"it is dirty", func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 8}} }, 9},
-		{"it is dirtier", func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 12}} }, 12},
+	for _, change := range []func(m *Message){
+		func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 8}} },
+		func(m *Message) { m.Hashes[0].Relayed = true },
+		func(*Message) { n.place(n.lookup(n.other), 6, 9) }, // a hole above the peer's vector
 	} {
-		if n.resync = (resync{}); !n.start(tt.change) {
-			t.Errorf("%s: the two do not compare what they have", tt.what)
+		if n.endResync(); !n.start(change) {
+			t.Fatal("the two do not compare what they have")
 		}
 		n.settles(7)
-		n.want(tt.want, false)
+		n.want(9, false)
+	}
+}
+
+// A peer that becomes unsure during a resync vouches for nothing.
+func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
+	n := newResyncing(t, Config{})
+	n.raise(n.lookup(n.other), 9)
+	n.start(nil)
+	n.hearResync(n.peer, &Message{Unsure: true})
+	n.settles(5)
+	n.finishResync(new(Output))
+	if n.want(9, false); n.lookup(n.other).accounted != 0 {
+		t.Error("it has adopted the peer's vector")
 	}
 }
 
@@ -129,10 +137,10 @@ func TestResyncLeavesNoDoubt(t *testing.T) {
 	n.finishResync(new(Output))
 	n.want(5, true)
 
-	n.becomeUnsure(n.now)
+	n.becomeUnsure()
 	n.start(nil)
 	n.settles(5)
-	n.becomeUnsure(n.now)
+	n.becomeUnsure()
 	n.finishResync(new(Output))
 	n.want(5, false)
 }
@@ -141,7 +149,7 @@ func TestResyncLeavesNoDoubt(t *testing.T) {
 func TestResyncBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.lift(n.lookup(n.other), 9)
-	n.becomeUnsure(n.now)
+	n.becomeUnsure()
 	if !n.start(nil) {
 		t.Error("nobody can help it, though the peer knows the same")
 	}
@@ -151,7 +159,7 @@ func TestResyncBelowAFloor(t *testing.T) {
 // begins anew.
 func TestResyncWaitsInVain(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.becomeUnsure(n.now)
+	n.becomeUnsure()
 	n.start(nil)
 	n.settles(7)
 	if n.wantsCleaning(n.now) {
@@ -173,43 +181,7 @@ func TestHoleBelowAFloor(t *testing.T) {
 		n.resync = rs
 		return n.passFloor(n.now, n.peer, m, r, 4)
 	}
-	if pass(resync{stage: comparing, fits: true}) || pass(resync{stage: fetching}) || !pass(resync{stage: fetching, fits: true}) {
+	if pass(resync{stage: comparing, grade: joins}) || pass(resync{stage: fetching}) || !pass(resync{stage: fetching, grade: joins}) {
 		t.Error("it is applied when nothing finds out what else is dead, or not when that is so")
 	}
-}
-
-// A repair in between brings what a resync has not looked at: that begins anew.
-func TestRepairBreaksResync(t *testing.T) {
-	n := newResyncing(t, Config{})
-	n.start(nil)
-	u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 2}, Space: "s", Key: []byte("k"), Time: 1, Kind: model.Tombstone}
-	n.unite(n.now, n.spaces["s"], &Message{Kind: Repair, Repair: &RepairStep{Updates: []*model.Update{u}}}, n.lifts, false, new(Output))
-	if n.stats.Repaired != 1 || n.resync.stage != idle {
-		t.Errorf("%d repaired, the resync is at stage %d", n.stats.Repaired, n.resync.stage)
-	}
-}
-
-// A tombstone that was collected here is not retained again.
-func TestRepairBringsCollectedTombstone(t *testing.T) {
-	n := newResyncing(t, Config{})
-	n.raiseFloor(n.lookup(n.other), 3, 0)
-	u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 2}, Space: "s", Key: []byte("k"), Time: 1, Kind: model.Tombstone}
-	n.unite(n.now, n.spaces["s"], &Message{Kind: Repair, Repair: &RepairStep{Updates: []*model.Update{u}}}, n.lifts, false, new(Output))
-	if n.lookup(n.other).log.Len() != 0 {
-		t.Error("it is")
-	}
-}
-
-// Who is unsure gives up only when the other members cannot tell either.
-func TestWhoCanTellIsWaitedFor(t *testing.T) {
-	n := newResyncing(t, Config{})
-	n.lookup(n.other).head = 5
-	n.becomeUnsure(n.now)
-	n.peer.epoch = 1
-	n.noteAgreed(n.peer, true)
-	n.giveUp(n.now)
-	n.want(5, false)
-	n.noteAgreed(n.peer, false)
-	n.giveUp(n.now)
-	n.want(5, true)
 }

@@ -143,13 +143,14 @@ func TestRetire(t *testing.T) {
 	w.until(time.Minute, "it is new", func() bool { return lost.e.Self().Epoch > self.Epoch })
 	w.converge(time.Minute)
 	for _, n := range w.nodes {
-		if m := n.models["s"].byKey; len(m) != 2 || m["its"] == nil || m["alone"] == nil || m["alone"].Replica != lost.e.Self() {
+		if m := n.models["s"].byKey; len(m) != 2 || m["its"] == nil || m["alone"] == nil || m["alone"].Replica != self {
 			t.Errorf("%s shows %v", n.name, m)
 		}
 	}
 	if got := lost.e.Stats().Anew; got != 1 {
 		t.Errorf("it began anew %d times", got)
 	}
-	w.mustWrite(lost, "s", "its", "") // the last of its first life
+	w.mustWrite(lost, "s", "its", "")
+	w.mustWrite(lost, "s", "alone", "") // the last of its first life
 	w.until(time.Minute, "its first life has vanished", func() bool { return w.longest() <= 3 })
 }

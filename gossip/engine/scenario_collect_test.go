@@ -44,51 +44,8 @@ func TestRepairIsOvertakenByCollection(t *testing.T) {
 	}
 }
 
-// handBack lets a stranger that is not clean give a node an update back, in a repair.
-func handBack(t *testing.T, w *world, n *node, u *model.Update) {
-	t.Helper()
-	give(t, w, n, syn(6, known(u.Replica, u.Version)))
-	for _, step := range []engine.RepairStep{
-		{Phase: engine.RepairHashes, Hashes: []engine.ReplicaHash{{Replica: u.Replica, Through: u.Version}}},
-		{Phase: engine.RepairUpdates, Updates: []*model.Update{u}},
-	} {
-		m := message(engine.Repair, 6)
-		m.Repair, step.Space = &step, u.Space
-		give(t, w, n, m)
-	}
-	if n.models[u.Space].byKey[string(u.Key)] == nil {
-		t.Fatalf("%s did not take %v back", n.name, u.Dot)
-	}
-}
-
-// Of two nodes that are not clean one has collected a tombstone, and was given back what that
-// had deleted; the other still has the tombstone. When they unite what they have, the tombstone
-// deletes the value once more.
-func TestCollectedTombstoneStillDeletes(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, 1, 2, quickly)
-	x, y := w.nodes[0], w.nodes[1]
-	w.mustWrite(y, "s", "k", "value")
-	deleted := y.models["s"].byKey["k"]
-	w.converge(time.Minute)
-	w.mustWrite(y, "s", "k", "")
-	w.until(time.Minute, "one has collected", func() bool { return w.tombstones() == 1 && x.e.Vector().Compare(y.e.Vector()) == clock.Equal })
-	if y.e.Stats().Collected > 0 {
-		x, y = y, x
-	}
-	handBack(t, w, x, deleted)
-	y.e.BecomeUnsure(w.now)
-	w.until(time.Minute, "both are clean", func() bool { return x.e.Clean() && y.e.Clean() })
-	for _, n := range w.nodes {
-		if n.models["s"].byKey["k"] != nil {
-			t.Errorf("%s shows what was deleted", n.name)
-		}
-	}
-}
-
-// A node that is not clean hands over a value in a repair that was deleted, and whose tombstone
-// is collected. Who takes it waits for somebody who can tell, and shows it no more then.
-func TestDeletedValueIsHandedBack(t *testing.T) {
+// A peer that is not clean offers a value whose tombstone this node has collected. The node refuses it.
+func TestDeletedValueIsRefused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, quickly)
 	x, y := w.nodes[0], w.nodes[1]
@@ -99,14 +56,18 @@ func TestDeletedValueIsHandedBack(t *testing.T) {
 	w.until(time.Minute, "both have collected", func() bool {
 		return w.tombstones() == 0 && x.e.Vector().Covers(clock.Dot{Replica: deleted.Replica, Version: 2})
 	})
-	handBack(t, w, x, deleted)
-	if x.e.Clean() {
-		t.Error("x is clean, and shows what was deleted")
-	}
-	w.converge(time.Minute)
-	for _, n := range w.nodes {
-		if n.models["s"].byKey["k"] != nil {
-			t.Errorf("%s shows what was deleted", n.name)
+	give(t, w, x, syn(6, known(deleted.Replica, deleted.Version)))
+	for _, step := range []engine.RepairStep{
+		{Phase: engine.RepairHashes, Hashes: []engine.ReplicaHash{{Replica: deleted.Replica, Through: deleted.Version, Hash: engine.Hash{Lo: 1}}}},
+		{Phase: engine.RepairUpdates, Updates: []*model.Update{deleted}},
+	} {
+		m := message(engine.Repair, 6)
+		m.Repair, step.Space = &step, "s"
+		if out := give(t, w, x, m); step.Phase == engine.RepairHashes && len(out.Send) == 0 {
+			t.Fatal("the node takes no part in the repair")
 		}
+	}
+	if u := x.models["s"].byKey["k"]; u != nil || !x.e.Clean() {
+		t.Errorf("the node shows %v, clean %t; want nothing, and clean", u, x.e.Clean())
 	}
 }

@@ -83,8 +83,8 @@ func (c *couple) agree(t testing.TB) {
 }
 
 // Damage to a small store, of which one exchange looks at everything, or to what its model shows,
-// is found at the next exchange that finds equal vectors, whoever begins it, counted, and
-// healed by it.
+// is found at the next exchange that finds equal vectors, whoever begins it, and counted.
+// The first exchange that the damaged node begins heals it.
 func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 	t.Parallel()
 	c := newCouple(t)
@@ -100,11 +100,14 @@ func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 			t.Fatal("nothing to damage")
 		}
 		c.round(t, beginner)
+		if got := victim.Stats().Damaged - before; got != 1 || c.equal == equal {
+			t.Fatalf("%v was damaged at %v; %d were found damaged after %d exchanges, n%d began", d, victim.Self(), got, c.equal-equal, beginner)
+		}
+		if !victim.Clean() {
+			c.round(t, i%2)
+		}
 		if victim.m.Len() != 60 {
 			t.Fatalf("%d keys show", victim.m.Len())
-		}
-		if got := victim.Stats().Damaged - before; got != 1 || c.equal != equal+1 {
-			t.Fatalf("%v was damaged at %v; %d were found damaged after %d exchanges, n%d began", d, victim.Self(), got, c.equal-equal, beginner)
 		}
 		if a, b := c.nodes[0].Spaces()[0], c.nodes[1].Spaces()[0]; a != b || a.Updates != 60 {
 			t.Fatalf("%v was damaged; after a repair they retain %v and %v", d, a, b)

@@ -105,8 +105,8 @@ func TestRepairLeavesRelayedTombstones(t *testing.T) {
 	w.converge(time.Minute)
 	w.until(time.Minute, "the others have collected", func() bool { return w.nodes[0].status().Updates+w.nodes[1].status().Updates == 0 })
 	w.lax = true // the damage breaks I3
-	n.e.Lose(n.models["t"].byKey["t0"].Dot)
-	w.until(time.Minute, "the damage is repaired", func() bool { return n.models["t"].byKey["t0"] != nil })
+	n.e.Flip(n.models["t"].byKey["t0"].Dot)
+	w.until(time.Minute, "the damage is repaired", func() bool { return n.e.Stats().Repaired > 0 && n.e.Clean() })
 	if n.e.Floors().Len() == 0 {
 		t.Fatal("the repair adopted no floors")
 	}

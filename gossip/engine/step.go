@@ -44,7 +44,10 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.beginAnew(now, &out)
 	e.sortOut(now, &out)
 	e.finishResync(&out)
-	if e.exact != nil && !e.home && e.isHome(now) {
+	if e.closeAccounts(); e.IsUnsure() {
+		e.wake() // rounds begin resyncs
+	}
+	if e.follows && !e.home && e.isHome(now) {
 		e.pursue(now, &out) // leaders have waited for this
 	}
 	e.expireDue(now, &out) // some updates had expired before they arrived
@@ -117,6 +120,7 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 		e.hearRetired(p, m.Retired)
 	default:
 		e.takeReports(now, m.Reports, out)
+		e.takeSeats(m.Seats)
 	}
 	theirs := e.noteShown(m)
 	e.notePublished(theirs) // updates that others know need not be issued again
@@ -203,7 +207,7 @@ func (e *identity) validate(m *Message) error {
 func (e *repairing) restart(p *peer) {
 	e.end(p)
 	e.forgetResync(p)
-	p.its, p.repair = nil, nil
+	p.its = nil
 	p.parts.drop()
 	e.holders.forget(p)
 	e.forgetKnown(p)
@@ -220,7 +224,7 @@ func (e *repairing) restart(p *peer) {
 func (e *identity) observePeer(now time.Time, p *peer, m *Message) {
 	e.count.add(p, -1)
 	defer e.count.add(p, +1)
-	p.heard, p.earlier = now, p.format < FormatClocks
+	p.heard, p.earlier, p.legacy = now, p.format < FormatClocks, p.format < FormatJoin
 	if e.isGuess(m) {
 		return
 	}

@@ -60,11 +60,11 @@ func (e *identity) putAside(now time.Time, r *replica, kept clock.Version, out *
 		if a.holds(en.Update) {
 			own = append(own, en)
 		}
-		e.discard(r, en, out)
+		e.withdraw(r, en, out)
 	}
 	a.own, a.kept, a.since = append(own, a.own...), kept, now
 	e.forgetSuccessors()
-	e.breakResync()
+	e.endResync()
 	known := r.head
 	e.advance(r, kept)
 	e.raise(r, known)
@@ -146,7 +146,7 @@ func (e *identity) fork(now time.Time, r *replica, have updates.Entry, u *model.
 	case content < have.Content:
 		return
 	}
-	e.discard(r, have, out)
+	e.withdraw(r, have, out)
 	e.forgetSuccessors()
 	if s := e.space(u.Space); s != nil {
 		e.integrate(r, s, e.hasher.OfEntry(updates.Entry{Update: retain(r, s, u), Content: content}), out)

@@ -2,125 +2,82 @@ package engine
 
 import (
 	"slices"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 )
 
-// desperateAfter is how long a node that is not clean looks for a peer that can tell what is dead.
-const desperateAfter = 5 * cleanAfter
-
-// becomeUnsure notes that this node may retain what is dead: only a resync can tell, and until then
-// it is not clean (R9).
-func (e *history) becomeUnsure(now time.Time) {
-	if e.Clean() {
-		e.dirtySince = now
-	}
-	if !e.IsUnsure() {
-		e.unsure = now
-	}
-	e.doubts++
+// doubt is the state of an unsure node: one that may retain a dead update, or lack a live one, in a
+// way that its horizon does not show (R9).
+type doubt struct {
+	unsure bool
+	count  uint64  // grows with each new reason; a resync settles only those from before it compared
+	holes  *vector // an open hole up to here may stand for a live update; nil: none may
 }
 
-// tookFrom notes that this node has applied an open hole of a message, or has taken an update
-// from one of a repair. Who takes anything from an unsure node is unsure (R9). In a repair that
-// goes for any that is not clean, if something was collected here: it may have missed that.
-func (e *store) tookFrom(now time.Time, m *Message) {
-	if m.Unsure || m.Kind == Repair && !m.IsFromClean() && e.lifts > 0 {
-		e.becomeUnsure(now)
-	}
-}
-
-// IsUnsure reports whether this node may retain what is dead, or lack what is not (R9). Then it is
+// IsUnsure reports whether this node may retain a dead update or lack a live one (R9). Then it is
 // not clean, and its horizon does not say why.
-func (e *history) IsUnsure() bool { return !e.unsure.IsZero() }
+func (e *history) IsUnsure() bool { return e.doubt.unsure }
 
-// isDesperate reports whether this node is unsure for long, because nobody was found who can
-// tell what is dead: then any peer will do, and this node stays as dirty as both were (R9).
-func (e *history) isDesperate(now time.Time) bool {
-	return e.IsUnsure() && now.Sub(e.unsure) >= desperateAfter
+// becomeUnsure notes a new reason for doubt. Earlier resyncs do not settle it.
+func (e *history) becomeUnsure() {
+	e.doubt.unsure = true
+	e.doubt.count++
+	e.survey = survey{}
 }
 
-// isStuck reports whether this node has been behind its horizon for long, because nobody was found who can tell
-// what it lacks: then any clean peer will do, though it may not know what is dead here (R9).
-func (e *repairing) isStuck(now time.Time) bool {
-	return e.behind > 0 && now.Sub(e.dirtySince) >= desperateAfter
+// doubtHoles makes this node unsure because any update that it lacks may be live.
+func (e *history) doubtHoles() {
+	e.becomeUnsure()
+	e.doubt.holes = e.snapshot(e.clocks.looked)
 }
 
-// holesAbove reports whether this node knows something above a vector of which it
-// cannot tell what superseded it. Up to another vector, exact, that is no question.
-func (e *history) holesAbove(theirs, exact []DigestEntry) bool {
-	i := 0
-	for _, r := range e.order {
-		for i < len(theirs) && theirs[i].Replica.Compare(r.id) < 0 {
-			i++
-		}
-		c := candidate{replica: r}
-		if i < len(theirs) && theirs[i].Replica == r.id {
-			c.from = min(theirs[i].Version, r.version)
-		}
-		c.from = max(c.from, min(versionOf(exact, r.id), r.version))
-		if r.id == e.self || r.vanished {
-			continue // all of it was written here; none of it counts
-		}
-		holes := c.span() - uint64(r.log.CountAfter(c.from))
-		if holes > pack.MaxHoles {
-			return true
-		}
-		for v := c.from + 1; holes > 0; v++ {
-			if _, ok := c.replica.log.Get(v); ok {
-				continue
-			}
-			if _, _, ok := c.replica.successor(e.era, v); !ok {
-				return true
-			}
-			holes--
-		}
+// doubtBatch makes this node unsure because the holes of a batch may stand for live updates.
+func (e *history) doubtBatch(b *Batch) {
+	e.becomeUnsure()
+	if e.doubt.holes == nil {
+		e.doubt.holes = new(vector)
 	}
-	return false
-}
-
-// floorsBelow reports whether a vector covers all that was collected here: a peer
-// that does not know of it may bring it back (R9). A floor may be above what is known here: whoever
-// had the rest may have died while it was sent. What was collected up to another vector, exact, does not
-// matter.
-func (e *history) floorsBelow(theirs, exact []DigestEntry) bool {
-	i := 0
-	for _, r := range e.order {
-		for i < len(theirs) && theirs[i].Replica.Compare(r.id) < 0 {
-			i++
-		}
-		collected := min(r.floor, r.version)
-		if collected > versionOf(exact, r.id) && !r.vanished && (i == len(theirs) || theirs[i].Replica != r.id || theirs[i].Version < collected) {
-			return false
-		}
+	if d := e.entryOf(b.Replica); b.Through > e.doubt.holes.version(b.Replica) {
+		d.Version = b.Through
+		e.doubt.holes = e.doubt.holes.with([]DigestEntry{d})
 	}
-	return true
 }
 
-// covers reports whether this node knows all that a digest says.
-func (e *history) covers(theirs []DigestEntry) bool {
-	return !slices.ContainsFunc(theirs, func(d DigestEntry) bool {
-		r := e.lookup(d.Replica)
-		return (r == nil || r.version < d.Version) && !e.IsVanished(d.Replica)
+// becomeSure ends all doubt.
+func (e *history) becomeSure() {
+	e.doubt = doubt{count: e.doubt.count}
+	if a := &e.accounts; len(a.reopened) > 0 {
+		a.reopened, e.journal.reopened = nil, nil
+		a.generation++
+	}
+}
+
+// doubtfulHoles returns the vector up to which open holes must be marked as unsure in messages to p.
+func (e *history) doubtfulHoles(p *peer) *vector {
+	// The updates of a vanished replica go on superseding others until they are dropped. An earlier
+	// release needs the mark on every hole, because it does not derive doubt from what it lacks.
+	if e.IsUnsure() && (len(e.remains) > 0 || p.format < FormatJoin) {
+		return e.snapshot(e.clocks.looked)
+	}
+	return e.doubt.holes
+}
+
+// hasDoubtfulHole reports whether a message has an open hole within a vector.
+func hasDoubtfulHole(m *Message, holes *vector) bool {
+	return holes != nil && slices.ContainsFunc(m.Batches, func(b Batch) bool {
+		return !b.Closed && b.From < holes.version(b.Replica) && pack.HasHole(&b, b.From, b.Through)
 	})
 }
 
-// vouchedFor reports whether a peer with these spaces has models for all updates that
-// this node retains; it need not have any itself (R14). One that is given nothing has none of what is
-// only here.
-func (e *store) vouchedFor(p *peer, theirs []SpaceHash) bool {
-	known := map[string]bool{}
-	for _, h := range theirs {
-		if h.Relayed || e.space(h.Space) == nil {
-			return false
-		}
-		known[h.Space] = true
+// markDoubt marks a packed message to p as unsure if it has a doubtful hole, which makes p unsure too.
+// A resync with p may settle the doubt, so until one has ended, the batches are cut short instead.
+// It reports whether they were.
+func (e *history) markDoubt(m *Message, p *peer) (cut bool) {
+	if !hasDoubtfulHole(m, e.doubtfulHoles(p)) {
+		return false
 	}
-	for _, s := range e.spaceOrder {
-		if s.updates > 0 && !known[s.name] && !p.isLeader() {
-			return false
-		}
+	if m.Unsure = e.survey.peers[p] || p.state != PeerAlive; m.Unsure {
+		return false
 	}
-	return true
+	return pack.CutHoles(m)
 }

@@ -12,6 +12,7 @@ const (
 	FormatNotes                // there are the kinds Ask and Answer
 	FormatSketch               // a digest may be a Sketch
 	FormatProofs               // updates have proofs of who wrote them
+	FormatJoin                 // adds verdicts in repairs, and seats
 
 	Formats // how many there are
 )

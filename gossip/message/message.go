@@ -74,8 +74,8 @@ type Message struct {
 	// Relays says that the sender retains updates of spaces that it has no model for, and
 	// cannot tell which of them are dead. Only nodes of earlier releases read it.
 	Relays bool
-	// Unsure says that the sender waits for a resync: its open holes may hide what should not
-	// be gone. Who applies one is unsure, too.
+	// Unsure says that open holes of this message may stand for live updates, so a node that applies
+	// one becomes unsure. In a REPAIR it says that the sender is unsure.
 	Unsure bool
 	// Cleaning asks, in a SYN, for all that a clean peer retains up to its vector,
 	// untruncated; in the ACK it says that the peer does it.
@@ -99,6 +99,10 @@ type Message struct {
 	RetiredSum uint64
 	// Retired is what is over that the receiver may not know, in an ACK and a FIN.
 	Retired []Retirement
+	// SeatSum is a hash of the sender's seats, in an ACK; 0 before FormatJoin.
+	SeatSum uint64
+	// Seats are seats that the receiver may lack, in a FIN; none before FormatJoin.
+	Seats []Seat
 	// Repair is set in messages of kind Repair only.
 	Repair *RepairStep
 	// Note is the text of an Ask and an Answer. Exchange says which belong together.
@@ -220,6 +224,7 @@ type Report struct {
 	View    Hash            // of its member view
 	Outside Hash            // of its vector over replicas outside the view
 	Waits   bool            // tombstones wait for the others' reports
+	Seats   uint64          // hash of its seats; 0 if it was written or forwarded before FormatJoin
 }
 
 // SpaceHash is the state hash of one space.
@@ -242,6 +247,8 @@ const (
 	RepairAsk                            // initiator: list the dots of this replica from here on
 	RepairDots                           // responder: dots and content hashes of one run
 	RepairUpdates                        // either: updates that the other lacks; the initiator also names what it wants
+	RepairJudge                          // initiator: the dots that only I retain; Content is the hash of the space and key
+	RepairVerdict                        // responder: the same dots; Content is 1 for a dead update, and otherwise 0
 )
 
 // RepairStep is one step of a repair of one space.

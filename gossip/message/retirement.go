@@ -11,6 +11,10 @@ type Retirement struct {
 	Gone uint64
 	// Final is the last version of the life Gone that counts.
 	Final clock.Version
+	// Retracted says that the node itself has issued its updates after Final again, with corrected
+	// times, so they must be removed. Otherwise a node that has later updates raises Final. It is
+	// false before FormatJoin.
+	Retracted bool
 	// Vanished are the epochs of lives of which no member retains anything, and all know
 	// everything: nobody needs to know any more that they were. Ascending.
 	Vanished []uint64

@@ -25,8 +25,9 @@ type checker struct {
 	agreed  map[uint64]*agreed // by hash of the vector
 	order   []uint64           // of agreed, oldest first
 	fresh   []*record          // scratch
-	forgot  clock.Vector       // what those knew who gave up waiting for lost updates, at that moment
 	final   []clock.Entry      // of replicas that have vanished somewhere, in that order
+
+	heldAtVanishing map[clock.Replica]clock.Version // for each vanished replica, the version that a majority had when it vanished
 }
 
 // watch is what the checks know of one life of a node.
@@ -47,10 +48,10 @@ type watch struct {
 	parts    map[partKey]*arrived
 	due      uint64 // event from which on the engine checks itself again
 	epoch    uint64
-	resets   uint64                 // in which dead updates were removed
-	buried   uint64                 // tombstones that it has collected
-	holes    uint64                 // open ones that it has applied
-	givenUp  uint64                 // how often it has given up
+	resets   uint64 // in which dead updates were removed
+	buried   uint64 // tombstones that it has collected
+	holes    uint64 // open ones that it has applied
+	ledger   ledger
 	reported map[clock.Replica]bool // lives of which it has had a report
 	unseen   map[clock.Replica]bool // lives that had vanished before it knew all of them
 	cut      clock.Vector           // what it knew whenever it took something away with the life that wrote it
@@ -89,7 +90,7 @@ type arrived struct {
 const forgetAfter = time.Minute
 
 func newChecker(s *Sim) *checker {
-	return &checker{sim: s, history: newHistory(), agreed: map[uint64]*agreed{}}
+	return &checker{sim: s, history: newHistory(), agreed: map[uint64]*agreed{}, heldAtVanishing: map[clock.Replica]clock.Version{}}
 }
 
 // attach puts a probe before a model.
@@ -108,6 +109,7 @@ func (c *checker) begin(n *Node) {
 		clean: true, probes: map[string]*probe{}, epoch: n.engine.Self().Epoch,
 		served: map[servedKey]*knowledge{}, parts: map[partKey]*arrived{},
 		reported: map[clock.Replica]bool{}, unseen: map[clock.Replica]bool{}, waits: map[clock.Replica]wait{},
+		ledger: ledger{applied: map[*record]bool{}, owed: n.engine.Horizon()},
 	}
 	c.look(n) // what its store had
 }
@@ -173,6 +175,9 @@ func (c *checker) event(n *Node, before glance, p *packet, m *engine.Message) {
 			batches = c.collect(n, m)
 		}
 		c.noteWaits(n, batches)
+		if !n.clean {
+			w.ledger.owe(p, batches)
+		}
 		if before.moved {
 			c.checkBatches(n, before, batches)
 		}
@@ -189,6 +194,7 @@ func (c *checker) event(n *Node, before glance, p *packet, m *engine.Message) {
 	if n.watch.removed != nil {
 		c.checkCollected(n, m)
 	}
+	c.balance(n)
 	switch {
 	case c.sim.cfg.Check == Every || c.sim.events%checkAllEvery == 0:
 		c.all()
@@ -258,10 +264,6 @@ func (c *checker) node(n *Node) {
 			retained += s.Updates
 		}
 		w.due = c.sim.events + uint64(retained/checkedPerEvent)
-	}
-	if g := n.engine.Stats().GivenUp; g > w.givenUp {
-		w.givenUp = g
-		c.forgot.Merge(w.vector)
 	}
 	if d := n.engine.Stats().Damaged; d > 0 {
 		_ = c.sim.violate("I18", n, "it takes %d updates for damaged, and nobody damaged any", d)

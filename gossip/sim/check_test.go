@@ -28,7 +28,6 @@ func TestChecksBite(t *testing.T) {
 		}},
 		{"I3", func(_ *Sim, n *Node) { n.watch.probes["s"].retained = newRetention() }},
 		{"I4", func(s *Sim, n *Node) {
-			s.check.forgot.Merge(n.watch.vector) // somebody has given up, which excuses no other difference
 			for _, a := range s.check.agreed {
 				if a.shown[0].by != nil {
 					a.shown[0].hash[3]++

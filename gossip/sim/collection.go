@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
@@ -27,6 +28,7 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 		return
 	}
 	w.buried = collected
+	c.noteCollection(n, removed)
 	for _, p := range c.sim.nodes {
 		if p == n || !c.sim.isMember(n, p) {
 			continue
@@ -34,6 +36,8 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 		for _, t := range removed {
 			switch {
 			case p.began > t.at, p.watch.vector.Covers(t.Dot):
+			case n.peers[p].state == engine.PeerFailed && n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond:
+				// A failed member holds a tombstone back until that is RemoveAfter old.
 			case isLost(n, p):
 				c.sim.counts.add(countExcusedLost, 1)
 			case isCutAway(n, t.Dot), p.watch.cut.Covers(t.Dot):
@@ -62,37 +66,12 @@ func isCutAway(n *Node, d clock.Dot) bool {
 	})
 }
 
-// collectedOver reports whether a dead update that supersedes e was collected, by floors
-// or because its replica has vanished. After somebody has given up, that may be one whose place
-// another update has taken since: what all knew to be dead then, that one need not supersede.
-func (c *checker) collectedOver(n *Node, m model.Model, floors clock.Vector, o *retention, e *record) bool {
-	over := func(t *record) bool {
-		gone := t.Version <= floors.Version(t.Replica) || n.engine.IsVanished(t.Replica)
-		return gone && n.isDead(t) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update)
-	}
-	for t := range o.records { // order: it only asks whether there is one
-		if over(t) {
-			return true
-		}
-	}
-	for _, a := range c.history.authors { // order: as above
-		for _, t := range a.written {
-			if c.forgot.Covers(t.Dot) && n.watch.vector.Covers(t.Dot) && over(t) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// deleted reports whether a node knows a tombstone over e, or what expires, whose writer
-// had seen e. One that somebody may have forgotten by giving up does not count: it may have
-// been superseded by what is lost, or have been collected by nodes that are. Nor does one that
-// was superseded by what somebody has taken away.
-func (c *checker) deleted(n *Node, m model.Model, e *record) bool {
+// collectedOver reports whether a node has collected a dead update that supersedes e.
+func (c *checker) collectedOver(n *Node, m model.Model, floors clock.Vector, e *record) bool {
 	for _, a := range c.history.authors { // order: it only asks whether there is one
 		for _, t := range a.written {
-			if t.Collectable() && t.Space == e.Space && n.watch.vector.Covers(t.Dot) && !c.forgot.Covers(t.Dot) && t.saw.Covers(e.Dot) && m.Supersedes(&t.Update, &e.Update) && !c.isSucceeded(m, t) {
+			gone := t.Version <= floors.Version(t.Replica) || n.engine.IsVanished(t.Replica)
+			if gone && n.watch.vector.Covers(t.Dot) && n.isDead(t) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update) {
 				return true
 			}
 		}
@@ -100,11 +79,11 @@ func (c *checker) deleted(n *Node, m model.Model, e *record) bool {
 	return false
 }
 
-// isSucceeded reports whether something supersedes t that somebody has taken away.
+// isSucceeded reports whether something supersedes t that was withdrawn or is stranded.
 func (c *checker) isSucceeded(m model.Model, t *record) bool {
 	for _, a := range c.history.authors { // order: it only asks whether there is one
 		for _, w := range a.written {
-			if w.taken && w.Space == t.Space && m.Supersedes(&w.Update, &t.Update) {
+			if (w.taken || w.stranded) && w.Space == t.Space && m.Supersedes(&w.Update, &t.Update) {
 				return true
 			}
 		}

@@ -74,7 +74,11 @@ const (
 	countUnread
 	countUnknown
 	countExcusedTaken
+	countExcusedStranded
 	countExcusedForgotten
+	countExcusedOrphan
+	countExcusedMixed
+	countExcusedVanishedWrite
 	countExcusedLate
 	countExcusedHorizon
 	countExcusedLost
@@ -108,15 +112,19 @@ var countNames = [counted]string{
 	countSketch: "sketch", countUnread: "sketch that is not read", countUnknown: "sketch with a replica that is not known",
 
 	// The checker applied one of the exceptions that the package comment lists.
-	countExcusedTaken:     "I3 exception: withdrawn update",
-	countExcusedForgotten: "I3 exception: lost update",
-	countExcusedLate:      "I3 exception: late write",
-	countExcusedHorizon:   "I5 exception: vanished replica",
-	countExcusedLost:      "I6 exception: member declared lost",
-	countExcusedCut:       "I6 exception: withdrawn tombstone",
-	countExcusedVanished:  "I17 exception: member has not agreed",
-	countExcusedDeps:      "Deps exception: incarnation has ended",
-	countExcusedClock:     "HLC exception: clock far ahead",
+	countExcusedTaken:         "I3 exception: withdrawn update",
+	countExcusedStranded:      "I3 exception: stranded update",
+	countExcusedForgotten:     "I7 exception: forgotten delete",
+	countExcusedOrphan:        "I7 exception: orphaned delete",
+	countExcusedMixed:         "I7 exception: earlier release",
+	countExcusedVanishedWrite: "I19 exception: vanished replica",
+	countExcusedLate:          "I3 exception: late write",
+	countExcusedHorizon:       "I5 exception: vanished replica",
+	countExcusedLost:          "I6 exception: member declared lost",
+	countExcusedCut:           "I6 exception: withdrawn tombstone",
+	countExcusedVanished:      "I17 exception: member has not agreed",
+	countExcusedDeps:          "Deps exception: incarnation has ended",
+	countExcusedClock:         "HLC exception: clock far ahead",
 }
 
 // counts is how often each happened, without what the engines of present lives

@@ -41,8 +41,8 @@
 // [Sim.Pause], are replaced ([Node.Replace]), and have their clocks set ([Node.SetClock]). With Config.Live nodes have links for
 // live updates, which cuts and crashes break, and [Sim.Snap].
 //
-// Membership is perfect, unless one node forgets another ([Sim.Forget]). There is no
-// failure detector in here: a cut alone does not make nodes take each other for failed.
+// Membership is perfect, unless one node forgets another ([Sim.Forget]). A cut makes nodes take each
+// other for failed only if Config.Detect is set.
 //
 // # What is checked
 //
@@ -53,8 +53,8 @@
 //	I3    a clean node retains what the oracle does
 //	I4    clean nodes with equal vectors have equal state hashes
 //	I5    behind an open hole the horizon covers what its sender knew
-//	I6    a tombstone is collected when all members know it
-//	I7    what was deleted by somebody who had seen it does not come back
+//	I6    a tombstone is collected only when all members know it
+//	I7    a value does not come back after a node that had seen it has deleted it
 //	I8    an applied batch starts at or before what was known
 //	I9    nothing retained supersedes anything else, and all of engine.Check
 //	I11   no message is over its limit
@@ -62,25 +62,65 @@
 //	I16   no live message raises a horizon above what is known
 //	I17   of a replica that has vanished no member retains anything, and all know the same of it
 //	I18   nothing is taken for damaged that is not
+//	I19   a node discards a value only if an update supersedes it, or it is issued again
 //	Deps  what an update builds on was known before
 //	HLC   a write is later than all that its writer knew
 //
-// Lives end, and some of what they wrote may go with them. So there are exceptions. Each concerns
-// only the updates, or the nodes, that it names:
+// For I7 and I19 the checker keeps its own ledger of what each incarnation has known and discarded.
 //
-//	I1, I6  A node may take away what it knew: what a life wrote after it was declared lost, what
-//	        came late of one that had vanished, or what it issues anew itself.
-//	I3, I4  What was superseded by an update that was taken away may be missing, or not. So may
-//	        what a node knew that gave up waiting for lost updates. A write may be shown that is
-//	        older than a collected delete of which its writer had not heard.
+// # Exceptions
+//
+// Incarnations end, and some of their updates may be lost with them, so the checks have exceptions. An
+// update is withdrawn if a node has removed it although nothing superseded it. That happens to a late
+// update of a vanished replica, and to one that its writer issues again. An update is stranded if its
+// writer is gone, and a node that was owed it has become clean without it.
+//
+//	I1      A vector may fall when updates are withdrawn.
+//	I3      An unsure node is not compared, because it may retain dead updates or lack live ones.
+//	        A node that is behind may differ by what an update within its horizon supersedes.
+//	I3, I4  Withdrawn or stranded update: what it superseded may be missing or not, because only
+//	        some nodes saw it. [1]
+//	        Late write: a node may show a write that is older than a collected delete, if the
+//	        deleter had not seen it. No tombstone is left to hide it.
 //	I5      The horizon need not cover a replica that has vanished at the sender or the receiver.
 //	        Messages leave such replicas out, and nobody waits for their updates.
-//	I7      A delete does not count if what superseded it was taken away, or if somebody knew it
-//	        who gave up.
+//	I6      A failed member need not know a tombstone that is RemoveAfter old. It resyncs when it
+//	        returns. [2]
+//	        A member need not know a tombstone if it started after that was written, if it has
+//	        left or was declared lost, or if the tombstone is withdrawn. Nobody waits for those.
+//	        Tombstones that a node drops because of a message are checked only at their collector.
+//	I7      A delete does not count if it is withdrawn, or if a withdrawn or stranded update
+//	        superseded it. Some nodes may never get it then.
+//	        Forgotten delete: after a node or its state was lost, or across streams, no live peer
+//	        knows of the delete any more. A partition alone is no excuse. [3]
+//	        Orphaned delete: it was collected by members that had neither the deleted value nor
+//	        the deleter, so their accounted vectors do not cover the value. [4]
+//	        Earlier release: in a mixed cluster, a value may come back once any node has concluded
+//	        a survey, because earlier releases give no verdicts. The swarms of recovery leave such
+//	        releases out, since a node also takes values back from a clean peer there. [5]
 //	I17     A member has not agreed that a replica may vanish if nobody has heard of its present
-//	        life, or if it got more of the replica since. It resyncs.
-//	Deps    What was written in a life that is over is awaited for a Timeout only.
-//	HLC     A node need not have seen a clock that was too far ahead to be believed.
+//	        incarnation, or if it got more of the replica since. It resyncs.
+//	        Nodes may know different amounts of a vanished replica if all that knew of its
+//	        vanishing have stopped, or restarted from older copies of their disks.
+//	I19     Vanished replica: a write may be lost if no majority of the running nodes had it when
+//	        its replica vanished. The other nodes ignore that replica from then on. [6]
+//	        A withdrawn value counts as a superseder once a node was lost, because the value that
+//	        it overwrote may have no holder left.
+//	Deps    An update of an incarnation that has ended may be lost, so it is awaited for a Timeout
+//	        only, and not at all if it came after the final version.
+//	HLC     A node need not have seen a clock that was too far ahead to be believed. An update that
+//	        is issued again with a corrected time need not follow its writer's earlier ones.
+//
+// Mutants show that the checks still find faults despite the numbered exceptions:
+//
+//	[1]  "no horizon" in TestSwarmFindsWeakEngines
+//	[2]  "collection after a grace period" in TestSwarmFindsWeakEngines
+//	[3]  "reset of all replicas, after a loss" in TestDeletedValueReturnsWithout
+//	[4]  "majority" in TestDeletedValueReturnsWithout
+//	[5]  "no accounted vector" in TestSwarmFindsWeakEngines
+//	[6]  "needs no majority" in TestMinorityKeepsWritesOfMajority
+//
+// # Other checks
 //
 // [Sim.Converge] demands I10: all nodes agree in time. Two more invariants are checked by
 // tests: I12, that sharing conserves the sum of rates, in package flowcontrol; and I14,
@@ -106,6 +146,10 @@
 //
 // Two others do the same with the models of package model, TestSwarmOfModels with each
 // of them and TestSwarmOfAllModels with all on 20 nodes; -model-seeds says how long.
+//
+// TestSwarmOfRecovery runs long, shifting partitions, orderly restarts in any order, and churn under
+// unique names; -recovery-seeds says how long. Package gossip/engine/internal/spec checks the same
+// design exhaustively, on a small model that shares no code with the engine.
 //
 // Mutants and regressions keep their seeds in testdata/seeds.json. A change to the engine can make a
 // seed miss its scenario; this command finds new ones:

@@ -13,7 +13,8 @@ import (
 // history is everything that was ever written, as it was first seen: at its writer.
 type history struct {
 	authors map[clock.Replica]*author
-	last    *author // of the latest lookup
+	byKey   map[[2]string][]*record // by space and key
+	last    *author                 // of the latest lookup
 }
 
 // author is what one replica wrote.
@@ -31,9 +32,18 @@ type record struct {
 	saw   clock.Vector  // what its writer knew
 	at    time.Duration // when it was written, since the start
 	taken bool          // somebody has taken it away with the life that wrote it
+
+	stranded  bool        // a node has become clean without it, after its writer had gone
+	forgotten bool        // it is a delete that a node missed, and that none of its live peers remembered
+	collected *collection // nil: no node has collected it
 }
 
-func newHistory() *history { return &history{authors: map[clock.Replica]*author{}} }
+func newHistory() *history {
+	return &history{authors: map[clock.Replica]*author{}, byKey: map[[2]string][]*record{}}
+}
+
+// writesTo returns all updates of the same space and key as r.
+func (h *history) writesTo(r *record) []*record { return h.byKey[[2]string{r.Space, string(r.Key)}] }
 
 // author returns what a replica wrote, and makes it if need be.
 func (h *history) author(id clock.Replica) *author {
@@ -61,6 +71,7 @@ func (h *history) learn(u *model.Update) (r *record, fresh bool) {
 	r = &record{Update: *u, hash: a.hashAt(u.Version)}
 	r.Key, r.Value = slices.Clone(u.Key), slices.Clone(u.Value)
 	a.written[u.Version] = r
+	h.byKey[[2]string{r.Space, string(r.Key)}] = append(h.writesTo(r), r)
 	return r, true
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -58,6 +59,7 @@ func (s *Sim) begin(n *Node) error {
 		return fmt.Errorf("sim: node %q: %w", n.name, err)
 	}
 	cfg = cfg.WithDefaults()
+	s.mixed = s.mixed || cfg.Formats < int(message.Formats)
 	n.engine, n.codec = e, cfg.Codec
 	if n.saved != nil {
 		if err := n.saved.load(n, s.cfg.Disk.Forget); err != nil {

@@ -115,6 +115,18 @@ func (s *Sim) isMember(at, peer *Node) bool {
 	return known && (b.state == engine.PeerAlive || b.state == engine.PeerFailed && at.Clock().Sub(b.since) < at.removeAfter)
 }
 
+// isAlive reports whether a node takes another one, or itself, for alive, and is right. peer may be nil.
+func (s *Sim) isAlive(at, peer *Node) bool {
+	b, known := at.peers[peer]
+	return at == peer || known && b.state == engine.PeerAlive && peer.Up()
+}
+
+// hasLostNodes reports whether anything has happened that a majority cannot make up for: a node has
+// stopped or was declared lost, or membership does not tell all nodes of each other.
+func (s *Sim) hasLostNodes() bool {
+	return s.lives > len(s.living) || s.counts[countRetire] > 0 || s.cfg.Knows != nil
+}
+
 // Forget lets one node take another for gone, whatever it does: a false removal.
 func (s *Sim) Forget(at, peer *Node) {
 	s.counts.add(countForget, 1)

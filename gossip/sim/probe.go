@@ -14,6 +14,13 @@ type probe struct {
 func (p *probe) Apply(u *model.Update) model.Effect {
 	p.node.watch.changed = true
 	r := p.checker.learn(p.node, u)
+	l := &p.node.watch.ledger
+	if r.Collectable() {
+		l.applied[r] = true
+	}
+	if !r.IsTombstone() {
+		l.shown = append(l.shown, r)
+	}
 	return p.retained.apply(p.checker.history, p.Model, u, r)
 }
 
@@ -24,6 +31,9 @@ func (p *probe) Discard(u *model.Update) {
 		p.retained.remove(r)
 		if r.Collectable() {
 			p.node.watch.removed = append(p.node.watch.removed, r)
+		}
+		if !r.IsTombstone() {
+			p.node.watch.ledger.discarded = append(p.node.watch.ledger.discarded, r)
 		}
 	}
 	p.Model.Discard(u)

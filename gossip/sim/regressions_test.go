@@ -82,7 +82,7 @@ var regressions = []struct {
 		{106123, "a replica vanished while its updates were being sent to one who caught up",
 			[]string{"replica vanished", "catch-up"}},
 		{30096, "what a node wrote that was declared lost was taken away, and with it what it had superseded",
-			[]string{"false retirement", "I3 exception: withdrawn update"}},
+			[]string{"false retirement", "node began anew"}},
 		{205592, "an update that had to wait for another took the room of that one in every exchange",
 			[]string{"dependency", "held replica"}},
 		{207442, "a new epoch was the millisecond of an earlier life of which nobody had told",

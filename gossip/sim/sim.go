@@ -45,6 +45,7 @@ type Sim struct {
 	failed error
 
 	stepping  bool // an event is under way
+	mixed     bool // some node has acted as an earlier release
 	clocksSet bool // by any distance: engines may disbelieve a node
 }
 

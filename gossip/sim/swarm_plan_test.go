@@ -26,6 +26,7 @@ type weakness struct {
 	sketches func(node string) engine.Sketches // no weakness: when nodes tell what they know by a sketch
 	busy     bool                              // no weakness: nodes write all the time
 	signed   *signed                           // no weakness: nodes sign what they write
+	main     func(*swarm)                      // not a weakness: the main fault of a recovery swarm
 	clocks   bool                              // no weakness: some have wrong clocks
 }
 
@@ -126,6 +127,9 @@ func newSwarm(seed int64, weak weakness, trace io.Writer) (*swarm, error) {
 		s.seen["slow failure detectors"]++
 		cfg.Detect = pick(rng, 500*time.Millisecond, 2*time.Second)
 	}
+	if weak.main != nil {
+		s.drawRecovery(&cfg, weak.main)
+	}
 	cfg.Trace = trace
 	cfg.Engine.Window = windows[uint64(seed)%uint64(len(windows))]
 	cfg.Engine.Unsafe = weak.unsafe
@@ -139,7 +143,9 @@ func newSwarm(seed int64, weak weakness, trace io.Writer) (*swarm, error) {
 		s.maxSkew = 4 * time.Second
 	}
 	s.draw(&cfg)
-	s.drawReleases(&cfg)
+	if weak.main == nil { // deleted values may come back in a cluster with earlier releases
+		s.drawReleases(&cfg)
+	}
 	if weak.sketches != nil {
 		s.sketch(&cfg, weak.sketches)
 	}

@@ -15,10 +15,7 @@ import (
 // has collected, and:
 //   - it may show an update that is older than a tombstone that it has collected, if the
 //     writer had not heard of that, nor its writer of the update (otherwise I7);
-//   - what is superseded by an update that somebody has taken away, with the life that wrote it,
-//     may be missing, or not. So may what a node knew that gave up waiting for lost updates.
-//     What was deleted may be back, by deletes that he knew of then: all who knew better were
-//     gone before they could tell. Later ones count.
+//   - what is superseded by a withdrawn or stranded update may be missing, or not.
 //
 // A dirty node differs only by what something supersedes that its horizon covers, and
 // its vector does not: that is what a horizon is for. Of a node that is unsure nothing is said:
@@ -116,7 +113,7 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 		excused = excused || !collected
 	}
 	for _, e := range more {
-		late := c.collectedOver(n, p.Model, floors, o, e)
+		late := c.collectedOver(n, p.Model, floors, e)
 		switch {
 		case late && n.isDead(e): // it hides only what the collected one hid
 			continue
@@ -133,15 +130,15 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 	return "", "", excused
 }
 
-// explained reports whether something that the node does not know supersedes e. Of a dirty node
-// its horizon covers that. Of a clean one somebody took it away, or who knew e gave up waiting for it.
+// explained reports whether an update that the node does not know supersedes e, and is within its
+// horizon, withdrawn, or stranded.
 func (c *checker) explained(n *Node, m model.Model, e *record) bool {
-	horizon, forgot := n.engine.Horizon(), c.forgot.Covers(e.Dot)
+	horizon := n.engine.Horizon()
 	for _, a := range c.history.authors { // order: it only asks whether there is one
 		for _, w := range a.written {
-			if w.Space == e.Space && !n.watch.vector.Covers(w.Dot) && (forgot || w.taken || horizon.Covers(w.Dot)) && m.Supersedes(&w.Update, &e.Update) {
+			if w.Space == e.Space && !n.watch.vector.Covers(w.Dot) && (w.stranded || w.taken || horizon.Covers(w.Dot)) && m.Supersedes(&w.Update, &e.Update) {
 				c.sim.counts.when(countExcusedTaken, w.taken)
-				c.sim.counts.when(countExcusedForgotten, !w.taken && !horizon.Covers(w.Dot))
+				c.sim.counts.when(countExcusedStranded, w.stranded)
 				return true
 			}
 		}

@@ -52,13 +52,14 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 	k := slices.IndexFunc(c.final, func(e clock.Entry) bool { return e.Replica == id })
 	if k < 0 {
 		c.final = append(c.final, clock.Entry{Replica: id, Version: version})
+		c.heldAtVanishing[id] = c.majorityVersion(id)
 		for _, p := range c.sim.nodes { // all that know that it has vanished know so much of it
 			if p != n && p.Up() {
 				c.look(p)
 			}
 		}
 		for _, p := range c.sim.nodes {
-			if p == n || p.engine.IsVanished(id) || !c.sim.isMember(n, p) || isLost(n, p) {
+			if p == n || p.engine.IsVanished(id) || !c.sim.isAlive(n, p) {
 				continue
 			}
 			if !c.hasHeard(n, p) || p.watch.vector.Version(id) > version {

@@ -20,6 +20,7 @@ func TestSwarmFindsWeakEngines(t *testing.T) {
 		{"no gap check", weakness{tamper: bridgeGaps}.run, ""},
 		{"order within a replica broken", weakness{tamper: skipUpdates}.run, ""},
 		{"collection after a grace period", weakness{unsafe: engine.Unsafe{Grace: time.Second}}.run, ""},
+		{"no accounted vector", recovering((*swarm).shift, nil, engine.Unsafe{Unaccounted: true}), "I7"},
 		{"clock of updates alone", weakness{unsafe: engine.Unsafe{OwnClock: true}}.run, ""},
 		{"state hashes compared though dirty", weakness{tamper: hideExceptions}.run, ""},
 	} {

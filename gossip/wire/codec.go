@@ -13,7 +13,7 @@ import (
 // that hash differently would repair each other for ever.
 const (
 	Version = 5
-	Newest  = 10
+	Newest  = 11
 )
 
 // Errors that Decode wraps, with what was wrong where.

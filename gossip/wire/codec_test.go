@@ -120,7 +120,7 @@ func TestStandardMsgpack(t *testing.T) {
 			t.Fatalf("msgpack: %v: %x", err, b)
 		}
 		fields, ok := v.([]any)
-		if !ok || len(fields) != messageFields || r.Len() != 0 {
+		if !ok || len(fields) != fieldsOf(m.Format) || r.Len() != 0 {
 			t.Fatalf("read %d fields, %d bytes left of %x", len(fields), r.Len(), b)
 		}
 		head := fmt.Sprint(fields[:4])

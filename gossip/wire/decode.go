@@ -36,7 +36,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if c := r.name("cluster"); r.err == nil && string(c) != cluster {
 		r.abort(fmt.Errorf("%w: %q, want %q", ErrCluster, c, cluster))
 	}
-	if r.err == nil && l.want != messageFields {
+	if r.err == nil && l.want != fieldsOf(m.Format) {
 		r.fail("number of fields")
 	}
 	m.Kind = message.Kind(r.upTo(uint64(latestKind(m.Format)), "kind"))
@@ -63,6 +63,9 @@ func (r *reader) message(cluster string, m *message.Message) {
 	m.Hashes = r.hashes()
 	m.ReportSum, m.Reports = r.reports()
 	m.RetiredSum, m.Retired = r.retired()
+	if m.Format >= message.FormatJoin {
+		m.SeatSum, m.Seats = r.seats()
+	}
 	if isNote(m.Kind) {
 		m.Note = r.bin("note")
 	} else if m.Repair = r.repair(); r.err == nil && (m.Repair != nil) != (m.Kind == message.Repair) {
@@ -81,6 +84,14 @@ func latestKind(f message.Format) message.Kind {
 		return message.Graft
 	}
 	return message.Answer
+}
+
+// latestPhase returns the last of the phases of a repair that a format has.
+func latestPhase(f message.Format) message.RepairPhase {
+	if f < message.FormatJoin {
+		return message.RepairUpdates
+	}
+	return message.RepairVerdict
 }
 
 func (r *reader) times(m *message.Message) {
@@ -226,9 +237,29 @@ func (r *reader) reports() (sum uint64, reports []message.Report) {
 			Outside: r.hash("outside of a report"),
 			Waits:   r.bool("waiting report"),
 		})
+		if r.format >= message.FormatJoin {
+			reports[len(reports)-1].Seats = r.uint("seats of a report")
+		}
 	}
 	r.close(l, "reports")
 	return sum, reports
+}
+
+func (r *reader) seats() (sum uint64, seats []message.Seat) {
+	if r.null() {
+		return 0, nil
+	}
+	l := r.open("seats")
+	sum = r.uint("sum of seats")
+	seats = reserve[message.Seat](r.room(l, seatFields, seatFields))
+	for r.more(l) {
+		seats = append(seats, message.Seat{
+			Node: string(r.name("node of a seat")), Turn: r.uint("turn"),
+			Failed: clock.Timestamp(r.uint("time of a failure")), Pinned: r.uint("pinned epoch"),
+		})
+	}
+	r.close(l, "seats")
+	return sum, seats
 }
 
 func (r *reader) retired() (sum uint64, all []message.Retirement) {
@@ -248,6 +279,9 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 			Kept:     r.epochs("kept epochs"),
 			Proof:    r.uint("proof"),
 		})
+		if r.format >= message.FormatJoin {
+			all[len(all)-1].Retracted = r.bool("retracted")
+		}
 	}
 	r.close(l, "retired nodes")
 	return sum, all
@@ -274,7 +308,7 @@ func (r *reader) repair() *message.RepairStep {
 	}
 	s := new(message.RepairStep)
 	l := r.open("repair")
-	s.Phase = message.RepairPhase(r.upTo(uint64(message.RepairUpdates), "phase of a repair"))
+	s.Phase = message.RepairPhase(r.upTo(uint64(latestPhase(r.format)), "phase of a repair"))
 	if s.Phase < message.RepairHashes {
 		r.fail("phase of a repair")
 	}

@@ -27,7 +27,7 @@
 //
 // # Message
 //
-// A message of any kind is one array of 20 fields. An empty field is one byte.
+// A message of any kind is one array of 20 fields, or 21 from version 11 on. An empty field is one byte.
 //
 //	 0  uint          format version: Version … Newest
 //	 1  str           cluster id
@@ -49,9 +49,12 @@
 //	15  [ (space, bin hash, nil | str) … ]   state hashes; the type of the model, nil:
 //	                  there is none
 //	16  nil | [ uint sum, (replica, uint head, uint HLC, uint safe, bin view, bin outside,
-//	                  bool waits) … ]   reports
+//	                  bool waits, uint seats) … ]   reports; seats: version 11 and later
 //	17  nil | [ uint sum, (str node, uint gone, uint final, [ uint vanished … ], uint before,
-//	                  [ uint kept … ], uint proof) … ]   retired nodes; epochs ascend strictly
+//	                  [ uint kept … ], uint proof, bool retracted) … ]   retired nodes; epochs ascend
+//	                  strictly; retracted: version 11 and later
+//	    nil | [ uint sum, (str node, uint turn, uint failed, uint pinned) … ]   seats: one more
+//	                  field, in version 11 and later
 //	18  nil | repair  exactly in messages of kind repair
 //	    bin           in those of kind ask and answer: a text that this package does not read
 //	19  [ batch … ]
@@ -61,7 +64,7 @@
 //	          [ uint index … ],                    the entries that are held
 //	          nil | [ bin sum, bin cells, [ uint unknown … ], bool unread ] ]
 //	                                               sketch: version 9 and later
-//	repair  [ uint phase 1 … 5, space,
+//	repair  [ uint phase 1 … 7, space,             6 and 7: version 11 and later
 //	          [ (replica, uint from, uint through, uint floor, bin hash) … ],
 //	                                               from: version 6 and later
 //	          nil | [ replica, uint from, uint through ],
@@ -121,6 +124,7 @@
 //	8  message.FormatNotes: nodes ask each other
 //	9  message.FormatSketch: a sketch may stand for a digest
 //	10 message.FormatProofs: updates have proofs of who wrote them
+//	11 message.FormatJoin: a repair asks for verdicts, and there are seats
 //
 // Nodes find out by themselves what others read:
 //   - A SYN has version [Version]: its receiver may have been replaced by another

@@ -11,18 +11,27 @@ import (
 const (
 	messageFields = 20
 	retiredFields = 7
+	seatFields    = 4
 	replicaFields = 3
 	pairFields    = replicaFields + 1
 	batchFields   = replicaFields + 5
 	updateFields  = 13
 )
 
+// fieldsOf returns the number of fields of a message in a format.
+func fieldsOf(f message.Format) int {
+	if f >= message.FormatJoin {
+		return messageFields + 1
+	}
+	return messageFields
+}
+
 // batchElements is the most elements that a batch of n updates has.
 func batchElements(n int) int { return batchFields + updateFields*n }
 
 // message writes m. Batches come last so that a Sizer can go on from here.
 func (w *writer) message(cluster string, m *message.Message) {
-	l := w.begin(messageFields)
+	l := w.begin(fieldsOf(m.Format))
 	w.uint(Version + uint64(m.Format))
 	w.format = m.Format
 	w.str(cluster)
@@ -43,6 +52,9 @@ func (w *writer) message(cluster string, m *message.Message) {
 	w.hashes(m.Hashes)
 	w.reports(m.ReportSum, m.Reports)
 	w.retired(m.RetiredSum, m.Retired)
+	if m.Format >= message.FormatJoin {
+		w.seats(m.SeatSum, m.Seats)
+	}
 	if isNote(m.Kind) {
 		w.bin(m.Note)
 	} else {
@@ -205,7 +217,11 @@ func (w *writer) reports(sum uint64, reports []message.Report) {
 		w.null()
 		return
 	}
-	l := w.begin(1 + (replicaFields+6)*len(reports))
+	fields := replicaFields + 6
+	if w.format >= message.FormatJoin {
+		fields++
+	}
+	l := w.begin(1 + fields*len(reports))
 	w.uint(sum)
 	for i := range reports {
 		r := &reports[i]
@@ -216,6 +232,25 @@ func (w *writer) reports(sum uint64, reports []message.Report) {
 		w.hash(r.View)
 		w.hash(r.Outside)
 		w.bool(r.Waits)
+		if w.format >= message.FormatJoin {
+			w.uint(r.Seats)
+		}
+	}
+	w.end(l)
+}
+
+func (w *writer) seats(sum uint64, seats []message.Seat) {
+	if sum == 0 && len(seats) == 0 {
+		w.null()
+		return
+	}
+	l := w.begin(1 + seatFields*len(seats))
+	w.uint(sum)
+	for _, s := range seats {
+		w.str(s.Node)
+		w.uint(s.Turn)
+		w.uint(uint64(s.Failed))
+		w.uint(s.Pinned)
 	}
 	w.end(l)
 }
@@ -225,7 +260,11 @@ func (w *writer) retired(sum uint64, all []message.Retirement) {
 		w.null()
 		return
 	}
-	l := w.begin(1 + retiredFields*len(all))
+	fields := retiredFields
+	if w.format >= message.FormatJoin {
+		fields++
+	}
+	l := w.begin(1 + fields*len(all))
 	w.uint(sum)
 	for i := range all {
 		t := &all[i]
@@ -236,6 +275,9 @@ func (w *writer) retired(sum uint64, all []message.Retirement) {
 		w.uint(t.Before)
 		w.epochs(t.Kept)
 		w.uint(t.Proof)
+		if w.format >= message.FormatJoin {
+			w.bool(t.Retracted)
+		}
 	}
 	w.end(l)
 }

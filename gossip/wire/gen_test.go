@@ -147,7 +147,7 @@ func (g gen) digest(format message.Format) message.Digest {
 
 func (g gen) repair(format message.Format) *message.RepairStep {
 	s := &message.RepairStep{
-		Phase: message.RepairPhase(rapid.IntRange(int(message.RepairHashes), int(message.RepairUpdates)).Draw(g.t, "phase")),
+		Phase: message.RepairPhase(rapid.IntRange(int(message.RepairHashes), int(latestPhase(format))).Draw(g.t, "phase")),
 		Space: g.space(),
 	}
 	for range g.count(4) {
@@ -231,6 +231,17 @@ func (g gen) message(kind message.Kind) *message.Message {
 	for range g.count(3) {
 		t := message.Retirement{Node: g.replica().Node, Gone: g.number(), Final: g.version(), Vanished: g.epochs(), Before: g.number(), Kept: g.epochs(), Proof: g.number()}
 		m.Retired = append(m.Retired, t)
+	}
+	if m.Format >= message.FormatJoin {
+		for i := range m.Reports {
+			m.Reports[i].Seats = g.number()
+		}
+		for i := range m.Retired {
+			m.Retired[i].Retracted = g.bool()
+		}
+		for range g.count(3) {
+			m.SeatSum, m.Seats = g.number(), append(m.Seats, message.Seat{Node: g.replica().Node, Turn: g.number(), Failed: clock.Timestamp(g.number()), Pinned: g.number()})
+		}
 	}
 	switch kind {
 	case message.Repair:

@@ -53,6 +53,9 @@ func TestGolden(t *testing.T) {
 	proofs := "dc00140aa47465737405a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce00100000ce00" +
 		"010000c0c09000c290c0c0c091dc001200a162ff05ce0000000200c202ce0001f4160600a56361727473cd0500c4036b6579c40a76616c75" +
 		"6570726f6f66cc80c4036b6579c40576616c7565"
+	seats := "dc00150ba47465737403a161cd03e8cd02bc4d93cf019b76daabe80000d3fffffe6489255418d3fffffe6489255418ce00100000ce00" +
+		"010000c0c09000c2909b0000a162ff000300c41000000000000000000000000000000000c41000000000000000000000000000000000c209" +
+		"9900a164040190009000c39505a163020607c090"
 	c := New("test")
 	for _, m := range samples() {
 		want := golden[m.Kind]
@@ -67,6 +70,8 @@ func TestGolden(t *testing.T) {
 			want = sketch
 		case message.FormatProofs:
 			want = proofs
+		case message.FormatJoin:
+			want = seats
 		}
 		if got := hex.EncodeToString(c.Encode(m)); got != want {
 			t.Errorf("%v of format %d: encoded to\n%s, want\n%s", m.Kind, m.Format, got, want)

@@ -108,6 +108,11 @@ func samples() []*message.Message {
 			proved.SetValue([]byte("valueproof"), 5)
 			m.Format, m.Batches = message.FormatProofs, []message.Batch{{Replica: b, From: 5, Through: 7, Updates: []*model.Update{proved, update(b, 7)}}}
 		}),
+		sample(message.Fin, func(m *message.Message) {
+			m.Format, m.SeatSum, m.Seats = message.FormatJoin, 5, []message.Seat{{Node: "c", Turn: 2, Failed: 6, Pinned: 7}}
+			m.Reports = []message.Report{{Member: b, HLC: 3, Seats: 9}}
+			m.Retired = []message.Retirement{{Node: "d", Gone: 4, Final: 1, Retracted: true}}
+		}),
 	}
 }
 

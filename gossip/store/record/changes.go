@@ -18,13 +18,17 @@ type Changes struct {
 	Came    []*model.Update      // updates that are retained from now on
 	Marks   []Mark               // what is known of replicas
 	Retired []message.Retirement // what is over of nodes
-	Check   *Check               // what all this must come to
+	Seats   []message.Seat       // seats that are new or have changed
+	// Reopened are hashes of keys and dots to which the accounted versions do not apply. They add to
+	// the earlier ones of the same Life.Accounts.
+	Reopened []uint64
+	Check    *Check // what all this must come to
 }
 
 // IsEmpty reports whether nothing changed.
 func (c *Changes) IsEmpty() bool {
 	return c.Owner == nil && c.Life == nil && len(c.Spaces) == 0 && len(c.Went) == 0 &&
-		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && c.Check == nil
+		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 && len(c.Reopened) == 0 && c.Check == nil
 }
 
 // Owner says which node has the store, so that no other takes it for its own.
@@ -37,6 +41,9 @@ type Life struct {
 	Collected clock.Timestamp // up to here it has collected something
 	Safe      clock.Timestamp // up to here anybody may have collected something
 	Unsure    bool            // something may be retained whose tombstone is gone: it needs a resync
+	// Accounts is the generation of Changes.Reopened, from 1 on. It is 0 if the writer was a release
+	// that recorded neither those nor Mark.Unaccounted.
+	Accounts uint64
 }
 
 // Mark is what is known of a replica.
@@ -47,6 +54,8 @@ type Mark struct {
 	Floor   clock.Version // the highest version that was collected
 	Head    clock.Version // the highest version that is known to exist
 	Over    bool          // it has vanished elsewhere
+	// Unaccounted is how far the accounted version is below Version. It is 0 while the node is clean.
+	Unaccounted clock.Version
 }
 
 // Space is what is known of a space.
@@ -69,16 +78,21 @@ type Check struct {
 
 // Types of records.
 const (
-	typeNames   store.Type = 2
-	typeCame    store.Type = 4
-	typeWent    store.Type = 6
-	typeMarks   store.Type = 8
-	typeRetired store.Type = 10
-	typeSpaces  store.Type = 12
-	typeLife    store.Type = 14
-	typeOwner   store.Type = 16
-	typeCheck   store.Type = 17
-	typeProofs  store.Type = 19
+	typeNames       store.Type = 2
+	typeCame        store.Type = 4
+	typeWent        store.Type = 6
+	typeMarks       store.Type = 8
+	typeRetired     store.Type = 10
+	typeSpaces      store.Type = 12
+	typeLife        store.Type = 14
+	typeOwner       store.Type = 16
+	typeCheck       store.Type = 17
+	typeProofs      store.Type = 19
+	typeUnaccounted store.Type = 21
+	typeAccounts    store.Type = 23
+	typeReopened    store.Type = 25
+	typeSeats       store.Type = 27
+	typeRetracted   store.Type = 29
 )
 
 // Flags of an update.

@@ -82,9 +82,39 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 			at := d.dot()
 			c.Marks = append(c.Marks, Mark{Replica: at.Replica, Version: at.Version, Horizon: d.version(), Floor: d.version(), Head: d.version(), Over: d.bool()})
 		}
+	case typeUnaccounted:
+		for d.more() {
+			if i, n := d.uint(), d.version(); i < uint64(len(c.Marks)) {
+				c.Marks[i].Unaccounted = n
+			} else {
+				d.fail()
+			}
+		}
+	case typeAccounts:
+		if c.Life == nil {
+			d.fail()
+		} else {
+			c.Life.Accounts = d.uint()
+		}
+	case typeReopened:
+		for d.more() {
+			c.Reopened = append(c.Reopened, d.uint())
+		}
+	case typeSeats:
+		for d.more() {
+			c.Seats = append(c.Seats, message.Seat{Node: d.str(), Turn: d.uint(), Failed: d.time(), Pinned: d.uint()})
+		}
 	case typeRetired:
 		for d.more() {
 			c.Retired = append(c.Retired, d.retirement())
+		}
+	case typeRetracted:
+		for d.more() {
+			if i := d.uint(); i < uint64(len(c.Retired)) {
+				c.Retired[i].Retracted = true
+			} else {
+				d.fail()
+			}
 		}
 	case typeCheck:
 		c.Check = &Check{Scan: d.uint()}

@@ -24,6 +24,11 @@
 //	16  owner    str cluster, str node
 //	17  check    scan; sum in 16 bytes, big-endian
 //	19  proofs   of updates of the last record of type 4, each: how many without one come before, str proof
+//	21  unaccounted  of marks of the last record of type 8, each: index, version less accounted version
+//	23  accounts     of the last record of type 14: generation
+//	25  reopened     each: hash of a key or a dot
+//	27  seats        each: str node, turn, time of failure, pinned epoch
+//	29  retracted    indexes into the last record of type 10
 //
 // The flags of an update say which of the parts in brackets are there:
 //

@@ -69,6 +69,10 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.uint(uint64(c.Life.Safe))
 		e.bool(c.Life.Unsure)
 		e.end(typeLife)
+		if c.Life.Accounts > 0 {
+			e.uint(c.Life.Accounts)
+			e.end(typeAccounts)
+		}
 	}
 	for _, s := range c.Spaces {
 		e.uint(e.spaces.number(s.Name))
@@ -92,10 +96,34 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.bool(m.Over)
 	}
 	e.end(typeMarks)
+	for i, m := range c.Marks {
+		if m.Unaccounted > 0 {
+			e.uint(uint64(i))
+			e.uint(uint64(m.Unaccounted))
+		}
+	}
+	e.end(typeUnaccounted)
+	for _, hash := range c.Reopened {
+		e.uint(hash)
+	}
+	e.end(typeReopened)
+	for _, s := range c.Seats {
+		e.str(s.Node)
+		e.uint(s.Turn)
+		e.uint(uint64(s.Failed))
+		e.uint(s.Pinned)
+	}
+	e.end(typeSeats)
 	for i := range c.Retired {
 		e.retirement(&c.Retired[i])
 	}
 	e.end(typeRetired)
+	for i := range c.Retired {
+		if c.Retired[i].Retracted {
+			e.uint(uint64(i))
+		}
+	}
+	e.end(typeRetracted)
 	if c.Check != nil {
 		e.uint(c.Check.Scan)
 		sum := c.Check.Sum.Bytes()

@@ -21,6 +21,7 @@ type Census struct {
 	Heads       map[clock.Replica]clock.Version // of replicas of which no more is known than that they exist
 	Reports     *Reports
 	Retired     *Retired
+	Seats       *Seats
 	Hasher      *updates.Hasher
 
 	// Describe returns what is known of a node. It changes nothing.
@@ -39,6 +40,7 @@ type Census struct {
 type Moment struct {
 	Now   time.Time       // by timers
 	Since clock.Timestamp // RemoveAfter ago, by the cluster's time
+	Fresh clock.Timestamp // a member whose last report is older counts as an obstacle
 }
 
 // branch is nodes whose names follow each other. It has names or branches, not both.

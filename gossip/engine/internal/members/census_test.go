@@ -22,7 +22,7 @@ type crowd struct {
 func newCrowd() *crowd {
 	c := &crowd{nodes: map[string]Node{}}
 	c.Census = &Census{
-		Self: "self", RemoveAfter: time.Minute, Reports: new(Reports), Retired: new(Retired), Hasher: hasher,
+		Self: "self", RemoveAfter: time.Minute, Reports: new(Reports), Retired: new(Retired), Seats: new(Seats), Hasher: hasher,
 		Counted: func(string, clock.Replica) {},
 		Describe: func(now time.Time, name string) Node {
 			c.described++
@@ -40,7 +40,9 @@ func (c *crowd) set(name string, n Node) {
 	c.Touch(name)
 }
 
-func second(s int) Moment { return Moment{Now: time.Unix(int64(s), 0), Since: clock.Timestamp(s - 60)} }
+func second(s int) Moment {
+	return Moment{Now: time.Unix(int64(s), 0), Since: clock.Timestamp(s - 60)}
+}
 
 // change changes something of a node at random.
 func (c *crowd) change(rng *rand.Rand, name string, now int) {
@@ -59,7 +61,7 @@ func (c *crowd) change(rng *rand.Rand, name string, now int) {
 	case 5:
 		c.Retired.Take(hasher, message.Retirement{Node: name, Gone: 1})
 	case 6:
-		n.Agreed = &Agreement{Changes: uint64(version)}
+		c.Seats.Take(hasher, message.Seat{Node: name, Turn: c.Seats.Of(name).Turn + 1}, 1000)
 	}
 	c.set(name, n)
 }

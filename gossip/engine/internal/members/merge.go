@@ -39,6 +39,8 @@ func Merge(t, o message.Retirement) message.Retirement {
 	if c := cmp.Or(cmp.Compare(o.Gone, t.Gone), cmp.Compare(o.Final, t.Final)); c > 0 {
 		m.Gone, m.Final = o.Gone, o.Final
 	}
+	retracts := func(r message.Retirement) bool { return r.Retracted && r.Gone == m.Gone && r.Final == m.Final }
+	m.Retracted = retracts(t) || retracts(o)
 	m.Vanished = union(t.Vanished, o.Vanished, func(epoch uint64) bool { return epoch > m.Before })
 	m.Kept = union(t.Kept, o.Kept, func(epoch uint64) bool { return !HasVanished(&t, epoch) && !HasVanished(&o, epoch) })
 	switch more, less := Covers(&t, o), Covers(&o, t); {

@@ -9,21 +9,12 @@ import (
 
 // Node is what an engine knows of one node, beside its report and its retirement.
 type Node struct {
-	Epoch     uint64     // of its latest message, or of the present life of the engine's own node; 0: none has come
-	Peer      bool       // it is a member with which the engine gossips
-	Confirms  bool       // … and which counts when writes are confirmed
-	Failed    time.Time  // since when membership says that it has failed; zero: it does not
-	Elsewhere uint64     // the epoch with which others may have it as a member; 0: nobody has told of it
-	Agreed    *Agreement // when it was last seen to know and show the same; nil: it never was
-	Vouches   bool       // it was clean then
-	Replicas  []Replica  // its lives, ascending
-}
-
-// Agreement is what a node knew and showed when a peer was seen to do the same. Both may
-// change alone: a repair adds what is already known.
-type Agreement struct {
-	Changes uint64       // the engine's
-	State   message.Hash // of all spaces
+	Epoch     uint64    // of its latest message, or of the present life of the engine's own node; 0: none has come
+	Peer      bool      // the engine gossips with it: it is alive, or failed less than RemoveAfter ago
+	Confirms  bool      // … and which counts when writes are confirmed
+	Failed    time.Time // since when membership says that it has failed; zero: it does not
+	Elsewhere uint64    // the epoch with which others may have it as a member; 0: nobody has told of it
+	Replicas  []Replica // its lives, ascending
 }
 
 // latest returns the highest epoch of which updates are known, 0 if of none.
@@ -65,15 +56,16 @@ type standing struct {
 	life   clock.Replica // the present one of a member; of others only the name
 	wrote  uint64        // the highest epoch of which updates are known
 	self   bool
-	member bool
+	member bool            // it is alive, and takes part in collection
+	absent bool            // it was a member less than RemoveAfter ago
 	slot   *report         // its newest report; nil: there is none
 	report *message.Report // of the present life of another member; nil: it has not reported
 	behind bool            // what it had written then is not all known here
 	remote bool            // only its report can make it a member
 }
 
-// standing finds out whether a node is a member, and with which life. One with which this node does not gossip
-// is a member while its report is not older than RemoveAfter (R10).
+// standing finds out whether a node is a member, and with which incarnation. A node that membership
+// does not list as alive is a member if it has reported within RemoveAfter, and since it failed (R10).
 func (c *Census) standing(name string) standing {
 	s := standing{Node: c.Describe(c.at.Now, name), life: clock.Replica{Node: name}, self: name == c.Self, slot: c.Reports.slot(name)}
 	s.wrote = s.latest()
@@ -81,11 +73,12 @@ func (c *Census) standing(name string) standing {
 	case s.self:
 		s.member, s.life.Epoch = true, s.Epoch
 		return s
-	case s.Peer:
+	case s.Peer && s.Failed.IsZero():
 		s.member, s.life.Epoch = true, max(s.Epoch, s.wrote)
 	case r != nil && r.HLC > r.left && c.Retired.Stage(r.Member) == Living:
-		s.remote, s.member = true, r.HLC > c.at.Since
+		s.remote, s.member = true, r.HLC > max(c.at.Since, c.Seats.Of(name).Failed)
 	}
+	s.absent = !s.member && (s.Peer || s.remote && s.slot.HLC > c.at.Since)
 	if r := s.slot; s.member && r != nil && r.Member.Epoch >= s.life.Epoch {
 		s.life, s.report, s.behind = r.Member, &r.Report, s.version(r.Member.Epoch) < r.Head
 	}
@@ -94,17 +87,17 @@ func (c *Census) standing(name string) standing {
 
 // isIdle reports whether a life of the node may vanish, once all members know what is known of it here. It
 // retains nothing and never writes again: it is over, or the node has begun a later one.
-func (s *standing) isIdle(r Replica, retired *Retired) bool {
-	if !r.Empty || r.Version == 0 || r.Vanished || s.self && r.ID == s.life || r.lacks() {
+func (s *standing) isIdle(r Replica, c *Census) bool {
+	if !r.Empty || r.Version == 0 || r.Vanished || s.self && r.ID == s.life || r.lacks() || r.ID.Epoch <= c.Seats.Pinned() {
 		return false
 	}
-	return r.ID.Epoch < max(s.life.Epoch, s.wrote) || retired.Stage(r.ID) != Living
+	return r.ID.Epoch < max(s.life.Epoch, s.wrote) || c.Retired.Stage(r.ID) != Living
 }
 
 // steady returns the life of the node whose further updates change no view; zero: there is none. That is the
 // present life of a member, once all is here that it has reported.
 func (s *standing) steady(retired *Retired) clock.Replica {
-	present := s.self || s.Peer && (s.Epoch == 0 || s.Epoch == s.life.Epoch)
+	present := s.self || s.Peer && s.Failed.IsZero() && (s.Epoch == 0 || s.Epoch == s.life.Epoch)
 	if !present || s.behind || s.version(s.life.Epoch) == 0 || retired.Stage(s.life) != Living {
 		return clock.Replica{}
 	}

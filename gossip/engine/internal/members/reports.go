@@ -74,6 +74,19 @@ func (rs *Reports) Take(h *updates.Hasher, r *message.Report) bool {
 	return true
 }
 
+// Evict removes the oldest report if it was written before a time, and returns its node. So the
+// reports of nodes that are long gone make room for those of new nodes.
+func (rs *Reports) Evict(h *updates.Hasher, before clock.Timestamp) (node string, ok bool) {
+	oldest := slices.MinFunc(rs.slots, func(a, b *report) int { return cmp.Compare(a.HLC, b.HLC) })
+	if oldest.HLC >= before {
+		return "", false
+	}
+	rs.slots = slices.DeleteFunc(rs.slots, func(s *report) bool { return s == oldest })
+	rs.recent.order.Remove(oldest.place)
+	rs.sum -= h.Report(&oldest.Report)
+	return oldest.Member.Node, true
+}
+
 // Leave notes that membership says of a node, at a time, that it is gone.
 func (rs *Reports) Leave(node string, at clock.Timestamp) {
 	if i, ok := rs.find(node); ok {

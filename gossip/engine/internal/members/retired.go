@@ -181,6 +181,11 @@ func (rt *Retired) Stage(id clock.Replica) Stage {
 	return Living
 }
 
+// HasVanished reports whether any incarnation has vanished.
+func (rt *Retired) HasVanished() bool {
+	return slices.ContainsFunc(rt.slots, func(s *retirement) bool { return s.Before > 0 || len(s.Vanished) > 0 })
+}
+
 // HasLeft reports whether a replica's node has left in order or was declared lost, and has not
 // returned since.
 func (rt *Retired) HasLeft(id clock.Replica) bool {

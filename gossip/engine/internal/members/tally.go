@@ -11,10 +11,11 @@ import (
 
 // tally is all that a view needs to know of some nodes. Tallies add up; the zero value is that of no node.
 type tally struct {
-	others     int // members beside this node
-	complete   int // … that have reported, and of which all is here that they had written then
-	confirming int // … that count when writes are confirmed
-	known      int // nodes that ever wrote or are members, and are not gone
+	others     int    // members beside this node
+	complete   int    // … that have reported, and of which all is here that they had written then
+	confirming int    // … that count when writes are confirmed
+	voters     [2]int // the sizes of the old and the new electorate
+	votes      [2]int // the members in each
 	traits     Trait
 
 	members message.Hash  // of their names and epochs
@@ -25,7 +26,7 @@ type tally struct {
 	safe     clock.Timestamp         // the least that those say to be safe
 	views    common[[2]message.Hash] // their View and Outside
 	waits    clock.Timestamp         // of the latest report of another node which says that it waits
-	agreed   common[Agreement]       // by peers
+	seats    common[uint64]          // their Seats, unless that is 0
 
 	// Time alone changes a tally, when a failure or a report becomes older than RemoveAfter. If a clock is set
 	// back, one may become younger again.
@@ -34,16 +35,20 @@ type tally struct {
 }
 
 // Trait is something that holds for a node.
-type Trait uint8
+type Trait uint16
 
 // The traits.
 const (
-	Idle      Trait = 1 << iota // one of its lives may vanish
-	Former                      // … which is not the present one of a member
-	Missing                     // more is known to exist of one of its lives than is here; a steady life does not count
-	Distant                     // it is a member with which this node does not gossip
-	Vouching                    // it is a peer that was clean when it last agreed
-	unsettled                   // it is a peer that has never agreed
+	Idle     Trait = 1 << iota // one of its lives may vanish
+	Former                     // … which is not the present one of a member
+	Missing                    // more is known to exist of one of its lives than is here; a steady life does not count
+	Distant                    // it is a member with which this node does not gossip
+	Absent                     // it was a member less than RemoveAfter ago
+	away                       // it is a voter, and not a member
+	failed                     // … and was seen to fail or to be removed
+	returned                   // it is excluded, and a member
+	changing                   // it is leaving or returning
+	legacy                     // it is a member whose report says nothing about seats
 )
 
 // common is the value that several have in common.
@@ -104,12 +109,15 @@ func (t *tally) add(o *tally) {
 	t.others += o.others
 	t.complete += o.complete
 	t.confirming += o.confirming
-	t.known += o.known
+	for i := range t.voters {
+		t.voters[i] += o.voters[i]
+		t.votes[i] += o.votes[i]
+	}
 	t.traits |= o.traits
 	t.members, t.outside = t.members.Plus(o.members), t.outside.Plus(o.outside)
 	t.lacking, t.waits = cmp.Or(t.lacking, o.lacking), max(t.waits, o.waits)
 	t.views.add(o.views)
-	t.agreed.add(o.agreed)
+	t.seats.add(o.seats)
 	t.failures.add(o.failures)
 	t.reports.add(o.reports)
 }
@@ -125,41 +133,65 @@ func (t *tally) note(trait Trait, holds bool) {
 func (c *Census) tallyOf(s *standing, h *updates.Hasher) tally {
 	t := c.tallyOfLives(s, h)
 	if s.member {
-		t.known, t.others, t.members = 1, count(!s.self), h.Member(clock.Dot{Replica: s.life}, 0)
+		t.others, t.members = count(!s.self), h.Member(clock.Dot{Replica: s.life}, 0)
 	}
 	if r := s.report; r != nil && !s.behind {
 		t.complete, t.reported, t.safe, t.views = 1, r.HLC, r.Safe, only([2]message.Hash{r.View, r.Outside})
+		if t.note(legacy, r.Seats == 0); r.Seats != 0 {
+			t.seats = only(r.Seats)
+		}
 	}
 	if s.slot != nil && s.slot.Waits && !s.self {
 		t.waits = s.slot.HLC
 	}
-	if s.Peer {
-		t.confirming = count(s.Confirms)
-		t.note(Vouching, s.Vouches)
-		if t.note(unsettled, s.Agreed == nil); s.Agreed != nil {
-			t.agreed = only(*s.Agreed)
-		}
-	}
+	t.confirming = count(s.Peer && s.Confirms)
+	t.note(Absent, s.absent)
 	if s.remote {
 		t.note(Distant, s.member)
 		t.reports = ageOf(s.slot.HLC, c.at.Since)
 	}
-	elsewhere := clock.Replica{Node: s.life.Node, Epoch: s.Elsewhere}
-	if !s.Failed.IsZero() { // it may live on behind a cut
-		elsewhere.Epoch = max(elsewhere.Epoch, s.Epoch, 1)
+	if !s.Failed.IsZero() {
 		t.failures = ageOf(c.elapsed(s.Failed), c.failedSince)
 	}
-	if elsewhere.Epoch > 0 && !s.member && s.wrote == 0 && c.Retired.Stage(elsewhere) == Living {
-		t.known++
-	}
+	c.countSeat(&t, s)
 	return t
+}
+
+// countSeat adds a node to the electorates in which it counts.
+func (c *Census) countSeat(t *tally, s *standing) {
+	p := c.Seats.phaseOf(s.life.Node)
+	t.note(changing, p == leaving || p == returning)
+	if !s.member && !c.mayBeAlive(s) {
+		return
+	}
+	if t.voters = p.electorates(); s.member {
+		t.votes = t.voters
+	}
+	t.note(returned, s.member && p == excluded)
+	t.note(away, !s.member && p == voter)
+	t.note(failed, !s.member && p == voter && (!s.Failed.IsZero() || s.Elsewhere > 0))
+}
+
+// mayBeAlive reports whether a node that is not a member may be running behind a partition: there
+// is evidence of it, and it has neither left nor been declared lost since.
+func (c *Census) mayBeAlive(s *standing) bool {
+	latest := clock.Replica{Node: s.life.Node, Epoch: s.Elsewhere}
+	if !s.Failed.IsZero() || s.absent || c.Seats.Of(s.life.Node).Turn > 0 {
+		latest.Epoch = max(latest.Epoch, s.Epoch, 1) // 1 stands for an unknown epoch
+	}
+	for _, r := range s.Replicas {
+		if (r.Head > 0 || r.Version > 0) && !r.Vanished {
+			latest.Epoch = max(latest.Epoch, r.ID.Epoch)
+		}
+	}
+	return latest.Epoch > 0 && !c.Retired.HasLeft(latest)
 }
 
 // tallyOfLives returns what the replicas of a node add to its tally.
 func (c *Census) tallyOfLives(s *standing, h *updates.Hasher) (t tally) {
 	steady := s.steady(c.Retired)
 	for _, r := range s.Replicas {
-		idle := s.isIdle(r, c.Retired)
+		idle := s.isIdle(r, c)
 		t.note(Idle, idle)
 		t.note(Missing, r.Head != r.Version && r.ID != steady)
 		if s.member && r.ID == s.life || r.Head == 0 && r.Version == 0 || r.Vanished {
@@ -171,9 +203,6 @@ func (c *Census) tallyOfLives(s *standing, h *updates.Hasher) (t tally) {
 		}
 		if r.lacks() {
 			t.lacking = cmp.Or(t.lacking, r.ID)
-		}
-		if !c.Retired.HasLeft(r.ID) {
-			t.known = 1
 		}
 	}
 	return t

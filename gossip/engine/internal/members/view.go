@@ -1,10 +1,7 @@
 package members
 
 import (
-	"fmt"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -13,7 +10,6 @@ import (
 type View struct {
 	Hash       message.Hash // of names and epochs, this node's own included
 	Outside    message.Hash // of the vector over replicas that are no member's
-	Known      int          // nodes that ever wrote or are members, and are not gone (R13)
 	Others     int          // members beside this node
 	Confirming int          // … that count when writes are confirmed
 
@@ -23,7 +19,7 @@ type View struct {
 
 func (c *Census) viewOf(t *tally) View {
 	return View{
-		Hash: t.members.Plus(c.Retired.Gone()), Outside: t.outside, Known: t.known, Others: t.others, Confirming: t.confirming,
+		Hash: t.members.Plus(c.Retired.Gone()), Outside: t.outside, Others: t.others, Confirming: t.confirming,
 		census: c, tally: t,
 	}
 }
@@ -49,15 +45,12 @@ func (v View) With(trait Trait) (names []string) {
 func (v View) IdleOf(node string) (epochs []uint64) {
 	s := v.census.standing(node)
 	for _, r := range s.Replicas {
-		if s.isIdle(r, v.census.Retired) {
+		if s.isIdle(r, v.census) {
 			epochs = append(epochs, r.ID.Epoch)
 		}
 	}
 	return epochs
 }
-
-// Agree reports whether all members with which this node gossips have agreed to the same.
-func (v View) Agree(a Agreement) bool { return !v.Has(unsettled) && v.tally.agreed.is(a) }
 
 // Waits reports whether another node waits for reports, and has said so since self reported.
 func (v View) Waits(self clock.Replica) bool {
@@ -68,12 +61,12 @@ func (v View) Waits(self clock.Replica) bool {
 	return own == nil || own.Member != self || v.tally.waits > own.HLC
 }
 
-// Safe returns what a clean node reports to be safe to collect: a time up to which it knows all that the members
-// wrote. That is the earliest of the others' reports, or now if there are no others (R6). It is 0 if a report
-// or an update is missing, or if this node knows of more nodes than others may.
+// Safe returns what a clean node reports to be safe to collect: a time up to which it has everything
+// that the members wrote. That is the earliest of the others' reports, or now if there are no others
+// (R6). It is 0 if a report or an update is missing, or if the members are not a majority.
 func (v View) Safe(now clock.Timestamp) clock.Timestamp {
 	switch {
-	case v.tally.complete < v.Others, v.isMinority(), v.lacking() != clock.Replica{}:
+	case v.tally.complete < v.Others, !v.HasMajority(), v.awaited() != clock.Replica{}:
 		return 0
 	case v.Others == 0:
 		return now
@@ -81,20 +74,37 @@ func (v View) Safe(now clock.Timestamp) clock.Timestamp {
 	return min(now, v.tally.reported)
 }
 
-// Stable returns the time up to which every member knows everything (R7), 0 if something stands against
-// that. A clean node may ask, at a time now.
+// Stable returns the time up to which every member knows everything (R7), or 0 if something stands
+// against that. A clean node may ask, at a time now. While a node is absent, the result is at least
+// RemoveAfter old, so that the node needs no resync if it returns.
 func (v View) Stable(now clock.Timestamp) clock.Timestamp {
+	stable := v.Safe(now)
 	switch {
-	case v.Others == 0:
-		return v.Safe(now)
-	case !v.tally.views.is([2]message.Hash{v.Hash, v.Outside}):
+	case !v.isShared():
 		return 0
+	case v.Others > 0:
+		stable = min(stable, v.tally.safe)
 	}
-	return min(v.Safe(now), v.tally.safe)
+	if v.Has(Absent) {
+		return min(stable, v.census.at.Since)
+	}
+	return stable
 }
 
-// isMinority reports whether the members lack the majority of the nodes that are known.
-func (v View) isMinority() bool { return 2*(v.Others+1) <= v.Known && !v.census.Minority }
+// isShared reports whether every other member has reported this view.
+func (v View) isShared() bool {
+	return v.tally.complete == v.Others && v.tally.views.is([2]message.Hash{v.Hash, v.Outside})
+}
+
+// awaited returns a replica of which updates must arrive before anything is collected, or zero if
+// there is none. A delete may have seen them. They are awaited only while a voter is away, because
+// all members report which updates of former members they have.
+func (v View) awaited() clock.Replica {
+	if v.tally.votes == v.tally.voters {
+		return clock.Replica{}
+	}
+	return v.lacking()
+}
 
 // lacking returns the first replica that is no member's, and of which something is known to exist and is not
 // here; zero: there is none.
@@ -109,38 +119,4 @@ func (v View) lacking() clock.Replica {
 		}
 	}
 	return first
-}
-
-// Obstacles returns, for people, all that stands against a stable time: O(nodes). It goes by the time of the
-// latest look, and by what is known now.
-func (c *Census) Obstacles(h *updates.Hasher) (why []string) {
-	var sum tally
-	c.walk(&c.root, 0, func(s *standing) {
-		t := c.tallyOf(s, h)
-		sum.add(&t)
-	})
-	v := c.viewOf(&sum)
-	against := func(format string, args ...any) { why = append(why, fmt.Sprintf(format, args...)) }
-	if v.isMinority() {
-		against("%d of %d known nodes are members: no majority", v.Others+1, v.Known)
-	}
-	if id := v.lacking(); id != (clock.Replica{}) {
-		against("updates of %v, no member's, are known to exist and not here", id)
-	}
-	c.walk(&c.root, 0, func(s *standing) {
-		switch name := s.life.Node; {
-		case !s.member || s.self:
-		case s.report == nil:
-			against("%s has not reported", name)
-		case s.behind:
-			against("not all of %s is known here", name)
-		case s.report.View != v.Hash:
-			against("%s reported with other members", name)
-		case s.report.Outside != v.Outside:
-			against("%s reported with other updates of former members", name)
-		case s.report.Safe == 0:
-			against("%s had not heard from all others when it reported", name)
-		}
-	})
-	return why
 }

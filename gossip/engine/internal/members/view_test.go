@@ -20,6 +20,7 @@ type known struct {
 	abroad   map[string]uint64
 	reports  Reports
 	retired  Retired
+	seats    Seats
 }
 
 func id(node string, epoch uint64) clock.Replica { return clock.Replica{Node: node, Epoch: epoch} }
@@ -36,7 +37,7 @@ func newKnown() *known {
 func (k *known) report(spoil func(*message.Report)) {
 	v := k.look()
 	for _, m := range k.members {
-		r := message.Report{Member: m, Head: 4, HLC: 10, Safe: 5, View: v.Hash, Outside: v.Outside}
+		r := message.Report{Member: m, Head: 4, HLC: 10, Safe: 5, View: v.Hash, Outside: v.Outside, Seats: k.seats.Stamp()}
 		if spoil != nil {
 			spoil(&r)
 		}
@@ -64,7 +65,7 @@ func (k *known) census() *Census {
 		nodes[name] = n
 	}
 	c := &Census{
-		Self: "a", Heads: k.heads, Reports: &k.reports, Retired: &k.retired, Hasher: hasher,
+		Self: "a", Heads: k.heads, Reports: &k.reports, Retired: &k.retired, Seats: &k.seats, Hasher: hasher,
 		Describe: func(_ time.Time, name string) Node { return nodes[name] }, Counted: func(string, clock.Replica) {},
 	}
 	for name := range nodes {
@@ -92,8 +93,22 @@ func TestStable(t *testing.T) {
 		{name: "other past", report: func(r *message.Report) { r.Outside.Lo++ }, why: "b reported with other updates of former members"},
 		{name: "unsafe", report: func(r *message.Report) { r.Safe = 0 }, why: "b had not heard from all others"},
 		{name: "behind", report: func(r *message.Report) { r.Head = 5 }, why: "not all of b is known here"},
-		{name: "lost", before: func(k *known) { k.replicas[2].Head = 5 }, why: "updates of c/1, no member's"},
-		{name: "heard of", before: func(k *known) { k.heads[id("x", 1)] = 1 }, why: "updates of x/1, no member's"},
+		{name: "lost", before: func(k *known) { k.replicas[2].Head, k.abroad = 5, map[string]uint64{"d": 1} }, why: "updates of c/1, no member's"},
+		{name: "heard of", before: func(k *known) { k.heads[id("x", 1)], k.abroad = 1, map[string]uint64{"x": 1} }, why: "updates of x/1, no member's"},
+		{name: "lost, and no voter is away", before: func(k *known) { k.replicas[2].Head = 5 }},
+		{name: "others excluded", before: func(k *known) {
+			k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
+			k.seats.Take(hasher, message.Seat{Node: "f", Turn: uint64(excluded)}, 9)
+		}},
+		{name: "others leaving", before: func(k *known) {
+			k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
+			k.seats.Take(hasher, message.Seat{Node: "f", Turn: uint64(leaving)}, 9)
+		}, why: "d is unreachable"},
+		{name: "members returning", before: func(k *known) {
+			k.abroad = map[string]uint64{"d": 1}
+			k.seats.Take(hasher, message.Seat{Node: "b", Turn: uint64(returning)}, 9)
+			k.seats.Take(hasher, message.Seat{Node: "c", Turn: uint64(returning)}, 9)
+		}, why: "1 of 2 known nodes are members"},
 		{name: "left", before: func(k *known) { k.retired.Take(hasher, message.Retirement{Node: "c", Gone: 1, Final: 4}) }},
 		{name: "minority", before: func(k *known) {
 			for _, node := range []string{"d", "e", "f"} {
@@ -121,7 +136,7 @@ func TestStable(t *testing.T) {
 		switch {
 		case tt.why == "" && (through != 5 || len(why) > 0):
 			t.Errorf("%s: stable up to %d, against it %q; want 5", tt.name, through, why)
-		case tt.why != "" && (through != 0 || !slices.ContainsFunc(why, func(s string) bool { return strings.Contains(s, tt.why) })):
+		case tt.why != "" && (through != 0 || !slices.ContainsFunc(why, func(o Obstacle) bool { return strings.Contains(o.Reason, tt.why) })):
 			t.Errorf("%s: stable up to %d, against it %q; want %q", tt.name, through, why, tt.why)
 		}
 	}
@@ -136,7 +151,7 @@ func TestSafe(t *testing.T) {
 	}{
 		{"all agree", func(*known) {}, 10},
 		{"minority", func(k *known) { k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1} }, 0},
-		{"something is missing", func(k *known) { k.heads[id("x", 1)] = 1 }, 0},
+		{"something is missing", func(k *known) { k.heads[id("x", 1)], k.abroad = 1, map[string]uint64{"x": 1} }, 0},
 	} {
 		k := newKnown()
 		k.report(nil)
@@ -168,5 +183,45 @@ func TestIsIdle(t *testing.T) {
 		if got := slices.Contains(k.look().IdleOf(tt.r.ID.Node), tt.r.ID.Epoch); got != tt.want {
 			t.Errorf("%s: %t, want %t", tt.name, got, tt.want)
 		}
+	}
+}
+
+// A failed voter is excluded in two steps. The second needs the reports of a majority.
+func TestSeatsMove(t *testing.T) {
+	k := newKnown()
+	k.abroad = map[string]uint64{"d": 1, "e": 1, "f": 1}
+	move := func(what string, got []message.Seat, want ...message.Seat) {
+		t.Helper()
+		if !slices.Equal(got, want) {
+			t.Fatalf("%s: got %v, want %v", what, got, want)
+		}
+		for _, seat := range got {
+			k.seats.Take(hasher, seat, 9)
+		}
+	}
+	move("three of six begin", k.look().BeginMoves(0))
+	k.abroad = map[string]uint64{"d": 1, "e": 1}
+	move("three of five begin", k.look().BeginMoves(0), message.Seat{Node: "d", Turn: 1}, message.Seat{Node: "e", Turn: 1})
+	move("a second change begins", k.look().BeginMoves(0))
+	k.report(func(r *message.Report) { r.Seats += uint64(count(r.Member.Node == "c")) })
+	move("two of five know", k.look().EndMoves())
+	k.members = append(k.members, id("e", 1))
+	k.report(func(r *message.Report) { r.HLC++ })
+	move("a majority knows, and e is back", k.look().EndMoves(), message.Seat{Node: "d", Turn: 2}, message.Seat{Node: "e", Turn: 4})
+	k.members = append(k.members, id("d", 1))
+	move("d is back", k.look().BeginMoves(0), message.Seat{Node: "d", Turn: 3})
+}
+
+// The oldest report makes room for a newer one only.
+func TestEvict(t *testing.T) {
+	var rs Reports
+	for i, node := range []string{"b", "a", "c"} {
+		rs.Take(hasher, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(5 + i)})
+	}
+	if node, ok := rs.Evict(hasher, 5); ok {
+		t.Errorf("evicted %s for a report that is no newer", node)
+	}
+	if node, _ := rs.Evict(hasher, 9); node != "b" || rs.Len() != 2 || rs.Check(hasher) != nil {
+		t.Errorf("evicted %q, want b; %d are left; check: %v", node, rs.Len(), rs.Check(hasher))
 	}
 }

@@ -60,7 +60,7 @@ func mend(a, b *side, whole bool) (c cost) {
 	ask := func(all []message.ReplicaHash) {
 		for part := range slices.Chunk(all, 5) {
 			c.hashes += len(part)
-			asked = append(asked, message.RepairStep{Hashes: part, Range: message.Range{Through: u.Ask()}})
+			asked = append(asked, message.RepairStep{Hashes: part, Range: message.Range{Through: u.Ask(nil)}})
 		}
 	}
 	ids := make([]clock.Replica, 0, len(a.replicas))
@@ -164,7 +164,7 @@ func TestOneLostUpdateIsCheap(t *testing.T) {
 func TestAnswersCountOnce(t *testing.T) {
 	t.Parallel()
 	var u Union
-	first, second := u.Ask(), u.Ask()
+	first, second := u.Ask(nil), u.Ask(nil)
 	for _, tt := range []struct {
 		number clock.Version
 		want   bool

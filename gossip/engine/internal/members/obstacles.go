@@ -1,0 +1,69 @@
+package members
+
+import (
+	"fmt"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+)
+
+// Obstacle is a reason why collection waits.
+type Obstacle struct {
+	Node   string // the node that it waits for; empty if there is no single one
+	Reason string // for people; it names the node
+}
+
+// Obstacles returns everything that holds back the stable time. It takes O(nodes), and goes by the
+// time of the latest look.
+func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
+	var sum tally
+	c.walk(&c.root, 0, func(s *standing) {
+		t := c.tallyOf(s, h)
+		sum.add(&t)
+	})
+	v := c.viewOf(&sum)
+	against := func(node, format string, args ...any) {
+		all = append(all, Obstacle{node, fmt.Sprintf(format, args...)})
+	}
+	for i, voters := range sum.voters {
+		if !v.HasMajority() && !v.isMajorityOf(i) {
+			against("", "%d of %d known nodes are members: no majority", sum.votes[i], voters)
+			break
+		}
+	}
+	if id := v.awaited(); id != (clock.Replica{}) {
+		against(id.Node, "updates of %v, no member's, are known to exist and not here", id)
+	}
+	c.walk(&c.root, 0, func(s *standing) {
+		if why := v.objection(s, h); why != "" {
+			against(s.life.Node, why, s.life.Node)
+		}
+	})
+	return all
+}
+
+// objection returns why collection waits for a node, as a format for its name, or "" if it does not.
+func (v View) objection(s *standing, h *updates.Hasher) string {
+	switch {
+	case s.self:
+	case s.absent:
+		return "%s has not reported, and seems to have failed"
+	case !s.member:
+		if !v.HasMajority() && v.census.tallyOf(s, h).voters != [2]int{} {
+			return "%s is unreachable, and counts toward the majority until it returns or is retired"
+		}
+	case s.report == nil:
+		return "%s has not reported"
+	case s.behind:
+		return "not all of %s is known here"
+	case s.report.View != v.Hash:
+		return "%s reported with other members"
+	case s.report.Outside != v.Outside:
+		return "%s reported with other updates of former members"
+	case s.report.Safe == 0:
+		return "%s had not heard from all others when it reported"
+	case s.report.HLC <= v.census.at.Fresh:
+		return "%s has not reported recently"
+	}
+	return ""
+}

@@ -1,0 +1,73 @@
+package members
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+// HasMajority reports whether the members are a majority of both electorates (R16). An electorate is
+// empty if all of its nodes have left.
+func (v View) HasMajority() bool { return v.census.Minority || v.isMajorityOf(0) && v.isMajorityOf(1) }
+
+func (v View) isMajorityOf(electorate int) bool {
+	voters := v.tally.voters[electorate]
+	return voters == 0 || 2*v.tally.votes[electorate] > voters
+}
+
+// AgreesOnSeats reports whether no member has reported other seats than this node has.
+func (v View) AgreesOnSeats() bool { return v.tally.seats.is(v.census.Seats.Stamp()) }
+
+// WantsToMove reports whether the members should report, so that they can change a seat.
+func (v View) WantsToMove() bool {
+	return v.Has(failed|returned|changing) && v.HasMajority() && !v.Has(legacy)
+}
+
+// BeginMoves returns the seats that begin to change: failed voters start to leave, and excluded members
+// start to return. Only a majority begins a change, and only after the previous one has ended. A voter
+// that membership has never named may just be starting, so it leaves only if all members miss it.
+func (v View) BeginMoves(now clock.Timestamp) (moved []message.Seat) {
+	if v.Has(changing|legacy) || !v.HasMajority() {
+		return nil
+	}
+	leaves := failed
+	if v.isShared() {
+		leaves = away
+	}
+	for _, node := range v.With(leaves) {
+		seat := v.census.Seats.advanced(node, 1)
+		seat.Failed = now
+		moved = append(moved, seat)
+	}
+	for _, node := range v.With(returned) {
+		moved = append(moved, v.census.Seats.advanced(node, 1))
+	}
+	return moved
+}
+
+// EndMoves returns the seats whose change ends. It ends when a majority of both electorates has
+// reported these seats, because then no majority of the old one can act without knowing of them.
+// The change is undone for a node whose state has reverted. While one is in progress, this is O(nodes).
+func (v View) EndMoves() (moved []message.Seat) {
+	if !v.Has(changing) {
+		return nil
+	}
+	c, informed := v.census, tally{voters: v.tally.voters}
+	c.walk(&c.root, 0, func(s *standing) {
+		p := c.Seats.phaseOf(s.life.Node)
+		if s.self || s.report != nil && s.report.Seats == c.Seats.Stamp() {
+			for i, n := range p.electorates() {
+				informed.votes[i] += n
+			}
+		}
+		switch {
+		case p == leaving && !s.member, p == returning && s.member:
+			moved = append(moved, c.Seats.advanced(s.life.Node, 1))
+		case p == leaving, p == returning:
+			moved = append(moved, c.Seats.advanced(s.life.Node, uint64(phases)-1))
+		}
+	})
+	if !c.viewOf(&informed).HasMajority() {
+		return nil
+	}
+	return moved
+}

@@ -1,0 +1,207 @@
+package engine_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// only lets two nodes hear each other, and nobody else.
+func (w *world) only(a, b *node) {
+	w.queue = nil
+	w.cut = func(from, to string) bool { return from != a.name && from != b.name || to != a.name && to != b.name }
+}
+
+// tell reports a change in the membership state of one node to some others.
+func (w *world) tell(of *node, state engine.PeerState, nodes ...*node) {
+	for _, n := range nodes {
+		n.e.SetPeer(w.clock(n), of.name, state)
+	}
+}
+
+// valueOf returns the value of a key, or "" if there is none.
+func (n *node) valueOf(key string) string {
+	if u := n.models["s"].byKey[key]; u != nil {
+		return string(u.Value)
+	}
+	return ""
+}
+
+// wantEverywhere checks that all running nodes are clean, and show a value for a key.
+func (w *world) wantEverywhere(key, want string) {
+	w.t.Helper()
+	for _, n := range w.nodes {
+		if got := n.valueOf(key); n.up && (got != want || !n.e.Clean()) {
+			w.t.Errorf("%s: %s is %q, clean %t; want %q, and clean", n.name, key, got, n.e.Clean(), want)
+		}
+	}
+}
+
+// collectedWorld returns a world that has collected a delete, so that absence counts as evidence.
+func collectedWorld(t *testing.T, seed int64, nodes int) *world {
+	w := newWorld(t, seed, nodes, collecting)
+	w.mustWrite(w.nodes[0], "s", "gone", "")
+	w.converge(time.Minute)
+	w.until(time.Minute, "it is collected", func() bool { return w.tombstones() == 0 })
+	return w
+}
+
+// A deleted value stays deleted, and live ones stay, when no node is clean.
+func TestRecoveryWithoutCleanNode(t *testing.T) {
+	t.Parallel()
+	for seed := range int64(4) {
+		w := newWorld(t, seed, 3, collecting)
+		a, b, away := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.mustWrite(away, "s", "deleted", "value")
+		w.mustWrite(away, "s", "kept", "value")
+		w.converge(time.Minute)
+		w.only(a, b)
+		w.tell(away, engine.PeerFailed, a, b)
+		w.mustWrite(a, "s", "deleted", "")
+		w.mustWrite(away, "s", "unpublished", "value")
+		w.until(2*time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+		w.cut = nil
+		w.tell(away, engine.PeerAlive, a, b)
+		for _, n := range w.nodes {
+			n.e.BecomeUnsure(w.now)
+		}
+		w.until(time.Minute, "all are clean", func() bool {
+			if a.valueOf("deleted")+b.valueOf("deleted") != "" {
+				t.Fatalf("seed %d: the deleted value is back", seed)
+			}
+			return a.e.Clean() && b.e.Clean() && away.e.Clean()
+		})
+		w.converge(time.Minute)
+		w.wantEverywhere("deleted", "")
+		w.wantEverywhere("kept", "value")
+		w.wantEverywhere("unpublished", "value")
+	}
+}
+
+// A minority stays unsure however long it waits. It becomes clean when it meets the others.
+func TestMinorityStaysUnsure(t *testing.T) {
+	t.Parallel()
+	w := collectedWorld(t, 1, 5)
+	a, b := w.nodes[0], w.nodes[1]
+	w.only(a, b)
+	for _, other := range w.nodes[2:] {
+		w.tell(other, engine.PeerFailed, a, b)
+	}
+	a.e.BecomeUnsure(w.now)
+	b.e.BecomeUnsure(w.now)
+	if w.run(5 * time.Minute); a.e.Clean() || b.e.Clean() || a.e.Stats().Rebased == 0 {
+		t.Fatalf("clean: %t and %t, after %d resyncs; want neither", a.e.Clean(), b.e.Clean(), a.e.Stats().Rebased)
+	}
+	w.cut = nil
+	w.announce()
+	w.until(time.Minute, "both are clean", func() bool { return a.e.Clean() && b.e.Clean() })
+}
+
+// A survey needs no quiet moment.
+func TestSurveyUnderConstantWrites(t *testing.T) {
+	t.Parallel()
+	w := collectedWorld(t, 1, 4)
+	w.faults.delay = 20 * time.Millisecond
+	for _, n := range w.nodes {
+		n.e.BecomeUnsure(w.now)
+	}
+	times, _ := w.load(15*time.Second, 25*time.Millisecond, w.nodes, w.nodes)
+	for i, n := range w.nodes {
+		if times[i] == 0 || n.e.IsUnsure() {
+			t.Errorf("%s became clean %d times, and is unsure: %t", n.name, times[i], n.e.IsUnsure())
+		}
+	}
+}
+
+// A damaged update is not taken for deleted: not by its node, not by a newcomer that gets a hole in its
+// place, and not if no node is clean.
+func TestDamageIsNoDelete(t *testing.T) {
+	t.Parallel()
+	w := collectedWorld(t, 1, 3)
+	x, holder := w.nodes[0], w.nodes[1]
+	w.mustWrite(holder, "s", "k", "value")
+	w.mustWrite(holder, "s", "later", "value")
+	w.converge(time.Minute)
+	w.lax = true // the damage breaks I3
+	for _, n := range []*node{x, w.nodes[2]} {
+		n.e.Flip(n.models["s"].byKey["k"].Dot)
+		n.e.Scrub()
+	}
+	holder.e.BecomeUnsure(w.now)
+	newcomer := w.add("newcomer")
+	w.announce()
+	w.only(x, newcomer)
+	w.until(time.Minute, "the newcomer has the hole", func() bool { return newcomer.valueOf("later") != "" })
+	if w.run(time.Minute); x.e.Clean() || newcomer.e.Clean() {
+		t.Fatalf("clean without the value: %t and %t", x.e.Clean(), newcomer.e.Clean())
+	}
+	w.cut = nil
+	w.run(time.Minute)
+	w.wantEverywhere("k", "value")
+}
+
+// An update that is lost without a trace looks like a delete, once something was collected.
+func TestSilentLossLooksLikeDelete(t *testing.T) {
+	t.Parallel()
+	w := collectedWorld(t, 1, 2)
+	w.mustWrite(w.nodes[0], "s", "k", "value")
+	w.converge(time.Minute)
+	w.lax = true
+	w.nodes[1].e.Lose(w.nodes[1].models["s"].byKey["k"].Dot)
+	w.run(time.Minute)
+	w.wantEverywhere("k", "")
+}
+
+// A write of a node that is declared lost stays, even if the declaring node never got it.
+func TestRetireKeepsWhatOthersHold(t *testing.T) {
+	t.Parallel()
+	w := collectedWorld(t, 1, 3)
+	declares, holder, lost := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.only(holder, lost)
+	w.mustWrite(lost, "s", "k", "value")
+	w.until(time.Minute, "one node has it", func() bool { return holder.valueOf("k") != "" })
+	w.crash(lost)
+	w.fail(lost)
+	if err := declares.e.Retire(w.now, lost.name); err != nil {
+		t.Fatal(err)
+	}
+	w.cut = nil
+	w.run(time.Minute)
+	w.wantEverywhere("k", "value")
+}
+
+// A late write of a vanished replica overwrites a live value on one node. When the node drops the late
+// write, it takes the value back. If A applied to that key, the value would be deleted everywhere.
+func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
+	t.Parallel()
+	for unsafe, want := range map[engine.Unsafe]string{{}: "value", {NoReopen: true}: ""} {
+		cfg := collecting
+		cfg.Unsafe = unsafe
+		w := newWorld(t, 1, 4, cfg)
+		w.lax = true // the late write is not one of the world's
+		former := w.nodes[3].e.Self()
+		w.mustWrite(w.nodes[3], "s", "other", "of the former incarnation")
+		w.mustWrite(w.nodes[0], "s", "k", "value")
+		w.converge(time.Minute)
+		w.restart(w.nodes[3], former.Epoch+1)
+		w.announce()
+		w.converge(time.Minute)
+		w.mustWrite(w.nodes[0], "s", "other", "newer")
+		vanished := func(n *node) bool { return n.e.IsVanished(former) }
+		w.until(time.Minute, "it has vanished somewhere", func() bool { return slices.ContainsFunc(w.nodes, vanished) })
+
+		n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !vanished(n) })]
+		late := updateOf(former, 2, "k")
+		late.Time = n.models["s"].byKey["k"].Time + 1
+		m := message(engine.Push, 1, engine.Batch{Replica: former, From: 1, Through: 2, Updates: []*model.Update{late}})
+		m.From = former
+		if give(t, w, n, m); n.valueOf("k") == "value" {
+			t.Fatal("the late write has not overwritten the value")
+		}
+		w.run(time.Minute)
+		w.wantEverywhere("k", want)
+	}
+}

@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// What a node can prove dead is the same after a restart. A store of an earlier release proves
+// nothing, unless the node was clean.
+func TestAccountsSurviveRestart(t *testing.T) {
+	asEarlierRelease := func(c *record.Changes) {
+		c.Life.Accounts, c.Reopened = 0, nil
+		for i := range c.Marks {
+			c.Marks[i].Unaccounted = 0
+		}
+	}
+	for _, tt := range []struct {
+		name                          string
+		unsure                        bool
+		store                         func(*record.Changes)
+		accounted, reopened, received bool // which of three missing updates are dead afterward
+	}{
+		{"unsure", true, func(*record.Changes) {}, true, false, false},
+		{"unsure, earlier release", true, asEarlierRelease, false, false, false},
+		{"clean, earlier release", false, asEarlierRelease, true, true, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			n := newResyncing(t, Config{Persist: true})
+			r := n.lookup(n.other)
+			n.lift(r, 1)
+			u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 4}, Space: "s", Key: []byte("k"), Time: 1}
+			n.integrate(r, n.spaces["s"], n.hasher.Own(u), new(Output))
+			n.closeAccounts()
+			en, _ := r.log.Get(4)
+			n.withdraw(r, en, new(Output))
+			if n.advance(r, 8); !tt.unsure {
+				n.becomeSure()
+			}
+			changes := n.Changes()
+			tt.store(changes)
+
+			after, err := New(n.now, n.cfg)
+			if err == nil {
+				err = record.Decode(new(record.Encoder).Append(nil, changes), after.Restore)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			after.Restored(n.now)
+			dead := func(v clock.Version, key string) bool {
+				return after.isDead(after.lookup(n.other), v, after.hasher.Key("s", []byte(key)))
+			}
+			got := [3]bool{dead(2, "other"), dead(3, "k"), dead(7, "other")}
+			if want := [3]bool{tt.accounted, tt.reopened, tt.received}; got != want {
+				t.Errorf("dead: %v, want %v", got, want)
+			}
+		})
+	}
+}
