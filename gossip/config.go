@@ -93,8 +93,9 @@ type Config struct {
 	// that are larger than their own, and than 1,400: who wants larger ones sets all alike.
 	MaxDatagram int
 
-	// RemoveAfter is how long a failed node counts as a member, for whom what was deleted
-	// is kept; default 10 min.
+	// RemoveAfter is how long a failed node counts as a member. During that time it holds back
+	// the tombstones that are younger than RemoveAfter, so that it can catch up cheaply if it
+	// returns. See Deleting in the package comment. The default is 10 min.
 	RemoveAfter time.Duration
 	// ReportInterval is the least time between two reports of this node while something
 	// that was deleted waits to be collected; it takes about three; default 10 s.

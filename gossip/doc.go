@@ -275,21 +275,53 @@
 //
 // # Deleting
 //
-// A deleted key leaves a tombstone. The tombstone is collected, that is, dropped, once all members are
-// proved to know of it. So there is no grace period, and deleted keys do not come back. While
-// tombstones wait, members report to each other what they know, at most once per Config.ReportInterval.
-// Collection takes about three such intervals.
+// A deleted key leaves a tombstone. The tombstone is collected, that is, dropped, once all live members
+// are proved to know of it, and only if they are a majority. There is no grace period, and deleted keys
+// stay deleted through partitions, restarts, and node replacement, within the limits below.
 //
-// The proof needs all members, and a majority of all known nodes. A failed node counts as a member
-// until Config.RemoveAfter has passed. Status.Waiting says what collection waits for, and the metric
-// collection_blocked counts the reasons.
+// While tombstones wait, members report to each other what they know, at most once per
+// Config.ReportInterval. Collection takes about three such intervals. The set of live members must stay
+// the same for that long now and then.
 //
-// A node that was away for longer is brought up to date when it returns: it drops what was deleted
-// meanwhile, and keeps what only it had written.
+// A failed node holds back only the tombstones that are younger than Config.RemoveAfter. If it returns
+// later, it drops the keys that were deleted meanwhile, and keeps the writes that only it has.
 //
-// A node that left in order no longer counts. A node that is lost for good counts until [Node.Retire]
-// is called for it. Do that for nodes that were replaced under another name, or when too few are left
-// for a majority.
+// The nodes that count toward the majority are called voters. A node with a new name is a voter at once,
+// and a node that leaves in order stops being one. A majority excludes a failed voter within about two
+// report intervals, and readmits it when it returns. Exclusion never discards a node's writes. A minority
+// cannot change the voters, and no change begins while a member runs an earlier release.
+//
+// If half of the voters fail before they can be excluded, collection stops. It resumes when they return,
+// enough new nodes join, or [Node.Retire] is called for them. Status.Waiting, Status.WaitingFor, the
+// metric collection_waiting_for, the debug page, and a log warning name the nodes that collection waits
+// for.
+//
+// Each dead name keeps a small record on every node. Beyond 100,000 names, no new node can be excluded.
+// A node that wrote anything also keeps an entry in the version vector. After Retire, that entry goes
+// once none of the node's updates is retained.
+//
+// The guarantee has these limits:
+//
+//   - It is complete only once every node is upgraded. While nodes of earlier releases take part, a
+//     partition or a restart can bring a deleted key back.
+//   - A delete is forgotten if every node that knew of it loses its state. While those nodes are
+//     unreachable, a node that never applied the delete may keep showing the value.
+//   - A write is lost if all nodes that hold it are lost. Then the value that it overwrote may be lost
+//     too, or a delete that it replaced may not take effect.
+//   - The deleting node may fail or be cut off before the majority has the value that it deleted. If
+//     that value's only holders are cut off for longer than RemoveAfter, the value can reappear. It
+//     disappears again when a node that saw the delete is reached.
+//   - A write of a node that has since restarted, left, or been retired can be lost. That happens if its
+//     only holders are cut off for longer than RemoveAfter, and the others retain nothing else of that
+//     replica. A retired author that returns with its state makes the write again.
+//   - A node that is cut off may write a key that others later delete without having seen that write. If
+//     the tombstone is collected first, the write may either survive or be removed. All nodes reach the
+//     same result.
+//   - An update that disappears from a node without detectable damage looks like a delete, and spreads as
+//     one. Damage that the node detects is healed from the members.
+//   - With Config.MayWrite, two clean nodes that differ keep all values that either one has. So a value
+//     that has reappeared on one node can spread to the others.
+//   - The handoff from a replaced process can restore a deleted key (see Restarts and names).
 //
 // # Clocks
 //

@@ -58,10 +58,11 @@
 //
 //	scuttlebutt_stable_lag_seconds              age of the oldest dead update that waits; 0: none
 //	scuttlebutt_collection_blocked              reasons to wait: see Status.Waiting
+//	scuttlebutt_collection_waiting_for{peer}    1 for each of the first 100 nodes in Status.WaitingFor
 //	scuttlebutt_collected_updates_total         dead updates dropped: all members know them
 //	scuttlebutt_collected_bytes_total           bytes of their keys and values
 //	scuttlebutt_reports_total                   reports to other members of what is known here
-//	scuttlebutt_resets_total                    times that it caught up with others' collections
+//	scuttlebutt_resets_total                    times that a resync removed dead updates
 //	scuttlebutt_reset_updates_total             updates that this removed
 //	scuttlebutt_reset_bytes_total               bytes of their keys and values
 //	scuttlebutt_retired_nodes                   names of nodes that left, were lost, or restarted
@@ -75,8 +76,11 @@
 //	scuttlebutt_gaps_total                      batches that began after what is known
 //	scuttlebutt_live_gaps_total                 live messages after a gap
 //	scuttlebutt_open_holes_total                batches applied while what supersedes is missing
-//	scuttlebutt_cleanings_total                 exchanges that made the state exact again
-//	scuttlebutt_rebased_total                   replicas that gave up waiting for updates nobody has
+//	scuttlebutt_cleanings_total                 snapshots that peers granted for a resync
+//	scuttlebutt_rebased_total                   resyncs that finished comparing states with a peer
+//	scuttlebutt_repairs_total                   resyncs that began to compare states with a peer
+//	scuttlebutt_repaired_updates_total          updates that these comparisons brought
+//	scuttlebutt_repaired_bytes_total            bytes of their keys and values
 //
 // Is something wrong? In a healthy cluster these stay at 0:
 //
@@ -89,9 +93,6 @@
 //	scuttlebutt_type_conflicts_total            peers with another type of model in a space
 //	scuttlebutt_undecodable_total               reads of values that were written as another type
 //	scuttlebutt_mismatches_total                peers that know the same and show something else
-//	scuttlebutt_repairs_total                   repairs of such differences, begun
-//	scuttlebutt_repaired_updates_total          updates that repairs brought
-//	scuttlebutt_repaired_bytes_total            bytes of their keys and values
 //	scuttlebutt_damaged_updates_total           updates that changed in memory, fetched again
 //
 // The values of labels:

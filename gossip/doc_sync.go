@@ -57,28 +57,30 @@
 // meanwhile.
 //
 // A follower drops tombstones once the followed node has dropped them. Those of its own deletes it
-// keeps, unless its cluster is a majority of all nodes that it knows of.
+// keeps, unless its cluster is a majority of the voters (see Deleting).
 //
 // Members of one cluster share everything, so a one-way stream between them is an error.
 //
 // # Deleting over streams
 //
-// Deleted keys stay deleted, however long two nodes were apart. While a stream is open, the clusters at
-// its ends collect tombstones as if they were one: when all nodes are proved to know them.
+// Deleted keys stay deleted however long two nodes were apart, within the limits listed under Deleting.
+// While a stream is open, the clusters at its ends collect tombstones as if they were one.
 //
-// A node at the other end of a stream counts as a member until Config.RemoveAfter has passed since its
-// last report. After that the others collect without it, if they are a majority of all nodes that they
-// know of. When it comes back, it drops what was deleted meanwhile, and keeps what only it has written.
+// After a stream ends, the nodes at its other end hold back tombstones until Config.RemoveAfter has passed
+// since their last report. Then the others collect without them, if they are a majority of the voters.
+// When such a node comes back, it drops what was deleted meanwhile, and keeps the writes that only it has.
 //
-// If each end has collected deletes that the other one does not know of, updates first go one way only.
-// They go both ways once the receiving end has everything.
+// If each end has collected deletes that the other one does not know of, the two compare their states.
+// Each drops the values that the other has deleted. Until then, a node may show such a value even though
+// it is clean.
 //
 // Two nodes, or two clusters of equal size, have no majority while they are apart. They keep their
 // tombstones until a stream has been open for about three times Config.ReportInterval.
 //
-// A small cluster can also lose its majority to visitors: each node that has written something counts,
-// even after its stream has ended. Call [Node.Retire] for a visitor that is gone, and it no longer
-// counts. It may still come back, as a new replica with everything that it wrote.
+// A node that visits over a stream becomes a voter, and a majority excludes it after it has gone. A small
+// cluster loses its majority if half of the voters are visitors that go at the same time. Call
+// [Node.Retire] for them then. A retired visitor may still come back, as a new replica with everything
+// that it wrote.
 //
 // Membership is not replicated over streams: [Node.Members], presence and metadata cover a node's own
 // cluster. Another cluster may delete a node's presence or metadata, as if it were gone. The node then

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -127,16 +128,16 @@ var (
 	descEpochs     = desc("epochs_total", "New epochs that this node took after its start.")
 	descConflicts  = desc("type_conflicts_total", "Peers seen to have a model of another type in a space.")
 	descMismatches = desc("mismatches_total", "Equal vectors with different state.")
-	descCleanings  = desc("cleanings_total", "Cleaning exchanges that a clean peer granted.")
-	descRebased    = desc("rebased_total", "Horizons freed of what died with its holders.")
-	descRepairs    = desc("repairs_total", "Repairs begun.")
+	descCleanings  = desc("cleanings_total", "Snapshots that peers granted for a resync.")
+	descRebased    = desc("rebased_total", "Resyncs that finished comparing states with a peer.")
+	descRepairs    = desc("repairs_total", "Resyncs that began to compare states with a peer.")
 	descRepaired   = desc("repaired_updates_total", "Updates that repairs brought.")
 	descRepairedB  = desc("repaired_bytes_total", "Bytes of updates that repairs brought.")
 	descDamaged    = desc("damaged_updates_total", "Updates that were not any more what they were when they came, or that their model had lost.")
 	descReports    = desc("reports_total", "Reports to the other members of what is known here, written.")
 	descCollected  = desc("collected_updates_total", "Tombstones and expired updates dropped because all members know them.")
 	descCollectedB = desc("collected_bytes_total", "Bytes of tombstones and expired updates that were dropped.")
-	descResets     = desc("resets_total", "Times that this node was brought up to date on what was collected without it.")
+	descResets     = desc("resets_total", "Times that a resync removed dead updates.")
 	descDead       = desc("reset_updates_total", "Dead updates that resets removed.")
 	descDeadB      = desc("reset_bytes_total", "Bytes of dead updates that resets removed.")
 	descVanished   = desc("vanished_total", "Replicas of which nothing has to be known any more.")
@@ -144,6 +145,7 @@ var (
 	descRetired    = desc("retired_nodes", "Node names of which something is over.")
 	descLag        = desc("stable_lag_seconds", "Age of the oldest tombstone or expired update that waits to be collected; 0 when none does.")
 	descBlocked    = desc("collection_blocked", "Members and conditions that keep tombstones from being collected.")
+	descWaitingFor = desc("collection_waiting_for", "1 for each node that collection waits for, up to 100 nodes.", "peer")
 	descDeadBytes  = desc("dead_bytes", "Bytes of tombstones and expired updates held in a space.", "space")
 	descClock      = desc("clock_ahead_seconds", "How far this node's clock is ahead of the cluster's time; negative: behind.")
 	descUnreadable = desc("undecodable_total", "Reads of values that do not decode into the type of their reader.")
@@ -202,7 +204,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		descExchanges, descUpdates, descLive, descLinks, descSeeds, descBytes, descMessages, descDropped, descTransport,
-		descRetired, descLag, descBlocked, descDeadBytes, descClean, descPending, descCatchUp, descReplicas, descMembers, descRetained, descTombstones, descExpired, descStored, descLimit, descQuota,
+		descRetired, descLag, descBlocked, descWaitingFor, descDeadBytes, descClean, descPending, descCatchUp, descReplicas, descMembers, descRetained, descTombstones, descExpired, descStored, descLimit, descQuota,
 		descWatchers, descUnseen, descSynced, descClock, descUnreadable, descRefusedUpdates, descFailing, descLogged, descCommits, descSnapshots,
 	} {
 		ch <- d
@@ -256,6 +258,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descReplicas, float64(replicas))
 	gauge(descRetired, float64(status.Retired))
 	gauge(descBlocked, float64(len(status.Waiting)))
+	collectWaitingFor(gauge, status.WaitingFor)
 	lag := 0.0
 	if !status.Oldest.IsZero() {
 		lag = max(time.Since(status.Oldest).Seconds(), 0)
@@ -294,6 +297,18 @@ func (c *collector) collectMembers(gauge func(*prometheus.Desc, float64, ...stri
 	}
 	for s, n := range members {
 		gauge(descMembers, float64(n), transport.State(s).String())
+	}
+}
+
+// maxWaitingForSeries limits the series of collection_waiting_for on one node.
+const maxWaitingForSeries = 100
+
+// collectWaitingFor reports the nodes that collection waits for.
+func collectWaitingFor(gauge func(*prometheus.Desc, float64, ...string), names []string) {
+	for _, name := range names[:min(len(names), maxWaitingForSeries)] {
+		if utf8.ValidString(name) { // names come from the network, and an invalid label value panics
+			gauge(descWaitingFor, 1, name)
+		}
 	}
 }
 

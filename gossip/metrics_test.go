@@ -211,10 +211,18 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
-		startOn(t, memnet.New(memnet.Config{}), "a", func(c *Config) {
+		net := memnet.New(memnet.Config{})
+		a := startOn(t, net, "a", func(c *Config) {
 			c.Metrics, c.Dir = registry, t.TempDir()
 			c.Transport = counting{c.Transport.(*memnet.Endpoint)}
 		})
+		// One gauge has series only while collection waits for a node.
+		b := startOn(t, net, "b")
+		set(t, &a.m, "k", "v")
+		eventually(t, time.Minute, "b has k", has(&b.m, "k", "v"))
+		kill(t, b)
+		deleteKey(t, a, "k")
+		eventually(t, time.Minute, "a waits for b", waitsFor(a, "b"))
 		families, err := registry.Gather()
 		if err != nil {
 			t.Fatal(err)

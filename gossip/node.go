@@ -154,8 +154,12 @@ type Status struct {
 	Stats       engine.Stats
 	Stable      time.Time // everything older is known to all members; zero: unknown, or nothing waits to be collected
 	Oldest      time.Time // of the tombstones and expired updates that wait to be collected; zero: none do
-	Waiting     []string  // what keeps tombstones from being collected: members and conditions, by name; empty: nothing
-	Retired     int       // node names of which something is over: they left, were lost, or have begun later lives
+	Waiting     []string  // the reasons why tombstones are not collected yet, for people to read; empty: none
+	// WaitingFor has the sorted names of the nodes that collection waits for. They include dead nodes
+	// that are no longer members, and this node while it is not clean. Healthy members appear briefly,
+	// until their next report arrives.
+	WaitingFor []string
+	Retired    int // node names of which something is over: they left, were lost, or have begun later lives
 	// ClockAhead is how far this node's clock is ahead of the cluster's time, negative if it is
 	// behind; 0 if that is no more than a second. Where as many clocks say one thing as another
 	// it is how far it is ahead of those that say something else.
@@ -221,6 +225,7 @@ func run(n *Node, t transport.Transport) error {
 	n.loops.Go(n.rounds)
 	n.loops.Go(n.membership)
 	n.loops.Go(n.tend)
+	n.loops.Go(n.watchCollection)
 	if n.linker != nil {
 		n.loops.Go(n.feed)
 	}
@@ -335,6 +340,7 @@ func (n *Node) status(s *Status, also func()) {
 	if s.Waiting = waiting; stable > 0 {
 		s.Stable = stable.Time()
 	}
+	s.WaitingFor = n.engine.Awaited()
 	if oldest := n.engine.OldestDead(); oldest > 0 {
 		s.Oldest = oldest.Time()
 	}
@@ -342,12 +348,18 @@ func (n *Node) status(s *Status, also func()) {
 	s.ClockAhead, _ = n.engine.ClockAhead()
 }
 
-// Retire declares a node lost for good: one that failed and will never come back, or
-// whose name will not be used again. What it wrote stays. What it wrote that no reachable
-// node has is not waited for any more. Deletes are no longer kept for it, and it does not count for the
-// majority of nodes that collecting tombstones takes. All others learn of it by gossip. If the node lives
-// all the same it becomes a new replica, and keeps what it wrote that was not known here.
-// Errors: ErrAlive for a member that has not failed, ErrUnknownNode, ErrClosed, ctx's.
+// Retire declares a failed node lost for good. The node no longer counts toward the majority, and
+// collection no longer waits for it or for its missing updates. The other nodes learn of this by gossip.
+//
+// Call Retire when too few nodes are left for a majority, or to let the cluster forget the vector entry
+// of a name that will not be used again. Otherwise a majority stops counting a failed node by itself.
+//
+// Retire does not remove a write that some node holds; "Deleting" in the package comment has the limits.
+// If this node has no majority, all replicas that exist so far stay in the version vector for good,
+// because unreachable nodes may hold more of their writes. If the retired node is running after all, it
+// becomes a new replica and keeps its writes.
+//
+// Retire returns ErrAlive for a member that has not failed, ErrUnknownNode, ErrClosed, or ctx's error.
 func (n *Node) Retire(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err

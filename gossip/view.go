@@ -37,10 +37,11 @@ type View struct {
 	Clean   bool // its state is exact for all that it knows
 	Synced  bool // it has what its peers had when it started
 	Spaces  []engine.SpaceStatus
-	// Oldest is the time of the oldest delete that waits to be collected, and Waiting for whom or
-	// what it does; zero and empty: none waits.
+	// Oldest is the time of the oldest delete that waits to be collected, or zero if there is none.
+	// Waiting gives the reasons, and WaitingFor names the nodes, as in [Status].
 	Oldest      time.Time
 	Waiting     []string
+	WaitingFor  []string
 	ClockAhead  time.Duration // of the cluster's time
 	Writers     int           // writes that wait for their turn
 	Store       StoreStatus
@@ -95,7 +96,8 @@ func ownView(n *Node) View {
 	v := View{
 		Started: n.began, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
 		News: n.news.age(s.ClockAhead), Lacks: s.Pending, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
-		Oldest: s.Oldest, Waiting: s.Waiting, ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, Strangers: strangers(n.transport),
+		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
+		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, Strangers: strangers(n.transport),
 	}
 	if n.throttle != nil {
 		v.Writers = int(n.throttle.waiting.Load())

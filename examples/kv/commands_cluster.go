@@ -51,7 +51,8 @@ func statusRows(s debug.Status) [][]string {
 	}
 	more("not joined", strings.Join(s.FailedSeeds, ", "))
 	more("conflict", keys.Conflict)
-	if keys.Tombstones > 0 {
+	if keys.Tombstones > 0 || keys.Expired > 0 {
+		more("waiting for", strings.Join(s.Collection.WaitingFor, ", "))
 		more("kept for", strings.Join(s.Collection.Waiting, ", "))
 	}
 	return rows

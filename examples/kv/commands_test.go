@@ -7,7 +7,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 )
+
+// The status names the nodes that collection waits for, if there is anything to collect.
+func TestStatusRowsWaitingFor(t *testing.T) {
+	for keys, want := range map[debug.Space]bool{{Keys: 1}: false, {Tombstones: 1}: true, {Expired: 1}: true} {
+		rows := statusRows(debug.Status{
+			Spaces:     map[string]debug.Space{space: keys},
+			Collection: debug.Collection{Waiting: []string{"no majority"}, WaitingFor: []string{"b", "c"}},
+		})
+		for _, row := range [][]string{{"waiting for", "b, c"}, {"kept for", "no majority"}} {
+			if got := slices.ContainsFunc(rows, func(r []string) bool { return slices.Equal(r, row) }); got != want {
+				t.Errorf("%+v: has row %q = %v, want %v; rows: %q", keys, row, got, want, rows)
+			}
+		}
+	}
+}
 
 // Without -http and KV_HTTP commands ask where a daemon serves without -http.
 func TestDefaultNode(t *testing.T) {

@@ -59,7 +59,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Deleted keys have not been collected for {{ $value | humanizeDuration }}"
-          description: They take memory until all members know that they are deleted. Status.Waiting says what is missing.
+          description: >-
+            They take memory until all members know that they are deleted. The peer label of
+            scuttlebutt_collection_waiting_for names the nodes that collection waits for, and Status.Waiting gives the reasons.
       - alert: DiskFails
         expr: scuttlebutt_store_failing == 1
         labels: {severity: critical}

@@ -34,6 +34,18 @@ func TestMetricsExist(t *testing.T) {
 	for _, f := range families {
 		has[f.GetName()] = true
 	}
+	// This gauge has series only while collection waits, so look for its description.
+	const waitingFor = "scuttlebutt_collection_waiting_for"
+	descs := make(chan *prometheus.Desc)
+	go func() {
+		defer close(descs)
+		registry.Describe(descs)
+	}()
+	for d := range descs {
+		if strings.Contains(d.String(), `"`+waitingFor+`"`) {
+			has[waitingFor] = true
+		}
+	}
 	for _, name := range []string{"dashboard.json", "alerts.yml"} {
 		b, err := os.ReadFile(name)
 		if err != nil {

@@ -10,10 +10,12 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -91,6 +93,38 @@ func TestSpaces(t *testing.T) {
 	if w.Code != http.StatusMethodNotAllowed {
 		t.Errorf("POST: %d", w.Code)
 	}
+}
+
+// The status and the data of the page name the node that collection waits for.
+func TestWaitingFor(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "a", "b", "c")
+		var m model.Map[string]
+		if err := c.Node("a").Attach("s", &m); err != nil {
+			t.Fatal(err)
+		}
+		h := debug.Handler(c.Node("a"))
+		check := func(path, want string) {
+			t.Helper()
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+			if !strings.Contains(w.Body.String(), want) {
+				t.Errorf("GET %s = %s, want it to contain %s", path, w.Body, want)
+			}
+		}
+		if err := m.Set(t.Context(), "k", "v"); err != nil {
+			t.Fatal(err)
+		}
+		c.Agree()
+		check("/status", `"waiting_for":[]`)
+		c.Partition([]string{"c"})
+		if err := m.Delete(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute) // virtual time
+		check("/status", `"waiting_for":["c"]`)
+		check("/nodes", `"WaitingFor":["c"]`)
+	})
 }
 
 func ExampleHandler() {

@@ -47,13 +47,14 @@ type Store struct {
 
 // Collection is about what was deleted.
 type Collection struct {
-	Oldest    string   `json:"oldest,omitempty"` // since when the oldest tombstone waits
-	Stable    string   `json:"stable,omitempty"` // all nodes know all that is older
-	Waiting   []string `json:"waiting"`          // who or what keeps tombstones from being collected
-	Collected uint64   `json:"collected"`        // updates
-	Resets    uint64   `json:"resets"`           // times that this node was brought up to date on that
-	Repairs   uint64   `json:"repairs"`
-	Retired   int      `json:"retired"` // names of which something is over
+	Oldest     string   `json:"oldest,omitempty"` // since when the oldest tombstone waits
+	Stable     string   `json:"stable,omitempty"` // all nodes know all that is older
+	Waiting    []string `json:"waiting"`          // the reasons why tombstones are not collected yet
+	WaitingFor []string `json:"waiting_for"`      // the nodes that collection waits for, sorted
+	Collected  uint64   `json:"collected"`        // updates
+	Resets     uint64   `json:"resets"`           // times that this node was brought up to date on that
+	Repairs    uint64   `json:"repairs"`
+	Retired    int      `json:"retired"` // names of which something is over
 }
 
 // Space is about the data of one model.
@@ -81,7 +82,8 @@ func status(n *gossip.Node) Status {
 
 		Syncing: !s.Synced,
 		Collection: Collection{
-			Oldest: rfc3339(s.Oldest), Stable: rfc3339(s.Stable), Waiting: append([]string{}, s.Waiting...),
+			Oldest: rfc3339(s.Oldest), Stable: rfc3339(s.Stable),
+			Waiting: append([]string{}, s.Waiting...), WaitingFor: append([]string{}, s.WaitingFor...),
 			Collected: s.Stats.Collected, Resets: s.Stats.Resets, Repairs: s.Stats.Repairs, Retired: s.Retired,
 		},
 	}

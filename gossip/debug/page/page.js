@@ -35,7 +35,11 @@ function problems (nodes) {
   const say = (level, text) => all.push({ level, text })
   const here = nodes.filter(isHere)
   for (const node of nodes.filter(n => n.State === 'failed')) {
-    say('bad', `${node.Name} is down, or cut off. Until it is back, deletes cannot be forgotten. If it never comes back, retire it.`)
+    say('bad', `${node.Name} is down, or cut off. It can delay the collection of deletes. If it never comes back, retire it.`)
+  }
+  const listed = new Set(nodes.map(n => n.Name))
+  for (const name of new Set(here.flatMap(n => n.WaitingFor || []))) {
+    if (!listed.has(name)) say('wait', `Deletes wait for ${name}, which is not in the list of members. If it never comes back, retire it.`)
   }
   for (const node of here) {
     const name = node.Name
@@ -112,6 +116,13 @@ function lacks (node) {
   return make('span', {}, make('progress', { value: Have, max: Math.max(Want, 1) }), ` ${Want - Have} of ${From}`)
 }
 
+// waiting returns how long a node's oldest delete has waited, for which nodes, and why.
+function waiting (node) {
+  if (!hasTime(node.Oldest)) return []
+  const names = node.WaitingFor?.length ? ` for ${node.WaitingFor.join(', ')}` : ''
+  return [since(node.Oldest) + names, ...(node.Waiting || []).map(reason => make('div', { class: 'soft' }, reason))]
+}
+
 function showNodes (nodes) {
   const now = performance.now()
   get('nodes').tBodies[0].replaceChildren(...nodes.map(node => {
@@ -125,7 +136,7 @@ function showNodes (nodes) {
       cell(rate(node, now)),
       cell(lacks(node), node.Lacks ? 'wait' : ''),
       cell(clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'right', clock ? 'bad' : ''),
-      make('td', { class: 'text' }, hasTime(node.Oldest) ? `${since(node.Oldest)}${node.Waiting ? ': ' + node.Waiting.join('; ') : ''}` : ''),
+      make('td', { class: 'text' }, ...waiting(node)),
       cell(node.Store.Failure ? 'fails' : node.Store.Dir ? 'stored' : 'memory only', node.Store.Failure ? 'bad' : ''))
   }))
 }

@@ -1,0 +1,94 @@
+package gossip
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// A node warns when collection has waited for the same node for stallReports report intervals, and
+// for at least minStall.
+const (
+	stallReports   = 6
+	minStall       = 5 * time.Second
+	stallRepeat    = 10 * time.Minute // between two warnings about the same node
+	maxStallLogged = 20               // names, and reasons, in one warning
+)
+
+// watchCollection logs a warning when collection is blocked, until the node is closed. Listing the
+// awaited nodes takes O(nodes), so it runs on its own slow timer.
+func (n *Node) watchCollection() {
+	stalls := stallDetector{reportInterval: n.cfg.ReportInterval}
+	ticker := time.NewTicker(max(n.cfg.ReportInterval, time.Second))
+	defer ticker.Stop()
+	for {
+		select {
+		case <-n.done:
+			return
+		case <-ticker.C:
+			n.warnIfStalled(&stalls)
+		}
+	}
+}
+
+func (n *Node) warnIfStalled(stalls *stallDetector) {
+	defer n.mu.RUnlock(n.mu.RLock())
+	var awaited []string
+	if n.engine.OldestDead() > 0 {
+		awaited = n.engine.Awaited()
+	}
+	if !stalls.observe(time.Now(), n.engine.StableTime(), awaited) {
+		return
+	}
+	_, reasons := n.engine.Stable()
+	n.log.Warn("collection of deleted keys is blocked", // only queues the line
+		"waiting_for", awaited[:min(len(awaited), maxStallLogged)], "nodes", len(awaited),
+		"reasons", reasons[:min(len(reasons), maxStallLogged)])
+}
+
+// stallDetector decides when to warn, from periodic samples of the nodes that collection waits for.
+type stallDetector struct {
+	reportInterval time.Duration
+	stable         clock.Timestamp  // the highest stable time so far
+	stalls         map[string]stall // the nodes in the last sample
+}
+
+// stall is an uninterrupted wait for one node.
+type stall struct {
+	since  time.Time // when the wait began, or the stable time last advanced
+	warned time.Time // zero: not yet
+}
+
+// observe records a sample, and reports whether a warning is due.
+//
+// In a busy cluster, each sample may catch a healthy node between two reports. The stable time still
+// advances then, so an advance restarts every wait.
+func (d *stallDetector) observe(now time.Time, stable clock.Timestamp, awaited []string) (warn bool) {
+	advanced := stable > d.stable
+	d.stable = max(d.stable, stable)
+	stalls := make(map[string]stall, len(awaited))
+	for _, name := range awaited {
+		s, ok := d.stalls[name]
+		if !ok || advanced {
+			s.since = now
+		}
+		stalls[name] = s
+		warn = warn || d.overdue(now, s) && (s.warned.IsZero() || now.Sub(s.warned) >= stallRepeat)
+	}
+	d.stalls = stalls
+	if !warn {
+		return false
+	}
+	for _, name := range awaited { // one warning covers all overdue nodes
+		if s := stalls[name]; d.overdue(now, s) {
+			s.warned = now
+			stalls[name] = s
+		}
+	}
+	return true
+}
+
+func (d *stallDetector) overdue(now time.Time, s stall) bool {
+	waited := now.Sub(s.since)
+	return waited >= minStall && waited/stallReports >= d.reportInterval
+}
