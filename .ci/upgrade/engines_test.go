@@ -64,7 +64,9 @@ const (
 // packet is a message on its way.
 type packet struct {
 	envelope
-	life int // of the receiver, when it was sent
+	life     int // of the receiver, as far as the sender could know
+	from     *engineProcess
+	fromLife int
 }
 
 // cluster is engines of several releases, their clock and their network.
@@ -132,7 +134,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	}
 	for _, e := range a.Send {
 		if c.rng.Float64() >= c.loss {
-			c.packets = append(c.packets, packet{e, c.node(e.To).life})
+			c.packets = append(c.packets, packet{e, c.node(e.To).life, n, n.life})
 		}
 	}
 	if a.State.Vector != "" {
@@ -167,7 +169,13 @@ func (c *cluster) pass(steps, writes int) {
 				c.t.Fatalf("%d bytes to %s, of %s: more than it takes", len(p.Message), n.name, n.release.name)
 			}
 			// What was meant for an earlier life may be of a format that this release cannot read.
+			sent := len(c.packets)
 			err := c.try(n, request{Do: "step", Message: p.Message})
+			for i := sent; i < len(c.packets); i++ {
+				if answer := &c.packets[i]; answer.To == p.from.name {
+					answer.life = p.fromLife
+				}
+			}
 			if c.meet && err != nil && strings.Contains(err.Error(), "has MaxUpdate") {
 				continue // the sender has not heard its value yet
 			}

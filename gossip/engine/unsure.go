@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // doubt is the state of an unsure node: one that may retain a dead update, or lack a live one, in a
@@ -12,6 +13,10 @@ type doubt struct {
 	unsure bool
 	count  uint64  // grows with each new reason; a resync settles only those from before it compared
 	holes  *vector // an open hole up to here may stand for a live update; nil: none may
+
+	// shadows are updates that were replaced before everything that they supersede had arrived,
+	// by the hash of their space and key.
+	shadows map[uint64][]*model.Update
 }
 
 // IsUnsure reports whether this node may retain a dead update or lack a live one (R9). Then it is
@@ -41,6 +46,23 @@ func (e *history) doubtBatch(b *Batch) {
 		d.Version = b.Through
 		e.doubt.holes = e.doubt.holes.with([]DigestEntry{d})
 	}
+}
+
+// shadow lets u, which is not retained, supersede other updates until this node's doubt ends. Its
+// replacement may have a shorter context, and so may not supersede them.
+func (e *history) shadow(u *model.Update) {
+	if e.doubt.shadows == nil {
+		e.doubt.shadows = map[uint64][]*model.Update{}
+	}
+	key := e.hasher.Key(u.Space, u.Key)
+	e.doubt.shadows[key] = append(e.doubt.shadows[key], u)
+}
+
+// isShadowed reports whether a shadow supersedes u, an update of an attached space.
+func (e *history) isShadowed(s *space, u *model.Update) bool {
+	return e.doubt.shadows != nil && slices.ContainsFunc(e.doubt.shadows[e.hasher.Key(u.Space, u.Key)], func(by *model.Update) bool {
+		return by.Space == u.Space && s.model.Supersedes(by, u)
+	})
 }
 
 // becomeSure ends all doubt.

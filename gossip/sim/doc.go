@@ -73,7 +73,7 @@
 // Incarnations end, and some of their updates may be lost with them, so the checks have exceptions. An
 // update is withdrawn if a node has removed it although nothing superseded it. That happens to a late
 // update of a vanished replica, and to one that its writer issues again. An update is stranded if its
-// writer is gone, and a node that was owed it has become clean without it.
+// writer is gone, and a node that was waiting for it has stopped waiting.
 //
 //	I1      A vector may fall when updates are withdrawn.
 //	I3      An unsure node is not compared, because it may retain dead updates or lack live ones.

@@ -33,7 +33,7 @@ type record struct {
 	at    time.Duration // when it was written, since the start
 	taken bool          // somebody has taken it away with the life that wrote it
 
-	stranded  bool        // a node has become clean without it, after its writer had gone
+	stranded  bool        // a node has stopped waiting for it, after its writer had gone
 	forgotten bool        // it is a delete that a node missed, and that none of its live peers remembered
 	collected *collection // nil: no node has collected it
 }

@@ -52,11 +52,12 @@ func (c *checker) balance(n *Node) {
 }
 
 // strand marks updates as stranded: the node was waiting for them, their writer is gone, and the node
-// has become clean without them.
+// has stopped waiting.
 func (c *checker) strand(n *Node) {
+	horizon := n.engine.Horizon()
 	for id, version := range n.watch.ledger.owed.All() {
 		writer := c.sim.byName[id.Node]
-		if known := n.watch.vector.Version(id); known < version && !(c.sim.isAlive(n, writer) && writer.engine.Self() == id) {
+		if known := max(n.watch.vector.Version(id), horizon.Version(id)); known < version && !(c.sim.isAlive(n, writer) && writer.engine.Self() == id) {
 			for _, r := range c.history.author(id).between(nil, known, version) {
 				r.stranded = true
 			}

@@ -90,6 +90,7 @@ func (c *checker) compare(n *Node, p *probe, space int) bool {
 // judge returns the invariant that what a node retains breaks, and how; "" if none. It may have what
 // a lost update hides elsewhere. excused says that it differs by what is late, or lost.
 func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string, excused bool) {
+	c.strand(n)
 	floors := n.engine.Floors()
 	more, less := p.retained.without(o), o.without(&p.retained)
 	differs := func(what string, e *record) (string, string, bool) {
