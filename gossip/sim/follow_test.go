@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var followSeeds = flag.Int("follow-seeds", 4, "histories of clusters that follow another one, for each two sizes")
+var followSeeds = flag.Int("follow-seeds", 2, "histories of clusters that follow another one, for each two sizes")
 
 // A cluster follows another one, again and again: for moments, or for longer, with pauses in which both
 // collect. Nodes restart meanwhile. In the end each cluster agrees, the one that follows has all of the

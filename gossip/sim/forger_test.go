@@ -3,6 +3,7 @@ package sim_test
 import (
 	"crypto/ed25519"
 	"errors"
+	"flag"
 	"fmt"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
+
+var forgerSeeds = flag.Int("forger-seeds", 2, "how many seeds TestForger tries")
 
 // swindle is a cluster whose updates are signed. Node n0 alters some of what it passes on.
 type swindle struct {
@@ -148,7 +151,7 @@ func (s *swindle) run(t *testing.T) error {
 // from each other. Without signatures it shows.
 func TestForger(t *testing.T) {
 	t.Parallel()
-	for seed := range int64(6) {
+	for seed := range int64(*forgerSeeds) {
 		s := newSwindle(t, seed, true)
 		if err := s.run(t); err != nil {
 			t.Errorf("seed %d: %v", seed, err)

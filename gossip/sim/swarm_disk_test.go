@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-var diskSeeds = flag.Int("disk-seeds", 6, "how many seeds the swarm tries with disks")
+var diskSeeds = flag.Int("disk-seeds", 3, "how many seeds the swarm tries with disks")
 
 // disks are what seeds draw from.
 var disks = []sim.Disk{

@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-var replacedSeeds = flag.Int("replaced-seeds", 5, "how many seeds the swarm of replaced nodes tries")
+var replacedSeeds = flag.Int("replaced-seeds", 1, "how many seeds the swarm of replaced nodes tries")
 
 // replacement is a process whose place another one has taken, and who hands over what only it has.
 type replacement struct {

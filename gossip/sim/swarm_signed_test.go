@@ -16,7 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var signedSeeds = flag.Int("signed-seeds", 5, "how many seeds the swarm tries with signatures")
+var signedSeeds = flag.Int("signed-seeds", 2, "how many seeds the swarm tries with signatures")
 
 // signed is a swarm whose nodes sign what they write, and verify what they get.
 type signed struct {

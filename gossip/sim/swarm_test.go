@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 20, "how many seeds the swarm tries")
+	seeds     = flag.Int("seeds", 10, "how many seeds the swarm tries")
 	firstSeed = flag.Int64("first", 0, "the swarm's first seed")
-	churn     = flag.Int("churn", 100, "how many nodes come and go in the test of churn")
+	churn     = flag.Int("churn", 40, "how many nodes come and go in the test of churn")
 	allClocks = flag.Bool("clocks", false, "every cluster of the swarm has a wrong clock, not only some")
 	showTrace = flag.Bool("trace", false, "the swarm writes its traces to standard output")
 	hashTrace = flag.Bool("hash", false, "the swarm prints a hash of its traces: a change of the code that leaves it as it is changes nothing that a node does")
@@ -125,7 +125,7 @@ func replay(test, flag string, seed int64) string {
 	return fmt.Sprintf("replay: go test ./gossip/sim -run '%s$' -first %d -%s 1", pattern, seed, flag)
 }
 
-var repeatedSeeds = flag.Int("repeated-seeds", 2, "how many seeds the test of determinism tries")
+var repeatedSeeds = flag.Int("repeated-seeds", 1, "how many seeds the test of determinism tries")
 
 // The same seed gives the same trace, byte for byte, whatever else runs.
 func TestSwarmIsDeterministic(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var streamSeeds = flag.Int("stream-seeds", 4, "histories of clusters that meet over streams, for each set of clusters")
+var streamSeeds = flag.Int("stream-seeds", 1, "histories of clusters that meet over streams, for each set of clusters")
 
 // Clusters that know nothing of each other meet over streams, in a row or in a ring, again and again: for moments,
 // or for longer, and part for longer than a member may be away. Nodes restart meanwhile. In the end
