@@ -37,7 +37,7 @@ func (n *Node) warnIfStalled(stalls *stallDetector) {
 	if n.engine.OldestDead() > 0 {
 		awaited = n.engine.Awaited()
 	}
-	if !stalls.observe(time.Now(), n.engine.StableTime(), awaited) {
+	if !stalls.observe(time.Now(), n.engine.OldestDead(), awaited) {
 		return
 	}
 	_, reasons := n.engine.Stable()
@@ -49,23 +49,23 @@ func (n *Node) warnIfStalled(stalls *stallDetector) {
 // stallDetector decides when to warn, from periodic samples of the nodes that collection waits for.
 type stallDetector struct {
 	reportInterval time.Duration
-	stable         clock.Timestamp  // the highest stable time so far
+	oldest         clock.Timestamp  // the time of the oldest tombstone in the last sample
 	stalls         map[string]stall // the nodes in the last sample
 }
 
 // stall is an uninterrupted wait for one node.
 type stall struct {
-	since  time.Time // when the wait began, or the stable time last advanced
+	since  time.Time // when the wait began, or the oldest tombstone last changed
 	warned time.Time // zero: not yet
 }
 
 // observe records a sample, and reports whether a warning is due.
 //
-// In a busy cluster, each sample may catch a healthy node between two reports. The stable time still
-// advances then, so an advance restarts every wait.
-func (d *stallDetector) observe(now time.Time, stable clock.Timestamp, awaited []string) (warn bool) {
-	advanced := stable > d.stable
-	d.stable = max(d.stable, stable)
+// In a busy cluster, each sample may catch a healthy node between two reports. The oldest tombstone is
+// still collected then, so a new oldest one restarts every wait.
+func (d *stallDetector) observe(now time.Time, oldest clock.Timestamp, awaited []string) (warn bool) {
+	advanced := oldest > d.oldest
+	d.oldest = oldest
 	stalls := make(map[string]stall, len(awaited))
 	for _, name := range awaited {
 		s, ok := d.stalls[name]

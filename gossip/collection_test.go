@@ -137,6 +137,24 @@ func TestWaitingForFailedMember(t *testing.T) {
 	})
 }
 
+// While a member has failed, the stable time goes on advancing, RemoveAfter behind. That is not progress.
+func TestWarningWithoutEarlierCollection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(stallLog)
+		patient := func(c *Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
+		a := startOn(t, net, "a", patient, log.use, func(c *Config) { c.Metrics = registry })
+		startOn(t, net, "b", patient)
+		victim := startOn(t, net, "victim", patient)
+		set(t, &a.m, "k", "v")
+		eventually(t, time.Minute, "the victim has the write", has(&victim.m, "k", "v"))
+		kill(t, victim)
+		time.Sleep(10 * time.Second)
+		deleteKey(t, a, "k")
+		time.Sleep(20 * time.Second)
+		checkVisible(t, a, registry, log, "victim")
+	})
+}
+
 // Without a majority, the dead nodes are named, though they never wrote and membership has forgotten
 // them. Those names are enough to unblock collection.
 func TestWaitingForDeadReaders(t *testing.T) {
