@@ -163,19 +163,6 @@ func (e *membership) retiredSum(p *peer) uint64 {
 	return e.retired.Sum()
 }
 
-// knows reports whether has includes all of what, except for vanished replicas.
-func (e *membership) knows(has, what *vector) bool {
-	if what == nil {
-		return true
-	}
-	for d, wanted := range differences(has, what) {
-		if d.Version < wanted.Version && !e.IsVanished(d.Replica) {
-			return false
-		}
-	}
-	return true
-}
-
 // collectFollowed collects what this node's leaders have collected, once this node knows everything that they
 // knew. It keeps tombstones that a leader does not know, as they may hide updates that the leader still has.
 // It reports whether there is more to do in the next Tick.
