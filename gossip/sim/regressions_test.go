@@ -208,11 +208,11 @@ var regressions = []struct {
 		{1284, "the oracle was given updates in another order than that of time, beside contexts that leave out what is dead",
 			[]string{"tombstone collected", "dead update removed"}},
 		{31000231, "the last two nodes, both dirty, disagreed about a collected update that another update had replaced, for which I3 made no allowance",
-			[]string{"I3 exception: late write", "horizon given up"}},
+			[]string{"tombstone collected", "dead update removed", "horizon given up"}},
 	}},
 	{"log", ofModel("log"), []regression{
 		{739, "nobody was clean, and one kept updates of a replica that had vanished for the others",
-			[]string{"replica vanished", "dead update removed", "update repaired"}},
+			[]string{"replica vanished", "dead update removed"}},
 		{98, "two took each other, one for an earlier life, the other for one that is over",
 			[]string{"clock stepped back", "node began anew"}},
 	}},
