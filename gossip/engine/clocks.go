@@ -194,6 +194,9 @@ func (e *identity) comeBack(now time.Time, out *Output) {
 	if c.known > right || c.wrote.time <= c.known.Add(clock.Tolerance) || e.departed || e.isOver(e.self) || !e.canBegin(now) {
 		return
 	}
+	if len(e.order) >= e.cfg.MaxReplicas {
+		return // without room for a new replica, the retracted writes could not be issued again
+	}
 	ends, knew := Retirement{Node: e.self.Node, Gone: e.self.Epoch, Retracted: true}, c.wrote.known
 	for en := range e.lookup(e.self).log.After(0) {
 		if en.Update.Time <= right {

@@ -141,6 +141,8 @@ var regressions = []struct {
 			[]string{"replica vanished", "I5 exception: vanished replica"}},
 		{9904218, "parts of a digest displaced those of another one, and no exchange ended before the next one began",
 			[]string{"digest in parts", "time-out"}},
+		{15128712527019, "a node retracted writes with wrong times, and had no room for the replica that would issue them again",
+			[]string{"small tables", "clock ran ahead", "held replica"}},
 	}},
 	{"clocks", weakness{clocks: true}.run, []regression{
 		{10311302, "a node took away what it had written in a life that was over, and the check took it for collected",
