@@ -143,6 +143,8 @@ var regressions = []struct {
 			[]string{"digest in parts", "time-out"}},
 		{15128712527019, "a node retracted writes with wrong times, and had no room for the replica that would issue them again",
 			[]string{"small tables", "clock ran ahead", "held replica"}},
+		{30073009169560, "a node resynced with the same relay again and again, and never with a peer that could make it clean",
+			[]string{"relay", "round trips longer than an Interval", "horizon rebased"}},
 	}},
 	{"clocks", weakness{clocks: true}.run, []regression{
 		{10311302, "a node took away what it had written in a life that was over, and the check took it for collected",
