@@ -58,6 +58,20 @@ func (e *history) shadow(u *model.Update) {
 	e.doubt.shadows[key] = append(e.doubt.shadows[key], u)
 }
 
+// discardReplaced removes the retained updates that the context of u names. The model has not
+// removed them, because it considers u redundant.
+func (e *store) discardReplaced(s *space, u *model.Update, out *Output) {
+	for id, version := range u.Context.All() {
+		r := e.lookup(id)
+		if r == nil {
+			continue
+		}
+		if en, ok := r.log.Get(version); ok && en.Update.Space == u.Space && s.model.Supersedes(u, en.Update) {
+			e.discard(r, en, out)
+		}
+	}
+}
+
 // isShadowed reports whether a shadow supersedes u, an update of an attached space.
 func (e *history) isShadowed(s *space, u *model.Update) bool {
 	return e.doubt.shadows != nil && slices.ContainsFunc(e.doubt.shadows[e.hasher.Key(u.Space, u.Key)], func(by *model.Update) bool {

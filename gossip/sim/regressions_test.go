@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
 // regression is a run of a swarm that once violated an invariant.
@@ -186,7 +188,7 @@ var regressions = []struct {
 		{7690096, "a node was suspended while it left, and not waited for any more, for which I17 made no allowance",
 			[]string{"leave", "pause", "replica vanished"}},
 		{7484268, "a node was declared lost that lived behind a cut, for which I6 made no allowance",
-			[]string{"I6 exception: member declared lost"}},
+			[]string{"retire", "cut in halves"}},
 		{7676025, "who resynced with a node that had lost an update with the life that replaced it took that for dead, and called itself sure",
 			[]string{"dead update removed", "horizon rebased", "update repaired"}},
 		{7664928, "a message was lost with the update that closed a hole in a later one, and the receiver took the hole for closed",
@@ -195,6 +197,16 @@ var regressions = []struct {
 			[]string{"time-out"}},
 		{7772104, "a replica had vanished at a dirty sender, which still had it in its horizon, for which I5 made no allowance",
 			[]string{"I5 exception: vanished replica"}},
+		{503, "a newcomer got a value and its delete from a relay, and kept the value because the delete had been replaced",
+			[]string{"relay", "horizon rebased"}},
+	}},
+	{"churn", recovering((*swarm).replaceUnderNewName, nil, engine.Unsafe{}), []regression{
+		{4497267265013, "an unsure node dropped a replaced delete, and then took the deleted value from a relay",
+			[]string{"relay", "horizon rebased"}},
+	}},
+	{"restarts", recovering((*swarm).restartInAnyOrder, &disks[0], engine.Unsafe{}), []regression{
+		{4497267265086, "an unsure node dropped the delete of a vanished replica, and then took the deleted value from a peer",
+			[]string{"replica vanished", "restart with state"}},
 	}},
 	{"map", ofModel("map"), []regression{
 		{832, "a newcomer heard of replicas that had vanished, and was clean without what took their place",
