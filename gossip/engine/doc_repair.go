@@ -29,8 +29,9 @@
 //   - takes an update in a resync from a peer that is not clean, if anything was ever collected;
 //   - attaches a space after something was collected, or may lack what a dropped context had replaced.
 //
-// While a node is unsure, A stands still. So the node remembers the tombstones that it drops or finds
-// redundant, and refuses the values that they deleted. It keeps these shadows in memory only.
+// While a node is unsure, A does not follow V. The node therefore remembers the tombstones that it drops
+// or finds redundant, and rejects the values that they deleted. These tombstones, called shadows, are kept
+// only in memory. After a restart, the node may show such a value until it resyncs with a peer that knows.
 //
 // Timers decide when a resync begins, retries, or is abandoned, and which nodes are members. No timer
 // overrides the rule, or the need for a majority.

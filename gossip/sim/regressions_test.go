@@ -143,7 +143,7 @@ var regressions = []struct {
 			[]string{"replica vanished", "I5 exception: vanished replica"}},
 		{9904218, "parts of a digest displaced those of another one, and no exchange ended before the next one began",
 			[]string{"digest in parts", "time-out"}},
-		{15128712527019, "a node retracted writes with wrong times, and had no room for the replica that would issue them again",
+		{15128712527019, "a node retracted writes that had incorrect timestamps, but had no room for the new replica needed to reissue them",
 			[]string{"small tables", "clock ran ahead", "held replica"}},
 		{30073009169560, "a node resynced with the same relay again and again, and never with a peer that could make it clean",
 			[]string{"relay", "round trips longer than an Interval", "horizon rebased"}},
@@ -197,15 +197,15 @@ var regressions = []struct {
 			[]string{"time-out"}},
 		{7772104, "a replica had vanished at a dirty sender, which still had it in its horizon, for which I5 made no allowance",
 			[]string{"I5 exception: vanished replica"}},
-		{503, "a newcomer got a value and its delete from a relay, and kept the value because the delete had been replaced",
+		{503, "a new node received a value and its tombstone from a relay, and kept the value because the tombstone had been superseded",
 			[]string{"relay", "horizon rebased"}},
 	}},
 	{"churn", recovering((*swarm).replaceUnderNewName, nil, engine.Unsafe{}), []regression{
-		{4497267265013, "an unsure node dropped a replaced delete, and then took the deleted value from a relay",
+		{4497267265013, "an unsure node dropped a superseded tombstone, and then accepted the deleted value from a relay",
 			[]string{"relay", "horizon rebased"}},
 	}},
 	{"restarts", recovering((*swarm).restartInAnyOrder, &disks[0], engine.Unsafe{}), []regression{
-		{4497267265086, "an unsure node dropped the delete of a vanished replica, and then took the deleted value from a peer",
+		{4497267265086, "an unsure node dropped a tombstone written by a vanished replica, and then accepted the deleted value from a peer",
 			[]string{"replica vanished", "restart with state"}},
 	}},
 	{"map", ofModel("map"), []regression{
