@@ -79,7 +79,7 @@ func TestRulesOfRestart(t *testing.T) {
 	})
 }
 
-// The package documentation lists all errors, ErrNoRight among them.
+// The manual lists every exported error of the package.
 func TestErrorsAreListed(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("*.go")
@@ -94,16 +94,18 @@ func TestErrorsAreListed(t *testing.T) {
 		}
 		source[name] = string(b)
 	}
-	_, list, _ := strings.Cut(source["doc.go"], "// # Errors\n")
-	list, _, _ = strings.Cut(list, "// # ")
+	page, err := os.ReadFile("docs/errors.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	declared, found := regexp.MustCompile(`(?m)^(?:\t|var |type )(Err\w+|[A-Z]\w*Error)(?: = | struct)`), 0
 	for name, text := range source {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		for _, m := range declared.FindAllStringSubmatch(text, -1) {
-			if found++; !strings.Contains(list, "["+m[1]+"]") {
-				t.Errorf("%s: %s is not in the section Errors of doc.go", name, m[1])
+			if found++; !strings.Contains(string(page), "| `"+m[1]+"` |") {
+				t.Errorf("%s: %s has no row in docs/errors.md", name, m[1])
 			}
 		}
 	}
