@@ -103,8 +103,8 @@ func TestNamesPastTheirLimits(t *testing.T) {
 		"node":               {Config{Name: long}.Validate(), "gossip: Config.Name: 129 bytes, at most 128"},
 		"node, not UTF-8":    {Config{Name: "\xff"}.Validate(), "gossip: Config.Name: "},
 		"cluster":            {Config{Name: "a", Cluster: long}.Validate(), "gossip: Config.Cluster: 129 bytes, at most 128"},
-		"space":              {a.Attach(long, new(model.Counter)), "gossip: space name of 129 bytes, from 1 to 128"},
-		"space, none":        {a.Attach("", new(model.Counter)), "gossip: space name of 0 bytes, from 1 to 128"},
+		"space":              {a.Attach(long, new(model.Counter)), "gossip: space name is 129 bytes, must be between 1 and 128"},
+		"space, none":        {a.Attach("", new(model.Counter)), "gossip: space name is 0 bytes, must be between 1 and 128"},
 		"space, not UTF-8":   {a.Attach("\xff", new(model.Counter)), "gossip: space name "},
 		"metadata, at first": {Config{Name: "a", Metadata: make([]byte, 1<<20)}.Validate(), "gossip: Config.Metadata: 1048576 bytes, at most "},
 	} {

@@ -182,11 +182,11 @@ func TestOtherTypeIsRefused(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second) // virtual time
-		wrong(b, `"s" is a map at a, this is a other`)
+		wrong(b, `"s" is a map at a, but the new model is a other`)
 		if err := a.Detach("s"); err != nil {
 			t.Fatal(err)
 		}
-		wrong(a.Node, `"s" was a map here, this is a other`)
+		wrong(a.Node, `"s" was a map on this node, but the new model is a other`)
 		time.Sleep(10 * time.Second) // virtual time
 		var o other
 		if err := b.Attach("s", &o); err != nil {

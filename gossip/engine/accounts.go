@@ -7,7 +7,7 @@ import (
 )
 
 // accounts is the evidence by which a node tells a dead update from one that it merely lacks.
-// Its main part, the accounted vector A, is in replica.accounted. See doc_repair.go.
+// Its main part, the accounted vector A, is in replica.accounted. See gossip/docs/repair.md.
 type accounts struct {
 	open []*replica // replicas whose A may be below V
 

@@ -22,9 +22,13 @@ type bequest struct {
 	passed bool            // some peer has shown to know all of it
 }
 
-// Bequest returns the updates that this node wrote after a version, for [Engine.Inherit], and how
-// many of them are not dead. They keep their times, so what others wrote or deleted since then
-// wins. The engine stays as it is.
+// Bequest prepares a handoff for a process that another process has replaced under the same node
+// name. It returns copies of the retained updates that this incarnation wrote after the given
+// version, for [Engine.Inherit], and the number of them that are not tombstones or expired.
+//
+// The copies belong to a new incarnation. They keep their timestamps, unless those came from a
+// clock that was far ahead, so later writes and deletes by other nodes still win. Bequest does not
+// change the engine.
 func (e *identity) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
 	own := slices.Collect(e.lookup(e.self).log.After(after))
 	for _, en := range own {
@@ -43,11 +47,12 @@ func (e *identity) Bequest(now time.Time, after clock.Version) (all []*model.Upd
 	return all, keys
 }
 
-// Inherit takes what Bequest has returned at a process that was replaced, to pass it on.
-// HasPassedOn tells when that is done. It is called once, on a node of another name.
+// Inherit makes this node the handoff node for the updates that [Engine.Bequest] returned in a
+// replaced process. [Engine.HasPassedOn] reports when a peer has received them. Call Inherit once,
+// on a node whose name differs from that of the replaced process.
 //
-// An update that builds on others waits until this node has those, for two Intervals. What it has not
-// got by then may have been known to the replaced process only: nobody is to wait for that.
+// An update with missing dependencies waits for up to twice Config.Interval. Dependencies that have
+// not arrived by then are dropped, because only the replaced process may have known them.
 func (e *identity) Inherit(now time.Time, all []*model.Update) Output {
 	var out Output
 	e.bequest = bequest{left: all, until: now.Add(2 * e.cfg.Interval)}
@@ -78,11 +83,11 @@ func (e *identity) passOn(now time.Time, out *Output) {
 	}
 }
 
-// HasPassedOn reports whether a peer has all that Inherit took.
+// HasPassedOn reports whether a peer has all the updates that were given to [Engine.Inherit].
 func (e *identity) HasPassedOn() bool { return e.bequest.passed }
 
-// Head returns the last version of a replica that is known to exist, here or at a peer; 0 if none
-// is, or if it has vanished.
+// Head returns the highest version of a replica that is known to exist, here or at a peer. It
+// returns 0 if no version is known or the replica has been pruned.
 func (e *membership) Head(id clock.Replica) clock.Version {
 	if r := e.lookup(id); r != nil && !r.vanished {
 		return r.head

@@ -61,8 +61,8 @@ func (d *dating) date(u *model.Update) {
 // an earlier release goes by its own clock.
 func (e *history) corrects() bool { return e.reads() >= FormatClocks }
 
-// Time returns the cluster's time: what this node's clock shows, corrected by those of the
-// members that it hears. Timestamps, drift and expiry go by it, timers do not.
+// Time returns cluster time: this node's clock, corrected by the clocks of the members that it
+// hears from. Timestamps, drift checks, and expiry use cluster time. Timers do not.
 func (e *history) Time(now time.Time) time.Time { return e.clocks.cluster.Time(e.wall(now)) }
 
 // due returns when timers reach a time of the cluster.
@@ -71,8 +71,8 @@ func (e *history) due(t clock.Timestamp) time.Time {
 	return looked.Add(t.Reached().Sub(e.Time(looked).Round(0)))
 }
 
-// ClockAhead returns how far this node's clock is ahead of the cluster's time, negative if it
-// is behind; see [clock.Cluster.Off].
+// ClockAhead returns how far this node's clock is ahead of cluster time. The result is negative if
+// the clock is behind. See [clock.Cluster.Off] for the meaning of sure.
 func (e *peering) ClockAhead() (ahead time.Duration, sure bool) { return e.clocks.cluster.Off() }
 
 // wall returns what this node's clock shows.

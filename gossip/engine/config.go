@@ -13,135 +13,203 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Errors that callers tell apart.
+// Errors returned by the engine. Test for them with [errors.Is].
 var (
-	// ErrTooLarge is returned by Write for an update over MaxUpdate (R2).
+	// ErrTooLarge is returned by [Engine.Write] if an update, or a group of joined updates, exceeds
+	// Config.MaxUpdate, or if a group has more than [MaxJoined] updates.
 	ErrTooLarge = errors.New("engine: update is larger than MaxUpdate")
-	// ErrAttached is returned by Attach for a space that has a model already.
+	// ErrAttached is returned by [Engine.Attach] if the space already has a model.
 	ErrAttached = errors.New("engine: space has a model already")
-	// ErrModelType is returned by Attach for a model of another type than the space had
-	// before, or has at another node.
+	// ErrModelType is returned by [Engine.Attach] if the space had a model of a different type on
+	// this node, or has one on another node.
 	ErrModelType = errors.New("engine: space has a model of another type")
-	// ErrQuota is returned by Write when a space would grow beyond its limits.
+	// ErrQuota is returned by [Engine.Write] if the write would grow a space beyond its [Limits].
 	ErrQuota = errors.New("engine: space is full")
-	// ErrNotAttached is returned by Write for a space without a model.
+	// ErrNotAttached is returned by [Engine.Write] if the space has no model.
 	ErrNotAttached = errors.New("engine: space has no model")
-	// ErrClock is returned by Write while this node's clock is MaxDrift ahead of most peers,
-	// if Config.Formats is such that it cannot correct that.
+	// ErrClock is returned by [Engine.Write] while this node's clock is more than Config.MaxDrift
+	// ahead of most peers, if Config.Formats is too low to allow clock correction.
 	ErrClock = errors.New("engine: this node's clock is too far ahead")
-	// ErrJoining is returned by Write until a member has admitted this node (R11).
+	// ErrJoining is returned by [Engine.Write] while this node waits for a member to admit it
+	// (R11), or while its current incarnation is retired.
 	ErrJoining = errors.New("engine: not a member yet")
-	// ErrMessage is wrapped by Step's errors: the message breaks the protocol. The
-	// state is as it was.
+	// ErrMessage is wrapped by the errors of [Engine.Step]. The message violates the protocol or
+	// exceeds a limit, and was not applied.
 	ErrMessage = errors.New("engine: bad message")
-	// ErrNoRight is returned by Write if this node may not write to the space.
+	// ErrNoRight is returned by [Engine.Write] if this node lacks permission to write to the space.
 	ErrNoRight = errors.New("engine: this node may not write to the space")
-	// ErrOwner is returned by Restore for the state of another node or cluster.
+	// ErrOwner is returned by [Engine.Restore] if the stored state belongs to another node or
+	// cluster.
 	ErrOwner = errors.New("engine: the store is another node's")
 )
 
-// Config says how an engine works. Zero fields take the default on their line.
-// All nodes of a cluster must agree on Cluster.
+// Config configures an [Engine]. Self, Codec, and Rand are required. Other fields take their
+// default when they are zero. References such as R10 are to the rules in gossip/docs/invariants.md.
 type Config struct {
-	Self    clock.Replica // required: who writes here
-	Cluster string        // cluster id; seeds all hashes
-	Codec   Codec         // required: measures messages
-	Rand    *rand.Rand    // required: peer choice, phases, ties; owned by the engine
+	// Self is the replica ID, a node name and an epoch, under which this node writes. It is
+	// required.
+	Self clock.Replica
+	// Cluster is the cluster ID, at most [MaxName] bytes. It seeds all hashes, so it must be the
+	// same on every node.
+	Cluster string
+	// Codec measures the encoded size of messages. It is required.
+	Codec Codec
+	// Rand is used to choose peers, stagger rounds, and break ties. It is required, and nothing
+	// else may use it.
+	Rand *rand.Rand
 
-	Interval    time.Duration // T, time between rounds in normal operation; default 1 s
-	MinInterval time.Duration // between rounds while something is missing; default 20 ms, at most Interval
-	MaxInterval time.Duration // between rounds while vectors stay equal; default 4 × Interval
-	Timeout     time.Duration // an exchange without a message for so long is over; default 5 s
+	// Interval is the normal time between gossip rounds (T in the paper). The default is 1 second.
+	Interval time.Duration
+	// MinInterval is the time between rounds while updates are still spreading. It must not exceed
+	// Interval. The default is 20 ms, or Interval if that is shorter.
+	MinInterval time.Duration
+	// MaxInterval is the longest time between rounds while peers are in sync. The default is four
+	// times Interval.
+	MaxInterval time.Duration
+	// Timeout is how long an exchange may go without a message before it is abandoned. The default
+	// is 5 seconds.
+	Timeout time.Duration
 
-	Order          Order         // which updates go first when not all fit; default Hybrid
-	Budget         int           // bytes of updates that one exchange carries per direction; default 1 MiB
-	Window         int           // bytes of updates that may be under way to this node while it catches up, outside of Budget; default 0: it keeps to Budget
-	MaxDatagram    int           // bytes of one encoded message on the datagram channel; default 1,400
-	MaxStream      int           // bytes of one encoded message on the stream channel, but for one with a larger update than MaxUpdate; default MaxUpdate + 64 KiB
-	MaxUpdate      int           // bytes of one encoded update that this node writes (R2); default 1 MiB
-	MaxPeers       int           // peers that are kept track of; default 10,000
-	MaxReplicas    int           // replicas, living and dead; default 100,000
-	Mesh           int           // nodes of the largest cluster in which each has a link to every other; default 16
-	MaxSpaces      int           // spaces, attached or relayed; default 1,000
-	RemoveAfter    time.Duration // how long a failed peer stays a member, and holds back tombstones younger than this (R10); default 10 min
-	ReportInterval time.Duration // least time between two reports (R6); default 10 s
-	MaxDrift       time.Duration // an update whose time is further ahead of the cluster's is held; default 10 min
+	// Order selects which updates are sent first when they don't all fit. The default is [Hybrid].
+	Order Order
+	// Budget limits the bytes of updates that one exchange carries in each direction. The default
+	// is 1 MiB.
+	Budget int
+	// Window limits the bytes of updates in flight to this node during a catch-up, which Budget
+	// does not limit. The maximum is 1 GiB. The default, 0, disables catch-ups, so that Budget
+	// always applies.
+	Window int
+	// MaxDatagram is the largest encoded message, in bytes, that is sent as a datagram. It must be
+	// at least [MinMessage]. The default is 1,400.
+	MaxDatagram int
+	// MaxStream is the largest encoded message, in bytes, that is sent on the stream channel. A
+	// message may exceed it to carry another node's update that is larger than MaxUpdate. It must
+	// be at least MaxUpdate plus [MinMessage]. The default is MaxUpdate plus 64 KiB.
+	MaxStream int
+	// MaxUpdate is the largest encoded update, in bytes, that this node may write. The default is 1
+	// MiB, and the maximum is 1 GiB.
+	MaxUpdate int
+	// MaxPeers limits the number of peers that the engine tracks. The default is 10,000.
+	MaxPeers int
+	// MaxReplicas limits the number of replicas that the engine tracks, including past
+	// incarnations. The default is 100,000.
+	MaxReplicas int
+	// Mesh is the largest cluster size at which every node has a link to every other. The default
+	// is 16.
+	Mesh int
+	// MaxSpaces limits the number of spaces, whether attached or only relayed. The default is
+	// 1,000.
+	MaxSpaces int
+	// RemoveAfter is how long a failed peer remains a member. Meanwhile, it prevents the collection
+	// of tombstones younger than RemoveAfter (R10). The default is 10 minutes.
+	RemoveAfter time.Duration
+	// ReportInterval is the minimum time between two of this node's reports (R6). The default is 10
+	// seconds.
+	ReportInterval time.Duration
+	// MaxDrift is how far an update's timestamp may be ahead of cluster time before the update is
+	// held back. The default is 10 minutes.
+	MaxDrift time.Duration
 
-	// Clock is this node's clock, for simulations in which it is set while timers go on.
-	// Default: the wall clock's part of the time that timers go by.
+	// Clock supplies the node's wall clock, for simulations that set the clock without affecting
+	// timers. By default, the engine uses the wall clock reading of the time passed to each call.
 	Clock Clock
 
-	// Formats is how many formats of messages this node knows, beginning with FormatBase:
-	// with fewer than all it is like a node of an earlier release. Default: all.
+	// Formats is the number of message formats that this node supports, starting with [FormatBase].
+	// A lower number makes the node behave like an earlier release. The default is all formats.
 	Formats int
 
-	// Sketches says when a node tells others what it knows by a sketch.
+	// Sketches controls when a sketch is sent in place of the version vector.
 	Sketches Sketches
 
-	// Proofs says that updates may have proofs of who wrote them: live messages carry them to peers
-	// that read such messages. All others always do.
+	// Proofs indicates that updates may carry signatures. Live messages then include the signatures
+	// for peers that support [FormatProofs]. Other messages to those peers always include them.
 	Proofs bool
 
-	// Rights says who may write to which space. Nil: all may.
+	// Rights decides which nodes may write to which spaces. If it is nil, all writes are allowed.
 	Rights Rights
 
-	// Collect lets this node take part in the collection of tombstones (R6–R8): it
-	// reports, and collects what all members have reported to know. A member without it
-	// holds up all others.
+	// Collect makes this node take part in tombstone collection (R6–R8): it writes reports, and
+	// collects the tombstones that all members have reported knowing. A member that does not set
+	// Collect blocks collection for all the others.
 	Collect bool
-	// Joining says that there is a cluster to join: no writes before a member has
-	// admitted this node, for at most JoinTimeout (R11).
-	Joining     bool
-	JoinTimeout time.Duration // default 5 s
+	// Joining indicates that the node is joining an existing cluster. Writes then fail with
+	// [ErrJoining] until a member admits the node or JoinTimeout passes (R11).
+	Joining bool
+	// JoinTimeout limits the wait for admission, and some of the waits of [Engine.Synced] and
+	// [Engine.HasMet]. The default is 5 seconds.
+	JoinTimeout time.Duration
 
-	// Persist says that what changes is stored: the caller calls Changes.
+	// Persist makes the engine record its changes. The caller must then fetch them with
+	// [Engine.Changes] and store them.
 	Persist bool
 
-	// Silent says that this node is there for a moment only: it writes no reports, so that nobody waits
-	// for more of them.
+	// Silent marks a short-lived node. It writes no reports, so that other nodes don't wait for
+	// further ones.
 	Silent bool
 
-	// Flow takes part in flow control (Paper §4); nil: no rates are exchanged.
+	// Flow connects the engine to flow control. If it is nil, the node sends no rates.
 	Flow Flow
 
-	// Unsafe weakens the engine, for tests that show what each rule is for.
+	// Unsafe disables protocol rules, for tests that show why each rule is needed.
 	Unsafe Unsafe
 }
 
-// Sketches says when sketches stand for vectors in a SYN. They are short, however many replicas there
-// are, but now and then one cannot be read, and a longer one follows.
+// Sketches controls when a SYN carries a sketch (a rateless IBLT) in place of the version vector.
+// The size of a sketch depends on the number of differences between two vectors, not on the number
+// of replicas. If the receiver cannot decode a sketch, the sender follows it with a longer one.
 type Sketches struct {
-	From  int // of vectors of at least so many replicas; default 16; -1: of none, as in the paper
-	Cells int // of a sketch at first; default: as many as the differences of late take. With more than 0 a sketch may be longer than the vector
+	// From is the minimum number of replicas in the vector for a sketch to be used. The default is
+	// 16. A value of -1 disables sketches, as in the paper.
+	From int
+	// Cells is the initial number of cells in a sketch, at most 2,048. By default, the number is
+	// estimated from recent exchanges. If Cells is set, a sketch may be longer than the vector.
+	Cells int
 
-	IDBits  int // for tests: of the hashes that stand for replicas, so that some are equal; default: all
-	SumBits int // for tests: of the hash of a vector; default: all
+	// IDBits truncates the hashes that identify replicas, so that tests can force collisions. The
+	// default is no truncation.
+	IDBits int
+	// SumBits truncates the hash of the vector, for tests. The default is no truncation.
+	SumBits int
 }
 
-// Rights says who may write to which space.
+// Rights defines write permissions: which nodes may write to which spaces.
 type Rights interface {
-	// Refuses reports whether an update does not count, because its writer may not write to the space: it
-	// is known, but not retained. What it says may depend on the update alone.
+	// Refuses reports whether the update's writer lacks permission to write to its space. The
+	// version vector covers a refused update, but the engine does not retain it. The result must
+	// depend only on the update.
 	Refuses(*model.Update) bool
 }
 
-// Clock says what a node's clock shows.
+// Clock is a node's wall clock.
 type Clock interface {
-	// Shows returns what the clock shows at a moment that timers go by.
+	// Shows returns the clock's reading at the instant now, which is the time that timers use.
 	Shows(now time.Time) time.Time
 }
 
-// Unsafe turns rules off. A cluster with any of them set loses data.
+// Unsafe disables protocol rules, for tests. A cluster that sets any of these fields can lose data.
 type Unsafe struct {
-	Classic     bool          // scuttlebutt as published: no horizon (R4), no state hashes (R12)
-	Minority    bool          // collect without a majority (R7)
-	Grace       time.Duration // collect what is so old, whoever knows it (against R6–R8); 0: no
-	PerReplica  bool          // a floor above the vector says nothing of other replicas (against R9)
-	OwnClock    bool          // take no time from messages but their updates'
-	Parts       bool          // send writes in parts (R15)
-	NoInherit   bool          // an open hole raises the horizon to the sender's vector, but not to its horizon (R4)
-	Unaccounted bool          // never use the accounted vector to prove an update dead (R9)
-	NoReopen    bool          // apply the accounted vector even where an update was withdrawn (R9)
+	// Classic runs scuttlebutt as published, without horizons (R4) or state hashes (R12).
+	Classic bool
+	// Minority allows collection without a majority (R7).
+	Minority bool
+	// Grace, if positive, collects tombstones at this age whether or not all members know them
+	// (R6–R8).
+	Grace time.Duration
+	// PerReplica keeps the node from needing a resync when a peer's floor is above its vector, as
+	// if the floor said nothing about other replicas (R9).
+	PerReplica bool
+	// OwnClock advances the hybrid logical clock only from updates, not from the messages that
+	// carry them.
+	OwnClock bool
+	// Parts allows joined updates to be split across messages (R15).
+	Parts bool
+	// NoInherit makes an open hole raise the horizon to the sender's vector, but not to the
+	// sender's horizon (R4).
+	NoInherit bool
+	// Unaccounted never uses the accounted vector to prove that an update is dead (R9).
+	Unaccounted bool
+	// NoReopen applies the accounted vector even to updates that were withdrawn (R9).
+	NoReopen bool
 }
 
 const (
@@ -152,7 +220,7 @@ const (
 	envelope = 64 << 10
 )
 
-// WithDefaults returns the configuration with the default in each zero field that has one.
+// WithDefaults returns a copy of c in which each zero field that has a default is set to it.
 func (c Config) WithDefaults() Config {
 	c.Interval = cmp.Or(c.Interval, time.Second)
 	c.MinInterval = cmp.Or(c.MinInterval, min(20*time.Millisecond, c.Interval))
@@ -175,7 +243,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Validate reports the first field that cannot be used, defaults applied.
+// Validate applies the defaults and returns an error for the first invalid field, or nil.
 func (c Config) Validate() error {
 	c = c.WithDefaults()
 	bad := func(field string, format string, args ...any) error {
@@ -183,59 +251,59 @@ func (c Config) Validate() error {
 	}
 	switch {
 	case c.Self.Node == "":
-		return bad("Self", "needs a node name")
+		return bad("Self", "a node name is required")
 	case len(c.Self.Node) > MaxName:
-		return bad("Self", "node name of %d bytes, at most %d", len(c.Self.Node), MaxName)
+		return bad("Self", "node name is %d bytes, must be at most %d", len(c.Self.Node), MaxName)
 	case len(c.Cluster) > MaxName:
-		return bad("Cluster", "%d bytes, at most %d", len(c.Cluster), MaxName)
+		return bad("Cluster", "got %d bytes, must be at most %d", len(c.Cluster), MaxName)
 	case c.Codec == nil:
-		return bad("Codec", "is missing")
+		return bad("Codec", "must not be nil")
 	case c.Rand == nil:
-		return bad("Rand", "is missing")
+		return bad("Rand", "must not be nil")
 	case c.Interval < 0, c.Interval < c.MinInterval:
-		return bad("Interval", "%v is below MinInterval %v", c.Interval, c.MinInterval)
+		return bad("Interval", "got %v, must be positive and at least MinInterval (%v)", c.Interval, c.MinInterval)
 	case c.MinInterval < 0:
-		return bad("MinInterval", "%v is negative", c.MinInterval)
+		return bad("MinInterval", "got %v, must not be negative", c.MinInterval)
 	case c.MaxInterval < c.Interval:
-		return bad("MaxInterval", "%v is below Interval %v", c.MaxInterval, c.Interval)
+		return bad("MaxInterval", "got %v, must be at least Interval (%v)", c.MaxInterval, c.Interval)
 	case c.Timeout < 0:
-		return bad("Timeout", "%v is negative", c.Timeout)
+		return bad("Timeout", "got %v, must not be negative", c.Timeout)
 	case c.RemoveAfter < 0:
-		return bad("RemoveAfter", "%v is negative", c.RemoveAfter)
+		return bad("RemoveAfter", "got %v, must not be negative", c.RemoveAfter)
 	case c.ReportInterval < 0:
-		return bad("ReportInterval", "%v is negative", c.ReportInterval)
+		return bad("ReportInterval", "got %v, must not be negative", c.ReportInterval)
 	case c.MaxDrift < 0:
-		return bad("MaxDrift", "%v is negative", c.MaxDrift)
+		return bad("MaxDrift", "got %v, must not be negative", c.MaxDrift)
 	case c.Order > Breadth:
-		return bad("Order", "%v is unknown", c.Order)
+		return bad("Order", "got %v, must be Hybrid, Span, Depth, or Breadth", c.Order)
 	case c.Budget < 1:
-		return bad("Budget", "%d bytes", c.Budget)
+		return bad("Budget", "got %d bytes, must not be negative", c.Budget)
 	case c.Window < 0 || c.Window > 1<<30:
-		return bad("Window", "%d bytes, from 0 to 1 GiB", c.Window)
+		return bad("Window", "got %d bytes, must be between 0 and 1 GiB", c.Window)
 	case c.MaxDatagram < MinMessage:
-		return bad("MaxDatagram", "%d bytes, at least %d", c.MaxDatagram, MinMessage)
+		return bad("MaxDatagram", "got %d bytes, must be at least %d", c.MaxDatagram, MinMessage)
 	case c.MaxUpdate < 1 || c.MaxUpdate > 1<<30:
-		return bad("MaxUpdate", "%d bytes, from 1 to 1 GiB", c.MaxUpdate)
+		return bad("MaxUpdate", "got %d bytes, must be between 1 byte and 1 GiB", c.MaxUpdate)
 	case c.MaxStream < MinMessage || c.MaxStream < c.MaxUpdate+MinMessage:
-		return bad("MaxStream", "%d bytes, at least MaxUpdate + %d", c.MaxStream, MinMessage)
+		return bad("MaxStream", "got %d bytes, must be at least MaxUpdate + %d", c.MaxStream, MinMessage)
 	case c.MaxPeers < 1:
-		return bad("MaxPeers", "%d", c.MaxPeers)
+		return bad("MaxPeers", "got %d, must not be negative", c.MaxPeers)
 	case c.MaxReplicas < 1:
-		return bad("MaxReplicas", "%d", c.MaxReplicas)
+		return bad("MaxReplicas", "got %d, must not be negative", c.MaxReplicas)
 	case c.Mesh < 1:
-		return bad("Mesh", "%d nodes", c.Mesh)
+		return bad("Mesh", "got %d nodes, must not be negative", c.Mesh)
 	case c.MaxSpaces < 1:
-		return bad("MaxSpaces", "%d", c.MaxSpaces)
+		return bad("MaxSpaces", "got %d, must not be negative", c.MaxSpaces)
 	case c.Sketches.From < -1:
-		return bad("Sketches.From", "%d", c.Sketches.From)
+		return bad("Sketches.From", "got %d, must be at least -1", c.Sketches.From)
 	case c.Sketches.Cells < 0 || c.Sketches.Cells > sketch.Most:
-		return bad("Sketches.Cells", "%d, from 0 to %d", c.Sketches.Cells, sketch.Most)
+		return bad("Sketches.Cells", "got %d, must be between 0 and %d", c.Sketches.Cells, sketch.Most)
 	case c.Sketches.IDBits < 0 || c.Sketches.IDBits > 60:
-		return bad("Sketches.IDBits", "%d, from 0 to 60", c.Sketches.IDBits)
+		return bad("Sketches.IDBits", "got %d, must be between 0 and 60", c.Sketches.IDBits)
 	case c.Sketches.SumBits < 0 || c.Sketches.SumBits > 60:
-		return bad("Sketches.SumBits", "%d, from 0 to 60", c.Sketches.SumBits)
+		return bad("Sketches.SumBits", "got %d, must be between 0 and 60", c.Sketches.SumBits)
 	case c.Formats < 1 || c.Formats > int(message.Formats):
-		return bad("Formats", "%d, from 1 to %d", c.Formats, message.Formats)
+		return bad("Formats", "got %d, must be between 1 and %d", c.Formats, message.Formats)
 	}
 	return nil
 }

@@ -7,13 +7,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Copies is the number of nodes that must have a write, the writer included: from 1, Majority or All.
+// Copies is the number of nodes, including the writer, that must have a write for it to be
+// confirmed. It is a positive number, [Majority], or [All].
 type Copies int
 
-// Numbers that follow the membership.
+// Values of [Copies] that depend on the current number of members.
 const (
-	Majority Copies = -1 - iota // more than half of the members
-	All                         // every member
+	// Majority requires more than half of the members.
+	Majority Copies = -1 - iota
+	// All requires every member.
+	All
 )
 
 // of returns the number of nodes for a given number of members.
@@ -27,7 +30,7 @@ func (c Copies) of(members int) int {
 	return int(c)
 }
 
-// Inquiry is the set of writes that a caller wants to be confirmed.
+// Inquiry is an ack request: the set of local writes that a caller wants other members to confirm.
 type Inquiry struct {
 	copies   Copies
 	written  []DigestEntry
@@ -42,8 +45,8 @@ type inquiries struct {
 	pause  time.Duration // the time between two such attempts
 }
 
-// Written returns the latest version that this node has written in each of its last lives, this one
-// included. The caller may change the slice.
+// Written returns the highest version that this node wrote in each of its three most recent
+// incarnations that have writes and are not pruned, oldest first. The caller may modify the slice.
 func (e *identity) Written() []DigestEntry {
 	i, _ := e.order.search(e.self)
 	var all []DigestEntry
@@ -66,9 +69,9 @@ func (e *identity) Written() []DigestEntry {
 // livesMost is the largest number of lives that Written returns.
 const livesMost = 3
 
-// Inquire begins to ask members whether they have everything that was written here so far, and goes on
-// until [Engine.EndInquiries]. Call [Engine.IsConfirmed] after each Step, Tick and SetPeer, to find out
-// whether enough members do.
+// Inquire starts asking members to acknowledge everything that this node has written so far. It
+// keeps asking until [Engine.EndInquiries] is called. Call [Engine.IsConfirmed] after each Step,
+// Tick, and SetPeer to learn whether enough members have answered.
 func (e *confirming) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	var out Output
 	q := &Inquiry{copies: copies}
@@ -86,7 +89,7 @@ func (e *confirming) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	return q, out
 }
 
-// EndInquiries stops asking members: no caller waits any more.
+// EndInquiries stops sending ack requests. Call it when no caller is waiting for confirmation.
 func (e *confirming) EndInquiries() { e.inquiries = inquiries{} }
 
 // renew makes an inquiry cover everything that was written here so far.
@@ -95,8 +98,8 @@ func (e *confirming) renew(q *Inquiry) {
 	e.inquiries.wanted = q.written
 }
 
-// IsConfirmed reports whether enough members have stored the writes of an inquiry. If this node has begun
-// another life since, and issued them again, the members must have the new updates.
+// IsConfirmed reports whether enough members have stored the writes of q. If this node has since
+// started a new incarnation and reissued those writes, the members must have the reissued updates.
 func (e *confirming) IsConfirmed(now time.Time, q *Inquiry) bool {
 	if len(e.aside.own) > 0 {
 		return false // some of the writes may have to be issued again
@@ -123,8 +126,8 @@ func (e *confirming) needed(now time.Time, copies Copies) int {
 	return copies.of(e.takeView(now).Confirming + 1)
 }
 
-// Lacking returns the names of the members that have not confirmed an inquiry, and the number of nodes that
-// have its writes.
+// Lacking returns the names of the members that have not confirmed q, and the number of nodes,
+// including this one, that have its writes.
 func (e *confirming) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	for _, p := range e.peerOrder {
 		switch {

@@ -7,15 +7,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Contact says when and how this node last heard from another one.
+// Contact describes this node's most recent contact with a peer.
 type Contact struct {
-	Life   clock.Replica // the life that sent its latest message
-	Format Format        // the newest format that both are known to read
-	Heard  time.Time     // when its latest message arrived; zero: never
-	Failed time.Time     // when it failed according to the membership; zero: it has not
+	// Life is the incarnation of the peer that sent the latest message.
+	Life clock.Replica
+	// Format is the newest format that both nodes are known to support.
+	Format Format
+	// Heard is when the latest message arrived, or zero if none has.
+	Heard time.Time
+	// Failed is when membership reported the peer as failed, or zero if it is not failed.
+	Failed time.Time
 }
 
-// Contact returns what is known of a peer. ok is false if nothing is.
+// Contact returns the most recent contact with the named peer. If the peer is unknown, ok is false.
 func (e *peering) Contact(name string) (c Contact, ok bool) {
 	p := e.peers[name]
 	if p == nil {
@@ -28,16 +32,24 @@ func (e *peering) Contact(name string) (c Contact, ok bool) {
 	return c, true
 }
 
-// Reach says up to where this node has the updates of a replica, and what holds up the next one.
+// Reach describes how many of a replica's updates this node has, and what is delaying the next one.
 type Reach struct {
-	Version clock.Version   // all updates up to here are known
-	Early   clock.Timestamp // the next update must wait until this time; 0: it need not
-	Awaited clock.Dot       // the next update depends on this one, which is missing; zero: it does not
-	Full    bool            // the limit on replicas leaves no room for this one
-	Refused bool            // an update after Version has come, and was not taken: see Engine.Refused
+	// Version is the version up to which all updates are known.
+	Version clock.Version
+	// Early is the time until which the next update is held because its timestamp is too far ahead,
+	// or 0 if it is not held.
+	Early clock.Timestamp
+	// Awaited is a missing update that the next update depends on, or zero if there is none.
+	Awaited clock.Dot
+	// Full indicates that the replica cannot be tracked because Config.MaxReplicas has been
+	// reached.
+	Full bool
+	// Refused indicates that an update after Version arrived and was rejected. See
+	// [Engine.Refused].
+	Refused bool
 }
 
-// Reach returns up to where a replica is known.
+// Reach returns how many of a replica's updates this node has, and what is delaying the next one.
 func (e *peering) Reach(now time.Time, id clock.Replica) Reach {
 	r := e.lookup(id)
 	if r == nil {
@@ -58,8 +70,8 @@ func (e *peering) early(now time.Time, r *replica) clock.Timestamp {
 	return 0
 }
 
-// Early returns a replica with an update that is ahead of time, and the time for which that waits; 0: there
-// is none.
+// Early returns a replica whose next update is held because its timestamp is too far ahead, and the
+// time until which it is held. If there is no such replica, until is 0.
 func (e *peering) Early(now time.Time) (id clock.Replica, until clock.Timestamp) {
 	if e.clocks.waits.IsZero() {
 		return id, 0
@@ -72,8 +84,8 @@ func (e *peering) Early(now time.Time) (id clock.Replica, until clock.Timestamp)
 	return id, 0
 }
 
-// Find returns the update that a space retains for a key; nil: there is none. ok is false if the space's
-// model is not a [model.Finder].
+// Find returns the update that a space retains for a key, or nil if there is none. If the space has
+// no model that is a [model.Finder], ok is false.
 func (e *peering) Find(space string, key []byte) (u *model.Update, ok bool) {
 	s := e.lookupSpace(space)
 	if s == nil || s.finder == nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 )
 
-// SetFollower says whether a node follows this one: it only receives updates. It gets what it asks for, and
-// new updates at once. Its own updates and reports are ignored, and nobody waits for it.
+// SetFollower adds the named node as a follower, or removes it if here is false. A follower
+// receives the updates that it requests, and new updates immediately. This node ignores the
+// follower's own updates and reports, and never waits for it.
 func (e *linking) SetFollower(name string, here bool) {
 	if delete(e.followers, name); here {
 		if e.followers == nil {
@@ -20,9 +21,12 @@ func (e *linking) SetFollower(name string, here bool) {
 	e.live.stale = true
 }
 
-// Follow makes this node follow a guest, its leader: it only receives the leader's updates. The leader does
-// not count as a member here. This node also collects what the leader's cluster has collected. It takes nothing
-// during its first synchronisation, which begins here unless [Engine.Await] was called.
+// Follow makes this node a follower of the named stream peer (see [Engine.SetGuest]), which becomes
+// its upstream. Updates then flow only from the upstream, which does not count as a member. This
+// node also collects what the upstream's cluster has collected.
+//
+// The node accepts nothing from the upstream during its initial sync with its own cluster. Follow
+// starts that sync unless [Engine.Await] has been called.
 func (e *linking) Follow(now time.Time, name string) {
 	p := e.peers[name]
 	if p == nil || !p.isGuest() {

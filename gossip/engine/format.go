@@ -47,8 +47,8 @@ func (e *peering) agreeOn(p *peer, m *Message, out *Output) {
 	out.Fresh = out.Fresh || waits && !e.waitsForFormat(p)
 }
 
-// SetFormat tells which is the newest format that a peer reads, as membership says. What the peer itself
-// shows counts more, but nothing has come yet of most peers of a large cluster.
+// SetFormat records the newest format that a peer supports, according to membership. The peer's own
+// messages take precedence, but in a large cluster most peers have not sent any yet.
 func (e *peering) SetFormat(name string, f Format) {
 	if p := e.peers[name]; p != nil {
 		p.reads = min(f, e.reads())

@@ -29,9 +29,10 @@ func (p *peer) isLeader() bool { return p.guest.kept != nil && p.guest.kept.lead
 // to know that there is somebody else who has what it wrote (R7).
 func (g guest) isNew() bool { return g.here && (g.goal == nil || g.goal.epoch == 0) }
 
-// SetGuest says that a node has come, or has gone, with which only this node can exchange messages:
-// membership tells nobody of it. This node passes on what the guest writes, and to the guest what
-// others write. Nobody's writes wait for a guest. A node that membership names is no guest any more.
+// SetGuest adds the named node as a stream peer, or removes it if here is false. A stream peer (or
+// guest) is a node that membership does not report, and that only this node can reach. This node
+// relays updates between it and the cluster. Writes never wait for a stream peer. If
+// [Engine.SetPeer] later names the node, it stops being a stream peer.
 func (e *repairing) SetGuest(now time.Time, name string, here bool) {
 	if name == e.self.Node {
 		return
@@ -50,8 +51,8 @@ func (e *repairing) SetGuest(now time.Time, name string, here bool) {
 	}
 }
 
-// Meet begins an exchange with a living peer. From then on [Engine.HasMet] tells whether this node
-// has what the peer had.
+// Meet starts an exchange with a live peer. [Engine.HasMet] then reports whether this node has
+// caught up with it.
 func (e *Engine) Meet(now time.Time, name string) Output {
 	var out Output
 	if p := e.peers[name]; p != nil && p.state == PeerAlive {
@@ -75,9 +76,9 @@ func (e *Engine) pursue(now time.Time, out *Output) {
 	}
 }
 
-// Wait notes that messages of a guest, or to it, are on their way over a stream that may be slow: what
-// is under way between the two does not time out. It is called more often than every Interval, for as
-// long as that is so.
+// Wait keeps the exchanges with a stream peer or follower from timing out while messages to or from
+// it are in flight on a slow stream. Call it more often than once per Config.Interval for as long
+// as they are.
 func (e *repairing) Wait(now time.Time, name string) {
 	p := e.peers[name]
 	if p == nil || !p.isGuest() && !e.followers[name] {
@@ -104,9 +105,10 @@ func (e *repairing) Wait(now time.Time, name string) {
 	}
 }
 
-// HasMet reports whether this node is clean and knows all that a peer knew when it first said so
-// after Meet. As [Engine.Synced] does, it waits for neither what cannot be taken, nor for longer than
-// JoinTimeout to be clean. A follower has nothing for it.
+// HasMet reports whether this node is clean and has everything that the peer had when it first sent
+// its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
+// cannot accept, and waits at most Config.JoinTimeout to become clean. It always returns true for a
+// follower.
 func (e *membership) HasMet(now time.Time, name string) bool {
 	if e.followers[name] {
 		return true
@@ -129,9 +131,11 @@ func (e *membership) HasMet(now time.Time, name string) bool {
 	return now.Sub(g.covered) >= e.cfg.JoinTimeout
 }
 
-// Lives returns this node and its living peers, and the others that it has as members or has heard of
-// from guests, all with the latest lives that it knows of. A guest must be told of them before anything
-// else: it may not collect what it deletes as if there were nobody else ([Engine.Hear]).
+// Lives returns the latest known incarnation of each node. The first result holds this node and its
+// live peers. The second holds failed members, and nodes learned from stream peers.
+//
+// A stream peer must pass both lists to [Engine.Hear] before it handles any message. Otherwise it
+// could collect tombstones as if these nodes did not exist.
 func (e *membership) Lives() (living, others []clock.Replica) {
 	living = []clock.Replica{e.self}
 	for _, p := range e.peerOrder {
@@ -151,7 +155,7 @@ func (e *membership) Lives() (living, others []clock.Replica) {
 	return living, others
 }
 
-// Hear takes the Lives of a guest.
+// Hear records the incarnations that [Engine.Lives] returned on a stream peer.
 func (e *membership) Hear(lives []clock.Replica) {
 	for _, id := range lives {
 		_, known := e.abroad[id.Node]

@@ -126,9 +126,9 @@ func (j *journal) clear() {
 	j.seats, j.reopened = nil, nil
 }
 
-// Changes returns what a store must keep of what changed since the last call, nil if there is
-// nothing. With Config.Persist the caller calls it after all that may change something, and
-// before others see the change. It is there until the next call.
+// Changes returns the changes to store since the previous call, or nil if there are none. With
+// Config.Persist, call it after every call that may change the state, and before the change becomes
+// visible to others. The result is valid until the next call.
 func (e *Engine) Changes() *record.Changes {
 	j := &e.journal
 	c := &j.changes
@@ -198,8 +198,9 @@ func (e *Engine) Changes() *record.Changes {
 	return c
 }
 
-// Record says whether Changes returns what changes from now on, for an engine without Config.Persist:
-// a copy of its state is made, in parts.
+// Record turns the recording of changes for [Engine.Changes] on or off, and discards those recorded
+// so far. It lets the caller take an incremental snapshot of an engine that does not have
+// Config.Persist. With Config.Persist, recording stays on.
 func (e *Engine) Record(on bool) {
 	e.journal.clear() // Standing says how everything is
 	e.journal.on = on || e.cfg.Persist
@@ -235,8 +236,9 @@ func (e *repairing) life() record.Life {
 	}
 }
 
-// Standing returns all that a store must keep but the updates: with those of RetainedAfter, and all
-// Changes since the first of these calls, it is the whole state.
+// Standing returns all persistent state except the updates. A complete snapshot consists of this
+// result, the updates from [Engine.RetainedAfter], and all [Engine.Changes] since the first of
+// those calls.
 func (e *Engine) Standing() *record.Changes {
 	life := e.life()
 	c := &record.Changes{Owner: e.owner(), Life: &life}
@@ -257,9 +259,9 @@ func (e *Engine) Standing() *record.Changes {
 	return c
 }
 
-// RetainedAfter returns the next updates that are retained, at most so many, in the order of their
-// dots. The first call has the zero Dot, others the last one of the call before; at the end
-// there are none. In between the state may change.
+// RetainedAfter returns up to most retained updates that follow the dot after, in dot order. To
+// iterate, start with the zero Dot, and then pass the dot of the last update returned until the
+// result is empty. The state may change between calls.
 func (e *Engine) RetainedAfter(after clock.Dot, most int) []*model.Update {
 	var all []*model.Update
 	i, _ := e.order.search(after.Replica)

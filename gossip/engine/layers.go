@@ -166,10 +166,14 @@ type confirming struct {
 	requests  []request
 }
 
-// Engine is the pure core of a node: the protocol, on top of all layers. It is not safe for
-// concurrent use, except that any number of goroutines may read (Self, Clean, Vector,
-// LastVersion, Stable, StableTime, Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, Named, and the models)
-// while none calls anything else. What a model lets be read meanwhile is its own affair.
+// Engine is the replication protocol of one node, as a deterministic state machine. It performs no
+// I/O and starts no goroutines: its methods take the current time and an input, and return the work
+// to do.
+//
+// An Engine is not safe for concurrent use, with one exception. While no other method is running,
+// any number of goroutines may read the models and call Self, Clean, Vector, LastVersion, Stable,
+// StableTime, Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, and Named. Each
+// model decides which of its own reads are safe at other times.
 type Engine struct {
 	confirming
 

@@ -5,49 +5,68 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Order says which updates come first in a message that cannot carry all that the peer lacks.
-// Each replica's are sent in version order whatever the order (Paper §3); ties are broken at
-// random, anew for every message.
+// Order selects which updates are sent first when a message cannot carry everything that the peer
+// lacks. Each replica's updates are always sent in version order (paper, §3). Ties are broken at
+// random for each message. The String method returns the name in lower case.
 type Order = pack.Order
 
-// The orders.
+// Values of [Order].
 const (
-	// Hybrid gives half of the bytes to the oldest pending updates, and half to the newest. Nobody
-	// waits for ever, and news is not stuck behind a backlog.
+	// Hybrid gives half of the bytes to the oldest pending updates and half to the newest, so that
+	// no update starves and new ones don't wait behind a backlog. It is the default.
 	Hybrid = pack.Hybrid
-	// Span sends the replica first of which the most versions are missing, retained or not.
+	// Span starts with the replica of which the peer lacks the most versions, whether or not they
+	// are retained.
 	Span = pack.Span
-	// Depth sends the replica first of which the most retained updates are missing (Paper §3,
-	// scuttle-depth). A replica that writes little waits while others write a lot.
+	// Depth starts with the replica of which the peer lacks the most retained updates. It is the
+	// paper's scuttle-depth. A replica that writes little must wait while others write a lot.
 	Depth = pack.Depth
-	// Breadth sends one update of every replica, then the second of every replica, and so on
-	// (Paper §3, scuttle-breadth).
+	// Breadth sends the first pending update of every replica, then the second, and so on. It is
+	// the paper's scuttle-breadth.
 	Breadth = pack.Breadth
 )
 
-// What nodes send each other is in package message. These are other names for it.
+// Aliases for the types of package [message], which documents them in full.
 type (
-	Message     = message.Message     // Message is what nodes send each other.
-	Kind        = message.Kind        // Kind says what a message is for.
-	Format      = message.Format      // Format says what a message may contain that earlier releases cannot read.
-	Rates       = message.Rates       // Rates are a sender's flow-control rates.
-	Digest      = message.Digest      // Digest is what a node knows.
-	DigestEntry = message.DigestEntry // DigestEntry is one component of a digest.
-	Batch       = message.Batch       // Batch is a run of one replica's updates.
-	Report      = message.Report      // Report is what a member says of what it knows.
-	Retirement  = message.Retirement  // Retirement is what never writes again of a node.
-	SpaceHash   = message.SpaceHash   // SpaceHash is the state hash of one space.
-	Hash        = message.Hash        // Hash is the hash of a set.
-	RepairPhase = message.RepairPhase // RepairPhase is a step of a repair.
-	RepairStep  = message.RepairStep  // RepairStep is what a message of a repair says.
-	ReplicaHash = message.ReplicaHash // ReplicaHash is the hash of a run of versions.
-	RepairDot   = message.RepairDot   // RepairDot is a version and the hash of its content.
-	Range       = message.Range       // Range is a run of versions of one replica.
-	Codec       = message.Codec       // Codec measures messages.
-	Sizer       = message.Sizer       // Sizer measures a message while batches are added to it.
+	// Message is a protocol message.
+	Message = message.Message
+	// Kind is the type of a message.
+	Kind = message.Kind
+	// Format identifies the features that a message may use.
+	Format = message.Format
+	// Rates holds a sender's flow control rates.
+	Rates = message.Rates
+	// Digest is a version vector, or part of one.
+	Digest = message.Digest
+	// DigestEntry is one replica's entry in a digest.
+	DigestEntry = message.DigestEntry
+	// Batch holds one replica's updates in a range of versions.
+	Batch = message.Batch
+	// Report is a member's statement of what it knows, for tombstone collection.
+	Report = message.Report
+	// Retirement records which incarnations of a node are retired or pruned.
+	Retirement = message.Retirement
+	// SpaceHash is the state hash of one space.
+	SpaceHash = message.SpaceHash
+	// Hash is an incremental hash of a set.
+	Hash = message.Hash
+	// RepairPhase identifies a step of the repair protocol.
+	RepairPhase = message.RepairPhase
+	// RepairStep is the payload of a REPAIR message.
+	RepairStep = message.RepairStep
+	// ReplicaHash is the hash of one replica's updates in a range of versions.
+	ReplicaHash = message.ReplicaHash
+	// RepairDot is the version and content hash of an update.
+	RepairDot = message.RepairDot
+	// Range is a range of versions of one replica.
+	Range = message.Range
+	// Codec measures the encoded size of messages.
+	Codec = message.Codec
+	// Sizer measures a message while batches are added to it.
+	Sizer = message.Sizer
 )
 
-// The kinds of messages.
+// The message kinds that the engine handles. See [message.Kind].
 const (
 	Syn     = message.Syn
 	Ack     = message.Ack
@@ -61,7 +80,7 @@ const (
 	Graft   = message.Graft
 )
 
-// The phases of a repair.
+// The phases of a repair. See [message.RepairPhase].
 const (
 	RepairHashes  = message.RepairHashes
 	RepairDiffer  = message.RepairDiffer
@@ -72,7 +91,7 @@ const (
 	RepairVerdict = message.RepairVerdict
 )
 
-// The formats of messages, and their limits.
+// Message formats and limits. See package [message].
 const (
 	FormatBase   = message.FormatBase
 	FormatRanges = message.FormatRanges

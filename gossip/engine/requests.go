@@ -47,8 +47,9 @@ func (e *confirming) confirmOthers(now time.Time, out *Output) {
 	})
 }
 
-// HasSeen reports whether this node's models show an update, or a later one in its place. void says that
-// they never will: as far as is known, the life that wrote it ended before that update.
+// HasSeen reports whether this node's models reflect the update d, or a later update that
+// superseded it. If void is true, they never will: as far as this node knows, the incarnation that
+// wrote d was retired before that version.
 func (e *store) HasSeen(d clock.Dot) (seen, void bool) {
 	final, over := e.final(d.Replica)
 	void = over && d.Version > final
@@ -57,8 +58,9 @@ func (e *store) HasSeen(d clock.Dot) (seen, void bool) {
 	return known && (d.Replica == e.self || e.Clean()), void
 }
 
-// FindLife returns the life that a node began at an epoch, if this node has heard of the other one. isNode
-// reports whether a name is that node's. It goes through all nodes.
+// FindLife returns the replica ID with the given epoch of the node whose name satisfies isNode. It
+// returns false if this node has not heard of such a node. It takes time proportional to the number
+// of nodes and replicas.
 func (e *peering) FindLife(epoch uint64, isNode func(name string) bool) (clock.Replica, bool) {
 	for _, r := range e.order {
 		if r.id.Epoch == epoch && isNode(r.id.Node) {
@@ -78,8 +80,8 @@ func (e *peering) FindLife(epoch uint64, isNode func(name string) bool) (clock.R
 	return clock.Replica{}, false
 }
 
-// Named returns a number above 0 that grows when this node hears of other nodes or lives. While it stays the same,
-// FindLife finds nothing that it has not found before.
+// Named returns a positive counter that grows whenever this node learns of a new node or
+// incarnation. While it is unchanged, repeating a failed [Engine.FindLife] is pointless.
 func (e *membership) Named() uint64 { return e.named }
 
 // inquiryMost is the largest number of replicas in an inquiry.

@@ -9,13 +9,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Restore takes over what a store has: a part of the state of an earlier life, or changes of
-// it. All parts come in order, before anything else is called but New, and Restored ends them.
-// The engine keeps the updates.
+// Restore loads one record of the state that an earlier incarnation stored: part of a snapshot, or
+// later changes. Pass all records in order, right after [New], and then call [Engine.Restored]. The
+// engine takes ownership of the updates.
+//
+// Restore returns [ErrOwner] if the state belongs to another node or cluster, and [record.ErrSum]
+// if it does not match a stored checksum.
 func (e *Engine) Restore(c *record.Changes) error {
 	e.journal.on = false
 	if o := c.Owner; o != nil && (o.Cluster != e.cfg.Cluster || o.Node != e.self.Node) {
-		return fmt.Errorf("%w: it is of node %q in cluster %q, this is %q in %q", ErrOwner, o.Node, o.Cluster, e.self.Node, e.cfg.Cluster)
+		return fmt.Errorf("%w: it belongs to node %q in cluster %q, but this is node %q in cluster %q; use the original names or another directory", ErrOwner, o.Node, o.Cluster, e.self.Node, e.cfg.Cluster)
 	}
 	if c.Life != nil {
 		if c.Life.Accounts != e.journal.life.Accounts {
@@ -31,7 +34,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 	for _, was := range c.Spaces {
 		s := e.space(was.Name)
 		if s == nil {
-			return fmt.Errorf("engine: restore: %d spaces already", len(e.spaces))
+			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.spaces))
 		}
 		s.modelType, s.modelled = was.Type, was.Modelled
 	}
@@ -45,7 +48,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 	for _, u := range c.Came {
 		r, s := e.restored(u.Replica), e.space(u.Space)
 		if s == nil {
-			return fmt.Errorf("engine: restore: %d spaces already", len(e.spaces))
+			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.spaces))
 		}
 		if _, ok := r.log.Get(u.Version); !ok {
 			o := e.hasher.Own(u)
@@ -80,7 +83,7 @@ func (e *Engine) verify(c *record.Check) error {
 	return nil
 }
 
-// Sum returns the hash of all that is retained, for a [record.Check].
+// Sum returns the hash of all retained updates, for use in a [record.Check].
 func (e *Engine) Sum() Hash {
 	var sum Hash
 	for _, s := range e.spaceOrder {
@@ -123,9 +126,10 @@ func (e *repairing) restoreMark(m record.Mark) {
 	}
 }
 
-// Restored ends what Restore began. The node is a new replica, later than all that it was: so
-// nothing that the store may have lost can share a dot with what is written from now on. What
-// no store has, as what has replaced something, is taken for the worst that it can be.
+// Restored completes the loading that [Engine.Restore] began. The node becomes a new incarnation
+// with a higher epoch than any stored one, so new writes cannot reuse the dot of an update that the
+// store lost. For information that is not stored, such as which update superseded another, the
+// engine assumes the worst case.
 func (e *Engine) Restored(now time.Time) {
 	life := e.journal.life
 	if life.Epoch >= e.self.Epoch {

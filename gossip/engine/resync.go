@@ -17,7 +17,7 @@ const (
 
 // resync joins the state of one peer into this node's, while both go on writing. It is the only way
 // in which a node removes a dead update, or takes an update that its vector already covers. A node
-// drives one resync at a time. doc_repair.go states the rule.
+// drives one resync at a time. gossip/docs/repair.md states the rule.
 type resync struct {
 	stage    stage
 	peer     *peer

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// Step handles a message. An error means that the message was refused and nothing changed.
+// Step handles a received message. If it returns an error, which wraps [ErrMessage], the message
+// was rejected and the replicated state is unchanged.
 //
-// If an [Intake] has not prepared the message, the engine copies what it keeps of it. The exception is a
-// digest in several parts: the engine keeps these as they are until it has all of them, or for a Timeout.
-// So the caller must not reuse their buffers.
+// The engine copies whatever it keeps from the message, unless an [Intake] has prepared it. The
+// exception is a digest in several parts. The engine holds on to those messages until all parts
+// have arrived or Config.Timeout has passed, so the caller must not reuse their buffers.
 func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.readClock(now)
 	if now.Before(e.round) { // the clock was set back: rounds must not wait until it has caught up
@@ -23,7 +24,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	}
 	p := e.peer(m.From.Node)
 	if p == nil {
-		return out, fmt.Errorf("%w: from %v, and %d peers already", ErrMessage, m.From, e.cfg.MaxPeers)
+		return out, fmt.Errorf("%w: cannot track sender %v: the limit of %d peers has been reached", ErrMessage, m.From, e.cfg.MaxPeers)
 	}
 	e.stir(p)
 	if e.followers[p.name] {
@@ -180,25 +181,25 @@ func (e *identity) validate(m *Message) error {
 	d := &m.Digest
 	switch {
 	case m.Format > e.reads():
-		return fmt.Errorf("%w: format %d, this node reads up to %d", ErrMessage, m.Format, e.reads())
+		return fmt.Errorf("%w: format %d is newer than %d, the newest that this node supports", ErrMessage, m.Format, e.reads())
 	case m.Kind < Syn || m.Kind > Graft:
-		return fmt.Errorf("%w: kind %d", ErrMessage, m.Kind)
+		return fmt.Errorf("%w: unknown kind %d", ErrMessage, m.Kind)
 	case m.From.Node == "" || len(m.From.Node) > MaxName:
-		return fmt.Errorf("%w: sender's name has %d bytes", ErrMessage, len(m.From.Node))
+		return fmt.Errorf("%w: sender's name has an invalid length of %d bytes", ErrMessage, len(m.From.Node))
 	case m.From.Node == e.self.Node:
-		return fmt.Errorf("%w: %v claims this node's name", ErrMessage, m.From)
+		return fmt.Errorf("%w: sender %v uses this node's name; node names must be unique", ErrMessage, m.From)
 	case d.Sketch != nil && (m.Kind != Syn && m.Kind != Ack || d.Parts > 1):
-		return fmt.Errorf("%w: a sketch in a %v of %d parts", ErrMessage, m.Kind, d.Parts)
+		return fmt.Errorf("%w: unexpected sketch in a %v message with %d parts", ErrMessage, m.Kind, d.Parts)
 	case !d.Full && d.Sketch == nil && (m.Kind == Syn || m.Kind == Ack && !m.SaysEqual()):
-		return fmt.Errorf("%w: %v with a partial digest", ErrMessage, m.Kind)
+		return fmt.Errorf("%w: %v message has a partial digest, want a full one", ErrMessage, m.Kind)
 	case d.Parts > 1 && (d.Part >= d.Parts || m.Kind != Syn && m.Kind != Ack || int(d.Parts) > 2*e.cfg.MaxReplicas+1):
-		return fmt.Errorf("%w: part %d of %d in a %v", ErrMessage, d.Part, d.Parts, m.Kind)
+		return fmt.Errorf("%w: invalid digest part %d of %d in a %v message", ErrMessage, d.Part, d.Parts, m.Kind)
 	case d.Parts > 1 && d.Part < d.Parts-1 && len(m.Batches) > 0:
-		return fmt.Errorf("%w: updates in part %d of %d", ErrMessage, d.Part, d.Parts)
+		return fmt.Errorf("%w: digest part %d of %d carries updates, but only the last part may", ErrMessage, d.Part, d.Parts)
 	case m.Kind == Repair && m.Repair == nil:
-		return fmt.Errorf("%w: repair without a step", ErrMessage)
+		return fmt.Errorf("%w: repair message has no repair step", ErrMessage)
 	case m.IsInquiry() && len(d.Entries) > inquiryMost:
-		return fmt.Errorf("%w: an inquiry about %d replicas, at most %d", ErrMessage, len(d.Entries), inquiryMost)
+		return fmt.Errorf("%w: ack request names %d replicas, the limit is %d", ErrMessage, len(d.Entries), inquiryMost)
 	}
 	return nil
 }

@@ -19,8 +19,9 @@ type goal struct {
 	left  []DigestEntry // what this node lacked of that digest, from the first entry on that it still does
 }
 
-// Await begins the first synchronisation of a node that has just started: it is to get what
-// the peers have that are alive now, leaders apart. [Engine.Synced] tells when it has.
+// Await begins the initial sync of a node that has just started. The goal is to get everything held
+// by the peers that are alive now, excluding upstreams. [Engine.Synced] reports when the sync is
+// complete.
 func (e *peering) Await(now time.Time) {
 	e.firstSync = firstSync{since: now}
 	for _, p := range e.living {
@@ -31,17 +32,19 @@ func (e *peering) Await(now time.Time) {
 	}
 }
 
-// Synced reports whether this node is clean and knows all that each peer of Await knew when it
-// was first heard from. It does not wait
+// Synced reports whether the initial sync is complete: this node is clean, and has everything that
+// each peer of [Engine.Await] had when it was first heard from. Synced does not wait:
 //
-//   - for peers that have failed or left since, or say nothing within JoinTimeout of Await;
-//   - for what it cannot take: from writers whose clocks run ahead, and beyond limits;
-//   - for updates that were refused (see [Engine.Refused]), for longer than JoinTimeout after Await;
-//   - to be clean, for longer than JoinTimeout after it knows everything: its peers may not be
-//     clean either.
+//   - for peers that have since failed or left, or that stay silent for Config.JoinTimeout after
+//     Await;
+//   - for updates that this node cannot accept, because their timestamps are too far ahead or a
+//     limit has been reached;
+//   - for rejected updates (see [Engine.Refused]), once JoinTimeout has passed since Await;
+//   - to become clean, once JoinTimeout has passed since it received everything, because its peers
+//     may not be clean either.
 //
-// If it is false, and time alone may make it true, due is when. Nobody may read the engine
-// meanwhile.
+// If ok is false but may become true through the passage of time alone, due is that time. Synced
+// modifies the engine, so it must not run concurrently with readers.
 func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
 	for _, p := range e.ahead {
 		if p.state == PeerAlive && !e.reaches(now, p.goal) {
@@ -110,8 +113,8 @@ func (e *peering) reaches(now time.Time, g *goal) bool {
 // and what is refused comes again.
 const refusedMost = 1024
 
-// Refused tells the engine of an update that its caller has taken out of a message: its author did not
-// sign it, say.
+// Refused tells the engine that the caller removed the update d from a message, for example because
+// its signature was invalid.
 func (e *peering) Refused(d clock.Dot) {
 	if e.refused == nil || len(e.refused) >= refusedMost {
 		e.refused = map[clock.Replica]clock.Version{}

@@ -19,8 +19,8 @@ type doubt struct {
 	shadows map[uint64][]*model.Update
 }
 
-// IsUnsure reports whether this node may retain a dead update or lack a live one (R9). Then it is
-// not clean, and its horizon does not say why.
+// IsUnsure reports whether this node needs a resync because it may retain a dead update or lack a
+// live one (R9). Such a node is not clean, even if its vector has reached its horizon.
 func (e *history) IsUnsure() bool { return e.doubt.unsure }
 
 // becomeUnsure notes a new reason for doubt. Earlier resyncs do not settle it.

@@ -34,7 +34,7 @@ const (
 	Breadth
 )
 
-// String returns the order's name in lower case.
+// String returns the name of the order in lower case.
 func (o Order) String() string {
 	if o > Breadth {
 		return fmt.Sprintf("order %d", uint8(o))
