@@ -1,29 +1,36 @@
-// Package message has what nodes send each other, as Go values. It says what a message
-// means; package wire turns it into bytes, and package engine decides what to send.
+// Package message defines the messages that nodes exchange, as Go values. Package engine decides
+// what to send, and package wire encodes it. Applications do not normally need this package.
 //
-// Every [Message] has a [Kind], which says what the other fields are for:
+// The [Kind] of a [Message] determines which of its fields are used:
 //
-//	SYN      my digest: what I know                       begins an exchange
-//	ACK      what you lack, and my digest                 answers a SYN
-//	FIN      what you lack, after your digest             answers an ACK
-//	PULL     send me these replicas from here on          goes on with an exchange
-//	PUSH     what was asked for                           answers a PULL
-//	REPAIR   one step of comparing what two nodes retain  after an ACK with equal digests
-//	LIVE     fresh updates                                over a link, asked for by nobody; without
-//	         any, an inquiry: tell me when you have this
-//	RECEIPT  the LIVE messages up to here are dealt with  over a link; or it answers an inquiry
-//	PRUNE    no more LIVE messages of these replicas      over a link
-//	GRAFT    LIVE messages of these replicas again        over a link
+//	Kind     Contents                                  Role
+//	SYN      the sender's digest                       starts an exchange
+//	ACK      missing updates and the sender's digest   answers a SYN
+//	FIN      missing updates                           answers an ACK
+//	PULL     the versions to continue from             continues an exchange
+//	PUSH     the requested updates                     answers a PULL
+//	REPAIR   one step of a state comparison            resyncs two nodes
+//	LIVE     new updates, or an ack request            sent over a link, unrequested
+//	RECEIPT  a LIVE sequence number, or versions held  acknowledges a LIVE
+//	PRUNE    replicas to stop sending over this link   Plumtree broadcast
+//	GRAFT    replicas to send over this link again     Plumtree broadcast
+//	ASK      an opaque request                         RPC outside the engine
+//	ANSWER   an opaque response                        answers an ASK
 //
-// Updates travel in batches. A [Batch] is all that its sender retains of one replica in a
-// run of versions: a version without an update in it was superseded or collected.
+// A [Digest] is a version vector, or part of one. Updates travel in a [Batch], which holds
+// everything that the sender retains of one replica in a range of versions. A version without an
+// update was superseded or collected. Where only equality matters, a [Hash] summarizes a set.
 //
-// A [Digest] is a version vector, whole or in part. Where equality is enough, a [Hash]
-// stands for a set of updates: it can be kept up to date by adding and removing members.
+// For example, this message requests the updates that bob wrote after version 7:
 //
-// The engine keeps to limits in bytes without knowing the encoding: a [Codec] measures a
-// message, a [Sizer] one that grows.
+//	m := &message.Message{Kind: message.Pull, From: alice, Exchange: id}
+//	m.Digest.Entries = []message.DigestEntry{{Entry: clock.Entry{Replica: bob, Version: 7}}}
 //
-// To add a field, see package wire: earlier releases must be able to read the message, or
-// it needs a new [Format].
+// The [Codec] and [Sizer] interfaces let the engine measure messages without knowing the encoding.
+//
+// [Protocol] in the manual explains how the messages are used. A field that earlier releases
+// cannot decode requires a new [Format]; see [Wire format].
+//
+// [Protocol]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/protocol.md
+// [Wire format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/wire-format.md
 package message

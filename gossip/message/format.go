@@ -1,18 +1,27 @@
 package message
 
-// Format says what a message may contain that earlier releases cannot read. Package wire
-// has the rules of how formats come and go.
+// Format identifies the features that a message may use. Each format adds something that earlier
+// releases cannot decode. See gossip/docs/wire-format.md.
 type Format uint8
 
-// The formats, oldest first. Who reads one reads all before it.
+// The formats, oldest first. A node that supports a format also supports all earlier ones.
 const (
-	FormatBase   Format = iota // what every node reads
-	FormatRanges               // a ReplicaHash has a From
-	FormatClocks               // a message has a Clock and a Time
-	FormatNotes                // there are the kinds Ask and Answer
-	FormatSketch               // a digest may be a Sketch
-	FormatProofs               // updates have proofs of who wrote them
-	FormatJoin                 // adds verdicts in repairs, and seats
+	// FormatBase is supported by every node.
+	FormatBase Format = iota
+	// FormatRanges adds ReplicaHash.From.
+	FormatRanges
+	// FormatClocks adds Message.Clock and Message.Time.
+	FormatClocks
+	// FormatNotes adds the RPC kinds [Ask] and [Answer].
+	FormatNotes
+	// FormatSketch adds Digest.Sketch.
+	FormatSketch
+	// FormatProofs adds signatures to updates.
+	FormatProofs
+	// FormatJoin adds seats, Retirement.Retracted, and the repair phases [RepairJudge] and
+	// [RepairVerdict].
+	FormatJoin
 
-	Formats // how many there are
+	// Formats is the number of formats.
+	Formats
 )

@@ -5,9 +5,9 @@ import (
 	"math/bits"
 )
 
-// Hash is a 128-bit homomorphic hash of a set: the sum, modulo 2^128, of the
-// hashes of its members. Adding and removing a member is O(1), order does not
-// matter. The zero value is the hash of the empty set.
+// Hash is a 128-bit homomorphic hash of a set: the sum of the hashes of its members, modulo 2^128.
+// Hi and Lo are its upper and lower halves. Adding or removing a member takes constant time, and
+// order does not matter. The zero value is the hash of the empty set.
 type Hash struct{ Hi, Lo uint64 }
 
 // Plus returns the hash of the union of two disjoint sets.
@@ -17,7 +17,7 @@ func (h Hash) Plus(o Hash) Hash {
 	return Hash{hi, lo}
 }
 
-// Minus takes the members of o out of h.
+// Minus returns the hash of the set h without its subset o.
 func (h Hash) Minus(o Hash) Hash {
 	lo, borrow := bits.Sub64(h.Lo, o.Lo, 0)
 	hi, _ := bits.Sub64(h.Hi, o.Hi, borrow)

@@ -5,29 +5,46 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Kind says what a message is for.
+// Kind is the type of a message. It determines which fields of a [Message] are used.
 type Kind uint8
 
-// The kinds of messages. An exchange is SYN → ACK → FIN; a side that still
-// lacks something goes on with PULL → PUSH while its budget lasts.
+// The message kinds. An exchange consists of SYN, ACK, and FIN. A side that still lacks updates
+// then continues with PULL and PUSH until its budget is spent.
 const (
-	Syn     Kind = 1 + iota // my digest: what I know
-	Ack                     // what you lack, and my digest
-	Fin                     // what you lack, after your digest
-	Pull                    // a partial digest: send me these replicas from here on
-	Push                    // the answer to a pull
-	Repair                  // one step of a repair: two nodes compare what they retain
-	Live                    // fresh updates, asked for by nobody; the same for all who get it
-	Receipt                 // live messages up to this one have been dealt with: there is room for more
-	Prune                   // these replicas come over another link first: no more live messages of them
-	Graft                   // live messages of these replicas again, from here on
-	Ask                     // a question that is not the engine's
-	Answer                  // what the receiver has asked
+	// Syn starts an exchange. It carries the initiator's digest.
+	Syn Kind = 1 + iota
+	// Ack answers a SYN with the updates that the initiator lacks and the responder's digest.
+	Ack
+	// Fin answers an ACK with the updates that the responder lacks.
+	Fin
+	// Pull requests the updates that follow the versions in its partial digest.
+	Pull
+	// Push answers a PULL with updates.
+	Push
+	// Repair carries one step of a comparison of the updates that two nodes retain.
+	Repair
+	// Live pushes new updates over a link without being asked. The same message can go to several
+	// peers. It also serves as an ack request; see [Message.IsInquiry].
+	Live
+	// Receipt acknowledges the LIVE messages up to a sequence number, which makes room for more, or
+	// answers an ack request.
+	Receipt
+	// Prune asks the receiver to stop sending LIVE messages for some replicas, whose updates arrive
+	// sooner over another link (Plumtree).
+	Prune
+	// Graft asks the receiver to resume sending LIVE messages for some replicas, from the given
+	// versions (Plumtree).
+	Graft
+	// Ask is an RPC request. The engine does not handle it.
+	Ask
+	// Answer is the response to an [Ask].
+	Answer
 
-	Kinds // one more than the last
+	// Kinds is one more than the last kind.
+	Kinds
 )
 
-// String returns the kind's name in lower case.
+// String returns the name of the kind in lower case, or "unknown".
 func (k Kind) String() string {
 	if k < Syn || k >= Kinds {
 		return "unknown"
@@ -35,286 +52,376 @@ func (k Kind) String() string {
 	return [...]string{"syn", "ack", "fin", "pull", "push", "repair", "live", "receipt", "prune", "graft", "ask", "answer"}[k-1]
 }
 
-// Message is what nodes send each other. Updates are shared with the sender's
-// log (or, after decoding, with the message's buffer): they are never changed,
-// and the engine copies what it retains.
+// Message is a protocol message. Its updates share memory with the sender's log or, after decoding,
+// with the input buffer, so they must not be modified. The engine copies the updates that it
+// retains.
 type Message struct {
-	Format    Format // what the receiver must be able to read
-	Kind      Kind
-	From      clock.Replica   // who sends: transports do not tell
-	To        uint64          // the receiver's epoch as the sender knows it; 0: it does not, in a first SYN, or it is for all, in a LIVE
-	Exchange  uint64          // names the exchange, chosen by its initiator; unique per initiator for long enough; the highest byte is the newest Format that the initiator reads; in a LIVE and a RECEIPT the number of the LIVE
-	HLC       clock.Timestamp // the sender's clock when it encoded this
-	Clock     clock.Timestamp // what the sender's own clock shows, to the millisecond; 0 before FormatClocks
-	Time      clock.Timestamp // what it takes for the cluster's time; 0: it has none yet, or does not say
-	MaxUpdate uint32          // bytes: what the sender may write, or, for a receiver that reads only FormatBase, what the receiver may
-	Credit    uint32          // bytes of updates that the sender accepts in the answer, or CreditNarrow
-	Rates     Rates           // in a SYN and an ACK
+	// Format is the format that the receiver must support.
+	Format Format
+	// Kind is the type of the message.
+	Kind Kind
+	// From is the sender's replica ID. Transports do not identify the sender.
+	From clock.Replica
+	// To is the receiver's epoch as the sender knows it. It is 0 in a first SYN, when the epoch is
+	// unknown, and in a LIVE for several receivers.
+	To uint64
+	// Exchange identifies the exchange. The initiator chooses a number that it has not used
+	// recently, and puts the newest [Format] that it supports in the most significant byte. In a
+	// LIVE or RECEIPT, Exchange is the sequence number of the LIVE.
+	Exchange uint64
+	// HLC is the sender's hybrid logical clock when it built the message.
+	HLC clock.Timestamp
+	// Clock is the sender's own wall clock, to the millisecond. It is 0 before [FormatClocks].
+	Clock clock.Timestamp
+	// Time is the sender's estimate of cluster time, or 0 if it has none or does not send it.
+	Time clock.Timestamp
+	// MaxUpdate is the size in bytes of the largest update that the sender may write. For a
+	// receiver that supports only [FormatBase], it repeats the receiver's own limit.
+	MaxUpdate uint32
+	// Credit is the number of bytes of updates that the sender accepts in the reply, or
+	// [CreditNarrow].
+	Credit uint32
+	// Rates holds the sender's flow control rates, in a SYN or ACK.
+	Rates Rates
 
-	// Digest is the sender's vector, whole or in part. In a SYN and an ACK it is
-	// the vector itself (maybe part i of n of it). In a FIN and a PUSH it holds what
-	// changed in the sender's vector since its SYN or ACK of this exchange, so that
-	// the receiver knows all of that vector. In a PULL: the replicas that are asked for. In a
-	// LIVE: what a receiver must know for its closed holes to be closed. In a RECEIPT:
-	// what is known of the replica that it is for. In an inquiry and its answer (IsInquiry):
-	// what the receiver is to have, and what it has.
+	// Digest is the sender's version vector, or part of it. Its meaning depends on the kind:
+	//
+	//   - SYN, ACK: the whole vector, possibly split across several messages.
+	//   - FIN, PUSH: the entries that have changed since the sender's SYN or ACK in this exchange,
+	//     from which the receiver reconstructs the whole vector.
+	//   - PULL: the replicas requested.
+	//   - LIVE: the versions that a receiver must have in order to treat the holes as closed.
+	//   - RECEIPT: the sender's version of the replica that the receipt is for.
+	//   - Ack request and its answer: the versions that the receiver should have, and those that it
+	//     has.
 	Digest Digest
-	// Exceptions are the replicas of which the sender's horizon is above its
-	// vector, and the horizons. Empty when the sender is clean. Who applies an open hole raises
-	// its own horizon to all that the sender knew, and to these.
+	// Exceptions holds the sender's horizon for each replica whose horizon is above the sender's
+	// vector. It is empty if the sender is clean. A node that applies an open hole raises its own
+	// horizon to the sender's vector and to these versions.
 	Exceptions []clock.Entry
-	// Same means something else in each kind of message: read it by [Message.SaysEqual],
-	// [Message.TakesDirty], [Message.WantsReceipt] and [Message.IsFromClean].
+	// Same is a flag whose meaning depends on the kind. Read it with [Message.SaysEqual],
+	// [Message.TakesDirty], [Message.WantsReceipt], or [Message.IsFromClean].
 	Same bool
-	// Joining says that the sender may not write yet: no member has admitted it.
+	// Joining indicates that the sender may not write yet because no member has admitted it.
 	Joining bool
-	// Admits says, in an ACK, that the sender is a member, takes the receiver for one,
-	// and thus that the receiver, if it is joining, is one too.
+	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
+	// This admits a receiver that is joining.
 	Admits bool
-	// Relays says that the sender retains updates of spaces that it has no model for, and
-	// cannot tell which of them are dead. Only nodes of earlier releases read it.
+	// Relays indicates that the sender retains updates of spaces for which it has no model, and so
+	// cannot tell which of them are dead. Only earlier releases read it.
 	Relays bool
-	// Unsure says that open holes of this message may stand for live updates, so a node that applies
-	// one becomes unsure. In a REPAIR it says that the sender is unsure.
+	// Unsure indicates that the open holes in this message may hide live updates, so a node that
+	// applies one needs a resync. In a REPAIR, it indicates that the sender needs a resync.
 	Unsure bool
-	// Cleaning asks, in a SYN, for all that a clean peer retains up to its vector,
-	// untruncated; in the ACK it says that the peer does it.
+	// Cleaning, in a SYN, requests a snapshot for a resync: everything that the sender lacks up to
+	// a clean peer's vector, without truncation. In the ACK, it indicates that the peer agrees.
 	Cleaning bool
-	// CatchUp says in a PULL that the sender catches up: what the receiver sends is limited
-	// by Credit alone, which grants so many bytes of updates in all, since the exchange
-	// began and modulo 2^32. Without a digest the receiver goes on where it is. In a PUSH
-	// it says that there is more, as soon as there is credit; Credit says how many bytes
-	// were sent.
+	// CatchUp marks the messages of a catch-up.
+	//
+	// In a PULL, it means that only Credit limits what the receiver sends. Credit is then the total
+	// number of bytes granted since the exchange began, modulo 2^32. If the PULL has no digest, the
+	// receiver continues where it left off.
+	//
+	// In a PUSH, it means that more will follow as soon as there is credit. Credit is then the
+	// number of bytes sent.
 	CatchUp bool
-	// Hashes are the state hashes of the sender's spaces, in an ACK that says Same or
-	// Cleaning.
+	// Hashes holds the state hashes of the sender's spaces, in an ACK with Same or Cleaning set.
 	Hashes []SpaceHash
-	// Batches are the deltas, each replica's in version order.
+	// Batches holds the updates. Those of each replica are in version order.
 	Batches []Batch
-	// ReportSum is a hash of all reports that the sender has, in a SYN and an ACK.
+	// ReportSum is a hash of all the reports that the sender has, in a SYN or ACK.
 	ReportSum uint64
-	// Reports are members' reports that the receiver may lack, in an ACK and a FIN.
+	// Reports holds member reports that the receiver may lack, in an ACK or FIN.
 	Reports []Report
-	// RetiredSum is a hash of all that the sender knows to be over, in a SYN and an ACK.
+	// RetiredSum is a hash of all the sender's retirement records, in a SYN or ACK.
 	RetiredSum uint64
-	// Retired is what is over that the receiver may not know, in an ACK and a FIN.
+	// Retired holds retirement records that the receiver may lack, in an ACK or FIN.
 	Retired []Retirement
-	// SeatSum is a hash of the sender's seats, in an ACK; 0 before FormatJoin.
+	// SeatSum is a hash of the sender's seats, in an ACK. It is 0 before [FormatJoin].
 	SeatSum uint64
-	// Seats are seats that the receiver may lack, in a FIN; none before FormatJoin.
+	// Seats holds seats that the receiver may lack, in a FIN. It is empty before [FormatJoin].
 	Seats []Seat
-	// Repair is set in messages of kind Repair only.
+	// Repair is the payload of a REPAIR. It is nil in all other kinds.
 	Repair *RepairStep
-	// Note is the text of an Ask and an Answer. Exchange says which belong together.
+	// Note is the opaque payload of an [Ask] or [Answer]. Exchange matches an answer to its
+	// request.
 	Note []byte
 }
 
-// CreditNarrow, as the Credit of a SYN or a PULL, says that the updates in the answer must fit into
-// a datagram.
+// CreditNarrow is a special Credit for a SYN or PULL. It requires the updates in the reply to fit
+// in a datagram.
 const CreditNarrow = 1<<32 - 1
 
-// IsNarrow reports whether the updates in the answer must fit into a datagram.
+// IsNarrow reports whether the updates in the reply to m must fit in a datagram.
 func (m *Message) IsNarrow() bool {
 	return (m.Kind == Syn || m.Kind == Pull && !m.CatchUp) && m.Credit == CreditNarrow
 }
 
-// SaysEqual reports whether an ACK says that its sender knows exactly what the SYN said. Its digest
-// is empty then.
+// SaysEqual reports whether m is an ACK whose sender has the same vector as the SYN. Such an ACK
+// has an empty digest.
 func (m *Message) SaysEqual() bool { return m.Kind == Ack && m.Same }
 
-// TakesDirty reports whether a SYN that asks for cleaning says that a dirty peer may serve, too.
+// TakesDirty reports whether m is a SYN whose request for a snapshot (see the Cleaning field) may
+// also be served by a dirty peer.
 func (m *Message) TakesDirty() bool { return m.Kind == Syn && m.Same }
 
-// WantsReceipt reports whether the sender of a LIVE waits for a RECEIPT of it.
+// WantsReceipt reports whether m is a LIVE whose sender is waiting for a RECEIPT.
 func (m *Message) WantsReceipt() bool { return m.Kind == Live && m.Same }
 
-// IsInquiry reports whether a LIVE brings nothing, but waits for a RECEIPT that the receiver knows,
-// and has stored, what the digest names. Earlier releases answer at once with what they know.
+// IsInquiry reports whether m is an ack request: a LIVE with sequence number 0 and no updates. The
+// receiver replies with a RECEIPT once it has received and stored the versions in the digest.
+// Releases that predate ack requests reply immediately with the versions that they have.
 func (m *Message) IsInquiry() bool { return m.Kind == Live && m.Exchange == 0 }
 
-// IsConfirmation reports whether a RECEIPT answers an inquiry.
+// IsConfirmation reports whether m is a RECEIPT that answers an ack request.
 func (m *Message) IsConfirmation() bool { return m.Kind == Receipt && m.Exchange == 0 }
 
-// IsFromClean reports whether a REPAIR says that its sender is clean.
+// IsFromClean reports whether m is a REPAIR whose sender is clean.
 func (m *Message) IsFromClean() bool { return m.Kind == Repair && m.Same }
 
-// Rates are the sender's flow-control rates in updates per second (Paper §4), in
-// SYN and ACK. All zero means flow control is off.
+// Rates holds the sender's flow control rates, in updates per second. The zero value means that
+// flow control is off. See gossip/docs/flow-control.md.
 type Rates struct {
-	Desired  float64 // ρ
-	Maximum  float64 // τ
-	Capacity float64 // updates per second that the sender's exchanges can carry
-	Pending  uint32  // in an ACK: how many retained updates the receiver lacks
+	// Desired is the rate at which the sender wants to write (ρ in the paper).
+	Desired float64
+	// Maximum is the rate at which the sender may write (τ in the paper).
+	Maximum float64
+	// Capacity is the rate that the sender's exchanges can carry.
+	Capacity float64
+	// Pending is the number of retained updates that the receiver lacks, in an ACK.
+	Pending uint32
 }
 
-// Digest is what a node knows: a version vector, whole or in part.
+// Digest is a node's version vector, or part of it.
 type Digest struct {
-	Full  bool   // absence of a replica means that nothing of it is known; otherwise it means nothing
-	Part  uint16 // this is part Part (from 0) …
-	Parts uint16 // … of Parts of one snapshot; 0 and 1 both mean there is only one
-	// Base identifies the sender's snapshot: the one that this is, in a SYN or ACK, or
-	// the one that this changes, in a FIN or PUSH.
+	// Full indicates that the sender has no updates of the replicas that are not listed. Otherwise,
+	// the digest says nothing about them.
+	Full bool
+	// Part is the zero-based index of this part, when a digest is split across messages.
+	Part uint16
+	// Parts is the number of parts. Both 0 and 1 mean that the digest is not split.
+	Parts uint16
+	// Base identifies a snapshot of the sender's vector: the one that a SYN or ACK carries, or the
+	// one that a FIN or PUSH amends.
 	Base uint64
-	// Entries ascend by replica.
+	// Entries is sorted by replica.
 	Entries []DigestEntry
-	// Sketch, if it is not nil, stands for the entries of a SYN or an ACK that are missing.
+	// Sketch, if not nil, replaces the entries that a SYN or ACK omits.
 	Sketch *Sketch
 }
 
-// Sketch stands for what two nodes know alike, and more: for a vector of any length it is short. The
-// receiver works the vector out from its own.
+// Sketch is a compact encoding of a version vector (a rateless IBLT). Its size depends on the
+// number of entries in which two vectors differ, not on their length. The receiver reconstructs the
+// sender's vector from the sketch and its own vector.
 type Sketch struct {
-	// Sum is a hash of the sender's vector. In an ACK, that of the SYN's is added, as far as the sender
-	// can name its replicas: so it proves that either side has read the other one's vector.
+	// Sum is a hash of the sender's vector. An ACK adds the hash of the SYN's vector, limited to
+	// the replicas that the responder can identify. This proves that each side decoded the other's
+	// vector correctly.
 	Sum Hash
-	// Cells are, in a SYN, what the engine's package sketch makes of the vector. The digest's
-	// entries are only those that are held.
+	// Cells is the encoded vector, in a SYN. The digest then lists only the entries that are held.
 	Cells []byte
-	// Unknown are, in an ACK, the replicas of the SYN's vector that the sender cannot name, by their ids
-	// in Cells. The digest's entries are those that differ in the two vectors; version 0 means that the
-	// sender knows nothing of a replica.
+	// Unknown lists, in an ACK, the IDs in Cells of the replicas that the responder cannot
+	// identify. The digest then lists the entries in which the two vectors differ, with version 0
+	// for a replica of which the responder has nothing.
 	Unknown []uint64
-	// Unread says, in an ACK, that the sender could not read the SYN's vector: it takes more cells.
+	// Unread indicates, in an ACK, that the responder could not decode the sketch and needs more
+	// cells.
 	Unread bool
 }
 
-// DigestEntry is one component of a digest.
+// DigestEntry is one replica's entry in a digest.
 type DigestEntry struct {
+	// Entry is the replica and the version up to which the sender knows its updates.
 	clock.Entry
-	Held bool // send nothing of this replica: the sender holds it back because its clock runs ahead, or gets it over a link
+	// Held asks the receiver not to send this replica's updates, because the sender is holding them
+	// back (their timestamps may be too far ahead, for example) or gets them over a link.
+	Held bool
 }
 
-// Batch is a run of one replica's updates: "all I retain of this replica with
-// From < version ≤ Through".
+// Batch holds all the updates of one replica that the sender retains with From < version ≤ Through.
+// A version in that range without an update is a hole: its update was superseded or collected.
 type Batch struct {
+	// Replica is the writer of the updates.
 	Replica clock.Replica
-	From    clock.Version
-	Through clock.Version // at most From + MaxSpan
-	Floor   clock.Version // the sender's floor of the replica: the highest version that it has collected
-	Closed  bool          // every hole is closed: superseded by an update in the same message
+	// From is the exclusive start of the range.
+	From clock.Version
+	// Through is the inclusive end of the range, at most From + [MaxSpan].
+	Through clock.Version
+	// Floor is the sender's floor for the replica: the highest version that it has collected.
+	Floor clock.Version
+	// Closed indicates that every hole is closed, meaning that the update that superseded it is in
+	// the same message.
+	Closed bool
+	// Updates holds at most [MaxBatch] updates, in version order.
 	Updates []*model.Update
 
-	// Hashed are the first Updates with their hashes, if the receiver has computed them
-	// already: the engine then keeps their memory. No encoding has it.
+	// Hashed holds the hashes of a prefix of Updates, if the receiver has computed them in advance.
+	// The engine then keeps those updates without copying them. This field is never encoded.
 	Hashed []Hashed
 }
 
-// Hashed is a received update and its hashes; see the engine's Intake.
+// Hashed is a received update with its precomputed hashes. The engine's Intake produces it.
 type Hashed struct {
-	Update  *model.Update
-	Content uint64 // of everything but its dot
-	Member  Hash   // of replica, version and content: what it adds to the hash of a set
+	// Update is the received update.
+	Update *model.Update
+	// Content is the hash of everything in the update except its dot.
+	Content uint64
+	// Member is the hash of the replica, version, and content. It is what the update adds to the
+	// hash of a set.
+	Member Hash
 }
 
-// MaxSpan is the longest run of versions that one batch covers.
+// MaxSpan is the largest number of versions that one batch can cover.
 const MaxSpan = 1<<32 - 1
 
 // MaxBatch is the largest number of updates in one batch.
 const MaxBatch = 1<<16 - 1
 
-// MaxProved is the largest number of updates that one proof says something of.
+// MaxProved is the largest number of updates that one signature can cover.
 const MaxProved = 1 << 10
 
-// Report is a member's slot outside the log: newest HLC wins.
+// Report is a member's statement of what it knows, from which nodes decide when tombstones can be
+// collected. Reports travel outside the update log, and a member's report with the newest HLC
+// replaces its earlier ones. See gossip/docs/tombstone-gc.md.
 type Report struct {
-	Member  clock.Replica
-	Head    clock.Version   // its own last version; the report counts once V covers it
-	HLC     clock.Timestamp // when it was written
-	Safe    clock.Timestamp // complete when it was written
-	View    Hash            // of its member view
-	Outside Hash            // of its vector over replicas outside the view
-	Waits   bool            // tombstones wait for the others' reports
-	Seats   uint64          // hash of its seats; 0 if it was written or forwarded before FormatJoin
+	// Member is the replica that wrote the report.
+	Member clock.Replica
+	// Head is the member's own latest version. A node uses the report only once its vector covers
+	// Head.
+	Head clock.Version
+	// HLC is the time at which the report was written.
+	HLC clock.Timestamp
+	// Safe is the time up to which the member knew every update when it wrote the report.
+	Safe clock.Timestamp
+	// View is the hash of the member's view of the membership.
+	View Hash
+	// Outside is the hash of the member's vector entries for replicas outside that view.
+	Outside Hash
+	// Waits indicates that the member has tombstones that are waiting for other members' reports.
+	Waits bool
+	// Seats is the hash of the member's seats. It is 0 if the report was written or forwarded in a
+	// format before [FormatJoin].
+	Seats uint64
 }
 
-// SpaceHash is the state hash of one space.
+// SpaceHash is the state hash of one space. Clean nodes with equal vectors compare these hashes to
+// detect divergence.
 type SpaceHash struct {
-	Space   string
-	Hash    Hash
-	Relayed bool   // the sender has no model for it and cannot repair it
-	Type    string // of the sender's model; "": it does not say
+	// Space is the name of the space.
+	Space string
+	// Hash is the hash of the space's retained updates, except tombstones and updates with a TTL.
+	Hash Hash
+	// Relayed indicates that the sender has no model for the space and only relays its updates.
+	Relayed bool
+	// Type is the type name of the sender's model, or empty if it has none.
+	Type string
 }
 
-// RepairPhase is a step of a repair, in the order in which they follow each
-// other.
+// RepairPhase identifies a step of a repair, in which two nodes compare the updates that they
+// retain. See gossip/docs/repair.md.
 type RepairPhase uint8
 
-// The phases of a repair. The initiator drives: each step can be lost,
-// repeated or late, and the next repair resumes where the union stands.
+// The phases of a repair, in order. The initiator drives the repair. Any step may be lost,
+// duplicated, or delayed, and the next repair continues from what has been merged so far.
 const (
-	RepairHashes  RepairPhase = 1 + iota // initiator: hash of what I retain, per replica
-	RepairDiffer                         // responder: the replicas whose hash differs
-	RepairAsk                            // initiator: list the dots of this replica from here on
-	RepairDots                           // responder: dots and content hashes of one run
-	RepairUpdates                        // either: updates that the other lacks; the initiator also names what it wants
-	RepairJudge                          // initiator: the dots that only I retain; Content is the hash of the space and key
-	RepairVerdict                        // responder: the same dots; Content is 1 for a dead update, and otherwise 0
+	// RepairHashes carries the initiator's hashes of what it retains of each replica.
+	RepairHashes RepairPhase = 1 + iota
+	// RepairDiffer lists the replicas for which the responder's hashes differ.
+	RepairDiffer
+	// RepairAsk asks the responder to list the dots of a replica, starting at a given version.
+	RepairAsk
+	// RepairDots carries the responder's dots and content hashes for one range.
+	RepairDots
+	// RepairUpdates carries updates that the other side lacks, in either direction. The initiator
+	// also lists the dots that it wants.
+	RepairUpdates
+	// RepairJudge lists the dots that only the initiator retains. Their Content is the hash of the
+	// space and key.
+	RepairJudge
+	// RepairVerdict answers RepairJudge with the same dots. Their Content is 1 if the update is
+	// dead, and 0 otherwise.
+	RepairVerdict
 )
 
-// RepairStep is one step of a repair of one space.
+// RepairStep is the payload of a REPAIR message: one step in the repair of one space.
 type RepairStep struct {
-	Phase  RepairPhase
-	Space  string
-	Hashes []ReplicaHash // RepairHashes, RepairDiffer
-	Range  Range         // RepairAsk, RepairDots
-	// Dots are versions of Range.Replica: retained ones in RepairDots, wanted ones
-	// in RepairUpdates. They ascend by version.
-	Dots    []RepairDot
-	Updates []*model.Update // RepairUpdates: of any replica, ascending by dot
+	// Phase identifies the step, and determines which other fields are used.
+	Phase RepairPhase
+	// Space is the name of the space being repaired.
+	Space string
+	// Hashes holds the hashes to compare, in [RepairHashes] and [RepairDiffer].
+	Hashes []ReplicaHash
+	// Range is the range of versions that is requested in [RepairAsk] or listed in [RepairDots].
+	Range Range
+	// Dots holds versions of Range.Replica in ascending order. See the phases for their meaning.
+	Dots []RepairDot
+	// Updates holds updates of any replicas, sorted by dot, in [RepairUpdates].
+	Updates []*model.Update
 }
 
-// Range is a run of versions of one replica, From exclusive, Through inclusive.
+// Range is a range of versions of one replica.
 type Range struct {
+	// Replica is the replica that the versions belong to.
 	Replica clock.Replica
-	From    clock.Version
+	// From is the exclusive start of the range.
+	From clock.Version
+	// Through is the inclusive end of the range.
 	Through clock.Version
 }
 
-// ReplicaHash is the hash of everything retained of a replica in one space in a run of
-// versions, tombstones included.
+// ReplicaHash is the hash of the updates, including tombstones, that a node retains of one replica
+// in one space and one range of versions.
 type ReplicaHash struct {
+	// Replica is the writer of the updates.
 	Replica clock.Replica
-	From    clock.Version // exclusive; 0 in messages of FormatBase
+	// From is the exclusive start of the range. It is 0 in [FormatBase].
+	From clock.Version
+	// Through is the inclusive end of the range.
 	Through clock.Version
-	Floor   clock.Version
-	Hash    Hash
+	// Floor is the sender's floor for the replica.
+	Floor clock.Version
+	// Hash is the hash of the updates.
+	Hash Hash
 }
 
-// RepairDot is a version and the hash of its content.
+// RepairDot identifies one update in a repair.
 type RepairDot struct {
+	// Version is the version of the update.
 	Version clock.Version
+	// Content is the update's content hash, except in [RepairJudge] and [RepairVerdict].
 	Content uint64
 }
 
-// Codec measures messages as they will be encoded; wire implements it. It is
-// what lets the engine keep budgets exactly without knowing the format.
+// Codec measures the encoded size of messages. It lets the engine stay within its byte limits
+// without knowing the encoding. Package wire implements it.
 type Codec interface {
-	// Size returns the length of m's encoding in bytes.
+	// Size returns the encoded size of m in bytes.
 	Size(m *Message) int
-	// Sizer returns a Sizer for m, which goes on from its last batch. No other field
-	// of m may change meanwhile.
+	// Sizer returns a [Sizer] that continues from the last batch of m. The other fields of m must
+	// not change while the Sizer is in use.
 	Sizer(m *Message) Sizer
-	// UpdateSize returns the largest number of bytes that u can take in a message
-	// in which it is the only update, beyond the message's envelope.
+	// UpdateSize returns an upper bound on the number of bytes that u adds to a message that has no
+	// other updates.
 	UpdateSize(u *model.Update) int
 }
 
-// Sizer measures a message while batches are added to it. Each method returns
-// the length of the whole encoding so far, exactly: the fields of a Batch that
-// are known only at its end (Through, Closed, the number of updates) take the
-// same room whatever they are.
+// Sizer measures a message while batches are added to it. Begin and Add return the encoded size of
+// the whole message so far. The size can be exact because it does not depend on the values of
+// Batch.Through and Batch.Closed, which are known only when a batch is complete.
 type Sizer interface {
-	// Begin adds an empty batch of b's Replica, From and Floor.
+	// Begin adds an empty batch with the Replica, From, and Floor of b.
 	Begin(b *Batch) int
 	// Add adds an update to the last batch.
 	Add(u *model.Update) int
-	// Undo takes back the last Begin or Add. It cannot be repeated without a Begin
-	// or Add in between.
+	// Undo reverts the last Begin or Add. Only one call can be reverted.
 	Undo()
 }
 
-// Limits of names, and of the smallest usable message.
+// Size limits, in bytes.
 const (
-	MaxName    = 128 // bytes of a node name, cluster id or space name
-	MinMessage = 512 // bytes: any envelope with one digest entry and one batch header fits
+	// MaxName is the maximum length of a node name, cluster ID, or space name.
+	MaxName = 128
+	// MinMessage is the smallest usable limit on the size of a message. It leaves room for the
+	// message header, one digest entry, and one batch header.
+	MinMessage = 512
 )

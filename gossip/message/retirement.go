@@ -2,28 +2,32 @@ package message
 
 import "github.com/insecure-scuttlebutt/scuttlebutt/clock"
 
-// Retirement is what is over of a node. It only grows; what two nodes know of a
-// third is merged.
+// Retirement records which incarnations of a node are retired (they will never write again) and
+// which are pruned (removed from version vectors). The record only grows, and two copies of it can
+// be merged.
 type Retirement struct {
+	// Node is the name of the node.
 	Node string
-	// Gone: lives up to this epoch never write again. The node left in order, or
-	// somebody declared it lost. 0: none.
+	// Gone is the epoch up to which all incarnations are retired, because the node left gracefully
+	// or was declared lost. It is 0 if none is retired.
 	Gone uint64
-	// Final is the last version of the life Gone that counts.
+	// Final is the last valid version of the incarnation Gone.
 	Final clock.Version
-	// Retracted says that the node itself has issued its updates after Final again, with corrected
-	// times, so they must be removed. Otherwise a node that has later updates raises Final. It is
-	// false before FormatJoin.
+	// Retracted indicates that the node has reissued its updates after Final with corrected
+	// timestamps, so the originals must be removed. Otherwise, a node that holds later updates
+	// raises Final. It is false before [FormatJoin].
 	Retracted bool
-	// Vanished are the epochs of lives of which no member retains anything, and all know
-	// everything: nobody needs to know any more that they were. Ascending.
+	// Vanished lists the epochs of pruned incarnations in ascending order. An incarnation is pruned
+	// once all members know all of its updates and none retains any.
 	Vanished []uint64
-	// Before stands for the oldest of them: all lives up to it have vanished, but those
-	// Kept. 0: none. A node that was away for so long that it does not know of these
-	// loses what it alone knows of such a life.
+	// Before summarizes the oldest pruned incarnations: all up to this epoch are pruned, except
+	// those in Kept. It is 0 if there are none. A node that was away too long to learn of them
+	// loses any of their updates that only it holds.
 	Before uint64
-	Kept   []uint64 // ascending
-	// Proof names what the members agreed on when the last of them vanished: who had
-	// reported that knows what it missed, if anything.
+	// Kept lists, in ascending order, the epochs up to Before that are not pruned.
+	Kept []uint64
+	// Proof identifies the view that the members had agreed on when the latest incarnation was
+	// pruned. A node that had not reported that view may have missed tombstones. Proof is a hash,
+	// not a signature.
 	Proof uint64
 }

@@ -8,73 +8,81 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Versions of the format, from Version, which every node reads, to Newest. A message of
-// [message.Format] n has version Version + n. How the engine hashes is part of them: nodes
-// that hash differently would repair each other for ever.
+// The range of wire versions that this package reads and writes. A message with [message.Format] n
+// has version Version + n. The engine's hash functions are part of the format, because nodes that
+// hash differently would repair each other forever.
 const (
+	// Version is the oldest supported wire version. Every node can read it.
 	Version = 5
-	Newest  = 11
+	// Newest is the newest supported wire version.
+	Newest = 11
 )
 
-// Errors that Decode wraps, with what was wrong where.
+// Errors that [Codec.Decode] wraps. Test for them with [errors.Is].
 var (
-	// ErrVersion says that the message has a version of the format that is not read here.
+	// ErrVersion means that the message has an unsupported wire version.
 	ErrVersion = errors.New("wire: other format version")
-	// ErrCluster says that the message belongs to another cluster.
+	// ErrCluster means that the message belongs to another cluster.
 	ErrCluster = errors.New("wire: other cluster")
-	// ErrMalformed says that the bytes are no message, or break a rule of the
-	// protocol that can be seen from the message alone.
+	// ErrMalformed means that the input is not a valid encoding, or breaks a protocol rule that can
+	// be checked from the message alone.
 	ErrMalformed = errors.New("wire: malformed message")
 )
 
-// Codec encodes, decodes and measures the messages of one cluster. It holds no
-// other state: any number of goroutines may use it at once.
+// Codec encodes, decodes, and measures the messages of one cluster. It is safe for concurrent use.
 type Codec struct {
 	cluster string
 	prover  Prover // nil: this node proves nothing
 }
 
-// Prover proves who wrote updates, when they are encoded. It must be safe for concurrent use.
+// Prover signs updates as they are encoded. (The API calls a signature a proof.) It must be safe
+// for concurrent use.
 type Prover interface {
-	// Proves reports whether an update without a proof is to get one here.
+	// Proves reports whether this node should sign u, which has no signature yet.
 	Proves(u *model.Update) bool
-	// Prove returns one proof for all of some updates, at most [message.MaxProved]. It is written with the first of
-	// them, and with no other. It is empty if that is not possible.
+	// Prove returns one signature that covers all the updates, of which there are at most
+	// [message.MaxProved]. The signature is encoded with the first update only. Prove returns an
+	// empty result if it cannot sign.
 	Prove(updates []*model.Update) []byte
-	// Size returns the largest number of bytes of a proof, at most [model.MaxProof].
+	// Size returns the maximum size of a signature in bytes, which must not exceed
+	// [model.MaxProof].
 	Size() int
 }
 
 var _ message.Codec = (*Codec)(nil)
 
-// New returns the codec of the cluster with this id, of at most
-// [message.MaxName] bytes.
+// New returns a codec for the cluster with the given ID, which must be at most [message.MaxName]
+// bytes long.
 func New(cluster string) *Codec { return &Codec{cluster: cluster} }
 
-// With returns a codec that has updates proved before they are encoded, in messages of
-// [message.FormatProofs] and later. What it measures may be longer than the encoding then.
+// With returns a copy of c that uses p to sign updates in messages of [message.FormatProofs] or
+// later. The sizes that the copy reports are upper bounds, because they assume signatures of the
+// maximum size.
 func (c *Codec) With(p Prover) *Codec { return &Codec{cluster: c.cluster, prover: p} }
 
-// Encode returns m encoded, in a buffer of exactly its size. It panics when a
-// batch cannot be expressed: it spans more than [message.MaxSpan] versions or
-// has more than [message.MaxBatch] updates, or an update is not its replica's,
-// not above the one before it, or not in (From, Through]. Everything else that
-// Decode refuses is encoded as it is.
+// Encode returns the encoding of m in a new buffer.
+//
+// It panics if a batch cannot be represented: the batch spans more than [message.MaxSpan] versions
+// or has more than [message.MaxBatch] updates, or one of its updates belongs to another replica, is
+// out of order, or is outside (From, Through]. Encode checks nothing else, so it can produce
+// messages that Decode rejects.
 func (c *Codec) Encode(m *message.Message) []byte {
 	return c.Append(make([]byte, 0, c.Size(m)), m)
 }
 
-// Append appends m encoded to b and returns the longer slice; see Encode.
+// Append appends the encoding of m to b and returns the extended slice. It panics in the same cases
+// as [Codec.Encode].
 func (c *Codec) Append(b []byte, m *message.Message) []byte {
 	w := writer{b: b, prover: c.prover}
 	w.message(c.cluster, m)
 	return w.b
 }
 
-// Decode returns the message that b encodes. Keys and values refer to b, which
-// must not change while they are in use; names are copied. Empty slices are
-// nil. Memory is at most [MaxGrowth] times the length of b, whatever b holds.
-// Errors wrap [ErrVersion], [ErrCluster] or [ErrMalformed].
+// Decode decodes the message in b. Keys and values alias b, which must not change while they are in
+// use. Names are copied, and empty slices are nil.
+//
+// Errors wrap [ErrVersion], [ErrCluster], or [ErrMalformed]. Decode never panics, and its memory
+// use is bounded for any input; see [MaxGrowth].
 func (c *Codec) Decode(b []byte) (*message.Message, error) {
 	return c.decode(&reader{b: b}, new(message.Message))
 }
@@ -87,17 +95,17 @@ func (c *Codec) decode(r *reader, m *message.Message) (*message.Message, error) 
 	return m, nil
 }
 
-// Size returns len(Encode(m)) without encoding: it looks at every update, but
-// not at keys and values.
+// Size returns the encoded size of m without encoding it. It visits every update, but does not read
+// keys or values.
 func (c *Codec) Size(m *message.Message) int {
 	w := writer{measure: true, prover: c.prover}
 	w.message(c.cluster, m)
 	return w.size
 }
 
-// Sizer returns a Sizer that starts with m as it is: batches are added to those
-// that m has. Its other fields must not change any more; the HLC is the base of
-// the updates' times.
+// Sizer returns a [message.Sizer] that adds batches after those already in m. The other fields of m
+// must not change afterward. That includes HLC, because update timestamps are encoded relative to
+// it.
 func (c *Codec) Sizer(m *message.Message) message.Sizer {
 	s := &sizer{batches: len(m.Batches)}
 	s.w.measure, s.w.prover = true, c.prover
@@ -109,8 +117,8 @@ func (c *Codec) Sizer(m *message.Message) message.Sizer {
 	return s
 }
 
-// UpdateSize returns the largest number of bytes that u adds to a message
-// without batches: its own, its batch's header and every name it uses.
+// UpdateSize returns an upper bound on the number of bytes that u adds to a message without
+// batches, including the batch header and every name that u uses.
 func (c *Codec) UpdateSize(u *model.Update) int {
 	const (
 		batch = 3 + maxUint + 5 + maxUint + 1 + 1 // array, From, Through, Floor, Closed, count

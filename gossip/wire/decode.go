@@ -10,9 +10,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// MaxGrowth bounds the memory that decoding takes: so many bytes for each byte
-// of input, garbage included, and 1 KiB. The worst are updates of 5 bytes,
-// 152 bytes each in memory, and replicas that are defined and used once.
+// MaxGrowth bounds the memory that decoding allocates, including garbage, to MaxGrowth bytes per
+// byte of input plus 1 KiB. The worst cases are minimal updates, which take 5 bytes on the wire,
+// and replicas that are defined and used only once.
+//
+// The bound excludes the copies needed to expand signatures that share a suffix. The expanded
+// values and signatures of one message may total up to 16 MiB.
 const MaxGrowth = 64
 
 // The fewest bytes that things take, smallest encodings assumed.
@@ -69,7 +72,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if isNote(m.Kind) {
 		m.Note = r.bin("note")
 	} else if m.Repair = r.repair(); r.err == nil && (m.Repair != nil) != (m.Kind == message.Repair) {
-		r.fail("repair and kind do not agree")
+		r.fail("repair field for this message kind")
 	}
 	m.Batches = r.batches()
 	r.close(l, "message")
@@ -102,8 +105,8 @@ func (r *reader) times(m *message.Message) {
 	m.HLC = clock.Timestamp(r.uint("HLC"))
 	r.hlc = m.HLC
 	if r.format >= message.FormatClocks {
-		m.Clock = r.beside("own clock")
-		m.Time = r.beside("cluster's time")
+		m.Clock = r.beside("sender's clock")
+		m.Time = r.beside("cluster time")
 		r.close(l, "times")
 	}
 }
@@ -232,10 +235,10 @@ func (r *reader) reports() (sum uint64, reports []message.Report) {
 			Member:  r.replica(),
 			Head:    clock.Version(r.uint("head of a report")),
 			HLC:     clock.Timestamp(r.uint("HLC of a report")),
-			Safe:    clock.Timestamp(r.uint("safe of a report")),
+			Safe:    clock.Timestamp(r.uint("safe time of a report")),
 			View:    r.hash("view of a report"),
-			Outside: r.hash("outside of a report"),
-			Waits:   r.bool("waiting report"),
+			Outside: r.hash("outside hash of a report"),
+			Waits:   r.bool("waits flag of a report"),
 		})
 		if r.format >= message.FormatJoin {
 			reports[len(reports)-1].Seats = r.uint("seats of a report")
@@ -254,7 +257,7 @@ func (r *reader) seats() (sum uint64, seats []message.Seat) {
 	seats = reserve[message.Seat](r.room(l, seatFields, seatFields))
 	for r.more(l) {
 		seats = append(seats, message.Seat{
-			Node: string(r.name("node of a seat")), Turn: r.uint("turn"),
+			Node: string(r.name("node of a seat")), Turn: r.uint("turn of a seat"),
 			Failed: clock.Timestamp(r.uint("time of a failure")), Pinned: r.uint("pinned epoch"),
 		})
 	}
@@ -272,12 +275,12 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 	for r.more(l) {
 		all = append(all, message.Retirement{
 			Node:     string(r.name("retired node")),
-			Gone:     r.uint("epoch that is gone"),
+			Gone:     r.uint("retired epoch"),
 			Final:    clock.Version(r.uint("final version")),
-			Vanished: r.epochs("epochs that vanished"),
-			Before:   r.uint("epoch before which all vanished"),
+			Vanished: r.epochs("pruned epochs"),
+			Before:   r.uint("pruned epoch bound"),
 			Kept:     r.epochs("kept epochs"),
-			Proof:    r.uint("proof"),
+			Proof:    r.uint("view hash of a retirement"),
 		})
 		if r.format >= message.FormatJoin {
 			all[len(all)-1].Retracted = r.bool("retracted")

@@ -5,8 +5,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Decoder decodes messages one after the other, and uses memory again. It is not safe
-// for concurrent use.
+// Decoder decodes a sequence of messages, reusing memory between them. It is not safe for
+// concurrent use.
 type Decoder struct {
 	codec   *Codec
 	message *message.Message // the last one
@@ -19,10 +19,13 @@ type Decoder struct {
 // Decoder returns a new decoder for messages of the codec's cluster.
 func (c *Codec) Decoder() *Decoder { return &Decoder{codec: c, message: new(message.Message)} }
 
-// Decode is [Codec.Decode], but a message, its updates and the slices of them, not their
-// keys and values, are only there until the next call, unless the message is a part of a
-// digest: the engine keeps those. Values with proofs are only there until then, too. The updates of a PUSH of a catch-up, not the slices, are
-// for the caller to keep, with keys and values of their own (see the engine's Intake).
+// Decode is like [Codec.Decode], but the message, its updates, and its slices of updates are valid
+// only until the next call to Decode or Forget. The same applies to signed values. Other keys and
+// values alias b. There are two exceptions:
+//
+//   - A message that is part of a multipart digest is not reused, because the engine keeps it.
+//   - The updates of a catch-up PUSH have their own keys and values, and the caller may keep them
+//     (see the engine's Intake). The slices that hold them are still reused.
 func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	d.Forget()
 	r := reader{b: b, slab: d.slab, keeps: true, kept: d.kept, values: d.values}
@@ -44,8 +47,8 @@ func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	return m, err
 }
 
-// Forget ends the last message before the next one comes, so that nothing holds what was in
-// it.
+// Forget invalidates the last message and drops the decoder's references to its contents, so that
+// they can be garbage collected before the next message arrives.
 func (d *Decoder) Forget() {
 	clear(d.slab.updates[:d.used])
 	clear(d.slab.refs[:d.used])

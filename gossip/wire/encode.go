@@ -403,7 +403,7 @@ func (w *writer) start(from clock.Version) {
 // checkBatch panics when b cannot be expressed; see Encode.
 func checkBatch(b *message.Batch) {
 	if b.Through < b.From || b.Through-b.From > message.MaxSpan {
-		panic("wire: batch spans less than nothing or more than MaxSpan")
+		panic("wire: batch span is negative or exceeds MaxSpan")
 	}
 	if len(b.Updates) > message.MaxBatch {
 		panic("wire: batch of more than MaxBatch updates")

@@ -10,6 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+// A codec decodes only the messages of its own cluster.
 func ExampleCodec() {
 	codec := wire.New("production")
 	alice := clock.Replica{Node: "alice", Epoch: 1}
@@ -24,6 +25,7 @@ func ExampleCodec() {
 	// true wire: other cluster: "production", want "staging"
 }
 
+// A Sizer fills a message up to a size limit, here 100 bytes.
 func ExampleCodec_Sizer() {
 	codec := wire.New("production")
 	alice := clock.Replica{Node: "alice", Epoch: 1}

@@ -117,7 +117,7 @@ func TestWrongTypes(t *testing.T) {
 		} {
 			r := &reader{b: b}
 			read(r)
-			if r.err == nil || !strings.HasPrefix(r.err.Error(), "wire: malformed message: x, at byte") {
+			if r.err == nil || !strings.HasPrefix(r.err.Error(), "wire: malformed message: invalid x at byte") {
 				t.Errorf("%s of %x: error %v", name, b, r.err)
 			}
 			if read(r); r.off != len(b) {

@@ -40,7 +40,7 @@ type span struct {
 // fail says that what, which ends before the current offset, is malformed.
 func (r *reader) fail(what string) {
 	if r.err == nil {
-		r.abort(fmt.Errorf("%w: %s, at byte %d of %d", ErrMalformed, what, r.off, len(r.b)))
+		r.abort(fmt.Errorf("%w: invalid %s at byte %d of %d", ErrMalformed, what, r.off, len(r.b)))
 	}
 }
 

@@ -263,7 +263,7 @@ func (r *reader) value(u *model.Update, proof, shared int) {
 		return
 	}
 	if may := r.run.mayComplete(len(value) + shared); shared > min(proof, len(r.run.proof)) || proof-shared > len(value) || shared > 0 && !may {
-		r.fail("proof of an update")
+		r.fail("signature of an update")
 		return
 	}
 	if shared > 0 {
