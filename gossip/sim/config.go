@@ -13,83 +13,102 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Config says what is simulated. Zero fields take the default on their line.
+// Config describes a simulated cluster. Fields take their default when they are zero.
 type Config struct {
-	Seed  int64 // of everything random
-	Nodes int   // that are there at the start, named n0, n1, …; default none: Join them
+	// Seed determines every random choice in the simulation.
+	Seed int64
+	// Nodes is the initial number of nodes, named n0, n1, and so on. Add more with [Sim.Join].
+	Nodes int
 
-	Engine   engine.Config                            // of every node; Self, Cluster, Rand and Flow are the simulator's, and Codec unless it is set
-	EngineOf func(node string) engine.Config          // if not nil, instead of Engine
-	Flow     func(node string) flowcontrol.Controller // of a node's flow control; nil: none takes part
+	// Engine configures every node's engine. The simulator sets Self, Cluster, Rand, Clock, and
+	// Persist. It also sets Codec if that is nil, and Flow if the Flow field below is set.
+	Engine engine.Config
+	// EngineOf, if not nil, returns each node's configuration in place of Engine.
+	EngineOf func(node string) engine.Config
+	// Flow returns a new flow controller for a node. If it is nil, flow control is off.
+	Flow func(node string) flowcontrol.Controller
 
-	// Models returns fresh models by space, for one life of a node, or for an oracle.
-	// A model.Handle is bound, and writes through it are writes of its node. Default:
-	// a Register in space "s".
+	// Models returns a new set of models, keyed by space. It is called for each incarnation of a
+	// node and for each oracle. A [model.Handle] is bound to its node, so its methods write there.
+	// The default is a [Register] in the space "s".
 	Models func() map[string]model.Model
-	Spaces func(node string) []string // those of Models that a node attaches when it starts; default all
+	// Spaces returns the spaces of Models that a node attaches when it starts. The default is all
+	// of them.
+	Spaces func(node string) []string
 
-	Link   Link                       // between any two nodes
-	LinkOf func(from, to string) Link // if not nil, instead of Link
-	// Live gives nodes the links for live updates that they want (engine.Neighbours), over
-	// which each message takes so long, in order. Default: none.
+	// Link describes the network between any two nodes.
+	Link Link
+	// LinkOf, if not nil, describes the network from one node to another in place of Link.
+	LinkOf func(from, to string) Link
+	// Live, if not nil, gives nodes the links for live updates that [engine.Engine.Neighbours] asks
+	// for. It draws the delay of each message on those links, which deliver in order.
 	Live Delay
-	// Uniform gives each node one peer at a time, drawn anew for every round, uniformly
-	// among the living (the paper's choice of partners); memory and time per node do
-	// not depend on the number of nodes then. Meant for delays far below an Interval:
-	// an exchange that is under way when the next round begins is broken off. Default:
-	// everybody knows everybody.
+	// Uniform makes each node know only one peer at a time, drawn uniformly from the live nodes for
+	// each round, as in the paper. Memory and time per node are then independent of the cluster
+	// size. Use it only with delays far below the gossip interval, because the next round aborts an
+	// unfinished exchange. By default, every node knows every other.
 	Uniform bool
 
-	// Detect is about how long a node takes to notice that messages between it and
-	// another do not pass both ways any more, or pass again; it takes the other one for
-	// failed meanwhile. Default: crashes are noticed at once, and nothing else is.
+	// Detect is the average time that a node takes to notice that a peer has become unreachable in
+	// either direction, or reachable again. It treats an unreachable peer as failed. By default,
+	// crashes are detected immediately, and partitions and pauses are not detected.
 	Detect time.Duration
 
-	// Knows reports whether membership tells one node of another: nodes of two clusters know nothing of
-	// each other, and meet over streams (Node.Sync). Default: everybody knows everybody.
+	// Knows reports whether membership tells the node at about peer. Use it to simulate separate
+	// clusters that connect only through [Node.Sync] or [Node.Follow]. By default, every node knows
+	// every other.
 	Knows func(at, peer string) bool
 
-	Check    Check     // default Touched
-	Remember int       // messages that Replay chooses from: a random sample of all; default 256
-	Trace    io.Writer // one line per event; default none
+	// Check selects when invariants are checked. The default is [Touched].
+	Check Check
+	// Remember is the size of the random sample of past messages that [Sim.Replay] chooses from.
+	// The default is 256. A negative value keeps none.
+	Remember int
+	// Trace, if not nil, receives one line per event.
+	Trace io.Writer
 
-	// Disk gives nodes a store; nil: a node that restarts with its state goes on as it was.
+	// Disk gives each node a store on a simulated disk. If it is nil, a node that restarts with its
+	// state continues with exactly the state that it had in memory.
 	Disk *Disk
 
-	// Tamper may change each message before it arrives, in place: for tests that show
-	// what a rule is for.
+	// Tamper, if not nil, may modify each message in place before it is delivered. Tests use it to
+	// show why a protocol rule is needed.
 	Tamper func(to *Node, m *engine.Message)
 }
 
-// Check says when invariants are checked.
+// Check selects when invariants are checked.
 type Check uint8
 
-// The times at which invariants are checked.
+// Values of [Check].
 const (
-	Touched Check = iota // after each event at the node that it touched; at all every 1,000 events, and by Converge and Sim.Check
-	Every                // after each event at all nodes
-	Off                  // never: for figures
+	// Touched checks the affected node after each event. It checks all nodes every 1,000 events,
+	// and in [Sim.Converge] and [Sim.Check].
+	Touched Check = iota
+	// Every checks all nodes after each event.
+	Every
+	// Off disables checking, for measurements.
+	Off
 )
 
 // cluster is the id of every simulated cluster.
 const cluster = "sim"
 
-// Validate reports the first field that cannot be used, defaults applied.
+// Validate applies the defaults and returns an error for the first invalid field, or nil.
 func (c Config) Validate() error {
 	switch {
 	case c.Nodes < 0:
-		return fmt.Errorf("sim: Config.Nodes: %d", c.Nodes)
+		return fmt.Errorf("sim: Config.Nodes: got %d, must not be negative", c.Nodes)
 	case c.Detect < 0:
-		return fmt.Errorf("sim: Config.Detect: %v", c.Detect)
+		return fmt.Errorf("sim: Config.Detect: got %v, must not be negative", c.Detect)
 	case c.Check > Off:
-		return fmt.Errorf("sim: Config.Check: %d is unknown", c.Check)
+		return fmt.Errorf("sim: Config.Check: got %d, must be Touched, Every, or Off", c.Check)
 	}
 	if err := c.Link.validate(); err != nil {
 		return fmt.Errorf("sim: Config.Link: %w", err)
 	}
 	c = c.withDefaults()
 	if len(c.Models()) == 0 {
-		return fmt.Errorf("sim: Config.Models: there are none")
+		return fmt.Errorf("sim: Config.Models: must return at least one model")
 	}
 	return c.engineOf("n"+strconv.Itoa(c.Nodes), 0, source(0)).Validate()
 }

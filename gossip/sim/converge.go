@@ -11,19 +11,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Converged reports whether nodes agree, within each part of the cluster that the
-// cuts in force leave connected: all that run know the same, show the same in spaces
-// that they attach, and are clean.
+// Converged reports whether the running nodes agree within each connected part of the cluster: they
+// have equal vectors, have equal state in the spaces that they attach, and are clean.
 //
-// There is one exception. What a horizon names may have died with its holders, or be
-// on the other side of a cut. Then nodes that are dirty agree, too, if no clean one
-// among them attaches all spaces and could vouch for their state; and
-// one that does not attach all spaces may be dirty whatever the others are.
+// There is one exception. The updates that a dirty node is waiting for may have been lost with the
+// nodes that held them, or may be behind a partition. In that case, dirty nodes count as converged
+// if no clean node in their part attaches all spaces, and so none could repair them. A node that
+// does not attach all spaces may then be dirty regardless of the others.
 func (s *Sim) Converged() bool { return s.disagreement() == "" }
 
-// Converge runs until Converged, checks everything, and returns how long it took. If
-// it takes longer than limit, I10 is violated; 0 stands for Bound. Faults should have
-// ended, and writes.
+// Converge runs the simulation until [Sim.Converged] is true, checks all invariants, and returns
+// the virtual time that it took. Taking longer than limit is a violation of I10. A limit of 0 means
+// [Sim.Bound]. Stop faults and writes before calling it.
 func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 	begin := s.now
 	if limit == 0 {
@@ -39,16 +38,18 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 	return s.now - begin, s.Check()
 }
 
-// Bound is how long agreement may take from now on if nothing is written and no
-// faults occur. It is 4·ln N + 10 rounds (I10) if:
-//   - all nodes are clean, know who is gone, and had the right time always;
-//   - none has come back from its disk: that may have lost what all others count on, and then it must resync;
-//   - messages do not get lost or late, and digests need no parts, each of which takes time;
-//   - what a node lacks fits into one budget, and into the window of a catch-up.
+// Bound returns how long convergence may take from now, given no further writes or faults. The
+// bound is 4·ln(N) + 10 rounds (I10) if all of these hold:
 //
-// Otherwise it is generous, for there is no law: so many rounds for every message that what a
-// node lacks fills, and two minutes at least.
-// Without checks it is not known what a node lacks, and the generous bound is two minutes.
+//   - All nodes are clean, agree on which incarnations are retired, and have always had correct
+//     clocks.
+//   - No node has restarted from its disk, which may have lost data and so forced a resync.
+//   - Messages are neither lost nor late, and every digest fits in one message.
+//   - The updates that any node lacks fit in one budget and one catch-up window.
+//
+// Otherwise there is no theoretical bound, and the result is generous: that many rounds again for
+// each budget's worth of missing updates, and at least two minutes. With checking [Off], the
+// missing updates are unknown and are not counted.
 func (s *Sim) Bound() time.Duration {
 	interval, budget := time.Duration(0), math.MaxInt
 	restored := s.cfg.Disk != nil && s.counts[countRestartKeeping] > 0
@@ -109,7 +110,8 @@ func (c *checker) pending() (bytes, updates int) {
 	return bytes, updates
 }
 
-// Check checks all invariants at all nodes now. With Off it checks nothing.
+// Check checks the invariants on all running nodes now, unless checking is [Off]. It returns the
+// error that ended the simulation, if any.
 func (s *Sim) Check() error {
 	if s.check != nil {
 		s.check.all()

@@ -111,7 +111,7 @@ var countNames = [counted]string{
 	countPrune: "prune", countGraft: "graft",
 	countSketch: "sketch", countUnread: "sketch that is not read", countUnknown: "sketch with a replica that is not known",
 
-	// The checker applied one of the exceptions that the package comment lists.
+	// The checker applied one of the exceptions that gossip/docs/simulator.md lists.
 	countExcusedTaken:         "I3 exception: withdrawn update",
 	countExcusedStranded:      "I3 exception: stranded update",
 	countExcusedForgotten:     "I7 exception: forgotten delete",
@@ -209,9 +209,8 @@ func (c *counts) engine(e *engine.Engine) {
 	c.add(countRedated, s.Redated)
 }
 
-// Counts returns how often each of the things happened that a simulation is for:
-// faults, and what they led to. A long run in which one of them stays 0 tests less
-// than it seems to.
+// Counts returns how often each kind of fault, protocol event, and checker exception has occurred,
+// keyed by name. If a count stays at 0 in a long run, the run did not test that case.
 func (s *Sim) Counts() map[string]uint64 {
 	c := s.counts
 	for _, n := range s.nodes {

@@ -7,20 +7,21 @@ import (
 
 var _ engine.Codec = (*CountUpdates)(nil)
 
-// CountUpdates is a codec for figures in updates instead of bytes, as the paper has
-// them: an update measures 1, everything else nothing, so that an engine.Config
-// with Budget 100 sends 100 updates per direction. Messages are handed over as they
-// are. Keys and values must be at most one byte together: the engine compares
-// their length with the budget, too. The zero value is ready to use.
+// CountUpdates is an [engine.Codec] that measures messages in updates instead of bytes, as the
+// paper does. An update has size 1 and everything else has size 0, so an engine with a Budget of
+// 100 sends 100 updates in each direction. Messages are delivered without being encoded.
+//
+// The key and value of an update must total at most one byte, because the engine also compares
+// their length with the budget. The zero value is ready to use.
 type CountUpdates struct {
 	extra int // what an update measures, less 1
 }
 
-// SetCost makes an update measure n from now on, for all engines that share the
-// codec: 2 halves their budgets, 0 lifts them.
+// SetCost sets the size of an update to n for all engines that share the codec. A cost of 2 halves
+// their budgets, and 0 makes them unlimited.
 func (c *CountUpdates) SetCost(n int) { c.extra = n - 1 }
 
-// Size implements engine.Codec.
+// Size implements [engine.Codec].
 func (c *CountUpdates) Size(m *engine.Message) int {
 	n := 0
 	for i := range m.Batches {
@@ -32,12 +33,12 @@ func (c *CountUpdates) Size(m *engine.Message) int {
 	return n * (1 + c.extra)
 }
 
-// Sizer implements engine.Codec.
+// Sizer implements [engine.Codec].
 func (c *CountUpdates) Sizer(m *engine.Message) engine.Sizer {
 	return &updateCounter{cost: 1 + c.extra, size: c.Size(m)}
 }
 
-// UpdateSize implements engine.Codec.
+// UpdateSize implements [engine.Codec].
 func (c *CountUpdates) UpdateSize(*model.Update) int { return 1 + c.extra }
 
 // updateCounter is the Sizer of CountUpdates.
@@ -45,18 +46,18 @@ type updateCounter struct {
 	cost, size, last int
 }
 
-// Begin implements engine.Sizer.
+// Begin implements [engine.Sizer].
 func (u *updateCounter) Begin(*engine.Batch) int {
 	u.last = 0
 	return u.size
 }
 
-// Add implements engine.Sizer.
+// Add implements [engine.Sizer].
 func (u *updateCounter) Add(*model.Update) int {
 	u.last = u.cost
 	u.size += u.cost
 	return u.size
 }
 
-// Undo implements engine.Sizer.
+// Undo implements [engine.Sizer].
 func (u *updateCounter) Undo() { u.size -= u.last }

@@ -2,23 +2,24 @@ package sim
 
 import "math/rand"
 
-// Cut reports whether messages from one node to another are lost. It must always
-// give the same answer.
+// Cut describes a network partition. It reports whether messages from one node to another are
+// dropped, and must always give the same answer for the same pair.
 type Cut func(from, to string) bool
 
-// Halves cuts nodes into two sides of random sizes, none empty if there are two
-// nodes. Who is not among them is on the first side.
+// Halves returns a cut that splits nodes at random into two sides. If there are at least two nodes,
+// neither side is empty. All other nodes are on the first side.
 func Halves(rng *rand.Rand, nodes []*Node) Cut {
 	side := draw(rng, nodes)
 	return func(from, to string) bool { return side[from] != side[to] }
 }
 
-// Isolate cuts a node off from all others.
+// Isolate returns a cut that separates the named node from all others.
 func Isolate(name string) Cut {
 	return func(from, to string) bool { return (from == name) != (to == name) }
 }
 
-// OneWay cuts nodes into two sides, of which one still hears the other.
+// OneWay returns a cut that splits nodes at random into two sides, and drops the messages between
+// them in one direction only.
 func OneWay(rng *rand.Rand, nodes []*Node) Cut {
 	side := draw(rng, nodes)
 	return func(from, to string) bool { return side[from] && !side[to] }
@@ -40,8 +41,8 @@ func draw(rng *rand.Rand, nodes []*Node) map[string]bool {
 	}
 }
 
-// Cut adds a cut to those in force: a message passes that none of them stops. What
-// is on its way arrives.
+// Cut adds a partition to those in effect. A message is delivered only if no cut drops it. Messages
+// already in flight still arrive, except on live links, which break.
 func (s *Sim) Cut(c Cut) {
 	s.cuts = append(s.cuts, c)
 	s.trace.event(s, "cut")
@@ -49,7 +50,7 @@ func (s *Sim) Cut(c Cut) {
 	s.relink()
 }
 
-// Heal ends all cuts.
+// Heal removes all cuts.
 func (s *Sim) Heal() {
 	s.cuts = nil
 	s.trace.event(s, "heal")

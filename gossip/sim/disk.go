@@ -14,16 +14,24 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
-// Disk gives each node a store on a disk that loses what was not synced. Restart reads it, and
-// the node begins a new life.
+// Disk gives each node a store on a simulated disk that loses unsynced data in a crash.
+// [Sim.Restart] loads the store, and the node starts a new incarnation.
 type Disk struct {
-	Late bool // own writes are synced no sooner than all else
-	Lag  int  // of so many events one is followed by a sync
-	Old  int  // of so many restarts one is from an old copy of the disk; 0: none
+	// Late delays the sync of a node's own writes like that of any other change. By default, they
+	// are synced immediately.
+	Late bool
+	// Lag is the average number of events per sync. It must be positive.
+	Lag int
+	// Old makes one in Old restarts, on average, use an old copy of the disk. If it is 0, none
+	// does.
+	Old int
 
-	// For tests that show what a store is for:
-	Forget    func(*records.Changes) // takes away what a node does not find again; nil: it finds all
-	SameEpoch bool                   // a restart goes on in the life before it
+	// Forget, if not nil, removes data from each record as it is loaded. Tests use it to show why
+	// the data must be stored.
+	Forget func(*records.Changes)
+	// SameEpoch makes a restarted node reuse its previous epoch. Tests use it to show why a new
+	// incarnation is needed.
+	SameEpoch bool
 }
 
 // saved is the store of a node.

@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Five nodes write while one of them is cut off; when it is back, all agree.
+// Five nodes write while one of them is partitioned. After the partition heals, they converge.
 func ExampleNew() {
 	s, err := sim.New(sim.Config{Seed: 1, Nodes: 5, Link: sim.Link{Delay: sim.Exponential(20 * time.Millisecond), Loss: 0.1}})
 	if err != nil {
@@ -31,8 +31,8 @@ func ExampleNew() {
 	// Output: true <nil>
 }
 
-// A model of one's own, here a typed map, is attached at every node and written to
-// by its own methods.
+// Any model can be attached to every node and written through its own methods. This example uses a
+// typed map.
 func ExampleConfig_models() {
 	s, err := sim.New(sim.Config{
 		Seed: 1, Nodes: 3,
@@ -58,7 +58,7 @@ func ExampleConfig_models() {
 	// pears 3
 }
 
-// broken is a register that forgets to tell that a write made another redundant.
+// broken is a register that fails to report the updates that a write supersedes.
 type broken struct{ sim.Register }
 
 func (b *broken) Apply(u *model.Update) model.Effect {
@@ -66,7 +66,7 @@ func (b *broken) Apply(u *model.Update) model.Effect {
 	return model.Effect{}
 }
 
-// A model that breaks the rules is found out.
+// The simulator detects a model that breaks its contract.
 func ExampleViolation() {
 	s, err := sim.New(sim.Config{Nodes: 2, Models: func() map[string]model.Model {
 		return map[string]model.Model{"s": &broken{*sim.NewRegister()}}
@@ -85,7 +85,7 @@ func ExampleViolation() {
 	// Output: I9 at n0
 }
 
-// Half of all writes come from one node in bursts, and budgets are small.
+// Writes come in bursts, half of them from one node, and each exchange has a small budget.
 func ExampleLoad() {
 	s, err := sim.New(sim.Config{Nodes: 10, Engine: engine.Config{Budget: 2000}})
 	if err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// ErrDown is returned by Write at a node that does not run.
+// ErrDown is returned by [Sim.Write] if the node is stopped or paused.
 var ErrDown = errors.New("sim: the node is not running")
 
-// Join starts a node that knows nothing, and tells all others. If there is one of
-// that name it is returned, restarted without its state if it was down. If it cannot
-// be, nil is returned, and the next Step says why.
+// Join starts an empty node and announces it to the others. If a node with that name exists, Join
+// returns it, after restarting it without its state if it was down. If a new node cannot be
+// started, Join returns nil and the next [Sim.Step] returns the error.
 func (s *Sim) Join(name string) *Node {
 	n := s.byName[name]
 	switch {
@@ -99,7 +99,7 @@ func (s *Sim) begin(n *Node) error {
 	return nil
 }
 
-// Attach gives a node the model of a space that it has not attached yet.
+// Attach attaches a new model from Config.Models to a space that the node has not attached yet.
 func (s *Sim) Attach(n *Node, space string) error {
 	err := s.attach(n, space, s.cfg.Models()[space])
 	if err == nil {
@@ -153,8 +153,8 @@ func (s *Sim) vanish(n *Node) {
 	s.relink()
 }
 
-// Crash stops a node at once. What it sent still arrives; what arrives there is
-// lost. The others take it for failed, at once unless Config.Detect says when.
+// Crash stops a node immediately. Messages that it has sent still arrive, and messages to it are
+// lost. The other nodes mark it as failed immediately, or after Config.Detect if that is set.
 func (s *Sim) Crash(n *Node) {
 	if !n.Up() {
 		return
@@ -165,9 +165,9 @@ func (s *Sim) Crash(n *Node) {
 	s.noticeAll()
 }
 
-// Restart starts a node that is down, or that crashes now. With keep it goes on with
-// its state: what its disk has, if Config.Disk gives it one; otherwise as if it had only
-// been silent. Without, it knows nothing but its name, and takes a new epoch.
+// Restart starts a node again, crashing it first if it is up. If keep is true, the node keeps its
+// state: it loads its store if Config.Disk is set, and otherwise continues as if it had only been
+// unreachable. If keep is false, it starts empty, as a new incarnation.
 func (s *Sim) Restart(n *Node, keep bool) *Node {
 	if n.Up() {
 		s.vanish(n)
@@ -197,7 +197,8 @@ func (s *Sim) Restart(n *Node, keep bool) *Node {
 	return n
 }
 
-// Pause stops a node as SIGSTOP does: it does nothing, and messages to it wait.
+// Pause suspends a node, as SIGSTOP does. Up to 1,000 messages queue up for it, and the rest are
+// lost.
 func (s *Sim) Pause(n *Node) {
 	if n.state != running {
 		return
@@ -212,7 +213,7 @@ func (s *Sim) Pause(n *Node) {
 // maxBacklog is how many messages wait for a paused node; what is more is lost.
 const maxBacklog = 1000
 
-// Resume lets a paused node go on. What waited arrives at once, in order.
+// Resume continues a paused node. The queued messages arrive immediately, in order.
 func (s *Sim) Resume(n *Node) {
 	if n.state != paused {
 		return
@@ -232,8 +233,8 @@ func (s *Sim) Resume(n *Node) {
 // leaveTimeout is how long a leaving node stays at most.
 const leaveTimeout = 5 * time.Second
 
-// Leave lets a node go: it hands over what it wrote and then stops, after five
-// seconds at the latest. The others forget it when it does.
+// Leave makes a node leave gracefully. It hands off its writes and stops within five seconds, at
+// which point the other nodes remove it.
 func (s *Sim) Leave(n *Node) {
 	if n.state != running || n.leaving {
 		return
@@ -264,7 +265,8 @@ func (s *Sim) departIfDone(n *Node) {
 	}
 }
 
-// Retire lets one node declare another one lost for good. It need not be.
+// Retire makes the node at declare the node lost permanently gone, even if it is still running. It
+// returns the error of [engine.Engine.Retire].
 func (s *Sim) Retire(at, lost *Node) error {
 	if err := at.engine.Retire(at.Clock(), lost.name); err != nil {
 		return err
@@ -286,8 +288,8 @@ func (s *Sim) depart(n *Node) {
 	s.announce(n)
 }
 
-// Skew steps a node's clock by d, and the time that its timers go by: a step back holds them
-// up.
+// Skew steps a node's clock by d. Unlike [Node.SetClock], it also affects timers, so a step
+// backward delays them.
 func (s *Sim) Skew(n *Node, d time.Duration) {
 	n.skew += d
 	s.counts.add(countSkew, 1)

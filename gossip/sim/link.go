@@ -6,37 +6,45 @@ import (
 	"time"
 )
 
-// Link is what the network does to the messages from one node to another.
+// Link describes how the network treats messages from one node to another. The zero value is a
+// perfect network.
 type Link struct {
-	Delay     Delay         // of each message; default none
-	Loss      float64       // probability that a message is lost
-	Duplicate float64       // probability that it arrives twice, each time with a delay of its own
-	Late      float64       // probability that it takes up to MaxLate longer: past other exchanges
-	MaxLate   time.Duration // default 8 s
+	// Delay draws the latency of each message. The default is no delay.
+	Delay Delay
+	// Loss is the probability that a message is lost.
+	Loss float64
+	// Duplicate is the probability that a message arrives twice. Each copy has its own delay.
+	Duplicate float64
+	// Late is the probability that a message is delayed by up to MaxLate more, so that later
+	// exchanges overtake it.
+	Late float64
+	// MaxLate is the largest extra delay of a late message. The default is 8 seconds.
+	MaxLate time.Duration
 }
 
-// Delay draws how long one message takes. What is below zero counts as zero.
+// Delay draws the latency of one message. A negative result is treated as zero.
 type Delay func(rng *rand.Rand) time.Duration
 
-// Constant is always d.
+// Constant returns a [Delay] that is always d.
 func Constant(d time.Duration) Delay { return func(*rand.Rand) time.Duration { return d } }
 
-// Uniform is anything from lo to hi.
+// Uniform returns a [Delay] that is uniformly distributed from lo to hi.
 func Uniform(lo, hi time.Duration) Delay {
 	return func(rng *rand.Rand) time.Duration { return lo + time.Duration(rng.Int63n(int64(max(hi-lo, 0))+1)) }
 }
 
-// Exponential is short most of the time, and mean on average.
+// Exponential returns a [Delay] that is exponentially distributed with the given mean.
 func Exponential(mean time.Duration) Delay {
 	return func(rng *rand.Rand) time.Duration { return time.Duration(rng.ExpFloat64() * float64(mean)) }
 }
 
-// Normal is around mean, with a standard deviation.
+// Normal returns a [Delay] that is normally distributed with the given mean and standard deviation.
 func Normal(mean, deviation time.Duration) Delay {
 	return func(rng *rand.Rand) time.Duration { return mean + time.Duration(rng.NormFloat64()*float64(deviation)) }
 }
 
-// SetLink replaces Config.Link, and Config.LinkOf: so end faults of the network.
+// SetLink replaces Config.Link and clears Config.LinkOf, for example to end network faults. It
+// returns an error if l is invalid.
 func (s *Sim) SetLink(l Link) error {
 	if err := l.validate(); err != nil {
 		return fmt.Errorf("sim: %w", err)
@@ -66,11 +74,11 @@ func (l *Link) validate() error {
 		of   float64
 	}{{"Loss", l.Loss}, {"Duplicate", l.Duplicate}, {"Late", l.Late}} {
 		if !(p.of >= 0 && p.of <= 1) {
-			return fmt.Errorf("%s is %v, from 0 to 1", p.name, p.of)
+			return fmt.Errorf("%s is %v, must be between 0 and 1", p.name, p.of)
 		}
 	}
 	if l.MaxLate < 0 {
-		return fmt.Errorf("MaxLate is %v", l.MaxLate)
+		return fmt.Errorf("MaxLate is %v, must not be negative", l.MaxLate)
 	}
 	return nil
 }

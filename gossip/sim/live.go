@@ -47,8 +47,8 @@ func (s *Sim) relink() {
 	}
 }
 
-// Snap breaks the link between two nodes, if there is one, and makes another: what was
-// under way is lost. Both notice a moment later.
+// Snap breaks the live link between two nodes, if there is one, and replaces it. Messages in flight
+// on the link are lost, and both nodes notice shortly afterward.
 func (s *Sim) Snap(a, b *Node) {
 	if a != b && s.cfg.Live != nil && a.pipe(b).life > 0 {
 		s.trace.event(s, "snap", a, b)

@@ -10,35 +10,42 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Load makes nodes write. Zero fields take the default on their line.
+// Load describes a write workload. Fields take their default when they are zero.
 type Load struct {
-	Rate    float64             // writes per second of all nodes together
-	PerNode float64             // if Rate is 0: of each node on average
-	Nodes   []string            // who writes; default all nodes, those that join later, too
-	Weight  func(i int) float64 // share of the i-th of them; default the same for all, see Zipf
-	Until   time.Duration       // since the simulation's start; default for ever
-	Burst   Burst               // default without pause
-	// Paced gives each node its part of the rate in every second, at instants drawn
-	// uniformly from it (the paper's). Default: a Poisson process.
+	// Rate is the total number of writes per second across all writers.
+	Rate float64
+	// PerNode is the average number of writes per second for each writer. It applies if Rate is 0.
+	PerNode float64
+	// Nodes names the writers. The default is all nodes, including those that join later.
+	Nodes []string
+	// Weight returns the relative share of the i-th writer; see [Zipf]. The default is equal
+	// shares.
+	Weight func(i int) float64
+	// Until is when the load ends, measured from the start of the simulation. By default, it never
+	// ends.
+	Until time.Duration
+	// Burst makes the load intermittent. By default, it is continuous.
+	Burst Burst
+	// Paced makes each node write its share of the rate in every second, at uniformly random
+	// instants, as in the paper. By default, writes follow a Poisson process.
 	Paced bool
-	// Throttled lets each node write at the lower one of its desired and its maximum
-	// rate, ρ and τ, whatever Rate says; it implies Paced. Without flow control it
-	// means nothing.
+	// Throttled makes each node write at the lower of its desired and maximum rates, regardless of
+	// Rate. It implies Paced, and has no effect without Config.Flow.
 	Throttled bool
-	// Draft makes the i-th write of a node, from 0. Default: one of 16 keys of the
+	// Draft returns a node's i-th write, counting from 0. The default sets one of 16 keys in the
 	// first space.
 	Draft func(rng *rand.Rand, n *Node, i int) (space string, d model.Draft)
-	// Write, if not nil, is called instead, and writes itself: by Sim.Write, or by the
-	// handles that the node's models are. An error other than ErrDown is not looked at
-	// either: writes may be refused.
+	// Write, if not nil, is called in place of Draft and performs the write itself, through
+	// [Sim.Write] or the node's models. Its error is ignored, because writes may be rejected.
 	Write func(rng *rand.Rand, n *Node, i int) error
 }
 
-// Burst is a pattern of a load: On, then Off, from when the load begins. The zero
-// value is without pause.
+// Burst makes a load alternate between writing for On and pausing for Off, starting when the load
+// begins. The zero value never pauses.
 type Burst struct{ On, Off time.Duration }
 
-// Zipf weighs the i-th node by 1/(i+1)^exponent: few write most.
+// Zipf returns a Load.Weight function that gives the i-th node the weight 1/(i+1)^exponent, so that
+// a few nodes make most of the writes.
 func Zipf(exponent float64) func(i int) float64 {
 	return func(i int) float64 { return math.Pow(float64(i+1), -exponent) }
 }
@@ -54,7 +61,7 @@ type load struct {
 	owed   []float64 // Paced: parts of a write that did not make a whole one yet
 }
 
-// Load begins a load now. Several loads add up.
+// Load starts a workload now. Several workloads can run at once.
 func (s *Sim) Load(l Load) {
 	if l.Until == 0 {
 		l.Until = never

@@ -127,21 +127,21 @@ func (s *Sim) hasLostNodes() bool {
 	return s.lives > len(s.living) || s.counts[countRetire] > 0 || s.cfg.Knows != nil
 }
 
-// Forget lets one node take another for gone, whatever it does: a false removal.
+// Forget makes the node at remove peer from its membership, even if peer is still running.
 func (s *Sim) Forget(at, peer *Node) {
 	s.counts.add(countForget, 1)
 	s.trace.event(s, "forget", at, peer)
 	s.setPeer(at, peer, engine.PeerRemoved)
 }
 
-// Recall ends a Forget: the node learns again what the other one is.
+// Recall undoes [Sim.Forget]: the node at learns the true state of peer.
 func (s *Sim) Recall(at, peer *Node) {
 	s.trace.event(s, "recall", at, peer)
 	s.setPeer(at, peer, peer.membership())
 }
 
-// Sync opens or closes a stream between two nodes that run and of which membership tells neither
-// about the other (Config.Knows).
+// Sync opens or closes a two-way stream between two running nodes. Config.Knows must hide the nodes
+// from each other.
 func (n *Node) Sync(with *Node, open bool) {
 	s := n.sim
 	what := "close stream"
@@ -165,8 +165,8 @@ func (n *Node) Sync(with *Node, open bool) {
 	s.relink()
 }
 
-// Follow opens or closes a stream over which a node only takes from another one, of which membership
-// tells it nothing (Config.Knows).
+// Follow opens or closes a one-way stream over which n receives the updates of leader, its
+// upstream. Config.Knows must hide the nodes from each other.
 func (n *Node) Follow(leader *Node, open bool) {
 	s := n.sim
 	what := "stop following"

@@ -68,8 +68,8 @@ func (s *Sim) send(n *Node, env *engine.Envelope) {
 	}
 }
 
-// Send puts a message on the network as if a node's engine had sent it: for what
-// engines do not send by themselves, and for hostile peers.
+// Send puts a message on the network as if the engine of from had sent it. Use it to simulate
+// messages that a correct engine never sends.
 func (s *Sim) Send(from *Node, to string, stream bool, m *engine.Message) {
 	if from.Up() {
 		s.send(from, &engine.Envelope{To: to, Stream: stream, Message: m})
@@ -99,8 +99,8 @@ func (s *Sim) remember(p *packet) {
 	}
 }
 
-// Replay lets k messages of the past arrive once more, now, whatever the network
-// does. Which ones is random; Config.Remember says how many there are to choose from.
+// Replay delivers up to k random past messages again, immediately and regardless of cuts and loss.
+// It chooses from a sample of Config.Remember messages.
 func (s *Sim) Replay(k int) {
 	for _, i := range s.picks.Perm(len(s.past))[:min(k, len(s.past))] {
 		s.counts.add(countReplay, 1)

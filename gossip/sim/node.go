@@ -9,7 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Node is one node of a simulation: a name, and one life after the other under it.
+// Node is a simulated node. It keeps its name across restarts, and so represents a series of
+// incarnations.
 type Node struct {
 	sim     *Sim
 	name    string
@@ -62,27 +63,28 @@ const (
 // Name returns the node's name.
 func (n *Node) Name() string { return n.name }
 
-// Up reports whether the node is running, paused or not.
+// Up reports whether the node is running or paused.
 func (n *Node) Up() bool { return n.state != down }
 
-// Leaving reports whether the node is about to leave: it runs for a little longer.
+// Leaving reports whether [Sim.Leave] has been called and the node has not stopped yet.
 func (n *Node) Leaving() bool { return n.leaving }
 
-// Vector returns what the node knows, of replicas that have vanished everything.
+// Vector returns the node's version vector. Unless checking is [Off], it includes the final
+// versions of pruned replicas.
 func (n *Node) Vector() clock.Vector { return n.sim.vector(n) }
 
-// Engine returns the engine of the node's present or last life. Only the simulator
-// may call what changes it.
+// Engine returns the engine of the node's current or most recent incarnation. The caller must not
+// call methods that modify it.
 func (n *Node) Engine() *engine.Engine { return n.engine }
 
-// Model returns the node's model of a space, one of those that Config.Models made;
-// nil if it has not attached the space.
+// Model returns the model that Config.Models created for a space on this node, or nil if the node
+// has not attached the space.
 func (n *Node) Model(space string) model.Model { return n.models[space] }
 
-// Clock returns the time that the node's timers go by.
+// Clock returns the time that the node's timers use.
 func (n *Node) Clock() time.Time { return n.sim.start.Add(n.sim.now + n.skew) }
 
-// Wall returns what the node's clock shows.
+// Wall returns the time on the node's wall clock.
 func (n *Node) Wall() time.Time { return n.Clock().Add(n.wrong) }
 
 // wallClock is a node's clock as its engine sees it.
@@ -90,8 +92,8 @@ type wallClock struct{ n *Node }
 
 func (c wallClock) Shows(now time.Time) time.Time { return now.Add(c.n.wrong) }
 
-// SetClock sets the node's clock, so far ahead of what is right. Its timers go on, as they do
-// in a process; the node may be down.
+// SetClock sets the node's wall clock ahead of the true time by the given amount, or behind it if
+// the amount is negative. As in a real process, timers are not affected. The node may be down.
 func (n *Node) SetClock(ahead time.Duration) {
 	n.wrong = ahead - n.skew
 	n.sim.clocksSet = true
@@ -99,8 +101,8 @@ func (n *Node) SetClock(ahead time.Duration) {
 	n.sim.trace.event(n.sim, "clock "+ahead.String(), n)
 }
 
-// Rates returns the node's desired and maximum rates, ρ and τ, in updates per
-// second; zero without flow control.
+// Rates returns the node's desired and maximum rates in updates per second, or zeros if flow
+// control is off.
 func (n *Node) Rates() (desired, maximum float64) {
 	if n.flow == nil {
 		return 0, 0
@@ -109,7 +111,8 @@ func (n *Node) Rates() (desired, maximum float64) {
 	return r.Desired, r.Maximum
 }
 
-// SetDesired sets the rate that the node's writers want, ρ, in updates per second.
+// SetDesired sets the rate at which the node wants to write, in updates per second. It has no
+// effect if flow control is off.
 func (n *Node) SetDesired(rate float64) {
 	if n.flow != nil {
 		n.flow.participant.SetDesired(rate)

@@ -6,27 +6,35 @@ import (
 	"time"
 )
 
-// PreciseConfig says how the baselines are simulated. Zero fields take the default
-// on their line.
+// PreciseConfig configures a [Precise] simulation.
 type PreciseConfig struct {
-	Seed     int64
-	Nodes    int           // required: 2 or more
-	Keys     int           // of each node; required
-	Interval time.Duration // between exchanges that a node starts; default 1 s
-	Budget   int           // updates per direction of an exchange; default no limit
-	Oldest   bool          // precise-oldest; default precise-newest
-	Rate     float64       // writes per second of each node; default none
+	// Seed determines every random choice in the simulation.
+	Seed int64
+	// Nodes is the number of nodes. It must be at least 2.
+	Nodes int
+	// Keys is the number of keys that each node owns. It must be at least 1.
+	Keys int
+	// Interval is the time between the exchanges that a node starts. The default is 1 second.
+	Interval time.Duration
+	// Budget limits the number of updates that an exchange carries in each direction. The default
+	// is no limit.
+	Budget int
+	// Oldest sends the oldest updates first (precise-oldest). By default, the newest go first
+	// (precise-newest).
+	Oldest bool
+	// Rate is the number of writes per second of each node. The default is none.
+	Rate float64
 }
 
-// Precise simulates precise reconciliation, the baselines that the paper compares
-// with (Paper §3): two nodes that meet compare all that they know, key by key, and
-// each sends exactly what is newer, the newest first or the oldest first. It takes
-// clocks that all show the same, and digests of the size of the state. An exchange
-// takes no time; both deltas come from the states at its start. Each node writes to
-// a key of its own that is drawn uniformly, paced as a Load, and meets a node drawn
-// uniformly once per Interval, from a random phase on.
+// Precise simulates precise reconciliation, the baseline that the paper compares scuttlebutt with
+// (§3). Two nodes compare their entire state key by key, and each sends exactly the values that are
+// newer, newest or oldest first. This requires synchronized clocks, and digests as large as the
+// state.
 //
-// There are no engines in it, and no faults.
+// Each node writes to a uniformly random key of its own, paced as with Load.Paced. Once per
+// interval, starting at a random offset, it exchanges with a uniformly random peer. An exchange
+// takes no time, and both deltas are computed from the state at its start. The simulation has no
+// engines and no faults.
 type Precise struct {
 	cfg   PreciseConfig
 	rng   *rand.Rand
@@ -45,15 +53,15 @@ type pending struct {
 	written time.Duration
 }
 
-// NewPrecise returns a simulation in which nobody knows anything.
+// NewPrecise returns a simulation in which nothing has been written, or an error if cfg is invalid.
 func NewPrecise(cfg PreciseConfig) (*Precise, error) {
 	switch {
 	case cfg.Nodes < 2:
-		return nil, fmt.Errorf("sim: PreciseConfig.Nodes: %d, at least 2", cfg.Nodes)
+		return nil, fmt.Errorf("sim: PreciseConfig.Nodes: got %d, must be at least 2", cfg.Nodes)
 	case cfg.Keys < 1:
-		return nil, fmt.Errorf("sim: PreciseConfig.Keys: %d, at least 1", cfg.Keys)
+		return nil, fmt.Errorf("sim: PreciseConfig.Keys: got %d, must be at least 1", cfg.Keys)
 	case cfg.Interval < 0:
-		return nil, fmt.Errorf("sim: PreciseConfig.Interval: %v", cfg.Interval)
+		return nil, fmt.Errorf("sim: PreciseConfig.Interval: got %v, must not be negative", cfg.Interval)
 	}
 	if cfg.Interval == 0 {
 		cfg.Interval = time.Second
@@ -67,20 +75,20 @@ func NewPrecise(cfg PreciseConfig) (*Precise, error) {
 	return p, nil
 }
 
-// SetBudget changes the budget from now on; 0 lifts it.
+// SetBudget changes the budget of future exchanges. A budget of 0 means no limit.
 func (p *Precise) SetBudget(updates int) { p.cfg.Budget = updates }
 
-// SetRate changes the writes per second of each node, from the next second on.
+// SetRate changes each node's writes per second, starting with the next second.
 func (p *Precise) SetRate(rate float64) { p.cfg.Rate = rate }
 
-// At lets do run once, d after the start; at once within the next Run if that has
-// passed.
+// At schedules do to run once, d after the start of the simulation. If that time has passed, it
+// runs at the beginning of the next Run.
 func (p *Precise) At(d time.Duration, do func()) {
 	p.seq++
 	p.queue.push(event{at: max(d, p.now), seq: p.seq, do: do})
 }
 
-// Run lets everything happen that is due within d.
+// Run advances virtual time by d, running every event that is due.
 func (p *Precise) Run(d time.Duration) {
 	end := p.now + d
 	for p.queue[0].at <= end { // nodes always meet again
@@ -91,8 +99,7 @@ func (p *Precise) Run(d time.Duration) {
 	p.now = end
 }
 
-// Stale returns how many mappings of others are older at node i than at their
-// owner.
+// Stale returns the number of keys whose value at node i is older than at their owner.
 func (p *Precise) Stale(i int) int {
 	n := 0
 	for m, seen := range p.known[i] {
@@ -103,8 +110,8 @@ func (p *Precise) Stale(i int) int {
 	return n
 }
 
-// Staleness returns how long ago the first write was made that node i has not
-// seen, nor a later one to the same key; 0 if there is none.
+// Staleness returns the age of the oldest write that node i has not seen, either directly or
+// through a later write to the same key. It returns 0 if node i is up to date.
 func (p *Precise) Staleness(i int) time.Duration {
 	var most time.Duration
 	for m, seen := range p.known[i] {

@@ -11,21 +11,21 @@ var (
 	_ model.Verifier = (*Register)(nil)
 )
 
-// Register is the smallest model that loses nothing: of each key the last write
-// stays, a tombstone like a value. It has no methods to write with; that is what
-// Sim.Write is for.
+// Register is a minimal last-writer-wins model. It retains the latest update of each key, whether
+// that is a value or a tombstone. It has no write methods; use [Sim.Write].
 type Register struct{ byKey map[string]*model.Update }
 
-// NewRegister returns a register without keys.
+// NewRegister returns an empty Register.
 func NewRegister() *Register { return &Register{map[string]*model.Update{}} }
 
-// Get returns what is retained of a key, expired or not; nil if nothing is.
+// Get returns the retained update for a key, even if it is a tombstone or has expired. It returns
+// nil if there is none.
 func (g *Register) Get(key string) *model.Update { return g.byKey[key] }
 
-// Len returns the number of keys, deleted ones included.
+// Len returns the number of keys, including those that have a tombstone.
 func (g *Register) Len() int { return len(g.byKey) }
 
-// Apply implements model.Model.
+// Apply implements [model.Model].
 func (g *Register) Apply(u *model.Update) model.Effect {
 	old := g.byKey[string(u.Key)]
 	if old != nil && old.Dot == u.Dot {
@@ -41,20 +41,21 @@ func (g *Register) Apply(u *model.Update) model.Effect {
 	return model.Effect{Superseded: []*model.Update{old}}
 }
 
-// Discard implements model.Model.
+// Discard implements [model.Model].
 func (g *Register) Discard(u *model.Update) {
 	if old := g.byKey[string(u.Key)]; old != nil && old.Dot == u.Dot {
 		delete(g.byKey, string(u.Key))
 	}
 }
 
-// Verify implements model.Verifier.
+// Verify implements [model.Verifier].
 func (g *Register) Verify(u *model.Update) bool { return g.byKey[string(u.Key)] == u }
 
-// Expire implements model.Expirer. A register shows what it retains.
+// Expire implements [model.Expirer]. It does nothing, because a Register does not hide expired
+// updates.
 func (g *Register) Expire(*model.Update) {}
 
-// Supersedes implements model.Model: a is the later write to b's key.
+// Supersedes implements [model.Model]. It reports whether a is a later write to the same key as b.
 func (g *Register) Supersedes(a, b *model.Update) bool {
 	return string(a.Key) == string(b.Key) && cmp.Or(cmp.Compare(a.Time, b.Time), a.Dot.Compare(b.Dot)) > 0
 }

@@ -2,14 +2,14 @@ package sim
 
 import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 
-// Replaced is a process that does nothing, and whose place another one has taken under its name.
+// Replaced is a suspended process whose node name another process has taken over.
 type Replaced struct {
 	node   *Node
 	engine *engine.Engine
 }
 
-// Replace starts another process in the place of the node's, which is suspended: it knows nothing.
-// The earlier one gets no more messages, but may hand over what only it has.
+// Replace suspends the node's process and starts an empty one under the same name. The old process
+// receives no more messages, but can hand off its updates with [Replaced.HandOver].
 func (n *Node) Replace() *Replaced {
 	old := &Replaced{n, n.engine}
 	n.epochs = append(n.epochs, n.engine.Self().Epoch+1) // what it hands over has this one: no process starts so soon after another
@@ -18,9 +18,10 @@ func (n *Node) Replace() *Replaced {
 	return old
 }
 
-// HandOver lets a replaced process give what only it may have to an heir, a node of another name
-// that has been admitted, to pass it on. It returns how many updates these are, as far as the heir
-// has heard what others have.
+// HandOver gives the updates that only the replaced process may have to heir, the handoff node,
+// which passes them on to the cluster. The handoff node must have a different name and must have
+// been admitted. HandOver returns the number of updates, which excludes those that either side
+// knows the cluster to have.
 func (r *Replaced) HandOver(heir *Node) int {
 	s := heir.sim
 	known := max(r.engine.Published(), heir.engine.Head(r.engine.Self()))

@@ -52,8 +52,7 @@ type Sim struct {
 // never is after everything.
 const never = time.Duration(math.MaxInt64)
 
-// New returns a simulation of cfg.Nodes nodes that know of each other and nothing
-// else.
+// New returns a simulation of cfg.Nodes empty nodes, or an error if cfg is invalid.
 func New(cfg Config) (*Sim, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -79,22 +78,23 @@ func (s *Sim) Start() time.Time { return s.start }
 // Now returns the virtual time.
 func (s *Sim) Now() time.Time { return s.start.Add(s.now) }
 
-// Rand returns randomness for the caller: what it draws changes nothing else.
+// Rand returns a seeded random number generator for the caller. Drawing from it does not affect the
+// simulator's own random choices.
 func (s *Sim) Rand() *rand.Rand { return s.rng }
 
-// Events returns how many events there were: messages that arrived, rounds,
-// writes, and functions of At.
+// Events returns the number of events so far, such as message deliveries, ticks, writes, and calls
+// scheduled with [Sim.At].
 func (s *Sim) Events() uint64 { return s.events }
 
-// Nodes returns all nodes in the order in which they first joined, dead ones too.
-// The slice is the simulator's.
+// Nodes returns all nodes, including stopped ones, in the order in which they first joined. The
+// caller must not modify the slice.
 func (s *Sim) Nodes() []*Node { return s.nodes }
 
-// Node returns the node of this name, nil if it never joined.
+// Node returns the node with the given name, or nil if it never joined.
 func (s *Sim) Node(name string) *Node { return s.byName[name] }
 
-// At lets do run once, d after the start; at once within the next Step if that has
-// passed.
+// At schedules do to run once, d after the start of the simulation. If that time has passed, do is
+// scheduled for the current time.
 func (s *Sim) At(d time.Duration, do func()) {
 	s.seq++
 	s.queue.push(event{at: max(d, s.now), seq: s.seq, do: do})
@@ -115,8 +115,9 @@ func (s *Sim) next() time.Duration {
 	return at
 }
 
-// Step lets the next event happen, if there is one. An error is a *Violation, or
-// what broke the simulation; every later Step returns it again.
+// Step runs the next event, if there is one. It returns a [*Violation] if an invariant fails, or
+// another error if the simulation itself fails. After an error, every later Step returns the same
+// error.
 func (s *Sim) Step() error {
 	at := s.next()
 	if s.failed != nil || at == never {
@@ -138,7 +139,8 @@ func (s *Sim) Step() error {
 	return s.failed
 }
 
-// Run lets everything happen that is due within d, and time pass up to its end.
+// Run advances virtual time by d, running every event that is due. It stops at the first error; see
+// [Sim.Step].
 func (s *Sim) Run(d time.Duration) error {
 	end := s.now + d
 	for s.failed == nil && s.next() <= end {
@@ -150,8 +152,8 @@ func (s *Sim) Run(d time.Duration) error {
 	return s.failed
 }
 
-// Until runs until done reports true, which is asked after each event; it is a
-// violation if that takes longer than limit. what completes "not: …".
+// Until runs the simulation until done returns true, calling it after each event. If that takes
+// longer than limit, it returns a [*Violation] that includes what, a description of the condition.
 func (s *Sim) Until(limit time.Duration, what string, done func() bool) error {
 	for end := s.now + limit; s.failed == nil && !done(); {
 		if s.next() > end {
@@ -173,8 +175,8 @@ func (s *Sim) tick(n *Node) {
 	s.counts.when(countHeldBack, !n.clean && n.engine.OldestDead() > 0)
 }
 
-// Write issues drafts at a node, as one step. It returns ErrDown, or the engine's
-// error as it is; a violation is returned by the next Step.
+// Write writes drafts to a space on a node, in one step. It returns [ErrDown] or the error of
+// [engine.Engine.Write]. If the write violates an invariant, the next [Sim.Step] reports that.
 func (s *Sim) Write(n *Node, space string, drafts ...model.Draft) error {
 	if n.state != running {
 		return ErrDown

@@ -5,16 +5,22 @@ import (
 	"time"
 )
 
-// Violation says which invariant did not hold.
+// Violation is the error returned when an invariant does not hold. See gossip/docs/simulator.md.
 type Violation struct {
-	Invariant string        // "I3"; "Until" for the caller's own
-	Node      string        // where; empty if it is nobody's in particular
-	At        time.Duration // since the start
-	Seed      int64
-	Detail    string
+	// Invariant names the invariant, such as "I3". It is "Until" if [Sim.Until] timed out.
+	Invariant string
+	// Node is the name of the node where the violation was found, or empty if it concerns no single
+	// node.
+	Node string
+	// At is the virtual time since the start of the simulation.
+	At time.Duration
+	// Seed is the Config.Seed that reproduces the violation.
+	Seed int64
+	// Detail describes what went wrong.
+	Detail string
 }
 
-// Error implements error.
+// Error returns the invariant, node, time, seed, and detail as one message.
 func (v *Violation) Error() string {
 	where := ""
 	if v.Node != "" {
