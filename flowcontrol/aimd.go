@@ -4,16 +4,21 @@ import "cmp"
 
 var _ Controller = (*AIMD)(nil)
 
-// AIMD is the paper's local adaptation (Paper §4): it lowers τ by a factor after a
-// run of exchanges that overflowed, and raises it by a constant after a run that
-// did not. An exchange overflows when more is pending than its budget carries. Only
-// exchanges that this node began count, and none raises a τ that is as high as
-// the node desires: otherwise it would grow for as long as a cluster is idle.
-// τ begins at 0. Zero fields take the default on their line.
+// AIMD is the paper's additive-increase, multiplicative-decrease controller (§4). It lowers the
+// maximum rate after several consecutive exchanges overflow, and raises it after several do not. An
+// exchange overflows when more updates are pending than its budget can carry.
+//
+// Only exchanges that this node started count. The rate starts at 0, and rises only while the node
+// wants to write faster, so that it does not grow while the cluster is idle. The zero value is
+// ready to use.
 type AIMD struct {
-	Patience int     // φ: exchanges of a run; default 5
-	Decrease float64 // factor of τ; default 0.75
-	Increase float64 // updates per second; default 0.2
+	// Patience is the number of consecutive exchanges that trigger a change (φ in the paper). The
+	// default is 5.
+	Patience int
+	// Decrease is the factor by which the rate is multiplied after overflows. The default is 0.75.
+	Decrease float64
+	// Increase is the amount added to the rate, in updates per second. The default is 0.2.
+	Increase float64
 
 	overflows, fits int // length of the run under way; one of them is 0
 }
@@ -42,5 +47,5 @@ func (a *AIMD) Adapt(x Exchange, tau float64) float64 {
 	return tau
 }
 
-// Capacity implements [Controller]: it does not know.
+// Capacity implements [Controller]. It returns 0, because AIMD does not estimate capacity.
 func (a *AIMD) Capacity() float64 { return 0 }

@@ -2,23 +2,34 @@ package flowcontrol
 
 import "time"
 
-// Exchange is what one exchange showed one side of it.
+// Exchange describes one gossip exchange, as one of its two sides saw it.
 type Exchange struct {
-	Time      time.Time
-	Initiated bool    // by this side
-	Nodes     int     // living members of the cluster, this one included
-	Pending   float64 // updates that were to be sent, in the fuller direction as far as this side knows
-	Budget    float64 // updates that the budget carries per direction; may be infinite, or 0 if not known
-	Mine      Rates   // what this side told, however long ago
-	Theirs    Rates   // what the other side told; zero: it takes no part
+	// Time is when the exchange happened.
+	Time time.Time
+	// Initiated indicates that this side started the exchange.
+	Initiated bool
+	// Nodes is the number of live members, including this one.
+	Nodes int
+	// Pending is the number of updates that were waiting to be sent, in the busier direction as far
+	// as this side knows.
+	Pending float64
+	// Budget is the number of updates that the exchange can carry in each direction. It may be
+	// infinite, or 0 if it is unknown.
+	Budget float64
+	// Mine holds the rates that this side sent, even if they have changed since.
+	Mine Rates
+	// Theirs holds the rates that the other side sent. It is zero if that side does not use flow
+	// control.
+	Theirs Rates
 }
 
-// Controller adapts a node's maximum rate τ to what its exchanges show. A
-// controller belongs to one [Participant] and has its state.
+// Controller adapts a node's maximum rate to the load that its exchanges reveal. A Controller may
+// keep state, so each [Participant] needs its own.
 type Controller interface {
-	// Adapt returns τ after an exchange; tau is what the pair's sharing left. It is called once for each exchange, in the order of time.
+	// Adapt returns the new maximum rate, given the rate tau that resulted from sharing with the
+	// peer. It is called once per exchange, in chronological order.
 	Adapt(x Exchange, tau float64) float64
-	// Capacity returns how many updates per second this node's exchanges can carry,
-	// 0 if the controller does not know.
+	// Capacity returns the number of updates per second that this node's exchanges can carry, or 0
+	// if the controller has no estimate.
 	Capacity() float64
 }

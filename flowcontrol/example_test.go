@@ -6,7 +6,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 )
 
-// A node that has little to write gives the rest of its rate to one that waits.
+// A node that writes little gives the rest of its rate to a node that wants more.
 func ExampleShare() {
 	amy := flowcontrol.Rates{Desired: 2, Maximum: 10}
 	bob := flowcontrol.Rates{Desired: 500, Maximum: 10}
@@ -14,15 +14,14 @@ func ExampleShare() {
 	// Output: 2 18
 }
 
-// Two nodes take part in an exchange: each tells its rates, hears the other's, and
-// adapts.
+// In each exchange, two nodes send each other their rates and then adjust their own.
 func ExampleParticipant() {
 	amy := flowcontrol.NewParticipant(&flowcontrol.Quota{Rate: 2})
 	bob := flowcontrol.NewParticipant(&flowcontrol.Quota{Rate: 2})
-	bob.SetDesired(1000) // amy wants to write nothing
+	bob.SetDesired(1000) // amy has nothing to write
 
 	for range 2 {
-		a, b := amy.Rates(), bob.Rates() // as they ride in SYN and ACK
+		a, b := amy.Rates(), bob.Rates() // sent in the SYN and the ACK
 		x := flowcontrol.Exchange{Nodes: 2, Pending: 20, Budget: 100}
 		x.Mine, x.Theirs = a, b
 		amy.Observe(x)

@@ -2,12 +2,13 @@ package flowcontrol
 
 var _ Controller = Fixed(0)
 
-// Fixed gives each node this rate, in updates per second, whatever exchanges show.
-// A pair still shares, until the next exchange of each.
+// Fixed is a [Controller] that sets the maximum rate to a constant number of updates per second
+// after every exchange, overriding the result of sharing. Use it to measure how much load a cluster
+// can carry.
 type Fixed float64
 
-// Adapt implements [Controller].
+// Adapt implements [Controller]. It always returns f.
 func (f Fixed) Adapt(Exchange, float64) float64 { return float64(f) }
 
-// Capacity implements [Controller].
+// Capacity implements [Controller]. It always returns 0.
 func (f Fixed) Capacity() float64 { return 0 }

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// MarshalJSON returns the rates as an object with the names of the fields. An infinite rate is
-// null: JSON has no such number.
+// MarshalJSON encodes the rates as an object keyed by field name. An infinite or NaN rate is
+// encoded as null, because JSON cannot represent it.
 func (r Rates) MarshalJSON() ([]byte, error) {
 	finite := func(f float64) *float64 {
 		if math.IsInf(f, 0) || math.IsNaN(f) {

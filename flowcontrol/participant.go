@@ -1,29 +1,32 @@
 package flowcontrol
 
-// Participant is one node's part in flow control: its desired rate ρ and its
-// maximum rate τ. It is not safe for concurrent use.
+// Participant holds one node's flow control state: its desired rate and its maximum rate. It is not
+// safe for concurrent use.
 type Participant struct {
 	controller Controller
 	desired    float64 // ρ
 	maximum    float64 // τ
 }
 
-// NewParticipant returns a participant that desires nothing, and may nothing until
-// its first exchange. The controller is its own from now on.
+// NewParticipant returns a participant that takes ownership of c. Its desired rate is 0, and its
+// maximum rate is 0 until the first exchange.
 func NewParticipant(c Controller) *Participant { return &Participant{controller: c} }
 
-// SetDesired sets ρ, in updates per second.
+// SetDesired sets the rate at which the node wants to write, in updates per second.
 func (p *Participant) SetDesired(rate float64) { p.desired = clamp(rate) }
 
-// Rates returns what to tell a peer; all are finite.
+// Rates returns the rates to send to a peer. They are always finite.
 func (p *Participant) Rates() Rates {
 	return Rates{Desired: p.desired, Maximum: p.maximum, Capacity: clamp(p.controller.Capacity())}
 }
 
-// Observe takes notice of an exchange: the pair shares what both have told, then
-// the controller adapts τ. What is shared is added to τ or taken away, as far as
-// there is any: τ may have moved since it was told. Both sides change by the same
-// amount, so exchanges that overlap leave the sum over all nodes alone. With a node that takes no part nothing is shared.
+// Observe updates the maximum rate after an exchange. It first applies [Share] to the rates that
+// the two sides sent, and then lets the controller adapt the result. Nothing is shared with a peer
+// that does not use flow control.
+//
+// The maximum rate may have changed since it was sent, so Observe applies the result of sharing as
+// a difference, without going below 0. One side gains what the other loses, so overlapping
+// exchanges preserve the sum over all nodes.
 func (p *Participant) Observe(x Exchange) {
 	if x.Mine != (Rates{}) && x.Theirs != (Rates{}) {
 		share, _ := Share(x.Mine, x.Theirs)

@@ -8,17 +8,27 @@ import (
 
 var _ Controller = (*Quota)(nil)
 
-// Quota gives each node an equal part of the known capacity of the cluster, and
-// less while there is a backlog; sharing hands on what somebody does not need. It
-// settles closer to the capacity than [AIMD], and sooner. Zero fields take the
-// default on their line.
+// Quota is a [Controller] that gives each node an equal share of the cluster's estimated capacity,
+// and less while there is a backlog. Sharing then moves unused quota to the nodes that need it.
+// Quota settles faster than [AIMD], and closer to the capacity. The zero value is ready to use.
 type Quota struct {
-	Rate   float64 // exchanges per second that a node takes part in under load, begun and answered: 2/T; default 2
-	Budget float64 // updates that an exchange carries per direction, until exchanges show it; default 100
-	Use    float64 // η: part of the capacity that is given away; default 0.8
-	Gain   float64 // part of its distance to the quota that τ moves per exchange; default 0.05
-	Full   float64 // smoothed pending/budget above which the quota shrinks; default 1.5
-	Low    float64 // factor that it shrinks by at most for that; default 0.3
+	// Rate is the number of exchanges per second that a node starts or answers under load: 2/T for
+	// a gossip interval T. It may be a best case, because Quota lowers its estimate under a heavy
+	// backlog. The default is 2.
+	Rate float64
+	// Budget is the assumed number of updates that an exchange carries in each direction, until an
+	// exchange reports the actual number. The default is 100.
+	Budget float64
+	// Use is the fraction of the capacity that is divided among the nodes (η). The default is 0.8.
+	Use float64
+	// Gain is the fraction of its distance from the quota that the maximum rate moves per exchange.
+	// The default is 0.05.
+	Gain float64
+	// Full is the smoothed load (pending updates divided by the budget) above which the quota
+	// shrinks. The default is 1.5.
+	Full float64
+	// Low is the smallest fraction to which load can shrink the quota. The default is 0.3.
+	Low float64
 
 	budget  float64   // of the last exchange that showed it
 	at      time.Time // of the last exchange
@@ -39,10 +49,10 @@ const (
 	longest = 10   // exchanges' time that one of them counts for, at most
 )
 
-// Adapt implements [Controller]. τ follows the quota at once when that changes, and
-// keeps what it has got by sharing: only slowly it returns to the quota itself, so
-// that sums which lost messages have spoilt are mended. Who wants less than the quota
-// is not below what it wants.
+// Adapt implements [Controller]. When the quota changes, the maximum rate is scaled by the same
+// factor immediately, which preserves the effect of sharing. The rate also drifts slowly toward the
+// quota, which corrects errors caused by lost messages. A node that wants no more than the quota
+// always gets at least its desired rate.
 func (q *Quota) Adapt(x Exchange, tau float64) float64 {
 	if x.Budget > 0 && !math.IsInf(x.Budget, 1) {
 		q.budget = x.Budget
@@ -64,8 +74,8 @@ func (q *Quota) Adapt(x Exchange, tau float64) float64 {
 	return tau
 }
 
-// Capacity implements [Controller]: the budget of all exchanges of a second, less
-// what turned out not to be there.
+// Capacity implements [Controller]. It returns Rate times the budget, reduced if a persistent
+// backlog has shown that estimate to be too high.
 func (q *Quota) Capacity() float64 {
 	return clamp(cmp.Or(q.Rate, 2)*q.perExchange()) * (1 - q.refuted)
 }

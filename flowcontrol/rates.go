@@ -1,26 +1,27 @@
 package flowcontrol
 
-// MaxRate is the highest rate that counts, in updates per second: what is above,
-// infinity included, counts as this. It keeps all arithmetic finite.
+// MaxRate is the highest supported rate, in updates per second. Higher rates, including infinity,
+// are treated as MaxRate so that all arithmetic stays finite.
 const MaxRate = 1e12
 
-// Rates are what a node tells its peers, in updates per second. The zero value
-// says that it takes no part in flow control.
+// Rates holds the rates that a node sends to its peers, in updates per second. The zero value means
+// that the node does not use flow control.
 type Rates struct {
-	Desired  float64 // ρ: what its writers want
-	Maximum  float64 // τ: what they may
-	Capacity float64 // C: what its exchanges can carry; 0: it does not know
+	// Desired is the rate at which the node wants to write (ρ in the paper).
+	Desired float64
+	// Maximum is the rate at which the node may write (τ in the paper).
+	Maximum float64
+	// Capacity is the rate that the node's exchanges can carry, or 0 if it is unknown.
+	Capacity float64
 }
 
-// Share is max–min fair sharing between two nodes (Paper §4): it returns what
-// their maximum rates become. Their sum stays what it was. If it is enough for
-// both, each gets what it desires and half of what is left over. Otherwise each
-// gets half of the sum, unless it wants less: then it gets that, and the other
-// one the rest.
+// Share redistributes the maximum rates of two nodes by max-min fairness (paper, §4), and returns
+// the new rates. Their sum is unchanged. If the sum satisfies both nodes, each gets its desired
+// rate plus half of the surplus. Otherwise each gets half of the sum, unless one wants less than
+// that, in which case the other gets the remainder.
 //
-// Share(q, p) is Share(p, q) the other way round, so that both sides come to the
-// same result on their own. Rates that are negative or not a number count as 0,
-// those above [MaxRate] as that. Capacities do not matter.
+// Share is symmetric, so both sides compute the same result independently. Negative and NaN rates
+// are treated as 0, and rates above [MaxRate] as MaxRate. Capacity is ignored.
 func Share(p, q Rates) (pMax, qMax float64) {
 	wantP, wantQ := clamp(p.Desired), clamp(q.Desired)
 	sum := clamp(p.Maximum) + clamp(q.Maximum)
