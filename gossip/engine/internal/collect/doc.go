@@ -1,8 +1,8 @@
-// Package collect keeps the updates that are to go, in the order in which they may. Some will
-// expire; others are dead, and wait until all members know them.
+// Package collect orders updates by the time at which they expire or can be collected.
 //
-// A dead update is a tombstone, or one that has expired: it only hides what is older. It may go when
-// nobody is left who could bring that back. Package members finds the time up to which that is so.
-// The engine then takes from a [Queue] what is due, lets its model discard it, and raises the floor
-// of its replica (collect.go there).
+// A dead update is a tombstone or an expired update, whose only job is to hide older values. It can
+// be dropped once its time is stable, which package members determines. The engine then takes the
+// due updates from a [Queue], has their models discard them, and raises their replicas' floors.
+//
+// See gossip/docs/tombstone-gc.md.
 package collect

@@ -1,32 +1,35 @@
-// Package links keeps what a node knows of its links: connections over which fresh updates go to
-// its peers at once, in order, until they break.
+// Package links tracks the state of a node's links: ordered connections that carry new updates to
+// peers as soon as they are written. See gossip/docs/protocol.md.
 //
 // # Cursors
 //
-// A replica is fresh while some link lacks something of it ([Links.Freshen]). For each link there
-// is a cursor per fresh replica: what the far end is known to have, or was sent ([Link.Knows]).
-// So cursors cost nothing when all have all. [Links.Next] says what a link is to carry next.
+// A replica is fresh while some link's peer lacks updates of it ([Links.Freshen]). Each link has
+// one cursor per fresh replica, which marks what the peer has or was sent ([Link.Knows]). Cursors
+// therefore cost nothing when all peers are up to date. [Links.Next] returns what a link should
+// carry next.
 //
 // # Windows
 //
-// A receipt says up to which live message the far end has dealt with. A window is how much may be
-// under way without one; what is more waits in the log, where it may be superseded. A window grows
-// while it is full and receipts come as soon as they ever did, and shrinks while they come later.
-// A link also rests when most of what it would carry is superseded before it is sent.
+// A receipt acknowledges the live messages that the peer has processed. A link's window limits how
+// much may be in flight without a receipt. Further updates wait in the log, where they may be
+// superseded. The window grows while it is full and receipts arrive as fast as ever, and shrinks
+// when they slow down. A link also pauses when most of its updates are superseded before they are sent.
 //
-// [Links.Room] says how much may be written here before more than a third of the links are full.
+// [Links.Room] returns how much the node can write before more than a third of its links are full.
 //
-// # Trees
+// # Plumtree broadcast
 //
-// In a large cluster a node passes on what comes, so it may get a writer's updates over several
-// links. It refuses them on all but the first ([Links.Again]): so a tree remains for each writer.
-// When a link of it breaks, or exchanges are ahead of it three times in a row ([Links.Missed]),
-// nothing is refused any more ([Links.Lose]). A new writer begins on the trees of others
-// ([Links.Follow]). Whom these leave out need not wait for three exchanges.
+// In a large cluster, nodes forward updates, so a writer's updates may arrive over several links.
+// A node prunes all but the first ([Links.Again]), which leaves one tree per writer. It grafts the
+// pruned links again ([Links.Lose]) when its tree link breaks, or when exchanges beat that link
+// three times in a row ([Links.Missed]). A new writer starts on other writers' trees
+// ([Links.Follow]), and a node outside those trees grafts after the first miss.
 //
-// A link knows what comes over it first ([Links.Brings]), so its end costs no look at all replicas.
+// Each link records the replicas that arrive over it first ([Links.Brings]), so handling a broken
+// link does not scan all replicas.
 //
-// These hold, and [Links.Check] looks whether they do: only fresh replicas have cursors, what is
-// under way is counted right, and nothing is kept of a replica that is forgotten. Links and routes
-// agree on what comes over which link.
+// # Invariants
+//
+// [Links.Check] verifies that only fresh replicas have cursors, and that the in-flight counts are
+// right. It also verifies that forgotten replicas leave no state, and that links and routes agree.
 package links

@@ -1,49 +1,53 @@
-// Package members keeps what the members of a cluster have told about themselves, and finds out
-// what all of them know. Only that may be collected.
+// Package members tracks what the members of a cluster have reported, and computes the stable time
+// up to which tombstones can be collected. See gossip/docs/tombstone-gc.md.
 //
 // # Reports
 //
-// While deletes or former lives wait to be collected, members write reports: how far each knows
-// what all others wrote, and whom it takes for the others. [Reports] has the newest of each.
+// Members write reports while tombstones wait to be collected or incarnations wait to be pruned. A
+// report gives the time up to which its author has every update, and a hash of its member list.
+// [Reports] holds each member's newest one.
 //
 // # Views
 //
-// A [View] is what a node takes for the cluster at one moment ([Census.Look]). [View.Stable] returns the
-// time up to which every live member knows everything. [Census.Obstacles] says what holds it back:
+// A [View] is a node's picture of the cluster at one moment ([Census.Look]). [View.Stable] returns
+// the time up to which every live member has every update. [Census.Obstacles] lists what holds that
+// time back:
 //
-//   - a member has not reported, or has reported another view than this node's;
-//   - a node failed less than RemoveAfter ago, which holds back only what is younger than RemoveAfter;
-//   - a voter is away, and updates of former members are known to exist but are not here;
-//   - the members are not a majority of the voters.
+//   - A member has not reported, or has reported a different view.
+//   - A node failed less than RemoveAfter ago. This holds back only tombstones younger than RemoveAfter.
+//   - A voter is unreachable, and updates of former members are known to exist but have not arrived.
+//   - The members are not a majority of the voters.
 //
-// A view is made of sums, minima and the like over all nodes. A [Census] keeps them in a tree, and is told which
-// nodes change. So a view costs as much as has changed, however large the cluster is. What a member
-// writes changes nothing there, once all has arrived that it has reported: such a life is steady.
+// A view consists of sums and minimums over all nodes. A [Census] keeps them in a tree and is told
+// which nodes change, so a view's cost depends only on the changes. A member is steady once all the
+// updates that it reported have arrived, and its further writes don't touch the tree.
 //
 // # Seats
 //
-// A [message.Seat] says whether a node is a voter; a node without one is. [Seats] holds them. A seat goes
-// through the cycle voter, leaving, excluded, returning. While any node is leaving or returning, a
-// majority must be one of both the old and the new voters, as in joint consensus.
+// A [message.Seat] says whether a node is a voter, and [Seats] holds them all. A node without a seat
+// is a voter. A seat cycles through voter, leaving, excluded, and returning. While any seat is leaving
+// or returning, a majority is needed among both the old and the new voters, as in joint consensus.
 //
-// A majority begins a change when a voter has failed or an excluded node has returned ([View.BeginMoves]).
-// The change ends when a majority of both sets has reported the new seats ([View.EndMoves]). A seat also
-// records up to which epoch a retirement without a majority has pinned incarnations.
+// A majority starts a change when a voter fails or an excluded node returns ([View.BeginMoves]). The
+// change ends when a majority of both sets has reported the new seats ([View.EndMoves]). A seat also
+// records the epoch up to which a retirement without a majority has pinned incarnations.
 //
 // # Retirements
 //
-// A node starts again and again, and each time it is a new replica. What is over of it is a
-// [message.Retirement]: one for each node name. [Retired] has them, and merges what two nodes know
-// as sets are merged: in any order and however often ([Merge]).
+// Each start of a node creates a new incarnation. One [message.Retirement] per node name records the
+// incarnations that have ended, and [Retired] holds these records. [Merge] combines two of them, and
+// is commutative and idempotent.
 //
-//   - A life is gone when the node has left, or was declared lost. It ends with a final version, which a
-//     node raises if it holds later updates.
-//   - A life has vanished when nothing of it is retained and all members know that. Nobody needs to
-//     name it again. A pinned one never vanishes.
+//   - An incarnation is retired ("gone") when its node has left or was declared lost. It has a final
+//     version, which any node that holds later updates raises.
+//   - An incarnation is pruned ("vanished") when none of its updates is retained and all members know
+//     that. It is then left out of version vectors. A pinned incarnation is never pruned.
 //
-// Each retirement has a proof, the hash of the view on which members had agreed. A node remembers
-// to what it has agreed itself ([Retired.Agree]), and when.
+// Each retirement carries the hash of the view on which the members agreed, called its proof. A node
+// remembers which views it agreed to, and when ([Retired.Agree]).
 //
-// These hold: slots ascend by node, and the sums are those of what the slots have. Nothing outside
-// of this package can break them; the Check methods of Reports and Retired verify them.
+// # Invariants
+//
+// [Reports.Check] and [Retired.Check] verify that entries are sorted by node name, and that the
+// running hashes match them. Code outside this package cannot break either property.
 package members

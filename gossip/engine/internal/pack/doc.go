@@ -1,50 +1,52 @@
-// Package pack fills messages with updates: it decides what goes first when not everything fits,
-// and says of each version that is left out why it is missing.
+// Package pack fills messages with updates. It decides which updates go first when not all of them
+// fit, and classifies the versions that a batch leaves out.
 //
-// [Packer.Fill] packs what a peer lacks, in an [Order]. [Packer.Begin] packs one replica after the
-// other, for a peer that catches up. [Packer.Gapless] makes a batch of fresh updates for a link.
+// [Packer.Fill] packs the updates that a peer lacks, in an [Order]. [Packer.Begin] packs one replica
+// after another, for a peer that is catching up. [Packer.Gapless] builds a batch of new updates for a
+// link.
+//
+// See gossip/docs/protocol.md for the protocol and the paper, and gossip/docs/invariants.md for the
+// numbered rules.
 //
 // # Orders
 //
-// A message that may not carry everything carries what the order puts first, as much of it as
-// fits. A stream message carries at least one update whatever the budget, so nothing gets stuck
-// behind something large.
+// A message takes as many updates as fit, in the configured order. A stream message carries at least
+// one update whatever the budget, so a large update never blocks later ones.
 //
-//	Hybrid    half of the bytes: oldest first pending update first;
-//	          half: newest last pending update first
-//	Span      most versions behind first
-//	Depth     most pending updates first (Paper §3)
-//	Breadth   rank by rank: everybody's first pending update, everybody's second … (Paper §3)
+//	Hybrid    half of the bytes: the replica with the oldest first pending update goes first;
+//	          the other half: the replica with the newest last pending update goes first
+//	Span      the replica that is the most versions behind goes first
+//	Depth     the replica with the most pending updates goes first (Paper §3)
+//	Breadth   every replica's first pending update, then every second one, and so on (Paper §3)
 //
-// All but Breadth run each replica to completion before the next one. Ties are random, anew for
-// each message.
+// All orders except Breadth finish one replica before starting the next. Ties are broken at random
+// for each message.
 //
-// Hybrid's first half leaves nobody behind for ever, its second brings news past a backlog. The
-// second half passes over a replica that the first has begun. The replica of a writer without
-// pause is the oldest and the newest at once, and would have both.
+// Hybrid's first half prevents starvation, and its second half lets new updates bypass a backlog. The
+// second half skips a replica that the first has started. Otherwise a continuous writer, which has
+// both the oldest and the newest update, would take both halves.
 //
-// Ages are by the updates' times, but a time counts for at most 30 s before the update arrived.
-// So a wrong clock gains little. [Arrivals] keeps when updates arrived, in at most 16 runs of
-// versions for each replica.
+// An update's age comes from its timestamp, but counts from at most 30 s before it arrived. So a
+// wrong clock gains little priority. [Arrivals] records arrival times, in at most 16 version ranges
+// per replica.
 //
 // # Holes
 //
-// A version that a batch lacks is a hole. It can mean four things, and each has one witness:
+// A hole is a version that a batch covers but does not contain. It has one of four causes:
 //
-//	replaced by an update that comes along       the sender remembers: a closed hole (R3)
-//	replaced by one that is not here yet         the sender's vector, by the horizon (R4)
-//	deleted, and the tombstone was collected     the sender's floor (R9)
-//	lost or damaged                              content hashes and state hashes (R12)
+//	cause                                         detected by
+//	superseded by an update in the same message   the sender, which marks the hole closed (R3)
+//	superseded by an update that has not arrived  the horizon, raised to the sender's vector (R4)
+//	deleted, and the tombstone was collected      the sender's floor (R9)
+//	lost or damaged                               content hashes and state hashes (R12)
 //
-// A closed hole depends on the other batches of its message, one of which may be refused. So a
-// message with closed holes raises H to the ends of its own batches. That changes nothing
-// unless one of them was not applied. It also depends on what the receiver knew when it asked: so
-// every message but a SYN and a LIVE names the receiver's epoch, and a later life drops it.
+// A closed hole depends on the other batches of its message, and the receiver may refuse one of them.
+// So such a message raises the horizon to the ends of its own batches, which has no effect if all are
+// applied. A closed hole also depends on what the receiver knew when it asked. So every message except
+// SYN and LIVE names the receiver's epoch, and a later incarnation drops it.
 //
-// # Writes of several updates
+// # Atomic writes
 //
-// A write whose updates are to show together is never parted (R15): a batch ends before or after
-// it. Limits treat it like one update of that size. What fits into no message at all goes in parts.
-//
-// Paper is the one that package engine names, and R2 to R15 are its rules.
+// A batch never ends in the middle of a write whose updates must appear together (R15). Size limits
+// treat such a write as one update. It is split only if no message can hold it.
 package pack

@@ -1,21 +1,21 @@
 // Package repair finds the updates that only one of two nodes retains, or that they retain with
-// different contents. It is the comparing stage of a resync, and costs little where little differs.
+// different contents. It is the comparison stage of a resync, and is cheap when few updates differ.
 //
-// One node drives, and the other answers. For each space:
+// One node drives the comparison, and its peer answers. For each space, they send in turn:
 //
-//	driver    hashes of what it retains of each replica, up to what both know
-//	answer    the runs of versions whose hash differs there
-//	driver    hashes of 16 parts of each such run, until a run has few updates
-//	driver    a request to list such a run
-//	answer    versions and hashes of their contents
-//	driver    the versions that it wants, and those that only it retains
-//	answer    the wanted updates, and a verdict on each of the others: dead or not
-//	driver    the updates that are not dead
+//	driver  a hash of each replica's retained updates, up to the version that both know
+//	peer    the version ranges whose hashes differ
+//	driver  hashes of 16 parts of each such range, repeated until a range has few updates
+//	driver  a request to list that range
+//	peer    the versions in the range, and their content hashes
+//	driver  the versions that it wants, and those that only it retains
+//	peer    the wanted updates, and whether each of the others is dead
+//	driver  the updates that are not dead
 //
-// This package removes nothing. Package engine decides what is dead by each node's accounted vector; see
-// "Recovery" there. Of two contents of one version, the one with the larger hash stays.
+// This package removes nothing. The engine decides which updates are dead, using each node's
+// accounted vector. If one version has two contents, the one with the larger hash wins.
 //
-// A [Comparer] does the steps on the logs of one node. A [Union] tracks the driver's progress in one
-// space, including the unanswered questions that a retry must repeat. Package engine sends the messages,
-// gives the updates to the models, and decides when a resync is due.
+// A [Comparer] performs the steps on one node's logs. A [Union] tracks the driver's progress in one
+// space, including the unanswered requests that a retry must repeat. The engine sends the messages,
+// applies the updates, and decides when to resync. See gossip/docs/repair.md.
 package repair

@@ -1,22 +1,22 @@
-// Package schedule says whom a node turns to, and to whom it wants links. All nodes find
-// out by themselves what suits the others: it follows from names and clocks alone.
+// Package schedule chooses a node's partner for each round, and the neighbors to which it keeps
+// links. The choices depend only on names and clocks, so nodes agree without exchanging messages.
 //
 // # Partners
 //
-// In each round a node begins an exchange with one other. All stand on a ring, in an order
-// that is drawn anew for every cycle of rounds. In its rounds each node turns to the one …,
-// 9, 3, 1 places ahead, and is turned to from as far behind.
+// In each round, a node starts an exchange with one partner. All nodes sit on a ring that is
+// reshuffled for every cycle of rounds. Within a cycle, the distance to the partner falls by powers
+// of three, ending with 9, 3, and 1 places ahead. Each node is also contacted from as far behind.
 //
-// So three nodes know after a round what one knew before it, and all know it after about
-// log3 N rounds. Hardly anything comes twice, and nobody is forgotten for a while, as happens
-// when partners are drawn at random.
+// Each round therefore triples the number of nodes that have an update, and all have it after about
+// log3 N rounds. Compared with random partners, few updates arrive twice, and no node is skipped for
+// long.
 //
-// Nodes that do not know the same members, or whose clocks differ by more than a cycle, draw
-// different orders. Then each partner is a random one.
+// Nodes compute different rings if their member lists differ, or if their clocks differ by more than
+// a cycle. The partners are then effectively random.
 //
-// # Neighbours
+// # Neighbors
 //
-// In a large cluster a node has links to a few others only. One goes to the next node on another
-// ring, so that all are connected. About log2 N / 2 + 1 go to nodes that hashes of names choose.
-// As many others choose it. Few of these change when a node comes or goes.
+// In a large cluster, a node has links to only a few others. One goes to its successor on a second
+// ring, which keeps the cluster connected. About (log2 N)/2 + 1 more go to nodes chosen by hashing
+// names, and about as many nodes choose it. Few links change when a node joins or leaves.
 package schedule

@@ -1,35 +1,35 @@
-// Package sketch tells in a few bytes how two version vectors differ.
+// Package sketch finds the differences between two version vectors without sending either in full.
+// It uses a rateless invertible Bloom lookup table (IBLT), from Yang, Gilad, and Alizadeh, "Practical
+// Rateless Set Reconciliation" (SIGCOMM 2024).
 //
-// Two nodes that have nearly the same vector need not show it to each other whole. One sends a
-// sketch, a short row of cells. The other takes its own sketch off that: what the two know alike
-// cancels out, and what is left says which replicas differ, and by how many versions. Its length
-// follows the number of differences, not that of replicas:
+// One node sends a sketch of its vector, which is a short sequence of cells. The other subtracts its
+// own sketch. Equal entries cancel out, and the remainder shows which replicas differ, and by how many
+// versions. The length needed depends on the number of differences, not the number of replicas:
 //
-//	theirs  a:5 b:7 c:2 … z:9     a row of cells
-//	own     a:5 b:4 c:2 … z:9     the same cells here
-//	        difference            b:+3
+//	theirs      a:5 b:7 c:2 … z:9
+//	own         a:5 b:4 c:2 … z:9
+//	difference      b:+3
 //
 // # Cells
 //
-// Each replica has an id, a hash of its name. A cell has three sums over the replicas that count in
-// it: of the versions, of version times id, and of version times another hash of the id. If only one
-// replica is left in a difference, the second sum divided by the first is its id, and the third one
-// proves it. It is taken out of all its cells, after which others are alone in theirs.
+// Each replica has an ID, which is a hash of its name. A cell holds three sums over the replicas that
+// map to it: version, version times ID, and version times a hash of the ID. If only one replica
+// remains in a cell after subtraction, the second sum divided by the first is its ID. The third sum
+// confirms that. The decoder removes this replica from all its cells, which isolates further ones.
 //
-// The id also says in which cells a replica counts: in the first one, and in fewer and fewer of
-// those that follow. So any beginning of a row is a sketch, too, and whoever sends one chooses
-// how long it is. Some 1.5 cells for each difference are enough (L. Yang, Y. Gilad, M. Alizadeh:
-// "Practical Rateless Set Reconciliation", SIGCOMM 2024).
+// The ID also determines a replica's cells: always the first one, and later ones with decreasing
+// probability. So every prefix of a sketch is a sketch too, and the sender chooses the length. About
+// 1.5 cells per difference are enough.
 //
-// # Proof
+// # Verification
 //
-// A sketch that is too short is not read, or, very seldom, read wrongly. So a hash of the whole
-// vector goes with it ([Vector.Sum]), the sum of the hashes of all replicas with their versions. What
-// was read counts only if it explains the difference of the two hashes.
+// A sketch that is too short fails to decode or, very rarely, decodes incorrectly. So it is sent with
+// a hash of the whole vector ([Vector.Sum]), which is the sum of the hashes of its entries. A decoded
+// result is accepted only if it accounts for the difference between the two hashes.
 //
-// An id has 61 bits, so hardly ever do two replicas of a cluster share one. Who knows both then makes and reads
-// no sketches; who knows one of them finds that the hash of the vector does not fit.
+// IDs have 61 bits, so collisions are very rare. A node that knows both colliding replicas neither
+// sends nor decodes sketches. A node that knows only one finds that the vector's hash does not match.
 //
-// A [Vector] keeps the sums of one vector while that changes: each change costs the same, however
-// many replicas there are.
+// A [Vector] maintains the sums incrementally. The cost of a change does not depend on the number of
+// replicas.
 package sketch

@@ -1,5 +1,5 @@
-// Package spec checks the design of collection and recovery, as doc_repair.go in package engine
-// states it. The package has only tests, and shares no code with the engine.
+// Package spec checks the design of tombstone collection and repair that gossip/docs/repair.md
+// describes. The package has only tests, and shares no code with the engine.
 //
 // The tests hold a model of three nodes and one last-writer-wins key (model_test.go). They explore
 // every interleaving of writes, deletes, batches, resyncs, surveys, and collections

@@ -1,17 +1,16 @@
-// Package updates keeps the updates of one replica that a node retains, and hashes them.
+// Package updates stores and hashes the updates that a node retains of one replica.
 //
-// A [Log] holds them in the order of their versions. It is cut into chunks, so that nothing
-// takes longer because there are many: finding, adding and removing by version, and going
-// through what comes after a version.
+// A [Log] holds the updates in version order. It is split into chunks, so that lookup, insertion,
+// removal, and iteration from a given version stay fast as it grows.
 //
-// Each chunk has a sum for each space: the hash of the set of its updates. So two nodes compare
-// a million updates without looking at each ([Log.Stretches]).
+// Each chunk keeps one sum per space, which is a hash of the set of its updates. Two nodes can
+// therefore compare large logs without visiting every update ([Log.Stretches]).
 //
-// A [Hasher] makes the hashes. An update has two: one of its content, by which damage and forks
-// are found, and one of its replica, version and content, which it adds to sums. All nodes of a
-// cluster must hash alike: how is part of the format of messages (package wire).
+// A [Hasher] computes two hashes for each update. The content hash detects damage and forks. The
+// other covers the replica, version, and content, and is added to the sums. All nodes must compute
+// the same hashes, so they are part of the wire format. See gossip/docs/wire-format.md.
 //
-// These hold, and [Log.Check] and [Log.CheckSums] look whether they do: versions ascend, the
-// count is right, and a sum is that of what its chunk has. Nothing outside of this package can
-// break them, but by changing an update in memory.
+// [Log.Check] and [Log.CheckSums] verify that versions ascend, that the count is right, and that each
+// sum matches its chunk. Code outside this package can break these only by modifying an update in
+// memory.
 package updates
