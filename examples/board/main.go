@@ -1,25 +1,24 @@
-// Command board is a shared list in web pages. Any number of people edit it at once, on line and
-// off line, each at one of three nodes. The page keeps its own replica of the list, with the npm
-// module that this library descends from.
+// Command board serves a shared list to web browsers from three nodes. Any number of people can edit
+// the list at once, online or offline. Each page keeps its own replica using the npm module
+// scuttlebutt, from which this library descends.
 //
-//	npm ci --prefix examples/board/page    installs the module, and builds the page
+//	npm ci --prefix examples/board/page    # install the module and build the page
 //	go run ./examples/board
 //
-// Then open the addresses that it prints, each in a window of its own. What one page writes the
-// others show at once. A page that is off line goes on, also when it is loaded again, and
-// brings its changes along when it is back. If its node ends it goes to another one.
+// Open each address that it prints in its own window. An edit in one page appears in the others
+// immediately. An offline page keeps working, keeps its edits across a reload, and sends them when
+// it reconnects. If a page's node stops, the page connects to another node.
 //
-// Each node serves:
+// Each node has these routes:
 //
 //	GET /        the page
 //	GET /nodes   the addresses of all nodes, as JSON
-//	GET /sync    a WebSocket with the module's own protocol
+//	GET /sync    a WebSocket that speaks the npm module's protocol
 //
-// Nothing asks who anybody is. So the nodes listen on loopback addresses only, and take pages of
-// no other host.
+// There is no authentication, so the nodes listen only on loopback addresses and reject WebSocket
+// connections from pages of other hosts.
 //
-// Exit status: 0 after SIGINT or SIGTERM, 1 when it cannot start or go on, 2 for flags that make
-// no sense.
+// The exit status is 0 after SIGINT or SIGTERM, 1 if a node fails, and 2 for invalid flags.
 package main
 
 import (
@@ -36,7 +35,7 @@ import (
 	"syscall"
 )
 
-const help = `board is a shared list in web pages, which three nodes serve.
+const help = `board serves a shared list to web browsers from three nodes.
 
 usage: board [flags]
 
@@ -70,8 +69,8 @@ func parseFlags(args []string, stdout io.Writer) (addrs []string, page string, e
 	var list string
 	fs := flag.NewFlagSet("board", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	fs.StringVar(&list, "http", "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082", "loopback `addresses`, each of one node; port 0 takes a free one")
-	fs.StringVar(&page, "page", filepath.FromSlash("examples/board/page"), "`folder` of the page")
+	fs.StringVar(&list, "http", "127.0.0.1:8080,127.0.0.1:8081,127.0.0.1:8082", "comma-separated loopback `addresses` to listen on, one per node; port 0 picks a free port")
+	fs.StringVar(&page, "page", filepath.FromSlash("examples/board/page"), "`directory` that contains the built page")
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		io.WriteString(stdout, help)

@@ -64,7 +64,7 @@ func (s *show) partition(c conditions) func(context.Context) error {
 			names[c.side[m.addr]] = append(names[c.side[m.addr]], m.name)
 		}
 		s.note("partition: A is %s, B is %s", strings.Join(names["A"], " "), strings.Join(names["B"], " "))
-		s.watch.expect(time.Now(), "both sides take each other for failed", "the partition", func() bool {
+		s.watch.expect(time.Now(), "each side has marked the other as failed", "the partition", func() bool {
 			apart := s.fleet.apart(c.side)
 			if apart {
 				s.noticed = time.Now()
@@ -85,14 +85,14 @@ func (s *show) heal(c conditions) func(context.Context) error {
 			return !s.noticed.IsZero() && time.Since(s.noticed) >= visible
 		})
 		if err != nil {
-			return fmt.Errorf("the partition does not show in the lists of members: %w", err)
+			return fmt.Errorf("the nodes did not detect the partition: %w", err)
 		}
 		s.begin = s.begin.Add(time.Since(begin))
 		s.faults.now.Store(&c)
 		now := time.Now()
-		s.watch.note(now, fmt.Sprintf("healed: %d packets and connections were cut off", s.faults.cut.Load()))
-		s.watch.expectWrites(now, "the healing")
-		s.watch.expect(now, "all nodes see each other again", "the healing", func() bool { return s.fleet.apart(nil) })
+		s.watch.note(now, fmt.Sprintf("healed: the partition blocked %d packets and connections", s.faults.cut.Load()))
+		s.watch.expectWrites(now, "the partition healed")
+		s.watch.expect(now, "all nodes see each other again", "the partition healed", func() bool { return s.fleet.apart(nil) })
 		return nil
 	}
 }

@@ -124,7 +124,7 @@ func (f fleet) crash(ctx context.Context, m *member) error {
 		return false
 	})
 	if err != nil {
-		return fmt.Errorf("%s: its last write, %v, has not reached another node: %w", m.name, last, err)
+		return fmt.Errorf("%s: its last write, %v, did not reach another node: %w", m.name, last, err)
 	}
 	err = m.node.Close()
 	m.node = nil

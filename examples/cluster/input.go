@@ -29,7 +29,7 @@ func findUpwards(name string) (string, error) {
 		}
 		parent := filepath.Dir(dir)
 		if parent == dir {
-			return "", fmt.Errorf("no %s here or above: say -input FILE", name)
+			return "", fmt.Errorf("no %s in this directory or a parent: pass -input FILE", name)
 		}
 		dir = parent
 	}
@@ -64,7 +64,7 @@ func readInput(path string) ([]entry, error) {
 		return nil, fmt.Errorf("-input %s: %w", path, err)
 	}
 	if len(entries) == 0 {
-		return nil, fmt.Errorf("-input %s: has no lines", path)
+		return nil, fmt.Errorf("-input %s: the file is empty", path)
 	}
 	return entries, nil
 }

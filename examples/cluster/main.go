@@ -1,25 +1,23 @@
-// Command cluster shows the whole thing at work. It starts a cluster of nodes
-// with real sockets in one process, and writes a real file into it, line by line,
-// at all nodes. Half-way one of them crashes and comes back. At the end it checks
-// that every node holds the same.
+// Command cluster demonstrates replication and recovery. It starts several nodes on real sockets in
+// one process and writes the lines of a file to them. Halfway through, one node crashes, and it
+// later restarts empty. At the end, cluster checks that all nodes hold the same data.
 //
 //	go run ./examples/cluster                       # about ten seconds
-//	go run ./examples/cluster -chaos                # with loss and a partition that heals
-//	go run ./examples/cluster -for 60s -rate 500    # the file over and over, with new values
+//	go run ./examples/cluster -chaos                # add packet loss and a partition that heals
+//	go run ./examples/cluster -for 60s -rate 500    # rewrite the file repeatedly with new values
 //
-// On a terminal it draws a table with a row for each node: what it holds, what it
-// lacks, its traffic, and how stale it is. Otherwise it prints a line for each node
-// and second.
+// On a terminal it draws a table that shows each node's keys, missing writes, traffic, and
+// staleness. Otherwise it prints one line per node every second.
 //
-// Each line of input becomes one key: its first two fields, joined by a space. The
-// rest of the line is the value. All writes of a key are made at one node, or at
-// another one while that node is down. So it is certain which write is the last, and
-// in the end every node must hold just that. When all is well the last line is
+// Each input line becomes one write. The key is the first two fields joined by a space, and the
+// value is the rest of the line. All writes to a key go to the same node, or to a substitute while
+// that node is down, so the last write is known and every node must end up with it. A successful run
+// ends with a line like this:
 //
 //	converged: 5 nodes, 137 keys, 1 ms after the last write
 //
-// Exit status: 0 converged, 1 not, 2 for flags that make no sense, 130 when
-// interrupted.
+// The exit status is 0 if the nodes converged, 1 if they did not, 2 for invalid flags, and 130 if
+// the run was interrupted.
 package main
 
 import (
@@ -44,20 +42,20 @@ const (
 	chaosLast   = 20 * time.Second
 )
 
-const help = `cluster runs a cluster in one process, writes a file into it and checks that all nodes become equal.
+const help = `cluster runs several nodes in one process, writes a file to them, and checks that they converge.
 
 usage: cluster [flags]
 
-On a terminal it draws a table of the nodes while it runs, in colours unless NO_COLOR is set.
-Otherwise it prints a line for each node and second.
+On a terminal it draws a live table of the nodes, in color unless NO_COLOR is set.
+Otherwise it prints one line per node every second.
 
-With -chaos packets and connections are dropped on their way out: some at random,
-and all from one side of a partition to the other, those of membership included. So
-each side takes the other for failed (seen: how many members a node takes for
-alive), and both meet again when the network heals.
+With -chaos, some outgoing packets and connections are dropped at random. A partition
+then drops all traffic between two sides, including membership traffic, so each side
+marks the other as failed until the network heals. The "seen" column is the number of
+members that a node considers alive.
 
-At the end every node must hold, for each key, the value written last: all writes
-of a key are made at one node, or at another one while that node is down.
+At the end, every node must hold the last value written to each key. All writes to a
+key go to the same node, or to a substitute while that node is down.
 
 `
 
@@ -117,11 +115,11 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("cluster", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	fs.IntVar(&o.nodes, "n", 5, "how many `nodes`")
-	fs.StringVar(&o.input, "input", "", "`file` whose lines are written (default: the nearest go.sum, from here upwards)")
-	fs.DurationVar(&o.last, "for", 0, "how long the writing takes (default 10s; with -chaos 20s)")
-	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second: alone, the input is written once; with -for or -chaos, over and over for that long, with new values")
-	fs.BoolVar(&o.chaos, "chaos", false, "make the network lose packets, cut it in two for a third of the time and heal it")
+	fs.IntVar(&o.nodes, "n", 5, "number of `nodes`")
+	fs.StringVar(&o.input, "input", "", "`file` whose lines are written (default: the nearest go.sum in this directory or a parent)")
+	fs.DurationVar(&o.last, "for", 0, "how long to keep writing (default 10s, or 20s with -chaos)")
+	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second; the input is written once, or repeatedly with new values if -for or -chaos is set")
+	fs.BoolVar(&o.chaos, "chaos", false, "drop packets, and partition the network for a third of the run")
 	err := fs.Parse(args)
 	set := make(map[string]bool)
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })

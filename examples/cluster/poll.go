@@ -10,7 +10,7 @@ import (
 const pollEvery = time.Millisecond
 
 // errLate is returned by poll when the time is up.
-var errLate = errors.New("time is up")
+var errLate = errors.New("timed out")
 
 // poll waits until done returns true.
 func poll(ctx context.Context, within time.Duration, done func() bool) error {

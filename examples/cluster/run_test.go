@@ -68,16 +68,16 @@ func TestChaos(t *testing.T) {
 	code := run(ctx, []string{"-chaos", "-n", "5", "-for", "6s", "-rate", "100"}, &stdout, &stderr)
 	want := []string{
 		`loss on: 20 % of packets and 5 % of connections are lost`, `partition: A is n1 n2, B is n3 n4 n5`,
-		`both sides take each other for failed, \d+ ms after the partition`,
-		`healed: [1-9]\d* packets and connections were cut off`, `n5 crashes`, `n5 is back, empty`,
+		`each side has marked the other as failed, \d+ ms after the partition`,
+		`healed: the partition blocked [1-9]\d* packets and connections`, `n5 crashes`, `n5 is back with no data`,
 		`loss off: [1-9]\d* packets and connections were lost`, `converged: 5 nodes, \d+ keys, \d+ ms after the last write\n$`,
 	}
 	if code != 0 || stderr.Len() > 0 || !regexp.MustCompile(`(?s)`+strings.Join(want, `\n.*`)).Match(stdout.Bytes()) {
 		t.Fatalf("cluster -chaos = %d, want 0 and %q; it wrote\n%s%s", code, want, &stdout, &stderr)
 	}
 	for _, what := range []string{
-		"all nodes have caught up, \\d+ ms after the healing", "all nodes see each other again, \\d+ ms after the healing",
-		"all nodes have caught up, \\d+ ms after the return of n5",
+		"all nodes have caught up, \\d+ ms after the partition healed", "all nodes see each other again, \\d+ ms after the partition healed",
+		"all nodes have caught up, \\d+ ms after the restart of n5",
 	} {
 		if !regexp.MustCompile(what).Match(stdout.Bytes()) {
 			t.Errorf("nothing says %q:\n%s", what, &stdout)

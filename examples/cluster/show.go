@@ -90,7 +90,7 @@ func (s *show) gather(ctx context.Context) error {
 		return true
 	})
 	if err != nil {
-		return fmt.Errorf("the nodes do not find each other: %w", err)
+		return fmt.Errorf("the nodes did not discover each other: %w", err)
 	}
 	return nil
 }
@@ -162,10 +162,10 @@ func (s *show) crash(ctx context.Context, m *member) error {
 
 func (s *show) back(ctx context.Context, m *member) error {
 	if err := s.fleet.start(ctx, m); err != nil {
-		return fmt.Errorf("%s: does not come back: %w", m.name, err)
+		return fmt.Errorf("%s: restart failed: %w", m.name, err)
 	}
-	s.note("%s is back, empty", m.name)
-	s.watch.expectWrites(time.Now(), "the return of "+m.name)
+	s.note("%s is back with no data", m.name)
+	s.watch.expectWrites(time.Now(), "the restart of "+m.name)
 	return nil
 }
 

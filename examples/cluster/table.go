@@ -141,7 +141,7 @@ func frame(b *board, cols, rows int) []line {
 	legend := []line{
 		nil,
 		text(sparkLegend(), faint),
-		text("lacks: writes only others have; behind, graph: age of the oldest, at worst", faint),
+		text("lacks: writes not yet received; behind, graph: peak age of a missing write", faint),
 		text("in, out, kB: per second; p50, p99: age of updates on arrival; seen: members", faint),
 	}
 	keep := min(min(len(events), keepEvents)+1, rows/4)

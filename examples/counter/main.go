@@ -1,19 +1,20 @@
-// Command counter counts the visits of pages on any number of servers: each counts
-// those that it serves, and every one shows the total of all, whoever is up.
+// Command counter counts page visits across any number of servers. Each server counts the visits
+// that it serves, and every server shows the total.
 //
 //	go run ./examples/counter -name a
 //	go run ./examples/counter -name b -bind 127.0.0.1:7947 -http 127.0.0.1:8081 -join 127.0.0.1:7946
 //	curl http://127.0.0.1:8080/home http://127.0.0.1:8081/home
 //	curl http://127.0.0.1:8080
 //
-//	GET /page      counts a visit and says how many there were
-//	GET /          lists all pages
-//	DELETE /page   starts it again at 0; visits counted elsewhere meanwhile are not lost
+// Each server has these routes:
 //
-// What a server has counted stays when it ends, as long as another one is up.
+//	GET /page      count a visit and return the page's total
+//	GET /          list all pages
+//	DELETE /page   reset the page to 0; concurrent visits on other servers still count
 //
-// Exit status: 0 after SIGINT or SIGTERM, 1 when it cannot start or go on, 2 for flags
-// that make no sense.
+// A server's counts outlive it, as long as another server keeps running.
+//
+// The exit status is 0 after SIGINT or SIGTERM, 1 if the server fails, and 2 for invalid flags.
 package main
 
 import (
@@ -30,13 +31,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-const help = `counter counts the visits of pages on any number of servers, with one total.
+const help = `counter counts page visits across any number of servers, with one shared total.
 
 usage: counter [flags]
 
-  GET /page      counts a visit, and says how many there were
-  GET /          lists all pages
-  DELETE /page   starts a page again at 0
+  GET /page      count a visit and return the page's total
+  GET /          list all pages
+  DELETE /page   reset the page to 0
 
 The API has no access control.
 
@@ -76,10 +77,10 @@ func parseFlags(args []string, stdout io.Writer) (cfg gossip.Config, http string
 	var join string
 	fs := flag.NewFlagSet("counter", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	fs.StringVar(&cfg.Name, "name", "", "this server's stable `name`, unique among all (required)")
-	fs.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` for gossip, UDP and TCP; port 0 takes a free one")
-	fs.StringVar(&join, "join", "", "`addresses` of servers to join, separated by commas")
-	fs.StringVar(&http, "http", "127.0.0.1:8080", "`host:port` for visitors; port 0 takes a free one")
+	fs.StringVar(&cfg.Name, "name", "", "stable server `name`, unique in the cluster (required)")
+	fs.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
+	fs.StringVar(&join, "join", "", "comma-separated gossip `addresses` of servers to join")
+	fs.StringVar(&http, "http", "127.0.0.1:8080", "`host:port` to listen on for HTTP; port 0 picks a free port")
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
 		io.WriteString(stdout, help)

@@ -85,10 +85,10 @@ func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 	page := r.URL.Path
 	switch {
 	case len(page) > maxPage:
-		http.Error(w, fmt.Sprintf("path of %d bytes, at most %d", len(page), maxPage), http.StatusRequestURITooLong)
+		http.Error(w, fmt.Sprintf("the path is %d bytes long, want at most %d", len(page), maxPage), http.StatusRequestURITooLong)
 		return
 	case s.hits.Value(page) == 0 && s.hits.Len() >= maxPages:
-		http.Error(w, fmt.Sprintf("there are %d pages already", maxPages), http.StatusInsufficientStorage)
+		http.Error(w, fmt.Sprintf("cannot add a page: the limit of %d pages has been reached", maxPages), http.StatusInsufficientStorage)
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)

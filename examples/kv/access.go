@@ -65,7 +65,7 @@ func (a *access) read() error {
 			continue
 		}
 		if len(words) != 3 || roles[words[0]] == unknown || words[1] != "token" && words[1] != "cert" {
-			return fmt.Errorf("%s: line %d is neither ROLE token TOKEN nor ROLE cert NAME, where ROLE is read or write", a.name, i+1)
+			return fmt.Errorf("%s: line %d: want ROLE token TOKEN or ROLE cert NAME, where ROLE is read or write", a.name, i+1)
 		}
 		switch {
 		case words[1] == "token":
@@ -73,11 +73,11 @@ func (a *access) read() error {
 		case a.authority:
 			certs[words[2]] = roles[words[0]]
 		default:
-			return fmt.Errorf("%s: line %d is about a client's certificate: that needs -tls-ca, with -tls-cert and -tls-key", a.name, i+1)
+			return fmt.Errorf("%s: line %d: a cert rule needs -tls-ca, -tls-cert, and -tls-key", a.name, i+1)
 		}
 	}
 	if len(tokens)+len(certs) == 0 {
-		return fmt.Errorf("%s: %w", a.name, errors.New("it names nobody"))
+		return fmt.Errorf("%s: %w", a.name, errors.New("the file lists no clients; add a line such as read token TOKEN"))
 	}
 	a.tokens, a.certs = tokens, certs
 	return nil
@@ -88,7 +88,7 @@ func (a *access) roleOf(r *http.Request) role {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err := a.read(); err != nil {
-		a.log.Error("the file of -access is refused, the old one holds", "err", err)
+		a.log.Error("cannot reload the -access file; keeping the previous rules", "err", err)
 	}
 	have := unknown
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
@@ -124,9 +124,9 @@ func (a *access) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		case have == unknown:
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			fail(w, http.StatusUnauthorized, "a token or a client certificate is needed, of those that -access names")
+			fail(w, http.StatusUnauthorized, "a token or a client certificate is needed, and it must be listed in the daemon's -access file")
 		default:
-			fail(w, http.StatusForbidden, "this client may only read")
+			fail(w, http.StatusForbidden, "this client has read-only access; writing needs the write role in the daemon's -access file")
 		}
 	})
 }

@@ -142,7 +142,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusNotFound, "no such route")
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
-		fail(w, http.StatusMethodNotAllowed, "use GET")
+		fail(w, http.StatusMethodNotAllowed, "method not allowed: use GET")
 	default:
 		route.ServeHTTP(w, r)
 	}
@@ -153,14 +153,14 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func parameters(r *http.Request, names ...string) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return nil, fmt.Errorf("bad query: %w", err)
+		return nil, fmt.Errorf("invalid query string: %w", err)
 	}
 	for _, name := range names {
 		if len(query[name]) > 1 {
-			return nil, fmt.Errorf("%s: given %d times", name, len(query[name]))
+			return nil, fmt.Errorf("%s: given %d times, want at most once", name, len(query[name]))
 		}
 		if n := len(query.Get(name)); n > maxKey {
-			return nil, fmt.Errorf("%s: %d bytes, at most %d", name, n, maxKey)
+			return nil, fmt.Errorf("%s: got %d bytes, want at most %d", name, n, maxKey)
 		}
 	}
 	return query, nil

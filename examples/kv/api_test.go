@@ -230,7 +230,7 @@ func TestThrottledWrites(t *testing.T) {
 		key := fmt.Sprint(time.Now().UnixNano())
 		code, body, head := call(t, "PUT", server.URL+"/v1/kv/"+key, []byte("v"))
 		// On a busy machine the short timeout can end before the write reaches the throttle.
-		early := code == 503 && bytes.Contains(body, []byte("the request was given up"))
+		early := code == 503 && bytes.Contains(body, []byte("the request was canceled or timed out"))
 		if (code == 204 || early) && time.Now().Before(deadline) {
 			continue // until the nodes have met, and the burst is over
 		}

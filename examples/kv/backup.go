@@ -19,10 +19,10 @@ const maxBackups = 1
 func (a *api) backup(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case a.node.Status().Store.Dir == "":
-		fail(w, http.StatusNotFound, "this daemon has no -data")
+		fail(w, http.StatusNotFound, "cannot make a backup: this daemon has no -data directory")
 		return
 	case !a.backups.take(1):
-		failFor(w, busyRetry, "a backup is being sent already")
+		failFor(w, busyRetry, "another backup is in progress")
 		return
 	}
 	defer a.backups.give(1)
@@ -36,7 +36,7 @@ func (a *api) backup(w http.ResponseWriter, r *http.Request) {
 	o := newOutlet(ctx, w)
 	defer o.close()
 	if err := a.node.Backup(ctx, pieces{o}); err != nil {
-		a.log.Warn("backup was cut off", "err", err)
+		a.log.Warn("backup was interrupted", "err", err)
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -62,7 +62,7 @@ func restore(ctx context.Context, cfg gossip.Config, name string) error {
 	defer from.Close()
 	err = gossip.Restore(ctx, cfg, from)
 	if errors.Is(err, gossip.ErrExists) {
-		return fmt.Errorf("-restore: there are keys in %s already: leave -restore out to go on with them, or name an empty folder with -data", cfg.Dir)
+		return fmt.Errorf("-restore: %s already contains data: omit -restore to keep using it, or set -data to an empty directory", cfg.Dir)
 	}
 	if err != nil {
 		return fmt.Errorf("-restore: %w", err)

@@ -31,7 +31,7 @@ type caller struct {
 }
 
 var (
-	errSilent      = errors.New("the node is silent")
+	errSilent      = errors.New("the node did not respond")
 	errInterrupted = errors.New("interrupted")
 )
 
@@ -50,7 +50,7 @@ func (r *reply) Read(p []byte) (int, error) {
 	defer r.silence.Stop()
 	n, err := r.body.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = fmt.Errorf("%s has broken off its answer: %w", r.node, err)
+		err = fmt.Errorf("%s sent an incomplete response: %w", r.node, err)
 	}
 	return n, err
 }
@@ -100,16 +100,16 @@ func (c *caller) unanswered(method string, err error) error {
 	}
 	switch {
 	case errors.As(err, &op) && op.Op == "dial":
-		return fmt.Errorf("no node at %s: %w; start it, or name another with -http or %s", c.node, op.Err, nodeVar)
+		return fmt.Errorf("no node at %s: %w; start it, or select another with -http or %s", c.node, op.Err, nodeVar)
 	case errors.Is(err, context.Canceled):
 		err = errInterrupted
 	case errors.Is(err, errSilent):
-		err = fmt.Errorf("%s has been silent for %v: try another node, or a longer -timeout", c.node, c.patience)
+		err = fmt.Errorf("%s did not respond for %v: try another node or a longer -timeout", c.node, c.patience)
 	default:
-		err = fmt.Errorf("no answer from %s: %w; is that the -http address of a kv daemon?", c.node, err)
+		err = fmt.Errorf("no response from %s: %w; is that the -http address of a kv daemon?", c.node, err)
 	}
 	if method != http.MethodGet {
-		err = fmt.Errorf("%w (the write may have been done all the same)", err)
+		err = fmt.Errorf("%w (the write may still have been applied)", err)
 	}
 	return err
 }
@@ -122,15 +122,15 @@ func (c *caller) refused(answer *http.Response, body io.Reader) error {
 	var why struct{ Error string }
 	text, err := io.ReadAll(io.LimitReader(body, 64<<10))
 	if bytes.Contains(text, []byte(plainRequest)) {
-		return fmt.Errorf("%s serves HTTPS: name its authority with -tls-ca or %s", c.node, caVar)
+		return fmt.Errorf("%s serves HTTPS: pass its CA certificate with -tls-ca or %s", c.node, caVar)
 	}
 	if err != nil || json.Unmarshal(text, &why) != nil || why.Error == "" {
-		return fmt.Errorf("%s answers %q, but not as a kv daemon does; is that the -http address of one?", c.node, answer.Status)
+		return fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.node, answer.Status)
 	}
 	if answer.StatusCode == http.StatusNotFound && why.Error == errAbsent.Error() {
 		return errAbsent
 	}
-	err = fmt.Errorf("%s refuses: %s", c.node, legible(why.Error))
+	err = fmt.Errorf("%s returned an error: %s", c.node, legible(why.Error))
 	if seconds := answer.Header.Get("Retry-After"); seconds != "" {
 		err = fmt.Errorf("%w; try again in %s s", err, seconds)
 	}
@@ -143,7 +143,7 @@ func (c *caller) fetch(ctx context.Context, path string) (body []byte, header ht
 		header = r.header
 		body, err = io.ReadAll(io.LimitReader(r, maxReply+1))
 		if len(body) > maxReply {
-			err = fmt.Errorf("%s answers with more than %d bytes", c.node, maxReply)
+			err = fmt.Errorf("the response from %s exceeds %d bytes", c.node, maxReply)
 		}
 		return err
 	})
@@ -158,7 +158,7 @@ func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]s
 		return err
 	}
 	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("%s does not answer as a kv daemon does: %w; is that the -http address of one?", c.node, err)
+		return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.node, err)
 	}
 	if c.json {
 		_, err := c.stdout.Write(body)

@@ -37,14 +37,14 @@ type command struct {
 // commands are all there are, in the order in which help lists them. Each prints what it was
 // asked for and nothing else; with -json that is one JSON value, or one a line for watch.
 var commands = []command{
-	{"members", "", "list the members of the cluster: name, gossip address, state", (*caller).members},
-	{"status", "", "show the node's view of itself and the data", (*caller).status},
-	{"get", "KEY", "print the value of a key as it is; on a terminal, add a newline", (*caller).get},
+	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
+	{"status", "", "show the status of the node and its data", (*caller).status},
+	{"get", "KEY", "print the raw value of a key; on a terminal, add a newline", (*caller).get},
 	{"put", "KEY [VALUE]", "write a value; without VALUE, read it from standard input", (*caller).put},
 	{"delete", "KEY", "delete a key, if it exists", (*caller).delete},
 	{"watch", "[PREFIX]", "print the keys that begin with PREFIX, then each change, one per line", (*caller).watch},
-	{"explain", "KEY [NODE]", "explain why a node shows a key or not; by default the node that is asked", (*caller).explain},
-	{"backup", "FILE", "save all keys of a node with -data, for -restore and -import", (*caller).backup},
+	{"explain", "KEY [NODE]", "explain why NODE does or does not show a key (default: the node at -http)", (*caller).explain},
+	{"backup", "FILE", "save a backup for -restore or -import; the node must run with -data", (*caller).backup},
 }
 
 const commandTail = `Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
@@ -68,7 +68,7 @@ func runCommand(ctx context.Context, args []string, stdin io.Reader, stdout, std
 		}
 		names = append(names, cmd.name)
 	}
-	fmt.Fprintf(stderr, "kv: no command %q: there are %s (kv -help tells more)\n", args[0], strings.Join(names, ", "))
+	fmt.Fprintf(stderr, "kv: unknown command %q: want one of %s (see kv -help)\n", args[0], strings.Join(names, ", "))
 	return exitUsage
 }
 
@@ -89,7 +89,7 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 	var wrong misuse
 	switch {
 	case errors.As(err, &wrong):
-		status, hint = exitUsage, fmt.Sprintf(" (kv %s -help tells more)", cmd.name)
+		status, hint = exitUsage, fmt.Sprintf(" (see kv %s -help)", cmd.name)
 	case errors.Is(err, errAbsent):
 		status = exitAbsent
 	}
@@ -106,14 +106,14 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 		node = defaultHTTP
 	}
 	fs.StringVar(&c.node, "http", node, "`host:port` of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
-	fs.BoolVar(&c.json, "json", false, "print JSON; values are in base64")
-	fs.DurationVar(&c.patience, "timeout", defaultPatience, "`time` to wait for a silent node; a watch that has begun may be silent for any time")
+	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
+	fs.DurationVar(&c.patience, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
 	c.tls.set(fs)
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s")
 	}
 	if cmd.name == "put" || cmd.name == "delete" {
-		fs.StringVar(&c.confirm, "confirm", "", "wait until this `number` of nodes have the write; also majority or all")
+		fs.StringVar(&c.confirm, "confirm", "", "wait until this many `nodes` have the write: a number, majority, or all")
 	}
 	return fs
 }
@@ -125,7 +125,7 @@ func (c *caller) parse(cmd command, args []string) error {
 		if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
 			return err
 		} else if err != nil {
-			return misuse(err.Error() + "; put -- before it if it is no flag")
+			return misuse(err.Error() + "; put -- before it if it is not a flag")
 		}
 		rest := fs.Args()
 		if used := len(args) - len(rest); used > 0 && args[used-1] == "--" {
@@ -146,7 +146,7 @@ func (c *caller) parse(cmd command, args []string) error {
 		return misuse(fmt.Sprintf("-http or %s: %v", nodeVar, err))
 	}
 	if err := c.tls.checkClient(); err != nil {
-		return misuse(fmt.Sprintf("%v; %s, %s and %s set them, too", err, certVar, keyVar, caVar))
+		return misuse(fmt.Sprintf("%v; you can also set %s, %s, and %s", err, certVar, keyVar, caVar))
 	}
 	if c.patience <= 0 {
 		return misuse(fmt.Sprintf("-timeout: want more than 0, got %v", c.patience))

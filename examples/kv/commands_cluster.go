@@ -47,7 +47,7 @@ func statusRows(s debug.Status) [][]string {
 		more("disk fails", s.Store.Error)
 	}
 	if s.Syncing {
-		more("syncing", "reads may miss what the others had when this node started")
+		more("syncing", "still catching up; reads may miss keys written before this node started")
 	}
 	more("not joined", strings.Join(s.FailedSeeds, ", "))
 	more("conflict", keys.Conflict)

@@ -206,7 +206,7 @@ func TestExitStatuses(t *testing.T) {
 		{[]string{"put", "full", "v", "-ttl", "soon"}, 1, "ttl: "},
 		{[]string{"put", "full", "v", "-confirm", "none"}, 1, "want majority, all, or a number"},
 		{[]string{"get", "k", "-http", a.gossip}, 1, "is that the -http address"},
-		{[]string{"get", "k", "-http", stranger}, 1, `answers "404 Not Found"`},
+		{[]string{"get", "k", "-http", stranger}, 1, `returned "404 Not Found"`},
 		{[]string{"members", "-http", strange}, 1, "is that the -http address"},
 
 		{[]string{"nonsense"}, 2, "members, status, get, put, delete, watch, explain, backup"},
@@ -218,9 +218,9 @@ func TestExitStatuses(t *testing.T) {
 		{[]string{"get", "k", "-http", "8080"}, 2, `"8080" is not host:port`},
 		{[]string{"get", "k", "-http", ""}, 2, "-http"},
 		{[]string{"get", "k", "-timeout", "0s"}, 2, "-timeout: want more than 0"},
-		{[]string{"get", ""}, 2, "this one 0"},
-		{[]string{"put", strings.Repeat("k", maxKey+1), "v"}, 2, "this one 1025"},
-		{[]string{"watch", strings.Repeat("k", maxKey+1)}, 2, "this one 1025"},
+		{[]string{"get", ""}, 2, "bytes long, got 0"},
+		{[]string{"put", strings.Repeat("k", maxKey+1), "v"}, 2, "bytes long, got 1025"},
+		{[]string{"watch", strings.Repeat("k", maxKey+1)}, 2, "bytes long, got 1025"},
 		{[]string{"backup", folder}, 2, "is not a regular file"},
 
 		{[]string{"get", "nothing"}, 3, `no such key at ` + a.http + `: "nothing"`},
@@ -245,7 +245,7 @@ func TestExitStatuses(t *testing.T) {
 
 	a.stop()
 	_, line, code := a.finish("", "put", "-timeout", "100ms", "full", "v")
-	if code != 1 || !strings.Contains(line, "silent for 100ms") || !strings.Contains(line, "may have been done") {
+	if code != 1 || !strings.Contains(line, "did not respond for 100ms") || !strings.Contains(line, "may still have been applied") {
 		t.Errorf("put at a node that hangs = %d: %s", code, line)
 	}
 	a.resume()
@@ -276,8 +276,8 @@ func TestBackupCommand(t *testing.T) {
 		timeout, want string
 		end           func(*http.Request)
 	}{
-		{"1m", "broken off", func(*http.Request) {}},
-		{"1s", "silent for 1s", func(r *http.Request) { <-r.Context().Done() }}, // until the client gives up
+		{"1m", "incomplete response", func(*http.Request) {}},
+		{"1s", "did not respond for 1s", func(r *http.Request) { <-r.Context().Done() }}, // until the client gives up
 	} {
 		half := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Write(before[:len(before)/2])

@@ -21,7 +21,7 @@ type entry struct {
 // keyPath returns the path of the key that is the first argument.
 func (c *caller) keyPath() (string, error) {
 	if n := len(c.args[0]); n == 0 || n > maxKey {
-		return "", misuse(fmt.Sprintf("a key has 1 to %d bytes, this one %d", maxKey, n))
+		return "", misuse(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", maxKey, n))
 	}
 	return "/v1/kv/" + url.PathEscape(c.args[0]), nil
 }
@@ -58,7 +58,7 @@ func (c *caller) put(ctx context.Context) error {
 		return err
 	}
 	if len(value) > maxValue {
-		return misuse(fmt.Sprintf("a value has at most %d bytes", maxValue))
+		return misuse(fmt.Sprintf("a value must be at most %d bytes long", maxValue))
 	}
 	return c.change(ctx, http.MethodPut, path, value)
 }

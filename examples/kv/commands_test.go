@@ -49,9 +49,9 @@ func TestIncompleteTLS(t *testing.T) {
 	for _, cmd := range commands {
 		args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(cmd.args))
 		for _, tt := range []struct{ variable, flags, want string }{
-			{"", "-tls-cert c", "one needs the other"},
-			{"", "-tls-key k -tls-ca a", "one needs the other"},
-			{"", "-tls-cert c -tls-key k", "they need -tls-ca"},
+			{"", "-tls-cert c", "must be set together"},
+			{"", "-tls-key k -tls-ca a", "must be set together"},
+			{"", "-tls-cert c -tls-key k", "also need -tls-ca"},
 			{certVar, "-tls-ca a", certVar},
 		} {
 			t.Run(cmd.name+" "+tt.variable+tt.flags, func(t *testing.T) {

@@ -23,7 +23,7 @@ func (c *caller) watch(ctx context.Context) error {
 		prefix = c.args[0]
 	}
 	if len(prefix) > maxKey {
-		return misuse(fmt.Sprintf("a prefix has at most %d bytes, this one %d", maxKey, len(prefix)))
+		return misuse(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", maxKey, len(prefix)))
 	}
 	err := c.ask(ctx, http.MethodGet, "/v1/watch?state-end&prefix="+url.QueryEscape(prefix), nil, c.follow)
 	if ctx.Err() != nil {
@@ -54,9 +54,9 @@ func (c *caller) follow(r *reply) error {
 		}
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return fmt.Errorf("%s sends a line of more than %d bytes", c.node, maxLine)
+		return fmt.Errorf("%s sent a line longer than %d bytes", c.node, maxLine)
 	}
-	return fmt.Errorf("%s has ended the watch: begin another when it is back, or at another node", c.node)
+	return fmt.Errorf("%s closed the watch: retry when the node is back, or watch another node", c.node)
 }
 
 // eventJSON is a line of a watch with -json.
@@ -68,7 +68,7 @@ type eventJSON struct {
 func (c *caller) printEvent(kind string, data []byte) error {
 	var change changeJSON
 	if err := json.Unmarshal(data, &change); err != nil {
-		return fmt.Errorf("%s sends an event that is no JSON: %w", c.node, err)
+		return fmt.Errorf("%s sent an event that is not valid JSON: %w", c.node, err)
 	}
 	line := ""
 	switch {

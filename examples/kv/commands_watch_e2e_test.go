@@ -103,7 +103,7 @@ func TestWatchCommand(t *testing.T) {
 		t.Errorf("the node's exit status is %d", code)
 	}
 	events.ends(t, 1)
-	if !strings.Contains(events.stderr.all(), a.http+" has ended the watch") {
+	if !strings.Contains(events.stderr.all(), a.http+" closed the watch") {
 		t.Errorf("the watch says %s", events.stderr.all())
 	}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	errCondition = errors.New("the condition does not hold")
-	errChanged   = errors.New("the value has changed meanwhile")
+	errCondition = errors.New("the If-Match or If-None-Match precondition failed")
+	errChanged   = errors.New("the value was changed concurrently")
 )
 
 // conditions are what a request wants the value of its key to be (RFC 9110, section 13).
@@ -122,7 +122,7 @@ func parseTags(h http.Header, field string) (*tags, error) {
 		rest = strings.TrimLeft(after, ", \t")
 	}
 	if len(t.list) == 0 {
-		return nil, fmt.Errorf("%s: is empty", field)
+		return nil, fmt.Errorf("%s: the header is empty; want * or entity tags in quotes", field)
 	}
 	return t, nil
 }

@@ -35,7 +35,7 @@ func (a *api) seen(w http.ResponseWriter, r *http.Request) bool {
 		return true
 	}
 	if len(tokens) > maxTokens {
-		fail(w, http.StatusBadRequest, fmt.Sprintf("%s: %d tokens, at most %d", tokenHeader, len(tokens), maxTokens))
+		fail(w, http.StatusBadRequest, fmt.Sprintf("%s: got %d tokens, want at most %d", tokenHeader, len(tokens), maxTokens))
 		return false
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), a.seenWait)
@@ -48,9 +48,9 @@ func (a *api) seen(w http.ResponseWriter, r *http.Request) bool {
 	case errors.Is(err, gossip.ErrLost):
 		fail(w, http.StatusPreconditionFailed, tokenHeader+": "+err.Error())
 	case errors.Is(err, gossip.ErrClosed):
-		fail(w, http.StatusServiceUnavailable, "the daemon is ending")
+		fail(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	default:
-		failFor(w, writeRetry, "this daemon has not seen the write of "+tokenHeader+" yet; without that header the answer is what it has")
+		failFor(w, writeRetry, "this daemon has not yet received the write identified by "+tokenHeader+"; retry, or omit the header to read its current state")
 	}
 	return false
 }
@@ -69,7 +69,7 @@ func copiesOf(r *http.Request) (gossip.Copies, error) {
 	default:
 		n, err := strconv.Atoi(asked)
 		if err != nil || n < 1 {
-			return 0, fmt.Errorf("confirm: want majority, all, or a number of daemons from 1, got %q", asked)
+			return 0, fmt.Errorf("confirm: want majority, all, or a number of daemons (at least 1), got %q", asked)
 		}
 		return gossip.Copies(n), nil
 	}

@@ -92,7 +92,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	if err != nil {
 		listen.Close()
 		if errors.Is(err, gossip.ErrDamaged) {
-			err = fmt.Errorf("%w: start with -refill", err)
+			err = fmt.Errorf("%w: start with -refill to set the damaged files aside and fetch the keys from other daemons", err)
 		}
 		return nil, err
 	}
@@ -152,11 +152,11 @@ func (d *daemon) serve(ctx context.Context) error {
 	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	if err := d.server.Shutdown(drain); err != nil {
-		d.log.Warn("requests were cut off", "err", err)
+		d.log.Warn("shutdown timed out; in-flight requests were cut off", "err", err)
 		_ = d.server.Close() // closes the listener again
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
-		d.log.Warn("http ended early", "err", err)
+		d.log.Warn("HTTP server stopped unexpectedly", "err", err)
 	}
 
 	leave, cancel := context.WithTimeout(context.Background(), leaveTimeout)
@@ -165,7 +165,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	case errors.Is(err, gossip.ErrNotHandedOver):
 		return err
 	case err != nil && !errors.Is(err, gossip.ErrClosed):
-		d.log.Warn("left without a goodbye", "err", err)
+		d.log.Warn("could not leave the cluster gracefully", "err", err)
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func TestBackupAndRestore(t *testing.T) {
 		t.Error(err)
 	}
 	b.kill()
-	refused("leave -restore out")
+	refused("omit -restore")
 	bare := launch(t, "bare")
 	if code, body, err := bare.do("GET", "/v1/backup", nil); code != 404 || !strings.Contains(string(body), "-data") {
 		t.Errorf("without -data: %d %s", code, reason(err, body))

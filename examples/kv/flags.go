@@ -75,93 +75,94 @@ var syncs = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": goss
 const usageHead = `kv is a replicated key-value daemon.
 
 usage: kv [flags]                       run a daemon
-       kv COMMAND [flags] [arguments]   use a running daemon
+       kv COMMAND [flags] [arguments]   send a command to a running daemon
 
-Every daemon of a cluster holds all keys in memory and accepts writes, which
-gossip replicates to the others. With -data a daemon also keeps the keys on disk,
-and still has them after a restart. Without -data, killing a daemon loses the
-writes that no other daemon has yet. By default anybody who can reach the HTTP
-port may read and write everything; -access names who may.
+Every daemon in a cluster holds all keys in memory and accepts writes, which
+gossip replicates to the others. With -data, a daemon also stores the keys on
+disk, so they survive a restart. Without -data, killing a daemon loses the writes
+that have not reached another daemon yet. By default, anyone who can reach the
+HTTP port can read and write all keys. Use -access to restrict that.
 
 `
 
 const usageTail = `
 routes:
-  PUT, GET, DELETE /v1/kv/{key}   write, read or delete a key of 1 to 1,024 bytes,
-                                  percent-encoded. While gossip cannot carry more, a
-                                  write waits for up to 10 s, then: 503 with
-                                  Retry-After. 507 if the daemon is full (-max-keys,
-                                  -max-bytes), 503 while the disk of -data fails, 500
-                                  if it fails just then, 400 for a PUT with
+  PUT, GET, DELETE /v1/kv/{key}   write, read, or delete a key (1 to 1,024 bytes,
+                                  percent-encoded). A throttled write waits for up to
+                                  10 s, then fails with 503 and Retry-After. Other
+                                  errors: 507 if the daemon is full (-max-keys,
+                                  -max-bytes), 503 while the disk is failing, 500 if the
+                                  disk fails during the write, 400 for a PUT with
                                   Content-Range
-  PUT /v1/kv/{key}?ttl=30s        the value expires after 30 s, on all daemons: 1ms to
-                                  87600h; GET returns the rest of that time in X-TTL
-  PUT, DELETE ...?confirm=N       answer when N daemons have the write; also majority
-                                  or all. 504 after 10 s: written, but not confirmed
-  conditional requests            GET and PUT return an ETag, and If-Match and
-                                  If-None-Match (also *) work: 412, or 304 for GET. A
-                                  daemon decides by what it knows at that moment, so
-                                  two may accept conflicting writes
-  X-Write-Token                   header of the answer to a write; a later request with
-                                  it, to any daemon, sees that write
-  GET /v1/kv?prefix=P             {"key": "value in base64", ...}: all keys, or with
-                                  &limit=N (1 to 10000) a page. If there are more, pass
-                                  the header X-Next-After as &after= for the next page
-  GET /v1/watch?prefix=P          server-sent events: the current keys, then each
-                                  change; with &state-end an event "state-end" between.
-                                  A client that reconnects with Last-Event-ID within 2
-                                  minutes continues; later it gets an event "reset" and
-                                  all keys again. A comment every -heartbeat shows that
-                                  the daemon is alive. Beyond 256 watches: 503, or an
-                                  event "refused" for clients that accept
-                                  text/event-stream, after which EventSource reconnects
-  POST /v1/members/{name}/retire  declare a failed daemon lost for good: it no longer
-                                  counts for the majority that is needed to collect
-                                  deleted keys, and nobody waits for its writes
-  GET /readyz                     200 once the daemon has the keys that the others had
-                                  when it started, or if -join names nobody, or nobody
-                                  answers there for 5 s; until then 503
-  GET /v1/backup                  all keys of a daemon with -data, for -restore and -import
-  GET /                           a web page about the whole cluster
+  PUT /v1/kv/{key}?ttl=30s        expire the value on all daemons after this time (1ms to
+                                  87600h). GET returns the remaining time in X-TTL
+  PUT, DELETE ...?confirm=N       respond once N daemons have the write. N is a number,
+                                  majority, or all. After 10 s, 504 means that the write
+                                  was applied but not confirmed
+  conditional requests            GET and PUT return an ETag. If If-Match or
+                                  If-None-Match (a tag or *) fails, the status is 412, or
+                                  304 for a GET with If-None-Match. A daemon checks only
+                                  its own state, so two can accept conflicting writes
+  X-Write-Token                   header in the response to a write. Send it with a later
+                                  request, to any daemon, to see that write
+  GET /v1/kv?prefix=P             list keys as {"key": "value in base64", ...}. Add
+                                  &limit=N (1 to 10000) to get one page, and pass the
+                                  X-Next-After header as &after= to get the next
+  GET /v1/watch?prefix=P          stream server-sent events: the current keys, then each
+                                  change. &state-end adds a "state-end" event between the
+                                  two. A client that reconnects with Last-Event-ID within
+                                  2 minutes resumes; otherwise it gets a "reset" event
+                                  and all keys again. A keep-alive comment is sent every
+                                  -heartbeat. Beyond 256 watches, the response is 503;
+                                  clients that accept text/event-stream get a "refused"
+                                  event instead, so that EventSource reconnects
+  POST /v1/members/{name}/retire  declare a failed daemon permanently lost. It no longer
+                                  counts toward the majority needed to collect
+                                  tombstones, and no daemon waits for its writes
+  GET /readyz                     503 until the daemon has the keys that the others had
+                                  when it started, then 200. Also 200 without -join, or
+                                  if no -join address responds for 5 s
+  GET /v1/backup                  download a backup for -restore or -import (needs -data)
+  GET /                           a web page that shows the whole cluster
   GET /v1/members, /v1/status, /healthz, /metrics
 
-limits; a request beyond one is refused at once, with an error that names the limit:
-  400  a key of 1 KiB, 10,000 keys in a page
-  413  a value of 512 KiB
-  431  a request of 64 KiB without its body
-  408  a request that takes 30 s
-  503  at the same time: 10,000 connections, 256 MiB of values in requests and answers,
-       256 lists of keys, 256 watches; Retry-After says when to try again
+limits, with the status of a request that exceeds them:
+  400  1 KiB per key, 10,000 keys per page
+  413  512 KiB per value
+  431  64 KiB of request headers
+  408  30 s to send a request
+  503  at any one time: 10,000 connections, 256 MiB of values in requests and responses,
+       256 key listings, 256 watches. Retry-After says when to try again
 `
 
 func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // run prints the one line that matters
-	fs.StringVar(&o.name, "name", "", "this node's stable `name`, unique in the cluster (default: the host name)")
-	fs.StringVar(&o.bind, "bind", "127.0.0.1:7946", "`host:port` for gossip, UDP and TCP; port 0 takes a free one")
-	fs.StringVar(&o.advertise, "advertise", "", "`host:port` under which others reach this node; :port has the host of -bind (default: -bind)")
-	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` for the HTTP API; port 0 takes a free one")
-	fs.StringVar(&raw.join, "join", "", "`addresses` of nodes to join, host:port, separated by commas; :port is on this host (default: wait to be joined)")
-	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `id`: nodes with different ids never exchange anything")
-	fs.StringVar(&raw.key, "key", "", "key that encrypts gossip, in `hex`: 16, 24 or 32 bytes, the same on all nodes; or several, separated by commas: the first encrypts, all open, plain is no encryption (default: plain)")
-	fs.StringVar(&o.keyFile, "key-file", "", "`file` with what -key has; it is read again at SIGHUP, so that the key can change while the cluster runs")
-	fs.StringVar(&o.tls.cert, "tls-cert", "", "`file` with a certificate in PEM: the API is served over HTTPS; its subjectAltName must have the host or IP address that clients use; it is read again when it changes")
-	fs.StringVar(&o.tls.key, "tls-key", "", "`file` with the private key of -tls-cert")
-	fs.StringVar(&o.tls.ca, "tls-ca", "", "`file` with authorities whose certificates are good for gossip, which uses TLS then, and for clients; the subjectAltName of -tls-cert must also have -name, as a DNS name")
-	fs.StringVar(&o.access, "access", "", "`file` that says who may use the HTTP API, in lines \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\" (default: everybody); it is read again when it changes")
-	fs.StringVar(&raw.flow, "flow", "quota", "`how` writers are held back while gossip cannot keep up, the same on all nodes: quota, aimd (the paper's) or off")
-	fs.DurationVar(&o.heartbeat, "heartbeat", defaultHeartbeat, "`time` between the comments that show a client of /v1/watch that the daemon lives, 100ms to 1h")
-	fs.DurationVar(&o.remove, "remove-after", defaultRemove, "`time` for which a failed daemon counts as a member, for whom what was deleted is kept; 1s or more")
-	fs.DurationVar(&o.report, "report-interval", defaultReport, "least `time` between two reports to the others while deleted keys wait to be collected, which takes about three; 100ms or more")
-	fs.IntVar(&o.maxKeys, "max-keys", 0, "how many `keys` writes here may fill the daemon with (default: no limit); what others write is always taken")
-	fs.Int64Var(&o.maxBytes, "max-bytes", 0, "the same in `bytes` of keys and values")
-	fs.StringVar(&o.data, "data", "", "`folder` for this daemon's keys, of its own (default: they are in memory only)")
-	fs.StringVar(&o.restore, "restore", "", "`file` with a backup of any daemon (GET /v1/backup) to begin with, once: -data must be new or empty")
-	fs.StringVar(&o.imported, "import", "", "`file` with a backup whose keys are written anew, by the daemon that serves -http; kv ends when they are")
-	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a new folder there and get the keys from the other daemons (default: end with an error)")
-	fs.StringVar(&raw.sync, "sync", "always", "`when` a write is answered, with -data: always (it is on disk), interval (at once; disk each second) or never (at once; when the system likes to)")
-	fs.BoolVar(&o.version, "version", false, "print what this program was built from, and end")
-	fs.StringVar(&raw.level, "log-level", "info", "`level` from which logs are written: debug, info, warn or error")
+	fs.StringVar(&o.name, "name", "", "stable node `name`, unique in the cluster (default: the host name)")
+	fs.StringVar(&o.bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
+	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
+	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` to listen on for the HTTP API; port 0 picks a free port")
+	fs.StringVar(&raw.join, "join", "", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host (default: wait to be joined)")
+	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `id`; nodes with different IDs never exchange data")
+	fs.StringVar(&raw.key, "key", "", "gossip encryption key in `hex`: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
+	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
+	fs.StringVar(&o.tls.cert, "tls-cert", "", "serve the API over HTTPS with the PEM certificate in this `file`; its subjectAltName must have the host name or IP address that clients use; reloaded when it changes")
+	fs.StringVar(&o.tls.key, "tls-key", "", "`file` with the private key for -tls-cert")
+	fs.StringVar(&o.tls.ca, "tls-ca", "", "use TLS for gossip, and verify nodes and client certificates against the CAs in this `file`; the subjectAltName of -tls-cert must then include -name as a DNS name")
+	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes (default: allow everyone)")
+	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
+	fs.DurationVar(&o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
+	fs.DurationVar(&o.remove, "remove-after", defaultRemove, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
+	fs.DurationVar(&o.report, "report-interval", defaultReport, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
+	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
+	fs.Int64Var(&o.maxBytes, "max-bytes", 0, "reject local writes once keys and values total this many `bytes` (0 means no limit)")
+	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
+	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
+	fs.StringVar(&o.imported, "import", "", "write every key in this backup `file` to the running daemon at -http, as new writes, then exit")
+	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a subdirectory and fetch the keys from the other daemons (default: exit with an error)")
+	fs.StringVar(&raw.sync, "sync", "always", "`when` to sync -data to disk: always (before responding to a write), interval (every second), or never (left to the operating system)")
+	fs.BoolVar(&o.version, "version", false, "print the version and exit")
+	fs.StringVar(&raw.level, "log-level", "info", "minimum log `level`: debug, info, warn, or error")
 	return fs
 }
 
@@ -170,7 +171,7 @@ func usage(w io.Writer) {
 	io.WriteString(w, usageHead+"flags:\n")
 	fs.SetOutput(w)
 	fs.PrintDefaults()
-	io.WriteString(w, "\ncommands; kv COMMAND -help tells more:\n")
+	io.WriteString(w, "\ncommands (run kv COMMAND -help for details):\n")
 	for _, cmd := range commands {
 		fmt.Fprintf(w, "  %-18s %s\n", cmd.name+" "+cmd.args, cmd.about)
 	}
@@ -266,7 +267,7 @@ func (o *options) parseRaw(raw rawFlags) error {
 		return errors.New("-restore: needs -data")
 	}
 	if o.imported != "" && o.data != "" {
-		return errors.New("-import: is for a daemon that runs; it takes no -data")
+		return errors.New("-import: cannot be combined with -data, because it writes to a running daemon")
 	}
 	if o.refill && o.data == "" {
 		return errors.New("-refill: needs -data")
@@ -282,7 +283,7 @@ func (o *options) parseKey(text string) (err error) {
 	case text == "":
 		return nil
 	case o.keyFile != "":
-		return errors.New("-key: there is a -key-file, too")
+		return errors.New("-key: cannot be combined with -key-file")
 	}
 	if o.keys, err = parseSecrets(strings.Split(text, ",")); err != nil {
 		return fmt.Errorf("-key: %w", err)
@@ -297,7 +298,7 @@ func (o *options) fillName(fs *flag.FlagSet) error {
 	if !given {
 		host, err := os.Hostname()
 		if err != nil {
-			return fmt.Errorf("-name: none given, and the host has none: %w", err)
+			return fmt.Errorf("-name: not set, and the host name is unavailable: %w", err)
 		}
 		o.name = host
 	}
@@ -305,7 +306,7 @@ func (o *options) fillName(fs *flag.FlagSet) error {
 	case o.name == "":
 		return errors.New("-name: must not be empty")
 	case len(o.name) > maxName:
-		return fmt.Errorf("-name: %d bytes, at most %d", len(o.name), maxName)
+		return fmt.Errorf("-name: got %d bytes, want at most %d", len(o.name), maxName)
 	case !printable(o.name) || strings.ContainsRune(o.name, ' '):
 		return fmt.Errorf("-name: %q has a space or an unprintable character", o.name)
 	}
@@ -345,7 +346,7 @@ func checkAdvertise(addr string) error {
 	}
 	host, _, _ := net.SplitHostPort(addr) // checkAddr split it
 	if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
-		return fmt.Errorf("%q: others cannot reach an unspecified address", addr)
+		return fmt.Errorf("%q: other nodes cannot reach an unspecified address; use a specific IP address or host name", addr)
 	}
 	return nil
 }

@@ -60,11 +60,11 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-data", "d", "-sync", "often"}, `-sync: want always, interval or never, got "often"`},
 		{[]string{"-sync", "never"}, "-sync: needs -data"},
 		{[]string{"-restore", "file"}, "-restore: needs -data"},
-		{[]string{"-tls-cert", "c"}, "-tls-cert and -tls-key: one needs the other"},
-		{[]string{"-tls-ca", "a", "-tls-key", "k"}, "-tls-cert and -tls-key: one needs the other"},
+		{[]string{"-tls-cert", "c"}, "-tls-cert and -tls-key: must be set together"},
+		{[]string{"-tls-ca", "a", "-tls-key", "k"}, "-tls-cert and -tls-key: must be set together"},
 		{[]string{"-tls-ca", "a"}, "-tls-ca: needs -tls-cert and -tls-key"},
-		{[]string{"-import", "file", "-tls-ca", "a", "-tls-cert", "c"}, "-tls-cert and -tls-key: one needs the other"},
-		{[]string{"-import", "file", "-tls-cert", "c", "-tls-key", "k"}, "they need -tls-ca"},
+		{[]string{"-import", "file", "-tls-ca", "a", "-tls-cert", "c"}, "-tls-cert and -tls-key: must be set together"},
+		{[]string{"-import", "file", "-tls-cert", "c", "-tls-key", "k"}, "also need -tls-ca"},
 	}
 	for _, tt := range tests {
 		var stdout, stderr bytes.Buffer
@@ -110,7 +110,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("help does not list -%s", flag)
 		}
 	}
-	for text, want := range map[string]bool{"no access control": false, "-access names who may": true, "subjectAltName must have the host": true} {
+	for text, want := range map[string]bool{"no access control": false, "Use -access to restrict that": true, "subjectAltName must have the host": true} {
 		if strings.Contains(stdout.String(), text) != want {
 			t.Errorf("help has %q: %t, want %t", text, !want, want)
 		}

@@ -138,7 +138,7 @@ func (i *importer) put(ctx context.Context, target string, value []byte) (wait t
 		return time.Duration(seconds) * time.Second, nil
 	}
 	if bytes.Contains(why, []byte(plainRequest)) {
-		return 0, fmt.Errorf("the daemon serves HTTPS: name its authority with -tls-ca or %s", caVar)
+		return 0, fmt.Errorf("the daemon serves HTTPS: pass its CA certificate with -tls-ca or %s", caVar)
 	}
 	return 0, errors.New(answer.Status + ": " + strings.TrimSpace(string(why)))
 }

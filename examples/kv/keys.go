@@ -21,7 +21,7 @@ func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
 		fail(w, http.StatusBadRequest, "the key is not percent-encoded correctly")
 		return
 	case key == "" || len(key) > maxKey:
-		fail(w, http.StatusBadRequest, "a key has 1 to 1024 bytes, this one "+strconv.Itoa(len(key)))
+		fail(w, http.StatusBadRequest, "a key must be 1 to 1024 bytes long, got "+strconv.Itoa(len(key)))
 		return
 	}
 	on, err := conditionsOf(r)
@@ -38,7 +38,7 @@ func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
 		a.delete(w, r, key, on)
 	default:
 		w.Header().Set("Allow", "GET, HEAD, PUT, DELETE")
-		fail(w, http.StatusMethodNotAllowed, "use GET, PUT or DELETE")
+		fail(w, http.StatusMethodNotAllowed, "method not allowed: use GET, PUT, or DELETE")
 	}
 }
 
@@ -75,7 +75,7 @@ func (a *api) get(w http.ResponseWriter, key string, on conditions) {
 
 func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditions) {
 	if r.Header.Get("Content-Range") != "" {
-		fail(w, http.StatusBadRequest, "Content-Range: a value is written as a whole")
+		fail(w, http.StatusBadRequest, "Content-Range is not supported: send the whole value")
 		return
 	}
 	ttl, err := ttlOf(r)
@@ -102,7 +102,7 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditi
 	case errors.As(err, &over):
 		tooLarge(w)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		fail(w, http.StatusRequestTimeout, "the body did not arrive in time: a request may take "+requestWait.String())
+		fail(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestWait.String())
 	case err != nil:
 		fail(w, http.StatusBadRequest, "the body could not be read: "+err.Error())
 	default:
@@ -167,29 +167,29 @@ func (a *api) write(w http.ResponseWriter, r *http.Request, tag string, f func(c
 	case errors.Is(err, errCondition):
 		fail(w, http.StatusPreconditionFailed, err.Error())
 	case errors.Is(err, gossip.ErrClock):
-		a.clock.warn(a.log, "writes are refused", "err", err)
-		failFor(w, clockRetry, "the daemon's clock is far ahead of most others'")
+		a.clock.warn(a.log, "rejecting writes because the clock is too far ahead", "err", err)
+		failFor(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
 	case errors.Is(err, gossip.ErrTooLarge):
-		fail(w, http.StatusRequestEntityTooLarge, "key and value are larger than one update may be")
+		fail(w, http.StatusRequestEntityTooLarge, "the key and value together exceed the maximum update size")
 	case errors.Is(err, gossip.ErrQuota):
-		fail(w, http.StatusInsufficientStorage, err.Error()+"; delete something, or raise -max-keys or -max-bytes")
+		fail(w, http.StatusInsufficientStorage, err.Error()+"; delete keys, or raise -max-keys or -max-bytes")
 	case errors.Is(err, gossip.ErrStore):
 		failFor(w, writeRetry, err.Error())
 	case errors.Is(err, gossip.ErrNotDurable):
 		fail(w, http.StatusInternalServerError, "written, but a crash of this daemon may lose it: "+err.Error())
 	case errors.Is(err, gossip.ErrClosed):
-		fail(w, http.StatusServiceUnavailable, "the daemon is ending")
+		fail(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	case errors.Is(err, gossip.ErrJoining):
-		failFor(w, writeRetry, "the daemon is joining")
+		failFor(w, writeRetry, "the daemon is still joining the cluster; retry later")
 	case errors.Is(err, gossip.ErrThrottled):
-		failFor(w, writeRetry, "gossip cannot carry more writes now")
+		failFor(w, writeRetry, "the write was throttled because replication cannot keep up; retry later")
 	case ctx.Err() != nil:
-		fail(w, http.StatusServiceUnavailable, "the request was given up")
+		fail(w, http.StatusServiceUnavailable, "the request was canceled or timed out")
 	default:
 		fail(w, http.StatusInternalServerError, err.Error())
 	}
 }
 
 func tooLarge(w http.ResponseWriter) {
-	fail(w, http.StatusRequestEntityTooLarge, "a value has at most 524288 bytes")
+	fail(w, http.StatusRequestEntityTooLarge, "a value must be at most 524288 bytes long")
 }

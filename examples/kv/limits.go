@@ -30,8 +30,8 @@ const (
 // What those are told for whom there is no room.
 var (
 	manyConns  = fmt.Sprintf("too many connections: at most %d at a time", maxConns)
-	manyBodies = fmt.Sprintf("too many values at a time: at most %d bytes", maxBodies)
-	manyLists  = fmt.Sprintf("too many lists of keys at a time: at most %d", maxLists)
+	manyBodies = fmt.Sprintf("too much data in flight: values may total at most %d bytes at a time", maxBodies)
+	manyLists  = fmt.Sprintf("too many key listings: at most %d at a time", maxLists)
 )
 
 // counted is a listener that counts its connections, and accepts no more than it should.

@@ -12,8 +12,8 @@ func (a *api) ready(w http.ResponseWriter, r *http.Request) {
 	case s.Synced:
 		a.health(w, r)
 	case len(s.FailedSeeds) > 0:
-		fail(w, http.StatusServiceUnavailable, fmt.Sprintf("this daemon has not found the others: %v", s.FailedSeeds))
+		fail(w, http.StatusServiceUnavailable, fmt.Sprintf("this daemon has not found the others at its -join addresses: %v", s.FailedSeeds))
 	default:
-		fail(w, http.StatusServiceUnavailable, "this daemon is still fetching what the others have")
+		fail(w, http.StatusServiceUnavailable, "this daemon is still catching up with the cluster")
 	}
 }

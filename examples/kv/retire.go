@@ -13,7 +13,7 @@ func (a *api) retire(w http.ResponseWriter, r *http.Request, escaped string) {
 	switch {
 	case r.Method != http.MethodPost:
 		w.Header().Set("Allow", "POST")
-		fail(w, http.StatusMethodNotAllowed, "use POST")
+		fail(w, http.StatusMethodNotAllowed, "method not allowed: use POST")
 		return
 	case err != nil:
 		fail(w, http.StatusBadRequest, "the name is not percent-encoded correctly")
@@ -25,9 +25,9 @@ func (a *api) retire(w http.ResponseWriter, r *http.Request, escaped string) {
 	case errors.Is(err, gossip.ErrUnknownNode):
 		fail(w, http.StatusNotFound, "no such node")
 	case errors.Is(err, gossip.ErrAlive):
-		fail(w, http.StatusConflict, "the node is alive: end it, or wait until it is taken for failed")
+		fail(w, http.StatusConflict, "cannot retire a node that is alive: stop it, or wait until it is marked as failed")
 	case errors.Is(err, gossip.ErrClosed):
-		fail(w, http.StatusServiceUnavailable, "the daemon is ending")
+		fail(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	default:
 		fail(w, http.StatusInternalServerError, err.Error())
 	}

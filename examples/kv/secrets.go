@@ -62,11 +62,11 @@ func readSecrets(name string) ([][]byte, error) {
 		return nil, err
 	}
 	if len(text) > maxKeyFile {
-		return nil, fmt.Errorf("%s: more than %d bytes", name, maxKeyFile)
+		return nil, fmt.Errorf("%s: the file has more than %d bytes", name, maxKeyFile)
 	}
 	texts := strings.Fields(strings.ReplaceAll(string(text), ",", " "))
 	if len(texts) == 0 { // no reason to stop encrypting
-		return nil, fmt.Errorf("%s: no key; %q stands for no encryption", name, plain)
+		return nil, fmt.Errorf("%s: the file has no key; to disable encryption, write %q", name, plain)
 	}
 	keys, err := parseSecrets(texts)
 	if err != nil {
@@ -111,9 +111,9 @@ func (f *keyFile) follow(ctx context.Context, node *gossip.Node, log *slog.Logge
 			err = node.SetKeys(keys...)
 		}
 		if err != nil {
-			log.Error("the key file is refused, the old keys stay", "err", err)
+			log.Error("cannot reload the key file; keeping the previous keys", "err", err)
 			continue
 		}
-		log.Info("the key file was read", "keys", len(keys), "encrypts", len(keys[0]) > 0)
+		log.Info("reloaded the key file", "keys", len(keys), "encrypts", len(keys[0]) > 0)
 	}
 }

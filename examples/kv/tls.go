@@ -30,14 +30,14 @@ func (f tlsFiles) check() error {
 // checkClient reports which flag of a client is missing.
 func (f tlsFiles) checkClient() error {
 	if f.ca == "" && f.cert != "" && f.key != "" {
-		return errors.New("-tls-cert and -tls-key: they need -tls-ca")
+		return errors.New("-tls-cert and -tls-key: also need -tls-ca")
 	}
 	return f.checkPair()
 }
 
 func (f tlsFiles) checkPair() error {
 	if (f.cert == "") != (f.key == "") {
-		return errors.New("-tls-cert and -tls-key: one needs the other")
+		return errors.New("-tls-cert and -tls-key: must be set together")
 	}
 	return nil
 }
@@ -69,14 +69,14 @@ func (f tlsFiles) protect(log *slog.Logger) (nodes, server *tls.Config, err erro
 // warnOpen warns of ports that others than this host can reach, and that nothing protects.
 func warnOpen(o options, log *slog.Logger) {
 	if !isLocal(o.bind) && len(o.keys) == 0 && o.tls.ca == "" {
-		log.Warn("anybody who can reach -bind can join, read and write: set -key-file, or -tls-cert, -tls-key and -tls-ca", "bind", o.bind)
+		log.Warn("anyone who can reach -bind can join, read, and write: set -key-file, or set -tls-cert, -tls-key, and -tls-ca", "bind", o.bind)
 	}
 	switch {
 	case isLocal(o.http):
 	case o.access == "":
-		log.Warn("anybody who can reach -http can read and write: set -access, and -tls-cert and -tls-key", "http", o.http)
+		log.Warn("anyone who can reach -http can read and write: set -access, -tls-cert, and -tls-key", "http", o.http)
 	case o.tls.cert == "":
-		log.Warn("tokens and values can be read on the way to -http: set -tls-cert and -tls-key", "http", o.http)
+		log.Warn("tokens and values are sent unencrypted to -http: set -tls-cert and -tls-key", "http", o.http)
 	}
 }
 
@@ -98,9 +98,9 @@ const (
 
 // set adds the flags of a command.
 func (f *tlsFiles) set(fs *flag.FlagSet) {
-	fs.StringVar(&f.ca, "tls-ca", os.Getenv(caVar), "use HTTPS, and trust the authorities in this `file`; "+caVar+" sets the default")
-	fs.StringVar(&f.cert, "tls-cert", os.Getenv(certVar), "`file` with a certificate to show, besides the token in "+tokenVar+"; "+certVar+" sets the default")
-	fs.StringVar(&f.key, "tls-key", os.Getenv(keyVar), "`file` with its private key; "+keyVar+" sets the default")
+	fs.StringVar(&f.ca, "tls-ca", os.Getenv(caVar), "use HTTPS and trust the CAs in this `file`; "+caVar+" sets the default")
+	fs.StringVar(&f.cert, "tls-cert", os.Getenv(certVar), "`file` with a client certificate to present, in addition to any token in "+tokenVar+"; "+certVar+" sets the default")
+	fs.StringVar(&f.key, "tls-key", os.Getenv(keyVar), "`file` with the private key for -tls-cert; "+keyVar+" sets the default")
 }
 
 // fill takes from the environment what flags do not say, as the flags of commands do.
@@ -121,7 +121,7 @@ func (f tlsFiles) client(t *http.Transport) (c *http.Client, scheme string, err 
 	}
 	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
 	if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, "", fmt.Errorf("-tls-ca: %s has no certificate", f.ca)
+		return nil, "", fmt.Errorf("-tls-ca: %s contains no PEM certificate", f.ca)
 	}
 	if f.cert != "" {
 		cert, err := tls.LoadX509KeyPair(f.cert, f.key)

@@ -62,13 +62,13 @@ func TestProtected(t *testing.T) {
 	}{
 		{[]string{trust, tokenVar + "=change"}, "put k v1", ""},
 		{[]string{trust, tokenVar + "=look"}, "get k", "v1"},
-		{[]string{trust, tokenVar + "=look"}, "put k v2", "this client may only read"},
+		{[]string{trust, tokenVar + "=look"}, "put k v2", "this client has read-only access"},
 		{[]string{trust, tokenVar + "=guess"}, "get k", "a token or a client certificate is needed"},
 		{[]string{trust}, "get k", "a token or a client certificate is needed"},
 		{show("deployer"), "put k v3", ""},
 		{show("anybody"), "get k", "v3"},
-		{show("anybody"), "delete k", "this client may only read"},
-		{nil, "get k", "serves HTTPS: name its authority with -tls-ca"},
+		{show("anybody"), "delete k", "this client has read-only access"},
+		{nil, "get k", "serves HTTPS: pass its CA certificate with -tls-ca"},
 	} {
 		got := run(a, tt.env, strings.Fields(tt.args)...)
 		if tt.want == "" && got != "" || !strings.Contains(got, tt.want) {
@@ -101,7 +101,7 @@ func TestAccessNeedsAuthority(t *testing.T) {
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	code := run(ctx, []string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-access", file}, &stdout, &stderr)
-	if code != 1 || !strings.Contains(stderr.String(), "line 2 is about a client's certificate: that needs -tls-ca") {
+	if code != 1 || !strings.Contains(stderr.String(), "line 2: a cert rule needs -tls-ca") {
 		t.Errorf("%d, %s%s", code, &stdout, &stderr)
 	}
 }
@@ -115,7 +115,7 @@ func TestWarnOpen(t *testing.T) {
 		{options{bind: "127.0.0.1:1", http: "localhost:1"}, nil},
 		{options{bind: "[::1]:1", http: "127.0.0.1:1"}, nil},
 		{options{bind: ":1", http: "0.0.0.0:1"}, []string{"set -key-file", "set -access"}},
-		{options{bind: "10.0.0.1:1", http: "kv.example:1", keys: [][]byte{{1}}, access: "f"}, []string{"tokens and values can be read"}},
+		{options{bind: "10.0.0.1:1", http: "kv.example:1", keys: [][]byte{{1}}, access: "f"}, []string{"tokens and values are sent unencrypted"}},
 		{options{bind: ":1", http: ":1", tls: certs, access: "f"}, nil},
 	} {
 		var log bytes.Buffer

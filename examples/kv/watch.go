@@ -47,7 +47,7 @@ func (a *api) watch(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	defer context.AfterFunc(a.ending, cancel)()
 	if a.ending.Err() != nil {
-		refuse(w, r, watchRetry, "the daemon is ending")
+		refuse(w, r, watchRetry, "the daemon is shutting down")
 		return
 	}
 	if r.Method == http.MethodHead {

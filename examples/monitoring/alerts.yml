@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Add the file to rule_files in prometheus.yml.
+# Prometheus alerting rules. Add this file to rule_files in prometheus.yml.
 groups:
   - name: scuttlebutt
     rules:
@@ -9,33 +9,33 @@ groups:
         annotations:
           summary: "{{ $value }} members are down or unreachable"
           description: >-
-            Restart them. Those that stay away are removed after Config.RemoveAfter (kv -remove-after), and then
-            this alert ends: NodeGone tells of them, too.
+            Restart them. A failed member is removed after Config.RemoveAfter (kv -remove-after), which clears
+            this alert. NodeGone also reports nodes that are down.
       - alert: NodeGone
         expr: up == 0 and on (job, instance) last_over_time(scuttlebutt_synced[1w])
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding to scrapes"
       - alert: NodeAlone
         expr: scuttlebutt_failed_seeds > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot reach any of its seeds"
-          description: It serves alone, with its own state only. Its log says why each address of Config.Join failed.
+          description: The node is isolated and serves only its own state. Its log says why each address in Config.Join failed.
       - alert: NodeBehind
         expr: scuttlebutt_pending > 0 or scuttlebutt_synced == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} lacks updates that others have"
+          summary: "{{ $labels.node }} is missing updates that its peers have"
       - alert: NewsIsOld
         expr: histogram_quantile(0.99, sum by (le, node) (rate(scuttlebutt_staleness_seconds_bucket[5m]))) > 5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Updates reach {{ $labels.node }} only after {{ $value | humanizeDuration }}"
+          summary: "The 99th percentile of replication delay on {{ $labels.node }} is {{ $value | humanizeDuration }}"
       - alert: ClockWrong
         expr: abs(scuttlebutt_clock_ahead_seconds) > 5
         for: 5m
@@ -47,41 +47,41 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Writes on {{ $labels.node }} are throttled: gossip cannot carry more"
+          summary: "Writes on {{ $labels.node }} are throttled because replication cannot keep up"
       - alert: SpaceFull
         expr: increase(scuttlebutt_quota_refused_total[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} refuses writes: the space {{ $labels.space }} is full"
+          summary: "{{ $labels.node }} is rejecting writes: the space {{ $labels.space }} is full"
       - alert: DeletesWait
         expr: scuttlebutt_stable_lag_seconds > 3600
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Deleted keys have not been collected for {{ $value | humanizeDuration }}"
+          summary: "Tombstones have been awaiting collection for {{ $value | humanizeDuration }}"
           description: >-
-            They take memory until all members know that they are deleted. The peer label of
+            A tombstone uses memory until all members are known to have it. The peer label of
             scuttlebutt_collection_waiting_for names the nodes that collection waits for, and Status.Waiting gives the reasons.
       - alert: DiskFails
         expr: scuttlebutt_store_failing == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} cannot write to its disk, and refuses writes"
+          summary: "{{ $labels.node }} cannot write to its disk and is rejecting writes"
       - alert: StrangersRefused
         expr: rate(scuttlebutt_transport_total{counter=~"reject_key|reject_label"}[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} refuses messages with another key, or from another cluster"
+          summary: "{{ $labels.node }} is rejecting messages that use a different key or cluster ID"
       - alert: CertificateRefused
         expr: rate(scuttlebutt_transport_total{counter="reject_certificate"}[5m]) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} refuses a certificate, or has one that others refuse"
+          summary: "{{ $labels.node }} is rejecting a certificate, or its own is being rejected"
           description: Its log names the other node and the reason, such as an expired certificate.
       - alert: NameUsedTwice
         expr: increase(scuttlebutt_forks_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} has updates that two processes wrote under the same identity"
+          summary: "{{ $labels.node }} has seen conflicting updates from two processes with the same replica ID"

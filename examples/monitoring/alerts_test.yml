@@ -26,20 +26,20 @@ tests:
             exp_annotations:
               summary: 1 members are down or unreachable
               description: >-
-                Restart them. Those that stay away are removed after Config.RemoveAfter (kv -remove-after), and then
-                this alert ends: NodeGone tells of them, too.
+                Restart them. A failed member is removed after Config.RemoveAfter (kv -remove-after), which clears
+                this alert. NodeGone also reports nodes that are down.
       - {eval_time: 10m, alertname: NodeGone, exp_alerts: []}
       - eval_time: 20m
         alertname: NodeGone
         exp_alerts:
           - exp_labels: {severity: critical, job: kv, instance: "c:1"}
-            exp_annotations: {summary: "c:1 does not answer"}
+            exp_annotations: {summary: "c:1 is not responding to scrapes"}
       - eval_time: 10m
         alertname: CertificateRefused
         exp_alerts:
           - exp_labels: {severity: critical, node: b, counter: reject_certificate}
             exp_annotations:
-              summary: b refuses a certificate, or has one that others refuse
+              summary: b is rejecting a certificate, or its own is being rejected
               description: Its log names the other node and the reason, such as an expired certificate.
       - eval_time: 10m
         alertname: ClockWrong
@@ -51,15 +51,15 @@ tests:
         alertname: SpaceFull
         exp_alerts:
           - exp_labels: {severity: critical, node: a, space: settings}
-            exp_annotations: {summary: "a refuses writes: the space settings is full"}
+            exp_annotations: {summary: "a is rejecting writes: the space settings is full"}
       - {eval_time: 13m, alertname: NodeBehind, exp_alerts: []}
       - eval_time: 16m
         alertname: NodeBehind
         exp_alerts:
           - exp_labels: {severity: warning, node: a}
-            exp_annotations: {summary: a lacks updates that others have}
+            exp_annotations: {summary: a is missing updates that its peers have}
       - eval_time: 10m
         alertname: StrangersRefused
         exp_alerts:
           - exp_labels: {severity: warning, node: a, counter: reject_key}
-            exp_annotations: {summary: "a refuses messages with another key, or from another cluster"}
+            exp_annotations: {summary: "a is rejecting messages that use a different key or cluster ID"}

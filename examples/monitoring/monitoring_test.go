@@ -1,4 +1,4 @@
-// Package monitoring has a dashboard for Grafana and alerts for Prometheus.
+// Package monitoring contains a Grafana dashboard and Prometheus alerting rules.
 package monitoring
 
 import (

@@ -57,9 +57,9 @@ func (b *board) change(now time.Time, c model.PresenceChange[service]) (event, b
 	switch {
 	case c.Gone:
 		r.gone = now
-		text = fmt.Sprintf("%s went, %s", word(c.Node), word(r.Role))
+		text = fmt.Sprintf("%s (%s) is gone", word(c.Node), word(r.Role))
 	case !c.Existed || c.Old.Role != c.Value.Role || !c.Old.Since.Equal(c.Value.Since):
-		text = fmt.Sprintf("%s came, %s", word(c.Node), word(c.Value.Role))
+		text = fmt.Sprintf("%s joined as %s", word(c.Node), word(c.Value.Role))
 		fallthrough
 	default:
 		r.service, r.gone = c.Value, time.Time{}
@@ -109,7 +109,7 @@ func (b *board) frame(now time.Time, cols, lines int) []string {
 		table = append(table, fmt.Sprintf("%-*s  %-*s  %s %3d %%  %s", maxWord, word(r.name), maxWord, word(r.Role), bar, load, now.Sub(r.Since).Truncate(time.Second)))
 	}
 	all := []string{
-		bold + fmt.Sprintf("%d services, as %s sees it", there, word(b.self)), "",
+		bold + fmt.Sprintf("%d services, as seen by %s", there, word(b.self)), "",
 		bold + fmt.Sprintf("%-*s  %-*s  %-16s  up", maxWord, "node", maxWord, "role", "load"),
 	}
 	all = append(append(all, table...), "")

@@ -1,19 +1,20 @@
-// Command presence lists the services of a cluster, live: who is there, in which role,
-// how busy, and since when. Of each role it names the least busy one, which is what a
-// client would ask for.
+// Command presence shows service discovery. It keeps a live list of the services in a cluster, with
+// each one's role, load, and uptime, and names the least busy service for each role.
 //
-//	go run ./examples/presence                                # a cluster in one process
+//	go run ./examples/presence                                # a whole cluster in one process
 //	go run ./examples/presence -name a -role web
 //	go run ./examples/presence -name b -role db -bind 127.0.0.1:7947 -join 127.0.0.1:7946
 //
-// Each node says of itself what it is, and nobody else can. A node that fails is gone
-// from the list of all others as soon as they notice, and is back when it returns.
-// Without -name it starts -n nodes, and shows what the first one sees, while others
-// leave, crash and come back. How busy a node is is made up.
+// Each node publishes its own entry, and no other node can change it. A node that fails is marked as
+// gone as soon as the others detect the failure, and is listed again when it returns. The load
+// figures are random.
 //
-// On a terminal it draws a table; otherwise it prints a line when somebody comes or
-// goes. Exit status: 0 after SIGINT, SIGTERM or -for, 1 when it cannot start or go on, 2
-// for flags that make no sense.
+// Without -name, presence starts -n nodes and shows the first node's view while the others leave,
+// crash, and restart. On a terminal it draws a table. Otherwise it prints a line whenever a service
+// joins or goes away.
+//
+// The exit status is 0 after SIGINT, SIGTERM, or the -for duration, 1 if a node fails, and 2 for
+// invalid flags.
 package main
 
 import (
@@ -31,12 +32,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-const help = `presence lists the services of a cluster, live.
+const help = `presence shows a live list of the services in a cluster.
 
 usage: presence [flags]
 
-With -name it is one node of a cluster. Without it starts several in one process, some
-of which leave, crash and come back.
+With -name, it runs one node of a cluster. Without -name, it runs several nodes in one
+process, some of which leave, crash, and restart.
 
 `
 
@@ -90,11 +91,11 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	var join string
 	fs := flag.NewFlagSet("presence", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	fs.StringVar(&o.config.Name, "name", "", "this node's stable `name`, unique in the cluster (default: a cluster in this process)")
-	fs.StringVar(&o.role, "role", "web", "what this node is for: any `word`")
-	fs.StringVar(&o.config.Bind, "bind", "127.0.0.1:7946", "`host:port` for gossip, UDP and TCP; port 0 takes a free one")
-	fs.StringVar(&join, "join", "", "`addresses` of nodes to join, separated by commas")
-	fs.IntVar(&o.nodes, "n", 6, "how many `nodes` to start, without -name")
+	fs.StringVar(&o.config.Name, "name", "", "stable node `name`, unique in the cluster (default: run a whole cluster in this process)")
+	fs.StringVar(&o.role, "role", "web", "the `role` that this node announces; any word")
+	fs.StringVar(&o.config.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
+	fs.StringVar(&join, "join", "", "comma-separated gossip `addresses` of nodes to join")
+	fs.IntVar(&o.nodes, "n", 6, "number of `nodes` to start when -name is not set")
 	fs.DurationVar(&o.last, "for", 0, "how long to run (default: until interrupted)")
 	err := fs.Parse(args)
 	set := map[string]bool{}
@@ -113,9 +114,9 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	case o.last < 0:
 		return o, fmt.Errorf("-for: %v, want more than 0", o.last)
 	case o.config.Name == "" && alone:
-		return o, errors.New("-role, -bind and -join need -name")
+		return o, errors.New("-role, -bind, and -join need -name")
 	case o.config.Name != "" && set["n"]:
-		return o, errors.New("-n: with -name there is one node")
+		return o, errors.New("-n: cannot be combined with -name, which runs a single node")
 	case o.nodes < 2 || o.nodes > maxNodes:
 		return o, fmt.Errorf("-n: %d nodes, want 2 to %d", o.nodes, maxNodes)
 	case o.config.Name == "":

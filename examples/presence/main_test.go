@@ -77,12 +77,12 @@ func (p *process) reads(t *testing.T, what string) string {
 func TestTwoNodes(t *testing.T) {
 	a := begin(t, "-name", "a", "-role", "web", "-bind", "127.0.0.1:0")
 	addr := strings.TrimPrefix(a.reads(t, "gossip="), "gossip=")
-	a.reads(t, "a came, web")
+	a.reads(t, "a joined as web")
 	b := begin(t, "-name", "b", "-role", "db", "-bind", "127.0.0.1:0", "-join", addr)
-	a.reads(t, "b came, db")
-	b.reads(t, "a came, web")
+	a.reads(t, "b joined as db")
+	b.reads(t, "a joined as web")
 	b.stop(t)
-	a.reads(t, "b went, db")
+	a.reads(t, "b (db) is gone")
 }
 
 // Without a name there is a cluster.
@@ -90,10 +90,10 @@ func TestSeveral(t *testing.T) {
 	p := begin(t, "-n", "3", "-for", "1m")
 	came := map[string]bool{}
 	for len(came) < 3 {
-		fields := strings.Fields(p.reads(t, " came, "))
+		fields := strings.Fields(p.reads(t, " joined as "))
 		came[strings.Join(fields[1:], " ")] = true
 	}
-	if !came["n1 came, web"] || !came["n2 came, web"] || !came["n3 came, db"] {
+	if !came["n1 joined as web"] || !came["n2 joined as web"] || !came["n3 joined as db"] {
 		t.Errorf("came: %v", came)
 	}
 }
@@ -136,13 +136,13 @@ func TestBoard(t *testing.T) {
 		}
 	}
 	web := service{"web", 40, now.Add(-time.Minute)}
-	says(change("a", web), "a came, web")
-	says(change("b", service{"web", 20, now}), "b came, web")
-	says(change("c\x1b[2J", service{"db", 1000, now}), "c?[2J came, db")
+	says(change("a", web), "a joined as web")
+	says(change("b", service{"web", 20, now}), "b joined as web")
+	says(change("c\x1b[2J", service{"db", 1000, now}), "c?[2J joined as db")
 	busier := change("a", service{"web", 50, web.Since})
 	busier.Old, busier.Existed = web, true
 	says(busier, "")
-	says(model.PresenceChange[service]{Node: "b", Gone: true, Existed: true}, "b went, web")
+	says(model.PresenceChange[service]{Node: "b", Gone: true, Existed: true}, "b (web) is gone")
 	now = now.Add(3 * time.Second)
 	const want = `2 services, as a sees it
 
@@ -153,10 +153,10 @@ b                 web               gone for 3 s
 
 least busy:  db c?[2J  web a
 
-   0.0s  a came, web
-   0.0s  b came, web
-   0.0s  c?[2J came, db
-   0.0s  b went, web
+   0.0s  a joined as web
+   0.0s  b joined as web
+   0.0s  c?[2J joined as db
+   0.0s  b (web) is gone
 `
 	plainly := &screen{}
 	var got strings.Builder
@@ -209,7 +209,7 @@ func TestScreen(t *testing.T) {
 			ended = true
 		}
 	}
-	if !strings.Contains(first, "1 services, as a sees it") || strings.HasPrefix(first, "\r") {
+	if !strings.Contains(first, "1 services, as seen by a") || strings.HasPrefix(first, "\r") {
 		t.Errorf("first frame %q", first)
 	}
 	if n := strings.Count(first, "\n"); !strings.HasPrefix(second, fmt.Sprintf("\r\x1b[%dA", n)) {

@@ -71,7 +71,7 @@ function connect () {
   socket.onmessage = message => stream.write(text.decode(message.data, { stream: true }))
   socket.onclose = () => {
     if (stream) stream.destroy()
-    $('state').value = 'off line: changes wait here'
+    $('state').value = 'offline: changes are saved locally'
     nodes.push(nodes.shift())
     setTimeout(connect, 500)
   }
