@@ -67,8 +67,8 @@ func TestCutLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	gossiptest.Eventually(t, "amy notices the cut", func() bool { return len(gossip.Views(t.Context(), amy)[0].Unreached) > 0 })
-	shows(t, amys, "amy cannot reach cid: the network between them is cut.")
-	shows(t, bobs, "amy cannot reach cid: the network between them is cut.")
+	shows(t, amys, "amy cannot reach cid. Check the network between them.")
+	shows(t, bobs, "amy cannot reach cid. Check the network between them.")
 	gossiptest.Eventually(t, "cid has the key", func() bool { _, ok := copied.Get("colour"); return ok })
 
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)

@@ -86,7 +86,7 @@ func TestPage(t *testing.T) {
 	set("language", "en")
 	gossiptest.Eventually(t, "bob has both keys", func() bool { return bob.Status().Spaces[0].Keys() == 2 })
 	question := page + "/?" + url.Values{"space": {"settings"}, "key": {"colour"}, "node": {"bob"}}.Encode()
-	shows(t, question, "All nodes answer, and nothing is wrong.", "3 nodes, as amy sees them", "bob shows it, as amy wrote it")
+	shows(t, question, "All nodes are responding. No problems found.", "3 nodes, as seen by amy", "bob shows it, as amy wrote it")
 	picture(t, question, "page.png", "900,1180")
 
 	set("<img src=x onerror=alert(1)>", "<b>")
@@ -107,10 +107,10 @@ func TestPage(t *testing.T) {
 		return false
 	})
 	shows(t, page+"/?space=settings&key=one+more&node=bob",
-		"cid is down, or cut off.",
+		"cid is down or unreachable,",
 		"&lt;img src=x onerror=alert(1)&gt;", "&lt;b&gt;",
-		"amy has refused 1 write: the space settings is full there, with 3 keys",
-		"of nodes that have another key, or belong to another cluster",
+		"amy has rejected 1 write: the space settings is full there, with 3 keys",
+		"from nodes with a different key or cluster ID",
 		`nobody has it, and amy refuses writes to "settings", which is full there`)
 	picture(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
 }
@@ -153,6 +153,6 @@ func TestSentences(t *testing.T) {
 		h.ServeHTTP(w, r)
 	}))
 	defer server.Close()
-	shows(t, server.URL, "The clock of amy is 1 h behind.", "amy cannot reach bob: the network between them is cut.",
-		"bob is catching up from amy.", "bob cannot write to its disk, and takes no writes: no space left on device")
+	shows(t, server.URL, "The clock of amy is 1 h behind.", "amy cannot reach bob. Check the network between them.",
+		"bob is catching up from amy.", "bob cannot write to its disk and is rejecting writes: no space left on device")
 }

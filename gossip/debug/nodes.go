@@ -62,13 +62,20 @@ func explain(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, explanation(e))
 }
 
-// Explanation is why a node shows a key, or does not, as GET /explain has it.
+// Explanation is the response to GET /explain. It is the JSON form of a [gossip.Explanation], and
+// says why a node does or does not show a key.
 type Explanation struct {
-	Cause  string   `json:"cause"` // a gossip.Cause
-	Text   string   `json:"text"`  // one sentence
-	Writer string   `json:"writer,omitempty"`
-	Time   string   `json:"time,omitempty"`
-	Silent []string `json:"silent,omitempty"` // members that did not answer
+	// Cause classifies the result. It is one of the [gossip.Cause] values.
+	Cause string `json:"cause"`
+	// Text is the explanation as a sentence.
+	Text string `json:"text"`
+	// Writer is the name of the node that made the latest update to the key, or empty if no update is
+	// known.
+	Writer string `json:"writer,omitempty"`
+	// Time is the time of that update in RFC 3339 format, or empty if no update is known.
+	Time string `json:"time,omitempty"`
+	// Silent lists the members that did not respond. Updates that only they hold are not considered.
+	Silent []string `json:"silent,omitempty"`
 }
 
 func explanation(e gossip.Explanation) Explanation {

@@ -35,7 +35,7 @@ func space(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	}
 	list, ok := h.(model.Lister)
 	if !ok {
-		fail(w, http.StatusNotImplemented, fmt.Sprintf("a %T cannot be listed: it is no model.Lister", h))
+		fail(w, http.StatusNotImplemented, fmt.Sprintf("cannot list a %T: it does not implement model.Lister", h))
 		return
 	}
 	kind, _ := h.(model.Typed)

@@ -7,12 +7,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// Member is a member of the cluster, as GET /members has it.
+// Member describes one cluster member in the response to GET /members.
 type Member struct {
-	Name  string `json:"name"`
-	Addr  string `json:"addr"`
+	// Name is the member's node name.
+	Name string `json:"name"`
+	// Addr is the member's gossip address, as host:port.
+	Addr string `json:"addr"`
+	// State is "alive", "suspect", "failed", or "left".
 	State string `json:"state"`
-	Self  bool   `json:"self"`
+	// Self reports whether the member is the node that served the request.
+	Self bool `json:"self"`
 }
 
 func members(n *gossip.Node) []Member {
@@ -23,51 +27,89 @@ func members(n *gossip.Node) []Member {
 	return list
 }
 
-// Status is what GET /status answers.
+// Status is the response to GET /status. It summarizes the node's [gossip.Status].
 type Status struct {
-	Name   string            `json:"name"`
-	Epoch  uint64            `json:"epoch"`
-	Clean  bool              `json:"clean"`
-	Vector map[string]uint64 `json:"vector"` // "node/epoch": version
-	Spaces map[string]Space  `json:"spaces"` // those that are attached
-	Peers  int               `json:"peers"`
+	// Name is the node's name.
+	Name string `json:"name"`
+	// Epoch identifies the node's current incarnation. Name and Epoch form its replica ID.
+	Epoch uint64 `json:"epoch"`
+	// Clean reports whether the node's state exactly reflects every update that Vector covers.
+	Clean bool `json:"clean"`
+	// Vector is the node's version vector. It maps each replica ID, as "node/epoch", to a version.
+	Vector map[string]uint64 `json:"vector"`
+	// Spaces describes each space that has a model attached, by name.
+	Spaces map[string]Space `json:"spaces"`
+	// Peers is the number of other members that are alive or suspect.
+	Peers int `json:"peers"`
 
-	Syncing     bool     `json:"syncing,omitempty"`      // it may lack what its peers had when it started
-	FailedSeeds []string `json:"failed_seeds,omitempty"` // why it has found none of those in Config.Join
+	// Syncing reports whether the node may still be missing updates that its peers had when it
+	// started. See [gossip.Node.Synced].
+	Syncing bool `json:"syncing,omitempty"`
+	// FailedSeeds says why each address in Config.Join failed. It is set only while the node has found
+	// no other member.
+	FailedSeeds []string `json:"failed_seeds,omitempty"`
 
+	// Collection describes the progress of tombstone collection.
 	Collection Collection `json:"collection"`
-	Store      *Store     `json:"store,omitempty"` // with Config.Dir
+	// Store describes the on-disk state. It is nil unless Config.Dir is set.
+	Store *Store `json:"store,omitempty"`
 }
 
-// Store is about the state on disk.
+// Store describes a node's on-disk state.
 type Store struct {
-	Dir   string `json:"dir"`
-	Error string `json:"error,omitempty"` // why writes are refused
+	// Dir is the data directory.
+	Dir string `json:"dir"`
+	// Error is the disk failure that makes the node reject writes, or empty if there is none.
+	Error string `json:"error,omitempty"`
 }
 
-// Collection is about what was deleted.
+// Collection describes the garbage collection of tombstones and expired updates. Times are in
+// RFC 3339 format. See gossip/docs/tombstone-gc.md.
 type Collection struct {
-	Oldest     string   `json:"oldest,omitempty"` // since when the oldest tombstone waits
-	Stable     string   `json:"stable,omitempty"` // all nodes know all that is older
-	Waiting    []string `json:"waiting"`          // the reasons why tombstones are not collected yet
-	WaitingFor []string `json:"waiting_for"`      // the nodes that collection waits for, sorted
-	Collected  uint64   `json:"collected"`        // updates
-	Resets     uint64   `json:"resets"`           // times that this node was brought up to date on that
-	Repairs    uint64   `json:"repairs"`
-	Retired    int      `json:"retired"` // names of which something is over
+	// Oldest is the time of the oldest update that awaits collection, or empty if there is none.
+	Oldest string `json:"oldest,omitempty"`
+	// Stable is the time before which all members are known to have every update. It is empty if that
+	// time is unknown or nothing awaits collection.
+	Stable string `json:"stable,omitempty"`
+	// Waiting lists the human-readable reasons why tombstones have not been collected yet.
+	Waiting []string `json:"waiting"`
+	// WaitingFor lists the names of the nodes that collection is waiting for, in sorted order.
+	WaitingFor []string `json:"waiting_for"`
+	// Collected is the number of tombstones and expired updates that the node has dropped.
+	Collected uint64 `json:"collected"`
+	// Resets is the number of times that the node, by comparing its state with its peers, removed
+	// updates that had been deleted elsewhere.
+	Resets uint64 `json:"resets"`
+	// Repairs is the number of resyncs that the node began in order to compare its state with a
+	// peer's. See gossip/docs/repair.md.
+	Repairs uint64 `json:"repairs"`
+	// Retired is the number of node names that have a retired incarnation, because the node left, was
+	// lost, or started a new incarnation.
+	Retired int `json:"retired"`
 }
 
-// Space is about the data of one model.
+// Space describes the data that a node holds in one space.
 type Space struct {
-	Keys       int    `json:"keys"`
-	Bytes      int64  `json:"bytes"` // of keys and values, of deleted keys that are still held, too
-	MaxKeys    int    `json:"max_keys,omitempty"`
-	MaxBytes   int64  `json:"max_bytes,omitempty"`
-	Refused    uint64 `json:"refused,omitempty"` // writes, because of these limits
-	Tombstones int    `json:"tombstones"`
-	Expired    int    `json:"expired"`            // values that have expired and are still held
-	Conflict   string `json:"conflict,omitempty"` // another node takes the space for something else
-	Hash       string `json:"hash"`               // in hex: equal on nodes that hold the same
+	// Keys is the number of retained updates, not counting tombstones and expired updates. For a map,
+	// this is the number of keys.
+	Keys int `json:"keys"`
+	// Bytes is the total size of keys and values, including those that await collection.
+	Bytes int64 `json:"bytes"`
+	// MaxKeys is the node's limit on keys in the space. Zero means no limit.
+	MaxKeys int `json:"max_keys,omitempty"`
+	// MaxBytes is the node's limit on the size of keys and values in the space. Zero means no limit.
+	MaxBytes int64 `json:"max_bytes,omitempty"`
+	// Refused is the number of local writes rejected because of MaxKeys or MaxBytes.
+	Refused uint64 `json:"refused,omitempty"`
+	// Tombstones is the number of tombstones that await collection.
+	Tombstones int `json:"tombstones"`
+	// Expired is the number of expired updates that await collection.
+	Expired int `json:"expired"`
+	// Conflict names a node that has attached a different type of model to the space, as in
+	// "counter at bob". It is empty if no conflict is known.
+	Conflict string `json:"conflict,omitempty"`
+	// Hash is the state hash in hexadecimal. It is equal on nodes that hold the same data.
+	Hash string `json:"hash"`
 }
 
 func status(n *gossip.Node) Status {

@@ -35,30 +35,30 @@ function problems (nodes) {
   const say = (level, text) => all.push({ level, text })
   const here = nodes.filter(isHere)
   for (const node of nodes.filter(n => n.State === 'failed')) {
-    say('bad', `${node.Name} is down, or cut off. It can delay the collection of deletes. If it never comes back, retire it.`)
+    say('bad', `${node.Name} is down or unreachable, which can delay tombstone collection. If it is permanently lost, retire it.`)
   }
   const listed = new Set(nodes.map(n => n.Name))
   for (const name of new Set(here.flatMap(n => n.WaitingFor || []))) {
-    if (!listed.has(name)) say('wait', `Deletes wait for ${name}, which is not in the list of members. If it never comes back, retire it.`)
+    if (!listed.has(name)) say('wait', `Tombstone collection is waiting for ${name}, which is not in the member list. If it is permanently lost, retire it.`)
   }
   for (const node of here) {
     const name = node.Name
     if (node.Error) {
-      if (!here.some(n => (n.Unreached || []).includes(name))) say('bad', `${name} does not answer: ${node.Error}`)
+      if (!here.some(n => (n.Unreached || []).includes(name))) say('bad', `${name} is not responding: ${node.Error}`)
       continue
     }
     const away = (node.Members || []).filter(m => m.State === 'failed' && here.some(n => n.Name === m.Name)).map(m => m.Name)
       .concat(node.Unreached || [])
-    if (away.length) say('bad', `${name} cannot reach ${away.join(', ')}: the network between them is cut.`)
+    if (away.length) say('bad', `${name} cannot reach ${away.join(', ')}. Check the network between them.`)
     if (node.ClockAhead) say('bad', `The clock of ${name} is ${span(Math.abs(milliseconds(node.ClockAhead)))} ${node.ClockAhead > 0 ? 'ahead' : 'behind'}.`)
-    if (node.Store.Failure) say('bad', `${name} cannot write to its disk, and takes no writes: ${node.Store.Failure}`)
+    if (node.Store.Failure) say('bad', `${name} cannot write to its disk and is rejecting writes: ${node.Store.Failure}`)
     for (const s of node.Spaces || []) {
-      if (s.Refused) say('bad', `${name} has refused ${count(s.Refused, 'write')}: the space ${s.Space} is full there, with ${count(s.Updates - s.Tombstones - s.Expired, 'key')} of ${count(s.Bytes, 'byte')}.`)
-      if (s.Conflict) say('bad', `The space ${s.Space} is a ${s.Type} at ${name} and a ${s.Conflict}.`)
+      if (s.Refused) say('bad', `${name} has rejected ${count(s.Refused, 'write')}: the space ${s.Space} is full there, with ${count(s.Updates - s.Tombstones - s.Expired, 'key')} and ${count(s.Bytes, 'byte')}.`)
+      if (s.Conflict) say('bad', `The space ${s.Space} has conflicting model types: ${s.Type} at ${name} and ${s.Conflict}.`)
     }
-    for (const s of node.FailedSeeds || []) say('bad', `${name} is alone. It has tried ${s.Seed}: ${s.Cause}`)
-    if (node.Strangers) say('bad', `${name} has refused ${count(node.Strangers, 'message')} of nodes that have another key, or belong to another cluster.`)
-    if (node.Writers) say('wait', `Writes wait at ${name}, ${node.Writers} at present: gossip cannot carry more.`)
+    for (const s of node.FailedSeeds || []) say('bad', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
+    if (node.Strangers) say('bad', `${name} has rejected ${count(node.Strangers, 'message')} from nodes with a different key or cluster ID.`)
+    if (node.Writers) say('wait', `Writes on ${name} are throttled because replication cannot keep up (${node.Writers} waiting).`)
     if (node.CatchUp.From) say('wait', `${name} is catching up from ${node.CatchUp.From}.`)
   }
   return all
@@ -66,7 +66,7 @@ function problems (nodes) {
 
 function showProblems (nodes) {
   const all = problems(nodes)
-  if (!all.length) all.push({ level: 'good', text: 'All nodes answer, and nothing is wrong.' })
+  if (!all.length) all.push({ level: 'good', text: 'All nodes are responding. No problems found.' })
   get('problems').replaceChildren(...all.map(p => make('li', { class: p.level }, p.text)))
 }
 
@@ -113,13 +113,13 @@ function rate (node, now) {
 function lacks (node) {
   const { From, Have, Want } = node.CatchUp
   if (!From) return String(node.Lacks)
-  return make('span', {}, make('progress', { value: Have, max: Math.max(Want, 1) }), ` ${Want - Have} of ${From}`)
+  return make('span', {}, make('progress', { value: Have, max: Math.max(Want, 1) }), ` ${Want - Have} from ${From}`)
 }
 
 // waiting returns how long a node's oldest delete has waited, for which nodes, and why.
 function waiting (node) {
   if (!hasTime(node.Oldest)) return []
-  const names = node.WaitingFor?.length ? ` for ${node.WaitingFor.join(', ')}` : ''
+  const names = node.WaitingFor?.length ? `, waiting for ${node.WaitingFor.join(', ')}` : ''
   return [since(node.Oldest) + names, ...(node.Waiting || []).map(reason => make('div', { class: 'soft' }, reason))]
 }
 
@@ -135,9 +135,9 @@ function showNodes (nodes) {
       cell(node.News ? span(milliseconds(node.News)) : ''),
       cell(rate(node, now)),
       cell(lacks(node), node.Lacks ? 'wait' : ''),
-      cell(clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'right', clock ? 'bad' : ''),
+      cell(clock ? `${clock > 0 ? '+' : '−'}${span(Math.abs(clock))}` : 'OK', clock ? 'bad' : ''),
       make('td', { class: 'text' }, ...waiting(node)),
-      cell(node.Store.Failure ? 'fails' : node.Store.Dir ? 'stored' : 'memory only', node.Store.Failure ? 'bad' : ''))
+      cell(node.Store.Failure ? 'failing' : node.Store.Dir ? 'OK' : 'memory only', node.Store.Failure ? 'bad' : ''))
   }))
 }
 
@@ -168,7 +168,7 @@ async function showKeys () {
     make('td', { class: 'text' }, typeof e.value === 'string' ? e.value : JSON.stringify(e.value)),
     make('td', {}, e.writer || ''),
     make('td', {}, e.time ? `${since(e.time)} ago` : ''))))
-  get('more').textContent = list.more ? `There are more than ${most}: say how they begin.` : list.entries.length ? '' : 'There are none.'
+  get('more').textContent = list.more ? `Showing the first ${most} keys. Enter a prefix to narrow the list.` : list.entries.length ? '' : 'No keys found.'
 }
 
 async function look () {
@@ -183,9 +183,9 @@ async function look () {
     await showKeys()
     if (asked) ask(asked)
     asked = null
-    get('when').textContent = `${count(nodes.length, 'node')}, as ${self} sees them at ${new Date().toLocaleTimeString()}`
+    get('when').textContent = `${count(nodes.length, 'node')}, as seen by ${self} at ${new Date().toLocaleTimeString()}`
   } catch (err) {
-    get('when').textContent = `This node does not answer: ${err.message}`
+    get('when').textContent = `This node is not responding: ${err.message}`
   }
   setTimeout(look, pause)
 }
@@ -196,7 +196,7 @@ get('search').addEventListener('submit', event => event.preventDefault())
 async function ask (query) {
   for (const name of ['space', 'key', 'node']) get(name).value = query.get(name) || get(name).value
   history.replaceState(null, '', `?${query}`)
-  get('answer').textContent = 'Asking the nodes …'
+  get('answer').textContent = 'Querying the nodes…'
   get('answer').textContent = await read(`explain?${query}`).then(e => e.text, err => err.message)
 }
 

@@ -1,0 +1,29 @@
+// Package debug serves a web page and a read-only JSON API that show the state of a cluster. Mount
+// the handler where operators can reach it:
+//
+//	mux.Handle("/debug/gossip/", http.StripPrefix("/debug/gossip", debug.Handler(node)))
+//
+// The handler has no access control: anyone who can reach it can read all data.
+//
+// The page, at /, shows the whole cluster from any node: the links between nodes, the updates that
+// each node is missing, and any problems. It also lists keys with their writers, and explains why a
+// node does not show a key. See [Monitoring] in the manual.
+//
+// # JSON API
+//
+//	GET /nodes           {"self", "nodes"}: this node's name, and a gossip.View for each member
+//	GET /explain         an Explanation for ?space=S&key=K&node=N; node defaults to this node
+//	GET /members         a Member for each known node
+//	GET /status          this node's Status
+//	GET /spaces/{name}   {"type", "entries": [{"name", "value"}, ...], "more"}
+//
+// For /spaces, the name is percent-encoded, and "more" reports whether the limit cut the list short.
+// The route accepts these query parameters:
+//
+//	prefix=P       list only entries whose names begin with P
+//	limit=N        list at most N entries (default 1000)
+//	cut=N          replace a value longer than N bytes with its beginning, as a string
+//	writers=true   add "writer" and "time" to each entry of a map
+//
+// [Monitoring]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/monitoring.md
+package debug
