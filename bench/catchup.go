@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-const catchupHelp = `catchup measures how long a newcomer takes to get all that the others have: from its
-first message, membership established, until it has every key.
+const catchupHelp = `catchup measures how long a new node takes to fetch the cluster's data. The node has
+already joined, and is timed from its first message until it has every key.
 
 usage: bench catchup [flags]
 
-All nodes but the newcomer have all keys. A line "machine" is what encoding by hand, TCP,
-decoding and insertion into a map take in the same run.
+All other nodes start with all keys. The "machine" row is a baseline from the same run:
+hand-written encoding, TCP, decoding, and insertion into a map.
 
 `
 

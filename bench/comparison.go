@@ -61,38 +61,38 @@ func (c comparison) parse(args []string, stdout io.Writer) (comparisonOptions, e
 	least := 1
 	switch c.name {
 	case "limit":
-		fs.IntVar(&o.n, "n", o.n, "how many `records`")
+		fs.IntVar(&o.n, "n", o.n, "number of `records`")
 	case "catchup":
-		fs.IntVar(&o.n, "n", o.n, "how many `keys` the newcomer lacks")
+		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch")
 	case "maxrate":
 		least = 0
-		fs.IntVar(&o.n, "n", o.n, "`keys` of each node (default two loads, 50,000 and 1,000)")
-		fs.DurationVar(&o.p99, "p99", 0, "a rate works only if 99 % of the writes are visible everywhere after this `time` (default any)")
+		fs.IntVar(&o.n, "n", o.n, "`keys` per node (default: measure both 50,000 and 1,000)")
+		fs.DurationVar(&o.p99, "p99", 0, "pass a rate only if 99% of writes are visible on all nodes within this `time` (default: no limit)")
 	default:
-		fs.IntVar(&o.n, "n", o.n, "`keys` of each node")
+		fs.IntVar(&o.n, "n", o.n, "`keys` per node")
 	}
 	if o.nodes > 0 {
-		fs.IntVar(&o.nodes, "nodes", o.nodes, "how many `nodes`")
+		fs.IntVar(&o.nodes, "nodes", o.nodes, "number of `nodes`")
 	}
 	if o.rate > 0 {
-		fs.Float64Var(&o.rate, "rate", o.rate, "`writes` per second of all nodes together; for maxrate the first one tried")
+		fs.Float64Var(&o.rate, "rate", o.rate, "total `writes` per second across all nodes; for maxrate, the first rate to try")
 	}
 	if o.duration > 0 {
-		fs.DurationVar(&o.duration, "duration", o.duration, "how long is measured, each time")
+		fs.DurationVar(&o.duration, "duration", o.duration, "length of each measurement")
 	}
-	fs.IntVar(&o.runs, "runs", 1, "how many `times` everything is measured")
+	fs.IntVar(&o.runs, "runs", 1, "number of `times` to run each measurement")
 	list := systemNames()
 	if !c.alone {
-		fs.StringVar(&list, "systems", list, "which `systems`, separated by commas")
-		fs.BoolVar(&o.network.tls, "tls", false, "nodes have certificates, and all that they send is encrypted; scuttlebutt only")
-		fs.BoolVar(&o.network.sign, "sign", false, "nodes sign what they write, and verify what they get; scuttlebutt only")
+		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure")
+		fs.BoolVar(&o.network.tls, "tls", false, "encrypt all traffic with TLS; scuttlebutt only")
+		fs.BoolVar(&o.network.sign, "sign", false, "sign and verify all updates; scuttlebutt only")
 	}
 	if c.bad {
-		fs.BoolVar(&o.network.refuse, "refuse-streams", false, "no connections between nodes once they know each other; scuttlebutt only")
-		fs.Float64Var(&o.network.loss, "loss", 0, "the `part` of datagrams that is lost from then on, 0 to 0.9; scuttlebutt only")
+		fs.BoolVar(&o.network.refuse, "refuse-streams", false, "refuse connections between nodes after they have joined; scuttlebutt only")
+		fs.Float64Var(&o.network.loss, "loss", 0, "`fraction` of datagrams to drop after the nodes have joined, from 0 to 0.9; scuttlebutt only")
 	}
-	fs.BoolVar(&o.json, "json", false, "one JSON object per result instead of a table")
-	fs.StringVar(&o.profile, "cpuprofile", "", "write a processor profile to this `file`")
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of a table")
+	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`")
 	if err := parse(fs, args, c.help, stdout); err != nil {
 		return o, err
 	}
@@ -124,7 +124,7 @@ func (c comparison) parse(args []string, stdout io.Writer) (comparisonOptions, e
 	}
 	if o.network != (network{}) {
 		if list != "scuttlebutt" {
-			return bad("-tls, -sign, -refuse-streams, -loss: only with -systems scuttlebutt")
+			return bad("-tls, -sign, -refuse-streams, and -loss need -systems scuttlebutt")
 		}
 		o.systems = []system{o.network.scuttlebutt()}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-const confirmHelp = `confirm measures how long a write takes until other nodes have confirmed it, beside one that
-waits for nobody, and until it can be read elsewhere with its token. All nodes write in turn, at a
-steady rate. Each write sets one of 1,000 keys, with 100 bytes.
+const confirmHelp = `confirm measures how long a write takes to be confirmed by other nodes, or to become
+readable on another node with its token, compared with an unconfirmed write. The nodes take
+turns writing at a steady rate. Each write sets one of 1,000 keys to a 100-byte value.
 
 usage: bench confirm [flags]
 
@@ -33,15 +33,15 @@ type confirmOptions struct {
 func runConfirm(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	var o confirmOptions
 	fs := flag.NewFlagSet("confirm", flag.ContinueOnError)
-	fs.StringVar(&o.dir, "dir", "", "`folder` on the disk that nodes with a store use (default: the system's for temporary files)")
-	fs.IntVar(&o.nodes, "nodes", 8, "how many `nodes` there are")
-	fs.Float64Var(&o.rate, "rate", 400, "`writes` per second, of all nodes together")
-	fs.DurationVar(&o.duration, "duration", 5*time.Second, "how long each run takes")
+	fs.StringVar(&o.dir, "dir", "", "`directory` for the nodes' stores (default: the system's temporary directory)")
+	fs.IntVar(&o.nodes, "nodes", 8, "number of `nodes`")
+	fs.Float64Var(&o.rate, "rate", 400, "total `writes` per second across all nodes")
+	fs.DurationVar(&o.duration, "duration", 5*time.Second, "length of each run")
 	if err := parse(fs, args, confirmHelp, stdout); err != nil {
 		return err
 	}
 	if o.nodes < 2 || o.rate <= 0 || o.duration <= 0 {
-		return usagef("confirm: -nodes must be above 1, -rate and -duration above 0")
+		return usagef("confirm: -nodes must be at least 2, and -rate and -duration must be positive")
 	}
 	if o.dir, err = os.MkdirTemp(o.dir, "bench-confirm-"); err != nil {
 		return err

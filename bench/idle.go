@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-const idleHelp = `idle measures what a cluster costs in which nothing happens.
+const idleHelp = `idle measures the traffic and CPU time of an idle cluster.
 
 usage: bench idle [flags]
 
-Every node writes its keys; when all have everything, the cluster is left alone for a
-while, and then measured.
+Every node writes its keys. Once all nodes have all keys, the cluster is left to settle
+and is then measured.
 
 `
 
@@ -50,7 +50,7 @@ func (o comparisonOptions) idle(ctx context.Context, s system) (r result, err er
 		return r, err
 	}
 	if r.Converged = l.settled(ctx, filling); !r.Converged {
-		fmt.Fprintf(o.progress, "idle: %s: not everything is everywhere after %v\n", s.name, filling)
+		fmt.Fprintf(o.progress, "idle: %s: the nodes have not converged after %v\n", s.name, filling)
 	}
 	if err := rest(ctx, min(comingToRest, o.duration)); err != nil {
 		return r, err

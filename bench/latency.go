@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-const latencyHelp = `latency measures how long writes take until they are visible on all nodes, while all
-nodes write at a steady rate.
+const latencyHelp = `latency measures how long a write takes to become visible on all nodes while every node
+writes at a steady rate.
 
 usage: bench latency [flags]
 
-One in a hundred writes is followed, but at least a hundred per second where there are as
-many. Before, the same load runs for a while unmeasured.
+It samples one write in a hundred, but at least a hundred per second if the rate allows.
+The same load runs first as an unmeasured warm-up.
 
 `
 

@@ -17,17 +17,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-const limitHelp = `limit measures what this machine can do with the records that the other subcommands
-use: how fast anything built on it could possibly be.
+const limitHelp = `limit measures how fast this machine can process the records that the other subcommands
+use, which gives an upper bound for their results.
 
 usage: bench limit [flags]
 
-  codec    this library's codec: encode and decode, on one core
-  engine   two of its engines, from log to log: delta, encode, decode, apply, on one core
-  hand     the shortest encoding, by hand: encode and decode, on one core
-  tcp      the bytes of that over a loopback connection
-  map      insertion into a Go map
-  whole    encode by hand, send, decode, insert, side by side
+  codec    encode and decode with this library's codec, on one core
+  engine   delta, encode, decode, and apply between two engines, on one core
+  hand     encode and decode with a minimal hand-written format, on one core
+  tcp      send the hand-encoded bytes over a loopback connection
+  map      insert into a Go map
+  whole    encode by hand, send, decode, and insert, concurrently
 
 `
 
@@ -106,7 +106,7 @@ func measureCodec(n int) (result, error) {
 			got += len(back.Batches[0].Updates)
 		}
 		if got != n {
-			return 0, fmt.Errorf("%d of %d records came back", got, n)
+			return 0, fmt.Errorf("decoded %d of %d records", got, n)
 		}
 		return size, nil
 	})
@@ -158,7 +158,7 @@ func measureEngine(n int) (result, error) {
 			waiting = append(waiting[1:], out.Send...)
 		}
 		if got := engines["n01"].Stats().UpdatesApplied; got != uint64(n) {
-			return 0, fmt.Errorf("%d of %d records arrived", got, n)
+			return 0, fmt.Errorf("received %d of %d records", got, n)
 		}
 		return size, nil
 	})
@@ -190,7 +190,7 @@ func measureHand(n int) (result, error) {
 			}
 		}
 		if got != n {
-			return 0, fmt.Errorf("%d of %d records came back", got, n)
+			return 0, fmt.Errorf("decoded %d of %d records", got, n)
 		}
 		return size, nil
 	})
@@ -253,7 +253,7 @@ func measureMap(n int) (result, error) {
 			table[string([]byte(k))] = entry{bytes.Clone(entries[i].Value), entries[i].Time}
 		}
 		if len(table) != n {
-			return 0, fmt.Errorf("%d of %d records are there", len(table), n)
+			return 0, fmt.Errorf("the map holds %d of %d records", len(table), n)
 		}
 		return n * (keyBytes + valueBytes), nil
 	})
@@ -291,7 +291,7 @@ func measureWhole(n int) (result, error) {
 			}
 		})
 		if err == nil && len(table) != n {
-			err = fmt.Errorf("%d of %d records arrived", len(table), n)
+			err = fmt.Errorf("received %d of %d records", len(table), n)
 		}
 		return n * (rawHead + keyBytes + valueBytes), err
 	})

@@ -21,16 +21,16 @@ type command struct {
 
 // commands are all subcommands, in the order of the help.
 var commands = []command{
-	{"paper", "the experiments of the paper, in the simulator, beside the published figures", runPaper},
-	{"throttle", "flow control on real sockets: every node writes as fast as it may", runThrottle},
-	{"limit", "what this machine can do: codec, loopback TCP, map, engine", limit.start},
-	{"catchup", "how long a newcomer takes to get everything, beside memberlist", catchup.start},
-	{"latency", "how soon a write is visible on all nodes, beside memberlist", latency.start},
-	{"maxrate", "how many writes per second a cluster carries, beside memberlist", maxrate.start},
-	{"store", "what it costs to keep the state on disk, beside bbolt", runStore},
-	{"confirm", "how long a write takes until others have confirmed it", runConfirm},
-	{"idle", "what a cluster costs in which nothing happens, beside memberlist", idle.start},
-	{"scale", "what a node of a large cluster costs, simulated and real", runScale},
+	{"paper", "the paper's experiments in the simulator, compared with the published results", runPaper},
+	{"throttle", "flow control on real sockets, with every node writing as fast as allowed", runThrottle},
+	{"limit", "upper bounds for this machine: codec, loopback TCP, map, engine", limit.start},
+	{"catchup", "time for a new node to fetch all data, compared with memberlist", catchup.start},
+	{"latency", "time until a write is visible on all nodes, compared with memberlist", latency.start},
+	{"maxrate", "highest write rate that a cluster sustains, compared with memberlist", maxrate.start},
+	{"store", "cost of keeping the state on disk, compared with bbolt", runStore},
+	{"confirm", "time until other nodes confirm a write", runConfirm},
+	{"idle", "cost of an idle cluster, compared with memberlist", idle.start},
+	{"scale", "cost per node in a large cluster, simulated and real", runScale},
 }
 
 // usageError is an error of whoever typed the command line: exit status 2.
@@ -73,7 +73,7 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 		names = append(names, c.name)
 	}
 	if len(args) == 0 {
-		return usagef("which? %s; -h tells more", strings.Join(names, ", "))
+		return usagef("missing subcommand: want one of %s (see bench -h)", strings.Join(names, ", "))
 	}
 	switch args[0] {
 	case "-h", "-help", "--help", "help":
@@ -85,17 +85,17 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 			return c.run(ctx, args[1:], stdout, stderr)
 		}
 	}
-	return usagef("no subcommand %q; there are %s", args[0], strings.Join(names, ", "))
+	return usagef("unknown subcommand %q: want one of %s", args[0], strings.Join(names, ", "))
 }
 
 // overview is the help of the command as a whole.
 func overview() string {
 	var b strings.Builder
-	b.WriteString("bench measures the engine.\n\nusage: bench subcommand [flags]\n\n")
+	b.WriteString("bench measures the library, in the simulator and on real sockets.\n\nusage: bench subcommand [flags]\n\n")
 	for _, c := range commands {
 		fmt.Fprintf(&b, "  %-10s %s\n", c.name, c.about)
 	}
-	b.WriteString("\nbench subcommand -h tells its flags.\n")
+	b.WriteString("\nRun bench subcommand -h to list a subcommand's flags.\n")
 	return b.String()
 }
 

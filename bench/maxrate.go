@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-const maxrateHelp = `maxrate looks for the largest rate of writes at which everything is visible everywhere
-within 2 s of the last write.
+const maxrateHelp = `maxrate searches for the highest write rate at which every write is visible on all nodes
+within 2 s of the last one.
 
 usage: bench maxrate [flags]
 
-With -p99, a rate works only if 99 % of the writes are visible everywhere after that time
-at most. A rate that works is doubled, one that does not is halved, then the gap is narrowed. Each
-rate gets a cluster of its own. A system that makes writers wait is measured by what it
-lets them write.
+With -p99, a rate passes only if 99% of the writes are also visible on all nodes within
+that time. The search doubles a rate that passes, halves one that fails, and then narrows
+the gap. Each rate is tested on a new cluster. For a system that throttles writers, the
+result is the rate that it accepted.
 
 `
 
@@ -87,10 +87,10 @@ func (o comparisonOptions) search(ctx context.Context, keys int, system string, 
 
 // tell reports one rate of a search.
 func (o comparisonOptions) tell(r result) {
-	verdict := "too much"
+	verdict := "too high"
 	if r.Converged {
 		verdict = "visible in time"
 	}
-	fmt.Fprintf(o.progress, "maxrate: %s, %d keys of each node: asked %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,
+	fmt.Fprintf(o.progress, "maxrate: %s, %d keys per node: requested %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,
 		fixed(float64(r.Asked), 0), fixed(float64(r.Rate), 0), fixed(float64(r.P50), 1), fixed(float64(r.P99), 1), verdict)
 }

@@ -9,13 +9,13 @@ import (
 	"slices"
 )
 
-const paperHelp = `paper runs the paper's experiments on real engines in the simulator, with virtual time.
+const paperHelp = `paper runs the paper's experiments on the real engine in the simulator, in virtual time.
 
 usage: bench paper [flags]
 
-It prints what was published beside what came out, and says of each target whether
-it is met. Figures go into a directory, each as SVG, PNG and CSV; the same seed
-writes the same CSV. The whole takes some minutes on two processors.
+It prints the published results next to the measured ones, and reports whether each target
+is met. It writes each figure as SVG, PNG, and CSV; the same seed produces the same CSV.
+A full run takes a few minutes on two cores.
 
 `
 
@@ -100,9 +100,9 @@ func (p *paper) run(ctx context.Context, stdout, stderr io.Writer) error {
 func parsePaper(args []string, stdout io.Writer) (paperOptions, error) {
 	var o paperOptions
 	fs := flag.NewFlagSet("paper", flag.ContinueOnError)
-	fs.StringVar(&o.out, "out", "", "`directory` for figures, made if need be (default bench/figures in a checkout of the repository, else the current one; with -quick none)")
-	fs.Int64Var(&o.seed, "seed", 1, "of everything random")
-	fs.BoolVar(&o.quick, "quick", false, "a small version, of seconds: fewer nodes with the same load, nothing to compare with what was published")
+	fs.StringVar(&o.out, "out", "", "`directory` for figures, created if needed (default: bench/figures in the repository root, otherwise the current directory; with -quick, no figures)")
+	fs.Int64Var(&o.seed, "seed", 1, "random seed")
+	fs.BoolVar(&o.quick, "quick", false, "run a small version with fewer nodes and the same load; its results are not comparable with the paper's")
 	if err := parse(fs, args, paperHelp, stdout); err != nil {
 		return o, err
 	}
@@ -110,7 +110,7 @@ func parsePaper(args []string, stdout io.Writer) (paperOptions, error) {
 	fs.Visit(func(f *flag.Flag) { given = given || f.Name == "out" })
 	switch {
 	case given && o.out == "":
-		return o, usagef("paper: -out: no directory")
+		return o, usagef("paper: -out: must not be empty")
 	case !given && !o.quick:
 		o.out = defaultOut()
 	}
@@ -175,7 +175,7 @@ func (p *paper) write(w io.Writer) {
 		targets = append(targets, part(w)...)
 	}
 	if p.quick {
-		fmt.Fprintln(w, "-quick: a cluster too small for most targets; these hold at any size")
+		fmt.Fprintln(w, "-quick: the cluster is too small for most targets; the following apply at any size")
 	}
 	report(w, targets)
 }

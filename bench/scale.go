@@ -13,16 +13,20 @@ import (
 	"time"
 )
 
-const scaleHelp = `scale measures what a node of a large cluster costs. In simulated clusters two nodes that know
-all others have exchanges: when there is nothing new, and when one of the two lacks a write of each
-of 1, 10, 100 and a tenth of the others. Each begins with cold caches, as on a node at rest. Then the
-whole cluster runs: at rest, with one writer, and while a tenth of the nodes write. Last, real nodes
-start on loopback sockets, all at once, and do the same. Everything is measured with sketches, and
-with whole version vectors.
+const scaleHelp = `scale measures the cost per node in a large cluster, in three steps:
 
-In a whole cluster of more than 2,000 nodes, one in 99 knows all members. The others know their
-neighbours and the writers. Each writer takes about 1.4 KB on each node: 14 GB with -nodes 10000
--writers 1000. Set GOMEMLIMIT for that.
+  1. Two simulated nodes that know all members run exchanges: with nothing new, and with one
+     of them missing a write from each of 1, 10, 100, or a tenth of the other nodes. Each
+     exchange starts with cold CPU caches, as on an idle node.
+  2. The whole simulated cluster runs: idle, with one writer, and with a tenth of the nodes
+     writing.
+  3. Real nodes start simultaneously on loopback sockets and run the same loads.
+
+Each step is measured with sketches (rateless IBLTs) and with full version vectors.
+
+In a simulated cluster of more than 2,000 nodes, only one node in 99 knows all members. The
+others know their neighbors and the writers. Each writer takes about 1.4 KB on each node, or
+14 GB with -nodes 10000 -writers 1000, so set GOMEMLIMIT for such a run.
 
 usage: bench scale [flags]
 
@@ -49,14 +53,14 @@ const (
 func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 	o := scaleOptions{trades: 2 * time.Second}
 	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
-	sizes := fs.String("nodes", "100,1000", "how many `nodes` simulated clusters have, separated by commas")
-	fs.IntVar(&o.real, "real", 50, "how many real `nodes` there are; 0: none")
-	fs.DurationVar(&o.rest, "rest", 10*time.Second, "how long the real nodes are left alone, and after that are measured under each load")
-	digests := fs.String("digests", "sketch,vector", "`what` nodes tell each other of what they know: sketch, vector, or both with a comma between")
-	fs.IntVar(&o.writers, "writers", 0, "how many `nodes` write under the heaviest load, at most all; 0: a tenth, but 20 of more than 2,000")
-	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the real nodes at rest to this `file`; needs a single one of -digests")
-	quick := fs.Bool("quick", false, "a small version, of seconds: short measurements, -nodes 10,100, -real 8 and -rest 500ms unless they are given")
-	fs.BoolVar(&o.json, "json", false, "one JSON object per result instead of tables")
+	sizes := fs.String("nodes", "100,1000", "comma-separated `sizes` of the simulated clusters")
+	fs.IntVar(&o.real, "real", 50, "number of real `nodes`; 0 skips them")
+	fs.DurationVar(&o.rest, "rest", 10*time.Second, "how long the real nodes settle, and how long each load is then measured")
+	digests := fs.String("digests", "sketch,vector", "comma-separated digest `kinds` to measure: sketch, vector, or both")
+	fs.IntVar(&o.writers, "writers", 0, "number of `nodes` that write under the heaviest load, capped at the cluster size; 0 means a tenth, or 20 in a cluster of more than 2,000")
+	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the idle real nodes to this `file`; needs exactly one kind in -digests")
+	quick := fs.Bool("quick", false, "run a small version: short measurements, and defaults of -nodes 10,100 -real 8 -rest 500ms")
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
 	if err := parse(fs, args, scaleHelp, stdout); err != nil {
 		return o, err
 	}
@@ -77,13 +81,13 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 	for size := range strings.SplitSeq(*sizes, ",") {
 		n, err := strconv.Atoi(size)
 		if err != nil || n < leastSimulated || n > mostSimulated {
-			return o, usagef("scale: -nodes: %q, want %d to %d, or several such numbers with commas between", size, leastSimulated, mostSimulated)
+			return o, usagef("scale: -nodes: %q, want a comma-separated list of numbers from %d to %d", size, leastSimulated, mostSimulated)
 		}
 		o.sizes = append(o.sizes, n)
 	}
 	for name := range strings.SplitSeq(*digests, ",") {
 		if d := digest(name); d != sketched && d != wholeVector {
-			return o, usagef("scale: -digests: %q, want sketch or vector, or both with a comma between", name)
+			return o, usagef("scale: -digests: %q, want sketch, vector, or sketch,vector", name)
 		}
 		o.digests = append(o.digests, digest(name))
 	}
@@ -94,7 +98,7 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 		return o, usagef("scale: -writers: %d, want 0 or more", o.writers)
 	}
 	if o.profile != "" && (o.real == 0 || len(o.digests) != 1) {
-		return o, usagef("scale: -cpuprofile needs real nodes, and a single one of -digests")
+		return o, usagef("scale: -cpuprofile needs real nodes and exactly one kind in -digests")
 	}
 	if o.rest <= 0 {
 		return o, usagef("scale: -rest: %v, want more than 0", o.rest)

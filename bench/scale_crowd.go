@@ -139,7 +139,7 @@ func gather(ctx context.Context, nodes int, by digest) (fleet, error) {
 func (f fleet) all(ctx context.Context, what string, ok func(c competitor) bool) error {
 	for i, c := range f {
 		if err := await(ctx, time.Minute, func() bool { return ok(c) }); err != nil {
-			return fmt.Errorf("%d of %d nodes %s, the next one does not: %w", i, len(f), what, err)
+			return fmt.Errorf("only the first %d of %d nodes %s: %w", i, len(f), what, err)
 		}
 	}
 	return nil

@@ -156,7 +156,7 @@ func (m *mesh) drain(ctx context.Context) (err error) {
 	begin := m.now
 	for err == nil && len(m.open) > 0 {
 		if m.now.Sub(begin) > time.Minute {
-			return fmt.Errorf("%d writes have not come to all of %d simulated nodes in a minute", len(m.open), len(m.nodes))
+			return fmt.Errorf("%d writes did not reach all %d simulated nodes within a minute", len(m.open), len(m.nodes))
 		}
 		err = m.run(ctx, m.now.Add(meshHop))
 	}

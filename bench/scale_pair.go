@@ -177,7 +177,7 @@ func (p *pair) write(e *engine.Engine) (*engine.Message, error) {
 	}
 	out := e.Feed(p.now, []string{p.second.Self().Node})
 	if len(out.Live) != 1 {
-		return nil, fmt.Errorf("%v has %d messages about a write, not one", e.Self(), len(out.Live))
+		return nil, fmt.Errorf("%v produced %d messages for a write, want 1", e.Self(), len(out.Live))
 	}
 	return out.Live[0].Message, nil
 }
@@ -281,7 +281,7 @@ func (p *pair) trade(ctx context.Context, differ int, d time.Duration) (tradeRes
 		}
 		times = append(times, cpuSeconds()-begin)
 		if p.first.Vector().Compare(p.second.Vector()) != clock.Equal {
-			return r, fmt.Errorf("two of %d nodes that differed in %d do not know the same after an exchange", r.Nodes, differ)
+			return r, fmt.Errorf("in a cluster of %d nodes, two nodes that differed in %d writers still differ after an exchange", r.Nodes, differ)
 		}
 	}
 	for _, sum := range []*number{&r.Messages, &r.Updates, &r.Bytes} {

@@ -95,7 +95,7 @@ func TestScaleFlags(t *testing.T) {
 		want string
 	}{
 		{[]string{"-writers", "-1"}, "-writers: -1"},
-		{[]string{"-cpuprofile", file}, "a single one of -digests"},
+		{[]string{"-cpuprofile", file}, "exactly one kind in -digests"},
 		{[]string{"-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, `"nodes":3,"digest":"sketch","writers":3`},
 	} {
 		var out bytes.Buffer

@@ -60,7 +60,7 @@ func spread(ctx context.Context, n int, seed int64) (time.Duration, error) {
 	// The first second is when nodes begin, each at a moment of its own.
 	at := time.Second + time.Duration(s.Rand().Int63n(int64(time.Second)))
 	s.At(at, func() { err = s.Write(s.Nodes()[0], space, model.Draft{Key: []byte{0}}) })
-	stop := fmt.Errorf("bench: one update reached only some of %d nodes in %v", n, spreadLimit)
+	stop := fmt.Errorf("bench: an update did not reach all %d nodes within %v", n, spreadLimit)
 	if e := s.Until(spreadLimit, "all nodes have the update", func() bool { return err != nil || count == n || ctx.Err() != nil }); e != nil {
 		return 0, fmt.Errorf("%w: %w", stop, e)
 	}

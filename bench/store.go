@@ -17,15 +17,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-const storeHelp = `store measures what it costs to keep the state of a node on disk: how many writes are
-acknowledged, by so many writers at a time, and how soon; when another node has them; whether
-snapshots hold writers up; and how long a node takes to load the state. Each write sets a key, one of
-1,000 unless a store is filled, with 100 bytes.
+const storeHelp = `store measures the cost of keeping a node's state on disk: the throughput and latency of
+acknowledged writes with different numbers of writers, the time until another node has a write,
+the effect of snapshots on writers, and the time to load the state. Each write sets a key to a
+100-byte value. There are 1,000 keys, except while a store is being filled.
 
 usage: bench store [flags]
 
-Beside it: the disk itself, written in a row, and 150 bytes at a time that are synced; bbolt, where
-one transaction has all writes that wait; and a node without a store.
+The baselines are the raw disk (sequential writes, and 150-byte appends that are each synced),
+bbolt with all waiting writes batched into one transaction, and a node without a store.
 
 `
 
@@ -39,14 +39,14 @@ type storeOptions struct {
 func runStore(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	var o storeOptions
 	fs := flag.NewFlagSet("store", flag.ContinueOnError)
-	fs.StringVar(&o.dir, "dir", "", "`folder` on the disk to be measured (default: the system's for temporary files)")
-	fs.DurationVar(&o.duration, "duration", 3*time.Second, "how long each run takes")
-	fs.IntVar(&o.n, "n", 1_000_000, "how many `keys` are loaded")
+	fs.StringVar(&o.dir, "dir", "", "`directory` on the disk to measure (default: the system's temporary directory)")
+	fs.DurationVar(&o.duration, "duration", 3*time.Second, "length of each run")
+	fs.IntVar(&o.n, "n", 1_000_000, "number of `keys` to load")
 	if err := parse(fs, args, storeHelp, stdout); err != nil {
 		return err
 	}
 	if o.duration <= 0 || o.n < 1 {
-		return usagef("store: -duration and -n must be above 0")
+		return usagef("store: -duration and -n must be positive")
 	}
 	if o.dir, err = os.MkdirTemp(o.dir, "bench-store-"); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (o storeOptions) load(ctx context.Context, stdout io.Writer) error {
 		return err
 	}
 	if keys != o.n {
-		return fmt.Errorf("load: %d of %d keys are there", keys, o.n)
+		return fmt.Errorf("load: found only %d of %d keys", keys, o.n)
 	}
 	t := text{title: "from the start of a node until its keys can be read", head: []string{"keys", "seconds"}}
 	t.add(fmt.Sprint(keys), fixed(seconds, 2))

@@ -80,7 +80,7 @@ func (w *swarm) writeWithin(i int) {
 	at := w.now() + time.Duration(w.rng.Int63n(int64(time.Second)))
 	w.sim.At(at, func() {
 		if err := w.sim.Write(w.sim.Nodes()[i], space, w.draft(i)); err != nil {
-			panic(fmt.Sprintf("bench: the engine refused a write of an experiment: %v", err))
+			panic(fmt.Sprintf("bench: the engine rejected an experiment's write: %v", err))
 		}
 	})
 }

@@ -60,7 +60,7 @@ func systemsOf(list string) ([]system, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("there is no %q, but %s", name, systemNames())
+			return nil, fmt.Errorf("unknown system %q: want any of %s", name, systemNames())
 		}
 	}
 	return chosen, nil
@@ -116,7 +116,7 @@ func (s system) join(ctx context.Context, f fleet, i int) (competitor, error) {
 		return true
 	})
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %d nodes do not find each other: %w", s.name, len(all), err), c.close())
+		return nil, errors.Join(fmt.Errorf("%s: %d nodes did not discover each other: %w", s.name, len(all), err), c.close())
 	}
 	return c, nil
 }
@@ -145,7 +145,7 @@ func (f fleet) close() error {
 }
 
 // errTooLong is what await returns when it has waited in vain.
-var errTooLong = errors.New("it takes too long")
+var errTooLong = errors.New("timed out")
 
 // await waits until ok says so, looking about every millisecond. It does not nap: that keeps
 // one of the runtime's processors for as long, half of what a system has that is measured

@@ -14,16 +14,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-const throttleHelp = `throttle runs a real cluster on loopback sockets whose exchanges carry little, and lets
-every node write as fast as it may: once with flow control, and once without.
+const throttleHelp = `throttle overloads a real cluster on loopback sockets that has a small exchange budget. It
+runs twice: with flow control, where every node writes as fast as it is allowed, and without.
 
 usage: bench throttle [flags]
 
-Without flow control nothing holds a writer back, so that memory would run out: there each
-node writes -rate times per second. What nobody can carry away piles up all the same.
+Without flow control, unrestricted writers would exhaust memory, so each node writes -rate
+times per second. By default that is still more than the cluster can replicate.
 
-It prints a line for each second: how often nodes wrote, how fair that was (Jain's index),
-how many updates nodes lacked, and how old the first one was that they lacked.
+Every second it prints the write rate, its fairness (Jain's index), the number of updates
+that nodes are missing, and the age of the oldest missing update.
 
 `
 
@@ -49,12 +49,12 @@ const (
 func parseThrottle(args []string, stdout io.Writer) (throttleOptions, error) {
 	var o throttleOptions
 	fs := flag.NewFlagSet("throttle", flag.ContinueOnError)
-	fs.IntVar(&o.nodes, "nodes", 8, "how many `nodes`")
-	fs.DurationVar(&o.duration, "duration", 30*time.Second, "how long each of the two runs takes")
-	fs.IntVar(&o.budget, "budget", 4096, "`bytes` of updates that an exchange carries per direction")
-	fs.DurationVar(&o.interval, "interval", 250*time.Millisecond, "between a node's rounds")
-	fs.IntVar(&o.value, "value", 64, "`bytes` of each value")
-	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second and node without flow control (default three times what exchanges can carry)")
+	fs.IntVar(&o.nodes, "nodes", 8, "number of `nodes`")
+	fs.DurationVar(&o.duration, "duration", 30*time.Second, "length of each of the two runs")
+	fs.IntVar(&o.budget, "budget", 4096, "`bytes` of updates that an exchange may carry in each direction")
+	fs.DurationVar(&o.interval, "interval", 250*time.Millisecond, "time between a node's gossip rounds")
+	fs.IntVar(&o.value, "value", 64, "size of each value in `bytes`")
+	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second per node in the run without flow control (default: three times the exchange capacity)")
 	if err := parse(fs, args, throttleHelp, stdout); err != nil {
 		return o, err
 	}
@@ -67,7 +67,7 @@ func parseThrottle(args []string, stdout io.Writer) (throttleOptions, error) {
 	case o.duration < minDuration:
 		return bad("-duration: %v, want at least %v", o.duration, minDuration)
 	case o.budget < 1:
-		return bad("-budget: %d bytes, want more", o.budget)
+		return bad("-budget: %d bytes, want at least 1", o.budget)
 	case o.interval < time.Millisecond || o.interval > o.duration/minRounds:
 		return bad("-interval: %v, want 1ms to a %dth of -duration", o.interval, minRounds)
 	case o.value < 0 || o.value > maxValue:
@@ -115,12 +115,12 @@ func runThrottle(ctx context.Context, args []string, stdout, stderr io.Writer) e
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "%d nodes, a round every %v, %d bytes per direction: room for about %s writes per second and node\n\n",
+	fmt.Fprintf(stdout, "%d nodes, a round every %v, %d bytes per direction: capacity for about %s writes per second per node\n\n",
 		o.nodes, o.interval, o.budget, fixed(o.capacity(), 1))
 	var runs []*throttled
 	for _, flow := range []bool{true, false} {
 		if flow {
-			fmt.Fprintln(stdout, "With flow control: every node writes as fast as it is let")
+			fmt.Fprintln(stdout, "With flow control: every node writes as fast as it is allowed")
 		} else {
 			fmt.Fprintf(stdout, "Without flow control: every node writes %s times per second\n", fixed(o.rate, 1))
 		}

@@ -96,7 +96,7 @@ func (o throttleOptions) start(ctx context.Context, flow bool) (*crew, error) {
 		select {
 		case <-again.C:
 		case <-ctx.Done():
-			return c, fmt.Errorf("throttle: not all %d nodes found each other: %w", o.nodes, context.Cause(ctx))
+			return c, fmt.Errorf("throttle: the %d nodes did not all discover each other: %w", o.nodes, context.Cause(ctx))
 		}
 	}
 	return c, nil
