@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// Tolerance is by how much clocks may differ and count as equal.
+// Tolerance is the largest difference at which two clocks are considered to agree.
 const Tolerance = time.Second
 
-// Cluster tells a node its cluster's time: the median of the clocks of the members that it
-// hears, its own among them. So one wrong clock changes nothing for anybody, nor does one
-// that is set while the node runs.
+// Cluster estimates the cluster time: the median of the local clock and the clocks of the members
+// that the node hears from. A single wrong clock therefore does not affect the cluster time, and
+// neither does a clock that is changed while its node runs.
 //
-// Where as many clocks say one thing as another, the cluster keeps the time that it has. A
-// node that has none yet takes over that of the first member that it hears. Of two times that
-// began apart the later one counts, so that nothing that was written lies in the future.
+// If the clocks are evenly split, the cluster keeps its current time. A node that has no
+// established time adopts the time of the first member that it hears from. When two independently
+// established times meet, the later one wins, so that no existing write lies in the future.
 //
-// The zero value is a node that is alone: it goes by its own clock.
+// The zero value represents a node with no peers, which uses its own clock.
 type Cluster struct {
 	clocks map[string]seen
 	offs   []time.Duration // how far each of them is off, ascending
@@ -72,19 +72,24 @@ func (c *Cluster) nth(n int) time.Duration {
 	return 0
 }
 
-// Reading is what a member's clock said, as seen from another member.
+// Reading is a measurement of another member's clock relative to the local clock.
 type Reading struct {
-	Ahead time.Duration // of the own clock; negative: it is behind
-	Bound time.Duration // of what is wrong with that: half of the time that the answer took
+	// Ahead is how far the member's clock is ahead of the local clock. It is negative if the
+	// member's clock is behind.
+	Ahead time.Duration
+	// Bound is the maximum error of Ahead, about half the round-trip time.
+	Bound time.Duration
 
-	// Time is how far the time that the member goes by is ahead of the own clock, if Told.
+	// Time is how far the member's cluster time is ahead of the local clock. It is valid only if
+	// Told is true.
 	Time time.Duration
+	// Told reports whether the member sent its cluster time.
 	Told bool
-	// Firm says that the member always goes by its own clock.
+	// Firm reports that the member always uses its own clock and never adjusts to the cluster.
 	Firm bool
 }
 
-// Time returns the cluster's time at a moment of the own clock.
+// Time converts now, a reading of the local clock, to cluster time.
 func (c *Cluster) Time(now time.Time) time.Time {
 	if c.shift == 0 { // nearly always
 		return now
@@ -92,28 +97,32 @@ func (c *Cluster) Time(now time.Time) time.Time {
 	return now.Add(c.shift)
 }
 
-// Off returns how far the own clock is ahead of the cluster's time; negative: it is behind,
-// 0: by no more than Tolerance. It is not sure where as many clocks say one thing as another:
-// then it is how far the own clock is ahead of the others' side.
+// Off returns how far the local clock is ahead of the cluster time. The result is negative if the
+// clock is behind, and 0 if it is within [Tolerance].
+//
+// If the clocks are evenly split and the local clock is on one side, sure is false, and ahead is
+// the offset from the other side.
 func (c *Cluster) Off() (ahead time.Duration, sure bool) { return c.off, !c.unsure }
 
-// Begin says that something has been written under this node's time: it does not just take
-// over another one any more.
+// Begin marks the node's time as established, because an update has been written with it. After
+// that, the node no longer simply adopts another member's time.
 func (c *Cluster) Begin() { c.begun = true }
 
-// HasBegun reports whether the node has a time that others may take over.
+// HasBegun reports whether the node has an established time that other nodes may adopt.
 func (c *Cluster) HasBegun() bool { return c.begun }
 
-// Doubts reports whether the own clock went ahead less than patience ago, and no member has
-// been heard since that tells whether time has passed, as in a laptop that slept, or the clock
-// was set.
+// Doubts reports whether the local clock jumped forward within the timeout given by patience, and
+// the jump is still unexplained. Only a reading from another member can show whether time really
+// passed, as when a laptop sleeps, or the clock was changed.
 func (c *Cluster) Doubts(now time.Time, patience time.Duration) bool {
 	return c.leapt > 0 && now.Sub(c.since) < patience
 }
 
-// Look takes notice of what the own clock shows now, the time that timers go by: a time with a
-// monotonic reading is both. Call it whenever there is something to do; usual is the longest
-// time that may pass between two calls while the node runs.
+// Look samples the local clock in order to detect jumps. The argument now is the time that timers
+// use, and wall is the wall-clock time. A time with a monotonic reading can serve as both.
+//
+// Call Look whenever the node has work to do. The argument usual is the longest expected interval
+// between calls on a running node.
 func (c *Cluster) Look(now, wall time.Time, usual time.Duration) {
 	shows := wall.UnixMicro() // Sub would go by what timers go by
 	passed, went := max(now.Sub(c.last), 0), time.Duration(shows-c.wall)*time.Microsecond
@@ -154,7 +163,8 @@ func (c *Cluster) step(d time.Duration) {
 	c.settle(Reading{})
 }
 
-// Hear takes notice of a member's clock. There are so many members beside this one, heard or not.
+// Hear records a reading of a member's clock. The argument others is the number of members besides
+// the local node, whether or not they have been heard from.
 func (c *Cluster) Hear(member string, r Reading, others int) {
 	old, known := c.clocks[member]
 	if known && c.leapt > 0 {
@@ -183,7 +193,7 @@ func (c *Cluster) Hear(member string, r Reading, others int) {
 	c.settle(r)
 }
 
-// Forget takes notice that a member is gone.
+// Forget discards the reading of a member that is no longer in the cluster.
 func (c *Cluster) Forget(member string) {
 	if s, ok := c.clocks[member]; ok {
 		c.uncount(s)

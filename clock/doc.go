@@ -1,17 +1,23 @@
-// Package clock holds the logical time of the cluster: who writes, what was
-// written, what is known, and when.
+// Package clock provides the identifiers and logical clocks that order updates in a cluster.
 //
-//   - [Replica] is one incarnation of a node; only it writes under its id.
-//   - [Version] numbers the updates of one replica: 1, 2, 3 … without gaps.
-//   - [Dot] is a replica and a version: the identity of one update for ever.
-//   - [Dots] are a list of them.
-//   - [Vector] says, for each replica, the highest version known.
-//   - [Timestamp] is hybrid logical time in one uint64; [HLC] issues it, larger
-//     than every timestamp seen before, also when the wall clock steps back.
-//   - [Cluster] is the time that the members of a cluster agree on, whatever one clock
-//     says: the median of their clocks.
+//   - A [Replica] identifies one incarnation of a node. Only that incarnation writes under its ID.
+//   - A [Version] numbers a replica's updates consecutively, starting at 1.
+//   - A [Dot] combines a replica and a version to identify one update. [Dots] is a list of dots.
+//   - A [Vector] records the highest version known from each replica.
+//   - A [Timestamp] is a hybrid logical time, issued by an [HLC].
+//   - A [Cluster] estimates the time that the members agree on: the median of their clocks.
 //
-// The package is pure: nothing in it reads a clock, waits, or depends on the
-// order of a Go map. No type here is safe for concurrent mutation; values that
-// nobody changes may be read from anywhere.
+// For example, a vector can track which updates have been processed:
+//
+//	amy := clock.Replica{Node: "amy", Epoch: 1}
+//	var seen clock.Vector
+//	seen.Set(amy, 3)
+//	seen.Covers(clock.Dot{Replica: amy, Version: 2}) // true
+//	seen.Covers(clock.Dot{Replica: amy, Version: 4}) // false
+//
+// The package is deterministic: it never reads the system clock, blocks, or depends on map iteration
+// order. Its types may be read concurrently, but a value must not be used while another goroutine
+// modifies it. See [Consistency] for how clocks affect reads and writes.
+//
+// [Consistency]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/consistency.md
 package clock

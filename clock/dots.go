@@ -1,12 +1,11 @@
 package clock
 
-// Dots are a list of dots, in the order in which it was made, that nobody changes. The
-// zero value is empty, and takes no more memory than a pointer.
+// Dots is an immutable list of dots. The zero value is an empty list and is the size of a pointer.
 type Dots struct {
 	list *[]Dot // nil: there are none
 }
 
-// NewDots returns a list of dots. It takes ownership of the slice.
+// NewDots returns a list of the given dots, in the same order. It takes ownership of the slice.
 func NewDots(dots []Dot) Dots {
 	if len(dots) == 0 {
 		return Dots{}
@@ -18,7 +17,7 @@ func NewDots(dots []Dot) Dots {
 // Len returns the number of dots.
 func (d Dots) Len() int { return len(d.All()) }
 
-// All returns the dots, nil if there are none. The slice must not be changed.
+// All returns the dots, or nil if there are none. The caller must not modify the slice.
 func (d Dots) All() []Dot {
 	if d.list == nil {
 		return nil

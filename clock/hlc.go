@@ -10,25 +10,24 @@ import (
 // millisecond; the other 48 are unix milliseconds, enough until the year 10889.
 const logicalBits = 16
 
-// Timestamp is hybrid logical time: unix milliseconds in the upper 48 bits, a
-// counter in the lower 16. Timestamps order as the numbers they are. Zero is
-// before every timestamp.
+// Timestamp is a hybrid logical time. The upper 48 bits are Unix time in milliseconds, and the
+// lower 16 bits are a logical counter. Timestamps compare as integers, and zero precedes all
+// others.
 type Timestamp uint64
 
-// TimestampOf returns the first timestamp of t's millisecond; times before
-// 1970 give 0.
+// TimestampOf returns the first timestamp in t's millisecond. It returns 0 for times before 1970.
 func TimestampOf(t time.Time) Timestamp {
 	return Timestamp(max(t.UnixMilli(), 0)) << logicalBits
 }
 
-// Time returns the wall-clock part, to the millisecond.
+// Time returns the wall-clock part of t, which has millisecond precision.
 func (t Timestamp) Time() time.Time { return time.UnixMilli(int64(t >> logicalBits)) }
 
-// Logical returns the counter part.
+// Logical returns the logical counter of t.
 func (t Timestamp) Logical() uint16 { return uint16(t) }
 
-// Add returns the timestamp d later, to the next whole millisecond, with the same
-// counter: later than t for every d above zero. It stops at the largest timestamp.
+// Add returns t advanced by d, with d rounded up to a whole millisecond and the counter unchanged.
+// It returns t if d is not positive, and saturates at the largest timestamp.
 func (t Timestamp) Add(d time.Duration) Timestamp {
 	if d <= 0 {
 		return t
@@ -40,8 +39,8 @@ func (t Timestamp) Add(d time.Duration) Timestamp {
 	return t + later
 }
 
-// Reached returns the first wall time, to the millisecond, that is not before t: the
-// end of a wait for it.
+// Reached returns the earliest wall-clock time, in whole milliseconds, that is not before t. Use it
+// as the deadline when waiting for t.
 func (t Timestamp) Reached() time.Time {
 	if t.Logical() > 0 {
 		return t.Time().Add(time.Millisecond)
@@ -49,28 +48,28 @@ func (t Timestamp) Reached() time.Time {
 	return t.Time()
 }
 
-// String returns the time in UTC and the counter: "2026-01-02T15:04:05.678Z+3".
+// String returns the UTC time and the counter, such as "2026-01-02T15:04:05.678Z+3".
 func (t Timestamp) String() string {
 	return fmt.Sprintf("%s+%d", t.Time().UTC().Format("2006-01-02T15:04:05.000Z"), t.Logical())
 }
 
-// HLC is a hybrid logical clock: it issues timestamps that are close to wall
-// time, and larger than every timestamp issued or observed before, also while
-// the wall clock stands or steps back. The zero value is ready to use.
+// HLC is a hybrid logical clock. Its timestamps stay close to wall-clock time, but each is greater
+// than every timestamp issued or observed before, even if the wall clock stops or steps back. The
+// zero value is ready to use.
 type HLC struct {
 	last Timestamp
 }
 
-// Next issues a timestamp for an event at wall time now. A counter that
-// overflows carries into the milliseconds: order is kept, and time runs ahead of
-// the wall clock only while more than 65,536 events share a millisecond.
+// Next returns a new timestamp for an event at wall-clock time now. If more than 65,536 events
+// share a millisecond, the counter carries into the milliseconds. Order is preserved, and the clock
+// runs ahead of wall-clock time until the rate drops.
 func (c *HLC) Next(now time.Time) Timestamp {
 	c.last = max(c.last+1, TimestampOf(now))
 	return c.last
 }
 
-// Observe makes every later timestamp larger than t. The caller keeps out
-// timestamps that are too far ahead to believe.
+// Observe ensures that all future timestamps are greater than t. The caller is responsible for
+// rejecting timestamps that are implausibly far in the future.
 func (c *HLC) Observe(t Timestamp) { c.last = max(c.last, t) }
 
 // Last returns the largest timestamp issued or observed.

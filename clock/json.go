@@ -2,7 +2,7 @@ package clock
 
 import "encoding/json"
 
-// MarshalJSON returns the vector as an object: {"node/epoch": version, …}.
+// MarshalJSON encodes v as a JSON object that maps "node/epoch" to a version.
 func (v Vector) MarshalJSON() ([]byte, error) {
 	versions := make(map[string]Version, v.Len())
 	for r, version := range v.All() {

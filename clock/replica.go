@@ -6,15 +6,19 @@ import (
 	"strings"
 )
 
-// Replica is one incarnation of a node: the paper's participant (Paper §3). A
-// restarted node is a new replica of the same node, with a larger epoch.
-// The zero value is no replica.
+// Replica identifies one incarnation of a node. It corresponds to a participant in section 3 of the
+// Scuttlebutt paper. A restarted node is a new replica with the same name and a larger epoch. The
+// zero value identifies no replica.
 type Replica struct {
-	Node  string // the node's stable name
-	Epoch uint64 // which incarnation; unix milliseconds at start unless a larger one was needed
+	// Node is the node's name, which is stable across restarts.
+	Node string
+	// Epoch identifies the incarnation. It is the node's start time in Unix milliseconds, unless a
+	// larger value was needed.
+	Epoch uint64
 }
 
-// Compare orders replicas by node name, then epoch: -1, 0 or +1.
+// Compare returns -1, 0, or +1 as r sorts before, with, or after o. Replicas sort by node name and
+// then by epoch.
 func (r Replica) Compare(o Replica) int {
 	if c := strings.Compare(r.Node, o.Node); c != 0 {
 		return c
@@ -22,22 +26,23 @@ func (r Replica) Compare(o Replica) int {
 	return cmp.Compare(r.Epoch, o.Epoch)
 }
 
-// String returns "node/epoch".
+// String returns r in the form "node/epoch".
 func (r Replica) String() string {
 	return r.Node + "/" + strconv.FormatUint(r.Epoch, 10)
 }
 
-// Version numbers an update within its replica: 1, 2, 3 … contiguous over all
-// spaces. Zero is before the first.
+// Version is the sequence number of an update within its replica. Versions start at 1 and have no
+// gaps; all spaces share one sequence. Zero means no updates.
 type Version uint64
 
-// Dot is the identity of one update, cluster-wide and for ever.
+// Dot identifies one update permanently and across the whole cluster.
 type Dot struct {
-	Replica Replica
-	Version Version
+	Replica Replica // replica that wrote the update
+	Version Version // sequence number within Replica
 }
 
-// Compare orders dots by replica, then version: -1, 0 or +1.
+// Compare returns -1, 0, or +1 as d sorts before, with, or after o. Dots sort by replica and then
+// by version.
 func (d Dot) Compare(o Dot) int {
 	if c := d.Replica.Compare(o.Replica); c != 0 {
 		return c
@@ -45,7 +50,7 @@ func (d Dot) Compare(o Dot) int {
 	return cmp.Compare(d.Version, o.Version)
 }
 
-// String returns "node/epoch:version".
+// String returns d in the form "node/epoch:version".
 func (d Dot) String() string {
 	return d.Replica.String() + ":" + strconv.FormatUint(uint64(d.Version), 10)
 }

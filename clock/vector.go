@@ -6,34 +6,35 @@ import (
 	"strings"
 )
 
-// Entry is one component of a vector.
+// Entry is one component of a [Vector].
 type Entry struct {
-	Replica Replica
-	Version Version
+	Replica Replica // replica that the entry describes
+	Version Version // highest version known from Replica
 }
 
-// Vector is a version vector: for each replica the highest version known. The
-// zero value knows nothing and is ready to use. Iteration is in the order of
-// [Replica.Compare]. A component of version 0 is the same as none, and is not
-// kept. Copying a Vector shares its components: Clone before changing a copy.
-// It takes no more memory than a pointer where there is nothing in it.
+// Vector is a version vector: it maps each replica to the highest version known from it. Entries
+// are sorted by [Replica.Compare]. An entry with version 0 is the same as no entry and is not
+// stored.
+//
+// The zero value is an empty vector that is ready to use and is the size of a pointer. Copies of a
+// Vector share their entries, so call [Vector.Clone] before modifying a copy.
 type Vector struct {
 	list *[]Entry // ascending by replica, versions above zero; nil: there are none
 }
 
-// Order is how two vectors relate.
+// Order is the result of comparing two vectors with [Vector.Compare].
 type Order int
 
-// The four ways in which vectors relate.
+// Possible results of v.Compare(o).
 const (
-	Equal      Order = iota // both know the same
-	Before                  // the first knows less, and nothing more
-	After                   // the first knows more, and nothing less
-	Concurrent              // each knows something that the other does not
+	Equal      Order = iota // v and o are the same
+	Before                  // o covers everything in v, and more
+	After                   // v covers everything in o, and more
+	Concurrent              // each covers something that the other does not
 )
 
-// NewVector returns the vector of entries in any order; of several entries for
-// one replica the highest counts. It takes ownership of the slice.
+// NewVector returns a vector with the given entries, which may be in any order. If a replica
+// appears more than once, its highest version is used. NewVector takes ownership of the slice.
 func NewVector(entries []Entry) Vector {
 	if !slices.IsSortedFunc(entries, compareEntries) {
 		slices.SortFunc(entries, compareEntries)
@@ -68,13 +69,13 @@ func (v Vector) entries() []Entry {
 	return *v.list
 }
 
-// Len returns the number of replicas of which something is known.
+// Len returns the number of entries in v.
 func (v Vector) Len() int { return len(v.entries()) }
 
-// At returns the i-th component in replica order, 0 ≤ i < Len.
+// At returns the i'th entry in replica order. It panics if i is out of range.
 func (v Vector) At(i int) Entry { return v.entries()[i] }
 
-// Version returns the highest version known of r, 0 when nothing is.
+// Version returns the version of r in v, or 0 if v has no entry for r.
 func (v Vector) Version(r Replica) Version {
 	if i, ok := v.search(r); ok {
 		return v.entries()[i].Version
@@ -82,10 +83,11 @@ func (v Vector) Version(r Replica) Version {
 	return 0
 }
 
-// Covers reports whether the update with this dot is known.
+// Covers reports whether v includes d, that is, whether v's version for d.Replica is at least
+// d.Version.
 func (v Vector) Covers(d Dot) bool { return v.Version(d.Replica) >= d.Version }
 
-// Set makes version the highest known of r; zero forgets r.
+// Set sets the version of r, even if that lowers it. A version of 0 removes the entry.
 func (v *Vector) Set(r Replica, version Version) {
 	i, ok := v.search(r)
 	switch {
@@ -98,7 +100,7 @@ func (v *Vector) Set(r Replica, version Version) {
 	}
 }
 
-// Merge raises every component of v to that of o.
+// Merge sets v to the entrywise maximum of v and o.
 func (v *Vector) Merge(o Vector) {
 	mine, others := v.entries(), o.entries()
 	missing := 0
@@ -129,7 +131,7 @@ func (v *Vector) Merge(o Vector) {
 	*v = vectorOf(append(all, mine...))
 }
 
-// Compare tells how v relates to o.
+// Compare reports whether v is equal to, before, after, or concurrent with o.
 func (v Vector) Compare(o Vector) Order {
 	mine, others := v.entries(), o.entries()
 	less, more := false, false
@@ -170,11 +172,11 @@ func (v Vector) Compare(o Vector) Order {
 	}
 }
 
-// Clone returns a copy that shares nothing with v.
+// Clone returns a copy of v that can be modified independently.
 func (v Vector) Clone() Vector { return vectorOf(slices.Clone(v.entries())) }
 
-// All iterates over the components in replica order. The vector must not be
-// changed meanwhile.
+// All returns an iterator over the entries in replica order. The vector must not be modified during
+// iteration.
 func (v Vector) All() iter.Seq2[Replica, Version] {
 	return func(yield func(Replica, Version) bool) {
 		for _, e := range v.entries() {
@@ -185,7 +187,7 @@ func (v Vector) All() iter.Seq2[Replica, Version] {
 	}
 }
 
-// String returns "{a/1:3 b/1:7}".
+// String returns v in the form "{a/1:3 b/1:7}".
 func (v Vector) String() string {
 	var b strings.Builder
 	b.WriteByte('{')

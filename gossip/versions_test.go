@@ -53,7 +53,7 @@ func TestOlderTypesOverwriteNothing(t *testing.T) {
 	}
 }
 
-// A Go type that changes, in every way that the table in package model names, while nodes of both
+// A Go type that changes, in every way that gossip/docs/data-types.md lists, while nodes of both
 // versions are in one cluster: each reads what the other one wrote.
 func TestChangesOfATypeInOneCluster(t *testing.T) {
 	t.Parallel()

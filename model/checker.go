@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-var errHidden = errors.New("has no exported field: nothing of it would be stored")
+var errHidden = errors.New("has no exported fields, so none of its data would be stored; export the fields or set a Codec")
 
 // checker looks for what would not come back of a value. It knows the shapes of types that are
 // in interfaces.
@@ -111,7 +111,7 @@ func (c *checker) blame(v reflect.Value, s *shape, err error) error {
 		}
 	}
 	if v.Kind() == reflect.Interface && !v.IsNil() {
-		err = fmt.Errorf("a %v would not come back from a %v: %w", v.Elem().Type(), v.Type(), err)
+		err = fmt.Errorf("a value of type %v stored in interface type %v cannot be decoded again: %w", v.Elem().Type(), v.Type(), err)
 	}
 	if path == "" {
 		return err

@@ -5,11 +5,12 @@ import (
 	"reflect"
 )
 
-// Codec encodes the values of a typed handle. It must be safe for concurrent use.
+// Codec encodes and decodes the values of a handle. Implementations must be safe for concurrent
+// use.
 type Codec[V any] interface {
-	// Append appends v's encoding to b.
+	// Append appends the encoding of v to b and returns the extended slice.
 	Append(b []byte, v V) ([]byte, error)
-	// Decode returns the value; it neither keeps nor changes b.
+	// Decode returns the value encoded in b. It must not retain or modify b.
 	Decode(b []byte) (V, error)
 }
 
@@ -61,8 +62,8 @@ func decodeOf[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {
 }
 
 var (
-	errPlain    = errors.New("it is a string or []byte")
-	errNotPlain = errors.New("it is no string or []byte")
+	errPlain    = errors.New("the value was written as a string or []byte, but the handle has a different type")
+	errNotPlain = errors.New("the handle expects a string or []byte, but the value was written as a different type")
 )
 
 // aliaser is a Codec whose encoding of a value is the value's own bytes.

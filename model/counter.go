@@ -19,30 +19,26 @@ var (
 	_ Verifier = (*Counter)(nil)
 )
 
-// ErrOverflow is returned by writes to a [Counter] that an int64 cannot hold.
+// ErrOverflow indicates that an addition would overflow a [Counter].
 var ErrOverflow = errors.New("model: counter overflow")
 
-// Counter is any number of replicated counters, each under a name: a counter is the
-// sum of all that was ever added, wherever and in whatever life of a node, less what
-// resets had seen when they were made. Any string is a name. A counter that nobody
-// has added to is 0.
+// Counter is a replicated collection of named int64 counters. Concurrent additions all count, and a
+// reset subtracts only the additions that the resetting node had seen. Any string is a valid name,
+// and an unused counter is 0.
 //
 //	var hits model.Counter
 //	err := node.Attach("hits", &hits)
 //
-// The zero value is ready to be attached; before that all counters are 0. Once
-// attached, methods are safe for concurrent use. Apply, Discard, Expire, Supersedes
-// and Bind are for the node.
+// The zero value is ready to attach. Once attached, a Counter is safe for concurrent use.
 //
-// Every replica keeps one update for each counter that it added to, however often:
-// it carries the replica's total, and the next one takes its place. So a counter costs
-// an update for each start of each node that added to it, until it is reset. A reset
-// carries the totals that it saw, takes the place of them all, and stays.
+// Each replica retains one update per counter, which holds that replica's running total. A node
+// becomes a new replica when it restarts, so a counter costs one update for every incarnation that
+// has added to it. A reset replaces those updates with a single permanent one that records their
+// totals.
 //
-// An add that its writer sees overflow an int64 is an error. Nodes that add at the
-// same time may do together what each of them may do alone: then the value is the
-// largest int64, or the smallest one, until enough was taken back; nothing is
-// forgotten meanwhile.
+// Additions on different nodes can together overflow an int64 even though each succeeds. The
+// counter then reads as math.MaxInt64 or math.MinInt64. The exact sum is preserved, and is visible
+// again once it is back in range.
 type Counter struct {
 	host  Host
 	self  SelfHost
@@ -61,16 +57,17 @@ type count struct {
 	shown  int     // adds that show: that have not expired
 }
 
-// Add adds n to the counter of this name, here at once and on all other nodes in
-// time; n may be negative, and 0 writes nothing. It returns an error that wraps
-// [ErrOverflow] if the value known here, or all that this node ever added, would not
-// fit; and otherwise what [Map.Set] does, under the same conditions.
+// Add adds n, which may be negative, to the named counter. Adding 0 writes nothing.
+//
+// Add returns an error wrapping [ErrOverflow] if the counter's local value, or this replica's
+// running total of increments or decrements, would overflow. Otherwise it blocks and fails as
+// [Map.Set] does.
 func (m *Counter) Add(ctx context.Context, name string, n int64) error {
 	return m.add(ctx, true, name, n)
 }
 
-// TryAdd is [Counter.Add], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TryAdd is like [Counter.Add], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled.
 func (m *Counter) TryAdd(ctx context.Context, name string, n int64) error {
 	return m.add(ctx, false, name, n)
 }
@@ -115,7 +112,7 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(
 	return nil
 }
 
-// Value returns the counter of this name; the nearest int64 if none can be that.
+// Value returns the value of the named counter, clamped to the range of int64.
 func (m *Counter) Value(name string) int64 {
 	if m.host == nil {
 		return 0
@@ -124,8 +121,8 @@ func (m *Counter) Value(name string) int64 {
 	return m.read(name)
 }
 
-// Len returns how many counters there are: those that were ever added to, but for what has
-// expired.
+// Len returns the number of counters. It includes counters that were reset, but not those that were
+// deleted or have expired.
 func (m *Counter) Len() int {
 	if m.host == nil {
 		return 0
@@ -134,8 +131,8 @@ func (m *Counter) Len() int {
 	return m.live
 }
 
-// All iterates over all counters, in order of names, as they were when the iteration
-// began: the loop may write.
+// All returns an iterator over the counters, sorted by name. It reads a snapshot taken when
+// iteration starts, so the loop body may write to m.
 func (m *Counter) All() iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
 		for _, c := range m.snapshot() {
@@ -252,8 +249,8 @@ func (m *Counter) Verify(u *Update) bool {
 	return ok && isHeld(c.adds[i].update, u) && c.adds[i].compare(t) == 0
 }
 
-// Supersedes implements [Model]: of two totals of one replica the larger one; a reset
-// all totals that it has seen, and resets that have seen no more.
+// Supersedes implements [Model]. A replica's later total supersedes its earlier one. A reset
+// supersedes the totals that it had seen, and resets that had seen no more than it.
 func (m *Counter) Supersedes(a, b *Update) bool {
 	if !bytes.Equal(a.Key, b.Key) {
 		return false

@@ -11,17 +11,19 @@ import (
 
 var _ Expirer = (*Counter)(nil)
 
-// AddTTL is [Counter.Add] for a counter that is of use for a while, such as the requests of one
-// minute. What this node adds so counts until ttl after its last AddTTL to that counter: then all
-// of it is gone, on every node at once as far as their clocks agree. A counter that has nothing
-// else is gone with it. It is no part of what Add counts, which stays. A ttl that is not above
-// zero is an error.
+// AddTTL is like [Counter.Add], but the amount expires. Use it for short-lived counters, such as
+// one per minute for a rate limit. It returns an error if ttl is not positive.
 //
-// A node keeps one update for that, which is dropped some time after it has expired. A
-// [Counter.Reset] keeps more for each: let such counters expire instead.
+// Everything that this node has added to the counter with AddTTL expires together, ttl after its
+// most recent call. It expires on all nodes at the same time, to the extent that their clocks
+// agree. Amounts added with Add are unaffected. A counter disappears if nothing else remains in it.
+//
+// Each node's amount takes one update, which is garbage-collected some time after it expires.
+// [Counter.Reset] keeps a permanent record of each amount, so let these counters expire instead of
+// resetting them.
 func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Duration) error {
 	if ttl <= 0 {
-		return fmt.Errorf("model: TTL of %v, must be above zero", ttl)
+		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
 	}
 	if m.host == nil {
 		return ErrDetached

@@ -15,21 +15,19 @@ type reset struct {
 	seen   []tally
 }
 
-// Reset takes away from the counter of this name what this node sees of it: it is 0
-// here, and everywhere once the reset has arrived, but for what was added elsewhere
-// and had not arrived here. Resetting a counter to which nothing was added since the
-// last time writes nothing. Otherwise it is like [Map.Set].
+// Reset sets the named counter to 0 by subtracting every addition that this node has seen.
+// Concurrent additions on other nodes still count. Reset writes nothing if nothing was added since
+// the last reset. It blocks and fails as [Map.Set] does.
 func (m *Counter) Reset(ctx context.Context, name string) error {
 	return m.reset(ctx, name, func(c *count) bool { return len(c.adds) > 0 }, false)
 }
 
-// Delete is [Counter.Reset] for a counter that is not needed any more: there is none of this name
-// then, for [Counter.All], too, until somebody adds to it. It stays if somebody has added to it
-// elsewhere and that had not arrived here.
+// Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]
+// until it is added to again. A concurrent addition on another node keeps the counter in existence.
 //
-// One update stays of it, as of each reset. It says how much was taken away of what each node has
-// ever added. Somebody may still add to that, and without the update all of it would count again.
-// So counters of which there are more and more should expire: see [Counter.AddTTL].
+// Like Reset, Delete leaves one permanent update that records each replica's total. Without it, a
+// replica's next addition would restore its entire total. If you create an unbounded number of
+// counters, use [Counter.AddTTL] instead.
 func (m *Counter) Delete(ctx context.Context, name string) error {
 	return m.reset(ctx, name, (*count).isThere, true)
 }

@@ -6,24 +6,22 @@ import (
 	"strings"
 )
 
-// CounterChange is a change of the value of one counter of a [Counter].
+// CounterChange describes a change to one counter in a [Counter].
 type CounterChange struct {
-	Name  string
-	Value int64
-	Old   int64 // what this watch has shown, or found when it began; 0 for a new counter
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the counters as they were
-	// then.
+	Name  string // name of the counter
+	Value int64  // new value
+	Old   int64  // previous value known to this watch; 0 for a new counter
+	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
-	// StateEnd says that this is no change: see [MapChange].
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
 	StateEnd bool
-	Deleted  bool // there is no such counter any more: it was deleted, or has expired
+	// Deleted reports that the counter was deleted or has expired.
+	Deleted bool
 }
 
-// Watch returns a loop over the counters whose value changes, by adds, resets and deletes made
-// here or elsewhere, from when it is ranged over. With [WatchConfig].State it first
-// shows all that are there. In everything else it is like [Map.Watch]: a slow loop
-// misses values, never the latest. It keeps a number for each counter.
+// Watch returns an iterator over changes to the counters' values, whether made locally or remotely.
+// It behaves like [Map.Watch]: a slow loop may skip intermediate values, but always receives the
+// latest. The watch keeps one number per counter in memory.
 func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
 	return func(yield func(CounterChange) bool) {
 		if m.host == nil {

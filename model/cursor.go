@@ -7,15 +7,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// Cursor is a place in a [List] or [Text], between two elements, that stays where it is while others
-// insert and remove elements before and behind it. What is inserted just there comes after it. It is
-// the same on all nodes, may be compared, sent and stored, and means something for ever, whatever
-// was removed. The zero value is the beginning.
+// Cursor is a position between two elements of a [List] or [Text]. Unlike an index, it keeps its
+// place when elements are inserted or removed around it. Elements inserted exactly at the cursor
+// come after it. The zero value is the start of the sequence.
+//
+// A Cursor means the same on every node and stays valid even if its neighbors are removed. It can
+// be compared with ==, stored, and sent to other nodes.
 type Cursor struct{ after sequence.Position }
 
-var errCursor = errors.New("model: no cursor")
+var errCursor = errors.New("model: invalid cursor: the text was not produced by Cursor.MarshalText")
 
-// MarshalText returns the cursor as text: letters, digits, "-" and "_", some 10 of them or more.
+// MarshalText implements [encoding.TextMarshaler]. The text is URL-safe base64, typically 10
+// characters or more. It is empty for the zero Cursor.
 func (c Cursor) MarshalText() ([]byte, error) {
 	if c == (Cursor{}) {
 		return nil, nil
@@ -23,7 +26,8 @@ func (c Cursor) MarshalText() ([]byte, error) {
 	return base64.RawURLEncoding.AppendEncode(nil, append([]byte(c.after.Place), byte(c.after.Element))), nil
 }
 
-// UnmarshalText reads what MarshalText returned, or says that it is something else.
+// UnmarshalText implements [encoding.TextUnmarshaler]. It returns an error if text is not a valid
+// cursor in the format of [Cursor.MarshalText].
 func (c *Cursor) UnmarshalText(text []byte) error {
 	b, err := base64.RawURLEncoding.AppendDecode(nil, text)
 	switch {

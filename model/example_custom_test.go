@@ -15,11 +15,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// Records is a model of one's own: under each name the highest number that anybody
-// has entered; of equal ones the first counts.
+// Records is a custom model that keeps the highest number entered under each name. The earlier
+// entry wins a tie.
 type Records struct {
 	host model.Host
-	best map[string]*model.Update // the key is the name, the value a number in decimal
+	best map[string]*model.Update // by name; each value is a decimal number
 }
 
 func (r *Records) Bind(h model.Host) error {
@@ -30,7 +30,7 @@ func (r *Records) Bind(h model.Host) error {
 	return nil
 }
 
-// Enter enters n under a name. What is no record is not written.
+// Enter records n under name. It writes nothing unless n beats the current record.
 func (r *Records) Enter(ctx context.Context, name string, n int) error {
 	return r.host.Write(ctx, true, func(tx *model.Tx) error {
 		if best := r.best[name]; best == nil || n > number(best) {
@@ -40,7 +40,7 @@ func (r *Records) Enter(ctx context.Context, name string, n int) error {
 	})
 }
 
-// Best returns the record under a name, and who holds it.
+// Best returns the record for name and the node that set it.
 func (r *Records) Best(name string) (n int, node string) {
 	defer r.host.RUnlock(r.host.RLock())
 	if u := r.best[name]; u != nil {
@@ -57,7 +57,7 @@ func (r *Records) Apply(u *model.Update) model.Effect {
 		r.best[name] = u
 		return model.Effect{}
 	case old.Dot == u.Dot:
-		return model.Effect{} // again
+		return model.Effect{} // already applied
 	case !r.Supersedes(u, old):
 		return model.Effect{Redundant: true}
 	}
@@ -71,14 +71,15 @@ func (r *Records) Discard(u *model.Update) {
 	}
 }
 
-// Supersedes must put any two updates of one name in order: timestamps may be equal, so
-// dots decide at last.
+// Supersedes must order any two updates with the same name. Timestamps can be equal, so the dots
+// break the final tie.
 func (r *Records) Supersedes(a, b *model.Update) bool {
 	higher := cmp.Or(cmp.Compare(number(a), number(b)), cmp.Compare(b.Time, a.Time), b.Dot.Compare(a.Dot))
 	return bytes.Equal(a.Key, b.Key) && higher > 0
 }
 
-// number reads a value; one that makes no sense, for who knows what arrives, is 0.
+// number decodes an update's value. A model must tolerate malformed input, so an invalid value
+// counts as 0.
 func number(u *model.Update) int {
 	n, _ := strconv.Atoi(string(u.Value))
 	return n
@@ -103,11 +104,11 @@ func TestRecordsKeepTheLaws(t *testing.T) {
 	})
 }
 
-// A model of one's own takes about 60 lines; see the source of this example. It is
-// attached like those of this package, and tested with package modeltest.
+// This example uses a custom model, Records, defined in example_custom_test.go. A custom model is
+// attached like a built-in one and tested with package modeltest.
 func Example_custom() {
 	var records Records
-	attach(&records) // in a program: node.Attach("records", &records)
+	attach(&records) // in a real program: node.Attach("records", &records)
 
 	ctx := context.Background()
 	for _, n := range []int{7, 9, 8} {

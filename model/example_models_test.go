@@ -11,7 +11,7 @@ import (
 
 func ExampleCounter() {
 	var hits model.Counter
-	attach(&hits) // in a program: node.Attach("hits", &hits)
+	attach(&hits) // in a real program: node.Attach("hits", &hits)
 
 	ctx := context.Background()
 	_ = hits.Add(ctx, "/home", 1)
@@ -45,8 +45,7 @@ func ExampleSet() {
 	// false 1
 }
 
-// Two nodes set a register at the same time: both values stay until somebody who has
-// seen both sets it again.
+// Two nodes set a register concurrently. Both values are kept until Resolve merges them.
 func ExampleRegister_Resolve() {
 	var here, there model.Register[string]
 	a, b := attach(&here), attach(&there)
@@ -55,7 +54,7 @@ func ExampleRegister_Resolve() {
 	ctx := context.Background()
 	_ = here.Set(ctx, "title", "On gossip")
 	_ = there.Set(ctx, "title", "On rumours")
-	a.receive(b.log[0]) // in a program, gossip does that
+	a.receive(b.log[0]) // in a real program, the nodes deliver updates
 
 	for _, s := range here.Values("title") {
 		fmt.Println(s.Replica.Node, s.Value)
@@ -105,7 +104,7 @@ func ExamplePresence() {
 
 func ExampleList() {
 	var tasks model.List[string]
-	attach(&tasks) // in a program: node.Attach("tasks", &tasks)
+	attach(&tasks) // in a real program: node.Attach("tasks", &tasks)
 
 	ctx := context.Background()
 	_ = tasks.Append(ctx, "today", "cook", "eat", "shop")
@@ -121,7 +120,7 @@ func ExampleList() {
 	// 1 eat out
 }
 
-// Two nodes write in one text. A cursor stays where it is meanwhile.
+// Two nodes edit the same text concurrently, and a cursor keeps its place.
 func ExampleText() {
 	var here, there model.Text
 	a, b := attach(&here), attach(&there)
@@ -129,7 +128,7 @@ func ExampleText() {
 
 	ctx := context.Background()
 	_ = here.Insert(ctx, "note", 0, "buy tea")
-	b.receive(a.log[0]) // in a program, gossip does that
+	b.receive(a.log[0]) // in a real program, the nodes deliver updates
 
 	cursor := here.Cursor("note", 4) // before "tea"
 	_ = here.Insert(ctx, "note", 7, " and rice")

@@ -9,7 +9,7 @@ import (
 
 func ExampleMap() {
 	var colours model.Map[string]
-	attach(&colours) // in a program: node.Attach("colours", &colours)
+	attach(&colours) // in a real program: node.Attach("colours", &colours)
 
 	ctx := context.Background()
 	_ = colours.Set(ctx, "sky", "blue")
@@ -34,7 +34,7 @@ func ExampleMap_Update() {
 	// Output: 3 true
 }
 
-// A watch waits for the next change until it is left, or its context is done.
+// A watch waits for changes until the loop exits or its context is done.
 func ExampleMap_Watch() {
 	var colours model.Map[string]
 	attach(&colours)
@@ -49,7 +49,7 @@ func ExampleMap_Watch() {
 			break
 		}
 		fmt.Println(c.Key, "is", c.Value)
-		if !c.More { // that was the state: change it
+		if !c.More { // the initial state is complete; now make a change
 			_ = colours.Delete(ctx, "grass")
 		}
 	}

@@ -80,7 +80,7 @@ func isNegative(code byte, bits uint64) bool { return code != msgpcode.Uint64 &&
 
 func unfit(code byte, bits uint64, t reflect.Type) error {
 	if isNegative(code, bits) {
-		return fmt.Errorf("msgpack: %d does not fit %v", int64(bits), t)
+		return fmt.Errorf("msgpack: %d does not fit in %v", int64(bits), t)
 	}
-	return fmt.Errorf("msgpack: %d does not fit %v", bits, t)
+	return fmt.Errorf("msgpack: %d does not fit in %v", bits, t)
 }

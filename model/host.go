@@ -8,56 +8,53 @@ import (
 )
 
 // errNoSelf is returned by Bind of handles that cannot do without a SelfHost.
-var errNoSelf = errors.New("model: the host does not say which replica it writes as")
+var errNoSelf = errors.New("model: the host does not implement SelfHost, which this model requires")
 
-// SelfHost is a [Host] that says who writes through it. [Counter], [Log], [Presence],
-// [List] and [Text] need one: what they write depends on what this replica wrote before.
+// SelfHost is a [Host] that reports the local replica. [Counter], [Log], [Presence], [List], and
+// [Text] require it, because their writes depend on the replica's earlier writes.
 type SelfHost interface {
-	// Self returns the replica of the next update. It is called between RLock and
-	// RUnlock, in the function of a Write, or by Apply; it may be another one each time.
+	// Self returns the replica that will issue the next update. The result can change between
+	// calls. Call it only under RLock, in a function passed to Write, or in Apply.
 	Self() clock.Replica
 }
 
 // errNoVersion is returned by calls that need a VersionHost.
-var errNoVersion = errors.New("model: the host does not say which version comes next")
+var errNoVersion = errors.New("model: the host does not implement VersionHost, which this model requires")
 
-// VersionHost is a [Host] that says how many updates this replica has written: [Counter.AddTTL],
-// [List] and [Text] need one.
+// VersionHost is a [Host] that reports the version of the next local update. [Counter.AddTTL],
+// [List], and [Text] require it.
 type VersionHost interface {
-	// Next returns the version that the next update gets. It is called in the function of a
+	// Next returns the version that the next update will have. Call it only in a function passed to
 	// Write.
 	Next() clock.Version
 }
 
-// StableHost is a [Host] that knows what all members have. [Set] and [Register]
-// write smaller updates with one.
+// StableHost is a [Host] that knows which updates have reached every member. [Set] and [Register]
+// use it to write smaller updates.
 type StableHost interface {
-	// Stable returns a time up to which every member is proved to have applied every
-	// update, while it was clean; 0 if there is no proof. It is called in the
-	// function of a Write.
+	// Stable returns a time up to which every member is known to have applied every update while
+	// clean. It returns 0 if no such time is known. Call it only in a function passed to Write.
 	Stable() clock.Timestamp
 }
 
-// DraftHost is a [Host] that takes a write which does not depend on the state as it is:
-// that costs less than a function.
+// DraftHost is a [Host] with a faster path for writes that do not depend on the current state.
 type DraftHost interface {
-	// WriteDraft is Host.Write for a function that puts d.
+	// WriteDraft is equivalent to calling [Host].Write with a function that puts d.
 	WriteDraft(ctx context.Context, wait bool, d Draft) error
 }
 
-// SeedHost is a [Host] that has a number for its models that nobody can guess. With one,
-// who chooses the keys of a [Map] cannot make it slow.
+// SeedHost is a [Host] that provides an unpredictable seed. [Map] seeds its hash table with it, so
+// that an attacker cannot choose keys that collide.
 type SeedHost interface {
-	// Seed returns a number. It is called by Bind.
+	// Seed returns the seed. Call it in Bind.
 	Seed() uint64
 }
 
-// ReportHost is a [Host] that wants to know of values that a handle cannot decode, to log and
-// count them.
+// ReportHost is a [Host] that logs and counts values that a handle cannot decode.
 type ReportHost interface {
-	// Undecodable is given the update that has such a value, and what is wrong with it, each
-	// time that somebody reads it. It may be called at any time, under any lock, by many at a
-	// time: it must be quick, and call nothing of the host.
+	// Undecodable reports that decoding the value of u failed with err. A handle calls it on every
+	// such read, possibly concurrently and with any lock held. It must return quickly and must not
+	// call other methods of the host.
 	Undecodable(u *Update, err error)
 }
 
@@ -68,51 +65,62 @@ func report(h Host, u *Update, err error) {
 	}
 }
 
-// MemberHost is a [Host] that knows the members of the cluster. Without one,
-// [Presence] takes everybody for present.
+// MemberHost is a [Host] that knows the cluster's membership. Without one, [Presence] treats every
+// node as present.
 type MemberHost interface {
-	// Standing returns what is known of a node; this node itself is Present. heard is the
-	// time of the latest update of it that is here: one that is not known to membership
-	// may be new, if that is not long ago. It is called between RLock and RUnlock, in the
-	// function of a Write, or by a Watcher while it is told something.
+	// Standing returns the membership status of node. The local node is always [Present].
+	//
+	// The heard argument is the timestamp of the latest update that the model has from node. If
+	// membership does not know the node and heard is recent, the node may be new, so it is [Absent]
+	// rather than [Removed].
+	//
+	// Call Standing only under RLock, in a function passed to Write, or in a Watcher's Start, Note,
+	// or NoteMember method.
 	Standing(node string, heard clock.Timestamp) Standing
-	// First reports whether this node has the first name of all that are present:
-	// what one of them should do, it does. It is called in the function of a Write.
+	// First reports whether the local node's name sorts first among the nodes that are present.
+	// Models use it to pick one node for cleanup work. Call it only in a function passed to Write.
 	First() bool
 }
 
-// StandingHost is a [MemberHost] that tells its model whose standing changes. With one, [Presence] need not
-// go through all nodes to find those that are gone. Its Standing may be called in Apply, too.
+// StandingHost is a [MemberHost] that notifies its model of membership changes. [Presence] uses it
+// to find departed nodes without scanning all nodes. Its Standing method may also be called in
+// Apply.
 type StandingHost interface {
 	MemberHost
-	// OnStanding is called by Bind. From then on the host calls changed whenever a node has become Present, or
-	// is not any more. It does that under the lock that it holds for Apply. changed may call Standing.
+	// OnStanding registers a function that the host calls whenever a node becomes or ceases to be
+	// [Present]. Call OnStanding in Bind. The function runs under the same lock as Apply and may
+	// call Standing.
 	OnStanding(changed func(node string))
 }
 
-// Standing is what membership says of a node.
+// Standing is a node's membership status, as seen by the local node.
 type Standing uint8
 
-// The ways in which a node stands to the cluster.
+// Values of [Standing].
 const (
-	Present Standing = iota // alive, for all that is known
-	Absent                  // it failed not long ago, or is not known yet: it may come
-	Removed                 // it left, failed long ago, or was not heard of for as long
+	// Present means that the node is believed to be alive.
+	Present Standing = iota
+	// Absent means that the node failed recently or is not known yet, and may still appear.
+	Absent
+	// Removed means that the node left the cluster, or has been failed or silent for longer than
+	// the removal timeout (gossip.Config.RemoveAfter).
+	Removed
 )
 
-// MemberWatcher is a [Watcher] that wants to know of members, too. Hosts that are a
-// [MemberHost] tell it, under the rules of Note.
+// MemberWatcher is a [Watcher] that also receives membership changes from a [MemberHost].
 type MemberWatcher interface {
 	Watcher
-	// NoteMember says that the standing of a node has changed.
+	// NoteMember records that the [Standing] of node has changed. It is called under the same
+	// conditions as Note.
 	NoteMember(node string)
 }
 
-// Tender is a [Handle] that puts its space in order when its host says so: after
-// members came or went, and after the space changed. The host calls Tend without
-// any lock, never twice at a time, and soon; not for every change.
+// Tender is a [Handle] that performs background maintenance on its space. The host calls Tend
+// shortly after the membership or the space changes, and may cover several changes with one call.
+// Calls never overlap, and no lock is held.
 type Tender interface {
 	Handle
-	// Tend does what there is to do, mostly nothing; after an error it is called again.
+	// Tend performs any maintenance that is due. Usually there is none. If Tend returns an error,
+	// the host calls it again later.
 	Tend(ctx context.Context) error
 }

@@ -6,12 +6,13 @@ import (
 	"slices"
 )
 
-// Lister is a [Model] that says what it shows whatever the type of its values: for pages that
-// people read. All models of this package are.
+// Lister is a [Model] whose contents can be listed without knowing its value type, for example by a
+// debug page. All models in this package implement it.
 type Lister interface {
 	Model
-	// List iterates over what the model shows, as it was when the iteration began: the loop may
-	// write. A name comes with an error for a value that does not decode.
+	// List returns an iterator over the model's names and values. No lock is held while the loop
+	// body runs, so it may write to the model. A value that cannot be decoded may be yielded as an
+	// error.
 	List() iter.Seq2[string, any]
 }
 
@@ -26,7 +27,8 @@ var (
 	_ Lister = (*Text)(nil)
 )
 
-// List implements [Lister]: keys and their values.
+// List implements [Lister]. It yields each key with its value, or with an error if the value cannot
+// be decoded.
 func (m *Map[V]) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for _, u := range m.snapshot("") {
@@ -43,10 +45,10 @@ func (m *Map[V]) List() iter.Seq2[string, any] {
 	}
 }
 
-// List implements [Lister]: names and what the counters are, an int64 each.
+// List implements [Lister]. It yields each counter's name and int64 value.
 func (m *Counter) List() iter.Seq2[string, any] { return anyOf(m.All()) }
 
-// List implements [Lister]: names and elements, a []T each.
+// List implements [Lister]. It yields each set's name and its elements as a []T.
 func (m *Set[T]) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for name := range m.Names() {
@@ -57,10 +59,10 @@ func (m *Set[T]) List() iter.Seq2[string, any] {
 	}
 }
 
-// List implements [Lister]: names and all values that a register has, a [][Sibling] each.
+// List implements [Lister]. It yields each register's name and its values as a slice of [Sibling].
 func (m *Register[V]) List() iter.Seq2[string, any] { return anyOf(m.All()) }
 
-// List implements [Lister]: events, an [Event] each, under "node/epoch:version" of their writes.
+// List implements [Lister]. It yields each [Event] under the name "node/epoch:version".
 func (m *Log[T]) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for e := range m.All() {
@@ -71,10 +73,10 @@ func (m *Log[T]) List() iter.Seq2[string, any] {
 	}
 }
 
-// List implements [Lister]: nodes and what they say.
+// List implements [Lister]. It yields each node's name and value.
 func (m *Presence[V]) List() iter.Seq2[string, any] { return anyOf(m.All()) }
 
-// List implements [Lister]: names and elements, a []T each.
+// List implements [Lister]. It yields each list's name and its elements as a []T.
 func (m *List[T]) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for name := range m.Names() {
@@ -89,7 +91,7 @@ func (m *List[T]) List() iter.Seq2[string, any] {
 	}
 }
 
-// List implements [Lister]: names and texts, a string each.
+// List implements [Lister]. It yields each text's name and its contents as a string.
 func (m *Text) List() iter.Seq2[string, any] { return anyOf(m.All()) }
 
 func anyOf[V any](all iter.Seq2[string, V]) iter.Seq2[string, any] {

@@ -15,23 +15,23 @@ var (
 	_ Tender   = (*List[int])(nil)
 )
 
-// List is any number of replicated lists, each under a name, that several nodes edit at once: all
-// inserts are there, and what somebody has removed is gone. Of two that move an element at the same
-// time the later one wins, and a move wins over a remove. What each node inserts at one place stays
-// together. Any string is a name; a list into which nothing was inserted is empty.
+// List is a replicated collection of named lists that several nodes can edit concurrently.
+// Concurrent inserts are all kept, and elements that one node inserts at one position stay
+// together. A removal is final, except that a concurrent move wins over it. If two nodes move the
+// same element, the later move wins. Any string is a valid name, and an unused list is empty.
 //
 //	var tasks model.List[Task]
 //	err := node.Attach("tasks", &tasks)
 //
-// The zero value is ready to be attached; before that all lists are empty. Once attached, methods are
-// safe for concurrent use. Apply, Discard, Supersedes, Tend and Bind are for the node.
+// The zero value is ready to attach. Once attached, a List is safe for concurrent use.
 //
-// Elements that are inserted with one call are one update for each 256 of them, or 1 KiB. What their
-// node inserts right behind them, call by call, joins the last update until it has 256 bytes. The
-// elements of an update are freed together, when the last of them is removed.
+// An insert writes one update per 256 elements or 1 KiB. If the same node keeps inserting right
+// after those elements, it extends its last update, up to 256 bytes. An update's memory is freed
+// only when all of its elements have been removed. See gossip/docs/data-types.md for a limit on
+// deeply nested inserts.
 type List[T any] struct {
-	// Codec encodes elements. Nil: []byte and string are stored as they are, everything else as
-	// msgpack. Set it before attaching.
+	// Codec encodes elements. If it is nil, []byte and string elements are stored unchanged and
+	// other types are stored as msgpack. Set it before attaching the list.
 	Codec Codec[T]
 
 	author author
@@ -39,37 +39,40 @@ type List[T any] struct {
 	runs   runs
 }
 
-// Insert inserts elements before the one with an index, or at the end if the index is the length of
-// the list: here at once and on all other nodes in time. It returns what [Map.Set] does, under the
-// same conditions, and [ErrIndex]; with an error, nothing was inserted.
+// Insert inserts elems into the named list before index at. If at equals the length of the list, it
+// appends them. Either all elements are inserted or none is.
+//
+// Insert returns an error wrapping [ErrIndex] if at is out of range. Otherwise it blocks and fails
+// as [Map.Set] does.
 func (m *List[T]) Insert(ctx context.Context, list string, at int, elems ...T) error {
 	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, 0 })
 }
 
-// TryInsert is [List.Insert], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TryInsert is like [List.Insert], but returns gossip.ErrThrottled instead of waiting when writes
+// are throttled.
 func (m *List[T]) TryInsert(ctx context.Context, list string, at int, elems ...T) error {
 	return m.write(ctx, false, list, elems, func(int) (int, int) { return at, 0 })
 }
 
-// Append inserts elements at the end. Otherwise it is like [List.Insert].
+// Append adds elems to the end of the named list. It blocks and fails as [Map.Set] does.
 func (m *List[T]) Append(ctx context.Context, list string, elems ...T) error {
 	return m.write(ctx, true, list, elems, func(length int) (int, int) { return length, 0 })
 }
 
-// Remove removes n elements from an index on. Otherwise it is like [List.Insert].
+// Remove removes n elements from the named list, starting at index at. It blocks and fails as
+// [List.Insert] does.
 func (m *List[T]) Remove(ctx context.Context, list string, at, n int) error {
 	return m.write(ctx, true, list, nil, func(int) (int, int) { return at, n })
 }
 
-// Replace removes n elements from an index on, and inserts others there, in one step on this node.
-// Otherwise it is like [List.Insert].
+// Replace replaces the n elements starting at index at with elems. The change is atomic on this
+// node only. Replace blocks and fails as [List.Insert] does.
 func (m *List[T]) Replace(ctx context.Context, list string, at, n int, elems ...T) error {
 	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, n })
 }
 
-// Delete removes the list of this name: all elements that this node sees there. Otherwise it is like
-// [List.Insert].
+// Delete removes every element that this node sees in the named list. It blocks and fails as
+// [Map.Set] does.
 func (m *List[T]) Delete(ctx context.Context, list string) error {
 	return m.write(ctx, true, list, nil, func(length int) (int, int) { return 0, length })
 }
@@ -113,8 +116,8 @@ func (m *List[T]) pieces(list string, elems []T) ([]piece, error) {
 	return all, nil
 }
 
-// Move takes the element with an index out, and inserts it such that it has another index then.
-// Otherwise it is like [List.Insert].
+// Move moves the element at index from so that it ends up at index to. It blocks and fails as
+// [List.Insert] does.
 func (m *List[T]) Move(ctx context.Context, list string, from, to int) error {
 	if m.author.host == nil {
 		return ErrDetached
@@ -122,10 +125,11 @@ func (m *List[T]) Move(ctx context.Context, list string, from, to int) error {
 	return m.author.host.Write(ctx, true, func(tx *Tx) error { return m.edit(tx, list).move(from, to) })
 }
 
-// Len returns the number of elements of the list of this name, those that do not decode included.
+// Len returns the number of elements in the named list, including any that cannot be decoded.
 func (m *List[T]) Len(list string) int { return m.runs.length(m.author.host, list) }
 
-// Get returns the element with an index, and whether there is one that decodes.
+// Get returns the element of the named list at index at. The result ok is false if the index is out
+// of range or the element cannot be decoded.
 func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
 	var s sequence.Span[content]
 	m.runs.view(m.author.host, list, func(l sequence.List[content]) {
@@ -142,8 +146,9 @@ func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
 	return elem, false
 }
 
-// All iterates over the elements of the list of this name and their indexes, as they were when the
-// iteration began: the loop may write. Elements that do not decode are skipped.
+// All returns an iterator over the indexes and elements of the named list, skipping elements that
+// cannot be decoded. It reads a snapshot taken when iteration starts, so the loop body may write to
+// m.
 func (m *List[T]) All(list string) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		begin := 0
@@ -180,7 +185,7 @@ func (m *List[T]) elements(s sequence.Span[content]) iter.Seq2[int, T] {
 
 func (m *List[T]) copy(list string) sequence.List[content] { return m.runs.copy(m.author.host, list) }
 
-// Names iterates over the names of all lists that are not empty, in order.
+// Names returns an iterator over the names of the nonempty lists, in sorted order.
 func (m *List[T]) Names() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, name := range m.runs.named(m.author.host) {
@@ -191,12 +196,14 @@ func (m *List[T]) Names() iter.Seq[string] {
 	}
 }
 
-// Cursor returns a cursor before the element with an index, or at the end.
+// Cursor returns a cursor just before index at in the named list. An index that is out of range
+// gives the start or the end of the list.
 func (m *List[T]) Cursor(list string, at int) Cursor {
 	return m.runs.cursor(m.author.host, list, at)
 }
 
-// Index returns where a cursor is now: how many elements come before it.
+// Index returns the current index of c in the named list, which is the number of elements before
+// it.
 func (m *List[T]) Index(list string, c Cursor) int { return m.runs.index(m.author.host, list, c) }
 
 // Type implements [Typed].
@@ -211,10 +218,12 @@ func (m *List[T]) Discard(u *Update) { m.runs.discard(u) }
 // Verify implements [Verifier].
 func (m *List[T]) Verify(u *Update) bool { return m.runs.holds(u) }
 
-// Supersedes implements [Model]: a is later than b, and says all that it does.
+// Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
+// effect.
 func (m *List[T]) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
-// Tend implements [Tender]: it lets updates go of which nothing is left.
+// Tend implements [Tender]. It writes tombstones for updates whose elements have all been removed,
+// so that they can be garbage-collected.
 func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tendAll(ctx, m.author) }
 
 // Bind implements [Handle].

@@ -7,30 +7,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// ListChange is an edit of a list of a [List], made here or elsewhere.
+// ListChange describes a local or remote edit to one list in a [List].
 type ListChange[T any] struct {
-	List    string // its name
-	At      int    // the index of the first element that was removed or inserted
-	Removed int    // how many were removed
-	Added   []T    // and what is there instead; zero where it does not decode
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the lists as they were then.
+	List    string // name of the list
+	At      int    // index at which the edit starts
+	Removed int    // number of elements removed
+	Added   []T    // elements inserted; an undecodable element is the zero value
+	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
-	// StateEnd says that this is no change: see [MapChange].
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
 	StateEnd bool
 }
 
-// Watch returns a loop over the edits of lists, by writes made here or elsewhere, from when it is
-// ranged over; WatchConfig.Prefix is about names of lists. With [WatchConfig].State it first shows all
-// that there is. Whoever makes the same edits in the same order has the same lists:
+// Watch returns an iterator over local and remote edits to the lists. With [WatchConfig].State set,
+// applying the edits in order reproduces the lists:
 //
 //	for c := range tasks.Watch(ctx, model.WatchConfig{State: true}) {
 //		mine[c.List] = slices.Replace(mine[c.List], c.At, c.At+c.Removed, c.Added...)
 //	}
 //
-// An element that is moved is removed, and added elsewhere. A slow loop is shown what several edits
-// came to. In everything else it is like [Map.Watch]. What the node keeps for it is the lists as the
-// loop knows them, as far as they have changed.
+// A move appears as a removal and an insertion. A slow loop receives the net effect of several
+// edits. In other respects Watch behaves like [Map.Watch]. The watch keeps the last version of each
+// list that it reported, sharing memory with the current version wherever the two agree.
 func (m *List[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[ListChange[T]] {
 	return func(yield func(ListChange[T]) bool) {
 		end := cfg.atEnd(func() bool { return yield(ListChange[T]{StateEnd: true}) })

@@ -16,24 +16,21 @@ var (
 	_ Verifier = (*Log[int])(nil)
 )
 
-// Log is a replicated log: events are only ever appended, and all nodes show them in
-// one order, by (timestamp, replica); what a node truncates of its own events goes
-// everywhere.
+// Log is a replicated append-only log. All nodes order its events the same way, by timestamp and
+// then by replica. Events are kept until they are truncated.
 //
 //	var audit model.Log[Event]
 //	err := node.Attach("audit", &audit)
 //
-// An event is later than all that its writer had seen; one that was written elsewhere
-// meanwhile may come before it, and so between events that were shown already. The
-// order of two events never changes, except that an event whose node had to take
-// another identity may move back.
+// An event sorts after every event that its writer had seen. A concurrent event from another node
+// may arrive later and sort between events that are already visible. The relative order of two
+// events never changes, with one exception: if a node has to take a new replica ID and reissue an
+// event, the event may move to a later position.
 //
-// The zero value is ready to be attached; before that it reads as empty. Once
-// attached, methods are safe for concurrent use. Apply, Discard, Supersedes and Bind are
-// for the node.
+// The zero value is ready to attach. Once attached, a Log is safe for concurrent use.
 type Log[T any] struct {
-	// Codec encodes events. Nil: []byte and string are stored as they are, everything
-	// else as msgpack. Set it before attaching.
+	// Codec encodes events. If it is nil, []byte and string events are stored unchanged and other
+	// types are stored as msgpack. Set it before attaching the log.
 	Codec Codec[T]
 
 	host  Host
@@ -44,21 +41,20 @@ type Log[T any] struct {
 	last  []*Update // backs the last Effect's Superseded
 }
 
-// Event is one event of a [Log].
+// Event is an entry in a [Log].
 type Event[T any] struct {
-	Value   T
-	Replica clock.Replica // who appended it, and
-	Version clock.Version // the number of that write
-	Time    clock.Timestamp
+	Value   T               // value that was appended
+	Replica clock.Replica   // replica that appended the event
+	Version clock.Version   // version of the write within Replica
+	Time    clock.Timestamp // timestamp of the write
 }
 
-// Append appends events, in their order, here at once and on all other nodes in time.
-// It returns what [Map.Set] does, under the same conditions; with an error, nothing was
-// appended.
+// Append appends events to the log in the order given. Either all are appended or none is. Append
+// blocks and fails as [Map.Set] does.
 func (m *Log[T]) Append(ctx context.Context, events ...T) error { return m.append(ctx, true, events) }
 
-// TryAppend is [Log.Append], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TryAppend is like [Log.Append], but returns gossip.ErrThrottled instead of waiting when writes
+// are throttled.
 func (m *Log[T]) TryAppend(ctx context.Context, events ...T) error {
 	return m.append(ctx, false, events)
 }
@@ -85,12 +81,12 @@ func (m *Log[T]) append(ctx context.Context, wait bool, events []T) error {
 	})
 }
 
-// Truncate keeps the newest events, as many as keep says, of all nodes together as seen
-// here. Of the older ones, those that this node appended, in this life or another, are
-// deleted on all nodes; so are, if this node is the first by name of those present,
-// those of nodes that are gone for good. Other nodes delete theirs when they call
-// Truncate: where all do, about keep events are left. It is like [Log.Append] in
-// everything else; if there is nothing to delete it writes nothing.
+// Truncate deletes this node's events, on all nodes, except those among the newest keep events of
+// the whole log. That includes events from this node's earlier incarnations. Each node truncates
+// its own events, so the log shrinks to about keep events only if every writer calls Truncate.
+//
+// The present node whose name sorts first also deletes the old events of [Removed] nodes. Truncate
+// writes nothing if there is nothing to delete. It blocks and fails as [Map.Set] does.
 func (m *Log[T]) Truncate(ctx context.Context, keep int) error {
 	if m.host == nil {
 		return ErrDetached
@@ -111,8 +107,8 @@ func (m *Log[T]) Truncate(ctx context.Context, keep int) error {
 	return m.truncate(ctx, all, func(u *Update) bool { return first == nil || compare(u, first) < 0 })
 }
 
-// TruncateBefore is [Log.Truncate], but it keeps events by age: those since a moment,
-// by the clocks of those who appended them.
+// TruncateBefore is like [Log.Truncate], but keeps the events whose timestamps are at or after
+// since. Timestamps come from the nodes that appended the events.
 func (m *Log[T]) TruncateBefore(ctx context.Context, since time.Time) error {
 	if m.host == nil {
 		return ErrDetached
@@ -161,7 +157,7 @@ func (m *Log[T]) mayTruncate(node string, heard clock.Timestamp) bool {
 	return ok && h.Standing(node, heard) == Removed && h.First()
 }
 
-// Len returns the number of events, those that do not decode included.
+// Len returns the number of events, including any that cannot be decoded.
 func (m *Log[T]) Len() int {
 	if m.host == nil {
 		return 0
@@ -170,14 +166,14 @@ func (m *Log[T]) Len() int {
 	return m.count
 }
 
-// All iterates over all events, the oldest first, as they were when the iteration
-// began: the loop may write. Events that do not decode are skipped. It costs no copy
-// of them.
+// All returns an iterator over the events, oldest first, skipping any that cannot be decoded. It
+// reads a snapshot taken when iteration starts, so the loop body may write to m. Taking the
+// snapshot does not copy the events.
 func (m *Log[T]) All() iter.Seq[Event[T]] { return m.Since(clock.Vector{}) }
 
-// Since is [Log.All] for the events that a vector does not cover: a Status.Vector of
-// the node, or one into which the Replica and Version of all events were entered that
-// were dealt with.
+// Since is like [Log.All], but skips the events that v covers. To resume reading, pass the node's
+// Status.Vector from an earlier time, or a vector that holds the highest Version that you have
+// processed from each Replica.
 func (m *Log[T]) Since(v clock.Vector) iter.Seq[Event[T]] {
 	return func(yield func(Event[T]) bool) {
 		for u := range merge(m.snapshot()) {
@@ -297,8 +293,8 @@ func (m *Log[T]) Verify(u *Update) bool {
 	return isHeld(m.node(u.Replica.Node).life(epoch).get(seq), u)
 }
 
-// Supersedes implements [Model]: a truncation all events of its node up to its time, and
-// those of before; an event that was issued again the one that it was.
+// Supersedes implements [Model]. A truncation supersedes the events that it deletes and shorter
+// truncations of the same node's events. A reissued event supersedes the original.
 func (m *Log[T]) Supersedes(a, b *Update) bool {
 	switch {
 	case a.IsTombstone() && b.IsTombstone():

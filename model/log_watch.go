@@ -9,16 +9,16 @@ import (
 
 var _ Watcher = (*logWatcher)(nil)
 
-// Watch returns a loop that shows every event once. First come, in order, those that are
-// there when it is ranged over and that a vector does not cover (see [Log.Since]). Then comes
-// each that is appended, here or elsewhere, when it becomes known. One that was written
-// meanwhile elsewhere may so come after one that is later in order. Events that do not
-// decode are skipped; what is truncated before it was its turn is not shown.
+// Watch returns an iterator that yields each event once, skipping those that since covers (see
+// [Log.Since]). It first yields the existing events in log order, then local and remote events as
+// they arrive. An event from another node may therefore be yielded after one that sorts later.
+// Events that cannot be decoded are skipped, and so are events truncated before the watch picks
+// them up.
 //
-// It ends when ctx is done, when the node is closed and its last event was shown, or at
-// once if the log is not attached. Leaving it frees everything. The body may take its
-// time, and may write: what waits for a slow loop are a few words for each event that is
-// still in the log.
+// Iteration ends when ctx is done, when the node is closed and all events have been yielded, or
+// immediately if the log is not attached. Breaking out of the loop releases the watch. The loop
+// body may block and may write to m. For a slow loop, the watch keeps a few words of memory per
+// pending event that is still in the log.
 func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T]] {
 	return func(yield func(Event[T]) bool) {
 		if m.host == nil {

@@ -22,22 +22,20 @@ var (
 	_ Finder   = (*Map[int])(nil)
 	_ Verifier = (*Map[int])(nil)
 
-	errBound = errors.New("model: handle is attached already")
+	errBound = errors.New("model: handle is already attached; use a new handle for each call to Attach")
 )
 
-// Map is a replicated map from strings to values: of the writes to one key the
-// one with the largest (timestamp, replica, version) wins; a delete is a write.
-// Any string is a key, the empty one included. The zero value is ready to be
-// attached:
+// Map is a replicated last-writer-wins map from strings to values of type V. Of all writes to a
+// key, including deletes, the one with the greatest (timestamp, replica, version) wins. Any string
+// is a valid key, including the empty string.
 //
-//	var colours model.Map[string]
-//	err := node.Attach("colours", &colours)
+//	var colors model.Map[string]
+//	err := node.Attach("colors", &colors)
 //
-// Before that it reads as empty. Once attached, methods are safe for concurrent
-// use. Apply, Find, Discard, Supersedes and Bind are for the node.
+// The zero value is ready to attach. Once attached, a Map is safe for concurrent use.
 type Map[V any] struct {
-	// Codec encodes values. Nil: []byte and string are stored as they are,
-	// everything else as msgpack. Set it before attaching.
+	// Codec encodes values. If it is nil, []byte and string values are stored unchanged and other
+	// types are stored as msgpack. Set it before attaching the map.
 	Codec Codec[V]
 
 	host    Host
@@ -53,32 +51,42 @@ type Map[V any] struct {
 	last    [1]*Update      // backs the last Effect's Superseded
 }
 
-// Set gives key a value on this node at once, and on all others in time. It
-// encodes value before it returns and keeps no reference to it. While local
-// writes are throttled it waits for its turn, until ctx is done: the error wraps
-// gossip.ErrThrottled and ctx's then. A value that takes the place of one that no
-// other node has been sent yet does not wait. It returns [ErrDetached], the codec's
-// error, or the node's: gossip.ErrTooLarge, gossip.ErrClosed.
+// Set sets the value of key. The write is visible immediately on this node and eventually on all
+// others. Set encodes value before returning and does not retain it.
+//
+// If local writes are throttled, Set waits. If ctx is done first, the error wraps both
+// gossip.ErrThrottled and the context's error. Overwriting a value that has not yet been sent to
+// other nodes is not throttled. Set also waits while the node is joining a cluster.
+//
+// Set can also return [ErrDetached], an encoding error, or an error from the node, such as
+// gossip.ErrTooLarge or gossip.ErrClosed. A node that stores its state on disk applies the write
+// before it waits for the disk, so the write may have taken effect even if that wait fails. See
+// gossip/docs/errors.md.
 func (m *Map[V]) Set(ctx context.Context, key string, value V) error {
 	return m.set(ctx, true, key, value, 0)
 }
 
-// TrySet is [Map.Set], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TrySet is like [Map.Set], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled, and gossip.ErrJoining while the node is joining a cluster.
 func (m *Map[V]) TrySet(ctx context.Context, key string, value V) error {
 	return m.set(ctx, false, key, value, 0)
 }
 
-// Update sets key to what f makes of its value, in one step: no other write, local
-// or remote, comes between. ok says whether there is a value; if it does not decode, Update
-// writes nothing and returns [ErrUndecodable]. The step is atomic on this node only: of updates
-// that two nodes make at the same time, the later one wins and the other is lost. The new value
-// does not expire; [Map.Edit] keeps the time, and can also leave the key as it is.
+// Update sets key to the result of calling f with its current value. The argument ok reports
+// whether the key has a value. The new value does not expire; use [Map.Edit] to keep the expiry
+// time or to leave the key unchanged.
 //
-// f runs while the whole node waits: it must be quick, and must not call the
-// node, this map or another handle of the node. It runs twice if the write has to
-// wait for its turn in between; only the second result counts then. If its result cannot be
-// encoded, nothing is written. Otherwise Update is like [Map.Set].
+// No other write, local or remote, is applied between the read and the write. This is atomic on
+// this node only: if two nodes update a key concurrently, the later write wins and the other is
+// lost.
+//
+// The whole node is locked while f runs, so f must return quickly and must not call the node or any
+// handle attached to it. If the write is throttled, f may run twice, and only its second result is
+// used.
+//
+// Update writes nothing and returns an error if the current value cannot be decoded
+// ([ErrUndecodable]) or the new one cannot be encoded. Otherwise it blocks and fails as [Map.Set]
+// does.
 func (m *Map[V]) Update(ctx context.Context, key string, f func(old V, ok bool) V) error {
 	if m.host == nil {
 		return ErrDetached
@@ -97,18 +105,21 @@ func (m *Map[V]) Update(ctx context.Context, key string, f func(old V, ok bool) 
 	})
 }
 
-// Get returns the value of key, and whether there is one that decodes: [Map.Lookup] tells one that
-// does not from none. What it returns is the caller's own; a string that is stored as it is shares
-// the memory of its update, which lives as long.
+// Get returns the value of key and reports whether it exists. A value that cannot be decoded is
+// treated as missing; use [Map.Lookup] to tell the two cases apart.
 //
-// A value that does not expire is found without a lock, nearly always, so that Get need not
-// wait for writes or a message that is being applied. Of such a message it may show a part.
+// The caller owns the returned value. In a Map[string] with the default codec, the string shares
+// memory with its update and keeps that update alive.
+//
+// Get almost never takes a lock to find a value that has no expiry time, so it does not wait for
+// writes. As a result, it can observe part of an incoming batch of updates. Use [Map.GetAll] to
+// read several keys consistently.
 func (m *Map[V]) Get(key string) (V, bool) {
 	return m.value(m.lookup(key))
 }
 
-// Delete removes key. Deleting a key that this node does not know writes
-// nothing and returns nil. Otherwise it is like [Map.Set].
+// Delete removes key. If key has no value on this node, Delete writes nothing and returns nil. It
+// blocks and fails as [Map.Set] does.
 func (m *Map[V]) Delete(ctx context.Context, key string) error {
 	if m.host == nil {
 		return ErrDetached
@@ -121,7 +132,7 @@ func (m *Map[V]) Delete(ctx context.Context, key string) error {
 	})
 }
 
-// Len returns the number of keys, those with values that do not decode included.
+// Len returns the number of keys, including those whose values cannot be decoded.
 func (m *Map[V]) Len() int {
 	if m.host == nil {
 		return 0
@@ -130,13 +141,13 @@ func (m *Map[V]) Len() int {
 	return m.live
 }
 
-// All iterates over all keys and values in order of keys, as they were when the
-// iteration began: the loop may write to the map. Values that the codec cannot
-// decode are skipped. It costs O(n log n) and a pointer per key.
+// All returns an iterator over the keys and values, sorted by key, skipping values that cannot be
+// decoded. It reads a snapshot taken when iteration starts, so the loop body may write to m. The
+// snapshot takes O(n log n) time and one pointer per key.
 func (m *Map[V]) All() iter.Seq2[string, V] { return m.Prefix("") }
 
-// Prefix is [Map.All] for the keys that begin with prefix. It looks at every key
-// of the map.
+// Prefix is like [Map.All], but yields only the keys that start with prefix. It scans every key in
+// the map; see [Map.From] for a cheaper alternative.
 func (m *Map[V]) Prefix(prefix string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for _, u := range m.snapshot(prefix) {
@@ -155,7 +166,7 @@ func (m *Map[V]) Prefix(prefix string) iter.Seq2[string, V] {
 // Type implements [Typed].
 func (m *Map[V]) Type() string { return "map" }
 
-// Apply implements [Model]: the newest update of a key stays.
+// Apply implements [Model]. It retains the newest update for each key.
 func (m *Map[V]) Apply(u *Update) Effect {
 	place, old := m.take(keyOf(u))
 	if old == nil {
@@ -185,8 +196,7 @@ type found struct {
 	update *Update // nil: none
 }
 
-// Find implements [Finder]. Who asks is often about to write to the key: so Apply may not
-// have to search again.
+// Find implements [Finder]. It caches the result to speed up a subsequent Apply for the same key.
 func (m *Map[V]) Find(key []byte) *Update {
 	m.found.place, m.found.update = m.index.search(aliasOf(key))
 	return m.found.update
@@ -214,7 +224,7 @@ func (m *Map[V]) Discard(u *Update) {
 // Verify implements [Verifier].
 func (m *Map[V]) Verify(u *Update) bool { return isHeld(m.index.get(keyOf(u)), u) }
 
-// Supersedes implements [Model]: a is a later write to b's key.
+// Supersedes implements [Model]. It reports whether a is a later write to the same key as b.
 func (m *Map[V]) Supersedes(a, b *Update) bool {
 	return compare(a, b) > 0 && bytes.Equal(a.Key, b.Key)
 }

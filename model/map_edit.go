@@ -8,16 +8,17 @@ import (
 	"time"
 )
 
-// Reasons why a write with a condition was not done.
+// Errors returned by conditional writes.
 var (
-	// ErrExists says that the key has a value.
+	// ErrExists is returned by [Map.Create] if the key already has a value.
 	ErrExists = errors.New("model: the key has a value")
-	// ErrChanged says that the key does not have the expected value.
+	// ErrChanged is returned by [Map.CompareAndSet] if the key does not have the expected value.
 	ErrChanged = errors.New("model: the key has another value")
 )
 
-// Create is [Map.Set] for a key that has no value here; else it returns [ErrExists]. Like
-// [Map.SetIf] it is one step on this node only.
+// Create is like [Map.Set], but returns [ErrExists] if key already has a value, even one that
+// cannot be decoded. The check is atomic on this node only: concurrent calls on two nodes can both
+// succeed, and the later write wins.
 func (m *Map[V]) Create(ctx context.Context, key string, value V) error {
 	return m.Edit(ctx, func(e *MapEdit[V]) error {
 		if _, ok, _ := e.Lookup(key); ok { // also if it does not decode
@@ -27,9 +28,11 @@ func (m *Map[V]) Create(ctx context.Context, key string, value V) error {
 	})
 }
 
-// CompareAndSet is [Map.Set] for a key that has the value old here; else it returns
-// [ErrChanged]. Values are equal if their encodings are. The value expires when the old one
-// would have. Like [Map.SetIf] it is one step on this node only.
+// CompareAndSet sets key to value if its current value equals old, and otherwise returns
+// [ErrChanged]. It compares the values' encodings. The new value keeps the old value's expiry time.
+//
+// The check is atomic on this node only: concurrent calls on two nodes can both succeed, and the
+// later write wins. CompareAndSet blocks and fails as [Map.Set] does.
 func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) error {
 	if m.host == nil {
 		return ErrDetached
@@ -46,29 +49,29 @@ func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) er
 	})
 }
 
-// Edit reads and writes several keys in one step: no other write, local or remote, comes between,
-// and other nodes show all that it writes at once. So do watches (see [MapChange].More), [Map.All]
-// and [Map.GetAll]. Calls of [Map.Get] one after the other may see the state before it and then
-// that after it.
+// Edit calls f to read and write several keys atomically. Keys that f does not set or delete are
+// not written. If f returns an error, Edit writes nothing and returns that error. As with
+// [Map.Update], f runs with the whole node locked, must not call the node or its handles, and may
+// run twice.
 //
-// What f does not set or delete stays as it is, without a write. So does everything if f returns
-// an error, which Edit then returns. f runs while the whole node waits, as that of [Map.Update]
-// does, and may run twice like it.
+// The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
+// [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
+// state after it.
 //
-// The step is atomic on this node only. Of two steps that two nodes do at the same time the later
-// one wins, for all keys that both write. So keys that are only ever written together always fit
-// together, on all nodes. A key that was written again since may show what it had before the step
-// on other nodes, until they get that later write. Nodes of releases without Edit show parts, and
-// pass on parts.
+// Edits on different nodes are not isolated from each other. If two run concurrently, the later one
+// wins for every key that both write, so keys that are always written together stay consistent. If
+// a key is overwritten after the edit, other nodes may show its value from before the edit until
+// the overwrite arrives. Nodes running release a77ffdc may show and forward part of an edit.
 //
-// Together the keys and values may be as large as one value, and be 2,048 at most; else Edit
-// returns gossip.ErrTooLarge and writes nothing. Otherwise it is like [Map.Set].
+// An edit can write at most 2,048 keys, and its total size must be within the limit for one update.
+// Otherwise Edit writes nothing and returns gossip.ErrTooLarge. In other respects it blocks and
+// fails as [Map.Set] does.
 func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
 	return m.edit(ctx, true, f)
 }
 
-// TryEdit is [Map.Edit], but where that would wait for its turn it returns gossip.ErrThrottled
-// at once.
+// TryEdit is like [Map.Edit], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled.
 func (m *Map[V]) TryEdit(ctx context.Context, f func(e *MapEdit[V]) error) error {
 	return m.edit(ctx, false, f)
 }
@@ -104,8 +107,8 @@ func isSame(d *Draft, u *Update) bool {
 	return d.TTL == 0 && d.Expires == u.Expires && bytes.Equal(d.Value, u.Value)
 }
 
-// MapEdit is what the function of a [Map.Edit] reads and writes a map with. It is valid until
-// the function returns.
+// MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
+// Edit returns.
 type MapEdit[V any] struct {
 	m      *Map[V]
 	drafts []Draft        // one for each key
@@ -113,9 +116,9 @@ type MapEdit[V any] struct {
 	err    error          // of a Get
 }
 
-// Get returns the value of key, which is the new one if it was set already. If there is one that
-// does not decode, Edit writes nothing and returns the error; with [MapEdit.Lookup] it is the
-// function that decides.
+// Get returns the value of key, including changes made earlier in this edit, and reports whether it
+// exists. If the value cannot be decoded, the whole edit fails with that error. Use
+// [MapEdit.Lookup] to handle the error instead.
 func (e *MapEdit[V]) Get(key string) (V, bool) {
 	found, ok, err := e.Lookup(key)
 	if err != nil && e.err == nil {
@@ -124,8 +127,8 @@ func (e *MapEdit[V]) Get(key string) (V, bool) {
 	return found.Value, ok && err == nil
 }
 
-// Lookup is [MapEdit.Get] with all that is known of the value, like [Map.Lookup]. Of one that
-// was set in this step only the value is.
+// Lookup is like [Map.Lookup], but includes changes made earlier in this edit. For a key that was
+// set in this edit, only the entry's Value is filled in.
 func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	i, ok := e.places[key]
 	if !ok {
@@ -138,17 +141,18 @@ func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
 	return found, true, err
 }
 
-// Set sets key to value. If the key has a value, the new one expires when that would have. A
-// value that is there already is not written again.
+// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not
+// written again. Set returns an error if value cannot be encoded.
 func (e *MapEdit[V]) Set(key string, value V) error {
 	old, _ := e.draft(key)
 	return e.set(key, value, Draft{TTL: old.TTL, Expires: old.Expires})
 }
 
-// SetTTL sets key to a value that expires ttl after the step; 0: never.
+// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an
+// error if ttl is negative or value cannot be encoded.
 func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
 	if ttl < 0 {
-		return fmt.Errorf("model: TTL of %v, must not be below zero", ttl)
+		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
 	}
 	return e.set(key, value, Draft{TTL: ttl})
 }

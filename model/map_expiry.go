@@ -10,22 +10,21 @@ import (
 
 var _ Expirer = (*Map[int])(nil)
 
-// SetTTL is [Map.Set] for a value that expires: ttl after the time of the write, to
-// the next millisecond, the key has no value any more, on every node at once as far
-// as their clocks agree. A ttl that is not above zero is an error.
+// SetTTL is like [Map.Set], but the value expires ttl after the write, rounded up to a whole
+// millisecond. It expires on all nodes at the same time, to the extent that their clocks agree.
+// SetTTL returns an error if ttl is not positive.
 //
-// A value that has expired beats older writes as it did before: one that arrives
-// late, from a node that was cut off, say, does not show. Any later write gives the
-// key a value again; one by Set or Update does not expire.
+// An expired value still wins over older writes, so a write delayed by a partition cannot take its
+// place. Any later write replaces it. A value written by Set or Update does not expire.
 func (m *Map[V]) SetTTL(ctx context.Context, key string, value V, ttl time.Duration) error {
 	if ttl <= 0 {
-		return fmt.Errorf("model: TTL of %v, must be above zero", ttl)
+		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
 	}
 	return m.set(ctx, true, key, value, ttl)
 }
 
-// GetWithExpiry is [Map.Get], and returns when the value expires, the zero time if
-// it does not.
+// GetWithExpiry is like [Map.Get], but also returns the value's expiry time, or the zero time if
+// the value does not expire.
 func (m *Map[V]) GetWithExpiry(key string) (value V, expires time.Time, ok bool) {
 	u := m.lookup(key)
 	if value, ok = m.value(u); ok && u.Expires != 0 {

@@ -6,17 +6,19 @@ import (
 	"time"
 )
 
-// SetIf sets key to value if f, which is given what the key has, returns nil. Both are one
-// step: no other write, local or remote, comes between. An error of f is returned as it is,
-// and nothing is written then; so it is with [ErrUndecodable]. With a ttl above 0 the value
-// expires, as with [Map.SetTTL].
+// SetIf calls f with the current value of key, and sets key to value if f returns nil. If f returns
+// an error, SetIf writes nothing and returns that error unchanged. If the current value cannot be
+// decoded, SetIf returns an error wrapping [ErrUndecodable] without calling f.
 //
-// The step is atomic on this node only: it decides by what is known here, and of writes
-// that two nodes make at the same time the later one wins, whatever its condition was. f is
-// called like that of [Map.Update]: the whole node waits, and it may be called twice.
+// If ttl is positive, the value expires as with [Map.SetTTL]. If ttl is 0, it never expires. A
+// negative ttl is an error.
+//
+// The check is atomic on this node only: concurrent calls on two nodes can both succeed, and the
+// later write wins. As with [Map.Update], f runs with the whole node locked, must not call the node
+// or its handles, and may run twice.
 func (m *Map[V]) SetIf(ctx context.Context, key string, value V, ttl time.Duration, f func(old V, ok bool) error) error {
 	if ttl < 0 {
-		return fmt.Errorf("model: TTL of %v, must not be below zero", ttl)
+		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
 	}
 	if m.host == nil {
 		return ErrDetached
@@ -38,8 +40,8 @@ func (m *Map[V]) SetIf(ctx context.Context, key string, value V, ttl time.Durati
 	})
 }
 
-// DeleteIf removes key under the condition f, as [Map.SetIf] sets it. Where f accepts that
-// there is no value nothing is written.
+// DeleteIf is like [Map.SetIf], but deletes key if f returns nil. It writes nothing if key has no
+// value.
 func (m *Map[V]) DeleteIf(ctx context.Context, key string, f func(old V, ok bool) error) error {
 	if m.host == nil {
 		return ErrDetached

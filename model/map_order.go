@@ -15,11 +15,13 @@ const (
 	sortApart  = 8 * sortKeys // more than that is sorted while nobody waits
 )
 
-// From iterates over the keys that begin with prefix and are not before key, and their
-// values, in order of keys. Unlike [Map.Prefix] it costs as much as the loop reads, not as
-// much as there is: it reads piece by piece, each as it is just then. The loop may write to
-// the map. Values that the codec cannot decode are skipped. The first call after many new
-// keys also sorts those.
+// From returns an iterator over the keys that start with prefix and are greater than or equal to
+// key, with their values, sorted by key. It skips values that cannot be decoded. The loop body may
+// write to m.
+//
+// Unlike [Map.Prefix], From does not take a snapshot. It reads one page of current values at a
+// time, so its cost depends on how much the loop consumes, not on the size of the map. The first
+// call after many keys have been added also sorts those keys.
 func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		if m.host == nil {

@@ -8,27 +8,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// ErrUndecodable says that there is a value, but not one of the handle's type: a program with
-// another type wrote it. The error that wraps it says what does not fit.
+// ErrUndecodable indicates that a value exists but cannot be decoded into the handle's type,
+// usually because a program with a different type wrote it. The error that wraps it gives the
+// details.
 var ErrUndecodable = errors.New("model: the value does not decode")
 
-// Entry is what a key of a [Map] has: a value, and the write that it is from.
+// Entry is a value in a [Map], with details of the write that set it.
 type Entry[V any] struct {
-	Value   V
-	Replica clock.Replica   // who wrote it, and
-	Time    clock.Timestamp // when
-	Expires time.Time       // zero: never
+	Value   V               // decoded value
+	Replica clock.Replica   // replica that wrote the value
+	Time    clock.Timestamp // timestamp of the write
+	Expires time.Time       // expiry time; zero if the value does not expire
 }
 
-// Lookup is [Map.Get] with all that is known of the value. It can tell one that does not decode
-// from none: ok is true then, and the error wraps [ErrUndecodable].
+// Lookup returns the entry for key and reports whether it exists. If the value exists but cannot be
+// decoded, ok is true and err wraps [ErrUndecodable].
 func (m *Map[V]) Lookup(key string) (e Entry[V], ok bool, err error) {
 	return m.entry(m.lookup(key))
 }
 
-// GetAll returns the values that some keys have at one moment: of what a [Map.Edit] writes, here or
-// elsewhere, it has all or nothing. Keys without a value that decodes are left out. It takes the
-// node's lock, which [Map.Get] hardly ever does.
+// GetAll returns a consistent snapshot of the given keys: it reflects all of a [Map.Edit] or none
+// of it. Keys that are missing or whose values cannot be decoded are omitted. Unlike [Map.Get],
+// GetAll always takes the node's read lock.
 func (m *Map[V]) GetAll(keys ...string) map[string]V {
 	found := make([]*Update, len(keys))
 	if m.host != nil {

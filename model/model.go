@@ -9,106 +9,122 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// ErrDetached is returned by a handle's writes before the handle was attached to a
-// node, and after its space was detached.
+// ErrDetached is returned by a write to a handle that has not been attached to a node, or whose
+// space has been detached.
 var ErrDetached = errors.New("model: not attached to a node")
 
-// Kind is a model's own tag of an update. The engine reads one bit of it.
+// Kind is a model-defined tag on an update. The engine interprets only the [Tombstone] bit.
 type Kind uint8
 
-// Tombstone is the bit of a Kind that marks an update which only removes
-// something. The engine keeps tombstones out of the state hash and collects them.
+// Tombstone is the [Kind] bit that marks an update whose only effect is to delete something. The
+// engine excludes tombstones from the state hash and eventually garbage-collects them.
 const Tombstone Kind = 1 << 7
 
-// Update is one write: the paper's delta (r, k, v, n) with a time and flags
-// (Paper §3). It is immutable once issued: whoever holds one may read it from
-// any goroutine for as long as he likes, and nobody may change it or the bytes
-// it refers to.
+// Update is a single replicated write. It corresponds to the delta (r, k, v, n) in section 3 of the
+// Scuttlebutt paper, extended with a timestamp and flags.
+//
+// An Update is immutable once issued. It may be retained indefinitely and read from any goroutine.
+// Neither the Update nor the bytes it refers to may be modified.
 type Update struct {
+	// Dot identifies the update by its writer's replica and version.
 	clock.Dot
-	Time    clock.Timestamp // larger than every timestamp that its writer had seen
-	Space   string          // the space whose model it belongs to
-	Key     []byte
-	Value   []byte
-	Kind    Kind
-	proof   uint16          // bytes after Value, in the same memory, or the number of its proof among proofs
-	Context clock.Vector    // per key; only for models that need it
-	Deps    clock.Dots      // updates that must be applied before it, unless they are lost; only for causal models
-	Expires clock.Timestamp // not shown from then on (see Expirer); 0: never
-	proofs  *Proofs         // nil: its proof, if there is one, is after Value
+	// Time is when the update was written. It is later than every timestamp that the writer had
+	// seen, except that joined updates share a timestamp (see [Tx]).
+	Time clock.Timestamp
+	// Space is the name of the space that the update belongs to.
+	Space string
+	// Key identifies the item that the update changes. The model defines its format.
+	Key []byte
+	// Value is the payload. The model defines its format.
+	Value []byte
+	// Kind is the model's tag for the update.
+	Kind  Kind
+	proof uint16 // bytes after Value, in the same memory, or the number of its proof among proofs
+	// Context is an optional version vector of the updates to the same key that the writer had
+	// seen. [Set] and [Register] use it to detect concurrent writes.
+	Context clock.Vector
+	// Deps optionally lists updates that must be applied before this one. The engine stops waiting
+	// for a dependency that has been lost.
+	Deps clock.Dots
+	// Expires is the time from which the update is hidden, or 0 if it never expires. See [Expirer].
+	Expires clock.Timestamp
+	proofs  *Proofs // nil: its proof, if there is one, is after Value
 }
 
-// IsTombstone reports whether the update only removes something.
+// IsTombstone reports whether u.Kind has the [Tombstone] bit set.
 func (u *Update) IsTombstone() bool { return u.Kind&Tombstone != 0 }
 
-// Collectable reports whether the update may ever be dropped without being
-// superseded: a tombstone, or one that expires. Such updates are left out
-// of the state hash.
+// Collectable reports whether u is a tombstone or has an expiry time. Such an update can be
+// garbage-collected without being superseded, so it is excluded from the state hash.
 func (u *Update) Collectable() bool { return u.IsTombstone() || u.Expires != 0 }
 
-// Preparer is a Model that is faster when it hears before what it will be asked.
+// Preparer is a [Model] that can prefetch the memory it will need for an update.
 type Preparer interface {
 	Model
-	// Prepare says that Apply or Verify is about to be called with u, after some others.
-	// Nothing that shows depends on it.
+	// Prepare hints that Apply or Verify will soon be called with u, possibly after calls for other
+	// updates. It must not change the model's visible state.
 	Prepare(u *Update)
 }
 
-// Finder is a Model that retains one update for each key.
+// Finder is a [Model] that retains at most one update per key and can look that update up.
 type Finder interface {
 	Model
-	// Find returns the retained update with a key, nil if there is none: a new one takes its
-	// place. It does not keep key.
+	// Find returns the retained update for key, or nil if there is none. A new write to key
+	// replaces that update. Find must not retain key.
 	Find(key []byte) *Update
 }
 
-// Effect is what integrating one update did. The zero value means: the update
-// is retained, and made nothing else redundant.
+// Effect is the result of applying an update. The zero value means that the update is retained and
+// superseded nothing.
 type Effect struct {
-	// Redundant says that something the model already holds supersedes the
-	// update: it is not retained, and Superseded is empty.
+	// Redundant reports that a retained update supersedes the new one. The new update is not
+	// retained, and Superseded must be empty.
 	Redundant bool
-	// Superseded lists retained updates that became redundant. It is valid until
-	// the model's next call.
+	// Superseded lists the retained updates that the new one superseded. The slice is valid only
+	// until the next call to the model.
 	Superseded []*Update
 }
 
-// Model is a replicated data type. It must be deterministic; Apply must commute
-// across replicas and be idempotent, so that its value is a function of the set
-// of retained updates alone. The engine calls it from one goroutine
-// at a time and owns everything else: dots, retention, vectors, hashes,
-// collection. A model may keep the pointers it is given; it never changes what
-// they point to.
+// Model is a replicated data type. It holds the state of one space.
+//
+// A model's value must depend only on the set of updates that it retains. Apply must therefore be
+// deterministic, idempotent, and commutative for updates from different replicas. The engine
+// handles everything else, including update identity, storage, version vectors, hashes, and garbage
+// collection. See gossip/docs/custom-models.md for the complete laws.
+//
+// The engine calls a model from one goroutine at a time while the node is locked, so methods must
+// not block. A model may keep the updates that it is given, but must not modify them.
 type Model interface {
-	// Apply integrates u and says which retained updates it made redundant, or
-	// that u itself is.
+	// Apply merges u into the state. It reports which retained updates u supersedes, or that u is
+	// itself redundant.
 	Apply(u *Update) Effect
-	// Discard undoes u, a retained update: it was proved dead elsewhere, or
-	// collected, or found damaged.
+	// Discard removes the retained update u from the state. The engine calls it when u is
+	// garbage-collected, is found to be deleted on other nodes, or is corrupt, and when the space
+	// is detached.
 	Discard(u *Update)
-	// Supersedes reports whether a makes b redundant: a strict partial order on
-	// the updates of one space, transitive, decided from the two updates alone.
+	// Supersedes reports whether a makes b redundant. It must be a strict partial order on the
+	// updates of a space, and must depend only on a and b.
 	Supersedes(a, b *Update) bool
 }
 
-// Expirer is a Model whose updates may expire (see Draft.TTL): it shows them for a
-// time only. It still holds one that has expired, and that one supersedes what it
-// did before: to others it is like a tombstone, and it is collected like one.
+// Expirer is a [Model] whose updates can expire (see [Draft].TTL).
+//
+// An expired update is hidden from readers, but it stays in the model and still supersedes the same
+// updates. It acts as a tombstone and is garbage-collected like one.
 type Expirer interface {
 	Model
-	// Expire says that u, which is retained, has expired: it is not shown from now on,
-	// and no update is that expires no later and is applied afterwards. It is called
-	// once for each update that was shown, in the order of Expires.
+	// Expire tells the model that the retained update u has expired. From then on the model must
+	// hide u, and any update applied later whose nonzero Expires is at or before u.Expires. Expire
+	// is called once for each expiring update that was visible, in order of Expires.
 	Expire(u *Update)
 }
 
-// Verifier is a Model that can tell whether it still holds what it was given. The engine
-// asks that of a part of what is retained now and then. What is not as it was is taken out
-// of the model and applied again.
+// Verifier is a [Model] that can detect corruption of its state in memory. The engine periodically
+// verifies a portion of the retained updates. It discards and reapplies any update that fails.
 type Verifier interface {
 	Model
-	// Verify reports whether the model holds an update as Apply left it: nothing of it is
-	// lost, nor has what the model keeps of it changed. It changes nothing.
+	// Verify reports whether the model still holds u, and all state derived from u, as Apply left
+	// them. It must not modify the model.
 	Verify(u *Update) bool
 }
 
@@ -117,31 +133,36 @@ func isHeld(held, u *Update) bool {
 	return held == u || held != nil && held.Dot == u.Dot && bytes.Equal(held.Key, u.Key) && bytes.Equal(held.Value, u.Value)
 }
 
-// Typed is a Model that says what it is: "map", in one word, at most 128 bytes. Nodes
-// that attach one space as models of different types would make nothing sensible of
-// it; where both say so they notice. All that are of one type must get on with each
-// other: it says nothing of how values are encoded.
+// Typed is a [Model] that names its type. Nodes compare the names to detect a space that is
+// attached as different types, which would make its contents meaningless.
 type Typed interface {
 	Model
+	// Type returns a one-word name of at most 128 bytes, such as "map". All models with the same
+	// name must be able to share a space. The name does not describe how values are encoded.
 	Type() string
 }
 
-// Draft is a write that has no identity yet: the engine gives it replica,
-// version and time. Its key and value are the writer's again after the write: what is
-// issued has copies.
+// Draft is a write that has not been issued yet. The engine turns it into an [Update] by assigning
+// a replica, a version, and a timestamp. Key and Value are copied, so the caller may reuse them
+// after the write returns.
 type Draft struct {
-	Key     []byte
-	Value   []byte
-	Kind    Kind
-	Joined  bool // it belongs together with the draft before it: see Tx
-	Context clock.Vector
-	Deps    []clock.Dot
-	TTL     time.Duration   // from the update's own time until it expires; 0: never. Only for an Expirer
-	Expires clock.Timestamp // with a TTL of 0: when it expires; 0: never. Only for an Expirer
+	Key     []byte       // becomes Update.Key
+	Value   []byte       // becomes Update.Value
+	Kind    Kind         // becomes Update.Kind
+	Joined  bool         // groups the draft with the previous one; see Tx
+	Context clock.Vector // becomes Update.Context
+	Deps    []clock.Dot  // becomes Update.Deps
+	// TTL is how long after its timestamp the update expires. If it is 0, Expires applies. Set it
+	// only if the model is an [Expirer].
+	TTL time.Duration
+	// Expires is an absolute expiry time, used if TTL is 0. If both are 0, the update never
+	// expires. Set it only if the model is an [Expirer].
+	Expires clock.Timestamp
 }
 
-// Update returns the update that the draft becomes under this identity, with a key and a
-// value of its own.
+// Update returns the update that d becomes when it is issued with the given dot, timestamp, and
+// space. The update has its own copies of the key and value. If it expires, it does so at least one
+// millisecond after its timestamp.
 func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update {
 	u := Update{
 		Dot: dot, Time: at, Space: space, Key: d.Key, Value: d.Value,
@@ -156,11 +177,15 @@ func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update 
 	return u.Clone()
 }
 
-// Change is one update that altered a model's state, local or remote, or that
-// was taken out of it. What has expired is not part of the state.
+// Change describes one local or remote change to a model's state: an update was added, replaced, or
+// removed. Expired updates are not part of the state.
 type Change struct {
-	New *Update // now retained; nil if Old is gone and nothing took its place: it expired, or was removed
-	Old *Update // the retained update it replaced, nil if none; the first one if several
+	// New is the update that is now retained. It is nil if Old expired or was removed without a
+	// replacement.
+	New *Update
+	// Old is the update that was replaced or removed, or nil if there was none. If New replaced
+	// several updates, Old is the first.
+	Old *Update
 }
 
 // update returns the update that came, or else the one that went.
@@ -171,21 +196,21 @@ func (c Change) update() *Update {
 	return c.Old
 }
 
-// Tx collects the drafts of one write. All of them become updates of
-// consecutive versions, or none does.
+// Tx collects the drafts of one write. Either all of them are issued, with consecutive versions, or
+// none is.
 //
-// Drafts that are Joined, and the one before the first of them, become updates with one timestamp.
-// Other nodes show all of these at once, and of two such writes to the same keys the same one is
-// the later for each key. Together they may be as large as one update, and not many: see
-// [Map.Edit].
+// A draft with Joined set forms a group with the draft before it. The updates in a group share one
+// timestamp and become visible together on other nodes. If two groups write the same keys, the same
+// group is the later one for every key. A group may hold at most 2,048 drafts, and its total size
+// must be within the limit for one update. [Map.Edit] writes one group.
 type Tx struct {
 	drafts []Draft
 }
 
-// Put adds a draft.
+// Put adds d to the transaction.
 func (tx *Tx) Put(d Draft) { tx.drafts = append(tx.drafts, d) }
 
-// Reset forgets all drafts: the next write uses the memory again, if it is not much.
+// Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.
 func (tx *Tx) Reset() {
 	clear(tx.drafts)
 	if tx.drafts = tx.drafts[:0]; cap(tx.drafts) > keptDrafts {
@@ -196,54 +221,66 @@ func (tx *Tx) Reset() {
 // keptDrafts is of how many drafts a Tx keeps the memory.
 const keptDrafts = 16
 
-// Drafts returns what was put, in order.
+// Drafts returns the drafts in the order in which they were added.
 func (tx *Tx) Drafts() []Draft { return tx.drafts }
 
-// Host is what a typed handle needs of the node it is attached to: one space of
-// it. It is implemented by gossip.Node; a handle gets it by Bind.
+// Host gives a [Handle] access to one space of the node that it is attached to. Package gossip
+// implements Host and passes it to the handle's Bind method.
+//
+// A host may implement optional interfaces, such as [SelfHost] and [MemberHost]. A handle detects
+// them with type assertions.
 type Host interface {
-	// RLock holds off writes and remote updates until RUnlock, which takes what it
-	// returned: defer h.RUnlock(h.RLock()). It is short and never waits for the network.
-	// It must not be nested.
+	// RLock locks the model for reading, which blocks local writes and remote updates. It returns a
+	// token that must be passed to RUnlock:
+	//
+	//	defer h.RUnlock(h.RLock())
+	//
+	// RLock never waits for the network. Hold the lock briefly, and do not nest calls.
 	RLock() (reader int)
+	// RUnlock releases the lock. Its argument is the token that RLock returned.
 	RUnlock(reader int)
-	// Write calls f while nothing else reads or writes, and issues the drafts it
-	// put, in one step; f sees the state before them. wait says whether to wait
-	// while local writes are throttled, until ctx is done, or to fail at once. If it
-	// waits, f may be called before and after, and what it put first is forgotten.
-	// An error of f is returned as it is, and nothing is written. f must not call the
-	// host.
+	// Write calls f with exclusive access to the model, then atomically issues the drafts that f
+	// added to the transaction. The function sees the state before those drafts, and must not call
+	// the host. If f returns an error, Write issues nothing and returns that error unchanged.
+	//
+	// If local writes are throttled and wait is true, Write blocks until it can proceed or ctx is
+	// done. It may then call f twice, in which case only the drafts of the second call are issued.
+	// If wait is false, a throttled write fails immediately.
 	Write(ctx context.Context, wait bool, f func(*Tx) error) error
-	// Watch returns a loop that gives w every change of the space from its beginning
-	// on, and yields whenever w has taken some, with no lock held. It ends when ctx is
-	// done, or when the node is closed and w was given everything; a loop that is left
-	// leaves nothing behind. Each loop needs a Watcher of its own.
+	// Watch returns an iterator that passes w every change made to the space after iteration
+	// starts. It yields, with no lock held, each time w.Take returns true.
+	//
+	// Iteration ends when ctx is done, or when the node is closed or the space is detached and w
+	// has no changes left. Breaking out of the loop releases the watch. Each loop needs its own
+	// Watcher.
 	Watch(ctx context.Context, w Watcher) func(yield func() bool)
 }
 
-// Watcher is the pure half of a watch: it gathers changes until its loop takes
-// them, and knows which of them make others unnecessary. The other half, waiting,
-// is the host's. The host calls one method at a time; what Take hands over belongs
-// to the loop until the next Take. All must be quick: gossip waits.
+// Watcher buffers and coalesces changes for one watch until the watch's loop is ready for them. The
+// [Host] does the waiting.
+//
+// The host calls one method at a time. Methods must return quickly, because they delay replication.
 type Watcher interface {
-	// Start is called once, before all others, while the state stands still: what the
-	// model shows now is what comes before the first change that is noted.
+	// Start is called once, before any other method. The model does not change during the call, and
+	// its state is the one that precedes the first change passed to Note.
 	Start()
-	// Note takes notice of a change, in the order in which they happened. Nothing
-	// changes the model meanwhile: the watcher may read it, without a lock, and finds
-	// all changes of the same call.
+	// Note records a change. Changes arrive in the order in which they happened. The model does not
+	// change during the call, so Note may read it without locking. The model already reflects every
+	// change in the same batch as c.
 	Note(c Change)
-	// Take hands over what was noted and reports whether there was anything.
+	// Take hands the recorded changes to the loop and reports whether there were any. The loop owns
+	// them until the next call to Take. The model may change during the call, so Take must not read
+	// it.
 	Take() bool
-	// Len returns how many entries the watcher keeps, those last taken included.
+	// Len returns the number of buffered entries, including those from the last Take.
 	Len() int
 }
 
-// Handle is a model that its users call: attaching it to a node binds it to
-// its host. A handle is bound once.
+// Handle is a [Model] that also has methods for applications to read and write it. Attaching a
+// handle to a node binds it to a [Host]. A handle can be bound only once.
 type Handle interface {
 	Model
-	// Bind gives the handle its host before the first update is applied. It
-	// returns an error when the handle is bound already.
+	// Bind gives the handle its host. It is called before any update is applied, and returns an
+	// error if the handle is already bound.
 	Bind(Host) error
 }

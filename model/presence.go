@@ -19,24 +19,23 @@ var (
 	_ MemberWatcher = (*presenceWatcher)(nil)
 )
 
-// Presence is one value for each node of the cluster, which only the node itself sets:
-// the latest one counts, and anything that a later life of the node does is later.
+// Presence holds one value for each node in the cluster. Each node sets only its own value. Its
+// latest write wins, and a write by a later incarnation wins over all writes by earlier ones.
 //
 //	var roles model.Presence[Role]
 //	err := node.Attach("roles", &roles)
 //
-// The value of a node that fails or leaves is hidden, on each node as its own
-// membership says, and shown again when the node returns. It belongs to one life: a
-// node that starts again withdraws it as soon as it can write, a second or two later.
-// When a node is gone for good one of the others withdraws its value, so that nothing
-// is kept for it; if it does return, in the same life, it sets its value again by itself.
+// Each node hides the values of nodes that it considers to have failed or left, and shows them
+// again if those nodes return. A value belongs to one incarnation: a restarted node withdraws its
+// previous value shortly after it can write again.
 //
-// The zero value is ready to be attached; before that there are no values. Once
-// attached, methods are safe for concurrent use. Apply, Discard, Supersedes, Bind and
-// Tend are for the node.
+// When a node is [Removed], another node deletes its value to free the memory. If the same
+// incarnation returns after all, it restores its value automatically.
+//
+// The zero value is ready to attach. Once attached, a Presence is safe for concurrent use.
 type Presence[V any] struct {
-	// Codec encodes values. Nil: []byte and string are stored as they are, everything
-	// else as msgpack. Set it before attaching.
+	// Codec encodes values. If it is nil, []byte and string values are stored unchanged and other
+	// types are stored as msgpack. Set it before attaching the handle.
 	Codec Codec[V]
 
 	host    Host
@@ -49,12 +48,11 @@ type Presence[V any] struct {
 	last    [1]*Update      // backs the last Effect's Superseded
 }
 
-// Set gives this node a value, here at once and on all other nodes in time. It returns
-// what [Map.Set] does, under the same conditions.
+// Set sets this node's value. It blocks and fails as [Map.Set] does.
 func (m *Presence[V]) Set(ctx context.Context, value V) error { return m.set(ctx, true, value) }
 
-// TrySet is [Presence.Set], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TrySet is like [Presence.Set], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled.
 func (m *Presence[V]) TrySet(ctx context.Context, value V) error { return m.set(ctx, false, value) }
 
 func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
@@ -71,8 +69,8 @@ func (m *Presence[V]) set(ctx context.Context, wait bool, value V) error {
 	})
 }
 
-// Delete takes this node's value away. If it has none it writes nothing. Otherwise it
-// is like [Presence.Set].
+// Delete removes this node's value. It writes nothing if there is none. It blocks and fails as
+// [Map.Set] does.
 func (m *Presence[V]) Delete(ctx context.Context) error {
 	if m.host == nil {
 		return ErrDetached
@@ -85,8 +83,8 @@ func (m *Presence[V]) Delete(ctx context.Context) error {
 	})
 }
 
-// Get returns the value of a node that is present, and whether there is one. A value
-// that the codec cannot decode counts as absent.
+// Get returns the value of the named node. The result ok is false if the node is not present, has
+// no value, or has a value that cannot be decoded.
 func (m *Presence[V]) Get(node string) (value V, ok bool) {
 	if m.host == nil {
 		return value, false
@@ -97,8 +95,9 @@ func (m *Presence[V]) Get(node string) (value V, ok bool) {
 	return m.value(u)
 }
 
-// All iterates over the nodes that are present and have values, in order of names, as
-// they were when the iteration began: the loop may write.
+// All returns an iterator over the names and values of the present nodes, sorted by name. It skips
+// nodes that have no decodable value. It reads a snapshot taken when iteration starts, so the loop
+// body may write to m.
 func (m *Presence[V]) All() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		if m.host == nil {
@@ -119,8 +118,8 @@ func (m *Presence[V]) All() iter.Seq2[string, V] {
 	}
 }
 
-// Len returns the number of nodes that are present and have values, those with values
-// that do not decode included.
+// Len returns the number of present nodes that have a value, including values that cannot be
+// decoded.
 func (m *Presence[V]) Len() int {
 	if m.host == nil {
 		return 0
@@ -135,9 +134,9 @@ func (m *Presence[V]) Len() int {
 	return n
 }
 
-// Tend implements [Tender]. It withdraws what an earlier life of this node has set, and
-// sets this node's value again if others have withdrawn it. If this node is the first of
-// those present it also withdraws the values of nodes that are gone for good.
+// Tend implements [Tender]. It withdraws a value left by an earlier incarnation of this node, and
+// restores this node's value if another node withdrew it. On the present node whose name sorts
+// first, it also withdraws the values of [Removed] nodes.
 func (m *Presence[V]) Tend(ctx context.Context) error {
 	if m.host == nil {
 		return ErrDetached
@@ -251,7 +250,8 @@ func (m *Presence[V]) Discard(u *Update) {
 // Verify implements [Verifier].
 func (m *Presence[V]) Verify(u *Update) bool { return isHeld(m.nodes.get(nodeOf(u)), u) }
 
-// Supersedes implements [Model]: of what is said about one node the latest counts.
+// Supersedes implements [Model]. It reports whether a and b concern the same node and a is the more
+// recent.
 func (m *Presence[V]) Supersedes(a, b *Update) bool {
 	return nodeOf(a) == nodeOf(b) && compareRanks(a, b) > 0
 }

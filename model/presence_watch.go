@@ -8,28 +8,27 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// PresenceChange is a node of a [Presence] that came, went, or has another value.
+// PresenceChange reports that a node in a [Presence] appeared, disappeared, or changed its value.
 type PresenceChange[V any] struct {
-	Node    string
-	Value   V    // zero if Gone
-	Gone    bool // it is not present any more, or has no value
-	Old     V    // what this watch has shown, or found when it began; zero unless Existed
-	Existed bool
-	// Replica and Time are those of the write that set Value; zero if Gone.
+	Node    string // name of the node
+	Value   V      // new value; zero if Gone
+	Gone    bool   // whether the node is no longer present or no longer has a value
+	Old     V      // previous value known to this watch; zero unless Existed
+	Existed bool   // whether there was a previous value
+	// Replica is the replica that set Value. It is zero if Gone is true.
 	Replica clock.Replica
-	Time    clock.Timestamp
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the nodes as they were then.
+	// Time is the timestamp of the write that set Value. It is zero if Gone is true.
+	Time clock.Timestamp
+	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
-	// StateEnd says that this is no change: see [MapChange].
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
 	StateEnd bool
 }
 
-// Watch returns a loop over the nodes that come, go, or set another value, from when it
-// is ranged over; WatchConfig.Prefix is about names of nodes. With [WatchConfig].State
-// it first shows all that are present and have values. Coming and going is by this
-// node's own membership. In everything else it is like [Map.Watch]: a slow loop misses
-// what was, never what is. It keeps a pointer for each node.
+// Watch returns an iterator that yields a change whenever a node appears, disappears, or sets its
+// value. Whether a node is present depends on the local node's view of membership. Watch behaves
+// like [Map.Watch]: a slow loop may skip intermediate states, but always receives the latest. The
+// watch keeps one pointer per node in memory.
 func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[PresenceChange[V]] {
 	return func(yield func(PresenceChange[V]) bool) {
 		if m.host == nil {

@@ -1,21 +1,23 @@
 package model
 
-// MaxProof is the largest number of bytes that a proof may have.
+// MaxProof is the maximum size in bytes of a proof, the signature data attached to an update.
 const MaxProof = 1<<16 - 1
 
-// Proofs proves who wrote several updates. They share it, so it must not change.
+// Proofs generates the proofs (signature data) for a batch of updates on demand. The updates share
+// it, so it must not be modified.
 type Proofs struct {
-	// Size is how many bytes each proof has, at most [MaxProof].
+	// Size is the size of each proof in bytes. It must not exceed [MaxProof].
 	Size int
-	// Maker makes them when they are asked for.
+	// Maker generates the proofs.
 	Maker interface {
-		// AppendProof appends the proof with a number to b. It is safe for concurrent use.
+		// AppendProof appends the proof with the given number to b and returns the extended slice.
+		// It must be safe for concurrent use.
 		AppendProof(b []byte, number int) []byte
 	}
 }
 
-// Proof returns what proves who wrote the update, nil if nothing does. It is no part of what was
-// written: two copies of an update may have different proofs.
+// Proof returns the signature data that proves which node wrote u, or nil if u is unsigned. The
+// proof is not part of the update's content, and two copies of an update may have different proofs.
 func (u *Update) Proof() []byte {
 	if u.proofs != nil {
 		return u.AppendProof(make([]byte, 0, u.proofs.Size))
@@ -23,7 +25,7 @@ func (u *Update) Proof() []byte {
 	return u.ownProof()
 }
 
-// AppendProof appends the proof to b.
+// AppendProof appends u's proof, if any, to b and returns the extended slice.
 func (u *Update) AppendProof(b []byte) []byte {
 	if u.proofs != nil {
 		return u.proofs.Maker.AppendProof(b, int(u.proof))
@@ -31,7 +33,7 @@ func (u *Update) AppendProof(b []byte) []byte {
 	return append(b, u.ownProof()...)
 }
 
-// ProofSize returns how many bytes the proof has, 0 if there is none.
+// ProofSize returns the size of u's proof in bytes, or 0 if u is unsigned.
 func (u *Update) ProofSize() int {
 	if u.proofs != nil {
 		return u.proofs.Size
@@ -48,18 +50,19 @@ func (u *Update) ownProof() []byte {
 	return u.Value[n : n+int(u.proof) : n+int(u.proof)]
 }
 
-// SetValue sets the value and the proof of an update that is being made. They are in one piece of
-// memory, which the update keeps: the proof is the last bytes of it, as many as proof says and at most
-// [MaxProof].
+// SetValue sets the value and proof of an update that is under construction. The last proof bytes
+// of valueAndProof are the proof, and the rest is the value. The proof size must not exceed
+// [MaxProof]. The update retains the slice.
 func (u *Update) SetValue(valueAndProof []byte, proof int) {
 	n := len(valueAndProof)
 	u.Value, u.proof, u.proofs = valueAndProof[:n-proof:n], uint16(proof), nil
 }
 
-// ShareProofs sets the proof of an update that is being made: that with a number of some that it shares.
+// ShareProofs sets the proof of an update that is under construction to the proof with the given
+// number in p.
 func (u *Update) ShareProofs(p *Proofs, number int) {
 	u.proofs, u.proof = p, uint16(number)
 }
 
-// SharesProofs reports whether ShareProofs has set the proof.
+// SharesProofs reports whether u's proof was set by [Update.ShareProofs].
 func (u *Update) SharesProofs() bool { return u.proofs != nil }

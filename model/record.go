@@ -7,11 +7,8 @@ type record[Room any] struct {
 	room   Room
 }
 
-// Clone returns a copy of u with a key and a value of its own, which need no more memory than
-// it does: what they were copied from may change, or go.
-//
-// The fields go one by one: an update is written just before it is cloned, field by field, and
-// a processor that has to read it in larger pieces waits until all of it is in the cache.
+// Clone returns a copy of u that has its own Key and Value, so the caller may reuse or release the
+// originals. The copy shares Context and Deps with u.
 func (u *Update) Clone() *Update {
 	proof := u.ownProof()
 	clone, room := newRecord(len(u.Key) + len(u.Value) + len(proof))

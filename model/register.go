@@ -16,19 +16,17 @@ var (
 	_ Verifier = (*Register[int])(nil)
 )
 
-// Register is any number of replicated registers, each under a name: a write takes the
-// place of the values that its writer sees, so of writes at the same time all values
-// stay, until somebody writes who has seen them. Any string is a name.
+// Register is a replicated collection of named multi-value registers. A write replaces only the
+// values that the writing node has seen. Concurrent writes are all kept, as siblings, until a node
+// that has seen them writes again. Any string is a valid name.
 //
 //	var drafts model.Register[Document]
 //	err := node.Attach("drafts", &drafts)
 //
-// The zero value is ready to be attached; before that all registers are empty. Once
-// attached, methods are safe for concurrent use. Apply, Discard, Supersedes and Bind are
-// for the node.
+// The zero value is ready to attach. Once attached, a Register is safe for concurrent use.
 type Register[V any] struct {
-	// Codec encodes values. Nil: []byte and string are stored as they are, everything
-	// else as msgpack. Set it before attaching.
+	// Codec encodes values. If it is nil, []byte and string values are stored unchanged and other
+	// types are stored as msgpack. Set it before attaching the register.
 	Codec Codec[V]
 
 	host  Host
@@ -36,22 +34,21 @@ type Register[V any] struct {
 	all   siblings
 }
 
-// Sibling is one of the values of a register, and the write that it is from.
+// Sibling is one of the concurrent values in a [Register], with details of the write that set it.
 type Sibling[V any] struct {
-	Value   V
-	Replica clock.Replica
-	Time    clock.Timestamp
+	Value   V               // decoded value
+	Replica clock.Replica   // replica that wrote the value
+	Time    clock.Timestamp // timestamp of the write
 }
 
-// Set gives the register of this name one value, in the place of all that this node
-// sees there; here at once and on all other nodes in time. It returns what [Map.Set]
-// does, under the same conditions.
+// Set replaces all values that this node sees in the named register with value. It blocks and fails
+// as [Map.Set] does.
 func (m *Register[V]) Set(ctx context.Context, name string, value V) error {
 	return m.set(ctx, true, name, value)
 }
 
-// TrySet is [Register.Set], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TrySet is like [Register.Set], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled.
 func (m *Register[V]) TrySet(ctx context.Context, name string, value V) error {
 	return m.set(ctx, false, name, value)
 }
@@ -70,14 +67,16 @@ func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V) 
 	})
 }
 
-// Resolve makes one value of several: if the register of this name has more than one,
-// it sets it to what f makes of them, the newest first, in one step. Otherwise it
-// writes nothing. Two nodes that resolve at the same time leave two values, which are
-// one if they are the same: so f should depend on nothing but the values, and not on
-// their order.
+// Resolve merges the siblings in the named register. If [Register.Values] would return more than
+// one value, Resolve passes them to f, newest first, and atomically sets the register to the
+// result. Otherwise it writes nothing. The result also replaces any siblings that cannot be
+// decoded, although f does not receive them.
 //
-// f runs while the whole node waits, as that of [Map.Update] does, and may run twice
-// like it. In everything else Resolve is like [Map.Set].
+// If two nodes resolve concurrently, their results become siblings again unless they are equal. The
+// result of f should therefore depend only on the values, and not on their order.
+//
+// As with [Map.Update], f runs with the whole node locked, must not call the node or its handles,
+// and may run twice. Resolve blocks and fails as [Map.Set] does.
 func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []V) V) error {
 	if m.host == nil {
 		return ErrDetached
@@ -100,8 +99,8 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 	})
 }
 
-// Delete takes all values that this node sees out of the register of this name. If
-// there are none it writes nothing. Otherwise it is like [Map.Set].
+// Delete removes all values that this node sees in the named register. It writes nothing if there
+// are none. It blocks and fails as [Map.Set] does.
 func (m *Register[V]) Delete(ctx context.Context, name string) error {
 	if m.host == nil {
 		return ErrDetached
@@ -114,9 +113,9 @@ func (m *Register[V]) Delete(ctx context.Context, name string) error {
 	})
 }
 
-// Values returns the values of the register of this name, the newest first: one, or
-// several if they were set at the same time; none if it was never set, or deleted.
-// Equal ones, by their encodings, are one. Those that do not decode are left out.
+// Values returns the values of the named register, newest first. There are several if they were set
+// concurrently, and none if the register is unused or deleted. Values with equal encodings are
+// returned once, and values that cannot be decoded are omitted.
 func (m *Register[V]) Values(name string) []Sibling[V] {
 	if m.host == nil {
 		return nil
@@ -127,7 +126,7 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 	return m.siblings(distinct(group))
 }
 
-// Get returns the newest value of the register of this name, and whether there is one.
+// Get returns the newest value of the named register and reports whether there is one.
 func (m *Register[V]) Get(name string) (value V, ok bool) {
 	if all := m.Values(name); len(all) > 0 {
 		return all[0].Value, true
@@ -135,8 +134,7 @@ func (m *Register[V]) Get(name string) (value V, ok bool) {
 	return value, false
 }
 
-// Len returns the number of registers that have values, those with values that do not
-// decode included.
+// Len returns the number of registers that have a value, including values that cannot be decoded.
 func (m *Register[V]) Len() int {
 	if m.host == nil {
 		return 0
@@ -145,8 +143,8 @@ func (m *Register[V]) Len() int {
 	return m.all.live
 }
 
-// All iterates over all registers that have values, in order of names, as they were
-// when the iteration began: the loop may write.
+// All returns an iterator over the nonempty registers and their values, sorted by name. It reads a
+// snapshot taken when iteration starts, so the loop body may write to m.
 func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 	return func(yield func(string, []Sibling[V]) bool) {
 		for _, group := range m.snapshot() {
@@ -190,7 +188,8 @@ func (m *Register[V]) Discard(u *Update) { m.all.remove(u) }
 // Verify implements [Verifier].
 func (m *Register[V]) Verify(u *Update) bool { return m.all.holds(u) }
 
-// Supersedes implements [Model]: a was written by somebody who had seen b.
+// Supersedes implements [Model]. It reports whether a and b have the same key and a's writer had
+// seen b.
 func (m *Register[V]) Supersedes(a, b *Update) bool { return hasSeen(a, b) }
 
 // Bind implements [Handle].

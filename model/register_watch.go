@@ -7,22 +7,19 @@ import (
 	"strings"
 )
 
-// RegisterChange is a change of one register of a [Register].
+// RegisterChange describes a change to one register in a [Register].
 type RegisterChange[V any] struct {
-	Name   string
-	Values []Sibling[V] // as of [Register.Values]; none: it was deleted
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the registers as they were
-	// then.
+	Name   string       // name of the register
+	Values []Sibling[V] // new values, as from Register.Values; empty if deleted
+	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
-	// StateEnd says that this is no change: see [MapChange].
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
 	StateEnd bool
 }
 
-// Watch returns a loop over the registers whose values change, by writes made here or
-// elsewhere, from when it is ranged over. With [WatchConfig].State it first shows all
-// that have values. In everything else it is like [Map.Watch]. It keeps what each
-// register shows.
+// Watch returns an iterator over changes to the registers' values, whether made locally or
+// remotely. It behaves like [Map.Watch]. The watch keeps a reference to the values of each
+// register.
 func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[RegisterChange[V]] {
 	return func(yield func(RegisterChange[V]) bool) {
 		if m.host == nil {

@@ -9,29 +9,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// TextChange is an edit of a text of a [Text], made here or elsewhere.
+// TextChange describes a local or remote edit to one text in a [Text].
 type TextChange struct {
-	Text    string // its name
-	At      int    // the index of the first character that was removed or inserted
-	Removed int    // how many were removed
-	Added   string // and what is there instead
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the texts as they were then.
+	Text    string // name of the text
+	At      int    // rune index at which the edit starts
+	Removed int    // number of runes removed
+	Added   string // text inserted
+	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
-	// StateEnd says that this is no change: see [MapChange].
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
 	StateEnd bool
 }
 
-// Watch returns a loop over the edits of texts, by writes made here or elsewhere, from when it is
-// ranged over; WatchConfig.Prefix is about names of texts. With [WatchConfig].State it first shows all
-// that there is. Whoever makes the same edits in the same order has the same texts:
+// Watch returns an iterator over local and remote edits to the texts. With [WatchConfig].State set,
+// applying the edits in order reproduces the texts:
 //
 //	for c := range notes.Watch(ctx, model.WatchConfig{State: true}) {
 //		mine[c.Text] = slices.Replace(mine[c.Text], c.At, c.At+c.Removed, []rune(c.Added)...)
 //	}
 //
-// A slow loop is shown what several edits came to. In everything else it is like [Map.Watch]. What
-// the node keeps for it is the texts as the loop knows them, as far as they have changed.
+// A slow loop receives the net effect of several edits. In other respects Watch behaves like
+// [Map.Watch]. The watch keeps the last version of each text that it reported, sharing memory with
+// the current version wherever the two agree.
 func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] {
 	return func(yield func(TextChange) bool) {
 		end := cfg.atEnd(func() bool { return yield(TextChange{StateEnd: true}) })

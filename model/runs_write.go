@@ -11,7 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// ErrIndex says that a [List] or [Text] has nothing at an index: others may have removed it.
+// ErrIndex indicates that an index or range is outside a [List] or [Text]. This can happen to an
+// index that was just valid, if another node has since removed elements.
 var ErrIndex = errors.New("model: no such index")
 
 const (
@@ -81,7 +82,7 @@ func (e edit) list() sequence.List[content] {
 func (e edit) replace(at, n int, kind Kind, pieces []piece) error {
 	list := e.list()
 	if at < 0 || n < 0 || at > list.Len() || n > list.Len()-at {
-		return fmt.Errorf("%w: %d to %d of %q, which has %d", ErrIndex, at, at+n, e.name, list.Len())
+		return fmt.Errorf("%w: %d to %d of %q, whose length is %d", ErrIndex, at, at+n, e.name, list.Len())
 	}
 	after, before := list.Position(at-1), list.Position(at)
 	mayExtend := n == 0
@@ -178,7 +179,7 @@ func (e edit) drop(g *run, which marks) {
 func (e edit) move(from, to int) error {
 	list := e.list()
 	if n := list.Len(); from < 0 || from >= n || to < 0 || to >= n {
-		return fmt.Errorf("%w: from %d to %d in %q, which has %d", ErrIndex, from, to, e.name, n)
+		return fmt.Errorf("%w: from %d to %d in %q, whose length is %d", ErrIndex, from, to, e.name, n)
 	}
 	if from == to {
 		return nil
@@ -207,7 +208,7 @@ func (e edit) move(from, to int) error {
 func (e edit) cut(at, n, to int) error {
 	list := e.list()
 	if at < 0 || n < 0 || to < 0 || max(at, to) > list.Len() || n > list.Len()-max(at, to) {
-		return fmt.Errorf("%w: %d to %d, moved to %d, of %q, which has %d", ErrIndex, at, at+n, to, e.name, list.Len())
+		return fmt.Errorf("%w: %d to %d, moved to %d, of %q, whose length is %d", ErrIndex, at, at+n, to, e.name, list.Len())
 	}
 	if n == 0 || at == to {
 		return nil

@@ -20,24 +20,24 @@ var (
 	_ Expirer  = (*Set[int])(nil)
 )
 
-// Set is any number of replicated sets, each under a name: an element is in a set if
-// some add of it has been seen by no remove. So of an add and a remove at the same time
-// the add wins. Any string is a name; a set that nothing was added to is empty.
+// Set is a replicated collection of named sets. A remove cancels only the adds that the removing
+// node has seen, so an add wins over a concurrent remove. Any string is a valid name, and an unused
+// set is empty.
 //
 //	var carts model.Set[string]
 //	err := node.Attach("carts", &carts)
 //
-// Two elements are the same if their encodings are, or if they are the same integer. The zero
-// value is ready to be attached; before that all sets are empty. Once attached, methods are safe
-// for concurrent use. Apply, Discard, Expire, Supersedes and Bind are for the node.
+// Two elements are equal if their encodings are equal, or if they are integers with the same value.
+// The zero value is ready to attach. Once attached, a Set is safe for concurrent use.
 //
-// An element costs one update, and one more for each node that added it while it had
-// not seen the others do that. A removed element costs a tombstone until that is
-// collected. Each update carries what it has seen of its element: up to 12 bytes for
-// each replica that wrote to it, less what is known to be everywhere.
+// An element costs one update, plus one for each concurrent add. A removed element costs one
+// tombstone until it is garbage-collected. Each update also records which writes to its element it
+// has seen. That takes up to 12 bytes per replica that wrote the element, and less once those
+// writes are known to have reached every member.
 type Set[T any] struct {
-	// Codec encodes elements, equal ones alike. Nil: []byte and string are stored as
-	// they are, everything else as msgpack. Set it before attaching.
+	// Codec encodes elements, and must encode equal elements identically. If it is nil, []byte and
+	// string elements are stored unchanged and other types are stored as msgpack. Set it before
+	// attaching the set.
 	Codec Codec[T]
 
 	host  Host
@@ -49,27 +49,26 @@ type Set[T any] struct {
 	integers bool // elements are integers, of which each has several forms
 }
 
-// Add puts elements into the set of this name, here at once and on all other nodes in
-// time. Adding one that is there already is a write, too: it wins over removes that are
-// made elsewhere now. It returns what [Map.Set] does, under the same conditions; with an
-// error, nothing was added.
+// Add adds elems to the named set. Either all are added or none is. Adding an element that is
+// already present is still a write, and wins over a concurrent remove. Add blocks and fails as
+// [Map.Set] does.
 func (m *Set[T]) Add(ctx context.Context, set string, elems ...T) error {
 	return m.add(ctx, true, set, 0, elems)
 }
 
-// AddTTL is [Set.Add] for elements that expire: ttl after the time of the write they are not in
-// the set any more, on every node at once as far as their clocks agree. Another add of an element
-// that is there replaces that: by AddTTL it stays for another ttl, by Add for ever. A ttl that is
-// not above zero is an error.
+// AddTTL is like [Set.Add], but the elements expire ttl after the write. They expire on all nodes
+// at the same time, to the extent that their clocks agree. Adding an element again replaces its
+// expiry time: AddTTL sets a new one, and Add makes the element permanent. AddTTL returns an error
+// if ttl is not positive.
 func (m *Set[T]) AddTTL(ctx context.Context, set string, ttl time.Duration, elems ...T) error {
 	if ttl <= 0 {
-		return fmt.Errorf("model: TTL of %v, must be above zero", ttl)
+		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
 	}
 	return m.add(ctx, true, set, ttl, elems)
 }
 
-// TryAdd is [Set.Add], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TryAdd is like [Set.Add], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled.
 func (m *Set[T]) TryAdd(ctx context.Context, set string, elems ...T) error {
 	return m.add(ctx, false, set, 0, elems)
 }
@@ -83,8 +82,8 @@ func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Durati
 	})
 }
 
-// Remove takes elements out of the set of this name. Those that are not there are
-// left out. Otherwise it is like [Set.Add].
+// Remove removes elems from the named set, ignoring any that are not in it. It blocks and fails as
+// [Map.Set] does.
 func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
 	return m.write(ctx, true, set, elems, func(tx *Tx, s *siblings, key []byte) {
 		for _, key := range m.keysOf(s, key) {
@@ -99,11 +98,12 @@ func (m *Set[T]) drop(tx *Tx, s *siblings, key []byte) {
 	}
 }
 
-// Delete removes the set of this name: it takes out all elements that this node sees there, by an
-// update for each. Nothing is left of it once all nodes have these. Otherwise it is like [Set.Add].
+// Delete removes every element that this node sees in the named set, writing one tombstone for
+// each. Nothing remains of the set once the tombstones are garbage-collected. Delete blocks and
+// fails as [Map.Set] does.
 func (m *Set[T]) Delete(ctx context.Context, set string) error { return m.Clear(ctx, set) }
 
-// Clear is another name of [Set.Delete].
+// Clear is an alias for [Set.Delete].
 func (m *Set[T]) Clear(ctx context.Context, set string) error {
 	if m.host == nil {
 		return ErrDetached
@@ -143,7 +143,7 @@ func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, pu
 	})
 }
 
-// Contains reports whether an element is in the set of this name.
+// Contains reports whether elem is in the named set.
 func (m *Set[T]) Contains(set string, elem T) bool {
 	if m.host == nil {
 		return false
@@ -177,8 +177,7 @@ func (m *Set[T]) keysOf(s *siblings, key []byte) [][]byte {
 	return keys
 }
 
-// Len returns the number of elements of the set of this name, those that do not decode
-// included.
+// Len returns the number of elements in the named set, including any that cannot be decoded.
 func (m *Set[T]) Len(set string) int {
 	if m.host == nil {
 		return 0
@@ -187,9 +186,9 @@ func (m *Set[T]) Len(set string) int {
 	return m.set(set).live
 }
 
-// All iterates over the elements of the set of this name, in order of their encodings,
-// as they were when the iteration began: the loop may write. Elements that the codec
-// cannot decode are skipped.
+// All returns an iterator over the elements of the named set, sorted by their encodings, skipping
+// any that cannot be decoded. It reads a snapshot taken when iteration starts, so the loop body may
+// write to m.
 func (m *Set[T]) All(set string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if m.host == nil {
@@ -219,7 +218,7 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 	}
 }
 
-// Names iterates over the names of all sets that have elements, in order.
+// Names returns an iterator over the names of the nonempty sets, in sorted order.
 func (m *Set[T]) Names() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if m.host == nil {
@@ -282,7 +281,8 @@ func (m *Set[T]) Verify(u *Update) bool {
 	return s != nil && s.holds(u)
 }
 
-// Supersedes implements [Model]: a was written by somebody who had seen b.
+// Supersedes implements [Model]. It reports whether a and b concern the same element of the same
+// set and a's writer had seen b.
 func (m *Set[T]) Supersedes(a, b *Update) bool { return hasSeen(a, b) }
 
 // Bind implements [Handle].

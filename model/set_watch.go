@@ -7,24 +7,23 @@ import (
 	"strings"
 )
 
-// SetChange is an element that came into a set of a [Set], or went.
+// SetChange reports that an element was added to or removed from one set in a [Set].
 type SetChange[T any] struct {
-	Set     string
-	Elem    T
-	Deleted bool // it is not in the set any more
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the sets as they were then.
+	Set     string // name of the set
+	Elem    T      // element that was added or removed
+	Deleted bool   // whether the element was removed or has expired
+	// More reports that another change in the same batch follows. See [MapChange].
 	More bool
-	// StateEnd says that this is no change: see [MapChange].
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
 	StateEnd bool
 }
 
-// Watch returns a loop over the elements that come and go, by writes made here or
-// elsewhere, from when it is ranged over; WatchConfig.Prefix is about names of sets.
-// With [WatchConfig].State it first shows all that are there. An add of what is there
-// already is no change. Elements that do not decode are not shown. In everything else
-// it is like [Map.Watch]: a slow loop misses what came and went, never what is. It
-// keeps the encoding of each element.
+// Watch returns an iterator over elements that are added or removed, whether locally or remotely.
+// It does not report elements that cannot be decoded, or an add of an element that is already
+// present.
+//
+// Watch behaves like [Map.Watch]: a slow loop may miss an element that was added and removed again,
+// but always reaches the current state. The watch keeps the encoding of each element in memory.
 func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[T]] {
 	return func(yield func(SetChange[T]) bool) {
 		if m.host == nil {

@@ -157,7 +157,7 @@ func (s *shape) check() error {
 	for in := s; in != nil; in = in.elem {
 		switch in.kind {
 		case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Uintptr, reflect.Complex64, reflect.Complex128:
-			return fmt.Errorf("model: a %v cannot be stored", in.typ)
+			return fmt.Errorf("model: values of type %v cannot be stored as msgpack; use another type or set a Codec", in.typ)
 		}
 		if in.elem == s {
 			break

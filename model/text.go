@@ -19,45 +19,48 @@ var (
 	errNotText = errors.New("model: the text is not valid UTF-8")
 )
 
-// Text is any number of replicated texts, each under a name, that several nodes edit at once: all
-// inserts are there, and what somebody has removed is gone. What each node inserts at one place stays
-// together. Any string is a name; a text into which nothing was inserted is empty.
+// Text is a replicated collection of named texts that several nodes can edit concurrently.
+// Concurrent inserts are all kept, text that one node inserts at one position stays together, and a
+// removal is final. Any string is a valid name, and an unused text is empty. Indexes and lengths
+// count runes, not bytes.
 //
 //	var notes model.Text
 //	err := node.Attach("notes", &notes)
 //
-// An index counts characters: runes. The zero value is ready to be attached; before that all texts
-// are empty. Once attached, methods are safe for concurrent use. Apply, Discard, Supersedes, Tend and
-// Bind are for the node.
+// The zero value is ready to attach. Once attached, a Text is safe for concurrent use.
 //
-// Text that is inserted with one call is one update for each 256 characters. What its node inserts
-// right behind that, call by call, joins the last update until it has 256 bytes: so typing takes little
-// memory. The characters of an update are freed together, when the last of them is removed.
+// An insert writes one update per 256 runes. If the same node keeps inserting right after that
+// text, it extends its last update, up to 256 bytes, so typing uses little memory. An update's
+// memory is freed only when all of its runes have been removed. See gossip/docs/data-types.md for a
+// limit on deeply nested inserts.
 type Text struct {
 	author author
 	runs   runs
 }
 
-// Insert inserts text before the character with an index, or at the end if the index is the length of
-// the text: here at once and on all other nodes in time. It returns what [Map.Set] does, under the
-// same conditions, and [ErrIndex]; with an error, nothing was inserted.
+// Insert inserts text into the named text before rune index at. If at equals the length of the
+// text, it appends. Either all of text is inserted or none of it is.
+//
+// Insert returns an error if text is not valid UTF-8, and one wrapping [ErrIndex] if at is out of
+// range. Otherwise it blocks and fails as [Map.Set] does.
 func (m *Text) Insert(ctx context.Context, name string, at int, text string) error {
 	return m.replace(ctx, true, name, at, 0, text)
 }
 
-// TryInsert is [Text.Insert], but where that would wait for its turn it returns
-// gossip.ErrThrottled at once.
+// TryInsert is like [Text.Insert], but returns gossip.ErrThrottled instead of waiting when writes
+// are throttled.
 func (m *Text) TryInsert(ctx context.Context, name string, at int, text string) error {
 	return m.replace(ctx, false, name, at, 0, text)
 }
 
-// Remove removes n characters from an index on. Otherwise it is like [Text.Insert].
+// Remove removes n runes from the named text, starting at index at. It blocks and fails as
+// [Text.Insert] does.
 func (m *Text) Remove(ctx context.Context, name string, at, n int) error {
 	return m.replace(ctx, true, name, at, n, "")
 }
 
-// Replace removes n characters from an index on, and inserts others there, in one step on this node.
-// Otherwise it is like [Text.Insert].
+// Replace replaces the n runes starting at index at with text. The change is atomic on this node
+// only. Replace blocks and fails as [Text.Insert] does.
 func (m *Text) Replace(ctx context.Context, name string, at, n int, text string) error {
 	return m.replace(ctx, true, name, at, n, text)
 }
@@ -75,9 +78,9 @@ func (m *Text) replace(ctx context.Context, wait bool, name string, at, n int, t
 	})
 }
 
-// Move takes n characters from an index on out, and inserts them such that the first one has another
-// index then. Two that move the same characters at the same time leave them in both places. Otherwise
-// it is like [Text.Insert].
+// Move moves the n runes starting at index at so that they end up starting at index to. It removes
+// and reinserts them, so if two nodes move the same runes concurrently, both copies are kept. Move
+// blocks and fails as [Text.Insert] does.
 func (m *Text) Move(ctx context.Context, name string, at, n, to int) error {
 	if m.author.host == nil {
 		return ErrDetached
@@ -106,8 +109,8 @@ func textPieces(text string) []piece {
 	return all
 }
 
-// Delete removes the text of this name: all characters that this node sees there. Otherwise it is
-// like [Text.Insert].
+// Delete removes every rune that this node sees in the named text. It blocks and fails as [Map.Set]
+// does.
 func (m *Text) Delete(ctx context.Context, name string) error {
 	if m.author.host == nil {
 		return ErrDetached
@@ -119,10 +122,10 @@ func (m *Text) Delete(ctx context.Context, name string) error {
 	})
 }
 
-// Get returns the text of this name.
+// Get returns the contents of the named text.
 func (m *Text) Get(name string) string { return textOf(m.copy(name)) }
 
-// Slice returns up to n characters of the text of this name, from an index on.
+// Slice returns up to n runes of the named text, starting at index at.
 func (m *Text) Slice(name string, at, n int) string {
 	var b strings.Builder
 	for s := range m.copy(name).From(max(at, 0)) {
@@ -145,13 +148,13 @@ func textOf(list sequence.List[content]) string {
 	return b.String()
 }
 
-// Len returns how many characters the text of this name has.
+// Len returns the number of runes in the named text.
 func (m *Text) Len(name string) int { return m.runs.length(m.author.host, name) }
 
 func (m *Text) copy(name string) sequence.List[content] { return m.runs.copy(m.author.host, name) }
 
-// All iterates over the names of all texts that are not empty, in order, and the texts. Each is as it
-// is when its turn comes: the loop may write.
+// All returns an iterator over the names and contents of the nonempty texts, sorted by name. Each
+// text is read when the iteration reaches it. The loop body may write to m.
 func (m *Text) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, name := range m.runs.named(m.author.host) {
@@ -162,10 +165,11 @@ func (m *Text) All() iter.Seq2[string, string] {
 	}
 }
 
-// Cursor returns a cursor before the character with an index, or at the end.
+// Cursor returns a cursor just before rune index at in the named text. An index that is out of
+// range gives the start or the end of the text.
 func (m *Text) Cursor(name string, at int) Cursor { return m.runs.cursor(m.author.host, name, at) }
 
-// Index returns where a cursor is now.
+// Index returns the current index of c in the named text, which is the number of runes before it.
 func (m *Text) Index(name string, c Cursor) int { return m.runs.index(m.author.host, name, c) }
 
 // Type implements [Typed].
@@ -180,10 +184,12 @@ func (m *Text) Discard(u *Update) { m.runs.discard(u) }
 // Verify implements [Verifier].
 func (m *Text) Verify(u *Update) bool { return m.runs.holds(u) }
 
-// Supersedes implements [Model]: a is later than b, and says all that it does.
+// Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
+// effect.
 func (m *Text) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
-// Tend implements [Tender]: it lets updates go of which nothing is left.
+// Tend implements [Tender]. It writes tombstones for updates whose runes have all been removed, so
+// that they can be garbage-collected.
 func (m *Text) Tend(ctx context.Context) error { return m.runs.tendAll(ctx, m.author) }
 
 // Bind implements [Handle].

@@ -212,7 +212,7 @@ func TestTextRefuses(t *testing.T) {
 		err  error
 		want string
 	}{
-		"insert behind the end":     {m.Insert(ctx, "t", 4, "x"), `no such index: 4 to 4 of "t", which has 3`},
+		"insert behind the end":     {m.Insert(ctx, "t", 4, "x"), `no such index: 4 to 4 of "t", whose length is 3`},
 		"insert before the start":   {m.Insert(ctx, "t", -1, "x"), "no such index: -1"},
 		"remove more than there is": {m.Remove(ctx, "t", 1, 3), "no such index: 1 to 4"},
 		"remove less than nothing":  {m.Remove(ctx, "t", 1, -1), "no such index"},

@@ -10,13 +10,17 @@ import (
 
 var _ Watcher = (*mapWatcher)(nil)
 
-// WatchConfig says what a watch shows. The zero value: every change from the
-// beginning of the loop on.
+// WatchConfig configures a watch. The zero value reports every change made after iteration starts.
 type WatchConfig struct {
-	Prefix string // only keys that begin with it
-	State  bool   // first all keys there are, in their order, as if each were set just then
-	// StateEnd says where that state ends, also when it is empty: one more change follows it
-	// that has nothing but its StateEnd set. It takes State.
+	// Prefix limits the watch to names that start with it. It applies to the keys of a [Map], the
+	// node names of a [Presence], and the names of counters, sets, registers, lists, and texts.
+	Prefix string
+	// State makes the watch first report the current contents, in sorted order, as if each item had
+	// just been written.
+	State bool
+	// StateEnd makes the watch yield a marker after the initial state, even if that state is empty.
+	// The marker is a change with only its StateEnd field set. This option has no effect unless
+	// State is set.
 	StateEnd bool
 }
 
@@ -29,33 +33,30 @@ func (c WatchConfig) atEnd(tell func() bool) func() bool {
 	return tell
 }
 
-// MapChange is a change of one key of a [Map], made here or elsewhere. Its values
-// are the receiver's own.
+// MapChange describes a local or remote change to one key of a [Map]. The receiver owns its values.
 type MapChange[V any] struct {
-	Key     string
-	Value   V    // zero if Deleted
-	Deleted bool // the key has no value any more
-	Old     V    // the last value of the key that this watch has shown; zero unless Existed
-	Existed bool // this watch has shown a value of the key, and not that it was deleted
-	// Replica and Time are those of the write that did it: a Set, Update or Delete.
-	// Both are zero if none did: see [Map.Watch] on what expires, and on repairs.
+	Key     string // key that changed
+	Value   V      // new value; zero if Deleted
+	Deleted bool   // whether the key no longer has a value
+	Old     V      // value last reported, or held when the watch began; zero unless Existed
+	Existed bool   // whether there was a previous value; false in the initial state
+	// Replica is the replica that made the write or delete. It is zero if the value expired or was
+	// removed by a repair.
 	Replica clock.Replica
-	Time    clock.Timestamp
-	// More says that the next change follows at once and belongs to the same moment.
-	// After one without More, all changes so far add up to the map as it was then.
+	// Time is the timestamp of the write or delete. It is zero whenever Replica is.
+	Time clock.Timestamp
+	// More reports that another change in the same batch follows immediately. When More is false,
+	// the changes received so far add up to a state that the map actually had.
 	More bool
-	// StateEnd says that this is no change: what came so far is the state with which the watch
-	// began. Only [WatchConfig].StateEnd brings it.
+	// StateEnd marks the end of the initial state and is not a change. It is sent only if
+	// [WatchConfig].StateEnd is set.
 	StateEnd bool
 }
 
-// Watch returns a loop over the changes of the map, local and remote ones alike,
-// that begins when it is ranged over; each loop is a watch of its own. It ends when
-// ctx is done, when the node is closed and its last change was shown, or at once
-// if the map is not attached. Leaving it frees everything. The body may take its
-// time, and may write to the map:
+// Watch returns an iterator over local and remote changes to the map. Each range loop over the
+// iterator starts a separate watch. The loop body may block and may write to m:
 //
-//	for c := range colours.Watch(ctx, model.WatchConfig{State: true}) {
+//	for c := range colors.Watch(ctx, model.WatchConfig{State: true}) {
 //		if c.Deleted {
 //			delete(mine, c.Key)
 //		} else {
@@ -63,25 +64,24 @@ type MapChange[V any] struct {
 //		}
 //	}
 //
-// What it shows is exact. With State, no change is missing between the state and
-// what follows, and none is there twice. Applied in order, changes add up to the map
-// as it was at a moment (see MapChange.More), and at last to the newest. A write of the value that a key has already is a change too. A value
-// that the codec cannot decode is shown as deleted, or not at all.
+// Iteration ends when ctx is done, when the node is closed or the space is detached and all changes
+// have been yielded, or immediately if the map is not attached. Breaking out of the loop releases
+// the watch.
 //
-// The state is read piece by piece, as fast as the loop takes it: each key comes with the
-// value that it has when its piece is read. The changes of keys that were shown follow after
-// the last piece, and belong to the same moment.
+// With [WatchConfig].State set, no change is lost or repeated between the initial state and the
+// changes that follow. Applying the changes in order reproduces the map at the end of each batch
+// (see [MapChange].More). The initial state is read one page at a time, as the loop consumes it.
+// Changes to keys that were already yielded follow the last page, in the same batch.
 //
-// A loop that is slower than the writes never holds them up: of the changes to one key it is
-// shown only the last one, in the place of that. So what the node keeps for it is bounded: at
-// most two entries for each key that has changed since it was shown. One is for the changes
-// that the body is busy with, one for those that gather meanwhile. A key that was set and
-// deleted without having been shown takes no entry. An entry keeps the updates alive to which
-// it refers.
+// A slow loop never delays writes. It receives only the latest change to each key, at that change's
+// position in the sequence. The watch holds at most two entries per changed key: one in the batch
+// being yielded and one in the next. Each entry keeps its updates in memory. A key that is set and
+// deleted before being reported needs no entry.
 //
-// When a value expires the watch shows, at that time, a delete without Replica and
-// Time. So it does when a repair takes back a write that others have proved to be
-// dead, or that was damaged here.
+// Writing the value that a key already has counts as a change. A value that cannot be decoded is
+// reported as a delete, or not at all if the key had no decodable value. An expiry is reported when
+// it happens, as a delete with zero Replica and Time. So is a repair that removes a write because
+// it was deleted on other nodes or corrupted on this one.
 func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[V]] {
 	return func(yield func(MapChange[V]) bool) {
 		if m.host == nil {

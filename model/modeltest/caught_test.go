@@ -13,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// The mistakes of which the guide of package model warns are among these, and break the
-// laws that it says.
+// These include the common mistakes listed in gossip/docs/custom-models.md, and each breaks the
+// law named there.
 func TestWrongModelsAreCaught(t *testing.T) {
 	t.Parallel()
 	built, applied := 0, 0

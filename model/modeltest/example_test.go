@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// High is a high score: of all updates, the one with the largest byte counts.
-// Of equal ones, as every model must, it chooses by what is in the updates.
+// High is a model of a high score: the update with the largest byte wins. Like every model, it
+// breaks ties using only the contents of the updates.
 type High struct {
 	best *model.Update
 }
@@ -43,7 +43,7 @@ func (h *High) Score() byte {
 	return h.best.Value[0]
 }
 
-// A model of one's own, tested.
+// This example tests a custom model.
 func Example() {
 	fmt.Println(modeltest.Run(modeltest.Config[*High]{ // in a test: modeltest.Check(t, …)
 		New: func() *High { return new(High) },
@@ -51,12 +51,12 @@ func Example() {
 			return []model.Draft{{Value: []byte{byte(rng.IntN(10))}}}
 		},
 		Value: func(h *High) any { return h.Score() },
-		Cases: 100, // histories; 1,000 by default
+		Cases: 100, // number of histories; the default is 1,000
 	}))
 	// Output: <nil>
 }
 
-// Last forgets to say what happens when two scores are equal.
+// Last is a faulty model: its Supersedes method does not break ties between equal scores.
 type Last struct{ High }
 
 func (l *Last) Apply(u *model.Update) model.Effect {
@@ -69,7 +69,7 @@ func (l *Last) Apply(u *model.Update) model.Effect {
 
 func (l *Last) Supersedes(a, b *model.Update) bool { return a.Value[0] > b.Value[0] }
 
-// What a failure looks like.
+// This example shows the report for a model that violates a law.
 func ExampleFailure() {
 	err := modeltest.Run(modeltest.Config[*Last]{
 		New: func() *Last { return new(Last) },

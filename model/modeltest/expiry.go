@@ -103,5 +103,5 @@ func (s *sim[M]) showsLike(sub *subject[M], want any, other *subject[M]) *Failur
 	if f != nil || reflect.DeepEqual(v, want) {
 		return f
 	}
-	return failf(Expiry, "%s\n%s, as of %s", s.story(sub.calls), gotWant(v, want), s.story(other.calls))
+	return failf(Expiry, "%s\n%s, as in %s", s.story(sub.calls), gotWant(v, want), s.story(other.calls))
 }

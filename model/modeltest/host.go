@@ -13,7 +13,7 @@ var (
 	_ model.SelfHost    = (*host)(nil)
 	_ model.VersionHost = (*host)(nil)
 
-	errFull   = errors.New("modeltest: the history is full")
+	errFull   = errors.New("modeltest: the history has reached its limit of updates")
 	errMisuse = errors.New("modeltest: the host was misused")
 )
 
@@ -44,9 +44,9 @@ func (h *host) Self() clock.Replica { return h.self }
 func (h *host) RLock() (reader int) {
 	switch {
 	case h.writing:
-		h.broke("RLock within the function of a Write")
+		h.broke("RLock called inside a function passed to Write")
 	case h.reading:
-		h.broke("RLock after RLock")
+		h.broke("nested calls to RLock")
 	}
 	h.reading = true
 	h.reader++
@@ -59,7 +59,7 @@ func (h *host) RUnlock(reader int) {
 	case !h.reading:
 		h.broke("RUnlock without RLock")
 	case reader != h.reader:
-		h.broke("RUnlock with what another RLock returned")
+		h.broke("RUnlock called with the token of a different RLock")
 	}
 	h.reading = false
 }
@@ -68,13 +68,13 @@ func (h *host) RUnlock(reader int) {
 func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error {
 	switch {
 	case h.writing:
-		h.broke("Write within the function of a Write")
+		h.broke("Write called inside a function passed to Write")
 		return errMisuse
 	case h.reading:
-		h.broke("Write between RLock and RUnlock")
+		h.broke("Write called between RLock and RUnlock")
 		return errMisuse
 	case h.issue == nil:
-		h.broke("Write outside of Config.Write")
+		h.broke("Write called outside Config.Write")
 		return errMisuse
 	}
 	if err := ctx.Err(); err != nil {
@@ -99,7 +99,7 @@ func (h *host) check() *Failure {
 	if h.misuse == "" {
 		return nil
 	}
-	return failf(Locking, "the handle calls its host in a way that a node does not allow: %s", h.misuse)
+	return failf(Locking, "the handle breaks the locking rules of model.Host: %s", h.misuse)
 }
 
 func (h *host) broke(rule string) {

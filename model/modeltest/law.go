@@ -5,38 +5,64 @@ import (
 	"strings"
 )
 
-// Law names a law of models.
+// Law names a property that a model must satisfy. See gossip/docs/custom-models.md.
 type Law string
 
-// The laws. Package model and this package's guide explain them.
+// The laws that [Check] and [Run] test.
 const (
-	Convergence  Law = "convergence"  // the value follows from the set of retained updates, in whatever order they came
-	Truncation   Law = "truncation"   // it does so, too, when of each replica only a prefix is known
-	Supersession Law = "supersession" // dropping a superseded update never shows, and Apply reports just what Supersedes says
-	StrictOrder  Law = "strict order" // Supersedes is a strict partial order of updates, the same wherever it is asked
-	Idempotence  Law = "idempotence"  // applying an update again changes nothing
-	Removal      Law = "removal"      // Discard undoes one update; a removed tombstone does not show
-	Expiry       Law = "expiry"       // what has expired does not show, nor does its removal
-	Verification Law = "verification" // Verify tells what is retained from what is not
-	Determinism  Law = "determinism"  // the same calls have the same results
-	Immutability Law = "immutability" // nobody writes into an update
-	Writing      Law = "writing"      // a local write succeeds, and shows at its writer at once
-	Locking      Law = "locking"      // a handle uses its host as model.Host says
-	Totality     Law = "totality"     // no sequence of updates makes the model panic
+	// Convergence requires that a model's value depend only on its retained updates, and not on the
+	// order in which updates from different replicas arrived.
+	Convergence Law = "convergence"
+	// Truncation requires convergence even when only a prefix of each replica's updates is known.
+	// An update may arrive without the updates that its writer had seen, except for its Deps.
+	Truncation Law = "truncation"
+	// Supersession requires that dropping a superseded update never change the value, and that
+	// Apply agree with Supersedes. Apply must list every retained update that the new one
+	// supersedes, or report Redundant if a retained update supersedes the new one.
+	Supersession Law = "supersession"
+	// StrictOrder requires that Supersedes be irreflexive, asymmetric, and transitive, and that it
+	// depend only on its two arguments.
+	StrictOrder Law = "strict order"
+	// Idempotence requires that applying an update again leave the value unchanged. Apply must
+	// return the zero Effect if the update is retained, and Redundant if it was superseded.
+	Idempotence Law = "idempotence"
+	// Removal requires that Discard undo exactly one update, and that Apply restore it. A model
+	// with all updates discarded must behave like a new one. Discarding a tombstone must not change
+	// the value.
+	Removal Law = "removal"
+	// Expiry requires that a [model.Expirer] hide expired updates, whether Expire is called before
+	// or after other updates arrive. Discarding an expired update must not change the value.
+	Expiry Law = "expiry"
+	// Verification requires that a [model.Verifier] accept all retained updates and no others.
+	Verification Law = "verification"
+	// Determinism requires that the same calls give the same results. Neither the model nor
+	// Config.Value may depend on a clock, randomness, or map iteration order.
+	Determinism Law = "determinism"
+	// Immutability requires that a model never modify an update.
+	Immutability Law = "immutability"
+	// Writing requires that local writes succeed and depend only on updates that their writer
+	// knows. If Config.Written is set, it must accept each write.
+	Writing Law = "writing"
+	// Locking requires that a handle follow the locking rules of [model.Host]. It catches calls
+	// that would deadlock a real node.
+	Locking Law = "locking"
+	// Totality requires that no sequence of updates make the model panic.
+	Totality Law = "totality"
 )
 
-// Failure is a broken law, and the smallest history found that breaks it.
+// Failure is an error that describes a violated law and the smallest history found that violates
+// it.
 type Failure struct {
-	Law     Law
-	Seed    uint64   // Config.Seed with Cases: 1 runs the case again
-	History []string // what happened before, a line per step
-	Detail  string   // what was seen, and what the law demands
+	Law     Law      // law that was violated
+	Seed    uint64   // seed of the history; replay it with Config.Seed and Cases set to 1
+	History []string // steps that led to the failure, one per line
+	Detail  string   // observed and expected behavior
 
 	steps int    // how many the case had before it was shrunk
 	rerun func() // panics as the model did; nil if it did not
 }
 
-// Error returns a report of several lines.
+// Error returns a multiline report of the failure.
 func (f *Failure) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "modeltest: the model breaks the law of %s\n", f.Law)
@@ -45,7 +71,7 @@ func (f *Failure) Error() string {
 	}
 	fmt.Fprintf(&b, "history of seed %d, shrunk from %d steps:", f.Seed, f.steps)
 	if len(f.History) == 0 {
-		b.WriteString("\n  nothing is needed")
+		b.WriteString("\n  (no steps are needed)")
 	}
 	for i, line := range f.History {
 		fmt.Fprintf(&b, "\n  %d. %s", i+1, line)

@@ -97,8 +97,8 @@ func (s *sim[M]) blameWriter(r reading, f *Failure) *Failure {
 	if reflect.DeepEqual(v, r.value) {
 		return s.blame(f)
 	}
-	return failf(Convergence, "a replica was %s\n%s, as of another model with the same calls:\n"+
-		"a write must not change the model but by its updates", s.story(r.calls), gotWant(r.value, v))
+	return failf(Convergence, "the writing replica was %s\n%s, as in another model with the same calls:\n"+
+		"a write must change the model only through the updates that it issues", s.story(r.calls), gotWant(r.value, v))
 }
 
 // determinism: two models with the same calls show the same, however often they
@@ -118,9 +118,9 @@ func (s *sim[M]) determinism() *Failure {
 			if i+j == 0 {
 				first = v
 			} else if !reflect.DeepEqual(v, first) {
-				how := "another model with the same calls"
+				how := "compared with another model given the same calls"
 				if i == 0 {
-					how = "read once more"
+					how = "read a second time"
 				}
 				return failf(Determinism, "%s, %s\n%s", s.story(sub.calls), how, gotWant(v, first))
 			}
@@ -234,7 +234,7 @@ func (s *sim[M]) collect(retained set, id int) *Failure {
 	if f != nil || reflect.DeepEqual(with, without) {
 		return f
 	}
-	return failf(Removal, "%s\nits value must stay when the tombstone %v is collected\n%s",
+	return failf(Removal, "%s\nthe value must not change when the tombstone %v is collected\n%s",
 		s.story(s.inOrder(retained)), s.issued[id].update.Dot, gotWant(without, with))
 }
 
@@ -260,7 +260,7 @@ func (s *sim[M]) compare(calls []call, retained set, value any, law Law) *Failur
 	if f != nil || reflect.DeepEqual(value, want) {
 		return f
 	}
-	fail := failf(law, "%s\n%s, as of %s, which retains the same",
+	fail := failf(law, "%s\n%s, as in %s, which retains the same updates",
 		s.story(calls), gotWant(value, want), s.story(s.inOrder(retained)))
 	for _, cause := range []struct {
 		law  Law
@@ -296,7 +296,7 @@ func (s *sim[M]) shows(sub *subject[M], law Law) *Failure {
 	if f != nil || reflect.DeepEqual(v, want) {
 		return f
 	}
-	return failf(law, "%s\n%s, as of %s", s.story(sub.calls), gotWant(v, want), s.story(s.inOrder(sub.retained)))
+	return failf(law, "%s\n%s, as in %s", s.story(sub.calls), gotWant(v, want), s.story(s.inOrder(sub.retained)))
 }
 
 // want returns the value of a fresh model that was given just these updates.

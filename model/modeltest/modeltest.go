@@ -19,40 +19,44 @@ const (
 	maxReplicas = 8
 )
 
-// Config says how to use a model of type M. New, Value and one of Write and
-// Drafts are required. The functions are called from one goroutine, and what
-// they do must follow from their arguments alone.
+// Config describes how to test a model of type M. New, Value, and at least one of Write and Drafts
+// are required. The functions are called from a single goroutine, and their behavior must depend
+// only on their arguments.
 type Config[M model.Model] struct {
-	// New returns a fresh model, a handle unattached. It is called often.
+	// New returns a new, empty model. A handle must not be attached yet. New is called many times.
 	New func() M
 
-	// Write makes a random local write by calling m's own methods, for models
-	// that are a [model.Handle]. It may read m first, and may do nothing. All
-	// randomness comes from rng. An error fails the case.
+	// Write makes a random local write by calling m's methods. It requires M to be a
+	// [model.Handle]. It may read m first and may choose to write nothing. It must take all
+	// randomness from rng. An error fails the test.
 	Write func(rng *rand.Rand, m M) error
-	// Drafts returns a random local write as the updates to issue, computed from
-	// what m shows at its writer; none means that nothing is written. With both
-	// Write and Drafts set, writes are of either kind. A history has room for 64
-	// updates; a write for which there is none is left out.
+	// Drafts returns the drafts of a random local write, based on the writer's model m. An empty
+	// result writes nothing. If both Write and Drafts are set, each write uses one of them at
+	// random.
+	//
+	// A history holds at most 64 updates. A write that would exceed the limit is skipped.
 	Drafts func(rng *rand.Rand, m M) []model.Draft
 
-	// Value returns everything that users can read from m, in a form that
-	// reflect.DeepEqual can compare. It must not alias m's state, nor depend on the
-	// order of a Go map.
+	// Value returns everything that a user can read from m, in a form that [reflect.DeepEqual] can
+	// compare. The result must not alias m's state or depend on map iteration order.
 	Value func(m M) any
 
-	// Written, if set, checks that a write shows at its writer at once. It is
-	// called after every local write with the updates that were issued; it returns
-	// what is wrong.
+	// Written optionally checks that a write is immediately visible to its writer. It is called
+	// after each local write with the updates that were issued. An error fails the test.
 	Written func(m M, updates []*model.Update) error
 
-	Cases    int    // how many random histories; 0: 1,000
-	Seed     uint64 // of the first history, the next has Seed+1; 0 is a seed like others
-	Writes   int    // at most so many calls of Write or Drafts in a history; 0: 10
-	Replicas int    // at most so many replicas in a history, 8 at most; 0: 4
+	// Cases is the number of random histories to run. The default is 1,000.
+	Cases int
+	// Seed is the seed of the first history. Each later history uses the next integer. Zero is an
+	// ordinary seed.
+	Seed uint64
+	// Writes is the maximum number of calls to Write or Drafts per history. The default is 10.
+	Writes int
+	// Replicas is the maximum number of replicas per history, up to 8. The default is 4.
+	Replicas int
 }
 
-// Validate returns an error that names the first unusable field.
+// Validate returns an error that names the first missing or invalid field, or nil if c is valid.
 func (c Config[M]) Validate() error {
 	switch {
 	case c.New == nil:
@@ -69,7 +73,7 @@ func (c Config[M]) Validate() error {
 		return fmt.Errorf("modeltest: Config.Replicas is %d, want 0 to %d", c.Replicas, maxReplicas)
 	}
 	if _, ok := any(c.New()).(model.Handle); !ok && c.Write != nil {
-		return fmt.Errorf("modeltest: Config.Write needs a model.Handle, %T is none; use Config.Drafts", c.New())
+		return fmt.Errorf("modeltest: Config.Write requires a model.Handle, which %T does not implement; use Config.Drafts", c.New())
 	}
 	return nil
 }
@@ -87,9 +91,12 @@ func (c Config[M]) withDefaults() Config[M] {
 	return c
 }
 
-// Check tests a model against the laws and fails t with a shrunk history if one
-// is broken. The report ends with the command that replays the case: Check looks
-// for its seed at the end of the -run flag.
+// Check tests a model against the laws. If one is violated, it fails t with a minimized history and
+// a command that replays it. The command passes the seed at the end of the -run flag, where Check
+// looks for it.
+//
+// If the model panics, Check reports the history and then repeats the panic to produce a stack
+// trace.
 func Check[M model.Model](t testing.TB, cfg Config[M]) {
 	t.Helper()
 	if f := flag.Lookup("test.run"); f != nil {
@@ -112,8 +119,9 @@ func Check[M model.Model](t testing.TB, cfg Config[M]) {
 	}
 }
 
-// Run is [Check] for callers without a test: it returns nil, a *[Failure] that
-// says which law was broken, or an error about the configuration.
+// Run is like [Check], but returns the result instead of failing a test. It returns nil if all laws
+// hold, and a *[Failure] if one is violated. It returns another error if cfg is invalid, or if ten
+// or more histories ran and none of them wrote anything.
 func Run[M model.Model](cfg Config[M]) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -129,7 +137,7 @@ func Run[M model.Model](cfg Config[M]) error {
 		issued += len(s.issued)
 	}
 	if issued == 0 && cfg.Cases >= 10 {
-		return fmt.Errorf("modeltest: nothing was written in %d histories", cfg.Cases)
+		return fmt.Errorf("modeltest: nothing was written in %d histories; check that Config.Write or Config.Drafts issues updates", cfg.Cases)
 	}
 	return nil
 }
@@ -157,7 +165,7 @@ func explain[M model.Model](cfg Config[M], p plan, f *Failure) *Failure {
 	}
 	if final == nil || final.Law != law {
 		f.Law = law
-		f.Detail = "a history fails, but not every time it runs; once it was:\n" + f.Detail
+		f.Detail = "the history does not fail the same way on every run; one failure was:\n" + f.Detail
 		final = f
 	}
 	final.Seed, final.History, final.steps = p.seed, s.lines, len(p.steps)

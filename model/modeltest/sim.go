@@ -168,7 +168,7 @@ func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 		u := d.Update(clock.Dot{Replica: r.id, Version: clock.Version(len(r.own) + 1)}, r.clock.Next(r.now), space)
 		for _, dep := range d.Deps {
 			if !s.knows(r, dep) {
-				s.failed = failf(Writing, "%s\nthe writer does not know what a draft depends on: %s", s.story(r.calls), describe(u))
+				s.failed = failf(Writing, "%s\na draft depends on an update that its writer has not seen: %s", s.story(r.calls), describe(u))
 				return errMisuse
 			}
 		}
@@ -217,7 +217,7 @@ func (s *sim[M]) deliver(r *replica[M], st step) *Failure {
 		}
 	}
 	if len(holes) > 0 {
-		got = append(got, "and nothing for "+strings.Join(holes, " "))
+		got = append(got, "and skips superseded "+strings.Join(holes, " "))
 	}
 	if len(got) > 0 {
 		s.note("%v receives from %v: %s", r.id, from.id, strings.Join(got, " "))

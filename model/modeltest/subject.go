@@ -43,7 +43,7 @@ func (s *sim[M]) subject() (*subject[M], *Failure) {
 	sub := &subject[M]{model: s.cfg.New()}
 	if h, ok := any(sub.model).(model.Handle); ok {
 		if err := h.Bind(&sub.host); err != nil {
-			return nil, failf(Writing, "Bind of a fresh handle: %v", err)
+			return nil, failf(Writing, "Bind failed on a handle from Config.New: %v", err)
 		}
 	}
 	return sub, sub.host.check()
@@ -78,11 +78,11 @@ func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) 
 	switch is := &s.issued[id]; {
 	case sub.retained.has(id):
 		if effect.Redundant || len(effect.Superseded) > 0 {
-			return wrong("the zero Effect: the update is retained already")
+			return wrong("the zero Effect: the update is already retained")
 		}
 	case sub.retained&is.beatenBy != 0:
 		if !effect.Redundant || len(effect.Superseded) > 0 {
-			return wrong("Redundant alone: superseded by " + s.names(sub.retained&is.beatenBy))
+			return wrong("only Redundant to be set: the update is superseded by " + s.names(sub.retained&is.beatenBy))
 		}
 	case effect.Redundant:
 		return wrong("Redundant to be false: nothing retained supersedes the update")
@@ -122,7 +122,7 @@ func (s *sim[M]) agree(sub *subject[M], u *model.Update, id int) *Failure {
 	for _, g := range sub.given {
 		for _, q := range [2]struct{ a, b given }{{given{u, id}, g}, {g, given{u, id}}} {
 			if got := sub.model.Supersedes(q.a.update, q.b.update); got != s.issued[q.a.id].beats.has(q.b.id) {
-				return failf(StrictOrder, "%s\nSupersedes(%v, %v) = %t here, %t on a fresh model: it must follow from the two updates alone",
+				return failf(StrictOrder, "%s\nSupersedes(%v, %v) = %t here, %t on a fresh model: the result must depend only on the two updates",
 					s.story(sub.calls), q.a.update.Dot, q.b.update.Dot, got, !got)
 			}
 		}

@@ -97,7 +97,7 @@ func (l List[D]) At(index int) Span[D] {
 	for s := range l.From(index) {
 		return s
 	}
-	panic("sequence: no such element")
+	panic("sequence: index out of range")
 }
 
 // Position returns the position of the element with an index; none if there is no such element.
