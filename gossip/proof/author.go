@@ -8,14 +8,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Author proves what a node has written. It is safe for concurrent use if its functions are, and it has a Guard.
+// An Author creates proofs for the updates that one node has written. It is safe for concurrent use
+// if Guard is set and Sign and Salt are safe for concurrent use.
 type Author struct {
-	Cluster   string
-	Node      string
-	Sign      func(message []byte) []byte // returns nil if it cannot sign now
-	Signature int                         // the largest number of bytes that Sign returns
-	Salt      func() uint64               // random numbers that nobody can foresee; one may come again for a moment
-	Guard     interface {                 // of what the author remembers: a mutex, say
+	// Cluster is the cluster ID. A proof is valid only in this cluster.
+	Cluster string
+	// Node is the name of the signing node.
+	Node string
+	// Sign returns the signature of a message, or nil if it cannot sign at the moment.
+	Sign func(message []byte) []byte
+	// Signature is the maximum length of a signature, in bytes. A longer result from Sign counts as
+	// a failure to sign.
+	Signature int
+	// Salt returns an unpredictable random number. It may return the same number for a short time,
+	// which lets the Author reuse the hashes of recent updates.
+	Salt func() uint64
+	// Guard, if set, protects the Author's cache of hashes. It is typically a *sync.Mutex.
+	Guard interface {
 		Lock()
 		Unlock()
 	}
@@ -23,14 +32,14 @@ type Author struct {
 	leaves leaves
 }
 
-// Size returns the largest number of bytes of a proof.
+// Size returns the maximum size of a proof, in bytes.
 func (a *Author) Size() int { return headSize + maxHeight*len(hash{}) + a.Signature }
 
-// Proves reports whether an update is one of the node, in any of its lives.
+// Proves reports whether u was written by any incarnation of a.Node.
 func (a *Author) Proves(u *model.Update) bool { return u.Replica.Node == a.Node }
 
-// Prove returns one proof for all of some updates of the node, at most [message.MaxProved]: see [Reader.Sift]. It is
-// empty if it could not be signed.
+// Prove returns a single proof for a batch of at most [message.MaxProved] of the node's updates, or
+// nil if signing fails. [Reader.Sift] verifies such proofs.
 func (a *Author) Prove(updates []*model.Update) []byte {
 	t, salt, signature := a.sign(updates)
 	if signature == nil {
@@ -44,7 +53,8 @@ func (a *Author) Prove(updates []*model.Update) []byte {
 	return append(b, signature...)
 }
 
-// ProveEach gives each of some updates of the node a proof of its own, if it can be signed.
+// ProveEach attaches an individual proof to each of the given updates, which the node must have
+// written. If signing fails, the affected updates are left unchanged.
 func (a *Author) ProveEach(updates []*model.Update) {
 	for some := range slices.Chunk(updates, message.MaxProved) {
 		if t, salt, signature := a.sign(some); signature != nil {

@@ -1,29 +1,23 @@
-// Package proof proves who wrote an update, to nodes that get it from somebody else.
+// Package proof signs and verifies updates in batches, so that a node can check who wrote an update
+// even if another node relayed it. Applications don't use it directly; they set gossip.Config.Sign
+// and Verify, usually with package signing.
 //
-// A signature takes much longer than a write. So an [Author] signs up to 1,024 updates at a time: those that
-// go out in one message. It makes a Merkle tree of them and signs the root. Who gets all of them together
-// computes the tree, and needs nothing but the signature.
+// Signing takes much longer than a write. An [Author] therefore builds a Merkle tree of up to 1,024
+// updates that leave in one message, and signs only its root. A receiver that has the whole batch
+// rebuilds the tree and needs nothing but the signature.
 //
-// Each update can be passed on without the others, which may be overwritten by then. Its proof is the signature, and
-// the hashes that lead from the update to the root. A [Reader] computes the root from these, and verifies the
-// signature of a root once. Updates that came together share the memory for that, 16 at a time.
+// An update can also be relayed alone, after the rest of its batch has been overwritten. Its proof
+// then consists of the signature and the hashes on its path to the root. A [Reader] recomputes the
+// root from the proof, and caches the signatures that it has verified.
 //
-// # Form
+//	author.ProveEach(updates) // on the node that wrote them
 //
-//	 0  1   place of the update in the tree, from 0, modulo 256
-//	 1  1   16 times the rest of the place, and the height of the tree, 0 … 10
-//	 2  8   salt
-//	10  16  for each level, from the bottom: the hash beside the path
-//	    …   signature
+//	reader := proof.NewReader(cluster, verify) // on any other node
+//	if err := reader.Check(updates[0]); err != nil {
+//		return err
+//	}
 //
-// The proof of several updates together has no hashes, 15 in place of the height, and their number less 1 in place of
-// the place. The first update has it, and the others have none.
+// [Signing] specifies the format of a proof.
 //
-// Hashes are the first 16 bytes of SHA-256. A leaf is the hash of 0, the salt, and all fields of the
-// update; an inner node that of 1 and the two nodes below. Missing leaves are zero, and so are nodes with
-// nothing else below them. What is signed is "scuttlebutt updates", the cluster and the node, each after its
-// length in one byte, the salt and the root.
-//
-// The salt is random, and soon another one: who has a node write what he likes cannot prepare two values with one
-// hash. While it is the same, an author need not hash an update again that goes out in another tree.
+// [Signing]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/signing.md
 package proof

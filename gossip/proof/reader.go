@@ -8,15 +8,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Errors of proofs, apart from those of the function that verifies signatures.
+// Errors for updates that fail verification. A [Reader] also returns the errors of its verify
+// function.
 var (
-	// ErrNone says that an update has no proof.
+	// ErrNone means that an update has no proof.
 	ErrNone = errors.New("proof: the update is not signed")
-	// ErrWrong says that a proof is not one, or is that of another update.
+	// ErrWrong means that a proof is malformed or belongs to a different update.
 	ErrWrong = errors.New("proof: the signature is of something else")
 )
 
-// Reader checks proofs. It is not safe for concurrent use.
+// A Reader verifies proofs. It is not safe for concurrent use.
 type Reader struct {
 	cluster  string
 	verify   func(node string, message, signature []byte) error
@@ -29,8 +30,8 @@ type Reader struct {
 	known    [2]map[string]string    // signatures of statements that were verified, the latest first
 }
 
-// NewReader returns a Reader for updates of a cluster. verify returns an error unless a signature of a
-// message is that of a node.
+// NewReader returns a Reader for updates of the given cluster. verify must return nil only if
+// signature is a valid signature of message by the named node.
 func NewReader(cluster string, verify func(node string, message, signature []byte) error) *Reader {
 	return &Reader{cluster: cluster, verify: verify, refused: map[*model.Update]error{}, known: [2]map[string]string{{}, {}}}
 }
@@ -73,7 +74,8 @@ func (p *parts) beside(level int) *hash {
 	return (*hash)(p.path[level*len(hash{}):])
 }
 
-// Check returns nil if an update has a proof that its node wrote it, and otherwise why not.
+// Check verifies that u was written by the node that it names. It returns nil, [ErrNone],
+// [ErrWrong], or the error from the Reader's verify function.
 func (r *Reader) Check(u *model.Update) error {
 	proof := u.Proof()
 	if len(proof) == 0 {

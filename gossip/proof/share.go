@@ -36,7 +36,7 @@ func (t *tree) share(updates []*model.Update, salt, signature []byte) {
 	}
 }
 
-// AppendProof implements model.Proofs.Maker: the number is the place in the tree.
+// AppendProof implements model.Proofs.Maker. place is the index of the update in the tree.
 func (b *branch) AppendProof(to []byte, place int) []byte {
 	to = appendHead(to, place, b.height, b.salt[:])
 	leaves := len(b.nodes) / 2

@@ -11,10 +11,15 @@ import (
 // is not looked at.
 const failuresMost = 64
 
-// Sift takes the updates that are not proved out of a message that has just been decoded, and what cannot be used
-// without them. It returns how many it took out. refuse hears of each, and why: if it returns false, the
-// update stays. The engine takes the rest as a message that ended earlier: it asks for what is missing in
-// later exchanges, which may be with others.
+// Sift verifies the updates in a freshly decoded message, and removes those that fail, along with
+// the updates that follow them in their batch. It returns the number of updates that it rejected,
+// not counting those followers.
+//
+// Sift calls refuse with each update that fails and the reason. If refuse returns false, the update
+// is kept. After 64 rejections, Sift rejects the remaining updates without calling refuse.
+//
+// The engine treats the result as a message that was cut short, and requests the missing updates in
+// later exchanges, possibly from other peers.
 func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error) bool) (bad int) {
 	isBad := func(u *model.Update) bool {
 		if bad < failuresMost {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Keys are the public keys of a folder. They are read again when they are needed, so files may come, change
-// and go while nodes run.
+// Keys holds the public keys in a directory. It rereads the directory as needed, so files can be
+// added, changed, and removed while the node runs. Create it with [Folder].
 type Keys struct {
 	dir string
 
@@ -30,16 +30,16 @@ const (
 	missing = time.Second
 )
 
-// Folder reads the keys in a folder. The file amy.pub has those of node amy, in PEM form as openssl writes
-// them:
+// Folder reads the public keys in the directory dir. The file amy.pub holds the keys of the node
+// amy, in the PEM format that openssl writes:
 //
 //	openssl genpkey -algorithm ed25519 -out amy.key
 //	openssl pkey -in amy.key -pubout -out amy.pub
 //
-// The first file is for that node alone: see [LoadKey]. The second one may have several keys, one after the
-// other: then the node may sign with any of them. Characters of the name that a path of a URL cannot have are
-// written as there: the file of node a/b is a%2Fb.pub. Files with other endings do not matter. The error names
-// the file that cannot be read.
+// Only amy should have amy.key; see [LoadKey]. A .pub file may contain several keys, and the node
+// may sign with any of them. Node names are escaped as in a URL path, so the file for the node a/b
+// is a%2Fb.pub. Files with other extensions are ignored. If a file cannot be read or parsed, the
+// error names it.
 func Folder(dir string) (*Keys, error) {
 	all, err := read(dir)
 	if err != nil {
@@ -48,9 +48,12 @@ func Folder(dir string) (*Keys, error) {
 	return &Keys{dir: dir, all: all, read: time.Now()}, nil
 }
 
-// Verify is for gossip.Config.Verify. It is safe for concurrent use. A new or changed file counts within a
-// second, a removed one within ten. As long as some file cannot be read, what was read last counts, and
-// errors name that file, too.
+// Verify checks that signature is the named node's signature of message. Use it as
+// gossip.Config.Verify. It returns [ErrUnknown] if the node has no key file, and [ErrSignature] if
+// none of its keys match. It is safe for concurrent use.
+//
+// An added key takes effect within one second, and a removed key within ten. While any file is
+// unreadable, Verify keeps using the keys that it last read, and its errors also name that file.
 func (k *Keys) Verify(node string, message, signature []byte) error {
 	err := k.verify(node, old, message, signature)
 	if err != nil {
@@ -69,10 +72,10 @@ func (k *Keys) verify(node string, age time.Duration, message, signature []byte)
 	}
 	err := ErrSignature
 	if len(keys) == 0 {
-		err = fmt.Errorf("%w: it would be in %s", ErrUnknown, filepath.Join(k.dir, url.PathEscape(node)+suffix))
+		err = fmt.Errorf("%w: add its public key as %s", ErrUnknown, filepath.Join(k.dir, url.PathEscape(node)+suffix))
 	}
 	if failed != nil {
-		return fmt.Errorf("%w; new files do not count: %w", err, failed)
+		return fmt.Errorf("%w; the key directory could not be reloaded: %w", err, failed)
 	}
 	return err
 }

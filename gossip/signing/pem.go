@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// LoadKey reads a node's private key, for [Key] and [Vouched], from a file in PEM form (PKCS #8), as openssl
-// writes it:
+// LoadKey reads an Ed25519 private key for [Key] or [Vouched] from an unencrypted PKCS #8 PEM file,
+// such as this command writes:
 //
 //	openssl genpkey -algorithm ed25519 -out amy.key
 //
-// The error names the file, and what is wrong with it.
+// An error names the file and the problem.
 func LoadKey(path string) (ed25519.PrivateKey, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -39,11 +39,11 @@ func privateKey(b []byte) (ed25519.PrivateKey, error) {
 	block, _ := pem.Decode(b)
 	switch {
 	case block == nil:
-		return nil, errors.New("it has no private key in PEM form")
+		return nil, errors.New("no PEM-encoded private key found")
 	case block.Type == "ENCRYPTED "+privateBlock:
-		return nil, errors.New("its key is encrypted with a password, want it without: openssl pkey removes that")
+		return nil, errors.New("the key is encrypted with a password; decrypt it with openssl pkey")
 	case block.Type != privateBlock:
-		return nil, fmt.Errorf("it has %q, want %q", block.Type, privateBlock)
+		return nil, fmt.Errorf("found PEM block %q, want %q", block.Type, privateBlock)
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
@@ -51,7 +51,7 @@ func privateKey(b []byte) (ed25519.PrivateKey, error) {
 	}
 	private, ok := key.(ed25519.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("it has a private key of type %T, want ed25519", key)
+		return nil, fmt.Errorf("found a private key of type %T, want ed25519", key)
 	}
 	return private, nil
 }
@@ -65,10 +65,10 @@ func publicKeys(b []byte) ([]ed25519.PublicKey, error) {
 			break
 		}
 		if strings.HasSuffix(block.Type, privateBlock) {
-			return nil, fmt.Errorf("it has %q, which only the node itself should have, want %q: openssl pkey -pubout writes that", block.Type, publicBlock)
+			return nil, fmt.Errorf("found PEM block %q, which must stay on its own node, want %q; extract the public key with openssl pkey -pubout", block.Type, publicBlock)
 		}
 		if block.Type != publicBlock {
-			return nil, fmt.Errorf("it has %q, want %q", block.Type, publicBlock)
+			return nil, fmt.Errorf("found PEM block %q, want %q", block.Type, publicBlock)
 		}
 		key, err := x509.ParsePKIXPublicKey(block.Bytes)
 		if err != nil {
@@ -76,12 +76,12 @@ func publicKeys(b []byte) ([]ed25519.PublicKey, error) {
 		}
 		public, ok := key.(ed25519.PublicKey)
 		if !ok {
-			return nil, fmt.Errorf("it has a public key of type %T, want ed25519", key)
+			return nil, fmt.Errorf("found a public key of type %T, want ed25519", key)
 		}
 		keys, b = append(keys, public), rest
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("it has no public key in PEM form")
+		return nil, errors.New("no PEM-encoded public key found")
 	}
 	return keys, nil
 }

@@ -1,20 +1,3 @@
-// Package signing has keys for gossip.Config.Sign and Verify. They are ed25519 keys, one for each node.
-//
-// Either each node has a folder with the public keys of all:
-//
-//	key, err := signing.LoadKey("/etc/app/amy.key")
-//	…
-//	folder, err := signing.Folder("/etc/app/keys") // amy.pub, bob.pub, …
-//	…
-//	cfg.Sign, cfg.Verify = signing.Key(key), folder.Verify
-//
-// Or an authority, whose private key no node has, vouches for them:
-//
-//	voucher := signing.Vouch(authority, "amy", public) // once, where the authority's key is
-//	cfg.Sign, cfg.Verify = signing.Vouched(key, voucher), signing.Authority(authorityPublic)
-//
-// With an authority a new node needs no change of the others. But each update takes 96 bytes more, and a
-// key cannot be withdrawn without replacing the authority.
 package signing
 
 import (
@@ -23,14 +6,19 @@ import (
 	"fmt"
 )
 
-// ErrUnknown says that a node has no key, and ErrSignature that a signature was made with none of its keys.
+// Verification errors. They may be wrapped, so test for them with [errors.Is].
 var (
-	ErrUnknown   = errors.New("signing: no key of this node is known")
+	// ErrUnknown means that no public key is known for the node, or that no trusted authority
+	// vouches for the key that it used.
+	ErrUnknown = errors.New("signing: no key of this node is known")
+	// ErrSignature means that the signature does not match the message under any of the node's
+	// keys.
 	ErrSignature = errors.New("signing: the signature is of another key, or of something else")
 )
 
-// Key returns a function that signs with a key; [LoadKey] reads one from a file. With what is no key, nil
-// for instance, the function returns nil, and gossip.Start an error.
+// Key returns a function for gossip.Config.Sign that signs with key. Use [LoadKey] to read the key
+// from a file. If key is nil or has the wrong length, the function returns nil, and gossip.Start
+// fails.
 func Key(key ed25519.PrivateKey) func(message []byte) []byte {
 	return func(message []byte) []byte { return sign(key, message) }
 }
@@ -45,8 +33,9 @@ func sign(key ed25519.PrivateKey, message []byte) []byte {
 
 const voucherSize = ed25519.PublicKeySize + ed25519.SignatureSize
 
-// Vouch returns what proves, to those who trust an authority, that a node has a key. It does not expire. It
-// is nil if one of the keys has not the length of a key.
+// Vouch returns a voucher: the authority's signed statement that key belongs to the named node.
+// Pass it to [Vouched] on that node. A voucher does not expire. Vouch returns nil if either key has
+// the wrong length.
 func Vouch(authority ed25519.PrivateKey, node string, key ed25519.PublicKey) []byte {
 	signature := sign(authority, claim(node, key))
 	if signature == nil || len(key) != ed25519.PublicKeySize {
@@ -60,8 +49,9 @@ func claim(node string, key ed25519.PublicKey) []byte {
 	return append(append([]byte("scuttlebutt key "), key...), node...)
 }
 
-// Vouched returns a function that signs with a key, and adds what [Vouch] returned for it. With what is no
-// key, or no voucher, the function returns nil, and gossip.Start an error.
+// Vouched returns a function for gossip.Config.Sign that signs with key and includes the voucher
+// from [Vouch] in each signature. If key or voucher has the wrong length, the function returns nil,
+// and gossip.Start fails.
 func Vouched(key ed25519.PrivateKey, voucher []byte) func(message []byte) []byte {
 	return func(message []byte) []byte {
 		signature := sign(key, message)
@@ -72,8 +62,9 @@ func Vouched(key ed25519.PrivateKey, voucher []byte) func(message []byte) []byte
 	}
 }
 
-// Authority returns a function that verifies signatures of [Vouched]. Any of the authorities will do. If one
-// has not the length of a key, the function says so, and takes no signature.
+// Authority returns a function for gossip.Config.Verify that checks signatures made by [Vouched].
+// It accepts a voucher from any of the given authorities. If one of their keys has the wrong
+// length, the function rejects every signature with an error that says so.
 func Authority(authorities ...ed25519.PublicKey) func(node string, message, signature []byte) error {
 	for i, authority := range authorities {
 		if len(authority) != ed25519.PublicKeySize {

@@ -102,15 +102,15 @@ func TestBadFiles(t *testing.T) {
 		read                func(path string) error
 		name, content, want string
 	}{
-		{folder, "amy.pub", "no key", "no public key in PEM form"},
+		{folder, "amy.pub", "no key", "no PEM-encoded public key found"},
 		{folder, "%zz.pub", "", "%zz"},
 		{folder, "bob.pub", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n", "asn1"},
-		{folder, "amy.pub", private, `it has "PRIVATE KEY", which only the node itself should have, want "PUBLIC KEY"`},
-		{folder, "amy.pub", public + private, `it has "PRIVATE KEY"`},
-		{folder, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `it has "CERTIFICATE", want "PUBLIC KEY"`},
+		{folder, "amy.pub", private, `found PEM block "PRIVATE KEY", which must stay on its own node, want "PUBLIC KEY"`},
+		{folder, "amy.pub", public + private, `found PEM block "PRIVATE KEY"`},
+		{folder, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `found PEM block "CERTIFICATE", want "PUBLIC KEY"`},
 		{folder, "amy.pub", pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, curve.PublicKey()), "*ecdh.PublicKey, want ed25519"},
-		{load, "amy.key", "no key", "no private key in PEM form"},
-		{load, "amy.key", public, `it has "PUBLIC KEY", want "PRIVATE KEY"`},
+		{load, "amy.key", "no key", "no PEM-encoded private key found"},
+		{load, "amy.key", public, `found PEM block "PUBLIC KEY", want "PRIVATE KEY"`},
 		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "ENCRYPTED PRIVATE KEY"), "encrypted with a password"},
 		{load, "amy.key", pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, curve), "*ecdh.PrivateKey, want ed25519"},
 	} {

@@ -6,11 +6,12 @@ import (
 	"io"
 )
 
-// ErrExists is returned by Restore for a folder that has a store.
+// ErrExists is returned by [Restore] if the directory already contains a store.
 var ErrExists = errors.New("store: the folder has a state already")
 
-// Backup is a snapshot that is written to a stream. What must be read from memory in parts, and
-// what changes meanwhile, go to Add in any order that has each change after those before it.
+// A Backup writes a snapshot to a stream. Pass both the parts of the state and the changes made in
+// the meantime to [Backup.Add]. The two may be interleaved, but the changes must stay in order. A
+// Backup is not safe for concurrent use.
 type Backup struct {
 	header
 	w      io.Writer
@@ -18,7 +19,8 @@ type Backup struct {
 	frame  []byte // the last that was written: its memory is used again
 }
 
-// NewBackup begins a backup. Rand and Release of the Config matter.
+// NewBackup writes a backup header to w and returns the Backup. It uses only cfg.Rand, which is
+// required, and cfg.Release.
 func NewBackup(w io.Writer, cfg Config) (*Backup, error) {
 	b := &Backup{w: w, header: header{file: file{kind: backupKind}, line: cfg.Rand(), release: cfg.Release}}
 	if _, err := w.Write(b.encode()); err != nil {
@@ -27,7 +29,7 @@ func NewBackup(w io.Writer, cfg Config) (*Backup, error) {
 	return b, nil
 }
 
-// Add writes records. It does not keep the slice.
+// Add writes records as one part of the backup. It does not retain the slice.
 func (b *Backup) Add(records []byte) error {
 	if len(records) == 0 {
 		return nil
@@ -35,7 +37,8 @@ func (b *Backup) Add(records []byte) error {
 	return b.write(records)
 }
 
-// End ends a backup. Without that it is not whole, and Restore refuses it.
+// End writes the end marker. Without it, [Restore] and [ReadBackup] reject the backup as
+// incomplete. End does not close the underlying writer.
 func (b *Backup) End() error { return b.write(nil) }
 
 func (b *Backup) write(records []byte) error {
@@ -51,12 +54,15 @@ func (b *Backup) write(records []byte) error {
 	return nil
 }
 
-// Restore makes a store in a folder that has none, with what a backup has. change returns what is
-// to be stored of each of its parts, which it may keep. After an error the folder has none of what
-// Restore made, so that it can be tried again: [ErrDamaged] says that the backup is not whole.
+// Restore creates a store from a backup. It calls change with each part of the backup, and stores
+// the records that change returns. change may retain its argument.
+//
+// Restore returns [ErrExists] if the directory already contains a store, and [ErrDamaged] if the
+// backup is corrupt or incomplete. After an error, it removes the files that it created, so the
+// call can be retried.
 func Restore(files Files, cfg Config, backup io.Reader, change func(records []byte) ([]byte, error)) error {
 	if cfg.Rand == nil {
-		return errors.New("store: Config.Rand is missing")
+		return errors.New("store: Config.Rand is required")
 	}
 	all, err := list(files)
 	if err != nil {
@@ -87,8 +93,9 @@ func Restore(files Files, cfg Config, backup io.Reader, change func(records []by
 	return s.Close()
 }
 
-// ReadBackup passes to load what a backup has, part by part. load may keep the slices; an error of it
-// ends ReadBackup. [ErrDamaged] says that the backup is not whole.
+// ReadBackup calls load with each part of a backup, in order. load may retain the slices.
+// ReadBackup stops at the first error from load and returns it, wrapped. It returns [ErrDamaged] if
+// the backup is corrupt or incomplete.
 func ReadBackup(backup io.Reader, load func(records []byte) error) error {
 	r := reader{load: load}
 	return r.backup(backup)

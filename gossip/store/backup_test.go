@@ -111,7 +111,7 @@ func TestBadBackup(t *testing.T) {
 		{"one part", backup[:part], "store: the backup is incomplete: it was cut off after byte 157"},
 		{"half a part", backup[:part+26], "store: the backup is incomplete: it was cut off after byte 157"},
 		{"no end", backup[:len(backup)-1], "store: the backup is incomplete: it was cut off after byte 187"},
-		{"another header", flipped(60), "store: the backup is damaged at byte 0: no header"},
+		{"another header", flipped(60), "store: the backup is damaged at byte 0: the header is missing or corrupt"},
 		{"another tag", flipped(part), "store: the backup is damaged at byte 157: part 1 is corrupt"},
 		{"other records", flipped(part + 24), "store: the backup is damaged at byte 157: part 1 is corrupt"},
 		{"an answer", []byte(`{"error":"this daemon has no -data"}`), "store: this is not a backup"},

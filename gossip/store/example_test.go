@@ -8,8 +8,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
+// This example commits a record, simulates a power failure, and reads the record back.
 func Example() {
-	disk := newDisk() // package disk has real files
+	disk := newDisk() // a simulated disk; package disk uses real files
 	show := func(records []byte) error {
 		for len(records) > 0 {
 			t, data, rest, err := store.ReadRecord(records)

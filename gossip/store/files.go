@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// Files is the folder of a store. Its methods may be called by several goroutines.
+// Files is the directory that holds a store. Implementations must be safe for concurrent use.
 type Files interface {
 	// Names returns the names of all files, in any order.
 	Names() ([]string, error)
-	// Open opens a file for reading, from its beginning.
+	// Open opens a file for reading from the start.
 	Open(name string) (io.ReadCloser, error)
-	// Create makes a new file, with room for size bytes if it can reserve that. What was not
-	// written reads as zeros, or as the end of the file.
+	// Create creates a new file, and preallocates size bytes if possible. Unwritten bytes must read
+	// as zeros or as the end of the file.
 	Create(name string, size int64) (File, error)
-	// Rename gives a file another name, which no file has.
+	// Rename renames a file. The new name is never in use.
 	Rename(from, to string) error
 	// Remove removes a file.
 	Remove(name string) error
-	// Sync makes names durable: what was created, renamed and removed.
+	// Sync makes all earlier calls to Create, Rename, and Remove durable.
 	Sync() error
 }
 
-// File is a file that is being written, by one goroutine at a time.
+// File is a file that is open for writing. Only one goroutine uses it at a time.
 type File interface {
 	io.WriterAt
 	io.Closer
-	// Sync makes durable what was written.
+	// Sync makes all earlier writes durable.
 	Sync() error
 }
 
@@ -115,7 +115,7 @@ func remove(files Files, old func(file) bool) error {
 			continue
 		}
 		if err := files.Sync(); err != nil {
-			return fmt.Errorf("store: sync folder: %w", err)
+			return fmt.Errorf("store: sync directory: %w", err)
 		}
 	}
 	return nil
@@ -153,7 +153,7 @@ func publish(files Files, f file, w File) error {
 		return fmt.Errorf("store: rename %v: %w", from, err)
 	}
 	if err := files.Sync(); err != nil {
-		return fmt.Errorf("store: sync folder: %w", err)
+		return fmt.Errorf("store: sync directory: %w", err)
 	}
 	return nil
 }

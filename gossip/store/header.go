@@ -13,7 +13,7 @@ const format = 1
 // headerLen is the length of a file's header.
 const headerLen = 128
 
-// Where a header has what: see the package's doc.
+// Where a header has what: see gossip/docs/storage-format.md.
 const (
 	atFormat  = 8
 	atNumber  = 16
@@ -75,11 +75,11 @@ func (h *header) encode() []byte {
 // that this release does not know.
 func decodeHeader(f file, b []byte) (*header, error) {
 	if len(b) < headerLen || binary.LittleEndian.Uint32(b[atSum:]) != crc32.Checksum(b[:atSum], castagnoli) || string(b[:len(magic)]) != magic {
-		return nil, damaged(f, 0, "no header")
+		return nil, damaged(f, 0, "the header is missing or corrupt")
 	}
 	release := string(bytes.TrimRight(b[atRelease:atSum], "\x00"))
 	if n := binary.LittleEndian.Uint32(b[atFormat:]); n > format {
-		return nil, fmt.Errorf("%w: %v was written by release %s in format %d, this one reads up to %d", ErrNewer, f, release, n, format)
+		return nil, fmt.Errorf("%w: %v was written by release %s in format %d, but this release reads formats up to %d; upgrade to read it", ErrNewer, f, release, n, format)
 	}
 	h := &header{
 		file: f, line: binary.LittleEndian.Uint64(b[atLine:]), release: release,
@@ -87,13 +87,13 @@ func decodeHeader(f file, b []byte) (*header, error) {
 		durable: int64(binary.LittleEndian.Uint64(b[atDurable:])),
 	}
 	if kind(b[len(magic)]) != f.kind || binary.LittleEndian.Uint64(b[atNumber:]) != f.number {
-		return nil, damaged(f, 0, "the header is another file's")
+		return nil, damaged(f, 0, "the header belongs to another file")
 	}
 	return h, nil
 }
 
-// IsBackup reports whether a stream that begins with these bytes seems to be a backup that this release
-// can read. It needs 9 bytes.
+// IsBackup reports whether begin looks like the start of a backup in a format that this release can
+// read. It needs the first 9 bytes, and returns false if given fewer.
 func IsBackup(begin []byte) bool {
 	return len(begin) > atFormat && string(begin[:atFormat]) == backupMagic && begin[atFormat] <= format
 }
@@ -111,7 +111,7 @@ func cutOff(f file, bytes int64) error {
 	if f.kind == backupKind {
 		return badBackup(fmt.Sprintf("the backup is incomplete: it was cut off after byte %d", bytes))
 	}
-	return damaged(f, bytes, "the file is incomplete: it was cut off")
+	return damaged(f, bytes, "the file is truncated")
 }
 
 // badBackup is an ErrDamaged whose text does not blame the store: that is where the backup was to go.

@@ -5,19 +5,20 @@ import (
 	"fmt"
 )
 
-// Open returns the store in a folder, which is new if there is none. It passes to load all that
-// was committed: the parts of the snapshot, then the records of each write of the logs, in
-// order. load may keep the slices; an error of it ends Open.
+// Open opens the store in files, or creates an empty one if there is none. It calls load with all
+// committed records, in order: first each part of the snapshot, and then each write to the logs.
+// load may retain the slices. If load returns an error, Open stops and returns it, wrapped.
 //
-// Nobody else may write to the folder. After [ErrDamaged] and [ErrNewer] nothing was changed
-// there, and what load got is not to be used.
+// The caller must have exclusive write access to the directory. If Open returns [ErrDamaged] or
+// [ErrNewer], the directory is unchanged, and the caller must discard the records that load
+// received.
 func Open(files Files, cfg Config, load func(records []byte) error) (*Store, error) {
 	if cfg.Rand == nil {
-		return nil, errors.New("store: Config.Rand is missing")
+		return nil, errors.New("store: Config.Rand is required")
 	}
 	// What a process saw that was killed since may not be durable: files are about to depend on it.
 	if err := files.Sync(); err != nil {
-		return nil, fmt.Errorf("store: sync folder: %w", err)
+		return nil, fmt.Errorf("store: sync directory: %w", err)
 	}
 	all, err := list(files)
 	if err != nil {
@@ -78,11 +79,11 @@ func (s *Store) begin(r *reader, all []file, fill func(*Snapshot) error) error {
 			return err
 		}
 		if _, ok := readFrame(b, h.tag()); ok {
-			return damaged(f, headerLen, "there are records, but no snapshot that they continue")
+			return damaged(f, headerLen, "the log has records, but its snapshot is missing")
 		}
 	}
 	before := s.number
-	s.fault = errors.New("store: not made yet")
+	s.fault = errors.New("store: not initialized yet")
 	p, err := s.Snapshot()
 	if err == nil {
 		if err := fill(p); p.err == nil {

@@ -153,7 +153,7 @@ func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 			continue
 		}
 		if logs[before] == nil {
-			return nil, damaged(file{kind: logKind, number: before}, 0, fmt.Sprintf("there is no such file, but %v continues it", h.file))
+			return nil, damaged(file{kind: logKind, number: before}, 0, fmt.Sprintf("the file is missing, but %v continues it", h.file))
 		}
 		if next[before] == nil || next[before].number < h.number {
 			next[before] = h
@@ -161,7 +161,7 @@ func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 	}
 	first := logs[snapshot.number]
 	if first == nil {
-		return nil, damaged(file{kind: logKind, number: snapshot.number}, 0, fmt.Sprintf("there is no such file, but %v needs it", snapshot.file))
+		return nil, damaged(file{kind: logKind, number: snapshot.number}, 0, fmt.Sprintf("the file is missing, but %v needs it", snapshot.file))
 	}
 	var line []*header
 	for h := first; h != nil; h = next[h.number] {
@@ -180,7 +180,7 @@ func (r *reader) log(f file, end int64) error {
 	for at < end {
 		part, ok := readFrame(b, h.tag())
 		if !ok || at+part.size() > end {
-			return damaged(f, at, fmt.Sprintf("no records, but the log went on to byte %d", end))
+			return damaged(f, at, fmt.Sprintf("records are corrupt or missing: the log should continue to byte %d", end))
 		}
 		if err := r.pass(h, at, part); err != nil {
 			return err
@@ -217,10 +217,10 @@ func (r *reader) lastLog(f file, least place, rest *[]byte) (durable int64, err 
 		at, b = at+part.size(), b[part.size():]
 	}
 	if at < h.durable || marked(b, h.tag(), at) {
-		return 0, damaged(f, at, "no records, but there were some")
+		return 0, damaged(f, at, "records that were synced are corrupt or missing")
 	}
 	if f.number < least.number || f.number == least.number && at < least.end {
-		return 0, damaged(f, at, fmt.Sprintf("the end, but the snapshot needs log %d up to byte %d", least.number, least.end))
+		return 0, damaged(f, at, fmt.Sprintf("the log ends here, but the snapshot needs log %d up to byte %d", least.number, least.end))
 	}
 	for _, f := range all {
 		if f.at >= durable {

@@ -5,26 +5,28 @@ import (
 	"fmt"
 )
 
-// Type says what a record is. What an odd type says may be left out by who does not know it.
+// Type identifies the contents of a record. Odd types are optional: a reader that does not know one
+// skips the record. Even types are required.
 type Type uint64
 
-// Unknown returns what reading a record of an unknown type comes to: nil if it may be
-// skipped, otherwise [ErrNewer].
+// Unknown returns the error that a reader should report if it does not know type t: nil if t is odd
+// and can be skipped, and an error that wraps [ErrNewer] otherwise.
 func (t Type) Unknown() error {
 	if t%2 == 1 {
 		return nil
 	}
-	return fmt.Errorf("%w: record of type %d", ErrNewer, t)
+	return fmt.Errorf("%w: unknown record type %d; upgrade to read it", ErrNewer, t)
 }
 
-// AppendRecord appends a record to b.
+// AppendRecord appends a record with the given type and data to b, and returns the extended slice.
 func AppendRecord(b []byte, t Type, data []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(t))
 	b = binary.AppendUvarint(b, uint64(len(data)))
 	return append(b, data...)
 }
 
-// ReadRecord returns the first record in b and what follows it. The data is part of b.
+// ReadRecord returns the type and data of the first record in b, and the bytes that follow it. Both
+// slices alias b. The error wraps [ErrDamaged] if b does not start with a complete record.
 func ReadRecord(b []byte) (t Type, data, rest []byte, err error) {
 	kind, n := binary.Uvarint(b)
 	if n > 0 {
@@ -33,5 +35,5 @@ func ReadRecord(b []byte) (t Type, data, rest []byte, err error) {
 			return Type(kind), rest[:size:size], rest[size:], nil
 		}
 	}
-	return 0, nil, nil, fmt.Errorf("%w: no record in %d bytes", ErrDamaged, len(b))
+	return 0, nil, nil, fmt.Errorf("%w: the remaining %d bytes are not a complete record", ErrDamaged, len(b))
 }

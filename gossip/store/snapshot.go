@@ -5,7 +5,7 @@ import "fmt"
 // syncEach is after how many bytes a snapshot is synced, so that no sync takes long.
 const syncEach = 1 << 20
 
-// Snapshot is a snapshot that is being written.
+// A Snapshot is a snapshot file in progress. It takes effect when it is passed to [Store.Publish].
 type Snapshot struct {
 	files Files
 	header
@@ -19,8 +19,9 @@ type Snapshot struct {
 	published bool
 }
 
-// Snapshot begins a snapshot: what is read from memory from now on goes to its Add. It
-// overtakes an earlier one that was not published.
+// Snapshot starts a snapshot and a new log. The caller then reads its state and passes it to
+// [Snapshot.Add]; state read before this call must not be used. An earlier unpublished snapshot is
+// superseded, and publishing it fails with [ErrOvertaken].
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.snapshot = nil
 	if s.fault != nil {
@@ -44,8 +45,9 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	return s.snapshot, nil
 }
 
-// Add writes a part: records that Open will return together. It may run beside the methods of
-// the Store, but not beside Publish. It does not keep the slice.
+// Add writes one part of the snapshot. [Open] later passes these records to load in a single call.
+// Add does not retain the slice. It may run concurrently with the methods of [Store], except
+// [Store.Publish]. After an error, later calls and Publish return the same error.
 func (p *Snapshot) Add(records []byte) error {
 	if len(records) > 0 && p.err == nil {
 		p.err = p.write(records)
@@ -85,9 +87,11 @@ func (p *Snapshot) finish() error {
 	return nil
 }
 
-// Publish ends a snapshot, whose scan must have ended after all records that it could see were
-// passed to Commit. Nil says that the store begins with it, and that all records are durable. After
-// an error, which may be one of Add, the snapshot is gone.
+// Publish completes p and makes it the store's current snapshot. Every change that the parts of p
+// may reflect must already have been passed to [Store.Commit].
+//
+// If Publish returns nil, all committed records are durable. Otherwise the snapshot is discarded.
+// The error may come from an earlier call to [Snapshot.Add].
 func (s *Store) Publish(p *Snapshot) error {
 	err := s.publish(p)
 	if err != nil {
@@ -126,8 +130,8 @@ func (s *Store) publish(p *Snapshot) error {
 	return nil
 }
 
-// Clean removes the files that a published snapshot replaced. It may run beside the methods of
-// the Store.
+// Clean removes the files that p replaced. It does nothing unless p was published. It may run
+// concurrently with the methods of [Store].
 func (p *Snapshot) Clean() error {
 	if !p.published {
 		return nil

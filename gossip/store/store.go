@@ -6,24 +6,33 @@ import (
 	"fmt"
 )
 
-// Errors that callers tell apart. They are wrapped in ones that say more.
+// Sentinel errors. They are usually wrapped, so test for them with [errors.Is].
 var (
-	// ErrDamaged says that a file does not have what was durable there.
+	// ErrDamaged means that data that was durably stored is now corrupt or missing.
 	ErrDamaged = errors.New("store: damaged")
-	// ErrNewer says that a later release wrote something that must not be left out.
+	// ErrNewer means that a later release wrote data that this release can neither read nor skip.
 	ErrNewer = errors.New("store: written by a later release")
-	// ErrOvertaken says that a snapshot cannot count: the log that continues it failed, or
-	// another snapshot was begun.
+	// ErrOvertaken means that a snapshot cannot be published, because the log that continues it
+	// failed or another snapshot was started.
 	ErrOvertaken = errors.New("store: snapshot was overtaken")
 )
 
-// Config says how a store works. Zero fields take the default on their line.
+// Config configures a [Store]. A zero field selects its default.
 type Config struct {
-	Rand          func() uint64 // required: numbers that nobody can foresee
-	Release       string        // of this library, for those who cannot read what it wrote; 68 bytes of it are kept
-	LogSize       int           // bytes of a log file; it is larger if the records of one write are; default 16 MiB
-	MaxWaiting    int           // bytes of records that wait for room; default 8 MiB
-	SnapshotAfter int           // bytes of log files before a snapshot is due; default 64 MiB
+	// Rand returns unpredictable random numbers. It is required.
+	Rand func() uint64
+	// Release is the library version to record in each file, so that a release that cannot read the
+	// file can name its writer. It is truncated to 68 bytes.
+	Release string
+	// LogSize is the size of a log file in bytes. A file is larger if a single write needs more.
+	// The default is 16 MiB.
+	LogSize int
+	// MaxWaiting limits the bytes of records buffered while writes fail. Beyond it, the buffer is
+	// dropped and the store needs a snapshot. The default is 8 MiB.
+	MaxWaiting int
+	// SnapshotAfter is the total size of the logs, in bytes, above which a snapshot is due. If the
+	// last snapshot is larger, its size applies instead. The default is 64 MiB.
+	SnapshotAfter int
 }
 
 func (c Config) withDefaults() Config {
@@ -33,7 +42,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Store writes the files of one node. One goroutine at a time may call its methods.
+// A Store writes the snapshot and logs of one node. It is not safe for concurrent use.
 type Store struct {
 	files  Files
 	cfg    Config
@@ -54,11 +63,12 @@ type Store struct {
 	base   int64 // bytes of that snapshot
 }
 
-// Commit writes records, and with sync makes them durable. After a crash they are there as a
-// whole or not at all. Nil is said of these records and of all before them.
+// Commit appends records to the log, and makes them durable if sync is true. The commit is atomic:
+// after a crash, either all of its records are present or none are. A nil error also covers all
+// earlier commits. Commit does not retain the slice.
 //
-// After an error they are not to be passed again: they wait, and Commit without records tries
-// again, or [Store.Due] asks for a snapshot. Commit does not keep the slice.
+// After an error, do not pass the same records again. Either the store has buffered them and the
+// next Commit retries, even one without records, or [Store.Due] asks for a snapshot.
 func (s *Store) Commit(records []byte, sync bool) error {
 	if s.fault != nil && s.snapshot == nil {
 		return s.fault // the snapshot to come has them
@@ -75,18 +85,18 @@ func (s *Store) Commit(records []byte, sync bool) error {
 	return s.fault
 }
 
-// Lose says that records are missing which were not passed to Commit, and why. Nothing counts
-// until a snapshot has them.
+// Lose tells the store that some changes were never passed to Commit, for the reason err. Commit
+// then fails until a new snapshot is published.
 func (s *Store) Lose(err error) { _ = s.lose(err) }
 
-// Due reports whether it is time for a snapshot: the logs have become long, or the files are
-// of no use after an error.
+// Due reports whether the caller should start a snapshot, because the logs have grown large or an
+// error has made the files unusable. It returns false while a snapshot is in progress.
 func (s *Store) Due() bool {
 	return s.snapshot == nil && (s.fault != nil || s.logged > max(int64(s.cfg.SnapshotAfter), s.base))
 }
 
-// Close makes durable what was committed, and closes the files. The store, and a snapshot that
-// was not published, must not be used afterwards.
+// Close makes all committed records durable, discards any unpublished snapshot, and closes the
+// files. Neither the store nor that snapshot may be used afterward.
 func (s *Store) Close() error {
 	err := s.Commit(nil, true)
 	if s.snapshot != nil {

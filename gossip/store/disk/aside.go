@@ -21,13 +21,15 @@ func isOfStore(name string) bool {
 // bareName is a file of a folder whose store was set aside.
 const bareName = "bare"
 
-// IsBare reports whether a folder lacks what it had: its store was set aside.
+// IsBare reports whether the store in dir was moved away by [SetAside], and [Refilled] has not been
+// called since.
 func IsBare(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, bareName))
 	return err == nil
 }
 
-// Refilled notes that a folder has again what it lacked, or as much as there is.
+// Refilled records that the store in dir has recovered as much of its state as is available, so
+// that [IsBare] reports false.
 func Refilled(dir string) error {
 	if err := os.Remove(filepath.Join(dir, bareName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("disk: %w", err)
@@ -35,9 +37,9 @@ func Refilled(dir string) error {
 	return nil
 }
 
-// SetAside moves the files of a store that is damaged to a new folder in dir, which has the time
-// in its name, and returns where that is. Open then finds no store in dir, and begins one. [IsBare] reports
-// that until [Refilled] is called.
+// SetAside moves the files of a damaged store into a new subdirectory of dir, named "damaged-" plus
+// the current time, and returns its path. The next [Open] creates an empty store, and [IsBare]
+// reports true until [Refilled] is called. SetAside returns [ErrLocked] if the store is open.
 func SetAside(dir string) (to string, err error) {
 	lock, err := lockFolder(dir)
 	if err != nil {

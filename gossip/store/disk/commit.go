@@ -17,8 +17,8 @@ const (
 )
 
 var (
-	errBehind = errors.New("disk: too slow: records were left to a snapshot")
-	errGone   = errors.New("disk: the folder was removed or replaced")
+	errBehind = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
+	errGone   = errors.New("disk: the directory was removed or replaced")
 )
 
 // commit writes what is appended, until the store is closed.
@@ -80,7 +80,7 @@ func (s *Store) move(dir string) error {
 	}
 	names, err := folder(dir).Names()
 	if i := slices.IndexFunc(names, isOfStore); err == nil && i >= 0 {
-		err = fmt.Errorf("%s is there, of another store", names[i])
+		err = fmt.Errorf("it now contains the file %s of another store; move that store away", names[i])
 	}
 	if err != nil {
 		removeLock(lock)
@@ -128,9 +128,9 @@ func (s *Store) note(err error) {
 	s.mu.Unlock()
 	switch {
 	case err != nil && before == nil:
-		s.cfg.Logger.Error("store fails: changes are in memory only", "error", err)
+		s.cfg.Logger.Error("cannot write to the store; changes stay in memory until the disk recovers", "error", err)
 	case err == nil && before != nil:
-		s.cfg.Logger.Info("store works again: all changes are stored")
+		s.cfg.Logger.Info("store recovered; all changes are written")
 	}
 }
 

@@ -1,31 +1,25 @@
-// Package disk keeps a store in a folder of the file system. Any number of goroutines may
-// write at the same time; they share the syncs.
+// Package disk runs a [store.Store] in a directory of the file system. It adds group commit,
+// background snapshots, retries after disk errors, and a lock that keeps other processes out.
+// Applications don't use it directly; they set gossip.Config.Dir (see [Persistence]).
 //
 //	s, err := disk.Open(dir, disk.Config{State: state}, load)
-//	p := s.Append(records) // in the order of the changes; never waits
-//	err = s.Wait(ctx, p)   // nil: durable
+//	if err != nil {
+//		return err
+//	}
+//	defer s.Close()
+//	p := s.Append(records) // never waits for the disk
+//	return s.Wait(ctx, p)  // durable if it returns nil
 //
-// Package store says what records must be like, and what a crash leaves of them.
+// Any number of goroutines may append and wait at the same time, and they share one sync. [Sync]
+// selects whether [Store.Wait] waits for the disk.
 //
-// # When a write returns
+// While the disk is failing, [Store.Append] still accepts records, and Wait and [Store.Err] return
+// the cause. The store retries every second. If it can no longer trust its files, it rewrites them
+// from Config.State. A directory that is removed or replaced counts as a failure, too. The store
+// recovers once the directory exists again and contains no other store.
 //
-//	Config.Sync    Wait returns          lost when the process is killed   when the machine fails
-//	SyncAlways     when it is durable    nothing that Wait was asked for   the same
-//	SyncInterval   at once               the last milliseconds             the last Config.Interval
-//	SyncNever      at once               the last milliseconds             what the system had not written
+// Package store states the requirements for records. [Storage format] describes the files.
 //
-// # When the disk fails
-//
-// Append goes on, and Wait and [Store.Err] return the cause. Each second the store tries again;
-// if files cannot be trusted any more, it writes all anew from Config.State.
-//
-// The disk fails, too, when the folder is removed or replaced. Once there is one again, without another
-// store in it, all is written there.
-//
-// # One process
-//
-// The file "lock" is locked while a store is open, on systems that have flock. A second
-// process gets [ErrLocked], which names the first.
-//
-// An empty file "bare" says that the store that was there is damaged, and was set aside ([SetAside]).
+// [Persistence]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/persistence.md
+// [Storage format]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/storage-format.md
 package disk

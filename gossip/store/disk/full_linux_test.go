@@ -52,7 +52,7 @@ func fillDisk(dir string) error {
 			return err
 		}
 		for err = syscall.ENOSPC; errors.Is(err, syscall.ENOSPC); { // what waited may fill the disk once more, until a snapshot takes its place
-			if err := log.wait(ctx, "works again"); err != nil {
+			if err := log.wait(ctx, "store recovered"); err != nil {
 				return fmt.Errorf("there is room: %w, %w", err, n.Err())
 			}
 			_, p := n.write(3)

@@ -48,7 +48,7 @@ func lockFile(dir string) (*os.File, error) {
 		by := make([]byte, 200)
 		n, _ := f.ReadAt(by, 0)
 		f.Close()
-		return nil, fmt.Errorf("%w: %s: %s has it", ErrLocked, dir, strings.TrimSpace(string(by[:n])))
+		return nil, fmt.Errorf("%w: %s: locked by %s; stop it or use another directory", ErrLocked, dir, strings.TrimSpace(string(by[:n])))
 	case err != nil && !errors.Is(err, syscall.ENOLCK) && !errors.Is(err, syscall.EOPNOTSUPP): // some network file systems have no locks
 		f.Close()
 		return nil, fmt.Errorf("disk: lock %s: %w", f.Name(), err)

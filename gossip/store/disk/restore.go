@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
-// Restore makes a store of a backup in a folder that has none, and makes the folder if need be. After an
-// error the folder is as it was. See [store.Restore].
+// Restore creates a store in dir from a backup, and creates dir if necessary. After an error, the
+// directory is left as it was. cfg.Rand is optional. See [store.Restore] for change and the errors.
 func Restore(dir string, cfg store.Config, backup io.Reader, change func(records []byte) ([]byte, error)) error {
 	made := missing(dir)
 	err := restore(dir, cfg, backup, change)

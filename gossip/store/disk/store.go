@@ -15,43 +15,58 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
-// Errors that callers tell apart.
+// Sentinel errors. They may be wrapped, so test for them with [errors.Is].
 var (
-	// ErrNotDurable is returned by Wait: the records were taken, but may not survive a crash. It
-	// wraps the cause.
+	// ErrNotDurable is returned by [Store.Wait], together with the cause, if the records were
+	// accepted but may not survive a crash.
 	ErrNotDurable = errors.New("disk: not known to be durable")
-	// ErrLocked is returned by Open while another process has the folder.
+	// ErrLocked is returned by [Open] if the directory is in use. The error names the process that
+	// holds the lock. Systems without flock do not detect this.
 	ErrLocked = errors.New("disk: folder is in use")
-	// ErrClosed is returned after Close.
+	// ErrClosed is returned after [Store.Close].
 	ErrClosed = errors.New("disk: store is closed")
 )
 
-// Sync says when records are made durable.
+// Sync is the policy for making records durable.
 type Sync uint8
 
-// The zero value is the safest.
+// The sync policies. The zero value, SyncAlways, is the safest.
 const (
-	SyncAlways   Sync = iota // before Wait returns
-	SyncInterval             // each Config.Interval
-	SyncNever                // when the system likes to
+	// SyncAlways syncs records before [Store.Wait] returns. A crash loses no record for which Wait
+	// returned nil.
+	SyncAlways Sync = iota
+	// SyncInterval syncs once per Config.Interval, and Wait returns immediately. Killing the
+	// process may lose the last few milliseconds of records, and a machine failure may lose the
+	// last interval.
+	SyncInterval
+	// SyncNever leaves syncing to the operating system, and Wait returns immediately. Killing the
+	// process may lose the last few milliseconds of records, and a machine failure loses whatever
+	// the system had not written yet.
+	SyncNever
 )
 
-// Config says how a store works. Zero fields take the default on their line.
+// Config configures a [Store]. A zero field selects its default.
 type Config struct {
-	// State returns all that the store must have, in parts: the same as the records since the
-	// beginning. It runs beside Append, as often as a snapshot is due, and may begin before Open
-	// has returned. It must not hold a lock between parts that Append's callers need. Required.
-	State    iter.Seq[[]byte]
-	Sync     Sync
-	Interval time.Duration // SyncInterval: between syncs; default 1 s
-	Files    store.Config  // sizes of files; Rand has a default here
-	// Through returns what the files of the folder are used through, for tests with disks that
-	// fail; default: nothing.
+	// State yields the complete state as records, in parts. Loading them must be equivalent to
+	// loading every record appended so far. State is required.
+	//
+	// The store iterates over it for each snapshot, concurrently with Append and possibly before
+	// Open returns. Between parts, it must not hold a lock that callers of Append need.
+	State iter.Seq[[]byte]
+	// Sync is the sync policy. The default is [SyncAlways].
+	Sync Sync
+	// Interval is the time between syncs with [SyncInterval]. The default is 1 second.
+	Interval time.Duration
+	// Files configures the underlying store, including its file sizes. Files.Rand is optional here.
+	Files store.Config
+	// Through, if set, wraps access to the directory. Tests use it to inject disk errors.
 	Through func(store.Files) store.Files
-	Logger  *slog.Logger // hears when the disk fails and when it works again; must not wait; default: silent
+	// Logger receives a message when the disk fails or recovers, and when a snapshot fails. Its
+	// handler must not block. If it is nil, nothing is logged.
+	Logger *slog.Logger
 }
 
-// Store is a folder that is open. All methods are safe for concurrent use.
+// A Store is an open store in a directory. It is safe for concurrent use.
 type Store struct {
 	cfg     Config
 	lock    *os.File
@@ -74,10 +89,13 @@ type Store struct {
 	scanning bool // a snapshot is being written, or has just failed
 }
 
-// Stats is what has been counted since Open.
+// Stats holds counters that start at zero in [Open].
 type Stats struct {
-	Bytes     uint64 // of records that were written to logs
-	Commits   uint64 // writes that this took: groups of records
+	// Bytes is the size of the records written to the logs.
+	Bytes uint64
+	// Commits is the number of log writes. One write may contain many appends.
+	Commits uint64
+	// Snapshots is the number of snapshots published.
 	Snapshots uint64
 }
 
@@ -93,16 +111,19 @@ type group struct {
 	err     error         // … this is known
 }
 
-// Position is a point in the order of all records. The zero value is the beginning.
+// A Position identifies a point in the sequence of appended records, for [Store.Wait]. The zero
+// value is the start of the sequence.
 type Position struct{ group *group }
 
-// Open opens the store in a folder, which it makes if there is none. All that is stored goes to
-// load, in the pieces that store.Open says. Several calls of load run at the same time, to decode;
-// the functions that they return run one by one, in order, to apply what was decoded. After an
-// error what was applied is not to be used.
+// Open opens the store in dir. It creates the directory and the store if necessary, and returns
+// [ErrLocked] if the directory is in use.
+//
+// Open calls load with all stored records, in the pieces that [store.Open] describes. Calls to load
+// run concurrently and should only decode. The apply functions that they return run one at a time,
+// in order. If Open fails, the caller must discard whatever was applied.
 func Open(dir string, cfg Config, load func(records []byte) (apply func() error)) (*Store, error) {
 	if cfg.State == nil {
-		return nil, errors.New("disk: Config.State is missing")
+		return nil, errors.New("disk: Config.State is required")
 	}
 	cfg.Interval = cmp.Or(cfg.Interval, time.Second)
 	if cfg.Logger == nil {
@@ -140,8 +161,8 @@ func Open(dir string, cfg Config, load func(records []byte) (apply func() error)
 	return s, nil
 }
 
-// Append takes records, which follow all that were appended before. It does no I/O and does not
-// keep the slice.
+// Append queues records after all earlier ones, and returns the position to pass to [Store.Wait].
+// It does no I/O and does not retain the slice.
 func (s *Store) Append(records []byte) Position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,8 +183,8 @@ func (s *Store) Append(records []byte) Position {
 	return Position{g}
 }
 
-// Latest returns the position after all records appended so far. If an attempt to write these has failed
-// already, Wait with that position waits for the next attempt.
+// Latest returns the position after all records appended so far. If an attempt to write them has
+// already failed, [Store.Wait] on that position waits for the next attempt.
 func (s *Store) Latest() Position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,8 +201,9 @@ func (s *Store) Latest() Position {
 	return Position{s.last}
 }
 
-// Wait returns when all records up to p are as durable as Config.Sync asks for: nil, or
-// [ErrNotDurable] if they may not be or ctx ended. They may become durable later all the same.
+// Wait blocks until all records up to p are as durable as Config.Sync requires. If the disk fails
+// or ctx ends first, the error wraps [ErrNotDurable] and the cause. The records may still become
+// durable later.
 func (s *Store) Wait(ctx context.Context, p Position) error {
 	if p.group == nil {
 		return nil
@@ -203,21 +225,23 @@ func (s *Store) Wait(ctx context.Context, p Position) error {
 	}
 }
 
-// Err returns why records are not made durable at the moment, nil if they are.
+// Err returns the error that currently prevents records from being stored, or nil if the disk is
+// working. After Close, it returns [ErrClosed].
 func (s *Store) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-// Stats returns what has been counted.
+// Stats returns the current counters.
 func (s *Store) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stats
 }
 
-// Close makes all records durable, whatever Config.Sync says, and gives the folder free.
+// Close makes all records durable, regardless of Config.Sync, and unlocks the directory. A second
+// call returns [ErrClosed].
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {

@@ -198,7 +198,7 @@ func TestBehind(t *testing.T) {
 	if err := n.Wait(t.Context(), p); !errors.Is(err, disk.ErrNotDurable) {
 		t.Errorf("got %v, want ErrNotDurable", err)
 	}
-	if err := log.wait(t.Context(), "works again"); err != nil {
+	if err := log.wait(t.Context(), "store recovered"); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Close(); err != nil {

@@ -9,71 +9,103 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Changes are what changed of a node's state at one moment. What is empty did not change.
+// Changes is an atomic set of changes to a node's state. A nil or empty field means no change.
 type Changes struct {
-	Owner   *Owner               // whose state it is
-	Life    *Life                // of the node
-	Spaces  []Space              // that are new, or have another model
-	Went    []clock.Dot          // updates that are not retained any more, whatever the reason
-	Came    []*model.Update      // updates that are retained from now on
-	Marks   []Mark               // what is known of replicas
-	Retired []message.Retirement // what is over of nodes
-	Seats   []message.Seat       // seats that are new or have changed
-	// Reopened are hashes of keys and dots to which the accounted versions do not apply. They add to
-	// the earlier ones of the same Life.Accounts.
+	// Owner identifies the node that the state belongs to.
+	Owner *Owner
+	// Life is the state that the node carries from one incarnation to the next.
+	Life *Life
+	// Spaces lists the spaces that are new or whose model has changed.
+	Spaces []Space
+	// Went identifies the updates that are no longer retained, for any reason.
+	Went []clock.Dot
+	// Came lists the updates that are newly retained.
+	Came []*model.Update
+	// Marks holds the new version information of each replica that changed.
+	Marks []Mark
+	// Retired lists the retirement records that are new or have changed.
+	Retired []message.Retirement
+	// Seats lists the voter records that are new or have changed.
+	Seats []message.Seat
+	// Reopened lists hashes of keys and dots to which the accounted versions do not apply (see
+	// Mark.Unaccounted). They are added to the earlier hashes with the same Life.Accounts.
 	Reopened []uint64
-	Check    *Check // what all this must come to
+	// Check is the expected hash of the state after these changes.
+	Check *Check
 }
 
-// IsEmpty reports whether nothing changed.
+// IsEmpty reports whether c contains no changes.
 func (c *Changes) IsEmpty() bool {
 	return c.Owner == nil && c.Life == nil && len(c.Spaces) == 0 && len(c.Went) == 0 &&
 		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 && len(c.Reopened) == 0 && c.Check == nil
 }
 
-// Owner says which node has the store, so that no other takes it for its own.
+// Owner holds the cluster ID and name of the node that a store belongs to. It prevents another node
+// from using the store by mistake.
 type Owner struct{ Cluster, Node string }
 
-// Life is what a node must know of its earlier lives.
+// Life is the state that a node carries from one incarnation to the next.
 type Life struct {
-	Epoch     uint64          // the highest that it has had
-	Clock     clock.Timestamp // the latest that it has seen or given
-	Collected clock.Timestamp // up to here it has collected something
-	Safe      clock.Timestamp // up to here anybody may have collected something
-	Unsure    bool            // something may be retained whose tombstone is gone: it needs a resync
-	// Accounts is the generation of Changes.Reopened, from 1 on. It is 0 if the writer was a release
-	// that recorded neither those nor Mark.Unaccounted.
+	// Epoch is the highest epoch that the node has used.
+	Epoch uint64
+	// Clock is the latest timestamp that the node has seen or issued.
+	Clock clock.Timestamp
+	// Collected is the time up to which this node has collected tombstones.
+	Collected clock.Timestamp
+	// Safe is the time up to which any node may have collected tombstones.
+	Safe clock.Timestamp
+	// Unsure reports that the node needs a resync: it may retain a deleted value whose tombstone is
+	// gone.
+	Unsure bool
+	// Accounts is the generation of Changes.Reopened, starting at 1. It is 0 if the writer was a
+	// release that stored neither Changes.Reopened nor Mark.Unaccounted.
 	Accounts uint64
 }
 
-// Mark is what is known of a replica.
+// A Mark records how much of one replica's history the node knows.
 type Mark struct {
+	// Replica is the replica that the mark describes.
 	Replica clock.Replica
-	Version clock.Version // everything up to here is known
-	Horizon clock.Version // something up to here may be needed to explain what is missing
-	Floor   clock.Version // the highest version that was collected
-	Head    clock.Version // the highest version that is known to exist
-	Over    bool          // it has vanished elsewhere
-	// Unaccounted is how far the accounted version is below Version. It is 0 while the node is clean.
+	// Version is the replica's entry in the version vector: all versions up to it are known.
+	Version clock.Version
+	// Horizon is the version that the node must reach to be clean: updates up to it may supersede
+	// updates that the node never received.
+	Horizon clock.Version
+	// Floor is the highest version that was collected.
+	Floor clock.Version
+	// Head is the highest version that is known to exist.
+	Head clock.Version
+	// Over reports that another node has pruned the replica.
+	Over bool
+	// Unaccounted is Version minus the accounted version. It is 0 while the node is clean. See
+	// gossip/docs/repair.md.
 	Unaccounted clock.Version
 }
 
-// Space is what is known of a space.
+// Space is the stored description of a space.
 type Space struct {
-	Name     string
-	Type     string // of its latest model that has one
-	Modelled bool   // it had a model, not only updates that were relayed
+	// Name is the name of the space.
+	Name string
+	// Type is the type name of the most recent model that declared one.
+	Type string
+	// Modelled reports that a model has been attached to the space. Otherwise the node has only
+	// relayed its updates.
+	Modelled bool
 }
 
-// ErrSum says that what a store has does not come to its Check, though each file is sound.
+// ErrSum means that every file is intact, but the loaded state does not match the stored [Check].
+// It wraps [store.ErrDamaged].
 var ErrSum = fmt.Errorf("%w: what was read is not what was stored", store.ErrDamaged)
 
-// Check is the hash of all that is retained once everything up to here has been applied. It
-// only holds after a snapshot whose last part had the same Scan: parts of a later one are of
-// several moments.
+// A Check holds the hash of all retained updates after the preceding records have been applied. It
+// is valid only if loading began with the snapshot whose last part has the same Scan, because the
+// parts of a later snapshot were read at different times.
 type Check struct {
-	Scan uint64 // random, for each snapshot; with a zero Sum it names that snapshot
-	Sum  message.Hash
+	// Scan is the random ID of a snapshot.
+	Scan uint64
+	// Sum is the expected hash. If it is zero, the Check only declares the ID of the snapshot that
+	// contains it.
+	Sum message.Hash
 }
 
 // Types of records.

@@ -11,8 +11,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Decode passes all Changes in b to f, in order. They do not refer to b, and f may keep them.
-// The error is f's, [store.ErrDamaged] or [store.ErrNewer].
+// Decode calls f with each [Changes] value encoded in b, in order. The values do not alias b, and f
+// may retain them. Decode returns the first error from f, an error that wraps [store.ErrDamaged] if
+// b is malformed, or one that wraps [store.ErrNewer] if b contains a required record of an unknown
+// type.
 func Decode(b []byte, f func(*Changes) error) error {
 	var c *Changes
 	var d decoder
@@ -30,7 +32,7 @@ func Decode(b []byte, f func(*Changes) error) error {
 			c = new(Changes)
 		}
 		if c == nil {
-			return fmt.Errorf("%w: a record of type %d before any names", store.ErrDamaged, t)
+			return fmt.Errorf("%w: a record of type %d precedes the first names record", store.ErrDamaged, t)
 		}
 		d.b = data
 		if known := d.record(t, c); !known {
@@ -38,7 +40,7 @@ func Decode(b []byte, f func(*Changes) error) error {
 				return err
 			}
 		} else if d.bad || len(d.b) > 0 {
-			return fmt.Errorf("%w: a record of type %d and %d bytes is malformed", store.ErrDamaged, t, len(data))
+			return fmt.Errorf("%w: malformed record of type %d (%d bytes)", store.ErrDamaged, t, len(data))
 		}
 		b = rest
 	}

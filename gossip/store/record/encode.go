@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Encoder encodes Changes. It uses its memory again; the zero value is ready. It is not safe
-// for concurrent use.
+// An Encoder encodes [Changes], and reuses its buffers between calls. The zero value is ready to
+// use. It is not safe for concurrent use.
 type Encoder struct {
 	replicas names[clock.Replica]
 	spaces   names[string]
@@ -52,7 +52,7 @@ func (n *names[T]) number(name T) uint64 {
 	return i
 }
 
-// Append appends the records of c to b.
+// Append appends the records that encode c to b, and returns the extended slice.
 func (e *Encoder) Append(b []byte, c *Changes) []byte {
 	e.replicas.reset()
 	e.spaces.reset()

@@ -1,5 +1,11 @@
-// Package storetest has a disk for tests of what is kept in files: it forgets what was not
-// synced, is full, fails and flips bits.
+// Package storetest provides a simulated disk for testing storage code. The disk can lose unsynced
+// data, fill up, return errors, and corrupt files.
+//
+//	d := storetest.NewDisk(rand.New(rand.NewSource(1)))
+//	d.FailSync = 0.1 // one sync in ten fails
+//	s, err := store.Open(d, cfg, load)
+//	// Commit some records, and then simulate a power failure:
+//	s, err = store.Open(d.Crash(), cfg, load)
 package storetest
 
 import (
@@ -16,23 +22,33 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
-// Errors of a [Disk] that was told to fail.
+// Errors that a [Disk] returns for injected faults.
 var (
-	ErrFull  = errors.New("storetest: no space left on disk")
+	// ErrFull means that the operation would exceed Disk.Room.
+	ErrFull = errors.New("storetest: no space left on disk")
+	// ErrFault is a random I/O error; see Disk.FailWrite and Disk.FailSync.
 	ErrFault = errors.New("storetest: input/output error")
-	ErrOff   = errors.New("storetest: power is off")
+	// ErrOff means that the power has failed; see Disk.Power.
+	ErrOff = errors.New("storetest: power is off")
 )
 
 // sector is what a disk writes as a whole or not at all.
 const sector = 512
 
-// Disk is a folder in memory that behaves as the worst of disks may. It is for one
-// goroutine. What a Disk does follows from its source of random numbers and the calls.
+// A Disk is an in-memory [store.Files] that gives only the weakest guarantees of a real disk. Its
+// behavior is determined by its random source and the sequence of calls. It is not safe for
+// concurrent use.
 type Disk struct {
-	Room      int     // bytes that all files may have together; 0: no limit
-	FailWrite float64 // how probable it is that a write fails, or the creation of a file
-	FailSync  float64 // how probable it is that a sync fails; what it was to store may be lost
-	Power     int     // after how many changes and syncs power fails; 0: never, less: it is off
+	// Room limits the total size of all files, in bytes. Zero means no limit.
+	Room int
+	// FailWrite is the probability that writing, creating, or renaming a file fails.
+	FailWrite float64
+	// FailSync is the probability that a sync fails, which may lose the unsynced data.
+	FailSync float64
+	// Power counts down with each modification or sync. The operation that finds it at 1 fails with
+	// [ErrOff], as do all later ones. Zero means that the power never fails, and a negative value
+	// means that it is off.
+	Power int
 
 	rand    *rand.Rand
 	names   map[string]*content // as programs see them
@@ -49,13 +65,14 @@ type content struct {
 
 var _ store.Files = (*Disk)(nil)
 
-// NewDisk returns an empty disk, which owns the source.
+// NewDisk returns an empty disk without faults. The disk takes ownership of r.
 func NewDisk(r *rand.Rand) *Disk {
 	return &Disk{rand: r, names: map[string]*content{}, stored: map[string]*content{}, unknown: map[string]bool{}}
 }
 
-// Crash returns the disk as it is after a power failure, without faults. Of what was not
-// synced it has any part: each sector of a file and each name is as it was or as it would be.
+// Crash returns a new disk with the contents that d might have after a power failure. Each unsynced
+// 512-byte sector and directory entry is independently either old or new. The new disk has no
+// faults configured.
 func (d *Disk) Crash() *Disk {
 	after := NewDisk(d.rand)
 	copies := make(map[*content]*content) // a file may have two names
@@ -112,8 +129,9 @@ func (c *content) store(b []byte, i int) []byte {
 	return b
 }
 
-// Damage changes something that the disk has stored: it flips a bit, sets a sector to zeros, cuts off
-// the end of a file or removes it. It returns what it did. Programs see it at once.
+// Damage corrupts a random file: it flips a bit, zeroes a sector, truncates the file, or removes
+// it. The damage is durable and immediately visible. Damage returns a description of the change, or
+// "nothing" if it found no data to corrupt.
 func (d *Disk) Damage() string {
 	names := slices.Sorted(maps.Keys(d.names))
 	if len(names) == 0 {
@@ -206,8 +224,9 @@ func (d *Disk) Remove(name string) error {
 	return nil
 }
 
-// Sync implements [store.Files]. When it fails, any of the names are stored; a later Sync
-// stores the others. File systems that fail otherwise take no more writes at all.
+// Sync implements [store.Files]. If it fails, a random subset of the directory changes is durable,
+// and a later Sync stores the rest. Disk does not model file systems that lose these changes,
+// because those accept no further writes.
 func (d *Disk) Sync() error {
 	if !d.on() {
 		return ErrOff
@@ -251,7 +270,7 @@ type file struct {
 	closed  bool
 }
 
-// WriteAt implements [store.File]. When it fails a part may be written.
+// WriteAt implements [store.File]. If it fails, a prefix of b may have been written.
 func (f *file) WriteAt(b []byte, at int64) (int, error) {
 	if f.closed {
 		return 0, fs.ErrClosed
@@ -276,8 +295,8 @@ func (f *file) WriteAt(b []byte, at int64) (int, error) {
 	return len(b), err
 }
 
-// Sync implements [store.File]. When it fails, any part of what was written may be lost, and no later
-// Sync stores it, though programs still see it.
+// Sync implements [store.File]. If it fails, any part of the unsynced data may be lost. Reads still
+// return that data, but no later Sync stores it.
 func (f *file) Sync() error {
 	if f.closed {
 		return fs.ErrClosed
