@@ -199,9 +199,9 @@ func TestStalenessBuckets(t *testing.T) {
 	}
 }
 
-// Every metric is listed in the package's documentation, and no other.
+// Every metric is listed in docs/monitoring.md, and no other.
 func TestMetricsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("doc_metrics.go")
+	doc, err := os.ReadFile("docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
