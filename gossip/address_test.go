@@ -18,7 +18,7 @@ func TestAddresses(t *testing.T) {
 		empty     = "is an empty address"
 		noPort    = "missing port in address"
 		linkLocal = "link-local IPv6 addresses cannot be used"
-		noHost    = "it is not the address of one host"
+		noHost    = "cannot connect to a wildcard or multicast address"
 	)
 	type fields struct {
 		bind, advertise string

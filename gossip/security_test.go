@@ -50,7 +50,7 @@ func TestStrangers(t *testing.T) {
 		members, stranger func(*gossip.Config)
 		why               string
 	}{
-		{"no key", keyed, func(*gossip.Config) {}, "another key, or one of the two has none"},
+		{"no key", keyed, func(*gossip.Config) {}, "another key, or only one of the two nodes has a key"},
 		{"wrong key", keyed, func(c *gossip.Config) { c.Key = []byte("fedcba9876543210") }, "another key"},
 		{"no certificate", certified, keyed, "certificate"},
 		{"expired certificate", certified, expired, "expired certificate"},

@@ -1,9 +1,9 @@
 package transport
 
-// Prober is a Linker that knows which of its links it cannot open.
+// Prober is a [Linker] that reports which of its links cannot be opened.
 type Prober interface {
 	Linker
-	// Unreached returns the peers to which there should be a connection, by Link, and to which the
-	// last attempt to open one has failed, ascending.
+	// Unreached returns the sorted names of the peers that were requested with Link and whose
+	// latest connection attempt failed.
 	Unreached() []string
 }

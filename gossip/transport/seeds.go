@@ -2,26 +2,30 @@ package transport
 
 import "fmt"
 
-// Seeker is a Transport that looks for its cluster at seeds: addresses or names that it was
-// given.
+// Seeker is a [Transport] that finds its cluster by contacting seeds, which are configured
+// addresses or DNS names.
 type Seeker interface {
 	Transport
-	// FailedSeeds returns why this node is alone though it was given seeds: an entry for each
-	// address that its last attempt has tried, and for each name without an address. It is
-	// empty while there are other members, and before the first attempt is over.
+	// FailedSeeds explains why this node has not found its cluster. It returns one entry for each
+	// address that failed in the latest attempt, and one for each name that did not resolve. The
+	// result is empty before the first attempt ends, and while the node has live peers.
 	FailedSeeds() []SeedFailure
 }
 
-// SeedFailure says why a seed did not lead to the cluster.
+// SeedFailure describes a failed attempt to join a cluster through a seed.
 type SeedFailure struct {
-	Seed  string // as it was given
-	Addr  string // the host:port that was tried; empty: none is known
-	Cause string // for people
-	// Foreign says that a node is there, but has another key or cluster.
+	// Seed is the seed as it was configured.
+	Seed string
+	// Addr is the host:port that was tried. It is empty if the seed did not resolve.
+	Addr string
+	// Cause is a human-readable reason. Its wording may change.
+	Cause string
+	// Foreign reports that a node answered, but that the cluster names, keys, or certificates of
+	// the two nodes are incompatible.
 	Foreign bool
 }
 
-// String returns all of it, in one line.
+// String returns the seed, its address, and the cause on one line.
 func (f SeedFailure) String() string {
 	if f.Addr == "" || f.Addr == f.Seed {
 		return f.Seed + ": " + f.Cause

@@ -1,25 +1,29 @@
 package transport
 
-// Trackable is a Transport that tells which members have changed. Of a transport that does not, a node compares
-// whole lists of members at each change, which takes long in a large cluster.
+// Trackable is a [Transport] that reports membership changes incrementally. With other transports,
+// a node compares whole member lists after every change, which is slow in a large cluster.
 type Trackable interface {
 	Transport
-	// TrackMembers returns a new Tracker of what Members lists. The caller must stop it.
+	// TrackMembers returns a new [Tracker] for the list that Members returns. The caller must stop
+	// it.
 	TrackMembers() Tracker
 }
 
-// Tracker follows the list of members for one goroutine. Its methods do not wait.
+// Tracker reports changes to a member list. It is used by one goroutine, and its methods do not
+// block.
 type Tracker interface {
-	// Changes returns what has changed since the last call, and at first all members, this node included.
-	// The channel is closed at the next change.
+	// Changes returns the changes since the previous call. The first call returns all members,
+	// including the local node. The returned channel is closed at the next change.
 	Changes() (Changes, <-chan struct{})
-	// Stop frees the tracker. It is not used after that.
+	// Stop releases the tracker, which must not be used afterward.
 	Stop()
 }
 
-// Changes says how a list of members differs from an earlier one. No name is in it twice. The slices are in
-// any order, and belong to the receiver.
+// Changes is the difference between two versions of a member list. Each name appears at most once.
+// The slices are unordered, and the caller owns them.
 type Changes struct {
-	Members   []Member // who is new or may have changed, as listed now
-	Forgotten []string // who is no longer listed
+	// Members holds the current entries of the members that are new or may have changed.
+	Members []Member
+	// Forgotten holds the names of the members that are no longer listed.
+	Forgotten []string
 }

@@ -1,10 +1,3 @@
-// Package transport moves bytes between the nodes of a cluster and says who
-// they are. It knows nothing of what the bytes mean.
-//
-// Package memnet is a network in memory with seeded faults, for tests and
-// simulations in one process. Package swim is hashicorp/memberlist: UDP for
-// datagrams, SWIM for membership, and package stream's connections for streams. Package
-// transporttest is the suite that every transport passes.
 package transport
 
 import (
@@ -12,21 +5,32 @@ import (
 	"errors"
 )
 
-// Errors that callers tell apart.
+// Errors returned by [Transport.Send]. They may be wrapped, so test for them with [errors.Is].
 var (
-	ErrClosed    = errors.New("transport: closed")
-	ErrNoPeer    = errors.New("transport: unknown peer")
+	// ErrClosed means that the transport has been closed.
+	ErrClosed = errors.New("transport: closed")
+
+	// ErrNoPeer means that the destination is unknown, has left the cluster, or is the sender
+	// itself.
+	ErrNoPeer = errors.New("transport: unknown peer")
+
+	// ErrQueueFull means that the send queue had no room, so the message was dropped.
 	ErrQueueFull = errors.New("transport: queue is full")
-	ErrTooLarge  = errors.New("transport: message is larger than the channel allows")
+
+	// ErrTooLarge means that the message exceeds the size limit of its [Channel].
+	ErrTooLarge = errors.New("transport: message is larger than the channel allows")
 )
 
-// Channel is a way for a message to go.
+// Channel selects how a message is delivered.
 type Channel uint8
 
-// The channels.
+// The channels that every transport provides.
 const (
-	Datagram Channel = iota // small, may be lost, reordered or repeated
-	Stream                  // large, over a connection; lost only when that fails
+	// Datagram is for small messages, which may be lost, reordered, or duplicated.
+	Datagram Channel = iota
+	// Stream is for messages of any permitted size. They travel over a connection, and are lost if
+	// the connection fails.
+	Stream
 )
 
 // String returns "datagram" or "stream".
@@ -37,14 +41,18 @@ func (c Channel) String() string {
 	return "stream"
 }
 
-// State is what membership says of a node.
+// State is a member's status according to the transport's failure detector.
 type State uint8
 
 // The states of a member.
 const (
+	// Alive means that the member is believed to be running.
 	Alive State = iota
+	// Suspect means that the member has stopped responding but has not yet been declared failed.
 	Suspect
+	// Failed means that the member has crashed or is unreachable. It may return.
 	Failed
+	// Left means that the member announced that it was leaving the cluster.
 	Left
 )
 
@@ -56,107 +64,130 @@ func (s State) String() string {
 	return [...]string{"alive", "suspect", "failed", "left"}[s]
 }
 
-// Member is a node of the cluster as a transport sees it.
+// Member describes a node in a transport's member list.
 type Member struct {
-	Name  string
-	Addr  string // host:port, for people; peers are named by Name
+	// Name is the node's unique name, which [Transport.Send] uses to address it.
+	Name string
+	// Addr is the node's address, usually host:port. It is for display only.
+	Addr string
+	// State is the node's status as this transport sees it.
 	State State
-	Self  bool
+	// Self reports whether this entry describes the local node.
+	Self bool
 
-	Format uint8 // the newest format of messages that it reads, as it says itself; 0: the oldest, or it does not say
+	// Format is the newest message format that the node says it can read. Zero means the oldest
+	// format, or that the node did not say.
+	Format uint8
 }
 
-// Packet is a message that arrived. Its bytes belong to the receiver.
+// Packet is a received message.
 type Packet struct {
+	// Channel is the channel on which the message arrived.
 	Channel Channel
-	Bytes   []byte
-	// Release, if there is one, takes Bytes back, to be used again: who needs them no
-	// more may call it with them, once.
+	// Bytes is the message. The receiver owns the slice and may keep or modify it.
+	Bytes []byte
+	// Release, if not nil, returns Bytes to the transport for reuse. Calling it is optional. Call
+	// it at most once, and do not use Bytes afterward.
 	Release func(b []byte)
 }
 
-// Source is a Transport that packets can be fetched from without a channel, into which
-// another goroutine would have to put each.
+// Source is a [Transport] that can hand over packets directly. This saves the goroutine that would
+// otherwise feed the Receive channel.
 type Source interface {
 	Transport
-	// Next waits for a packet and returns it; false once the transport was closed. It is
-	// called by one goroutine, and Receive is not: what wraps a Transport to see what
-	// arrives needs both.
+	// Next blocks until a packet arrives and returns it. It returns false once the transport is
+	// closed. A node calls Next from one goroutine and never calls Receive, so a wrapper that
+	// observes incoming packets must override both methods.
 	Next() (Packet, bool)
 }
 
-// FuncSender is a Transport that can have a stream message encoded when it is written.
+// FuncSender is a [Transport] that can defer encoding a stream message until it is written.
 type FuncSender interface {
 	Transport
-	// SendFunc is Send, by stream, of a message of at most size bytes. encode appends it
-	// to b; it is called on another goroutine, under no lock, once, or never if the message is
-	// dropped. Close waits for it.
+	// SendFunc is like Send on the [Stream] channel, but calls encode to produce the message. The
+	// encode function must append at most size bytes to b and return the result. It runs on another
+	// goroutine with no lock held. It is called once, or not at all if the message is dropped.
+	// Close waits for it to return.
 	SendFunc(to string, size int, encode func(b []byte) []byte) error
 }
 
-// Keyed is a Transport that encrypts with keys that can change.
+// Keyed is a [Transport] whose encryption keys can be replaced while it runs.
 type Keyed interface {
 	Transport
-	// SetKeys replaces all keys: the first encrypts, any of them opens what comes. An empty
-	// one stands for no encryption. When it returns, packets that are sent are encrypted with
-	// the first; connections follow within seconds. Errors: ErrClosed, or what is wrong with
-	// the keys, of which none is taken then.
+	// SetKeys replaces all keys. The first key encrypts outgoing traffic, and every key is accepted
+	// for incoming traffic. An empty key stands for no encryption. Packets use the new keys as soon
+	// as SetKeys returns, and connections follow within seconds.
+	//
+	// It returns [ErrClosed] if the transport is closed. If any key is invalid, it returns an error
+	// and keeps the old keys.
 	SetKeys(keys [][]byte) error
 }
 
-// Renamer is a Transport that can come back under another name.
+// Renamer is a [Transport] that can rejoin the cluster under another name. A node that has been
+// replaced uses it to hand off writes that no other node has.
 type Renamer interface {
 	Transport
-	// Rename starts another Transport like this one, under another name, and makes one attempt to
-	// find the members that this one knew. It works only once this one has stopped by itself
-	// because a later process took its place under its name; else the error says so. ctx bounds
-	// all of it, and is not used after that.
+	// Rename starts a new Transport with the same settings and the given name, and makes one
+	// attempt to contact the members that this transport knew. It returns an error unless this
+	// transport stopped because a newer process took over its name. The context bounds the call and
+	// is not used after it returns.
 	Rename(ctx context.Context, name string) (Transport, error)
 }
 
-// Link is a connection to a peer that stays.
+// Link describes a persistent connection to a peer.
 type Link struct {
+	// Peer is the name of the node at the other end.
 	Peer string
-	Life uint64 // names the connection: messages that were lost between two of them leave no other trace
-	Busy bool   // stream messages wait to be written
+	// Life is a nonzero ID that changes whenever the connection is replaced. A change is the only
+	// sign that messages may have been lost.
+	Life uint64
+	// Busy reports whether stream messages are queued for this connection.
+	Busy bool
 }
 
-// Linker is a Transport whose stream messages go over connections that stay, and arrive
-// in order until one breaks. All methods are safe for concurrent use.
+// Linker is a [Transport] that sends stream messages over persistent connections, called links.
+// Messages on one connection arrive in order. A node needs a Linker to send live updates. All
+// methods are safe for concurrent use.
 type Linker interface {
 	Transport
-	// Link says to which peers there should be connections, and to which not any more,
-	// for this node's sake: others may connect to it all the same. Whatever breaks is
-	// made again, after a pause if that fails.
+	// Link sets the peers to which this node keeps connections open, replacing the previous set.
+	// Other peers may still connect to this node. The transport reopens a broken connection, with
+	// backoff if that fails.
 	Link(peers []string)
-	// Links appends the connections that are there now to buf, ascending by peer: those that
-	// this node or the peer has asked for by Link.
+	// Links appends the open connections to buf, sorted by peer name, and returns the result. It
+	// includes only connections that one of the two ends requested with Link.
 	Links(buf []Link) []Link
-	// Changed returns a channel, always the same, of capacity 1. It holds a token when a
-	// connection came or went since Links was called last, or one that was busy then is
-	// not any more.
+	// Changed returns a channel that signals when to call Links again: a connection has opened or
+	// closed, or a connection that Links reported as busy has drained. It always returns the same
+	// channel, which has capacity 1.
 	Changed() <-chan struct{}
 }
 
-// Transport is one node's access to the network. All methods are safe for
-// concurrent use.
+// Transport is one node's connection to its cluster. All methods must be safe for concurrent use.
 //
-// A node calls all but Close and Next under locks of its own, or while others wait for them:
-// they must not wait, nor call the node. Once Close has returned they do nothing.
+// A node may hold its own locks while it calls any method except Close and [Source.Next]. Those
+// other methods must not block or call back into the node. After Close has returned, they have no
+// effect.
 type Transport interface {
-	// Send queues msg for a node and returns at once: ErrNoPeer, ErrQueueFull,
-	// ErrTooLarge or ErrClosed when it cannot. Nil does not mean that it arrives.
-	// The transport owns msg from here on, but does not change one that goes by stream: that
-	// may be sent to several nodes.
+	// Send queues msg for the named node and returns immediately. A nil error does not mean that
+	// the message will arrive. If it cannot queue the message, Send returns [ErrNoPeer],
+	// [ErrQueueFull], [ErrTooLarge], or [ErrClosed].
+	//
+	// The caller must not modify msg afterward. The transport may modify a datagram but not a
+	// stream message, because the caller may send the same slice to several nodes.
 	Send(to string, ch Channel, msg []byte) error
-	// Receive returns the queue of arrived messages: bounded, newest dropped when
-	// full (and counted by the transport), or, if streams, kept waiting at their sender.
-	// It is closed by Close.
+
+	// Receive returns the channel of incoming messages, which Close closes. The receive queue is
+	// bounded. When it is full, the transport drops and counts new messages, or makes stream
+	// messages wait at their sender.
 	Receive() <-chan Packet
-	// Members returns all known nodes, this one included, by name, and a channel
-	// that is closed when that list is no longer the newest.
+
+	// Members returns all known nodes, including the local one, sorted by name. The caller owns the
+	// slice. The returned channel is closed when the list next changes.
 	Members() ([]Member, <-chan struct{})
-	// Close tells the others that this node leaves, unless ctx is done, and for as
-	// long as it is not; then it stops everything and waits for it.
+
+	// Close tells the other members that this node is leaving, then stops the transport and waits
+	// for it to finish. The context bounds only the announcement. If it is already done, Close
+	// skips the announcement, and the other members see a crash.
 	Close(ctx context.Context) error
 }

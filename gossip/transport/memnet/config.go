@@ -6,18 +6,27 @@ import (
 	"time"
 )
 
-// Config says how a network behaves. Zero fields take the default on their line.
+// Config configures a [Network]. The zero value is a network without faults.
 type Config struct {
-	Seed        int64         // of all fault decisions; 0 is a seed like any other
-	Faults      Faults        // of every link without faults of its own; default: none
-	MaxDatagram int           // bytes of one datagram; default 1,472
-	MaxStream   int           // bytes of one stream message; default 4 MiB
-	Queue       int           // messages that wait in one node's receive queue; default 1,024
-	DetectAfter time.Duration // from being cut off to Failed; default 1 s
-	RemoveAfter time.Duration // from Failed or Left to being forgotten; default 10 min
+	// Seed determines all random faults. Zero is an ordinary seed.
+	Seed int64
+	// Faults applies to all traffic, unless [Network.SetLink] overrides it.
+	Faults Faults
+	// MaxDatagram is the maximum size of a datagram, in bytes. The default is 1,472.
+	MaxDatagram int
+	// MaxStream is the maximum size of a stream message, in bytes. The default is 4 MiB.
+	MaxStream int
+	// Queue is the capacity of each receive queue, in messages. The default is 1,024.
+	Queue int
+	// DetectAfter is how long a node must be unreachable before it is marked Failed. The default is
+	// 1 second.
+	DetectAfter time.Duration
+	// RemoveAfter is how long a Failed or Left node stays in member lists. The default is 10
+	// minutes.
+	RemoveAfter time.Duration
 }
 
-// Validate reports the first field that cannot be used.
+// Validate returns an error that describes the first invalid field, or nil.
 func (c Config) Validate() error {
 	switch {
 	case c.MaxDatagram < 0:
@@ -43,16 +52,25 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Faults is what a link does to messages. The zero value does nothing.
+// Faults describes how the network delays, drops, and duplicates messages. The zero value delivers
+// every message once, immediately.
 type Faults struct {
-	MinDelay  time.Duration // every message takes at least this long
-	MaxDelay  time.Duration // and at most this, evenly drawn; less than MinDelay means MinDelay
-	Loss      float64       // probability that a message is lost
-	Duplicate float64       // probability that a message arrives twice, each with a delay of its own
-	Streams   bool          // Loss and Duplicate concern streams too
+	// MinDelay is the minimum delay of a message.
+	MinDelay time.Duration
+	// MaxDelay is the maximum delay. Delays are uniformly distributed between MinDelay and
+	// MaxDelay. A value below MinDelay is treated as MinDelay.
+	MaxDelay time.Duration
+	// Loss is the probability, from 0 to 1, that a message is dropped.
+	Loss float64
+	// Duplicate is the probability, from 0 to 1, that a message arrives twice. Each copy has its
+	// own delay.
+	Duplicate float64
+	// Streams applies Loss and Duplicate to stream messages as well as datagrams. Losing a stream
+	// message on a link breaks the link, which is replaced immediately.
+	Streams bool
 }
 
-// Validate reports the first field that cannot be used.
+// Validate returns an error that describes the first invalid field, or nil.
 func (f Faults) Validate() error {
 	switch {
 	case f.MinDelay < 0:
@@ -60,9 +78,9 @@ func (f Faults) Validate() error {
 	case f.MaxDelay < 0:
 		return fmt.Errorf("memnet: MaxDelay is negative: %v", f.MaxDelay)
 	case !(f.Loss >= 0 && f.Loss <= 1):
-		return fmt.Errorf("memnet: Loss is not in 0..1: %v", f.Loss)
+		return fmt.Errorf("memnet: Loss must be between 0 and 1, got %v", f.Loss)
 	case !(f.Duplicate >= 0 && f.Duplicate <= 1):
-		return fmt.Errorf("memnet: Duplicate is not in 0..1: %v", f.Duplicate)
+		return fmt.Errorf("memnet: Duplicate must be between 0 and 1, got %v", f.Duplicate)
 	}
 	return nil
 }

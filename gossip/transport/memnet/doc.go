@@ -1,47 +1,56 @@
-// Package memnet is a network in memory with seeded faults: the transport of
-// tests and of many nodes in one process.
+// Package memnet is an in-memory network with reproducible faults. Use it to run many nodes in one
+// process, usually in tests. Each [Endpoint] is a transport for gossip.Config.Transport.
 //
 //	net := memnet.New(memnet.Config{Seed: 1})
 //	a, err := net.Join("a")
-//	b, err := net.Join("b")
-//	net.SetFaults(memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond, Loss: 0.1})
-//	net.Partition([]string{"a"}, []string{"b"})
+//	if err != nil {
+//		return err
+//	}
+//	node, err := gossip.Start(ctx, gossip.Config{Name: "a", Transport: a})
+//	if err != nil {
+//		return err
+//	}
+//	defer node.Close()
+//	net.SetFaults(memnet.Faults{MaxDelay: 20 * time.Millisecond, Loss: 0.1})
+//	net.Partition([]string{"a"}, []string{"b", "c"})
 //	net.Heal()
-//	net.Crash("b")
-//	b, err = net.Join("b") // a restarted node
 //
-// # What is promised
+// # Delivery
 //
-// A message arrives whole or not at all, unchanged, in bytes of the receiver's
-// own. Order is promised on no channel. Without faults a message is in the
-// receiver's queue when Send returns; a full queue drops it (Endpoint.Dropped).
-// A delayed message goes to whoever has the name when it arrives: a restarted
-// node sees what was sent to its predecessor, as it would on a real network.
+// The receiver gets its own copy of each message. Without faults, a message is in the receiver's
+// queue when Send returns. If that queue is full, the message is dropped; see [Endpoint.Dropped].
+//
+// A delayed message goes to whichever endpoint has the name when it arrives. A restarted node can
+// therefore receive messages sent to its predecessor, as on a real network. Stream messages on a
+// link (see [Endpoint.Link]) are the exception: they stay in order, are never duplicated, and are
+// discarded if the link breaks.
 //
 // # Faults
 //
-// Every message draws its fate: whether it is lost or repeated, and how late it is.
-// Each link and channel has a generator of its own, made from Config.Seed and the two
-// names, from which every message draws the same number of times. So the same seed and the same sequence of sends on a
-// link give the same fate, whatever happens on other links and whenever faults are
-// switched on. A delay drawn from a range reorders. Loss and repetition spare
-// streams unless Faults.Streams is set; delays and partitions concern both.
+// [Faults] delay, drop, and duplicate messages, and random delays reorder them. Delays and
+// partitions affect both channels. Loss and duplication affect only datagrams, unless
+// Faults.Streams is set.
 //
-// # Listening in and forging
+// Each combination of sender, receiver, and channel has its own random generator, derived from
+// Config.Seed. Every message draws the same number of values from it. The same seed and the same
+// sequence of sends therefore give the same faults, regardless of other traffic or of when the
+// faults were enabled.
 //
-// Network.Tap shows every message, Network.Inject delivers one that nobody on the
-// network sent: what was recorded can be replayed, what a liar would say be said.
+// [Network.Tap] observes every message, and [Network.Inject] delivers a forged or replayed one.
 //
 // # Membership
 //
-// A simulated failure detector: who is on the network and not cut off is Alive at
-// once. Who closed without leaving, or is on the other side of a partition, becomes
-// Suspect after half of Config.DetectAfter, Failed after all of it, and is forgotten
-// after Config.RemoveAfter more. Who leaves is Left at once for those who can hear
-// it, and Failed for the others. Loss and delay do not deceive the detector.
+// The failure detector is simulated, and loss and delay do not affect it. A reachable node is Alive
+// immediately. A crashed or partitioned node becomes Suspect after half of Config.DetectAfter, and
+// Failed after all of it. It is forgotten Config.RemoveAfter later. A node that leaves is Left
+// immediately on its side of a partition, and becomes Failed on the other sides.
 //
 // # Time
 //
-// The package waits with time.AfterFunc only, so it works inside testing/synctest.
-// When the last node has closed, no timer and no goroutine is left.
+// The package uses only [time.AfterFunc] to wait, so it works inside testing/synctest. No timers
+// or goroutines remain after the last endpoint is closed.
+//
+// See [Testing] in the manual for how to test an application.
+//
+// [Testing]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/testing.md
 package memnet

@@ -12,7 +12,8 @@ import (
 
 var _ transport.Linker = (*Endpoint)(nil)
 
-// Endpoint is one node's access to a Network. It implements transport.Transport.
+// Endpoint is one node's connection to a [Network]. It implements [transport.Transport] and
+// [transport.Linker]. All methods are safe for concurrent use.
 type Endpoint struct {
 	net  *Network
 	name string
@@ -39,12 +40,13 @@ func newEndpoint(n *Network, name string) *Endpoint {
 	}
 }
 
-// Name returns the node's name.
+// Name returns the name that was passed to [Network.Join].
 func (e *Endpoint) Name() string { return e.name }
 
-// Send implements transport.Transport. It never returns ErrQueueFull. Messages to
-// failed nodes are accepted and vanish; nodes that left, and the node itself, are
-// unknown.
+// Send sends a copy of msg to the named node, subject to the network's faults. It accepts messages
+// to failed nodes, and discards them if the node is unreachable. It returns [transport.ErrNoPeer]
+// for an unknown node, a node that has left, or the sender itself. It never returns
+// [transport.ErrQueueFull].
 func (e *Endpoint) Send(to string, ch transport.Channel, msg []byte) error {
 	n := e.net
 	limit := n.cfg.MaxDatagram
@@ -66,11 +68,12 @@ func (e *Endpoint) Send(to string, ch transport.Channel, msg []byte) error {
 	return nil
 }
 
-// Receive implements transport.Transport.
+// Receive returns the channel of incoming messages. It holds up to Config.Queue messages, and is
+// closed when the endpoint closes or crashes.
 func (e *Endpoint) Receive() <-chan transport.Packet { return e.queue }
 
-// Members implements transport.Transport. Once closed the list is empty and never
-// changes.
+// Members returns the nodes that this endpoint knows, sorted by name, and a channel that is closed
+// when the list next changes. After Close, the list is empty and never changes.
 func (e *Endpoint) Members() ([]transport.Member, <-chan struct{}) {
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
@@ -86,15 +89,16 @@ func (e *Endpoint) Members() ([]transport.Member, <-chan struct{}) {
 	return list, e.changed
 }
 
-// Dropped returns how many messages did not fit into the receive queue.
+// Dropped returns the number of messages dropped because this endpoint's receive queue was full.
 func (e *Endpoint) Dropped() uint64 {
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
 	return e.dropped
 }
 
-// Close implements transport.Transport. With a done ctx it is a crash. Messages
-// that wait in the receive queue can still be read.
+// Close removes the endpoint from the network. Reachable nodes see it as Left, unless ctx is
+// already done, which simulates a crash. Messages already in the receive queue can still be read.
+// Close always returns nil.
 func (e *Endpoint) Close(ctx context.Context) error {
 	e.stop(ctx.Err() == nil)
 	return nil

@@ -282,6 +282,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+// This example sends a datagram between two endpoints, then closes one so that the other lists it
+// as having left.
 func Example() {
 	net := memnet.New(memnet.Config{Seed: 1})
 	a, _ := net.Join("a")

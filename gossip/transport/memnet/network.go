@@ -10,10 +10,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// ErrNameTaken is returned by Join for a name that is on the network already.
+// ErrNameTaken is returned by [Network.Join] if an open endpoint already has the name.
 var ErrNameTaken = errors.New("memnet: name is taken")
 
-// Network connects nodes by name. All methods are safe for concurrent use.
+// Network is an in-memory network whose endpoints address each other by name. Create one with
+// [New]. All methods are safe for concurrent use.
 type Network struct {
 	cfg Config
 
@@ -33,19 +34,26 @@ type Network struct {
 	count  Counters
 }
 
-// Counters is what became of messages so far.
+// Counters holds a network's message totals since it was created.
 type Counters struct {
-	Sent       uint64 // accepted by Send
-	SentBytes  uint64 // their bytes
-	Delivered  uint64 // put into a receive queue, copies included
-	Lost       uint64 // by Faults.Loss
-	Duplicated uint64 // by Faults.Duplicate
-	Cut        uint64 // by a partition, or because nobody had the name on arrival
-	Dropped    uint64 // because the receive queue was full
+	// Sent counts the messages that [Endpoint.Send] accepted.
+	Sent uint64
+	// SentBytes is the total size of those messages.
+	SentBytes uint64
+	// Delivered counts the messages put in a receive queue, including duplicates.
+	Delivered uint64
+	// Lost counts the messages dropped by Faults.Loss.
+	Lost uint64
+	// Duplicated counts the messages duplicated by Faults.Duplicate.
+	Duplicated uint64
+	// Cut counts the messages dropped because of a partition or a broken link, or because no
+	// endpoint had the destination name when they arrived.
+	Cut uint64
+	// Dropped counts the messages dropped because a receive queue was full.
+	Dropped uint64
 }
 
-// New returns an empty network. It panics when cfg is not valid, as only tests
-// make networks.
+// New returns a network with no endpoints. It is meant for tests, and panics if cfg is invalid.
 func New(cfg Config) *Network {
 	if err := cfg.Validate(); err != nil {
 		panic(err)
@@ -65,8 +73,8 @@ func New(cfg Config) *Network {
 	return n
 }
 
-// Join adds a node. A name can join again once its endpoint is closed, as a
-// restarted node. It fails with ErrNameTaken while the name is in use.
+// Join adds an endpoint with the given name, which must not be empty. It returns [ErrNameTaken] if
+// the name is in use. Joining with the name of a closed endpoint simulates a restart.
 func (n *Network) Join(name string) (*Endpoint, error) {
 	if name == "" {
 		return nil, errors.New("memnet: join: name is empty")
@@ -87,8 +95,8 @@ func (n *Network) Join(name string) (*Endpoint, error) {
 	return e, nil
 }
 
-// SetFaults replaces the faults of all links that have none of their own. It
-// panics when f is not valid.
+// SetFaults replaces the default faults, which apply wherever [Network.SetLink] has not overridden
+// them. It panics if f is invalid.
 func (n *Network) SetFaults(f Faults) {
 	if err := f.Validate(); err != nil {
 		panic(err)
@@ -98,8 +106,8 @@ func (n *Network) SetFaults(f Faults) {
 	n.faults = f
 }
 
-// SetLink gives one direction of a link faults of its own. It panics when f is
-// not valid.
+// SetLink overrides the faults for messages from one node to another. The opposite direction is not
+// affected. It panics if f is invalid.
 func (n *Network) SetLink(from, to string, f Faults) {
 	if err := f.Validate(); err != nil {
 		panic(err)
@@ -109,16 +117,16 @@ func (n *Network) SetLink(from, to string, f Faults) {
 	n.links[wire{from, to}] = f
 }
 
-// ResetLink takes a link's own faults away again.
+// ResetLink removes the override that [Network.SetLink] set for one direction.
 func (n *Network) ResetLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.links, wire{from, to})
 }
 
-// Partition cuts the network: nodes of different groups, by name, cannot reach
-// each other. All nodes in no group are on one further side. It replaces an earlier
-// partition and holds for names that join later. Messages under way are cut too.
+// Partition splits the network into groups of named nodes that cannot reach each other. Nodes that
+// are not listed form one additional group. The partition replaces any earlier one. It also applies
+// to messages in flight and to nodes that join later.
 func (n *Network) Partition(groups ...[]string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -134,11 +142,11 @@ func (n *Network) Partition(groups ...[]string) {
 	}
 }
 
-// Heal ends the partition.
+// Heal removes the partition. It does not change the faults.
 func (n *Network) Heal() { n.Partition() }
 
-// Crash stops a node abruptly: it does not leave, the others find out. Unknown
-// names are ignored.
+// Crash closes the named endpoint without announcing that it is leaving, so the other nodes
+// eventually mark it Failed. It ignores unknown names.
 func (n *Network) Crash(name string) {
 	n.mu.Lock()
 	e := n.nodes[name]
@@ -148,24 +156,24 @@ func (n *Network) Crash(name string) {
 	}
 }
 
-// Tap calls f with every message that Send accepts, before its fate, in the order
-// of the network; nil ends that. f must not call the network, nor change msg or
-// keep it.
+// Tap sets a function that observes every message that [Endpoint.Send] accepts, in send order and
+// before faults are applied. A nil f removes the tap. The function runs under the network's lock.
+// It must not call the network or its endpoints, and must not modify or retain msg.
 func (n *Network) Tap(f func(from, to string, ch transport.Channel, msg []byte)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tap = f
 }
 
-// Inject delivers a copy of msg at once to whoever has the name now, as if a
-// stranger had sent it, who is no member: no fault and no partition concerns it.
+// Inject immediately delivers a copy of msg to the named endpoint, as if a non-member had sent it.
+// Faults and partitions do not apply.
 func (n *Network) Inject(to string, ch transport.Channel, msg []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.deliver(lane{to, to, ch}, transport.Packet{Channel: ch, Bytes: append([]byte(nil), msg...)})
 }
 
-// Counters returns what became of messages so far.
+// Counters returns a snapshot of the network's message totals.
 func (n *Network) Counters() Counters {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -25,7 +25,8 @@ type underway struct {
 	at     time.Time
 }
 
-// Link implements transport.Linker.
+// Link sets the peers to which this endpoint keeps links, replacing the previous set. A link exists
+// whenever either end requests it and the two can reach each other.
 func (e *Endpoint) Link(peers []string) {
 	n := e.net
 	n.mu.Lock()
@@ -37,7 +38,8 @@ func (e *Endpoint) Link(peers []string) {
 	n.relink(e.name)
 }
 
-// Links implements transport.Linker. No connection is ever busy.
+// Links appends this endpoint's links to buf, sorted by peer name, and returns the result. A link
+// is never busy.
 func (e *Endpoint) Links(buf []transport.Link) []transport.Link {
 	n := e.net
 	n.mu.Lock()
@@ -52,7 +54,8 @@ func (e *Endpoint) Links(buf []transport.Link) []transport.Link {
 	return buf
 }
 
-// Changed implements transport.Linker.
+// Changed returns a channel that signals when a link has opened, closed, or been replaced. It
+// always returns the same channel, which has capacity 1.
 func (e *Endpoint) Changed() <-chan struct{} { return e.relinks }
 
 // relink makes and ends connections of a node as it must be now. n.mu is held.

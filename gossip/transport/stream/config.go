@@ -13,63 +13,101 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// Config says how a node keeps its links. Zero fields take the default on their line.
-// All nodes of a cluster must agree on Cluster and Key.
+// Config configures [Links]. Name, Dial, and Deliver are required, and other fields use their
+// defaults when zero. Two nodes can connect only if they have the same Cluster and compatible keys
+// or certificates.
 //
-// Its functions are called on goroutines of the links, or of who calls them; never after
-// [Links.Close], which waits for calls under way: so none may call that.
+// The callbacks run on internal goroutines or on the goroutine that calls a method of Links.
+// [Links.Close] waits for running callbacks, so a callback must not call it. No callback runs after
+// Close returns.
 type Config struct {
-	Name    string // required: this node's, at most 128 bytes
-	Cluster string // cluster id, at most 255 bytes
-	Key     []byte // 16, 24 or 32 bytes: everything is sealed; empty: plain
-	// Keys are several keys in place of Key, so that it can change one node at a time: the
-	// first seals, any of them opens. An empty one among them stands for no encryption.
+	// Name is this node's name, at most 128 bytes. It is required.
+	Name string
+
+	// Cluster is the cluster name, at most 255 bytes.
+	Cluster string
+
+	// Key is a shared secret of 16, 24, or 32 bytes that authenticates and encrypts connections. If
+	// Key, Keys, and TLS are all empty, connections are not encrypted.
+	Key []byte
+
+	// Keys replaces Key with several keys, so that a key can be rotated one node at a time. A
+	// connection uses the accepting node's first key, which may be any of the dialing node's keys.
+	// An empty key allows unencrypted connections. Do not set both Key and Keys.
 	Keys [][]byte
-	// TLS, if set, has this node's certificate, which must be for Name, and the authorities that
-	// have signed those of the others: see the package documentation. Key and Keys are then for
-	// peers that have no certificate yet; without them such peers are refused.
+
+	// TLS, if set, supplies this node's certificate, which must be valid for Name, and the CAs that
+	// sign its peers' certificates. Key and Keys then apply only to peers without a certificate. If
+	// there are no keys, such peers are rejected. See gossip/docs/transports.md for the fields that
+	// are used.
 	TLS *tls.Config
 
-	// Instance names this life of the node; default: a random one.
+	// Instance identifies this incarnation of the node. The default is a random value.
 	Instance [16]byte
-	// Expect, if set, returns the Instance that a peer must have, and whether it is known: at
-	// its address may be another node, even of the same name. It is called by many goroutines
-	// at once, and must not wait.
+
+	// Expect, if set, returns the Instance that a dialed peer must have, and whether it is known.
+	// It guards against reaching another process, even one with the same name, that has taken over
+	// the peer's address. It is called concurrently and must not block.
 	Expect func(peer string) (instance [16]byte, ok bool)
 
-	// Dial connects to a peer: required. It is called by one goroutine at a time for each
-	// peer, and by many for several. It may wait, and call Links, but must give up when ctx is
-	// done: Close waits for that.
+	// Dial opens a connection to a peer. It is required. Calls for different peers may be
+	// concurrent, but calls for one peer are not. Dial may block and may call methods of [Links],
+	// but it must return when ctx is done, because Close waits for it.
 	Dial func(ctx context.Context, peer string) (net.Conn, error)
-	// Deliver takes a message that arrived, whose bytes are its own: required. It is
-	// called by many goroutines at once, and may call Links. While it waits no more is read
-	// from that peer; it must end when the node closes.
+
+	// Deliver receives each incoming message and takes ownership of msg. It is required. It is
+	// called concurrently and may call methods of [Links]. While it blocks, nothing more is read
+	// from that connection. It must return when the node shuts down, because Close waits for it.
 	Deliver func(msg []byte)
-	// IsMember, if set, says whether a peer is known: others go first when there are too
-	// many links. It is called by many goroutines at once, under a lock: it must not wait nor
-	// call Links.
+
+	// IsMember, if set, reports whether a peer is a known member. When MaxLinks is reached, links
+	// to non-members are evicted first. It is called under a lock from various goroutines, and must
+	// not block or call methods of [Links].
 	IsMember func(peer string) bool
-	// IsCut, if set, is asked before each write to a peer; true breaks the connection. It is
-	// called by many goroutines at once, also by those that send, and must not wait. For tests.
+
+	// IsCut, if set, injects faults in tests. It is called before each write to a peer, and
+	// returning true breaks the connection. It is called concurrently, including from [Links.Send],
+	// and must not block.
 	IsCut func(peer string) bool
 
-	// CompressAbove is the size of messages, in bytes, above which they are compressed, with
-	// zstd; default 0: none are. What comes compressed is read in any case.
+	// CompressAbove enables zstd compression for messages larger than this many bytes. The default,
+	// 0, disables it. Compressed messages from peers are always accepted.
 	CompressAbove int
 
-	MaxMessage int           // bytes of one message; default 4 MiB, at most 64 MiB
-	SendQueue  int           // messages that wait for one peer; default 256
-	SendBytes  int           // bytes that wait for one peer; default 16 MiB, at least one message fits
-	MaxLinks   int           // peers with a connection; default 512
-	MaxPending int           // incoming connections that have not shown who they are; default 64
-	Timeout    time.Duration // for a handshake, for a write or the rest of a message to make progress, and for a sign of life; default 10 s
-	RetryMin   time.Duration // first pause after a failed dial; default 50 ms
-	RetryMax   time.Duration // longest pause; default 2 s
+	// MaxMessage is the maximum size of a sent or received message, in bytes. The default is 4 MiB,
+	// and the maximum is 64 MiB.
+	MaxMessage int
 
-	// Logger takes what is logged; nil: silent. Its handler is called by one goroutine, which
-	// holds no lock: it may be slow, and call Links. Lines wait for it, 256 at most; what is
-	// more is lost, and the next line says how many were. Others can cause no more than one
-	// line a second for each counter.
+	// SendQueue limits the number of messages queued for one peer. The default is 256.
+	SendQueue int
+
+	// SendBytes limits the bytes queued for one peer. An empty queue accepts a message regardless
+	// of this limit. The default is 16 MiB.
+	SendBytes int
+
+	// MaxLinks limits the number of connected peers. At the limit, a new link evicts an idle one,
+	// or is rejected if none is idle. The default is 512.
+	MaxLinks int
+
+	// MaxPending limits the number of incoming connections that are still in the handshake. At the
+	// limit, the oldest one is closed. The default is 64.
+	MaxPending int
+
+	// Timeout bounds a handshake, the time to read or write each 64 KiB of a message, and how long
+	// a peer may be silent before its connection is closed. The default is 10 seconds.
+	Timeout time.Duration
+
+	// RetryMin is the backoff after the first failed dial. It doubles with each failure. The
+	// default is 50 milliseconds.
+	RetryMin time.Duration
+
+	// RetryMax is the maximum backoff between dials, before jitter. The default is 2 seconds.
+	RetryMax time.Duration
+
+	// Logger receives log records. If it is nil, nothing is logged. Its handler runs on one
+	// goroutine with no lock held, so it may be slow and may call methods of [Links]. Up to 256
+	// records are buffered. Further records are dropped, and their number is logged. Rejected
+	// traffic causes at most one record per second for each counter.
 	Logger *slog.Logger
 
 	// For tests:
@@ -77,11 +115,11 @@ type Config struct {
 	lie string // says that this is its name
 }
 
-// NowWriter is implemented by connections that can be written to without waiting. Small
-// messages are written to those by who sends them, and not by a goroutine for each.
+// NowWriter is implemented by connections that support nonblocking writes. On such a connection,
+// [Links.Send] writes small messages directly instead of starting a goroutine.
 type NowWriter interface {
-	// WriteNow writes as much of b as there is room for at this moment, and returns how
-	// much that was: it may be nothing. An error ends the connection.
+	// WriteNow writes as much of b as it can without blocking, and returns the number of bytes
+	// written, which may be zero. An error closes the connection.
 	WriteNow(b []byte) (int, error)
 }
 
@@ -91,7 +129,7 @@ const (
 	maxMessage = 64 << 20
 )
 
-// Validate reports the first field that cannot be used.
+// Validate returns an error that describes the first invalid field, or nil.
 func (c Config) Validate() error {
 	bad := func(field, format string, args ...any) error {
 		return fmt.Errorf("stream: Config.%s: %s", field, fmt.Sprintf(format, args...))
@@ -106,15 +144,15 @@ func (c Config) Validate() error {
 	}
 	switch {
 	case c.Name == "" || len(c.Name) > maxName:
-		return bad("Name", "%d bytes, from 1 to %d", len(c.Name), maxName)
+		return bad("Name", "is %d bytes long, must be 1 to %d", len(c.Name), maxName)
 	case len(c.Cluster) > maxCluster:
-		return bad("Cluster", "%d bytes, at most %d", len(c.Cluster), maxCluster)
+		return bad("Cluster", "is %d bytes long, must be at most %d", len(c.Cluster), maxCluster)
 	case c.Dial == nil:
 		return bad("Dial", "is required")
 	case c.Deliver == nil:
 		return bad("Deliver", "is required")
 	case c.MaxMessage < 0 || c.MaxMessage > maxMessage:
-		return bad("MaxMessage", "%d bytes, at most %d", c.MaxMessage, maxMessage)
+		return bad("MaxMessage", "is %d, must be 0 to %d", c.MaxMessage, maxMessage)
 	}
 	for _, f := range []struct {
 		name string
@@ -142,18 +180,20 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Why the other end of a connection is none of this cluster's; see [Links.Check].
+// Errors that explain why a handshake failed. See [Links.Check].
 var (
+	// ErrCluster means that the peer has a different cluster name.
 	ErrCluster = errors.New("of another cluster")
-	ErrKey     = errors.New("not sealed with this cluster's key")
-	// ErrCertificate means that one of the two ends has no certificate that the other takes.
+	// ErrKey means that the two ends could not agree on a key, or that data failed authentication.
+	ErrKey = errors.New("not sealed with this cluster's key")
+	// ErrCertificate means that one end has no certificate that the other end accepts.
 	ErrCertificate = errors.New("the certificate is refused")
 )
 
 // Why else a connection was refused or given up.
 var (
-	errMalformed = errors.New("not understood")
-	errStranger  = errors.New("not from or to whom it should be")
-	errRecorded  = errors.New("does not repeat what was drawn for it")
-	errSelf      = errors.New("this node has that name")
+	errMalformed = errors.New("malformed data")
+	errStranger  = errors.New("the handshake names an unexpected node or process")
+	errRecorded  = errors.New("the handshake does not echo this node's nonce and may be a replay")
+	errSelf      = errors.New("the peer uses this node's name")
 )

@@ -57,8 +57,8 @@ type counters [numCounters]atomic.Uint64
 func (c *counters) add(i counter, n int) { c[i].Add(uint64(n)) }
 func (c *counters) inc(i counter)        { c[i].Add(1) }
 
-// Counters returns all counters by name; the package documentation lists them. They
-// only grow.
+// Counters returns the current value of every counter, by name. Counters never decrease. See
+// gossip/docs/networking.md for their meanings.
 func (l *Links) Counters() map[string]uint64 {
 	m := make(map[string]uint64, numCounters)
 	for i, name := range counterNames {

@@ -18,7 +18,7 @@ func (l *Links) dial(k *link) {
 		k.retry = time.Now().Add(k.pause/2 + rand.N(k.pause+1))
 		if l.ctx.Err() == nil {
 			l.count.inc(dialsFailed)
-			l.lines.Log(slog.LevelDebug, "stream: dial", "peer", k.peer, "err", err)
+			l.lines.Log(slog.LevelDebug, "stream: dial failed", "peer", k.peer, "err", err)
 		}
 	}
 	k.tell()

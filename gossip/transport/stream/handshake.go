@@ -15,8 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// First is the first byte of every connection of this package. memberlist's begin with
-// others.
+// First is the first byte sent on every link. No memberlist connection starts with it, so the two
+// protocols can share a port.
 const First byte = 0xB5
 
 const (
@@ -168,9 +168,10 @@ func (l *Links) isExpected(peer string, h hello) bool {
 	return !ok || h.instance == want
 }
 
-// Check finds out whether at the other end of a connection, which was just dialled, is a node
-// of this cluster, whatever its name is. It closes the connection, and takes no longer than
-// Config.Timeout. Errors: ErrKey, ErrCluster, or what else is wrong.
+// Check reports whether a newly dialed connection leads to a node of this cluster, whatever its
+// name. It runs part of a handshake, takes at most Config.Timeout, and closes the connection. It
+// returns nil on success. Otherwise the error wraps [ErrKey], [ErrCluster], or [ErrCertificate], or
+// describes a network or protocol failure.
 func (l *Links) Check(raw net.Conn) error {
 	defer raw.Close()
 	g := l.greet(raw, true)
@@ -265,9 +266,9 @@ func (g *greeting) protect(mode byte) error {
 func (g *greeting) mismatch(theirs byte) error {
 	switch {
 	case theirs == certifiedMode:
-		return fmt.Errorf("%w: the other side wants one, and this node has none", ErrCertificate)
+		return fmt.Errorf("%w: the peer requires a certificate, and this node has none", ErrCertificate)
 	case len(g.keys) == 0 && g.cfg.TLS != nil:
-		return fmt.Errorf("%w: the other side has none", ErrCertificate)
+		return fmt.Errorf("%w: the peer has no certificate", ErrCertificate)
 	}
 	return ErrKey
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Keep says to which peers there are to be connections from now on, whether messages wait
-// for them or not, and whatever breaks. To others they are made when a message waits.
+// Keep sets the peers to which connections stay open, replacing the previous set. These connections
+// are opened even if no message is queued, and reopened when they break. Connections to other peers
+// are opened on demand and closed when idle.
 func (l *Links) Keep(peers []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -38,8 +39,8 @@ func (l *Links) keep(k *link, kept bool) {
 	}
 }
 
-// Links appends the connections that are there now to buf, ascending by peer: those that one of
-// the two ends keeps. Others are there for a few messages only.
+// Links appends the open connections to buf, sorted by peer name, and returns the result. It
+// includes only connections that one of the two ends requested with [Links.Keep].
 func (l *Links) Links(buf []transport.Link) []transport.Link {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,8 +55,8 @@ func (l *Links) Links(buf []transport.Link) []transport.Link {
 	return buf
 }
 
-// Unreached returns the peers to which Keep wants a connection, and to which none could be opened at
-// the last attempt, ascending.
+// Unreached returns the sorted names of the peers that were requested with [Links.Keep] and whose
+// latest connection attempt failed.
 func (l *Links) Unreached() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,9 +70,9 @@ func (l *Links) Unreached() []string {
 	return names
 }
 
-// Changed returns a channel, always the same, of capacity 1. It holds a token when a
-// connection came or went since Links was called last, or one that was busy then is
-// not any more.
+// Changed returns a channel that signals when to call [Links.Links] again: a connection has opened
+// or closed, or a connection that was reported as busy has drained. It always returns the same
+// channel, which has capacity 1.
 func (l *Links) Changed() <-chan struct{} { return l.changed }
 
 // tellChange fills the channel of Changed. l.mu is held.

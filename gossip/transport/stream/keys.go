@@ -22,10 +22,12 @@ func keysOf(c Config) keyList {
 	return list
 }
 
-// Keys returns what Config.Key and Config.Keys stand for, a copy, or what is wrong with them.
+// Keys validates the values of Config.Key and Config.Keys, and returns a copy of them as one list.
+// If both are empty, the list holds one empty key, which stands for no encryption. It returns an
+// error if both are set, if a key appears twice, or if a key is not 0, 16, 24, or 32 bytes long.
 func Keys(key []byte, keys [][]byte) ([][]byte, error) {
 	if len(key) > 0 && len(keys) > 0 {
-		return nil, errors.New("there are both Key and Keys")
+		return nil, errors.New("set either Key or Keys, not both")
 	}
 	if len(keys) == 0 {
 		keys = [][]byte{key}
@@ -71,8 +73,9 @@ func modeOf(key []byte) byte {
 	return plainMode
 }
 
-// SetKeys replaces Config.Key and Config.Keys. Connections under another key than the first
-// give way to new ones; no message is lost to that. Those with certificates stay.
+// SetKeys replaces Config.Key and Config.Keys. Connections that do not use the new first key are
+// replaced without losing messages. Connections that use certificates are not affected. It returns
+// an error if a key is invalid, and [transport.ErrClosed] after Close.
 func (l *Links) SetKeys(keys [][]byte) error {
 	if _, err := Keys(nil, keys); err != nil {
 		return fmt.Errorf("stream: keys: %w", err)

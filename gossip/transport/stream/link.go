@@ -133,7 +133,7 @@ func (l *Links) writeRest(k *link, size int) {
 	l.writeTo(k)
 }
 
-var errCut = errors.New("cut")
+var errCut = errors.New("connection cut by Config.IsCut")
 
 func (l *Links) isCut(k *link) bool { return l.cfg.IsCut != nil && l.cfg.IsCut(k.peer) }
 
@@ -251,7 +251,7 @@ func (l *Links) note(k *link, size int, err error) {
 func (l *Links) dropped(k *link, messages int) {
 	l.count.add(dropSendFailed, messages)
 	name := counterNames[dropSendFailed]
-	l.lines.Limited(name, slog.LevelDebug, "stream: messages were dropped", "peer", k.peer, "messages", messages, "counter", name)
+	l.lines.Limited(name, slog.LevelDebug, "stream: dropped messages that could not be sent", "peer", k.peer, "messages", messages, "counter", name)
 }
 
 // abandon drops what waits for a peer that cannot be reached.
@@ -297,13 +297,13 @@ func (l *Links) attach(c *conn) {
 		return
 	}
 	if !c.certified && !l.keys.has(c.key) {
-		l.refused(rejectKey, slog.LevelWarn, "stream: connection refused: its key was taken away", "peer", c.peer)
+		l.refused(rejectKey, slog.LevelWarn, "stream: connection refused: its key was removed during the handshake", "peer", c.peer)
 		l.shut(c)
 		return
 	}
 	k := l.link(c.peer)
 	if k == nil {
-		l.refused(linksEvicted, slog.LevelWarn, "stream: connection refused: there are Config.MaxLinks, all in use", "peer", c.peer)
+		l.refused(linksEvicted, slog.LevelWarn, "stream: connection refused: Config.MaxLinks is reached and no link is idle", "peer", c.peer)
 		l.shut(c)
 		return
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Links are a node's connections to its peers. All methods are safe for concurrent
-// use.
+// Links manages a node's connections to its peers. Create one with [New]. All methods are safe for
+// concurrent use.
 type Links struct {
 	cfg      Config
 	instance instance
@@ -41,7 +41,7 @@ type Links struct {
 	changed chan struct{} // capacity 1; see Changed
 }
 
-// New returns a node's links; there are none yet.
+// New returns a Links with no connections, or an error if cfg is invalid. The caller must close it.
 func New(cfg Config) (*Links, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -60,17 +60,21 @@ func New(cfg Config) (*Links, error) {
 	return l, nil
 }
 
-// Send queues msg, which is the links' own from here on, for a peer, or writes it if it is
-// small and need not wait, and returns at once. Errors: transport.ErrTooLarge,
-// transport.ErrQueueFull, transport.ErrClosed. Nil does not mean that it arrives.
+// Send queues msg for a peer, connecting if necessary, and returns without blocking. A small
+// message may be written immediately. The caller must not modify msg afterward.
+//
+// A nil error does not mean that the message will arrive. If it cannot queue the message, Send
+// returns [transport.ErrTooLarge], [transport.ErrQueueFull], or [transport.ErrClosed].
 func (l *Links) Send(peer string, msg []byte) error {
 	return l.send(peer, outgoing{msg: msg, size: len(msg)})
 }
 
-// SendFunc is [Links.Send] for a message of at most size bytes that is made when it is
-// written: encode appends it to b, on another goroutine, once or, if it is dropped, never. No
-// lock is held meanwhile, but other messages to that peer wait. It must not call Close, which
-// waits for it.
+// SendFunc is like [Links.Send], but calls encode to produce the message when it is about to be
+// written. The encode function must append at most size bytes to b and return the result. It is
+// called once, or not at all if the message is dropped.
+//
+// It runs on another goroutine with no lock held, but delays other messages to the same peer. It
+// must not call Close, which waits for it.
 func (l *Links) SendFunc(peer string, size int, encode func(b []byte) []byte) error {
 	return l.send(peer, outgoing{size: size, encode: encode})
 }
@@ -104,8 +108,8 @@ func (l *Links) send(peer string, m outgoing) error {
 	return nil
 }
 
-// Instance returns the Config.Instance of the process at the far end of the connection to a peer, and
-// whether there is a connection.
+// Instance returns the Config.Instance of the connected peer. If there is no connection to the
+// peer, ok is false.
 func (l *Links) Instance(peer string) (instance [16]byte, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,7 +120,8 @@ func (l *Links) Instance(peer string) (instance [16]byte, ok bool) {
 	return k.conn.instance, true
 }
 
-// Serve takes an incoming connection, of which nothing was read, and returns at once.
+// Serve takes ownership of an incoming connection and runs the handshake in the background. The
+// next byte read from raw must be the first byte of the connection.
 func (l *Links) Serve(raw net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,8 +147,9 @@ func (l *Links) Serve(raw net.Conn) {
 	})
 }
 
-// Drop ends the connection to a peer that is gone. What waits for the peer stays, and
-// dials.
+// Drop closes the connection to a peer, for example because the peer has failed. Queued messages
+// are not discarded. If there are any, or the peer was requested with [Links.Keep], it is dialed
+// again.
 func (l *Links) Drop(peer string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,8 +160,9 @@ func (l *Links) Drop(peer string) {
 	}
 }
 
-// Flush waits until nothing waits for the peers that wanted names any more, or ctx is
-// done. It does not say whether it arrived.
+// Flush waits until the send queue of every peer for which wanted returns true has drained, or
+// until ctx is done. It does not report whether the messages arrived. The wanted function runs
+// under a lock and must not call methods of Links.
 func (l *Links) Flush(ctx context.Context, wanted func(peer string) bool) {
 	l.mu.Lock()
 	var busy []chan struct{}
@@ -177,11 +184,12 @@ func (l *Links) Flush(ctx context.Context, wanted func(peer string) bool) {
 	}
 }
 
-// Close ends all connections at once and drops what waits to be written. It waits for calls
-// of Config.Dial, Deliver, IsMember, IsCut and of encode functions under way, for as long as
-// they take, and for Config.Logger's handler to have had the last lines, for a second at most.
-// After that no callback is called, nothing is logged, and nothing that was to be sent is
-// held. It may be called more than once.
+// Close closes all connections immediately and discards queued messages. It waits for running
+// callbacks and encode functions to return, however long they take. It also waits up to one second
+// for Config.Logger to handle the remaining records.
+//
+// After Close returns, no callback runs, nothing is logged, and no message is retained. Close may
+// be called more than once.
 func (l *Links) Close() {
 	l.mu.Lock()
 	l.closed = true
@@ -239,7 +247,7 @@ func (l *Links) evictPending() {
 	if oldest == nil {
 		return
 	}
-	l.refused(evictedConns, slog.LevelWarn, "stream: too many connections that do not say whose they are: the oldest is closed", "addr", oldest.RemoteAddr())
+	l.refused(evictedConns, slog.LevelWarn, "stream: too many pending handshakes: closing the oldest connection", "addr", oldest.RemoteAddr())
 	l.conns[oldest] = 0
 	l.pending--
 	_ = oldest.Close()

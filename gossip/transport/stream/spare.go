@@ -41,6 +41,6 @@ func (s *spares) put(b []byte) {
 	}
 }
 
-// Free gives back the bytes of a message that Config.Deliver was given, to be used again.
-// Whoever needs them no more may call it, once.
+// Free returns the buffer of a message that was passed to Config.Deliver, so that it can be reused.
+// Calling it is optional. Call it at most once per message, and do not use msg afterward.
 func (l *Links) Free(msg []byte) { l.spares.put(msg) }

@@ -74,7 +74,7 @@ func (c *conn) dig(cfg *tls.Config, role secure.Role) error {
 func (g *greeting) digCertified(role secure.Role) error {
 	cfg, err := secure.Config(g.cfg.TLS, role, g.conn.Conn)
 	if err != nil {
-		return fmt.Errorf("%w: this node's own: %w", ErrCertificate, err)
+		return fmt.Errorf("%w: cannot load this node's certificate: %w", ErrCertificate, err)
 	}
 	g.conn.certified = true
 	return refusal(g.reason(), g.conn.dig(cfg, role))
@@ -104,7 +104,7 @@ func refusal(reason, err error) error {
 	case err == nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return err
 	case secure.IsAlert(err, secure.RemoteAlert):
-		return fmt.Errorf("%w: the other side refuses this node's: %w", reason, err)
+		return fmt.Errorf("%w: the peer rejected this node's credentials: %w", reason, err)
 	case !secure.IsAlert(err, secure.LocalAlert) && errors.As(err, new(*net.OpError)):
 		return err
 	}

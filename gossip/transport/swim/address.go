@@ -13,8 +13,8 @@ import (
 
 // Why an address cannot be used.
 var (
-	errNoHost    = errors.New("others cannot reach it: it is not the address of one host")
-	errLinkLocal = errors.New("link-local IPv6 addresses cannot be used, as members pass addresses on without a zone: take a global one, one of fd00::/8, or IPv4")
+	errNoHost    = errors.New("other nodes cannot connect to a wildcard or multicast address; use the address of one host")
+	errLinkLocal = errors.New("link-local IPv6 addresses cannot be used because membership messages carry no zone; use a global, fd00::/8, or IPv4 address")
 )
 
 // checkAddresses reports the first of Bind, Advertise and Join that can never be used,
@@ -168,7 +168,7 @@ func advertised(ctx context.Context, advertise string, bound netip.AddrPort) (ne
 		ip = bound.Addr().Unmap()
 		if ip.IsUnspecified() {
 			if ip, err = routeAddr(); err != nil {
-				return a, fmt.Errorf("swim: Advertise is needed: %w", err)
+				return a, fmt.Errorf("swim: cannot choose an address to advertise, so Advertise must be set: %w", err)
 			}
 		}
 	}
@@ -198,5 +198,5 @@ func routeAddr() (netip.Addr, error) {
 			}
 		}
 	}
-	return netip.Addr{}, errors.New("this host has no address that others can use")
+	return netip.Addr{}, errors.New("this host has no routable address")
 }

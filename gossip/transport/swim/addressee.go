@@ -30,7 +30,7 @@ const (
 	markBytes     = 1 + idBytes // as many as memberlist's checksum takes
 )
 
-var errNotForUs = errors.New("meant for another process, which had this address, or damaged")
+var errNotForUs = errors.New("the message is corrupt, or meant for a process that previously had this address")
 
 // A node's metadata is its incarnation, one byte more that says what it understands, and, if there
 // is another one, Config.Format.

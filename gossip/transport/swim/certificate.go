@@ -46,7 +46,7 @@ func checkUses(leaf *x509.Certificate) error {
 	}
 	for _, u := range uses {
 		if !slices.Contains(leaf.ExtKeyUsage, u.use) {
-			return fmt.Errorf("the certificate is not good for %s: its extended key usage must have serverAuth and clientAuth", u.whom)
+			return fmt.Errorf("the certificate is not valid for %s: its extended key usage must include both serverAuth and clientAuth", u.whom)
 		}
 	}
 	return nil
@@ -120,14 +120,14 @@ func flaw(c *tls.Config, node string, now time.Time) error {
 	case now.After(leaf.NotAfter):
 		return fmt.Errorf("the certificate expired at %s", leaf.NotAfter.Format(time.RFC3339))
 	case now.Before(leaf.NotBefore):
-		return fmt.Errorf("the certificate is not good before %s, and this node's clock says %s", leaf.NotBefore.Format(time.RFC3339), now.Format(time.RFC3339))
+		return fmt.Errorf("the certificate is not valid before %s, and this node's clock says %s", leaf.NotBefore.Format(time.RFC3339), now.Format(time.RFC3339))
 	}
 	if err := cmp.Or(secure.CheckName(leaf, node), checkUses(leaf)); err != nil {
 		return err
 	}
 	for _, u := range uses {
 		if _, err := leaf.Verify(x509.VerifyOptions{Roots: c.RootCAs, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{u.use}}); err != nil {
-			return fmt.Errorf("by the authorities that this node trusts: %w", err)
+			return fmt.Errorf("verification against the CAs that this node trusts failed: %w", err)
 		}
 	}
 	return nil

@@ -56,9 +56,9 @@ func TestUsesOfCertificate(t *testing.T) {
 		{nil, ""},
 		{[]x509.ExtKeyUsage{client, server}, ""},
 		{[]x509.ExtKeyUsage{x509.ExtKeyUsageAny}, ""},
-		{[]x509.ExtKeyUsage{server}, "TLS: the certificate is not good for clients"},
-		{[]x509.ExtKeyUsage{client}, "TLS: the certificate is not good for servers"},
-		{[]x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}, "TLS: the certificate is not good for servers"},
+		{[]x509.ExtKeyUsage{server}, "TLS: the certificate is not valid for clients"},
+		{[]x509.ExtKeyUsage{client}, "TLS: the certificate is not valid for servers"},
+		{[]x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}, "TLS: the certificate is not valid for servers"},
 	} {
 		cfg := fast("a")
 		cfg.TLS = trusted(t, tt.uses...)
@@ -80,11 +80,11 @@ func TestOwnCertificate(t *testing.T) {
 		const refused = "other nodes refuse this node's certificate"
 		good, ago := authority.Config("a").Certificates[0], -time.Minute
 		for want, bad := range map[string]tls.Certificate{
-			"the certificate expired at ":             authority.Issue(time.Now().Add(ago), "a"),
-			"signed by unknown authority":             gossiptest.NewAuthority().Config("a").Certificates[0],
-			`is for [\"b\"], not for node`:            authority.Config("b").Certificates[0],
-			"the certificate is not good for clients": trusted(t, x509.ExtKeyUsageServerAuth).Certificates[0],
-			"the certificate is not good before 2":    good,
+			"the certificate expired at ":              authority.Issue(time.Now().Add(ago), "a"),
+			"signed by unknown authority":              gossiptest.NewAuthority().Config("a").Certificates[0],
+			`is for [\"b\"], not for node`:             authority.Config("b").Certificates[0],
+			"the certificate is not valid for clients": trusted(t, x509.ExtKeyUsageServerAuth).Certificates[0],
+			"the certificate is not valid before 2":    good,
 		} {
 			var j journal
 			var own atomic.Pointer[tls.Certificate]

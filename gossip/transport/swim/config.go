@@ -16,91 +16,179 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Config says how a node takes part. Zero fields take the default on their line.
-// All nodes of a cluster must agree on Cluster and Key.
+// Config configures a [Transport]. Name is required, and other fields use their defaults when zero.
+// All nodes in a cluster need the same Cluster and compatible keys or certificates.
 type Config struct {
-	Name    string // required: unique in the cluster, at most 128 bytes
-	Cluster string // cluster id, the label of every packet and stream; default "scuttlebutt", at most 255 bytes
-	// Key encrypts all that leaves the process: 16, 24 or 32 bytes (AES-GCM). Empty: plain.
-	// The Go runtime refuses this use of AES-GCM with GODEBUG=fips140=only, where Validate
-	// and Start return its reason; it allows it with fips140=on.
+	// Name is the node's name. It must be unique in the cluster and at most 128 bytes long.
+	Name string
+
+	// Cluster is the cluster name, at most 255 bytes. Traffic from nodes with another cluster name
+	// is rejected. The name is not encrypted. The default is "scuttlebutt".
+	Cluster string
+
+	// Key is a shared secret of 16, 24, or 32 bytes that authenticates and encrypts all traffic. If
+	// Key, Keys, and TLS are all empty, traffic is not encrypted.
+	//
+	// With GODEBUG=fips140=only, the Go runtime forbids the required use of AES-GCM, so Validate
+	// and Start return an error. Keys work with fips140=on.
 	Key []byte
-	// Keys are several keys in place of Key, so that it can change one node at a time: the
-	// first encrypts, any of them opens. An empty one among them stands for no encryption.
-	// [Transport.SetKeys] replaces them.
+
+	// Keys replaces Key with several keys, so that a key can be rotated one node at a time. The
+	// first key encrypts, and every key is accepted for incoming traffic. An empty key stands for
+	// no encryption. Do not set both Key and Keys. See also [Transport.SetKeys].
 	Keys [][]byte
-	// TLS, if set, has this node's certificate, which must be for Name, and for servers and clients,
-	// and the authorities that have signed those of the others; package stream says which of its
-	// fields are used. If others will refuse the certificate, the log says why. All
-	// connections are in TLS 1.3 then, and packets are encrypted, too. Key and Keys are for nodes
-	// that have no certificate yet; without them such nodes are refused.
+
+	// TLS, if set, supplies this node's certificate and the CAs that sign its peers' certificates.
+	// The certificate must be valid for Name, and for both server and client authentication. The
+	// node logs a warning if it can tell that peers will reject the certificate.
+	//
+	// Connections then use TLS 1.3, and UDP packets are encrypted with keys that members distribute
+	// among themselves. Key and Keys apply only to peers without a certificate. If there are no
+	// keys, such peers are rejected. See gossip/docs/security.md.
 	TLS *tls.Config
 
-	// Bind is the host:port to listen on, UDP and TCP; default "127.0.0.1:7946".
-	// Port 0 takes a port that is free for both. No host, or 0.0.0.0, listens on all
-	// addresses. Neither here nor below can an address be a link-local one of IPv6
-	// (fe80::/10): it needs a zone, which membership does not pass on.
+	// Bind is the host:port to listen on, for both UDP and TCP. The default is "127.0.0.1:7946".
+	// Port 0 selects a port that is free for both protocols. An empty host listens on all
+	// addresses, and 0.0.0.0 on all IPv4 addresses.
+	//
+	// Bind, Advertise, and Join reject link-local IPv6 addresses (fe80::/10), because they need a
+	// zone, which membership messages do not carry.
 	Bind string
-	// Advertise is the host:port that others use. Without a host, as in ":7946", it is
-	// Bind's, or the address of the default route when Bind has none; port 0 is Bind's.
+
+	// Advertise is the host:port at which other nodes reach this one. An empty host or port 0 is
+	// taken from Bind. If Bind listens on all addresses, the host defaults to this machine's
+	// address on the default route.
 	Advertise string
-	// Join are seeds: an address or a name, whose addresses are all tried, and a port, or
-	// Bind's when there is none. An IPv6 address with a port has brackets; a port alone is
-	// on this host. Empty: wait for others to join.
+
+	// Join lists the seeds to contact. Each is an IP address or DNS name with an optional port,
+	// which defaults to this node's listening port. All addresses of a name are tried. An IPv6
+	// address with a port needs brackets, and ":7947" means that port on this host. If Join is
+	// empty, the node waits for others to contact it.
 	Join []string
 
-	// Format is told to all members, as transport.Member's Format. For a gossip.Node set it to
-	// message.Formats - 1, as a node does that starts its own transport. With 0 the first exchange of each two nodes
-	// carries a whole version vector, and in a large cluster most exchanges are first ones.
+	// Format is the newest message format that this node reads. Peers see it as Format in
+	// [transport.Member]. For a gossip.Node, set it to message.Formats - 1, as gossip.Start does.
+	// With 0, the first exchange between two nodes carries a full version vector, which is costly
+	// in a large cluster, where most exchanges are first ones.
 	Format uint8
 
-	// MaxDatagram is the size of the largest datagram, in bytes, before the cluster's name and
-	// encryption; default 1,200, which fits into packets of 1,400 with a Cluster of up to 160
-	// bytes; at most 60,000. What arrives may have 1,400 bytes, or MaxDatagram if that is more.
+	// MaxDatagram is the maximum size of a sent datagram, in bytes, excluding the cluster name and
+	// encryption overhead. The default is 1,200, which keeps UDP payloads within 1,400 bytes if
+	// Cluster is at most 160 bytes long. The maximum is 60,000. Incoming datagrams may be as large
+	// as MaxDatagram or 1,400 bytes, whichever is greater.
 	MaxDatagram int
-	MaxStream   int // bytes of one stream message; default 4 MiB, at most 16 MiB
-	// CompressAbove is the size of stream messages, in bytes, above which they are compressed
-	// with zstd; default 0: none are. Nodes need not agree on it; see package stream.
+
+	// MaxStream is the maximum size of a sent or received stream message, in bytes. The default is
+	// 4 MiB. The maximum is 16 MiB, which is the value that gossip.Start uses.
+	MaxStream int
+
+	// CompressAbove enables zstd compression for stream messages larger than this many bytes. The
+	// default, 0, disables it. Nodes may use different values.
 	CompressAbove int
 
-	ReceiveQueue  int // messages that wait to be received; default 1,024
-	ReceiveBytes  int // bytes that wait to be received; default 64 MiB, at least one message fits
-	SendQueue     int // stream messages that wait for one peer; default 256
-	SendBytes     int // bytes of streams that wait for one peer; default 16 MiB, at least one message fits
-	DatagramQueue int // datagrams that wait to be sent, for all peers; default 1,024
-	MaxMembers    int // nodes remembered, in any state; default 10,000
-	MaxConns      int // incoming connections, links not counted; one more closes the oldest; default 512
-	MaxLinks      int // peers with a connection that stays; default 512
+	// ReceiveQueue limits the number of messages in the receive queue. Datagrams are dropped when
+	// the queue is full, and stream messages wait at their sender when it is three-quarters full.
+	// The default is 1,024.
+	ReceiveQueue int
 
-	RemoveAfter    time.Duration // how long failed and left members are listed; default 10 min
-	JoinTimeout    time.Duration // bounds the first attempt to join, made by Start; default 3 s
-	JoinInterval   time.Duration // first pause between attempts, doubling; default 500 ms
-	JoinMax        time.Duration // longest pause between attempts while alone; default 30 s
-	RedialInterval time.Duration // longest pause between dialling what is missing while not alone; default 15 s
-	DialTimeout    time.Duration // to connect; default 3 s
-	TCPTimeout     time.Duration // for everything on a connection of membership, and for progress, or a sign of life, on a link; default 10 s
-	LeaveTimeout   time.Duration // bounds telling others that this node leaves; default 5 s
+	// ReceiveBytes limits the bytes in the receive queue in the same way. An empty queue accepts a
+	// message regardless of this limit. The default is 64 MiB.
+	ReceiveBytes int
 
-	ProbeInterval    time.Duration // between probes for failures; default 1 s
-	ProbeTimeout     time.Duration // wait for a probe's answer; default 500 ms
-	SuspicionMult    int           // suspicion lasts this × log10(nodes) × ProbeInterval; default 4
-	GossipInterval   time.Duration // between packets that spread membership; default 200 ms
-	PushPullInterval time.Duration // between exchanges of whole member lists; default 30 s
-	GossipToTheDead  time.Duration // how long membership is still told to failed members; default 30 s
+	// SendQueue limits the number of stream messages queued for one peer. The default is 256.
+	SendQueue int
 
-	// Logger takes what is logged, memberlist's lines included; nil: silent. Its handler is
-	// called by one goroutine, which holds no lock: it may be slow, and call the Transport. Up to
-	// 256 lines wait for it; what is more is lost, and the next line says how many were.
+	// SendBytes limits the bytes of stream messages queued for one peer. An empty queue accepts a
+	// message regardless of this limit. The default is 16 MiB.
+	SendBytes int
+
+	// DatagramQueue limits the number of datagrams queued for all peers together. The default is
+	// 1,024.
+	DatagramQueue int
+
+	// MaxMembers limits the number of other nodes in the member list, in any state. At the limit, a
+	// new member replaces the one that failed or left first, or is rejected if there is none. The
+	// default is 10,000.
+	MaxMembers int
+
+	// MaxConns limits the number of incoming connections other than links. At the limit, the oldest
+	// one is closed. The default is 512.
+	MaxConns int
+
+	// MaxLinks limits the number of peers with a link. At the limit, a new link evicts an idle one,
+	// or is rejected if none is idle. The default is 512.
+	MaxLinks int
+
+	// RemoveAfter is how long a member stays listed after it fails or leaves. The default is 10
+	// minutes.
+	RemoveAfter time.Duration
+
+	// JoinTimeout bounds how long [Start] waits for its first attempt to join, and how long any
+	// attempt waits for DNS. The default is 3 seconds.
+	JoinTimeout time.Duration
+
+	// JoinInterval is the initial backoff between attempts to join. It doubles after each attempt.
+	// The default is 500 milliseconds.
+	JoinInterval time.Duration
+
+	// JoinMax is the maximum backoff, before jitter, while the node has no live peers. The default
+	// is 30 seconds.
+	JoinMax time.Duration
+
+	// RedialInterval is how often, on average, a node that has live peers retries some of its
+	// missing seeds and failed members. The default is 15 seconds.
+	RedialInterval time.Duration
+
+	// DialTimeout bounds the time to open a TCP connection. The default is 3 seconds.
+	DialTimeout time.Duration
+
+	// TCPTimeout bounds the whole lifetime of a membership connection. It also bounds how long a
+	// link may be silent or make no progress. The default is 10 seconds.
+	TCPTimeout time.Duration
+
+	// LeaveTimeout bounds each of the two steps of a graceful [Transport.Close]: flushing the
+	// queued stream messages, and announcing the departure. The default is 5 seconds.
+	LeaveTimeout time.Duration
+
+	// ProbeInterval is the time between failure detection probes. Each probe checks one member. The
+	// default is 1 second.
+	ProbeInterval time.Duration
+
+	// ProbeTimeout is how long a node waits for the answer to a UDP probe before it tries indirect
+	// probes and TCP. The default is 500 milliseconds.
+	ProbeTimeout time.Duration
+
+	// SuspicionMult scales how long a member is suspected before it is declared failed. In a
+	// cluster of N nodes, that takes at least SuspicionMult × max(1, log10 N) × ProbeInterval. The
+	// default is 4.
+	SuspicionMult int
+
+	// GossipInterval is the time between the packets that spread membership changes. The default is
+	// 200 milliseconds.
+	GossipInterval time.Duration
+
+	// PushPullInterval is the time between exchanges of the full member list with a random peer. It
+	// is scaled up in clusters of more than 32 nodes. The default is 30 seconds.
+	PushPullInterval time.Duration
+
+	// GossipToTheDead is how long a failed member continues to be sent membership changes. The
+	// default is 30 seconds.
+	GossipToTheDead time.Duration
+
+	// Logger receives log records, including memberlist's. If it is nil, nothing is logged. Its
+	// handler runs on one goroutine with no lock held, so it may be slow and may call the
+	// Transport. Up to 256 records are buffered. Further records are dropped, and their number is
+	// logged.
 	Logger *slog.Logger
 
-	// Cut, if set, decides what a bad network loses, for tests and demonstrations. It is asked
-	// before each packet that this node sends, each connection that it opens, and each write to
-	// a link, those of membership included. True loses the packet, has the connection refused,
-	// or breaks the link. from is this node's address, to the other's, as host:port.
+	// Cut, if set, injects network faults for tests and demos. It is called before the node sends a
+	// packet, opens a connection, or writes to a link, including for membership traffic. Returning
+	// true drops the packet, fails the connection attempt, or breaks the link. The from and to
+	// arguments are the host:port addresses of this node and the peer.
 	//
-	// Nothing cuts what comes in: to cut two nodes off from each other both need it. It is
-	// called by many goroutines at once, some of which hold locks: it must not wait, nor call
-	// the node. Close waits for calls under way, and there are none after it.
+	// Cut affects only outgoing traffic, so set it on both nodes to partition them. It is called
+	// concurrently, sometimes under locks, and must not block or call the node. Close waits for
+	// running calls, and none are made afterward.
 	Cut func(from, to string, ch transport.Channel) bool
 
 	renewals <-chan time.Time // when the packet key changes, in tests; nil: every packetKeyLife
@@ -113,20 +201,20 @@ type Config struct {
 
 const defaultBind = "127.0.0.1:7946"
 
-// Validate reports the first field that cannot be used.
+// Validate returns an error that describes an invalid field, or nil if there is none.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
 	case c.Name == "":
-		return errors.New("swim: Name is empty")
+		return errors.New("swim: Name is required")
 	case len(c.Name) > maxName:
-		return fmt.Errorf("swim: Name has %d bytes, more than %d", len(c.Name), maxName)
+		return fmt.Errorf("swim: Name is %d bytes long, must be at most %d", len(c.Name), maxName)
 	case len(c.Cluster) > memberlist.LabelMaxSize:
-		return fmt.Errorf("swim: Cluster has %d bytes, more than %d", len(c.Cluster), memberlist.LabelMaxSize)
+		return fmt.Errorf("swim: Cluster is %d bytes long, must be at most %d", len(c.Cluster), memberlist.LabelMaxSize)
 	case c.MaxDatagram > 60_000:
-		return fmt.Errorf("swim: MaxDatagram is %d, more than 60000", c.MaxDatagram)
+		return fmt.Errorf("swim: MaxDatagram is %d, must be at most 60000", c.MaxDatagram)
 	case c.MaxStream > 16<<20:
-		return fmt.Errorf("swim: MaxStream is %d, more than %d", c.MaxStream, 16<<20)
+		return fmt.Errorf("swim: MaxStream is %d, must be at most %d", c.MaxStream, 16<<20)
 	}
 	if field, err := c.CheckNetwork(); err != nil {
 		return fmt.Errorf("swim: %s: %w", field, err)
@@ -155,9 +243,9 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// CheckNetwork reports the first of Key, Keys, TLS, Bind, Advertise and Join that cannot be used, by
-// its name, and why; Validate does the same for all fields. It is for configurations that
-// contain this one and have names of their own for the rest. It looks up no names.
+// CheckNetwork validates only Key, Keys, TLS, Bind, Advertise, and Join. It returns the name of the
+// first invalid field and the reason, so that a configuration that wraps this one can format its
+// own error. It does not resolve DNS names.
 func (c Config) CheckNetwork() (field string, err error) {
 	if _, err := checkKeys(c.Key, c.Keys, c.TLS); err != nil {
 		if len(c.Keys) > 0 {

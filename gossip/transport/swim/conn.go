@@ -52,7 +52,7 @@ func (s *sockets) evict() {
 		}
 	}
 	if incoming >= s.maxConns {
-		s.count.refuse(evictedConns, "swim: too many connections: the oldest is closed", "from", oldest.RemoteAddr())
+		s.count.refuse(evictedConns, "swim: too many incoming connections: closing the oldest", "from", oldest.RemoteAddr())
 		_ = oldest.Conn.Close()
 		delete(s.conns, oldest)
 	}

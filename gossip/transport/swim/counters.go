@@ -89,8 +89,8 @@ func (c *counters) refuseAt(level slog.Level, i counter, msg string, args ...any
 	c.log.Limited(counterNames[i], level, msg, append(args, "counter", counterNames[i])...)
 }
 
-// Counters returns all counters by name; the package documentation lists them.
-// They only grow.
+// Counters returns the current value of every counter, by name. Counters never decrease. See
+// gossip/docs/networking.md for their meanings.
 func (t *Transport) Counters() map[string]uint64 {
 	m := make(map[string]uint64, numCounters)
 	for i, name := range counterNames {

@@ -120,7 +120,7 @@ func (t *Transport) takePacket(b []byte) {
 		ok = false
 	}
 	if !ok {
-		t.count.refuse(rejectMalformed, "swim: a message is of no known kind", "bytes", len(b))
+		t.count.refuse(rejectMalformed, "swim: dropped a message of unknown type", "bytes", len(b))
 	}
 }
 
@@ -128,7 +128,7 @@ func (t *Transport) takePacket(b []byte) {
 // lost, too.
 func (t *Transport) takeDatagram(msg []byte) {
 	if !t.inbox.put(transport.Packet{Channel: transport.Datagram, Bytes: bytes.Clone(msg)}) {
-		t.count.refuse(dropReceiveFull, "swim: the receive queue is full: datagrams are dropped")
+		t.count.refuse(dropReceiveFull, "swim: the receive queue is full: dropping datagrams")
 		return
 	}
 	t.count.inc(datagramsIn)

@@ -16,10 +16,10 @@ import (
 
 // Why something that came in is refused.
 var (
-	errLabel       = errors.New("of another cluster")
+	errLabel       = errors.New("the sender's cluster name does not match this node's")
 	errKey         = errors.New("not encrypted with this cluster's key")
 	errCertificate = errors.New("the certificate is refused")
-	errMalformed   = errors.New("not understood")
+	errMalformed   = errors.New("malformed message")
 )
 
 // refuse counts and logs what is refused, and why.
@@ -44,7 +44,7 @@ func (s *sockets) refuse(from net.Addr, err error) {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
 		level = slog.LevelDebug // cut off: the other side has stopped, most likely
 	}
-	s.count.refuseAt(level, reason, "swim: refused", "from", from, "err", err)
+	s.count.refuseAt(level, reason, "swim: refused incoming traffic", "from", from, "err", err)
 }
 
 // exchange is a connection as memberlist uses it: each side says one message. memberlist

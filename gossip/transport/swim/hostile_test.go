@@ -301,6 +301,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+// This example starts two transports on the loopback interface and sends a message between them.
 func ExampleStart() {
 	ctx := context.Background()
 	a, err := swim.Start(ctx, swim.Config{Name: "a", Bind: "127.0.0.1:0"})

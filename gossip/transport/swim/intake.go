@@ -12,7 +12,7 @@ const (
 	maxIntake  = 4 * maxMessage  // bytes that all connections together may take
 )
 
-var errIntake = errors.New("connections take too much memory, this one most")
+var errIntake = errors.New("incoming membership messages exceed their memory limit, and this connection uses the most")
 
 // intake is what has been read from a connection for one message. It takes memory as bytes
 // arrive, whatever length the message says that it has.
@@ -44,7 +44,7 @@ func (in *intake) fill() error {
 	if len(in.b) == cap(in.b) {
 		room := min(max(firstRead, len(in.b)), maxMessage-len(in.b))
 		if room <= 0 {
-			return fmt.Errorf("%w: a message of more than %d bytes", errMalformed, maxMessage)
+			return fmt.Errorf("%w: longer than %d bytes", errMalformed, maxMessage)
 		}
 		if err := in.c.s.hold(in.c, room); err != nil {
 			return err
@@ -108,7 +108,7 @@ func (s *sockets) hold(c *conn, n int) error {
 	if most == c {
 		return errIntake
 	}
-	s.count.refuse(evictedConns, "swim: refused", "from", most.RemoteAddr(), "err", errIntake)
+	s.count.refuse(evictedConns, "swim: refused incoming traffic", "from", most.RemoteAddr(), "err", errIntake)
 	_ = most.Conn.Close()
 	return nil
 }

@@ -31,13 +31,15 @@ func checkKeys(key []byte, keys [][]byte, certificates *tls.Config) ([][]byte, e
 			_, err = cipher.NewGCM(block)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("this process cannot encrypt with it: %w", err)
+			return nil, fmt.Errorf("this process cannot encrypt with the key: %w", err)
 		}
 	}
 	return list, nil
 }
 
-// SetKeys implements transport.Keyed.
+// SetKeys replaces Config.Key and Config.Keys, as described by [transport.Keyed]. An empty list
+// disables encryption, unless Config.TLS is set, in which case peers must have certificates from
+// then on. It returns an error if a key is invalid, and [transport.ErrClosed] after Close.
 func (t *Transport) SetKeys(keys [][]byte) error {
 	list, err := checkKeys(nil, keys, t.cfg.TLS)
 	if err != nil {

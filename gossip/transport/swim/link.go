@@ -78,14 +78,18 @@ func (t *Transport) isCut(name string) bool {
 	return ok && t.socks.routed(p.addr.String(), transport.Stream) == ""
 }
 
-// Link implements transport.Linker.
+// Link sets the peers to which connections stay open, replacing the previous set. It implements
+// [transport.Linker].
 func (t *Transport) Link(peers []string) { t.links.Keep(peers) }
 
-// Links implements transport.Linker.
+// Links appends the open connections that either end requested with [Transport.Link] to buf, sorted
+// by peer name, and returns the result.
 func (t *Transport) Links(buf []transport.Link) []transport.Link { return t.links.Links(buf) }
 
-// Unreached implements transport.Prober.
+// Unreached returns the sorted names of the peers that were requested with [Transport.Link] and
+// whose latest connection attempt failed. It implements [transport.Prober].
 func (t *Transport) Unreached() []string { return t.links.Unreached() }
 
-// Changed implements transport.Linker.
+// Changed returns a channel that signals when to call [Transport.Links] again. It implements
+// [transport.Linker].
 func (t *Transport) Changed() <-chan struct{} { return t.links.Changed() }

@@ -38,7 +38,7 @@ const (
 	lateMost       = 10_000    // addresses: a member may invent them
 )
 
-var errNoPacketKey = errors.New("swim: this node has certificates, and the other has none")
+var errNoPacketKey = errors.New("swim: cannot encrypt the packet: the peer has no certificate, and this node has no shared key")
 
 func newPacketKey(b []byte) packetKey {
 	block, err := aes.NewCipher(b)

@@ -167,7 +167,7 @@ func (t *Transport) dial(addr string) error {
 	_, err := t.list.Load().Join([]string{addr})
 	if err != nil {
 		t.count.inc(joinsFailed)
-		t.log.Debug("swim: join", "addr", addr, "err", err)
+		t.log.Debug("swim: join failed", "addr", addr, "err", err)
 	}
 	return err
 }

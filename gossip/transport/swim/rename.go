@@ -11,9 +11,12 @@ import (
 // renameContacts is how many of the members that a process knew it looks for under another name.
 const renameContacts = 4
 
-var errNotReplaced = errors.New("swim: no later process has taken this one's name")
+var errNotReplaced = errors.New("swim: cannot rename: no newer process has taken over this node's name")
 
-// Rename implements transport.Renamer.
+// Rename starts a new transport with the same settings and the given name, as described by
+// [transport.Renamer]. It waits for t to stop, then contacts up to four members that t knew. The
+// new transport has no seeds and no logger. Rename returns an error unless a newer process has
+// taken over t's name.
 func (t *Transport) Rename(ctx context.Context, name string) (transport.Transport, error) {
 	if !t.replaced.Load() {
 		return nil, errNotReplaced

@@ -18,7 +18,7 @@ import (
 const maxName = 128 // bytes of a node's name
 
 var (
-	errBadMember = errors.New("not a usable name and address")
+	errBadMember = errors.New("invalid member name or address")
 	errTooMany   = errors.New("too many members")
 )
 

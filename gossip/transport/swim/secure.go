@@ -26,7 +26,7 @@ func (x *exchange) secure(given *tls.Config) error {
 	}
 	cfg, err := secure.Config(given, role, x.conn)
 	if err != nil {
-		return fmt.Errorf("%w: this node's own: %w", errCertificate, err)
+		return fmt.Errorf("%w: cannot load this node's certificate: %w", errCertificate, err)
 	}
 	x.s.own.look(cfg)
 	c, err := secure.Handshake(x.conn, cfg, role)

@@ -35,7 +35,8 @@ type search struct {
 	err   error
 }
 
-// FailedSeeds implements transport.Seeker.
+// FailedSeeds returns the reason that each seed failed in the latest attempt to join. The result is
+// empty while the node has live peers. It implements [transport.Seeker].
 func (t *Transport) FailedSeeds() []transport.SeedFailure {
 	if !t.roster.isAlone() {
 		return nil
@@ -102,7 +103,7 @@ func (t *Transport) lookUp(found *search, seed string) {
 	found.addrs = slices.DeleteFunc(found.addrs, t.socks.isOwn)
 	if found.err != nil {
 		t.count.inc(joinsFailed)
-		t.log.Debug("swim: resolve seed", "seed", seed, "err", found.err)
+		t.log.Debug("swim: cannot resolve seed", "seed", seed, "err", found.err)
 	}
 	close(found.done)
 }
@@ -172,7 +173,7 @@ func (t *Transport) noteFailures(failures []transport.SeedFailure, tried bool) {
 		for i, f := range failures {
 			lines[i] = f.String()
 		}
-		t.log.Warn("swim: no seed leads to the cluster: serving alone, trying again", "seeds", strings.Join(lines, "; "))
+		t.log.Warn("swim: cannot join the cluster through any seed: serving alone, trying again", "seeds", strings.Join(lines, "; "))
 	}
 }
 
@@ -233,13 +234,13 @@ func (t *Transport) whyNotJoined(ctx context.Context, a netip.AddrPort, err erro
 	}
 	switch {
 	case err == nil:
-		return "it has the same key and cluster id, but closed the connection: it may be stopping", false
+		return "the seed has the same key and cluster name but closed the connection; it may be shutting down", false
 	case errors.Is(err, stream.ErrKey):
-		return "it has another key, or one of the two has none", true
+		return "the seed uses another key, or only one of the two nodes has a key", true
 	case errors.Is(err, stream.ErrCertificate):
 		return err.Error(), true
 	case errors.Is(err, stream.ErrCluster):
-		return "it is " + err.Error(), true
+		return "the seed is a member " + err.Error(), true
 	}
-	return "no node of this kind: " + err.Error(), false
+	return "the seed does not appear to be a scuttlebutt node: " + err.Error(), false
 }

@@ -65,9 +65,9 @@ func TestJoinFails(t *testing.T) {
 		node := start(t, cfg)
 		want := map[string]string{
 			nobody:        "connection refused",
-			sealed.Addr(): "it has another key",
-			plain.Addr():  "it has another key, or one of the two has none",
-			prod.Addr():   `it is of another cluster: "prod"`,
+			sealed.Addr(): "the seed uses another key",
+			plain.Addr():  "the seed uses another key, or only one of the two nodes has a key",
+			prod.Addr():   `the seed is a member of another cluster: "prod"`,
 			silent:        "there was no answer in time",
 		}
 		testutil.Eventually(t, "the first attempt is over", func() bool { return len(node.FailedSeeds()) > 0 })

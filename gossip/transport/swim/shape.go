@@ -49,7 +49,7 @@ func checkPacket(b []byte, datagram int) error {
 	}
 	parts, ok := partsOf(b)
 	if !ok {
-		return fmt.Errorf("%w: several messages, cut off", errMalformed)
+		return fmt.Errorf("%w: truncated compound message", errMalformed)
 	}
 	for _, part := range parts {
 		if err := checkPart(part, datagram); err != nil {
@@ -61,12 +61,12 @@ func checkPacket(b []byte, datagram int) error {
 
 func checkPart(b []byte, datagram int) error {
 	if len(b) == 0 {
-		return fmt.Errorf("%w: no message", errMalformed)
+		return fmt.Errorf("%w: empty", errMalformed)
 	}
 	switch b[0] {
 	case kindUser:
 		if n := len(b) - 2; n > datagram { // the kind, and the byte that says what it is
-			return fmt.Errorf("%w: datagram of %d bytes, at most %d", errMalformed, n, datagram)
+			return fmt.Errorf("%w: datagram of %d bytes exceeds the limit of %d", errMalformed, n, datagram)
 		}
 		return nil
 	case kindPing, kindIndirectPing, kindAck, kindSuspect, kindAlive, kindDead, kindNack:
@@ -75,11 +75,11 @@ func checkPart(b []byte, datagram int) error {
 			return err
 		}
 		if r.Len() > 0 {
-			return fmt.Errorf("%w: %d bytes behind a message", errMalformed, r.Len())
+			return fmt.Errorf("%w: %d trailing bytes", errMalformed, r.Len())
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: message of kind %d in a packet", errMalformed, b[0])
+	return fmt.Errorf("%w: type %d is not allowed in a packet", errMalformed, b[0])
 }
 
 // checkStream reads a message that came over a connection, up to its end, and reports what
@@ -90,7 +90,7 @@ func checkStream(r byteReader, nodes int, kinds ...byte) error {
 		return err
 	}
 	if !bytes.Contains(kinds, []byte{kind}) {
-		return fmt.Errorf("%w: message of kind %d on a connection", errMalformed, kind)
+		return fmt.Errorf("%w: type %d is not allowed on this connection", errMalformed, kind)
 	}
 	d := msgpack.NewDecoder(r)
 	if kind != kindList {
@@ -101,7 +101,7 @@ func checkStream(r byteReader, nodes int, kinds ...byte) error {
 		return err
 	}
 	if n < 0 || n > int64(nodes) || state != 0 {
-		return fmt.Errorf("%w: a list of %d members and %d bytes of state, at most %d and 0", errMalformed, n, state, nodes)
+		return fmt.Errorf("%w: member list has %d members and %d bytes of user state; the limits are %d and 0", errMalformed, n, state, nodes)
 	}
 	for range n {
 		if err := checkFields(d, nil); err != nil {
@@ -119,7 +119,7 @@ func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 		return err
 	}
 	if n < 0 || n > maxFields {
-		return fmt.Errorf("%w: message of %d fields, at most %d", errMalformed, n, maxFields)
+		return fmt.Errorf("%w: %d fields exceed the limit of %d", errMalformed, n, maxFields)
 	}
 	var name, value [maxFieldBytes]byte
 	for range n {
@@ -154,7 +154,7 @@ func readBytes(d *msgpack.Decoder, b []byte) (int, error) {
 		return 0, err
 	}
 	if n < 0 || n > len(b) {
-		return 0, fmt.Errorf("%w: %d bytes in a field, at most %d", errMalformed, n, len(b))
+		return 0, fmt.Errorf("%w: field of %d bytes exceeds the limit of %d", errMalformed, n, len(b))
 	}
 	return n, d.ReadFull(b[:n])
 }

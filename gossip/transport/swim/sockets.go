@@ -234,7 +234,7 @@ func (s *sockets) sort(c *conn, serve func(net.Conn)) {
 	first, err := c.peek()
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.count.refuseAt(slog.LevelDebug, rejectStalled, "swim: a connection said nothing", "from", c.RemoteAddr())
+		s.count.refuseAt(slog.LevelDebug, rejectStalled, "swim: closed an incoming connection that sent no data", "from", c.RemoteAddr())
 		_ = c.Close()
 	case err != nil:
 		_ = c.Close()

@@ -7,16 +7,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// NewTracker returns a tracker of what t.Members lists. The caller must stop it. It is safe for concurrent use.
+// NewTracker returns a tracker for the list that [Transport.Members] returns. The tracker is safe
+// for concurrent use, and the caller must stop it.
 //
-// A gossip.Node calls it by itself, but not through a type that embeds the Transport: that may list other members.
-// One that lists the same can return this tracker, and so become a [transport.Trackable].
+// A gossip.Node uses such a tracker automatically for a *Transport, but not for a type that embeds
+// one, because the wrapper might list different members. A wrapper that lists the same members can
+// implement [transport.Trackable] by returning this tracker.
 func NewTracker(t *Transport) transport.Tracker { return &tracker{roster: t.roster} }
 
-// Changes returns the other members that have changed since its last call, by name, and at first all of them.
-// One that is no longer listed has the state Left. The slice is the caller's.
+// Changes returns the other members that have changed since the previous call, sorted by name, and
+// a channel that is closed at the next change. The first call returns all other members. A member
+// that is no longer listed is reported as Left. The caller owns the slice.
 //
-// Deprecated: it serves only one caller. Use [NewTracker].
+// Deprecated: Changes supports only one caller. Use [NewTracker] instead.
 func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) {
 	c, next := t.roster.shared.Changes()
 	all := slices.DeleteFunc(c.Members, func(m transport.Member) bool { return m.Self })

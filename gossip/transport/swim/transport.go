@@ -18,9 +18,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// ErrNameTaken means that another live process has this node's name: one that started
-// earlier, or that took its place while it was suspended or cut off. Start returns it;
-// when it shows only later, Err does.
+// ErrNameTaken means that another live process has this node's name. That process either started
+// earlier, or replaced this one while it was suspended or partitioned. [Start] returns this error.
+// If the conflict is found later, the transport stops and [Transport.Err] returns it.
 var ErrNameTaken = errors.New("swim: another live process has this name")
 
 var (
@@ -31,8 +31,8 @@ var (
 	_ transport.Renamer    = (*Transport)(nil)
 )
 
-// Transport is one node's access to a cluster. It implements
-// transport.Transport; all methods are safe for concurrent use.
+// Transport is a [transport.Transport] that uses UDP and TCP. Create one with [Start]. All methods
+// are safe for concurrent use.
 type Transport struct {
 	cfg         Config
 	log         *slog.Logger // of lines
@@ -69,10 +69,12 @@ type Transport struct {
 	err     error
 }
 
-// Start listens, and makes one attempt to join, bounded by ctx and
-// Config.JoinTimeout. A node whose seeds do not answer serves alone and keeps
-// trying. ctx is not used once Start has returned. It fails with ErrNameTaken
-// when a live process answers under this name.
+// Start opens the sockets and makes one attempt to join the cluster, bounded by ctx and
+// Config.JoinTimeout. It is not an error if no seed answers: the transport starts alone and keeps
+// trying in the background. The context is not used after Start returns.
+//
+// Start returns an error if cfg is invalid or the sockets cannot be opened, and [ErrNameTaken] if
+// another live process has the name. The caller must close the transport.
 func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -174,11 +176,12 @@ func (t *Transport) memberlistConfig() *memberlist.Config {
 	return c
 }
 
-// Addr returns the host:port that others reach this node under.
+// Addr returns the advertised host:port, at which other nodes reach this one.
 func (t *Transport) Addr() string { return t.socks.addr.String() }
 
-// Send implements transport.Transport. Failed nodes can be sent to; nodes that
-// left, and the node itself, are unknown.
+// Send queues msg for the named node without blocking, as described by [transport.Transport]. It
+// accepts messages to failed nodes. It returns [transport.ErrNoPeer] for an unknown node, a node
+// that has left, or this node itself.
 func (t *Transport) Send(to string, ch transport.Channel, msg []byte) error {
 	return t.send(to, ch, len(msg), func(p peer) error {
 		if ch == transport.Datagram && !t.isElsewhere(p) {
@@ -188,7 +191,8 @@ func (t *Transport) Send(to string, ch transport.Channel, msg []byte) error {
 	})
 }
 
-// SendFunc implements transport.FuncSender.
+// SendFunc queues a stream message that encode produces when it is about to be written. It
+// implements [transport.FuncSender].
 func (t *Transport) SendFunc(to string, size int, encode func(b []byte) []byte) error {
 	return t.send(to, transport.Stream, size, func(peer) error { return t.links.SendFunc(to, size, encode) })
 }
@@ -218,35 +222,37 @@ func (t *Transport) send(to string, ch transport.Channel, size int, queue func(p
 	return nil
 }
 
-// Receive implements transport.Transport.
+// Receive returns the channel of incoming messages, which is closed when the transport stops. Use
+// either Receive or [Transport.Next], not both.
 func (t *Transport) Receive() <-chan transport.Packet { return t.inbox.receive() }
 
-// Next implements transport.Source.
+// Next blocks until a message arrives and returns it. It returns false once the transport has
+// stopped. It implements [transport.Source].
 func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.next() }
 
-// Members implements transport.Transport. Once closed the list is empty and never
-// changes.
+// Members returns all known nodes, including this one, sorted by name, and a channel that is closed
+// when the list next changes. After Close, the list is empty and never changes.
 func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.members() }
 
-// Err returns nil while the transport works, ErrNameTaken when it had to stop
-// because of that, and transport.ErrClosed once it was closed.
+// Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
+// stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
 func (t *Transport) Err() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.err
 }
 
-// Close implements transport.Transport. Unless ctx is done it first waits until what was sent
-// to live peers by stream is written, and then until one or a few of them know that this node
-// leaves. Each takes as long as ctx allows, and Config.LeaveTimeout at most.
+// Close leaves the cluster and stops the transport. It first waits until the stream messages queued
+// for live peers are written, and then until up to three peers have acknowledged the departure.
+// Each step is bounded by ctx and Config.LeaveTimeout. If ctx is already done, Close skips both
+// steps, and peers see a crash.
 //
-// Then it closes all connections, and drops what waits to be sent or received. It waits for every
-// goroutine of its own and for calls of Config.Cut under way, which takes a moment. For
-// Config.Logger's handler to have had the last lines it waits for a second at most.
+// Close then closes all connections and discards queued messages. It waits for the transport's
+// goroutines and for running calls of Config.Cut, and up to one second for Config.Logger to handle
+// the remaining records. Afterward, no callback runs and nothing is logged. A memberlist probe or
+// suspicion timer may outlive Close, but it ends by itself and holds no reference to the transport.
 //
-// After that no callback is called and nothing is logged. What memberlist has under way, a
-// probe or the timer of a suspicion, ends by itself, and keeps nothing of this node in memory.
-// Later calls wait for the first one. The error is always nil.
+// Further calls wait for the first one to finish. Close always returns nil.
 func (t *Transport) Close(ctx context.Context) error {
 	t.stop(ctx, transport.ErrClosed)
 	return nil

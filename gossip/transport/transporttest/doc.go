@@ -1,14 +1,22 @@
-// Package transporttest is the suite that every transport passes:
+// Package transporttest is a conformance suite for implementations of [transport.Transport].
+// Implement [Cluster] for your transport, and call [Run] from a test:
 //
 //	func TestConformance(t *testing.T) {
 //		transporttest.Run(t, func(t *testing.T) transporttest.Cluster { return newCluster(t) })
 //	}
 //
-// It states what the engine relies on. A message arrives whole and unchanged, on
-// the channel it was sent on, or not at all; streams arrive while both sides are up
-// and their queues have room. Order is promised on no channel, so nothing here
-// looks at it. Send never waits, whatever the receiver does. Members that leave are
-// Left, members that vanish are Failed, and each change is announced. A name may
-// come back after either. The suite waits on channels, with a deadline; it repeats
-// datagrams, as those may be lost.
+// The suite checks the behavior that a node relies on:
+//
+//   - A message arrives intact, on the channel on which it was sent, or not at all.
+//   - Stream messages arrive as long as both nodes are running and their queues have room.
+//   - Send never blocks, even if the receiver does not read.
+//   - A member that leaves becomes Left, and one that crashes becomes Failed. Each change is
+//     signaled, and the name can rejoin in either case.
+//   - If the transport is a [transport.Linker], messages on a link arrive in order, and the link is
+//     reopened after the peer restarts. Order is not checked otherwise.
+//
+// The suite waits on channels with a timeout. It resends datagrams, because they may be lost.
+// See [Transports] in the manual for the full contract.
+//
+// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/transports.md
 package transporttest

@@ -28,12 +28,12 @@ func testLinks(t *testing.T, s *suite) {
 	}
 	for want := range uint32(messages) {
 		if got := binary.BigEndian.Uint32(receive(t, n["b"]).Bytes); got != want {
-			t.Fatalf("message %d comes when %d is due", got, want)
+			t.Fatalf("received message %d, want %d", got, want)
 		}
 	}
 	for _, l := range a.Links(nil) {
 		if l.Peer == "b" && l.Life != life {
-			t.Errorf("the link to b has life %d, it had %d", l.Life, life)
+			t.Errorf("the link to b has Life %d, want it unchanged at %d", l.Life, life)
 		}
 	}
 
@@ -41,7 +41,7 @@ func testLinks(t *testing.T, s *suite) {
 	awaitLinks(t, a, "no link to b", func(links []transport.Link) bool { return len(links) == 0 })
 	b := s.open(t, "b").(transport.Linker)
 	if again := awaitLink(t, a, "b"); again == life {
-		t.Errorf("the link to another b has the life of the first, %d", life)
+		t.Errorf("the link to the restarted b still has Life %d, want a new value", life)
 	}
 	awaitLink(t, b, "a")
 	a.Link(nil)
@@ -73,7 +73,7 @@ func awaitLinks(t *testing.T, tr transport.Linker, what string, ok func([]transp
 		select {
 		case <-tr.Changed():
 		case <-deadline:
-			t.Fatalf("there is not: %s, but %+v", what, links)
+			t.Fatalf("timed out waiting for %s; links are %+v", what, links)
 		}
 	}
 }

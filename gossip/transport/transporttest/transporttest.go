@@ -12,19 +12,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Cluster makes the nodes of one test.
+// Cluster creates the transports for one test.
 type Cluster interface {
-	// Start adds a node that finds, or is found by, the others of this cluster. A
-	// name that was closed starts again as the same node restarted.
+	// Start starts a transport with the given name and joins it to the others in this cluster.
+	// Reusing the name of a closed transport simulates a restart of that node. The suite closes the
+	// transport when the test ends.
 	Start(t *testing.T, name string) transport.Transport
-	// MaxDatagram is the size of the largest datagram.
+	// MaxDatagram returns the size, in bytes, of the largest datagram that Send accepts.
 	MaxDatagram() int
-	// Queue is the number of messages that a receive queue holds: at least 200, and
-	// small enough to be overrun by a test.
+	// Queue returns the capacity of a transport's receive queue, in messages. It must be at least
+	// 200, and small enough for a test to overflow.
 	Queue() int
 }
 
-// Run runs the suite, each test on a cluster of its own.
+// Run runs the conformance suite as subtests of t. It calls newCluster once for each subtest.
 func Run(t *testing.T, newCluster func(t *testing.T) Cluster) {
 	for _, test := range []struct {
 		name string
@@ -119,7 +120,7 @@ func testBoundedQueue(t *testing.T, s *suite) {
 				t.Fatalf("Send(b, %s) = %v", ch, err)
 			}
 		case <-time.After(testutil.Timeout):
-			t.Fatalf("Send(b, %s) waits for a receiver that does not read", ch)
+			t.Fatalf("Send(b, %s) blocks when the receiver does not read", ch)
 		}
 		deliver(t, n["a"], n["c"], "c", ch, []byte("unhurt by "+ch.String()))
 	}
@@ -162,18 +163,18 @@ func testMembers(t *testing.T, s *suite) {
 	for self, tr := range n {
 		list, changed := tr.Members()
 		if changed == nil {
-			t.Fatalf("%s: Members returns no channel", self)
+			t.Fatalf("%s: Members returned a nil channel", self)
 		}
 		for i, want := range []string{"a", "b", "c"} {
 			m := list[i]
 			if m.Name != want || m.State != transport.Alive || m.Self != (want == self) || m.Addr == "" {
-				t.Errorf("%s: member %d is %+v, want %s alive, self only if it is, with an address", self, i, m, want)
+				t.Errorf("%s: member %d is %+v, want %s, alive, with an address, and with Self set only for the local node", self, i, m, want)
 			}
 		}
 	}
 	clear(first(n["a"].Members()))
 	if list := first(n["a"].Members()); list[0].Name != "a" {
-		t.Errorf("the list that Members returned is not the caller's own: %+v", list)
+		t.Errorf("modifying the slice from Members changed the next result: %+v", list)
 	}
 }
 
@@ -238,7 +239,7 @@ func testClose(t *testing.T, s *suite) {
 	select {
 	case <-changed:
 	case <-time.After(testutil.Timeout):
-		t.Errorf("Close does not wake those who wait for a change of members")
+		t.Errorf("Close did not close the channel returned by Members")
 	}
 	_, _ = n["a"].Members()
 }

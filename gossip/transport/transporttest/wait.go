@@ -53,7 +53,7 @@ func await(t *testing.T, tr transport.Transport, self, name string, want transpo
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("%s does not see %s %s, but %+v", self, name, want, list)
+			t.Fatalf("timed out waiting for %s to list %s as %s; members are %+v", self, name, want, list)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func repeat(t *testing.T, from, to transport.Transport, name string, ch transpor
 			select {
 			case p, ok := <-to.Receive():
 				if !ok {
-					t.Fatalf("%s's queue is closed", name)
+					t.Fatalf("%s's receive queue is closed", name)
 				}
 				if p.Channel == ch && bytes.Equal(p.Bytes, msg) {
 					return p
@@ -115,7 +115,7 @@ func receive(t *testing.T, tr transport.Transport) transport.Packet {
 		}
 		return p
 	case <-time.After(testutil.Timeout):
-		t.Fatal("nothing arrives")
+		t.Fatal("timed out waiting for a message")
 	}
 	panic("unreachable")
 }

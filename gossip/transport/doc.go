@@ -1,0 +1,25 @@
+// Package transport defines how a node sends messages and learns about the members of its cluster.
+// A [Transport] treats messages as opaque bytes and addresses peers by name.
+//
+// Most programs do not choose a transport, because gossip.Start creates one. To use your own, set
+// gossip.Config.Transport. This example sends one message without a node:
+//
+//	if err := tr.Send("b", transport.Stream, []byte("hello")); err != nil {
+//		return err
+//	}
+//	for p := range tr.Receive() { // ends when tr is closed
+//		fmt.Println(p.Channel, len(p.Bytes))
+//	}
+//
+// A transport can implement optional interfaces, such as [Linker], to enable more of a node's
+// features. The subpackages are:
+//
+//   - swim, the default transport, which uses UDP, TCP, and hashicorp/memberlist.
+//   - stream, the persistent connections that swim uses.
+//   - memnet, an in-memory network with fault injection, for tests.
+//   - transporttest, a conformance suite for implementations.
+//
+// See [Transports] in the manual for the full contract.
+//
+// [Transports]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/transports.md
+package transport
