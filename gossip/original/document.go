@@ -45,11 +45,11 @@ type latest struct {
 // bind is [model.Handle]'s Bind.
 func (d *document) bind(h model.Host, s scope) error {
 	if d.host != nil {
-		return errors.New("original: the model is attached already")
+		return errors.New("original: the model is already attached")
 	}
 	self, ok := h.(model.SelfHost)
 	if !ok {
-		return errors.New("original: the host does not say which replica it writes as")
+		return errors.New("original: cannot attach: the host does not implement model.SelfHost")
 	}
 	d.host, d.self, d.scope = h, self, s
 	d.names, d.odd, d.sources = make(map[string][]*entry), make(map[clock.Dot]bool), make(map[string]latest)
@@ -71,7 +71,8 @@ func (s scope) read(u *model.Update) (e *entry, ok bool) {
 	return &entry{update: u, name: name, time: in.time, source: in.source, columns: columns}, err == nil
 }
 
-// Apply implements [model.Model].
+// Apply adds an update to the document. It implements [model.Model], and only the node should call
+// it.
 func (d *document) Apply(u *model.Update) model.Effect {
 	e, ok := d.read(u)
 	if !ok {
@@ -107,7 +108,8 @@ func (d *document) Apply(u *model.Update) model.Effect {
 	return model.Effect{Superseded: d.last}
 }
 
-// Discard implements [model.Model].
+// Discard removes an update from the document. It implements [model.Model], and only the node
+// should call it.
 func (d *document) Discard(u *model.Update) {
 	e, ok := d.read(u)
 	if !ok {
@@ -127,7 +129,8 @@ func (d *document) Discard(u *model.Update) {
 	d.names[e.name] = slices.Concat(group[:i], group[i+1:]) // readers may have the old one
 }
 
-// Verify implements [model.Verifier].
+// Verify reports whether the document's state is consistent with a retained update. It implements
+// [model.Verifier], and only the node should call it.
 func (d *document) Verify(u *model.Update) bool {
 	e, ok := d.read(u)
 	if !ok {

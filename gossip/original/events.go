@@ -18,45 +18,50 @@ var (
 	_ model.Lister   = (*Events)(nil)
 )
 
-// Events is the original's scuttlebutt/events: named events with arguments, which all nodes and
-// peers get, also those that come later.
+// Events is a replicated log of named events with arguments, compatible with scuttlebutt/events in
+// JavaScript. Every node and peer receives every event, even if it joins later. Events are never
+// deleted.
 //
 //	var chat original.Events
 //	err := node.Attach("chat", &chat)
 //
-// The zero value is ready to be attached; before that there are no events. Once attached, methods
-// are safe for concurrent use. Apply, Discard, Supersedes, Verify and Bind are for the node.
-//
-// Events are kept for ever, by nodes and by peers.
+// The zero value is ready to attach, and reads as empty until then. After it is attached, all
+// methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
+// Verify, and Bind.
 type Events struct {
 	document
 }
 
-// Event is one event.
+// Event is an entry in an [Events] log.
 type Event struct {
-	Name   string
-	Args   []any // as encoding/json decodes them; the receiver's own
+	// Name is the name of the event.
+	Name string
+	// Args holds the arguments, as decoded by encoding/json. The caller owns the slice.
+	Args []any
+	// Source identifies the peer or node incarnation that emitted the event.
 	Source string
-	Time   time.Time
+	// Time is the timestamp that the source gave the event.
+	Time time.Time
 }
 
-// Emit adds an event, here at once, and on all other nodes and their peers in time. It returns
-// what [model.Map.Set] does, under the same conditions, or what JSON cannot express.
+// Emit adds an event. It is visible on this node immediately, and replicates asynchronously. Emit
+// blocks and fails under the same conditions as [model.Map.Set]. It also fails if an argument
+// cannot be encoded as JSON, or if name is "__proto__".
 func (m *Events) Emit(ctx context.Context, name string, args ...any) error {
 	return m.write(ctx, true, slices.Concat([]any{name}, args))
 }
 
-// TryEmit is [Events.Emit], but where that would wait for its turn it returns gossip.ErrThrottled
-// at once.
+// TryEmit is like [Events.Emit], but returns gossip.ErrThrottled instead of waiting for flow
+// control.
 func (m *Events) TryEmit(ctx context.Context, name string, args ...any) error {
 	return m.write(ctx, false, slices.Concat([]any{name}, args))
 }
 
-// Len returns the number of events.
+// Len returns the number of events. It takes time proportional to that number.
 func (m *Events) Len() int { return len(m.all()) }
 
-// All iterates over all events by their timestamps, as they were when the iteration began: the
-// loop may write.
+// All returns an iterator over the events in timestamp order. It takes a snapshot when the
+// iteration starts, so the loop body may write.
 func (m *Events) All() iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for _, e := range m.history() {
@@ -67,7 +72,8 @@ func (m *Events) All() iter.Seq[Event] {
 	}
 }
 
-// List implements [model.Lister]: names of events, and their arguments.
+// List returns an iterator over the name and arguments of each event, in timestamp order. It
+// implements [model.Lister].
 func (m *Events) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for e := range m.All() {
@@ -78,9 +84,11 @@ func (m *Events) List() iter.Seq2[string, any] {
 	}
 }
 
-// Watch returns a loop that shows every event once: first all there are, by their timestamps, then
-// each when it becomes known here. It ends when ctx is done, when the node is closed, or at once if
-// the model is not attached. A slow loop holds nobody up.
+// Watch returns an iterator that yields each event once: first the existing events in timestamp
+// order, then new ones as this node receives them. A slow consumer does not block writers.
+//
+// The iteration ends when ctx is done or the node closes, or immediately if the model is not
+// attached.
 func (m *Events) Watch(ctx context.Context) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for e := range m.watch(ctx) {
@@ -101,13 +109,15 @@ func eventOf(e *entry) Event {
 	return Event{Name: name, Args: args, Source: e.source, Time: timeOf(e.time)}
 }
 
-// Type implements [model.Typed].
+// Type returns "original-events". It implements [model.Typed].
 func (m *Events) Type() string { return "original-events" }
 
-// Supersedes implements [model.Model]: a is later, and nothing of b shows beside it.
+// Supersedes implements [model.Model]. Events do not replace each other, so it always reports
+// false.
 func (m *Events) Supersedes(a, b *model.Update) bool { return scope(momentOf).supersedes(a, b) }
 
-// Bind implements [model.Handle].
+// Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
+// is already attached or h is not a [model.SelfHost].
 func (m *Events) Bind(h model.Host) error { return m.bind(h, momentOf) }
 
 // momentOf is the [scope] of [Events]: each is about nothing but itself.

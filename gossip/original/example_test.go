@@ -24,7 +24,8 @@ func start(document model.Handle) *gossip.Node {
 	return node
 }
 
-// A node reads what a program in JavaScript has written with createReadStream, and goes on with that.
+// This example loads a dump that a JavaScript program wrote with createReadStream, then overwrites
+// one of its keys.
 func ExampleMap() {
 	var board original.Map[string]
 	defer start(&board).Close()
@@ -53,6 +54,8 @@ func ExampleMap() {
 	// greeting hello
 }
 
+// This example sets the columns of a row in two writes. The second write leaves the text column
+// unchanged.
 func ExampleDoc() {
 	var tasks original.Doc
 	defer start(&tasks).Close()
@@ -67,6 +70,7 @@ func ExampleDoc() {
 	// Output: map[done:true text:water the plants] true
 }
 
+// This example emits an event and reads it back.
 func ExampleEvents() {
 	var chat original.Events
 	defer start(&chat).Close()

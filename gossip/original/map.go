@@ -19,48 +19,49 @@ var (
 	_ model.Lister   = (*Map[int])(nil)
 )
 
-// Map is the original's scuttlebutt/model: a map from strings to values, of which the later write
-// to a key wins. Values are what encoding/json makes of a V, and null is none.
+// Map is a last-writer-wins map with string keys, compatible with scuttlebutt/model in JavaScript.
+// Values are encoded with encoding/json, and a JSON null means that the key is absent.
 //
 //	var board original.Map[string]
 //	err := node.Attach("board", &board)
 //
-// The zero value is ready to be attached; before that it reads as empty. Once attached, methods
-// are safe for concurrent use. Apply, Discard, Supersedes, Verify and Bind are for the node.
+// The zero value is ready to attach, and reads as empty until then. After it is attached, all
+// methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
+// Verify, and Bind.
 //
-// A key costs one update, also when it was deleted: peers may still have its old value, and come
-// back at any time.
+// A deleted key leaves a permanent tombstone, because a peer with the old value may reconnect at
+// any time.
 type Map[V any] struct {
 	document
 }
 
-// Set sets key to value, here at once, and on all other nodes and their peers in time. It returns
-// what [model.Map.Set] does, under the same conditions, or what JSON cannot express.
+// Set sets key to value. The write is visible on this node immediately, and replicates
+// asynchronously. Set blocks and fails under the same conditions as [model.Map.Set]. It also fails
+// if value cannot be encoded as JSON, or if key is "__proto__".
 func (m *Map[V]) Set(ctx context.Context, key string, value V) error {
 	return m.write(ctx, true, []any{key, value})
 }
 
-// TrySet is [Map.Set], but where that would wait for its turn it returns gossip.ErrThrottled at
-// once.
+// TrySet is like [Map.Set], but returns gossip.ErrThrottled instead of waiting for flow control.
 func (m *Map[V]) TrySet(ctx context.Context, key string, value V) error {
 	return m.write(ctx, false, []any{key, value})
 }
 
-// Delete removes key: it sets it to null, which is how peers show it. Otherwise it is like
-// [Map.Set].
+// Delete removes key by setting it to null, which is the value that JavaScript peers see. It blocks
+// and fails like [Map.Set].
 func (m *Map[V]) Delete(ctx context.Context, key string) error {
 	return m.write(ctx, true, []any{key, nil})
 }
 
-// Get returns the value of key, and whether there is one. One that is no V counts as absent:
-// [Map.Lookup] tells.
+// Get returns the value of key and reports whether it is present. A value that cannot be decoded as
+// a V is treated as absent. Use [Map.Lookup] to tell the two cases apart.
 func (m *Map[V]) Get(key string) (V, bool) {
 	v, ok, err := m.Lookup(key)
 	return v, ok && err == nil
 }
 
-// Lookup returns the value of key. If there is one that is no V, ok is true, and the error wraps
-// [model.ErrUndecodable].
+// Lookup is like [Map.Get], but reports decoding errors. If the value cannot be decoded as a V, ok
+// is true and err wraps [model.ErrUndecodable].
 func (m *Map[V]) Lookup(key string) (value V, ok bool, err error) {
 	return decodeKey[V](key, m.group(key))
 }
@@ -84,7 +85,8 @@ func decodeKey[V any](key string, group []*entry) (value V, ok bool, err error) 
 	return value, true, nil
 }
 
-// Len returns the number of keys that have values, those that are no V included. It goes through all.
+// Len returns the number of keys that have a value, including values that cannot be decoded as a V.
+// It scans the whole map.
 func (m *Map[V]) Len() int {
 	n := 0
 	for range m.List() {
@@ -93,8 +95,8 @@ func (m *Map[V]) Len() int {
 	return n
 }
 
-// All iterates over all keys and values, in order of keys, as they were when the iteration began:
-// the loop may write. Values that are no V are left out.
+// All returns an iterator over the entries in key order, skipping values that cannot be decoded as
+// a V. It takes a snapshot when the iteration starts, so the loop body may write.
 func (m *Map[V]) All() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		all := m.all()
@@ -106,7 +108,8 @@ func (m *Map[V]) All() iter.Seq2[string, V] {
 	}
 }
 
-// List implements [model.Lister].
+// List is like [Map.All], but yields the error in place of a value that cannot be decoded. It
+// implements [model.Lister].
 func (m *Map[V]) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		all := m.all()
@@ -123,19 +126,26 @@ func (m *Map[V]) List() iter.Seq2[string, any] {
 	}
 }
 
-// MapChange is a change of one key of a [Map].
+// MapChange describes a change to one key of a [Map].
 type MapChange[V any] struct {
-	Key     string
-	Value   V    // zero if Deleted
-	Deleted bool // the key has no value, or one that is no V
-	Source  string
-	Time    time.Time
+	// Key is the key that changed.
+	Key string
+	// Value is the new value, or the zero value if Deleted is true.
+	Value V
+	// Deleted reports that the key was deleted, or that its value cannot be decoded as a V.
+	Deleted bool
+	// Source identifies the peer or node incarnation that made the change.
+	Source string
+	// Time is the timestamp that the source gave the change.
+	Time time.Time
 }
 
-// Watch returns a loop over the changes of the map, made here or elsewhere, which first shows all
-// keys as if each were set just then, in the order of their writes. It ends when ctx is done, when
-// the node is closed, or at once if the map is not attached. A loop that is slower than the writes
-// holds nobody up: it may miss values that were replaced meanwhile, never the latest one.
+// Watch returns an iterator over local and remote changes. It first yields the latest change to
+// every key, including deleted keys, in timestamp order. A slow consumer does not block writers. It
+// may miss intermediate values of a key, but always sees the latest one.
+//
+// The iteration ends when ctx is done or the node closes, or immediately if the model is not
+// attached.
 func (m *Map[V]) Watch(ctx context.Context) iter.Seq[MapChange[V]] {
 	return func(yield func(MapChange[V]) bool) {
 		for e := range m.watch(ctx) {
@@ -147,13 +157,15 @@ func (m *Map[V]) Watch(ctx context.Context) iter.Seq[MapChange[V]] {
 	}
 }
 
-// Type implements [model.Typed].
+// Type returns "original-map". It implements [model.Typed].
 func (m *Map[V]) Type() string { return "original-map" }
 
-// Supersedes implements [model.Model]: a is later, and nothing of b shows beside it.
+// Supersedes implements [model.Model]. It reports whether a is a later write than b to the same
+// key.
 func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(keyOf).supersedes(a, b) }
 
-// Bind implements [model.Handle].
+// Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
+// is already attached or h is not a [model.SelfHost].
 func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, keyOf) }
 
 // keyOf is the [scope] of a [Map]: what has a value is a key.

@@ -148,7 +148,7 @@ func TestWhatPeersSend(t *testing.T) {
 		{`{"id":5,"clock":{}}`, "header", 0},
 		{`"` + strings.Repeat("x", original.MaxLine) + `"`, "more than 16777216 bytes", 0},
 		{`[["k","` + strings.Repeat("x", 2<<20) + `"],10,"X"]`, gossip.ErrTooLarge.Error(), 0},
-		{future, `the update of "X" with the timestamp 9e+15: it is more than 10m0s ahead`, 0},
+		{future, `cannot accept the update from "X" with timestamp 9e+15: the timestamp is more than 10m0s ahead`, 0},
 	} {
 		m := attached(t, new(original.Map[any]))
 		_, err := hears(t, m, original.SyncConfig{}, greeting, tt.line, inSync)

@@ -10,8 +10,8 @@ import (
 	"io"
 )
 
-// MaxLine is how many bytes a message of a peer may have. The longest is often the header, which
-// names every source.
+// MaxLine is the maximum size, in bytes, of one message from a peer. A longer message ends Sync
+// with an error. The longest message is often the header, which lists every source.
 const MaxLine = 16 << 20
 
 // most is how many updates are written in one step.
@@ -62,7 +62,7 @@ func (s *session) atEnd() error {
 	if s.received || s.cfg.WriteOnly {
 		return nil
 	}
-	return fmt.Errorf("original: the peer ended before it had sent all: %w", io.ErrUnexpectedEOF)
+	return fmt.Errorf("original: the peer ended the stream before sending all of its updates: %w", io.ErrUnexpectedEOF)
 }
 
 // readLine returns the next line, which is valid until the next call; with io.EOF what is left.
@@ -119,7 +119,7 @@ func (s *session) take(ctx context.Context, batch []update) error {
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("original: the update of %q with the timestamp %v: %w", u.source, u.time, err)
+		err = fmt.Errorf("original: cannot accept the update from %q with timestamp %v: %w", u.source, u.time, err)
 		if ctx.Err() == nil && s.cfg.Refused != nil {
 			err = s.cfg.Refused(err)
 		}

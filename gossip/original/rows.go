@@ -18,39 +18,43 @@ var (
 	_ model.Lister   = (*Doc)(nil)
 )
 
-// Doc is the Doc of the npm module crdt: rows with columns, of which each keeps its latest value.
+// Doc is a table of named rows, compatible with the Doc type of the npm module crdt. Each column of
+// a row keeps its latest value, so concurrent writes to different columns both take effect.
 //
 //	var tasks original.Doc
 //	err := node.Attach("tasks", &tasks)
 //
-// The zero value is ready to be attached; before that it reads as empty. Once attached, methods
-// are safe for concurrent use. Apply, Discard, Supersedes, Verify and Bind are for the node.
+// The zero value is ready to attach, and reads as empty until then. After it is attached, all
+// methods are safe for concurrent use. Only the node should call Apply, Discard, Supersedes,
+// Verify, and Bind.
 //
-// A row that was deleted costs one update, for peers may still have it, and come back at any time.
+// A deleted row leaves a permanent tombstone, because a peer with the old row may reconnect at any
+// time.
 type Doc struct {
 	document
 }
 
-// Row is the columns of a row, and their values as encoding/json decodes them. Peers also have a
-// column id, the name of the row, which is left out here.
+// Row maps column names to values, as decoded by encoding/json. JavaScript peers also see an "id"
+// column that holds the row's name. Rows read from a [Doc] omit it.
 type Row map[string]any
 
-// Set sets columns of a row, in one step; others keep their values. It shows here at once, and on
-// all other nodes and their peers in time. It returns what [model.Map.Set] does, under the same
-// conditions, or what JSON cannot express.
+// Set atomically sets the given columns of a row, leaving its other columns unchanged. The write is
+// visible on this node immediately, and replicates asynchronously.
+//
+// Set blocks and fails under the same conditions as [model.Map.Set]. It also fails if columns is
+// empty, cannot be encoded as JSON, or has an "id" other than row, or if row is "__proto__".
 func (m *Doc) Set(ctx context.Context, row string, columns Row) error {
 	return m.set(ctx, true, row, columns)
 }
 
-// TrySet is [Doc.Set], but where that would wait for its turn it returns gossip.ErrThrottled at
-// once.
+// TrySet is like [Doc.Set], but returns gossip.ErrThrottled instead of waiting for flow control.
 func (m *Doc) TrySet(ctx context.Context, row string, columns Row) error {
 	return m.set(ctx, false, row, columns)
 }
 
 func (m *Doc) set(ctx context.Context, wait bool, row string, columns Row) error {
 	if id, ok := columns[idColumn]; ok && id != row {
-		return fmt.Errorf("original: the column %s of row %q must be the row's name, not %v", idColumn, row, id)
+		return fmt.Errorf("original: column %s of row %q must equal the row's name, got %v", idColumn, row, id)
 	}
 	if len(columns) == 0 {
 		return fmt.Errorf("original: no columns to set in row %q", row)
@@ -58,15 +62,15 @@ func (m *Doc) set(ctx context.Context, wait bool, row string, columns Row) error
 	return m.write(ctx, wait, []any{row, columns})
 }
 
-// Delete removes a row. Otherwise it is like [Doc.Set].
+// Delete removes a row. It blocks and fails under the same conditions as [model.Map.Set].
 func (m *Doc) Delete(ctx context.Context, row string) error {
 	return m.write(ctx, true, []any{row, nil})
 }
 
-// Get returns a row, which is the caller's own, and whether there is one.
+// Get returns a copy of the named row and reports whether it exists.
 func (m *Doc) Get(row string) (Row, bool) { return rowOf(m.group(row)) }
 
-// Len returns the number of rows. It goes through all.
+// Len returns the number of rows. It scans the whole document.
 func (m *Doc) Len() int {
 	n := 0
 	for range m.All() {
@@ -75,8 +79,8 @@ func (m *Doc) Len() int {
 	return n
 }
 
-// All iterates over all rows, in order of names, as they were when the iteration began: the loop
-// may write.
+// All returns an iterator over the rows in name order. It takes a snapshot when the iteration
+// starts, so the loop body may write.
 func (m *Doc) All() iter.Seq2[string, Row] {
 	return func(yield func(string, Row) bool) {
 		all := m.all()
@@ -88,7 +92,7 @@ func (m *Doc) All() iter.Seq2[string, Row] {
 	}
 }
 
-// List implements [model.Lister].
+// List is like [Doc.All], but yields each [Row] as an any. It implements [model.Lister].
 func (m *Doc) List() iter.Seq2[string, any] {
 	return func(yield func(string, any) bool) {
 		for name, row := range m.All() {
@@ -99,9 +103,12 @@ func (m *Doc) List() iter.Seq2[string, any] {
 	}
 }
 
-// Watch returns a loop over the names of rows: first of all that there are, then of each that has
-// changed, here or elsewhere. [Doc.Get] says what a row has by then. It ends when ctx is done, when
-// the node is closed, or at once if the model is not attached. A slow loop holds nobody up.
+// Watch returns an iterator over row names: first those of the existing and deleted rows, then that
+// of each row that changes, locally or remotely. A name may repeat. Call [Doc.Get] for the row's
+// current contents. A slow consumer does not block writers.
+//
+// The iteration ends when ctx is done or the node closes, or immediately if the model is not
+// attached.
 func (m *Doc) Watch(ctx context.Context) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for e := range m.watch(ctx) {
@@ -112,13 +119,15 @@ func (m *Doc) Watch(ctx context.Context) iter.Seq[string] {
 	}
 }
 
-// Type implements [model.Typed].
+// Type returns "original-doc". It implements [model.Typed].
 func (m *Doc) Type() string { return "original-doc" }
 
-// Supersedes implements [model.Model]: a is later, and nothing of b shows beside it.
+// Supersedes implements [model.Model]. It reports whether a is later than b and either deletes the
+// same row or overwrites every column that b sets.
 func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(columnsOf).supersedes(a, b) }
 
-// Bind implements [model.Handle].
+// Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
+// is already attached or h is not a [model.SelfHost].
 func (m *Doc) Bind(h model.Host) error { return m.bind(h, columnsOf) }
 
 // columnsOf is the [scope] of a [Doc]: what has values are the columns of a row.
@@ -140,12 +149,12 @@ func valuesOf(u update) (row string, columns map[string]json.RawMessage, err err
 	case err != nil:
 		return "", nil, err
 	case len(rest) == 0:
-		return "", nil, fmt.Errorf("original: a change of a row is [name, {column: value, …}], not %.80s", u.change)
+		return "", nil, fmt.Errorf("original: a row change must have the form [name, {column: value, …}], got %.80s", u.change)
 	case isNull(rest[0]):
 		return row, nil, nil
 	}
 	if err := json.Unmarshal(rest[0], &columns); err != nil || len(columns) == 0 {
-		return "", nil, fmt.Errorf("original: columns of row %q are {column: value, …}, not %.80s", row, rest[0])
+		return "", nil, fmt.Errorf("original: the columns of row %q must be a non-empty JSON object, got %.80s", row, rest[0])
 	}
 	return row, columns, nil
 }

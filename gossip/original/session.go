@@ -130,7 +130,7 @@ func (s *session) sendHeader(w *bufio.Writer) error {
 	header.ID, header.Clock = s.doc.heads()
 	line, err := encode(header)
 	if err != nil {
-		return fmt.Errorf("original: header: %w", err)
+		return fmt.Errorf("original: cannot encode the header: %w", err)
 	}
 	if _, err := w.Write(append(line, '\n')); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (s *session) greet(line []byte) error {
 		Meta  json.RawMessage `json:"meta"`
 	}
 	if err := json.Unmarshal(line, &header); err != nil {
-		return fmt.Errorf("original: the peer's header: %w", err)
+		return fmt.Errorf("original: cannot decode the peer's header: %w", err)
 	}
 	if len(header.Clock) == 0 || isNull(header.Clock) {
 		return errors.New("original: the peer's header has no clock")

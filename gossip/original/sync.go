@@ -10,35 +10,42 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// SyncConfig configures Sync. With the zero value both ends send and receive until each has what the
-// other had.
+// SyncConfig configures a call to Sync. With the zero value, the two ends exchange their existing
+// updates, and then Sync returns.
 type SyncConfig struct {
-	// Live keeps the stream in use after that: each new write at one end is sent to the other at once.
-	// Sync then returns when ctx is done, or when the peer stops.
+	// Live continues after the initial exchange, sending new writes in both directions as they
+	// happen. Sync then runs until ctx is done or the peer ends the stream.
 	Live bool
-	// WriteOnly sends all updates, without waiting for the peer's header, and accepts none. Without Live
-	// it does not read at all, so the stream may be a file.
+
+	// WriteOnly sends all updates without waiting for the peer's header, and accepts none. Unless
+	// Live is set, Sync never reads, so the stream can be a file.
 	WriteOnly bool
-	// ReadOnly receives the peer's updates, or reads a file that a Sync with WriteOnly has written. It
-	// writes only a header, and ignores it if that fails.
+
+	// ReadOnly accepts updates but sends none. Use it to load a file written with WriteOnly. Sync
+	// still writes a header and the SYNC marker, but ignores write errors. ReadOnly cannot be
+	// combined with WriteOnly.
 	ReadOnly bool
 
-	// Metadata is sent to the peer first, as JSON. The default is nothing.
+	// Metadata, if not nil, is encoded as JSON and sent in the "meta" field of the header.
 	Metadata any
-	// Header, if it is not nil, is called with the peer's header. If it returns an error, nothing more is
-	// exchanged, and Sync returns that error.
+
+	// Header, if not nil, is called with the peer's header. If it returns an error, Sync stops and
+	// returns that error.
 	Header func(SyncHeader) error
-	// InSync, if it is not nil, is called once, when each end has what the other had at the start.
+
+	// InSync, if not nil, is called once, when the initial exchange is complete.
 	InSync func()
-	// Refused, if it is not nil, is called with the reason when this node refuses an update. If it returns
-	// nil, Sync skips that update. If it returns an error, or is nil itself, Sync ends with the error.
+
+	// Refused, if not nil, is called with the reason when this node refuses one of the peer's
+	// updates. If it returns nil, Sync skips the update and continues. Otherwise Sync stops and
+	// returns its error. If Refused is nil, a refused update ends Sync.
 	Refused func(error) error
 }
 
-// Validate reports the first field that cannot be used: "original: SyncConfig.Metadata: …".
+// Validate returns an error that describes the first invalid field, or nil.
 func (c SyncConfig) Validate() error {
 	if c.ReadOnly && c.WriteOnly {
-		return errors.New("original: SyncConfig.ReadOnly: does not go with WriteOnly: without both, the stream goes both ways")
+		return errors.New("original: SyncConfig.ReadOnly: cannot be combined with WriteOnly; leave both unset to sync in both directions")
 	}
 	if _, err := json.Marshal(c.Metadata); err != nil {
 		return fmt.Errorf("original: SyncConfig.Metadata: %w", err)
@@ -46,24 +53,32 @@ func (c SyncConfig) Validate() error {
 	return nil
 }
 
-// SyncHeader is what a peer sends first.
+// SyncHeader is the first message that a peer sends.
 type SyncHeader struct {
-	ID       string             // the source of the peer's own updates
-	Clock    map[string]float64 // for each source, the timestamp of the latest update that the peer has
-	Metadata json.RawMessage    // what its program added, there called "meta"; nil: nothing
+	// ID is the source name that the peer uses for its own updates.
+	ID string
+	// Clock maps each source to the timestamp of the latest update that the peer has from it, in
+	// milliseconds since the Unix epoch.
+	Clock map[string]float64
+	// Metadata is the header's "meta" field, which the peer's application sets. It is nil if the
+	// field is absent.
+	Metadata json.RawMessage
 }
 
-// Sync replicates the document with one peer over any stream of bytes, with the original's protocol. Any
-// number of peers can be served at the same time, on any number of nodes; a slow one holds up nobody.
+// Sync replicates the document with one JavaScript peer over rw. Any number of calls can run
+// concurrently, on any number of nodes, and a slow peer does not block the others.
 //
-// It returns nil when each end has what the other had, or with SyncConfig.Live when the peer has stopped.
-// The stream is then still open. If it has a method CloseWrite, as TCP connections do, Sync has called
-// that to tell the peer that nothing more follows.
+// Sync returns nil when the initial exchange is complete or, with SyncConfig.Live, when the peer
+// ends the stream. It leaves rw open. Without Live, it calls rw's CloseWrite method, if there is
+// one, to tell the peer that nothing more follows.
 //
-// On an error Sync closes the stream, if it is an [io.Closer]. If it is not, Sync waits for a Read or
-// Write that hangs. Updates received so far are kept, and another Sync continues from there. Errors:
-// ctx's, the stream's, SyncConfig.Header's, those of writes on this node, an error that describes invalid
-// data from the peer, and [io.ErrUnexpectedEOF] if the peer stopped too early.
+// Sync returns an error if ctx is done, the stream fails, the peer sends invalid data, a callback
+// returns an error, or this node cannot store an update. The error wraps [io.ErrUnexpectedEOF] if
+// the peer stops early, and is [model.ErrDetached] if the model is not attached. Updates already
+// received are kept, so another Sync resumes from there.
+//
+// If the exchange fails, Sync closes rw if it is an [io.Closer]. Otherwise it must wait for any
+// blocked Read or Write to return.
 func (d *document) Sync(ctx context.Context, rw io.ReadWriter, cfg SyncConfig) error {
 	if err := cfg.Validate(); err != nil {
 		return err

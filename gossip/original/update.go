@@ -17,7 +17,7 @@ import (
 // illegal is the name that the original refuses for keys, rows, events and sources.
 const illegal = "__proto__"
 
-var errNoUpdate = errors.New("original: not an update: [change, timestamp, source]")
+var errNoUpdate = errors.New("original: an update must have the form [change, timestamp, source]")
 
 // update is an update of the original: a change, and which one of its source it is.
 type update struct {
@@ -121,13 +121,13 @@ func isNull(b []byte) bool { return string(b) == "null" }
 func named(change json.RawMessage) (name string, rest []json.RawMessage, err error) {
 	parts := elements(change)
 	if len(parts) == 0 {
-		return "", nil, fmt.Errorf("original: a change is [name, …], not %.80s", change)
+		return "", nil, fmt.Errorf("original: a change must have the form [name, …], got %.80s", change)
 	}
 	switch parts[0][0] {
 	case '"':
 		name = text(parts[0])
 	case '[', '{':
-		return "", nil, fmt.Errorf("original: %.80s is no name", parts[0])
+		return "", nil, fmt.Errorf("original: %.80s is not a valid name", parts[0])
 	default:
 		name = string(parts[0])
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// MaxAhead is how far the timestamp of an update may be ahead of this node's clock. One that is
-// further ahead is refused: nobody could replace it for as long.
+// MaxAhead is how far ahead of this node's clock the timestamp of a peer's update may be. An update
+// that is further ahead is refused, because peers could not overwrite it until their clocks caught
+// up.
 const MaxAhead = 10 * time.Minute
 
 // write makes a change on this node. It is later than all that the node knows of that name.
@@ -57,7 +58,7 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 	ahead := float64(d.now().Add(MaxAhead).UnixMilli())
 	for _, u := range updates {
 		if u.time > ahead {
-			return fmt.Errorf("it is more than %v ahead of this node's clock", MaxAhead)
+			return fmt.Errorf("the timestamp is more than %v ahead of this node's clock", MaxAhead)
 		}
 	}
 	if !d.lacksAny(updates) {
