@@ -30,10 +30,10 @@ type Census struct {
 	// its steady life, if that is not zero. There only a version that falls does.
 	Counted func(node string, steady clock.Replica)
 
-	root        branch
-	at          Moment    // of the latest look
-	origin      time.Time // of the first one
-	failedSince int64     // who failed later than so long after origin is still a member
+	root   branch
+	at     Moment    // of the latest look
+	origin time.Time // of the first one
+	cutoff int64     // RemoveAfter before the latest look, in nanoseconds since origin
 }
 
 // Moment is when a view is taken.
@@ -102,14 +102,14 @@ func (c *Census) Look(at Moment) View {
 	if c.origin.IsZero() {
 		c.origin = at.Now
 	}
-	c.at, c.failedSince = at, c.elapsed(at.Now.Add(-c.RemoveAfter))
+	c.at, c.cutoff = at, c.elapsed(at.Now.Add(-c.RemoveAfter))
 	c.recount(&c.root)
 	return c.viewOf(&c.root.tally)
 }
 
 // recount brings the tally of a branch up to date. Nodes that add nothing to it are forgotten.
 func (c *Census) recount(b *branch) {
-	if !b.stale && b.tally.failures.hold(c.failedSince) && b.tally.reports.hold(c.at.Since) {
+	if !b.stale && b.tally.local.hold(c.cutoff) && b.tally.reports.hold(c.at.Since) {
 		return
 	}
 	b.tally, b.stale = tally{}, false

@@ -57,7 +57,7 @@ func (c *crowd) change(rng *rand.Rand, name string, now int) {
 	case 3:
 		n.Replicas = []Replica{{ID: life, Version: version, Head: 2, Empty: rng.Intn(2) == 0}}
 	case 4:
-		c.Reports.Take(hasher, &message.Report{Member: life, Head: version, HLC: clock.Timestamp(now), Safe: clock.Timestamp(rng.Intn(now)), Waits: version == 0})
+		c.Reports.Take(hasher, second(now-rng.Intn(50)).Now, &message.Report{Member: life, Head: version, HLC: clock.Timestamp(now), Safe: clock.Timestamp(rng.Intn(now)), Waits: version == 0})
 	case 5:
 		c.Retired.Take(hasher, message.Retirement{Node: name, Gone: 1})
 	case 6:
@@ -108,7 +108,7 @@ func TestCensusFollowsChanges(t *testing.T) {
 		if got := v.Stable(100); got != 0 {
 			t.Fatalf("stable up to %d after %d reports", got, i)
 		}
-		c.Reports.Take(hasher, &message.Report{Member: id(fmt.Sprint(i), 1), HLC: 90, Safe: clock.Timestamp(80 - count(i == 4711)), View: v.Hash})
+		c.Reports.Take(hasher, second(90).Now, &message.Report{Member: id(fmt.Sprint(i), 1), HLC: 90, Safe: clock.Timestamp(80 - count(i == 4711)), View: v.Hash})
 		c.Touch(fmt.Sprint(i))
 		c.described = 0
 		if v = c.Look(second(100)); c.described > width {
@@ -126,6 +126,20 @@ func TestCensusFollowsChanges(t *testing.T) {
 	left := 0
 	if c.walk(&c.root, 0, func(*standing) { left++ }); left != 1 {
 		t.Errorf("%d nodes are left, want this one", left)
+	}
+}
+
+// A node that is known only by its report stops being a member RemoveAfter after that report arrived,
+// even if the report's timestamp is far in the future.
+func TestReportFromTheFutureExpires(t *testing.T) {
+	c := newCrowd()
+	c.Reports.Take(hasher, second(100).Now, &message.Report{Member: id("gone", 1), HLC: 1 << 40})
+	c.Touch("gone")
+	if v := c.Look(second(159)); !v.Has(Distant) {
+		t.Error("after 59 s, the node is not a member")
+	}
+	if v := c.Look(second(160)); v.Has(Distant | Absent) {
+		t.Errorf("after 60 s, the node still counts: %q", c.Obstacles(hasher))
 	}
 }
 

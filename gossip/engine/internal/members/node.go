@@ -76,13 +76,19 @@ func (c *Census) standing(name string) standing {
 	case s.Peer && s.Failed.IsZero():
 		s.member, s.life.Epoch = true, max(s.Epoch, s.wrote)
 	case r != nil && r.HLC > r.left && c.Retired.Stage(r.Member) == Living:
-		s.remote, s.member = true, r.HLC > max(c.at.Since, c.Seats.Of(name).Failed)
+		s.remote, s.member = true, c.isRecent(r) && r.HLC > c.Seats.Of(name).Failed
 	}
-	s.absent = !s.member && (s.Peer || s.remote && s.slot.HLC > c.at.Since)
+	s.absent = !s.member && (s.Peer || s.remote && c.isRecent(s.slot))
 	if r := s.slot; s.member && r != nil && r.Member.Epoch >= s.life.Epoch {
 		s.life, s.report, s.behind = r.Member, &r.Report, s.version(r.Member.Epoch) < r.Head
 	}
 	return s
+}
+
+// isRecent reports whether r was both written and received within RemoveAfter. Its timestamp alone is
+// not enough: after a wrong clock, timestamps can be years ahead of the cluster's time.
+func (c *Census) isRecent(r *report) bool {
+	return r.HLC > c.at.Since && c.elapsed(r.arrived) > c.cutoff
 }
 
 // isIdle reports whether a life of the node may vanish, once all members know what is known of it here. It

@@ -7,6 +7,7 @@ import (
 	"math/rand"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
@@ -27,8 +28,9 @@ type Reports struct {
 // report is a slot.
 type report struct {
 	message.Report
-	place *list.Element   // in Reports.recent
-	left  clock.Timestamp // when membership last said that the node is gone
+	place   *list.Element   // in Reports.recent
+	arrived time.Time       // when this node received it, by the local clock
+	left    clock.Timestamp // when membership last said that the node is gone
 }
 
 // Len returns how many there are.
@@ -56,8 +58,9 @@ func (rs *Reports) find(node string) (int, bool) {
 	return slices.BinarySearchFunc(rs.slots, node, func(s *report, n string) int { return strings.Compare(s.Member.Node, n) })
 }
 
-// Take keeps a report if it is newer than what is here, and reports whether it did.
-func (rs *Reports) Take(h *updates.Hasher, r *message.Report) bool {
+// Take stores a report that arrived at the given time, unless the stored one is at least as new. It
+// reports whether it stored r.
+func (rs *Reports) Take(h *updates.Hasher, now time.Time, r *message.Report) bool {
 	i, ok := rs.find(r.Member.Node)
 	if !ok {
 		rs.slots = slices.Insert(rs.slots, i, &report{})
@@ -69,7 +72,7 @@ func (rs *Reports) Take(h *updates.Hasher, r *message.Report) bool {
 		rs.sum -= h.Report(&s.Report)
 	}
 	s := rs.slots[i]
-	s.Report, s.place = *r, rs.recent.note(s, s.place)
+	s.Report, s.arrived, s.place = *r, now, rs.recent.note(s, s.place)
 	rs.sum += h.Report(r)
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
@@ -28,7 +29,7 @@ func TestNewestReportStays(t *testing.T) {
 			newest[node] = one
 		}
 		r := &message.Report{Member: id(node, one.epoch), HLC: one.hlc}
-		if got := rs.Take(hasher, r); got != newer {
+		if got := rs.Take(hasher, time.Time{}, r); got != newer {
 			t.Fatalf("%+v after %+v: taken %t, want %t", one, old, got, newer)
 		}
 		if err := rs.Check(hasher); err != nil {
@@ -50,7 +51,7 @@ func TestDistant(t *testing.T) {
 	k := newKnown()
 	c := k.census()
 	for i, node := range []string{"x", "y", "z"} {
-		k.reports.Take(hasher, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(10 + i)})
+		k.reports.Take(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(10 + i)})
 		c.Touch(node)
 	}
 	k.reports.Leave("z", 20)
@@ -58,7 +59,7 @@ func TestDistant(t *testing.T) {
 	if got := c.Look(Moment{Since: 10}).With(Distant); !slices.Equal(got, []string{"y"}) {
 		t.Errorf("got %v, want y", got)
 	}
-	k.reports.Take(hasher, &message.Report{Member: id("z", 1), HLC: 21})
+	k.reports.Take(hasher, time.Time{}, &message.Report{Member: id("z", 1), HLC: 21})
 	c.Touch("z")
 	if got := c.Look(Moment{Since: 20}).With(Distant); !slices.Equal(got, []string{"z"}) {
 		t.Errorf("after another report: %v, want z", got)
@@ -69,7 +70,7 @@ func TestDistant(t *testing.T) {
 func TestChoose(t *testing.T) {
 	var rs Reports
 	for i := range 301 {
-		rs.Take(hasher, &message.Report{Member: id(fmt.Sprint(i%200), 1), HLC: clock.Timestamp(i)})
+		rs.Take(hasher, time.Time{}, &message.Report{Member: id(fmt.Sprint(i%200), 1), HLC: clock.Timestamp(i)})
 	}
 	rng, latest, seen := rand.New(rand.NewSource(1)), 0, map[string]bool{}
 	for range 400 {
@@ -117,7 +118,7 @@ func TestCheckSees(t *testing.T) {
 		var rs Reports
 		var rt Retired
 		for _, node := range []string{"b", "a"} {
-			rs.Take(hasher, &message.Report{Member: id(node, 1), HLC: 1})
+			rs.Take(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: 1})
 			rt.Take(hasher, message.Retirement{Node: node, Gone: 1, Final: 1})
 		}
 		if a, b := rs.Check(hasher), rt.Check(hasher); a != nil || b != nil {

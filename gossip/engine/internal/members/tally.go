@@ -30,8 +30,8 @@ type tally struct {
 
 	// Time alone changes a tally, when a failure or a report becomes older than RemoveAfter. If a clock is set
 	// back, one may become younger again.
-	failures ages[int64] // nanoseconds since Census.origin
-	reports  ages[clock.Timestamp]
+	local   ages[int64]           // failures and arrivals of reports, in nanoseconds since Census.origin
+	reports ages[clock.Timestamp] // timestamps of reports
 }
 
 // Trait is something that holds for a node.
@@ -118,7 +118,7 @@ func (t *tally) add(o *tally) {
 	t.lacking, t.waits = cmp.Or(t.lacking, o.lacking), max(t.waits, o.waits)
 	t.views.add(o.views)
 	t.seats.add(o.seats)
-	t.failures.add(o.failures)
+	t.local.add(o.local)
 	t.reports.add(o.reports)
 }
 
@@ -148,10 +148,10 @@ func (c *Census) tallyOf(s *standing, h *updates.Hasher) tally {
 	t.note(Absent, s.absent)
 	if s.remote {
 		t.note(Distant, s.member)
-		t.reports = ageOf(s.slot.HLC, c.at.Since)
+		t.reports, t.local = ageOf(s.slot.HLC, c.at.Since), ageOf(c.elapsed(s.slot.arrived), c.cutoff)
 	}
 	if !s.Failed.IsZero() {
-		t.failures = ageOf(c.elapsed(s.Failed), c.failedSince)
+		t.local.add(ageOf(c.elapsed(s.Failed), c.cutoff))
 	}
 	c.countSeat(&t, s)
 	return t

@@ -41,7 +41,7 @@ func (k *known) report(spoil func(*message.Report)) {
 		if spoil != nil {
 			spoil(&r)
 		}
-		k.reports.Take(hasher, &r)
+		k.reports.Take(hasher, time.Time{}, &r)
 	}
 }
 
@@ -65,7 +65,7 @@ func (k *known) census() *Census {
 		nodes[name] = n
 	}
 	c := &Census{
-		Self: "a", Heads: k.heads, Reports: &k.reports, Retired: &k.retired, Seats: &k.seats, Hasher: hasher,
+		Self: "a", RemoveAfter: time.Minute, Heads: k.heads, Reports: &k.reports, Retired: &k.retired, Seats: &k.seats, Hasher: hasher,
 		Describe: func(_ time.Time, name string) Node { return nodes[name] }, Counted: func(string, clock.Replica) {},
 	}
 	for name := range nodes {
@@ -216,7 +216,7 @@ func TestSeatsMove(t *testing.T) {
 func TestEvict(t *testing.T) {
 	var rs Reports
 	for i, node := range []string{"b", "a", "c"} {
-		rs.Take(hasher, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(5 + i)})
+		rs.Take(hasher, time.Time{}, &message.Report{Member: id(node, 1), HLC: clock.Timestamp(5 + i)})
 	}
 	if node, ok := rs.Evict(hasher, 5); ok {
 		t.Errorf("evicted %s for a report that is no newer", node)
