@@ -74,7 +74,7 @@ func (a *notes) ask(ctx context.Context, peer string, q question) (reply, error)
 		case b := <-answer:
 			var r reply
 			if err := json.Unmarshal(b, &r); err != nil {
-				return r, fmt.Errorf("gossip: answer of %q: %w", peer, err)
+				return r, fmt.Errorf("gossip: decode answer from %q: %w", peer, err)
 			}
 			if r.Error != "" {
 				return r, fmt.Errorf("gossip: %q: %s", peer, r.Error)
@@ -82,7 +82,7 @@ func (a *notes) ask(ctx context.Context, peer string, q question) (reply, error)
 			return r, nil
 		case <-again.C:
 		case <-ctx.Done():
-			return reply{}, fmt.Errorf("%w of %q: %w", errSilent, peer, context.Cause(ctx))
+			return reply{}, fmt.Errorf("%w from %q: %w", errSilent, peer, context.Cause(ctx))
 		case <-a.node.done:
 			return reply{}, a.node.Err()
 		}

@@ -54,7 +54,7 @@ func TestQuestionsWithoutAnAnswer(t *testing.T) {
 		startOn(t, net, "b")
 		startPuppet(t, net, "old", 0, 1, "a")
 		time.Sleep(10 * time.Second) // virtual time
-		if _, err := a.notes.ask(t.Context(), "b", question{}); err == nil || !strings.Contains(err.Error(), "does not know this question") {
+		if _, err := a.notes.ask(t.Context(), "b", question{}); err == nil || !strings.Contains(err.Error(), "unsupported request") {
 			t.Errorf("an empty question: %v", err)
 		}
 		for _, name := range []string{"old", "nobody"} {
@@ -101,7 +101,7 @@ func TestOddNotes(t *testing.T) {
 		net.Inject("a", transport.Stream, codec.Encode(&m))
 		synctest.Wait()
 		net.Tap(nil)
-		if len(answers) != 1 || !strings.Contains(answers[0], "cannot read the question") {
+		if len(answers) != 1 || !strings.Contains(answers[0], "cannot decode the request") {
 			t.Errorf("answers: %q", answers)
 		}
 	})

@@ -8,18 +8,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Await waits until node's reads show the writes that the tokens stand for, or later ones in their
-// place. So a client can read here what it has written at other nodes (see [Token]).
+// Await waits until reads on node reflect the writes that the tokens cover, or later writes that
+// replaced them. It lets a client read its own writes after moving to another node. See [Token].
 //
 //	if err := gossip.Await(ctx, node, token); err != nil {
 //		return err
 //	}
 //	v, ok := m.Get("k")
 //
-// Usually the writes have arrived already, and Await returns at once. A write that was lost when its node
-// crashed never arrives, so give ctx a deadline. After that, discard the token.
+// Usually the writes have already arrived and Await returns immediately. A write that was lost in a
+// crash never arrives, so give ctx a deadline, and discard the token if the deadline passes.
 //
-// Errors: ctx's, wrapped; ErrToken, ErrLost, ErrClosed.
+// Await returns [ErrToken] for an invalid token, [ErrLost] if a write is known never to arrive,
+// [ErrClosed], or an error that wraps the context's error.
 func Await(ctx context.Context, node *Node, tokens ...string) error {
 	s := &awaitCall{cluster: node.cfg.Cluster, over: make(chan struct{})}
 	for _, token := range tokens {
@@ -48,7 +49,7 @@ func Await(ctx context.Context, node *Node, tokens ...string) error {
 		return node.Err()
 	case <-ctx.Done():
 		node.waits.forget(node, s)
-		return fmt.Errorf("gossip: the write has not come yet: %w", ctx.Err())
+		return fmt.Errorf("gossip: await: the write has not reached this node yet: %w", ctx.Err())
 	}
 }
 

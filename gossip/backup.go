@@ -39,20 +39,24 @@ func (b *backup) take() ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lost {
-		return nil, fmt.Errorf("the reader is too slow: more than %d bytes of changes have come meanwhile", backupMost)
+		return nil, fmt.Errorf("the destination is too slow: more than %d bytes of concurrent changes are waiting; use a faster destination, or retry under less write load", backupMost)
 	}
 	some := b.some
 	b.some = nil
 	return some, nil
 }
 
-// Backup writes a consistent snapshot of the state to w, for [Restore]. The node must have a Config.Dir.
-// The snapshot has the state of the moment just before Backup returns nil; reads, writes and gossip go on
-// meanwhile. After an error the output is incomplete, and Restore refuses it. Errors: ctx's, w's,
-// ErrClosed, that there is no Config.Dir, or that w is much slower than the writers.
+// Backup writes a consistent snapshot of the node's state to w, for use with [Restore] or
+// [OpenBackup]. Reads, writes, and gossip continue while it runs, and the snapshot holds the state
+// as of just before Backup returns. Backup requires [Config.Dir]; for a node without it, use
+// [Node.Sync] with [SyncConfig.WriteOnly].
+//
+// Backup fails if the context ends, if the node closes ([ErrClosed]), if w returns an error, or if
+// w is so slow that more than 64 MiB of concurrent changes accumulate. The output is then
+// incomplete, and Restore rejects it.
 func (n *Node) Backup(ctx context.Context, w io.Writer) error {
 	if n.store == nil {
-		return errors.New("gossip: backup: there is no Config.Dir")
+		return errors.New("gossip: backup: Config.Dir is not set; to back up an in-memory node, call Sync with SyncConfig.WriteOnly")
 	}
 	if err := n.refusal(); err != nil {
 		return err
@@ -125,23 +129,23 @@ func (p *persistence) backup(ctx context.Context, w io.Writer) error {
 	return out.End()
 }
 
-// Restore writes a backup into Config.Dir, where Start with the same cfg finds it. The node and the cluster
-// may be others than those of the backup. Restore creates the folder if necessary. After an error the folder is
-// as it was before, and Restore can be tried again.
+// Restore reads a backup and writes it to cfg.Dir, creating the directory if necessary. A later
+// call to [Start] with the same configuration loads it. The node name and cluster ID may differ
+// from those in the backup. If Restore fails, it leaves the directory as it was and can be retried.
 //
-// Call Restore once, not at every start: if the folder has a state already, the error is [ErrExists]. If the
-// backup is damaged or incomplete, it is [ErrDamaged].
+// Call Restore once, not on every start: it returns [ErrExists] if the directory already holds a
+// state. It returns [ErrDamaged] if the backup is damaged or incomplete.
 //
-// If the node then joins a running cluster, it catches up as if it had been away since the backup: keys that
-// were deleted there meanwhile are deleted here, too. To get the old state back, start a new cluster from the
-// backup, with another Config.Cluster or without any of the old nodes. To bring old values back into a running
-// cluster, use [OpenBackup].
+// If the restored node joins a running cluster, it catches up as if it had been offline since the
+// backup, so keys that were deleted in the meantime are deleted on this node too. To return to the
+// old state, start a new cluster from the backup, either with a different [Config.Cluster] or
+// without any of the old nodes. To copy old values into a running cluster, use [OpenBackup].
 func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
 	if cfg.Dir == "" {
-		return errors.New("gossip: restore: there is no Config.Dir")
+		return errors.New("gossip: restore: Config.Dir is not set")
 	}
 	cfg = cfg.withDefaults()
 	var encoder record.Encoder
@@ -168,7 +172,7 @@ func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 		return changed, err
 	})
 	if errors.Is(err, ErrExists) {
-		err = fmt.Errorf("%w; Start goes on with that state, and a backup needs an empty folder", err)
+		err = fmt.Errorf("%w; call Start to use the existing state, or restore into an empty directory", err)
 	}
 	if err != nil {
 		return fmt.Errorf("gossip: restore to %s: %w", cfg.Dir, err)

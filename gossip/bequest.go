@@ -28,7 +28,7 @@ func bequeath(n *Node) (handed, left int) {
 	ctx, cancel := context.WithTimeout(n.patience, handOver)
 	defer cancel()
 	if err := b.begin(ctx, t); err != nil {
-		n.log.Warn("could not hand over what only this node has", "error", err)
+		n.log.Warn("handoff failed: writes that only this node has did not reach the cluster", "error", err)
 		return 0, left
 	}
 	defer func() { _ = b.heir.shutdown(n.patience) }() // it has written nothing

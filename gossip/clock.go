@@ -34,9 +34,9 @@ func (n *Node) noteClock() {
 		return
 	}
 	n.clock.logged = now
-	what := "this node's clock is wrong: set it, and let NTP keep it right"
+	what := "this node's clock is wrong: correct it and keep it synchronized with NTP"
 	if !sure {
-		what = "clocks differ, and as many say one thing as another: set this node's and the others' right"
+		what = "clocks differ and there is no majority: check the clocks of all nodes and synchronize them with NTP"
 	}
 	n.lines.Log(slog.LevelWarn, what, "ahead", ahead.Round(time.Millisecond))
 }

@@ -49,7 +49,7 @@ func TestWrongClockIsTold(t *testing.T) {
 	}{
 		{[]time.Duration{9 * time.Minute, 9 * time.Minute}, -9 * time.Minute, "this node's clock is wrong"},
 		{[]time.Duration{-2 * time.Hour, -2 * time.Hour}, 2 * time.Hour, "this node's clock is wrong"},
-		{[]time.Duration{9 * time.Minute}, -9 * time.Minute, "as many say one thing as another"},
+		{[]time.Duration{9 * time.Minute}, -9 * time.Minute, "clocks differ and there is no majority"},
 		{[]time.Duration{0, 9 * time.Minute}, 0, ""},
 	} {
 		t.Run(fmt.Sprint(tt.others), func(t *testing.T) {

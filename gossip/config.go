@@ -16,123 +16,214 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// Config says how a node works. Zero fields take the default on their line.
-// Start does not change the caller's copy. All nodes of a cluster must agree on
-// Cluster, and have a key of Keys in common.
+// Config configures a [Node]. Only Name is required; the zero value of every other field selects
+// its default. [Start] does not modify the caller's copy.
+//
+// All nodes of a cluster must use the same Cluster and, if they use encryption keys, must have a
+// key in common.
 type Config struct {
-	Name    string // required: this node's stable name, unique in the cluster, at most 128 bytes of UTF-8
-	Cluster string // cluster id: nodes of different ids never exchange anything; default "scuttlebutt"
-	// Metadata is what this node says of itself at first, in any form; see
-	// [Node.SetMetadata] and [Member]. Nil: nothing.
+	// Name identifies the node. It must be unique in the cluster and should stay the same across
+	// restarts. It is required, and must be at most 128 bytes of valid UTF-8.
+	Name string
+
+	// Cluster is the cluster ID, at most 128 bytes long. Nodes with different IDs never exchange
+	// data. The default is "scuttlebutt".
+	Cluster string
+
+	// Metadata is the node's initial metadata, which other nodes receive as opaque bytes in
+	// [Member]. It must be at least 512 bytes smaller than MaxUpdate. [Node.SetMetadata] changes it
+	// later. The default is no metadata.
 	Metadata []byte
 
-	// Bind is the host:port for gossip, UDP and TCP; default "127.0.0.1:7946". Port
-	// 0 takes a free one. No host, as in ":7946", is all addresses of this one. Neither
-	// here nor below can an address be a link-local one of IPv6 (fe80::/10).
+	// Bind is the host:port on which the node listens for both UDP and TCP. Port 0 selects a free
+	// port, and an empty host, as in ":7946", listens on all local addresses. The default is
+	// "127.0.0.1:7946", which other machines cannot reach.
+	//
+	// Bind, Advertise, and Join do not accept IPv6 link-local addresses (fe80::/10). See
+	// gossip/docs/networking.md.
 	Bind string
-	// Advertise is the host:port that others reach this node under; default: Bind. What
-	// it lacks is Bind's: the host of ":7946", the port where it is 0.
+
+	// Advertise is the host:port at which other nodes reach this node. An empty host or a port of 0
+	// is taken from Bind. The default is the Bind address.
 	Advertise string
-	// Join are nodes to start from, by address or DNS name, with Bind's port where they
-	// have none: "10.0.0.1:7946", "seeds.example", "[::1]", or ":7947" on this host. All
-	// addresses of a name are tried, again and again until one answers. Empty: wait to be
-	// joined.
+
+	// Join lists the seeds: the addresses or DNS names of nodes to contact at startup, such as
+	// "10.0.0.1:7946", "seeds.example", "[::1]", or ":7947" for a port on this host. An entry
+	// without a port uses the port of Bind. The node tries every address that a name resolves to,
+	// and keeps retrying until a seed answers. By default there are no seeds, and the node waits
+	// for other nodes to join it.
 	Join []string
-	// Key encrypts whatever leaves the process: 16, 24 or 32 bytes (AES-GCM). Empty: plain.
-	// A process that may only use FIPS 140-3 approved cryptography (GODEBUG=fips140=only)
-	// cannot encrypt with a key, and Start refuses it; fips140=on is no hindrance.
+
+	// Key is a secret, shared by all nodes, that encrypts their traffic and prevents non-members
+	// from connecting. It must be an AES key of 16, 24, or 32 bytes. If Key, Keys, and TLS are all
+	// unset, which is the default, traffic is not encrypted and anyone who can reach the port can
+	// join. See gossip/docs/security.md.
+	//
+	// Start rejects a key if the process runs with GODEBUG=fips140=only. A key does work with
+	// fips140=on.
 	Key []byte
-	// Keys are several keys in place of Key: the first encrypts, any of them opens what others
-	// send. An empty one stands for no encryption. So the key can change one node at a time,
-	// here or with [Node.SetKeys], where it is said how.
+
+	// Keys is an alternative to Key for rotating the key one node at a time. The first key encrypts
+	// outgoing traffic, and every key is accepted for incoming traffic. An empty key stands for
+	// unencrypted traffic. [Node.SetKeys] replaces the keys of a running node and describes the
+	// rotation steps. The default is to use Key.
 	Keys [][]byte
-	// TLS, if set, has this node's certificate, and the authorities that have signed those of
-	// other nodes: see Security in the package documentation. [TLSFiles] makes it of files. Key and
-	// Keys are then for nodes that have no certificate yet; without them such nodes are refused.
+
+	// TLS enables mutual TLS between nodes. It holds this node's certificate, which must be issued
+	// for Name, and the CAs that sign the certificates of other nodes. [TLSFiles] builds it from
+	// PEM files. When TLS is set, nodes without a certificate are rejected unless they have Key or
+	// one of Keys. The default is nil, for no certificates. See gossip/docs/security.md.
 	TLS *tls.Config
-	// Sign returns this node's signature of a message, or nil if it cannot sign now. Verify returns an
-	// error unless a signature of a message is that of a node. Package signing has both. With Sign the
-	// node signs what it writes; with Verify it refuses what others pass on without a signature of its
-	// author (see Signatures). Verify needs Sign, and must take this node's own signatures: Start tries
-	// that. They are called by several goroutines, under no lock of readers.
-	Sign   func(message []byte) []byte
+
+	// Sign returns this node's signature of message, or nil if it cannot sign at the moment. If
+	// Sign is set, the node signs the updates that it writes. Package signing provides
+	// implementations of Sign and Verify. Both must be safe for concurrent use, and neither blocks
+	// reads while it runs. By default updates are not signed. See gossip/docs/signing.md.
+	Sign func(message []byte) []byte
+
+	// Verify returns nil if signature is the named node's signature of message, and an error
+	// otherwise. If Verify is set, the node rejects updates that lack a valid signature from their
+	// author. Verify requires Sign, and Start checks that it accepts this node's own signatures. By
+	// default signatures are not checked.
 	Verify func(node string, message, signature []byte) error
-	// SignedFrom is when signatures begin, for a cluster that had none: what was written earlier needs
-	// none. All nodes need the same. Default: everything must be signed.
+
+	// SignedFrom is the time from which updates must be signed. Set it when you enable signatures
+	// in an existing cluster, so that older, unsigned updates are still accepted. It requires
+	// Verify, and must be the same on all nodes. By default every update must be signed.
 	SignedFrom time.Time
-	// MayWrite says whether a node may write to a space at a time. Nil: everybody may write to all. All
-	// nodes need the same rules, and what they say of the past must not change: see Rights. It is called
-	// while the whole node waits.
+
+	// MayWrite reports whether the named node is permitted to write to space at the given time,
+	// which is the update's timestamp. A local write that it denies returns [ErrNoRight], and a
+	// remote update that it denies is ignored. By default every node may write to every space.
+	//
+	// All nodes must use the same rules, and the result for a time in the past must never change.
+	// The whole node is blocked while MayWrite runs, so it must be fast and must not call the node.
+	// See gossip/docs/signing.md.
 	MayWrite func(node, space string, at time.Time) bool
-	// CompressAbove is the size of messages over links, in bytes, above which they are
-	// compressed with zstd: 16 KiB, say, compresses what nodes get that catch up, and hardly
-	// anything else. It is for slow networks: on fast ones it costs more time than it
-	// saves. Default 0: none are. Nodes need not agree on it.
+
+	// CompressAbove is the size in bytes above which messages sent over links (the connections
+	// between nodes) are compressed with zstd. A value of 16 KiB compresses catch-up traffic and
+	// little else. Use it on slow networks; on fast ones, compression takes more time than it
+	// saves. Nodes may use different values. The default is 0, which disables compression.
 	CompressAbove int
-	// Transport replaces sockets and membership (Bind, Advertise, Join, Key, Keys, TLS
-	// and CompressAbove must be empty then). The node owns it from a successful Start on, and closes it.
-	// It is called under the node's locks: see [transport.Transport].
+
+	// Transport replaces the built-in networking and failure detection, for example with the
+	// in-memory network of package memnet. If it is set, Bind, Advertise, Join, Key, Keys, TLS, and
+	// CompressAbove must be unset. Once Start succeeds, the node owns the transport and closes it.
+	// The node calls it while holding locks; see [transport.Transport]. The default is UDP and TCP,
+	// as implemented by package swim.
 	Transport transport.Transport
 
-	Interval    time.Duration // T, time between gossip rounds; default 1 s
-	MinInterval time.Duration // between rounds while something is missing; default 20 ms, at most Interval
-	MaxInterval time.Duration // between rounds while nothing changes; default 4 × Interval
-	Budget      int           // bytes of updates that one exchange carries per direction; default 1 MiB
-	Window      int           // bytes of updates that may be under way to this node while it catches up, outside of Budget; default 1 MiB, at most 1 GiB
-	Flow        FlowControl   // how local writes are held back while gossip cannot keep up; default FlowQuota
-	RoundsOnly  bool          // no live updates, and catching up keeps to Budget: what is new waits for a round; default: it goes out at once
+	// Interval is the normal time between gossip rounds. In each round the node runs an exchange
+	// with a peer, in which the two send each other the updates they lack. The default is 1 second.
+	Interval time.Duration
 
-	// WholeVectors makes this node begin each exchange with its whole version vector, as the paper does. That
-	// is for comparison: it takes about 20 bytes for each writer. By default a short sketch stands for a vector of
-	// 16 writers or more. Nodes need not agree on it.
+	// MinInterval is the time between rounds while updates are missing. It must not exceed
+	// Interval. The default is 20 milliseconds, or Interval if that is shorter.
+	MinInterval time.Duration
+
+	// MaxInterval is the time between rounds while the cluster is idle. It must be at least
+	// Interval. The default is four times Interval.
+	MaxInterval time.Duration
+
+	// Budget is the maximum number of bytes of updates that one exchange carries in each direction.
+	// The remaining updates wait for a later exchange. The default is 1 MiB.
+	Budget int
+
+	// Window is the maximum number of bytes of updates in flight to this node while it catches up
+	// from a peer. These bytes do not count against Budget. The default is 1 MiB, and the maximum
+	// is 1 GiB.
+	Window int
+
+	// Flow selects how local writes are throttled when gossip cannot keep up with them. All nodes
+	// should use the same setting. The default is [FlowQuota].
+	Flow FlowControl
+
+	// RoundsOnly disables live updates, so that new writes spread only through gossip rounds. It
+	// also makes a catch-up keep to Budget instead of Window. By default the node sends each write
+	// to its peers immediately.
+	RoundsOnly bool
+
+	// WholeVectors makes the node begin each exchange with its full version vector, as in the
+	// Scuttlebutt paper. This costs about 20 bytes per writer, and is meant for comparisons with
+	// the paper. Nodes may use different values. By default a vector of 16 or more writers is
+	// replaced by a short sketch (a rateless IBLT).
 	WholeVectors bool
-	Order        engine.Order // which updates go first when the budget is too small for all; default engine.Hybrid
-	MaxUpdate    int          // bytes of one encoded update that this node writes, key, value and overhead; default 1 MiB, at most 15 MiB
-	// MaxDatagram is the size of the largest datagram, in bytes; default 1,200: with the
-	// cluster's name and encryption that fits into packets of 1,400. Nodes refuse datagrams
-	// that are larger than their own, and than 1,400: who wants larger ones sets all alike.
+
+	// Order selects which updates an exchange sends first when they do not all fit in Budget. The
+	// default is [engine.Hybrid].
+	Order engine.Order
+
+	// MaxUpdate is the maximum size in bytes of an encoded update that this node writes, including
+	// the key, the value, and about 100 bytes of overhead. A larger write returns [ErrTooLarge].
+	// The limit does not apply to updates from other nodes, so it can be changed one node at a
+	// time. The default is 1 MiB, and the maximum is 15 MiB.
+	MaxUpdate int
+
+	// MaxDatagram is the maximum size in bytes of a message sent as a datagram, from 512 to 60,000.
+	// The default is 1,200, which keeps packets within 1,400 bytes after the cluster ID and
+	// encryption are added. A node rejects datagrams that exceed both 1,400 bytes and its own
+	// limit, so set a larger value on all nodes.
 	MaxDatagram int
 
-	// RemoveAfter is how long a failed node counts as a member. During that time it holds back
-	// the tombstones that are younger than RemoveAfter, so that it can catch up cheaply if it
-	// returns. See Deleting in the package comment. The default is 10 min.
+	// RemoveAfter is how long a failed node still counts as a member. Tombstones younger than
+	// RemoveAfter are kept for a failed node, so that it can catch up cheaply if it returns. The
+	// default is 10 minutes. See gossip/docs/tombstone-gc.md.
 	RemoveAfter time.Duration
-	// ReportInterval is the least time between two reports of this node while something
-	// that was deleted waits to be collected; it takes about three; default 10 s.
+
+	// ReportInterval is the minimum time between the reports in which this node tells the other
+	// members which updates it has. Nodes report while tombstones are waiting to be collected, and
+	// collection takes about three intervals. The default is 10 seconds.
 	ReportInterval time.Duration
 
-	// Dir is a folder for this node's state, so that it outlives the process; the node makes it
-	// if there is none, and nobody else may write to it. Default "": the state is in memory only.
-	Dir  string
-	Sync Sync // when writes return, with Dir; default [SyncAlways]
-	// Refill is what to do if files of Dir are damaged: move them to a new folder in Dir,
-	// "damaged-" and the time, and get the state from other nodes. What none of them has is missing
-	// then. Default false: Start returns [ErrDamaged].
+	// Dir is the directory in which the node stores its state, so that the state survives a
+	// restart. The node creates the directory if necessary, and nothing else may write to it. By
+	// default the state is kept only in memory. See gossip/docs/persistence.md.
+	Dir string
+
+	// Sync controls whether a write waits for the disk. Any value other than the default,
+	// [SyncAlways], requires Dir.
+	Sync Sync
+
+	// Refill lets the node start even if the files in Dir are damaged. The node moves them to a new
+	// subdirectory, named "damaged-" followed by the time, and fetches the state from other nodes.
+	// Data that no other node has is then missing. Refill requires Dir. By default Start returns
+	// [ErrDamaged] instead.
 	Refill bool
 
-	// Logger takes what the node, its membership and its links log; nil: silent. The handler is
-	// called by one goroutine at a time, which holds no lock: it may be slow, and call the node,
-	// even write to it. Up to 256 lines wait for it; what is more is lost, and the next line says
-	// how many were. Others can cause no more than one line a second for each kind of refusal.
-	// [Node.Close] waits for the last lines, for a second at most; a handler that calls Close is
-	// held up for that second. After Close it gets nothing.
+	// Logger receives the log output of the node and its built-in transport. By default nothing is
+	// logged.
+	//
+	// The handler is called from one goroutine at a time with no locks held, so it may be slow and
+	// may call the node, even to write. Up to 256 records are queued for it; further records are
+	// dropped, and the next record reports how many. Each kind of rejected traffic is logged at
+	// most once per second.
+	//
+	// [Node.Close] waits up to one second for the queue to drain, so a handler that calls Close
+	// blocks for that second. The handler is not called after Close returns.
 	Logger *slog.Logger
-	// Metrics is where the node registers its metrics until it closes; nil: none. The package
-	// documentation lists them. A label node tells the nodes of a registry apart: it is Name, or
-	// "Cluster/Name" if a node of another cluster got there first with the same name. So that
-	// it does not matter which is first, give each cluster a registerer with a label of its own
-	// ([prometheus.WrapRegistererWith]). If the registerer has a label node already, the
-	// label is exported_node. All registerers of one registry must add the same labels. Start
-	// and Close call it, under no lock.
+
+	// Metrics is the registerer with which the node registers its Prometheus metrics until it
+	// closes. Start and Close call it with no locks held. By default no metrics are registered. See
+	// gossip/docs/monitoring.md.
+	//
+	// Several nodes can share a registry, because each metric has a "node" label. Its value is
+	// Name, or "Cluster/Name" if a node of another cluster has already registered that name. To
+	// make labels independent of start order, give each cluster its own label with
+	// [prometheus.WrapRegistererWith]. All registerers of one registry must add the same label
+	// names. If the registerer already adds a "node" label, the node uses "exported_node" instead.
 	Metrics prometheus.Registerer
-	Seed    int64 // of peer choice and phases; 0: random
+
+	// Seed seeds the random number generator that chooses peers and staggers rounds. It is
+	// unrelated to the seeds in Join. The default is 0, which selects a random seed.
+	Seed int64
 
 	through func(store.Files) store.Files // what the files of Dir are used through, in tests
 	passing bool                          // the node has what a dump has, while another one takes it
 }
 
-// Validate reports the first field that cannot be used, defaults applied. The
-// error names it: "gossip: Config.Name: …".
+// Validate returns an error for the first field that is invalid after defaults are applied. The
+// error names the field, as in "gossip: Config.Name: is required". [Start] calls Validate.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	bad := func(field, format string, args ...any) error {
@@ -142,43 +233,43 @@ func (c Config) Validate() error {
 	case c.Name == "":
 		return bad("Name", "is required")
 	case len(c.Name) > engine.MaxName:
-		return bad("Name", "%d bytes, at most %d", len(c.Name), engine.MaxName)
+		return bad("Name", "%d bytes exceeds the limit of %d", len(c.Name), engine.MaxName)
 	case !utf8.ValidString(c.Name):
-		return bad("Name", "%q is not UTF-8", c.Name)
+		return bad("Name", "%q is not valid UTF-8", c.Name)
 	case c.Metadata != nil && len(c.Metadata) > c.MaxUpdate-metadataRoom:
-		return bad("Metadata", "%d bytes, at most %d with Config.MaxUpdate %d", len(c.Metadata), c.MaxUpdate-metadataRoom, c.MaxUpdate)
+		return bad("Metadata", "%d bytes exceeds the limit of %d that follows from Config.MaxUpdate (%d)", len(c.Metadata), c.MaxUpdate-metadataRoom, c.MaxUpdate)
 	case len(c.Cluster) > engine.MaxName:
-		return bad("Cluster", "%d bytes, at most %d", len(c.Cluster), engine.MaxName)
+		return bad("Cluster", "%d bytes exceeds the limit of %d", len(c.Cluster), engine.MaxName)
 	case c.Verify != nil && c.Sign == nil:
-		return bad("Sign", "is required with Verify: others refuse what a node writes without signatures")
+		return bad("Sign", "is required when Verify is set, because other nodes reject unsigned updates")
 	case !c.SignedFrom.IsZero() && c.Verify == nil:
-		return bad("SignedFrom", "needs Verify")
+		return bad("SignedFrom", "requires Verify")
 	case c.CompressAbove < 0:
-		return bad("CompressAbove", "%d bytes", c.CompressAbove)
+		return bad("CompressAbove", "%d is negative", c.CompressAbove)
 	case c.Interval < 0:
 		return bad("Interval", "%v is negative", c.Interval)
 	case c.MinInterval < 0 || c.MinInterval > c.Interval:
-		return bad("MinInterval", "%v, from 0 to Interval %v", c.MinInterval, c.Interval)
+		return bad("MinInterval", "%v is out of range: must be between 0 and Interval (%v)", c.MinInterval, c.Interval)
 	case c.MaxInterval < c.Interval:
-		return bad("MaxInterval", "%v is below Interval %v", c.MaxInterval, c.Interval)
+		return bad("MaxInterval", "%v is less than Interval (%v)", c.MaxInterval, c.Interval)
 	case c.Budget < 0:
-		return bad("Budget", "%d bytes", c.Budget)
+		return bad("Budget", "%d is negative", c.Budget)
 	case c.Window < 0 || c.Window > maxWindow:
-		return bad("Window", "%d bytes, from 0 to %d", c.Window, maxWindow)
+		return bad("Window", "%d is out of range: must be between 0 and %d bytes", c.Window, maxWindow)
 	case c.Flow > FlowOff:
-		return bad("Flow", "%v is unknown", c.Flow)
+		return bad("Flow", "%v is unknown: use FlowQuota, FlowAIMD, or FlowOff", c.Flow)
 	case c.Order > engine.Breadth:
-		return bad("Order", "%v is unknown", c.Order)
+		return bad("Order", "%v is unknown: use engine.Hybrid, Span, Depth, or Breadth", c.Order)
 	case c.MaxUpdate < 0 || c.MaxUpdate > maxMaxUpdate:
-		return bad("MaxUpdate", "%d bytes, at most %d", c.MaxUpdate, maxMaxUpdate)
+		return bad("MaxUpdate", "%d is out of range: must be between 0 and %d bytes", c.MaxUpdate, maxMaxUpdate)
 	case c.MaxDatagram < engine.MinMessage || c.MaxDatagram > maxMaxDatagram:
-		return bad("MaxDatagram", "%d bytes, from %d to %d", c.MaxDatagram, engine.MinMessage, maxMaxDatagram)
+		return bad("MaxDatagram", "%d is out of range: must be between %d and %d bytes", c.MaxDatagram, engine.MinMessage, maxMaxDatagram)
 	case c.Sync > SyncNever:
-		return bad("Sync", "%d is unknown", c.Sync)
+		return bad("Sync", "%d is unknown: use SyncAlways, SyncInterval, or SyncNever", c.Sync)
 	case c.Sync != SyncAlways && c.Dir == "":
-		return bad("Sync", "needs Dir")
+		return bad("Sync", "requires Dir")
 	case c.Refill && c.Dir == "":
-		return bad("Refill", "needs Dir")
+		return bad("Refill", "requires Dir")
 	case c.RemoveAfter < 0:
 		return bad("RemoveAfter", "%v is negative", c.RemoveAfter)
 	case c.ReportInterval < 0:

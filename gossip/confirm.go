@@ -9,61 +9,73 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Copies is the number of nodes that must have a write, the writer included: from 1, [Majority] or [All].
+// Copies is the number of nodes, including the writer, that [Confirm] waits for. It is a positive
+// number, [Majority], or [All].
 type Copies = engine.Copies
 
 const (
-	// Majority is more than half of the members.
+	// Majority stands for more than half of the members.
 	Majority = engine.Majority
-	// All is every member, including those that have failed: see [Confirm].
+
+	// All stands for every member, including recently failed ones. See [Confirm].
 	All = engine.All
 )
 
-// ConfirmError is returned by [Confirm] if it ended before enough nodes had the writes. The writes are
-// made all the same, and still spread.
+// A ConfirmError reports that [Confirm] ended before enough nodes had the writes. The writes remain
+// in effect and continue to replicate.
 type ConfirmError struct {
-	Have    int      // nodes that have them, this one included
-	Lacking []string // names of the members that have not confirmed them
-	Err     error    // why Confirm ended
-	Wanted  int      // nodes that were to have them; 0: [Majority] or [All]
+	// Have is the number of nodes that have the writes, including this one.
+	Have int
+
+	// Lacking lists the members that have not confirmed the writes.
+	Lacking []string
+
+	// Err is the reason Confirm ended: the context's error or [ErrClosed].
+	Err error
+
+	// Wanted is the number of copies requested, or 0 for [Majority] and [All].
+	Wanted int
 }
 
+// Error reports how many nodes have the writes, and names up to five that have not confirmed them.
 func (e *ConfirmError) Error() string {
 	text := fmt.Sprintf("gossip: %d of %d nodes have the write", e.Have, e.Have+len(e.Lacking))
 	if names := e.Lacking; len(names) > 5 {
-		text += fmt.Sprintf(", not %s and %d more", strings.Join(names[:5], ", "), len(names)-5)
+		text += fmt.Sprintf(", missing on %s and %d more", strings.Join(names[:5], ", "), len(names)-5)
 	} else if len(names) > 0 {
-		text += ", not " + strings.Join(names, ", ")
+		text += ", missing on " + strings.Join(names, ", ")
 	}
 	if e.Wanted > e.Have+len(e.Lacking) {
-		text += fmt.Sprintf(", and there are no more: %d are wanted", e.Wanted)
+		text += fmt.Sprintf(", and the cluster has fewer than the %d members requested", e.Wanted)
 	}
 	return fmt.Sprintf("%s: %v", text, e.Err)
 }
 
+// Unwrap returns e.Err.
 func (e *ConfirmError) Unwrap() error { return e.Err }
 
-// Confirm waits until a number of nodes have everything that node has written so far. A node has a write
-// when its reads show it, or a later one in its place. With Config.Dir that must also be as durable as
-// the node's Config.Sync demands.
+// Confirm waits until the given number of nodes have everything that node has written so far. A
+// node has a write once its reads reflect that write or a later one that replaced it. A node with
+// [Config.Dir] must also have stored the write as durably as its [Config.Sync] requires.
 //
 //	if err := m.Set(ctx, "k", "v"); err != nil {
 //		return err
 //	}
 //	err := gossip.Confirm(ctx, node, gossip.Majority)
 //
-// [Majority] and [All] follow the membership while Confirm waits. They count the members that
-// [Node.Members] shows as alive, suspect or failed, except those that failed longer ago than
-// Config.RemoveAfter, or were declared lost ([Node.Retire]). If copies is larger than the number of
+// [Majority] and [All] track membership changes while Confirm waits. They count the members that
+// [Node.Members] reports as alive, suspect, or failed, except those that failed more than
+// [Config.RemoveAfter] ago or were retired with [Node.Retire]. If copies exceeds the number of
 // members, Confirm waits for more nodes to join.
 //
-// The result holds for the moment at which Confirm returns, and an error does not undo the writes. The
-// section "Confirmed writes" of the package documentation says what is not promised.
+// Confirm is not a quorum write. Its result holds only for the moment at which it returns, and an
+// error does not undo the writes. See gossip/docs/consistency.md.
 //
-// Errors: a [ConfirmError] that wraps ctx's error or ErrClosed; ErrClosed.
+// If the context ends or the node closes while Confirm waits, the error is a [*ConfirmError]. If
+// the node is already closed, it is [ErrClosed].
 func Confirm(ctx context.Context, node *Node, copies Copies) error {
 	if copies == 0 || copies < All {
-		return fmt.Errorf("gossip: Confirm: %d copies, want a number from 1, Majority or All", copies)
+		return fmt.Errorf("gossip: Confirm: invalid number of copies %d: use a positive number, Majority, or All", copies)
 	}
 	w := &confirmCall{copies: copies, enough: make(chan struct{})}
 	err := node.do(func(now time.Time) (engine.Output, error) {

@@ -79,9 +79,9 @@ func TestConfirmInVain(t *testing.T) {
 func TestConfirmErrorNames(t *testing.T) {
 	t.Parallel()
 	for want, names := range map[string]string{
-		"gossip: 2 of 2 nodes have the write, and there are no more: 3 are wanted: why": "",
-		"gossip: 2 of 4 nodes have the write, not b, c: why":                            "b c",
-		"gossip: 2 of 9 nodes have the write, not b, c, d, e, f and 2 more: why":        "b c d e f g h",
+		"gossip: 2 of 2 nodes have the write, and the cluster has fewer than the 3 members requested: why": "",
+		"gossip: 2 of 4 nodes have the write, missing on b, c: why":                                        "b c",
+		"gossip: 2 of 9 nodes have the write, missing on b, c, d, e, f and 2 more: why":                    "b c d e f g h",
 	} {
 		if got := (&ConfirmError{Have: 2, Lacking: strings.Fields(names), Err: errors.New("why"), Wanted: 3}).Error(); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -243,7 +243,7 @@ func TestToken(t *testing.T) {
 				t.Errorf("%s: %v", token[:i], err)
 			}
 		}
-		for what, bad := range map[string]string{"another cluster": token, "later release": "2" + token[1:], "too long": strings.Repeat(token, 20)} {
+		for what, bad := range map[string]string{"another cluster": token, "newer release": "2" + token[1:], "too long": strings.Repeat(token, 20)} {
 			if _, err := decodeToken("d", bad); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), what) {
 				t.Errorf("%s: %v", what, err)
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// shop is three models that a node carries side by side.
+// A shop is a node with three attached models.
 type shop struct {
 	node   *gossip.Node
 	prices model.Map[int]
@@ -33,8 +33,8 @@ func openShop(name string, join ...string) *shop {
 	return s
 }
 
-// A node carries any number of models: each has a space of its own, and all of them
-// one stream of gossip.
+// A node can hold several models, each in its own space. All of them replicate over the same
+// connections.
 func ExampleNode_Attach() {
 	amy := openShop("amy")
 	defer amy.node.Close()
@@ -53,7 +53,7 @@ func ExampleNode_Attach() {
 		}
 	}
 	for bob.sold.Value("tea") < 7 || amy.sold.Value("tea") < 7 {
-		time.Sleep(10 * time.Millisecond) // polling: an example; a program would watch
+		time.Sleep(10 * time.Millisecond) // a real program would use Watch instead of polling
 	}
 	price, _ := bob.prices.Get("tea")
 	fmt.Println(price, bob.carts.Contains("carol", "tea"), bob.sold.Value("tea"), amy.sold.Value("tea"))

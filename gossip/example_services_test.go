@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// startTwo starts two nodes of a cluster, as two servers would one each.
+// startTwo starts a cluster of two nodes, which stand in for two servers.
 func startTwo(ctx context.Context) (here, there *gossip.Node) {
 	here, err := gossip.Start(ctx, gossip.Config{Name: "a", Bind: "127.0.0.1:0"})
 	if err != nil {
@@ -25,11 +25,12 @@ func startTwo(ctx context.Context) (here, there *gossip.Node) {
 	return here, there
 }
 
-// Feature flags: operators set them at any node, and programs read them at their own.
+// This example implements feature flags. An operator sets a flag on any node, and each server reads
+// it from its local node.
 func Example_featureFlags() {
 	type flag struct {
 		On    bool
-		Teams []string // nil: all
+		Teams []string // nil means all teams
 	}
 	ctx := context.Background()
 	here, there := startTwo(ctx)
@@ -40,7 +41,7 @@ func Example_featureFlags() {
 		log.Fatal(err)
 	}
 	isOn := func(name, team string) bool {
-		f, _ := flags.Get(name) // a flag that nobody has set is off
+		f, _ := flags.Get(name) // an unset flag is off
 		return f.On && (f.Teams == nil || slices.Contains(f.Teams, team))
 	}
 
@@ -49,7 +50,7 @@ func Example_featureFlags() {
 	}
 	for c := range flags.Watch(ctx, model.WatchConfig{State: true}) {
 		fmt.Println(c.Key, "has changed")
-		break // a program goes on
+		break // a real program would keep watching
 	}
 	fmt.Println(isOn("new-search", "red"), isOn("new-search", "blue"), isOn("dark-mode", "red"))
 	// Output:
@@ -57,8 +58,9 @@ func Example_featureFlags() {
 	// true false false
 }
 
-// Sessions expire half an hour after the last visit. The servers have different versions of the
-// program, whose sessions have a field more or less: each reads what the other has written.
+// This example stores sessions that expire 30 minutes after the last visit. The two servers run
+// different versions of the program, and the newer one has added a field to the session type. Each
+// can still read what the other writes.
 func Example_sessions() {
 	type sessionV1 struct{ User string }
 	type session struct {
@@ -90,7 +92,7 @@ func Example_sessions() {
 		log.Fatal(err)
 	}
 	for range sessions.Watch(ctx, model.WatchConfig{State: true}) {
-		break // it has arrived
+		break // the write has arrived
 	}
 	fmt.Println(visit("token"), visit("guess"))
 	fmt.Println(sessions.Get("token"))
@@ -99,8 +101,9 @@ func Example_sessions() {
 	// {amy 1} true
 }
 
-// A rate limit that all servers share. Each minute has counters of its own, which are gone soon
-// after. Servers that count at the same moment may let a few more requests pass.
+// This example implements a rate limit that all servers share. Each user has one counter per
+// minute, which expires shortly afterward. The limit is approximate: servers that count at the same
+// moment may let a few extra requests through.
 func Example_rateLimit() {
 	const limit = 3
 	ctx := context.Background()
@@ -121,7 +124,7 @@ func Example_rateLimit() {
 		log.Fatal(err)
 	}
 	for range requests.Watch(ctx, model.WatchConfig{State: true}) {
-		break // it has arrived
+		break // the write has arrived
 	}
 	fmt.Println(allow("amy", now), allow("amy", now), allow("amy", now), allow("ben", now))
 	fmt.Println(allow("amy", now.Add(time.Minute)))
@@ -130,7 +133,8 @@ func Example_rateLimit() {
 	// true
 }
 
-// Discovery: each server says where its service is, and is not shown while it is away.
+// This example implements service discovery. Each server publishes the address of its service, and
+// the entry disappears when the server fails or leaves.
 func Example_discovery() {
 	type service struct{ Name, Addr string }
 	ctx := context.Background()
@@ -148,7 +152,7 @@ func Example_discovery() {
 	for c := range services.Watch(ctx, model.WatchConfig{State: true}) {
 		if c.Gone {
 			fmt.Println(c.Node, "is gone")
-			break // a program goes on
+			break // a real program would keep watching
 		}
 		fmt.Println(c.Node, "has", c.Value.Name, "at", c.Value.Addr)
 		if err := there.Leave(ctx); err != nil {
@@ -160,10 +164,10 @@ func Example_discovery() {
 	// b is gone
 }
 
-// Cache invalidation: who changes a row of the database says so, and every server forgets what
-// it has cached of it.
+// This example invalidates caches. A server that changes a database row writes the row's key to a
+// map, and every server that watches the map evicts its cached copy.
 func Example_cacheInvalidation() {
-	const cached = time.Hour // nothing is cached for longer
+	const cached = time.Hour // the maximum lifetime of a cache entry
 	ctx := context.Background()
 	here, there := startTwo(ctx)
 	defer here.Close()
@@ -179,7 +183,7 @@ func Example_cacheInvalidation() {
 	}
 	for c := range changed.Watch(ctx, model.WatchConfig{State: true}) {
 		delete(cache, c.Key)
-		break // a program goes on
+		break // a real program would keep watching
 	}
 	fmt.Println(cache)
 	// Output: map[user/2:ben]

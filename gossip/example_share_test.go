@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// All spaces of a node travel over a stream. Those that are to stay here are on another node of the
-// same process.
+// Sync replicates all of a node's spaces. To share only some spaces, keep the private ones on a
+// separate node in the same process.
 func ExampleNode_Sync_someSpaces() {
 	ctx := context.Background()
 	attach := func(name, space string) (*gossip.Node, *model.Map[string]) {

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Two nodes that know nothing of each other meet over a stream, here a pipe in memory. One of them also
-// writes a file, from which a third one gets everything.
+// Two nodes that are not members of one cluster replicate over a stream, here an in-memory pipe.
+// One of them then writes a dump, from which a third node loads the full state.
 func ExampleNode_Sync() {
 	ctx := context.Background()
 	names := []string{"desk", "laptop", "attic"}
@@ -36,7 +36,7 @@ func ExampleNode_Sync() {
 	go func() { ended <- nodes[1].Sync(ctx, there, gossip.SyncConfig{}) }()
 	err := nodes[0].Sync(ctx, here, gossip.SyncConfig{Header: func(h gossip.SyncHeader) error {
 		fmt.Println("met", h.Node)
-		return nil // an error would refuse it
+		return nil // returning an error would reject the peer
 	}})
 	if err != nil {
 		log.Fatal(err)

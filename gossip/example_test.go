@@ -11,7 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Two nodes, here in one process, share a map.
+// Two nodes share a map. They run in one process here, but would normally run on different
+// machines.
 func ExampleStart() {
 	ctx := context.Background()
 	amy, err := gossip.Start(ctx, gossip.Config{Name: "amy", Bind: "127.0.0.1:0"})
@@ -36,13 +37,13 @@ func ExampleStart() {
 		log.Fatal(err)
 	}
 	for there.Len() == 0 {
-		time.Sleep(10 * time.Millisecond) // gossip takes a moment
+		time.Sleep(10 * time.Millisecond) // wait for the write to replicate
 	}
 	fmt.Println(there.Get("sky"))
 	// Output: blue true
 }
 
-// A network in memory takes the place of sockets in tests.
+// Tests can replace sockets with an in-memory network.
 func ExampleConfig_transport() {
 	ctx := context.Background()
 	net := memnet.New(memnet.Config{Seed: 1})
@@ -66,13 +67,13 @@ func ExampleConfig_transport() {
 		log.Fatal(err)
 	}
 	for maps[1].Len()+maps[2].Len() < 2 {
-		time.Sleep(10 * time.Millisecond) // polling: an example, not a test of order
+		time.Sleep(10 * time.Millisecond) // wait for the write to replicate
 	}
 	fmt.Println(maps[2].Get("seven"))
 	// Output: 7 true
 }
 
-// A session ends by itself, on every node. Its space holds a thousand at most.
+// This example limits a space to 1,000 sessions, each of which expires after its TTL.
 func ExampleNode_AttachWith() {
 	ctx := context.Background()
 	node, err := gossip.Start(ctx, gossip.Config{Name: "amy", Bind: "127.0.0.1:0"})
@@ -85,7 +86,7 @@ func ExampleNode_AttachWith() {
 		log.Fatal(err)
 	}
 	if err := sessions.SetTTL(ctx, "4711", "bob", time.Hour); err != nil {
-		log.Fatal(err) // gossip.ErrQuota when it is full
+		log.Fatal(err) // gossip.ErrQuota if the space is full
 	}
 	for c := range sessions.Watch(ctx, model.WatchConfig{State: true}) {
 		if c.Deleted {
@@ -105,6 +106,7 @@ func ExampleNode_AttachWith() {
 	// 4711 has ended, 0 left
 }
 
+// MemberEvents yields the current members first, and then each change.
 func ExampleNode_MemberEvents() {
 	ctx := context.Background()
 	net := memnet.New(memnet.Config{})

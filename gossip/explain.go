@@ -15,40 +15,77 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// Cause is why a node shows a key, or does not: see [Explain].
+// A Cause classifies why a key is or is not visible on a node. See [Explain].
 type Cause string
 
-// The causes that Explain tells apart.
+// The causes that [Explain] reports.
 const (
-	CauseShown      Cause = "shown"       // it does show the key
-	CauseUnwritten  Cause = "unwritten"   // nobody who answered has anything of the key
-	CauseDeleted    Cause = "deleted"     // somebody deleted it
-	CauseExpired    Cause = "expired"     // its time was up
-	CauseUnderway   Cause = "underway"    // it was written, and is on its way
-	CauseCatchingUp Cause = "catching up" // the node fetches much, and this is not here yet
-	CauseClock      Cause = "clock"       // it waits, because its timestamp is too far ahead
-	CauseAwaits     Cause = "awaits"      // it builds on an update that the node does not have yet
-	CauseFull       Cause = "full"        // a limit of a space, or of a node
-	CauseRefused    Cause = "refused"     // its writer has no right to write there, or has not signed it
-	CauseDetached   Cause = "detached"    // the node's program has not attached the space
-	CauseConflict   Cause = "conflict"    // nodes have models of different types in the space
-	CauseAway       Cause = "away"        // the node cannot be reached
-	CauseUnknown    Cause = "unknown"     // no member has this name
+	// CauseShown means that the node shows the latest write of the key.
+	CauseShown Cause = "shown"
+
+	// CauseUnwritten means that no member that answered has any record of the key.
+	CauseUnwritten Cause = "unwritten"
+
+	// CauseDeleted means that the key was deleted.
+	CauseDeleted Cause = "deleted"
+
+	// CauseExpired means that the key's TTL has passed.
+	CauseExpired Cause = "expired"
+
+	// CauseUnderway means that the latest write is still in flight to the node.
+	CauseUnderway Cause = "underway"
+
+	// CauseCatchingUp means that the node is catching up and has not reached the write yet.
+	CauseCatchingUp Cause = "catching up"
+
+	// CauseClock means that the node is holding back a write whose timestamp is too far in the
+	// future.
+	CauseClock Cause = "clock"
+
+	// CauseAwaits means that the write depends on an update that the node has not received yet.
+	CauseAwaits Cause = "awaits"
+
+	// CauseFull means that a space has reached its quota, or that the node has reached its limit on
+	// replicas.
+	CauseFull Cause = "full"
+
+	// CauseRefused means that the node rejects the write because its author lacks permission or a
+	// valid signature.
+	CauseRefused Cause = "refused"
+
+	// CauseDetached means that the node has the key, but its program has not attached the space.
+	CauseDetached Cause = "detached"
+
+	// CauseConflict means that nodes have attached different model types to the space.
+	CauseConflict Cause = "conflict"
+
+	// CauseAway means that the node has left, is unreachable, or cannot reach any other node.
+	CauseAway Cause = "away"
+
+	// CauseUnknown means that no member has the given name.
+	CauseUnknown Cause = "unknown"
 )
 
-// Explanation is why a node shows a key, or does not. Text says it in a sentence; Cause is for
-// programs.
+// An Explanation is the result of [Explain].
 type Explanation struct {
+	// Cause is the reason in a form that programs can compare.
 	Cause Cause
-	Text  string
-	// Writer made the update that this is about, the latest one of the key, at Time; zero: there is none.
+
+	// Text is the reason as a human-readable sentence.
+	Text string
+
+	// Writer is the replica that made the latest update to the key, or zero if none was found.
 	Writer clock.Replica
-	Time   time.Time
-	// Silent are the members that did not answer: what only they have is not considered.
+
+	// Time is the timestamp of that update, or zero if none was found.
+	Time time.Time
+
+	// Silent lists the other members that did not answer. Updates that only they hold are not taken
+	// into account.
 	Silent []string
 }
 
-// String returns Text.
+// String returns e.Text.
 func (e Explanation) String() string { return e.Text }
 
 const (
@@ -58,14 +95,16 @@ const (
 	askNode = 5 * time.Second
 )
 
-// Explain says why a node, any member of the cluster, shows a key of a space, or does not. It asks
-// all members what they have of the key, the node itself included, and compares.
+// Explain reports why a key in a space is or is not visible on the named node, which can be any
+// member of n's cluster. It asks every member what it holds for the key and compares the answers.
 //
-// The key is what [model.Map], [model.Register] and [model.Counter] call so, and the name of a node
-// in a [model.Presence]. Other models have no keys, or not such: for them the error says so.
+// The key is a key of a [model.Map], [model.Register], or [model.Counter], or a node name in a
+// [model.Presence]. Explain returns an error for a space that holds another type of model.
 //
-// It waits for the node's answer until ctx is done, and for five seconds at most. Members of a release
-// that cannot be asked count as silent. Errors: ErrClosed, ctx's if it is done at the beginning.
+// Explain waits up to two seconds for the other members and then up to five seconds for the named
+// node, or until the context ends. A member that does not answer, for example because its release
+// is too old, is reported in the [Explanation] rather than as an error. Explain returns [ErrClosed]
+// if n is closed, and the context's error if the context is already done.
 func Explain(ctx context.Context, n *Node, space, key, node string) (Explanation, error) {
 	if err := cmp.Or(ctx.Err(), n.refusal()); err != nil {
 		return Explanation{}, err
@@ -87,7 +126,7 @@ func Explain(ctx context.Context, n *Node, space, key, node string) (Explanation
 		return Explanation{}, c.err
 	}
 	if t := c.typeOfSpace(); !hasKeys[t] {
-		return Explanation{}, fmt.Errorf("gossip: explain: %q is a %s, which has no keys to ask for", space, t)
+		return Explanation{}, fmt.Errorf("gossip: explain: space %q holds a model of type %s, which has no keys to look up", space, t)
 	}
 	c.contact, c.cut = contactOf(n, node), slices.Contains(unreached(n), node)
 	return c.verdict(), nil
@@ -110,7 +149,7 @@ func viewOf(ctx context.Context, n *Node, node string, q keyQuestion) (*keyView,
 	}
 	r, err := n.notes.ask(ctx, node, question{Key: &q})
 	if err == nil && r.Key == nil {
-		err = fmt.Errorf("%w of %q: it says nothing of keys", errSilent, node)
+		err = fmt.Errorf("%w from %q: the reply has no information about the key", errSilent, node)
 	}
 	return r.Key, err
 }

@@ -38,7 +38,7 @@ func TestExplain(t *testing.T) {
 	}{
 		{"shown", func(w cluster) { set(w.t, &w.b.m, "k", "v"); agree(w, "v") }, "c", CauseShown, "c shows it, as b wrote it "},
 		{"shown here", func(w cluster) { set(w.t, &w.b.m, "k", "v"); agree(w, "v") }, "a", CauseShown, "a shows it, as b wrote it "},
-		{"never written", func(w cluster) { set(w.t, &w.b.m, "other", "v") }, "c", CauseUnwritten, "nobody has it"},
+		{"never written", func(w cluster) { set(w.t, &w.b.m, "other", "v") }, "c", CauseUnwritten, "no node has the key"},
 		{"deleted", func(w cluster) {
 			set(w.t, &w.b.m, "k", "v")
 			agree(w, "v")
@@ -46,21 +46,21 @@ func TestExplain(t *testing.T) {
 				w.t.Fatal(err)
 			}
 			agree(w, "")
-		}, "b", CauseDeleted, "c deleted it "},
+		}, "b", CauseDeleted, "c deleted the key "},
 		{"expired", func(w cluster) {
 			if err := w.b.m.SetTTL(w.t.Context(), "k", "v", time.Second); err != nil {
 				w.t.Fatal(err)
 			}
 			agree(w, "v")
 			agree(w, "")
-		}, "c", CauseExpired, "it has expired: b wrote it "},
+		}, "c", CauseExpired, "the key has expired: b wrote it "},
 		{"detached", func(w cluster) {
 			set(w.t, &w.b.m, "k", "v")
 			agree(w, "v")
 			if err := w.c.Detach("s"); err != nil {
 				w.t.Fatal(err)
 			}
-		}, "c", CauseDetached, "only passes it on"},
+		}, "c", CauseDetached, "only relays it"},
 		{"full", func(w cluster) {
 			var m model.Map[string]
 			if err := errors.Join(w.b.Detach("s"), w.b.AttachWith("s", &m, SpaceConfig{MaxKeys: 1})); err != nil {
@@ -70,13 +70,13 @@ func TestExplain(t *testing.T) {
 			if err := m.Set(w.t.Context(), "k", "v"); !errors.Is(err, ErrQuota) {
 				w.t.Fatal(err)
 			}
-		}, "c", CauseFull, "b refuses writes to \"s\", which is full there: it has 1 keys"},
+		}, "c", CauseFull, "b has rejected writes to \"s\" because the space is full there: it holds 1 keys"},
 		{"crashed", func(w cluster) {
 			set(w.t, &w.b.m, "k", "v")
 			agree(w, "v")
 			w.net.Crash("c")
 			time.Sleep(time.Minute) // virtual time
-		}, "c", CauseAway, "c is down or cut off: it failed "},
+		}, "c", CauseAway, "c is down or unreachable: it failed "},
 		{"left", func(w cluster) {
 			if err := w.c.Leave(w.t.Context()); err != nil {
 				w.t.Fatal(err)
@@ -87,19 +87,19 @@ func TestExplain(t *testing.T) {
 			w.net.Partition([]string{"a"}, []string{"b", "c"})
 			set(w.t, &w.b.m, "k", "v")
 			time.Sleep(time.Minute) // virtual time
-		}, "a", CauseAway, "a reaches nobody, and has nothing of it; b and c did not answer, last heard 1m"},
+		}, "a", CauseAway, "a does not have the key and cannot reach any other node; b and c did not answer (last contact 1m"},
 		{"on its way", func(w cluster) {
 			set(w.t, &w.b.m, "k", "old")
 			agree(w, "old")
 			set(w.t, &w.b.m, "k", "v")
-		}, "c", CauseUnderway, "c does not have it yet; it still shows what b wrote "},
+		}, "c", CauseUnderway, "c has not received that write yet; it still shows the value that b wrote "},
 		{"clock of an earlier release", func(w cluster) {
 			p := startPuppet(w.t, w.net, "p", time.Hour, 1, "a", "b", "c")
 			if err := p.set("k", "v"); err != nil {
 				w.t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second) // virtual time
-		}, "c", CauseClock, "c holds back what p writes: its timestamps are 59m"},
+		}, "c", CauseClock, "c is holding back updates from p because their timestamps are 59m"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -136,22 +136,22 @@ func TestVerdicts(t *testing.T) {
 		err  error
 		want string
 	}{
-		{newest, keyView{From: "b"}, nil, "catching up: b wrote it 3s ago; c is catching up from b, and has not come to it"},
-		{newest, keyView{Reach: engine.Reach{Awaited: dot("d", 2)}}, nil, "awaits: b wrote it 3s ago, but it builds on something of d that c does not have yet"},
-		{newest, keyView{Reach: engine.Reach{Full: true}}, nil, "full: c has no room for what b writes: it knows as many writers as it may"},
+		{newest, keyView{From: "b"}, nil, "catching up: b wrote the key 3s ago; c is catching up from b and has not received that write yet"},
+		{newest, keyView{Reach: engine.Reach{Awaited: dot("d", 2)}}, nil, "awaits: b wrote the key 3s ago, but that write depends on an update from d that c has not received yet"},
+		{newest, keyView{Reach: engine.Reach{Full: true}}, nil, "full: c cannot accept updates from b because it has reached the limit on replicas"},
 		{newest, keyView{Reach: engine.Reach{Version: 7}, Barred: true}, nil,
-			`refused: b wrote it 3s ago, but has no right to write to "s" by the rules of c (Config.MayWrite)`},
+			`refused: b wrote the key 3s ago, but is not permitted to write to "s" by Config.MayWrite on c`},
 		{newest, keyView{Reach: engine.Reach{Refused: true}}, nil,
-			"refused: b wrote it 3s ago, but c refuses what b writes: it is not signed, or c does not know the key (its log says more)"},
-		{newest, keyView{Reach: engine.Reach{Version: 7}}, nil, "deleted: c knows that it is gone; members that still have it will hear of that"},
-		{removed, keyView{Reach: engine.Reach{Version: 7}}, nil, "deleted: b deleted it 3s ago"},
+			"refused: b wrote the key 3s ago, but c rejects updates from b: they are unsigned, or c does not know the signing key (see its log)"},
+		{newest, keyView{Reach: engine.Reach{Version: 7}}, nil, "deleted: c knows that the key was removed; the members that still have it will catch up"},
+		{removed, keyView{Reach: engine.Reach{Version: 7}}, nil, "deleted: b deleted the key 3s ago"},
 		{newest, keyView{Now: now, Ahead: -time.Hour, Reach: engine.Reach{Early: clock.TimestampOf(now.Add(time.Hour))}}, nil,
-			"clock: c holds back what b writes: its timestamps are 1h0m0s ahead of the time there; the clock of c is 1h0m0s behind"},
+			"clock: c is holding back updates from b because their timestamps are 1h0m0s in the future; the clock of c is 1h0m0s behind"},
 		{newest, keyView{Updates: []keyUpdate{newest}, Space: engine.SpaceStatus{Attached: true, Type: "map", Conflict: "counter at b"}}, nil,
-			`conflict: c has it, but "s" is a map there and a counter at b`},
-		{newest, keyView{}, fmt.Errorf("%w of c", errSilent), "away: c does not answer, though it is a member; it was never heard here"},
+			`conflict: c has the key, but the model types conflict: "s" is a map there and a counter at b`},
+		{newest, keyView{}, fmt.Errorf("%w of c", errSilent), "away: c is a member but did not answer; there has been no contact with it"},
 		{newest, keyView{}, fmt.Errorf("%w, %w", errSilent, errCut),
-			"away: c is alive, but a cannot connect to it: the network between them is cut, or one refuses the other's certificate or key, as its log says; ask another node; it was never heard here"},
+			"away: c is alive, but a cannot connect to it: either the network between them is down, or one rejects the other's certificate or key; check their logs, or ask another node; there has been no contact with it"},
 	} {
 		c := inquest{
 			space: "s", key: "k", node: "c", self: "a", now: now, member: &Member{Member: transport.Member{Name: "c"}},

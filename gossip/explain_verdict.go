@@ -84,34 +84,34 @@ func (c *inquest) verdict() Explanation {
 	}
 	e.Text += c.wrongClock()
 	if len(c.silent) > 0 {
-		e.Text += fmt.Sprintf("; %s did not answer, last heard %s: what is only there is not considered", listed(c.silent), ago(time.Since(c.heard)))
+		e.Text += fmt.Sprintf("; %s did not answer (last contact %s), so updates held only there are not considered", listed(c.silent), ago(time.Since(c.heard)))
 	}
 	return e
 }
 
 // away explains that the node says nothing.
 func (c *inquest) away() (Cause, string) {
-	heard := "it was never heard here"
+	heard := "there has been no contact with it"
 	if !c.contact.Heard.IsZero() {
-		heard = "it was last heard " + ago(time.Since(c.contact.Heard))
+		heard = "the last contact was " + ago(time.Since(c.contact.Heard))
 	}
 	switch {
 	case c.member == nil && c.strange() > 0:
-		return CauseUnknown, fmt.Sprintf("no member is called %s; nodes with another key or cluster id were refused (%d messages): it may be one of them", c.node, c.strange())
+		return CauseUnknown, fmt.Sprintf("no member is called %s; it may have a different encryption key or cluster ID, because %d messages were rejected for that reason", c.node, c.strange())
 	case c.member == nil:
 		return CauseUnknown, fmt.Sprintf("no member is called %s", c.node)
 	case c.member.State == transport.Left:
 		return CauseAway, c.node + " has left the cluster"
 	case c.member.State == transport.Failed && !c.contact.Failed.IsZero():
-		return CauseAway, fmt.Sprintf("%s is down or cut off: it failed %s", c.node, ago(time.Since(c.contact.Failed)))
+		return CauseAway, fmt.Sprintf("%s is down or unreachable: it failed %s", c.node, ago(time.Since(c.contact.Failed)))
 	case c.member.State == transport.Failed:
-		return CauseAway, fmt.Sprintf("%s is down or cut off: %s", c.node, heard)
+		return CauseAway, fmt.Sprintf("%s is down or unreachable: %s", c.node, heard)
 	case errors.Is(c.err, errSilent) && c.cut:
-		return CauseAway, fmt.Sprintf("%s is alive, but %s cannot connect to it: the network between them is cut, or one refuses the other's certificate or key, as its log says; ask another node; %s", c.node, c.self, heard)
+		return CauseAway, fmt.Sprintf("%s is alive, but %s cannot connect to it: either the network between them is down, or one rejects the other's certificate or key; check their logs, or ask another node; %s", c.node, c.self, heard)
 	case errors.Is(c.err, errSilent):
-		return CauseAway, fmt.Sprintf("%s does not answer, though it is a member; %s", c.node, heard)
+		return CauseAway, fmt.Sprintf("%s is a member but did not answer; %s", c.node, heard)
 	}
-	return CauseAway, fmt.Sprintf("%s cannot say: %v", c.node, c.err)
+	return CauseAway, fmt.Sprintf("%s could not answer: %v", c.node, c.err)
 }
 
 // strange returns how many messages of strangers were refused here.
@@ -128,17 +128,17 @@ func (c *inquest) strange() uint64 {
 func (c *inquest) unwritten() (Cause, string) {
 	for _, w := range c.all() {
 		if s := w.view.Space; s.Refused > 0 {
-			return CauseFull, fmt.Sprintf("nobody has it, and %s refuses writes to %q, which is full there: it has %d keys and %d bytes, of at most %s",
+			return CauseFull, fmt.Sprintf("no node has the key, and %s has rejected writes to %q because the space is full there: it holds %d keys and %d bytes, and the limit is %s",
 				w.name, c.space, s.Keys(), s.Bytes, limitsOf(s.Limits))
 		}
 	}
 	if c.view.Early > 0 {
-		return CauseClock, "nobody who answered has it; " + c.holdsBack(c.view.Held.Node, c.view.Early)
+		return CauseClock, "no node that answered has the key; " + c.holdsBack(c.view.Held.Node, c.view.Early)
 	}
 	if len(c.silent) > 0 && len(c.others) == 0 {
-		return CauseAway, c.node + " reaches nobody, and has nothing of it"
+		return CauseAway, c.node + " does not have the key and cannot reach any other node"
 	}
-	return CauseUnwritten, "nobody has it: it was never written, or was deleted, or expired, and all have forgotten that"
+	return CauseUnwritten, "no node has the key: either it was never written, or it was deleted or expired and has since been garbage collected"
 }
 
 func limitsOf(l engine.Limits) string {
@@ -156,13 +156,13 @@ func (c *inquest) has(latest keyUpdate) (Cause, string) {
 	writer, when := latest.Replica.Node, ago(c.now.Sub(latest.Time.Time()))
 	switch s := c.view.Space; {
 	case latest.Tombstone:
-		return CauseDeleted, fmt.Sprintf("%s deleted it %s", writer, when)
+		return CauseDeleted, fmt.Sprintf("%s deleted the key %s", writer, when)
 	case latest.Expired:
-		return CauseExpired, fmt.Sprintf("it has expired: %s wrote it %s, for a time only", writer, when)
+		return CauseExpired, fmt.Sprintf("the key has expired: %s wrote it %s with a TTL", writer, when)
 	case !s.Attached:
-		return CauseDetached, fmt.Sprintf("%s has it, but only passes it on: its program has not attached %q", c.node, c.space)
+		return CauseDetached, fmt.Sprintf("%s has the key but only relays it, because its program has not attached the space %q", c.node, c.space)
 	case s.Conflict != "":
-		return CauseConflict, fmt.Sprintf("%s has it, but %q is a %s there and a %s", c.node, c.space, s.Type, s.Conflict)
+		return CauseConflict, fmt.Sprintf("%s has the key, but the model types conflict: %q is a %s there and a %s", c.node, c.space, s.Type, s.Conflict)
 	}
 	return CauseShown, fmt.Sprintf("%s shows it, as %s wrote it %s", c.node, writer, when)
 }
@@ -173,31 +173,31 @@ func (c *inquest) lacks(latest keyUpdate) (Cause, string) {
 	reach := c.view.Reach
 	switch {
 	case c.view.Barred:
-		return CauseRefused, fmt.Sprintf("%s wrote it %s, but has no right to write to %q by the rules of %s (Config.MayWrite)", writer, when, c.space, c.node)
+		return CauseRefused, fmt.Sprintf("%s wrote the key %s, but is not permitted to write to %q by Config.MayWrite on %s", writer, when, c.space, c.node)
 	case reach.Version >= latest.Version && latest.Tombstone:
-		return CauseDeleted, fmt.Sprintf("%s deleted it %s", writer, when)
+		return CauseDeleted, fmt.Sprintf("%s deleted the key %s", writer, when)
 	case reach.Version >= latest.Version:
-		return CauseDeleted, fmt.Sprintf("%s knows that it is gone; members that still have it will hear of that", c.node)
+		return CauseDeleted, fmt.Sprintf("%s knows that the key was removed; the members that still have it will catch up", c.node)
 	case reach.Early > 0:
 		return CauseClock, c.holdsBack(writer, reach.Early)
 	case reach.Awaited.Version > 0:
-		return CauseAwaits, fmt.Sprintf("%s wrote it %s, but it builds on something of %s that %s does not have yet", writer, when, reach.Awaited.Replica.Node, c.node)
+		return CauseAwaits, fmt.Sprintf("%s wrote the key %s, but that write depends on an update from %s that %s has not received yet", writer, when, reach.Awaited.Replica.Node, c.node)
 	case reach.Full:
-		return CauseFull, fmt.Sprintf("%s has no room for what %s writes: it knows as many writers as it may", c.node, writer)
+		return CauseFull, fmt.Sprintf("%s cannot accept updates from %s because it has reached the limit on replicas", c.node, writer)
 	case reach.Refused:
-		return CauseRefused, fmt.Sprintf("%s wrote it %s, but %s refuses what %s writes: it is not signed, or %s does not know the key (its log says more)",
+		return CauseRefused, fmt.Sprintf("%s wrote the key %s, but %s rejects updates from %s: they are unsigned, or %s does not know the signing key (see its log)",
 			writer, when, c.node, writer, c.node)
 	case c.view.From != "":
-		return CauseCatchingUp, fmt.Sprintf("%s wrote it %s; %s is catching up from %s, and has not come to it", writer, when, c.node, c.view.From)
+		return CauseCatchingUp, fmt.Sprintf("%s wrote the key %s; %s is catching up from %s and has not received that write yet", writer, when, c.node, c.view.From)
 	}
-	return CauseUnderway, fmt.Sprintf("%s wrote it %s, and %s does not have it yet", writer, when, c.node)
+	return CauseUnderway, fmt.Sprintf("%s wrote the key %s, and %s has not received that write yet", writer, when, c.node)
 }
 
 // instead says what the node shows for now.
 func (c *inquest) instead() string {
 	for _, u := range c.view.Updates {
 		if !u.Tombstone && !u.Expired && c.view.Space.Attached {
-			return fmt.Sprintf("; it still shows what %s wrote %s", u.Replica.Node, ago(c.now.Sub(u.Time.Time())))
+			return fmt.Sprintf("; it still shows the value that %s wrote %s", u.Replica.Node, ago(c.now.Sub(u.Time.Time())))
 		}
 	}
 	return ""
@@ -205,7 +205,7 @@ func (c *inquest) instead() string {
 
 // holdsBack says that the node waits with what somebody writes.
 func (c *inquest) holdsBack(writer string, early clock.Timestamp) string {
-	return fmt.Sprintf("%s holds back what %s writes: its timestamps are %v ahead of the time there",
+	return fmt.Sprintf("%s is holding back updates from %s because their timestamps are %v in the future",
 		c.node, writer, early.Time().Sub(c.view.Now).Round(time.Second))
 }
 

@@ -102,28 +102,28 @@ func answerNote(n *Node, note []byte) []byte {
 	var r reply
 	switch err := json.Unmarshal(note, &q); {
 	case err != nil:
-		r.Error = "it cannot read the question: " + err.Error()
+		r.Error = "cannot decode the request: " + err.Error()
 	case q.Key != nil:
 		r.Key = viewKey(n, q.Key)
 	case q.View:
 		v := ownView(n)
 		r.View = &v
 	default:
-		r.Error = "it does not know this question"
+		r.Error = "unsupported request"
 	}
 	b, err := json.Marshal(r)
 	if err != nil {
 		b, _ = json.Marshal(reply{Error: err.Error()}) // of a string
 	}
 	if len(b) > maxNote {
-		b, _ = json.Marshal(reply{Error: "the answer is too long"})
+		b, _ = json.Marshal(reply{Error: "the answer exceeds the size limit"})
 	}
 	return b
 }
 
-// LastWrite returns who wrote a key last, as far as a node knows, and when, by the writer's time; also
-// if that was a delete. ok is false if nothing is known of the key, or its space has no
-// model that is a [model.Finder], as [model.Map] is.
+// LastWrite returns the author and the timestamp of the latest write or delete of a key that n
+// knows of. The result ok is false if n has no record of the key, or if the space has no attached
+// model that implements [model.Finder], as [model.Map] does.
 func LastWrite(n *Node, space, key string) (writer clock.Replica, at time.Time, ok bool) {
 	n.mu.Lock() // a model may keep what it finds
 	defer n.mu.Unlock()

@@ -50,7 +50,7 @@ func (h *host) WriteDraft(ctx context.Context, wait bool, d model.Draft) error {
 func (h *host) Undecodable(u *model.Update, err error) {
 	n := h.node
 	n.counters.undecodable.Add(1)
-	n.lines.Limited("undecodable "+h.space, slog.LevelWarn, "a value does not decode: it was written by a program with another type",
+	n.lines.Limited("undecodable "+h.space, slog.LevelWarn, "cannot decode a value: the writer uses a different value type for this space",
 		"space", h.space, "writer", u.Replica, "error", err)
 }
 

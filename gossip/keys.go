@@ -7,23 +7,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// SetKeys replaces Config.Key and Config.Keys while the node runs: the first key encrypts
-// what it sends, any of them opens what others send. An empty key stands for no encryption.
+// SetKeys replaces [Config.Key] and [Config.Keys] on a running node. The first key encrypts
+// outgoing traffic, and every key is accepted for incoming traffic. An empty key stands for
+// unencrypted traffic.
 //
-// To change a cluster's key without a pause, take each of these steps on all nodes, one
-// after the other, before the next:
+// To change a cluster's key without downtime, take three steps, and complete each one on all nodes
+// before starting the next:
 //
-//	from old to new       SetKeys(old, new)    SetKeys(new, old)    SetKeys(new)
-//	from none to new      SetKeys(nil, new)    SetKeys(new, nil)    SetKeys(new)
-//	from old to none      SetKeys(old, nil)    SetKeys(nil, old)    SetKeys(nil)
+//	                     step 1              step 2              step 3
+//	rotate the key       SetKeys(old, new)   SetKeys(new, old)   SetKeys(new)
+//	enable encryption    SetKeys(nil, new)   SetKeys(new, nil)   SetKeys(new)
+//	disable encryption   SetKeys(old, nil)   SetKeys(nil, old)   SetKeys(nil)
 //
-// Connections under another key than the first are replaced within seconds; nothing is lost.
-// A node that starts meanwhile needs the same keys in its Config. Errors: [ErrClosed], or one
-// that says what is wrong with the keys, of which none is taken then.
+// Connections that use a key other than the first are replaced within seconds, without losing
+// updates. A node that starts during the change needs the same keys in its Config.
+//
+// If any key is invalid, SetKeys returns an error and changes nothing. It returns [ErrClosed] if
+// the node is closed, and an error that wraps [errors.ErrUnsupported] if [Config.Transport] does
+// not support keys.
 func (n *Node) SetKeys(keys ...[]byte) error {
 	t, ok := n.transport.(transport.Keyed)
 	if !ok {
-		return fmt.Errorf("gossip: keys: this node's transport has none: %w", errors.ErrUnsupported)
+		return fmt.Errorf("gossip: set keys: this node's transport does not use encryption keys: %w", errors.ErrUnsupported)
 	}
 	switch err := t.SetKeys(keys); {
 	case errors.Is(err, transport.ErrClosed):

@@ -15,18 +15,20 @@ import (
 // its context allows more.
 const handOver = 5 * time.Second
 
-// Leave stops taking writes, keeps gossiping until this node's updates have
-// reached a peer, for at most five seconds, tells the others that it leaves, and
-// closes it. On sockets telling them takes a moment, and at most ten seconds if none
-// answers; then it waits for what [Node.Close] does. It goes on to that early, and returns an
-// error that wraps ctx's, when ctx is done; or when Close is called. The node is closed in any
-// case.
+// Leave shuts the node down gracefully. It stops accepting writes, spends up to five seconds
+// handing off this node's updates to a peer, announces the departure, and then closes the node like
+// [Node.Close]. With the built-in transport, the announcement takes up to ten seconds if no peer
+// answers.
 //
-// [ErrNotHandedOver] says that keys are gone which no other node may have, and how many; the log
-// says so, too. Who is alone gets it if others were expected: a member has failed, the seeds of
-// Config.Join never led to anybody, or a node there has another key or cluster id. The last node of
-// a cluster whose others have left does not, nor does a node with Config.Dir: its keys are back when
-// it starts again.
+// If the context ends or Close is called, Leave stops waiting. If that cuts the handoff short, the
+// error that it returns wraps the context's error. The node is closed in every case.
+//
+// If keys that only this node has may be lost, Leave logs their number and returns an error that
+// wraps [ErrNotHandedOver]. A node with no live peers returns that error only if it should have had
+// peers: a member has failed, no seed in [Config.Join] ever led to another node, or a seed has a
+// different key or cluster ID. The last node of a cluster whose other members have left does not
+// return it. Neither does a node with a working [Config.Dir], because its keys are back when it
+// restarts.
 func (n *Node) Leave(ctx context.Context) error {
 	if !refuseWrites(n) {
 		return cmp.Or(n.Err(), ErrClosed)
@@ -81,7 +83,7 @@ func (n *Node) loss() error {
 	if keys == 0 {
 		return nil
 	}
-	n.log.Error("left, but could hand over to nobody: keys are gone that no other node may have", "keys", keys)
+	n.log.Error("left the cluster without a handoff: keys that only this node had may be lost", "keys", keys)
 	return fmt.Errorf("%w: %d keys", ErrNotHandedOver, keys)
 }
 
@@ -98,19 +100,21 @@ func missesOthers(members []Member, failed []transport.SeedFailure) bool {
 	return slices.ContainsFunc(failed, func(f transport.SeedFailure) bool { return f.Foreign || !met })
 }
 
-// Close stops the node at once: the others will find it failed. It waits for writes that are
-// being made, functions given to Update among them; for every goroutine of the node, which
-// takes a moment; and for Config.Logger's handler to have had the last lines, for a second at
-// most. So functions that the node calls must not call it, but for that handler, which is held
-// up for that second.
+// Close stops the node immediately, without a handoff, so the other members see it as failed. Use
+// [Node.Leave] for a graceful shutdown.
 //
-// Writes that wait for their turn return ErrClosed. Watches, and MemberEvents, end by
-// themselves, after the last change: Close does not wait for their loops. What was attached can
-// still be read.
+// Close waits for writes in progress, including functions passed to Update, and for all of the
+// node's goroutines. It must therefore not be called from a function that the node calls. The
+// exception is the handler of [Config.Logger], for which Close waits at most one second.
 //
-// After Close nothing is logged, no function of Config is called, nor a method of
-// Config.Transport that sends, and the node keeps nothing in memory but what is reached
-// through it or what was attached. On a closed node it returns what Err does.
+// Blocked writes return [ErrClosed]. Watches and [Node.MemberEvents] iterations end after the last
+// change, and Close does not wait for them. Attached models can still be read.
+//
+// After Close returns, the node does not log, call any function in its Config, or send on its
+// transport. Its memory can be reclaimed once the node and its models are unreachable.
+//
+// Close returns an error that wraps [ErrNotDurable] if some changes could not be written to
+// [Config.Dir]. If the node was already closed, Close returns the same error as [Node.Err].
 func (n *Node) Close() error {
 	n.hurry()
 	return n.shutdown(canceled())

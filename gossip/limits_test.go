@@ -100,13 +100,13 @@ func TestNamesPastTheirLimits(t *testing.T) {
 		err  error
 		want string
 	}{
-		"node":               {Config{Name: long}.Validate(), "gossip: Config.Name: 129 bytes, at most 128"},
+		"node":               {Config{Name: long}.Validate(), "gossip: Config.Name: 129 bytes exceeds the limit of 128"},
 		"node, not UTF-8":    {Config{Name: "\xff"}.Validate(), "gossip: Config.Name: "},
-		"cluster":            {Config{Name: "a", Cluster: long}.Validate(), "gossip: Config.Cluster: 129 bytes, at most 128"},
+		"cluster":            {Config{Name: "a", Cluster: long}.Validate(), "gossip: Config.Cluster: 129 bytes exceeds the limit of 128"},
 		"space":              {a.Attach(long, new(model.Counter)), "gossip: space name is 129 bytes, must be between 1 and 128"},
 		"space, none":        {a.Attach("", new(model.Counter)), "gossip: space name is 0 bytes, must be between 1 and 128"},
 		"space, not UTF-8":   {a.Attach("\xff", new(model.Counter)), "gossip: space name "},
-		"metadata, at first": {Config{Name: "a", Metadata: make([]byte, 1<<20)}.Validate(), "gossip: Config.Metadata: 1048576 bytes, at most "},
+		"metadata, at first": {Config{Name: "a", Metadata: make([]byte, 1<<20)}.Validate(), "gossip: Config.Metadata: 1048576 bytes exceeds the limit of "},
 	} {
 		if tt.err == nil || !strings.HasPrefix(tt.err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %s…", what, tt.err, tt.want)

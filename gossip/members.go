@@ -13,16 +13,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// MemberEvent says that a member came, went, changed its state, or says something else
-// of itself.
+// A MemberEvent reports a new member, or a change in a member's state, address, or metadata. The
+// embedded [Member] holds the new values.
 type MemberEvent struct {
 	Member
-	Before transport.State // meaningless when Joined
-	Joined bool            // not known before
+
+	// Before is the member's previous state. It has no meaning if Joined is true.
+	Before transport.State
+
+	// Joined reports whether the member is new to this iteration.
+	Joined bool
 }
 
-// Members returns all known nodes by name, this one included; nil once the node
-// is closed. Nodes that left or failed are known for a while.
+// Members returns all known nodes, including this one, sorted by name. Nodes that have left or
+// failed stay in the list for some time. Members returns nil if the node is closed. See
+// gossip/docs/membership.md.
 func (n *Node) Members() []Member {
 	return n.withMetadata(n.members())
 }
@@ -38,11 +43,12 @@ func (n *Node) members() []transport.Member {
 	}
 }
 
-// MemberEvents yields the current members as joined, this one included, then
-// every change, until ctx is done or the node is closed. A slow reader misses
-// intermediate states, never the latest, and holds up nobody: the loop body may
-// take its time and call the node. A member that is forgotten without having
-// failed counts as left.
+// MemberEvents returns an iterator over membership changes. It first yields each current member,
+// including this node, with Joined set. It then yields changes until the context ends or the node
+// closes. A live member that the transport forgets is reported as having left.
+//
+// The loop body may be slow and may call the node. A slow loop blocks nothing else; it may skip
+// intermediate states, but always sees the latest one.
 func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 	return func(yield func(MemberEvent) bool) {
 		tracker, described := track(n.transport), n.described.listen()

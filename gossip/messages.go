@@ -30,7 +30,7 @@ func (n *Node) take(p transport.Packet, m *engine.Message, err error) {
 		return out, err
 	})
 	for _, s := range conflicts {
-		n.log.Error("a space has models of two types: nothing sensible comes of it", "space", s.Space, "here", s.Type, "elsewhere", s.Conflict)
+		n.log.Error("model type conflict: the space's contents are undefined until all nodes attach the same type", "space", s.Space, "here", s.Type, "elsewhere", s.Conflict)
 	}
 	if err != nil && !errors.Is(err, ErrClosed) {
 		n.drop(err)

@@ -135,9 +135,12 @@ func (n *Node) describe() error {
 	return nil
 }
 
-// SetMetadata changes what this node says of itself, which all others see in Members:
-// its role, say, or where its service listens, in any form, up to Config.MaxUpdate. It
-// reaches them like any write. Nil takes it away. It returns what a handle's Set does.
+// SetMetadata replaces this node's metadata, which other nodes see in [Node.Members]. Metadata is
+// opaque to the library; typical uses are a node's role or the address of its service. A nil value
+// removes it.
+//
+// Metadata replicates like any other write. It is limited by [Config.MaxUpdate], and SetMetadata
+// returns the same errors as [model.Presence.Set].
 func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
 	if metadata == nil {
 		n.described.mu.Lock()

@@ -22,49 +22,65 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Errors that callers tell apart.
+// Errors returned by a node and by writes to its models. Test for them with [errors.Is]. See
+// gossip/docs/errors.md.
 var (
-	// ErrClosed is returned by everything on a node that was closed or is leaving,
-	// or wrapped by what is returned when it had to close by itself.
+	// ErrClosed means that the node is closed or is leaving the cluster. If the node stopped by
+	// itself, the error wraps both ErrClosed and the cause. Models can still be read.
 	ErrClosed = errors.New("gossip: node is closed")
-	// ErrNameTaken is returned by Start when another live node has the name, and
-	// wrapped by Node.Err when that shows only later.
+
+	// ErrNameTaken means that another live node has the same name. [Start] and [Node.Sync] return
+	// it, and [Node.Err] wraps it if the conflict is discovered while the node runs.
 	ErrNameTaken = errors.New("gossip: another live node has this name")
-	// ErrTooLarge is returned by writes of more than Config.MaxUpdate bytes.
+
+	// ErrTooLarge is returned by a write that exceeds [Config.MaxUpdate].
 	ErrTooLarge = engine.ErrTooLarge
-	// ErrThrottled is returned by writes that would have to wait and are told not to,
-	// and wrapped, with the context's error, by those that have waited in vain: at
-	// present gossip cannot carry more (see Config.Flow).
+
+	// ErrThrottled means that flow control is limiting writes; see [Config.Flow]. A non-blocking
+	// write, such as TrySet, returns it immediately. A blocking write returns it together with the
+	// context's error if the context ends while the write is waiting.
 	ErrThrottled = errors.New("gossip: writes are throttled")
-	// ErrAttached is returned by Attach for a space that has a model already.
+
+	// ErrAttached is returned by [Node.Attach] if the space already has a model.
 	ErrAttached = engine.ErrAttached
-	// ErrNotAttached is returned by Detach for a space without a model.
+
+	// ErrNotAttached is returned by [Node.Detach] if the space has no model.
 	ErrNotAttached = engine.ErrNotAttached
-	// ErrModelType is returned by Attach for a model of another type than the space had
-	// before, or has at another node.
+
+	// ErrModelType is returned by [Node.Attach] if the space previously had a different type of
+	// model, or has a different type on another node.
 	ErrModelType = engine.ErrModelType
-	// ErrQuota is returned by writes that would take a space over the limits that it was
-	// attached with.
+
+	// ErrQuota is returned by a write that would exceed the limits in the space's [SpaceConfig].
 	ErrQuota = engine.ErrQuota
-	// ErrNoRight is returned by writes to a space that this node may not write to, by
-	// Config.MayWrite.
+
+	// ErrNoRight is returned by a write if [Config.MayWrite] does not permit this node to write to
+	// the space.
 	ErrNoRight = engine.ErrNoRight
-	// ErrClock is for writes under a clock that is far ahead of most others', and cannot be
-	// corrected, as in earlier releases. A Node corrects its own.
+
+	// ErrClock means that a write was rejected because the node's clock is far ahead of most other
+	// clocks. Only earlier releases return it; a current node corrects its timestamps instead.
 	ErrClock = engine.ErrClock
-	// ErrJoining is returned by writes that are told not to wait, in the first moments of
-	// a node that found others: before one of them has taken it for a member.
+
+	// ErrJoining is returned by a non-blocking write, such as TrySet, on a node that has just found
+	// other nodes and is waiting for one of them to admit it as a member.
 	ErrJoining = engine.ErrJoining
-	// ErrUnknownNode is returned by Retire for a name of which nothing is known.
+
+	// ErrUnknownNode is returned by [Node.Retire] if no node with that name is known.
 	ErrUnknownNode = engine.ErrUnknownNode
-	// ErrAlive is returned by Retire for a node that is not gone.
+
+	// ErrAlive is returned by [Node.Retire] if the named node has not failed or left.
 	ErrAlive = engine.ErrAlive
-	// ErrNotHandedOver is wrapped by what Leave returns when keys are gone that no other node
-	// may have, though others were expected.
+
+	// ErrNotHandedOver is wrapped by the error from [Node.Leave] if the handoff failed, so that
+	// keys held only by this node may be lost.
 	ErrNotHandedOver = errors.New("gossip: could hand over to nobody")
 )
 
-// Node is a running member of a cluster. All methods are safe for concurrent use.
+// A Node is a running member of a cluster. It holds a full copy of the replicated state, which
+// programs read and write through the models that they attach to it. Create one with [Start].
+//
+// All methods are safe for concurrent use.
 type Node struct {
 	cfg       Config
 	began     time.Time       // by this machine's clock
@@ -121,59 +137,109 @@ type Node struct {
 	hurry    context.CancelFunc
 }
 
-// Member is a node of the cluster.
+// A Member describes a node of the cluster, as seen by the local node.
 type Member struct {
 	transport.Member
-	// Metadata is what the node says of itself, by Config.Metadata or SetMetadata; nil if
-	// nothing, if it is not here yet, or while the node is not there. It is the
-	// receiver's own.
+
+	// Metadata is the value that the member set with [Config.Metadata] or [Node.SetMetadata]. It is
+	// nil if the member has none, if it has not arrived yet, or if the member has failed or left.
+	// The caller may keep and modify the slice.
 	Metadata []byte
 }
 
-// CatchUp is how far a node has got that fetches much from one peer: its name, and how
-// many versions came of those that the peer had and the node did not. Versions count what
-// was overwritten, too.
+// CatchUp describes the progress of a catch-up, in which a node that is far behind fetches updates
+// in bulk from one peer. From is the peer's name, Want is the number of versions that the node was
+// missing, and Have is the number received so far. Both counts include versions that have been
+// overwritten. The zero value means that no catch-up is in progress.
 type CatchUp = engine.CatchUp
 
-// Status is a node's view of itself and of the data. It has a JSON form, with the names of the
-// fields.
+// Status is a snapshot of a node's replication state. It can be encoded as JSON, with the field
+// names as keys. See gossip/docs/monitoring.md.
 type Status struct {
-	Self    clock.Replica
-	Addr    string
-	Clean   bool // the models' state is exact for everything in Vector
-	Vector  clock.Vector
-	Pending uint64  // versions that peers know and this node does not, and links do not bring, as last seen
-	CatchUp CatchUp // of a node that fetches much from one peer; zero: it does not
-	Peers   int     // alive or suspect members besides this one
-	// FailedSeeds says why this node is alone though Config.Join names others: what its last
-	// attempt has tried, and how each ended. Empty: it is not alone, or waits to be joined.
+	// Self is the node's replica ID: its name and its current incarnation.
+	Self clock.Replica
+
+	// Addr is the address at which other nodes reach this node.
+	Addr string
+
+	// Clean reports whether the models reflect exactly the updates that Vector covers. A node is
+	// dirty (not clean) while, for example, it has skipped an overwritten update and has not yet
+	// received the update that replaced it.
+	Clean bool
+
+	// Vector is the node's version vector: the latest version it knows from each replica.
+	Vector clock.Vector
+
+	// Pending is the number of versions that this node was missing when it last compared with its
+	// peers. It excludes versions that are arriving as live updates.
+	Pending uint64
+
+	// CatchUp is the progress of the current catch-up, or zero if there is none.
+	CatchUp CatchUp
+
+	// Peers is the number of other members that are alive or suspect.
+	Peers int
+
+	// FailedSeeds lists the seeds that the latest attempt to join tried, and why each one failed.
+	// It is empty if the node has found other members or [Config.Join] is empty.
 	FailedSeeds []transport.SeedFailure
-	Links       int                  // connections over which live updates come and go
-	Rates       flowcontrol.Rates    // of this node's writes; Maximum is infinite while they are not held back
-	Spaces      []engine.SpaceStatus // without the node's own
-	Stats       engine.Stats
-	Stable      time.Time // everything older is known to all members; zero: unknown, or nothing waits to be collected
-	Oldest      time.Time // of the tombstones and expired updates that wait to be collected; zero: none do
-	Waiting     []string  // the reasons why tombstones are not collected yet, for people to read; empty: none
-	// WaitingFor has the sorted names of the nodes that collection waits for. They include dead nodes
-	// that are no longer members, and this node while it is not clean. Healthy members appear briefly,
-	// until their next report arrives.
+
+	// Links is the number of open connections that carry live updates.
+	Links int
+
+	// Rates holds this node's flow control rates, in updates per second. Rates.Maximum is infinite
+	// while no limit applies.
+	Rates flowcontrol.Rates
+
+	// Spaces describes each known space, attached or not, except the node's internal ones.
+	Spaces []engine.SpaceStatus
+
+	// Stats holds the protocol counters, which start at zero when the node starts.
+	Stats engine.Stats
+
+	// Stable is the time up to which all members are known to have every update. It is zero if that
+	// time is unknown or nothing is waiting to be collected.
+	Stable time.Time
+
+	// Oldest is the time of the oldest tombstone or expired update that is waiting to be collected,
+	// or zero if there is none.
+	Oldest time.Time
+
+	// Waiting lists human-readable reasons why tombstones have not been collected yet.
+	Waiting []string
+
+	// WaitingFor lists the nodes that collection is waiting for, sorted by name. It can include
+	// dead nodes that are no longer members, and this node while it is not clean. Healthy members
+	// appear briefly, until their next report arrives.
 	WaitingFor []string
-	Retired    int // node names of which something is over: they left, were lost, or have begun later lives
-	// ClockAhead is how far this node's clock is ahead of the cluster's time, negative if it is
-	// behind; 0 if that is no more than a second. Where as many clocks say one thing as another
-	// it is how far it is ahead of those that say something else.
+
+	// Retired is the number of node names that have a retired incarnation, because the node left,
+	// restarted, or was retired with [Node.Retire].
+	Retired int
+
+	// ClockAhead is how far this node's clock is ahead of the cluster's time. It is negative if the
+	// clock is behind, and zero if the difference is at most one second. If the members' clocks are
+	// evenly split, it is the offset from the clocks that disagree with this one.
 	ClockAhead time.Duration
-	// Synced says that the node has what its peers had when it started: see [Node.Synced].
+
+	// Synced reports whether the node has received the data that its peers had when it started. See
+	// [Node.Synced].
 	Synced bool
-	Store  StoreStatus // of Config.Dir
+
+	// Store describes the on-disk store. It is zero if [Config.Dir] is not set.
+	Store StoreStatus
 }
 
-// Start starts a node and returns when it can be used: it has loaded what Config.Dir
-// has, listens, and one attempt to join was made. ctx bounds that. A node whose
-// seeds do not answer serves alone and keeps trying. Errors: a field that Validate names,
-// ErrNameTaken, or what the network or the metrics registry said; with Config.Dir also
-// ErrLocked, ErrOwner, ErrDamaged, ErrNewer, or what the file system said.
+// Start starts a node. It returns once the node has loaded the state in [Config.Dir], is listening,
+// and has made one attempt to join the cluster. If no seed answers, the node runs alone and keeps
+// trying in the background. Call [Node.Synced] to wait for the cluster's data, and [Node.Leave] or
+// [Node.Close] to stop the node.
+//
+// The context limits only the startup, not the lifetime of the node.
+//
+// Start returns an error if cfg is invalid, if the node cannot listen or register its metrics, or
+// if another live node has the same name ([ErrNameTaken]). With Config.Dir it can also return
+// [ErrLocked], [ErrOwner], [ErrDamaged], [ErrNewer], or a file system error.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -302,7 +368,7 @@ func (n *Node) use(t transport.Transport) error {
 	return n.register()
 }
 
-// Status returns what the node knows now; what it knew last, once it is closed.
+// Status returns the node's current status, or its last status if the node is closed.
 func (n *Node) Status() Status {
 	var s Status
 	n.status(&s, func() { s.Vector = n.engine.Vector() })
@@ -348,37 +414,40 @@ func (n *Node) status(s *Status, also func()) {
 	s.ClockAhead, _ = n.engine.ClockAhead()
 }
 
-// Retire declares a failed node lost for good. The node no longer counts toward the majority, and
-// collection no longer waits for it or for its missing updates. The other nodes learn of this by gossip.
+// Retire declares that a failed node is permanently gone. The node no longer counts toward the
+// majority that tombstone collection needs, and collection stops waiting for it and for its missing
+// updates. The other nodes learn of the retirement through gossip.
 //
-// Call Retire when too few nodes are left for a majority, or to let the cluster forget the vector entry
-// of a name that will not be used again. Otherwise a majority stops counting a failed node by itself.
+// Retire is rarely needed, because a majority stops counting a failed node automatically. Call it
+// when too few nodes remain to form a majority, or to let the cluster prune the version vector
+// entry of a name that will not be used again.
 //
-// Retire does not remove a write that some node holds; "Deleting" in the package comment has the limits.
-// If this node has no majority, all replicas that exist so far stay in the version vector for good,
-// because unreachable nodes may hold more of their writes. If the retired node is running after all, it
-// becomes a new replica and keeps its writes.
+// Retire does not remove writes that some node still holds; see gossip/docs/consistency.md for the
+// limits. If this node is not part of a majority, all existing replicas stay in the version vector
+// permanently, because unreachable nodes may hold more of their writes. If the retired node turns
+// out to be running, it continues as a new incarnation and keeps its writes.
 //
-// Retire returns ErrAlive for a member that has not failed, ErrUnknownNode, ErrClosed, or ctx's error.
+// Retire returns [ErrAlive] if the named node is alive, [ErrUnknownNode] if the name is unknown,
+// [ErrClosed], or the context's error.
 func (n *Node) Retire(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	return n.do(func(now time.Time) (engine.Output, error) {
 		if name == n.cfg.Name {
-			return engine.Output{}, fmt.Errorf("%w: %q is this node", ErrAlive, name)
+			return engine.Output{}, fmt.Errorf("%w: %q is this node; call Leave to remove it from the cluster", ErrAlive, name)
 		}
 		return engine.Output{}, n.engine.Retire(now, name)
 	})
 }
 
-// Done returns a channel that is closed when the node is: by Close, by Leave, or
-// by itself when it cannot go on, which Err tells apart.
+// Done returns a channel that is closed when the node stops, whether because of [Node.Close],
+// [Node.Leave], or a fatal error. [Node.Err] then reports the reason.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err returns nil while the node is open, and then why it is not: ErrClosed, or
-// an error that wraps it and ErrNameTaken when it turned out that an older live
-// node has this name, or the transport's error.
+// Err returns nil until the node stops. After [Node.Close] or [Node.Leave] it returns [ErrClosed].
+// If the node stopped by itself, the error wraps ErrClosed and the cause, which is either
+// [ErrNameTaken] or the transport's error.
 func (n *Node) Err() error {
 	defer n.mu.RUnlock(n.mu.RLock())
 	return n.closed

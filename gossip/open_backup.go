@@ -13,13 +13,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// OpenBackup loads a backup into memory, and returns it as a node without a network. Status lists its
-// spaces; attach models to read them. Close the node when you are done. The error is [ErrDamaged] if the
-// backup is damaged or incomplete.
+// OpenBackup loads a backup into memory and returns it as a node with no network. [Node.Status]
+// lists its spaces, which you read by attaching models. The caller must close the node. OpenBackup
+// returns [ErrDamaged] if the backup is damaged or incomplete.
 //
-// Use it to bring old values back into a running cluster: read them here, and write them there again. A
-// node that is restored from the backup cannot do that, because later writes and deletes of the cluster
-// win over its old values.
+// To recover old values in a running cluster, read them from this node and write them to the
+// cluster again. [Restore] cannot do that, because the cluster's later writes and deletes take
+// precedence over the restored values.
 func OpenBackup(ctx context.Context, from io.Reader) (*Node, error) {
 	n, err := openBackup(ctx, Config{Name: "backup", Transport: make(nowhere)}, from)
 	if err != nil {

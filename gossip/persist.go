@@ -22,58 +22,82 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Errors of a node with Config.Dir.
+// Errors related to [Config.Dir] and backups. See gossip/docs/persistence.md.
 var (
-	// ErrStore is returned by writes, with the cause, while the disk does not take what
-	// changes. They have written nothing.
+	// ErrStore is returned by a write, together with the cause, while the node cannot write to its
+	// disk. The write has no effect.
 	ErrStore = errors.New("gossip: the store fails")
-	// ErrNotDurable is returned by a write that was made, and is on its way to the others, but
-	// may be lost here in a crash: the disk failed, or the write's context ended, before it was
-	// stored. The cause is wrapped, too.
+
+	// ErrNotDurable means that a write took effect and is replicating, but that this node could
+	// lose it in a crash: the disk failed, or the write's context ended, before it was stored. The
+	// error also wraps the cause.
 	ErrNotDurable = disk.ErrNotDurable
-	// ErrDamaged is returned by Start if a file of Config.Dir does not have what was stored
-	// there, and names the file and the place; or if all files are sound, but together they are not
-	// what the node had. With Config.Refill the node starts all the same.
+
+	// ErrDamaged is returned by [Start] if a file in Config.Dir is corrupt, in which case the error
+	// names the file and the position, or if the files are intact but together do not match the
+	// state that the node had. [Config.Refill] lets the node start anyway. [Restore], [OpenBackup],
+	// and [Node.Sync] return it for a damaged or incomplete backup.
 	ErrDamaged = store.ErrDamaged
-	// ErrNewer is returned by Start if a later release has written to Config.Dir what this one
-	// cannot read. It names that release.
+
+	// ErrNewer is returned by [Start] if Config.Dir holds data from a newer release that this
+	// release cannot read. The error names the newer release.
 	ErrNewer = store.ErrNewer
-	// ErrLocked is returned by Start while another process uses Config.Dir. It names the process.
+
+	// ErrLocked is returned by [Start] if another process is using Config.Dir. The error names that
+	// process.
 	ErrLocked = disk.ErrLocked
-	// ErrExists is returned by Restore if Config.Dir has a state already.
+
+	// ErrExists is returned by [Restore] if Config.Dir already holds a state.
 	ErrExists = store.ErrExists
-	// ErrOwner is returned by Start if Config.Dir is the store of another node or cluster.
+
+	// ErrOwner is returned by [Start] if Config.Dir belongs to another node or cluster.
 	ErrOwner = engine.ErrOwner
 )
 
-// Sync says when a write of a node with Config.Dir returns.
+// Sync is the durability mode of a node with [Config.Dir]: [SyncAlways], [SyncInterval], or
+// [SyncNever]. It is unrelated to [Node.Sync].
 type Sync = disk.Sync
 
 const (
-	// SyncAlways: when it is durable. Writes that are made at the same time share the disk's work.
+	// SyncAlways makes a write return once it is durable on disk. Concurrent writes share one disk
+	// sync. This is the default.
 	SyncAlways = disk.SyncAlways
-	// SyncInterval: at once. When the machine fails, the last second may be lost here; when only
-	// the process does, the last milliseconds.
+
+	// SyncInterval makes a write return immediately, and syncs the disk once per second. The node
+	// can lose the last second of writes if the machine fails, or the last few milliseconds if only
+	// the process does.
 	SyncInterval = disk.SyncInterval
-	// SyncNever: at once. When the machine fails, all that the system had not written may be lost
-	// here; when only the process does, the last milliseconds.
+
+	// SyncNever makes a write return immediately, and leaves syncing to the operating system. The
+	// node can lose all unsynced writes if the machine fails, or the last few milliseconds if only
+	// the process does.
 	SyncNever = disk.SyncNever
 )
 
-// StoreStatus is how the store of a node does. The zero value is that of a node without one.
+// StoreStatus describes a node's on-disk store. It is zero for a node without [Config.Dir].
 type StoreStatus struct {
-	Dir       string // Config.Dir
-	Failure   string // why changes are in memory only, and writes are refused; empty: they are stored
-	Bytes     uint64 // that were appended since the start
-	Commits   uint64 // writes to the disk that those took
-	Snapshots uint64 // that were written since the start
+	// Dir is the value of Config.Dir.
+	Dir string
+
+	// Failure is the disk error that currently keeps changes from being stored and causes local
+	// writes to be rejected. It is empty while the store is healthy.
+	Failure string
+
+	// Bytes is the number of bytes appended to the log since the node started.
+	Bytes uint64
+
+	// Commits is the number of disk writes that appended those bytes.
+	Commits uint64
+
+	// Snapshots is the number of snapshots written since the node started.
+	Snapshots uint64
 }
 
 var (
-	descFailing   = desc("store_failing", "1 while the disk does not take what changes and writes are refused, else 0.")
-	descLogged    = desc("store_bytes_total", "Bytes of changes that were written to the store's logs.")
-	descCommits   = desc("store_commits_total", "Writes to the disk that these took.")
-	descSnapshots = desc("store_snapshots_total", "Snapshots of the whole state that were written.")
+	descFailing   = desc("store_failing", "1 while changes cannot be written to disk and local writes are rejected, otherwise 0.")
+	descLogged    = desc("store_bytes_total", "Bytes of changes appended to the store's log.")
+	descCommits   = desc("store_commits_total", "Disk writes to the store's log. One write can hold many changes.")
+	descSnapshots = desc("store_snapshots_total", "Snapshots of the full state written to disk.")
 )
 
 // collectStore reports on the store. Without one there is nothing to report.
@@ -125,9 +149,9 @@ func load(ctx context.Context, cfg Config, lines *logqueue.Queue) (*Node, error)
 func setAside(cfg Config, damage error) error {
 	to, err := disk.SetAside(cfg.Dir)
 	if err != nil {
-		return fmt.Errorf("gossip: Config.Refill: %w, because of: %w", err, damage)
+		return fmt.Errorf("gossip: Config.Refill: cannot move the damaged files aside: %w; the damage is: %w", err, damage)
 	}
-	cfg.Logger.Error("the store is damaged: its files are kept, and the state comes from other nodes", "kept", to, "error", damage)
+	cfg.Logger.Error("the store is damaged: moved its files aside, and will fetch the state from other nodes", "kept", to, "error", damage)
 	return nil
 }
 
@@ -145,7 +169,7 @@ func (p *persistence) refilled() {
 		}
 	}
 	if err := disk.Refilled(n.cfg.Dir); err != nil {
-		n.log.Warn("the next start will wait for other nodes", "error", err)
+		n.log.Warn("cannot record that the refill is complete: the next start will wait for other nodes again", "error", err)
 	}
 }
 
@@ -163,7 +187,7 @@ func openStore(ctx context.Context, n *Node) (*persistence, error) {
 		n.mu.Unlock()
 		n.order.Unlock()
 		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, ErrDamaged) && !n.cfg.Refill {
-			err = fmt.Errorf("%w; with Config.Refill the node keeps these files aside, and gets its state from others", err)
+			err = fmt.Errorf("%w; set Config.Refill to move the damaged files aside and fetch the state from other nodes", err)
 		}
 		return nil, err
 	}
@@ -400,7 +424,7 @@ func (p *persistence) close() error {
 		p.seal(p.scan)
 		p.node.order.Unlock()
 		if p.closed = p.disk.Close(); p.closed != nil {
-			p.node.lines.Log(slog.LevelError, "store closed, but not everything is stored", "error", p.closed)
+			p.node.lines.Log(slog.LevelError, "store closed with changes that were not written to disk", "error", p.closed)
 		}
 	})
 	return p.closed

@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var descUnauthorized = desc("unauthorized_updates_total", "Updates that do not count, because their writer may not write to the space.")
+var descUnauthorized = desc("unauthorized_updates_total", "Updates ignored because Config.MayWrite does not permit their author to write to the space.")
 
 // rights is Config.MayWrite as the engine asks it.
 type rights struct {
@@ -40,7 +40,7 @@ func (r *rights) Refuses(u *model.Update) bool {
 		return false
 	}
 	if author, at := signerOf(u.Replica.Node), u.Time.Time(); author != r.self {
-		r.lines.Limited("unauthorized", slog.LevelWarn, "update does not count: by Config.MayWrite its author may not write to the space", "author", author, "space", u.Space, "written", at)
+		r.lines.Limited("unauthorized", slog.LevelWarn, "update ignored: Config.MayWrite does not permit its author to write to the space", "author", author, "space", u.Space, "written", at)
 	}
 	return true
 }

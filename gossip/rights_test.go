@@ -48,7 +48,7 @@ func TestRights(t *testing.T) {
 	}
 	testutil.Eventually(t, "both are clean", func() bool { return amy.Status().Clean && bob.Status().Clean })
 	testutil.Eventually(t, "bob has logged who wrote where", func() bool { return len(log.lines("author=mallory space=s")) > 0 })
-	if lines := log.lines("does not count"); len(lines) > len(log.lines("author=mallory")) {
+	if lines := log.lines("update ignored"); len(lines) > len(log.lines("author=mallory")) {
 		t.Errorf("bob has logged what was returned to it: %q", lines)
 	}
 }

@@ -32,11 +32,11 @@ func authorOf(cfg Config) (*proof.Author, error) {
 	test := []byte("scuttlebutt test " + cfg.Cluster)
 	signature := cfg.Sign(test)
 	if len(signature) == 0 {
-		return nil, errors.New("gossip: Config.Sign: it returns no signature: has the key been loaded?")
+		return nil, errors.New("gossip: Config.Sign: returned no signature; check that the signing key is loaded")
 	}
 	if cfg.Verify != nil {
 		if err := cfg.Verify(signerOf(cfg.Name), test, signature); err != nil {
-			return nil, fmt.Errorf("gossip: Config.Verify refuses what Config.Sign signs for %q: %w", cfg.Name, err)
+			return nil, fmt.Errorf("gossip: Config.Verify rejects the signatures that Config.Sign makes for %q: %w", cfg.Name, err)
 		}
 	}
 	return &proof.Author{
@@ -134,12 +134,12 @@ func (v *verifier) refuse(peer string, u *model.Update, err error) {
 // whyUnsigned says what may be the reason that a peer sends updates of an author without signatures.
 func whyUnsigned(peer, author string) string {
 	if signerOf(peer) == signerOf(author) {
-		return "its author needs Config.Sign"
+		return "set Config.Sign on its author"
 	}
-	return "it was written before its author had Config.Sign, or comes from the backup of another cluster; nodes with Config.SignedFrom take it"
+	return "it was written before its author had Config.Sign, or comes from another cluster's backup; set Config.SignedFrom to accept it"
 }
 
-var descRefusedUpdates = desc("refused_updates_total", "Updates that were refused, by the peer that sent them.", "peer", "reason")
+var descRefusedUpdates = desc("refused_updates_total", "Updates rejected for a missing or invalid signature, by the peer that sent them and the reason.", "peer", "reason")
 
 // refusal is for what an update of whom was refused.
 type refusal struct{ peer, reason string }

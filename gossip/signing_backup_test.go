@@ -63,7 +63,7 @@ func TestSignedBackup(t *testing.T) {
 			if tt.takes < 600 {
 				testutil.Eventually(t, "dave refuses the rest", func() bool { return dave.refusedFrom(tt.node) > 0 })
 				testutil.Eventually(t, "dave's log says what to do", func() bool {
-					return len(log.lines("backup of another cluster; nodes with Config.SignedFrom take it")) > 0
+					return len(log.lines("another cluster's backup; set Config.SignedFrom to accept it")) > 0
 				})
 			} else if n := dave.refusedFrom(tt.node); n > 0 {
 				t.Errorf("%d updates were refused", n)

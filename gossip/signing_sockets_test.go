@@ -158,7 +158,7 @@ func TestUnsigned(t *testing.T) {
 	if v, ok := bob.m.Get("key"); ok {
 		t.Errorf("bob shows %q", v)
 	}
-	testutil.Eventually(t, "bob's log says why", func() bool { return len(log.lines("its author needs Config.Sign")) > 0 })
+	testutil.Eventually(t, "bob's log says why", func() bool { return len(log.lines("set Config.Sign on its author")) > 0 })
 }
 
 // A node that others would refuse all updates of does not start.
@@ -171,9 +171,9 @@ func TestWrongKey(t *testing.T) {
 		want   []string
 	}{
 		"the key of another node": {signing.Key(keyOf("bob")), verifies, time.Time{}, signing.ErrSignature, []string{"Config.Verify", `"amy"`}},
-		"a key that was not read": {signing.Key(nil), verifies, time.Time{}, nil, []string{"Config.Sign", "has the key been loaded?"}},
-		"the same without Verify": {signing.Key(nil), nil, time.Time{}, nil, []string{"Config.Sign", "has the key been loaded?"}},
-		"Verify alone":            {nil, verifies, time.Time{}, nil, []string{"Config.Sign: is required with Verify"}},
+		"a key that was not read": {signing.Key(nil), verifies, time.Time{}, nil, []string{"Config.Sign", "check that the signing key is loaded"}},
+		"the same without Verify": {signing.Key(nil), nil, time.Time{}, nil, []string{"Config.Sign", "check that the signing key is loaded"}},
+		"Verify alone":            {nil, verifies, time.Time{}, nil, []string{"Config.Sign: is required when Verify is set"}},
 		"SignedFrom alone":        {nil, nil, time.Now(), nil, []string{"Config.SignedFrom"}},
 	} {
 		n, err := Start(t.Context(), Config{Name: "amy", Bind: testutil.Loopback() + ":0", Sign: tt.sign, Verify: tt.verify, SignedFrom: tt.from})

@@ -12,17 +12,22 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// SpaceConfig says how a node carries a space. The zero value is what Attach takes.
+// SpaceConfig sets the quota of a space for [Node.AttachWith]. The zero value means no limits.
 //
-// Limits refuse writes of this node only, with [ErrQuota]; what others write is always
-// taken, so that all stay equal. A space that is over a limit still takes deletes, and
-// writes that do not make it larger.
+// The limits apply only to this node's own writes, which return [ErrQuota] if they would exceed a
+// limit. Updates from other nodes are always accepted, so that the nodes converge, and can take a
+// space over its limits. Such a space still accepts deletes and writes that do not make it larger.
 type SpaceConfig struct {
-	MaxKeys  int   // values that it may hold: keys of a map, retained updates of another model; default no limit
-	MaxBytes int64 // bytes of keys and values that it may hold, of deleted keys that are not collected yet, too; default no limit
+	// MaxKeys is the maximum number of values in the space: keys for a map, and retained updates
+	// for other models. Tombstones and expired values do not count. The default is 0, for no limit.
+	MaxKeys int
+
+	// MaxBytes is the maximum total size in bytes of the keys and values in the space, including
+	// deleted keys that have not been collected yet. The default is 0, for no limit.
+	MaxBytes int64
 }
 
-// Validate reports the first field that cannot be used: "gossip: SpaceConfig.MaxKeys: …".
+// Validate returns an error that names the first invalid field, or nil if there is none.
 func (c SpaceConfig) Validate() error {
 	switch {
 	case c.MaxKeys < 0:
@@ -33,25 +38,30 @@ func (c SpaceConfig) Validate() error {
 	return nil
 }
 
-// Attach makes h the model of a space, a name of 1 to 128 bytes of UTF-8, and
-// applies what is known of that space before it returns. Nodes attach a space
-// whenever they like; those that do not still pass its updates on. All nodes must
-// attach the same type of model. Names that begin with "gossip:" are the node's own.
-// Errors: ErrAttached, ErrModelType, ErrClosed, or that the handle is attached
-// already.
+// Attach makes h the model of the named space. A space is a named collection of replicated data,
+// and its model is the data type, such as [model.Map], through which the program reads and writes
+// it. When Attach returns, h holds everything that the node has received for the space.
+//
+// A node can attach a space at any time, and stores and relays the updates of spaces that it has
+// not attached. All nodes must attach the same type of model to a space. The name must be 1 to 128
+// bytes of valid UTF-8, and must not begin with the reserved prefix "gossip:".
+//
+// Attach returns [ErrAttached] if the space already has a model, [ErrModelType] if the space is
+// known to have a different type, and [ErrClosed] if the node is closed. It also fails if h has
+// been attached before, or if the space would exceed the limit of 1,000 spaces.
 func (n *Node) Attach(space string, h model.Handle) error {
 	return n.AttachWith(space, h, SpaceConfig{})
 }
 
-// AttachWith is [Node.Attach] with limits.
+// AttachWith is like [Node.Attach], but applies the limits in cfg to local writes.
 func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 	switch {
 	case space == "" || len(space) > engine.MaxName:
-		return fmt.Errorf("gossip: space name of %d bytes, from 1 to %d", len(space), engine.MaxName)
+		return fmt.Errorf("gossip: space name is %d bytes, must be between 1 and %d", len(space), engine.MaxName)
 	case !utf8.ValidString(space):
-		return fmt.Errorf("gossip: space name %q is not UTF-8", space)
+		return fmt.Errorf("gossip: space name %q is not valid UTF-8", space)
 	case strings.HasPrefix(space, reserved):
-		return fmt.Errorf("gossip: space name %q begins with %q, which is the node's own", space, reserved)
+		return fmt.Errorf("gossip: space name %q begins with the reserved prefix %q", space, reserved)
 	}
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -81,7 +91,7 @@ func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
 	})
 }
 
-// Model returns the model that is attached to a space, nil if there is none.
+// Model returns the model attached to the named space, or nil if there is none.
 func (n *Node) Model(space string) model.Model {
 	defer n.mu.RUnlock(n.mu.RLock())
 	if h := n.spaces[space]; h != nil && !strings.HasPrefix(space, reserved) {
@@ -94,10 +104,11 @@ func (n *Node) Model(space string) model.Model {
 // spaces wait for no more.
 const emptied = 1024
 
-// Detach takes the model from a space. From then on its handle's writes return
-// [model.ErrDetached] and its watches end, and once Detach has returned it reads as
-// empty. The node goes on to pass the updates of the space on; Attach it again, with a
-// new handle, and everything is there. Errors: ErrNotAttached, ErrClosed.
+// Detach removes the model from the named space. Afterward the model reads as empty, its writes
+// return [model.ErrDetached], and its watches end. Detach deletes no data: the node keeps storing
+// and relaying the space's updates, and a new model attached later sees all of them.
+//
+// Detach returns [ErrNotAttached] if the space has no model, and [ErrClosed] if the node is closed.
 func (n *Node) Detach(space string) error {
 	var h *host
 	var retained []*model.Update

@@ -218,7 +218,7 @@ func TestUndecodable(t *testing.T) {
 			t.Errorf("counted %v times", n)
 		}
 		b.Close() // waits for its lines
-		if l := logs.String(); strings.Count(l, "does not decode") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "writer=a") {
+		if l := logs.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "writer=a") {
 			t.Errorf("logged:\n%s", l)
 		}
 	})
@@ -270,7 +270,7 @@ func TestConflictOfTypes(t *testing.T) {
 		if n := got[`scuttlebutt_repairs_total{node="a"}`] + float64(b.Status().Stats.Repairs); n != 0 {
 			t.Errorf("%v repairs", n)
 		}
-		if n := strings.Count(logs.String(), "models of two types"); n != 1 {
+		if n := strings.Count(logs.String(), "model type conflict"); n != 1 {
 			t.Errorf("logged %d times:\n%s", n, &logs)
 		}
 		if err := b.Detach("s"); err != nil {

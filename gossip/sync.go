@@ -7,86 +7,102 @@ import (
 	"io"
 )
 
-// Errors of Sync.
+// Errors returned by [Node.Sync].
 var (
-	// ErrStream is returned by Sync for bytes that were not written by Sync, or were damaged on the way.
-	// Updates received before them are kept.
+	// ErrStream means that the stream carried data that was corrupted or was not written by Sync.
+	// Updates received before that point are kept.
 	ErrStream = errors.New("gossip: the stream is damaged, or has something else")
-	// ErrReplaced is returned by Sync when a later call of Sync has connected the same two nodes. The
-	// earlier stream is probably broken, as not every stream reports that.
+
+	// ErrReplaced means that a later call to Sync connected the same two nodes. The earlier stream
+	// is assumed to be broken, because not every stream reports a failure.
 	ErrReplaced = errors.New("gossip: a later stream leads to the same node")
 )
 
-// SyncConfig configures [Node.Sync]. With the zero value both ends send and receive until each has
-// what the other had.
+// SyncConfig configures [Node.Sync]. With the zero value, the two ends exchange updates in both
+// directions and return once each has what the other had.
 type SyncConfig struct {
-	// Live keeps the stream in use after that: each new write at one end, or in its cluster, is sent to
-	// the other end at once. Sync then returns when ctx is done, or when the other end stops.
+	// Live keeps the stream open after the initial exchange, and forwards each new write from
+	// either end's cluster immediately. Sync then returns when the context ends or the other end
+	// stops.
 	Live bool
-	// WriteOnly sends updates, and accepts none. Without Live it writes a dump, a consistent snapshot of
-	// the state, and reads nothing, so the stream may be a file. A dump has the format of [Node.Backup],
-	// but the node needs no Config.Dir. As with Backup, it is an error if the stream is much slower than
-	// the writers of the cluster.
+
+	// WriteOnly makes this end send updates but accept none. It cannot be combined with ReadOnly.
+	//
+	// Without Live, Sync writes a dump, which is a consistent snapshot of the state, and reads
+	// nothing, so the stream can be a file. A dump has the same format as [Node.Backup] but does
+	// not require [Config.Dir]. Like Backup, it fails if the stream is much slower than the
+	// cluster's writers.
 	WriteOnly bool
-	// ReadOnly receives updates, and sends none. Without Live the stream may contain a dump, or lead to a
-	// node that calls Sync.
+
+	// ReadOnly makes this end accept updates but send none. Without Live, the stream can either
+	// contain a dump or lead to another node that calls Sync.
 	ReadOnly bool
 
-	// Metadata is sent to the other end first, for its Header: at most 64 KiB. A dump has none.
+	// Metadata is sent before any updates and passed to the other end's Header function. It is
+	// limited to 64 KiB, and must be nil when writing a dump.
 	Metadata []byte
-	// Header, if it is not nil, is called with the name and the metadata of the node at the other end. If
-	// it returns an error, no updates are exchanged, and Sync returns that error. It is not called for a
-	// dump.
+
+	// Header, if not nil, is called with the other end's name and metadata. If it returns an error,
+	// no updates are exchanged and Sync returns that error. It is not called when reading a dump,
+	// and must be nil when writing one.
 	Header func(SyncHeader) error
-	// InSync, if it is not nil, is called once, when each end has everything that the other had to send at
-	// the start. Updates may go on arriving while it runs, but Sync does not return before it does. It
-	// cannot be used when writing a dump.
+
+	// InSync, if not nil, is called once, when each end has everything that the other had to send
+	// at the start. Updates may keep arriving while it runs, and Sync does not return until it has
+	// returned. It must be nil when writing a dump.
 	InSync func()
 }
 
-// SyncHeader describes the node at the other end of a stream.
+// A SyncHeader describes the node at the other end of a stream.
 type SyncHeader struct {
-	Node     string // its name
-	Metadata []byte // SyncConfig.Metadata of that node; the receiver may keep and change it
+	// Node is the node's name.
+	Node string
+
+	// Metadata is the node's [SyncConfig.Metadata]. The callee may keep and modify the slice.
+	Metadata []byte
 }
 
 // maxSyncMetadata is the largest SyncConfig.Metadata, in bytes.
 const maxSyncMetadata = 64 << 10
 
-// Validate returns an error that names the first invalid field: "gossip: SyncConfig.Metadata: …".
+// Validate returns an error that names the first invalid field, or nil if there is none.
 func (c SyncConfig) Validate() error {
 	bad := func(field, why string) error { return fmt.Errorf("gossip: SyncConfig.%s: %s", field, why) }
 	isDump := c.WriteOnly && !c.Live
 	switch {
 	case c.WriteOnly && c.ReadOnly:
-		return bad("ReadOnly", "does not go with WriteOnly: without both, the stream goes both ways")
+		return bad("ReadOnly", "cannot be combined with WriteOnly; for a two-way stream, set neither")
 	case c.Metadata != nil && isDump:
-		return bad("Metadata", "a dump has none: with Live, WriteOnly speaks with a node")
+		return bad("Metadata", "cannot be used when writing a dump (WriteOnly without Live); set Live to sync with a node")
 	case c.Header != nil && isDump:
-		return bad("Header", "nobody answers to a dump: with Live, WriteOnly speaks with a node")
+		return bad("Header", "cannot be used when writing a dump (WriteOnly without Live); set Live to sync with a node")
 	case c.InSync != nil && isDump:
-		return bad("InSync", "nobody answers to a dump: with Live, WriteOnly speaks with a node")
+		return bad("InSync", "cannot be used when writing a dump (WriteOnly without Live); set Live to sync with a node")
 	case len(c.Metadata) > maxSyncMetadata:
-		return bad("Metadata", fmt.Sprintf("%d bytes, at most %d", len(c.Metadata), maxSyncMetadata))
+		return bad("Metadata", fmt.Sprintf("%d bytes exceeds the limit of %d", len(c.Metadata), maxSyncMetadata))
 	}
 	return nil
 }
 
-// Sync replicates with the node at the other end of a stream, which calls Sync, too. Both must have the
-// same Config.Cluster. The package documentation explains it under "Streams".
+// Sync replicates with another node over a byte stream, such as a pipe, an SSH session, or a
+// WebSocket. The other node must also call Sync, and must have the same [Config.Cluster]. Sync
+// neither encrypts the stream nor authenticates the other end. See gossip/docs/streams.md.
 //
-// Sync returns nil when each node has what the other had to send, or with SyncConfig.Live when the other
-// end has stopped. The stream is then still open, and can be used for something else: Sync has read no
-// byte beyond its own.
+// Sync returns nil once each node has what the other had to send or, with [SyncConfig.Live], once
+// the other end stops. The stream then remains open and can be reused, because Sync never reads
+// past its own data.
 //
-// On an error Sync closes the stream, if it is an [io.Closer]. If it is not, one Read and one Write that
-// hang may outlast Sync. Updates received so far are kept, and another Sync continues from there.
+// On an error, Sync closes the stream if it is an [io.Closer]. Otherwise one blocked Read and one
+// blocked Write may outlive the call. Updates received so far are kept, and a later Sync resumes
+// from there. Callers can test for these errors:
 //
-// Errors: ctx's, ErrClosed, the stream's, SyncConfig.Header's, ErrStream, ErrReplaced;
-// [io.ErrUnexpectedEOF] if the stream ended too soon; ErrNameTaken if different nodes on the two sides
-// have the same name; with ReadOnly also ErrDamaged, for a dump.
+//   - the error from the context, the stream, or [SyncConfig.Header]
+//   - [ErrClosed], [ErrStream], or [ErrReplaced]
+//   - [io.ErrUnexpectedEOF], if the stream ended early
+//   - [ErrNameTaken], if different nodes on the two sides have the same name
+//   - [ErrDamaged], if a dump is damaged or incomplete
 //
-// A slow stream holds up nobody else. At most 16 MiB wait to be sent on it, or a single larger message.
+// A slow stream does not block the node. Sync queues at most 16 MiB for it, or one larger message.
 func (n *Node) Sync(ctx context.Context, stream io.ReadWriter, cfg SyncConfig) error {
 	err := cfg.Validate()
 	if err != nil {

@@ -106,10 +106,10 @@ func (r *frameReader) begin() error {
 		m, err := r.in.Read(b[n:])
 		n += m
 		if store.IsBackup(b[:n]) {
-			return fmt.Errorf("%w: it is a dump, of a Sync with WriteOnly and without Live; take it with ReadOnly and without Live", ErrStream)
+			return fmt.Errorf("%w: it is a dump (written with WriteOnly and without Live); read it with ReadOnly and without Live", ErrStream)
 		}
 		if string(b[:n]) != syncPreface[:n] {
-			return fmt.Errorf("%w: it begins with %q, not with %q", ErrStream, b[:n], syncPreface)
+			return fmt.Errorf("%w: it begins with %q instead of %q", ErrStream, b[:n], syncPreface)
 		}
 		if err != nil && n < len(b) {
 			return tooSoon(err)
@@ -125,7 +125,7 @@ func (r *frameReader) next(buf []byte, most int) (frameKind, []byte, error) {
 	}
 	claimed := binary.BigEndian.Uint32(r.head[1:])
 	if claimed > uint32(most) {
-		return 0, nil, fmt.Errorf("%w: frame %d has %d bytes, at most %d", ErrStream, r.number, claimed, most)
+		return 0, nil, fmt.Errorf("%w: frame %d has %d bytes, which exceeds the limit of %d", ErrStream, r.number, claimed, most)
 	}
 	length := int(claimed)
 	b := buf[:0]
@@ -141,7 +141,7 @@ func (r *frameReader) next(buf []byte, most int) (frameKind, []byte, error) {
 		}
 	}
 	if sumOf(r.number, r.head[:], b) != binary.BigEndian.Uint32(r.head[5:]) {
-		return 0, nil, fmt.Errorf("%w: frame %d has another checksum", ErrStream, r.number)
+		return 0, nil, fmt.Errorf("%w: checksum mismatch in frame %d", ErrStream, r.number)
 	}
 	r.number++
 	return frameKind(r.head[0]), b, nil

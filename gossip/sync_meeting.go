@@ -196,13 +196,13 @@ func (m *meeting) lives() (living, others []clock.Replica) {
 // accept returns an error if this node cannot, or should not, exchange updates with the other end.
 func (m *meeting) accept(theirs syncHello, living []clock.Replica) error {
 	if theirs.Cluster != m.node.cfg.Cluster {
-		return fmt.Errorf("the other end is of cluster %q, this node of %q", theirs.Cluster, m.node.cfg.Cluster)
+		return fmt.Errorf("the other end belongs to cluster %q and this node to %q; both need the same Config.Cluster", theirs.Cluster, m.node.cfg.Cluster)
 	}
 	if theirs.Node == "" || len(theirs.Node) > engine.MaxName {
-		return fmt.Errorf("%w: the other end's name has %d bytes", ErrStream, len(theirs.Node))
+		return fmt.Errorf("%w: the other end's name has an invalid length of %d bytes", ErrStream, len(theirs.Node))
 	}
 	if theirs.Node == m.node.cfg.Name {
-		return fmt.Errorf("%w: both ends are called %q", ErrNameTaken, theirs.Node)
+		return fmt.Errorf("%w: both ends are named %q", ErrNameTaken, theirs.Node)
 	}
 	epochs := make(map[string]uint64, len(living))
 	for _, id := range living {
@@ -210,7 +210,7 @@ func (m *meeting) accept(theirs syncHello, living []clock.Replica) error {
 	}
 	for _, id := range theirs.Living {
 		if mine := epochs[id.Node]; mine != 0 && id.Epoch != 0 && mine != id.Epoch {
-			return fmt.Errorf("%w: there is a node %q on either side, and they are not the same", ErrNameTaken, id.Node)
+			return fmt.Errorf("%w: each side has a different node named %q; names must be unique across connected clusters", ErrNameTaken, id.Node)
 		}
 	}
 	if m.cfg.Header == nil {
@@ -296,7 +296,7 @@ func (m *meeting) part(ctx context.Context, inSync bool) error {
 		return ctx.Err()
 	}
 	if !inSync {
-		return fmt.Errorf("%w: the other end has ended before both had everything", io.ErrUnexpectedEOF)
+		return fmt.Errorf("%w: the other end stopped before the two nodes were in sync", io.ErrUnexpectedEOF)
 	}
 	return nil
 }

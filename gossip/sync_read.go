@@ -30,7 +30,7 @@ func (m *meeting) read() {
 		node: m.node,
 		judge: func(msg *engine.Message) error {
 			if msg.From.Node != hello.Node {
-				return fmt.Errorf("%w: %q sends a message of %q", ErrStream, hello.Node, msg.From.Node)
+				return fmt.Errorf("%w: %q sent a message that claims to be from %q", ErrStream, hello.Node, msg.From.Node)
 			}
 			return nil
 		},
@@ -53,7 +53,7 @@ func (m *meeting) readHello(hello *syncHello) error {
 		return err
 	}
 	if kind != headerFrame {
-		return fmt.Errorf("%w: the first frame is %q", ErrStream, kind)
+		return fmt.Errorf("%w: the first frame has kind %q instead of a header", ErrStream, kind)
 	}
 	if err := json.Unmarshal(b, hello); err != nil {
 		return fmt.Errorf("%w: header: %w", ErrStream, err)
@@ -94,7 +94,7 @@ func (m *meeting) messages(yield func(transport.Packet) bool) {
 				return
 			}
 		case kind == endFrame && len(b) > 0:
-			m.fail(fmt.Errorf("the other end gave up: %q", b[:min(len(b), maxReason)]))
+			m.fail(fmt.Errorf("the other end reported an error: %q", b[:min(len(b), maxReason)]))
 			return
 		case kind == syncedFrame, kind == endFrame:
 			if kind == syncedFrame {
@@ -108,7 +108,7 @@ func (m *meeting) messages(yield func(transport.Packet) bool) {
 				return
 			}
 		default:
-			m.fail(fmt.Errorf("%w: frame of kind %q", ErrStream, kind))
+			m.fail(fmt.Errorf("%w: unexpected frame kind %q", ErrStream, kind))
 			return
 		}
 	}

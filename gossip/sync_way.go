@@ -17,7 +17,7 @@ const (
 )
 
 // errMember refuses one-way streams between members.
-var errMember = errors.New("the other end is a member of this node's cluster: the two share everything, and updates cannot go one way only")
+var errMember = errors.New("the other end is a member of this node's cluster: members share all updates, so a stream between them cannot be one-way")
 
 // wayOf returns the direction that follows from the options of the two ends.
 func wayOf(mine, theirs *syncHello) (way, error) {
@@ -30,9 +30,9 @@ func wayOf(mine, theirs *syncHello) (way, error) {
 	case out:
 		return outward, nil
 	case mine.ReadOnly:
-		return 0, errors.New("both ends are ReadOnly: neither gives anything")
+		return 0, errors.New("both ends are ReadOnly, so neither would send updates")
 	}
-	return 0, errors.New("both ends are WriteOnly: neither takes anything")
+	return 0, errors.New("both ends are WriteOnly, so neither would accept updates")
 }
 
 // begin tells the engine that a stream to a node is open. Node.mu is held.

@@ -18,24 +18,26 @@ type syncing struct {
 	lost bool          // the node's files were damaged: only others have its state
 }
 
-// Synced waits until the node has what its peers had when it started, and returns nil at once
-// from then on. Reads that came earlier may have missed what is elsewhere.
+// Synced waits until the node has received the data that its peers had when it started. Until then,
+// reads may miss data that exists on other nodes. Once the node is synced, Synced returns nil
+// immediately, and a space that is attached later shows its data right away.
 //
-// Its peers are the members that were alive when it found the first ones. It has what they had
-// when it knows all that each of them knew when the two first exchanged anything, and its state
-// is exact (see Status.Clean). It is not kept waiting
+// The peers in question are the members that were alive when the node first found others. The node
+// is synced when it has everything that each of them had at their first exchange, and is clean (see
+// [Status.Clean]). Synced does not wait indefinitely for data that may never arrive:
 //
-//   - if there is nobody: Config.Join is empty and there are no members, or five seconds have
-//     passed and no other node was found. A node of another key or cluster at a seed is somebody:
-//     see Status.FailedSeeds. A node that was emptied by Config.Refill waits until somebody is there;
-//   - by a peer that fails or leaves, or says nothing for five seconds;
-//   - by updates that it cannot take yet: from a clock that is far ahead, or beyond a limit;
-//   - by updates that Config.Verify refuses, five seconds after it started;
-//   - by a state that is still not exact five seconds after everything came: its peers' may not
-//     be either.
+//   - If the node is alone, it is synced immediately when [Config.Join] is empty, and otherwise
+//     after five seconds. It keeps waiting, however, if a seed has a different key or cluster ID
+//     (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its store.
+//   - It stops waiting for a peer that fails, leaves, or is silent for five seconds.
+//   - It does not wait for updates that it cannot accept yet because their timestamps are far in
+//     the future or they exceed a limit.
+//   - It stops waiting for updates that [Config.Verify] rejects five seconds after it started.
+//   - It stops waiting to become clean five seconds after all updates have arrived, because its
+//     peers may not be clean either.
 //
-// Spaces that are attached later show at once what came for them. Errors: ctx's; ErrClosed, also
-// while the node leaves.
+// Synced returns the context's error if the context ends first, and [ErrClosed] if the node is
+// closed or leaving.
 func (n *Node) Synced(ctx context.Context) error {
 	if err := n.refusal(); err != nil {
 		return err

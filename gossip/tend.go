@@ -75,7 +75,7 @@ func (n *Node) tend() {
 		}
 		again = n.cfg.RemoveAfter
 		if err := n.tendAll(context.Background()); err != nil { // a write ends with the node
-			n.log.Debug("space not in order yet", "error", err)
+			n.log.Debug("space maintenance failed, will retry", "error", err)
 			again = n.cfg.Interval
 		}
 	}

@@ -15,19 +15,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// FlowControl says how a node finds out how fast it may write (Paper §4); see
-// package flowcontrol.
+// FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See
+// package [flowcontrol] and gossip/docs/flow-control.md.
 type FlowControl uint8
 
-// The ways to control the flow. All nodes of a cluster should agree: one that does
-// not take part writes as fast as it likes, and the others make room for it.
+// The flow control algorithms. All nodes of a cluster should use the same one, because a node with
+// FlowOff writes as fast as it can at the expense of the others.
 const (
-	FlowQuota FlowControl = iota // an equal part of what gossip can carry, and what others leave
-	FlowAIMD                     // the paper's: less after overflows, more after none
-	FlowOff                      // none: writes never wait
+	// FlowQuota gives each node an equal share of the capacity, plus any share that other nodes
+	// leave unused. This is the default.
+	FlowQuota FlowControl = iota
+
+	// FlowAIMD is the additive-increase, multiplicative-decrease controller from section 4 of the
+	// Scuttlebutt paper. It lowers the rate when exchanges overflow and raises it when they do not.
+	FlowAIMD
+
+	// FlowOff disables flow control, so that writes are never throttled.
+	FlowOff
 )
 
-// String returns the name in lower case.
+// String returns "quota", "aimd", or "off".
 func (f FlowControl) String() string {
 	if f > FlowOff {
 		return fmt.Sprintf("flow control %d", uint8(f))

@@ -9,9 +9,9 @@ import (
 )
 
 var (
-	descRate      = desc("write_rate", "Updates per second that are written or wanted, that may be written, and that exchanges can carry.", "rate")
-	descThrottled = desc("throttled_total", "Writes that were refused because they would have had to wait.")
-	descWaiting   = desc("writers_waiting", "Writes that wait for their turn.")
+	descRate      = desc("write_rate", "Flow control rates of this node in updates per second: desired (demand), maximum (allowed), and capacity (what exchanges can carry).", "rate")
+	descThrottled = desc("throttled_total", "Non-blocking writes rejected by flow control.")
+	descWaiting   = desc("writers_waiting", "Writes currently blocked by flow control.")
 )
 
 // waitBuckets reach from a moment to the patience of most callers.
@@ -20,7 +20,7 @@ var waitBuckets = []float64{.0001, .001, .005, .01, .025, .05, .1, .25, .5, 1, 2
 func newWaits() prometheus.Histogram {
 	return prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name:    "scuttlebutt_write_wait_seconds",
-		Help:    "How long writes waited that were held back, those given up included.",
+		Help:    "Time that throttled writes spent waiting, including writes that were canceled.",
 		Buckets: waitBuckets,
 	})
 }

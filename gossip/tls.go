@@ -11,27 +11,35 @@ import (
 	"sync"
 )
 
-// TLSFiles are the files, in PEM, that [Config].TLS can be made of:
+// TLSFiles names the PEM files from which to build [Config.TLS]:
 //
 //	certs, err := gossip.TLSFiles{Cert: "amy.pem", Key: "amy-key.pem", CA: "ca.pem"}.Config()
 //	if err != nil {
 //		return err
 //	}
-//	node, err := gossip.Start(ctx, gossip.Config{Name: "amy", TLS: certs, …})
+//	node, err := gossip.Start(ctx, gossip.Config{Name: "amy", TLS: certs})
 //
-// They may change at any time, one after the other: each new connection has what they have then. To change the
-// authority takes three steps: see Security in the package documentation.
+// The files can be replaced at any time, one after another, and each new connection uses their
+// current contents. Replacing the CA takes three steps; see gossip/docs/security.md.
 type TLSFiles struct {
-	Cert string // the certificate, and those between it and the authority's
-	Key  string // its private key
-	CA   string // the certificates of authorities: who has one of theirs is trusted; servers that trust nobody need none
-	// Logger is told why files cannot be used that have changed; nil: silent. Until they can,
-	// connections go on with what the files had.
+	// Cert is the path of the certificate, followed by any intermediate certificates.
+	Cert string
+
+	// Key is the path of the certificate's private key.
+	Key string
+
+	// CA is the path of the CA certificates. Any peer with a certificate from one of these CAs is
+	// trusted. A node requires CA; a server that does not verify its clients can leave it empty.
+	CA string
+
+	// Logger receives a warning if the files change and cannot be loaded. New connections then use
+	// the last valid contents until the files are fixed. By default nothing is logged.
 	Logger *slog.Logger
 }
 
-// Config reads the files, and returns settings that read them again for each connection. They are
-// good for servers and clients of other protocols, too: both ends must have a certificate.
+// Config loads the files and returns a TLS configuration that reloads them for each connection. The
+// configuration also works for servers and clients of other protocols. It requires TLS 1.3 and, if
+// CA is set, a certificate from both ends.
 func (f TLSFiles) Config() (*tls.Config, error) {
 	r := &tlsReader{files: f, log: cmp.Or(f.Logger, slog.New(slog.DiscardHandler))}
 	if err := r.read(); err != nil {
@@ -60,7 +68,7 @@ func (r *tlsReader) latest() *tls.Config {
 	defer r.mu.Unlock()
 	if err := r.read(); err != nil && err.Error() != r.reason {
 		r.reason = err.Error()
-		r.log.Warn("gossip: TLS files have changed and cannot be used: going on with what they had", "error", err)
+		r.log.Warn("gossip: cannot load the changed TLS files: still using the previous certificates", "error", err)
 	}
 	return r.good
 }
@@ -92,7 +100,7 @@ func (r *tlsReader) read() error {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(now[2]) {
-		return fmt.Errorf("%s has no certificate", r.files.CA)
+		return fmt.Errorf("CA file %s has no certificate in PEM format", r.files.CA)
 	}
 	r.reason = ""
 	r.good = &tls.Config{

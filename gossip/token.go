@@ -23,19 +23,23 @@ const (
 	tokenMost    = 256 // characters; longer texts are refused
 )
 
-// Errors of Await.
+// Errors returned by [Await].
 var (
-	// ErrToken is wrapped by Await's error for a text that is not a token of the cluster.
+	// ErrToken means that a token is malformed or belongs to another cluster.
 	ErrToken = errors.New("gossip: bad token")
-	// ErrLost is returned by Await if the write that a token stands for will never arrive. Either its
-	// node was declared lost before other nodes had the write, or that node became a new replica and
-	// made the write again.
+
+	// ErrLost means that a write covered by a token will never arrive. Either its node was retired
+	// before any other node had the write, or the node became a new incarnation and issued the
+	// write again.
 	ErrLost = errors.New("gossip: the write is lost, or was written again")
 )
 
-// Token returns a text that stands for everything that node has written so far, for [Await] at another
-// node. It has about 40 characters, 110 at most: letters, digits, "-" and "_". It reveals neither the
-// node's name nor any data.
+// Token returns an opaque string that covers everything node has written so far. Pass it to [Await]
+// on another node to read those writes there.
+//
+// A token is typically about 40 characters long, and at most 110. It contains only letters, digits,
+// "-", and "_", so it fits in a cookie or an HTTP header. It reveals neither the node's name nor
+// any data.
 func Token(node *Node) string {
 	reader := node.mu.RLock()
 	written := node.engine.Written()
@@ -85,22 +89,22 @@ func decodeToken(cluster, token string) ([]written, error) {
 	end := len(b) - 4
 	switch {
 	case token[:1] != tokenVersion && token[0] >= '0' && token[0] <= '9':
-		return bad("a later release has made it")
+		return bad("it was created by a newer release")
 	case token[:1] != tokenVersion, err != nil, end < 12, binary.BigEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]):
-		return bad("it is damaged, or something else")
+		return bad("it is damaged or is not a token")
 	case string(b[:4]) != string(hashOfCluster(cluster)):
-		return bad("it is of another cluster")
+		return bad("it belongs to another cluster")
 	}
 	node, rest := string(b[4:12]), b[12:end]
 	var all []written
 	for len(rest) > 0 {
 		epoch, n := binary.Uvarint(rest)
 		if n <= 0 {
-			return bad("it is damaged, or something else")
+			return bad("it is damaged or is not a token")
 		}
 		version, m := binary.Uvarint(rest[n:])
 		if m <= 0 {
-			return bad("it is damaged, or something else")
+			return bad("it is damaged or is not a token")
 		}
 		all, rest = append(all, written{node, epoch, clock.Version(version)}), rest[n+m:]
 	}

@@ -28,11 +28,11 @@ func (n *Node) noteTrouble() {
 		now, was uint64
 		what     string
 	}{
-		{slog.LevelWarn, now.mismatches, was.mismatches, "a node that knows the same shows something else: repairing"},
-		{slog.LevelError, now.damaged, was.damaged, "an update, or what shows of it, was damaged in memory: mending that"},
-		{slog.LevelError, now.forks, was.forks, "an update has two contents: two processes write under one identity"},
-		{slog.LevelWarn, now.anew, was.anew, "this node was declared lost: it begins anew"},
-		{slog.LevelInfo, now.resets, was.resets, "brought up to date on what was deleted while this node was away"},
+		{slog.LevelWarn, now.mismatches, was.mismatches, "state mismatch with a peer that has the same version vector: repairing"},
+		{slog.LevelError, now.damaged, was.damaged, "an update or its entry in a model was corrupted in memory: repairing"},
+		{slog.LevelError, now.forks, was.forks, "two different updates have the same ID: two processes are writing as the same replica; check for duplicate node names"},
+		{slog.LevelWarn, now.anew, was.anew, "this node was retired while it was running: continuing as a new incarnation"},
+		{slog.LevelInfo, now.resets, was.resets, "removed updates that the cluster deleted while this node was out of contact"},
 	} {
 		if t.now > t.was {
 			n.lines.Limited(t.what, t.level, t.what, "total", t.now)

@@ -12,51 +12,101 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// View is what a node says of itself to people who look after the cluster: see [Views]. It has a
-// JSON form, with the names of the fields.
+// A View is one member's report of its own health, as returned by [Views]. It can be encoded as
+// JSON, with the field names as keys.
+//
+// Name, Addr, and State come from the node that was passed to Views. The fields after Error come
+// from the member, and are zero if it has failed, has left, or did not answer.
 type View struct {
-	Name  string
-	Addr  string
-	State string // "alive", "suspect", "failed" or "left", as the node has it that was asked for Views
-	Error string // why the node did not say more: then the rest is empty
+	// Name is the member's name.
+	Name string
 
-	Started time.Time    // when its process began
-	Members []ViewMember // whom it knows, by name, itself included
-	Links   []string     // members to which it has a connection for live updates
-	// Unreached are members that are there, as others say, and to which it cannot connect: the network
-	// between them is cut.
+	// Addr is the member's address.
+	Addr string
+
+	// State is "alive", "suspect", "failed", or "left".
+	State string
+
+	// Error explains why an alive or suspect member gave no report. It is empty otherwise.
+	Error string
+
+	// Started is the time at which the member started, by its own clock.
+	Started time.Time
+
+	// Members lists the nodes that the member knows, including itself, sorted by name.
+	Members []ViewMember
+
+	// Links lists the nodes to which the member has a connection for live updates.
+	Links []string
+
+	// Unreached lists the nodes that are alive but that the member cannot connect to, for example
+	// because the network between the two is down.
 	Unreached []string
-	Written   uint64 // updates, in this process
-	Received  uint64 // updates of others, in this process
-	// News is how old the latest update of another node was when it came, to the millisecond, and at
-	// least one; 0: none has come.
+
+	// Written is the number of updates that the member has written since it started.
+	Written uint64
+
+	// Received is the number of updates from other nodes that it has applied since it started.
+	Received uint64
+
+	// News is the replication delay of the most recent update from another node: the update's age
+	// on arrival. It has millisecond resolution and is at least one millisecond, or zero if no
+	// update has arrived.
 	News time.Duration
-	// Lacks is how many updates its peers have and it does not, as last seen.
-	Lacks   uint64
+
+	// Lacks is the member's [Status.Pending].
+	Lacks uint64
+
+	// CatchUp is the member's [Status.CatchUp].
 	CatchUp CatchUp
-	Clean   bool // its state is exact for all that it knows
-	Synced  bool // it has what its peers had when it started
-	Spaces  []engine.SpaceStatus
-	// Oldest is the time of the oldest delete that waits to be collected, or zero if there is none.
-	// Waiting gives the reasons, and WaitingFor names the nodes, as in [Status].
-	Oldest      time.Time
-	Waiting     []string
-	WaitingFor  []string
-	ClockAhead  time.Duration // of the cluster's time
-	Writers     int           // writes that wait for their turn
-	Store       StoreStatus
+
+	// Clean is the member's [Status.Clean].
+	Clean bool
+
+	// Synced is the member's [Status.Synced].
+	Synced bool
+
+	// Spaces is the member's [Status.Spaces].
+	Spaces []engine.SpaceStatus
+
+	// Oldest is the member's [Status.Oldest].
+	Oldest time.Time
+
+	// Waiting is the member's [Status.Waiting].
+	Waiting []string
+
+	// WaitingFor is the member's [Status.WaitingFor].
+	WaitingFor []string
+
+	// ClockAhead is the member's [Status.ClockAhead].
+	ClockAhead time.Duration
+
+	// Writers is the number of writes currently blocked by flow control.
+	Writers int
+
+	// Store is the member's [Status.Store].
+	Store StoreStatus
+
+	// FailedSeeds is the member's [Status.FailedSeeds].
 	FailedSeeds []transport.SeedFailure
-	Strangers   uint64 // messages refused because their sender has another key or cluster id
+
+	// Strangers is the number of messages that the member rejected because the sender had a
+	// different key or cluster ID.
+	Strangers uint64
 }
 
-// ViewMember is a member as another one has it.
+// A ViewMember is an entry in another node's member list.
 type ViewMember struct {
-	Name  string
+	// Name is the member's name.
+	Name string
+
+	// State is "alive", "suspect", "failed", or "left".
 	State string
 }
 
-// Views returns what all members say of themselves, by name. It asks them through the cluster, all
-// at the same time, and waits for two seconds at most, or until ctx is done.
+// Views returns a [View] of each member of n's cluster, including n, sorted by name. It queries the
+// members concurrently over the cluster's transport, and waits up to two seconds for their answers,
+// or until the context ends.
 func Views(ctx context.Context, n *Node) []View {
 	ctx, cancel := context.WithTimeout(ctx, askOthers)
 	defer cancel()
@@ -84,7 +134,7 @@ func askView(ctx context.Context, n *Node, name string) View {
 		return View{Error: err.Error()}
 	}
 	if r.View == nil {
-		return View{Error: "it says nothing of itself"}
+		return View{Error: "the node's reply has no status information"}
 	}
 	return *r.View
 }

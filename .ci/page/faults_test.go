@@ -74,7 +74,7 @@ func TestCutLink(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	e, err := gossip.Explain(ctx, amy, "settings", "colour", "cid")
-	if want := "cid is alive, but amy cannot connect to it: the network between them is cut"; err != nil || !strings.Contains(e.Text, want) {
+	if want := "cid is alive, but amy cannot connect to it: either the network between them is down"; err != nil || !strings.Contains(e.Text, want) {
 		t.Errorf("%s, %v; want %s", e, err, want)
 	}
 }

@@ -141,7 +141,7 @@ func (q *Queue) write(idle chan struct{}) {
 	defer close(idle)
 	for l, lost, ok := q.take(); ok; l, lost, ok = q.take() {
 		if lost > 0 {
-			r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were lost: the handler does not keep up", 0)
+			r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were lost: the log handler is too slow", 0)
 			r.Add("lines", lost)
 			handle(l.to, r)
 		}

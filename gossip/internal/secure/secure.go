@@ -110,7 +110,7 @@ func current(given *tls.Config, raw net.Conn) (*tls.Config, *tls.Certificate, er
 	case err != nil:
 		return nil, nil, err
 	case own == nil || len(own.Certificate) == 0:
-		return nil, nil, errors.New("there is no certificate")
+		return nil, nil, errors.New("there is no certificate: set Certificates, GetCertificate, or GetClientCertificate")
 	}
 	return given, own, nil
 }
@@ -155,9 +155,9 @@ func Check(given *tls.Config, node string) error {
 	case err != nil:
 		return err
 	case given.InsecureSkipVerify && given.VerifyConnection == nil && given.VerifyPeerCertificate == nil:
-		return errors.New("InsecureSkipVerify needs VerifyConnection or VerifyPeerCertificate: anybody could join")
+		return errors.New("InsecureSkipVerify requires VerifyConnection or VerifyPeerCertificate; otherwise anyone could join")
 	case !given.InsecureSkipVerify && given.RootCAs == nil && given.ClientCAs == nil:
-		return errors.New("there are no RootCAs: whose certificates are good?")
+		return errors.New("there are no RootCAs to verify other nodes with: set RootCAs, or TLSFiles.CA")
 	}
 	return CheckName(leaf, node)
 }
