@@ -17,14 +17,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// Authority is a certificate authority for tests of clusters with [gossip.Config].TLS. Its keys
-// are in memory only. All methods are safe for concurrent use.
+// An Authority is a certificate authority (CA) for testing clusters that use [gossip.Config.TLS].
+// Its private key exists only in memory. All methods are safe for concurrent use.
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// NewAuthority returns a new authority, which no other one trusts.
+// NewAuthority returns a new self-signed CA that is valid for 24 hours.
 func NewAuthority() *Authority {
 	a := &Authority{key: newKey()}
 	template := &x509.Certificate{
@@ -35,15 +35,16 @@ func NewAuthority() *Authority {
 	return a
 }
 
-// Pool returns what trusts this authority, and nobody else.
+// Pool returns a certificate pool that contains only this CA.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
 	return pool
 }
 
-// Issue returns a certificate for nodes, or servers, of these names, and for 127.0.0.1. It is good
-// from an hour ago until a time. It panics on names that no certificate can have: use ASCII.
+// Issue returns a client and server certificate for the given DNS names and for 127.0.0.1. It is
+// valid from one hour ago until the given time. Issue panics if a name cannot appear in a
+// certificate, for example because it is not ASCII.
 func (a *Authority) Issue(until time.Time, names ...string) tls.Certificate {
 	key := newKey()
 	leaf := a.sign(&x509.Certificate{
@@ -54,13 +55,14 @@ func (a *Authority) Issue(until time.Time, names ...string) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
 }
 
-// Config returns what a node of a name needs, for a day.
+// Config returns a TLS configuration for the named node. It trusts this CA and has a new
+// certificate that is valid for 24 hours.
 func (a *Authority) Config(name string) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{a.Issue(time.Now().Add(24*time.Hour), name)}, RootCAs: a.Pool()}
 }
 
-// Write writes a certificate, its key and the authority's certificate to a folder, over those of
-// the same name that are there.
+// Write saves the certificate c, its private key, and the CA's certificate in dir as name.pem,
+// name-key.pem, and ca.pem, and returns their paths. It overwrites existing files.
 func (a *Authority) Write(dir, name string, c tls.Certificate) (gossip.TLSFiles, error) {
 	f := gossip.TLSFiles{
 		Cert: filepath.Join(dir, name+".pem"), Key: filepath.Join(dir, name+"-key.pem"), CA: filepath.Join(dir, "ca.pem"),

@@ -1,11 +1,25 @@
-// Package gossiptest starts clusters for tests: real nodes on a network in memory, which end with
-// the test.
+// Package gossiptest runs clusters in tests. The nodes are real [gossip.Node] values that
+// communicate over an in-memory network and are closed when the test ends.
 //
-//	cluster := gossiptest.Start(t, "a", "b", "c")
-//	_ = cluster.Node("a").Attach("colours", &colours)
+//	cluster := gossiptest.Start(t, "a", "b")
+//	var here, there model.Map[bool]
+//	err := errors.Join(
+//		cluster.Node("a").Attach("flags", &here),
+//		cluster.Node("b").Attach("flags", &there),
+//		here.Set(t.Context(), "new-search", true),
+//	)
+//	if err != nil {
+//		t.Fatal(err)
+//	}
+//	cluster.Agree() // node b now has the flag
 //
-// It works in a bubble of package testing/synctest, too. With the race detector, run such tests
-// with -cpu 1: timers of a bubble can crash the detector otherwise (https://go.dev/issue/78156).
+// Clusters also work inside a [testing/synctest] bubble. Under the race detector, run such tests
+// with -cpu 1, because a bubble's timers can otherwise crash the detector
+// (https://go.dev/issue/78156).
+//
+// See [Testing] in the manual for partitions, crashes, message loss, and TLS.
+//
+// [Testing]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/gossip/docs/testing.md
 package gossiptest
 
 import (
@@ -20,10 +34,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// Cluster is a cluster of nodes in one process. All methods are safe for concurrent use; those
-// that fail the test must be called from its goroutine.
+// A Cluster is a set of nodes that run in one process. All methods are safe for concurrent use, but
+// Join, Node, and Agree can fail the test and must be called from the test's goroutine.
 type Cluster struct {
-	// Network connects the nodes. It can lose, delay and repeat messages.
+	// Network connects the nodes. Use it to crash a node, or to drop, delay, or duplicate messages.
+	// For partitions, use [Cluster.Partition] instead, so that [Cluster.Agree] takes them into
+	// account.
 	Network *memnet.Network
 
 	t     testing.TB
@@ -32,8 +48,8 @@ type Cluster struct {
 	side  map[string]int // of the partition
 }
 
-// Start starts nodes with these names, and returns when all take writes. They are closed when
-// the test ends.
+// Start starts one node for each name, as [Cluster.Join] does, and returns the cluster. The nodes
+// are closed when the test ends.
 func Start(t testing.TB, names ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{Network: memnet.New(memnet.Config{}), t: t, nodes: map[string]*gossip.Node{}}
@@ -43,8 +59,11 @@ func Start(t testing.TB, names ...string) *Cluster {
 	return c
 }
 
-// Join starts one more node, or one whose name was that of a node that was closed: it has
-// nothing then but what it gets from the others.
+// Join starts a node with the default configuration, waits until it is synced (see
+// [gossip.Node.Synced]), and returns it. It fails the test if the node cannot start.
+//
+// To simulate a restart, close a node and call Join with its name. The new node starts empty and
+// fetches the state from the others.
 func (c *Cluster) Join(name string) *gossip.Node {
 	c.t.Helper()
 	endpoint, err := c.Network.Join(name)
@@ -65,20 +84,21 @@ func (c *Cluster) Join(name string) *gossip.Node {
 	return n
 }
 
-// Node returns the node of a name. The test fails if there is none.
+// Node returns the node most recently started with the given name. It fails the test if there is
+// none.
 func (c *Cluster) Node(name string) *gossip.Node {
 	c.t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := c.nodes[name]
 	if n == nil {
-		c.t.Fatalf("gossiptest: no node %q", name)
+		c.t.Fatalf("gossiptest: no node named %q", name)
 	}
 	return n
 }
 
-// Partition cuts the network: nodes of different groups cannot reach each other. Those in no
-// group are on one further side. It takes the place of an earlier partition.
+// Partition splits the network so that nodes in different groups cannot reach each other. Nodes
+// that are not listed form one more group. Partition replaces any earlier partition.
 func (c *Cluster) Partition(groups ...[]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,11 +111,12 @@ func (c *Cluster) Partition(groups ...[]string) {
 	c.Network.Partition(groups...)
 }
 
-// Heal ends a partition.
+// Heal removes the partition, if there is one.
 func (c *Cluster) Heal() { c.Partition() }
 
-// Agree waits until all nodes that can reach each other have the same updates, so that every earlier
-// write is visible on all of them. The test fails if that takes longer than [Timeout].
+// Agree waits until all running nodes on the same side of the partition have equal version vectors,
+// which means that they have received the same writes. It fails the test if that takes longer than
+// [Timeout].
 func (c *Cluster) Agree() {
 	c.t.Helper()
 	Eventually(c.t, "the nodes agree", c.differ)
@@ -121,7 +142,7 @@ func (c *Cluster) differ() error {
 		if f, ok := first[side]; !ok {
 			first[side] = now
 		} else if f.Compare(now.Vector) != clock.Equal {
-			return fmt.Errorf("%s knows %v, %s knows %v", f.name, f.Vector, name, now.Vector)
+			return fmt.Errorf("version vectors differ: %s has %v, %s has %v", f.name, f.Vector, name, now.Vector)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// It is in README.md, too.
+// This test also appears verbatim in gossip/docs/testing.md.
 func TestFlagsReachAllNodes(t *testing.T) {
 	cluster := gossiptest.Start(t, "a", "b")
 	var here, there model.Map[bool]
@@ -20,7 +20,7 @@ func TestFlagsReachAllNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Heal()
-	cluster.Agree() // waits until both know the same
+	cluster.Agree() // waits until both nodes have the same writes
 	if on, _ := there.Get("new-search"); !on {
 		t.Error("the flag has not arrived")
 	}
