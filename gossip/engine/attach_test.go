@@ -67,6 +67,34 @@ func TestLateAttachDropsWhatIsSuperseded(t *testing.T) {
 	}
 }
 
+// Of three successive values, the last has a context that names only the second. A late model keeps
+// only the last, however their replicas sort.
+func TestLateAttachFollowsContexts(t *testing.T) {
+	t.Parallel()
+	for _, writers := range []string{"abc", "acb", "bac", "bca", "cab", "cba"} {
+		w := newWorld(t, 1, 1, engine.Config{})
+		n := w.nodes[0]
+		var chain []*model.Update
+		for i, name := range writers {
+			u := updateOf(clock.Replica{Node: string(name), Epoch: 1}, 1, "k")
+			u.Space, u.Time = "later", u.Time+clock.Timestamp(i)
+			if i > 0 {
+				u.Context.Set(chain[i-1].Replica, 1)
+			}
+			chain = append(chain, u)
+			give(t, w, n, message(engine.Push, uint64(1+i), batch(u.Replica, u)))
+		}
+		if err := n.e.Attach("later", new(model.Register[string])); err != nil {
+			t.Fatal(err)
+		}
+		for i, u := range chain {
+			if got, want := len(n.e.Retained(u.Replica)) == 1, i == 2; got != want {
+				t.Errorf("writers %s: value %d is retained: %t, want %t", writers, i, got, want)
+			}
+		}
+	}
+}
+
 // stubborn is a model that supersedes what it is told to.
 type stubborn struct {
 	register
