@@ -143,6 +143,26 @@ func TestReportFromTheFutureExpires(t *testing.T) {
 	}
 }
 
+// A node whose timestamps are far ahead still answers a request for reports, and only once.
+func TestWaitsIgnoresTimestamps(t *testing.T) {
+	c, self := newCrowd(), id("self", 1)
+	for i, step := range []struct {
+		report message.Report
+		want   bool
+	}{
+		{message.Report{Member: self, HLC: 1 << 40}, false},
+		{message.Report{Member: id("peer", 1), HLC: 100, Waits: true}, true},
+		{message.Report{Member: id("peer", 1), HLC: 1 << 50, Waits: true}, true},
+		{message.Report{Member: self, HLC: 1<<40 + 1}, false},
+	} {
+		c.Reports.Take(hasher, second(100+i).Now, &step.report)
+		c.Touch(step.report.Member.Node)
+		if got := c.Look(second(100 + i)).Waits(self); got != step.want {
+			t.Errorf("step %d: Waits is %t, want %t", i, got, step.want)
+		}
+	}
+}
+
 // Check sees a node that has changed or come without a Touch.
 func TestCensusCheckSees(t *testing.T) {
 	for _, name := range []string{"known", "new"} {

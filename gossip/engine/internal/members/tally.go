@@ -25,7 +25,7 @@ type tally struct {
 	reported clock.Timestamp         // of the earliest complete report
 	safe     clock.Timestamp         // the least that those say to be safe
 	views    common[[2]message.Hash] // their View and Outside
-	waits    clock.Timestamp         // of the latest report of another node which says that it waits
+	waits    time.Time               // when the latest report arrived in which another node says that it waits
 	seats    common[uint64]          // their Seats, unless that is 0
 
 	// Time alone changes a tally, when a failure or a report becomes older than RemoveAfter. If a clock is set
@@ -115,7 +115,10 @@ func (t *tally) add(o *tally) {
 	}
 	t.traits |= o.traits
 	t.members, t.outside = t.members.Plus(o.members), t.outside.Plus(o.outside)
-	t.lacking, t.waits = cmp.Or(t.lacking, o.lacking), max(t.waits, o.waits)
+	t.lacking = cmp.Or(t.lacking, o.lacking)
+	if o.waits.After(t.waits) {
+		t.waits = o.waits
+	}
 	t.views.add(o.views)
 	t.seats.add(o.seats)
 	t.local.add(o.local)
@@ -142,7 +145,7 @@ func (c *Census) tallyOf(s *standing, h *updates.Hasher) tally {
 		}
 	}
 	if s.slot != nil && s.slot.Waits && !s.self {
-		t.waits = s.slot.HLC
+		t.waits = s.slot.arrived
 	}
 	t.confirming = count(s.Peer && s.Confirms)
 	t.note(Absent, s.absent)

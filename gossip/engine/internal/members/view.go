@@ -52,13 +52,14 @@ func (v View) IdleOf(node string) (epochs []uint64) {
 	return epochs
 }
 
-// Waits reports whether another node waits for reports, and has said so since self reported.
+// Waits reports whether another node has asked for reports since self wrote its last one. It compares
+// arrival times, because one node's timestamps can be far ahead of the others'.
 func (v View) Waits(self clock.Replica) bool {
-	if v.tally.waits == 0 {
+	if v.tally.waits.IsZero() {
 		return false
 	}
-	own := v.census.Reports.Of(self.Node)
-	return own == nil || own.Member != self || v.tally.waits > own.HLC
+	own := v.census.Reports.slot(self.Node)
+	return own == nil || own.Member != self || v.tally.waits.After(own.arrived)
 }
 
 // Safe returns what a clean node reports to be safe to collect: a time up to which it has everything
