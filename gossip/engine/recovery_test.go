@@ -100,6 +100,35 @@ func TestMinorityStaysUnsure(t *testing.T) {
 	w.until(time.Minute, "both are clean", func() bool { return a.e.Clean() && b.e.Clean() })
 }
 
+// The only node that knows of a delete tells one member, and then goes away. A third node that had
+// already surveyed that member must ask it again.
+func TestSurveyRestartsWhenMemberDeparts(t *testing.T) {
+	t.Parallel()
+	for _, departure := range []engine.PeerState{engine.PeerFailed, engine.PeerRemoved} {
+		w := collectedWorld(t, 1, 3)
+		surveyor, surveyed, knower := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.mustWrite(knower, "s", "k", "value")
+		w.converge(time.Minute)
+		w.lax = true // the lost update breaks I3
+		knower.e.Lose(knower.models["s"].byKey["k"].Dot)
+		surveyor.e.BecomeUnsure(w.now)
+		surveyed.e.BecomeUnsure(w.now)
+		w.only(surveyor, surveyed)
+		w.run(30 * time.Second)
+		w.only(surveyed, knower)
+		w.until(time.Minute, "the verdict is passed on", func() bool { return surveyed.e.Clean() && surveyed.valueOf("k") == "" })
+
+		w.crash(knower)
+		w.tell(knower, departure, surveyor, surveyed)
+		if w.run(2 * time.Minute); surveyor.e.Clean() {
+			t.Fatalf("peer state %v: the surveyor became clean without asking again, and shows %q", departure, surveyor.valueOf("k"))
+		}
+		w.only(surveyor, surveyed)
+		w.until(time.Minute, "the surveyor is clean", surveyor.e.Clean)
+		w.wantEverywhere("k", "")
+	}
+}
+
 // A survey needs no quiet moment.
 func TestSurveyUnderConstantWrites(t *testing.T) {
 	t.Parallel()

@@ -228,6 +228,7 @@ func (e *repairing) endResync() { e.resync, e.raised = resync{}, nil }
 
 // forgetResync forgets what was done with a peer that is gone or has restarted.
 func (e *repairing) forgetResync(p *peer) {
+	e.noteDeparture(p)
 	delete(e.survey.peers, p)
 	if e.resync.peer == p && e.resync.stage != waiting {
 		e.endResync()

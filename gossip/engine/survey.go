@@ -44,6 +44,14 @@ func (e *history) beginSurvey() {
 	}
 }
 
+// noteDeparture discards the survey's progress if a live member goes away before its turn. That member
+// may have told one that was surveyed earlier about a delete.
+func (e *history) noteDeparture(p *peer) {
+	if p.state == PeerAlive && e.IsUnsure() && !e.survey.peers[p] {
+		e.survey = survey{}
+	}
+}
+
 // isSurveyed reports whether this node has resynced with all members, and they are a majority. A
 // stream peer stands for the nodes behind it, which this node cannot reach.
 func (e *membership) isSurveyed(now time.Time) bool {
