@@ -50,6 +50,9 @@ func TestChecksBite(t *testing.T) {
 		{"I13", func(s *Sim, n *Node) {
 			s.cfg.Tamper = func(to *Node, _ *engine.Message) { to.watch.changed = true }
 		}},
+		{"I17", func(s *Sim, n *Node) { // as if n had pruned a replica whose value is live
+			s.check.checkVanished(n, s.nodes[1].engine.Self(), 1)
+		}},
 		{"Deps", func(s *Sim, n *Node) {
 			u := &model.Update{Dot: clock.Dot{Replica: stranger, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: stranger, Version: 1}})}
 			s.check.checkDeps(n, u)

@@ -44,6 +44,7 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 //   - All nodes are clean, agree on which incarnations are retired, and have always had correct
 //     clocks.
 //   - No node has restarted from its disk, which may have lost data and so forced a resync.
+//   - No node lacks an update that has been collected, which forces a resync.
 //   - Messages are neither lost nor late, and every digest fits in one message.
 //   - The updates that any node lacks fit in one budget and one catch-up window.
 //
@@ -60,11 +61,11 @@ func (s *Sim) Bound() time.Duration {
 		calm = calm && n.clean && n.state == running && n.tellsWhole() && slices.EqualFunc(n.engine.Retired(), s.living[0].engine.Retired(), isGoneAs)
 	}
 	rounds := (4*math.Log(float64(max(len(s.living), 1))) + 10) * float64(interval)
-	bytes, updates := 0, 0
+	bytes, updates, collected := 0, 0, false
 	if s.check != nil {
-		bytes, updates = s.check.pending()
+		bytes, updates, collected = s.check.pending()
 	}
-	if calm && bytes <= budget {
+	if calm && !collected && bytes <= budget {
 		return time.Duration(rounds)
 	}
 	messages := min(bytes/max(budget, 1), updates)
@@ -88,8 +89,9 @@ func isGoneAs(a, b engine.Retirement) bool {
 }
 
 // pending returns how much the node that lacks most has not seen yet of what others
-// know: in bytes, as if each update went alone, and in updates.
-func (c *checker) pending() (bytes, updates int) {
+// know: in bytes, as if each update went alone, and in updates. It also reports whether some node
+// lacks an update that another has collected.
+func (c *checker) pending() (bytes, updates int, collected bool) {
 	var known clock.Vector
 	for _, n := range c.sim.living {
 		known.Merge(n.watch.vector)
@@ -104,10 +106,11 @@ func (c *checker) pending() (bytes, updates int) {
 		}
 		for _, r := range c.fresh {
 			size += n.codec.UpdateSize(&r.Update)
+			collected = collected || r.collected != nil
 		}
 		bytes, updates = max(bytes, size), max(updates, len(c.fresh))
 	}
-	return bytes, updates
+	return bytes, updates, collected
 }
 
 // Check checks the invariants on all running nodes now, unless checking is [Off]. It returns the

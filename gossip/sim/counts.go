@@ -84,6 +84,7 @@ const (
 	countExcusedLost
 	countExcusedCut
 	countExcusedVanished
+	countExcusedVanishedDead
 	countExcusedDeps
 	countExcusedClock
 	counted
@@ -122,6 +123,7 @@ var countNames = [counted]string{
 	countExcusedHorizon:       "I5 exception: vanished replica",
 	countExcusedLost:          "I6 exception: member declared lost",
 	countExcusedCut:           "I6 exception: withdrawn tombstone",
+	countExcusedVanishedDead:  "I17 exception: superseded value",
 	countExcusedVanished:      "I17 exception: member has not agreed",
 	countExcusedDeps:          "Deps exception: incarnation has ended",
 	countExcusedClock:         "HLC exception: clock far ahead",

@@ -55,6 +55,38 @@ func TestMinorityKeepsWritesOfMajority(t *testing.T) {
 	}
 }
 
+// Bound allows time for a resync only if a node has missed a collected delete. Otherwise, an engine
+// that ignores updates still violates the short bound (I10).
+func TestBoundAfterCollection(t *testing.T) {
+	t.Parallel()
+	deaf := false
+	s := start(t, sim.Config{
+		Nodes: 3, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)}, Detect: time.Second,
+		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 5 * time.Second},
+		Tamper: func(_ *sim.Node, m *engine.Message) {
+			if deaf {
+				m.Batches = nil
+			}
+		},
+	})
+	run(t, s, 5*time.Second)
+	short := s.Bound()
+	s.Cut(sim.Isolate("n2"))
+	remove(t, s, s.Node("n0"), "k")
+	run(t, s, 30*time.Second)
+	s.Heal()
+	if got := s.Bound(); got <= short {
+		t.Errorf("after a missed delete, the bound is %v, want more than %v", got, short)
+	}
+	run(t, s, 30*time.Second)
+	deaf = true
+	put(t, s, s.Node("n0"), "k", "value")
+	took, err := s.Converge(0)
+	if v, ok := errors.AsType[*sim.Violation](err); !ok || v.Invariant != "I10" || took != short {
+		t.Errorf("got %v after %v, want a violation of I10 after %v", err, took, short)
+	}
+}
+
 // The majority shrinks with each failure. The nodes that it has excluded cannot form another one, even
 // when they outnumber it.
 func TestExcludedNodesAreNoMajority(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // known returns what a node knows: its vector, and all of replicas that have vanished,
@@ -68,7 +69,11 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 			}
 			for _, probe := range p.watch.probes { // order: it only asks whether there is one
 				for r := range probe.retained.records { // order: as above
-					if p.Up() && r.Replica == id && !r.Collectable() {
+					switch {
+					case !p.Up() || r.Replica != id || r.Collectable():
+					case c.knowsSuperseder(n, probe.Model, r):
+						c.sim.counts.add(countExcusedVanishedDead, 1)
+					default:
 						_ = c.sim.violate("I17", n, "%v has vanished here, but %s retains %s", id, p.name, describe(&r.Update))
 						return
 					}
@@ -87,6 +92,13 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 	if version > final && !c.isCut(n, id) && n.engine.Clean() || version < final && n.engine.Clean() && retains {
 		_ = c.sim.violate("I17", n, "%v has vanished here at version %d, elsewhere at %d", id, version, final)
 	}
+}
+
+// knowsSuperseder reports whether a node's vector covers an update that supersedes e and was not withdrawn.
+func (c *checker) knowsSuperseder(n *Node, m model.Model, e *record) bool {
+	return slices.ContainsFunc(c.history.writesTo(e), func(w *record) bool {
+		return !w.taken && n.watch.vector.Covers(w.Dot) && m.Supersedes(&w.Update, &e.Update)
+	})
 }
 
 // hasHeard reports whether a node has heard of the present life of another one.
