@@ -43,7 +43,7 @@ func TestHistoriesAreEventful(t *testing.T) {
 			times[u.Time], last[is.author] = true, u.Time
 		}
 		for _, line := range s.lines {
-			happened["holes"] = happened["holes"] || strings.Contains(line, "nothing for")
+			happened["holes"] = happened["holes"] || strings.Contains(line, "skips superseded")
 		}
 		for _, r := range s.replicas {
 			inOrder := slices.IsSortedFunc(r.calls, func(a, b call) int { return a.id - b.id })
