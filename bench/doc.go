@@ -17,8 +17,8 @@
 // machine. The [README] describes what each subcommand measures and how, and [RESULTS] has the
 // measurements.
 //
-// The exit status is 0 if the run completes, even if it misses a target, 1 if it fails, 2 for an
-// invalid command line, and 130 if it is interrupted.
+// The exit status is 0 if the run completes, even if it misses a target. It is 1 if the run fails, 2
+// for an invalid command line, and 130 if it is interrupted.
 //
 // [README]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/bench/README.md
 // [RESULTS]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/bench/RESULTS.md

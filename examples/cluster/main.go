@@ -11,8 +11,8 @@
 //
 // Each input line becomes one write. The key is the first two fields joined by a space, and the
 // value is the rest of the line. All writes to a key go to the same node, or to a substitute while
-// that node is down, so the last write is known and every node must end up with it. A successful run
-// ends with a line like this:
+// that node is down. The last write is therefore known, and every node must end up with it. A
+// successful run ends with a line like this:
 //
 //	converged: 5 nodes, 137 keys, 1 ms after the last write
 //

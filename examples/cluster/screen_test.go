@@ -161,8 +161,8 @@ lacks.*
 in, .*
 
  +\d+s  n3 crashes
- +\d+s  n3 is back, empty
- +\d+s  all nodes have caught up, \d+ ms after the return of n3
+ +\d+s  n3 is back with no data
+ +\d+s  all nodes have caught up, \d+ ms after the restart of n3
 converged: 3 nodes, \d+ keys, \d+ ms after the last write
 $`
 	if !regexp.MustCompile(want).MatchString(g.String()) {

@@ -144,7 +144,7 @@ func TestBoard(t *testing.T) {
 	says(busier, "")
 	says(model.PresenceChange[service]{Node: "b", Gone: true, Existed: true}, "b (web) is gone")
 	now = now.Add(3 * time.Second)
-	const want = `2 services, as a sees it
+	const want = `2 services, as seen by a
 
 node              role              load              up
 c?[2J             db                ########## 100 %  3s
