@@ -323,8 +323,13 @@ func (e *store) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 // of a resync, whose second stage finds out what the tombstone had deleted.
 func (e *repairing) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
 	if !e.cfg.Unsafe.PerReplica && floor > e.harmless[r.id] {
-		e.becomeUnsure()
-		if !e.fetchesIn(now, p, m.Exchange) || e.resync.grade == fetchOnly {
+		fetches := e.fetchesIn(now, p, m.Exchange) && e.resync.grade != fetchOnly
+		// A refused hole changes no state, so it only has to trigger a new resync. If it also voided
+		// the earlier ones, those could be repeated forever, and keep that resync from starting.
+		if fetches || !e.IsUnsure() || e.resync.stage == waiting {
+			e.becomeUnsure()
+		}
+		if !fetches {
 			return false
 		}
 	}

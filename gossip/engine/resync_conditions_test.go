@@ -185,3 +185,19 @@ func TestHoleBelowAFloor(t *testing.T) {
 		t.Error("it is applied when nothing finds out what else is dead, or not when that is so")
 	}
 }
+
+// Holes that an unsure node refuses do not void its resync. Otherwise it would repeat that resync for as
+// long as they arrive, and never fetch from their sender.
+func TestRefusedHoleKeepsResync(t *testing.T) {
+	n := newResyncing(t, Config{})
+	n.becomeUnsure()
+	n.start(func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 6}} })
+	n.resync.doubts = n.doubt.count
+	n.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.lookup(n.other), 6)
+	n.resync.stage = asking
+	n.settle(n.now, n.peer, n.resync.exchange, vectorOf(n.knows(5)))
+	n.finishResync(new(Output))
+	if !n.survey.peers[n.peer] || !n.wantsCleaning(n.now) {
+		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.survey.peers[n.peer], n.wantsCleaning(n.now))
+	}
+}
