@@ -118,11 +118,11 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 		switch {
 		case late && n.isDead(e): // it hides only what the collected one hid
 			continue
+		case !n.clean && c.explained(n, p.Model, e):
 		case late && c.deleted(n, p.Model, e):
 			return "I7", fmt.Sprintf("it shows %s, though somebody deleted that who had seen it", describe(&e.Update)), false
 		case late:
 			c.sim.counts.add(countExcusedLate, 1)
-		case !n.clean && c.explained(n, p.Model, e):
 		case !slices.ContainsFunc(lost, func(o *record) bool { return p.Supersedes(&o.Update, &e.Update) }):
 			return differs("it has", e)
 		}
