@@ -65,6 +65,7 @@ var own = map[string][]string{
 	"gossip": {"clock", "model", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/wire", "gossip/internal/logqueue", "gossip/transport",
 		"gossip/transport/swim", "gossip/store", "gossip/store/disk", "gossip/store/record"},
 	"gossip/debug":        {"model", "gossip"},
+	"gossip/docs":         {},
 	"gossip/original":     {"clock", "model"},
 	"gossip/gossiptest":   {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
 	"examples/kv":         {"clock", "model", "gossip", "gossip/debug"},

@@ -15,31 +15,30 @@ import (
 // machines.
 func ExampleStart() {
 	ctx := context.Background()
-	amy, err := gossip.Start(ctx, gossip.Config{Name: "amy", Bind: "127.0.0.1:0"})
-	if err != nil {
-		log.Fatal(err)
+	start := func(name string, seeds ...string) (*gossip.Node, *model.Map[string]) {
+		node, err := gossip.Start(ctx, gossip.Config{Name: name, Bind: "127.0.0.1:0", Join: seeds})
+		if err != nil {
+			log.Fatal(err)
+		}
+		colors := new(model.Map[string])
+		if err := node.Attach("colors", colors); err != nil {
+			log.Fatal(err)
+		}
+		return node, colors
 	}
-	defer amy.Close()
-	bob, err := gossip.Start(ctx, gossip.Config{Name: "bob", Bind: "127.0.0.1:0", Join: []string{amy.Status().Addr}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer bob.Close()
+	a, colorsA := start("a")
+	defer a.Close()
+	b, colorsB := start("b", a.Status().Addr)
+	defer b.Close()
 
-	var here, there model.Map[string]
-	if err := amy.Attach("colours", &here); err != nil {
+	if err := colorsA.Set(ctx, "sky", "blue"); err != nil {
 		log.Fatal(err)
 	}
-	if err := bob.Attach("colours", &there); err != nil {
+	// Writes replicate in the background. Wait until b has those of a.
+	if err := gossip.Await(ctx, b, gossip.Token(a)); err != nil {
 		log.Fatal(err)
 	}
-	if err := here.Set(ctx, "sky", "blue"); err != nil {
-		log.Fatal(err)
-	}
-	for there.Len() == 0 {
-		time.Sleep(10 * time.Millisecond) // wait for the write to replicate
-	}
-	fmt.Println(there.Get("sky"))
+	fmt.Println(colorsB.Get("sky"))
 	// Output: blue true
 }
 
