@@ -130,7 +130,7 @@ func (p *persistence) backup(ctx context.Context, w io.Writer) error {
 }
 
 // Restore reads a backup and writes it to cfg.Dir, creating the directory if necessary. A later
-// call to [Start] with the same configuration loads it. The node name and cluster ID may differ
+// call to [Start] with the same configuration loads it. The node name and cluster name may differ
 // from those in the backup. If Restore fails, it leaves the directory as it was and can be retried.
 //
 // Call Restore once, not on every start: it returns [ErrExists] if the directory already holds a

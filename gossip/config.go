@@ -26,7 +26,7 @@ type Config struct {
 	// restarts. It is required, and must be at most 128 bytes of valid UTF-8.
 	Name string
 
-	// Cluster is the cluster ID, at most 128 bytes long. Nodes with different IDs never exchange
+	// Cluster is the cluster name, at most 128 bytes long. Nodes with different IDs never exchange
 	// data. The default is "scuttlebutt".
 	Cluster string
 
@@ -161,7 +161,7 @@ type Config struct {
 	MaxUpdate int
 
 	// MaxDatagram is the maximum size in bytes of a message sent as a datagram, from 512 to 60,000.
-	// The default is 1,200, which keeps packets within 1,400 bytes after the cluster ID and
+	// The default is 1,200, which keeps packets within 1,400 bytes after the cluster name and
 	// encryption are added. A node rejects datagrams that exceed both 1,400 bytes and its own
 	// limit, so set a larger value on all nodes.
 	MaxDatagram int

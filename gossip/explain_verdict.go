@@ -97,7 +97,7 @@ func (c *inquest) away() (Cause, string) {
 	}
 	switch {
 	case c.member == nil && c.strange() > 0:
-		return CauseUnknown, fmt.Sprintf("no member is called %s; it may have a different encryption key or cluster ID, because %d messages were rejected for that reason", c.node, c.strange())
+		return CauseUnknown, fmt.Sprintf("no member is called %s; it may have a different encryption key or cluster name, because %d messages were rejected for that reason", c.node, c.strange())
 	case c.member == nil:
 		return CauseUnknown, fmt.Sprintf("no member is called %s", c.node)
 	case c.member.State == transport.Left:

@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// codec is that of nodes with the default cluster id.
+// codec is that of nodes with the default cluster name.
 var codec = wire.New(Config{}.withDefaults().Cluster)
 
 // puppet is a node with a map in space "s" whose clock is wrong: the engine of a

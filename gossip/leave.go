@@ -26,7 +26,7 @@ const handOver = 5 * time.Second
 // If keys that only this node has may be lost, Leave logs their number and returns an error that
 // wraps [ErrNotHandedOver]. A node with no live peers returns that error only if it should have had
 // peers: a member has failed, no seed in [Config.Join] ever led to another node, or a seed has a
-// different key or cluster ID. The last node of a cluster whose other members have left does not
+// different key or cluster name. The last node of a cluster whose other members have left does not
 // return it. Neither does a node with a working [Config.Dir], because its keys are back when it
 // restarts.
 func (n *Node) Leave(ctx context.Context) error {

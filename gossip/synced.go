@@ -27,12 +27,14 @@ type syncing struct {
 // [Status.Clean]). Synced does not wait indefinitely for data that may never arrive:
 //
 //   - If the node is alone, it is synced immediately when [Config.Join] is empty, and otherwise
-//     after five seconds. It keeps waiting, however, if a seed has a different key or cluster ID
-//     (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its store.
-//   - It stops waiting for a peer that fails, leaves, or is silent for five seconds.
+//     after five seconds. It keeps waiting, however, if a seed has a different key or cluster name,
+//     if a certificate is rejected (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its
+//     store.
+//   - It stops waiting for a peer that fails or leaves, or that has never responded five seconds
+//     after the node found its first peer.
 //   - It does not wait for updates that it cannot accept yet because their timestamps are far in
 //     the future or they exceed a limit.
-//   - It stops waiting for updates that [Config.Verify] rejects five seconds after it started.
+//   - It stops waiting for updates that [Config.Verify] rejects at that same time.
 //   - It stops waiting to become clean five seconds after all updates have arrived, because its
 //     peers may not be clean either.
 //
@@ -96,7 +98,7 @@ func (n *Node) sync(now time.Time) {
 }
 
 // isForeign reports whether the cluster that a node looks for is there, but does not take it in:
-// one of the two has another key or cluster id.
+// one of the two has another key or cluster name.
 func isForeign(in transport.Transport) bool {
 	t, ok := in.(transport.Seeker)
 	return ok && slices.ContainsFunc(t.FailedSeeds(), func(f transport.SeedFailure) bool { return f.Foreign })

@@ -91,7 +91,7 @@ type View struct {
 	FailedSeeds []transport.SeedFailure
 
 	// Strangers is the number of messages that the member rejected because the sender had a
-	// different key or cluster ID.
+	// different key or cluster name.
 	Strangers uint64
 }
 
@@ -178,7 +178,7 @@ func unreached(n *Node) []string {
 	})
 }
 
-// strangers returns how many messages were refused because of their key or cluster id.
+// strangers returns how many messages were refused because of their key or cluster name.
 func strangers(t transport.Transport) uint64 {
 	c, ok := t.(transportCounters)
 	if !ok {

@@ -110,7 +110,7 @@ func TestPage(t *testing.T) {
 		"cid is down or unreachable,",
 		"&lt;img src=x onerror=alert(1)&gt;", "&lt;b&gt;",
 		"amy has rejected 1 write: the space settings is full there, with 3 keys",
-		"from nodes with a different key or cluster ID",
+		"from nodes with a different key or cluster name",
 		`no node has the key, and amy has rejected writes to "settings" because the space is full there`)
 	picture(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
 }

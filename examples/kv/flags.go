@@ -18,7 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// maxName is how many bytes a node name or cluster id may have.
+// maxName is how many bytes a node name or cluster name may have.
 const maxName = 128
 
 // defaultHTTP is where a daemon serves, and where commands expect one.

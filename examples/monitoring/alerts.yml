@@ -72,7 +72,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} is rejecting messages that use a different key or cluster ID"
+          summary: "{{ $labels.node }} is rejecting messages that use a different key or cluster name"
       - alert: CertificateRefused
         expr: rate(scuttlebutt_transport_total{counter="reject_certificate"}[5m]) > 0
         for: 5m

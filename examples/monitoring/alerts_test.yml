@@ -62,4 +62,4 @@ tests:
         alertname: StrangersRefused
         exp_alerts:
           - exp_labels: {severity: warning, node: a, counter: reject_key}
-            exp_annotations: {summary: "a is rejecting messages that use a different key or cluster ID"}
+            exp_annotations: {summary: "a is rejecting messages that use a different key or cluster name"}

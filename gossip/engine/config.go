@@ -49,7 +49,7 @@ type Config struct {
 	// Self is the replica ID, a node name and an epoch, under which this node writes. It is
 	// required.
 	Self clock.Replica
-	// Cluster is the cluster ID, at most [MaxName] bytes. It seeds all hashes, so it must be the
+	// Cluster is the cluster name, at most [MaxName] bytes. It seeds all hashes, so it must be the
 	// same on every node.
 	Cluster string
 	// Codec measures the encoded size of messages. It is required.

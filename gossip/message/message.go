@@ -419,7 +419,7 @@ type Sizer interface {
 
 // Size limits, in bytes.
 const (
-	// MaxName is the maximum length of a node name, cluster ID, or space name.
+	// MaxName is the maximum length of a node name, cluster name, or space name.
 	MaxName = 128
 	// MinMessage is the smallest usable limit on the size of a message. It leaves room for the
 	// message header, one digest entry, and one batch header.

@@ -11,7 +11,7 @@ import (
 // An Author creates proofs for the updates that one node has written. It is safe for concurrent use
 // if Guard is set and Sign and Salt are safe for concurrent use.
 type Author struct {
-	// Cluster is the cluster ID. A proof is valid only in this cluster.
+	// Cluster is the cluster name. A proof is valid only in this cluster.
 	Cluster string
 	// Node is the name of the signing node.
 	Node string

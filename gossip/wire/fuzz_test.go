@@ -14,7 +14,7 @@ func FuzzPush(f *testing.F)   { fuzzKind(f, message.Push) }
 func FuzzRepair(f *testing.F) { fuzzKind(f, message.Repair) }
 func FuzzLive(f *testing.F)   { fuzzKind(f, message.Live) }
 
-// fuzzKind starts from messages of one kind, with the shortest cluster id.
+// fuzzKind starts from messages of one kind, with the shortest cluster name.
 func fuzzKind(f *testing.F, k message.Kind) {
 	c := New("")
 	for _, m := range samples() {

@@ -40,7 +40,7 @@ func (c *Changes) IsEmpty() bool {
 		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 && len(c.Reopened) == 0 && c.Check == nil
 }
 
-// Owner holds the cluster ID and name of the node that a store belongs to. It prevents another node
+// Owner holds the cluster name and name of the node that a store belongs to. It prevents another node
 // from using the store by mistake.
 type Owner struct{ Cluster, Node string }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // TestAddressMoves: the address of a node that died goes to one of another deployment, with the
-// same cluster id and key, and be it with the same names. The two stay apart, and the first one
+// same cluster name and key, and be it with the same names. The two stay apart, and the first one
 // finds its member failed.
 func TestAddressMoves(t *testing.T) {
 	t.Parallel()

@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Hasher hashes updates with the cluster id as seed, so that equal content in
+// Hasher hashes updates with the cluster name as seed, so that equal content in
 // different clusters does not hash alike. It reuses its buffers, and remembers what it
 // hashed last of what updates have in common.
 type Hasher struct {
