@@ -26,8 +26,8 @@ type Config struct {
 	// restarts. It is required, and must be at most 128 bytes of valid UTF-8.
 	Name string
 
-	// Cluster is the cluster name, at most 128 bytes long. Nodes with different IDs never exchange
-	// data. The default is "scuttlebutt".
+	// Cluster is the cluster name, at most 128 bytes long. Nodes with different cluster names
+	// never exchange data. The default is "scuttlebutt".
 	Cluster string
 
 	// Metadata is the node's initial metadata, which other nodes receive as opaque bytes in

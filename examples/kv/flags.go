@@ -143,7 +143,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
 	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` to listen on for the HTTP API; port 0 picks a free port")
 	fs.StringVar(&raw.join, "join", "", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host (default: wait to be joined)")
-	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `id`; nodes with different IDs never exchange data")
+	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
 	fs.StringVar(&raw.key, "key", "", "gossip encryption key in `hex`: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
 	fs.StringVar(&o.tls.cert, "tls-cert", "", "serve the API over HTTPS with the PEM certificate in this `file`; its subjectAltName must have the host name or IP address that clients use; reloaded when it changes")

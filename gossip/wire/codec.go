@@ -51,7 +51,7 @@ type Prover interface {
 
 var _ message.Codec = (*Codec)(nil)
 
-// New returns a codec for the cluster with the given ID, which must be at most [message.MaxName]
+// New returns a codec for the cluster with the given name, which must be at most [message.MaxName]
 // bytes long.
 func New(cluster string) *Codec { return &Codec{cluster: cluster} }
 
