@@ -127,4 +127,8 @@ func (s *swarm) replaceUnderNewName() {
 	for i := 0; i < 20 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
 		s.work(time.Second) // a majority must outlive the next round of reports
 	}
+	// On a distant, lossy network, each lost message delays that round by a Timeout.
+	for i := 0; s.far && i < 100 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
+		_ = s.Run(time.Second)
+	}
 }
