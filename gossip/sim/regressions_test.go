@@ -207,6 +207,8 @@ var regressions = []struct {
 	{"restarts", recovering((*swarm).restartInAnyOrder, &disks[0], engine.Unsafe{}), []regression{
 		{4497267265086, "an unsure node dropped a tombstone written by a vanished replica, and then accepted the deleted value from a peer",
 			[]string{"replica vanished", "restart with state"}},
+		{8880000000288, "a node withdrew an expired value of a pruned replica, and then accepted the value that it had replaced",
+			[]string{"replica vanished", "restart with state", "update expired"}},
 	}},
 	{"map", ofModel("map"), []regression{
 		{832, "a newcomer heard of replicas that had vanished, and was clean without what took their place",
