@@ -186,8 +186,8 @@ func TestHoleBelowAFloor(t *testing.T) {
 	}
 }
 
-// Holes that an unsure node refuses do not void its resync. Otherwise it would repeat that resync for as
-// long as they arrive, and never fetch from their sender.
+// Refusing a hole does not invalidate a resync in progress. Otherwise the node would repeat that resync
+// for as long as such holes arrive, and never fetch from their sender.
 func TestRefusedHoleKeepsResync(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.becomeUnsure()
