@@ -49,7 +49,10 @@ func TestNamesakesMeetLater(t *testing.T) {
 	if n, err := gossip.Start(ctx, gossip.Config{
 		Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Status().Addr},
 	}); !errors.Is(err, gossip.ErrNameTaken) {
-		t.Errorf("Start of another x: %v, %v, want ErrNameTaken", n, err)
+		t.Errorf("Start of another x: %v, want ErrNameTaken", err)
+		if err == nil {
+			n.Close()
+		}
 	}
 }
 
