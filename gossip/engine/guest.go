@@ -170,36 +170,6 @@ func (e *membership) Hear(lives []clock.Replica) {
 	}
 }
 
-// hearGuest notes what a guest knows when it first says so. If it has never heard of anything that
-// this node retains, nothing of that was deleted there: what was collected of all that the guest knows
-// matters to nobody here (R9).
-func (e *membership) hearGuest(p *peer, m *Message) {
-	if !p.guest.get().isNew() || m.SaysEqual() {
-		return
-	}
-	theirs := e.atHand.vector.entries()
-	if !e.isStrange(theirs) {
-		return
-	}
-	if e.harmless == nil {
-		e.harmless = map[clock.Replica]clock.Version{}
-	}
-	for _, d := range theirs {
-		if len(e.harmless) < e.cfg.MaxReplicas {
-			e.harmless[d.Replica] = max(e.harmless[d.Replica], d.Version)
-		}
-	}
-}
-
-// isStrange reports whether a peer that shows this digest has never heard of anything that this node
-// retains: so nothing of that was deleted there.
-func (e *history) isStrange(theirs []DigestEntry) bool {
-	return !slices.ContainsFunc(theirs, func(d DigestEntry) bool {
-		r := e.lookup(d.Replica)
-		return r != nil && r.log.Len() > 0 && d.Version > 0
-	})
-}
-
 // isDirect reports whether the writer of a replica tells the members itself what it writes.
 func (e *linking) isDirect(r *replica) bool {
 	p := e.peers[r.id.Node]

@@ -109,17 +109,16 @@ type membership struct {
 
 	reports     members.Reports
 	seats       members.Seats
-	reportEvery time.Duration                   // the least time between two reports, by the latest view
-	home        bool                            // isHome has been true
-	followed    clock.Timestamp                 // up to here this node has collected what its leaders had collected
-	spared      []collect.Item[*replica]        // what is kept while the rest of what a leader has collected is collected here
-	follows     bool                            // this node has followed another one
-	abroad      map[string]uint64               // the epochs of nodes that guests have as members, or have heard of
-	removed     map[string]uint64               // of members that are none any more: they may live on, behind a cut
-	harmless    map[clock.Replica]clock.Version // up to here nothing that was collected hides anything from this node
-	safe        clock.Timestamp                 // the highest that somebody reported (R6)
-	reportedAt  time.Time                       // when this node last did
-	headless    bool                            // there were too many heads
+	reportEvery time.Duration            // the least time between two reports, by the latest view
+	home        bool                     // isHome has been true
+	followed    clock.Timestamp          // up to here this node has collected what its leaders had collected
+	spared      []collect.Item[*replica] // what is kept while the rest of what a leader has collected is collected here
+	follows     bool                     // this node has followed another one
+	abroad      map[string]uint64        // the epochs of nodes that guests have as members, or have heard of
+	removed     map[string]uint64        // of members that are none any more: they may live on, behind a cut
+	safe        clock.Timestamp          // the highest that somebody reported (R6)
+	reportedAt  time.Time                // when this node last did
+	headless    bool                     // there were too many heads
 	collectAt   time.Time
 	unfinished  bool            // what is stable was too much to collect at once
 	stableAt    clock.Timestamp // R7, of the latest look; 0: not usable

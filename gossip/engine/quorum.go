@@ -26,6 +26,17 @@ func (e *membership) pin(now time.Time, node string) {
 	e.takeSeat(seat)
 }
 
+// pinUpstream keeps this cluster from pruning the replicas in a message from an upstream. The upstream
+// may hold more of their updates, and would never hear of the pruning. They are still pruned here once
+// the upstream's cluster has pruned them.
+func (e *membership) pinUpstream(m *Message) {
+	for i := range m.Batches {
+		if epoch := m.Batches[i].Replica.Epoch; epoch > e.seats.Pinned() {
+			e.takeSeat(message.Seat{Node: e.self.Node, Pinned: epoch})
+		}
+	}
+}
+
 // takeSeats merges the seats of a message into this node's.
 func (e *membership) takeSeats(all []message.Seat) {
 	for _, seat := range all {

@@ -322,7 +322,7 @@ func (e *store) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 // for a collected tombstone that this node never saw (R9). So it is applied only in the first stage
 // of a resync, whose second stage finds out what the tombstone had deleted.
 func (e *repairing) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
-	if !e.cfg.Unsafe.PerReplica && floor > e.harmless[r.id] {
+	if !e.cfg.Unsafe.PerReplica {
 		fetches := e.fetchesIn(now, p, m.Exchange) && e.resync.grade != fetchOnly
 		// A refused hole changes no state, so it only has to trigger a new resync. If it also voided
 		// the earlier ones, those could be repeated forever, and keep that resync from starting.

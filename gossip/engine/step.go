@@ -119,6 +119,7 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 		return m
 	case p.isLeader():
 		e.hearRetired(p, m.Retired)
+		e.pinUpstream(m)
 	default:
 		e.takeReports(now, m.Reports, out)
 		e.takeSeats(m.Seats)
@@ -132,7 +133,6 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 	if m.Kind == Syn || m.Kind == Ack {
 		if m = e.assemble(now, p, m); m != nil && e.show(now, m) {
 			out.Fresh = out.Fresh || p.guest.get().isNew() && len(e.links.Fresh()) > 0
-			e.hearGuest(p, m)
 			e.hearGoal(now, p, m)
 			e.hearVector(now, p, m)
 		}

@@ -14,8 +14,8 @@ type Seat struct {
 	// Failed is when the node last entered the leaving state. Its earlier reports no longer make it
 	// a member.
 	Failed clock.Timestamp
-	// Pinned is set when the node is declared lost without a majority. No incarnation of any node
-	// is then pruned if its epoch is at most Pinned, because unreachable nodes may hold more of its
-	// updates.
+	// Pinned is set when the node is declared lost without a majority, or when it follows an
+	// upstream. No incarnation of any node is then pruned if its epoch is at most Pinned, because
+	// unreachable nodes may hold more of its updates.
 	Pinned uint64
 }

@@ -78,6 +78,7 @@ const (
 	countExcusedForgotten
 	countExcusedOrphan
 	countExcusedMixed
+	countExcusedStream
 	countExcusedVanishedWrite
 	countExcusedLate
 	countExcusedHorizon
@@ -118,6 +119,7 @@ var countNames = [counted]string{
 	countExcusedForgotten:     "I7 exception: forgotten delete",
 	countExcusedOrphan:        "I7 exception: orphaned delete",
 	countExcusedMixed:         "I7 exception: earlier release",
+	countExcusedStream:        "I3 exception: survey with streams",
 	countExcusedVanishedWrite: "I19 exception: vanished replica",
 	countExcusedLate:          "I3 exception: late write",
 	countExcusedHorizon:       "I5 exception: vanished replica",

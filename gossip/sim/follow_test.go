@@ -47,12 +47,7 @@ func TestFollowerRestarts(t *testing.T) {
 func TestFollowerCollects(t *testing.T) {
 	t.Parallel()
 	s, err := clusters(3, []int{5, 4}) // the followers are no majority
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	must := mustDo(t)
 	must(err)
 	leaders, follower := s.Nodes()[:5], s.Nodes()[5:6]
 	write := func(seconds int) {
@@ -71,6 +66,41 @@ func TestFollowerCollects(t *testing.T) {
 	s.Heal()
 	if write(20); dead(follower) != 0 {
 		t.Error("the follower keeps the tombstone")
+	}
+}
+
+// A follower's cluster retains nothing of an earlier incarnation of the upstream. It must not prune that
+// incarnation, because the upstream has more of its writes.
+func TestFollowerKeepsUpstreamReplicas(t *testing.T) {
+	t.Parallel()
+	must := mustDo(t)
+	s, err := clusters(0, []int{2, 3}) // the followers are a majority
+	must(err)
+	upstream, follower := s.Nodes()[0], s.Nodes()[2]
+	write := func(n *sim.Node, key string) {
+		must(s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte("v")}))
+		must(s.Run(10 * time.Second))
+	}
+	follower.Follow(upstream, true)
+	write(upstream, "replaced")
+	write(follower, "replaced")
+	follower.Follow(upstream, false)
+	write(upstream, "missed")
+
+	// The upstream restarts, and is followed before it gets the missed write back from n1.
+	s.Cut(sim.Isolate("n1"))
+	s.Restart(upstream, false)
+	must(s.Run(10 * time.Second))
+	follower.Follow(upstream, true)
+	write(upstream, "new")
+	follower.Follow(upstream, false)
+	s.Heal()
+	must(s.Run(2 * time.Minute))
+
+	follower.Follow(upstream, true)
+	must(s.Run(time.Minute))
+	if got := follower.Engine().Spaces()[0].Updates; got != 3 {
+		t.Errorf("the follower retains %d updates, want 3", got)
 	}
 }
 

@@ -92,7 +92,7 @@ func (c *checker) checkComeback(n *Node, e *record) {
 // isExcused reports whether a documented limit allows e to outlive its deletion by t.
 func (c *checker) isExcused(m model.Model, t, e *record) bool {
 	switch {
-	case c.sim.mixed && c.sim.Counts()[countNames[countGivenUp]] > 0: // earlier releases give no verdicts in a survey
+	case c.sim.mixed && c.hasSurveyed(): // earlier releases give no verdicts in a survey
 		c.sim.counts.add(countExcusedMixed, 1)
 	case t.forgotten:
 		c.sim.counts.add(countExcusedForgotten, 1)
@@ -103,6 +103,9 @@ func (c *checker) isExcused(m model.Model, t, e *record) bool {
 	}
 	return true
 }
+
+// hasSurveyed reports whether any node has concluded a survey.
+func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countGivenUp]] > 0 }
 
 // deleted reports whether the vector of a node covers a delete of e that no limit excuses (I7).
 //

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestClustersMeetOverStreams(t *testing.T) {
 		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
 			t.Parallel()
 			for seed := *firstSeed; seed < *firstSeed+int64(*streamSeeds); seed++ {
-				if err := meetAndPart(seed, sizes); err != nil {
+				if err := meetAndPart(seed, sizes, engine.Unsafe{}); err != nil {
 					t.Errorf("%v\n%s", err, replay(t.Name(), "stream-seeds", seed))
 				}
 			}
@@ -32,9 +33,64 @@ func TestClustersMeetOverStreams(t *testing.T) {
 	}
 }
 
+// The checker lets a survey over streams end early. It still notices when a deleted value returns.
+func TestStreamsFindWeakEngine(t *testing.T) {
+	run := func(seed int64, _ io.Writer) (*swarm, error) {
+		return nil, meetAndPart(seed, []int{3, 1}, engine.Unsafe{Unaccounted: true})
+	}
+	mutant{"no accounted vector, with streams", run, "I7"}.find(t)
+}
+
+// An empty node must not trust a stream peer whose resync was interrupted, because that peer may still
+// have deleted values.
+func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
+	t.Parallel()
+	must := mustDo(t)
+	s, err := clusters(0, []int{3, 1})
+	must(err)
+	end, away := s.Nodes()[0], s.Nodes()[3]
+	end.Sync(away, true)
+	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Value: []byte("v")}))
+	_, err = s.Converge(settled)
+	must(err)
+	end.Sync(away, false)
+	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	must(s.Run(2 * time.Minute))
+
+	end.Sync(away, true)
+	must(s.Until(settled, "the stream peer has fetched the hole", func() bool { return covers(away, end) }))
+	end.Sync(away, false)
+	if away.Engine().Clean() {
+		t.Fatal("the resync was not interrupted")
+	}
+	s.Restart(end, false)
+	s.Cut(sim.Isolate("n1"))
+	s.Cut(sim.Isolate("n2"))
+	end.Sync(away, true)
+	must(s.Until(settled, "the empty node has the stream peer's state", func() bool { return covers(end, away) }))
+	if end.Engine().Clean() {
+		t.Error("the node is clean with a deleted value")
+	}
+	s.Heal()
+	_, err = s.Converge(settled)
+	must(err)
+}
+
+// mustDo returns a function that ends the test if its argument is an error.
+func mustDo(t *testing.T) func(error) {
+	return func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // clusters starts clusters of these sizes that know nothing of each other. The nodes of one follow
 // those of the one before.
-func clusters(seed int64, sizes []int) (*sim.Sim, error) {
+func clusters(seed int64, sizes []int) (*sim.Sim, error) { return sim.New(clustersConfig(seed, sizes)) }
+
+func clustersConfig(seed int64, sizes []int) sim.Config {
 	cluster, n := map[string]int{}, 0
 	for i, size := range sizes {
 		for range size {
@@ -53,7 +109,7 @@ func clusters(seed int64, sizes []int) (*sim.Sim, error) {
 	if seed%4 > 0 {
 		cfg.Live = sim.Uniform(0, 20*time.Millisecond)
 	}
-	return sim.New(cfg)
+	return cfg
 }
 
 // settled is how long it may take until all agree. It is seconds, but for nodes that all wait for
@@ -67,8 +123,10 @@ type meeting struct {
 	ends []*sim.Node // of streams: one node of each cluster
 }
 
-func meetAndPart(seed int64, sizes []int) error {
-	s, err := clusters(seed, sizes)
+func meetAndPart(seed int64, sizes []int, unsafe engine.Unsafe) error {
+	cfg := clustersConfig(seed, sizes)
+	cfg.Engine.Unsafe = unsafe
+	s, err := sim.New(cfg)
 	if err != nil {
 		return err
 	}

@@ -119,6 +119,8 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 		case late && n.isDead(e): // it hides only what the collected one hid
 			continue
 		case !n.clean && c.explained(n, p.Model, e):
+		case c.isCleanTooEarly(n, p.Model, e, late, less):
+			c.sim.counts.add(countExcusedStream, 1)
 		case late && c.deleted(n, p.Model, e):
 			return "I7", fmt.Sprintf("it shows %s, though somebody deleted that who had seen it", describe(&e.Update)), false
 		case late:
@@ -129,6 +131,15 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 		excused = true
 	}
 	return "", "", excused
+}
+
+// isCleanTooEarly reports whether a survey with streams explains why a node still has e. Such a survey
+// cannot reach every node, so it may end before the node hears that e is dead. That requires that the
+// update which superseded e is gone: collected, as late says, or among those that the node lacks of a
+// pruned replica.
+func (c *checker) isCleanTooEarly(n *Node, m model.Model, e *record, late bool, lacks []*record) bool {
+	pruned := func(o *record) bool { return n.engine.IsVanished(o.Replica) && m.Supersedes(&o.Update, &e.Update) }
+	return c.sim.cfg.Knows != nil && (late || slices.ContainsFunc(lacks, pruned)) && c.hasSurveyed()
 }
 
 // explained reports whether an update that the node does not know supersedes e, and is within its
