@@ -142,9 +142,9 @@ func fork(t *testing.T, content string) bool {
 			t.Errorf("%s shows %q", p.cfg.Name, v)
 		}
 	}
-	if shown == content { // the others have learnt it by repair
+	if shown == content { // b has withdrawn an update, so it needs a resync, which spreads the other content
 		metered := scrape(t, registry)
-		for _, name := range []string{"mismatches", "repairs", "repaired_updates"} {
+		for _, name := range []string{"forks", "repairs", "repaired_updates"} {
 			sum := 0.0
 			for _, p := range peers {
 				sum += metered[fmt.Sprintf("scuttlebutt_%s_total{node=%q}", name, p.cfg.Name)]
