@@ -46,13 +46,20 @@ func TestNamesakesMeetLater(t *testing.T) {
 		_, two := dMap.Get("after")
 		return one && two
 	})
-	if n, err := gossip.Start(ctx, gossip.Config{
-		Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Status().Addr},
-	}); !errors.Is(err, gossip.ErrNameTaken) {
-		t.Errorf("Start of another x: %v, want ErrNameTaken", err)
-		if err == nil {
-			n.Close()
-		}
+
+	// A third x starts if the first is too busy to answer in time, or is still suspected because
+	// the later one stopped. It then gives way as soon as the two meet.
+	third, err := gossip.Start(ctx, gossip.Config{Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Status().Addr}})
+	if err == nil {
+		defer third.Close()
+		testutil.Eventually(t, "the third x stops", func() bool { return third.Err() != nil })
+		err = third.Err()
+	}
+	if !errors.Is(err, gossip.ErrNameTaken) {
+		t.Errorf("the third x: %v, want ErrNameTaken", err)
+	}
+	if err := first.Err(); err != nil {
+		t.Errorf("the first x stopped: %v", err)
 	}
 }
 
