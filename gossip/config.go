@@ -54,6 +54,11 @@ type Config struct {
 	// for other nodes to join it.
 	Join []string
 
+	// JoinTimeout is how long a node that cannot reach its seeds waits for them. After that it
+	// serves alone: [Node.Synced] returns, although the cluster may have data that the node lacks.
+	// The node keeps trying its seeds. The default is 5 seconds.
+	JoinTimeout time.Duration
+
 	// Key is a secret, shared by all nodes, that encrypts their traffic and prevents non-members
 	// from connecting. It must be an AES key of 16, 24, or 32 bytes. If Key, Keys, and TLS are all
 	// unset, which is the default, traffic is not encrypted and anyone who can reach the port can
@@ -270,6 +275,8 @@ func (c Config) Validate() error {
 		return bad("Sync", "requires Dir")
 	case c.Refill && c.Dir == "":
 		return bad("Refill", "requires Dir")
+	case c.JoinTimeout < 0:
+		return bad("JoinTimeout", "%v is negative", c.JoinTimeout)
 	case c.RemoveAfter < 0:
 		return bad("RemoveAfter", "%v is negative", c.RemoveAfter)
 	case c.ReportInterval < 0:
@@ -328,6 +335,7 @@ func (c Config) withDefaults() Config {
 	}.WithDefaults()
 	c.Interval, c.MinInterval, c.MaxInterval, c.Budget, c.MaxUpdate = e.Interval, e.MinInterval, e.MaxInterval, e.Budget, e.MaxUpdate
 	c.RemoveAfter, c.ReportInterval = e.RemoveAfter, e.ReportInterval
+	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
 	if c.Window = cmp.Or(c.Window, 1<<20); c.RoundsOnly {
 		c.Window = 0 // rounds carry everything, as their budget allows
 	}

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// joinTimeout is how long a node that found others waits for one of them to take it for a
-// member; then it serves alone, like one side of a partition.
-const joinTimeout = 5 * time.Second
+// admissionTimeout is how long a node that has found others waits for one of them to admit it as a
+// member. After that it accepts writes anyway, like one side of a partition.
+const admissionTimeout = 5 * time.Second
 
 // awaitAdmission returns when local writes may be taken: to be tried again.
 func (n *Node) awaitAdmission(ctx context.Context) error {
 	reader := n.mu.RLock()
-	joining, patience := n.joining, joinTimeout
+	joining, patience := n.joining, admissionTimeout
 	n.mu.RUnlock(reader)
 	if joining == nil { // it was declared lost, and begins anew
 		patience = n.cfg.MinInterval

@@ -335,7 +335,7 @@ func newNode(cfg Config, lines *logqueue.Queue) (*Node, error) {
 		Cluster: cfg.Cluster, Codec: n.codec, Rand: rand.New(rand.NewSource(seed)),
 		Interval: cfg.Interval, MinInterval: cfg.MinInterval, MaxInterval: cfg.MaxInterval,
 		Budget: cfg.Budget, Window: cfg.Window, Order: cfg.Order, Flow: n.throttle.flow(), MaxDatagram: cfg.MaxDatagram, MaxUpdate: cfg.MaxUpdate,
-		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: joinTimeout,
+		Collect: true, RemoveAfter: cfg.RemoveAfter, ReportInterval: cfg.ReportInterval, JoinTimeout: admissionTimeout,
 		Persist: cfg.Dir != "", Silent: cfg.passing, Sketches: cfg.sketches(),
 		Proofs: cfg.Sign != nil || cfg.Verify != nil, Rights: rightsOf(cfg),
 	})
@@ -359,7 +359,7 @@ func (n *Node) use(t transport.Transport) error {
 	}
 	n.syncing.done, n.syncing.due = make(chan struct{}), now
 	if joining || len(n.cfg.Join) > 0 {
-		n.syncing.due = now.Add(joinTimeout)
+		n.syncing.due = now.Add(n.cfg.JoinTimeout)
 	}
 	n.sync(now)
 	if err := n.describe(); err != nil {

@@ -17,6 +17,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+const joinTimeout = 5 * time.Second // the default of Config.JoinTimeout
+
 // isSynced reports what a node says without waiting.
 func isSynced(n *Node) bool { return n.Status().Synced }
 
