@@ -71,6 +71,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		Bind:           o.bind,
 		Advertise:      o.advertise,
 		Join:           o.join,
+		JoinTimeout:    o.joinWait,
 		Keys:           o.keys,
 		TLS:            nodes,
 		Flow:           o.flow,

@@ -24,6 +24,9 @@ const maxName = 128
 // defaultHTTP is where a daemon serves, and where commands expect one.
 const defaultHTTP = "127.0.0.1:8080"
 
+// defaultJoinWait is how long a daemon waits for its seeds before it serves alone.
+const defaultJoinWait = 5 * time.Second
+
 // How long a stream without events may be silent.
 const (
 	defaultHeartbeat = 15 * time.Second
@@ -46,6 +49,7 @@ type options struct {
 	advertise string
 	http      string
 	join      []string
+	joinWait  time.Duration
 	cluster   string
 	keys      [][]byte // that encrypt gossip; none: plain
 	keyFile   string   // where they are instead
@@ -121,7 +125,7 @@ routes:
                                   tombstones, and no daemon waits for its writes
   GET /readyz                     503 until the daemon has the keys that the others had
                                   when it started, then 200. Also 200 without -join, or
-                                  if no -join address responds for 5 s
+                                  if no -join address responds for -join-timeout
   GET /v1/backup                  download a backup for -restore or -import (needs -data)
   GET /                           a web page that shows the whole cluster
   GET /v1/members, /v1/status, /healthz, /metrics
@@ -143,6 +147,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
 	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` to listen on for the HTTP API; port 0 picks a free port")
 	fs.StringVar(&raw.join, "join", "", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host (default: wait to be joined)")
+	fs.DurationVar(&o.joinWait, "join-timeout", defaultJoinWait, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
 	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
 	fs.StringVar(&raw.key, "key", "", "gossip encryption key in `hex`: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
@@ -213,6 +218,9 @@ func parseFlags(args []string) (options, error) {
 	}
 	if o.heartbeat < minHeartbeat || o.heartbeat > maxHeartbeat {
 		return o, fmt.Errorf("-heartbeat: want %v to %v, got %v", minHeartbeat, maxHeartbeat, o.heartbeat)
+	}
+	if o.joinWait <= 0 {
+		return o, fmt.Errorf("-join-timeout: want more than 0, got %v", o.joinWait)
 	}
 	if o.remove < minRemove {
 		return o, fmt.Errorf("-remove-after: want %v or more, got %v", minRemove, o.remove)

@@ -42,6 +42,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-join", "127.0.0.1:1,,127.0.0.1:2"}, "-join"},
 		{[]string{"-join", "127.0.0.1:0"}, "-join"},
 		{[]string{"-join", "somewhere"}, "-join"},
+		{[]string{"-join-timeout", "0s"}, "-join-timeout: want more than 0, got 0s"},
 		{[]string{"-log-level", "loud"}, "-log-level"},
 		{[]string{"-flow", "on"}, `-flow: want quota, aimd or off, got "on"`},
 		{[]string{"-flow", ""}, "-flow"},
@@ -105,7 +106,7 @@ func TestHelp(t *testing.T) {
 	if code := run(t.Context(), []string{"-help"}, &stdout, &stderr); code != 0 || stderr.Len() > 0 {
 		t.Errorf("kv -help = %d, stderr %q", code, stderr.String())
 	}
-	for _, flag := range []string{"name", "bind", "http", "join", "cluster", "key", "key-file", "advertise", "flow", "heartbeat", "remove-after", "report-interval", "max-keys", "max-bytes", "log-level", "version"} {
+	for _, flag := range []string{"name", "bind", "http", "join", "join-timeout", "cluster", "key", "key-file", "advertise", "flow", "heartbeat", "remove-after", "report-interval", "max-keys", "max-bytes", "log-level", "version"} {
 		if !strings.Contains(stdout.String(), "\n  -"+flag+" ") && !strings.Contains(stdout.String(), "\n  -"+flag+"\n") {
 			t.Errorf("help does not list -%s", flag)
 		}
