@@ -59,8 +59,12 @@ const (
 //	                      503 while another one is sent
 //	GET /healthz          ok
 //	GET /readyz           ok once this daemon has the keys that the others had when it
-//	                      started; 503 until then, when reads may miss some
+//	                      started; 503 until then
 //	GET /metrics          Prometheus
+//
+// Until /readyz is ok, a request whose answer depends on having all keys waits for up to 8 s and
+// then fails with 503. These are listings, backups, conditional writes, and a GET or DELETE of a
+// key that the daemon does not have.
 //
 // The answer to a PUT or DELETE has a token in the header X-Write-Token. A later request with this
 // header, to any daemon of the cluster, sees that write. The header may have several tokens, separated
@@ -83,6 +87,7 @@ type api struct {
 
 	patience  time.Duration // how long a write may wait for its turn, or to be confirmed
 	seenWait  time.Duration // how long a request may wait for the writes that its tokens name
+	syncWait  time.Duration // how long a request may wait for the daemon to catch up
 	bodies    room          // for values
 	lists     room
 	backups   room
@@ -94,10 +99,10 @@ type api struct {
 }
 
 func newAPI(node *gossip.Node, keys *model.Map[[]byte], registry *prometheus.Registry, log *slog.Logger, heartbeat time.Duration) *api {
-	a := &api{node: node, keys: keys, log: log, patience: writeWait, seenWait: seenWait, heartbeat: heartbeat}
+	a := &api{node: node, keys: keys, log: log, patience: writeWait, seenWait: seenWait, syncWait: syncWait, heartbeat: heartbeat}
 	a.bodies.most, a.lists.most, a.backups.most = maxBodies, maxLists, maxBackups
 	a.ending, a.end = context.WithCancel(context.Background())
-	a.streams = newStreams(a.ending, keys)
+	a.streams = newStreams(a.ending, keys, node.Synced)
 	views := http.StripPrefix("/v1", debug.Handler(node))
 	page := debug.Handler(node)
 	a.routes = map[string]http.Handler{

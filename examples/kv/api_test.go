@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -33,10 +34,17 @@ func serveAPI(t *testing.T) (base string, node *gossip.Node) {
 // serveWith is serveAPI with changes to what it starts.
 func serveWith(t *testing.T, change func(*api, *http.Server)) (base string, a *api) {
 	t.Helper()
+	return serveNode(t, gossip.Config{Name: "alone"}, change)
+}
+
+// serveNode is serveWith for a node with the given configuration.
+func serveNode(t *testing.T, cfg gossip.Config, change func(*api, *http.Server)) (base string, a *api) {
+	t.Helper()
 	registry := prometheus.NewRegistry()
+	cfg.Bind, cfg.Metrics = cmp.Or(cfg.Bind, "127.0.0.1:0"), registry
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	node, err := gossip.Start(ctx, gossip.Config{Name: "alone", Bind: "127.0.0.1:0", Metrics: registry})
+	node, err := gossip.Start(ctx, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

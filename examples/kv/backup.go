@@ -14,12 +14,14 @@ import (
 // maxBackups is how many backups are sent at a time: changes wait in memory for each.
 const maxBackups = 1
 
-// backup sends the keys of this daemon, for -restore. One that fails is cut off, which HTTP
-// clients notice, and -restore, too.
+// backup sends the keys of this daemon, for -restore. If that fails, it aborts the response.
+// The backup then lacks its end marker, so kv backup and -restore reject it.
 func (a *api) backup(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case a.node.Status().Store.Dir == "":
 		fail(w, http.StatusNotFound, "cannot make a backup: this daemon has no -data directory")
+		return
+	case !a.caughtUp(w, r):
 		return
 	case !a.backups.take(1):
 		failFor(w, busyRetry, "another backup is in progress")

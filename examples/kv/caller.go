@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 )
 
@@ -28,7 +29,30 @@ type caller struct {
 	args     []string
 	stdin    io.Reader
 	stdout   io.Writer
+
+	client *http.Client // set by execute
+	base   string       // URL of the node's API
 }
+
+// execute runs a command whose flags and arguments have been checked.
+func (c *caller) execute(ctx context.Context, cmd command) error {
+	client, scheme, err := c.tls.client(&http.Transport{MaxIdleConnsPerHost: importers, DisableCompression: true})
+	if err != nil {
+		return err
+	}
+	defer client.CloseIdleConnections()
+	host, port, _ := net.SplitHostPort(c.node) // check has validated it
+	c.client, c.base = client, scheme+"://"+net.JoinHostPort(cmp.Or(host, "localhost"), port)
+	return cmd.run(c, ctx)
+}
+
+// busyError is a refusal that the node expects to be temporary.
+type busyError struct {
+	err     error
+	seconds int // after which to retry
+}
+
+func (e *busyError) Error() string { return fmt.Sprintf("%v; try again in %d s", e.err, e.seconds) }
 
 var (
 	errSilent      = errors.New("the node did not respond")
@@ -62,15 +86,11 @@ func (c *caller) ask(ctx context.Context, method, path string, body []byte, use 
 	defer cancel(nil)
 	silence := time.AfterFunc(c.patience, func() { cancel(errSilent) })
 	defer silence.Stop()
-	client, scheme, err := c.tls.client(&http.Transport{DisableKeepAlives: true, DisableCompression: true}) // for this request only
+	r, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, method, urlOf(scheme, c.node)+path, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	answer, err := client.Do(r)
+	answer, err := c.client.Do(r)
 	if err != nil {
 		return c.unanswered(method, cmp.Or(context.Cause(ctx), err))
 	}
@@ -131,8 +151,8 @@ func (c *caller) refused(answer *http.Response, body io.Reader) error {
 		return errAbsent
 	}
 	err = fmt.Errorf("%s returned an error: %s", c.node, legible(why.Error))
-	if seconds := answer.Header.Get("Retry-After"); seconds != "" {
-		err = fmt.Errorf("%w; try again in %s s", err, seconds)
+	if seconds, _ := strconv.Atoi(answer.Header.Get("Retry-After")); seconds > 0 {
+		return &busyError{err, seconds}
 	}
 	return err
 }

@@ -44,7 +44,8 @@ var commands = []command{
 	{"delete", "KEY", "delete a key, if it exists", (*caller).delete},
 	{"watch", "[PREFIX]", "print the keys that begin with PREFIX, then each change, one per line", (*caller).watch},
 	{"explain", "KEY [NODE]", "explain why NODE does or does not show a key (default: the node at -http)", (*caller).explain},
-	{"backup", "FILE", "save a backup for -restore or -import; the node must run with -data", (*caller).backup},
+	{"backup", "FILE", "verify and save a backup (- for standard output); the node must run with -data", (*caller).backup},
+	importCommand,
 }
 
 const commandTail = `Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
@@ -80,7 +81,7 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 		return 0
 	}
 	if err == nil {
-		err = cmd.run(c, ctx)
+		err = c.execute(ctx, cmd)
 	}
 	if err == nil {
 		return 0
@@ -97,22 +98,21 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 	return status
 }
 
+// defaultNode returns the address that a command uses without -http.
+func defaultNode() string { return cmp.Or(os.Getenv(nodeVar), defaultHTTP) }
+
 // flagSet returns the flags of a command. Most are those of all commands.
 func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // execute prints the one line that matters
-	node := os.Getenv(nodeVar)
-	if node == "" {
-		node = defaultHTTP
-	}
-	fs.StringVar(&c.node, "http", node, "`host:port` of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
+	fs.StringVar(&c.node, "http", defaultNode(), "`host:port` of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
 	fs.DurationVar(&c.patience, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
 	c.tls.set(fs)
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s")
 	}
-	if cmd.name == "put" || cmd.name == "delete" {
+	if cmd.name == "put" || cmd.name == "delete" || cmd.name == "import" {
 		fs.StringVar(&c.confirm, "confirm", "", "wait until this many `nodes` have the write: a number, majority, or all")
 	}
 	return fs
@@ -142,6 +142,11 @@ func (c *caller) parse(cmd command, args []string) error {
 	if least := len(words) - strings.Count(cmd.args, "["); len(c.args) < least || len(c.args) > len(words) {
 		return misuse(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
 	}
+	return c.check()
+}
+
+// check validates the flags that all commands have.
+func (c *caller) check() error {
 	if err := checkAddr(c.node, 1); err != nil {
 		return misuse(fmt.Sprintf("-http or %s: %v", nodeVar, err))
 	}

@@ -18,11 +18,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// How long things may take.
-const (
-	drainTimeout = 2 * time.Second // requests under way when the daemon ends
-	leaveTimeout = 3 * time.Second // handing over the newest updates and saying goodbye
-)
+// drainTimeout is how long requests in flight may take when the daemon shuts down.
+const drainTimeout = 2 * time.Second
 
 // space is the space that holds the keys.
 const space = "kv"
@@ -34,6 +31,8 @@ type daemon struct {
 	server *http.Server
 	log    *slog.Logger
 	keys   *keyFile
+
+	leaveWait time.Duration // limits the handoff; 0 means no limit
 }
 
 // start opens both ports and joins. The HTTP port comes first: a daemon that
@@ -102,14 +101,20 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		listen.Close()
 		return nil, cmp.Or(err, node.Close())
 	}
+	files := maxOpenFiles()
+	limits := connLimitsFor(files)
+	if limits.served < maxConns {
+		log.Info("the limit on open files restricts client connections", "files", files, "connections", limits.served)
+	}
 	api := newAPI(node, keys, registry, log, o.heartbeat)
 	d := &daemon{
-		node:   node,
-		listen: &counted{Listener: listen, most: maxConns},
-		log:    log,
-		keys:   secrets,
+		node:      node,
+		listen:    &connections{Listener: listen, limits: limits},
+		log:       log,
+		keys:      secrets,
+		leaveWait: o.leaveWait,
 		server: &http.Server{
-			Handler:           refuseExcess(clients.guard(api)),
+			Handler:           limitConns(clients.guard(api)),
 			TLSConfig:         https,
 			ConnContext:       connContext,
 			ReadHeaderTimeout: headerWait,
@@ -143,7 +148,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	}()
 	select {
 	case err := <-failed:
-		return cmp.Or(fmt.Errorf("http: %w", err), d.node.Close())
+		return errors.Join(fmt.Errorf("http: %w", err), d.leave())
 	case <-d.node.Done(): // by itself: it turned out that its name is taken, say
 		return cmp.Or(d.node.Err(), d.server.Close())
 	case <-ctx.Done():
@@ -159,14 +164,28 @@ func (d *daemon) serve(ctx context.Context) error {
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
 		d.log.Warn("HTTP server stopped unexpectedly", "err", err)
 	}
+	return d.leave()
+}
 
-	leave, cancel := context.WithTimeout(context.Background(), leaveTimeout)
-	defer cancel()
-	switch err := d.node.Leave(leave); {
-	case errors.Is(err, gossip.ErrNotHandedOver):
-		return err
-	case err != nil && !errors.Is(err, gossip.ErrClosed):
-		d.log.Warn("could not leave the cluster gracefully", "err", err)
+// leave hands off the keys that only this daemon has, and closes the node. By default it sets no
+// deadline, because Leave gives up by itself when the handoff stops making progress.
+func (d *daemon) leave() error {
+	ctx := context.Background()
+	if d.leaveWait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, d.leaveWait)
+		defer cancel()
 	}
-	return nil
+	err := d.node.Leave(ctx)
+	if err != nil && !isFailedExit(err) {
+		d.log.Warn("could not leave the cluster gracefully", "err", err)
+		return nil
+	}
+	return err
+}
+
+// isFailedExit reports whether an error from Leave means that keys may be lost. That includes a
+// node that had already stopped by itself, and so could not attempt a handoff.
+func isFailedExit(err error) bool {
+	return errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, gossip.ErrNotDurable) || errors.Is(err, gossip.ErrClosed)
 }

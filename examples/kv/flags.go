@@ -64,6 +64,9 @@ type options struct {
 	data      string
 	restore   string
 	imported  string
+	timeout   time.Duration // of -import
+	json      bool          // of -import
+	leaveWait time.Duration
 	refill    bool
 	sync      gossip.Sync
 	level     slog.Level
@@ -125,7 +128,10 @@ routes:
                                   tombstones, and no daemon waits for its writes
   GET /readyz                     503 until the daemon has the keys that the others had
                                   when it started, then 200. Also 200 without -join, or
-                                  if no -join address responds for -join-timeout
+                                  if no -join address responds for -join-timeout. Until
+                                  then, listings, backups, conditional writes, and a GET
+                                  or DELETE of an unknown key wait for up to 8 s and then
+                                  fail with 503, and a watch with &state-end waits
   GET /v1/backup                  download a backup for -restore or -import (needs -data)
   GET /                           a web page that shows the whole cluster
   GET /v1/members, /v1/status, /healthz, /metrics
@@ -135,8 +141,9 @@ limits, with the status of a request that exceeds them:
   413  512 KiB per value
   431  64 KiB of request headers
   408  30 s to send a request
-  503  at any one time: 10,000 connections, 256 MiB of values in requests and responses,
-       256 key listings, 256 watches. Retry-After says when to try again
+  503  at any one time: 10,000 connections (fewer under a low limit on open files),
+       256 MiB of values in requests and responses, 256 key listings, 256 watches.
+       Retry-After says when to try again
 `
 
 func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
@@ -148,6 +155,7 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` to listen on for the HTTP API; port 0 picks a free port")
 	fs.StringVar(&raw.join, "join", "", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host (default: wait to be joined)")
 	fs.DurationVar(&o.joinWait, "join-timeout", defaultJoinWait, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
+	fs.DurationVar(&o.leaveWait, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
 	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
 	fs.StringVar(&raw.key, "key", "", "gossip encryption key in `hex`: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
@@ -163,7 +171,9 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.Int64Var(&o.maxBytes, "max-bytes", 0, "reject local writes once keys and values total this many `bytes` (0 means no limit)")
 	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
 	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
-	fs.StringVar(&o.imported, "import", "", "write every key in this backup `file` to the running daemon at -http, as new writes, then exit")
+	fs.StringVar(&o.imported, "import", "", "same as the import command: write every key in this backup `file` to the running daemon at -http or "+nodeVar+", then exit")
+	fs.DurationVar(&o.timeout, "timeout", defaultPatience, "with -import, the maximum `time` to wait for a response")
+	fs.BoolVar(&o.json, "json", false, "with -import, print JSON")
 	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a subdirectory and fetch the keys from the other daemons (default: exit with an error)")
 	fs.StringVar(&raw.sync, "sync", "always", "`when` to sync -data to disk: always (before responding to a write), interval (every second), or never (left to the operating system)")
 	fs.BoolVar(&o.version, "version", false, "print the version and exit")
@@ -222,6 +232,9 @@ func parseFlags(args []string) (options, error) {
 	if o.joinWait <= 0 {
 		return o, fmt.Errorf("-join-timeout: want more than 0, got %v", o.joinWait)
 	}
+	if o.leaveWait < 0 {
+		return o, fmt.Errorf("-leave-timeout: want 0 or more, got %v", o.leaveWait)
+	}
 	if o.remove < minRemove {
 		return o, fmt.Errorf("-remove-after: want %v or more, got %v", minRemove, o.remove)
 	}
@@ -234,15 +247,42 @@ func parseFlags(args []string) (options, error) {
 	if o.maxBytes < 0 {
 		return o, fmt.Errorf("-max-bytes: want 0 or more, got %d", o.maxBytes)
 	}
-	check := o.tls.check
-	if o.imported != "" {
-		o.tls.fill()
-		check = o.tls.checkClient
-	}
-	if err := check(); err != nil {
+	if err := o.checkRole(fs); err != nil {
 		return o, err
 	}
 	return o, o.parseRaw(raw)
+}
+
+// checkRole checks the flags whose meaning depends on whether the process is a daemon or, with
+// -import, a client. A client takes its defaults from the environment, as commands do.
+func (o *options) checkRole(fs *flag.FlagSet) error {
+	if !isSet(fs, "import") {
+		for _, name := range []string{"timeout", "json"} {
+			if isSet(fs, name) {
+				return fmt.Errorf("-%s: needs -import or a command", name)
+			}
+		}
+		return o.tls.check()
+	}
+	if o.imported == "" {
+		return errors.New("-import: needs a file name")
+	}
+	if !isSet(fs, "http") {
+		o.http = defaultNode()
+	}
+	o.tls.fill()
+	return o.importer(nil).check()
+}
+
+// importer returns the command line of the import command that -import stands for.
+func (o *options) importer(stdout io.Writer) *caller {
+	return &caller{node: o.http, tls: o.tls, patience: o.timeout, json: o.json, args: []string{o.imported}, stdout: stdout}
+}
+
+// isSet reports whether a flag is on the command line.
+func isSet(fs *flag.FlagSet, name string) (set bool) {
+	fs.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
 
 // parseRaw reads the flags that are more than a string.
@@ -301,9 +341,7 @@ func (o *options) parseKey(text string) (err error) {
 
 // fillName takes the host name when no name was given.
 func (o *options) fillName(fs *flag.FlagSet) error {
-	given := false
-	fs.Visit(func(f *flag.Flag) { given = given || f.Name == "name" })
-	if !given {
+	if !isSet(fs, "name") {
 		host, err := os.Hostname()
 		if err != nil {
 			return fmt.Errorf("-name: not set, and the host name is unavailable: %w", err)

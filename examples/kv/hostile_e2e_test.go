@@ -31,10 +31,8 @@ func TestStrangers(t *testing.T) {
 	// Absence has no event to wait for: watch for some rounds.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // pace of looking for what must not happen
 		for _, p := range strangers {
-			if err := p.has("of a", ""); err != nil {
-				t.Fatal(err)
-			}
-			if s := p.status(); len(s.Vector) != 1 || s.Peers != 0 {
+			// A stranger never catches up, so it cannot answer a GET of a key that it lacks.
+			if s := p.status(); len(s.Vector) != 1 || s.Peers != 0 || s.Spaces[space].Keys != 1 {
 				t.Fatalf("%s knows of others: %+v", p.name, s)
 			}
 			for _, q := range []*proc{a, b} {

@@ -31,7 +31,7 @@ func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
 	}
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		a.get(w, key, on)
+		a.get(w, r, key, on)
 	case http.MethodPut:
 		a.put(w, r, key, on)
 	case http.MethodDelete:
@@ -42,8 +42,14 @@ func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
 	}
 }
 
-func (a *api) get(w http.ResponseWriter, key string, on conditions) {
+func (a *api) get(w http.ResponseWriter, r *http.Request, key string, on conditions) {
 	value, expires, ok := a.keys.GetWithExpiry(key)
+	if !ok {
+		if !a.caughtUp(w, r) {
+			return
+		}
+		value, expires, ok = a.keys.GetWithExpiry(key)
+	}
 	if !ok {
 		fail(w, http.StatusNotFound, errAbsent.Error())
 		return
@@ -87,6 +93,9 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditi
 		tooLarge(w)
 		return
 	}
+	if on.given() && !a.caughtUp(w, r) {
+		return
+	}
 	size := r.ContentLength
 	if size < 0 { // unknown
 		size = maxValue
@@ -122,6 +131,10 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditi
 }
 
 func (a *api) delete(w http.ResponseWriter, r *http.Request, key string, on conditions) {
+	// Deleting an absent key writes nothing, so the key would appear once the daemon catches up.
+	if _, ok := a.keys.Get(key); (!ok || on.given()) && !a.caughtUp(w, r) {
+		return
+	}
 	a.write(w, r, "", func(ctx context.Context) error {
 		if !on.given() {
 			return a.keys.Delete(ctx, key)

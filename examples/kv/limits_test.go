@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -12,7 +11,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,80 +20,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// serveFew is serveWith for so many connections.
-func serveFew(t *testing.T, most int64) *counted {
-	t.Helper()
-	_, a := serveWith(t, func(*api, *http.Server) {})
-	server := httptest.NewUnstartedServer(refuseExcess(a))
-	l := &counted{Listener: server.Listener, most: most}
-	server.Listener = l
-	server.Config.ConnContext = connContext
-	server.Start()
-	t.Cleanup(server.Close)
-	return l
-}
-
-// get sends a request over a connection and returns the status and the header of the answer.
-func get(t *testing.T, conn net.Conn, path, accept string) (int, http.Header, error) {
-	t.Helper()
-	_ = conn.SetDeadline(time.Now().Add(gossiptest.Timeout))
-	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: kv\r\nAccept: %s\r\n\r\n", path, accept); err != nil {
-		return 0, nil, err
-	}
-	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer resp.Body.Close()
-	_, err = io.Copy(io.Discard, resp.Body)
-	return resp.StatusCode, resp.Header, err
-}
-
-// Who is one connection too many is told so at once, far more are closed, and there is room
-// again as soon as somebody goes.
-func TestTooManyConnections(t *testing.T) {
-	t.Parallel()
-	const most = 3
-	l := serveFew(t, most)
-	dial := func() net.Conn {
-		conn, err := net.Dial("tcp", l.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { conn.Close() })
-		return conn
-	}
-	var served []net.Conn
-	for range most {
-		conn := dial()
-		if code, _, err := get(t, conn, "/healthz", "*/*"); err != nil || code != 200 {
-			t.Fatalf("%d, %v", code, err)
-		}
-		served = append(served, conn)
-	}
-	over := dial()
-	code, head, err := get(t, over, "/healthz", "*/*")
-	if err != nil || code != 503 || head.Get("Retry-After") != "1" {
-		t.Errorf("one too many: %d %v, %v; want 503, after 1 s", code, head, err)
-	}
-	if _, err := over.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("one too many, after the answer: %v, want its end", err)
-	}
-	if code, _, err := get(t, dial(), "/v1/watch", "text/event-stream"); err != nil || code != 200 {
-		t.Errorf("an EventSource that is one too many: %d, %v; want a stream that ends", code, err)
-	}
-	gossiptest.Eventually(t, "the refused connections are closed", func() bool { return l.open.Load() == most })
-	for range maxRefused {
-		dial()
-	}
-	if code, _, err := get(t, dial(), "/healthz", "*/*"); !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-		t.Errorf("far too many: %d, %v; want a closed connection", code, err)
-	}
-	if code, _, err := get(t, served[0], "/healthz", "*/*"); err != nil || code != 200 {
-		t.Errorf("who was there before: %d, %v", code, err)
-	}
-}
 
 // wantRefusal checks that a request is refused for now, with an error that has the text.
 func wantRefusal(t *testing.T, method, url string, body []byte, text string) {

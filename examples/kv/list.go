@@ -23,6 +23,8 @@ func (a *api) list(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		fail(w, http.StatusBadRequest, err.Error())
 		return
+	case !a.caughtUp(w, r):
+		return
 	case !a.lists.take(1):
 		failFor(w, busyRetry, manyLists)
 		return

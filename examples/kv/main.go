@@ -62,12 +62,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	}
 	if o.imported != "" {
-		n, err := importBackup(ctx, o.http, o.tls, o.imported)
-		if err != nil {
+		c := o.importer(stdout)
+		if err := c.execute(ctx, importCommand); err != nil {
 			fmt.Fprintf(stderr, "kv: -import: %v\n", err)
 			return 1
 		}
-		fmt.Fprintf(stdout, "imported keys=%d\n", n)
 		return 0
 	}
 	d, err := start(ctx, o, stderr)

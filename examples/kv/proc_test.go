@@ -89,6 +89,7 @@ type proc struct {
 	stderr       *output
 	ended        chan struct{} // closed once cmd.Wait has returned
 	args         []string      // all but the addresses
+	maxFiles     int           // limit on open files; 0 means the test's own
 }
 
 // hasLoopbackRange reports whether the system serves all of 127.0.0.0/8, as Linux does.
@@ -126,6 +127,9 @@ func launch(t *testing.T, name string, args ...string) *proc {
 func (p *proc) start() {
 	p.t.Helper()
 	p.cmd = exec.Command(binary, append([]string{"-name", p.name, "-bind", p.gossip, "-http", p.http}, p.args...)...)
+	if p.maxFiles > 0 {
+		p.cmd = exec.Command("sh", append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(p.maxFiles)}, p.cmd.Args...)...)
+	}
 	if !*fullSize && !raceEnabled() {
 		// Dozens of daemons share the machine, and their idle threads would spin.
 		p.cmd.Env = append(os.Environ(), "GOMAXPROCS=1")

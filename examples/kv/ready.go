@@ -1,19 +1,50 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// ready says whether this daemon has the keys that the others had when it started: a load
-// balancer sends requests to it from then on.
+// syncWait is how long a request waits for the daemon to catch up. It is longer than the default
+// -join-timeout, so the first daemon of a cluster answers requests that arrive right after it
+// starts. It is shorter than the default -timeout of commands, so they see the cause of a failure.
+const syncWait = 8 * time.Second
+
+// ready reports whether this daemon has caught up with the cluster. It does not wait, because load
+// balancers probe with short timeouts.
 func (a *api) ready(w http.ResponseWriter, r *http.Request) {
-	switch s := a.node.Status(); {
-	case s.Synced:
+	if a.awaitSynced(w, r, 0) {
 		a.health(w, r)
-	case len(s.FailedSeeds) > 0:
-		fail(w, http.StatusServiceUnavailable, fmt.Sprintf("this daemon has not found the others at its -join addresses: %v", s.FailedSeeds))
-	default:
-		fail(w, http.StatusServiceUnavailable, "this daemon is still catching up with the cluster")
 	}
+}
+
+// caughtUp waits briefly until this daemon has caught up with the cluster. If it has not by then,
+// caughtUp answers the request with an error and returns false. A handler must call it before any
+// response that depends on having all keys, which includes concluding that a key is absent.
+func (a *api) caughtUp(w http.ResponseWriter, r *http.Request) bool {
+	return a.awaitSynced(w, r, a.syncWait)
+}
+
+func (a *api) awaitSynced(w http.ResponseWriter, r *http.Request, wait time.Duration) bool {
+	ctx, cancel := context.WithTimeout(r.Context(), wait)
+	defer cancel()
+	defer context.AfterFunc(a.ending, cancel)()
+	err := a.node.Synced(ctx)
+	if err == nil {
+		return true
+	}
+	switch seeds := a.node.Status().FailedSeeds; {
+	case errors.Is(err, gossip.ErrClosed), a.ending.Err() != nil:
+		fail(w, http.StatusServiceUnavailable, "the daemon is shutting down")
+	case len(seeds) > 0:
+		failFor(w, busyRetry, fmt.Sprintf("this daemon is not caught up: it has not found the others at its -join addresses: %v", seeds))
+	default:
+		failFor(w, busyRetry, "this daemon is still catching up with the cluster")
+	}
+	return false
 }

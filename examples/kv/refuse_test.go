@@ -122,7 +122,8 @@ func TestClockError(t *testing.T) {
 		t.Fatal(err)
 	}
 	var logged output
-	a := newAPI(nil, keys, prometheus.NewRegistry(), slog.New(slog.NewTextHandler(&logged, nil)), defaultHeartbeat)
+	_, node := serveAPI(t)
+	a := newAPI(node, keys, prometheus.NewRegistry(), slog.New(slog.NewTextHandler(&logged, nil)), defaultHeartbeat)
 	t.Cleanup(a.end)
 	server := httptest.NewServer(a)
 	t.Cleanup(server.Close)

@@ -32,9 +32,10 @@ var errManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStr
 // outlives the connection for a while, so that the client can go on where it was:
 // the id of an event is the stream's token and the event's number.
 type streams struct {
-	keys *model.Map[[]byte]
-	ctx  context.Context // done when all streams end
-	used release         // memory
+	keys   *model.Map[[]byte]
+	ctx    context.Context             // done when all streams end
+	used   release                     // memory
+	synced func(context.Context) error // waits until the daemon has caught up
 
 	mu   sync.Mutex
 	open map[string]*stream // by token
@@ -67,8 +68,8 @@ type stream struct {
 // of clients that look at the state and go: what is equal is in memory once.
 type event = unique.Handle[string]
 
-func newStreams(ctx context.Context, keys *model.Map[[]byte]) *streams {
-	return &streams{keys: keys, ctx: ctx, open: make(map[string]*stream)}
+func newStreams(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) *streams {
+	return &streams{keys: keys, synced: synced, ctx: ctx, open: make(map[string]*stream)}
 }
 
 // seat is a connection's hold on a stream, until another connection takes it.
@@ -124,7 +125,7 @@ func (s *streams) create(shows model.WatchConfig, detach func()) (*seat, error) 
 		more: make(chan struct{}, 1), room: make(chan struct{}, 1),
 	}
 	s.open[st.token] = st
-	go st.gather(ctx, s.keys)
+	go st.gather(ctx, s.keys, s.synced)
 	return &seat{stream: st}, nil
 }
 
@@ -182,9 +183,13 @@ func (s *streams) remove(st *stream) {
 	}
 }
 
-// gather makes events of changes until ctx is done or the node is closed.
-func (st *stream) gather(ctx context.Context, keys *model.Map[[]byte]) {
+// gather makes events of changes until ctx is done or the node is closed. A stream with a
+// state-end event starts only once synced returns, so that the state before the event is complete.
+func (st *stream) gather(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
 	defer st.end()
+	if st.shows.StateEnd && synced(ctx) != nil {
+		return
+	}
 	var text bytes.Buffer
 	data := json.NewEncoder(&text)
 	for c := range keys.Watch(ctx, st.shows) {

@@ -26,7 +26,7 @@ const comeBack = 2 * time.Second
 //	data: {"key":"k","value":"base64","node":"a","time":"2026-01-02T15:04:05.678Z"}
 //
 // With state-end in the query an event of that name, with the data {}, follows the state,
-// also when that is empty.
+// also when that is empty. Such a stream has only comments until the daemon has caught up.
 //
 // A client that falls behind is shown only the latest value of each key. One that
 // comes back within two minutes, with the last id that it got in Last-Event-ID, goes

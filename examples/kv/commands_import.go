@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// importers is the number of keys that are written concurrently, so that they share disk syncs.
+const importers = 64
+
+// importCommand is the command that the -import flag also runs.
+var importCommand = command{"import", "FILE", "write every key in a backup to the node, as new writes", (*caller).importBackup}
+
+// importJSON is what import prints with -json.
+type importJSON struct {
+	File string `json:"file"`
+	Keys int    `json:"keys"`
+}
+
+// importBackup writes all keys of the backup that the argument names to the node. They are ordinary
+// writes, so they are newer than the values that the cluster has.
+func (c *caller) importBackup(ctx context.Context) error {
+	file, err := os.Open(c.args[0])
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	backup, err := gossip.OpenBackup(ctx, file)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = backup.Close() }() // nothing was written to it
+	keys := new(model.Map[[]byte])
+	if err := backup.Attach(space, keys); err != nil {
+		return err
+	}
+	// Only a node that has caught up lists keys. Any other node could give the imported values
+	// timestamps older than the writes that they should override, or be outside the cluster.
+	if err := c.ask(ctx, http.MethodGet, "/v1/kv?limit=1", nil, nil); err != nil {
+		return err
+	}
+	count, err := c.importKeys(ctx, keys)
+	if err != nil {
+		return err
+	}
+	if c.json {
+		return c.printJSON(importJSON{c.args[0], count})
+	}
+	_, err = fmt.Fprintf(c.stdout, "imported keys=%d\n", count)
+	return err
+}
+
+// importKeys writes all keys until one fails, and returns their number.
+func (c *caller) importKeys(ctx context.Context, keys *model.Map[[]byte]) (int, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	next := make(chan string)
+	var writers sync.WaitGroup
+	for range importers {
+		writers.Go(func() {
+			for key := range next {
+				if err := c.importKey(ctx, keys, key); err != nil {
+					cancel(fmt.Errorf("key %q: %w", key, err))
+				}
+			}
+		})
+	}
+	count := 0
+	for key := range keys.All() {
+		if ctx.Err() != nil {
+			break
+		}
+		next <- key
+		count++
+	}
+	close(next)
+	writers.Wait()
+	return count, context.Cause(ctx)
+}
+
+// importKey writes a key unless it has expired. It retries for as long as the node asks it to.
+func (c *caller) importKey(ctx context.Context, keys *model.Map[[]byte], key string) error {
+	for {
+		value, expires, ok := keys.GetWithExpiry(key)
+		if !ok {
+			return nil
+		}
+		query := url.Values{}
+		if !expires.IsZero() {
+			query.Set("ttl", max(time.Until(expires), minTTL).String())
+		}
+		if c.confirm != "" {
+			query.Set("confirm", c.confirm)
+		}
+		err := c.ask(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(key)+"?"+query.Encode(), value, nil)
+		var busy *busyError
+		if !errors.As(err, &busy) {
+			return err
+		}
+		select {
+		case <-time.After(time.Duration(busy.seconds) * time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
