@@ -50,8 +50,8 @@ func (t *Transport) judge(c claim) bool {
 		if !ok {
 			continue
 		}
-		if mine := t.attendance.standing(time.Now(), t.incarnation); mine.yieldsTo(there) {
-			t.replaced.Store(mine.isReplacedBy(there))
+		if t.attendance.yieldTo(time.Now(), t.incarnation, there) {
+			t.replaced.Store(bytes.Compare(t.incarnation, there.incarnation) < 0)
 			return true
 		}
 		t.letKnow(c.addr)

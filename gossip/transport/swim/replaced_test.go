@@ -31,10 +31,12 @@ func TestReplaced(t *testing.T) {
 		await(t, old, "b", transport.Failed)
 		testutil.Eventually(t, "it knows that it is cut off", old.Returned)
 		replacement := start(t, nw.config("x", a.Addr()))
+		if !replacement.Settled() {
+			t.Error("the replacement is not settled when Start returns")
+		}
 		for _, tr := range []*swim.Transport{a, b} {
 			testutil.Eventually(t, "all have the other x", func() bool { return has(tr, "x", replacement.Addr()) })
 		}
-		testutil.Eventually(t, "that has settled", replacement.Settled)
 		for _, tr := range []*swim.Transport{a, b, old} {
 			tr.Drop(nil)
 		}
@@ -96,5 +98,24 @@ func TestElsewhere(t *testing.T) {
 		if !has(a, "x", old.Addr()) {
 			t.Error("a knows where x is, so this has shown nothing")
 		}
+	})
+}
+
+// A duplicate is refused by a process that answers, even if that process was cut off a moment ago.
+func TestDuplicateOfReturned(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		x := start(t, nw.config("x", a.Addr()))
+		kill(a)
+		await(t, x, "a", transport.Failed)
+		b := start(t, nw.config("b", x.Addr()))
+		if !x.Returned() {
+			t.Fatal("x does not count as returned")
+		}
+		if _, err := swim.Start(t.Context(), nw.config("x", b.Addr())); !errors.Is(err, swim.ErrNameTaken) {
+			t.Errorf("Start of a duplicate: %v, want %v", err, swim.ErrNameTaken)
+		}
+		reaches(t, b, x, "x")
 	})
 }

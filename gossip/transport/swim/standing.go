@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// standing is what a process can say for itself when another one has its name.
+// standing is what a process reports about itself when another process has the same name.
 type standing struct {
 	incarnation []byte
-	settled     bool // others had taken it for a member before it heard of the other one
-	returned    bool // it was suspended, or cut off from most others, a short while ago
+	settled     bool // it has started and joined others, so clients may depend on it
+	returned    bool // it was recently suspended, or cut off from at least half of its peers
 }
 
 // yieldsTo reports whether a process gives its name up for another one. The one that started
@@ -23,58 +23,93 @@ func (s standing) yieldsTo(other standing) bool {
 	return s.returned && other.settled
 }
 
-// isReplacedBy reports whether the process to which this one yields is a later one.
-func (s standing) isReplacedBy(other standing) bool {
-	return bytes.Compare(s.incarnation, other.incarnation) < 0
-}
-
 const (
-	// longStop is for how long a process must have been suspended to count as away: others
-	// find nobody there after a shorter time, but a busy machine may stop it for as long.
+	// longStop is how long a process must be suspended to count as away. Peers give up on it
+	// sooner, but a busy machine can stall a process for that long.
 	longStop = 3 * time.Second
-	// probation is for how long a process counts as returned: it hears of who has taken its
-	// place when it first exchanges lists of members.
+	// probation is how long a process counts as returned after an absence. It learns of a
+	// replacement when it first exchanges member lists.
 	probation = time.Minute
 )
 
-// attendance is what a process knows of its own absence. Its zero value is one that was never
-// away.
+// attendance tracks the facts behind this process's standing. Every method brings them up to date
+// first, because a name conflict can come up right after Start returns or the process resumes.
 type attendance struct {
-	mu      sync.Mutex
-	seen    time.Time // when it was last seen to run
-	away    time.Time // when it was last away; zero: never
-	settled bool
+	counts func() (present, failed int) // of the peers
+
+	mu        sync.Mutex
+	seen      time.Time // when the process was last known to run
+	away      time.Time // when it was last suspended or cut off; zero means never
+	suspended bool      // it was suspended since the last call of tick
+	minority  int       // size of its side of a partition while that is no majority, or else 0
+	joined    bool      // it has had a live peer
+	started   bool      // Start has accepted the name
+	yielded   bool      // it has given up the name
 }
 
-// note notes that this process runs, how many others are there, and how many have failed for
-// it. It is called at least once a second. It reports whether the process was suspended.
-func (a *attendance) note(now time.Time, present, failed int) (suspended bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	suspended = a.run(now)
-	if failed > 0 && failed >= present {
-		a.away = now
-	}
-	a.settled = present > 0
-	return suspended
-}
-
-// run notes that this process runs. a.mu is held.
-func (a *attendance) run(now time.Time) (suspended bool) {
-	now = now.Round(0) // by the wall clock: the other one stands still while a machine sleeps
-	if suspended = !a.seen.IsZero() && now.Sub(a.seen) > longStop; suspended {
-		a.away = now
+// update records that the process is running at the given time. The caller holds a.mu.
+func (a *attendance) update(now time.Time) {
+	now = now.Round(0) // use the wall clock, because the monotonic one stops while a machine sleeps
+	if !a.seen.IsZero() && now.Sub(a.seen) > longStop {
+		a.away, a.suspended = now, true
 	}
 	a.seen = now
+
+	present, failed := a.counts()
+	a.joined = a.joined || present > 0
+	if a.minority > 0 || failed > 0 && failed >= present {
+		a.away = now
+	}
+	// A partition can outlast the memory of the failed peers. It ends only when a peer joins.
+	if side := present + 1; failed >= side {
+		a.minority = side
+	} else if side > a.minority {
+		a.minority = 0
+	}
+}
+
+// tick must be called at least once a second. It reports whether the process was suspended since
+// the previous call.
+func (a *attendance) tick(now time.Time) (suspended bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.update(now)
+	suspended, a.suspended = a.suspended, false
 	return suspended
 }
 
-// standing returns what a process of an incarnation has to say for itself.
+// start records that Start is about to return successfully. Until then the process is not settled,
+// so a duplicate is refused even if the earlier process was away a moment ago.
+func (a *attendance) start(now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.update(now)
+	a.started = true
+}
+
+// standing returns the standing of this process, which has the given incarnation.
 func (a *attendance) standing(now time.Time, incarnation []byte) standing {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.run(now) // it may have been woken just now
-	return standing{incarnation, a.settled, !a.away.IsZero() && now.Round(0).Sub(a.away.Round(0)) < probation}
+	return a.standingLocked(now, incarnation)
+}
+
+func (a *attendance) standingLocked(now time.Time, incarnation []byte) standing {
+	a.update(now)
+	return standing{
+		incarnation: incarnation,
+		settled:     a.started && a.joined && !a.yielded,
+		returned:    !a.away.IsZero() && a.seen.Sub(a.away) < probation,
+	}
+}
+
+// yieldTo decides whether this process gives up its name to the other one. A process that has
+// yielded never becomes settled, which could make the other one yield as well.
+func (a *attendance) yieldTo(now time.Time, incarnation []byte, other standing) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.yielded = a.yielded || a.standingLocked(now, incarnation).yieldsTo(other)
+	return a.yielded
 }
 
 // Standing in an answer.

@@ -28,41 +28,82 @@ func TestStanding(t *testing.T) {
 	}
 }
 
-// A process counts as returned for a while after it was suspended, or cut off from as many as
-// it still had.
-func TestAttendance(t *testing.T) {
-	type moment struct {
-		at              int // seconds
-		present, failed int
-		suspended       bool
-		settled, away   bool
+// attendee is an attendance with a clock and peers that a test controls.
+type attendee struct {
+	attendance
+	now             time.Time
+	present, failed int
+}
+
+// newAttendee returns the attendance of a process whose Start has just returned.
+func newAttendee(present int) *attendee {
+	a := &attendee{now: time.Now(), present: present}
+	a.counts = func() (int, int) { return a.present, a.failed }
+	a.start(a.now)
+	return a
+}
+
+// run lets the process run for a while with the given peers.
+func (a *attendee) run(d time.Duration, present, failed int) {
+	a.present, a.failed = present, failed
+	for range d / time.Second {
+		a.pause(time.Second)
+		a.tick(a.now)
 	}
-	for name, timeline := range map[string][]moment{
-		"alone, and then not":   {{0, 0, 0, false, false, false}, {1, 0, 0, false, false, false}, {2, 3, 0, false, true, false}},
-		"busy":                  {{0, 3, 0, false, true, false}, {3, 3, 0, false, true, false}},
-		"suspended":             {{0, 3, 0, false, true, false}, {4, 3, 0, true, true, true}, {5, 3, 0, false, true, true}},
-		"one of three fails":    {{0, 3, 0, false, true, false}, {1, 2, 1, false, true, false}},
-		"two of three fail":     {{0, 3, 0, false, true, false}, {1, 1, 2, false, true, true}, {2, 3, 0, false, true, true}},
-		"all fail, and left it": {{0, 3, 0, false, true, false}, {1, 0, 3, false, false, true}, {2, 0, 0, false, false, true}},
+}
+
+func (a *attendee) pause(d time.Duration) { a.now = a.now.Add(d) }
+
+func TestAttendance(t *testing.T) {
+	const second, long = time.Second, 2 * probation
+	for _, tt := range []struct {
+		name              string
+		peers             int // when Start returns
+		then              func(a *attendee)
+		settled, returned bool
+	}{
+		{"just started", 3, func(*attendee) {}, true, false},
+		{"alone", 0, func(a *attendee) { a.run(long, 0, 0) }, false, false},
+		{"joined since the last tick", 0, func(a *attendee) { a.present = 1 }, true, false},
+		{"busy", 3, func(a *attendee) { a.pause(longStop) }, true, false},
+		{"suspended before the first tick", 3, func(a *attendee) { a.pause(longStop + second) }, true, true},
+		{"suspended for long", 3, func(a *attendee) { a.pause(long); a.run(second, 3, 0) }, true, true},
+		{"suspended long ago", 3, func(a *attendee) { a.pause(long); a.run(long, 3, 0) }, true, false},
+		{"one of three fails", 3, func(a *attendee) { a.run(second, 2, 1) }, true, false},
+		{"cut off since the last tick", 3, func(a *attendee) { a.present, a.failed = 1, 2 }, true, true},
+		{"just reconnected", 3, func(a *attendee) { a.run(second, 1, 2); a.run(second, 3, 0) }, true, true},
+		{"reconnected long ago", 3, func(a *attendee) { a.run(second, 1, 2); a.run(long, 3, 0) }, true, false},
+		{"cut off until it forgot its peers", 3, func(a *attendee) { a.run(second, 0, 3); a.run(long, 0, 0); a.run(second, 3, 0) }, true, true},
+		{"in a majority that forgot a peer", 2, func(a *attendee) { a.run(second, 1, 1); a.run(long, 1, 0) }, true, false},
 	} {
-		var a attendance
-		begin := time.Now()
-		var now time.Time
-		for _, m := range timeline {
-			now = begin.Add(time.Duration(m.at) * time.Second)
-			if got := a.note(now, m.present, m.failed); got != m.suspended {
-				t.Errorf("%s, %d s: suspended %v, want %v", name, m.at, got, m.suspended)
-			}
-			if s := a.standing(now, nil); s.settled != m.settled || s.returned != m.away {
-				t.Errorf("%s, %d s: %+v, want settled %v and returned %v", name, m.at, s, m.settled, m.away)
-			}
+		a := newAttendee(tt.peers)
+		tt.then(a)
+		if s := a.standing(a.now, nil); s.settled != tt.settled || s.returned != tt.returned {
+			t.Errorf("%s: got %+v, want settled %t and returned %t", tt.name, s, tt.settled, tt.returned)
 		}
-		for range 61 {
-			now = now.Add(time.Second)
-			a.note(now, 3, 0)
-		}
-		if s := a.standing(now, nil); s.returned {
-			t.Errorf("%s: returned, a minute later", name)
-		}
+	}
+}
+
+// The tick reports a suspension once, even if a request for the standing noticed it first.
+func TestTickReportsSuspension(t *testing.T) {
+	a := newAttendee(1)
+	a.pause(longStop + time.Second)
+	a.standing(a.now, nil)
+	if first, second := a.tick(a.now), a.tick(a.now); !first || second {
+		t.Errorf("ticks reported %t and %t, want true and false", first, second)
+	}
+}
+
+// A process that has yielded does not make the other one yield as well by finding a peer.
+func TestYieldIsFinal(t *testing.T) {
+	earlier := standing{incarnation: bytes.Repeat([]byte{1}, incarnationBytes), returned: true}
+	later := bytes.Repeat([]byte{2}, incarnationBytes)
+	a := newAttendee(0)
+	if !a.yieldTo(a.now, later, earlier) {
+		t.Fatal("the later process keeps the name without any peer")
+	}
+	a.present = 1
+	if earlier.yieldsTo(a.standing(a.now, later)) {
+		t.Error("both processes yield")
 	}
 }

@@ -126,6 +126,7 @@ func (t *Transport) start(ctx context.Context) error {
 	t.socks.process, t.socks.processNamed, t.socks.packetKeyNamed = t.incarnation, t.reach.processNamed, t.reach.packetKeyNamed
 	t.socks.probeLimit = t.reach.probeLimit
 	t.roster = newRoster(t.cfg, transport.Member{Name: t.cfg.Name, Addr: t.socks.addr.String(), State: transport.Alive, Self: true})
+	t.attendance.counts = t.roster.counts
 	t.inbox = newInbox(t.cfg.ReceiveQueue, t.cfg.ReceiveBytes)
 	t.socks.run(t.links.Serve)
 	list, err := memberlist.Create(t.memberlistConfig())
@@ -142,6 +143,7 @@ func (t *Transport) start(ctx context.Context) error {
 		t.stop(doneContext(), err)
 		return err
 	}
+	t.attendance.start(time.Now())
 	t.wg.Go(t.rejoin)
 	t.wg.Go(t.watchClaims)
 	if t.cfg.TLS != nil {
@@ -303,7 +305,7 @@ func (t *Transport) sweep() {
 		select {
 		case now := <-tick.C:
 			t.roster.sweep(now)
-			if present, failed := t.roster.counts(); t.attendance.note(now, present, failed) {
+			if t.attendance.tick(time.Now()) { // after a suspension, now is the time of a missed tick
 				t.unlisted.Store(true) // others may have found this node failed
 			}
 		case <-t.ctx.Done():
