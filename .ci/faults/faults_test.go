@@ -1,0 +1,102 @@
+// Package faults runs clusters of real kv processes through kills, pauses, restarts, replacements, and
+// partitions, and checks what their clients saw:
+//
+//	go test ./.ci/faults -run TestFaults -first 7 -rounds 3 -v
+//
+// The package imports nothing from the library, and knows kv only by its flags, signals, and HTTP API.
+// The seed determines the schedule of faults, but not the timing of the processes, so a replay may
+// take several attempts.
+//
+// It needs Linux, ip from iproute2, nsenter, and either root or unprivileged user namespaces. All
+// traffic stays in network namespaces that disappear with the test.
+package faults
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+var (
+	first  = flag.Uint64("first", 1, "the first `seed`")
+	seeds  = flag.Uint64("seeds", 1, "the `number` of seeds that TestFaults runs")
+	rounds = flag.Int("rounds", 1, "the `number` of rounds in a schedule; each has every kind of fault")
+)
+
+// root is the path of the repository.
+const root = "../.."
+
+// kvVariable names the environment variable that has the path of the kv binary. It is set only in
+// the copy of the test process that runs in its own network namespace.
+const kvVariable = "SCUTTLEBUTT_FAULTS_KV"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(kvVariable) != "" {
+		os.Exit(m.Run())
+	}
+	flag.Parse()
+	if err := buildAndIsolate(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// buildAndIsolate builds kv while the module proxy is still reachable, and then runs the tests in a
+// new network namespace.
+func buildAndIsolate() error {
+	dir, err := os.MkdirTemp("", "faults-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	kv := filepath.Join(dir, "kv")
+	if err := build(kv); err != nil {
+		return err
+	}
+	return rerunIsolated(kvVariable+"="+kv, "TMPDIR="+dir)
+}
+
+// build builds kv with additional flags for go build.
+func build(binary string, flags ...string) error {
+	args := append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary}, flags...)
+	cmd := exec.Command("go", append(args, "./examples/kv")...)
+	cmd.Dir = root
+	return execute(cmd)
+}
+
+// execute runs a command, and includes its output in the error.
+func execute(cmd *exec.Cmd) error {
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}
+
+func TestFaults(t *testing.T) {
+	t.Parallel()
+	for seed := *first; seed < *first+*seeds; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			c := newCluster(t, os.Getenv(kvVariable), seed,
+				fmt.Sprintf("go test ./.ci/faults -run TestFaults -timeout 0 -first %d -rounds %d", seed, *rounds))
+			if violations := c.run(newSchedule(seed, *rounds)); len(violations) > 0 {
+				t.Fatal(describe(violations))
+			}
+			counts := c.counts()
+			t.Log(counts)
+			for _, name := range mustOccur {
+				if counts[name] == 0 {
+					t.Errorf("the run had no %s", name)
+				}
+			}
+		})
+	}
+}
+
+// mustOccur lists the events without which a run proves too little.
+var mustOccur = []string{
+	string(partition), string(kill), string(stop), string(pause), string(replace),
+	collectedInPartition, resynced, confirmedPut, confirmedDelete, observedDelete,
+}
