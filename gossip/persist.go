@@ -168,7 +168,7 @@ func (p *persistence) refilled() {
 			return
 		}
 	}
-	if err := disk.Refilled(n.cfg.Dir); err != nil {
+	if err := disk.Refilled(p.disk.Dir()); err != nil {
 		n.log.Warn("cannot record that the refill is complete: the next start will wait for other nodes again", "error", err)
 	}
 }
@@ -177,15 +177,13 @@ func (p *persistence) refilled() {
 func openStore(ctx context.Context, n *Node) (*persistence, error) {
 	p := &persistence{node: n, later: make(chan laterSend, 1024)}
 	begin := time.Now()
-	n.order.Lock() // a snapshot may be due at once: it waits for the changes below
-	n.mu.Lock()
+	n.mu.Lock() // a snapshot may be due at once: it waits until the engine is restored
 	var err error
 	p.disk, err = disk.Open(n.cfg.Dir, disk.Config{
 		State: p.snapshot, Sync: n.cfg.Sync, Logger: n.log, Files: store.Config{Release: release()}, Through: n.cfg.through,
 	}, p.loader(ctx))
 	if err != nil {
 		n.mu.Unlock()
-		n.order.Unlock()
 		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, ErrDamaged) && !n.cfg.Refill {
 			err = fmt.Errorf("%w; set Config.Refill to move the damaged files aside and fetch the state from other nodes", err)
 		}
@@ -194,6 +192,13 @@ func openStore(ctx context.Context, n *Node) (*persistence, error) {
 	n.engine.Restored(time.Now())
 	changes := n.engine.Changes()
 	n.mu.Unlock()
+	// Compact before appending anything, so that a crash loop does not grow the directory. The
+	// snapshot already includes the changes, and applying them again is harmless.
+	if err := p.disk.Compact(ctx); err != nil {
+		_ = p.disk.Close() // nothing was appended
+		return nil, fmt.Errorf("gossip: Config.Dir: %w", err)
+	}
+	n.order.Lock()
 	at := p.append(changes)
 	n.order.Unlock()
 	// Nobody is to hear of this life before it is known here that there was one. If the disk

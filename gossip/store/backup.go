@@ -76,7 +76,7 @@ func Restore(files Files, cfg Config, backup io.Reader, change func(records []by
 		s.number = max(s.number, f.number)
 	}
 	s.clear()
-	r := reader{files: files, logSize: s.cfg.LogSize}
+	r := reader{files: files}
 	err = s.begin(&r, all, func(p *Snapshot) error {
 		r.load = func(records []byte) error {
 			records, err := change(records)
@@ -90,7 +90,8 @@ func Restore(files Files, cfg Config, backup io.Reader, change func(records []by
 	if err != nil {
 		return err
 	}
-	return s.Close()
+	_ = s.Close() // the store is complete: this only adds a marker, as the next commit would
+	return nil
 }
 
 // ReadBackup calls load with each part of a backup, in order. load may retain the slices.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -24,7 +25,21 @@ type Files interface {
 	Sync() error
 }
 
-// File is a file that is open for writing. Only one goroutine uses it at a time.
+// Volume is an optional extension of [Files]. In a Volume, a store releases the space that its logs
+// no longer need, adapts to a nearly full disk, and never renames or removes an open file.
+type Volume interface {
+	Files
+	// Reopen opens an existing file for writing, and keeps its contents.
+	Reopen(name string) (File, error)
+	// Truncate shortens a closed file to size bytes. The change need not be durable.
+	Truncate(name string, size int64) error
+	// Free returns the number of bytes by which the files can grow, or math.MaxInt64 if that is
+	// unknown.
+	Free() int64
+}
+
+// File is a file that is open for writing. Only one goroutine uses it at a time. After an error, it
+// may be closed twice.
 type File interface {
 	io.WriterAt
 	io.Closer
@@ -135,18 +150,49 @@ func create(files Files, h header, size int64) (File, error) {
 	return w, nil
 }
 
-// discard removes a fresh file. If that fails, the next snapshot or Open does it.
+// discard closes and removes a fresh file. If that fails, the next snapshot or Open removes it.
 func discard(files Files, f file, w File) {
 	w.Close()
 	f.fresh = true
 	_ = files.Remove(f.String())
 }
 
-// publish makes durable what was written to a fresh file, then gives it its final name.
+// publish makes a fresh file durable, closes it, and gives it its final name. Windows cannot rename
+// an open file.
 func publish(files Files, f file, w File) error {
-	if err := w.Sync(); err != nil {
+	if err := cmp.Or(w.Sync(), w.Close()); err != nil {
 		return fmt.Errorf("store: sync %v: %w", f, err)
 	}
+	return rename(files, f)
+}
+
+// publishOpen is like publish, but returns the file open for further writes. After an error, the
+// file is closed.
+func publishOpen(files Files, f file, w File) (File, error) {
+	v, ok := files.(Volume)
+	if !ok { // the file could not be opened again
+		if err := w.Sync(); err != nil {
+			w.Close()
+			return nil, fmt.Errorf("store: sync %v: %w", f, err)
+		}
+		if err := rename(files, f); err != nil {
+			w.Close()
+			return nil, err
+		}
+		return w, nil
+	}
+	if err := publish(v, f, w); err != nil {
+		return nil, err
+	}
+	w, err := v.Reopen(f.String())
+	if err != nil {
+		return nil, fmt.Errorf("store: open %v: %w", f, err)
+	}
+	return w, nil
+}
+
+// rename durably gives a fresh file its final name.
+func rename(files Files, f file) error {
 	from := f
 	from.fresh = true
 	if err := files.Rename(from.String(), f.String()); err != nil {

@@ -6,6 +6,7 @@ import "fmt"
 type log struct {
 	header
 	w      File
+	size   int64 // the bytes that it has reserved
 	end    int64 // where the next frame begins
 	synced int64 // up to where the file is durable
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -24,6 +25,10 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if err != nil {
 		return nil, err
 	}
+	marks, err := markers(files)
+	if err != nil {
+		return nil, err
+	}
 	s := &Store{files: files, cfg: cfg.withDefaults()}
 	s.clear()
 	newest := file{kind: snapshotKind}
@@ -33,8 +38,11 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 			newest.number = max(newest.number, f.number)
 		}
 	}
-	r := reader{files: files, load: load, logSize: s.cfg.LogSize}
+	r := reader{files: files, load: load}
 	if newest.number == 0 {
+		if len(marks) > 0 {
+			return nil, fmt.Errorf("%w: the snapshot is missing, but %v shows that there was one", ErrDamaged, marks[0])
+		}
 		if err := s.begin(&r, all, func(*Snapshot) error { return nil }); err != nil {
 			return nil, err
 		}
@@ -44,27 +52,82 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if err != nil {
 		return nil, err
 	}
-	s.line, s.base = h.line, r.read
-	line, err := r.line(all, h)
+	s.line, s.base, s.marked = h.line, r.read, furthest(marks, h.line)
+	logs, err := s.loadLogs(&r, all, h)
+	if err == nil && cfg.Loaded != nil {
+		err = cfg.Loaded()
+	}
+	if err == nil {
+		err = s.reclaim(newest, logs)
+	}
 	if err != nil {
 		return nil, err
 	}
-	for i, l := range line {
-		if i+1 < len(line) {
-			err = r.log(l.file, line[i+1].before.end)
-		} else {
-			s.before.number = l.number
-			s.before.end, err = r.lastLog(l.file, h.before, &s.waiting)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	s.logged = r.logs
-	if err := remove(files, func(f file) bool { return f.fresh || f.number < newest.number }); err != nil {
+	return s, nil
+}
+
+// loadLogs loads the logs that continue a snapshot, and prepares the store to continue them. It
+// returns the ends of the logs that are still needed, in order.
+func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]place, error) {
+	line, err := r.line(all, snapshot)
+	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	var logs []place
+	for i, next := range line[1:] {
+		if err := r.log(line[i].file, next.before.end); err != nil {
+			return nil, err
+		}
+		logs = append(logs, next.before)
+	}
+	last := line[len(line)-1]
+	durable, end, err := r.lastLog(last.file, &s.waiting)
+	if err != nil {
+		return nil, err
+	}
+	reached := place{number: last.number, end: end}
+	if err := cmp.Or(reached.covers(snapshot.before, snapshot.file), reached.covers(s.marked.place, s.marked)); err != nil {
+		return nil, err
+	}
+	if end == headerLen && last.number > max(snapshot.before.number, snapshot.number, s.marked.number) {
+		s.before = last.before // an interrupted snapshot left this empty log
+		return logs, nil
+	}
+	s.before = place{number: last.number, end: durable}
+	return append(logs, reached), nil
+}
+
+// covers returns ErrDamaged unless logs that end at p reach want, as the file named by says they do.
+func (p place) covers(want place, by fmt.Stringer) error {
+	f := file{kind: logKind, number: want.number}
+	switch {
+	case p.number < want.number:
+		return damaged(f, 0, fmt.Sprintf("the file is missing, but %v needs it", by))
+	case p.number == want.number && p.end < want.end:
+		return damaged(f, p.end, fmt.Sprintf("the log ends here, but %v needs it up to byte %d", by, want.end))
+	}
+	return nil
+}
+
+// reclaim removes all files but the snapshot and its logs, and releases the unused ends of those.
+// It needs no free space, so it makes room on a disk that the store has filled.
+func (s *Store) reclaim(snapshot file, logs []place) error {
+	needed := map[file]bool{snapshot: true}
+	for _, l := range logs {
+		needed[file{kind: logKind, number: l.number}] = true
+		trim(s.files, l)
+	}
+	if err := remove(s.files, func(f file) bool { return !needed[f] }); err != nil {
+		return err
+	}
+	s.free = freeSpace(s.files)
+	for _, l := range logs { // a short log counts at full size, which limits the number of files
+		s.logged += max(l.end, s.cfg.logSize(s.free))
+	}
+	if s.marked.number < s.before.number {
+		_ = s.mark(s.before) // the next commit that writes needs a marker too, and reports the error
+	}
+	return nil
 }
 
 // begin makes a new store, which begins with a snapshot that fill adds parts to. A crash in an earlier

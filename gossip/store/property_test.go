@@ -72,6 +72,7 @@ type world struct {
 	marker uint64   // … this one was made
 	told   uint64   // writes that are said to be written
 	seen   map[string]int
+	misuse error // an error that the store caused itself
 
 	snapshot *store.Snapshot
 	scanned  int // keys that it has
@@ -91,6 +92,8 @@ func (w *world) open() (state, []byte, error) {
 	s, all := state{}, []byte(nil)
 	var err error
 	w.snapshot = nil
+	w.disk.Kill()
+	w.disk.Windows = w.through == nil // a wrapper hides Reopen
 	w.store, err = store.Open(w.disks(), store.Config{Rand: w.Uint64, LogSize: 3000, MaxWaiting: 2000, SnapshotAfter: 4000}, func(b []byte) error {
 		all = append(all, b...)
 		return s.load(b)
@@ -167,7 +170,7 @@ func (w *world) commit(b []byte, sync bool) {
 	kept := w.kept
 	err := w.commitWhole(b, sync)
 	if err != nil && !w.careless {
-		w.seen["commit failed"]++
+		w.failed("commit failed", err)
 		return
 	}
 	w.told = uint64(len(w.writes))
@@ -207,7 +210,15 @@ func (w *world) scan() {
 		w.snapshot = nil
 	}
 	if err != nil {
-		w.seen["snapshot failed"]++
+		w.failed("snapshot failed", err)
+	}
+}
+
+// failed counts an error. Only the disk's faults may cause one.
+func (w *world) failed(what string, err error) {
+	w.seen[what]++
+	if errors.Is(err, storetest.ErrOpen) {
+		w.misuse = err
 	}
 }
 
@@ -269,7 +280,7 @@ func (w *world) run(steps int) error {
 		return err
 	}
 	for i := range steps {
-		if err := w.step(); err != nil {
+		if err := errors.Join(w.step(), w.misuse); err != nil {
 			return fmt.Errorf("step %d: %w", i, err)
 		}
 	}
@@ -325,6 +336,9 @@ func (w *world) damage() error {
 	n, least := uint64(len(w.writes)), uint64(0)
 	if strings.Contains(what, "flipped") && n >= w.marker {
 		least = w.marked // a later frame says so
+	}
+	if strings.HasSuffix(what, "removed") {
+		least = min(n, w.kept)
 	}
 	err := w.reopen(least)
 	switch {

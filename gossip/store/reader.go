@@ -6,16 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 )
 
 // reader reads the files of a store.
 type reader struct {
-	files   Files
-	load    func(records []byte) error
-	logSize int   // what most logs take
-	read    int64 // bytes of frames
-	logs    int64 // bytes of log files
+	files Files
+	load  func(records []byte) error
+	read  int64 // bytes of frames
 }
 
 // open opens a file and reads its header.
@@ -57,11 +56,15 @@ func (r *reader) whole(f file) (h *header, b []byte, err error) {
 		return nil, nil, err
 	}
 	defer in.Close()
-	buf := bytes.NewBuffer(make([]byte, 0, r.logSize+bytes.MinRead))
+	var buf bytes.Buffer
+	if file, ok := in.(interface{ Stat() (fs.FileInfo, error) }); ok {
+		if info, err := file.Stat(); err == nil {
+			buf.Grow(int(min(info.Size(), defaultLogSize)) + bytes.MinRead)
+		}
+	}
 	if n, err := buf.ReadFrom(in); err != nil {
 		return nil, nil, fmt.Errorf("store: read %v after byte %d: %w", f, headerLen+n, err)
 	}
-	r.logs += int64(headerLen + buf.Len())
 	return h, buf.Bytes(), nil
 }
 
@@ -190,12 +193,12 @@ func (r *reader) log(f file, end int64) error {
 	return nil
 }
 
-// lastLog loads the log that no other continues; the logs must lead to least. It returns up to
-// where this one was surely durable, and appends to rest the records after it.
-func (r *reader) lastLog(f file, least place, rest *[]byte) (durable int64, err error) {
+// lastLog loads the log that no other continues. It returns the offset up to which the log was
+// surely durable and the offset at which it ends, and appends the records in between to rest.
+func (r *reader) lastLog(f file, rest *[]byte) (durable, end int64, err error) {
 	h, b, err := r.whole(f)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	type found struct {
 		frame
@@ -210,22 +213,19 @@ func (r *reader) lastLog(f file, least place, rest *[]byte) (durable int64, err 
 			break
 		}
 		if err := r.pass(h, at, part); err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		durable = max(durable, int64(part.mark))
 		all = append(all, found{part, at})
 		at, b = at+part.size(), b[part.size():]
 	}
 	if at < h.durable || marked(b, h.tag(), at) {
-		return 0, damaged(f, at, "records that were synced are corrupt or missing")
-	}
-	if f.number < least.number || f.number == least.number && at < least.end {
-		return 0, damaged(f, at, fmt.Sprintf("the log ends here, but the snapshot needs log %d up to byte %d", least.number, least.end))
+		return 0, 0, damaged(f, at, "records that were synced are corrupt or missing")
 	}
 	for _, f := range all {
 		if f.at >= durable {
 			*rest = append(*rest, f.records...)
 		}
 	}
-	return durable, nil
+	return durable, at, nil
 }

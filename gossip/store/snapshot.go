@@ -95,12 +95,17 @@ func (p *Snapshot) finish() error {
 func (s *Store) Publish(p *Snapshot) error {
 	err := s.publish(p)
 	if err != nil {
-		discard(p.files, p.file, p.w)
+		s.Discard(p)
 	}
+	return err
+}
+
+// Discard abandons p, which must not have been published, and removes its file.
+func (s *Store) Discard(p *Snapshot) {
+	discard(p.files, p.file, p.w)
 	if s.snapshot == p {
 		s.snapshot = nil
 	}
-	return err
 }
 
 func (s *Store) publish(p *Snapshot) error {
@@ -124,8 +129,7 @@ func (s *Store) publish(p *Snapshot) error {
 	if err := publish(s.files, p.file, p.w); err != nil {
 		return err
 	}
-	p.w.Close()
-	p.published = true
+	p.published, s.snapshot = true, nil
 	s.fault, s.logged, s.base = nil, s.logged-p.logged, p.end
 	return nil
 }

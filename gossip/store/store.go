@@ -25,20 +25,23 @@ type Config struct {
 	// file can name its writer. It is truncated to 68 bytes.
 	Release string
 	// LogSize is the size of a log file in bytes. A file is larger if a single write needs more.
-	// The default is 16 MiB.
+	// The default is 16 MiB, or a quarter of the free space of a [Volume] if that is less.
 	LogSize int
 	// MaxWaiting limits the bytes of records buffered while writes fail. Beyond it, the buffer is
 	// dropped and the store needs a snapshot. The default is 8 MiB.
 	MaxWaiting int
 	// SnapshotAfter is the total size of the logs, in bytes, above which a snapshot is due. If the
-	// last snapshot is larger, its size applies instead. The default is 64 MiB.
+	// last snapshot is larger, its size applies instead. The default is 64 MiB, or the free space of
+	// a [Volume] if that is less.
 	SnapshotAfter int
+	// Loaded, if set, is called by [Open] after the last call to load, and before Open changes any
+	// file. If it returns an error, Open returns that error. It is for callers that finish loading
+	// in the background.
+	Loaded func() error
 }
 
 func (c Config) withDefaults() Config {
-	c.LogSize = cmp.Or(c.LogSize, 16<<20)
 	c.MaxWaiting = cmp.Or(c.MaxWaiting, 8<<20)
-	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, 64<<20)
 	return c
 }
 
@@ -52,6 +55,7 @@ type Store struct {
 	log     *log   // nil: the next write begins one …
 	before  place  // … that continues this
 	waiting []byte // room for the head of a frame, then records that are in no log
+	marked  marker // the latest durable marker
 
 	// fault is why the files do not lead to what is in memory. Nothing counts until a
 	// snapshot has replaced them; the log that continues it begins a line.
@@ -61,6 +65,7 @@ type Store struct {
 
 	logged int64 // bytes of the logs since the latest snapshot, with the unused ends of all but the last
 	base   int64 // bytes of that snapshot
+	free   int64 // bytes that were free on the disk before the latest log began
 }
 
 // Commit appends records to the log, and makes them durable if sync is true. The commit is atomic:
@@ -82,7 +87,10 @@ func (s *Store) Commit(records []byte, sync bool) error {
 			return err
 		}
 	}
-	return s.fault
+	if s.fault != nil {
+		return s.fault
+	}
+	return s.markLog()
 }
 
 // Lose tells the store that some changes were never passed to Commit, for the reason err. Commit
@@ -92,7 +100,7 @@ func (s *Store) Lose(err error) { _ = s.lose(err) }
 // Due reports whether the caller should start a snapshot, because the logs have grown large or an
 // error has made the files unusable. It returns false while a snapshot is in progress.
 func (s *Store) Due() bool {
-	return s.snapshot == nil && (s.fault != nil || s.logged > max(int64(s.cfg.SnapshotAfter), s.base))
+	return s.snapshot == nil && (s.fault != nil || s.logged > max(s.cfg.snapshotAfter(s.free), s.base))
 }
 
 // Close makes all committed records durable, discards any unpublished snapshot, and closes the
@@ -100,7 +108,11 @@ func (s *Store) Due() bool {
 func (s *Store) Close() error {
 	err := s.Commit(nil, true)
 	if s.snapshot != nil {
-		discard(s.files, s.snapshot.file, s.snapshot.w)
+		s.Discard(s.snapshot)
+	}
+	if err == nil && s.log != nil && s.log.end > headerLen {
+		// The exact end lets Open tell a truncated log from a crash. The records are safe without it.
+		_ = s.mark(place{number: s.log.number, end: s.log.end})
 	}
 	if s.log != nil {
 		s.log.w.Close()
@@ -117,7 +129,7 @@ func (s *Store) write() error {
 	if size-frameLen > maxRecords {
 		return s.lose(fmt.Errorf("store: %d bytes of records do not fit into a frame", size-frameLen))
 	}
-	if s.log != nil && s.log.end > headerLen && s.log.end+size > int64(s.cfg.LogSize) {
+	if s.log != nil && s.log.end > headerLen && s.log.end+size > s.log.size {
 		if err := s.endLog(); err != nil {
 			return err
 		}
@@ -193,22 +205,26 @@ func (s *Store) beginLog() error {
 		end += int64(len(s.waiting))
 	}
 	h := header{file: file{kind: logKind, number: s.number}, line: s.line, before: s.before, durable: end, release: s.cfg.Release}
-	w, err := create(s.files, h, max(int64(s.cfg.LogSize), end))
+	free := freeSpace(s.files)
+	size := max(s.cfg.logSize(free), end)
+	w, err := create(s.files, h, size)
 	if err != nil {
 		return err
 	}
-	l := &log{header: h, w: w, end: headerLen}
+	l := &log{header: h, w: w, size: size, end: headerLen}
 	if end > headerLen {
-		err = l.write(s.waiting)
+		if err := l.write(s.waiting); err != nil {
+			discard(s.files, h.file, w)
+			return err
+		}
 	}
-	if err == nil {
-		err = publish(s.files, h.file, w)
-	}
-	if err != nil {
-		discard(s.files, h.file, w)
+	if l.w, err = publishOpen(s.files, h.file, w); err != nil {
+		// The file may have either name. If it stayed, each retry would reserve another log.
+		_ = s.files.Remove(h.file.String())
+		_ = s.files.Remove(h.file.String() + fresh)
 		return err
 	}
-	l.synced = l.end
+	l.synced, s.free = l.end, free
 	s.log, s.logged = l, s.logged+l.end-headerLen
 	s.clear()
 	return nil
@@ -220,7 +236,8 @@ func (s *Store) endLog() error {
 		return err
 	}
 	s.log.w.Close()
-	s.logged += max(0, int64(s.cfg.LogSize)-s.log.end)
+	s.logged += max(0, s.log.size-s.log.end)
 	s.before, s.log = place{number: s.log.number, end: s.log.end}, nil
+	trim(s.files, s.before)
 	return nil
 }

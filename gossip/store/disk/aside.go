@@ -6,17 +6,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 )
 
-// prefixes are those of the names of a store's files.
-var prefixes = []string{"snap-", "log-"}
-
-func isOfStore(name string) bool {
-	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-}
+// prefixes start the names of a store's files, in the order in which SetAside moves them. If it is
+// interrupted, the rest must still count as damaged: logs or a marker without a snapshot do, but a
+// snapshot with some of its logs may pass for complete.
+var prefixes = []string{"snap-", "log-", "newest-"}
 
 // bareName is a file of a folder whose store was set aside.
 const bareName = "bare"
@@ -45,34 +42,41 @@ func SetAside(dir string) (to string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer lock.Close()
-	from := folder(dir)
-	names, err := from.Names()
-	if err != nil {
-		return "", fmt.Errorf("disk: %w", err)
-	}
+	defer lock.close()
 	to = filepath.Join(dir, time.Now().UTC().Format("damaged-20060102T150405.000Z"))
-	if err := os.Mkdir(to, 0o700); err != nil {
+	if err := moveStore(dir, to); err != nil {
 		return "", fmt.Errorf("disk: %w", err)
-	}
-	if err := os.WriteFile(from.path(bareName), nil, 0o600); err != nil {
-		return "", fmt.Errorf("disk: %w", err)
-	}
-	// Logs without a snapshot are refused. A snapshot with some of its logs may pass for whole.
-	for _, prefix := range prefixes {
-		for _, name := range names {
-			if !strings.HasPrefix(name, prefix) {
-				continue
-			}
-			if err := os.Rename(from.path(name), filepath.Join(to, name)); err != nil {
-				return "", fmt.Errorf("disk: %w", err)
-			}
-		}
-		for _, changed := range []folder{folder(to), from} {
-			if err := changed.Sync(); err != nil {
-				return "", fmt.Errorf("disk: %w", err)
-			}
-		}
 	}
 	return to, nil
+}
+
+func moveStore(dir, to string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, bareName), nil, 0o600); err != nil {
+		return err
+	}
+	// Otherwise a crash could leave an empty store that does not know it lost its state.
+	if err := syncPath(dir); err != nil {
+		return err
+	}
+	for _, prefix := range prefixes {
+		for _, e := range entries {
+			if !strings.HasPrefix(e.Name(), prefix) {
+				continue
+			}
+			if err := os.Rename(filepath.Join(dir, e.Name()), filepath.Join(to, e.Name())); err != nil {
+				return err
+			}
+		}
+		if err := errors.Join(syncPath(to), syncPath(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

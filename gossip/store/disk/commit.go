@@ -1,13 +1,8 @@
 package disk
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"runtime"
-	"slices"
 	"time"
 )
 
@@ -16,10 +11,7 @@ const (
 	rest  = 2 * time.Millisecond // between writes that nobody waits for
 )
 
-var (
-	errBehind = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
-	errGone   = errors.New("disk: the directory was removed or replaced")
-)
+var errBehind = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
 
 // commit writes what is appended, until the store is closed.
 func (s *Store) commit() {
@@ -36,18 +28,14 @@ func (s *Store) commit() {
 		}
 		sync := s.cfg.Sync == SyncAlways || s.cfg.Sync == SyncInterval && time.Since(synced) >= s.cfg.Interval
 		s.io.Lock()
-		err := s.flush(sync) // those who wait have it, too
+		_ = s.flush(sync) // Wait and Err return the error
 		if sync {
 			synced = time.Now()
 		}
-		if !s.scanning && !s.homeless && s.files.Due() {
-			s.scanning = true
-			s.running.Go(s.snapshots)
+		if !s.homeless {
+			s.startSnapshot()
 		}
 		s.io.Unlock()
-		if err != nil {
-			s.look() // before anything is written to another folder
-		}
 		if s.cfg.Sync == SyncAlways {
 			runtime.Gosched() // who was woken writes again: the next group has them all
 		} else {
@@ -56,39 +44,17 @@ func (s *Store) commit() {
 	}
 }
 
-// look notices when the folder is no longer there: files that are open would take records all the same, and
-// nobody would find them. Once there is a folder again, a snapshot puts everything there.
+// look checks that the store's files are still in place. An open log accepts writes even after it
+// or its directory was removed, but nobody would find them. A snapshot then replaces all files, as
+// soon as there is a directory for it.
 func (s *Store) look() {
-	if hasName(s.lock) {
-		return
+	usable, lost := s.folder.check()
+	s.homeless = !usable
+	if lost != nil {
+		s.io.Lock()
+		defer s.io.Unlock()
+		s.files.Lose(lost)
 	}
-	err := s.move(filepath.Dir(s.lock.Name()))
-	s.homeless = err != nil
-	s.io.Lock()
-	defer s.io.Unlock()
-	s.files.Lose(cmp.Or(err, errGone))
-}
-
-// move takes a folder in the place of the one that is gone. It must have no store: that may be somebody's.
-func (s *Store) move(dir string) error {
-	if _, err := os.Stat(dir); err != nil {
-		return fmt.Errorf("%w: %w", errGone, err)
-	}
-	lock, err := lockFolder(dir)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errGone, err)
-	}
-	names, err := folder(dir).Names()
-	if i := slices.IndexFunc(names, isOfStore); err == nil && i >= 0 {
-		err = fmt.Errorf("it now contains the file %s of another store; move that store away", names[i])
-	}
-	if err != nil {
-		removeLock(lock)
-		return fmt.Errorf("%w: %w", errGone, err)
-	}
-	s.lock.Close()
-	s.lock = lock
-	return nil
 }
 
 // flush writes what was appended so far. The caller has s.io.
@@ -132,54 +98,6 @@ func (s *Store) note(err error) {
 	case err == nil && before != nil:
 		s.cfg.Logger.Info("store recovered; all changes are written")
 	}
-}
-
-// snapshots writes a snapshot. After an error the next one waits a while.
-func (s *Store) snapshots() {
-	if err := s.snapshot(); err != nil && !errors.Is(err, ErrClosed) {
-		s.cfg.Logger.Warn("snapshot failed", "error", err)
-		s.pause(retry)
-	}
-	s.io.Lock()
-	s.scanning = false
-	s.io.Unlock()
-}
-
-func (s *Store) snapshot() error {
-	s.io.Lock()
-	p, err := s.files.Snapshot()
-	s.io.Unlock()
-	if err != nil {
-		return err
-	}
-	for part := range s.cfg.State {
-		begin := time.Now()
-		if p.Add(part) != nil {
-			break // Publish returns it
-		}
-		pause := 3 * time.Since(begin) // others need the disk
-		if s.Err() != nil {
-			pause = 0 // not before this is done
-		}
-		if !s.pause(pause) {
-			return ErrClosed // which removes it
-		}
-	}
-	s.io.Lock()
-	_ = s.flush(true) // what the scan may have seen; Publish has the error
-	err = s.files.Publish(p)
-	if err == nil {
-		if s.Err() != nil {
-			_ = p.Clean() // if the disk was full, what comes next needs the room of the old files; the call below returns the error
-		}
-		s.note(nil)
-	}
-	s.io.Unlock()
-	if err != nil {
-		return err
-	}
-	s.count(Stats{Snapshots: 1})
-	return p.Clean()
 }
 
 // pause waits, and returns false when the store is closed meanwhile.

@@ -15,8 +15,9 @@
 //
 // While the disk is failing, [Store.Append] still accepts records, and Wait and [Store.Err] return
 // the cause. The store retries every second. If it can no longer trust its files, it rewrites them
-// from Config.State. A directory that is removed or replaced counts as a failure, too. The store
-// recovers once the directory exists again and contains no other store.
+// from Config.State. It does the same if one of its files is removed. A directory that is removed
+// or replaced counts as a failure, too. The store recovers once the directory exists again and
+// contains no other store.
 //
 // Package store states the requirements for records. [Storage format] describes the files.
 //

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"iter"
+	"os"
 	"testing"
 )
 
@@ -9,6 +10,17 @@ import (
 func (s *Store) Hold() (release func()) {
 	s.io.Lock()
 	return s.io.Unlock
+}
+
+// OnSyncDir calls f with the path of each directory that is synced, until the test ends.
+func OnSyncDir(t testing.TB, f func(path string)) {
+	t.Helper()
+	sync := syncDir
+	syncDir = func(dir *os.File) error {
+		f(dir.Name())
+		return sync(dir)
+	}
+	t.Cleanup(func() { syncDir = sync })
 }
 
 // WriteSnapshot makes a store with a state.
@@ -23,4 +35,10 @@ func WriteSnapshot(t testing.TB, dir string, state iter.Seq[[]byte]) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// Idle keeps the store from opening files until the function that it returns is called.
+func (s *Store) Idle() (release func()) {
+	s.folder.spares.mu.Lock()
+	return s.folder.spares.mu.Unlock
 }

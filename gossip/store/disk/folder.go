@@ -7,100 +7,274 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
+	"regexp"
+	"sync"
 	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
-// lockName is the file that is locked while a process uses a folder.
-const lockName = "lock"
+var errGone = errors.New("disk: the directory was removed or replaced")
 
-// folder is a folder of the file system.
-type folder string
+// storeFile matches the names of the files that a store depends on.
+var storeFile = regexp.MustCompile(`^((snap|log)-\d{8,}|newest-\d{8,}-[0-9a-f]{16}-\d+)$`)
 
-var _ store.Files = folder("")
+// A folder is a locked directory of the file system. It keeps track of the store's files, so that
+// it can tell when somebody else removes them. It is safe for concurrent use.
+type folder struct {
+	dir    string // an absolute path
+	spares spares
 
-// openFolder makes the folder if there is none.
-func openFolder(dir string) (folder, error) {
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		return "", fmt.Errorf("disk: %w", err)
-	}
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return folder(dir), nil // what else is wrong shows soon
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("disk: %w", err)
-	}
-	if err := folder(filepath.Dir(dir)).Sync(); err != nil {
-		return "", fmt.Errorf("disk: %w", err)
-	}
-	return folder(dir), nil
+	mu    sync.Mutex
+	lock  *lock
+	known map[string]bool // the store's own files; false if one has disappeared
+	err   error           // why the directory must not be used
 }
 
-// hasName reports whether a file that was opened is still the one under its name.
-func hasName(f *os.File) bool {
-	opened, err := f.Stat()
-	named, failed := os.Stat(f.Name())
-	if err = errors.Join(err, failed); err != nil {
-		return !errors.Is(err, fs.ErrNotExist)
-	}
-	return os.SameFile(opened, named)
-}
+var _ store.Volume = (*folder)(nil)
 
-func (d folder) path(name string) string { return filepath.Join(string(d), name) }
-
-func (d folder) Names() ([]string, error) {
-	entries, err := os.ReadDir(string(d))
-	names := make([]string, 0, len(entries))
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, err
-}
-
-func (d folder) Open(name string) (io.ReadCloser, error) {
-	f, err := os.Open(d.path(name))
-	if err != nil {
+// openFolder locks the directory at an absolute path, and creates it if necessary.
+func openFolder(dir string) (*folder, error) {
+	if err := makeDir(dir); err != nil {
 		return nil, err
 	}
-	return readFile{f}, nil
-}
-
-func (d folder) Create(name string, size int64) (store.File, error) {
-	f, err := os.OpenFile(d.path(name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
+	d := &folder{dir: dir}
+	if err := d.take(); err != nil {
 		return nil, err
 	}
-	if err := allocate(f, size); err != nil {
-		f.Close()
-		return nil, errors.Join(err, d.Remove(name))
+	names, err := d.list()
+	if err != nil {
+		d.close()
+		return nil, fmt.Errorf("disk: %w", err)
 	}
-	return file{f}, nil
+	for _, name := range names {
+		d.add(name)
+	}
+	return d, nil
 }
 
-func (d folder) Rename(from, to string) error { return os.Rename(d.path(from), d.path(to)) }
-
-func (d folder) Remove(name string) error { return os.Remove(d.path(name)) }
-
-func (d folder) Sync() error {
-	if runtime.GOOS == "windows" {
-		return nil // names are durable there, and a folder cannot be synced
-	}
-	f, err := os.Open(string(d))
+// take locks the directory that is now at d.dir, in place of any earlier one.
+func (d *folder) take() error {
+	l, err := lockFolder(d.dir)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	return f.Sync()
+	// Whoever created the directory may not have synced its name. The parent need not be readable.
+	_ = syncPath(filepath.Dir(d.dir))
+	if d.lock != nil {
+		d.lock.close()
+	}
+	d.lock, d.known = l, make(map[string]bool)
+	return nil
 }
 
-// readFile is a file that is being read.
-type readFile struct{ *os.File }
+// close unlocks the directory.
+func (d *folder) close() {
+	d.spares.close()
+	d.lock.close()
+}
 
-// Read implements io.Reader. What the disk cannot read any more is damaged.
-func (f readFile) Read(b []byte) (int, error) {
+// check compares the directory with what the store has put there. If lost is not nil, it says why
+// the store must be written anew. If usable is false, that has to wait, and all operations fail
+// until a later check succeeds.
+func (d *folder) check() (usable bool, lost error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.spares.refill()
+	if !hasName(d.lock.dir) {
+		err := d.checkForeign(nil) // before the lock is taken, so that the other store can be used
+		if err == nil {
+			err = d.take()
+		}
+		if err != nil {
+			d.err = fmt.Errorf("%w: %w", errGone, err)
+			return false, d.err
+		}
+		lost = errGone
+	}
+	for name, present := range d.known {
+		if _, err := os.Lstat(d.path(name)); present && errors.Is(err, fs.ErrNotExist) {
+			d.known[name] = false
+			lost = fmt.Errorf("disk: the file %s was removed", d.path(name))
+		}
+	}
+	err := d.lock.renew()
+	if err == nil && (lost != nil || d.err != nil) {
+		err = d.checkForeign(d.known)
+	}
+	if err != nil {
+		d.err = fmt.Errorf("%w: %w", errGone, err)
+		return false, d.err
+	}
+	d.err = nil
+	return true, lost
+}
+
+// checkForeign returns an error if the directory has store files other than own. They belong to
+// another store, and a snapshot would remove them.
+func (d *folder) checkForeign(own map[string]bool) error {
+	names, err := d.list()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if _, ok := own[name]; !ok && storeFile.MatchString(name) {
+			return fmt.Errorf("it now contains the file %s of another store; move that store away", name)
+		}
+	}
+	return nil
+}
+
+// do calls f with d.mu held, unless the directory at d.dir is not the store's.
+func (d *folder) do(f func() error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.err != nil {
+		return d.err
+	}
+	if !hasName(d.lock.dir) {
+		return errGone
+	}
+	return f()
+}
+
+// add records that the store has a file.
+func (d *folder) add(name string) {
+	if storeFile.MatchString(name) {
+		d.known[name] = true
+	}
+}
+
+func (d *folder) path(name string) string { return filepath.Join(d.dir, name) }
+
+func (d *folder) list() (names []string, err error) {
+	err = d.spares.use(func() error {
+		entries, err := os.ReadDir(d.dir)
+		for _, e := range entries {
+			names = append(names, e.Name())
+		}
+		return err
+	})
+	return names, err
+}
+
+func (d *folder) open(name string, flag int) (file, error) {
+	f := file{spares: &d.spares}
+	err := d.do(func() error {
+		err := d.spares.use(func() (err error) {
+			f.File, err = os.OpenFile(d.path(name), flag, 0o600)
+			return err
+		})
+		if err == nil {
+			d.add(name)
+		}
+		return err
+	})
+	return f, err
+}
+
+func (d *folder) Names() (names []string, err error) {
+	err = d.do(func() error {
+		names, err = d.list()
+		return err
+	})
+	return names, err
+}
+
+func (d *folder) Open(name string) (io.ReadCloser, error) {
+	f, err := d.open(name, os.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (d *folder) Create(name string, size int64) (store.File, error) {
+	if size == existing {
+		return d.Reopen(name)
+	}
+	f, err := d.open(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
+	if err != nil {
+		return nil, err
+	}
+	if err := allocate(f.File, size); err != nil {
+		f.Close()
+		return nil, errors.Join(err, d.Remove(name))
+	}
+	return f, nil
+}
+
+func (d *folder) Reopen(name string) (store.File, error) {
+	f, err := d.open(name, os.O_WRONLY)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (d *folder) Truncate(name string, size int64) error {
+	return d.do(func() error { return os.Truncate(d.path(name), size) })
+}
+
+func (d *folder) Free() int64 { return freeSpace(d.dir) }
+
+func (d *folder) Rename(from, to string) error {
+	return d.do(func() error {
+		err := os.Rename(d.path(from), d.path(to))
+		if err == nil {
+			d.add(to)
+		}
+		return err
+	})
+}
+
+// Remove does not hold d.mu while it removes the file, because that is slow for a large one.
+func (d *folder) Remove(name string) error {
+	err := d.do(func() error {
+		if d.known[name] {
+			d.known[name] = false
+		}
+		return nil
+	})
+	if err == nil {
+		err = os.Remove(d.path(name))
+	}
+	if err == nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.known, name)
+	}
+	return err
+}
+
+func (d *folder) Sync() error { return d.do(func() error { return syncDir(d.lock.dir) }) }
+
+// existing is the size for which folder.Create reopens a file instead of creating it.
+const existing = -1
+
+// wrapped is a folder that is accessed through Config.Through. That wrapper has only the methods of
+// store.Files, so Reopen passes through its Create, which lets it wrap every file that is written.
+type wrapped struct {
+	store.Files
+	folder *folder
+}
+
+var _ store.Volume = wrapped{}
+
+func (w wrapped) Reopen(name string) (store.File, error) { return w.Create(name, existing) }
+
+func (w wrapped) Truncate(name string, size int64) error { return w.folder.Truncate(name, size) }
+
+func (w wrapped) Free() int64 { return w.folder.Free() }
+
+// file is an open file of a folder.
+type file struct {
+	*os.File
+	spares *spares
+}
+
+// Read implements io.Reader. Data that the disk can no longer read counts as damaged.
+func (f file) Read(b []byte) (int, error) {
 	n, err := f.File.Read(b)
 	if errors.Is(err, syscall.EIO) {
 		err = fmt.Errorf("%w: %w", store.ErrDamaged, err)
@@ -108,7 +282,6 @@ func (f readFile) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// file is a file that is being written.
-type file struct{ *os.File }
-
 func (f file) Sync() error { return syncData(f.File) }
+
+func (f file) Close() error { return f.spares.release(f.File) }

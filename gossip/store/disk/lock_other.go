@@ -1,24 +1,16 @@
-//go:build !(darwin || dragonfly || freebsd || linux || netbsd || openbsd)
+//go:build !(darwin || dragonfly || freebsd || linux || netbsd || openbsd || windows)
 
 package disk
 
-import (
-	"fmt"
-	"os"
-	"path/filepath"
-)
+import "os"
 
-// lockFolder locks nothing: the system has no flock.
-func lockFolder(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("disk: %w", err)
-	}
-	return f, nil
-}
+// These systems have no flock, so nothing is locked.
 
-// removeLock closes and removes the file of a folder that is locked: some systems remove no open file.
-func removeLock(f *os.File) {
+func lockDir(*os.File) error { return nil }
+
+func lockFile(path string) (*os.File, error) { return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) }
+
+func removeLocked(f *os.File) {
 	f.Close()
 	_ = os.Remove(f.Name())
 }

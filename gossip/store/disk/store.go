@@ -8,7 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"math/rand/v2"
-	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -21,7 +21,8 @@ var (
 	// accepted but may not survive a crash.
 	ErrNotDurable = errors.New("disk: not known to be durable")
 	// ErrLocked is returned by [Open] if the directory is in use. The error names the process that
-	// holds the lock. Systems without flock do not detect this.
+	// holds the lock. Some network file systems, and systems other than Windows that lack flock, do
+	// not detect this.
 	ErrLocked = errors.New("disk: folder is in use")
 	// ErrClosed is returned after [Store.Close].
 	ErrClosed = errors.New("disk: store is closed")
@@ -51,7 +52,7 @@ type Config struct {
 	// loading every record appended so far. State is required.
 	//
 	// The store iterates over it for each snapshot, concurrently with Append and possibly before
-	// Open returns. Between parts, it must not hold a lock that callers of Append need.
+	// Open returns or during Close. Between parts, it must not hold a lock that callers of Append need.
 	State iter.Seq[[]byte]
 	// Sync is the sync policy. The default is [SyncAlways].
 	Sync Sync
@@ -68,11 +69,11 @@ type Config struct {
 
 // A Store is an open store in a directory. It is safe for concurrent use.
 type Store struct {
-	cfg     Config
-	lock    *os.File
-	closing chan struct{}
-	// homeless says that the folder is gone. Like lock it is for the goroutine that commits.
-	homeless bool
+	cfg      Config
+	folder   *folder
+	closing  chan struct{}
+	homeless bool          // there is no usable directory; only for the goroutine that commits
+	scanning chan struct{} // holds a value while a snapshot is being written
 	running  sync.WaitGroup
 	wake     chan struct{} // there are records
 
@@ -86,7 +87,8 @@ type Store struct {
 
 	io       sync.Mutex // held while files are written; taken before mu
 	files    *store.Store
-	scanning bool // a snapshot is being written, or has just failed
+	failedAt time.Time     // when a snapshot last failed
+	backoff  time.Duration // the time from then to the next attempt
 }
 
 // Stats holds counters that start at zero in [Open].
@@ -116,7 +118,7 @@ type group struct {
 type Position struct{ group *group }
 
 // Open opens the store in dir. It creates the directory and the store if necessary, and returns
-// [ErrLocked] if the directory is in use.
+// [ErrLocked] if the directory is in use. A relative path is resolved once, by Open.
 //
 // Open calls load with all stored records, in the pieces that [store.Open] describes. Calls to load
 // run concurrently and should only decode. The apply functions that they return run one at a time,
@@ -129,11 +131,11 @@ func Open(dir string, cfg Config, load func(records []byte) (apply func() error)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	folder, err := openFolder(dir)
+	abs, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("disk: %w", err)
 	}
-	lock, err := lockFolder(dir)
+	folder, err := openFolder(abs)
 	if err != nil {
 		return nil, err
 	}
@@ -142,35 +144,39 @@ func Open(dir string, cfg Config, load func(records []byte) (apply func() error)
 	}
 	var in store.Files = folder
 	if cfg.Through != nil {
-		in = cfg.Through(folder)
+		in = wrapped{cfg.Through(folder), folder}
 	}
 	l := newLoader(load)
+	cfg.Files.Loaded = sync.OnceValue(l.end)
 	files, err := store.Open(in, cfg.Files, l.add)
-	if failed := l.end(); err == nil && failed != nil {
-		err = errors.Join(failed, files.Close())
-	}
+	_ = cfg.Files.Loaded() // stops the loader if Open has not
 	if err != nil {
-		lock.Close()
+		folder.close()
 		return nil, fmt.Errorf("disk: %s: %w", dir, err)
 	}
 	s := &Store{
-		cfg: cfg, lock: lock, files: files, closing: make(chan struct{}), wake: make(chan struct{}, 1),
-		next: &group{done: make(chan struct{})},
+		cfg: cfg, folder: folder, files: files, closing: make(chan struct{}), wake: make(chan struct{}, 1),
+		scanning: make(chan struct{}, 1), next: &group{done: make(chan struct{})},
 	}
 	s.running.Go(s.commit)
 	return s, nil
 }
+
+// Dir returns the absolute path of the store's directory.
+func (s *Store) Dir() string { return s.folder.dir }
 
 // Append queues records after all earlier ones, and returns the position to pass to [Store.Wait].
 // It does no I/O and does not retain the slice.
 func (s *Store) Append(records []byte) Position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.closed { // Close may still be writing s.next, but without these records
+		s.last = &group{done: make(chan struct{}), err: ErrClosed}
+		close(s.last.done)
+		return Position{s.last}
+	}
 	g := s.next
 	s.last = g
-	if s.closed {
-		return Position{g}
-	}
 	if g.lost = g.lost || len(g.records)+len(records) > maxBehind; g.lost {
 		g.records = nil
 	} else {
@@ -193,7 +199,7 @@ func (s *Store) Latest() Position {
 	}
 	select {
 	case <-s.last.done:
-		if s.last.err != nil {
+		if s.last.err != nil && !s.closed {
 			return Position{s.next} // which tries again
 		}
 	default:
@@ -240,8 +246,8 @@ func (s *Store) Stats() Stats {
 	return s.stats
 }
 
-// Close makes all records durable, regardless of Config.Sync, and unlocks the directory. A second
-// call returns [ErrClosed].
+// Close makes all records durable, regardless of Config.Sync, and unlocks the directory. If
+// only a snapshot can make them durable, Close writes one. A second call returns [ErrClosed].
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {
@@ -253,14 +259,21 @@ func (s *Store) Close() error {
 	close(s.closing)
 	s.running.Wait()
 
+	s.look()
+	s.io.Lock()
+	failing := s.flush(true) != nil && s.files.Due() // files.Close returns the error
+	s.io.Unlock()
+	if failing && !s.homeless {
+		s.finished(s.writeSnapshot(func(time.Duration) bool { return true }))
+	}
+
 	s.io.Lock()
 	defer s.io.Unlock()
-	_ = s.flush(true) // files.Close returns it
 	err := s.files.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err, s.next.err = ErrClosed, ErrClosed
 	close(s.next.done)
-	s.lock.Close() // unlocks it
+	s.folder.close()
 	return err
 }

@@ -30,18 +30,20 @@ var (
 	ErrFault = errors.New("storetest: input/output error")
 	// ErrOff means that the power has failed; see Disk.Power.
 	ErrOff = errors.New("storetest: power is off")
+	// ErrOpen means that an open file cannot be renamed or removed; see Disk.Windows.
+	ErrOpen = errors.New("storetest: the file is open")
 )
 
 // sector is what a disk writes as a whole or not at all.
 const sector = 512
 
-// A Disk is an in-memory [store.Files] that gives only the weakest guarantees of a real disk. Its
+// A Disk is an in-memory [store.Volume] that gives only the weakest guarantees of a real disk. Its
 // behavior is determined by its random source and the sequence of calls. It is not safe for
 // concurrent use.
 type Disk struct {
 	// Room limits the total size of all files, in bytes. Zero means no limit.
 	Room int
-	// FailWrite is the probability that writing, creating, or renaming a file fails.
+	// FailWrite is the probability that writing, creating, reopening, or renaming a file fails.
 	FailWrite float64
 	// FailSync is the probability that a sync fails, which may lose the unsynced data.
 	FailSync float64
@@ -49,6 +51,8 @@ type Disk struct {
 	// [ErrOff], as do all later ones. Zero means that the power never fails, and a negative value
 	// means that it is off.
 	Power int
+	// Windows makes Rename and Remove fail with [ErrOpen] while the file is open.
+	Windows bool
 
 	rand    *rand.Rand
 	names   map[string]*content // as programs see them
@@ -61,9 +65,10 @@ type content struct {
 	now     []byte       // as programs see it
 	stored  []byte       // as it is on the disk
 	unknown map[int]bool // sectors that may be on the disk in either way
+	open    int          // the number of open handles
 }
 
-var _ store.Files = (*Disk)(nil)
+var _ store.Volume = (*Disk)(nil)
 
 // NewDisk returns an empty disk without faults. The disk takes ownership of r.
 func NewDisk(r *rand.Rand) *Disk {
@@ -72,9 +77,10 @@ func NewDisk(r *rand.Rand) *Disk {
 
 // Crash returns a new disk with the contents that d might have after a power failure. Each unsynced
 // 512-byte sector and directory entry is independently either old or new. The new disk has no
-// faults configured.
+// faults configured, but keeps the setting of Windows.
 func (d *Disk) Crash() *Disk {
 	after := NewDisk(d.rand)
+	after.Windows = d.Windows
 	copies := make(map[*content]*content) // a file may have two names
 	for _, name := range slices.Sorted(maps.Keys(d.all())) {
 		c := d.stored[name]
@@ -91,6 +97,13 @@ func (d *Disk) Crash() *Disk {
 		after.names[name], after.stored[name] = copies[c], copies[c]
 	}
 	return after
+}
+
+// Kill releases all open files, as the death of their process does. They must not be used again.
+func (d *Disk) Kill() {
+	for _, c := range d.names { // order: each is independent
+		c.open = 0
+	}
 }
 
 // on reports whether there is power for one more change.
@@ -171,7 +184,50 @@ func (d *Disk) Open(name string) (io.ReadCloser, error) {
 	if !ok {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 	}
-	return io.NopCloser(bytes.NewReader(bytes.Clone(c.now))), nil
+	return struct {
+		io.Reader
+		io.Closer
+	}{bytes.NewReader(bytes.Clone(c.now)), d.handle(c)}, nil
+}
+
+func (d *Disk) handle(c *content) *file {
+	c.open++
+	return &file{disk: d, content: c}
+}
+
+// Reopen implements [store.Volume].
+func (d *Disk) Reopen(name string) (store.File, error) {
+	c, ok := d.names[name]
+	if !ok {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	}
+	if d.fails(d.FailWrite) {
+		return nil, ErrFault
+	}
+	return d.handle(c), nil
+}
+
+// Truncate implements [store.Volume]. A crash may bring back part of what was cut off.
+func (d *Disk) Truncate(name string, size int64) error {
+	c, ok := d.names[name]
+	if !ok {
+		return &fs.PathError{Op: "truncate", Path: name, Err: fs.ErrNotExist}
+	}
+	if !d.on() {
+		return ErrOff
+	}
+	c.now = c.now[:min(int(size), len(c.now))]
+	c.stored = c.stored[:min((len(c.now)+sector-1)/sector*sector, len(c.stored))]
+	maps.DeleteFunc(c.unknown, func(i int, _ bool) bool { return i*sector >= len(c.now) })
+	return nil
+}
+
+// Free implements [store.Volume].
+func (d *Disk) Free() int64 {
+	if d.Room == 0 {
+		return math.MaxInt64
+	}
+	return int64(d.room())
 }
 
 // Create implements [store.Files].
@@ -190,7 +246,7 @@ func (d *Disk) Create(name string, size int64) (store.File, error) {
 	}
 	c := &content{now: make([]byte, size), unknown: map[int]bool{}}
 	d.names[name], d.unknown[name] = c, true
-	return &file{disk: d, content: c}, nil
+	return d.handle(c), nil
 }
 
 // Rename implements [store.Files].
@@ -198,6 +254,9 @@ func (d *Disk) Rename(from, to string) error {
 	c := d.names[from]
 	if c == nil || d.names[to] != nil {
 		return &fs.PathError{Op: "rename", Path: from + " to " + to, Err: fs.ErrInvalid}
+	}
+	if d.Windows && c.open > 0 {
+		return &fs.PathError{Op: "rename", Path: from, Err: ErrOpen}
 	}
 	if !d.on() {
 		return ErrOff
@@ -215,6 +274,9 @@ func (d *Disk) Rename(from, to string) error {
 func (d *Disk) Remove(name string) error {
 	if d.names[name] == nil {
 		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrNotExist}
+	}
+	if d.Windows && d.names[name].open > 0 {
+		return &fs.PathError{Op: "remove", Path: name, Err: ErrOpen}
 	}
 	if !d.on() {
 		return ErrOff
@@ -320,6 +382,9 @@ func (f *file) Sync() error {
 
 // Close implements [store.File].
 func (f *file) Close() error {
+	if !f.closed {
+		f.content.open--
+	}
 	f.closed = true
 	return nil
 }

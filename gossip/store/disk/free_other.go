@@ -1,0 +1,7 @@
+//go:build !(darwin || freebsd || linux)
+
+package disk
+
+import "math"
+
+func freeSpace(string) int64 { return math.MaxInt64 } // unknown

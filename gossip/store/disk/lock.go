@@ -1,0 +1,120 @@
+package disk
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const (
+	// lockName is the file that is locked while a process uses a directory. It names the process.
+	lockName = "lock"
+	// lockTimeout is how long to wait for a process that is about to exit.
+	lockTimeout = time.Second
+)
+
+// errBusy means that another process holds a lock.
+var errBusy = errors.New("disk: locked by another process")
+
+// A lock keeps other processes out of a directory. It locks both the directory, in case somebody
+// removes the lock file, and the lock file, which is the only lock that earlier releases, Windows,
+// and some network file systems know.
+type lock struct {
+	dir  *os.File
+	file *os.File
+}
+
+// lockFolder locks a directory until the lock is closed or the process exits.
+func lockFolder(path string) (*lock, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("disk: %w", err)
+	}
+	l := &lock{dir: dir}
+	for begin := time.Now(); ; time.Sleep(lockTimeout / 50) {
+		if err = lockDir(dir); err == nil {
+			err = l.takeFile()
+		}
+		if err == nil {
+			return l, nil
+		}
+		if !errors.Is(err, errBusy) || time.Since(begin) > lockTimeout {
+			dir.Close()
+			return nil, l.explain(err)
+		}
+	}
+}
+
+func (l *lock) path() string { return filepath.Join(l.dir.Name(), lockName) }
+
+// explain converts errBusy to an ErrLocked that names the other process.
+func (l *lock) explain(err error) error {
+	if !errors.Is(err, errBusy) {
+		return fmt.Errorf("disk: %w", err)
+	}
+	text, _ := os.ReadFile(l.path()) // it may have been removed
+	by := cmp.Or(strings.TrimSpace(string(text[:min(len(text), 200)])), "another process")
+	return fmt.Errorf("%w: %s: locked by %s; stop it or use another directory", ErrLocked, l.dir.Name(), by)
+}
+
+// takeFile locks the lock file, and creates it if necessary. It does not wait.
+func (l *lock) takeFile() error {
+	f, err := lockFile(l.path())
+	if err != nil {
+		return err
+	}
+	if !hasName(f) { // its last holder removed it, so others will lock a new file
+		f.Close()
+		return errBusy
+	}
+	// The name is only for error messages, and must not keep a store on a full disk from opening.
+	host, _ := os.Hostname()
+	_ = f.Truncate(0)
+	_, _ = fmt.Fprintf(f, "process %d on %s\n", os.Getpid(), host)
+	if l.file != nil {
+		l.file.Close()
+	}
+	l.file = f
+	return nil
+}
+
+// renew replaces a lock file that was removed. It fails only if another process was faster.
+func (l *lock) renew() error {
+	if hasName(l.file) {
+		return nil
+	}
+	switch err := l.takeFile(); {
+	case errors.Is(err, errBusy):
+		return l.explain(err)
+	case err == nil:
+		_ = syncDir(l.dir) // a crash releases the lock anyway
+	}
+	return nil // the directory is still locked, and the next call tries again
+}
+
+// close unlocks the directory.
+func (l *lock) close() {
+	l.file.Close()
+	l.dir.Close()
+}
+
+// removeLock removes the lock file and unlocks the directory.
+func removeLock(l *lock) {
+	removeLocked(l.file)
+	l.dir.Close()
+}
+
+// hasName reports whether an open file or directory is still the one at its path.
+func hasName(f *os.File) bool {
+	opened, err := f.Stat()
+	named, failed := os.Stat(f.Name())
+	if err = errors.Join(err, failed); err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return os.SameFile(opened, named)
+}

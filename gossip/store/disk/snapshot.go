@@ -1,0 +1,125 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+const (
+	// maxBackoff limits the time between attempts at a snapshot while commits still succeed.
+	maxBackoff = time.Minute
+	// lowSpace is the free space below which a snapshot runs at full speed, so that it ends before
+	// the logs fill the disk.
+	lowSpace = 256 << 20
+)
+
+// Compact writes a snapshot at full speed if one is due, and returns when that is done. Calling it
+// after [Open] and before the first [Store.Append] keeps the directory from growing if the process
+// never runs long enough to finish a snapshot in the background.
+//
+// Compact returns an error only if ctx ends. If the snapshot fails, the store logs that and tries
+// again later. Compact must not run concurrently with [Store.Close].
+func (s *Store) Compact(ctx context.Context) error {
+	select {
+	case s.scanning <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-s.scanning }()
+	s.io.Lock()
+	due := s.files.Due()
+	s.io.Unlock()
+	if !due {
+		return nil
+	}
+	s.finished(s.writeSnapshot(func(time.Duration) bool { return ctx.Err() == nil }))
+	return context.Cause(ctx)
+}
+
+// startSnapshot starts a snapshot in the background if it is time for one. The caller holds s.io.
+func (s *Store) startSnapshot() {
+	if !s.files.Due() {
+		return
+	}
+	s.mu.Lock()
+	closed, backoff := s.closed, s.backoff
+	if s.err != nil {
+		backoff = min(backoff, retry)
+	}
+	s.mu.Unlock()
+	if closed || time.Since(s.failedAt) < backoff {
+		return
+	}
+	select {
+	case s.scanning <- struct{}{}:
+		s.running.Go(func() {
+			s.finished(s.snapshot())
+			<-s.scanning
+		})
+	default:
+	}
+}
+
+// finished records the result of a snapshot. Each attempt starts a new log, so attempts become less
+// frequent while they fail.
+func (s *Store) finished(err error) {
+	s.io.Lock()
+	defer s.io.Unlock()
+	if err == nil || errors.Is(err, errAborted) {
+		s.backoff = 0
+		return
+	}
+	s.cfg.Logger.Warn("snapshot failed", "error", err)
+	s.failedAt, s.backoff = time.Now(), min(max(retry, 2*s.backoff), maxBackoff)
+}
+
+// snapshot writes a snapshot, and leaves most of the disk's time to commits unless it is urgent.
+func (s *Store) snapshot() error {
+	return s.writeSnapshot(func(took time.Duration) bool {
+		if s.Err() != nil || s.folder.Free() < lowSpace {
+			took = 0
+		}
+		return s.pause(3 * took)
+	})
+}
+
+var errAborted = errors.New("disk: the snapshot was aborted")
+
+// writeSnapshot writes a snapshot. After each part it calls proceed with the time that writing the
+// part took, and returns errAborted if the result is false.
+func (s *Store) writeSnapshot(proceed func(took time.Duration) bool) error {
+	s.io.Lock()
+	p, err := s.files.Snapshot()
+	s.io.Unlock()
+	if err != nil {
+		return err
+	}
+	for part := range s.cfg.State {
+		begin := time.Now()
+		if p.Add(part) != nil {
+			break // Publish returns it
+		}
+		if !proceed(time.Since(begin)) {
+			s.io.Lock()
+			s.files.Discard(p)
+			s.io.Unlock()
+			return errAborted
+		}
+	}
+	s.io.Lock()
+	_ = s.flush(true) // the changes that the scan may have seen; Publish returns the error
+	err = s.files.Publish(p)
+	if err == nil {
+		if s.Err() != nil {
+			_ = p.Clean() // the next write may need the space; the call below returns the error
+		}
+		s.note(nil)
+	}
+	s.io.Unlock()
+	if err != nil {
+		return err
+	}
+	s.count(Stats{Snapshots: 1})
+	return p.Clean()
+}

@@ -1,0 +1,84 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+)
+
+// markerFormat is the name of a marker: the log's number, the chain ID, and the end offset.
+const markerFormat = "newest-%08d-%016x-%d"
+
+// A marker is an empty file whose name says how far a chain of logs reaches at least. Each log
+// names the one before it, so only the loss of the newest log would otherwise go unnoticed.
+//
+// A marker is only a lower bound, and applies only to its own chain. It therefore stays true when a
+// release that ignores markers continues or replaces the store.
+type marker struct {
+	line uint64
+	place
+}
+
+func (m marker) String() string { return fmt.Sprintf(markerFormat, m.number, m.line, m.end) }
+
+// markers returns the markers in the directory.
+func markers(files Files) ([]marker, error) {
+	names, err := files.Names()
+	if err != nil {
+		return nil, fmt.Errorf("store: list files: %w", err)
+	}
+	var all []marker
+	for _, name := range names {
+		var m marker
+		if _, err := fmt.Sscanf(name, markerFormat, &m.number, &m.line, &m.end); err == nil && m.String() == name {
+			all = append(all, m)
+		}
+	}
+	return all, nil
+}
+
+// furthest returns the marker that reaches furthest in a chain, or the zero marker if it has none.
+func furthest(all []marker, line uint64) (best marker) {
+	for _, m := range all {
+		if m.line == line && (m.number > best.number || m.number == best.number && m.end > best.end) {
+			best = m
+		}
+	}
+	return best
+}
+
+// mark replaces the markers with one for p, up to which the logs must already be durable.
+func (s *Store) mark(p place) error {
+	all, err := markers(s.files)
+	if err != nil {
+		return err
+	}
+	m := marker{s.line, p}
+	if !slices.Contains(all, m) {
+		w, err := s.files.Create(m.String(), 0)
+		if err == nil {
+			err = w.Close()
+		}
+		if err != nil {
+			return fmt.Errorf("store: create %v: %w", m, err)
+		}
+	}
+	if err := s.files.Sync(); err != nil {
+		return fmt.Errorf("store: sync directory: %w", err)
+	}
+	s.marked = m
+	for _, old := range all {
+		if old != m {
+			_ = s.files.Remove(old.String()) // it is harmless, and the next call tries again
+		}
+	}
+	return nil
+}
+
+// markLog makes sure that a marker names the current log. An empty log is marked only if its chain
+// has no marker yet, so that Open can remove the logs of interrupted snapshots.
+func (s *Store) markLog() error {
+	if s.log == nil || s.marked.line == s.line && (s.marked.number == s.log.number || s.log.end == headerLen) {
+		return nil
+	}
+	return s.mark(place{number: s.log.number, end: headerLen})
+}
