@@ -51,6 +51,9 @@ func (b *backup) take() ([]byte, error) {
 // as of just before Backup returns. Backup requires [Config.Dir]; for a node without it, use
 // [Node.Sync] with [SyncConfig.WriteOnly].
 //
+// Backup first waits for [Node.Synced], so that a node that has not caught up cannot produce a
+// backup that only looks complete.
+//
 // Backup fails if the context ends, if the node closes ([ErrClosed]), if w returns an error, or if
 // w is so slow that more than 64 MiB of concurrent changes accumulate. The output is then
 // incomplete, and Restore rejects it.
@@ -60,6 +63,9 @@ func (n *Node) Backup(ctx context.Context, w io.Writer) error {
 	}
 	if err := n.refusal(); err != nil {
 		return err
+	}
+	if err := n.Synced(ctx); err != nil {
+		return fmt.Errorf("gossip: backup: the node has not caught up with its cluster: %w", err)
 	}
 	if err := n.store.backup(ctx, w); err != nil {
 		return fmt.Errorf("gossip: backup: %w", err)
@@ -156,6 +162,7 @@ func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 		}
 		var changed []byte
 		err := record.Decode(records, func(c *record.Changes) error {
+			c.Members = nil // the restored node may start among other nodes
 			if c.Owner != nil {
 				moved = c.Owner.Cluster != cfg.Cluster
 				c.Owner = &record.Owner{Cluster: cfg.Cluster, Node: cfg.Name}

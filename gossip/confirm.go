@@ -65,8 +65,10 @@ func (e *ConfirmError) Unwrap() error { return e.Err }
 //
 // [Majority] and [All] track membership changes while Confirm waits. They count the members that
 // [Node.Members] reports as alive, suspect, or failed, except those that failed more than
-// [Config.RemoveAfter] ago or were retired with [Node.Retire]. If copies exceeds the number of
-// members, Confirm waits for more nodes to join.
+// [Config.RemoveAfter] ago or were retired with [Node.Retire]. After a restart, the members stored
+// in [Config.Dir] count as if they had just failed, until the node finds them. A node that is still
+// waiting for its seeds confirms neither Majority nor All. If copies exceeds the number of members,
+// Confirm waits for more nodes to join.
 //
 // Confirm is not a quorum write. Its result holds only for the moment at which it returns, and an
 // error does not undo the writes. See gossip/docs/consistency.md.

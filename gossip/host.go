@@ -15,6 +15,7 @@ var (
 	_ model.Host       = (*host)(nil)
 	_ model.DraftHost  = (*host)(nil)
 	_ model.ReportHost = (*host)(nil)
+	_ model.SyncedHost = (*host)(nil)
 )
 
 // host is one space of a node, as its handle sees it.
@@ -22,6 +23,7 @@ type host struct {
 	node  *Node
 	space string
 	model model.Model
+	gone  chan struct{} // closed when the model is detached
 
 	// Guarded by Node.mu.
 	detached bool

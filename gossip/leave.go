@@ -11,24 +11,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// handOver is how long Leave tries to bring the newest updates to a peer when
-// its context allows more.
+// handOver is how long a handoff may go without progress.
 const handOver = 5 * time.Second
 
-// Leave shuts the node down gracefully. It stops accepting writes, spends up to five seconds
-// handing off this node's updates to a peer, announces the departure, and then closes the node like
-// [Node.Close]. With the built-in transport, the announcement takes up to ten seconds if no peer
-// answers.
+// Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
+// waits until members that are not leaving have every update that this node has, whoever wrote it.
+// It then announces the departure and closes the node like [Node.Close]. The handoff continues for
+// as long as it makes progress, and is abandoned after five seconds without any. With the built-in
+// transport, the announcement takes up to ten seconds if no peer answers.
 //
 // If the context ends or Close is called, Leave stops waiting. If that cuts the handoff short, the
 // error that it returns wraps the context's error. The node is closed in every case.
 //
-// If keys that only this node has may be lost, Leave logs their number and returns an error that
-// wraps [ErrNotHandedOver]. A node with no live peers returns that error only if it should have had
-// peers: a member has failed, no seed in [Config.Join] ever led to another node, or a seed has a
-// different key or cluster name. The last node of a cluster whose other members have left does not
-// return it. Neither does a node with a working [Config.Dir], because its keys are back when it
-// restarts.
+// If writes or deletes that only this node has may be lost, Leave logs their number and returns an
+// error that wraps [ErrNotHandedOver]. If all other members have left or are leaving, it returns
+// that error only if the node should have had other peers: a member has failed, no seed in
+// [Config.Join] ever led to another node, or a seed has a different key or cluster name. A node
+// with a working [Config.Dir] never returns it, because its keys are back when it restarts.
 func (n *Node) Leave(ctx context.Context) error {
 	if !refuseWrites(n) {
 		return cmp.Or(n.Err(), ErrClosed)
@@ -37,6 +36,11 @@ func (n *Node) Leave(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(n.patience, cancel)
 	defer stop()
+	// The only error is ErrClosed, which shutdown reports.
+	_ = n.do(func(now time.Time) (engine.Output, error) {
+		n.engine.BeginHandoff(now)
+		return engine.Output{}, nil
+	})
 	handed := n.handOver(ctx, departs) || !n.hasPeers()
 	loss := n.loss()
 	if err := n.shutdown(ctx); err != nil {
@@ -69,12 +73,15 @@ func (n *Node) loss() error {
 	if n.store != nil && n.store.refusal() == nil {
 		return nil
 	}
+	n.mu.Lock()
+	handoff, left := n.engine.Handoff(), n.engine.NotHandedOff()
+	n.mu.Unlock()
 	status, keys := n.Status(), 0
 	switch {
-	case status.Peers > 0:
-		reader := n.mu.RLock()
-		keys = n.engine.Unpublished()
-		n.mu.RUnlock(reader)
+	case handoff.Done || !handoff.AllLeaving && status.Peers > 0:
+		for _, s := range status.Spaces {
+			keys += left[s.Space]
+		}
 	case missesOthers(n.Members(), status.FailedSeeds):
 		for _, s := range status.Spaces {
 			keys += s.Keys()
@@ -120,11 +127,12 @@ func (n *Node) Close() error {
 	return n.shutdown(canceled())
 }
 
-// handOver gossips as fast as it may until something is over, and reports whether it is. It gives
-// up after five seconds, when ctx is done, or when there is no peer.
+// handOver gossips as fast as it may until isOver returns true, and reports whether it did. It gives
+// up after five seconds without progress, when ctx is done, or when there is no peer.
 func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now time.Time) bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, handOver)
-	defer cancel()
+	stalled := time.NewTimer(handOver)
+	defer stalled.Stop()
+	var progress uint64
 	ticker := time.NewTicker(max(n.cfg.MinInterval/2, time.Millisecond))
 	defer ticker.Stop()
 	for n.hasPeers() {
@@ -132,6 +140,10 @@ func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now t
 		// The only error is ErrClosed, and then ctx is done, too.
 		_ = n.do(func(now time.Time) (engine.Output, error) {
 			done = isOver(n.engine, now)
+			if p := n.engine.Handoff().Progress; p != progress {
+				progress = p
+				stalled.Reset(handOver)
+			}
 			n.engine.Hurry(now)
 			return engine.Output{}, nil
 		})
@@ -140,6 +152,8 @@ func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now t
 		}
 		select {
 		case <-ticker.C:
+		case <-stalled.C:
+			return false
 		case <-ctx.Done():
 			return false
 		}
@@ -147,20 +161,17 @@ func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now t
 	return false
 }
 
-// departs reports whether a peer has all that was written here, and knows that there will be no
-// more. It says so when the first is true.
+// departs retires this incarnation once the handoff is complete or no heir remains, and a peer has
+// all of the incarnation's writes. It reports whether a peer has learned of that.
 func departs(e *engine.Engine, now time.Time) bool {
-	if e.HasDeparted() {
-		return true
-	}
-	if !e.IsDeparting() && e.Published() >= e.LastVersion() {
+	if h := e.Handoff(); !e.IsDeparting() && (h.Done || h.AllLeaving) && e.Published() >= e.LastVersion() {
 		e.Depart(now)
 	}
-	return false
+	return e.HasDeparted()
 }
 
 func (n *Node) hasPeers() bool {
-	for _, m := range n.Members() {
+	for _, m := range n.members() {
 		if !m.Self && (m.State == transport.Alive || m.State == transport.Suspect) {
 			return true
 		}

@@ -357,9 +357,10 @@ func (n *Node) use(t transport.Transport) error {
 		n.joining = make(chan struct{})
 		n.engine.Join(now)
 	}
-	n.syncing.done, n.syncing.due = make(chan struct{}), now
+	n.engine.SetStarting(true)
+	n.syncing.done, n.syncing.alone = make(chan struct{}), now
 	if joining || len(n.cfg.Join) > 0 {
-		n.syncing.due = now.Add(n.cfg.JoinTimeout)
+		n.syncing.alone = now.Add(n.cfg.JoinTimeout)
 	}
 	n.sync(now)
 	if err := n.describe(); err != nil {

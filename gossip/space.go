@@ -74,7 +74,7 @@ func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
 		if err := n.engine.Attachable(space, h); err != nil { // before h is bound for good
 			return engine.Output{}, err
 		}
-		host := &host{node: n, space: space, model: h}
+		host := &host{node: n, space: space, model: h, gone: make(chan struct{})}
 		if err := h.Bind(host); err != nil {
 			return engine.Output{}, err
 		}
@@ -117,6 +117,7 @@ func (n *Node) Detach(space string) error {
 			return engine.Output{}, fmt.Errorf("%w: %q", ErrNotAttached, space)
 		}
 		h.detached = true
+		close(h.gone)
 		delete(n.spaces, space)
 		n.watches.end(space)
 		n.tenders.set(space, nil)

@@ -9,34 +9,36 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// syncing is the first synchronisation of a node. But for done it is guarded by Node.mu.
+// seedPoll is how often a node that waits for its seeds checks whether they have answered.
+const seedPoll = 100 * time.Millisecond
+
+// syncing is the state of a node's initial sync. Except for done, it is guarded by Node.mu.
 type syncing struct {
-	done chan struct{} // closed when the node is synced
-	over bool          // it is
-	met  bool          // there were peers, and the engine waits for what they have
-	due  time.Time     // when time alone may end it; zero: it cannot
-	lost bool          // the node's files were damaged: only others have its state
+	done  chan struct{} // closed when the node is synced
+	over  bool          // done is closed
+	met   bool          // the node has found peers, and the engine waits for their state
+	alone time.Time     // when the node stops waiting for its seeds
+	due   time.Time     // when time alone may end the sync, or zero if it cannot
+	lost  bool          // the node's files were damaged, so only other nodes have its state
 }
 
-// Synced waits until the node has received the data that its peers had when it started. Until then,
-// reads may miss data that exists on other nodes. Once the node is synced, Synced returns nil
-// immediately, and a space that is attached later shows its data right away.
+// Synced waits until the node has caught up: it has received the data that the cluster had when the
+// node started. Until then, reads may miss data that exists on other nodes. Once the node is
+// synced, Synced returns nil immediately, and a space that is attached later shows its data right
+// away. [Status.Synced], [Node.Backup], dumps, and a watch's StateEnd marker follow the same rule.
 //
-// The peers in question are the members that were alive when the node first found others. The node
-// is synced when it has everything that each of them had at their first exchange, and is clean (see
-// [Status.Clean]). Synced does not wait indefinitely for data that may never arrive:
+// Normally a node is synced when it has everything that a synced member had, and everything that
+// the other live members had when they first answered. If no member is synced, as when a whole
+// cluster starts, it needs an answer from every member and seed, and everything that they had.
 //
-//   - If the node is alone, it is synced immediately when [Config.Join] is empty, and otherwise
-//     after five seconds. It keeps waiting, however, if a seed has a different key or cluster name,
-//     if a certificate is rejected (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its
-//     store.
-//   - It stops waiting for a peer that fails or leaves, or that has never responded five seconds
-//     after the node found its first peer.
-//   - It does not wait for updates that it cannot accept yet because their timestamps are far in
-//     the future or they exceed a limit.
-//   - It stops waiting for updates that [Config.Verify] rejects at that same time.
-//   - It stops waiting to become clean five seconds after all updates have arrived, because its
-//     peers may not be clean either.
+// A node keeps waiting if its members do not answer, or if it loses the only peer that has the
+// data. The wait ends when that peer returns, when another synced member answers, or when you call
+// [Node.Retire] for the lost peer on this node.
+//
+// A node that cannot reach its seeds serves alone after [Config.JoinTimeout], and one without seeds
+// does so immediately. It keeps waiting, however, if a seed has a different key or cluster name, if
+// a certificate is rejected (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its
+// store. See gossip/docs/membership.md for the updates that Synced does not wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is
 // closed or leaving.
@@ -77,24 +79,45 @@ func (n *Node) meet(now time.Time, peers int) {
 	}
 }
 
-// sync looks whether the first synchronisation is over. n.mu is held.
+// sync ends the initial sync if it is complete. n.mu is held.
 func (n *Node) sync(now time.Time) {
 	s := &n.syncing
-	switch {
-	case s.over:
-		return
-	case s.met:
-		s.over, s.due = n.engine.Synced(now)
-	case now.Before(s.due):
-	case s.lost, isForeign(n.transport):
-		s.due = now.Add(n.cfg.Interval)
-	default:
-		s.over = true
-	}
 	if s.over {
-		s.due = time.Time{}
+		return
+	}
+	if s.over, s.due = n.isSynced(now); s.over {
+		n.engine.SetStarting(false)
+		n.waits.look(now, n.engine, nil)
 		close(s.done)
 	}
+}
+
+// isSynced reports whether the initial sync is complete, and otherwise when to check again.
+func (n *Node) isSynced(now time.Time) (ok bool, due time.Time) {
+	s := &n.syncing
+	if ok, due = n.engine.Synced(now); !ok {
+		return false, due
+	}
+	// Without a synced member, the state may be with a seed that has not answered.
+	switch answered, synced := n.engine.SyncSources(); {
+	case synced:
+	case answered && now.Before(s.alone) && missesSeeds(n.transport):
+		return false, now.Add(min(seedPoll, s.alone.Sub(now)))
+	case answered:
+	case now.Before(s.alone):
+		return false, s.alone
+	case !s.met && n.hasPeers(): // the engine is about to hear of them
+		return false, now.Add(seedPoll)
+	case s.lost, isForeign(n.transport):
+		return false, now.Add(n.cfg.Interval)
+	}
+	return true, time.Time{}
+}
+
+// missesSeeds reports whether a transport has seeds that have not answered.
+func missesSeeds(in transport.Transport) bool {
+	t, ok := in.(interface{ MissesSeeds() bool })
+	return ok && t.MissesSeeds()
 }
 
 // isForeign reports whether the cluster that a node looks for is there, but does not take it in:

@@ -68,13 +68,13 @@ func TestSyncedTakes(t *testing.T) {
 				startBare(t, net, fmt.Sprint("other", i))
 			}
 			return startBare(t, net, "n")
-		}, 0, 500 * time.Millisecond},
+		}, 0, 100 * time.Millisecond},
 		{"beside 60 nodes", func(t *testing.T, net *memnet.Network) *Node {
 			for i := range 60 {
 				startBare(t, net, fmt.Sprint("other", i))
 			}
 			return startBare(t, net, "n")
-		}, 0, joinTimeout},
+		}, 0, 100 * time.Millisecond},
 		{"one says nothing", func(t *testing.T, net *memnet.Network) *Node {
 			startBare(t, net, "other")
 			net.SetLink("mute", "n", memnet.Faults{Loss: 1, Streams: true})

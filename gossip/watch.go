@@ -30,6 +30,18 @@ type watch struct {
 	length  int // of watcher, as counted in watches.pending
 }
 
+// AwaitSynced implements model.SyncedHost.
+func (h *host) AwaitSynced(ctx context.Context) bool {
+	select {
+	case <-h.node.syncing.done:
+	case <-h.node.done:
+	case <-h.gone:
+	case <-ctx.Done():
+	}
+	defer h.node.mu.RUnlock(h.node.mu.RLock())
+	return h.node.syncing.over
+}
+
 // Watch implements model.Host.
 func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() bool) {
 	return func(yield func() bool) {

@@ -18,6 +18,20 @@ type SelfHost interface {
 	Self() clock.Replica
 }
 
+// SyncedHost is a [Host] that may have to catch up with other nodes before its state is complete. A
+// watch uses it to delay its StateEnd marker.
+type SyncedHost interface {
+	// AwaitSynced waits until the host has caught up. It returns false if ctx ends first, or if
+	// the host stops serving the model first.
+	AwaitSynced(ctx context.Context) bool
+}
+
+// awaitSynced is [SyncedHost].AwaitSynced for any host.
+func awaitSynced(ctx context.Context, h Host) bool {
+	s, ok := h.(SyncedHost)
+	return !ok || s.AwaitSynced(ctx)
+}
+
 // errNoVersion is returned by calls that need a VersionHost.
 var errNoVersion = errors.New("model: the host does not implement VersionHost, which this model requires")
 

@@ -110,6 +110,9 @@ func (w *stateWatcher[S]) compact() {
 // and whether another one of the same moment follows. show is given what convert makes
 // of a change, which says false for what users cannot see.
 func watchStates[S, C any](ctx context.Context, h Host, told Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), show func(c C, more bool) bool) {
+	if w.end != nil && !awaitSynced(ctx, h) {
+		return
+	}
 	for range h.Watch(ctx, told) {
 		changes := w.taken
 		var next C

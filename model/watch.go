@@ -19,8 +19,9 @@ type WatchConfig struct {
 	// just been written.
 	State bool
 	// StateEnd makes the watch yield a marker after the initial state, even if that state is empty.
-	// The marker is a change with only its StateEnd field set. This option has no effect unless
-	// State is set.
+	// The marker is a change with only its StateEnd field set. So that the state before it
+	// is complete, the watch yields nothing until the node has caught up with its cluster (see
+	// gossip.Node.Synced). This option has no effect unless State is set.
 	StateEnd bool
 }
 
@@ -89,6 +90,9 @@ func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[
 		}
 		w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, next: cfg.Prefix}
 		end := cfg.atEnd(func() bool { return yield(MapChange[V]{StateEnd: true}) })
+		if end != nil && !awaitSynced(ctx, m.host) {
+			return
+		}
 		for range m.host.Watch(ctx, w) {
 			if !m.show(ctx, w, yield) || end != nil && (ctx.Err() != nil || !end()) {
 				return

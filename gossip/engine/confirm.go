@@ -104,6 +104,9 @@ func (e *confirming) IsConfirmed(now time.Time, q *Inquiry) bool {
 	if len(e.aside.own) > 0 {
 		return false // some of the writes may have to be issued again
 	}
+	if q.copies < 0 && e.firstSync.starting && e.firstSync.answers == 0 {
+		return false // this node has yet to learn who the members are
+	}
 	if q.reissued != e.reissued {
 		e.renew(q)
 		e.inquiries.again = now
@@ -123,7 +126,7 @@ func (e *confirming) IsConfirmed(now time.Time, q *Inquiry) bool {
 
 // needed returns how many nodes must have a write, this one included.
 func (e *confirming) needed(now time.Time, copies Copies) int {
-	return copies.of(e.takeView(now).Confirming + 1)
+	return copies.of(e.takeView(now).Confirming + len(e.absentMembers(now)) + 1)
 }
 
 // Lacking returns the names of the members that have not confirmed q, and the number of nodes,
@@ -138,6 +141,8 @@ func (e *confirming) Lacking(now time.Time, q *Inquiry) (names []string, have in
 			names = append(names, p.name)
 		}
 	}
+	names = append(names, e.absentMembers(now)...)
+	slices.Sort(names)
 	return names, have + 1
 }
 

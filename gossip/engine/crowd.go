@@ -18,8 +18,8 @@ type crowd struct {
 	stirred   peerList // with whom something may be under way, and who is only answered
 	met       peerList // who has a guest's goal
 	guests    peerList // who is a guest
-	silent    peerList // who has a goal of the first synchronisation, and has not said yet what that is
-	ahead     peerList // … or has, and this node may not have reached it
+	silent    peerList // who is awaited in the initial sync, and has shown no vector or a partial one
+	ahead     peerList // whose goal this node may not have reached
 	holders   holders  // who has confirmed writes of this node
 	count     headcount
 	near      *schedule.Neighbours

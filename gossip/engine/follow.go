@@ -40,9 +40,7 @@ func (e *linking) Follow(now time.Time, name string) {
 	if e.firstSync.since.IsZero() {
 		e.Await(now)
 	}
-	p.goal = nil // the leader waits for the first synchronisation, not the other way round
-	e.silent.remove(p)
-	e.ahead.remove(p)
+	e.dropGoal(name)                     // the upstream waits for the initial sync, not the other way around
 	if l := e.links.To(name); l != nil { // of an earlier stream that went both ways
 		l.Mute = true
 	}

@@ -47,6 +47,7 @@ func (e *repairing) SetGuest(now time.Time, name string, here bool) {
 	e.SetPeer(now, name, PeerAlive)
 	if p = e.peers[name]; p != nil {
 		e.setGuest(p, guest{here: true, goal: &goal{}})
+		e.dropGoal(name) // the initial sync concerns only members
 		e.live.stale = true
 	}
 }

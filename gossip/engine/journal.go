@@ -20,6 +20,7 @@ type journal struct {
 	heads    []clock.Replica // of which only a head is known
 	retired  []string        // nodes of which something more is over
 	seats    []string        // nodes whose seats have changed
+	members  []string        // nodes that may have become or ceased to be members
 	reopened []uint64        // added to accounts.reopened
 	spaces   []*space        // that are new, or have another model
 	life     record.Life     // as it was returned last
@@ -103,6 +104,12 @@ func (j *journal) seat(node string) {
 	}
 }
 
+func (j *journal) member(node string) {
+	if j.on {
+		j.members = append(j.members, node)
+	}
+}
+
 func (j *journal) reopen(hash uint64) {
 	if j.on {
 		j.reopened = append(j.reopened, hash)
@@ -123,7 +130,7 @@ func (j *journal) clear() {
 	clear(j.replicas)
 	j.came, j.went, j.replicas = j.came[:0], j.went[:0], j.replicas[:0]
 	j.heads, j.retired, j.spaces = j.heads[:0], j.retired[:0], j.spaces[:0]
-	j.seats, j.reopened = nil, nil
+	j.seats, j.members, j.reopened = nil, nil, nil
 }
 
 // Changes returns the changes to store since the previous call, or nil if there are none. With
@@ -168,6 +175,9 @@ func (e *Engine) Changes() *record.Changes {
 	}
 	for _, node := range j.seats {
 		c.Seats = append(c.Seats, e.seats.Of(node))
+	}
+	for _, node := range j.members {
+		c.Members = append(c.Members, e.memberRecord(node))
 	}
 	for _, s := range e.spaceOrder {
 		if s.modelled && !e.isModelled(s) {
@@ -254,7 +264,7 @@ func (e *Engine) Standing() *record.Changes {
 		c.Marks = append(c.Marks, record.Mark{Replica: id, Head: head})
 	}
 	slices.SortFunc(c.Marks, func(a, b record.Mark) int { return a.Replica.Compare(b.Replica) })
-	c.Retired, c.Seats = e.retired.All(), e.seats.All()
+	c.Retired, c.Seats, c.Members = e.retired.All(), e.seats.All(), e.memberRecords()
 	c.Reopened = slices.Sorted(maps.Keys(e.accounts.reopened))
 	return c
 }

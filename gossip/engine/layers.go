@@ -116,9 +116,10 @@ type membership struct {
 	follows     bool                     // this node has followed another one
 	abroad      map[string]uint64        // the epochs of nodes that guests have as members, or have heard of
 	removed     map[string]uint64        // of members that are none any more: they may live on, behind a cut
-	safe        clock.Timestamp          // the highest that somebody reported (R6)
-	reportedAt  time.Time                // when this node last did
-	headless    bool                     // there were too many heads
+	absent      absent
+	safe        clock.Timestamp // the highest that somebody reported (R6)
+	reportedAt  time.Time       // when this node last did
+	headless    bool            // there were too many heads
 	collectAt   time.Time
 	unfinished  bool            // what is stable was too much to collect at once
 	stableAt    clock.Timestamp // R7, of the latest look; 0: not usable
@@ -153,6 +154,7 @@ type identity struct {
 	departed  bool      // this node does not write again
 	goodbye   bool      // … and a peer knows that
 	bequest   bequest
+	handoff   handoff
 	reissued  uint64 // how often this node has issued writes again, as a new replica
 }
 

@@ -31,6 +31,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 		e.reopen(hash)
 	}
 	e.takeSeats(c.Seats)
+	e.restoreMembers(c)
 	for _, was := range c.Spaces {
 		s := e.space(was.Name)
 		if s == nil {
@@ -150,6 +151,7 @@ func (e *Engine) Restored(now time.Time) {
 			e.remains.add(r)
 		}
 	}
+	e.absent.since = now
 	e.collected, e.safe = life.Collected, life.Safe
 	e.collecting = e.collecting || life.Collected > 0 || life.Safe > 0 || e.retired.HasVanished()
 	if life.Unsure {

@@ -39,6 +39,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	}
 	e.handle(now, p, m, &out)
 	e.noteKnown(m)
+	e.noteHandoffProgress(p, m)
 	if e.stolen {
 		e.newEpoch(now, e.self, &out)
 	}
@@ -50,6 +51,9 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	}
 	if e.follows && !e.home && e.isHome(now) {
 		e.pursue(now, &out) // leaders have waited for this
+	}
+	if !e.firstSync.asked {
+		e.askForGoals(now, &out) // later attempts wait for a round
 	}
 	e.expireDue(now, &out) // some updates had expired before they arrived
 	e.confirmOthers(now, &out)
@@ -83,8 +87,11 @@ func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
 		e.restart(p)
 	}
 	if p.epoch != m.From.Epoch {
-		p.epoch = m.From.Epoch
+		p.epoch, p.leaving = m.From.Epoch, false
 		e.census.Touch(p.name)
+		if p.state != PeerRemoved {
+			e.noteMember(p.name)
+		}
 	}
 	e.agreeOn(p, m, out)
 	p.unheard = 0
@@ -133,7 +140,8 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 	if m.Kind == Syn || m.Kind == Ack {
 		if m = e.assemble(now, p, m); m != nil && e.show(now, m) {
 			out.Fresh = out.Fresh || p.guest.get().isNew() && len(e.links.Fresh()) > 0
-			e.hearGoal(now, p, m)
+			e.hearGoal(p, m)
+			e.hearHeir(p, m)
 			e.hearVector(now, p, m)
 		}
 	}

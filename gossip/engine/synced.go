@@ -1,29 +1,72 @@
 package engine
 
 import (
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// firstSync is how a node that has just started gets what its peers have.
+// askAtOnce is how many members a node that starts or leaves asks for their vectors at a time.
+const askAtOnce = 16
+
+// firstSync is the state of the initial sync. See "Catching up" in gossip/docs/membership.md.
 type firstSync struct {
-	since   time.Time // when it began
-	covered time.Time // since when this node knows everything, and is not clean; zero: it does not, or is
+	starting bool             // the caller does not consider this node synced yet
+	active   bool             // Await has been called, and the sync is not complete
+	since    time.Time        // when Await was called
+	covered  time.Time        // since when this node has had everything without being clean, or zero
+	answers  int              // how many peers have shown their vectors
+	asked    bool             // askForGoals has started exchanges
+	vouched  bool             // this node has everything that some synced peer had
+	lost     map[string]*goal // the unreached goals of nodes that are no longer peers
 }
 
-// goal is what a peer knew when a node that had just started first heard from it.
+// goal is what a peer had when it showed its vector.
 type goal struct {
-	epoch uint64        // of the life of the peer that has shown its digest; 0: none has
-	left  []DigestEntry // what this node lacked of that digest, from the first entry on that it still does
+	epoch uint64        // the incarnation that showed it, or 0 if none has
+	left  []DigestEntry // the entries that this node lacked, from the first one that it still lacks
+	worth worth
+	late  bool // the peer became a member after Await
+}
+
+// worth says how complete a peer's state was when it showed its vector.
+type worth uint8
+
+const (
+	partial   worth = iota // the peer knew of more state, or did not say
+	plausible              // the peer was starting too, but knew of nothing that it lacked
+	complete               // the peer was synced
+)
+
+// worthOf returns the worth of the vector in a SYN or ACK. Earlier releases don't say whether they are
+// synced, so they are assumed to be.
+func worthOf(p *peer, m *Message) worth {
+	switch {
+	case p.format < FormatJoin || m.Kind == Ack && !m.Starting:
+		return complete
+	case m.Kind == Ack && !m.Incomplete:
+		return plausible
+	}
+	return partial
+}
+
+// SetStarting tells the engine whether the caller is still waiting for the initial sync. While it is,
+// other new nodes do not rely on this node's state, and [Majority] and [All] are not confirmed until
+// this node has found a member. Passing false ends the sync that [Engine.Await] began.
+func (e *peering) SetStarting(starting bool) {
+	if e.firstSync.starting = starting; !starting {
+		e.endFirstSync()
+	}
 }
 
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
 // by the peers that are alive now, excluding upstreams. [Engine.Synced] reports when the sync is
 // complete.
 func (e *peering) Await(now time.Time) {
-	e.firstSync = firstSync{since: now}
+	e.endFirstSync()
+	e.firstSync = firstSync{starting: e.firstSync.starting, active: true, since: now}
 	for _, p := range e.living {
 		if !p.isLeader() {
 			p.goal = &goal{}
@@ -32,11 +75,53 @@ func (e *peering) Await(now time.Time) {
 	}
 }
 
-// Synced reports whether the initial sync is complete: this node is clean, and has everything that
-// each peer of [Engine.Await] had when it was first heard from. Synced does not wait:
+// awaitLate includes a new member in the initial sync. It matters if no earlier member is synced.
+func (e *peering) awaitLate(p *peer) {
+	if e.firstSync.active && p.goal == nil {
+		p.goal = &goal{late: true}
+		e.silent.add(p)
+	}
+}
+
+// keepGoal remembers the goal of a peer that is about to be forgotten, unless it was reached.
+func (e *peering) keepGoal(p *peer) {
+	if p.goal == nil || len(p.goal.left) == 0 {
+		return
+	}
+	if e.firstSync.lost == nil {
+		e.firstSync.lost = map[string]*goal{}
+	}
+	e.firstSync.lost[p.name] = p.goal
+}
+
+// dropGoal stops waiting for the state of a node.
+func (e *peering) dropGoal(name string) {
+	delete(e.firstSync.lost, name)
+	if p := e.peers[name]; p != nil {
+		p.goal = nil
+		e.silent.remove(p)
+		e.ahead.remove(p)
+	}
+}
+
+func (e *peering) endFirstSync() {
+	for _, p := range e.peerOrder {
+		p.goal = nil
+	}
+	e.silent, e.ahead, e.firstSync.lost, e.firstSync.active = nil, nil, nil, false
+}
+
+// Synced reports whether the initial sync is complete. That is so in either of two cases:
 //
-//   - for peers that have since failed or left, or that stay silent for Config.JoinTimeout after
-//     Await;
+//   - This node has everything that some synced peer had, and everything that each live peer of
+//     [Engine.Await] had when it first showed its vector. It waits for silent peers only until 16
+//     have answered, or until Config.JoinTimeout after Await.
+//   - No peer is synced, as when a whole cluster starts. Then every member must have answered, none
+//     may know of state that it lacks, and this node must have everything that any of them showed,
+//     including those that have since failed. [Engine.Retire] ends the wait for a failed node.
+//
+// This node must also be clean. Synced does not wait:
+//
 //   - for updates that this node cannot accept, because their timestamps are too far ahead or a
 //     limit has been reached;
 //   - for rejected updates (see [Engine.Refused]), once JoinTimeout has passed since Await;
@@ -46,49 +131,135 @@ func (e *peering) Await(now time.Time) {
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
 func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
+	s := &e.firstSync
+	if !s.active {
+		return true, time.Time{}
+	}
+	if ok, due = e.hasAll(now); !ok {
+		s.covered = time.Time{}
+		return false, due
+	}
+	if s.covered.IsZero() {
+		s.covered = now
+	}
+	if due = s.covered.Add(e.cfg.JoinTimeout); !e.Clean() && now.Before(due) {
+		return false, due
+	}
+	if !s.starting {
+		e.endFirstSync()
+	}
+	return true, time.Time{}
+}
+
+// SyncSources reports where the initial sync has got its state from so far: whether any peer has
+// answered, and whether this node has everything that a synced peer had. Without the latter, the
+// cluster's state may be with a node that this one has not found.
+func (e *peering) SyncSources() (answered, synced bool) {
+	return e.firstSync.answers > 0, e.firstSync.vouched
+}
+
+// hasAll is [Engine.Synced] without the condition that this node is clean.
+func (e *peering) hasAll(now time.Time) (ok bool, due time.Time) {
+	s := &e.firstSync
+	e.noteReached(now)
+	limit := s.since.Add(e.cfg.JoinTimeout)
 	for _, p := range e.ahead {
-		if p.state == PeerAlive && !e.reaches(now, p.goal) {
-			e.firstSync.covered = time.Time{}
+		if !s.vouched || p.state == PeerAlive && !p.goal.late {
 			if hasRefused(e, p.goal.left[0].Replica) {
-				due = e.firstSync.since.Add(e.cfg.JoinTimeout)
+				due = limit
 			}
 			return false, due
 		}
 	}
-	silent := slices.ContainsFunc(e.silent, func(p *peer) bool { return p.state == PeerAlive })
-	if due = e.firstSync.since.Add(e.cfg.JoinTimeout); silent && now.Before(due) {
-		return false, due
+	if !s.vouched {
+		return len(e.silent) == 0 && len(s.lost) == 0, time.Time{}
 	}
-	if e.Clean() {
-		return true, time.Time{}
-	}
-	if e.firstSync.covered.IsZero() {
-		e.firstSync.covered = now
-	}
-	due = e.firstSync.covered.Add(e.cfg.JoinTimeout)
-	return !now.Before(due), due
+	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
+	return s.answers >= askAtOnce || !now.Before(limit) || !slices.ContainsFunc(e.silent, unheard), limit
 }
 
-// hearGoal notes what a peer knows whose digest is the first that this node gets of it, or of
-// its present life.
-func (e *peering) hearGoal(now time.Time, p *peer, m *Message) {
-	for _, g := range []*goal{p.goal, p.guest.get().goal} {
-		if g == nil || g.epoch == m.From.Epoch || e.isOver(m.From) {
-			continue
-		}
-		if *g = (goal{epoch: m.From.Epoch}); !m.SaysEqual() {
-			for d := range differences(e.atHand.vector, e.digest) {
-				if d.Version > e.versionOf(d.Replica) {
-					g.left = append(g.left, d)
-				}
+// noteReached forgets the goals that this node has reached.
+func (e *peering) noteReached(now time.Time) {
+	s := &e.firstSync
+	reached := func(g *goal) bool {
+		ok := e.reaches(now, g)
+		s.vouched = s.vouched || ok && g.worth == complete
+		return ok
+	}
+	e.ahead = slices.DeleteFunc(e.ahead, func(p *peer) bool { return reached(p.goal) })
+	maps.DeleteFunc(s.lost, func(_ string, g *goal) bool { return reached(g) })
+}
+
+// isIncomplete reports whether this node lacks state that a peer has shown, or may lack the state of a
+// member that failed before it answered.
+func (e *peering) isIncomplete(now time.Time) bool {
+	e.noteReached(now)
+	return len(e.ahead)+len(e.firstSync.lost) > 0 || slices.ContainsFunc(e.silent, func(p *peer) bool { return p.state == PeerFailed })
+}
+
+// askForGoals starts exchanges with members whose vectors the initial sync still needs. The first
+// exchange with any peer brings most of the state, so the others wait until that has arrived.
+func (e *Engine) askForGoals(now time.Time, out *Output) {
+	s := &e.firstSync
+	if !s.active || s.answers == 0 {
+		return
+	}
+	if e.noteReached(now); slices.ContainsFunc(e.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
+		return
+	}
+	s.asked = true
+	e.askSome(now, e.silent, func(p *peer) bool { return !s.vouched || p.goal.epoch == 0 }, out)
+}
+
+// askSome starts exchanges with up to askAtOnce live peers of a list for which wanted is true, beginning
+// at a random place. Exchanges that are already in progress count toward the limit.
+func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, out *Output) {
+	if len(all) == 0 {
+		return
+	}
+	first, left := e.cfg.Rand.Intn(len(all)), askAtOnce
+	for _, p := range slices.Concat(all[first:], all[:first]) {
+		if left > 0 && p.state == PeerAlive && wanted(p) {
+			if left--; !e.isBusy(now, p) {
+				e.begin(now, p, out)
 			}
 		}
-		if g == p.goal {
-			e.silent.remove(p)
-			e.ahead = slices.DeleteFunc(e.ahead, func(o *peer) bool { return o != p && e.reaches(now, o.goal) })
-			e.ahead.add(p)
+	}
+}
+
+// hearGoal takes the vector in a SYN or ACK as a goal, if it is the first one from the peer's current
+// incarnation, or is worth more than the last one.
+func (e *peering) hearGoal(p *peer, m *Message) {
+	if e.isOver(m.From) {
+		return
+	}
+	if g := p.guest.get().goal; g != nil && g.epoch != m.From.Epoch {
+		g.epoch, g.left = m.From.Epoch, e.shownBeyond(m)
+	}
+	g, worth := p.goal, worthOf(p, m)
+	if g == nil || g.epoch == m.From.Epoch && (worth <= g.worth || e.firstSync.vouched) {
+		return
+	}
+	if g.epoch == 0 {
+		e.firstSync.answers++
+	}
+	g.epoch, g.left, g.worth = m.From.Epoch, e.shownBeyond(m), worth
+	delete(e.firstSync.lost, p.name)
+	e.silent.set(p, worth == partial)
+	e.ahead.add(p)
+}
+
+// shownBeyond returns the entries of the vector in a SYN or ACK that exceed this node's.
+func (e *peering) shownBeyond(m *Message) (all []DigestEntry) {
+	if m.SaysEqual() {
+		return nil
+	}
+	for d := range differences(e.atHand.vector, e.digest) {
+		if d.Version > e.versionOf(d.Replica) {
+			all = append(all, d)
 		}
 	}
+	return all
 }
 
 // reaches reports whether this node knows what a peer knew, but for what it cannot take.

@@ -47,6 +47,16 @@ func TestSynced(t *testing.T) {
 			{brings(batch(writer, update(1, "k"))), 0},
 		}},
 		{"one is silent", []step{{says(peer, 1), 5 * time.Second}, {passes(5*time.Second - 1), 5 * time.Second}, {passes(1), 0}}},
+		{"all are silent", []step{{passes(time.Hour), never}, {says(peer, 1), 0}}},
+		{"the only peer that answered fails", []step{
+			{says(other, 1, known(writer, 1)), never}, {becomes("other", engine.PeerFailed), never}, {becomes("peer", engine.PeerRemoved), never},
+			{becomes("other", engine.PeerRemoved), never}, {passes(time.Hour), never},
+			{func(t *testing.T, w *world, n *node) {
+				if err := n.e.Retire(w.now, "other"); err != nil {
+					t.Fatal(err)
+				}
+			}, 0},
+		}},
 		{"one fails", []step{{says(peer, 1), 5 * time.Second}, {becomes("other", engine.PeerFailed), 0}}},
 		{"who has more leaves", []step{
 			{says(other, 1, known(writer, 1)), never}, {says(peer, 1), never}, {becomes("other", engine.PeerRemoved), 0},
@@ -56,7 +66,7 @@ func TestSynced(t *testing.T) {
 			{says(clock.Replica{Node: "other", Epoch: 6}, 1), 0},
 		}},
 		{"who comes later is not waited for", []step{
-			{becomes("late", engine.PeerAlive), 5 * time.Second}, {says(clock.Replica{Node: "late", Epoch: 1}, 1, known(writer, 1)), 5 * time.Second},
+			{becomes("late", engine.PeerAlive), never}, {says(clock.Replica{Node: "late", Epoch: 1}, 1, known(writer, 1)), never},
 			{says(peer, 1), 5 * time.Second}, {says(other, 1), 0},
 		}},
 		{"a clock runs ahead", []step{

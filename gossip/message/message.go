@@ -104,6 +104,14 @@ type Message struct {
 	Same bool
 	// Joining indicates that the sender may not write yet because no member has admitted it.
 	Joining bool
+	// Starting indicates, in an ACK of [FormatJoin] or later, that the sender has not completed its
+	// initial sync, so its state may be incomplete.
+	Starting bool
+	// Incomplete indicates that a sender that is starting knows of state that it has not received.
+	Incomplete bool
+	// Leaving indicates, in an ACK of [FormatJoin] or later, that the sender is shutting down, so
+	// no other node can hand off its state to it.
+	Leaving bool
 	// Admits indicates, in an ACK, that the sender is a member and regards the receiver as one.
 	// This admits a receiver that is joining.
 	Admits bool

@@ -58,9 +58,10 @@ func (r *reader) message(cluster string, m *message.Message) {
 	m.Rates = r.rates()
 	m.Digest = r.digest()
 	m.Exceptions = r.exceptions()
-	f := r.upTo(maxFlags, "flags")
+	f := r.upTo(maxFlags(m.Format), "flags")
 	m.Same, m.Joining, m.Admits, m.Relays = f&flagSame != 0, f&flagJoining != 0, f&flagAdmits != 0, f&flagRelays != 0
 	m.Unsure, m.CatchUp = f&flagUnsure != 0, f&flagCatchUp != 0
+	m.Starting, m.Incomplete, m.Leaving = f&flagStarting != 0, f&flagIncomplete != 0, f&flagLeaving != 0
 	r.keep = r.keeps && m.CatchUp && m.Kind == message.Push
 	m.Cleaning = r.bool("cleaning")
 	m.Hashes = r.hashes()

@@ -93,8 +93,19 @@ const (
 	flagRelays
 	flagUnsure
 	flagCatchUp
-	maxFlags = 1<<iota - 1
+	flagStarting // this and the following ones need FormatJoin
+	flagIncomplete
+	flagLeaving
+	flagsEnd
 )
+
+// maxFlags returns the highest value that the flags can have in a format.
+func maxFlags(f message.Format) uint64 {
+	if f < message.FormatJoin {
+		return flagStarting - 1
+	}
+	return flagsEnd - 1
+}
 
 func flags(m *message.Message) uint64 {
 	var f uint64
@@ -116,7 +127,16 @@ func flags(m *message.Message) uint64 {
 	if m.CatchUp {
 		f |= flagCatchUp
 	}
-	return f
+	if m.Starting {
+		f |= flagStarting
+	}
+	if m.Incomplete {
+		f |= flagIncomplete
+	}
+	if m.Leaving {
+		f |= flagLeaving
+	}
+	return f & maxFlags(m.Format)
 }
 
 func (w *writer) rates(r message.Rates) {

@@ -194,6 +194,9 @@ func (g gen) message(kind message.Kind) *message.Message {
 		MaxUpdate: uint32(g.number()), Credit: uint32(g.number()), Same: g.bool(), CatchUp: g.bool(), To: g.number(), Cleaning: g.bool(),
 		Joining: g.bool(), Admits: g.bool(), Relays: g.bool(), Unsure: g.bool(),
 	}
+	if m.Format >= message.FormatJoin {
+		m.Starting, m.Incomplete, m.Leaving = g.bool(), g.bool(), g.bool()
+	}
 	g.proofs = m.Format >= message.FormatProofs && kind <= message.Graft
 	if g.bool() {
 		rate := rapid.Float64Range(0, math.MaxFloat64)

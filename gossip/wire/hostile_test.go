@@ -111,6 +111,7 @@ func samples() []*message.Message {
 		sample(message.Fin, func(m *message.Message) {
 			m.Format, m.SeatSum, m.Seats = message.FormatJoin, 5, []message.Seat{{Node: "c", Turn: 2, Failed: 6, Pinned: 7}}
 			m.Reports = []message.Report{{Member: b, HLC: 3, Seats: 9}}
+			m.Starting, m.Incomplete, m.Leaving = true, true, true
 			m.Retired = []message.Retirement{{Node: "d", Gone: 4, Final: 1, Retracted: true}}
 		}),
 	}

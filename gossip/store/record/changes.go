@@ -27,6 +27,9 @@ type Changes struct {
 	Retired []message.Retirement
 	// Seats lists the voter records that are new or have changed.
 	Seats []message.Seat
+	// Members lists the nodes that have become members, each with its latest known epoch, and
+	// those that have ceased to be members, with epoch 0.
+	Members []clock.Replica
 	// Reopened lists hashes of keys and dots to which the accounted versions do not apply (see
 	// Mark.Unaccounted). They are added to the earlier hashes with the same Life.Accounts.
 	Reopened []uint64
@@ -37,7 +40,8 @@ type Changes struct {
 // IsEmpty reports whether c contains no changes.
 func (c *Changes) IsEmpty() bool {
 	return c.Owner == nil && c.Life == nil && len(c.Spaces) == 0 && len(c.Went) == 0 &&
-		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 && len(c.Reopened) == 0 && c.Check == nil
+		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 &&
+		len(c.Members) == 0 && len(c.Reopened) == 0 && c.Check == nil
 }
 
 // Owner holds the cluster name and name of the node that a store belongs to. It prevents another node
@@ -125,6 +129,7 @@ const (
 	typeReopened    store.Type = 25
 	typeSeats       store.Type = 27
 	typeRetracted   store.Type = 29
+	typeMembers     store.Type = 31
 )
 
 // Flags of an update.

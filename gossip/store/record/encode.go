@@ -114,6 +114,11 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.uint(s.Pinned)
 	}
 	e.end(typeSeats)
+	for _, m := range c.Members {
+		e.str(m.Node)
+		e.uint(m.Epoch)
+	}
+	e.end(typeMembers)
 	for i := range c.Retired {
 		e.retirement(&c.Retired[i])
 	}

@@ -26,6 +26,8 @@ type seeds struct {
 	searches map[string]*search      // by seed: under way, or not used yet
 	failures []transport.SeedFailure // of the last attempt
 	reminder reminder
+	tried    bool                    // an attempt has ended
+	missed   []transport.SeedFailure // like failures, but kept after the node has found others
 }
 
 // search is one for the addresses of a seed.
@@ -44,6 +46,18 @@ func (t *Transport) FailedSeeds() []transport.SeedFailure {
 	t.seeds.mu.Lock()
 	defer t.seeds.mu.Unlock()
 	return slices.Clone(t.seeds.failures)
+}
+
+// MissesSeeds reports whether some seed has not answered and is not a live member. That is also so
+// while the first attempt to join is in progress.
+func (t *Transport) MissesSeeds() bool {
+	t.seeds.mu.Lock()
+	tried, missed := t.seeds.tried, t.seeds.missed
+	t.seeds.mu.Unlock()
+	return len(t.cfg.Join) > 0 && !tried || slices.ContainsFunc(missed, func(f transport.SeedFailure) bool {
+		addr, err := netip.ParseAddrPort(f.Addr)
+		return err != nil || !t.roster.isPresent(addr)
+	})
 }
 
 // resolve returns the addresses of a seed but for this node's own. ctx bounds the waiting
@@ -161,7 +175,7 @@ func (t *Transport) noteFailures(failures []transport.SeedFailure, tried bool) {
 	alone := t.roster.isAlone()
 	t.seeds.mu.Lock()
 	defer t.seeds.mu.Unlock()
-	t.seeds.failures = failures
+	t.seeds.failures, t.seeds.missed, t.seeds.tried = failures, failures, true
 	switch {
 	case !alone || tried && len(failures) == 0 || !t.seeds.reminder.isDue(time.Now()):
 	case len(t.cfg.Join) == 0:

@@ -1,0 +1,82 @@
+package engine
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+)
+
+// absent holds the members that an earlier incarnation stored, and that membership has not reported since
+// the restart. Confirmation counts them as if they had failed at the restart.
+type absent struct {
+	epochs map[string]uint64 // the last known epoch of each, or 1 if it was never heard
+	since  time.Time
+}
+
+// noteMember notes that membership has reported a node, or that its epoch has changed.
+func (e *membership) noteMember(name string) {
+	delete(e.absent.epochs, name)
+	e.journal.member(name)
+}
+
+// memberRecord returns what a store is to remember of a node.
+func (e *membership) memberRecord(name string) clock.Replica {
+	if p := e.peers[name]; p != nil && p.state != PeerRemoved && !p.isGuest() {
+		return clock.Replica{Node: name, Epoch: max(p.epoch, e.lastEpoch(name), 1)}
+	}
+	return clock.Replica{Node: name, Epoch: e.absent.epochs[name]}
+}
+
+// memberRecords returns the records of all members, including the absent ones.
+func (e *membership) memberRecords() (all []clock.Replica) {
+	names := slices.Sorted(maps.Keys(e.absent.epochs))
+	for _, p := range e.peerOrder {
+		names = append(names, p.name)
+	}
+	for _, name := range names {
+		if m := e.memberRecord(name); m.Epoch > 0 {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// restoreMembers loads the members of a record as absent.
+func (e *membership) restoreMembers(c *record.Changes) {
+	for _, m := range c.Members {
+		if e.absent.epochs == nil {
+			e.absent.epochs = map[string]uint64{}
+		}
+		if e.absent.epochs[m.Node] = m.Epoch; m.Epoch == 0 {
+			delete(e.absent.epochs, m.Node)
+		}
+	}
+}
+
+// absentMembers returns the sorted names of the absent members that still count. One that the cluster
+// excluded before the restart has been failed since then.
+func (e *membership) absentMembers(now time.Time) (names []string) {
+	for name, epoch := range e.absent.epochs { // order: they are sorted
+		failedFor := now.Sub(e.absent.since)
+		if e.seats.IsExcluded(name) {
+			failedFor = max(failedFor, e.Time(now).Sub(e.seats.Of(name).Failed.Time()))
+		}
+		if failedFor < e.cfg.RemoveAfter && !e.retired.HasLeft(clock.Replica{Node: name, Epoch: epoch}) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// forgetAbsent forgets the absent members once RemoveAfter has passed since the restart.
+func (e *membership) forgetAbsent(now time.Time) {
+	if now.Sub(e.absent.since) >= e.cfg.RemoveAfter {
+		for _, name := range slices.Sorted(maps.Keys(e.absent.epochs)) {
+			e.noteMember(name)
+		}
+	}
+}

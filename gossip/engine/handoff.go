@@ -1,0 +1,124 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// handoff tracks whether the members that stay have the state of a node that is leaving. Such a member
+// is an heir.
+type handoff struct {
+	begun    bool
+	after    uint64                          // the last exchange before it began
+	left     map[clock.Replica]*handoffEntry // the replicas that no heir is known to have in full
+	progress uint64
+	together bool // some member has said that it is leaving too
+}
+
+// handoffEntry is the state of the handoff of one replica.
+type handoffEntry struct {
+	target clock.Version // what this node had when the handoff began
+	held   clock.Version // what an heir has shown
+}
+
+// Handoff describes how far a leaving node has got in handing off its state.
+type Handoff struct {
+	// Done reports whether members that are not leaving have everything that this node retained
+	// when [Engine.BeginHandoff] was called, whoever wrote it.
+	Done bool
+	// AllLeaving reports whether some member has said that it is leaving too, and no live member
+	// remains that has not.
+	AllLeaving bool
+	// Progress grows whenever a member has received more of the state.
+	Progress uint64
+}
+
+// BeginHandoff starts to hand off the state of a node that is shutting down. From now on, this node
+// tells other nodes that they cannot hand off their state to it. It counts only vectors that members
+// show from now on, because a member that had the state earlier may have handed it off to this node.
+func (e *Engine) BeginHandoff(now time.Time) {
+	e.handoff = handoff{begun: true, after: e.exchanges, left: map[clock.Replica]*handoffEntry{}}
+	for _, r := range e.order {
+		if r.log.Len() > 0 {
+			e.handoff.left[r.id] = &handoffEntry{target: r.version}
+		}
+	}
+	e.hurry(now)
+}
+
+// Handoff returns the state of the handoff that [Engine.BeginHandoff] started.
+func (e *identity) Handoff() Handoff {
+	h := &e.handoff
+	for id, en := range h.left { // order: each is for itself
+		if r := e.lookup(id); r == nil || r.vanished || r.log.Len() == 0 || en.held >= min(en.target, r.version) {
+			delete(h.left, id)
+		}
+	}
+	return Handoff{Done: len(h.left) == 0, AllLeaving: h.together && !slices.ContainsFunc(e.living, mayInherit), Progress: h.progress}
+}
+
+// NotHandedOff returns, for each space, the number of retained updates that no member that stays is
+// known to have. It counts tombstones, but not expired values.
+func (e *identity) NotHandedOff() map[string]int {
+	n := map[string]int{}
+	for _, r := range e.order {
+		from := r.version
+		if en := e.handoff.left[r.id]; en != nil {
+			from = en.held
+		} else if r.id == e.self {
+			from = e.published
+		}
+		for en := range r.log.After(from) {
+			if u := en.Update; u.IsTombstone() || !e.spaces[u.Space].isDead(u) {
+				n[u.Space]++
+			}
+		}
+	}
+	return n
+}
+
+func mayInherit(p *peer) bool { return p.state == PeerAlive && !p.isGuest() && !p.leaving }
+
+// hearHeir notes whether the sender of an ACK is leaving, and otherwise what it has.
+func (e *identity) hearHeir(p *peer, m *Message) {
+	h, x := &e.handoff, p.mine
+	if m.Kind != Ack || x == nil || x.id != m.Exchange {
+		return
+	}
+	p.leaving = m.Leaving
+	h.together = h.together || m.Leaving
+	if !h.begun || x.id <= h.after || !mayInherit(p) || e.isOver(m.From) {
+		return
+	}
+	theirs := e.atHand.vector
+	if m.SaysEqual() {
+		theirs = x.mine
+	}
+	for id, en := range h.left { // order: each is for itself
+		if v := min(theirs.version(id), en.target); v > en.held {
+			en.held = v
+			h.progress++
+		}
+	}
+}
+
+// noteHandoffProgress counts it as progress when an heir asks for the next part of a catch-up or of a
+// snapshot. It may not show its vector until that is complete.
+func (e *identity) noteHandoffProgress(p *peer, m *Message) {
+	if !e.handoff.begun || m.Kind != Pull || !mayInherit(p) {
+		return
+	}
+	if x := p.exchange(m.Exchange); x != nil && (x.serving != nil || x.snapshot != nil) {
+		e.handoff.progress++
+	}
+}
+
+// askForHeirs asks several members at a time whether they stay, once one has said that it does not. That
+// way, the nodes of a large cluster that shuts down soon learn that there is no heir.
+func (e *Engine) askForHeirs(now time.Time, out *Output) {
+	if h := &e.handoff; h.begun && h.together && len(h.left) > 0 {
+		e.askSome(now, e.living, mayInherit, out)
+	}
+}
