@@ -40,7 +40,8 @@ func countOf(u *Update) int {
 	return n
 }
 
-// originOf returns where the element of an update was inserted that has been moved.
+// originOf returns where a moved element was first inserted: the place of that run, followed by the
+// element's number encoded as a rune.
 func originOf(u *Update) string {
 	r := reader{u.Value}
 	return aliasOf(r.take())

@@ -27,7 +27,7 @@ var (
 //
 // An insert writes one update per 256 elements or 1 KiB. If the same node keeps inserting right
 // after those elements, it extends its last update, up to 256 bytes. An update's memory is freed
-// only when all of its elements have been removed. See gossip/docs/data-types.md for a limit on
+// only when all of its elements have been removed. See gossip/docs/data-types.md for the cost of
 // deeply nested inserts.
 type List[T any] struct {
 	// Codec encodes elements. If it is nil, []byte and string elements are stored unchanged and
@@ -42,8 +42,8 @@ type List[T any] struct {
 // Insert inserts elems into the named list before index at. If at equals the length of the list, it
 // appends them. Either all elements are inserted or none is.
 //
-// Insert returns an error wrapping [ErrIndex] if at is out of range. Otherwise it blocks and fails
-// as [Map.Set] does.
+// Insert returns an error wrapping [ErrIndex] if at is out of range, and one wrapping [ErrTooDeep]
+// if the position is nested too deeply. Otherwise it blocks and fails as [Map.Set] does.
 func (m *List[T]) Insert(ctx context.Context, list string, at int, elems ...T) error {
 	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, 0 })
 }

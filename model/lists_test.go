@@ -109,6 +109,34 @@ func TestListMovesThatMeet(t *testing.T) {
 	}
 }
 
+// An element appears once on a node that receives its second move before the first one.
+func TestListMovesArriveOutOfOrder(t *testing.T) {
+	t.Parallel()
+	for _, from := range []int{0, 127, 128, 149} {
+		for _, insertFirst := range []bool{true, false} {
+			g := newTeam(t, "list", 4)
+			a, b, c, late := g.editors[0], g.editors[1], g.editors[2], g.editors[3]
+			g.did(a, a.replace(0, 0, g.fresh(150)...)) // one run
+			b.hear(a, 1)
+			g.did(b, b.move(from, 50))
+			c.hear(a, 1)
+			c.hear(b, len(b.written))
+			g.did(c, c.move(50, 60))
+
+			order := []*editor{c, a, b}
+			if insertFirst {
+				order = []*editor{a, c, b}
+			}
+			for i, e := range order {
+				late.hear(e, len(e.written))
+				if got, want := late.read(), c.read(); i > 0 && !slices.Equal(got, want) {
+					t.Errorf("moved from %d, after the updates of %v: got %x, want %x", from, e.replica, got, want)
+				}
+			}
+		}
+	}
+}
+
 // Elements come back as they are, whatever their size, and those that do not decode keep their index.
 func TestListElements(t *testing.T) {
 	t.Parallel()

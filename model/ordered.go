@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
@@ -13,6 +14,7 @@ import (
 type ordered struct {
 	runs   table[*run]   // by place
 	moved  table[[]*run] // by origin: where one element was moved to, by several at the same time
+	away   table[marks]  // by place: the elements of a run that are origins in moved
 	list   sequence.List[content]
 	copied atomic.Bool // list was copied since it has changed
 }
@@ -29,7 +31,7 @@ func (o *ordered) copy() sequence.List[content] {
 
 // change changes what a run shows.
 func (o *ordered) change(g *run, f func()) {
-	was, shown, before := g.insert, g.shown, g.visible()
+	was, shown, before := g.insert, g.shown, o.visible(g)
 	f()
 	switch {
 	case g.insert == was:
@@ -40,7 +42,7 @@ func (o *ordered) change(g *run, f func()) {
 	default:
 		g.shown = newContent(g.insert)
 	}
-	now := g.visible()
+	now := o.visible(g)
 	if g.shown == shown && now == before {
 		return
 	}
@@ -65,11 +67,11 @@ func (o *ordered) hide(run *sequence.Run[content], which marks) {
 }
 
 // visible returns which elements of a run are in the list.
-func (g *run) visible() marks {
-	if g.outdone {
+func (o *ordered) visible(g *run) marks {
+	if g.outdone || g.shown == nil {
 		return marks{}
 	}
-	return g.left()
+	return g.left().without(o.away.get(g.shown.Place))
 }
 
 // settle decides where an element is that several have moved at the same time: where the latest of
@@ -81,6 +83,8 @@ func (o *ordered) settle(g *run, was *Update) {
 		if o.moved.remove(origin); len(others) > 0 {
 			o.moved.set(strings.Clone(origin), others)
 			o.choose(others)
+		} else {
+			o.setAway(origin, false)
 		}
 		o.change(g, func() { g.outdone = false })
 	}
@@ -89,6 +93,36 @@ func (o *ordered) settle(g *run, was *Update) {
 		all := append(slices.Clone(o.moved.get(origin)), g)
 		o.moved.set(strings.Clone(origin), all)
 		o.choose(all)
+		o.setAway(origin, true)
+	}
+}
+
+// setAway hides an element at its origin while a move of it is retained, or stops hiding it. The
+// first move also removes the element there, but another node's later move can arrive sooner, and
+// the list would show the element twice in the meantime.
+func (o *ordered) setAway(origin string, away bool) {
+	element, size := utf8.DecodeLastRuneInString(origin)
+	if element >= sequence.MaxCount { // not a valid origin
+		return
+	}
+	place := origin[:len(origin)-size]
+	var one marks
+	one.set(int(element), int(element)+1)
+	all := o.away.get(place).without(one)
+	if away {
+		all = all.or(one)
+	}
+	store := func() {
+		if all == (marks{}) {
+			o.away.remove(place)
+		} else {
+			o.away.set(strings.Clone(place), all)
+		}
+	}
+	if g := o.runs.get(place); g != nil {
+		o.change(g, store)
+	} else {
+		store()
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math/bits"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -114,7 +113,10 @@ func TestAnyUpdatesKeepTheLaws(t *testing.T) {
 		root + "\x81", root + "\x82", root + "\x7e", root + "\x81\x00\x01\x00\x81", root + "\x81\x01\x00\x00\x82", // right ones
 		"", "\x01", "\x01t", root, root + "\x81\x00", root + "\x81\x00\x07\x00\x81", "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
 	}
-	values := []string{"", "\x01a", "\x01a\x01b", "\x01a\x01b\x01c", "ä", "\xe4", "\x05ab", "\x00\x00", "\x01o\x01a", "\x01o\x01b\x01c", strings.Repeat("\x00", 300)}
+	values := []string{
+		"", "\x01a", "\x01a\x01b", "\x01a\x01b\x01c", "ä", "\xe4", "\x05ab", "\x00\x00", "\x01o\x01a", "\x01o\x01b\x01c", strings.Repeat("\x00", 300),
+		"\x08\x01aaaaa\x81\x00\x01a", "\x08\x01aaaaa\x81\x01\x01b", "\x08\x01aaaaa\x82\x00\x01c", // moved from one of the keys
+	}
 	drafts := func(rng *rand.Rand) []model.Draft {
 		all := make([]model.Draft, 1+rng.IntN(2))
 		for i := range all {
@@ -178,39 +180,4 @@ func TestTextIsReadWhileItIsWritten(t *testing.T) {
 	}
 	close(done)
 	readers.Wait()
-}
-
-// Who always inserts in the middle needs no more memory for that than for anything else, alone or in
-// turn with another one.
-func TestInsertsInTheMiddle(t *testing.T) {
-	t.Parallel()
-	for _, turn := range []int{1, 7, 3000} { // so many inserts of one, then as many of the other one
-		a, b := new(model.Text), new(model.Text)
-		hosts := [2]*host{attach(a), attach(b)}
-		hosts[1].replica.Node = "b"
-		var want []rune
-		for i := range 3000 {
-			from, to := hosts[i/turn%2], hosts[1-i/turn%2]
-			begin, c := len(from.log), rune('a'+i%26)
-			if err := from.model.(*model.Text).Insert(t.Context(), "t", len(want)/2, string(c)); err != nil {
-				t.Fatal(err)
-			}
-			want = slices.Insert(want, len(want)/2, c)
-			for _, u := range from.log[begin:] {
-				to.receive(u)
-			}
-		}
-		if got := a.Get("t"); got != string(want) || b.Get("t") != got {
-			t.Errorf("in turns of %d: %q and %q, want %q", turn, got, b.Get("t"), string(want))
-		}
-		size := 0
-		for _, u := range hosts[0].log {
-			if a.Verify(u) && !u.IsTombstone() {
-				size += len(u.Key) + len(u.Value)
-			}
-		}
-		if t.Logf("in turns of %d: %d bytes", turn, size); size > 100*len(want) {
-			t.Errorf("in turns of %d: %d characters take %d bytes", turn, len(want), size)
-		}
-	}
 }

@@ -15,7 +15,17 @@ import (
 // index that was just valid, if another node has since removed elements.
 var ErrIndex = errors.New("model: no such index")
 
+// ErrTooDeep indicates that a position in a [List] or [Text] is nested too deeply to insert or move
+// anything there. It takes thousands of inserts, each in the middle of the previous ones, to reach
+// this limit. The write changes nothing. Removals, and inserts at other positions, still work.
+var ErrTooDeep = errors.New("model: inserts are nested too deeply")
+
 const (
+	// longPlace is the length in bytes beyond which an insert looks for a shorter place.
+	longPlace = 256
+	// maxPlace limits the length in bytes of a new place. Nested inserts take memory in proportion to
+	// the square of their depth, so without a limit they could exhaust it.
+	maxPlace = 64 << 10
 	// runBytes is how long the value of an insert is at most, unless one element is longer.
 	runBytes = 1 << 10
 	// ownBytes is up to which length a run goes on when its author inserts more behind it: all of
@@ -84,30 +94,31 @@ func (e edit) replace(at, n int, kind Kind, pieces []piece) error {
 	if at < 0 || n < 0 || at > list.Len() || n > list.Len()-at {
 		return fmt.Errorf("%w: %d to %d of %q, whose length is %d", ErrIndex, at, at+n, e.name, list.Len())
 	}
-	after, before := list.Position(at-1), list.Position(at)
-	mayExtend := n == 0
-	if len(pieces) > 0 && max(len(after.Place), len(before.Place)) > longPlace {
-		at, n, pieces = e.lift(at, n, kind, pieces)
-		after, before, mayExtend = list.Position(at-1), list.Position(at+n), false
-	}
 	e.remove(at, n)
-	if len(pieces) > 0 {
-		e.insert(after, before, mayExtend, kind, pieces)
+	if len(pieces) == 0 {
+		return nil
 	}
-	return nil
+	return e.insert(at, n == 0, kind, pieces)
 }
 
-// insert inserts elements between two neighbours. mayExtend says that this may go on with the run
-// that was written last.
-func (e edit) insert(after, before sequence.Position, mayExtend bool, kind Kind, pieces []piece) {
+// insert inserts elements before an index of the sequence as it was before the write. mayExtend
+// allows it to add them to the run that was written last.
+//
+// An insert never rewrites existing elements to shorten their places. Two nodes could do so at the
+// same time, and both copies would stay.
+func (e edit) insert(at int, mayExtend bool, kind Kind, pieces []piece) error {
+	after, before := e.list().Position(at-1), e.list().Position(at)
 	self := e.self.Self()
 	next := func() clock.Version { return e.version.Next() + clock.Version(len(e.tx.drafts)) }
 	if own := e.extends(after, before, kind, pieces); mayExtend && own != nil {
 		e.written = clock.Dot{Replica: self, Version: next()}
 		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, pieces[0].value), Kind: kind})
-		return
+		return nil
 	}
-	slot := sequence.Between(after, before, e.author.name(), uint64(next()))
+	slot := e.slot(after, before, uint64(next()))
+	if slot.Len() > maxPlace {
+		return fmt.Errorf("%w: index %d of %q needs a path of %d bytes, and the limit is %d", ErrTooDeep, at, e.name, slot.Len(), maxPlace)
+	}
 	if slot.Before {
 		pieces = slices.Clone(pieces)
 		slices.Reverse(pieces)
@@ -117,6 +128,24 @@ func (e edit) insert(after, before sequence.Position, mayExtend bool, kind Kind,
 		key := append(appendString(nil, e.name), slot.Place(uint64(next()))...)
 		e.tx.Put(Draft{Key: key, Value: p.value, Kind: kind})
 	}
+	return nil
+}
+
+// slot chooses where to insert between two neighbors. It avoids a long place if it can, so that
+// places do not keep growing in a sequence that is edited for a long time. An insert next to this
+// node's previous one is exempt, because the two must stay together.
+func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slot {
+	author := e.author.name()
+	slot := sequence.Between(after, before, author, version)
+	if slot.Len() <= longPlace || e.isOwn(after) || e.isOwn(before) {
+		return slot
+	}
+	return slot.Shorten(after, before, author, version)
+}
+
+// isOwn reports whether p is in the run that this node wrote last.
+func (e edit) isOwn(p sequence.Position) bool {
+	return e.own != nil && e.in != nil && e.in.runs.get(p.Place) == e.own
 }
 
 // extends returns the insert that this node wrote last, if it may go on with that between two
@@ -197,7 +226,9 @@ func (e edit) move(from, to int) error {
 	if to > from {
 		to++
 	}
-	e.insert(list.Position(to-1), list.Position(to), false, kind, []piece{{value, 1}})
+	if err := e.insert(to, false, kind, []piece{{value, 1}}); err != nil {
+		return err
+	}
 	for i := range e.tx.drafts[1:] {
 		e.tx.drafts[1+i].Joined = true
 	}
@@ -213,13 +244,12 @@ func (e edit) cut(at, n, to int) error {
 	if n == 0 || at == to {
 		return nil
 	}
-	pieces := join(nil, cutOut(list, at, at+n, kindText))
+	pieces := textPieces(sliceOf(list, at, n))
 	e.remove(at, n)
 	if to > at {
 		to += n
 	}
-	e.insert(list.Position(to-1), list.Position(to), false, kindText, pieces)
-	return nil
+	return e.insert(to, false, kindText, pieces)
 }
 
 // isOver reports whether the author of a run cannot go on with it any more: he has inserted something

@@ -31,8 +31,8 @@ var (
 //
 // An insert writes one update per 256 runes. If the same node keeps inserting right after that
 // text, it extends its last update, up to 256 bytes, so typing uses little memory. An update's
-// memory is freed only when all of its runes have been removed. See gossip/docs/data-types.md for a
-// limit on deeply nested inserts.
+// memory is freed only when all of its runes have been removed. See gossip/docs/data-types.md for
+// the cost of deeply nested inserts.
 type Text struct {
 	author author
 	runs   runs
@@ -41,8 +41,9 @@ type Text struct {
 // Insert inserts text into the named text before rune index at. If at equals the length of the
 // text, it appends. Either all of text is inserted or none of it is.
 //
-// Insert returns an error if text is not valid UTF-8, and one wrapping [ErrIndex] if at is out of
-// range. Otherwise it blocks and fails as [Map.Set] does.
+// Insert returns an error if text is not valid UTF-8, one wrapping [ErrIndex] if at is out of
+// range, and one wrapping [ErrTooDeep] if the position is nested too deeply. Otherwise it blocks
+// and fails as [Map.Set] does.
 func (m *Text) Insert(ctx context.Context, name string, at int, text string) error {
 	return m.replace(ctx, true, name, at, 0, text)
 }
@@ -78,9 +79,10 @@ func (m *Text) replace(ctx context.Context, wait bool, name string, at, n int, t
 	})
 }
 
-// Move moves the n runes starting at index at so that they end up starting at index to. It removes
-// and reinserts them, so if two nodes move the same runes concurrently, both copies are kept. Move
-// blocks and fails as [Text.Insert] does.
+// Move moves the n runes starting at index at so that they end up starting at index to. Like cut
+// and paste, it removes them and inserts a copy. If two nodes move the same runes concurrently, both
+// copies are kept, and a concurrent removal does not affect the copy. Move blocks and fails as
+// [Text.Insert] does.
 func (m *Text) Move(ctx context.Context, name string, at, n, to int) error {
 	if m.author.host == nil {
 		return ErrDetached
@@ -126,9 +128,12 @@ func (m *Text) Delete(ctx context.Context, name string) error {
 func (m *Text) Get(name string) string { return textOf(m.copy(name)) }
 
 // Slice returns up to n runes of the named text, starting at index at.
-func (m *Text) Slice(name string, at, n int) string {
+func (m *Text) Slice(name string, at, n int) string { return sliceOf(m.copy(name), max(at, 0), n) }
+
+// sliceOf returns up to n runes of a text, starting at index at.
+func sliceOf(list sequence.List[content], at, n int) string {
 	var b strings.Builder
-	for s := range m.copy(name).From(max(at, 0)) {
+	for s := range list.From(at) {
 		if n <= 0 {
 			break
 		}

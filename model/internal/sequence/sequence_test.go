@@ -243,6 +243,42 @@ func TestPlacesStayShort(t *testing.T) {
 	}
 }
 
+// shortened is Between followed by Shorten.
+func shortened(after, before Position, a Author, version uint64) Slot {
+	return Between(after, before, a, version).Shorten(after, before, a, version)
+}
+
+// A shortened slot lies between the same neighbors, for any number of consecutive updates.
+func TestShorten(t *testing.T) {
+	t.Parallel()
+	shorter := 0
+	for seed := range uint64(100) {
+		rng := rand.New(rand.NewPCG(seed, 5))
+		d := &doc{t: t}
+		for range 100 {
+			at, author := rng.IntN(len(d.want)+1), authors[rng.IntN(len(authors))]
+			after, before, version := d.list.Position(at-1), d.list.Position(at), d.version+1
+			long, short := Between(after, before, author, version), shortened(after, before, author, version)
+			if short.Len() > long.Len() || !short.fits(after, before, version) || !short.fits(after, before, version+1000) {
+				t.Fatalf("seed %d: between %x and %x, slot %x was shortened to %x", seed, after, before, long.parent, short.parent)
+			}
+			if short.Len() < long.Len() {
+				shorter++
+			}
+			if d.between = Between; rng.IntN(3) == 0 {
+				d.between = shortened
+			}
+			d.insert(author, at, strings.Repeat(string(rune('a'+rng.IntN(26))), []int{1, 1, 1, 2, 3, MaxCount}[rng.IntN(6)]))
+			at = rng.IntN(len(d.want))
+			d.remove(at, rng.IntN(len(d.want)-at)/2)
+			d.check()
+		}
+	}
+	if shorter == 0 {
+		t.Error("no slot was shortened")
+	}
+}
+
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	a := string(authors[0][:])

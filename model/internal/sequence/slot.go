@@ -1,6 +1,10 @@
 package sequence
 
-import "slices"
+import (
+	"slices"
+	"sort"
+	"strings"
+)
 
 // Slot is where an author may insert between two neighbours. Each update gets a place of its own
 // there, and so do those that he makes later, as long as they belong next to each other.
@@ -17,6 +21,9 @@ func (s Slot) Place(version uint64) string {
 	}
 	return string(appendNumber([]byte(s.parent), n))
 }
+
+// Len returns the length in bytes of the slot's places, not counting the version that ends them.
+func (s Slot) Len() int { return len(s.parent) }
 
 // Between returns where an author inserts between two neighbours, of which either may be none.
 // version is that of his next update.
@@ -42,12 +49,11 @@ func Between(after, before Position, author Author, version uint64) Slot {
 	case mineRight > 0:
 		add(before.Place, rights[len(rights)-1:], true)
 	default:
-		add(after.Place, lefts, false)
-		add(before.Place, rights, true)
+		shared := sharedLevels(after.Place, lefts, before.Place)
+		add(after.Place, lefts[shared:], false)
+		add(before.Place, rights[shared:], true)
 	}
-	if i := slices.IndexFunc(beside, func(s Slot) bool {
-		return Position{Place: s.Place(version)}.IsBetween(after, before)
-	}); i >= 0 {
+	if i := slices.IndexFunc(beside, func(s Slot) bool { return s.fits(after, before, version) }); i >= 0 {
 		return beside[i]
 	}
 	switch {
@@ -55,8 +61,49 @@ func Between(after, before Position, author Author, version uint64) Slot {
 		return Slot{parent: string(author[:])}
 	case after == (Position{}), hangsOn(before, after, right), mineRight > mineLeft && !hangsOn(after, before, left):
 		return hang(before, rights, left, author)
+	case mineRight > 0 && after.Place == before.Place && version > mineRight+1:
+		// A later update of the author may have added the right neighbor to this run. Others who have
+		// not seen it yet insert on the right side of the left neighbor, and would come between.
+		return hang(before, rights, left, author)
 	}
 	return hang(after, lefts, right, author)
+}
+
+// Shorten returns a slot between the same neighbors that is as close to the root as possible, or s
+// if it finds no shorter one. It tries each ancestor of a neighbor: next to the ancestor if that is
+// the author's own run, and otherwise at the end of the run that faces the other neighbor.
+//
+// Unlike the result of [Between], the slot need not stay together with the author's earlier
+// inserts: a concurrent insert between the same neighbors may come between them.
+func (s Slot) Shorten(after, before Position, author Author, version uint64) Slot {
+	lefts, rights := levels(after.Place), levels(before.Place)
+	shared := sharedLevels(after.Place, lefts, before.Place)
+	try := func(place string, levels []level, element int, side byte) {
+		for i := shared; i < len(levels) && levels[i].begin < s.Len(); i++ {
+			l := levels[i]
+			other := Slot{place[:l.begin], side == left}
+			if l.author != author || !other.fits(after, before, version) {
+				other = hang(Position{place[:l.end], element}, levels[:i+1], side, author)
+			}
+			if other.Len() < s.Len() && other.fits(after, before, version) {
+				s = other
+			}
+		}
+	}
+	try(after.Place, lefts, MaxCount-1, right)
+	try(before.Place, rights, 0, left)
+	return s
+}
+
+// fits reports whether the place of the update with a version is between two neighbors.
+func (s Slot) fits(after, before Position, version uint64) bool {
+	return Position{Place: s.Place(version)}.IsBetween(after, before)
+}
+
+// sharedLevels returns how many of the levels of a place are also levels of another place. Nothing
+// beside those levels lies between the two places.
+func sharedLevels(place string, levels []level, other string) int {
+	return sort.Search(len(levels), func(i int) bool { return !strings.HasPrefix(other, place[:levels[i].end]) })
 }
 
 // latest returns with which update an author inserted at a place; 0 if it is not his.
