@@ -198,7 +198,7 @@ func (d *folder) Create(name string, size int64) (store.File, error) {
 		return nil, err
 	}
 	if err := allocate(f.File, size); err != nil {
-		f.Close()
+		_ = f.Close()
 		return nil, errors.Join(err, d.Remove(name))
 	}
 	return f, nil
