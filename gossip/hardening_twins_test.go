@@ -47,13 +47,15 @@ func TestNamesakesMeetLater(t *testing.T) {
 		return one && two
 	})
 
-	// A third x starts if the first is too busy to answer in time, or is still suspected because
-	// the later one stopped. It then gives way as soon as the two meet.
+	// A third x is refused, unless the first is too busy to answer in time. In that case the third
+	// has replaced it, and exactly one of the two stops when they meet.
 	third, err := gossip.Start(ctx, gossip.Config{Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Status().Addr}})
 	if err == nil {
 		defer third.Close()
-		testutil.Eventually(t, "the third x stops", func() bool { return third.Err() != nil })
-		err = third.Err()
+		testutil.Eventually(t, "one x stops", func() bool { return third.Err() != nil || first.Err() != nil })
+		if err = third.Err(); err == nil && errors.Is(first.Err(), gossip.ErrNameTaken) {
+			return
+		}
 	}
 	if !errors.Is(err, gossip.ErrNameTaken) {
 		t.Errorf("the third x: %v, want ErrNameTaken", err)

@@ -88,6 +88,9 @@ func (n *Node) sync(now time.Time) {
 	if s.over, s.due = n.isSynced(now); s.over {
 		n.engine.SetStarting(false)
 		n.waits.look(now, n.engine, nil)
+		if t, ok := n.transport.(transport.ReadyMarker); ok {
+			t.MarkReady()
+		}
 		close(s.done)
 	}
 }

@@ -123,6 +123,15 @@ type Keyed interface {
 	SetKeys(keys [][]byte) error
 }
 
+// ReadyMarker is a [Transport] that needs to know when its node is ready, in order to resolve name
+// conflicts in favor of a replacement that clients already use.
+type ReadyMarker interface {
+	Transport
+	// MarkReady is called once, when the node has caught up or has decided to serve alone. It must
+	// not block or call the node.
+	MarkReady()
+}
+
 // Renamer is a [Transport] that can rejoin the cluster under another name. A node that has been
 // replaced uses it to hand off writes that no other node has.
 type Renamer interface {

@@ -108,10 +108,13 @@ func (t *Transport) Held() int {
 }
 
 // Returned and Settled are what t says of itself to others of its name.
-func (t *Transport) Returned() bool {
-	return t.attendance.standing(time.Now(), t.incarnation).returned
+func (t *Transport) Returned() bool { return t.standingNow().returned }
+func (t *Transport) Settled() bool  { return t.standingNow().settled }
+
+// standingNow returns t's standing toward a process that starts now.
+func (t *Transport) standingNow() standing {
+	return t.attendance.standing(time.Now(), t.incarnation, newIncarnation(time.Now()))
 }
-func (t *Transport) Settled() bool { return t.attendance.standing(time.Now(), t.incarnation).settled }
 
 // RenewPacketKeys makes the packet key of a node change at each tick, in place of every hour.
 func (c *Config) RenewPacketKeys(ticks <-chan time.Time) { c.renewals = ticks }

@@ -18,6 +18,7 @@ import (
 type claim struct {
 	addr        string
 	incarnation []byte
+	failed      bool // peers have already found that process silent
 }
 
 const claimQuestions = 3 // before a process counts as gone
@@ -27,6 +28,11 @@ func newIncarnation(now time.Time) []byte {
 	binary.BigEndian.PutUint64(b, uint64(now.UnixNano()))
 	_, _ = rand.Read(b[8:]) // never fails
 	return b
+}
+
+// startOf returns the time at which a process started, by its own clock.
+func startOf(incarnation []byte) time.Time {
+	return time.Unix(0, int64(binary.BigEndian.Uint64(incarnation)))
 }
 
 // judge looks into a claim and reports whether this node must give up its name. It
@@ -42,7 +48,11 @@ func (t *Transport) judge(c claim) bool {
 	if processOf(c.incarnation) != nil {
 		tag = standingTag
 	}
-	for range claimQuestions {
+	questions := claimQuestions
+	if c.failed {
+		questions = 1
+	}
+	for range questions {
 		if t.ctx.Err() != nil {
 			return false
 		}
@@ -51,12 +61,15 @@ func (t *Transport) judge(c claim) bool {
 			continue
 		}
 		if t.attendance.yieldTo(time.Now(), t.incarnation, there) {
-			t.replaced.Store(bytes.Compare(t.incarnation, there.incarnation) < 0)
+			if bytes.Compare(t.incarnation, there.incarnation) < 0 {
+				t.replacement.Store(&contact{addr, there.incarnation})
+			}
 			return true
 		}
 		t.letKnow(c.addr)
 		return false
 	}
+	t.attendance.noteSilent(processOf(c.incarnation))
 	t.log.Info("swim: this node's name is listed at an address that does not answer", "addr", c.addr)
 	return false
 }
@@ -86,11 +99,21 @@ func (t *Transport) watchClaims() {
 // with us to join, or because it was asked to.
 func (t *Transport) checkListed(nodes []*memberlist.Node) {
 	for _, n := range nodes {
+		if n.Name != t.cfg.Name {
+			continue
+		}
+		own := bytes.HasPrefix(n.Meta, t.meta)
+		// memberlist reports a conflict only with a process that is listed as alive.
+		if failed := n.State == memberlist.StateDead; !own && (failed || n.State == memberlist.StateSuspect) && t.attendance.isStarting() {
+			select {
+			case t.claims <- claim{addr: n.Address(), incarnation: bytes.Clone(n.Meta), failed: failed}:
+			default: // another claim is waiting
+			}
+		}
 		switch {
-		case n.Name != t.cfg.Name:
 		case n.State == memberlist.StateDead || n.State == memberlist.StateLeft:
 			t.listedGone.Add(1)
-		case n.State == memberlist.StateAlive && bytes.HasPrefix(n.Meta, t.meta):
+		case n.State == memberlist.StateAlive && own:
 			t.unlisted.Store(false)
 		}
 	}

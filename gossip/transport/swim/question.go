@@ -79,7 +79,7 @@ func (t *Transport) asked(b []byte, tag byte) bool {
 	if string(name) != t.cfg.Name || bytes.Equal(theirs, t.incarnation) {
 		return true
 	}
-	mine := t.attendance.standing(time.Now(), t.incarnation).encode()
+	mine := t.attendance.standing(time.Now(), t.incarnation, theirs).encode()
 	if tag == questionTag {
 		mine = t.incarnation
 	}

@@ -14,11 +14,12 @@ const renameContacts = 4
 var errNotReplaced = errors.New("swim: cannot rename: no newer process has taken over this node's name")
 
 // Rename starts a new transport with the same settings and the given name, as described by
-// [transport.Renamer]. It waits for t to stop, then contacts up to four members that t knew. The
-// new transport has no seeds and no logger. Rename returns an error unless a newer process has
-// taken over t's name.
+// [transport.Renamer]. It waits for t to stop, then contacts the process that replaced t and up to
+// four members that t knew. The new transport has no seeds and no logger. Rename returns an error
+// unless a newer process has taken over t's name.
 func (t *Transport) Rename(ctx context.Context, name string) (transport.Transport, error) {
-	if !t.replaced.Load() {
+	replacement := t.replacement.Load()
+	if replacement == nil {
 		return nil, errNotReplaced
 	}
 	select {
@@ -37,11 +38,12 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 	if len(known) == 0 {
 		known = shuffled(t.roster.failed())
 	}
+	known = append(known[:min(len(known), renameContacts)], *replacement) // it may be the only node
 	found := make(chan struct{})
 	over := sync.OnceFunc(func() { close(found) })
 	again.wg.Go(func() {
 		defer over()
-		again.dialAll(known[:min(len(known), renameContacts)], func(_ contact, err error) {
+		again.dialAll(known, func(_ contact, err error) {
 			if err == nil {
 				over()
 			}

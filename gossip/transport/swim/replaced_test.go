@@ -119,3 +119,66 @@ func TestDuplicateOfReturned(t *testing.T) {
 		reaches(t, b, x, "x")
 	})
 }
+
+// wantReplaced waits until old stops, and checks that the replacement keeps running.
+func wantReplaced(t *testing.T, old, replacement *swim.Transport) {
+	t.Helper()
+	testutil.Eventually(t, "one of the two stops", func() bool { return old.Err() != nil || replacement.Err() != nil })
+	if !errors.Is(old.Err(), swim.ErrNameTaken) || replacement.Err() != nil {
+		t.Fatalf("the old process has error %v, and the replacement %v; want only the old one to stop", old.Err(), replacement.Err())
+	}
+}
+
+// A process that never noticed its own absence still yields to one that started in its place,
+// whether or not the peers had marked it as failed.
+func TestReplacedUnawares(t *testing.T) {
+	t.Parallel()
+	for _, listed := range []transport.State{transport.Alive, transport.Failed} {
+		t.Run(listed.String(), func(t *testing.T) {
+			virtual(t, func(t *testing.T, nw network) {
+				cfg := nw.config("a")
+				if listed == transport.Alive {
+					cfg.ProbeInterval = time.Hour
+				}
+				a := start(t, cfg)
+				cfg = nw.config("x", a.Addr())
+				cfg.ProbeInterval = time.Hour
+				old := start(t, cfg)
+				await(t, a, "x", transport.Alive)
+				old.Drop(func(string) bool { return true })
+				a.Drop(func(addr string) bool { return addr == old.Addr() })
+				await(t, a, "x", listed)
+				replacement := start(t, nw.config("x", a.Addr()))
+				if old.Returned() {
+					t.Fatal("the old process noticed its absence")
+				}
+				old.Drop(nil)
+				a.Drop(nil)
+				_ = replacement.Ask(old.Addr()) // it may stop during the exchange
+				wantReplaced(t, old, replacement)
+			})
+		})
+	}
+}
+
+// A replacement that is ready keeps the name without any peer, and the old process can reach it
+// to hand off its writes.
+func TestReplacementAlone(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, nw network) {
+		a := start(t, nw.config("a"))
+		old := start(t, nw.config("x", a.Addr()))
+		kill(a)
+		await(t, old, "a", transport.Failed)
+		replacement := start(t, nw.config("x"))
+		replacement.MarkReady()
+		_ = replacement.Ask(old.Addr()) // it may stop during the exchange
+		wantReplaced(t, old, replacement)
+		again, err := old.Rename(t.Context(), "y")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer kill(again)
+		await(t, replacement, "y", transport.Alive)
+	})
+}

@@ -6,45 +6,52 @@ import (
 	"time"
 )
 
-// standing is what a process reports about itself when another process has the same name.
+// standing is what a process reports about itself to another process with the same name.
 type standing struct {
 	incarnation []byte
-	settled     bool // it has started and joined others, so clients may depend on it
-	returned    bool // it was recently suspended, or cut off from at least half of its peers
+	settled     bool // it has started, and has had a peer or serves alone, so clients may depend on it
+	returned    bool // it was suspended or cut off, at about or after the time the other one started
+	successor   bool // it took the name because the other one did not answer during Start
+	defers      bool // it yields to a successor; earlier releases do not
 }
 
-// yieldsTo reports whether a process gives its name up for another one. The one that started
-// earlier keeps it, unless it was away, and the later one has taken its place. Both ends come to
-// the same answer.
+// yieldsTo reports whether a process gives up its name to another one. The earlier process keeps
+// the name unless the later one has replaced it. Both ends reach the same result.
 func (s standing) yieldsTo(other standing) bool {
 	if bytes.Compare(s.incarnation, other.incarnation) > 0 {
-		return !(other.returned && s.settled)
+		return !s.replaces(other)
 	}
-	return s.returned && other.settled
+	return other.replaces(s)
+}
+
+// replaces reports whether this process has taken the place of an earlier one.
+func (s standing) replaces(earlier standing) bool {
+	return s.settled && (earlier.returned || s.successor && earlier.defers)
 }
 
 const (
 	// longStop is how long a process must be suspended to count as away. Peers give up on it
 	// sooner, but a busy machine can stall a process for that long.
 	longStop = 3 * time.Second
-	// probation is how long a process counts as returned after an absence. It learns of a
-	// replacement when it first exchanges member lists.
-	probation = time.Minute
+	// clockMargin is how long before the start of a later process an absence still counts. The two
+	// times come from different clocks.
+	clockMargin = time.Minute
 )
 
-// attendance tracks the facts behind this process's standing. Every method brings them up to date
-// first, because a name conflict can come up right after Start returns or the process resumes.
+// attendance tracks the facts behind this process's standing. It brings them up to date on every
+// query, because a name conflict can come up right after Start returns or the process resumes.
 type attendance struct {
 	counts func() (present, failed int) // of the peers
 
-	mu        sync.Mutex
-	seen      time.Time // when the process was last known to run
-	away      time.Time // when it was last suspended or cut off; zero means never
-	suspended bool      // it was suspended since the last call of tick
-	minority  int       // size of its side of a partition while that is no majority, or else 0
-	joined    bool      // it has had a live peer
-	started   bool      // Start has accepted the name
-	yielded   bool      // it has given up the name
+	mu          sync.Mutex
+	seen        time.Time // when the process was last known to run
+	away        time.Time // when it was last suspended or cut off; zero means never
+	suspended   bool      // it was suspended since the last call of tick
+	minority    int       // size of its side of a partition while that is no majority, or else 0
+	serving     bool      // it has had a live peer, or is ready without one
+	started     bool      // Start has accepted the name
+	yielded     bool      // it has given up the name
+	predecessor []byte    // incarnation that had the name and did not answer during Start, if any
 }
 
 // update records that the process is running at the given time. The caller holds a.mu.
@@ -56,7 +63,7 @@ func (a *attendance) update(now time.Time) {
 	a.seen = now
 
 	present, failed := a.counts()
-	a.joined = a.joined || present > 0
+	a.serving = a.serving || present > 0
 	if a.minority > 0 || failed > 0 && failed >= present {
 		a.away = now
 	}
@@ -87,19 +94,49 @@ func (a *attendance) start(now time.Time) {
 	a.started = true
 }
 
-// standing returns the standing of this process, which has the given incarnation.
-func (a *attendance) standing(now time.Time, incarnation []byte) standing {
+// isStarting reports whether Start has not yet accepted the name.
+func (a *attendance) isStarting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.standingLocked(now, incarnation)
+	return !a.started
 }
 
-func (a *attendance) standingLocked(now time.Time, incarnation []byte) standing {
+// markReady records that the process serves clients, even if it has no peers.
+func (a *attendance) markReady() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.serving = true
+}
+
+// noteSilent records that another process with this name did not answer. That makes this process
+// its successor only during Start: afterward, this process has not started in the other's place.
+func (a *attendance) noteSilent(incarnation []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.started {
+		a.predecessor = incarnation
+	}
+}
+
+// standing returns the standing of this process toward another one, given both incarnations.
+func (a *attendance) standing(now time.Time, own, other []byte) standing {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.standingLocked(now, own, other)
+}
+
+func (a *attendance) standingLocked(now time.Time, own, other []byte) standing {
 	a.update(now)
+	since := startOf(other)
+	if since.After(a.seen) { // the other clock is ahead
+		since = a.seen
+	}
 	return standing{
-		incarnation: incarnation,
-		settled:     a.started && a.joined && !a.yielded,
-		returned:    !a.away.IsZero() && a.seen.Sub(a.away) < probation,
+		incarnation: own,
+		settled:     a.started && a.serving && !a.yielded,
+		returned:    !a.away.IsZero() && since.Sub(a.away) < clockMargin,
+		successor:   bytes.Equal(a.predecessor, other),
+		defers:      true,
 	}
 }
 
@@ -108,14 +145,16 @@ func (a *attendance) standingLocked(now time.Time, incarnation []byte) standing 
 func (a *attendance) yieldTo(now time.Time, incarnation []byte, other standing) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.yielded = a.yielded || a.standingLocked(now, incarnation).yieldsTo(other)
+	a.yielded = a.yielded || a.standingLocked(now, incarnation, other.incarnation).yieldsTo(other)
 	return a.yielded
 }
 
 // Standing in an answer.
 const (
-	isSettled  = 1 << 0
-	isReturned = 1 << 1
+	isSettled   = 1 << 0
+	isReturned  = 1 << 1
+	isSuccessor = 1 << 2
+	isDeferring = 1 << 3
 )
 
 func (s standing) encode() []byte {
@@ -125,6 +164,12 @@ func (s standing) encode() []byte {
 	}
 	if s.returned {
 		flags |= isReturned
+	}
+	if s.successor {
+		flags |= isSuccessor
+	}
+	if s.defers {
+		flags |= isDeferring
 	}
 	return append(bytes.Clone(s.incarnation), flags)
 }
@@ -136,7 +181,9 @@ func decodeStanding(b []byte) (s standing, ok bool) {
 	}
 	s.incarnation = bytes.Clone(b[:incarnationBytes])
 	if len(b) > incarnationBytes {
-		s.settled, s.returned = b[incarnationBytes]&isSettled != 0, b[incarnationBytes]&isReturned != 0
+		flags := b[incarnationBytes]
+		s.settled, s.returned = flags&isSettled != 0, flags&isReturned != 0
+		s.successor, s.defers = flags&isSuccessor != 0, flags&isDeferring != 0
 	}
 	return s, true
 }

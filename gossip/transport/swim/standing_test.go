@@ -2,6 +2,7 @@ package swim
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 	"time"
 )
@@ -10,20 +11,21 @@ import (
 // their answers say it whole.
 func TestStanding(t *testing.T) {
 	earlier, later := bytes.Repeat([]byte{1}, incarnationBytes), bytes.Repeat([]byte{2}, incarnationBytes)
-	for flags := range 16 {
-		a := standing{earlier, flags&1 != 0, flags&2 != 0}
-		b := standing{later, flags&4 != 0, flags&8 != 0}
+	with := func(incarnation []byte, flags int) standing {
+		return standing{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0}
+	}
+	for flags := range 256 {
+		a, b := with(earlier, flags), with(later, flags>>4)
 		if a.yieldsTo(b) == b.yieldsTo(a) {
 			t.Errorf("%+v and %+v: both yield, or none: %v", a, b, a.yieldsTo(b))
 		}
-		if replaced := a.returned && b.settled; a.yieldsTo(b) != replaced {
+		// An earlier release sets neither of the last two flags, and ignores them in an answer.
+		released := !a.successor && !a.defers || !b.successor && !b.defers
+		if replaced := a.returned && b.settled; released && a.yieldsTo(b) != replaced {
 			t.Errorf("the earlier %+v yields to %+v: %v, want %v", a, b, !replaced, replaced)
 		}
-		for _, s := range []standing{a, b} {
-			got, ok := decodeStanding(s.encode())
-			if !ok || !bytes.Equal(got.incarnation, s.incarnation) || got.settled != s.settled || got.returned != s.returned {
-				t.Errorf("%+v is read as %+v, %v", s, got, ok)
-			}
+		if got, ok := decodeStanding(a.encode()); !ok || !reflect.DeepEqual(got, a) {
+			t.Errorf("%+v is read as %+v, %v", a, got, ok)
 		}
 	}
 }
@@ -55,7 +57,7 @@ func (a *attendee) run(d time.Duration, present, failed int) {
 func (a *attendee) pause(d time.Duration) { a.now = a.now.Add(d) }
 
 func TestAttendance(t *testing.T) {
-	const second, long = time.Second, 2 * probation
+	const second, long = time.Second, 2 * clockMargin
 	for _, tt := range []struct {
 		name              string
 		peers             int // when Start returns
@@ -64,6 +66,7 @@ func TestAttendance(t *testing.T) {
 	}{
 		{"just started", 3, func(*attendee) {}, true, false},
 		{"alone", 0, func(a *attendee) { a.run(long, 0, 0) }, false, false},
+		{"ready alone", 0, func(a *attendee) { a.markReady() }, true, false},
 		{"joined since the last tick", 0, func(a *attendee) { a.present = 1 }, true, false},
 		{"busy", 3, func(a *attendee) { a.pause(longStop) }, true, false},
 		{"suspended before the first tick", 3, func(a *attendee) { a.pause(longStop + second) }, true, true},
@@ -78,9 +81,20 @@ func TestAttendance(t *testing.T) {
 	} {
 		a := newAttendee(tt.peers)
 		tt.then(a)
-		if s := a.standing(a.now, nil); s.settled != tt.settled || s.returned != tt.returned {
+		if s := a.standing(a.now, nil, newIncarnation(a.now)); s.settled != tt.settled || s.returned != tt.returned {
 			t.Errorf("%s: got %+v, want settled %t and returned %t", tt.name, s, tt.settled, tt.returned)
 		}
+	}
+}
+
+// An absence counts toward a process that started during it, however late the two meet.
+func TestAbsenceDoesNotExpire(t *testing.T) {
+	a := newAttendee(1)
+	a.pause(time.Hour)
+	replacement := newIncarnation(a.now.Add(-time.Minute))
+	a.run(time.Hour, 1, 0)
+	if s := a.standing(a.now, nil, replacement); !s.returned {
+		t.Errorf("got %+v, want returned", s)
 	}
 }
 
@@ -88,7 +102,7 @@ func TestAttendance(t *testing.T) {
 func TestTickReportsSuspension(t *testing.T) {
 	a := newAttendee(1)
 	a.pause(longStop + time.Second)
-	a.standing(a.now, nil)
+	a.standing(a.now, nil, newIncarnation(a.now))
 	if first, second := a.tick(a.now), a.tick(a.now); !first || second {
 		t.Errorf("ticks reported %t and %t, want true and false", first, second)
 	}
@@ -103,7 +117,7 @@ func TestYieldIsFinal(t *testing.T) {
 		t.Fatal("the later process keeps the name without any peer")
 	}
 	a.present = 1
-	if earlier.yieldsTo(a.standing(a.now, later)) {
+	if earlier.yieldsTo(a.standing(a.now, later, earlier.incarnation)) {
 		t.Error("both processes yield")
 	}
 }

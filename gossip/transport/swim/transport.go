@@ -24,11 +24,12 @@ import (
 var ErrNameTaken = errors.New("swim: another live process has this name")
 
 var (
-	_ transport.Linker     = (*Transport)(nil)
-	_ transport.FuncSender = (*Transport)(nil)
-	_ transport.Source     = (*Transport)(nil)
-	_ transport.Keyed      = (*Transport)(nil)
-	_ transport.Renamer    = (*Transport)(nil)
+	_ transport.Linker      = (*Transport)(nil)
+	_ transport.FuncSender  = (*Transport)(nil)
+	_ transport.Source      = (*Transport)(nil)
+	_ transport.Keyed       = (*Transport)(nil)
+	_ transport.Renamer     = (*Transport)(nil)
+	_ transport.ReadyMarker = (*Transport)(nil)
 )
 
 // Transport is a [transport.Transport] that uses UDP and TCP. Create one with [Start]. All methods
@@ -53,7 +54,7 @@ type Transport struct {
 	claims      chan claim    // of our name by others, to be looked into
 	alone       chan struct{} // has one when the last other member has gone
 	unlisted    atomic.Bool
-	replaced    atomic.Bool              // by a later process of our name
+	replacement atomic.Pointer[contact]  // the later process that took this one's name, if any
 	listedGone  atomic.Int64             // how often a peer had this node as failed or left when they exchanged lists
 	question    atomic.Pointer[question] // that waits for an answer, nil when none does
 	replies     chan reply               // to the questions of others
@@ -235,6 +236,10 @@ func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.next() }
 // Members returns all known nodes, including this one, sorted by name, and a channel that is closed
 // when the list next changes. After Close, the list is empty and never changes.
 func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.members() }
+
+// MarkReady records that the node serves clients, so that it counts as a replacement in a name
+// conflict even if it has never had a peer. It implements [transport.ReadyMarker].
+func (t *Transport) MarkReady() { t.attendance.markReady() }
 
 // Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
 // stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
