@@ -182,8 +182,9 @@ type Config struct {
 	ReportInterval time.Duration
 
 	// Dir is the directory in which the node stores its state, so that the state survives a
-	// restart. The node creates the directory if necessary, and nothing else may write to it. By
-	// default the state is kept only in memory. See gossip/docs/persistence.md.
+	// restart. The node creates the directory if necessary, and nothing else may write to it. Start
+	// resolves a relative path once. By default the state is kept only in memory. See
+	// gossip/docs/persistence.md.
 	Dir string
 
 	// Sync controls whether a write waits for the disk. Any value other than the default,

@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -44,7 +45,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	handed := n.handOver(ctx, departs) || !n.hasPeers()
 	loss := n.loss()
 	if err := n.shutdown(ctx); err != nil {
-		return err
+		return errors.Join(loss, err)
 	}
 	switch err := ctx.Err(); {
 	case err == nil || handed:
