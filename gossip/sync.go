@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
 )
 
 // Errors returned by [Node.Sync].
@@ -16,6 +19,10 @@ var (
 	// ErrReplaced means that a later call to Sync connected the same two nodes. The earlier stream
 	// is assumed to be broken, because not every stream reports a failure.
 	ErrReplaced = errors.New("gossip: a later stream leads to the same node")
+
+	// ErrSilent means that the other end did not respond within [SyncConfig.IdleTimeout], so the
+	// stream is assumed to be broken.
+	ErrSilent = errors.New("gossip: the stream has been silent")
 )
 
 // SyncConfig configures [Node.Sync]. With the zero value, the two ends exchange updates in both
@@ -32,6 +39,9 @@ type SyncConfig struct {
 	// nothing, so the stream can be a file. A dump has the same format as [Node.Backup] but does
 	// not require [Config.Dir]. Like Backup, it fails if the stream is much slower than the
 	// cluster's writers.
+	//
+	// A node that writes a dump, or that is the sending end of a one-way stream, first waits for
+	// [Node.Synced], so that it does not present a partial state as complete.
 	WriteOnly bool
 
 	// ReadOnly makes this end accept updates but send none. Without Live, the stream can either
@@ -51,6 +61,12 @@ type SyncConfig struct {
 	// at the start. Updates may keep arriving while it runs, and Sync does not return until it has
 	// returned. It must be nil when writing a dump.
 	InSync func()
+
+	// IdleTimeout is how long the other end may stay silent before Sync returns [ErrSilent]. The
+	// default is 30 seconds. The ends exchange heartbeats, so a stream that is merely idle or slow
+	// stays open. With Live, it also limits the wait for the other end to call Sync. It does not
+	// apply to dumps, or to a node of an earlier release that sends no heartbeats.
+	IdleTimeout time.Duration
 }
 
 // A SyncHeader describes the node at the other end of a stream.
@@ -60,6 +76,11 @@ type SyncHeader struct {
 
 	// Metadata is the node's [SyncConfig.Metadata]. The callee may keep and modify the slice.
 	Metadata []byte
+
+	// CatchingUp reports that the node has not yet received its own cluster's data (see
+	// [Node.Synced]). A two-way stream does not wait for that data, so the initial exchange may not
+	// include it. Nodes of earlier releases never set CatchingUp.
+	CatchingUp bool
 }
 
 // maxSyncMetadata is the largest SyncConfig.Metadata, in bytes.
@@ -78,6 +99,8 @@ func (c SyncConfig) Validate() error {
 		return bad("Header", "cannot be used when writing a dump (WriteOnly without Live); set Live to sync with a node")
 	case c.InSync != nil && isDump:
 		return bad("InSync", "cannot be used when writing a dump (WriteOnly without Live); set Live to sync with a node")
+	case c.IdleTimeout < 0:
+		return bad("IdleTimeout", fmt.Sprintf("%v is negative", c.IdleTimeout))
 	case len(c.Metadata) > maxSyncMetadata:
 		return bad("Metadata", fmt.Sprintf("%d bytes exceeds the limit of %d", len(c.Metadata), maxSyncMetadata))
 	}
@@ -92,12 +115,13 @@ func (c SyncConfig) Validate() error {
 // the other end stops. The stream then remains open and can be reused, because Sync never reads
 // past its own data.
 //
-// On an error, Sync closes the stream if it is an [io.Closer]. Otherwise one blocked Read and one
-// blocked Write may outlive the call. Updates received so far are kept, and a later Sync resumes
-// from there. Callers can test for these errors:
+// On any error, Sync closes the stream if it is an [io.Closer]. It returns when the context ends
+// even if the stream is blocked, so one Read and one Write that closing did not interrupt may
+// outlive the call. Updates received so far are kept, and a later Sync resumes from there. Callers
+// can test for these errors:
 //
 //   - the error from the context, the stream, or [SyncConfig.Header]
-//   - [ErrClosed], [ErrStream], or [ErrReplaced]
+//   - [ErrClosed], [ErrStream], [ErrSilent], or [ErrReplaced]
 //   - [io.ErrUnexpectedEOF], if the stream ended early
 //   - [ErrNameTaken], if different nodes on the two sides have the same name
 //   - [ErrDamaged], if a dump is damaged or incomplete
@@ -106,17 +130,18 @@ func (c SyncConfig) Validate() error {
 func (n *Node) Sync(ctx context.Context, stream io.ReadWriter, cfg SyncConfig) error {
 	err := cfg.Validate()
 	if err != nil {
+		streamio.Close(stream)
 		return err
 	}
-	if err = errors.Join(ctx.Err(), n.refusal()); err == nil {
-		switch {
-		case cfg.WriteOnly && !cfg.Live:
-			err = dump(ctx, n, stream)
-		case cfg.ReadOnly && !cfg.Live:
-			err = take(ctx, n, stream, cfg)
-		default:
-			err = newMeeting(n, stream, cfg).run(ctx)
-		}
+	switch err = errors.Join(ctx.Err(), n.refusal()); {
+	case err != nil:
+		streamio.Close(stream)
+	case cfg.WriteOnly && !cfg.Live:
+		err = dump(ctx, n, stream)
+	case cfg.ReadOnly && !cfg.Live:
+		err = take(ctx, n, stream, cfg)
+	default:
+		err = newMeeting(n, stream, cfg).run(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("gossip: sync: %w", err)

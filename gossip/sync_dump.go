@@ -9,18 +9,24 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"sync"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
 )
 
-// dump writes a backup to a stream. The node need not have a store.
+// dump writes a backup to a stream, once the node has caught up. The node need not have a store.
 func dump(ctx context.Context, n *Node, stream io.ReadWriter) error {
-	return guard(ctx, n, stream, func() error { return cmp.Or(n.store, n.recorder).backup(ctx, stream) })
+	return guard(ctx, n, stream, func(stream io.ReadWriter) error {
+		if err := n.Synced(ctx); err != nil {
+			return fmt.Errorf("waiting for the node to catch up: %w", err)
+		}
+		return cmp.Or(n.store, n.recorder).backup(ctx, stream)
+	})
 }
 
 // take reads either a dump from a stream, or the updates of a node at the other end.
 func take(ctx context.Context, n *Node, stream io.ReadWriter, cfg SyncConfig) error {
 	begin, isDump := make([]byte, len(syncPreface)), false
-	err := guard(ctx, n, stream, func() error {
+	err := guard(ctx, n, stream, func(stream io.ReadWriter) error {
 		had, err := io.ReadFull(stream, begin)
 		begin = begin[:had]
 		if isDump = string(begin) != syncPreface; !isDump {
@@ -35,36 +41,34 @@ func take(ctx context.Context, n *Node, stream io.ReadWriter, cfg SyncConfig) er
 		return err
 	}
 	m := newMeeting(n, stream, cfg)
-	m.reader.in.Reader = io.MultiReader(bytes.NewReader(begin), stream)
+	m.watched.r = io.MultiReader(bytes.NewReader(begin), stream)
 	return m.run(ctx)
 }
 
-// guard calls f, which reads from a stream or writes to it. If the stream is an io.Closer, guard closes it
-// when f fails, and also to stop f when ctx is done or the node closes.
-func guard(ctx context.Context, n *Node, stream io.ReadWriter, f func() error) error {
-	closer, ok := stream.(io.Closer)
-	if !ok {
-		return f()
-	}
-	over := make(chan struct{})
-	var watch sync.WaitGroup
-	watch.Go(func() {
+// guard calls f with a view of the stream whose calls fail as soon as ctx ends or the node closes.
+// If f fails, guard closes the stream.
+func guard(ctx context.Context, n *Node, stream io.ReadWriter, f func(io.ReadWriter) error) error {
+	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stop(nil)
+	go func() {
 		select {
-		case <-over:
-			return
 		case <-ctx.Done():
+			stop(ctx.Err())
 		case <-n.done:
+			stop(n.Err())
+		case <-running.Done():
 		}
-		_ = closer.Close() // ends f, whose error says less than why it had to end
-	})
-	err := f()
-	close(over)
-	watch.Wait()
+	}()
+	guarded := streamio.New(running, stream)
+	err := f(guarded)
 	if err == nil {
 		return nil
 	}
-	_ = closer.Close() // err matters more
-	return cmp.Or(ctx.Err(), n.Err(), err)
+	guarded.Abort()
+	if cause := cmp.Or(ctx.Err(), n.Err()); cause != nil && !errors.Is(err, cause) {
+		return cause // the stream's error is only a consequence
+	}
+	return err
 }
 
 // dumpName begins the names of the temporary nodes that takeDump makes.

@@ -32,6 +32,9 @@ const (
 	messageFrame frameKind = 'm' // a message of package wire
 	syncedFrame  frameKind = 's' // empty: the sender has what the receiver had at the start
 	endFrame     frameKind = 'e' // the last frame: the sender's error; empty if there is none
+
+	// heartbeatFrame is empty. It is sent only to an end whose header asks for heartbeats.
+	heartbeatFrame frameKind = 'b'
 )
 
 const (
@@ -120,7 +123,8 @@ func (r *frameReader) begin() error {
 
 // next reads a frame of at most so many bytes into buf, or into more memory if it needs that.
 func (r *frameReader) next(buf []byte, most int) (frameKind, []byte, error) {
-	if _, err := io.ReadFull(&r.in, r.head[:]); err != nil {
+	// The head is not counted, so that heartbeats do not look like a message in transit.
+	if _, err := io.ReadFull(r.in.Reader, r.head[:]); err != nil {
 		return 0, nil, tooSoon(err)
 	}
 	claimed := binary.BigEndian.Uint32(r.head[1:])

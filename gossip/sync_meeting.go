@@ -14,6 +14,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
 )
 
 // syncHello is what each end says first, as JSON. Fields that a release does not know are ignored.
@@ -26,6 +27,12 @@ type syncHello struct {
 	Living    []clock.Replica `json:"living"` // the node and its live members; none if it is ReadOnly
 	Others    []clock.Replica `json:"others"` // other nodes that it knows of
 	past
+
+	// CatchingUp is set if Node.Synced would block.
+	CatchingUp bool `json:"catchingUp,omitempty"`
+	// Heartbeat is the interval at which the sender wants heartbeats. It is zero in releases that
+	// neither send nor accept them.
+	Heartbeat time.Duration `json:"heartbeat,omitempty"`
 }
 
 const (
@@ -35,8 +42,11 @@ const (
 	maxReason = 1 << 10
 )
 
-// meeting is a call of Sync with a node at the other end. It has three goroutines: run makes the decisions,
-// read applies what arrives, and write sends what is in the queue.
+// errFile prevents a meeting from writing its frames over a dump.
+var errFile = errors.New("the stream is a file, which can only hold a dump: set ReadOnly or WriteOnly, and not Live")
+
+// meeting is a call of Sync with a node at the other end. It has three main goroutines: run makes the
+// decisions, read applies what arrives, and write sends what is in the queue.
 type meeting struct {
 	node   *Node
 	cfg    SyncConfig
@@ -49,6 +59,9 @@ type meeting struct {
 	// oneWayFirst is set while updates go one way that will go both ways later. Guarded by Node.mu.
 	oneWayFirst bool
 
+	watched watchedStream  // all reads and writes of stream go through it
+	work    sync.WaitGroup // the goroutines other than run
+
 	hello  chan syncHello // capacity 1: the other end's first frame
 	begun  chan struct{}  // closed when the engine knows the other end: messages are applied from then on
 	news   chan struct{}  // capacity 1: a message was applied
@@ -60,10 +73,11 @@ type meeting struct {
 
 func newMeeting(n *Node, stream io.ReadWriter, cfg SyncConfig) *meeting {
 	m := &meeting{
-		node: n, cfg: cfg, stream: stream, reader: frameReader{in: counted{Reader: stream}},
+		node: n, cfg: cfg, stream: stream, watched: watchedStream{r: stream, w: stream},
 		hello: make(chan syncHello, 1), begun: make(chan struct{}), news: make(chan struct{}, 1),
 		failed: make(chan error, 1), over: make(chan struct{}), said: make(chan frameKind, 2), heard: make(chan struct{}),
 	}
+	m.reader.in.Reader = &m.watched
 	m.queue.init(n)
 	return m
 }
@@ -77,9 +91,12 @@ func (m *meeting) fail(why error) {
 }
 
 func (m *meeting) run(ctx context.Context) error {
-	var work sync.WaitGroup
-	work.Go(m.read)
-	work.Go(m.write)
+	if streamio.IsFile(m.stream) {
+		streamio.Close(m.stream)
+		return errFile
+	}
+	m.work.Go(m.read)
+	m.work.Go(m.write)
 	err := m.meet(ctx)
 	if m.peer != "" {
 		// The only error is ErrClosed: nothing is left to tell the engine then.
@@ -100,25 +117,11 @@ func (m *meeting) run(ctx context.Context) error {
 	_ = m.queue.push(last) // only messages are refused
 	m.queue.wait(goodbye)
 	m.queue.close()
-	if c, ok := m.stream.(io.Closer); ok {
-		_ = c.Close() // what went wrong before matters more
-		m.await(&work)
+	if _, ok := m.stream.(io.Closer); ok {
+		streamio.Close(m.stream)
+		streamio.Within(goodbye, m.work.Wait) // closing need not interrupt a Read or Write
 	}
 	return err
-}
-
-// await waits until read and write have returned. On a closed stream they should do so at once, but that
-// is up to the stream: so it waits for a moment only.
-func (m *meeting) await(work *sync.WaitGroup) {
-	done := make(chan struct{})
-	go func() {
-		work.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-	case <-time.After(goodbye):
-	}
 }
 
 // meet exchanges headers with the other end, and then updates. It returns when both ends have ended.
@@ -126,6 +129,7 @@ func (m *meeting) meet(ctx context.Context) error {
 	living, others := m.lives()
 	mine := syncHello{
 		Cluster: m.node.cfg.Cluster, Node: m.node.cfg.Name, ReadOnly: m.cfg.ReadOnly, WriteOnly: m.cfg.WriteOnly, Metadata: m.cfg.Metadata,
+		CatchingUp: !m.node.Status().Synced, Heartbeat: m.heartbeat(),
 	}
 	if !mine.ReadOnly { // else the other end gets no updates, and need not know which nodes have them
 		mine.Living, mine.Others, mine.past = living, others, m.past()
@@ -135,24 +139,21 @@ func (m *meeting) meet(ctx context.Context) error {
 		return err
 	}
 	_ = m.queue.push(parcel{kind: headerFrame, content: hello}) // only messages are refused
-	var theirs syncHello
-	select {
-	case theirs = <-m.hello:
-	case err = <-m.failed:
-	case <-ctx.Done():
-		err = ctx.Err()
-	case <-m.node.done:
-		err = m.node.Err()
-	}
+	theirs, err := m.awaitHello(ctx)
 	if err == nil {
 		m.way, err = wayOf(&mine, &theirs)
 	}
 	if err == nil {
 		err = m.accept(theirs, living)
 	}
+	if err == nil && m.way == outward && !m.node.cfg.passing {
+		err = m.awaitSynced(ctx)
+	}
 	if err != nil {
 		return err
 	}
+	// The sending end of a one-way stream catches up before it answers.
+	refills := m.way == inward || m.way == bothWays && !theirs.CatchingUp
 	err = m.node.do(func(now time.Time) (engine.Output, error) {
 		m.peer = theirs.Node
 		if m.way != outward {
@@ -172,7 +173,58 @@ func (m *meeting) meet(ctx context.Context) error {
 		return err
 	}
 	close(m.begun)
-	return m.exchange(ctx)
+	return m.exchange(ctx, refills)
+}
+
+// awaitHello waits for the other end's header. If that end supports heartbeats, it then starts
+// sending them and expecting them.
+func (m *meeting) awaitHello(ctx context.Context) (theirs syncHello, err error) {
+	if m.cfg.Live {
+		greeted := make(chan struct{})
+		defer close(greeted)
+		m.work.Go(func() { m.watch(&m.watched.reads, greeted) })
+	}
+	select {
+	case theirs = <-m.hello:
+	case err = <-m.failed:
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-m.node.done:
+		err = m.node.Err()
+	}
+	if theirs.Heartbeat > 0 {
+		m.work.Go(func() { m.sendHeartbeats(theirs.Heartbeat) })
+		m.work.Go(func() { m.watch(&m.watched.reads, m.over) })
+	}
+	return theirs, err
+}
+
+// awaitSynced waits until this node has caught up with its own cluster, or the meeting fails.
+//
+// Only the sending end of a one-way stream waits. On a two-way stream each end may need the other's
+// updates in order to catch up, so waiting could deadlock.
+func (m *meeting) awaitSynced(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	synced := make(chan error, 1)
+	go func() { synced <- m.node.Synced(ctx) }()
+	select {
+	case err := <-synced:
+		return err
+	case err := <-m.failed:
+		return err
+	}
+}
+
+// noteRefilled records that this node has received a complete state over the stream. A node whose
+// store was emptied waits for other members before it counts as synced. If it has no seeds, a stream
+// may be its only source, so it stops waiting for them.
+func (m *meeting) noteRefilled() {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	if len(m.node.cfg.Join) == 0 {
+		m.node.syncing.lost = false
+	}
 }
 
 // past returns which updates this node knows, and up to where it has collected.
@@ -216,12 +268,12 @@ func (m *meeting) accept(theirs syncHello, living []clock.Replica) error {
 	if m.cfg.Header == nil {
 		return nil
 	}
-	return m.cfg.Header(SyncHeader{theirs.Node, theirs.Metadata})
+	return m.cfg.Header(SyncHeader{Node: theirs.Node, Metadata: theirs.Metadata, CatchingUp: theirs.CatchingUp})
 }
 
 // exchange runs until both ends have ended: first each gets what the other has, and then, with Live, what
-// is written.
-func (m *meeting) exchange(ctx context.Context) error {
+// is written. If refills is set, the other end sends its cluster's complete state.
+func (m *meeting) exchange(ctx context.Context, refills bool) error {
 	ticker, pulse := time.NewTicker(m.node.cfg.MinInterval), time.NewTicker(m.node.cfg.Interval/4+1)
 	defer ticker.Stop()
 	defer pulse.Stop()
@@ -234,6 +286,9 @@ func (m *meeting) exchange(ctx context.Context) error {
 				ticker.Stop()
 				_ = m.queue.push(parcel{kind: syncedFrame})
 				m.goBothWays()
+				if refills {
+					m.noteRefilled()
+				}
 			}
 		}
 		if has && theyHave && !inSync {
@@ -290,10 +345,21 @@ func (m *meeting) wait() {
 
 // part waits until this end's last frame is written, as the other end may wait for it.
 func (m *meeting) part(ctx context.Context, inSync bool) error {
-	select {
-	case <-m.queue.written:
-	case <-ctx.Done():
-		return ctx.Err()
+	// No more heartbeats arrive, so only the progress of writes shows that the other end is there.
+	m.work.Go(func() { m.watch(&m.watched.writes, m.over) })
+	for written := false; !written; {
+		select {
+		case <-m.queue.written:
+			written = true
+		case err := <-m.failed:
+			if errors.Is(err, ErrSilent) { // other failures do not matter once the other end has ended
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-m.node.done:
+			return m.node.Err()
+		}
 	}
 	if !inSync {
 		return fmt.Errorf("%w: the other end stopped before the two nodes were in sync", io.ErrUnexpectedEOF)

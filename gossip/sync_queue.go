@@ -31,6 +31,7 @@ type parcels struct {
 	closed bool // nothing more is written
 
 	more    chan struct{} // capacity 1: something waits, or never will
+	beat    chan struct{} // unbuffered: received only while the writer is idle
 	written chan struct{} // closed when the last frame has been written, or nothing more is
 	once    sync.Once     // closes written
 }
@@ -39,7 +40,7 @@ type parcels struct {
 const waitingBytes = 16 << 20
 
 func (q *parcels) init(n *Node) {
-	q.node, q.more, q.written = n, make(chan struct{}, 1), make(chan struct{})
+	q.node, q.more, q.beat, q.written = n, make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 }
 
 // push adds a frame, unless too much waits already: only messages can be refused.
@@ -55,6 +56,14 @@ func (q *parcels) push(p parcel) error {
 	return nil
 }
 
+// heartbeat has a heartbeat written if the writer is idle.
+func (q *parcels) heartbeat() {
+	select {
+	case q.beat <- struct{}{}:
+	default:
+	}
+}
+
 func (q *parcels) signal() {
 	select {
 	case q.more <- struct{}{}:
@@ -67,7 +76,11 @@ func (q *parcels) signal() {
 func (q *parcels) take() []parcel {
 	for {
 		q.setWriting(false)
-		<-q.more
+		select {
+		case <-q.more:
+		case <-q.beat:
+			return []parcel{{kind: heartbeatFrame}}
+		}
 		q.mu.Lock()
 		if q.closed {
 			q.mu.Unlock()
@@ -185,7 +198,7 @@ func (m *meeting) write() {
 				return longer
 			})
 		}
-		if err := w.flush(m.stream); err != nil {
+		if err := w.flush(&m.watched); err != nil {
 			select { // what the other end has said last explains more
 			case <-m.heard:
 			case <-m.over:

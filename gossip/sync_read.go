@@ -93,6 +93,8 @@ func (m *meeting) messages(yield func(transport.Packet) bool) {
 			if !yield(transport.Packet{Channel: transport.Stream, Bytes: b, Release: release}) {
 				return
 			}
+		case kind == heartbeatFrame:
+			release(b)
 		case kind == endFrame && len(b) > 0:
 			m.fail(fmt.Errorf("the other end reported an error: %q", b[:min(len(b), maxReason)]))
 			return
