@@ -50,7 +50,7 @@ type inflow struct {
 // large one is applied, those after it are decoded, and their updates hashed.
 // A small one is dealt with where it was decoded, if none is before it.
 func (n *Node) receive() {
-	(&inflow{node: n}).take(packets(n.transport))
+	(&inflow{node: n}).take(reassemble(packets(n.transport), n.drop))
 	if n.Err() != nil {
 		return
 	}

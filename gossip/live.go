@@ -163,7 +163,7 @@ func (f *feeder) send(n *Node, e engine.LiveEnvelope) {
 		if s := n.streams.to(to); s != nil {
 			err = s.push(parcel{kind: messageFrame, content: b})
 		} else {
-			err = n.linker.Send(to, transport.Stream, b)
+			err = n.transmit(to, transport.Stream, b)
 		}
 		if err != nil {
 			n.drop(err)

@@ -49,12 +49,18 @@ func (n *Node) send(e engine.Envelope) {
 		return
 	}
 	if s, ok := n.transport.(transport.FuncSender); ok && e.Stream && (e.Size > 0 || n.author != nil && len(e.Message.Batches) > 0) {
-		n.sendLarge(s, e)
-		return
+		err := n.sendLarge(s, e)
+		if err == nil {
+			return
+		}
+		if !errors.Is(err, transport.ErrTooLarge) { // otherwise it is sent in fragments below
+			n.drop(err)
+			return
+		}
 	}
 	b := n.codec.Encode(e.Message)
 	size := len(b) // b is the transport's once it is sent
-	if err := n.transport.Send(e.To, ch, b); err != nil {
+	if err := n.transmit(e.To, ch, b); err != nil {
 		n.drop(err)
 		return
 	}
@@ -62,12 +68,12 @@ func (n *Node) send(e engine.Envelope) {
 }
 
 // sendLarge has a message encoded, and its updates signed, where it is written, while others are made.
-func (n *Node) sendLarge(s transport.FuncSender, e engine.Envelope) {
+func (n *Node) sendLarge(s transport.FuncSender, e engine.Envelope) error {
 	size := e.Size
 	if size == 0 {
 		size = n.codec.Size(e.Message)
 	}
-	err := s.SendFunc(e.To, size, func(b []byte) []byte {
+	return s.SendFunc(e.To, size, func(b []byte) []byte {
 		longer := n.codec.Append(b, e.Message)
 		n.counters.sent(transport.Stream, e.Message.Kind, len(longer)-len(b))
 		if e.Size > 0 {
@@ -75,9 +81,6 @@ func (n *Node) sendLarge(s transport.FuncSender, e engine.Envelope) {
 		}
 		return longer
 	})
-	if err != nil {
-		n.drop(err)
-	}
 }
 
 // drop counts a message that was refused, here or by the transport, and logs that: one
@@ -86,7 +89,7 @@ func (n *Node) drop(err error) {
 	r := reasonOf(err)
 	n.counters.dropped[r].Add(1)
 	level := slog.LevelDebug
-	if r.inbound() {
+	if r.inbound() || r == tooLarge {
 		level = slog.LevelWarn
 	}
 	n.lines.Limited(r.String(), level, "message dropped", "reason", r.String(), "error", err)

@@ -78,8 +78,9 @@ type Config struct {
 	// as MaxDatagram or 1,400 bytes, whichever is greater.
 	MaxDatagram int
 
-	// MaxStream is the maximum size of a sent or received stream message, in bytes. The default is
-	// 4 MiB. The maximum is 16 MiB, which is the value that gossip.Start uses.
+	// MaxStream is the maximum size of a sent stream message, in bytes. The default is 4 MiB. The
+	// maximum is 16 MiB, which is the value that gossip.Start uses. Incoming messages may always be
+	// as large as that maximum. The first one that exceeds MaxStream causes a warning.
 	MaxStream int
 
 	// CompressAbove enables zstd compression for stream messages larger than this many bytes. The
@@ -213,8 +214,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("swim: Cluster is %d bytes long, must be at most %d", len(c.Cluster), memberlist.LabelMaxSize)
 	case c.MaxDatagram > 60_000:
 		return fmt.Errorf("swim: MaxDatagram is %d, must be at most 60000", c.MaxDatagram)
-	case c.MaxStream > 16<<20:
-		return fmt.Errorf("swim: MaxStream is %d, must be at most %d", c.MaxStream, 16<<20)
+	case c.MaxStream > maxStream:
+		return fmt.Errorf("swim: MaxStream is %d, must be at most %d", c.MaxStream, maxStream)
 	}
 	if field, err := c.CheckNetwork(); err != nil {
 		return fmt.Errorf("swim: %s: %w", field, err)

@@ -11,13 +11,17 @@ import (
 
 var _ stream.NowWriter = (*conn)(nil) // else every message costs a goroutine
 
+// maxStream is the largest value of Config.MaxStream. A node accepts messages of this size whatever
+// its own setting, because a sender cannot know that setting and would repeat the message forever.
+const maxStream = 16 << 20
+
 // newLinks returns what carries stream messages: connections that stay, on the port of
 // membership, to peers that membership knows.
 func (t *Transport) newLinks() (*stream.Links, error) {
 	return stream.New(stream.Config{
 		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expect,
 		Dial: t.dialLink, Deliver: t.deliver, IsMember: t.isMember, IsCut: t.isCut,
-		MaxMessage: t.cfg.MaxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
+		MaxMessage: maxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
 		MaxLinks: t.cfg.MaxLinks, Timeout: t.cfg.TCPTimeout, Logger: t.cfg.Logger,
 	})
 }
@@ -39,6 +43,11 @@ func (t *Transport) dialLink(ctx context.Context, name string) (net.Conn, error)
 // its sender waits.
 func (t *Transport) deliver(msg []byte) {
 	size := len(msg)
+	if size > t.cfg.MaxStream {
+		t.oversized.Do(func() {
+			t.log.Warn("swim: received a message larger than MaxStream: raise MaxStream to match the other nodes", "bytes", size, "limit", t.cfg.MaxStream)
+		})
+	}
 	p := transport.Packet{Channel: transport.Stream, Bytes: msg, Release: t.free}
 	if t.inbox.await(p) {
 		t.count.inc(streamsIn)

@@ -53,6 +53,7 @@ type Transport struct {
 	seeds       seeds
 	claims      chan claim    // of our name by others, to be looked into
 	alone       chan struct{} // has one when the last other member has gone
+	oversized   sync.Once     // logs the first incoming message that exceeds MaxStream
 	unlisted    atomic.Bool
 	replacement atomic.Pointer[contact]  // the later process that took this one's name, if any
 	listedGone  atomic.Int64             // how often a peer had this node as failed or left when they exchanged lists
