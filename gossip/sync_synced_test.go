@@ -107,3 +107,16 @@ func TestSyncRefills(t *testing.T) {
 		}
 	})
 }
+
+func TestSyncRefillsFromDump(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a, source := startEmptied(t, memnet.New(memnet.Config{}), "a"), startSource(t, memnet.New(memnet.Config{}))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		var dump bytes.Buffer
+		err := errors.Join(source.Sync(ctx, &dump, SyncConfig{WriteOnly: true}), a.Sync(ctx, &dump, SyncConfig{ReadOnly: true}), a.Synced(ctx))
+		if err != nil || !has(&a.m, "k", "v")() {
+			t.Errorf("got %d keys and %v, want the dump's key", a.m.Len(), err)
+		}
+	})
+}

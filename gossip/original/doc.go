@@ -32,7 +32,7 @@
 //
 //	const board = new (require('scuttlebutt/model'))()
 //	const stream = board.createStream()
-//	stream.pipe(net.connect(port)).pipe(stream)
+//	stream.pipe(net.connect(port).setEncoding('utf8')).pipe(stream)
 //	board.set('greeting', 'hello')
 //
 // This package does not encrypt or authenticate the stream, so any peer that connects can read and

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"slices"
 	"strconv"
 	"time"
 
@@ -46,15 +45,15 @@ type Event struct {
 
 // Emit adds an event. It is visible on this node immediately, and replicates asynchronously. Emit
 // blocks and fails under the same conditions as [model.Map.Set]. It also fails if an argument
-// cannot be encoded as JSON, or if name is "__proto__".
+// cannot be encoded as JSON, if any string is not valid UTF-8, or if name is "__proto__".
 func (m *Events) Emit(ctx context.Context, name string, args ...any) error {
-	return m.write(ctx, true, slices.Concat([]any{name}, args))
+	return m.write(ctx, true, name, args...)
 }
 
 // TryEmit is like [Events.Emit], but returns gossip.ErrThrottled instead of waiting for flow
 // control.
 func (m *Events) TryEmit(ctx context.Context, name string, args ...any) error {
-	return m.write(ctx, false, slices.Concat([]any{name}, args))
+	return m.write(ctx, false, name, args...)
 }
 
 // Len returns the number of events. It takes time proportional to that number.

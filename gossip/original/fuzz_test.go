@@ -2,7 +2,10 @@ package original
 
 import (
 	"encoding/json"
+	"errors"
+	"reflect"
 	"testing"
+	"unicode/utf8"
 )
 
 // Whatever a peer sends is refused, or is what encoding/json makes of it. What another node has
@@ -10,6 +13,7 @@ import (
 func FuzzUpdate(f *testing.F) {
 	for _, line := range []string{
 		`[["k",{"a":[1,"]"]}],1795359957870.001,"A"]`, `[["k\"\\",null],1,"\u00e9","signature"]`, "[ [1 , 2 ], -1e3 , \"X\" ]\r", `[]`, `[[]]`, `{"id":1}`, `"`, `[ ]`, `[1,2,"]`,
+		`[["\ud83d",{"\ud83d\ude00":"\\u00e9"}],1,"\ude00\ud83d\n"]`,
 	} {
 		f.Add([]byte(line))
 	}
@@ -23,13 +27,23 @@ func FuzzUpdate(f *testing.F) {
 		if err != nil {
 			return
 		}
+		var sent, kept, forwarded any
+		if json.Unmarshal(line, &sent) == nil {
+			err := errors.Join(json.Unmarshal(u.line, &kept), json.Unmarshal(appendASCII(nil, u.line), &forwarded))
+			if err != nil || !reflect.DeepEqual(kept, sent) || !reflect.DeepEqual(forwarded, sent) {
+				t.Errorf("%q is kept as %q and forwarded as %q (%v)", line, kept, forwarded, err)
+			}
+		}
+		if quoted, err := quote(u.source); err != nil || text(quoted) != u.source {
+			t.Errorf("the source %q is written as %s (%v)", u.source, quoted, err)
+		}
 		var parts []json.RawMessage
 		var time float64
 		var source string
 		if err := json.Unmarshal(u.line, &parts); err != nil {
 			t.Fatalf("%q was taken: %v", line, err)
 		}
-		if json.Unmarshal(parts[1], &time) != nil || json.Unmarshal(parts[2], &source) != nil || string(parts[0]) != string(u.change) || time != u.time || source != u.source {
+		if json.Unmarshal(parts[1], &time) != nil || json.Unmarshal(parts[2], &source) != nil || string(parts[0]) != string(u.change) || time != u.time || utf8.ValidString(u.source) && source != u.source {
 			t.Errorf("%q is %s, %v, %q", line, u.change, u.time, u.source)
 		}
 	})

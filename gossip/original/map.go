@@ -37,20 +37,21 @@ type Map[V any] struct {
 
 // Set sets key to value. The write is visible on this node immediately, and replicates
 // asynchronously. Set blocks and fails under the same conditions as [model.Map.Set]. It also fails
-// if value cannot be encoded as JSON, or if key is "__proto__".
+// if value cannot be encoded as JSON, if key or a string in value is not valid UTF-8, or if key is
+// "__proto__".
 func (m *Map[V]) Set(ctx context.Context, key string, value V) error {
-	return m.write(ctx, true, []any{key, value})
+	return m.write(ctx, true, key, value)
 }
 
 // TrySet is like [Map.Set], but returns gossip.ErrThrottled instead of waiting for flow control.
 func (m *Map[V]) TrySet(ctx context.Context, key string, value V) error {
-	return m.write(ctx, false, []any{key, value})
+	return m.write(ctx, false, key, value)
 }
 
 // Delete removes key by setting it to null, which is the value that JavaScript peers see. It blocks
 // and fails like [Map.Set].
 func (m *Map[V]) Delete(ctx context.Context, key string) error {
-	return m.write(ctx, true, []any{key, nil})
+	return m.write(ctx, true, key, nil)
 }
 
 // Get returns the value of key and reports whether it is present. A value that cannot be decoded as

@@ -11,7 +11,8 @@ import (
 )
 
 // MaxLine is the maximum size, in bytes, of one message from a peer. A longer message ends Sync
-// with an error. The longest message is often the header, which lists every source.
+// with an error. An escaped non-ASCII character counts with its size in UTF-8. The longest message
+// is often the header, which lists every source.
 const MaxLine = 16 << 20
 
 // most is how many updates are written in one step.
@@ -19,7 +20,7 @@ const most = 64
 
 // read takes what the peer sends, until that ends.
 func (s *session) read(ctx context.Context) error {
-	r := bufio.NewReaderSize(s.rw, 64<<10)
+	r := bufio.NewReaderSize(s.stream, 64<<10)
 	var batch []update
 	for {
 		line, err := readLine(r)
@@ -33,6 +34,9 @@ func (s *session) read(ctx context.Context) error {
 		u, ok, bad := s.message(line)
 		if bad != nil {
 			return bad
+		}
+		if ok || s.isGreeted() || string(line) == `"`+synced+`"` {
+			s.identify(false) // unless the header has said that this is a dump
 		}
 		if ok {
 			batch = append(batch, u)
@@ -75,6 +79,9 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 	for errors.Is(err, bufio.ErrBufferFull) {
 		line, err = r.ReadSlice('\n')
 		if all = append(all, line...); len(all) > MaxLine {
+			all = unescape(all)
+		}
+		if len(all) > MaxLine {
 			return nil, fmt.Errorf("original: the peer sent a line of more than %d bytes", MaxLine)
 		}
 	}

@@ -42,7 +42,8 @@ type Row map[string]any
 // visible on this node immediately, and replicates asynchronously.
 //
 // Set blocks and fails under the same conditions as [model.Map.Set]. It also fails if columns is
-// empty, cannot be encoded as JSON, or has an "id" other than row, or if row is "__proto__".
+// empty, cannot be encoded as JSON, or has an "id" other than row, if any string is not valid
+// UTF-8, or if row is "__proto__".
 func (m *Doc) Set(ctx context.Context, row string, columns Row) error {
 	return m.set(ctx, true, row, columns)
 }
@@ -59,12 +60,16 @@ func (m *Doc) set(ctx context.Context, wait bool, row string, columns Row) error
 	if len(columns) == 0 {
 		return fmt.Errorf("original: no columns to set in row %q", row)
 	}
-	return m.write(ctx, wait, []any{row, columns})
+	encoded, err := object(columns)
+	if err != nil {
+		return fmt.Errorf("original: %w", err)
+	}
+	return m.write(ctx, wait, row, encoded)
 }
 
 // Delete removes a row. It blocks and fails under the same conditions as [model.Map.Set].
 func (m *Doc) Delete(ctx context.Context, row string) error {
-	return m.write(ctx, true, []any{row, nil})
+	return m.write(ctx, true, row, nil)
 }
 
 // Get returns a copy of the named row and reports whether it exists.
@@ -153,7 +158,7 @@ func valuesOf(u update) (row string, columns map[string]json.RawMessage, err err
 	case isNull(rest[0]):
 		return row, nil, nil
 	}
-	if err := json.Unmarshal(rest[0], &columns); err != nil || len(columns) == 0 {
+	if columns = members(rest[0]); len(columns) == 0 {
 		return "", nil, fmt.Errorf("original: the columns of row %q must be a non-empty JSON object, got %.80s", row, rest[0])
 	}
 	return row, columns, nil

@@ -2,18 +2,26 @@ package original
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"os"
 	"sync"
+	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // synced is the message that says: you have all that I had.
 const synced = "SYNC"
+
+// flushTimeout is how long a session that has failed to read lets its writer finish a message.
+const flushTimeout = time.Second
 
 // session is one connection to a peer: one half reads, and one writes.
 type session struct {
@@ -21,6 +29,9 @@ type session struct {
 	rw   io.ReadWriter
 	cfg  SyncConfig
 	stop context.CancelFunc // ends what is sent
+
+	stream *streamio.Stream // all reads and writes of rw go through it
+	isDump chan bool        // capacity 1: whether the other end is a dump, once that is known
 
 	greeted chan struct{} // closed when the peer's header is here
 
@@ -32,16 +43,14 @@ type session struct {
 }
 
 func newSession(d *document, rw io.ReadWriter, cfg SyncConfig) *session {
-	return &session{doc: d, rw: rw, cfg: cfg, greeted: make(chan struct{}), heard: make(map[string]float64)}
+	return &session{doc: d, rw: rw, cfg: cfg, isDump: make(chan bool, 1), greeted: make(chan struct{}), heard: make(map[string]float64)}
 }
 
 // run reads and writes until both halves have ended, or one has failed.
 func (s *session) run(ctx context.Context) error {
 	all, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	if c, ok := s.rw.(io.Closer); ok {
-		defer context.AfterFunc(all, func() { c.Close() })()
-	}
+	s.stream = streamio.New(all, s.rw)
 	writing, stop := context.WithCancel(all)
 	defer stop()
 	s.stop = stop
@@ -50,19 +59,75 @@ func (s *session) run(ctx context.Context) error {
 		defer close(written)
 		switch err := s.write(writing); {
 		case err != nil && s.cfg.ReadOnly:
-			s.note(&s.sent) // there is nobody to tell: it is a file, or the peer is gone
+			s.note(&s.sent) // the peer is gone, or does not read
 		case err != nil:
 			fail(err)
 		}
 	}()
 	if s.cfg.Live || !s.cfg.WriteOnly {
-		if err := s.read(all); err != nil {
+		if err := s.read(all); err != nil && all.Err() == nil {
+			stop()
+			streamio.Within(flushTimeout, func() { <-written })
 			fail(err)
+			<-written
+			s.stream.Abort()
+			return err
 		}
 		s.end()
 	}
 	<-written
-	return context.Cause(all) // the first thing that went wrong
+	err := context.Cause(all) // the first thing that went wrong
+	if err != nil {
+		s.stream.Abort()
+	}
+	return err
+}
+
+// identify reports whether the other end is a dump. Only the first call matters.
+func (s *session) identify(isDump bool) {
+	select {
+	case s.isDump <- isDump:
+	default:
+	}
+}
+
+// hasPeer reports whether a ReadOnly session may write, because it is not reading a dump. If the
+// type of the stream does not tell, hasPeer waits for the first message.
+func (s *session) hasPeer(ctx context.Context) bool {
+	switch rw := s.rw.(type) {
+	case net.Conn:
+		return true
+	case *bytes.Buffer:
+		return false
+	case *os.File: // it may also be a pipe or a terminal
+		if streamio.IsFile(rw) {
+			return false
+		}
+	case io.Seeker:
+		if _, err := rw.Seek(0, io.SeekCurrent); err == nil {
+			return false
+		}
+	}
+	select {
+	case isDump := <-s.isDump:
+		return !isDump
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// awaitSynced waits until the node has caught up with its cluster. It also returns nil if ctx ends.
+func (s *session) awaitSynced(ctx context.Context) error {
+	if h, ok := s.doc.host.(model.SyncedHost); !ok || h.AwaitSynced(ctx) || ctx.Err() != nil {
+		return nil
+	}
+	return s.whyStopped(ctx)
+}
+
+// whyStopped returns why the host no longer serves the document: the node is closed, or the space
+// is detached. Only a write reports which.
+func (s *session) whyStopped(ctx context.Context) error {
+	return s.doc.host.Write(ctx, false, func(*model.Tx) error { return model.ErrDetached })
 }
 
 // end notes that the peer sends nothing more: what it lacks is sent, and nothing after that.
@@ -83,7 +148,16 @@ func (s *session) isOver() bool {
 
 // write sends the header, the history that the peer lacks, and then what is new.
 func (s *session) write(ctx context.Context) error {
-	w := bufio.NewWriterSize(s.rw, 64<<10)
+	if s.cfg.ReadOnly && !s.hasPeer(ctx) {
+		s.note(&s.sent)
+		return nil
+	}
+	if s.cfg.WriteOnly { // first, so that the header's clock is complete too
+		if err := s.awaitSynced(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	w := bufio.NewWriterSize(s.stream, 64<<10)
 	if err := s.sendHeader(w); err != nil {
 		return err
 	}
@@ -96,6 +170,9 @@ func (s *session) write(ctx context.Context) error {
 	}
 	if s.cfg.ReadOnly {
 		return s.sendSynced(w) // it has nothing that the peer is to have
+	}
+	if err := s.awaitSynced(ctx); err != nil || ctx.Err() != nil {
+		return err
 	}
 	t := &tail{doc: s.doc}
 	for range s.doc.host.Watch(ctx, t) {
@@ -117,22 +194,27 @@ func (s *session) write(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	// The watch has ended by itself: the node is closed, or the space detached. A write tells.
-	return s.doc.host.Write(ctx, false, func(*model.Tx) error { return model.ErrDetached })
+	return s.whyStopped(ctx) // the watch has ended by itself
 }
 
 func (s *session) sendHeader(w *bufio.Writer) error {
 	header := struct {
-		ID    string             `json:"id"`
-		Clock map[string]float64 `json:"clock"`
-		Meta  any                `json:"meta,omitempty"`
-	}{Meta: s.cfg.Metadata}
-	header.ID, header.Clock = s.doc.heads()
-	line, err := encode(header)
+		ID    string          `json:"id"`
+		Clock json.RawMessage `json:"clock"`
+		Meta  any             `json:"meta,omitempty"`
+		Dump  bool            `json:"dump,omitempty"` // the writer reads nothing
+	}{Meta: s.cfg.Metadata, Dump: s.cfg.WriteOnly && !s.cfg.Live}
+	id, heads := s.doc.heads()
+	clock, err := object(heads)
+	var line []byte
+	if err == nil {
+		header.ID, header.Clock = id, clock
+		line, err = encode(header)
+	}
 	if err != nil {
 		return fmt.Errorf("original: cannot encode the header: %w", err)
 	}
-	if _, err := w.Write(append(line, '\n')); err != nil {
+	if _, err := w.Write(append(appendASCII(nil, line), '\n')); err != nil {
 		return err
 	}
 	return w.Flush()
@@ -192,7 +274,7 @@ func (s *session) send(w *bufio.Writer, e *entry) error {
 	if !s.learns(e.source, e.time) {
 		return nil
 	}
-	if _, err := w.Write(e.update.Value); err != nil {
+	if _, err := w.Write(appendASCII(w.AvailableBuffer(), e.update.Value)); err != nil {
 		return err
 	}
 	return w.WriteByte('\n')
@@ -215,6 +297,7 @@ func (s *session) greet(line []byte) error {
 		ID    string          `json:"id"`
 		Clock json.RawMessage `json:"clock"`
 		Meta  json.RawMessage `json:"meta"`
+		Dump  json.RawMessage `json:"dump"`
 	}
 	if err := json.Unmarshal(line, &header); err != nil {
 		return fmt.Errorf("original: cannot decode the peer's header: %w", err)
@@ -223,9 +306,7 @@ func (s *session) greet(line []byte) error {
 		return errors.New("original: the peer's header has no clock")
 	}
 	clock := make(map[string]float64)
-	var entries map[string]json.RawMessage
-	_ = json.Unmarshal(header.Clock, &entries) // what is no object is empty, as for the original
-	for source, b := range entries {
+	for source, b := range members(header.Clock) { // what is no object is empty, as for the original
 		var at float64
 		if json.Unmarshal(b, &at) == nil && at != 0 { // 0 and null: nothing, as for the original
 			clock[source] = at
@@ -234,6 +315,7 @@ func (s *session) greet(line []byte) error {
 	if s.isGreeted() {
 		return nil
 	}
+	s.identify(string(header.Dump) == "true")
 	if s.cfg.Header != nil {
 		if err := s.cfg.Header(SyncHeader{header.ID, clock, header.Meta}); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -21,9 +22,10 @@ type SyncConfig struct {
 	// Live is set, Sync never reads, so the stream can be a file.
 	WriteOnly bool
 
-	// ReadOnly accepts updates but sends none. Use it to load a file written with WriteOnly. Sync
-	// still writes a header and the SYNC marker, but ignores write errors. ReadOnly cannot be
-	// combined with WriteOnly.
+	// ReadOnly accepts updates but sends none. Use it to load a dump. Sync writes nothing to a
+	// file, a bytes.Buffer, or another stream that holds a dump written by this package. It sends
+	// a header and the SYNC marker to a peer, but ignores write errors. ReadOnly cannot be combined
+	// with WriteOnly.
 	ReadOnly bool
 
 	// Metadata, if not nil, is encoded as JSON and sent in the "meta" field of the header.
@@ -68,6 +70,9 @@ type SyncHeader struct {
 // Sync replicates the document with one JavaScript peer over rw. Any number of calls can run
 // concurrently, on any number of nodes, and a slow peer does not block the others.
 //
+// Sync sends no updates until the node has caught up with its cluster (see gossip.Node.Synced), so
+// that a dump or a peer never takes a partial document for the whole. It accepts updates meanwhile.
+//
 // Sync returns nil when the initial exchange is complete or, with SyncConfig.Live, when the peer
 // ends the stream. It leaves rw open. Without Live, it calls rw's CloseWrite method, if there is
 // one, to tell the peer that nothing more follows.
@@ -77,14 +82,19 @@ type SyncHeader struct {
 // the peer stops early, and is [model.ErrDetached] if the model is not attached. Updates already
 // received are kept, so another Sync resumes from there.
 //
-// If the exchange fails, Sync closes rw if it is an [io.Closer]. Otherwise it must wait for any
-// blocked Read or Write to return.
+// On any error, Sync closes rw if it is an [io.Closer]. It returns when ctx is done even if rw is
+// blocked, so one Read and one Write that closing did not interrupt may outlive the call.
 func (d *document) Sync(ctx context.Context, rw io.ReadWriter, cfg SyncConfig) error {
-	if err := cfg.Validate(); err != nil {
-		return err
+	err := cfg.Validate()
+	switch {
+	case err != nil:
+	case d.host == nil:
+		err = model.ErrDetached
+	case !cfg.ReadOnly && !cfg.WriteOnly && streamio.IsFile(rw):
+		err = errors.New("original: the stream is a file, which can only hold a dump: set SyncConfig.ReadOnly or WriteOnly")
+	default:
+		return newSession(d, rw, cfg).run(ctx)
 	}
-	if d.host == nil {
-		return model.ErrDetached
-	}
-	return newSession(d, rw, cfg).run(ctx)
+	streamio.Close(rw)
+	return err
 }

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -34,7 +32,7 @@ func receive(line []byte) (update, error) {
 	if err := json.Compact(&compact, line); err != nil {
 		return update{}, fmt.Errorf("original: %w", err)
 	}
-	return parse(compact.Bytes())
+	return parse(unescape(compact.Bytes()))
 }
 
 // parse reads an update without spaces. What it returns refers to the line.
@@ -56,7 +54,16 @@ func parse(line []byte) (update, error) {
 
 // elements returns what is in an array, nil for anything else. It is valid JSON without spaces.
 func elements(array []byte) []json.RawMessage {
-	if len(array) <= len("[]") || array[0] != '[' {
+	if len(array) == 0 || array[0] != '[' {
+		return nil
+	}
+	return split(array)
+}
+
+// split returns the elements of an array, or the alternating keys and values of an object. The JSON
+// must be valid and compact.
+func split(array []byte) []json.RawMessage {
+	if len(array) <= len("[]") {
 		return nil
 	}
 	all := make([]json.RawMessage, 0, 3)
@@ -69,7 +76,7 @@ func elements(array []byte) []json.RawMessage {
 					i++
 				}
 			}
-		case depth == 0 && (c == ',' || c == ']'):
+		case depth == 0 && (c == ',' || c == ':' || c == ']' || c == '}'):
 			all = append(all, array[begin:i])
 			begin = i + 1
 		case c == '[' || c == '{':
@@ -79,15 +86,6 @@ func elements(array []byte) []json.RawMessage {
 		}
 	}
 	return all
-}
-
-// text returns the string that valid JSON stands for.
-func text(b []byte) (s string) {
-	if in := b[1 : len(b)-1]; utf8.Valid(in) && bytes.IndexByte(in, '\\') < 0 {
-		return string(in)
-	}
-	_ = json.Unmarshal(b, &s) // it is a string
-	return s
 }
 
 // newUpdate makes an update of a change that JSON can express.
@@ -186,5 +184,5 @@ func compareStrings(a, b string) int {
 	if a == b {
 		return 0
 	}
-	return slices.Compare(utf16.Encode([]rune(a)), utf16.Encode([]rune(b)))
+	return slices.Compare(units(a), units(b))
 }

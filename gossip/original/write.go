@@ -3,9 +3,11 @@ package original
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"time"
+	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -17,11 +19,15 @@ import (
 const MaxAhead = 10 * time.Minute
 
 // write makes a change on this node. It is later than all that the node knows of that name.
-func (d *document) write(ctx context.Context, wait bool, change any) error {
+func (d *document) write(ctx context.Context, wait bool, subject string, values ...any) error {
 	if d.host == nil {
 		return model.ErrDetached
 	}
-	u, err := newUpdate(change, 0, "") // what cannot be written is found without the lock
+	change, err := newChange(subject, values) // what cannot be written is found without the lock
+	if err != nil {
+		return fmt.Errorf("original: %w", err)
+	}
+	u, err := newUpdate(change, 0, "")
 	if err != nil {
 		return err
 	}
@@ -36,6 +42,23 @@ func (d *document) write(ctx context.Context, wait bool, change any) error {
 		}
 		return d.put(tx, u.change, after)
 	})
+}
+
+// newChange encodes a change: the name of a key, row, or event, followed by values.
+func newChange(name string, values []any) (json.RawMessage, error) {
+	quoted, err := quote(name)
+	if err != nil {
+		return nil, err
+	}
+	change := append([]byte{'['}, quoted...)
+	for _, v := range values {
+		b, err := encodeValue(v)
+		if err != nil {
+			return nil, err
+		}
+		change = append(append(change, ','), b...)
+	}
+	return append(change, ']'), nil
 }
 
 // put writes a change under this node's name, and a timestamp that is larger than one that is
@@ -59,6 +82,9 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 	for _, u := range updates {
 		if u.time > ahead {
 			return fmt.Errorf("the timestamp is more than %v ahead of this node's clock", MaxAhead)
+		}
+		if !utf8.Valid(u.line) {
+			return errInvalidText
 		}
 	}
 	if !d.lacksAny(updates) {

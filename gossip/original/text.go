@@ -1,0 +1,240 @@
+package original
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// A JavaScript string is a sequence of UTF-16 code units, so it can hold a lone surrogate, which
+// UTF-8 cannot express. Package encoding/json replaces those, and invalid bytes, with U+FFFD. That
+// would merge distinct names, so this package decodes and encodes names itself. It represents a lone
+// surrogate by the three bytes that UTF-8 would use if it allowed surrogates, as WTF-8 does.
+
+// escapeLen is the length of an escape such as \u00e9.
+const escapeLen = 6
+
+var errInvalidText = errors.New("text is not valid UTF-8")
+
+// decodeEscape decodes the \u escape, or the escaped surrogate pair, at the start of b. The size is
+// 0 if there is none.
+func decodeEscape(b []byte) (r rune, size int) {
+	if r, size = decodeUnit(b); utf16.IsSurrogate(r) {
+		low, _ := decodeUnit(b[size:])
+		if pair := utf16.DecodeRune(r, low); pair != utf8.RuneError {
+			return pair, 2 * escapeLen
+		}
+	}
+	return r, size
+}
+
+func decodeUnit(b []byte) (r rune, size int) {
+	if len(b) < escapeLen || b[0] != '\\' || b[1] != 'u' {
+		return 0, 0
+	}
+	unit, err := strconv.ParseUint(string(b[2:escapeLen]), 16, 16)
+	if err != nil {
+		return 0, 0
+	}
+	return rune(unit), escapeLen
+}
+
+// appendEscape appends the JSON escape of a character or a lone surrogate.
+func appendEscape(b []byte, r rune) []byte {
+	if high, low := utf16.EncodeRune(r); high != utf8.RuneError {
+		return appendEscape(appendEscape(b, high), low)
+	}
+	const hex = "0123456789abcdef"
+	return append(b, '\\', 'u', hex[r>>12&15], hex[r>>8&15], hex[r>>4&15], hex[r&15])
+}
+
+// appendASCII appends JSON with every non-ASCII character escaped. The npm module decodes each chunk
+// of a stream separately, which destroys a UTF-8 character that spans two chunks.
+func appendASCII(b, line []byte) []byte {
+	for len(line) > 0 {
+		r, size := utf8.DecodeRune(line)
+		if line = line[size:]; r < utf8.RuneSelf {
+			b = append(b, byte(r))
+		} else {
+			b = appendEscape(b, r)
+		}
+	}
+	return b
+}
+
+// unescape reverses appendASCII in place, so that escaping does not count toward size limits. Lone
+// surrogates stay escaped. The JSON may be incomplete.
+func unescape(line []byte) []byte {
+	if !bytes.Contains(line, []byte(`\u`)) {
+		return line
+	}
+	out := line[:0]
+	for len(line) > 0 {
+		r, size := decodeEscape(line)
+		switch {
+		case r >= utf8.RuneSelf && !utf16.IsSurrogate(r):
+			out = utf8.AppendRune(out, r)
+		case line[0] == '\\' && len(line) > 1:
+			out, size = append(out, line[:2]...), 2
+		default:
+			out, size = append(out, line[0]), 1
+		}
+		line = line[size:]
+	}
+	return out
+}
+
+// text returns the name that a valid JSON string stands for.
+func text(b []byte) string {
+	in := b[1 : len(b)-1]
+	if utf8.Valid(in) && bytes.IndexByte(in, '\\') < 0 {
+		return string(in)
+	}
+	out := make([]byte, 0, len(in))
+	for len(in) > 0 {
+		r, size := utf8.DecodeRune(in)
+		if r == '\\' {
+			if r, size = decodeEscape(in); size == 0 {
+				r, size = rune("\"\\/\b\f\n\r\t"[bytes.IndexByte([]byte(`"\/bfnrt`), in[1])]), 2
+			}
+		}
+		if in = in[size:]; utf16.IsSurrogate(r) {
+			out = append(out, 0xed, 0x80|byte(r>>6)&0x3f, 0x80|byte(r)&0x3f)
+		} else {
+			out = utf8.AppendRune(out, r)
+		}
+	}
+	return string(out)
+}
+
+// units returns a name's UTF-16 code units.
+func units(name string) []uint16 {
+	all := make([]uint16, 0, len(name))
+	for len(name) > 0 {
+		r, size := utf8.DecodeRuneInString(name)
+		if len(name) >= 3 && name[0] == 0xed && name[1]&0xe0 == 0xa0 && name[2]&0xc0 == 0x80 {
+			all, size = append(all, 0xd000|uint16(name[1]&0x3f)<<6|uint16(name[2]&0x3f)), 3
+		} else {
+			all = utf16.AppendRune(all, r)
+		}
+		name = name[size:]
+	}
+	return all
+}
+
+// quote returns a name as a JSON string. It fails unless text would return the same name.
+func quote(name string) (json.RawMessage, error) {
+	if utf8.ValidString(name) {
+		return encode(name)
+	}
+	b := []byte{'"'}
+	for _, unit := range units(name) {
+		b = appendEscape(b, rune(unit))
+	}
+	if b = append(b, '"'); text(b) != name {
+		return nil, fmt.Errorf("the name %.80q: %w", name, errInvalidText)
+	}
+	return b, nil
+}
+
+// members returns the members of a JSON object, and nil for any other value. The JSON must be valid.
+func members(object []byte) map[string]json.RawMessage {
+	var compact bytes.Buffer
+	if json.Compact(&compact, object) != nil || compact.Bytes()[0] != '{' {
+		return nil
+	}
+	parts := split(compact.Bytes())
+	all := make(map[string]json.RawMessage, len(parts)/2)
+	for i := 0; i+1 < len(parts); i += 2 {
+		all[text(parts[i])] = parts[i+1]
+	}
+	return all
+}
+
+// object encodes a map whose keys are names. The keys are sorted, as encoding/json sorts them.
+func object[V any](m map[string]V) (json.RawMessage, error) {
+	b := []byte{'{'}
+	for i, name := range slices.Sorted(maps.Keys(m)) {
+		key, err := quote(name)
+		if err != nil {
+			return nil, err
+		}
+		value, err := encodeValue(m[name])
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(append(append(b, key...), ':'), value...)
+	}
+	return append(b, '}'), nil
+}
+
+// encodeValue is like encode, but fails instead of replacing invalid UTF-8 with U+FFFD.
+func encodeValue(v any) ([]byte, error) {
+	b, err := encode(v)
+	if err != nil {
+		return nil, err
+	}
+	replaced := bytes.Contains(b, []byte(`\ufffd`)) || bytes.ContainsRune(b, utf8.RuneError)
+	if !utf8.Valid(b) || replaced && hasInvalidText(reflect.ValueOf(v), 0) {
+		return nil, fmt.Errorf("a value's %w; use a []byte for binary data", errInvalidText)
+	}
+	return b, nil
+}
+
+// maxDepth stops hasInvalidText in a cycle through fields that encoding/json omits.
+const maxDepth = 1000
+
+// hasInvalidText reports whether a string that encoding/json takes from v is invalid UTF-8.
+func hasInvalidText(v reflect.Value, depth int) bool {
+	if !v.IsValid() || depth > maxDepth || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
+		return false
+	}
+	if v.CanInterface() {
+		self := v
+		if v.CanAddr() && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
+			self = v.Addr()
+		}
+		switch m := self.Interface().(type) {
+		case json.Marshaler:
+			return false // its output is used as it is
+		case encoding.TextMarshaler:
+			if v.Kind() != reflect.Interface {
+				b, _ := m.MarshalText() // it has succeeded before
+				return !utf8.Valid(b)
+			}
+		}
+	}
+	invalid := false
+	switch v.Kind() {
+	case reflect.String:
+		return !utf8.ValidString(v.String())
+	case reflect.Pointer, reflect.Interface:
+		return hasInvalidText(v.Elem(), depth+1)
+	case reflect.Slice, reflect.Array:
+		for i := 0; i < v.Len() && !invalid; i++ {
+			invalid = hasInvalidText(v.Index(i), depth+1)
+		}
+	case reflect.Map:
+		for it := v.MapRange(); !invalid && it.Next(); {
+			invalid = hasInvalidText(it.Key(), depth+1) || hasInvalidText(it.Value(), depth+1)
+		}
+	case reflect.Struct:
+		for i := 0; i < v.NumField() && !invalid; i++ {
+			f := v.Type().Field(i)
+			invalid = (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" && hasInvalidText(v.Field(i), depth+1)
+		}
+	default:
+	}
+	return invalid
+}
