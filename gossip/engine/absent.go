@@ -25,7 +25,7 @@ func (e *membership) noteMember(name string) {
 // memberRecord returns what a store is to remember of a node.
 func (e *membership) memberRecord(name string) clock.Replica {
 	if p := e.peers[name]; p != nil && p.state != PeerRemoved && !p.isGuest() {
-		return clock.Replica{Node: name, Epoch: max(p.epoch, e.lastEpoch(name), 1)}
+		return clock.Replica{Node: name, Epoch: max(p.epoch, 1)}
 	}
 	return clock.Replica{Node: name, Epoch: e.absent.epochs[name]}
 }
