@@ -264,7 +264,7 @@ func start(ctx context.Context, cfg Config, lines *logqueue.Queue) (*Node, error
 	if err != nil {
 		return nil, err
 	}
-	n.syncing.lost = cfg.Dir != "" && disk.IsBare(cfg.Dir)
+	n.syncing.lost = n.store != nil && disk.IsBare(n.store.disk.Dir())
 	t := cfg.Transport
 	if t == nil {
 		t, err = listen(ctx, cfg)
