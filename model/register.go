@@ -69,8 +69,10 @@ func (m *Register[V]) set(ctx context.Context, wait bool, name string, value V) 
 
 // Resolve merges the siblings in the named register. If [Register.Values] would return more than
 // one value, Resolve passes them to f, newest first, and atomically sets the register to the
-// result. Otherwise it writes nothing. The result also replaces any siblings that cannot be
-// decoded, although f does not receive them.
+// result. Otherwise it writes nothing.
+//
+// If the register has several values and one of them cannot be decoded, Resolve writes nothing and
+// returns an error wrapping [ErrUndecodable]. Use [Register.Set] to replace such a value.
 //
 // If two nodes resolve concurrently, their results become siblings again unless they are equal. The
 // result of f should therefore depend only on the values, and not on their order.
@@ -82,7 +84,11 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		found := m.siblings(distinct(m.all.groups.get(name)))
+		shown := distinct(m.all.groups.get(name))
+		found, err := m.decode(shown)
+		if err != nil && len(shown) > 1 {
+			return err
+		}
 		if len(found) < 2 {
 			return nil
 		}
@@ -217,15 +223,21 @@ func (m *Register[V]) encode(name string, value V) ([]byte, error) {
 	return b, nil
 }
 
-// siblings decodes what is shown. Of values that are equal, though programs with other types of
-// integers encoded them, it returns the newest.
+// siblings is like decode, but ignores the values that cannot be decoded.
 func (m *Register[V]) siblings(shown []*Update) []Sibling[V] {
-	var all []Sibling[V]
+	all, _ := m.decode(shown)
+	return all
+}
+
+// decode returns the values of the updates that can be decoded, and an error if any cannot. Of equal
+// values that programs encoded with different integer types, it returns the newest.
+func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable error) {
 	forms := map[string]bool{}
 	for _, u := range shown {
 		v, err := decodeOf(m.codec, kindOf(m.codec), u)
 		if err != nil {
 			report(m.host, u, err)
+			undecodable = fmt.Errorf("%w: %q: %w", ErrUndecodable, u.Key, err)
 			continue
 		}
 		if len(shown) > 1 {
@@ -237,7 +249,7 @@ func (m *Register[V]) siblings(shown []*Update) []Sibling[V] {
 		}
 		all = append(all, Sibling[V]{v, u.Replica, u.Time})
 	}
-	return all
+	return all, undecodable
 }
 
 // distinct returns those of a group that are shown, the newest first: not tombstones,
