@@ -97,27 +97,17 @@ type msgpackCodec[V any] struct{ shape *shape }
 
 func (msgpackCodec[V]) kind() Kind { return kindMsgpack }
 
-// Append gives equal values equal bytes. It refuses what Decode would.
+// Append gives equal values equal bytes. It returns an error for a value that would not read back.
 func (c msgpackCodec[V]) Append(b []byte, v V) ([]byte, error) {
-	all, err := encode(b, v)
-	if err == nil && c.shape.isPlain() {
-		return all, nil
+	if c.shape.isPlain() {
+		return encode(b, v)
 	}
-	return c.check(all, len(b), v, err)
+	return c.appendChecked(b, v)
 }
 
-// check completes the encoding of a value, which begins at begin, or says what is wrong with
-// the value.
-func (c msgpackCodec[V]) check(b []byte, begin int, v V, err error) ([]byte, error) {
-	value := reflect.ValueOf(&v).Elem()
-	if err == nil {
-		err = complete(b[begin:], value, c.shape)
-	}
-	if err != nil {
-		check := checker{make(shapes)}
-		return nil, check.blame(value, c.shape, err)
-	}
-	return b, nil
+// appendChecked is separate from Append so that v escapes to the heap only here.
+func (c msgpackCodec[V]) appendChecked(b []byte, v V) ([]byte, error) {
+	return appendValue(b, reflect.ValueOf(&v).Elem(), c.shape)
 }
 
 // Decode reads integers itself: what msgpack needs for one takes longer than all else that

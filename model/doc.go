@@ -44,8 +44,9 @@
 // # Values
 //
 // By default, []byte and string values are stored unchanged, and other types are stored as msgpack.
-// Only exported struct fields are stored, and json tags are ignored. Programs can add and remove
-// fields and still read each other's values. To use another encoding, set the handle's [Codec].
+// Only exported struct fields are stored, and json tags are ignored. A value reads back as it was
+// written, with the exceptions that [Data types] lists, or the write fails. Programs can add and
+// remove fields and still read each other's values. To use another encoding, set the handle's [Codec].
 //
 // # Custom models
 //

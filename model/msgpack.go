@@ -27,16 +27,12 @@ const (
 // shape of what v points to. hasTimes says whether there are any.
 func unmarshal(b []byte, v any, to *shape) (hasTimes bool, err error) {
 	s := scan{b: b}
-	values := 0
 	if !to.numbers || to.several {
 		to = nil
 	}
-	for at := 0; at < len(b) || values == 0; values++ {
-		end, ok := s.value(at, len(b), 0, to)
-		if !ok {
-			return false, cmp.Or(s.unfit, errMalformed)
-		}
-		at = end
+	values, err := s.all(to)
+	if err != nil {
+		return false, err
 	}
 	if values == 1 && len(s.opaque) == 0 {
 		return s.times, msgpack.Unmarshal(b, v)
@@ -73,6 +69,18 @@ type scan struct {
 	opaque []int // where the data of extensions begin that are not values one after the other; ascending
 	unfit  error // a number is too large for its type
 	times  bool  // there is an extension that is a time
+}
+
+// all checks that s.b is one or more whole values, and returns how many.
+func (s *scan) all(to *shape) (values int, err error) {
+	for at := 0; at < len(s.b) || values == 0; values++ {
+		end, ok := s.value(at, len(s.b), 0, to)
+		if !ok {
+			return 0, cmp.Or(s.unfit, errMalformed)
+		}
+		at = end
+	}
+	return values, nil
 }
 
 // value returns where the value at at ends, which is not after end. It is to be decoded into

@@ -1,42 +1,46 @@
 package model
 
 import (
-	"encoding"
 	"fmt"
 	"maps"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
-
-	"github.com/vmihailenco/msgpack/v5"
 )
 
-// shape is what a type's values look like in msgpack, as the package of that name writes and
-// reads them. Of a type that encodes itself nothing is known: its kind is Invalid. A pointer
-// has the shape of what it points to.
+// shape describes how the values of a type are stored as msgpack. A pointer has the shape of the
+// type that it points to. The kind of a type that has marshal methods is Invalid, because its
+// encoding can be anything.
 type shape struct {
-	typ    reflect.Type
-	kind   reflect.Kind
-	key    *shape            // of a map
-	elem   *shape            // of a map, slice or array
-	fields []shapeField      // of a struct, in order
-	names  map[string]*shape // of the fields, by what they are called in msgpack
-	sorted bool              // the msgpack package sorts the keys of such a map
+	typ  reflect.Type
+	kind reflect.Kind
+	key  *shape // of a map
+	elem *shape // of a map, slice, or array
 
-	// What there is in it, or further in.
-	numbers    bool // for which a stored one may be too large
-	unordered  bool // maps with keys that the msgpack package does not sort
+	// How the msgpack package writes the type.
+	fields []shapeField      // of a struct, in order, with embedded structs flattened
+	names  map[string]*shape // of the fields, by stored name
+	sorted bool              // the keys of this map are sorted
+
+	layout  layout  // of a struct
+	methods methods // of a type that has marshal methods
+
+	traits
+}
+
+// traits records what a type contains, at any depth.
+type traits struct {
+	numbers    bool // numbers, for which a stored integer may be too large
+	unordered  bool // maps whose keys the msgpack package does not sort
 	interfaces bool
-	foreign    bool // types that encode themselves, in whatever way
-	hidden     bool // structs of which all fields are unexported
 	times      bool
 	several    bool // types that may encode themselves as more than one value
+	irregular  bool // types of which the msgpack package may lose or reject some values
+	recursive  bool // structs that embed themselves, on which the msgpack package overflows the stack
 }
 
 type shapeField struct {
-	name   string // in Go
-	stored string // in msgpack
+	stored string // name in msgpack
 	index  []int
 	shape  *shape
 }
@@ -76,9 +80,7 @@ func (all shapes) add(t reflect.Type) *shape {
 }
 
 func newShape(t reflect.Type, all shapes) *shape {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
+	t = pointee(t)
 	if s, ok := all[t]; ok {
 		return s
 	}
@@ -86,8 +88,9 @@ func newShape(t reflect.Type, all shapes) *shape {
 	all[t] = s
 	if encodesItself(t) {
 		s.kind, s.times = reflect.Invalid, t == reflect.TypeFor[time.Time]()
-		s.foreign = !s.times
-		s.several = isAny(t, ownEncodings[:4])
+		s.irregular = !s.times
+		s.several = isAny(t, msgpackEncoders, msgpackDecoders)
+		s.methods = methodsOf(t, all)
 		return s
 	}
 	switch s.kind {
@@ -96,67 +99,84 @@ func newShape(t reflect.Type, all shapes) *shape {
 		s.sorted = t.Key() == reflect.TypeFor[string]() &&
 			(t.Elem() == t.Key() || t.Elem() == reflect.TypeFor[bool]() || t.Elem() == reflect.TypeFor[any]())
 		s.unordered = !s.sorted
+		s.irregular = !s.hasSimpleKeys() // distinct keys may read back as equal
 	case reflect.Slice, reflect.Array:
 		s.elem = newShape(t.Elem(), all)
+		// The msgpack package needs the address of an array of a named byte type.
+		s.irregular = s.kind == reflect.Array && s.isBytes() && t.Elem() != reflect.TypeFor[byte]()
 	case reflect.Struct:
 		s.addFields(all)
-		s.hidden = s.isHidden()
+		s.addLayout(all)
 	case reflect.Interface:
-		s.interfaces, s.unordered = true, true
+		s.interfaces, s.unordered, s.irregular = true, true, true
 	case reflect.Float32, reflect.Float64, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		s.numbers = true
+	default:
+		s.irregular = s.isUnsupported()
 	}
 	return s
 }
 
+// pointee returns the type that t points to through any number of pointers, or t itself.
+func pointee(t reflect.Type) reflect.Type {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t
+}
+
 func (s *shape) isInteger() bool { return s.kind >= reflect.Int && s.kind <= reflect.Uint64 }
 
-// isPlain reports whether all values come back, and equal ones have equal bytes.
-func (s *shape) isPlain() bool { return !s.unordered && !s.interfaces && !s.foreign && !s.hidden }
+// isBytes reports whether this is a slice or array that is stored as a byte string.
+func (s *shape) isBytes() bool {
+	return (s.kind == reflect.Slice || s.kind == reflect.Array) && s.typ.Elem().Kind() == reflect.Uint8
+}
 
-// gather takes over what there is further in, and says whether that is more than was known.
+// hasSimpleKeys reports whether the keys of this map always read back equal under ==.
+func (s *shape) hasSimpleKeys() bool {
+	k := s.key
+	return s.typ.Key() == k.typ && (k.kind == reflect.String || k.kind == reflect.Bool || k.isInteger())
+}
+
+// isPlain reports whether the msgpack package stores every value of this shape correctly, and gives
+// equal values equal bytes.
+func (s *shape) isPlain() bool { return !s.unordered && !s.irregular }
+
+func (s *shape) isUnsupported() bool {
+	switch s.kind {
+	case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Uintptr, reflect.Complex64, reflect.Complex128:
+		return true
+	}
+	return false
+}
+
+// gather adds the traits of the shapes directly inside s, and reports whether any was new.
 func (s *shape) gather() bool {
-	was := *s
+	was := s.traits
 	add := func(in *shape) {
 		if in != nil {
 			s.numbers = s.numbers || in.numbers
 			s.unordered = s.unordered || in.unordered
 			s.interfaces = s.interfaces || in.interfaces
-			s.foreign = s.foreign || in.foreign
-			s.hidden = s.hidden || in.hidden
 			s.times = s.times || in.times
 			s.several = s.several || in.several
+			s.irregular = s.irregular || in.irregular
+			s.recursive = s.recursive || in.recursive
 		}
 	}
 	add(s.key)
 	add(s.elem)
-	for _, f := range s.fields {
-		add(f.shape)
+	for _, m := range s.layout.members {
+		add(m.shape)
 	}
-	return s.numbers != was.numbers || s.unordered != was.unordered || s.interfaces != was.interfaces ||
-		s.foreign != was.foreign || s.hidden != was.hidden || s.times != was.times || s.several != was.several
-}
-
-// isHidden reports whether this is a struct that has only unexported fields. A lock has, too,
-// but it is no part of a value.
-func (s *shape) isHidden() bool {
-	if s.kind != reflect.Struct || s.typ.Size() == 0 || s.typ.PkgPath() == "sync" {
-		return false
-	}
-	for i := range s.typ.NumField() {
-		if f := s.typ.Field(i); f.IsExported() || f.Anonymous {
-			return false
-		}
-	}
-	return true
+	return s.traits != was
 }
 
 // check returns an error if no value with this shape can be stored.
 func (s *shape) check() error {
 	for in := s; in != nil; in = in.elem {
-		switch in.kind {
-		case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Uintptr, reflect.Complex64, reflect.Complex128:
+		if in.isUnsupported() {
 			return fmt.Errorf("model: values of type %v cannot be stored as msgpack; use another type or set a Codec", in.typ)
 		}
 		if in.elem == s {
@@ -188,7 +208,7 @@ func (s *shape) addFields(all shapes) {
 			name = f.Name
 		}
 		s.names[name] = in
-		s.fields = append(s.fields, shapeField{f.Name, name, []int{i}, in})
+		s.fields = append(s.fields, shapeField{name, []int{i}, in})
 		if _, alias, ok := strings.Cut(options, "alias:"); ok {
 			alias, _, _ = strings.Cut(alias, ",")
 			s.names[alias] = in
@@ -204,23 +224,4 @@ func (s *shape) clashes(in *shape) bool {
 		}
 	}
 	return false
-}
-
-var ownEncodings = []reflect.Type{
-	reflect.TypeFor[msgpack.CustomEncoder](), reflect.TypeFor[msgpack.CustomDecoder](),
-	reflect.TypeFor[msgpack.Marshaler](), reflect.TypeFor[msgpack.Unmarshaler](),
-	reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.BinaryUnmarshaler](),
-	reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](),
-}
-
-// encodesItself reports whether the msgpack package leaves values of a type to their methods.
-func encodesItself(t reflect.Type) bool {
-	return t.Kind() != reflect.Interface && isAny(t, ownEncodings)
-}
-
-// isAny reports whether a type, or a pointer to it, implements one of some interfaces.
-func isAny(t reflect.Type, interfaces []reflect.Type) bool {
-	return slices.ContainsFunc(interfaces, func(i reflect.Type) bool {
-		return t.Implements(i) || reflect.PointerTo(t).Implements(i)
-	})
 }

@@ -4,13 +4,64 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
 
+// The msgpack package silently loses parts of some values, such as the other fields of a struct that
+// embeds a time.Time, and rejects others that could be stored. But its output is what released nodes
+// read, and set elements are identified by their bytes. So a value is stored in the first of three
+// forms that reads back correctly:
+//
+//  1. The output of the msgpack package.
+//  2. The output of exactEncoder, if the msgpack package can decode it. Released nodes read it too.
+//  3. exactPrefix and the output of exactEncoder, which only exactDecoder reads.
+//
+// Most types are not irregular (see traits). Their values always take the first form, unchecked.
+
+// exactPrefix starts a value in the third form. It is the one code that msgpack never uses, so a
+// released node finds the value undecodable and cannot misread it.
+const exactPrefix = 0xc1
+
 var errMalformed = errors.New("msgpack: malformed value")
 
-// encode appends the msgpack of a value, which may have the keys of maps in any order.
+// appendValue appends the encoding of v, whose shape is s, or returns why v would not read back.
+func appendValue(b []byte, v reflect.Value, s *shape) ([]byte, error) {
+	if !s.recursive {
+		all, err := encode(b, v.Interface())
+		if exceedsLimit(err) {
+			return nil, err
+		}
+		if err == nil && complete(all[len(b):], v, s) == nil {
+			return all, nil
+		}
+	}
+	exact, err := exactForm(v, s)
+	if err != nil {
+		return nil, fmt.Errorf("cannot store %v: %w", v.Type(), err)
+	}
+	return append(b, exact...), nil
+}
+
+func exceedsLimit(err error) bool { return errors.Is(err, tooLarge{}) || errors.Is(err, errDeep) }
+
+// exactForm returns v in the second or third form.
+func exactForm(v reflect.Value, s *shape) ([]byte, error) {
+	b, needsPrefix, err := encodeExact(v, s)
+	if err != nil {
+		return nil, err
+	}
+	sortMaps(b, s)
+	c := comparer{trustInterfaces: true}
+	if !needsPrefix && !s.recursive && c.readsBack(b, v, s) == nil {
+		return b, nil
+	}
+	b = slices.Insert(b, 0, exactPrefix)
+	return b, c.readsBack(b, v, s)
+}
+
+// encode appends the msgpack package's encoding of v. The keys of maps may be in any order.
 func encode(b []byte, v any) (_ []byte, err error) {
 	defer recovered(&err)
 	w := valueWriter{b: b, begin: len(b), at: len(b)}
@@ -24,31 +75,43 @@ func encode(b []byte, v any) (_ []byte, err error) {
 	return w.b, w.finish()
 }
 
-// complete makes the bytes of equal values equal: b is what encode made of v, whose shape is s.
-// It returns an error if the value would not come back.
+// complete sorts the maps in b, which encode made of v, so that equal values have equal bytes. It
+// returns an error if b would not read back as v.
 func complete(b []byte, v reflect.Value, s *shape) error {
-	if s.interfaces && isGeneric(v.Interface()) {
+	if s.interfaces && (s.kind != reflect.Interface || s.typ.NumMethod() == 0) && isGeneric(v.Interface()) {
 		return nil
 	}
-	if s.unordered && !s.several {
-		a := arranger{b: b}
-		a.value(0, s)
+	sortMaps(b, s)
+	if !s.irregular {
+		return nil
 	}
-	if s.interfaces || s.foreign {
-		if err := decodeValue(b, reflect.New(v.Type()).Interface(), s); err != nil {
-			return err
-		}
-	}
-	if s.hidden || s.interfaces {
-		c := checker{make(shapes)}
-		return c.hidden(v, s)
-	}
-	return nil
+	return new(comparer).readsBack(b, v, s)
 }
 
-// decodeValue decodes msgpack into what v points to, whose shape is s.
+// sortMaps sorts the entries of the maps in b, the encoding of a value with shape s.
+func sortMaps(b []byte, s *shape) {
+	if !s.unordered {
+		return
+	}
+	if s.several {
+		// The entries can be found only if each method wrote one value. In an interface, sorting would
+		// also move struct fields, which released nodes leave in place for these types.
+		if values, _ := (&scan{b: b}).all(nil); values != 1 || s.interfaces {
+			return
+		}
+	}
+	arranger{b: b}.value(0, s)
+}
+
+// decodeValue decodes a value in any form into the variable that v points to, whose shape is s.
 func decodeValue(b []byte, v any, s *shape) (err error) {
 	defer recovered(&err)
+	if len(b) > 0 && b[0] == exactPrefix {
+		return decodeExact(b[1:], reflect.ValueOf(v).Elem(), s)
+	}
+	if s.recursive {
+		return decodeExact(b, reflect.ValueOf(v).Elem(), s)
+	}
 	hasTimes, err := unmarshal(b, v, s)
 	if err == nil && (hasTimes && s.times || s.interfaces) {
 		settle(reflect.ValueOf(v).Elem(), s)
@@ -56,10 +119,46 @@ func decodeValue(b []byte, v any, s *shape) (err error) {
 	return err
 }
 
+// panicError is a panic during encoding or decoding.
+type panicError struct{ value any }
+
+func (p panicError) Error() string { return fmt.Sprintf("msgpack: %v", p.value) }
+
 // recovered turns a panic into an error: the bytes come from the network, and a method of a
 // user's type, or an unhashable key of a map[any]any, can panic.
 func recovered(err *error) {
 	if p := recover(); p != nil {
-		*err = fmt.Errorf("msgpack: %v", p)
+		*err = panicError{p}
 	}
+}
+
+// pathError is an error in a part of a value.
+type pathError struct {
+	path string // in Go syntax, such as .Items[2].Name
+	err  error
+}
+
+func (e *pathError) Error() string {
+	if e.path[0] == '.' {
+		return fmt.Sprintf("field %s: %v", e.path[1:], e.err)
+	}
+	return fmt.Sprintf("%s: %v", e.path, e.err)
+}
+
+func (e *pathError) Unwrap() error { return e.err }
+
+// within adds one step to the front of the path of err, which is not nil.
+func within(err error, format string, step any) error {
+	const maxPath = 200
+	if exceedsLimit(err) { // not the fault of the part that was being written
+		return err
+	}
+	path := fmt.Sprintf(format, step)
+	if inner, ok := err.(*pathError); ok { //nolint:errorlint // a wrapped path belongs to another value
+		path, err = path+inner.path, inner.err
+	}
+	if len(path) > maxPath {
+		path = path[:maxPath] + "..."
+	}
+	return &pathError{path, err}
 }

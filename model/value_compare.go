@@ -1,0 +1,308 @@
+package model
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+)
+
+var (
+	errDiffers = errors.New("the value would read back differently")
+	errKeys    = errors.New("the keys of the map would not read back as distinct keys")
+)
+
+func errHidden(t reflect.Type) error {
+	return fmt.Errorf(`%v has no exported fields, so none of its data would be stored; export the fields, `+
+		`add marshal methods, tag it msgpack:"-", or set a Codec`, t)
+}
+
+// comparer checks that a value reads back as it was written, apart from the differences that the
+// manual lists. In its methods, v is the written value and back is the decoded one.
+type comparer struct {
+	// trustInterfaces is set for the output of exactEncoder, which checks interfaces itself.
+	trustInterfaces bool
+	dynamic         shapes // of the types found in interfaces
+}
+
+// readsBack returns an error unless b decodes as v.
+func (c *comparer) readsBack(b []byte, v reflect.Value, s *shape) (err error) {
+	defer recovered(&err)
+	back := reflect.New(v.Type())
+	if err := decodeValue(b, back.Interface(), s); err != nil {
+		return err
+	}
+	return c.same(v, back.Elem(), s, false)
+}
+
+// shapeOf returns the shape of a value in an interface.
+func (c *comparer) shapeOf(v reflect.Value) *shape {
+	if c.dynamic == nil {
+		c.dynamic = make(shapes)
+	}
+	return c.dynamic.of(v.Type())
+}
+
+// same returns an error unless back is the same as v. omitEmpty says that they are fields with that
+// option, for which empty is the same as nil.
+func (c *comparer) same(v, back reflect.Value, s *shape, omitEmpty bool) error {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		switch {
+		case v.IsNil() || back.IsNil():
+			return differsUnless(back.IsNil() && c.readsAsNil(v, s, omitEmpty))
+		case v.Kind() == reflect.Interface:
+			return c.sameInterface(v, back)
+		}
+		return c.same(v.Elem(), back.Elem(), s, false)
+	case reflect.Slice, reflect.Map:
+		if omitEmpty && v.Len() == 0 && back.Len() == 0 {
+			return nil
+		}
+	}
+	switch s.kind {
+	case reflect.Invalid:
+		return c.sameByMethods(v, back, s)
+	case reflect.Struct:
+		return c.sameStruct(v, back, s, nil)
+	case reflect.Slice, reflect.Array:
+		return c.sameElements(v, back, s)
+	case reflect.Map:
+		return c.sameMap(v, back, s)
+	case reflect.Float32, reflect.Float64:
+		return differsUnless(v.Float() == back.Float() || math.IsNaN(v.Float()) && math.IsNaN(back.Float()))
+	case reflect.Func:
+		return differsUnless(v.IsNil())
+	}
+	return differsUnless(v.Equal(back))
+}
+
+func differsUnless(same bool) error {
+	if same {
+		return nil
+	}
+	return errDiffers
+}
+
+// isEmpty reports whether a field tagged omitempty reads back correctly when it is left out.
+func (c *comparer) isEmpty(v reflect.Value, s *shape) bool {
+	return c.same(v, reflect.Zero(v.Type()), s, true) == nil
+}
+
+// readsAsNil reports whether the pointer or interface v may read back as nil.
+func (c *comparer) readsAsNil(v reflect.Value, s *shape, omitEmpty bool) bool {
+	if v.IsNil() {
+		return true
+	}
+	in := v.Elem()
+	if v.Kind() == reflect.Interface {
+		s = c.shapeOf(in)
+	}
+	switch {
+	case omitEmpty && (v.Kind() == reflect.Interface || hasIsZero(v.Type())):
+		if in.Kind() == reflect.Pointer {
+			return c.readsAsNil(in, s, true)
+		}
+		return c.isEmpty(in, s)
+	case in.Kind() == reflect.Pointer || in.Kind() == reflect.Interface:
+		return c.readsAsNil(in, s, false)
+	case s.kind == reflect.Invalid:
+		return (v.Kind() == reflect.Interface || !s.isBytesStruct()) && marshalsAsNil(in) && c.isEmpty(in, s)
+	}
+	return (s.kind == reflect.Slice || s.kind == reflect.Map) && in.IsNil()
+}
+
+// sameInterface compares interfaces that are not nil. Their contents read back as other types, so it
+// checks instead that the encoding would have been enough to restore the original type.
+func (c *comparer) sameInterface(v, back reflect.Value) error {
+	if v.Type() == reflect.TypeFor[error]() {
+		return differsUnless(v.Interface().(error).Error() == back.Interface().(error).Error())
+	}
+	if c.trustInterfaces || isGeneric(v.Interface()) {
+		return nil
+	}
+	in := v.Elem()
+	s := c.shapeOf(in)
+	if !s.irregular {
+		return nil
+	}
+	b, err := encode(nil, in.Interface())
+	if err != nil {
+		return err
+	}
+	return c.readsBack(b, in, s)
+}
+
+// sameStruct compares the members of a struct for which skip, which may be nil, returns false.
+func (c *comparer) sameStruct(v, back reflect.Value, s *shape, skip func(*member) bool) error {
+	if s.layout.hidden && !v.IsZero() && !reflect.DeepEqual(v.Interface(), back.Interface()) {
+		return errHidden(s.typ)
+	}
+	for i := range s.layout.members {
+		m := &s.layout.members[i]
+		if skip != nil && skip(m) {
+			continue
+		}
+		field, fieldBack := m.of(v), m.of(back)
+		if m.embedded && field.Kind() == reflect.Pointer && field.IsNil() && !fieldBack.IsNil() {
+			field = reflect.New(m.shape.typ) // reads back as a pointer to the zero value
+		}
+		if err := c.same(field, fieldBack, m.shape, m.omitEmpty); err != nil {
+			return within(err, ".%s", m.name)
+		}
+	}
+	return nil
+}
+
+func (c *comparer) sameElements(v, back reflect.Value, s *shape) error {
+	if v.Len() != back.Len() || s.kind == reflect.Slice && v.IsNil() != back.IsNil() {
+		return errDiffers
+	}
+	if s.isBytes() {
+		return differsUnless(bytes.Equal(addressable(v).Bytes(), addressable(back).Bytes()))
+	}
+	for i := range v.Len() {
+		if err := c.same(v.Index(i), back.Index(i), s.elem, false); err != nil {
+			return within(err, "[%d]", i)
+		}
+	}
+	return nil
+}
+
+func (c *comparer) sameMap(v, back reflect.Value, s *shape) error {
+	if v.IsNil() != back.IsNil() {
+		return errDiffers
+	}
+	if v.Len() != back.Len() {
+		return errKeys
+	}
+	if !s.hasSimpleKeys() {
+		return c.sameEntries(v, back, s)
+	}
+	for key, value := range v.Seq2() { // order: any difference will do
+		valueBack := back.MapIndex(key)
+		if !valueBack.IsValid() {
+			return errKeys
+		}
+		if err := c.same(value, valueBack, s.elem, false); err != nil {
+			return within(err, "[%v]", key)
+		}
+	}
+	return nil
+}
+
+// sameEntries compares maps whose keys may not read back equal under ==, such as times and pointers.
+// It pairs up the entries by the encodings of the keys as they read back.
+func (c *comparer) sameEntries(v, back reflect.Value, s *shape) error {
+	unmatched, err := sortedEntries(back, s, 0)
+	if err != nil {
+		return err
+	}
+	byKey := make(map[string][]mapEntry, len(unmatched))
+	for _, e := range unmatched {
+		byKey[string(e.encoded)] = append(byKey[string(e.encoded)], e)
+	}
+	for key, value := range v.Seq2() { // order: any difference will do
+		id, err := encodeAsRead(key, s.key)
+		if err != nil {
+			return err
+		}
+		err = errKeys
+		candidates := byKey[string(id)] // several only for pointers and NaNs
+		i := slices.IndexFunc(candidates, func(e mapEntry) bool {
+			if err = c.same(key, e.key, s.key, false); err == nil {
+				err = c.same(value, e.value, s.elem, false)
+			}
+			return err == nil
+		})
+		if i < 0 {
+			return within(err, "[%v]", key)
+		}
+		byKey[string(id)] = slices.Delete(candidates, i, i+1)
+	}
+	return nil
+}
+
+// encodeAsRead returns the encoding of the value that v reads back as.
+func encodeAsRead(v reflect.Value, s *shape) ([]byte, error) {
+	b, _, err := encodeExact(v, s)
+	if err != nil {
+		return nil, err
+	}
+	back := reflect.New(v.Type()).Elem()
+	if err := decodeExact(b, back, s); err != nil {
+		return nil, err
+	}
+	b, _, err = encodeExact(back, s)
+	return b, err
+}
+
+// sameByMethods compares values of a type that has marshal methods.
+func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
+	if s.typ == reflect.TypeFor[time.Time]() {
+		return differsUnless(v.Interface().(time.Time).Equal(back.Interface().(time.Time)))
+	}
+	m := &s.methods
+	switch m.trust {
+	case trustNever:
+		return c.same(m.bareOf(v), m.bareOf(back), m.bare, false)
+	case trustFloat:
+		f, fBack := floatOf(v), floatOf(back)
+		return differsUnless(f.Cmp(fBack) == 0 && f.Signbit() == fBack.Signbit() &&
+			(fitsText(f) || f.Prec() == fBack.Prec() && f.Mode() == fBack.Mode()))
+	case trustURL:
+		return c.sameURL(v, back, m.bare)
+	case trustEmbedding:
+		if carrier, ok := carrierOf(back); ok {
+			// The struct may declare methods that round an embedded time, as a date type does.
+			skip := func(in *member) bool { return in.index == carrier && in.shape.typ == reflect.TypeFor[time.Time]() }
+			if err := c.sameStruct(v, back, m.bare, skip); err != nil {
+				return err
+			}
+		}
+	}
+	// The methods decide what the value is, provided that they were called at all.
+	return differsUnless(!back.IsZero() || v.IsZero() || marshalsAsZero(v, s))
+}
+
+func marshalsAsNil(v reflect.Value) bool {
+	b, err := marshal(v)
+	return err == nil && bytes.Equal(b, []byte{msgpcode.Nil})
+}
+
+// marshalsAsZero reports whether the marshal methods of v treat it as the zero value.
+func marshalsAsZero(v reflect.Value, s *shape) bool {
+	b, err := marshal(v)
+	if err != nil {
+		return false
+	}
+	back := reflect.New(v.Type())
+	if decodeValue(b, back.Interface(), s) == nil && back.Elem().IsZero() {
+		return true
+	}
+	zero, err := marshal(reflect.Zero(v.Type()))
+	return err == nil && bytes.Equal(b, zero)
+}
+
+// sameURL compares two values of type url.URL. Their raw fields are only hints for escaping.
+func (c *comparer) sameURL(v, back reflect.Value, bare *shape) error {
+	text := func(v reflect.Value) string { return addressable(v).Addr().Interface().(fmt.Stringer).String() }
+	if text(v) != text(back) {
+		return errDiffers
+	}
+	return c.sameStruct(v, back, bare, func(m *member) bool {
+		return m.name == "RawPath" || m.name == "RawFragment" || m.name == "User" // covered by the text
+	})
+}
+
+// marshal returns the msgpack package's encoding of v. Unlike encode, it can call the methods of a
+// pointer to v.
+func marshal(v reflect.Value) ([]byte, error) {
+	return write(func(_ *valueWriter, enc *msgpack.Encoder) error { return enc.EncodeValue(addressable(v)) })
+}
