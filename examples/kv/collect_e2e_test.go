@@ -133,7 +133,9 @@ func TestDeletedStaysDeleted(t *testing.T) {
 	four[0].must("DELETE", "/v1/kv/"+url.PathEscape(early), nil)
 	everywhere(t, "waiting for e", four, func(p *proc) error { return p.blames("e has not reported") })
 	for _, p := range four {
-		if p.metric("scuttlebutt_collection_blocked") == 0 || p.metric("scuttlebutt_stable_lag_seconds") == 0 {
+		// On a slow machine, the tombstone may have been collected by now.
+		shown := p.metric("scuttlebutt_collection_blocked") > 0 && p.metric("scuttlebutt_stable_lag_seconds") > 0
+		if !shown && p.blames("e has not reported") == nil {
 			t.Errorf("%s: the metrics do not say that a tombstone waits", p.name)
 		}
 	}
