@@ -16,8 +16,8 @@ import (
 )
 
 // A message that is too large for the transport travels in fragments. Leaving out the update that
-// made it so large is not an option: a writer's updates apply in order, and a receiver takes a
-// missing one to have been overwritten or deleted.
+// made it so large is not an option: a writer's updates apply in order, and a receiver assumes that a
+// missing one was overwritten or deleted.
 //
 // A fragment is a stream message with this layout. Its integers are big-endian.
 //
@@ -48,7 +48,7 @@ func (n *Node) transmit(to string, ch transport.Channel, msg []byte) error {
 	n.lines.Limited("fragments", slog.LevelWarn,
 		"message is too large for the transport, so it is sent in fragments: raise the transport's limit, or lower Config.MaxUpdate or Config.MaxDatagram",
 		"peer", to, "channel", ch.String(), "bytes", len(msg), "error", err)
-	// A transport does not tell its limit, so halve the fragments until it accepts them.
+	// A transport does not report its limit, so halve the fragments until it accepts them.
 	for count := 2; count <= min(maxFragments, len(msg)) && errors.Is(err, transport.ErrTooLarge); count *= 2 {
 		for f := range fragments(msg, count) {
 			if err = n.transport.Send(to, transport.Stream, f); err != nil {

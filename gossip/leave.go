@@ -16,10 +16,10 @@ import (
 const handOver = 5 * time.Second
 
 // Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
-// waits until members that are not leaving have every update that this node has, whoever wrote it.
+// waits until members that are not leaving have every update that this node has, from any writer.
 // It then announces the departure and closes the node like [Node.Close]. The handoff continues for
-// as long as it makes progress, and is abandoned after five seconds without any. With the built-in
-// transport, the announcement takes up to ten seconds if no peer answers.
+// as long as it makes progress, and is abandoned after five seconds without progress. With the
+// built-in transport, the announcement takes up to ten seconds if no peer answers.
 //
 // If the context ends or Close is called, Leave stops waiting. If that cuts the handoff short, the
 // error that it returns wraps the context's error. The node is closed in every case.
@@ -57,7 +57,8 @@ func (n *Node) Leave(ctx context.Context) error {
 	}
 }
 
-// refuseWrites lets a node take no more writes. It reports whether the node was open until now.
+// refuseWrites makes the node reject further writes. It returns false if the node was already closed
+// or leaving.
 func refuseWrites(n *Node) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,7 +70,7 @@ func refuseWrites(n *Node) bool {
 	return true
 }
 
-// loss returns ErrNotHandedOver, and logs it, if keys go with this node that others should have.
+// loss logs and returns ErrNotHandedOver if closing this node may lose keys that others should have.
 func (n *Node) loss() error {
 	if n.store != nil && n.store.refusal() == nil {
 		return nil
@@ -95,8 +96,8 @@ func (n *Node) loss() error {
 	return fmt.Errorf("%w: %d keys", ErrNotHandedOver, keys)
 }
 
-// missesOthers reports whether a node that is alone should not be: a member has failed, a seed has
-// another key or cluster, or no seed has ever led to anybody.
+// missesOthers reports whether a node that is alone should not be: a member has failed, a seed has a
+// different key or cluster name, or no seed has ever led to another node.
 func missesOthers(members []Member, failed []transport.SeedFailure) bool {
 	met := false
 	for _, m := range members {
@@ -128,7 +129,7 @@ func (n *Node) Close() error {
 	return n.shutdown(canceled())
 }
 
-// handOver gossips as fast as it may until isOver returns true, and reports whether it did. It gives
+// handOver gossips at the maximum rate until isOver returns true, and reports whether it did. It gives
 // up after five seconds without progress, when ctx is done, or when there is no peer.
 func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now time.Time) bool) bool {
 	stalled := time.NewTimer(handOver)
@@ -162,8 +163,9 @@ func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now t
 	return false
 }
 
-// departs retires this incarnation once the handoff is complete or no heir remains, and a peer has
-// all of the incarnation's writes. It reports whether a peer has learned of that.
+// departs retires this incarnation once a peer has all of its writes, and either the handoff is
+// complete or all other live members are leaving. It reports whether a peer has learned of the
+// retirement.
 func departs(e *engine.Engine, now time.Time) bool {
 	if h := e.Handoff(); !e.IsDeparting() && (h.Done || h.AllLeaving) && e.Published() >= e.LastVersion() {
 		e.Depart(now)

@@ -177,7 +177,7 @@ func (p *persistence) refilled() {
 func openStore(ctx context.Context, n *Node) (*persistence, error) {
 	p := &persistence{node: n, later: make(chan laterSend, 1024)}
 	begin := time.Now()
-	n.mu.Lock() // a snapshot may be due at once: it waits until the engine is restored
+	n.mu.Lock() // a snapshot that is due immediately must wait until the engine is restored
 	var err error
 	p.disk, err = disk.Open(n.cfg.Dir, disk.Config{
 		State: p.snapshot, Sync: n.cfg.Sync, Logger: n.log, Files: store.Config{Release: release()}, Through: n.cfg.through,

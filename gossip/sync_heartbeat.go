@@ -14,7 +14,8 @@ const (
 	heartbeats = 6
 	// minHeartbeat is the shortest interval between heartbeats, whatever the other end asks for.
 	minHeartbeat = 10 * time.Millisecond
-	// maxWrite is the most bytes that one Write transfers, so that a slow stream shows progress.
+	// maxWrite is the maximum number of bytes that one Write transfers, so that a slow stream shows
+	// progress.
 	maxWrite = 16 << 10
 )
 
@@ -70,7 +71,7 @@ func (m *meeting) sendHeartbeats(interval time.Duration) {
 	}
 }
 
-// watch fails the meeting if one Read or Write, as given by its count in a watchedStream, stays
+// watch fails the session if one Read or Write, as given by its count in a watchedStream, stays
 // blocked for the idle timeout. It returns at that point, or when stop is closed.
 //
 // Time that this end spends between calls does not count. Neither does time during which the

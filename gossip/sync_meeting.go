@@ -42,11 +42,12 @@ const (
 	maxReason = 1 << 10
 )
 
-// errFile prevents a meeting from writing its frames over a dump.
+// errFile prevents a session from writing its frames over a dump.
 var errFile = errors.New("the stream is a file, which can only hold a dump: set ReadOnly or WriteOnly, and not Live")
 
-// meeting is a call of Sync with a node at the other end. It has three main goroutines: run makes the
-// decisions, read applies what arrives, and write sends what is in the queue.
+// A meeting is a session: one call of Sync with a node at the other end. It has three main
+// goroutines: run makes the decisions, read applies what arrives, and write sends what is in the
+// queue.
 type meeting struct {
 	node   *Node
 	cfg    SyncConfig
@@ -199,7 +200,7 @@ func (m *meeting) awaitHello(ctx context.Context) (theirs syncHello, err error) 
 	return theirs, err
 }
 
-// awaitSynced waits until this node has caught up with its own cluster, or the meeting fails.
+// awaitSynced waits until this node has caught up with its own cluster, or the session fails.
 //
 // Only the sending end of a one-way stream waits. On a two-way stream each end may need the other's
 // updates in order to catch up, so waiting could deadlock.

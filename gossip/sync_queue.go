@@ -56,7 +56,7 @@ func (q *parcels) push(p parcel) error {
 	return nil
 }
 
-// heartbeat has a heartbeat written if the writer is idle.
+// heartbeat asks the writer to send a heartbeat, if the writer is idle.
 func (q *parcels) heartbeat() {
 	select {
 	case q.beat <- struct{}{}:

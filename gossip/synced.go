@@ -18,7 +18,7 @@ type syncing struct {
 	over  bool          // done is closed
 	met   bool          // the node has found peers, and the engine waits for their state
 	alone time.Time     // when the node stops waiting for its seeds
-	due   time.Time     // when time alone may end the sync, or zero if it cannot
+	due   time.Time     // when a timeout may end the sync, or zero if none can
 	lost  bool          // the node's files were damaged, so only other nodes have its state
 }
 
@@ -61,7 +61,7 @@ func (n *Node) Synced(ctx context.Context) error {
 	}
 }
 
-// refusal returns why the node takes no more calls; nil: it does.
+// refusal returns an error if the node is closed or leaving, and nil otherwise.
 func (n *Node) refusal() error {
 	defer n.mu.RUnlock(n.mu.RLock())
 	if n.leaving {
@@ -70,8 +70,8 @@ func (n *Node) refusal() error {
 	return n.closed
 }
 
-// meet begins the first synchronisation with the first peers that are there. The engine knows
-// them already, and n.mu is held.
+// meet begins the initial sync when the node finds its first peers. The engine must already know
+// them, and n.mu is held.
 func (n *Node) meet(now time.Time, peers int) {
 	if s := &n.syncing; peers > 0 && !s.met && !s.over {
 		s.met = true
@@ -101,7 +101,7 @@ func (n *Node) isSynced(now time.Time) (ok bool, due time.Time) {
 	if ok, due = n.engine.Synced(now); !ok {
 		return false, due
 	}
-	// Without a synced member, the state may be with a seed that has not answered.
+	// If no member is synced, a seed that has not answered may hold the state.
 	switch answered, synced := n.engine.SyncSources(); {
 	case synced:
 	case answered && now.Before(s.alone) && missesSeeds(n.transport):
@@ -109,7 +109,7 @@ func (n *Node) isSynced(now time.Time) (ok bool, due time.Time) {
 	case answered:
 	case now.Before(s.alone):
 		return false, s.alone
-	case !s.met && n.hasPeers(): // the engine is about to hear of them
+	case !s.met && n.hasPeers(): // the engine has not been told about the peers yet
 		return false, now.Add(seedPoll)
 	case s.lost, isForeign(n.transport):
 		return false, now.Add(n.cfg.Interval)
@@ -123,8 +123,8 @@ func missesSeeds(in transport.Transport) bool {
 	return ok && t.MissesSeeds()
 }
 
-// isForeign reports whether the cluster that a node looks for is there, but does not take it in:
-// one of the two has another key or cluster name.
+// isForeign reports whether a seed is reachable but rejects the node, for example because it has a
+// different key or cluster name.
 func isForeign(in transport.Transport) bool {
 	t, ok := in.(transport.Seeker)
 	return ok && slices.ContainsFunc(t.FailedSeeds(), func(f transport.SeedFailure) bool { return f.Foreign })

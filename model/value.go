@@ -75,7 +75,7 @@ func encode(b []byte, v any) (_ []byte, err error) {
 	return w.b, w.finish()
 }
 
-// complete sorts the maps in b, which encode made of v, so that equal values have equal bytes. It
+// complete sorts the maps in b, the output of encode for v, so that equal values have equal bytes. It
 // returns an error if b would not read back as v.
 func complete(b []byte, v reflect.Value, s *shape) error {
 	if s.interfaces && (s.kind != reflect.Interface || s.typ.NumMethod() == 0) && isGeneric(v.Interface()) {

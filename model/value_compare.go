@@ -49,8 +49,8 @@ func (c *comparer) shapeOf(v reflect.Value) *shape {
 	return c.dynamic.of(v.Type())
 }
 
-// same returns an error unless back is the same as v. omitEmpty says that they are fields with that
-// option, for which empty is the same as nil.
+// same returns an error unless back is the same as v. If omitEmpty is set, they are fields tagged
+// omitempty, so an empty value is the same as nil.
 func (c *comparer) same(v, back reflect.Value, s *shape, omitEmpty bool) error {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

@@ -113,7 +113,8 @@ func isEmbedded(f reflect.StructField, tag fieldTag) bool {
 	return f.Anonymous && !tag.has("noinline") && t.Kind() == reflect.Struct && !encodesItself(t)
 }
 
-// hasIsZero reports whether t has the method that the msgpack package asks whether to omit a field.
+// hasIsZero reports whether t has the method that the msgpack package calls to decide whether to omit
+// a field.
 func hasIsZero(t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[interface{ IsZero() bool }]())
 }

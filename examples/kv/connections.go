@@ -14,7 +14,7 @@ const (
 	maxConns = 10_000 // connections that are served, if the process may open enough files
 	maxSpare = 256    // further connections that are open, to be read and refused
 
-	// reservedFiles is the number of file descriptors that clients leave to the rest of the daemon.
+	// reservedFiles is the number of file descriptors that client connections may not use.
 	// Gossip uses up to 512 links and 512 membership connections, and the store a few files.
 	reservedFiles = 1200
 )
@@ -110,7 +110,7 @@ func (l *connections) remove(c *clientConn) {
 	c.state = connClosed
 }
 
-// admit counts the connection as served, if it is not yet and there is room. It returns the
+// admit marks a waiting connection as served, if there is room. It returns the
 // resulting state.
 func (c *clientConn) admit() connState {
 	l := c.owner

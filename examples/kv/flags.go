@@ -64,8 +64,8 @@ type options struct {
 	data      string
 	restore   string
 	imported  string
-	timeout   time.Duration // of -import
-	json      bool          // of -import
+	timeout   time.Duration // for -import
+	json      bool          // for -import
 	leaveWait time.Duration
 	refill    bool
 	sync      gossip.Sync

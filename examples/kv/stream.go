@@ -183,7 +183,7 @@ func (s *streams) remove(st *stream) {
 	}
 }
 
-// gather makes events of changes until ctx is done or the node is closed. A stream with a
+// gather converts changes to events until ctx is done or the node is closed. A stream with a
 // state-end event starts only once synced returns, so that the state before the event is complete.
 func (st *stream) gather(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
 	defer st.end()

@@ -12,17 +12,17 @@ import (
 // absent holds the members that an earlier incarnation stored, and that membership has not reported since
 // the restart. Confirmation counts them as if they had failed at the restart.
 type absent struct {
-	epochs map[string]uint64 // the last known epoch of each, or 1 if it was never heard
+	epochs map[string]uint64 // the last known epoch of each member, or 1 if it is unknown
 	since  time.Time
 }
 
-// noteMember notes that membership has reported a node, or that its epoch has changed.
+// noteMember records that membership has reported a node, or that the node's epoch has changed.
 func (e *membership) noteMember(name string) {
 	delete(e.absent.epochs, name)
 	e.journal.member(name)
 }
 
-// memberRecord returns what a store is to remember of a node.
+// memberRecord returns the record to store for a node. Its epoch is 0 if the node is not a member.
 func (e *membership) memberRecord(name string) clock.Replica {
 	if p := e.peers[name]; p != nil && p.state != PeerRemoved && !p.isGuest() {
 		return clock.Replica{Node: name, Epoch: max(p.epoch, 1)}
@@ -56,10 +56,11 @@ func (e *membership) restoreMembers(c *record.Changes) {
 	}
 }
 
-// absentMembers returns the sorted names of the absent members that still count. One that the cluster
-// excluded before the restart has been failed since then.
+// absentMembers returns the sorted names of the absent members that still count. If the cluster
+// excluded a member before the restart, its RemoveAfter period starts at the recorded time of
+// failure.
 func (e *membership) absentMembers(now time.Time) (names []string) {
-	for name, epoch := range e.absent.epochs { // order: they are sorted
+	for name, epoch := range e.absent.epochs { // order: sorted below
 		failedFor := now.Sub(e.absent.since)
 		if e.seats.IsExcluded(name) {
 			failedFor = max(failedFor, e.Time(now).Sub(e.seats.Of(name).Failed.Time()))

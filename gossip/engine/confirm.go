@@ -105,7 +105,7 @@ func (e *confirming) IsConfirmed(now time.Time, q *Inquiry) bool {
 		return false // some of the writes may have to be issued again
 	}
 	if q.copies < 0 && e.firstSync.starting && e.firstSync.answers == 0 {
-		return false // this node has yet to learn who the members are
+		return false // this node does not know the members yet
 	}
 	if q.reissued != e.reissued {
 		e.renew(q)

@@ -18,8 +18,8 @@ type crowd struct {
 	stirred   peerList // with whom something may be under way, and who is only answered
 	met       peerList // who has a guest's goal
 	guests    peerList // who is a guest
-	silent    peerList // who is awaited in the initial sync, and has shown no vector or a partial one
-	ahead     peerList // whose goal this node may not have reached
+	silent    peerList // peers in the initial sync that have sent no vector, or only a partial one
+	ahead     peerList // peers whose goals this node may not have reached
 	holders   holders  // who has confirmed writes of this node
 	count     headcount
 	near      *schedule.Neighbours

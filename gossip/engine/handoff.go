@@ -7,29 +7,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// handoff tracks whether the members that stay have the state of a node that is leaving. Such a member
-// is an heir.
+// handoff tracks whether the remaining members have the state of a node that is leaving. An heir is a
+// live member that is not leaving, and so can receive that state.
 type handoff struct {
 	begun    bool
-	after    uint64                          // the last exchange before it began
+	after    uint64                          // the ID of the last exchange before the handoff began
 	left     map[clock.Replica]*handoffEntry // the replicas that no heir is known to have in full
 	progress uint64
-	together bool // some member has said that it is leaving too
+	together bool // some member has reported that it is also leaving
 }
 
 // handoffEntry is the state of the handoff of one replica.
 type handoffEntry struct {
-	target clock.Version // what this node had when the handoff began
-	held   clock.Version // what an heir has shown
+	target clock.Version // this node's version when the handoff began
+	held   clock.Version // the highest version that an heir has reported, up to target
 }
 
-// Handoff describes how far a leaving node has got in handing off its state.
+// Handoff describes the progress of a leaving node in handing off its state.
 type Handoff struct {
 	// Done reports whether members that are not leaving have everything that this node retained
-	// when [Engine.BeginHandoff] was called, whoever wrote it.
+	// when [Engine.BeginHandoff] was called, including updates written by other nodes.
 	Done bool
-	// AllLeaving reports whether some member has said that it is leaving too, and no live member
-	// remains that has not.
+	// AllLeaving reports whether all live members have reported that they are also leaving. It is
+	// false until at least one member has done so.
 	AllLeaving bool
 	// Progress grows whenever a member has received more of the state.
 	Progress uint64
@@ -37,7 +37,8 @@ type Handoff struct {
 
 // BeginHandoff starts to hand off the state of a node that is shutting down. From now on, this node
 // tells other nodes that they cannot hand off their state to it. It counts only vectors that members
-// show from now on, because a member that had the state earlier may have handed it off to this node.
+// send after this call, because a member that had the state earlier may have handed it off to this
+// node.
 func (e *Engine) BeginHandoff(now time.Time) {
 	e.handoff = handoff{begun: true, after: e.exchanges, left: map[clock.Replica]*handoffEntry{}}
 	for _, r := range e.order {
@@ -51,7 +52,7 @@ func (e *Engine) BeginHandoff(now time.Time) {
 // Handoff returns the state of the handoff that [Engine.BeginHandoff] started.
 func (e *identity) Handoff() Handoff {
 	h := &e.handoff
-	for id, en := range h.left { // order: each is for itself
+	for id, en := range h.left { // order: the entries are independent
 		if r := e.lookup(id); r == nil || r.vanished || r.log.Len() == 0 || en.held >= min(en.target, r.version) {
 			delete(h.left, id)
 		}
@@ -59,7 +60,7 @@ func (e *identity) Handoff() Handoff {
 	return Handoff{Done: len(h.left) == 0, AllLeaving: h.together && !slices.ContainsFunc(e.living, mayInherit), Progress: h.progress}
 }
 
-// NotHandedOff returns, for each space, the number of retained updates that no member that stays is
+// NotHandedOff returns, for each space, the number of retained updates that no remaining member is
 // known to have. It counts tombstones, but not expired values.
 func (e *identity) NotHandedOff() map[string]int {
 	n := map[string]int{}
@@ -81,7 +82,7 @@ func (e *identity) NotHandedOff() map[string]int {
 
 func mayInherit(p *peer) bool { return p.state == PeerAlive && !p.isGuest() && !p.leaving }
 
-// hearHeir notes whether the sender of an ACK is leaving, and otherwise what it has.
+// hearHeir records whether the sender of an ACK is leaving and, if it is not, which versions it has.
 func (e *identity) hearHeir(p *peer, m *Message) {
 	h, x := &e.handoff, p.mine
 	if m.Kind != Ack || x == nil || x.id != m.Exchange {
@@ -96,7 +97,7 @@ func (e *identity) hearHeir(p *peer, m *Message) {
 	if m.SaysEqual() {
 		theirs = x.mine
 	}
-	for id, en := range h.left { // order: each is for itself
+	for id, en := range h.left { // order: the entries are independent
 		if v := min(theirs.version(id), en.target); v > en.held {
 			en.held = v
 			h.progress++
@@ -104,8 +105,8 @@ func (e *identity) hearHeir(p *peer, m *Message) {
 	}
 }
 
-// noteHandoffProgress counts it as progress when an heir asks for the next part of a catch-up or of a
-// snapshot. It may not show its vector until that is complete.
+// noteHandoffProgress records progress when an heir requests the next part of a catch-up or snapshot.
+// The heir might not send its vector until the transfer is complete.
 func (e *identity) noteHandoffProgress(p *peer, m *Message) {
 	if !e.handoff.begun || m.Kind != Pull || !mayInherit(p) {
 		return
@@ -115,8 +116,8 @@ func (e *identity) noteHandoffProgress(p *peer, m *Message) {
 	}
 }
 
-// askForHeirs asks several members at a time whether they stay, once one has said that it does not. That
-// way, the nodes of a large cluster that shuts down soon learn that there is no heir.
+// askForHeirs queries several members at a time, once any member has reported that it is also
+// leaving. When a large cluster shuts down, its nodes thus learn quickly that there is no heir.
 func (e *Engine) askForHeirs(now time.Time, out *Output) {
 	if h := &e.handoff; h.begun && h.together && len(h.left) > 0 {
 		e.askSome(now, e.living, mayInherit, out)

@@ -109,16 +109,16 @@ type membership struct {
 
 	reports     members.Reports
 	seats       members.Seats
-	reportEvery time.Duration            // the least time between two reports, by the latest view
+	reportEvery time.Duration            // the minimum time between two reports, according to the latest view
 	home        bool                     // isHome has been true
-	followed    clock.Timestamp          // up to here this node has collected what its leaders had collected
-	spared      []collect.Item[*replica] // what is kept while the rest of what a leader has collected is collected here
+	followed    clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
+	spared      []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
 	follows     bool                     // this node has followed another one
-	abroad      map[string]uint64        // the epochs of nodes that guests have as members, or have heard of
-	removed     map[string]uint64        // of members that are none any more: they may live on, behind a cut
+	abroad      map[string]uint64        // the epochs of nodes that stream peers have as members, or know of
+	removed     map[string]uint64        // the epochs of former members, which may still run behind a partition
 	absent      absent
-	safe        clock.Timestamp // the highest that somebody reported (R6)
-	reportedAt  time.Time       // when this node last did
+	safe        clock.Timestamp // the highest safe time that any node reported (R6)
+	reportedAt  time.Time       // when this node last reported
 	headless    bool            // there were too many heads
 	collectAt   time.Time
 	unfinished  bool            // what is stable was too much to collect at once

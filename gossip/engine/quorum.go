@@ -27,8 +27,8 @@ func (e *membership) pin(now time.Time, node string) {
 }
 
 // pinUpstream keeps this cluster from pruning the replicas in a message from an upstream. The upstream
-// may hold more of their updates, and would never hear of the pruning. They are still pruned here once
-// the upstream's cluster has pruned them.
+// may hold more of their updates, and would never learn of the pruning. This node still prunes the
+// replicas once the upstream's cluster has pruned them.
 func (e *membership) pinUpstream(m *Message) {
 	for i := range m.Batches {
 		if epoch := m.Batches[i].Replica.Epoch; epoch > e.seats.Pinned() {

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// askAtOnce is how many members a node that starts or leaves asks for their vectors at a time.
+// askAtOnce is the maximum number of members that a starting or leaving node queries at a time.
 const askAtOnce = 16
 
 // firstSync is the state of the initial sync. See "Catching up" in gossip/docs/membership.md.
@@ -16,32 +16,33 @@ type firstSync struct {
 	starting bool             // the caller does not consider this node synced yet
 	active   bool             // Await has been called, and the sync is not complete
 	since    time.Time        // when Await was called
-	covered  time.Time        // since when this node has had everything without being clean, or zero
-	answers  int              // how many peers have shown their vectors
+	covered  time.Time        // when this node had received everything and began waiting to become clean, or zero
+	answers  int              // the number of peers that have sent their vectors
 	asked    bool             // askForGoals has started exchanges
 	vouched  bool             // this node has everything that some synced peer had
 	lost     map[string]*goal // the unreached goals of nodes that are no longer peers
 }
 
-// goal is what a peer had when it showed its vector.
+// A goal is the state that a peer reported in its version vector. The initial sync reaches the goal
+// when this node has received that state.
 type goal struct {
-	epoch uint64        // the incarnation that showed it, or 0 if none has
-	left  []DigestEntry // the entries that this node lacked, from the first one that it still lacks
+	epoch uint64        // the incarnation that sent the vector, or 0 if none has
+	left  []DigestEntry // the vector entries that were ahead of this node, starting at the first that still is
 	worth worth
 	late  bool // the peer became a member after Await
 }
 
-// worth says how complete a peer's state was when it showed its vector.
+// worth describes how complete a peer's state was when it sent its vector.
 type worth uint8
 
 const (
-	partial   worth = iota // the peer knew of more state, or did not say
-	plausible              // the peer was starting too, but knew of nothing that it lacked
+	partial   worth = iota // the peer knew that it was missing state, or did not report whether it was
+	plausible              // the peer was also starting, but did not know of any missing state
 	complete               // the peer was synced
 )
 
-// worthOf returns the worth of the vector in a SYN or ACK. Earlier releases don't say whether they are
-// synced, so they are assumed to be.
+// worthOf returns the worth of the vector in a SYN or ACK. Earlier releases don't report whether they
+// are synced, so they are assumed to be.
 func worthOf(p *peer, m *Message) worth {
 	switch {
 	case p.format < FormatJoin || m.Kind == Ack && !m.Starting:
@@ -75,7 +76,8 @@ func (e *peering) Await(now time.Time) {
 	}
 }
 
-// awaitLate includes a new member in the initial sync. It matters if no earlier member is synced.
+// awaitLate includes a new member in the initial sync. Its state is required only if no earlier
+// member is synced.
 func (e *peering) awaitLate(p *peer) {
 	if e.firstSync.active && p.goal == nil {
 		p.goal = &goal{late: true}
@@ -114,10 +116,10 @@ func (e *peering) endFirstSync() {
 // Synced reports whether the initial sync is complete. That is so in either of two cases:
 //
 //   - This node has everything that some synced peer had, and everything that each live peer of
-//     [Engine.Await] had when it first showed its vector. It waits for silent peers only until 16
+//     [Engine.Await] had when it first sent its vector. It waits for unresponsive peers only until 16
 //     have answered, or until Config.JoinTimeout after Await.
 //   - No peer is synced, as when a whole cluster starts. Then every member must have answered, none
-//     may know of state that it lacks, and this node must have everything that any of them showed,
+//     may report missing state, and this node must have everything that any of them reported,
 //     including those that have since failed. [Engine.Retire] ends the wait for a failed node.
 //
 // This node must also be clean. Synced does not wait:
@@ -151,9 +153,9 @@ func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
 	return true, time.Time{}
 }
 
-// SyncSources reports where the initial sync has got its state from so far: whether any peer has
-// answered, and whether this node has everything that a synced peer had. Without the latter, the
-// cluster's state may be with a node that this one has not found.
+// SyncSources reports whether any peer has answered during the initial sync, and whether this node
+// has everything that a synced peer had. If synced is false, a node that this one has not found may
+// hold the cluster's state.
 func (e *peering) SyncSources() (answered, synced bool) {
 	return e.firstSync.answers > 0, e.firstSync.vouched
 }
@@ -190,8 +192,8 @@ func (e *peering) noteReached(now time.Time) {
 	maps.DeleteFunc(s.lost, func(_ string, g *goal) bool { return reached(g) })
 }
 
-// isIncomplete reports whether this node lacks state that a peer has shown, or may lack the state of a
-// member that failed before it answered.
+// isIncomplete reports whether this node lacks state that a peer has reported, or may lack the state
+// of a member that failed before it answered.
 func (e *peering) isIncomplete(now time.Time) bool {
 	e.noteReached(now)
 	return len(e.ahead)+len(e.firstSync.lost) > 0 || slices.ContainsFunc(e.silent, func(p *peer) bool { return p.state == PeerFailed })
@@ -211,8 +213,8 @@ func (e *Engine) askForGoals(now time.Time, out *Output) {
 	e.askSome(now, e.silent, func(p *peer) bool { return !s.vouched || p.goal.epoch == 0 }, out)
 }
 
-// askSome starts exchanges with up to askAtOnce live peers of a list for which wanted is true, beginning
-// at a random place. Exchanges that are already in progress count toward the limit.
+// askSome starts exchanges with up to askAtOnce live peers in all for which wanted returns true,
+// beginning at a random index. Exchanges that are already in progress count toward the limit.
 func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, out *Output) {
 	if len(all) == 0 {
 		return
@@ -227,8 +229,8 @@ func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, o
 	}
 }
 
-// hearGoal takes the vector in a SYN or ACK as a goal, if it is the first one from the peer's current
-// incarnation, or is worth more than the last one.
+// hearGoal records the vector in a SYN or ACK as the peer's goal, if it is the first one from the
+// peer's current incarnation, or has a higher worth than the previous one.
 func (e *peering) hearGoal(p *peer, m *Message) {
 	if e.isOver(m.From) {
 		return
@@ -262,7 +264,7 @@ func (e *peering) shownBeyond(m *Message) (all []DigestEntry) {
 	return all
 }
 
-// reaches reports whether this node knows what a peer knew, but for what it cannot take.
+// reaches reports whether this node has every update in g, except for those that it cannot accept.
 func (e *peering) reaches(now time.Time, g *goal) bool {
 	for ; len(g.left) > 0; g.left = g.left[1:] {
 		d := g.left[0]
@@ -280,8 +282,8 @@ func (e *peering) reaches(now time.Time, g *goal) bool {
 	return true
 }
 
-// refusedMost is how many replicas are remembered of which an update was refused. Any number can be made up,
-// and what is refused comes again.
+// refusedMost limits the number of replicas for which a rejected update is remembered. A sender can
+// invent any number of replicas. Forgetting one is harmless, because rejected updates are sent again.
 const refusedMost = 1024
 
 // Refused tells the engine that the caller removed the update d from a message, for example because
@@ -293,7 +295,7 @@ func (e *peering) Refused(d clock.Dot) {
 	e.refused[d.Replica] = d.Version
 }
 
-// hasRefused reports whether an update of a replica was refused, and nobody else has brought it since.
+// hasRefused reports whether an update of a replica was rejected and has not been accepted since.
 func hasRefused(e *peering, id clock.Replica) bool {
 	v, ok := e.refused[id]
 	return ok && !e.isKnown(clock.Dot{Replica: id, Version: v})

@@ -91,8 +91,8 @@ func (s *session) identify(isDump bool) {
 	}
 }
 
-// hasPeer reports whether a ReadOnly session may write, because it is not reading a dump. If the
-// type of the stream does not tell, hasPeer waits for the first message.
+// hasPeer reports whether a ReadOnly session may write, because it is not reading a dump. If the type
+// of the stream does not determine that, hasPeer waits for the first message.
 func (s *session) hasPeer(ctx context.Context) bool {
 	switch rw := s.rw.(type) {
 	case net.Conn:
@@ -306,7 +306,7 @@ func (s *session) greet(line []byte) error {
 		return errors.New("original: the peer's header has no clock")
 	}
 	clock := make(map[string]float64)
-	for source, b := range members(header.Clock) { // what is no object is empty, as for the original
+	for source, b := range members(header.Clock) { // as in the npm module, a non-object counts as empty
 		var at float64
 		if json.Unmarshal(b, &at) == nil && at != 0 { // 0 and null: nothing, as for the original
 			clock[source] = at

@@ -71,7 +71,7 @@ type SyncHeader struct {
 // concurrently, on any number of nodes, and a slow peer does not block the others.
 //
 // Sync sends no updates until the node has caught up with its cluster (see gossip.Node.Synced), so
-// that a dump or a peer never takes a partial document for the whole. It accepts updates meanwhile.
+// that it never presents a partial document as complete. It accepts updates while it waits.
 //
 // Sync returns nil when the initial exchange is complete or, with SyncConfig.Live, when the peer
 // ends the stream. It leaves rw open. Without Live, it calls rw's CloseWrite method, if there is

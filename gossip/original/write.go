@@ -23,7 +23,7 @@ func (d *document) write(ctx context.Context, wait bool, subject string, values 
 	if d.host == nil {
 		return model.ErrDetached
 	}
-	change, err := newChange(subject, values) // what cannot be written is found without the lock
+	change, err := newChange(subject, values) // detect encoding errors before taking the lock
 	if err != nil {
 		return fmt.Errorf("original: %w", err)
 	}

@@ -134,9 +134,9 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 }
 
 // isCleanTooEarly reports whether a survey with streams explains why a node still has e. Such a survey
-// cannot reach every node, so it may end before the node hears that e is dead. That requires that the
-// update which superseded e is gone: collected, as late says, or among those that the node lacks of a
-// pruned replica.
+// cannot reach every node, so it may end before the node hears that e is dead. The update that
+// superseded e must be gone: either it was collected, which late indicates, or it belongs to a pruned
+// replica and the node lacks it.
 func (c *checker) isCleanTooEarly(n *Node, m model.Model, e *record, late bool, lacks []*record) bool {
 	pruned := func(o *record) bool { return n.engine.IsVanished(o.Replica) && m.Supersedes(&o.Update, &e.Update) }
 	return c.sim.cfg.Knows != nil && (late || slices.ContainsFunc(lacks, pruned)) && c.hasSurveyed()

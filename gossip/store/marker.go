@@ -8,7 +8,7 @@ import (
 // markerFormat is the name of a marker: the log's number, the chain ID, and the end offset.
 const markerFormat = "newest-%08d-%016x-%d"
 
-// A marker is an empty file whose name says how far a chain of logs reaches at least. Each log
+// A marker is an empty file whose name records the minimum extent of a chain of logs. Each log
 // names the one before it, so only the loss of the newest log would otherwise go unnoticed.
 //
 // A marker is only a lower bound, and applies only to its own chain. It therefore stays true when a

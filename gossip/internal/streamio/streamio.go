@@ -1,5 +1,6 @@
-// Package streamio makes a caller's stream safe to give up on. Any Read, Write, or Close of such a
-// stream may block forever, and closing it, where that is possible, need not interrupt the others.
+// Package streamio makes it safe to abandon calls on a caller's stream. Any Read, Write, or Close of
+// such a stream may block forever, and closing it, where that is possible, need not interrupt the
+// others.
 package streamio
 
 import (
@@ -15,7 +16,7 @@ const (
 	closeTimeout = time.Second
 	// callTimeout is how long Abort waits for a Read or Write that is in progress.
 	callTimeout = 100 * time.Millisecond
-	// maxCall is the most bytes that one Read or Write of the underlying stream transfers.
+	// maxCall is the maximum number of bytes that one Read or Write of the underlying stream transfers.
 	maxCall = 256 << 10
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// prefixes start the names of a store's files, in the order in which SetAside moves them. If it is
-// interrupted, the rest must still count as damaged: logs or a marker without a snapshot do, but a
-// snapshot with some of its logs may pass for complete.
+// prefixes lists the name prefixes of a store's files, in the order in which SetAside moves them. If
+// SetAside is interrupted, the remaining files must still count as damaged. Logs or a marker without
+// a snapshot do, but a snapshot with only some of its logs could appear complete.
 var prefixes = []string{"snap-", "log-", "newest-"}
 
 // bareName is a file of a folder whose store was set aside.

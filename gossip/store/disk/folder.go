@@ -20,7 +20,7 @@ var errGone = errors.New("disk: the directory was removed or replaced")
 var storeFile = regexp.MustCompile(`^((snap|log)-\d{8,}|newest-\d{8,}-[0-9a-f]{16}-\d+)$`)
 
 // A folder is a locked directory of the file system. It keeps track of the store's files, so that
-// it can tell when somebody else removes them. It is safe for concurrent use.
+// it can tell when another program removes them. It is safe for concurrent use.
 type folder struct {
 	dir    string // an absolute path
 	spares spares
@@ -59,7 +59,7 @@ func (d *folder) take() error {
 	if err != nil {
 		return err
 	}
-	// Whoever created the directory may not have synced its name. The parent need not be readable.
+	// The directory's creator may not have synced its name. The parent need not be readable.
 	_ = syncPath(filepath.Dir(d.dir))
 	if d.lock != nil {
 		d.lock.close()
@@ -74,9 +74,9 @@ func (d *folder) close() {
 	d.lock.close()
 }
 
-// check compares the directory with what the store has put there. If lost is not nil, it says why
-// the store must be written anew. If usable is false, that has to wait, and all operations fail
-// until a later check succeeds.
+// check compares the directory with what the store has put there. If lost is not nil, it says why the
+// store must be rewritten. If usable is false, the rewrite must wait, and all operations fail until a
+// later check succeeds.
 func (d *folder) check() (usable bool, lost error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

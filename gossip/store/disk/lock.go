@@ -21,9 +21,9 @@ const (
 // errBusy means that another process holds a lock.
 var errBusy = errors.New("disk: locked by another process")
 
-// A lock keeps other processes out of a directory. It locks both the directory, in case somebody
-// removes the lock file, and the lock file, which is the only lock that earlier releases, Windows,
-// and some network file systems know.
+// A lock keeps other processes out of a directory. It locks both the directory, in case the lock file
+// is removed, and the lock file, which is the only lock that earlier releases, Windows, and some
+// network file systems support.
 type lock struct {
 	dir  *os.File
 	file *os.File
@@ -83,7 +83,7 @@ func (l *lock) takeFile() error {
 	return nil
 }
 
-// renew replaces a lock file that was removed. It fails only if another process was faster.
+// renew replaces a lock file that was removed. It fails only if another process locked it first.
 func (l *lock) renew() error {
 	if hasName(l.file) {
 		return nil

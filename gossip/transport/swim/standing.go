@@ -10,7 +10,7 @@ import (
 type standing struct {
 	incarnation []byte
 	settled     bool // it has started, and has had a peer or serves alone, so clients may depend on it
-	returned    bool // it was suspended or cut off, at about or after the time the other one started
+	returned    bool // it was suspended or cut off around or after the time the other one started
 	successor   bool // it took the name because the other one did not answer during Start
 	defers      bool // it yields to a successor; earlier releases do not
 }
@@ -47,7 +47,7 @@ type attendance struct {
 	seen        time.Time // when the process was last known to run
 	away        time.Time // when it was last suspended or cut off; zero means never
 	suspended   bool      // it was suspended since the last call of tick
-	minority    int       // size of its side of a partition while that is no majority, or else 0
+	minority    int       // size of its side of a partition while that side is not a majority, or else 0
 	serving     bool      // it has had a live peer, or is ready without one
 	started     bool      // Start has accepted the name
 	yielded     bool      // it has given up the name
@@ -108,8 +108,9 @@ func (a *attendance) markReady() {
 	a.serving = true
 }
 
-// noteSilent records that another process with this name did not answer. That makes this process
-// its successor only during Start: afterward, this process has not started in the other's place.
+// noteSilent records that another process with this name did not answer. This process becomes the
+// other's successor only if that happens during Start. Otherwise it did not start in the other's
+// place.
 func (a *attendance) noteSilent(incarnation []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
