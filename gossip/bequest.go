@@ -73,7 +73,7 @@ func (b *bequest) begin(ctx context.Context, t transport.Renamer) error {
 	if b.heir, err = Start(ctx, cfg); err != nil {
 		return errors.Join(err, cfg.Transport.Close(canceled()))
 	}
-	return nil
+	return b.heir.beginHandoff() // it exits soon, so no other node may hand off to it
 }
 
 // pass gives others what the node has left, and reports whether one of them has it.

@@ -54,9 +54,9 @@ type Config struct {
 	// for other nodes to join it.
 	Join []string
 
-	// JoinTimeout is how long a node that cannot reach its seeds waits for them. After that it
-	// serves alone: [Node.Synced] returns, although the cluster may have data that the node lacks.
-	// The node keeps trying its seeds. The default is 5 seconds.
+	// JoinTimeout is how long a node waits for its seeds, and for the members stored in Dir, if it
+	// cannot reach them. After that it serves alone: [Node.Synced] returns, although the cluster may
+	// have data that the node lacks. The node keeps trying its seeds. The default is 5 seconds.
 	JoinTimeout time.Duration
 
 	// Key is a secret, shared by all nodes, that encrypts their traffic and prevents non-members

@@ -65,6 +65,10 @@ func TestConfirmCountsRememberedMembers(t *testing.T) {
 		}
 		for range 2 {
 			restart()
+			begin := time.Now()
+			if err := a.Synced(t.Context()); err != nil || time.Since(begin) != a.cfg.JoinTimeout {
+				t.Errorf("Synced returned %v after %v, want it to wait for the members", err, time.Since(begin))
+			}
 			want("alone", a, Majority, "b", "c")
 			want("alone", a, All, "b", "c")
 			want("alone", a, 1)

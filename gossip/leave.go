@@ -37,11 +37,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(n.patience, cancel)
 	defer stop()
-	// The only error is ErrClosed, which shutdown reports.
-	_ = n.do(func(now time.Time) (engine.Output, error) {
-		n.engine.BeginHandoff(now)
-		return engine.Output{}, nil
-	})
+	_ = n.beginHandoff() // the only error is ErrClosed, which shutdown reports
 	handed := n.handOver(ctx, departs) || !n.hasPeers()
 	loss := n.loss()
 	if err := n.shutdown(ctx); err != nil {
@@ -55,6 +51,14 @@ func (n *Node) Leave(ctx context.Context) error {
 	default:
 		return fmt.Errorf("gossip: leave: %w", err)
 	}
+}
+
+// beginHandoff tells the other nodes that this one is leaving, and starts to track what they have.
+func (n *Node) beginHandoff() error {
+	return n.do(func(now time.Time) (engine.Output, error) {
+		n.engine.BeginHandoff(now)
+		return engine.Output{}, nil
+	})
 }
 
 // refuseWrites makes the node reject further writes. It returns false if the node was already closed

@@ -359,7 +359,7 @@ func (n *Node) use(t transport.Transport) error {
 	}
 	n.engine.SetStarting(true)
 	n.syncing.done, n.syncing.alone = make(chan struct{}), now
-	if joining || len(n.cfg.Join) > 0 {
+	if joining || len(n.cfg.Join) > 0 || n.engine.MissesMembers(now) {
 		n.syncing.alone = now.Add(n.cfg.JoinTimeout)
 	}
 	n.sync(now)

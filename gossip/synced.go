@@ -35,10 +35,11 @@ type syncing struct {
 // data. The wait ends when that peer returns, when another synced member answers, or when you call
 // [Node.Retire] for the lost peer on this node.
 //
-// A node that cannot reach its seeds serves alone after [Config.JoinTimeout], and one without seeds
-// does so immediately. It keeps waiting, however, if a seed has a different key or cluster name, if
-// a certificate is rejected (see [Status.FailedSeeds]), or if [Config.Refill] has emptied its
-// store. See gossip/docs/membership.md for the updates that Synced does not wait for.
+// A node that cannot reach its seeds, or the members stored in [Config.Dir], serves alone after
+// [Config.JoinTimeout]. One that has neither does so immediately. It keeps waiting, however, if a
+// seed has a different key or cluster name, if a certificate is rejected (see
+// [Status.FailedSeeds]), or if [Config.Refill] has emptied its store. See gossip/docs/membership.md
+// for the updates that Synced does not wait for.
 //
 // Synced returns the context's error if the context ends first, and [ErrClosed] if the node is
 // closed or leaving.
@@ -101,10 +102,10 @@ func (n *Node) isSynced(now time.Time) (ok bool, due time.Time) {
 	if ok, due = n.engine.Synced(now); !ok {
 		return false, due
 	}
-	// If no member is synced, a seed that has not answered may hold the state.
+	// If no member is synced, a seed or a stored member that has not answered may hold the state.
 	switch answered, synced := n.engine.SyncSources(); {
 	case synced:
-	case answered && now.Before(s.alone) && missesSeeds(n.transport):
+	case answered && now.Before(s.alone) && (missesSeeds(n.transport) || n.engine.MissesMembers(now)):
 		return false, now.Add(min(seedPoll, s.alone.Sub(now)))
 	case answered:
 	case now.Before(s.alone):

@@ -73,6 +73,10 @@ func (e *membership) absentMembers(now time.Time) (names []string) {
 	return names
 }
 
+// MissesMembers reports whether membership has yet to report some member that was stored before the
+// restart, and that still counts.
+func (e *membership) MissesMembers(now time.Time) bool { return len(e.absentMembers(now)) > 0 }
+
 // forgetAbsent forgets the absent members once RemoveAfter has passed since the restart.
 func (e *membership) forgetAbsent(now time.Time) {
 	if now.Sub(e.absent.since) >= e.cfg.RemoveAfter {

@@ -40,7 +40,6 @@ func (e *linking) Follow(now time.Time, name string) {
 	if e.firstSync.since.IsZero() {
 		e.Await(now)
 	}
-	e.dropGoal(name)                     // the upstream waits for the initial sync, not the other way around
 	if l := e.links.To(name); l != nil { // of an earlier stream that went both ways
 		l.Mute = true
 	}

@@ -44,10 +44,14 @@ func (e *repairing) SetGuest(now time.Time, name string, here bool) {
 		}
 		return
 	}
+	epoch, absent := e.absent.epochs[name]
 	e.SetPeer(now, name, PeerAlive)
+	if absent { // a stream does not make it a member
+		e.absent.epochs[name] = epoch
+	}
 	if p = e.peers[name]; p != nil {
 		e.setGuest(p, guest{here: true, goal: &goal{}})
-		e.dropGoal(name) // the initial sync concerns only members
+		e.stopAwaiting(p) // the initial sync concerns only members
 		e.live.stale = true
 	}
 }

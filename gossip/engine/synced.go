@@ -63,13 +63,13 @@ func (e *peering) SetStarting(starting bool) {
 }
 
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
-// by the peers that are alive now, excluding upstreams. [Engine.Synced] reports when the sync is
+// by the peers that are alive now, excluding stream peers. [Engine.Synced] reports when the sync is
 // complete.
 func (e *peering) Await(now time.Time) {
 	e.endFirstSync()
 	e.firstSync = firstSync{starting: e.firstSync.starting, active: true, since: now}
 	for _, p := range e.living {
-		if !p.isLeader() {
+		if !p.isGuest() {
 			p.goal = &goal{}
 			e.silent.add(p)
 		}
@@ -85,25 +85,26 @@ func (e *peering) awaitLate(p *peer) {
 	}
 }
 
-// keepGoal remembers the goal of a peer that is about to be forgotten, unless it was reached.
-func (e *peering) keepGoal(p *peer) {
-	if p.goal == nil || len(p.goal.left) == 0 {
-		return
+// stopAwaiting takes a node that is no longer a member out of the initial sync. If it has shown state
+// that this node lacks, that state is still awaited.
+func (e *peering) stopAwaiting(p *peer) {
+	if p.goal != nil && len(p.goal.left) > 0 {
+		if e.firstSync.lost == nil {
+			e.firstSync.lost = map[string]*goal{}
+		}
+		e.firstSync.lost[p.name] = p.goal
 	}
-	if e.firstSync.lost == nil {
-		e.firstSync.lost = map[string]*goal{}
-	}
-	e.firstSync.lost[p.name] = p.goal
+	p.goal = nil
+	e.silent.remove(p)
+	e.ahead.remove(p)
 }
 
-// dropGoal stops waiting for the state of a node.
+// dropGoal stops waiting for a node and its state.
 func (e *peering) dropGoal(name string) {
-	delete(e.firstSync.lost, name)
 	if p := e.peers[name]; p != nil {
-		p.goal = nil
-		e.silent.remove(p)
-		e.ahead.remove(p)
+		e.stopAwaiting(p)
 	}
+	delete(e.firstSync.lost, name)
 }
 
 func (e *peering) endFirstSync() {

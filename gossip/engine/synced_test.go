@@ -57,6 +57,11 @@ func TestSynced(t *testing.T) {
 				}
 			}, 0},
 		}},
+		{"a stream to a failed member does not end the wait", []step{
+			{says(other, 1, known(writer, 1)), never}, {becomes("other", engine.PeerFailed), never}, {becomes("peer", engine.PeerRemoved), never},
+			{func(_ *testing.T, w *world, n *node) { n.e.SetGuest(w.now, "other", true) }, never},
+			{brings(batch(writer, update(1, "k"))), 0},
+		}},
 		{"one fails", []step{{says(peer, 1), 5 * time.Second}, {becomes("other", engine.PeerFailed), 0}}},
 		{"who has more leaves", []step{
 			{says(other, 1, known(writer, 1)), never}, {says(peer, 1), never}, {becomes("other", engine.PeerRemoved), 0},
