@@ -178,7 +178,12 @@ func (e *peering) hasAll(now time.Time) (ok bool, due time.Time) {
 		return len(e.silent) == 0 && len(s.lost) == 0, time.Time{}
 	}
 	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
-	return s.answers >= askAtOnce || !now.Before(limit) || !slices.ContainsFunc(e.silent, unheard), limit
+	return e.hasAskedEnough(now) || !slices.ContainsFunc(e.silent, unheard), limit
+}
+
+// hasAskedEnough reports whether a node that has the state of a synced peer stops waiting for silent ones.
+func (e *peering) hasAskedEnough(now time.Time) bool {
+	return e.firstSync.answers >= askAtOnce || now.Sub(e.firstSync.since) >= e.cfg.JoinTimeout
 }
 
 // noteReached forgets the goals that this node has reached.
@@ -204,7 +209,7 @@ func (e *peering) isIncomplete(now time.Time) bool {
 // exchange with any peer brings most of the state, so the others wait until that has arrived.
 func (e *Engine) askForGoals(now time.Time, out *Output) {
 	s := &e.firstSync
-	if !s.active || s.answers == 0 {
+	if !s.active || s.answers == 0 || s.vouched && e.hasAskedEnough(now) {
 		return
 	}
 	if e.noteReached(now); slices.ContainsFunc(e.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
@@ -221,8 +226,8 @@ func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, o
 		return
 	}
 	first, left := e.cfg.Rand.Intn(len(all)), askAtOnce
-	for _, p := range slices.Concat(all[first:], all[:first]) {
-		if left > 0 && p.state == PeerAlive && wanted(p) {
+	for i := 0; i < len(all) && left > 0; i++ {
+		if p := all[(first+i)%len(all)]; p.state == PeerAlive && wanted(p) {
 			if left--; !e.isBusy(now, p) {
 				e.begin(now, p, out)
 			}
