@@ -118,11 +118,20 @@ func (e *peering) abridge(now time.Time, p *peer, x *exchange, syn *Message, str
 	short.Format = max(p.format, p.reads)
 	e.tellTime(now, &short)
 	short.Digest = Digest{Base: syn.Digest.Base, Entries: patched(e.held, streamed), Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)}}
-	if !e.hasRoom(&short) {
+	if !e.hasRoomForSketch(short) {
 		return false
 	}
 	*syn, x.cells, x.said, x.sum = short, n, e.released(x.mine), v.Sum()
 	return true
+}
+
+// hasRoomForSketch reports whether a message with a sketch fits in one piece, even if this node's
+// exceptions are added to it. A sketch cannot be sent in parts.
+func (e *peering) hasRoomForSketch(m Message) bool {
+	if e.behind > 0 {
+		m.Exceptions = e.exceptions()
+	}
+	return e.hasRoom(&m)
 }
 
 // readSyn returns a SYN with the vector that its sketch stands for; nil: it cannot be read, and the
@@ -209,7 +218,7 @@ func (e *peering) abridgeAnswer(ack *Message, x *exchange, mine *vector) bool {
 	short.Digest = Digest{Base: ack.Digest.Base, Entries: replaced(r.said, mine), Sketch: &message.Sketch{
 		Sum: e.sketched(x.mine).Sum().Plus(r.sum), Unknown: r.unknown,
 	}}
-	if len(short.Digest.Entries)+len(r.unknown) >= mine.size || !e.hasRoom(&short) {
+	if len(short.Digest.Entries)+len(r.unknown) >= mine.size || !e.hasRoomForSketch(short) {
 		return false
 	}
 	ack.Digest = short.Digest
