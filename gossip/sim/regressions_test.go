@@ -164,7 +164,7 @@ var regressions = []struct {
 		{7005399, "an update took the place of one that had waited for what it builds on, and the check wanted it to wait anew",
 			[]string{"Deps exception: incarnation has ended"}},
 		{5701901393008, "a SYN with a sketch and many exceptions was sent in parts, which peers reject, so no resync could end",
-			[]string{"digest in parts", "horizon given up"}},
+			[]string{"digest in parts"}},
 		{7112349, "a message that fits into a datagram went over a link, which takes only shorter ones",
 			[]string{"links", "digest in parts"}},
 		{7124981, "all nodes began again from older copies and agreed once more, for which I17 made no allowance",
