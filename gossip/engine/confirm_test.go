@@ -34,7 +34,11 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 	n.e.EndInquiries()
 	have, want := 0, int(copies)
 	for _, m := range w.nodes {
-		if !slices.ContainsFunc(written, func(d engine.DigestEntry) bool { seen, _ := m.e.HasSeen(clock.Dot(d.Entry)); return !seen }) {
+		lacks := func(d engine.DigestEntry) bool {
+			seen, _ := m.e.HasSeen(clock.Dot(d.Entry))
+			return !seen && !m.exact.Covers(clock.Dot(d.Entry)) // it may have become dirty since it confirmed
+		}
+		if !slices.ContainsFunc(written, lacks) {
 			have++
 		}
 	}

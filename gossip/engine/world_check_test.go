@@ -45,7 +45,9 @@ func (w *world) after(n *node, before clock.Vector, m *engine.Message, out engin
 	}
 	now := looks{n.e.Clean(), n.e.Spaces()}
 	changed := o != clock.Equal || len(out.Changed) > 0 || now.clean != n.seen.clean || !slices.Equal(now.spaces, n.seen.spaces)
-	n.seen = now
+	if n.seen = now; now.clean {
+		n.exact = v
+	}
 	if w.events++; w.events%(checkAllEvery*len(w.nodes)) == 0 {
 		w.checkAll()
 	} else if changed {

@@ -43,6 +43,7 @@ type node struct {
 	up     bool
 	skew   time.Duration // how far its clock is ahead of the world's
 	seen   looks         // what it was when it was last checked
+	exact  clock.Vector  // its vector when it was last clean
 	oracle oracle
 }
 
