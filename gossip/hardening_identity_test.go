@@ -79,7 +79,11 @@ func TestForeignWritesUnderOwnIdentity(t *testing.T) {
 		old := a.Status().Self
 		net.Inject("b", transport.Stream, forged(b, stranger, old, 1,
 			forgery(time.Now(), "foreign", "w"), forgery(time.Now(), "foreign too", "w")))
-		set(t, &a.m, "meanwhile", "v") // version 2, like the first foreign one
+		synctest.Wait()
+		net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true}) // so that c gets no other version 2
+		set(t, &a.m, "meanwhile", "v")                               // version 2, like the first foreign one
+		eventually(t, 10*time.Second, "c has the foreign writes", has(&peers[2].m, "foreign too", "w"))
+		net.ResetLink("a", "c")
 		eventually(t, 10*time.Second, "all agree", agree(peers...))
 		if s := a.Status(); s.Self.Epoch <= old.Epoch || s.Stats.Epochs != 1 {
 			t.Errorf("goes on as %v after %v, %d new epochs, want 1", s.Self, old, s.Stats.Epochs)

@@ -100,6 +100,7 @@ func TestSyncBetweenMembers(t *testing.T) {
 		net.Partition([]string{"a"}, []string{"b"})
 		set(t, &a.m, "k", "w")
 		eventually(t, time.Minute, "b has it by stream", has(&b.m, "k", "w"))
+		time.Sleep(time.Minute) // virtual time: each direction opens with an exchange of its own
 		set(t, &b.m, "k", "x")
 		eventually(t, 50*time.Millisecond, "a has it at once", has(&a.m, "k", "x"))
 		net.Partition()
