@@ -106,6 +106,17 @@ type Config struct {
 	// See gossip/docs/signing.md.
 	MayWrite func(node, space string, at time.Time) bool
 
+	// Reload maps the name of each source of configuration, such as a key file, to a function that
+	// reads it again and applies any changes. The node calls each function every 2 seconds, starting
+	// 2 seconds after Start, and on [Node.Reload]. While a function's latest call has failed, or has
+	// run for 10 seconds, the source appears in [Status.FailedReloads] and in the metric
+	// scuttlebutt_reload_failed. The node logs when a failure starts, changes, and ends.
+	//
+	// A function must keep returning its error for as long as the source is bad. It is called with no
+	// locks held, one call at a time, and may call the node, except for Reload. [Node.Close] does not
+	// wait for a call in progress. By default there are no sources of the program's own.
+	Reload map[string]func() error
+
 	// CompressAbove is the size in bytes above which messages sent over links (the connections
 	// between nodes) are compressed with zstd. A value of 16 KiB compresses catch-up traffic and
 	// little else. Use it on slow networks; on fast ones, compression takes more time than it
@@ -282,6 +293,11 @@ func (c Config) Validate() error {
 		return bad("RemoveAfter", "%v is negative", c.RemoveAfter)
 	case c.ReportInterval < 0:
 		return bad("ReportInterval", "%v is negative", c.ReportInterval)
+	}
+	for name, reload := range c.Reload {
+		if name == "" || !utf8.ValidString(name) || reload == nil {
+			return bad("Reload", "source %q needs a name in valid UTF-8 and a function", name)
+		}
 	}
 	if c.Transport != nil {
 		return c.validateNoSockets(bad)

@@ -205,7 +205,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		descExchanges, descUpdates, descLive, descLinks, descSeeds, descBytes, descMessages, descDropped, descTransport,
 		descRetired, descLag, descBlocked, descWaitingFor, descDeadBytes, descClean, descPending, descCatchUp, descReplicas, descMembers, descRetained, descTombstones, descExpired, descStored, descLimit, descQuota,
-		descWatchers, descUnseen, descSynced, descClock, descUnreadable, descRefusedUpdates, descFailing, descLogged, descCommits, descSnapshots,
+		descWatchers, descUnseen, descSynced, descClock, descUnreadable, descRefusedUpdates, descFailing, descLogged, descCommits, descSnapshots, descReloadFailed,
 	} {
 		ch <- d
 	}
@@ -248,6 +248,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	c.node.refusals.collect(count)
+	c.node.reloads.collect(gauge)
 	count(descUnreadable, c.node.counters.undecodable.Load())
 	gauge(descClean, oneIf(status.Clean))
 	gauge(descSynced, oneIf(status.Synced))

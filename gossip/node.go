@@ -91,6 +91,7 @@ type Node struct {
 	codec     *wire.Codec
 	author    *proof.Author // proves what the node writes; nil without Config.Sign
 	refusals  refusals
+	reloads   reloads
 	counters  counters
 	metrics   *collector   // nil without Config.Metrics
 	throttle  *throttle    // nil without flow control
@@ -228,6 +229,10 @@ type Status struct {
 
 	// Store describes the on-disk store. It is zero if [Config.Dir] is not set.
 	Store StoreStatus
+
+	// FailedReloads lists the sources of configuration whose latest reload failed, sorted by name.
+	// See [Config.Reload].
+	FailedReloads []ReloadFailure
 }
 
 // Start starts a node. It returns once the node has loaded the state in [Config.Dir], is listening,
@@ -292,6 +297,9 @@ func run(n *Node, t transport.Transport) error {
 	n.loops.Go(n.membership)
 	n.loops.Go(n.tend)
 	n.loops.Go(n.watchCollection)
+	for _, s := range n.reloads {
+		n.loops.Go(func() { s.run(n.log, n.done) })
+	}
 	if n.linker != nil {
 		n.loops.Go(n.feed)
 	}
@@ -326,6 +334,9 @@ func newNode(cfg Config, lines *logqueue.Queue) (*Node, error) {
 	}
 	if author != nil {
 		n.codec = n.codec.With(author)
+	}
+	for name, reload := range cfg.Reload {
+		n.reloads.add(name, reload)
 	}
 	n.recorder = &persistence{node: n}
 	n.notes = newNotes(n)
@@ -392,6 +403,7 @@ func (n *Node) status(s *Status, also func()) {
 		s.FailedSeeds = t.FailedSeeds()
 	}
 	s.Store = n.store.status()
+	s.FailedReloads = n.reloads.failures()
 	defer n.mu.RUnlock(n.mu.RLock())
 	s.Self = n.engine.Self()
 	s.Clean = n.engine.Clean()

@@ -90,6 +90,9 @@ type View struct {
 	// FailedSeeds is the member's [Status.FailedSeeds].
 	FailedSeeds []transport.SeedFailure
 
+	// FailedReloads is the member's [Status.FailedReloads].
+	FailedReloads []ReloadFailure
+
 	// Strangers is the number of messages that the member rejected because the sender had a
 	// different key or cluster name.
 	Strangers uint64
@@ -147,7 +150,7 @@ func ownView(n *Node) View {
 		Started: n.began, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
 		News: n.news.age(s.ClockAhead), Lacks: s.Pending, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
 		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
-		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, Strangers: strangers(n.transport),
+		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: strangers(n.transport),
 	}
 	if n.throttle != nil {
 		v.Writers = int(n.throttle.waiting.Load())

@@ -80,6 +80,13 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is rejecting a certificate, or its own is being rejected"
           description: Its log names the other node and the reason, such as an expired certificate.
+      - alert: ReloadFails
+        expr: scuttlebutt_reload_failed == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node }} cannot reload {{ $labels.source }}"
+          description: A change, such as a revocation, may not be in force. The node's log and status give the cause.
       - alert: NameUsedTwice
         expr: increase(scuttlebutt_forks_total[1h]) > 0
         labels: {severity: critical}

@@ -17,7 +17,16 @@ tests:
       - {series: 'scuttlebutt_pending{node="a"}', values: "0 5 0 5 0 5x20"}
       - {series: 'scuttlebutt_transport_total{node="a",counter="reject_key"}', values: "0+5x30"}
       - {series: 'scuttlebutt_transport_total{node="a",counter="reject_malformed"}', values: "0+5x30"}
+      - {series: 'scuttlebutt_reload_failed{node="a",source="access"}', values: "0 1 0 0 1x10"}
     alert_rule_test:
+      - {eval_time: 1m, alertname: ReloadFails, exp_alerts: []}
+      - eval_time: 6m
+        alertname: ReloadFails
+        exp_alerts:
+          - exp_labels: {severity: critical, node: a, source: access}
+            exp_annotations:
+              summary: a cannot reload access
+              description: A change, such as a revocation, may not be in force. The node's log and status give the cause.
       - {eval_time: 9m, alertname: NodeFailed, exp_alerts: []}
       - eval_time: 12m
         alertname: NodeFailed

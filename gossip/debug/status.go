@@ -48,6 +48,9 @@ type Status struct {
 	// FailedSeeds says why each address in Config.Join failed. It is set only while the node has found
 	// no other member.
 	FailedSeeds []string `json:"failed_seeds,omitempty"`
+	// FailedReloads names each source of configuration whose latest reload failed, with the cause.
+	// See [gossip.Config.Reload].
+	FailedReloads []string `json:"failed_reloads,omitempty"`
 
 	// Collection describes the progress of tombstone collection.
 	Collection Collection `json:"collection"`
@@ -134,6 +137,9 @@ func status(n *gossip.Node) Status {
 	}
 	for _, seed := range s.FailedSeeds {
 		out.FailedSeeds = append(out.FailedSeeds, seed.String())
+	}
+	for _, f := range s.FailedReloads {
+		out.FailedReloads = append(out.FailedReloads, f.String())
 	}
 	for r, v := range s.Vector.All() {
 		out.Vector[r.String()] = uint64(v)

@@ -57,6 +57,7 @@ function problems (nodes) {
       if (s.Conflict) say('bad', `The space ${s.Space} has conflicting model types: ${s.Type} at ${name} and ${s.Conflict}.`)
     }
     for (const s of node.FailedSeeds || []) say('bad', `${name} has no peers. It could not join ${s.Seed}: ${s.Cause}`)
+    for (const f of node.FailedReloads || []) say('bad', `${name} cannot reload ${f.Source}: ${f.Cause}`)
     if (node.Strangers) say('bad', `${name} has rejected ${count(node.Strangers, 'message')} from nodes with a different key or cluster name.`)
     if (node.Writers) say('wait', `Writes on ${name} are throttled because replication cannot keep up (${node.Writers} waiting).`)
     if (node.CatchUp.From) say('wait', `${name} is catching up from ${node.CatchUp.From}.`)
