@@ -104,7 +104,7 @@ func (p place) covers(want place, by fmt.Stringer) error {
 	case p.number < want.number:
 		return damaged(f, 0, fmt.Sprintf("the file is missing, but %v needs it", by))
 	case p.number == want.number && p.end < want.end:
-		return damaged(f, p.end, fmt.Sprintf("the log ends here, but %v needs it up to byte %d", by, want.end))
+		return damaged(f, p.end, fmt.Sprintf("records are corrupt or missing: %v needs the log up to byte %d", by, want.end))
 	}
 	return nil
 }

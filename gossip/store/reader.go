@@ -2,12 +2,10 @@ package store
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 )
 
 // reader reads the files of a store.
@@ -91,14 +89,15 @@ func (r *reader) snapshot(f file) (*header, error) {
 func (r *reader) parts(h *header, in io.Reader) error {
 	at := int64(headerLen)
 	for n := uint64(0); ; n++ {
-		part, ok, err := readPart(in, h.tag())
+		part, err := readPart(in, h.tag(), n)
+		var bad badPart
 		switch {
+		case errors.As(err, &bad):
+			return damaged(h.file, at, string(bad))
 		case isEnd(err):
 			return cutOff(h.file, at)
 		case err != nil:
 			return fmt.Errorf("store: read %v after byte %d: %w", h.file, at, err)
-		case !ok || part.mark != n:
-			return damaged(h.file, at, fmt.Sprintf("part %d is corrupt", n))
 		}
 		if len(part.records) == 0 {
 			return nil
@@ -108,28 +107,6 @@ func (r *reader) parts(h *header, in io.Reader) error {
 		}
 		at += part.size()
 	}
-}
-
-// readPart reads the next frame of a snapshot, if that is what follows.
-func readPart(in io.Reader, tag uint64) (f frame, ok bool, err error) {
-	var head [frameLen]byte
-	if _, err := io.ReadFull(in, head[:]); err != nil {
-		return f, false, err
-	}
-	if binary.LittleEndian.Uint64(head[:]) != tag {
-		return f, false, nil // there is no length
-	}
-	b, size := head[:], int(frameSize(head[:]))
-	for len(b) < size { // a damaged length takes no memory that the file does not fill
-		n := len(b)
-		b = slices.Grow(b, min(size-n, max(n, 1<<20)))
-		b = b[:min(size, cap(b))]
-		if _, err := io.ReadFull(in, b[n:]); err != nil {
-			return f, false, err
-		}
-	}
-	f, ok = readFrame(b, tag)
-	return f, ok, nil
 }
 
 // line returns the logs that continue a snapshot, in order.

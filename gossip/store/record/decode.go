@@ -177,14 +177,17 @@ func (d *decoder) bool() bool {
 	return n == 1
 }
 
-// count returns the length of a list. Its elements have at least one byte each, so that it can
-// be trusted with memory.
-func (d *decoder) count() int {
+// count returns the length of a list. It first calls skip to pass over each element, so that a
+// damaged count fails before the caller allocates memory for it.
+func (d *decoder) count(skip func()) int {
 	n := d.uint()
-	if n > uint64(len(d.b)) {
-		d.fail()
-		return 0
+	elements := d.b
+	for range n { // each element has at least one byte
+		if skip(); d.bad {
+			return 0
+		}
 	}
+	d.b = elements
 	return int(n)
 }
 
@@ -196,7 +199,7 @@ func (d *decoder) dot() clock.Dot         { return clock.Dot{Replica: d.replica(
 
 func (d *decoder) names() {
 	d.replicas, d.spaces = d.replicas[:0], d.spaces[:0]
-	for range d.count() {
+	for range d.count(func() { d.bytes(); d.uint() }) {
 		d.replicas = append(d.replicas, clock.Replica{Node: d.str(), Epoch: d.uint()})
 	}
 	for d.more() {
@@ -269,12 +272,13 @@ func (d *decoder) proofs(all []*model.Update) {
 }
 
 func (d *decoder) refs(u *model.Update) {
-	context := make([]clock.Entry, d.count())
+	skip := func() { d.dot() }
+	context := make([]clock.Entry, d.count(skip))
 	for i := range context {
 		context[i] = clock.Entry{Replica: d.replica(), Version: d.version()}
 	}
 	u.Context = clock.NewVector(context)
-	deps := make([]clock.Dot, d.count())
+	deps := make([]clock.Dot, d.count(skip))
 	for i := range deps {
 		deps[i] = d.dot()
 	}
@@ -284,7 +288,7 @@ func (d *decoder) refs(u *model.Update) {
 func (d *decoder) retirement() message.Retirement {
 	t := message.Retirement{Node: d.str(), Gone: d.uint(), Final: d.version(), Before: d.uint(), Proof: d.uint()}
 	for _, epochs := range []*[]uint64{&t.Vanished, &t.Kept} {
-		for range d.count() {
+		for range d.count(func() { d.uint() }) {
 			*epochs = append(*epochs, d.uint())
 		}
 	}
