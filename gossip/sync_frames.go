@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sync/atomic"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
@@ -131,24 +132,40 @@ func (r *frameReader) next(buf []byte, most int) (frameKind, []byte, error) {
 	if claimed > uint32(most) {
 		return 0, nil, fmt.Errorf("%w: frame %d has %d bytes, which exceeds the limit of %d", ErrStream, r.number, claimed, most)
 	}
-	length := int(claimed)
-	b := buf[:0]
-	for len(b) < length { // a damaged length takes no memory that the stream does not fill
-		at := len(b)
-		end := min(length, max(2*at, trustFrame))
-		if cap(b) < end {
-			b = append(make([]byte, 0, end), b...)
-		}
-		b = b[:end]
-		if _, err := io.ReadFull(&r.in, b[at:]); err != nil {
-			return 0, nil, tooSoon(err)
-		}
+	b, err := r.content(buf, int(claimed))
+	if err != nil {
+		return 0, nil, err
 	}
 	if sumOf(r.number, r.head[:], b) != binary.BigEndian.Uint32(r.head[5:]) {
 		return 0, nil, fmt.Errorf("%w: checksum mismatch in frame %d", ErrStream, r.number)
 	}
 	r.number++
 	return frameKind(r.head[0]), b, nil
+}
+
+// content reads the content of a frame, into buf if it fits. A long frame is read in pieces, so
+// that a damaged length takes little more memory than the stream supplies.
+func (r *frameReader) content(buf []byte, length int) ([]byte, error) {
+	var pieces [][]byte
+	for read := 0; ; buf = nil {
+		size := min(length-read, max(cap(buf), trustFrame))
+		if cap(buf) < size {
+			buf = make([]byte, size)
+		}
+		n, err := io.ReadFull(&r.in, buf[:size])
+		read += n
+		switch err = tooSoon(err); {
+		case errors.Is(err, io.ErrUnexpectedEOF):
+			return nil, fmt.Errorf("%w: frame %d has a length of %d, but only %d bytes follow: either the stream ended early or the length is corrupt", err, r.number, length, read)
+		case err != nil:
+			return nil, err
+		case size == length:
+			return buf[:size], nil
+		}
+		if pieces = append(pieces, buf[:size]); read == length {
+			return slices.Concat(pieces...), nil
+		}
+	}
 }
 
 // tooSoon is err, but for an end: a stream says when it ends.

@@ -2,10 +2,13 @@ package gossip
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
@@ -63,6 +66,30 @@ func FuzzSyncFrames(f *testing.F) {
 		}
 		if !errors.Is(err, ErrStream) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("byte %d changed by %d: %v", at, change, err)
+		}
+	})
+}
+
+func TestSyncFrameLength(t *testing.T) {
+	t.Parallel()
+	testutil.Subprocess(t, func(t *testing.T) {
+		content := strings.Repeat("0123456", 600_000)
+		b := []byte(framed(messageFrame, content))[len(syncPreface):]
+		next := func(buf []byte) ([]byte, error) {
+			r := frameReader{in: counted{Reader: bytes.NewReader(b)}}
+			_, got, err := r.next(buf, maxFrame)
+			return got, err
+		}
+		for _, size := range []int{0, 10, 2 * trustFrame, maxFrame} {
+			if got, err := next(make([]byte, size)); err != nil || string(got) != content {
+				t.Errorf("with a buffer of %d bytes: got %d bytes and %v, want the content", size, len(got), err)
+			}
+		}
+		binary.BigEndian.PutUint32(b[1:], maxFrame)
+		var err error
+		used := testutil.Allocated(func() { _, err = next(nil) })
+		if limit := uint64(len(b) + 2*trustFrame); !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "length is corrupt") || used > limit {
+			t.Errorf("got %v after allocating %d bytes, want an error about the length and at most %d", err, used, limit)
 		}
 	})
 }
