@@ -36,8 +36,8 @@
 //	board.set('greeting', 'hello')
 //
 // This package does not encrypt or authenticate the stream, so any peer that connects can read and
-// write the document. Documents are never garbage collected: every deleted key or row leaves a
-// tombstone, and all events are kept.
+// write the document, unless [SyncConfig.Header] rejects it. Documents are never garbage collected:
+// every deleted key or row leaves a tombstone, and all events are kept.
 //
 // See [JavaScript] in the manual for the protocol, the limits, and the differences from the npm
 // modules.

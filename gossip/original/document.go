@@ -2,6 +2,7 @@ package original
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -10,9 +11,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// scope says what an update is about: of those with one name, the latest counts. columns are the
-// parts of that which it sets, sorted; nil: all.
-type scope func(u update) (name string, columns []string, err error)
+// scope returns the name that an update is about. Of the updates with one name, the latest counts.
+// columns is the JSON object of the parts that the update sets, or nil if it replaces the whole.
+type scope func(u update) (name string, columns json.RawMessage, err error)
 
 // supersedes reports whether a is later than b, and nothing of b shows beside it.
 func (s scope) supersedes(a, b *model.Update) bool {
@@ -68,7 +69,20 @@ func (s scope) read(u *model.Update) (e *entry, ok bool) {
 		return nil, false
 	}
 	name, columns, err := s(in)
-	return &entry{update: u, name: name, time: in.time, source: in.source, columns: columns}, err == nil
+	return &entry{update: u, name: name, time: in.time, source: in.source, columns: columnNames(columns)}, err == nil
+}
+
+// columnNames returns the sorted, distinct keys of the columns that a [scope] returns.
+func columnNames(columns json.RawMessage) []string {
+	if columns == nil {
+		return nil
+	}
+	names := make([]string, 0, countMembers(columns))
+	for key := range members(columns) {
+		names = append(names, text(key))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Apply adds an update to the document. It implements [model.Model], and only the node should call

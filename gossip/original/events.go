@@ -101,9 +101,11 @@ func (m *Events) Watch(ctx context.Context) iter.Seq[Event] {
 func eventOf(e *entry) Event {
 	u, _ := parse(e.update.Value) // it is held, so these have succeeded
 	name, rest, _ := named(u.change)
-	args := make([]any, len(rest))
-	for i, b := range rest {
-		_ = json.Unmarshal(b, &args[i]) // a number that no float64 can hold stays nil
+	args := []any{}
+	for b := rest.next(); b != nil; b = rest.next() {
+		var arg any
+		_ = json.Unmarshal(b, &arg) // a number that no float64 can hold stays nil
+		args = append(args, arg)
 	}
 	return Event{Name: name, Args: args, Source: e.source, Time: timeOf(e.time)}
 }
@@ -120,7 +122,7 @@ func (m *Events) Supersedes(a, b *model.Update) bool { return scope(momentOf).su
 func (m *Events) Bind(h model.Host) error { return m.bind(h, momentOf) }
 
 // momentOf is the [scope] of [Events]: each is about nothing but itself.
-func momentOf(u update) (moment string, _ []string, err error) {
+func momentOf(u update) (moment string, _ json.RawMessage, err error) {
 	_, _, err = named(u.change)
 	return strconv.FormatFloat(u.time, 'g', -1, 64) + " " + u.source, nil, err
 }

@@ -58,6 +58,11 @@ func TestOptionsOfTheOriginal(t *testing.T) {
 		{`{"writable":false}`, original.SyncConfig{Live: true}, toNode},
 		{`{"writable":false,"clock":true}`, original.SyncConfig{}, toNode},
 		{`{"readable":false}`, original.SyncConfig{WriteOnly: true, Live: true}, toPeer},
+		{`{}`, original.SyncConfig{Live: true, Header: acceptAll}, both},
+		{`{}`, original.SyncConfig{ReadOnly: true, Header: acceptAll}, toNode},
+		{`{}`, original.SyncConfig{WriteOnly: true, Live: true, Header: acceptAll}, toPeer},
+		{`{"writable":false}`, original.SyncConfig{Live: true, Header: acceptAll}, toNode},
+		{`{"readable":false,"sendClock":true}`, original.SyncConfig{WriteOnly: true, Live: true, Header: acceptAll}, toPeer},
 	} {
 		m := attached(t, new(original.Map[any]))
 		if err := m.Set(t.Context(), "node", 1.0); err != nil {

@@ -76,10 +76,11 @@ func decodeKey[V any](key string, group []*entry) (value V, ok bool, err error) 
 		return value, false, nil
 	}
 	_, rest, err := named(u.change)
-	if err != nil || len(rest) == 0 || isNull(rest[0]) {
+	encoded := rest.next()
+	if err != nil || encoded == nil || isNull(encoded) {
 		return value, false, nil
 	}
-	if err := json.Unmarshal(rest[0], &value); err != nil {
+	if err := json.Unmarshal(encoded, &value); err != nil {
 		var zero V
 		return zero, true, fmt.Errorf("%w: %q: %w", model.ErrUndecodable, key, err)
 	}
@@ -170,7 +171,7 @@ func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(keyOf).super
 func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, keyOf) }
 
 // keyOf is the [scope] of a [Map]: what has a value is a key.
-func keyOf(u update) (key string, _ []string, err error) {
+func keyOf(u update) (key string, _ json.RawMessage, err error) {
 	key, _, err = named(u.change)
 	return key, nil, err
 }

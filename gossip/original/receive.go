@@ -15,6 +15,8 @@ import (
 // is often the header, which lists every source.
 const MaxLine = 16 << 20
 
+var errLongLine = fmt.Errorf("original: the peer sent a line of more than %d bytes", MaxLine)
+
 // most is how many updates are written in one step.
 const most = 64
 
@@ -25,7 +27,7 @@ func (s *session) read(ctx context.Context) error {
 	for {
 		line, err := readLine(r)
 		if err != nil && !errors.Is(err, io.EOF) {
-			if s.cfg.WriteOnly {
+			if s.cfg.WriteOnly && !s.awaitsCheck() && !errors.Is(err, errLongLine) {
 				return nil // who writes to a file has nothing to read
 			}
 			return err
@@ -34,6 +36,9 @@ func (s *session) read(ctx context.Context) error {
 		u, ok, bad := s.message(line)
 		if bad != nil {
 			return bad
+		}
+		if s.cfg.WriteOnly && !s.cfg.Live && s.isGreeted() {
+			return nil // only the header was needed
 		}
 		if ok || s.isGreeted() || string(line) == `"`+synced+`"` {
 			s.identify(false) // unless the header has said that this is a dump
@@ -61,6 +66,9 @@ func (s *session) read(ctx context.Context) error {
 
 // atEnd returns what is wrong with the peer's end.
 func (s *session) atEnd() error {
+	if s.awaitsCheck() {
+		return fmt.Errorf("%w: %w", errNoHeader, io.ErrUnexpectedEOF)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.received || s.cfg.WriteOnly {
@@ -78,11 +86,19 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 	all := bytes.Clone(line)
 	for errors.Is(err, bufio.ErrBufferFull) {
 		line, err = r.ReadSlice('\n')
+		if len(all)+len(line) > cap(all) {
+			// append grows by a quarter at a time, which would allocate five times the line.
+			size := 2 * cap(all)
+			if size >= MaxLine {
+				size = MaxLine + r.Size()
+			}
+			all = append(make([]byte, 0, size), all...)
+		}
 		if all = append(all, line...); len(all) > MaxLine {
 			all = unescape(all)
 		}
 		if len(all) > MaxLine {
-			return nil, fmt.Errorf("original: the peer sent a line of more than %d bytes", MaxLine)
+			return nil, errLongLine
 		}
 	}
 	return all, err
@@ -100,6 +116,8 @@ func (s *session) message(line []byte) (u update, ok bool, err error) {
 	switch {
 	case len(line) == 0:
 		return update{}, false, nil
+	case s.awaitsCheck() && (line[0] == '[' || string(line) == `"`+synced+`"`):
+		return update{}, false, fmt.Errorf("%w: got %#.80q", errNoHeader, line)
 	case line[0] == '[':
 		if u, err = receive(line); errors.Is(err, errNoUpdate) || err == nil && s.cfg.WriteOnly {
 			return update{}, false, nil
@@ -118,7 +136,7 @@ func (s *session) message(line []byte) (u update, ok bool, err error) {
 
 // take writes updates of the peer. If some cannot be written, it says which.
 func (s *session) take(ctx context.Context, batch []update) error {
-	if len(batch) == 0 || s.doc.receive(ctx, batch) == nil {
+	if len(batch) > 1 && s.doc.receive(ctx, batch) == nil {
 		return nil
 	}
 	for i, u := range batch {
@@ -126,7 +144,7 @@ func (s *session) take(ctx context.Context, batch []update) error {
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("original: cannot accept the update from %q with timestamp %v: %w", u.source, u.time, err)
+		err = fmt.Errorf("original: cannot accept the update from %.80q with timestamp %v: %w", u.source, u.time, err)
 		if ctx.Err() == nil && s.cfg.Refused != nil {
 			err = s.cfg.Refused(err)
 		}

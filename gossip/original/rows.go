@@ -136,40 +136,31 @@ func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(columnsOf).supe
 func (m *Doc) Bind(h model.Host) error { return m.bind(h, columnsOf) }
 
 // columnsOf is the [scope] of a [Doc]: what has values are the columns of a row.
-func columnsOf(u update) (row string, columns []string, err error) {
-	row, values, err := valuesOf(u)
-	if err != nil || values == nil {
-		return row, nil, err
+func columnsOf(u update) (row string, columns json.RawMessage, err error) {
+	row, rest, err := named(u.change)
+	columns = rest.next()
+	switch {
+	case err != nil:
+		return "", nil, err
+	case columns == nil:
+		return "", nil, fmt.Errorf("original: a row change must have the form [name, {column: value, …}], got %.80s", u.change)
+	case isNull(columns):
+		return row, nil, nil
+	case countMembers(columns) == 0:
+		return "", nil, fmt.Errorf("original: the columns of row %.80q must be a non-empty JSON object, got %.80s", row, columns)
 	}
-	return row, slices.Sorted(maps.Keys(values)), nil
+	return row, columns, nil
 }
 
 // idColumn is the column in which the original keeps the name of a row.
 const idColumn = "id"
-
-// valuesOf returns what an update sets in which row; nil: it deletes that.
-func valuesOf(u update) (row string, columns map[string]json.RawMessage, err error) {
-	row, rest, err := named(u.change)
-	switch {
-	case err != nil:
-		return "", nil, err
-	case len(rest) == 0:
-		return "", nil, fmt.Errorf("original: a row change must have the form [name, {column: value, …}], got %.80s", u.change)
-	case isNull(rest[0]):
-		return row, nil, nil
-	}
-	if columns = members(rest[0]); len(columns) == 0 {
-		return "", nil, fmt.Errorf("original: the columns of row %q must be a non-empty JSON object, got %.80s", row, rest[0])
-	}
-	return row, columns, nil
-}
 
 // rowOf returns what updates make of a row; they are in ascending order.
 func rowOf(group []*entry) (Row, bool) {
 	var row Row
 	for _, e := range group {
 		u, _ := parse(e.update.Value) // it is held, so these have succeeded
-		_, columns, _ := valuesOf(u)
+		_, columns, _ := columnsOf(u)
 		if columns == nil {
 			row = nil
 			continue
@@ -177,10 +168,10 @@ func rowOf(group []*entry) (Row, bool) {
 		if row == nil {
 			row = make(Row)
 		}
-		for name, b := range columns {
+		for key, b := range members(columns) {
 			var v any
 			_ = json.Unmarshal(b, &v) // a number that no float64 can hold stays nil
-			row[name] = v
+			row[text(key)] = v
 		}
 	}
 	delete(row, idColumn)

@@ -4,9 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -33,7 +30,8 @@ type session struct {
 	stream *streamio.Stream // all reads and writes of rw go through it
 	isDump chan bool        // capacity 1: whether the other end is a dump, once that is known
 
-	greeted chan struct{} // closed when the peer's header is here
+	checked bool          // no updates pass in either direction until cfg.Header has accepted the peer
+	greeted chan struct{} // closed when the peer's header has been accepted
 
 	mu       sync.Mutex
 	heard    map[string]float64 // of each source the latest update that the peer has
@@ -43,7 +41,15 @@ type session struct {
 }
 
 func newSession(d *document, rw io.ReadWriter, cfg SyncConfig) *session {
-	return &session{doc: d, rw: rw, cfg: cfg, isDump: make(chan bool, 1), greeted: make(chan struct{}), heard: make(map[string]float64)}
+	return &session{
+		doc: d, rw: rw, cfg: cfg, checked: checksHeader(rw, cfg),
+		isDump: make(chan bool, 1), greeted: make(chan struct{}), heard: make(map[string]float64),
+	}
+}
+
+// reads reports whether the session reads from its stream at all.
+func (s *session) reads() bool {
+	return s.cfg.Live || !s.cfg.WriteOnly || s.checked
 }
 
 // run reads and writes until both halves have ended, or one has failed.
@@ -64,7 +70,7 @@ func (s *session) run(ctx context.Context) error {
 			fail(err)
 		}
 	}()
-	if s.cfg.Live || !s.cfg.WriteOnly {
+	if s.reads() {
 		if err := s.read(all); err != nil && all.Err() == nil {
 			stop()
 			streamio.Within(flushTimeout, func() { <-written })
@@ -161,7 +167,7 @@ func (s *session) write(ctx context.Context) error {
 	if err := s.sendHeader(w); err != nil {
 		return err
 	}
-	if !s.cfg.WriteOnly {
+	if !s.cfg.WriteOnly || s.checked {
 		select {
 		case <-s.greeted:
 		case <-ctx.Done():
@@ -195,39 +201,6 @@ func (s *session) write(ctx context.Context) error {
 		return nil
 	}
 	return s.whyStopped(ctx) // the watch has ended by itself
-}
-
-func (s *session) sendHeader(w *bufio.Writer) error {
-	header := struct {
-		ID    string          `json:"id"`
-		Clock json.RawMessage `json:"clock"`
-		Meta  any             `json:"meta,omitempty"`
-		Dump  bool            `json:"dump,omitempty"` // the writer reads nothing
-	}{Meta: s.cfg.Metadata, Dump: s.cfg.WriteOnly && !s.cfg.Live}
-	id, heads := s.doc.heads()
-	clock, err := object(heads)
-	var line []byte
-	if err == nil {
-		header.ID, header.Clock = id, clock
-		line, err = encode(header)
-	}
-	if err != nil {
-		return fmt.Errorf("original: cannot encode the header: %w", err)
-	}
-	if _, err := w.Write(append(appendASCII(nil, line), '\n')); err != nil {
-		return err
-	}
-	return w.Flush()
-}
-
-// heads returns as whom this node writes, and the latest timestamp of each source.
-func (d *document) heads() (id string, heads map[string]float64) {
-	defer d.host.RUnlock(d.host.RLock())
-	heads = make(map[string]float64, len(d.sources))
-	for source, l := range d.sources {
-		heads[source] = l.time
-	}
-	return d.self.Self().String(), heads
 }
 
 func (s *session) sendSynced(w *bufio.Writer) error {
@@ -289,53 +262,4 @@ func (s *session) learns(source string, time float64) bool {
 	}
 	s.heard[source] = time
 	return true
-}
-
-// greet takes the peer's header.
-func (s *session) greet(line []byte) error {
-	var header struct {
-		ID    string          `json:"id"`
-		Clock json.RawMessage `json:"clock"`
-		Meta  json.RawMessage `json:"meta"`
-		Dump  json.RawMessage `json:"dump"`
-	}
-	if err := json.Unmarshal(line, &header); err != nil {
-		return fmt.Errorf("original: cannot decode the peer's header: %w", err)
-	}
-	if len(header.Clock) == 0 || isNull(header.Clock) {
-		return errors.New("original: the peer's header has no clock")
-	}
-	clock := make(map[string]float64)
-	for source, b := range members(header.Clock) { // as in the npm module, a non-object counts as empty
-		var at float64
-		if json.Unmarshal(b, &at) == nil && at != 0 { // 0 and null: nothing, as for the original
-			clock[source] = at
-		}
-	}
-	if s.isGreeted() {
-		return nil
-	}
-	s.identify(string(header.Dump) == "true")
-	if s.cfg.Header != nil {
-		if err := s.cfg.Header(SyncHeader{header.ID, clock, header.Meta}); err != nil {
-			return err
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for source, at := range clock {
-		s.heard[source] = max(at, s.heard[source])
-	}
-	close(s.greeted)
-	return nil
-}
-
-// isGreeted reports whether the peer's header has come.
-func (s *session) isGreeted() bool {
-	select {
-	case <-s.greeted:
-		return true
-	default:
-		return false
-	}
 }

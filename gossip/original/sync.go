@@ -18,8 +18,8 @@ type SyncConfig struct {
 	// happen. Sync then runs until ctx is done or the peer ends the stream.
 	Live bool
 
-	// WriteOnly sends all updates without waiting for the peer's header, and accepts none. Unless
-	// Live is set, Sync never reads, so the stream can be a file.
+	// WriteOnly sends updates and accepts none. It waits for the peer's header only if Header is
+	// set. Without Header and Live, Sync never reads, so the stream can be any writer.
 	WriteOnly bool
 
 	// ReadOnly accepts updates but sends none. Use it to load a dump. Sync writes nothing to a
@@ -31,8 +31,13 @@ type SyncConfig struct {
 	// Metadata, if not nil, is encoded as JSON and sent in the "meta" field of the header.
 	Metadata any
 
-	// Header, if not nil, is called with the peer's header. If it returns an error, Sync stops and
-	// returns that error.
+	// Header, if not nil, is called once, with the peer's first header. No update is accepted or
+	// sent until it returns nil. If it returns an error, Sync stops and returns that error. Sync
+	// also fails if the peer sends an update or the SYNC marker first, or ends without a header.
+	//
+	// This node's own header, which includes Metadata and the names of all sources, is sent
+	// without waiting. Header is not called for a dump that is written to a regular file or a
+	// bytes.Buffer.
 	Header func(SyncHeader) error
 
 	// InSync, if not nil, is called once, when the initial exchange is complete.

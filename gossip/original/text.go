@@ -3,13 +3,15 @@ package original
 import (
 	"bytes"
 	"encoding"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
-	"strconv"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -40,11 +42,11 @@ func decodeUnit(b []byte) (r rune, size int) {
 	if len(b) < escapeLen || b[0] != '\\' || b[1] != 'u' {
 		return 0, 0
 	}
-	unit, err := strconv.ParseUint(string(b[2:escapeLen]), 16, 16)
-	if err != nil {
+	var unit [2]byte
+	if _, err := hex.Decode(unit[:], b[2:escapeLen]); err != nil {
 		return 0, 0
 	}
-	return rune(unit), escapeLen
+	return rune(binary.BigEndian.Uint16(unit[:])), escapeLen
 }
 
 // appendEscape appends the JSON escape of a character or a lone surrogate.
@@ -52,8 +54,7 @@ func appendEscape(b []byte, r rune) []byte {
 	if high, low := utf16.EncodeRune(r); high != utf8.RuneError {
 		return appendEscape(appendEscape(b, high), low)
 	}
-	const hex = "0123456789abcdef"
-	return append(b, '\\', 'u', hex[r>>12&15], hex[r>>8&15], hex[r>>4&15], hex[r&15])
+	return hex.AppendEncode(append(b, '\\', 'u'), []byte{byte(r >> 8), byte(r)})
 }
 
 // appendASCII appends JSON with every non-ASCII character escaped. The npm module decodes each chunk
@@ -95,10 +96,16 @@ func unescape(line []byte) []byte {
 // text returns the name that a valid JSON string stands for.
 func text(b []byte) string {
 	in := b[1 : len(b)-1]
-	if utf8.Valid(in) && bytes.IndexByte(in, '\\') < 0 {
+	valid := utf8.Valid(in)
+	if valid && bytes.IndexByte(in, '\\') < 0 {
 		return string(in)
 	}
-	out := make([]byte, 0, len(in))
+	var out strings.Builder
+	if valid {
+		out.Grow(len(in))
+	} else {
+		out.Grow(len(in) * utf8.RuneLen(utf8.RuneError)) // each invalid byte becomes U+FFFD
+	}
 	for len(in) > 0 {
 		r, size := utf8.DecodeRune(in)
 		if r == '\\' {
@@ -107,12 +114,12 @@ func text(b []byte) string {
 			}
 		}
 		if in = in[size:]; utf16.IsSurrogate(r) {
-			out = append(out, 0xed, 0x80|byte(r>>6)&0x3f, 0x80|byte(r)&0x3f)
+			out.Write([]byte{0xed, 0x80 | byte(r>>6)&0x3f, 0x80 | byte(r)&0x3f})
 		} else {
-			out = utf8.AppendRune(out, r)
+			out.WriteRune(r)
 		}
 	}
-	return string(out)
+	return out.String()
 }
 
 // units returns a name's UTF-16 code units.
@@ -143,20 +150,6 @@ func quote(name string) (json.RawMessage, error) {
 		return nil, fmt.Errorf("the name %.80q: %w", name, errInvalidText)
 	}
 	return b, nil
-}
-
-// members returns the members of a JSON object, and nil for any other value. The JSON must be valid.
-func members(object []byte) map[string]json.RawMessage {
-	var compact bytes.Buffer
-	if json.Compact(&compact, object) != nil || compact.Bytes()[0] != '{' {
-		return nil
-	}
-	parts := split(compact.Bytes())
-	all := make(map[string]json.RawMessage, len(parts)/2)
-	for i := 0; i+1 < len(parts); i += 2 {
-		all[text(parts[i])] = parts[i+1]
-	}
-	return all
 }
 
 // object encodes a map whose keys are names. The keys are sorted, as encoding/json sorts them.

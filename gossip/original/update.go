@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -41,51 +42,25 @@ func parse(line []byte) (update, error) {
 		return update{}, errNoUpdate
 	}
 	parts := elements(line)
-	if len(parts) < 3 || parts[2][0] != '"' {
+	change, timestamp, quoted := parts.next(), parts.next(), parts.next()
+	if quoted == nil || quoted[0] != '"' {
 		return update{}, errNoUpdate
 	}
-	time, err := strconv.ParseFloat(string(parts[1]), 64)
-	source := text(parts[2])
-	if err != nil || source == illegal {
+	time, ok := number(timestamp)
+	source := text(quoted)
+	if !ok || source == illegal {
 		return update{}, errNoUpdate
 	}
-	return update{line, parts[0], time, source}, nil
+	return update{line, change, time, source}, nil
 }
 
-// elements returns what is in an array, nil for anything else. It is valid JSON without spaces.
-func elements(array []byte) []json.RawMessage {
-	if len(array) == 0 || array[0] != '[' {
-		return nil
+// number decodes a valid JSON value, and reports whether it is a number that a float64 can hold.
+func number(b json.RawMessage) (float64, bool) {
+	if b[0] != '-' && (b[0] < '0' || b[0] > '9') {
+		return 0, false // ParseFloat would copy the value into its error
 	}
-	return split(array)
-}
-
-// split returns the elements of an array, or the alternating keys and values of an object. The JSON
-// must be valid and compact.
-func split(array []byte) []json.RawMessage {
-	if len(array) <= len("[]") {
-		return nil
-	}
-	all := make([]json.RawMessage, 0, 3)
-	begin, depth := 1, 0
-	for i := 1; i < len(array); i++ {
-		switch c := array[i]; {
-		case c == '"':
-			for i++; array[i] != '"'; i++ {
-				if array[i] == '\\' {
-					i++
-				}
-			}
-		case depth == 0 && (c == ',' || c == ':' || c == ']' || c == '}'):
-			all = append(all, array[begin:i])
-			begin = i + 1
-		case c == '[' || c == '{':
-			depth++
-		case c == ']' || c == '}':
-			depth--
-		}
-	}
-	return all
+	f, err := strconv.ParseFloat(string(b), 64)
+	return f, err == nil
 }
 
 // newUpdate makes an update of a change that JSON can express.
@@ -94,11 +69,20 @@ func newUpdate(change any, time float64, source string) (update, error) {
 	if err != nil {
 		return update{}, fmt.Errorf("original: %w", err)
 	}
-	line, err := encode([]any{json.RawMessage(b), time, source})
+	return stamp(b, time, source)
+}
+
+// stamp makes an update of a change that is already compact JSON, and copies the change only once.
+func stamp(change json.RawMessage, time float64, source string) (update, error) {
+	origin, err := encode([]any{time, source})
 	if err != nil {
 		return update{}, fmt.Errorf("original: %w", err)
 	}
-	return update{line: line, change: b, time: time, source: source}, nil
+	line := slices.Concat([]byte("["), change, []byte(","), origin[1:])
+	if !json.Valid(line) {
+		return update{}, errors.New("original: the value is nested too deeply")
+	}
+	return update{line: line, change: change, time: time, source: source}, nil
 }
 
 // encode is json.Marshal, but leaves <, > and & as they are.
@@ -116,23 +100,24 @@ func isNull(b []byte) bool { return string(b) == "null" }
 
 // named takes a change apart that is a list, and begins with a name. A name that is a number, true,
 // false or null is the text of that, as it is in JavaScript.
-func named(change json.RawMessage) (name string, rest []json.RawMessage, err error) {
-	parts := elements(change)
-	if len(parts) == 0 {
+func named(change json.RawMessage) (name string, rest list, err error) {
+	rest = elements(change)
+	first := rest.next()
+	if first == nil {
 		return "", nil, fmt.Errorf("original: a change must have the form [name, …], got %.80s", change)
 	}
-	switch parts[0][0] {
+	switch first[0] {
 	case '"':
-		name = text(parts[0])
+		name = text(first)
 	case '[', '{':
-		return "", nil, fmt.Errorf("original: %.80s is not a valid name", parts[0])
+		return "", nil, fmt.Errorf("original: %.80s is not a valid name", first)
 	default:
-		name = string(parts[0])
+		name = string(first)
 	}
 	if name == illegal {
 		return "", nil, fmt.Errorf("original: the name %q is not allowed", name)
 	}
-	return name, parts[1:], nil
+	return name, rest, nil
 }
 
 // entry is an update of the original as a model holds it.
@@ -162,21 +147,34 @@ func compareOrigins(time float64, source string, otherTime float64, otherSource 
 func (e *entry) isCopy(o *entry) bool { return e.time == o.time && e.source == o.source }
 
 // supersedes reports whether nothing of o shows beside e.
+func (e *entry) supersedes(o *entry) bool {
+	return e.follows(o) && (e.columns == nil || o.columns != nil && !slices.ContainsFunc(o.columns, e.lacks))
+}
+
+// follows reports whether e is later than o, and not a copy of it.
 //
 // A copy does not supersede another copy, because that could break the order of a source's updates. If
 // a node's copy were dropped, other nodes could get its next update of that source before they have any
 // copy.
-func (e *entry) supersedes(o *entry) bool {
-	if e.isCopy(o) || e.compare(o) <= 0 {
-		return false
-	}
+func (e *entry) follows(o *entry) bool { return !e.isCopy(o) && e.compare(o) > 0 }
+
+// covers reports whether e overwrites all columns of a change, given as a [scope] returns them.
+func (e *entry) covers(columns json.RawMessage) bool {
 	if e.columns == nil {
 		return true
 	}
-	return o.columns != nil && !slices.ContainsFunc(o.columns, func(c string) bool {
-		_, ok := slices.BinarySearch(e.columns, c)
-		return !ok
-	})
+	for key := range members(columns) {
+		if e.lacks(text(key)) {
+			return false
+		}
+	}
+	return columns != nil
+}
+
+// lacks reports whether a column is missing from e.columns.
+func (e *entry) lacks(column string) bool {
+	_, ok := slices.BinarySearch(e.columns, column)
+	return !ok
 }
 
 // compareStrings orders strings as JavaScript does: by their units in UTF-16.
@@ -184,5 +182,14 @@ func compareStrings(a, b string) int {
 	if a == b {
 		return 0
 	}
-	return slices.Compare(units(a), units(b))
+	i := 0
+	for i < len(a) && i < len(b) && a[i] == b[i] {
+		i++
+	}
+	for i > 0 && i < len(a) && !utf8.RuneStart(a[i]) {
+		i--
+	}
+	// The first character that differs decides, or the next one if the first is a lone surrogate.
+	end := i + 2*utf8.UTFMax
+	return slices.Compare(units(a[i:min(end, len(a))]), units(b[i:min(end, len(b))]))
 }

@@ -63,11 +63,11 @@ func newChange(name string, values []any) (json.RawMessage, error) {
 
 // put writes a change under this node's name, and a timestamp that is larger than one that is
 // known, and than those of all that the node has written.
-func (d *document) put(tx *model.Tx, change any, after float64) error {
+func (d *document) put(tx *model.Tx, change json.RawMessage, after float64) error {
 	self := d.self.Self().String()
 	after = max(after, d.issued, d.sources[self].time)
 	at := max(float64(d.now().UnixMicro())/1000, math.Nextafter(after, math.Inf(1)))
-	u, err := newUpdate(change, at, self)
+	u, err := stamp(change, at, self)
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,8 @@ func (d *document) take(tx *model.Tx, u update, l latest) error {
 	if err != nil {
 		return nil // the original drops it, too
 	}
-	e := &entry{update: new(model.Update), name: name, time: u.time, source: u.source, columns: columns}
+	// The columns stay encoded, because the host has not yet checked the size of the update.
+	e := &entry{update: new(model.Update), name: name, time: u.time, source: u.source}
 	for _, o := range d.names[name] {
 		if d.ties(o, u) {
 			// Of two changes with one timestamp, peers keep the one that they saw last. So the
@@ -136,7 +137,7 @@ func (d *document) take(tx *model.Tx, u update, l latest) error {
 			}
 			return d.put(tx, u.change, u.time)
 		}
-		if o.supersedes(e) {
+		if o.follows(e) && o.covers(columns) {
 			return nil
 		}
 	}
