@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -40,7 +41,7 @@ const (
 //	                      crash of this daemon may lose it; 507 when the daemon is full
 //	                      (-max-keys, -max-bytes).
 //	                      ?ttl=30s: it expires so long after the write, from 1ms to
-//	                      87600h, in Go's form of durations
+//	                      3650d, as a Go duration that may also have days
 //	                      ?confirm=majority, all, or a number: the answer comes when that
 //	                      many daemons have the value, those with -data on disk. 504 after
 //	                      10 s: the value is written, but not confirmed
@@ -80,10 +81,11 @@ const (
 // are not UTF-8 show as U+FFFD. Errors are {"error": "…"}; only what is no HTTP
 // request, such as a path with a broken escape, net/http answers by itself.
 type api struct {
-	node   *gossip.Node
-	keys   *model.Map[[]byte]
-	log    *slog.Logger
-	routes map[string]http.Handler // by path; all of them GET
+	node    *gossip.Node
+	keys    *model.Map[[]byte]
+	log     *slog.Logger
+	routes  map[string]route // by path; all of them GET
+	ignored ignoredInput
 
 	patience  time.Duration // how long a write may wait for its turn, or to be confirmed
 	seenWait  time.Duration // how long a request may wait for the writes that its tokens name
@@ -98,28 +100,35 @@ type api struct {
 	end       context.CancelFunc // … after this
 }
 
+// route is a handler and the query parameters that it uses.
+type route struct {
+	handler    http.Handler
+	parameters []string
+}
+
 func newAPI(node *gossip.Node, keys *model.Map[[]byte], registry *prometheus.Registry, log *slog.Logger, heartbeat time.Duration) *api {
 	a := &api{node: node, keys: keys, log: log, patience: writeWait, seenWait: seenWait, syncWait: syncWait, heartbeat: heartbeat}
 	a.bodies.most, a.lists.most, a.backups.most = maxBodies, maxLists, maxBackups
+	a.ignored.log = log
 	a.ending, a.end = context.WithCancel(context.Background())
 	a.streams = newStreams(a.ending, keys, node.Synced)
 	views := http.StripPrefix("/v1", debug.Handler(node))
 	page := debug.Handler(node)
-	a.routes = map[string]http.Handler{
-		"/":                page,
-		"/page.js":         page,
-		"/page.css":        page,
-		"/nodes":           page,
-		"/explain":         page,
-		"/spaces/" + space: page,
-		"/v1/kv":           http.HandlerFunc(a.list),
-		"/v1/watch":        http.HandlerFunc(a.watch),
-		"/v1/members":      views,
-		"/v1/status":       views,
-		"/v1/backup":       http.HandlerFunc(a.backup),
-		"/healthz":         http.HandlerFunc(a.health),
-		"/readyz":          http.HandlerFunc(a.ready),
-		"/metrics":         promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
+	a.routes = map[string]route{
+		"/":                {page, []string{"space", "key", "node"}},
+		"/page.js":         {page, nil},
+		"/page.css":        {page, nil},
+		"/nodes":           {page, nil},
+		"/explain":         {page, []string{"space", "key", "node"}},
+		"/spaces/" + space: {withSize("cut", page), []string{"prefix", "limit", "cut", "writers"}},
+		"/v1/kv":           {http.HandlerFunc(a.list), []string{"prefix", "after", "limit"}},
+		"/v1/watch":        {http.HandlerFunc(a.watch), []string{"prefix", "state-end"}},
+		"/v1/members":      {views, nil},
+		"/v1/status":       {views, nil},
+		"/v1/backup":       {http.HandlerFunc(a.backup), nil},
+		"/healthz":         {http.HandlerFunc(a.health), nil},
+		"/readyz":          {http.HandlerFunc(a.ready), nil},
+		"/metrics":         {promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), nil},
 	}
 	return a
 }
@@ -149,8 +158,24 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", "GET, HEAD")
 		fail(w, http.StatusMethodNotAllowed, "method not allowed: use GET")
 	default:
-		route.ServeHTTP(w, r)
+		a.ignored.checkQuery(r, path, route.parameters...)
+		route.handler.ServeHTTP(w, r)
 	}
+}
+
+// withSize lets a query parameter have a unit of size, although next expects a plain number of bytes.
+func withSize(name string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		query := r.URL.Query()
+		if _, err := strconv.Atoi(query.Get(name)); err != nil && len(query.Get(name)) <= maxKey {
+			if size, err := parseSize(query.Get(name)); err == nil {
+				query.Set(name, strconv.FormatInt(size, 10))
+				r = r.Clone(r.Context())
+				r.URL.RawQuery = query.Encode()
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // parameters returns the query, in which each of the named parameters may be once, and none
@@ -188,11 +213,17 @@ func (a *api) health(w http.ResponseWriter, _ *http.Request) {
 	io.WriteString(w, "ok")
 }
 
-// answer writes v as JSON.
+// answer writes v as JSON. It sets Content-Length, so that the client has the complete response
+// while drainBodies is still reading the request.
 func answer(w http.ResponseWriter, status int, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	e := json.NewEncoder(w)
+	var body bytes.Buffer
+	e := json.NewEncoder(&body)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(v) // all that can fail is the client
+	if err := e.Encode(v); err != nil {
+		panic(err) // callers pass only types that have an encoding
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
+	w.WriteHeader(status)
+	w.Write(body.Bytes())
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -20,13 +22,14 @@ const maxReply = 64 << 20
 
 // caller is a command as it was typed, with what it reads and writes.
 type caller struct {
-	node     string // host:port of its HTTP API
+	node     string // address of its HTTP API, as typed
 	tls      tlsFiles
 	patience time.Duration // how long the node may be silent
 	json     bool
 	ttl      string // of a value, as typed; empty: it stays
 	confirm  string // how many nodes must have a write, as typed; empty: nobody asks
 	args     []string
+	warnings []string // about flags that are accepted but probably mistaken
 	stdin    io.Reader
 	stdout   io.Writer
 
@@ -41,8 +44,9 @@ func (c *caller) execute(ctx context.Context, cmd command) error {
 		return err
 	}
 	defer client.CloseIdleConnections()
-	host, port, _ := net.SplitHostPort(c.node) // check has validated it
-	c.client, c.base = client, scheme+"://"+net.JoinHostPort(cmp.Or(host, "localhost"), port)
+	node, _ := parseAddress(c.node, 1) // check has validated it
+	node.host = cmp.Or(node.host, "localhost")
+	c.client, c.base = client, cmp.Or(node.scheme, scheme)+"://"+node.hostPort(defaultHTTPPort)
 	return cmd.run(c, ctx)
 }
 
@@ -112,8 +116,9 @@ func (c *caller) ask(ctx context.Context, method, path string, body []byte, use 
 // unanswered says why there is no answer to a request, and what helps.
 func (c *caller) unanswered(method string, err error) error {
 	var (
-		sent *url.Error // it repeats what was asked
-		op   *net.OpError
+		sent      *url.Error // it repeats what was asked
+		op        *net.OpError
+		untrusted x509.UnknownAuthorityError
 	)
 	if errors.As(err, &sent) {
 		err = sent.Err
@@ -121,6 +126,8 @@ func (c *caller) unanswered(method string, err error) error {
 	switch {
 	case errors.As(err, &op) && op.Op == "dial":
 		return fmt.Errorf("no node at %s: %w; start it, or select another with -http or %s", c.node, op.Err, nodeVar)
+	case errors.As(err, &untrusted):
+		return fmt.Errorf("cannot verify %s: %w; pass its CA certificate with -tls-ca or %s", c.node, err, caVar)
 	case errors.Is(err, context.Canceled):
 		err = errInterrupted
 	case errors.Is(err, errSilent):
@@ -181,15 +188,27 @@ func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]s
 		return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.node, err)
 	}
 	if c.json {
-		_, err := c.stdout.Write(body)
-		return err
+		return c.writeJSON(string(body))
 	}
 	return columns(c.stdout, rows())
 }
 
 // printJSON prints one line.
 func (c *caller) printJSON(v any) error {
-	e := json.NewEncoder(c.stdout)
+	var line strings.Builder
+	e := json.NewEncoder(&line)
 	e.SetEscapeHTML(false)
-	return e.Encode(v)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	return c.writeJSON(line.String())
+}
+
+// writeJSON prints valid JSON, with control characters escaped on a terminal.
+func (c *caller) writeJSON(text string) error {
+	if isTerminal(c.stdout) {
+		text = escapeJSON(text)
+	}
+	_, err := io.WriteString(c.stdout, text)
+	return err
 }

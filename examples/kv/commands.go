@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,7 +40,7 @@ type command struct {
 var commands = []command{
 	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
 	{"status", "", "show the status of the node and its data", (*caller).status},
-	{"get", "KEY", "print the raw value of a key; on a terminal, add a newline", (*caller).get},
+	{"get", "KEY", "print the raw value of a key; on a terminal, escape control characters and add a newline", (*caller).get},
 	{"put", "KEY [VALUE]", "write a value; without VALUE, read it from standard input", (*caller).put},
 	{"delete", "KEY", "delete a key, if it exists", (*caller).delete},
 	{"watch", "[PREFIX]", "print the keys that begin with PREFIX, then each change, one per line", (*caller).watch},
@@ -59,6 +60,29 @@ func (m misuse) Error() string { return string(m) }
 
 // errAbsent says that there is no such key.
 var errAbsent = errors.New("no such key")
+
+// commandFirst reports whether args are the command line of a command rather than a daemon. If so,
+// it returns them with the name of the command in front of any flags that preceded it.
+func commandFirst(args []string) ([]string, bool) {
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		return args, true
+	}
+	daemon := flagSet(new(options), new(rawFlags)) // it includes the boolean flags of commands
+	for i := 0; i < len(args); i++ {
+		name, isFlag := strings.CutPrefix(args[i], "-")
+		if !isFlag {
+			known := slices.ContainsFunc(commands, func(cmd command) bool { return cmd.name == name })
+			return slices.Concat(args[i:i+1], args[:i], args[i+1:]), known
+		}
+		name = strings.TrimPrefix(name, "-")
+		f := daemon.Lookup(name)
+		alone := name == "" || name == "h" || name == "help" || strings.Contains(name, "=") || f != nil && isBoolFlag(f.Value)
+		if !alone {
+			i++ // skip the flag's value
+		}
+	}
+	return nil, false
+}
 
 // runCommand runs the command that args begin with; it returns the exit status.
 func runCommand(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
@@ -81,6 +105,9 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 		return 0
 	}
 	if err == nil {
+		for _, warning := range c.warnings {
+			report(stderr, "kv %s: warning: %s", cmd.name, warning)
+		}
 		err = c.execute(ctx, cmd)
 	}
 	if err == nil {
@@ -94,7 +121,7 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 	case errors.Is(err, errAbsent):
 		status = exitAbsent
 	}
-	fmt.Fprintf(stderr, "kv %s: %v%s\n", cmd.name, err, hint)
+	report(stderr, "kv %s: %v%s", cmd.name, err, hint)
 	return status
 }
 
@@ -105,12 +132,12 @@ func defaultNode() string { return cmp.Or(os.Getenv(nodeVar), defaultHTTP) }
 func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // execute prints the one line that matters
-	fs.StringVar(&c.node, "http", defaultNode(), "`host:port` of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
+	fs.StringVar(&c.node, "http", defaultNode(), "`host:port` or URL of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
-	fs.DurationVar(&c.patience, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
+	durationVar(fs, &c.patience, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
 	c.tls.set(fs)
 	if cmd.name == "put" {
-		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s")
+		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
 	}
 	if cmd.name == "put" || cmd.name == "delete" || cmd.name == "import" {
 		fs.StringVar(&c.confirm, "confirm", "", "wait until this many `nodes` have the write: a number, majority, or all")
@@ -121,10 +148,14 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 // parse reads what follows the name of a command. Flags may be anywhere before --.
 func (c *caller) parse(cmd command, args []string) error {
 	fs := c.flagSet(cmd)
+	auditFlags(fs, &c.warnings)
 	for len(args) > 0 {
 		if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
 			return err
 		} else if err != nil {
+			if strings.HasPrefix(err.Error(), "invalid value") {
+				return misuse(err.Error())
+			}
 			return misuse(err.Error() + "; put -- before it if it is not a flag")
 		}
 		rest := fs.Args()
@@ -147,8 +178,11 @@ func (c *caller) parse(cmd command, args []string) error {
 
 // check validates the flags that all commands have.
 func (c *caller) check() error {
-	if err := checkAddr(c.node, 1); err != nil {
+	switch node, err := parseAddress(c.node, 1); {
+	case err != nil:
 		return misuse(fmt.Sprintf("-http or %s: %v", nodeVar, err))
+	case node.scheme == "http" && c.tls.ca != "":
+		return misuse(fmt.Sprintf("-http or %s: an http URL cannot be combined with -tls-ca or %s; use https", nodeVar, caVar))
 	}
 	if err := c.tls.checkClient(); err != nil {
 		return misuse(fmt.Sprintf("%v; you can also set %s, %s, and %s", err, certVar, keyVar, caVar))

@@ -11,8 +11,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/term"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
@@ -53,7 +51,7 @@ func (c *caller) printBackup(ctx context.Context) error {
 	if c.json {
 		return misuse("-json: cannot be combined with a backup to standard output")
 	}
-	if file, ok := c.stdout.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+	if isTerminal(c.stdout) {
 		return misuse("standard output is a terminal; redirect it, or name a file")
 	}
 	return c.ask(ctx, http.MethodGet, "/v1/backup", nil, func(r *reply) error {

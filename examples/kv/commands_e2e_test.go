@@ -37,7 +37,11 @@ func at(t *testing.T, addr string, args ...string) *exec.Cmd {
 // p unless its arguments name another node.
 func (p *proc) finish(stdin string, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
-	args = slices.Insert(slices.Clone(args), 1, "-http", p.http, "-timeout", gossiptest.Timeout.String())
+	for name, value := range map[string]string{"-http": p.http, "-timeout": gossiptest.Timeout.String()} {
+		if end := slices.Index(args, "--"); !slices.Contains(args, name) || end >= 0 && end < slices.Index(args, name) {
+			args = slices.Insert(slices.Clone(args), 1, name, value)
+		}
+	}
 	code = runCommand(p.t.Context(), args, strings.NewReader(stdin), &out, &errs)
 	return out.String(), errs.String(), code
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -19,6 +20,18 @@ const importers = 64
 
 // importCommand is the command that the -import flag also runs.
 var importCommand = command{"import", "FILE", "write every key in a backup to the node, as new writes", (*caller).importBackup}
+
+// runImport runs the import command for the -import flag, and returns the exit status.
+func runImport(ctx context.Context, o options, stdout, stderr io.Writer) int {
+	for _, warning := range o.warnings {
+		report(stderr, "kv: warning: %s", warning)
+	}
+	if err := o.importer(stdout).execute(ctx, importCommand); err != nil {
+		report(stderr, "kv: -import: %v", err)
+		return exitFailed
+	}
+	return 0
+}
 
 // importJSON is what import prints with -json.
 type importJSON struct {

@@ -1,14 +1,13 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"os"
+	"strings"
 )
 
 // entry is a key with its value, as -json shows them.
@@ -39,8 +38,8 @@ func (c *caller) get(ctx context.Context) error {
 		return err
 	case c.json:
 		return c.printJSON(entry{c.args[0], value, header.Get("X-TTL")})
-	case isTerminal(c.stdout) && !bytes.HasSuffix(value, []byte("\n")):
-		value = append(value, '\n')
+	case isTerminal(c.stdout):
+		value = []byte(escapeText(strings.TrimSuffix(string(value), "\n")) + "\n")
 	}
 	_, err = c.stdout.Write(value)
 	return err
@@ -74,7 +73,9 @@ func (c *caller) delete(ctx context.Context) error {
 // change does a write. The daemon checks what -ttl and -confirm say.
 func (c *caller) change(ctx context.Context, method, path string, value []byte) error {
 	query := url.Values{}
-	if c.ttl != "" {
+	if ttl, err := parseDuration(c.ttl); err == nil {
+		query.Set("ttl", ttl.String()) // older daemons do not accept days
+	} else if c.ttl != "" {
 		query.Set("ttl", c.ttl)
 	}
 	if c.confirm != "" {
@@ -105,14 +106,4 @@ func (c *caller) input(ctx context.Context) (value []byte, err error) {
 	case <-ctx.Done():
 		return nil, errInterrupted
 	}
-}
-
-// isTerminal reports whether a person may be reading what is written to w.
-func isTerminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := file.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

@@ -114,7 +114,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		keys:      secrets,
 		leaveWait: o.leaveWait,
 		server: &http.Server{
-			Handler:           limitConns(clients.guard(api)),
+			Handler:           drainBodies(guardBrowsers(o.hosts, limitConns(clients.guard(api)))),
 			TLSConfig:         https,
 			ConnContext:       connContext,
 			ReadHeaderTimeout: headerWait,
@@ -126,6 +126,9 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		},
 	}
 	d.server.RegisterOnShutdown(api.end) // streams would keep it from ending
+	for _, warning := range o.warnings {
+		log.Warn(warning)
+	}
 	return d, nil
 }
 

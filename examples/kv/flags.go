@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -22,7 +22,7 @@ import (
 const maxName = 128
 
 // defaultHTTP is where a daemon serves, and where commands expect one.
-const defaultHTTP = "127.0.0.1:8080"
+const defaultHTTP = "127.0.0.1:" + defaultHTTPPort
 
 // defaultJoinWait is how long a daemon waits for its seeds before it serves alone.
 const defaultJoinWait = 5 * time.Second
@@ -48,6 +48,7 @@ type options struct {
 	bind      string
 	advertise string
 	http      string
+	hosts     []string // allowed in requests, in canonical form; empty allows all
 	join      []string
 	joinWait  time.Duration
 	cluster   string
@@ -70,11 +71,15 @@ type options struct {
 	refill    bool
 	sync      gossip.Sync
 	level     slog.Level
-	version   bool // print it, and nothing else
+	version   bool     // print it, and nothing else
+	warnings  []string // about flags that are accepted but probably mistaken
 }
 
 // rawFlags are the flags whose text needs more than the flag package checks.
-type rawFlags struct{ join, key, flow, level, sync string }
+type rawFlags struct {
+	join, hosts            listValue
+	key, flow, level, sync string
+}
 
 // syncs are the values of -sync.
 var syncs = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
@@ -90,6 +95,10 @@ disk, so they survive a restart. Without -data, killing a daemon loses the write
 that have not reached another daemon yet. By default, anyone who can reach the
 HTTP port can read and write all keys. Use -access to restrict that.
 
+Flags may also come before COMMAND. Times take the units ms, s, m, h, and d. A
+repeated -join or -allow-host adds to the list; for any other flag, the last value
+is used, with a warning.
+
 `
 
 const usageTail = `
@@ -102,7 +111,7 @@ routes:
                                   disk fails during the write, 400 for a PUT with
                                   Content-Range
   PUT /v1/kv/{key}?ttl=30s        expire the value on all daemons after this time (1ms to
-                                  87600h). GET returns the remaining time in X-TTL
+                                  3650d). GET returns the remaining time in X-TTL
   PUT, DELETE ...?confirm=N       respond once N daemons have the write. N is a number,
                                   majority, or all. After 10 s, 504 means that the write
                                   was applied but not confirmed
@@ -136,6 +145,9 @@ routes:
   GET /                           a web page that shows the whole cluster
   GET /v1/members, /v1/status, /healthz, /metrics
 
+An unknown query parameter or a Content-Encoding is ignored, with a warning in the
+log. A write from a web page of another origin is refused with 403.
+
 limits, with the status of a request that exceeds them:
   400  1 KiB per key, 10,000 keys per page
   413  512 KiB per value
@@ -150,29 +162,30 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // run prints the one line that matters
 	fs.StringVar(&o.name, "name", "", "stable node `name`, unique in the cluster (default: the host name)")
-	fs.StringVar(&o.bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
+	fs.StringVar(&o.bind, "bind", "127.0.0.1:"+defaultGossipPort, "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
-	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` to listen on for the HTTP API; port 0 picks a free port")
-	fs.StringVar(&raw.join, "join", "", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host (default: wait to be joined)")
-	fs.DurationVar(&o.joinWait, "join-timeout", defaultJoinWait, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
-	fs.DurationVar(&o.leaveWait, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
+	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
+	fs.Var(&raw.hosts, "allow-host", "comma-separated host `names` that clients may use for the HTTP API, besides localhost and IP addresses; prevents DNS rebinding; may be repeated (default: allow all names)")
+	fs.Var(&raw.join, "join", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host, and a host alone uses the port of -bind; may be repeated (default: wait to be joined)")
+	durationVar(fs, &o.joinWait, "join-timeout", defaultJoinWait, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
+	durationVar(fs, &o.leaveWait, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
 	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
-	fs.StringVar(&raw.key, "key", "", "gossip encryption key in `hex`: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
+	fs.StringVar(&raw.key, "key", "", "gossip encryption `key` in hex or base64: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
 	fs.StringVar(&o.tls.cert, "tls-cert", "", "serve the API over HTTPS with the PEM certificate in this `file`; its subjectAltName must have the host name or IP address that clients use; reloaded when it changes")
 	fs.StringVar(&o.tls.key, "tls-key", "", "`file` with the private key for -tls-cert")
 	fs.StringVar(&o.tls.ca, "tls-ca", "", "use TLS for gossip, and verify nodes and client certificates against the CAs in this `file`; the subjectAltName of -tls-cert must then include -name as a DNS name")
-	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes (default: allow everyone)")
+	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes; a file without rules denies everyone (default: allow everyone)")
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
-	fs.DurationVar(&o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
-	fs.DurationVar(&o.remove, "remove-after", defaultRemove, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
-	fs.DurationVar(&o.report, "report-interval", defaultReport, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
+	durationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
+	durationVar(fs, &o.remove, "remove-after", defaultRemove, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
+	durationVar(fs, &o.report, "report-interval", defaultReport, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
 	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
-	fs.Int64Var(&o.maxBytes, "max-bytes", 0, "reject local writes once keys and values total this many `bytes` (0 means no limit)")
+	fs.Var((*sizeValue)(&o.maxBytes), "max-bytes", "reject local writes once keys and values total this many `bytes`, such as 100MB or 2GiB (0 means no limit)")
 	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
 	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
 	fs.StringVar(&o.imported, "import", "", "same as the import command: write every key in this backup `file` to the running daemon at -http or "+nodeVar+", then exit")
-	fs.DurationVar(&o.timeout, "timeout", defaultPatience, "with -import, the maximum `time` to wait for a response")
+	durationVar(fs, &o.timeout, "timeout", defaultPatience, "with -import, the maximum `time` to wait for a response")
 	fs.BoolVar(&o.json, "json", false, "with -import, print JSON")
 	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a subdirectory and fetch the keys from the other daemons (default: exit with an error)")
 	fs.StringVar(&raw.sync, "sync", "always", "`when` to sync -data to disk: always (before responding to a write), interval (every second), or never (left to the operating system)")
@@ -201,11 +214,12 @@ func parseFlags(args []string) (options, error) {
 		raw rawFlags
 	)
 	fs := flagSet(&o, &raw)
+	auditFlags(fs, &o.warnings)
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
 	if fs.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q", fs.Arg(0))
+		return o, fmt.Errorf("unexpected argument %q: it is neither a flag nor a command", fs.Arg(0))
 	}
 	if o.version {
 		return o, nil
@@ -216,15 +230,11 @@ func parseFlags(args []string) (options, error) {
 	if len(o.cluster) > maxName || o.cluster == "" || !printable(o.cluster) {
 		return o, fmt.Errorf("-cluster: want 1 to %d printable bytes, got %q", maxName, o.cluster)
 	}
-	for _, a := range []struct{ flag, addr string }{{"bind", o.bind}, {"http", o.http}} {
-		if err := checkAddr(a.addr, 0); err != nil {
-			return o, fmt.Errorf("-%s: %w", a.flag, err)
-		}
+	if err := o.parseGossipAddrs(raw.join); err != nil {
+		return o, err
 	}
-	if o.advertise != "" {
-		if err := checkAdvertise(o.advertise); err != nil {
-			return o, fmt.Errorf("-advertise: %w", err)
-		}
+	if err := o.parseHosts(raw.hosts); err != nil {
+		return o, err
 	}
 	if o.heartbeat < minHeartbeat || o.heartbeat > maxHeartbeat {
 		return o, fmt.Errorf("-heartbeat: want %v to %v, got %v", minHeartbeat, maxHeartbeat, o.heartbeat)
@@ -262,7 +272,7 @@ func (o *options) checkRole(fs *flag.FlagSet) error {
 				return fmt.Errorf("-%s: needs -import or a command", name)
 			}
 		}
-		return o.tls.check()
+		return cmp.Or(o.tls.check(), o.parseHTTP())
 	}
 	if o.imported == "" {
 		return errors.New("-import: needs a file name")
@@ -287,15 +297,6 @@ func isSet(fs *flag.FlagSet, name string) (set bool) {
 
 // parseRaw reads the flags that are more than a string.
 func (o *options) parseRaw(raw rawFlags) error {
-	if raw.join != "" {
-		for addr := range strings.SplitSeq(raw.join, ",") {
-			addr = strings.TrimSpace(addr)
-			if err := checkAddr(addr, 1); err != nil {
-				return fmt.Errorf("-join: %w", err)
-			}
-			o.join = append(o.join, addr)
-		}
-	}
 	if err := o.parseKey(raw.key); err != nil {
 		return err
 	}
@@ -333,7 +334,11 @@ func (o *options) parseKey(text string) (err error) {
 	case o.keyFile != "":
 		return errors.New("-key: cannot be combined with -key-file")
 	}
-	if o.keys, err = parseSecrets(strings.Split(text, ",")); err != nil {
+	texts := splitList(text)
+	if len(texts) == 0 {
+		return fmt.Errorf("-key: has only separators; to disable encryption, use %q", plain)
+	}
+	if o.keys, err = parseSecrets(texts); err != nil {
 		return fmt.Errorf("-key: %w", err)
 	}
 	return nil
@@ -363,36 +368,82 @@ func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// checkAddr reports what is wrong with a host:port of a port not below minPort.
-// Whether a host name resolves is found out when it is used.
-func checkAddr(addr string, minPort int) error {
-	host, port, err := net.SplitHostPort(addr)
+// parseListener parses an address to listen on. It needs a port unless its host is an IP address or
+// localhost, because any other single word is more likely a mistake than an interface.
+func parseListener(text string) (address, error) {
+	a, err := parseAddress(text, 0)
+	if err == nil && a.scheme == "" && a.port == "" && a.host != "localhost" && !isIP(a.host) {
+		err = fmt.Errorf("%q is not host:port", text)
+	}
+	return a, err
+}
+
+// parseHTTP converts a daemon's -http to host:port.
+func (o *options) parseHTTP() error {
+	a, err := parseListener(o.http)
+	switch {
+	case err != nil:
+		return fmt.Errorf("-http: %w", err)
+	case a.scheme == "https" && o.tls.cert == "":
+		return errors.New("-http: an https URL needs -tls-cert and -tls-key")
+	case a.scheme == "http" && o.tls.cert != "":
+		return errors.New("-http: an http URL cannot be combined with -tls-cert, which serves HTTPS")
+	}
+	o.http = a.hostPort(defaultHTTPPort)
+	return nil
+}
+
+// parseGossipAddrs converts -bind, -advertise, and the seeds of -join to host:port.
+func (o *options) parseGossipAddrs(seeds []string) error {
+	bind, err := parseListener(o.bind)
 	if err != nil {
-		return fmt.Errorf("%q is not host:port", addr)
+		return fmt.Errorf("-bind: %w", err)
 	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || int(n) < minPort {
-		return fmt.Errorf("%q: the port must be a number from %d to 65535", addr, minPort)
+	o.bind = o.gossipAddr("bind", bind, defaultGossipPort)
+	port := cmp.Or(bind.port, defaultGossipPort)
+	if o.advertise != "" {
+		a, err := parseAddress(o.advertise, 1)
+		if err != nil {
+			return fmt.Errorf("-advertise: %w", err)
+		}
+		if ip, err := netip.ParseAddr(a.host); err == nil && ip.IsUnspecified() {
+			return fmt.Errorf("-advertise: %q: other nodes cannot reach an unspecified address; use a specific IP address or host name", o.advertise)
+		}
+		o.advertise = o.gossipAddr("advertise", a, port)
 	}
-	if host == "" {
-		return nil // to listen on: all interfaces; else the host that gossip.Config says
-	}
-	if _, err := netip.ParseAddr(host); err == nil {
-		return nil
-	}
-	// A name of digits, dots and colons only is an address with a slip in it.
-	if strings.Trim(host, "0123456789.:") == "" || strings.ContainsAny(host, " /\\@:") || !printable(host) {
-		return fmt.Errorf("%q: %q is neither an IP address nor a host name", addr, host)
+	for _, seed := range seeds {
+		a, err := parseAddress(seed, 1)
+		switch {
+		case err != nil:
+			return fmt.Errorf("-join: %w", err)
+		case a.port == "" && port == "0":
+			return fmt.Errorf("-join: %q needs a port, because -bind picks a free one", seed)
+		case a.port == "" && port != defaultGossipPort:
+			o.warnings = append(o.warnings, fmt.Sprintf("-join %s has no port; using %s, as -bind does", seed, port))
+		}
+		o.join = append(o.join, o.gossipAddr("join", a, port))
 	}
 	return nil
 }
 
-func checkAdvertise(addr string) error {
-	if err := checkAddr(addr, 1); err != nil {
-		return err
+// gossipAddr returns the address in a gossip flag as host:port. A URL gets a warning, because it is
+// likely to name the HTTP port.
+func (o *options) gossipAddr(name string, a address, defaultPort string) string {
+	addr := net.JoinHostPort(a.host, cmp.Or(a.port, defaultPort))
+	if a.scheme != "" {
+		o.warnings = append(o.warnings, fmt.Sprintf("-%s is a URL, but gossip does not use HTTP; using %s as a gossip address", name, addr))
 	}
-	host, _, _ := net.SplitHostPort(addr) // checkAddr split it
-	if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
-		return fmt.Errorf("%q: other nodes cannot reach an unspecified address; use a specific IP address or host name", addr)
+	return addr
+}
+
+// parseHosts reads -allow-host. It ignores schemes and ports, which DNS rebinding does not depend on.
+func (o *options) parseHosts(hosts []string) error {
+	for _, text := range hosts {
+		a, err := parseAddress(text, 0)
+		if err != nil || a.host == "" || a.host[0] == '.' {
+			return fmt.Errorf("-allow-host: want a host name without wildcards, got %q", text)
+		}
+		o.hosts = append(o.hosts, canonicalHost(a.host))
 	}
 	return nil
 }

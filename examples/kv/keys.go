@@ -14,7 +14,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
+// keyRoute names the route of keys in warnings.
+const keyRoute = "/v1/kv/{key}"
+
+// keyParameters are the query parameters of keyRoute, by method.
+var keyParameters = map[string][]string{http.MethodPut: {"ttl", "confirm"}, http.MethodDelete: {"confirm"}}
+
 func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
+	a.ignored.checkQuery(r, keyRoute, keyParameters[r.Method]...)
 	key, err := url.PathUnescape(escaped)
 	switch {
 	case err != nil:
@@ -84,6 +91,7 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditi
 		fail(w, http.StatusBadRequest, "Content-Range is not supported: send the whole value")
 		return
 	}
+	a.ignored.checkEncoding(r, keyRoute)
 	ttl, err := ttlOf(r)
 	if err != nil {
 		fail(w, http.StatusBadRequest, err.Error())
@@ -151,9 +159,9 @@ func ttlOf(r *http.Request) (time.Duration, error) {
 	if err != nil || !query.Has("ttl") {
 		return 0, err
 	}
-	ttl, err := time.ParseDuration(query.Get("ttl"))
+	ttl, err := parseDuration(query.Get("ttl"))
 	if err != nil || ttl < minTTL || ttl > maxTTL {
-		return 0, fmt.Errorf("ttl: want a duration from %v to %v, such as 30s, got %q", minTTL, maxTTL, query.Get("ttl"))
+		return 0, fmt.Errorf("ttl: want a duration from %v to %v, such as 30s or 7d, got %q", minTTL, maxTTL, query.Get("ttl"))
 	}
 	return ttl, nil
 }

@@ -17,6 +17,9 @@ const (
 	answerWait  = time.Minute // from the end of the header on; watches have none
 	idleWait    = 2 * time.Minute
 
+	maxDrain  = 64 << 20         // bytes of a refused request's body that are read and discarded
+	drainWait = 10 * time.Second // how long that may take
+
 	busyRetry = time.Second // after how long who was refused may try again
 )
 

@@ -31,7 +31,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 )
 
@@ -45,7 +44,7 @@ func main() {
 
 // run is the whole command; it returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+	if args, ok := commandFirst(args); ok {
 		return runCommand(ctx, args, os.Stdin, stdout, stderr)
 	}
 	o, err := parseFlags(args)
@@ -62,12 +61,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	}
 	if o.imported != "" {
-		c := o.importer(stdout)
-		if err := c.execute(ctx, importCommand); err != nil {
-			fmt.Fprintf(stderr, "kv: -import: %v\n", err)
-			return 1
-		}
-		return 0
+		return runImport(ctx, o, stdout, stderr)
 	}
 	d, err := start(ctx, o, stderr)
 	switch {

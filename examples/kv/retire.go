@@ -9,6 +9,7 @@ import (
 )
 
 func (a *api) retire(w http.ResponseWriter, r *http.Request, escaped string) {
+	a.ignored.checkQuery(r, "/v1/members/{name}/retire")
 	name, err := url.PathUnescape(escaped)
 	switch {
 	case r.Method != http.MethodPost:

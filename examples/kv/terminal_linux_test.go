@@ -1,8 +1,13 @@
 package main
 
 import (
+	"bufio"
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"unsafe"
@@ -47,6 +52,43 @@ func TestGetOnTerminal(t *testing.T) {
 		n, err := screen.Read(got)
 		if err != nil || string(got[:n]) != want {
 			t.Errorf("get of %q shows %q, %v; want %q", value, got[:n], err, want)
+		}
+	}
+}
+
+// No command passes control characters from a server to a terminal.
+func TestCommandsOnTerminal(t *testing.T) {
+	t.Parallel()
+	const bad = "\x1b[2J\x7f\u009b\u202e"
+	quoted, _ := json.Marshal(bad)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/members":
+			fmt.Fprintf(w, `[{"name":%s}]`, quoted)
+		case "/v1/status", "/explain":
+			fmt.Fprintf(w, `{"name":%s,"text":%[1]s}`, quoted)
+		case "/v1/watch":
+			fmt.Fprintf(w, "event: set\ndata: {\"key\":%s,\"value\":\"Gw==\"}\n\n", quoted)
+		case "/v1/kv/refused":
+			fail(w, http.StatusBadRequest, bad)
+		default:
+			fmt.Fprint(w, bad)
+		}
+	}))
+	defer server.Close()
+	screen, program := openTerminal(t)
+	shown := bufio.NewReader(screen)
+	for args, want := range map[string]string{
+		"get k": `\u202e`, "get refused": `\u202e`, "get -json " + bad: `\u202e`, "put -json " + bad + " v": `\u202e`,
+		"members": `\u202e`, "members -json": `\u202e`, "status": `\u202e`, "status -json": `\u202e`,
+		"explain k": `\u202e`, "explain k -json": `\u202e`, "watch": `\u202e`, "watch -json": `\u202e`,
+		"import " + bad: `\u202e`, "-import " + bad: `\u202e`, "backup -": "standard output is a terminal",
+	} {
+		run(t.Context(), append([]string{"-http", server.URL}, strings.Fields(args)...), program, program)
+		program.WriteString("\x00") // marks the end
+		got, err := shown.ReadString(0)
+		if err != nil || strings.ContainsAny(got, "\x1b\x7f\u009b\u202e") || !strings.Contains(got, want) {
+			t.Errorf("kv %q shows %q, %v; want %q and no control characters", args, got, err, want)
 		}
 	}
 }

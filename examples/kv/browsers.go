@@ -1,0 +1,50 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// guardBrowsers keeps web pages of other sites from using a visitor's browser to reach the daemon,
+// and keeps responses out of caches unless next sets its own Cache-Control.
+//
+// It always refuses cross-origin requests that change state. A page can evade that check with DNS
+// rebinding: it points its own host name at the daemon, which makes its requests same-origin. So if
+// hosts is not empty, requests for other host names are refused too.
+func guardBrowsers(hosts []string, next http.Handler) http.Handler {
+	origins := http.NewCrossOriginProtection()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		if host := requestHost(r); !hostAllowed(hosts, host) {
+			fail(w, http.StatusForbidden, fmt.Sprintf("the host name %.255q is not listed in the daemon's -allow-host", host))
+			return
+		}
+		if err := origins.Check(r); err != nil {
+			fail(w, http.StatusForbidden, "web pages of other origins may not write: "+err.Error())
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// hostAllowed reports whether a request may name host. No other site controls an IP address or
+// localhost, and only clients other than browsers omit the host, so these are always allowed.
+func hostAllowed(hosts []string, host string) bool {
+	return len(hosts) == 0 || slices.Contains(hosts, host) || isIP(host) || host == "localhost" || host == ""
+}
+
+// requestHost returns the canonical host of a request, without the port.
+func requestHost(r *http.Request) string {
+	host, _, err := net.SplitHostPort(r.Host)
+	if err != nil {
+		host = unbracket(r.Host)
+	}
+	return canonicalHost(host)
+}
+
+// canonicalHost returns a host name in lowercase and without a final dot.
+func canonicalHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }

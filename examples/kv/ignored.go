@@ -1,0 +1,86 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// The daemon logs each distinct warning about requests once per warningPeriod, and at most
+// maxWarnings of them.
+const (
+	warningPeriod = time.Minute
+	maxWarnings   = 16
+)
+
+// ignoredInput warns about parts of requests that have no effect. Such requests stay accepted,
+// because existing clients may send them. It is safe for concurrent use.
+type ignoredInput struct {
+	log *slog.Logger
+
+	mu     sync.Mutex
+	since  time.Time // start of the current period
+	logged map[warning]bool
+}
+
+// warning identifies a warning about a request. It has no keys or values, which may be secret.
+type warning struct{ message, route, name string }
+
+// checkQuery warns about query parameters that are malformed, repeated, or not among known.
+func (g *ignoredInput) checkQuery(r *http.Request, route string, known ...string) {
+	if r.URL.RawQuery == "" {
+		return
+	}
+	route = r.Method + " " + route
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		g.warn(r, warning{"a request has a malformed query string", route, ""})
+	}
+	names := slices.Sorted(maps.Keys(query))
+	for _, name := range names[:min(len(names), maxWarnings)] {
+		switch {
+		case !slices.Contains(known, name):
+			g.warn(r, warning{"ignoring an unknown query parameter", route, name})
+		case len(query[name]) > 1:
+			g.warn(r, warning{"a request repeats a query parameter", route, name})
+		}
+	}
+}
+
+// checkEncoding warns about a value that has a Content-Encoding. Decoding it would change the bytes
+// that existing clients read back, and make them depend on the version of the daemon.
+func (g *ignoredInput) checkEncoding(r *http.Request, route string) {
+	for _, name := range splitList(strings.Join(r.Header.Values("Content-Encoding"), ",")) {
+		if name != "" && !strings.EqualFold(name, "identity") {
+			g.warn(r, warning{"ignoring Content-Encoding: the value is stored as sent, and readers get the encoded bytes", r.Method + " " + route, name})
+			return
+		}
+	}
+}
+
+func (g *ignoredInput) warn(r *http.Request, w warning) {
+	w.route, w.name = fmt.Sprintf("%.64s", w.route), fmt.Sprintf("%.64s", w.name)
+	if g.admit(w) {
+		g.log.Warn(w.message, "name", w.name, "route", w.route, "client", r.RemoteAddr)
+	}
+}
+
+// admit reports whether the rate limit allows w to be logged.
+func (g *ignoredInput) admit(w warning) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if now := time.Now(); now.Sub(g.since) >= warningPeriod {
+		g.since, g.logged = now, map[warning]bool{}
+	}
+	if g.logged[w] || len(g.logged) >= maxWarnings {
+		return false
+	}
+	g.logged[w] = true
+	return true
+}
