@@ -108,3 +108,19 @@ func TestBadFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestCacheControl(t *testing.T) {
+	pages, end := begin(t)
+	defer end()
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for _, path := range []string{"/bundle.js", "/nodes"} {
+		resp, err := client.Get(pages[0] + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if got := resp.Header.Get("Cache-Control"); got != "no-cache" {
+			t.Errorf("GET %s: Cache-Control = %q, want no-cache", path, got)
+		}
+	}
+}

@@ -31,7 +31,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"syscall"
 )
 
@@ -49,7 +48,7 @@ func main() {
 
 // run is the whole command; it returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	addrs, page, err := parseFlags(args, stdout)
+	addrs, page, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -64,8 +63,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags reads the command line; help goes to stdout.
-func parseFlags(args []string, stdout io.Writer) (addrs []string, page string, err error) {
+// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page string, err error) {
 	var list string
 	fs := flag.NewFlagSet("board", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
@@ -82,7 +81,10 @@ func parseFlags(args []string, stdout io.Writer) (addrs []string, page string, e
 	case fs.NArg() > 0:
 		return nil, "", fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
-	addrs = strings.Split(list, ",")
+	warnAboutFlags(fs, args, stderr)
+	if addrs = splitList(list); len(addrs) == 0 {
+		return nil, "", errors.New("-http: needs at least one address")
+	}
 	for _, a := range addrs {
 		if at, err := netip.ParseAddrPort(a); err != nil || !at.Addr().IsLoopback() {
 			return nil, "", fmt.Errorf("-http %q: not a loopback address with a port, such as 127.0.0.1:8080", a)

@@ -79,8 +79,16 @@ func start(ctx context.Context, name, addr, page string, join []string) (n *node
 	routes.Handle("GET /", http.FileServer(http.Dir(page)))
 	routes.HandleFunc("GET /nodes", n.showNodes)
 	routes.HandleFunc("GET /sync", n.sync)
-	n.server = http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second}
+	n.server = http.Server{Handler: noCache(routes), ReadHeaderTimeout: 10 * time.Second}
 	return n, nil
+}
+
+// noCache makes browsers ask again for the page and the list of nodes, which change between runs.
+func noCache(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-cache")
+		next.ServeHTTP(w, r)
+	})
 }
 
 // close ends a node at once. Pages go to another one.

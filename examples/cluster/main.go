@@ -78,7 +78,7 @@ func main() {
 
 // run is the whole command; it returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	o, err := parseFlags(args, stdout)
+	o, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -110,14 +110,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 }
 
-// parseFlags reads the command line; help goes to stdout.
-func parseFlags(args []string, stdout io.Writer) (options, error) {
+// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("cluster", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.IntVar(&o.nodes, "n", 5, "number of `nodes`")
 	fs.StringVar(&o.input, "input", "", "`file` whose lines are written (default: the nearest go.sum in this directory or a parent)")
-	fs.DurationVar(&o.last, "for", 0, "how long to keep writing (default 10s, or 20s with -chaos)")
+	fs.Func("for", "`duration` for which to keep writing, such as 30s or 2d (default 10s, or 20s with -chaos)", func(text string) (err error) {
+		o.last, err = parseDuration(text)
+		return err
+	})
 	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second; the input is written once, or repeatedly with new values if -for or -chaos is set")
 	fs.BoolVar(&o.chaos, "chaos", false, "drop packets, and partition the network for a third of the run")
 	err := fs.Parse(args)
@@ -140,6 +143,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	case o.rate != 0 && !(o.rate >= 0.01 && o.rate <= 1e6):
 		return o, fmt.Errorf("-rate: %v, want 0.01 to 1,000,000 writes per second", o.rate)
 	}
+	warnAboutFlags(fs, args, stderr)
 	o.cycle = o.rate > 0 && (set["for"] || o.chaos)
 	if o.last == 0 {
 		o.last = defaultLast

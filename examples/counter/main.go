@@ -12,6 +12,8 @@
 //	GET /          list all pages
 //	DELETE /page   reset the page to 0; concurrent visits on other servers still count
 //
+// A DELETE from a web page of another origin is refused with status 403.
+//
 // A server's counts outlive it, as long as another server keeps running.
 //
 // The exit status is 0 after SIGINT or SIGTERM, 1 if the server fails, and 2 for invalid flags.
@@ -25,7 +27,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -52,7 +53,7 @@ func main() {
 
 // run is the whole command; it returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	cfg, http, err := parseFlags(args, stdout)
+	cfg, http, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -72,14 +73,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags reads the command line; help goes to stdout.
-func parseFlags(args []string, stdout io.Writer) (cfg gossip.Config, http string, err error) {
-	var join string
+// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, http string, err error) {
 	fs := flag.NewFlagSet("counter", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.StringVar(&cfg.Name, "name", "", "stable server `name`, unique in the cluster (required)")
 	fs.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
-	fs.StringVar(&join, "join", "", "comma-separated gossip `addresses` of servers to join")
+	fs.Func("join", "comma-separated gossip `addresses` of servers to join; may be repeated", func(list string) error {
+		cfg.Join = append(cfg.Join, splitList(list)...)
+		return nil
+	})
 	fs.StringVar(&http, "http", "127.0.0.1:8080", "`host:port` to listen on for HTTP; port 0 picks a free port")
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
@@ -95,8 +98,6 @@ func parseFlags(args []string, stdout io.Writer) (cfg gossip.Config, http string
 		return cfg, http, errors.New("-name is required")
 	}
 	cfg.Cluster = "counter"
-	if join != "" {
-		cfg.Join = strings.Split(join, ",")
-	}
+	warnAboutFlags(fs, args, stderr)
 	return cfg, http, cfg.Validate()
 }

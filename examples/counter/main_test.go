@@ -155,3 +155,24 @@ func TestFlags(t *testing.T) {
 		}
 	}
 }
+
+// A web page of another origin can count a visit, as an embedded image does, but cannot reset a count.
+func TestCrossOriginReset(t *testing.T) {
+	a := begin(t, "a")
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for method, want := range map[string]int{http.MethodGet: http.StatusOK, http.MethodDelete: http.StatusForbidden} {
+		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+a.http+"/home", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Sec-Fetch-Site", "cross-site")
+		resp, err := client.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if cache := resp.Header.Get("Cache-Control"); resp.StatusCode != want || cache != "no-store" {
+			t.Errorf("%s = %d, Cache-Control %q; want %d and no-store", method, resp.StatusCode, cache, want)
+		}
+	}
+}

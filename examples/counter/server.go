@@ -52,8 +52,16 @@ func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error)
 	mux.HandleFunc("GET /{page...}", s.visit)
 	mux.HandleFunc("DELETE /{page...}", s.reset)
 	mux.HandleFunc("GET /favicon.ico", http.NotFound) // browsers ask for it by themselves
-	s.http = http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10}
+	s.http = http.Server{Handler: noStore(http.NewCrossOriginProtection().Handler(mux)), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10}
 	return s, nil
+}
+
+// noStore keeps responses out of caches, which would show old totals and hide visits.
+func noStore(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		next.ServeHTTP(w, r)
+	})
 }
 
 // serve answers until ctx is done, then ends in order: visits under way are counted,

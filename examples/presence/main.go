@@ -25,7 +25,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
@@ -61,7 +60,7 @@ func main() {
 
 // run is the whole command; it returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	o, err := parseFlags(args, stdout)
+	o, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -85,18 +84,23 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags reads the command line; help goes to stdout.
-func parseFlags(args []string, stdout io.Writer) (options, error) {
+// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	var o options
-	var join string
 	fs := flag.NewFlagSet("presence", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.StringVar(&o.config.Name, "name", "", "stable node `name`, unique in the cluster (default: run a whole cluster in this process)")
 	fs.StringVar(&o.role, "role", "web", "the `role` that this node announces; any word")
 	fs.StringVar(&o.config.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
-	fs.StringVar(&join, "join", "", "comma-separated gossip `addresses` of nodes to join")
+	fs.Func("join", "comma-separated gossip `addresses` of nodes to join; may be repeated", func(list string) error {
+		o.config.Join = append(o.config.Join, splitList(list)...)
+		return nil
+	})
 	fs.IntVar(&o.nodes, "n", 6, "number of `nodes` to start when -name is not set")
-	fs.DurationVar(&o.last, "for", 0, "how long to run (default: until interrupted)")
+	fs.Func("for", "`duration` of the run, such as 30s or 2d (default: until interrupted)", func(text string) (err error) {
+		o.last, err = parseDuration(text)
+		return err
+	})
 	err := fs.Parse(args)
 	set := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
@@ -119,12 +123,11 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 		return o, errors.New("-n: cannot be combined with -name, which runs a single node")
 	case o.nodes < 2 || o.nodes > maxNodes:
 		return o, fmt.Errorf("-n: %d nodes, want 2 to %d", o.nodes, maxNodes)
-	case o.config.Name == "":
+	}
+	warnAboutFlags(fs, args, stderr)
+	if o.config.Name == "" {
 		return o, nil
 	}
 	o.config.Cluster = cluster
-	if join != "" {
-		o.config.Join = strings.Split(join, ",")
-	}
 	return o, o.config.Validate()
 }
