@@ -1,132 +1,144 @@
 package main
 
 import (
-	"crypto/sha256"
-	"errors"
+	"bytes"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
-	"strings"
 	"sync"
-)
+	"time"
 
-// role is what a client may do. Each has the rights of those before it.
-type role int
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
+)
 
 const (
-	unknown role = iota
-	reader
-	writer
+	// unreadableGrace is how long the previous rules apply while the access file is missing or
+	// unreadable. It leaves time to replace the file, and after it everyone is denied.
+	unreadableGrace = 15 * time.Second
+
+	// A file that is rewritten in place is briefly empty or incomplete. To avoid denying clients
+	// because of that, a change applies once two reads, settleTime apart, agree.
+	settleTime = 100 * time.Millisecond
+	maxSettles = 10
 )
 
-var roles = map[string]role{"read": reader, "write": writer}
-
-// access says who may do what. Nil: everybody may do everything.
+// access holds the rules of the -access file, and keeps them up to date. A nil *access allows
+// everything.
 type access struct {
-	name      string // of the file
-	authority bool   // clients can show certificates
-	log       *slog.Logger
+	name  string
+	fixed bool                           // the file is a pipe or a device, which can be read only once
+	cas   func() (*x509.CertPool, error) // returns the current client CAs; nil without -tls-ca
+	log   *slog.Logger
 
-	mu     sync.Mutex
-	text   [sha256.Size]byte // hash of the file, as it was last read
-	tokens map[[sha256.Size]byte]role
-	certs  map[string]role // by a name in the certificate; "*": any
+	mu       sync.Mutex
+	file     textfile.File // the source of rules; zero if there is none
+	rules    rules
+	invalid  error     // describes the invalid lines of file
+	err      error     // result of the last reload
+	checked  time.Time // time of the last reload
+	readable time.Time // when the file was last readable
 }
 
-// openAccess reads a file with a line for each client: ROLE token TOKEN, or ROLE cert NAME. The latter
-// needs an authority that the daemon trusts.
-func openAccess(name string, authority bool, log *slog.Logger) (*access, error) {
+// openAccess reads an access file. Unlike a reload, it fails if any line is invalid.
+func openAccess(name string, cas func() (*x509.CertPool, error), log *slog.Logger) (*access, error) {
 	if name == "" {
 		return nil, nil
 	}
-	a := &access{name: name, authority: authority, log: log}
-	if err := a.read(); err != nil {
+	info, err := os.Stat(name)
+	if err != nil {
 		return nil, fmt.Errorf("-access: %w", err)
 	}
+	a := &access{name: name, fixed: !info.Mode().IsRegular(), cas: cas, log: log}
+	file, err := textfile.Read(name)
+	if err == nil {
+		a.rules, err = parseRules(file, cas != nil)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("-access: %w", err)
+	}
+	a.file, a.readable = file, time.Now()
+	a.warnIfEmpty()
 	return a, nil
 }
 
-// read reads the file, and takes over what it says if that has changed. Errors show no token. a.mu is held, or nobody else has a yet.
-func (a *access) read() error {
-	text, err := os.ReadFile(a.name) // times do not tell: a copy may keep that of the original
+// reload applies the current contents of the file. It returns an error for as long as the file is
+// unreadable or has an invalid line.
+func (a *access) reload() error {
+	_, err := a.current(0)
+	return err
+}
+
+// current returns the rules and the result of the last reload. It reloads first, unless that was
+// done less than maxAge ago.
+func (a *access) current(maxAge time.Duration) (rules, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.fixed && time.Since(a.checked) >= maxAge {
+		a.err = a.update()
+		a.checked = time.Now()
+	}
+	return a.rules, a.err
+}
+
+// update reads the file and applies it. The caller holds a.mu.
+func (a *access) update() error {
+	file, err := a.readSettled()
 	if err != nil {
-		return err
-	}
-	sum := sha256.Sum256(text)
-	if sum == a.text {
-		return nil
-	}
-	a.text = sum
-	tokens, certs := map[[sha256.Size]byte]role{}, map[string]role{}
-	for i, line := range strings.Split(string(text), "\n") {
-		words := strings.Fields(line)
-		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
-			continue
+		if time.Since(a.readable) < unreadableGrace {
+			return fmt.Errorf("%w; the previous rules apply for up to %v", err, unreadableGrace)
 		}
-		if len(words) != 3 || roles[words[0]] == unknown || words[1] != "token" && words[1] != "cert" {
-			return fmt.Errorf("%s: line %d: want ROLE token TOKEN or ROLE cert NAME, where ROLE is read or write", a.name, i+1)
-		}
-		switch {
-		case words[1] == "token":
-			tokens[sha256.Sum256([]byte(words[2]))] = roles[words[0]]
-		case a.authority:
-			certs[words[2]] = roles[words[0]]
-		default:
-			return fmt.Errorf("%s: line %d: a cert rule needs -tls-ca, -tls-cert, and -tls-key", a.name, i+1)
-		}
+		a.file, a.rules = textfile.File{}, nil
+		return fmt.Errorf("%w; all clients are denied", err)
 	}
-	if len(tokens)+len(certs) == 0 {
-		return fmt.Errorf("%s: %w", a.name, errors.New("the file lists no clients; add a line such as read token TOKEN"))
+	a.readable = time.Now()
+	if !sameFile(file, a.file) {
+		a.file = file
+		a.rules, a.invalid = parseRules(file, a.cas != nil)
+		a.log.Info("reloaded the -access file", "rules", len(a.rules))
+		a.warnIfEmpty()
 	}
-	a.tokens, a.certs = tokens, certs
+	if a.invalid != nil {
+		return fmt.Errorf("%w; only the valid rules apply", a.invalid)
+	}
 	return nil
 }
 
-// roleOf returns what the sender of a request may do.
-func (a *access) roleOf(r *http.Request) role {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err := a.read(); err != nil {
-		a.log.Error("cannot reload the -access file; keeping the previous rules", "err", err)
+// readSettled reads the file, and if it has changed, waits until it stops changing. It compares
+// contents, because a copy may keep the modification time of the original.
+func (a *access) readSettled() (textfile.File, error) {
+	previous := a.file
+	for i := 0; ; i++ {
+		file, err := textfile.Read(a.name)
+		if err != nil || sameFile(file, previous) || i == maxSettles {
+			return file, err
+		}
+		previous = file
+		time.Sleep(settleTime)
 	}
-	have := unknown
-	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
-		have = a.tokens[sha256.Sum256([]byte(token))]
-	}
-	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-		return have
-	}
-	cert := r.TLS.PeerCertificates[0] // the server has verified it
-	have = max(have, a.certs["*"])
-	for _, name := range cert.DNSNames {
-		have = max(have, a.certs[name])
-	}
-	for _, uri := range cert.URIs {
-		have = max(have, a.certs[uri.String()])
-	}
-	return have
 }
 
-// guard passes on the requests of those who may send them. Whether a daemon lives and is ready
-// everybody may ask.
-func (a *access) guard(next http.Handler) http.Handler {
-	if a == nil {
-		return next
+func sameFile(a, b textfile.File) bool { return a.Name == b.Name && bytes.Equal(a.Data, b.Data) }
+
+func (a *access) warnIfEmpty() {
+	if len(a.rules) == 0 {
+		a.log.Warn("the -access file has no rules, so all clients are denied", "file", a.name)
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		need := reader
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			need = writer
-		}
-		switch have := a.roleOf(r); {
-		case have >= need, r.URL.Path == "/healthz", r.URL.Path == "/readyz":
-			next.ServeHTTP(w, r)
-		case have == unknown:
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			fail(w, http.StatusUnauthorized, "a token or a client certificate is needed, and it must be listed in the daemon's -access file")
-		default:
-			fail(w, http.StatusForbidden, "this client has read-only access; writing needs the write role in the daemon's -access file")
-		}
-	})
+}
+
+// roleOf returns the highest role that the credentials have under rules no older than maxAge. If
+// they include a certificate that is no longer valid, certErr says why, and only the token counts.
+func (a *access) roleOf(c credentials, maxAge time.Duration) (have role, certErr error) {
+	rules, _ := a.current(maxAge) // the node reports the error when it calls reload
+	have = rules[c.token]
+	if len(c.chain) == 0 || a.cas == nil {
+		return have, nil
+	}
+	if err := c.verifier.verify(c.chain, a.cas); err != nil {
+		return have, err
+	}
+	for _, s := range subjectsOf(c.chain[0]) {
+		have = max(have, rules[s])
+	}
+	return have, nil
 }

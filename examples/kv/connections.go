@@ -63,7 +63,8 @@ const (
 // clientConn is a connection that counts toward the limits until it is closed.
 type clientConn struct {
 	net.Conn
-	owner *connections
+	owner    *connections
+	verifier certVerifier
 
 	// Guarded by owner.mu.
 	state connState

@@ -30,7 +30,7 @@ type daemon struct {
 	listen net.Listener
 	server *http.Server
 	log    *slog.Logger
-	keys   *keyFile
+	keys   *keyFile // nil without -key-file
 
 	leaveWait time.Duration // limits the handoff; 0 means no limit
 }
@@ -39,21 +39,27 @@ type daemon struct {
 // cannot serve does not bother the cluster.
 func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	log := slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: o.level}))
+	reload := map[string]func() error{}
 	var secrets *keyFile
 	if o.keyFile != "" {
 		var err error
-		if secrets, o.keys, err = openKeyFile(o.keyFile); err != nil {
-			return nil, err
+		if o.keys, err = readSecrets(o.keyFile, log); err != nil {
+			return nil, fmt.Errorf("-key-file: %w", err)
 		}
+		secrets = &keyFile{name: o.keyFile, log: log}
+		reload["key-file"] = secrets.reload
 	}
 	warnOpen(o, log)
 	nodes, https, err := o.tls.protect(log)
 	if err != nil {
 		return nil, err
 	}
-	clients, err := openAccess(o.access, o.tls.ca != "", log)
+	clients, err := openAccess(o.access, clientCAs(nodes), log)
 	if err != nil {
 		return nil, err
+	}
+	if clients != nil {
+		reload["access"] = clients.reload
 	}
 	listen, err := net.Listen("tcp", o.http)
 	if err != nil {
@@ -73,6 +79,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		JoinTimeout:    o.joinWait,
 		Keys:           o.keys,
 		TLS:            nodes,
+		Reload:         reload,
 		Flow:           o.flow,
 		RemoveAfter:    o.remove,
 		ReportInterval: o.report,
@@ -140,7 +147,6 @@ func (d *daemon) httpAddr() string { return d.listen.Addr().String() }
 // way first, so that Leave hands over what they wrote. An error says why the
 // daemon cannot go on.
 func (d *daemon) serve(ctx context.Context) error {
-	go d.keys.follow(ctx, d.node, d.log)
 	failed := make(chan error, 1)
 	go func() {
 		if d.server.TLSConfig != nil {

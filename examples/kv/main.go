@@ -63,6 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if o.imported != "" {
 		return runImport(ctx, o, stdout, stderr)
 	}
+	hangups := catchSignals()
 	d, err := start(ctx, o, stderr)
 	switch {
 	case ctx.Err() != nil && err != nil: // told to end before it had begun
@@ -72,6 +73,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	fmt.Fprintf(stdout, "serving name=%s gossip=%s http=%s\n", o.name, d.gossipAddr(), d.httpAddr())
+	go d.reloadOn(ctx, hangups)
 	if err := d.serve(ctx); err != nil {
 		fmt.Fprintf(stderr, "kv: %v\n", err)
 		return 1

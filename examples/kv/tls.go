@@ -14,6 +14,7 @@ import (
 	"os"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
 // tlsFiles are the flags -tls-cert, -tls-key and -tls-ca, of daemons and of commands.
@@ -66,6 +67,21 @@ func (f tlsFiles) protect(log *slog.Logger) (nodes, server *tls.Config, err erro
 	return nodes, server, nil
 }
 
+// clientCAs returns a function that reports the current CAs of the configuration for gossip, which
+// also issue client certificates. It returns nil if there is no such configuration.
+func clientCAs(nodes *tls.Config) func() (*x509.CertPool, error) {
+	if nodes == nil {
+		return nil
+	}
+	return func() (*x509.CertPool, error) {
+		c, err := nodes.GetConfigForClient(new(tls.ClientHelloInfo))
+		if err != nil {
+			return nil, err
+		}
+		return c.ClientCAs, nil
+	}
+}
+
 // warnOpen warns of ports that others than this host can reach, and that nothing protects.
 func warnOpen(o options, log *slog.Logger) {
 	if !isLocal(o.bind) && len(o.keys) == 0 && o.tls.ca == "" {
@@ -98,39 +114,59 @@ const (
 
 // set adds the flags of a command.
 func (f *tlsFiles) set(fs *flag.FlagSet) {
-	fs.StringVar(&f.ca, "tls-ca", os.Getenv(caVar), "use HTTPS and trust the CAs in this `file`; "+caVar+" sets the default")
-	fs.StringVar(&f.cert, "tls-cert", os.Getenv(certVar), "`file` with a client certificate to present, in addition to any token in "+tokenVar+"; "+certVar+" sets the default")
-	fs.StringVar(&f.key, "tls-key", os.Getenv(keyVar), "`file` with the private key for -tls-cert; "+keyVar+" sets the default")
+	fs.StringVar(&f.ca, "tls-ca", getenv(caVar), "use HTTPS and trust the CAs in this `file`; "+caVar+" sets the default")
+	fs.StringVar(&f.cert, "tls-cert", getenv(certVar), "`file` with a client certificate to present, in addition to any token in "+tokenVar+"; "+certVar+" sets the default")
+	fs.StringVar(&f.key, "tls-key", getenv(keyVar), "`file` with the private key for -tls-cert; "+keyVar+" sets the default")
 }
 
 // fill takes from the environment what flags do not say, as the flags of commands do.
 func (f *tlsFiles) fill() {
-	f.ca = cmp.Or(f.ca, os.Getenv(caVar))
-	f.cert, f.key = cmp.Or(f.cert, os.Getenv(certVar)), cmp.Or(f.key, os.Getenv(keyVar))
+	f.ca = cmp.Or(f.ca, getenv(caVar))
+	f.cert, f.key = cmp.Or(f.cert, getenv(certVar)), cmp.Or(f.key, getenv(keyVar))
 }
 
 // client returns what sends requests to a daemon, and how its addresses begin.
 func (f tlsFiles) client(t *http.Transport) (c *http.Client, scheme string, err error) {
-	sender := authorized{t, os.Getenv(tokenVar)}
-	if f.ca == "" {
-		return &http.Client{Transport: sender}, "http", nil
-	}
-	pem, err := os.ReadFile(f.ca)
+	token, err := parseToken(os.Getenv(tokenVar))
 	if err != nil {
+		return nil, "", err
+	}
+	c = &http.Client{Transport: authorized{t, token}}
+	if f.ca == "" {
+		return c, "http", nil
+	}
+	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13}
+	if t.TLSClientConfig.RootCAs, err = readCAs(f.ca); err != nil {
 		return nil, "", fmt.Errorf("-tls-ca: %w", err)
 	}
-	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
-	if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, "", fmt.Errorf("-tls-ca: %s contains no PEM certificate", f.ca)
-	}
 	if f.cert != "" {
-		cert, err := tls.LoadX509KeyPair(f.cert, f.key)
+		pair, err := readKeyPair(f.cert, f.key)
 		if err != nil {
 			return nil, "", fmt.Errorf("-tls-cert and -tls-key: %w", err)
 		}
-		t.TLSClientConfig.Certificates = []tls.Certificate{cert}
+		t.TLSClientConfig.Certificates = []tls.Certificate{pair}
 	}
-	return &http.Client{Transport: sender}, "https", nil
+	return c, "https", nil
+}
+
+func readCAs(name string) (*x509.CertPool, error) {
+	file, err := textfile.Read(name)
+	if err != nil {
+		return nil, err
+	}
+	return file.CertPool()
+}
+
+func readKeyPair(certName, keyName string) (tls.Certificate, error) {
+	cert, err := textfile.Read(certName)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyName)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return textfile.KeyPair(cert, key)
 }
 
 // authorized sends a token with each request, if there is one.
