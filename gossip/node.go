@@ -338,6 +338,7 @@ func newNode(cfg Config, lines *logqueue.Queue) (*Node, error) {
 	for name, reload := range cfg.Reload {
 		n.reloads.add(name, reload)
 	}
+	addSigningKeys(&n.reloads, cfg)
 	n.recorder = &persistence{node: n}
 	n.notes = newNotes(n)
 	n.patience, n.hurry = context.WithCancel(context.Background())

@@ -29,7 +29,7 @@ func authorOf(cfg Config) (*proof.Author, error) {
 	if cfg.Sign == nil {
 		return nil, nil
 	}
-	test := []byte("scuttlebutt test " + cfg.Cluster)
+	test := testMessage(cfg)
 	signature := cfg.Sign(test)
 	if len(signature) == 0 {
 		return nil, errors.New("gossip: Config.Sign: returned no signature; check that the signing key is loaded")
@@ -42,6 +42,26 @@ func authorOf(cfg Config) (*proof.Author, error) {
 	return &proof.Author{
 		Cluster: cfg.Cluster, Node: cfg.Name, Sign: cfg.Sign, Signature: len(signature) + moreSignature, Salt: new(salt).now, Guard: new(sync.Mutex),
 	}, nil
+}
+
+// testMessage returns the message with which a starting node tries Config.Sign and Config.Verify.
+func testMessage(cfg Config) []byte { return []byte("scuttlebutt test " + cfg.Cluster) }
+
+// addSigningKeys makes the keys behind Config.Verify a source to reload, if they can be reloaded.
+// A function has no methods, so Verify offers that through its errors, and must reject something first.
+func addSigningKeys(r *reloads, cfg Config) {
+	if cfg.Verify == nil {
+		return
+	}
+	var keys interface {
+		error
+		Reload() error
+	}
+	test := testMessage(cfg)
+	signature := cfg.Sign(test)
+	if errors.As(cfg.Verify(signerOf(cfg.Name), append(test, '!'), signature), &keys) {
+		r.add("signing", keys.Reload)
+	}
 }
 
 // saltLasts is how long a salt is used. In so little time nobody who has learnt it finds two values with one hash.
@@ -73,6 +93,7 @@ func signerOf(node string) string { return strings.TrimSuffix(node, replacedSuff
 type verifier struct {
 	node   *Node
 	reader *proof.Reader
+	made   time.Time       // when reader was created
 	from   clock.Timestamp // updates since then must be signed
 	bad    []clock.Dot     // of the present message
 }
@@ -82,19 +103,28 @@ func newVerifier(n *Node) *verifier {
 	if n.cfg.Verify == nil {
 		return nil
 	}
-	v := &verifier{node: n, reader: proof.NewReader(n.cfg.Cluster, func(node string, message, signature []byte) error {
-		return n.cfg.Verify(signerOf(node), message, signature)
-	})}
+	v := &verifier{node: n}
 	if !n.cfg.SignedFrom.IsZero() {
 		v.from = clock.TimestampOf(n.cfg.SignedFrom)
 	}
 	return v
 }
 
+// readerLifetime is how long a verifier keeps a proof.Reader. A reader remembers the signatures that
+// it has accepted, and would go on accepting them after their key was removed.
+const readerLifetime = 5 * time.Second
+
+func (v *verifier) verify(node string, message, signature []byte) error {
+	return v.node.cfg.Verify(signerOf(node), message, signature)
+}
+
 // sift takes out of a message what is not proved.
 func (v *verifier) sift(m *engine.Message) {
 	if v == nil {
 		return
+	}
+	if time.Since(v.made) > readerLifetime {
+		v.reader, v.made = proof.NewReader(v.node.cfg.Cluster, v.verify), time.Now()
 	}
 	defer v.report()
 	v.reader.Sift(m, func(u *model.Update, why error) bool {

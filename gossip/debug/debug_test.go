@@ -3,6 +3,7 @@ package debug_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
 	"math"
@@ -125,6 +126,29 @@ func TestWaitingFor(t *testing.T) {
 		check("/status", `"waiting_for":["c"]`)
 		check("/nodes", `"WaitingFor":["c"]`)
 	})
+}
+
+func TestFailedReloads(t *testing.T) {
+	t.Parallel()
+	reload := map[string]func() error{"rules": func() error { return errors.New("bad line") }}
+	n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: "127.0.0.1:0", Reload: reload})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	if err := n.Reload(t.Context()); err == nil {
+		t.Fatal("Reload succeeded, want an error")
+	}
+	for path, want := range map[string]string{
+		"/status": `"failed_reloads":["rules: bad line"]`,
+		"/nodes":  `"FailedReloads":[{"Source":"rules","Cause":"bad line"}]`,
+	} {
+		w := httptest.NewRecorder()
+		debug.Handler(n).ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		if !strings.Contains(w.Body.String(), want) {
+			t.Errorf("GET %s = %s, want it to contain %s", path, w.Body, want)
+		}
+	}
 }
 
 func ExampleHandler() {

@@ -2,32 +2,38 @@ package signing
 
 import (
 	"crypto/ed25519"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // Keys holds the public keys in a directory. It rereads the directory as needed, so files can be
 // added, changed, and removed while the node runs. Create it with [Folder].
 type Keys struct {
-	dir string
+	dir     string
+	reading sync.Mutex // held while the directory is read, so that snapshots are stored in order
+	latest  atomic.Pointer[snapshot]
+}
 
-	mu     sync.Mutex
-	all    map[string][]ed25519.PublicKey
-	read   time.Time
-	failed error // why all is older than that; nil: it is not
+// A snapshot is the result of reading the directory once. It never changes.
+type snapshot struct {
+	keys map[string][]ed25519.PublicKey // by node, from the files that could be read
+	err  error                          // why the other files could not be read
+	time time.Time
 }
 
 const (
-	// suffix ends the names of the files in a folder of keys.
+	// suffix is the extension of a key file.
 	suffix = ".pub"
-	// old is how old keys may be that are used, and missing how old if the right one is not among them.
-	old     = 10 * time.Second
-	missing = time.Second
+	// maxAge is how old a snapshot may be to accept a signature, and maxAgeToReject to reject one.
+	maxAge         = 10 * time.Second
+	maxAgeToReject = time.Second
 )
 
 // Folder reads the public keys in the directory dir. The file amy.pub holds the keys of the node
@@ -38,85 +44,134 @@ const (
 //
 // Only amy should have amy.key; see [LoadKey]. A .pub file may contain several keys, and the node
 // may sign with any of them. Node names are escaped as in a URL path, so the file for the node a/b
-// is a%2Fb.pub. Files with other extensions are ignored. If a file cannot be read or parsed, the
-// error names it.
+// is a%2Fb.pub. A file that is empty or has only comments holds no keys.
+//
+// Folder ignores files with other extensions, and the files starting with "._", ".#", or "~$" that
+// editors and operating systems leave behind. If any other file cannot be read or parsed, the error
+// names it.
 func Folder(dir string) (*Keys, error) {
-	all, err := read(dir)
-	if err != nil {
+	k := &Keys{dir: dir}
+	if err := k.Reload(); err != nil {
 		return nil, err
 	}
-	return &Keys{dir: dir, all: all, read: time.Now()}, nil
+	return k, nil
+}
+
+// Reload reads the directory now, and returns an error that names the files that cannot be read. The
+// other files take effect regardless. A node calls Reload by itself if its gossip.Config.Verify is
+// [Keys.Verify], or wraps that method's errors.
+func (k *Keys) Reload() error {
+	k.reading.Lock()
+	defer k.reading.Unlock()
+	return k.read().err
 }
 
 // Verify checks that signature is the named node's signature of message. Use it as
-// gossip.Config.Verify. It returns [ErrUnknown] if the node has no key file, and [ErrSignature] if
-// none of its keys match. It is safe for concurrent use.
+// gossip.Config.Verify. It returns [ErrUnknown] if the node has no key, and [ErrSignature] if none
+// of its keys match. It is safe for concurrent use.
 //
-// An added key takes effect within one second, and a removed key within ten. While any file is
-// unreadable, Verify keeps using the keys that it last read, and its errors also name that file.
+// An added key takes effect within one second, and a removed key within ten. A file that cannot be
+// read holds no keys until it is fixed, and neither does such a directory. Verify's errors then also
+// name that file.
 func (k *Keys) Verify(node string, message, signature []byte) error {
-	err := k.verify(node, old, message, signature)
-	if err != nil {
-		err = k.verify(node, missing, message, signature)
+	s := k.newerThan(maxAge)
+	if s.verifies(node, message, signature) {
+		return nil
 	}
-	return err
-}
-
-// verify verifies with keys that were read not longer ago than age.
-func (k *Keys) verify(node string, age time.Duration, message, signature []byte) error {
-	keys, failed := k.of(node, age)
-	for _, key := range keys {
-		if ed25519.Verify(key, message, signature) {
+	if newer := k.newerThan(maxAgeToReject); newer != s {
+		if s = newer; s.verifies(node, message, signature) {
 			return nil
 		}
 	}
 	err := ErrSignature
-	if len(keys) == 0 {
+	if len(s.keys[node]) == 0 {
 		err = fmt.Errorf("%w: add its public key as %s", ErrUnknown, filepath.Join(k.dir, url.PathEscape(node)+suffix))
 	}
-	if failed != nil {
-		return fmt.Errorf("%w; the key directory could not be reloaded: %w", err, failed)
+	if s.err != nil {
+		err = fmt.Errorf("%w; the key directory could not be reloaded: %w", err, s.err)
 	}
-	return err
+	return rejection{err, k}
 }
 
-// of returns the keys of a node, read not longer ago than age, and why they could not be read since then.
-func (k *Keys) of(node string, age time.Duration) ([]ed25519.PublicKey, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if time.Since(k.read) > age {
-		all, err := read(k.dir)
-		if err == nil {
-			k.all = all
+// A rejection is an error of [Keys.Verify]. Package gossip looks for its Reload method.
+type rejection struct {
+	err  error
+	keys *Keys
+}
+
+func (r rejection) Error() string { return r.err.Error() }
+func (r rejection) Unwrap() error { return r.err }
+func (r rejection) Reload() error { return r.keys.Reload() }
+
+func (s *snapshot) verifies(node string, message, signature []byte) bool {
+	for _, key := range s.keys[node] {
+		if ed25519.Verify(key, message, signature) {
+			return true
 		}
-		k.read, k.failed = time.Now(), err
 	}
-	return k.all[node], k.failed
+	return false
 }
 
-func read(dir string) (map[string][]ed25519.PublicKey, error) {
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, fmt.Errorf("signing: %w", err)
+// newerThan returns a snapshot of at most the given age. It waits only if it needs a new one.
+func (k *Keys) newerThan(age time.Duration) *snapshot {
+	if s := k.latest.Load(); time.Since(s.time) <= age {
+		return s
 	}
-	all := map[string][]ed25519.PublicKey{}
+	k.reading.Lock()
+	defer k.reading.Unlock()
+	if s := k.latest.Load(); time.Since(s.time) <= age {
+		return s
+	}
+	return k.read()
+}
+
+// maxErrors is how many bad files an error names, to keep it short enough for a log or a status.
+const maxErrors = 5
+
+// read replaces the latest snapshot. k.reading is held.
+func (k *Keys) read() *snapshot {
+	s := &snapshot{keys: map[string][]ed25519.PublicKey{}}
+	var errs []error
+	files, err := os.ReadDir(k.dir)
+	if err != nil {
+		errs = append(errs, err)
+	}
 	for _, f := range files {
-		escaped, ok := strings.CutSuffix(f.Name(), suffix)
-		if !ok {
+		if !isKeyFile(f.Name()) {
 			continue
 		}
-		path := filepath.Join(dir, f.Name())
-		node, err := url.PathUnescape(escaped)
+		node, keys, err := readKeyFile(filepath.Join(k.dir, f.Name()))
 		if err != nil {
-			return nil, fmt.Errorf("signing: %s: %w", path, err)
+			errs = append(errs, err)
+			continue
 		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return nil, fmt.Errorf("signing: %w", err)
-		}
-		if all[node], err = publicKeys(b); err != nil {
-			return nil, fmt.Errorf("signing: %s: %w", path, err)
-		}
+		s.keys[node] = append(s.keys[node], keys...)
 	}
-	return all, nil
+	if len(errs) > maxErrors {
+		errs = append(errs[:maxErrors], fmt.Errorf("and %d more", len(errs)-maxErrors))
+	}
+	if len(errs) > 0 {
+		s.err = fmt.Errorf("signing: %w", errors.Join(errs...))
+	}
+	s.time = time.Now()
+	k.latest.Store(s)
+	return s
+}
+
+// isKeyFile reports whether name is that of a key file, and not of the metadata that macOS or the
+// lock that Emacs or Word puts next to one.
+func isKeyFile(name string) bool {
+	return strings.HasSuffix(name, suffix) && !strings.HasPrefix(name, "._") && !strings.HasPrefix(name, ".#") && !strings.HasPrefix(name, "~$")
+}
+
+// readKeyFile returns the keys in a file, and the node to which they belong.
+func readKeyFile(path string) (node string, keys []ed25519.PublicKey, err error) {
+	if node, err = url.PathUnescape(strings.TrimSuffix(filepath.Base(path), suffix)); err != nil {
+		return "", nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a pipe would block
+		return "", nil, fmt.Errorf("%s: not a regular file", path)
+	}
+	keys, err = publicKeys(path)
+	return node, keys, err
 }

@@ -3,11 +3,11 @@ package signing
 import (
 	"crypto/ed25519"
 	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
-	"os"
+	"regexp"
 	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
 // LoadKey reads an Ed25519 private key for [Key] or [Vouched] from an unencrypted PKCS #8 PEM file,
@@ -15,73 +15,105 @@ import (
 //
 //	openssl genpkey -algorithm ed25519 -out amy.key
 //
-// An error names the file and the problem.
+// The file may be in any encoding that package textfile reads. An error names the file, the line,
+// and the problem.
 func LoadKey(path string) (ed25519.PrivateKey, error) {
-	b, err := os.ReadFile(path)
+	key, err := privateKey(path)
 	if err != nil {
 		return nil, fmt.Errorf("signing: %w", err)
-	}
-	key, err := privateKey(b)
-	if err != nil {
-		return nil, fmt.Errorf("signing: %s: %w", path, err)
 	}
 	return key, nil
 }
 
-// What blocks in PEM form are called.
+// The types of PEM blocks.
 const (
 	publicBlock  = "PUBLIC KEY"
 	privateBlock = "PRIVATE KEY"
 )
 
-// privateKey returns the key of a file.
-func privateKey(b []byte) (ed25519.PrivateKey, error) {
-	block, _ := pem.Decode(b)
-	switch {
-	case block == nil:
-		return nil, errors.New("no PEM-encoded private key found")
-	case block.Type == "ENCRYPTED "+privateBlock:
-		return nil, errors.New("the key is encrypted with a password; decrypt it with openssl pkey")
-	case block.Type != privateBlock:
-		return nil, fmt.Errorf("found PEM block %q, want %q", block.Type, privateBlock)
-	}
-	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+const notOpenSSH = "the key is in OpenSSH format, which is not supported; create one with openssl genpkey -algorithm ed25519"
+
+// openSSHKey matches a public key as ssh-keygen writes or exports it.
+var openSSHKey = regexp.MustCompile(`\b(ssh|ecdsa)-\S+\s+AAAA|^---- BEGIN SSH2 `)
+
+// privateKey returns the only private key in a file.
+func privateKey(path string) (ed25519.PrivateKey, error) {
+	f, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	private, ok := key.(ed25519.PrivateKey)
-	if !ok {
-		return nil, fmt.Errorf("found a private key of type %T, want ed25519", key)
+	blocks, err := f.PEM()
+	if err != nil {
+		return nil, err
 	}
-	return private, nil
+	var found ed25519.PrivateKey
+	for _, b := range blocks {
+		if b.Type == "OPENSSH "+privateBlock {
+			return nil, f.Errorf(b.Line, notOpenSSH)
+		}
+		if b.Type != privateBlock {
+			continue
+		}
+		key, err := x509.ParsePKCS8PrivateKey(b.Bytes)
+		if err != nil {
+			return nil, f.Errorf(b.Line, "%w", err)
+		}
+		private, ok := key.(ed25519.PrivateKey)
+		if !ok {
+			return nil, f.Errorf(b.Line, "found a private key of type %T, want ed25519", key)
+		}
+		if found != nil && !found.Equal(private) {
+			return nil, f.Errorf(b.Line, "found a second private key; keep only the one to sign with")
+		}
+		found = private
+	}
+	switch {
+	case found != nil:
+		return found, nil
+	case len(blocks) > 0:
+		return nil, f.Errorf(blocks[0].Line, "found PEM block %q, want %q", blocks[0].Type, privateBlock)
+	}
+	return nil, f.Errorf(0, "no PEM-encoded private key found")
 }
 
-// publicKeys returns the keys of a file.
-func publicKeys(b []byte) ([]ed25519.PublicKey, error) {
+// publicKeys returns the keys in a file. A file without any must have nothing but comments.
+func publicKeys(path string) ([]ed25519.PublicKey, error) {
+	f, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	lines, notText := f.Lines() // PEM also reads files that mix encodings, so the error can wait
+	for _, l := range lines {
+		if openSSHKey.MatchString(l.Text) {
+			return nil, f.Errorf(l.Number, notOpenSSH)
+		}
+	}
+	blocks, err := f.PEM()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(blocks) == 0 && len(lines) > 0:
+		return nil, f.Errorf(lines[0].Number, "no PEM-encoded public key found")
+	case len(blocks) == 0:
+		return nil, notText
+	}
 	var keys []ed25519.PublicKey
-	for {
-		block, rest := pem.Decode(b)
-		if block == nil {
-			break
+	for _, b := range blocks {
+		if strings.HasSuffix(b.Type, privateBlock) {
+			return nil, f.Errorf(b.Line, "found PEM block %q, which must stay on its own node, want %q; extract the public key with openssl pkey -pubout", b.Type, publicBlock)
 		}
-		if strings.HasSuffix(block.Type, privateBlock) {
-			return nil, fmt.Errorf("found PEM block %q, which must stay on its own node, want %q; extract the public key with openssl pkey -pubout", block.Type, publicBlock)
+		if b.Type != publicBlock {
+			return nil, f.Errorf(b.Line, "found PEM block %q, want %q", b.Type, publicBlock)
 		}
-		if block.Type != publicBlock {
-			return nil, fmt.Errorf("found PEM block %q, want %q", block.Type, publicBlock)
-		}
-		key, err := x509.ParsePKIXPublicKey(block.Bytes)
+		key, err := x509.ParsePKIXPublicKey(b.Bytes)
 		if err != nil {
-			return nil, err
+			return nil, f.Errorf(b.Line, "%w", err)
 		}
 		public, ok := key.(ed25519.PublicKey)
 		if !ok {
-			return nil, fmt.Errorf("found a public key of type %T, want ed25519", key)
+			return nil, f.Errorf(b.Line, "found a public key of type %T, want ed25519", key)
 		}
-		keys, b = append(keys, public), rest
-	}
-	if len(keys) == 0 {
-		return nil, errors.New("no PEM-encoded public key found")
+		keys = append(keys, public)
 	}
 	return keys, nil
 }

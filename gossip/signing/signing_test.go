@@ -7,12 +7,13 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
 )
@@ -109,6 +110,11 @@ func TestBadFiles(t *testing.T) {
 		{folder, "amy.pub", public + private, `found PEM block "PRIVATE KEY"`},
 		{folder, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `found PEM block "CERTIFICATE", want "PUBLIC KEY"`},
 		{folder, "amy.pub", pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, curve.PublicKey()), "*ecdh.PublicKey, want ed25519"},
+		{folder, "amy.pub", public + "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n", "line 4: the key is in OpenSSH format"},
+		{folder, "amy.pub", public + public[:50], "line 4: the PEM block is truncated"},
+		{folder, "amy.pub", "\x00\x00\x00", "binary"},
+		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "OPENSSH PRIVATE KEY"), "line 1: the key is in OpenSSH format"},
+		{load, "amy.key", private + pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("next")), "line 4: found a second private key"},
 		{load, "amy.key", "no key", "no PEM-encoded private key found"},
 		{load, "amy.key", public, `found PEM block "PUBLIC KEY", want "PRIVATE KEY"`},
 		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "ENCRYPTED PRIVATE KEY"), "encrypted with a password"},
@@ -129,26 +135,93 @@ func TestBadFiles(t *testing.T) {
 	}
 }
 
-// A file that cannot be read keeps new ones from counting. Then errors name it.
+func save(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func verify(keys *signing.Keys, node, signer string) error {
+	return keys.Verify(node, message, signing.Key(key(signer))(message))
+}
+
+// A file that cannot be read costs only its own node's keys. Other changes take effect.
 func TestFolderBreaks(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	keys, err := signing.Folder(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	broken := filepath.Join(dir, "amy.pub")
-	if err := os.WriteFile(broken, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Join(dir, "bob.pub"), "bob")
-	testutil.Eventually(t, "the error names the broken file", func() error {
-		err := keys.Verify("bob", message, signing.Key(key("bob"))(message))
-		if errors.Is(err, signing.ErrUnknown) && strings.Contains(err.Error(), broken) {
-			return nil
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		path := func(node string) string { return filepath.Join(dir, node+".pub") }
+		for _, node := range []string{"broken", "removed", "emptied", "replaced", "kept"} {
+			write(t, path(node), node)
 		}
-		return fmt.Errorf("got %w, want ErrUnknown and %s", err, broken)
+		keys, err := signing.Folder(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		save(t, path("broken"), "-----BEGIN PUBLIC KEY-----\nMCow")
+		save(t, path("emptied"), "")
+		write(t, path("replaced"), "next")
+		write(t, path("added"), "added")
+		if err := errors.Join(os.Remove(path("removed")), os.Mkdir(path("directory"), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(11 * time.Second) // virtual time
+		for node, want := range map[string]error{
+			"broken": signing.ErrUnknown, "removed": signing.ErrUnknown, "emptied": signing.ErrUnknown,
+			"replaced": signing.ErrSignature, "kept": nil, "added": nil,
+		} {
+			if err := verify(keys, node, node); !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), path("broken")+": line 1") {
+				t.Errorf("%s: %v, want %v and the broken file", node, err, want)
+			}
+		}
+		if err := keys.Reload(); err == nil || !strings.Contains(err.Error(), path("broken")) || !strings.Contains(err.Error(), path("directory")) {
+			t.Errorf("Reload: %v, want both bad files", err)
+		}
+
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(11 * time.Second) // virtual time
+		if err := verify(keys, "kept", "kept"); !errors.Is(err, signing.ErrUnknown) || !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("without the directory: %v, want ErrUnknown and ErrNotExist", err)
+		}
+		if err := errors.Join(os.Mkdir(dir, 0o700), keys.Reload()); err != nil {
+			t.Fatal(err)
+		}
+		if err := verify(keys, "kept", "kept"); !errors.Is(err, signing.ErrUnknown) {
+			t.Errorf("with an empty directory: %v, want ErrUnknown", err)
+		}
 	})
+}
+
+func TestFilesAsSaved(t *testing.T) {
+	t.Parallel()
+	pub := func(name string) string { return pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, public(name)) }
+	for name, form := range map[string]func(string) string{
+		"BOM":      func(s string) string { return "\ufeff" + s },
+		"indented": func(s string) string { return "# key\r\n  " + strings.ReplaceAll(s, "\n", "\r\n  ") },
+		"UTF-16":   func(s string) string { return "\xff\xfe" + strings.Join(strings.Split(s, ""), "\x00") + "\x00" },
+	} {
+		dir := t.TempDir()
+		for file, text := range map[string]string{
+			"amy.pub": form(pub("old")) + form(pub("new")), "bob.pub": pub("old") + form(pub("new")),
+			"amy.key":   form(pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy")) + pub("amy")),
+			"._amy.pub": "\x00\x05\x16\x07", ".#amy.pub": "user@host.1", "~$amy.pub": "user", "empty.pub": "", "gone.pub": form("# revoked\n"),
+		} {
+			save(t, filepath.Join(dir, file), text)
+		}
+		keys, err := signing.Folder(dir)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if err := errors.Join(verify(keys, "amy", "old"), verify(keys, "amy", "new"), verify(keys, "bob", "old"), verify(keys, "bob", "new")); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if got, err := signing.LoadKey(filepath.Join(dir, "amy.key")); err != nil || !got.Equal(key("amy")) {
+			t.Errorf("%s: LoadKey returned another key, or %v", name, err)
+		}
+	}
 }
 
 func TestLoadKey(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 // A Block is a decoded PEM block.
 type Block struct {
-	// Line is the number of the BEGIN line, and EndLine that of the END line.
-	Line, EndLine int
+	// Line is the number of the BEGIN line.
+	Line int
 	// Type is the label in the BEGIN line, such as "CERTIFICATE".
 	Type string
 	// Bytes is the decoded contents.
@@ -111,7 +111,7 @@ func (f File) block(lines []Line) (b Block, rest []Line, err error) {
 		if b.Bytes, err = base64.StdEncoding.DecodeString(body.String()); err != nil || len(b.Bytes) == 0 {
 			return b, nil, f.Errorf(b.Line, "the PEM block is damaged: its base64 text is incomplete")
 		}
-		b.EndLine, lines[i].Text = l.Number, strings.TrimSpace(after)
+		lines[i].Text = strings.TrimSpace(after)
 		return b, lines[i:], nil
 	}
 	return b, nil, f.Errorf(b.Line, "the PEM block is truncated: it has no matching END line")

@@ -121,8 +121,8 @@ func TestPEM(t *testing.T) {
 		got, err := file(text).PEM()
 		if err != nil || len(got) != 2 || !bytes.Equal(got[0].Bytes, first) || !bytes.Equal(got[1].Bytes, second) {
 			t.Errorf("%s: got %v, %v, want both blocks", name, got, err)
-		} else if forms[name] != nil && (got[1].Line != 5 || got[1].EndLine != 8) {
-			t.Errorf("%s: the second block is on lines %d to %d, want 5 to 8", name, got[1].Line, got[1].EndLine)
+		} else if forms[name] != nil && got[1].Line != 5 {
+			t.Errorf("%s: the second block is on line %d, want 5", name, got[1].Line)
 		}
 	}
 	for name, tt := range map[string]struct{ text, want string }{
