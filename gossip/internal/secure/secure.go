@@ -23,33 +23,35 @@ const (
 	Acceptor
 )
 
-// schemes are the signatures that nodes can check.
-var schemes = []tls.SignatureScheme{
-	tls.ECDSAWithP256AndSHA256, tls.ECDSAWithP384AndSHA384, tls.ECDSAWithP521AndSHA512, tls.Ed25519,
-	tls.PSSWithSHA256, tls.PSSWithSHA384, tls.PSSWithSHA512,
-}
-
-// Config returns what one end of a connection needs, made from what the program has given
-// for all of them. It looks for the certificate and the authorities anew each time.
-func Config(given *tls.Config, role Role, raw net.Conn) (*tls.Config, error) {
-	given, own, err := current(given, raw)
+// Config returns the configuration for one end of a connection, made from the program's. It looks
+// up the certificate and the CAs anew each time. The program's callbacks receive ctx and raw, which
+// is nil if there is no connection.
+func Config(ctx context.Context, given *tls.Config, role Role, raw net.Conn) (*tls.Config, error) {
+	hello := NewHello(ctx, given, raw)
+	settings, err := current(hello, given)
 	if err != nil {
 		return nil, err
 	}
-	c := given.Clone()
-	harden(c, own)
-	c.RootCAs = cmp.Or(given.RootCAs, given.ClientCAs)
-	c.ClientCAs = cmp.Or(given.ClientCAs, given.RootCAs)
+	own, err := certificate(settings, hello)
 	switch {
-	case given.InsecureSkipVerify: // the program's own functions verify
+	case err != nil:
+		return nil, err
+	case own == nil || len(own.Certificate) == 0:
+		return nil, errors.New("there is no certificate: set Certificates, GetCertificate, or GetClientCertificate")
+	}
+	c := settings.Clone()
+	harden(c, own)
+	switch {
+	case settings.InsecureSkipVerify: // the program's callbacks verify
 		c.ClientAuth = tls.RequireAnyClientCert
 	case role == Dialer:
-		c.InsecureSkipVerify = true // it would want a name, which a seed has not told yet
-		c.VerifyConnection = func(s tls.ConnectionState) error {
-			if err := verify(s.PeerCertificates, c); err != nil || given.VerifyConnection == nil {
+		// crypto/tls verifies a server only against a name, and the name of a seed is not known yet.
+		c.InsecureSkipVerify, c.VerifyPeerCertificate = true, nil
+		c.VerifyConnection = func(s tls.ConnectionState) (err error) {
+			if s.VerifiedChains, err = verifyChains(settings, role, s.PeerCertificates); err != nil {
 				return err
 			}
-			return given.VerifyConnection(s)
+			return runCallbacks(settings, s)
 		}
 	}
 	return c, nil
@@ -76,45 +78,36 @@ func harden(c *tls.Config, own *tls.Certificate) {
 	c.DynamicRecordSizingDisabled = true
 }
 
-// verify checks a server's certificates, but for its name.
-func verify(certs []*x509.Certificate, c *tls.Config) error {
-	o := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
-	if c.Time != nil {
-		o.CurrentTime = c.Time()
-	}
-	for _, cert := range certs[1:] {
-		o.Intermediates.AddCert(cert)
-	}
-	if _, err := certs[0].Verify(o); err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: certs, Err: err}
-	}
-	return nil
-}
-
-// current returns the settings that hold at this moment, and this node's certificate.
-func current(given *tls.Config, raw net.Conn) (*tls.Config, *tls.Certificate, error) {
-	hello := &tls.ClientHelloInfo{
-		Conn: raw, SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: schemes,
-		SupportedCurves: []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521},
-		CipherSuites:    []uint16{tls.TLS_AES_128_GCM_SHA256},
-	}
+// current returns a copy of the settings that hold at this moment. Unless InsecureSkipVerify is set,
+// the copy has both CA pools, because a nil pool would stand for the system's CAs.
+func current(hello *tls.ClientHelloInfo, given *tls.Config) (*tls.Config, error) {
+	c := given
 	if given.GetConfigForClient != nil {
 		fresh, err := given.GetConfigForClient(hello)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		given = cmp.Or(fresh, given)
+		c = cmp.Or(fresh, given)
 	}
-	own, err := certificate(given, hello)
+	c = c.Clone()
+	// A crypto/tls client ignores GetConfigForClient, so the program can expect these to be called.
+	if c.VerifyPeerCertificate == nil {
+		c.VerifyPeerCertificate = given.VerifyPeerCertificate
+	}
+	if c.VerifyConnection == nil {
+		c.VerifyConnection = given.VerifyConnection
+	}
+	c.RootCAs, c.ClientCAs = cmp.Or(c.RootCAs, c.ClientCAs), cmp.Or(c.ClientCAs, c.RootCAs)
 	switch {
-	case err != nil:
-		return nil, nil, err
-	case own == nil || len(own.Certificate) == 0:
-		return nil, nil, errors.New("there is no certificate: set Certificates, GetCertificate, or GetClientCertificate")
+	case c.InsecureSkipVerify && c.VerifyConnection == nil && c.VerifyPeerCertificate == nil:
+		return nil, errors.New("InsecureSkipVerify requires VerifyConnection or VerifyPeerCertificate; otherwise anyone could join")
+	case !c.InsecureSkipVerify && c.RootCAs == nil:
+		return nil, errors.New("there are no RootCAs to verify other nodes with: set RootCAs, or TLSFiles.CA")
 	}
-	return given, own, nil
+	return c, nil
 }
 
+// certificate returns this node's certificate, or nil if there is none.
 func certificate(given *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	switch {
 	case given.GetCertificate != nil:
@@ -123,7 +116,7 @@ func certificate(given *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificat
 			return own, err
 		}
 	case len(given.Certificates) == 0 && given.GetClientCertificate != nil:
-		return given.GetClientCertificate(&tls.CertificateRequestInfo{SignatureSchemes: schemes, Version: tls.VersionTLS13})
+		return given.GetClientCertificate(newRequest(hello.Context()))
 	}
 	if len(given.Certificates) == 0 {
 		return nil, nil
@@ -146,18 +139,13 @@ const (
 
 // Check reports why a node of a name cannot use what the program has given.
 func Check(given *tls.Config, node string) error {
-	given, own, err := current(given, nil)
+	c, err := Config(context.Background(), given, Acceptor, nil)
 	if err != nil {
 		return err
 	}
-	leaf, err := x509.ParseCertificate(own.Certificate[0])
-	switch {
-	case err != nil:
+	leaf, err := x509.ParseCertificate(c.Certificates[0].Certificate[0])
+	if err != nil {
 		return err
-	case given.InsecureSkipVerify && given.VerifyConnection == nil && given.VerifyPeerCertificate == nil:
-		return errors.New("InsecureSkipVerify requires VerifyConnection or VerifyPeerCertificate; otherwise anyone could join")
-	case !given.InsecureSkipVerify && given.RootCAs == nil && given.ClientCAs == nil:
-		return errors.New("there are no RootCAs to verify other nodes with: set RootCAs, or TLSFiles.CA")
 	}
 	return CheckName(leaf, node)
 }

@@ -83,11 +83,9 @@ func (l *Links) watch() {
 	}
 }
 
-// tick ends connections that are dead, idle and of no use, or whose certificate has expired, and
-// has beats sent. It counts silence and does not look at clocks for that: a process that was
-// suspended must hear first what has come.
+// tick ends connections that are dead, or idle and unwanted, and sends heartbeats. It counts ticks
+// instead of reading the clock, so that a process that was suspended first reads what has arrived.
 func (l *Links) tick() {
-	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.links {
@@ -101,9 +99,6 @@ func (l *Links) tick() {
 		switch {
 		case c.beats && c.silentFor.Add(1) > timeoutTicks:
 			c.interrupt() // its reader does the rest
-		case c.certified && now.After(c.expires):
-			l.finish(k) // the next one takes a new certificate
-			l.forget(k)
 		case !k.kept && !c.wanted && !k.writing && idle >= idleTicks:
 			l.finish(k)
 			l.forget(k)

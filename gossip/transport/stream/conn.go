@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
 // conn is a connection whose ends are known to each other. One goroutine reads, one
@@ -34,8 +36,9 @@ type conn struct {
 	wrote  uint64          // bytes
 	finish atomic.Int64    // reading ends then, unix nanoseconds; 0: never
 
-	certified bool      // both ends have shown certificates …
-	expires   time.Time // … and the peer's is good until then
+	certified bool         // both ends present certificates
+	identity  *secure.Peer // the peer's certificates, once the handshake has verified them
+	unguard   func()       // ends guard; set by attach
 
 	beats     bool              // both ends know them
 	hearBeat  func(wanted bool) // is called for each; nil: there must be none

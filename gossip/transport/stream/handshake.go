@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/subtle"
 	"errors"
@@ -96,6 +97,7 @@ func decodeHello(b []byte) (h hello, ok bool) {
 
 // greeting is what both sides of a handshake have in common.
 type greeting struct {
+	ctx          context.Context // of Links
 	cfg          *Config
 	keys         keyList
 	self         instance
@@ -132,7 +134,7 @@ func (l *Links) greet(raw net.Conn, dialed bool) *greeting {
 	_ = raw.SetDeadline(limit)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &greeting{cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
+	return &greeting{ctx: l.ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
 }
 
 // dialHandshake is the dialler's side: who answers must be peer.

@@ -74,8 +74,9 @@ func modeOf(key []byte) byte {
 }
 
 // SetKeys replaces Config.Key and Config.Keys. Connections that do not use the new first key are
-// replaced without losing messages. Connections that use certificates are not affected. It returns
-// an error if a key is invalid, and [transport.ErrClosed] after Close.
+// replaced without losing messages. A connection whose key was removed is closed within 15 seconds,
+// even if it has not drained. Connections that use certificates are not affected. SetKeys returns an
+// error if a key is invalid, and [transport.ErrClosed] after Close.
 func (l *Links) SetKeys(keys [][]byte) error {
 	if _, err := Keys(nil, keys); err != nil {
 		return fmt.Errorf("stream: keys: %w", err)

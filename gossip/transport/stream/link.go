@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -328,6 +329,9 @@ func (l *Links) attach(c *conn) {
 		}
 	}
 	k.tell()
+	ctx, cancel := context.WithCancel(l.ctx)
+	c.unguard = cancel
+	l.wg.Go(func() { l.guard(ctx, c) })
 	l.wg.Go(func() { l.read(c) })
 }
 
@@ -374,4 +378,7 @@ func (l *Links) read(c *conn) {
 func (l *Links) shut(c *conn) {
 	_ = c.Close()
 	delete(l.conns, c.Conn)
+	if c.unguard != nil {
+		c.unguard()
+	}
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -72,12 +73,18 @@ func (c *conn) dig(cfg *tls.Config, role secure.Role) error {
 
 // digCertified has both ends show their certificates.
 func (g *greeting) digCertified(role secure.Role) error {
-	cfg, err := secure.Config(g.cfg.TLS, role, g.conn.Conn)
+	ctx, cancel := context.WithTimeout(g.ctx, g.cfg.Timeout)
+	defer cancel()
+	cfg, err := secure.Config(ctx, g.cfg.TLS, role, g.conn.Conn)
 	if err != nil {
-		return fmt.Errorf("%w: cannot load this node's certificate: %w", ErrCertificate, err)
+		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", ErrCertificate, err)
 	}
 	g.conn.certified = true
-	return refusal(g.reason(), g.conn.dig(cfg, role))
+	if err := g.conn.dig(cfg, role); err != nil {
+		return refusal(g.reason(), err)
+	}
+	g.conn.identity = secure.NewPeer(g.cfg.TLS, role, g.conn.tunnel.Conn)
+	return nil
 }
 
 // digKeyed has both ends show that they have a key.
@@ -117,6 +124,5 @@ func (c *conn) checkCertificate(name string) error {
 	if err := secure.CheckName(leaf, name); err != nil {
 		return fmt.Errorf("%w: %w", ErrCertificate, err)
 	}
-	c.expires = leaf.NotAfter
 	return nil
 }

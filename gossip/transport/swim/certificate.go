@@ -2,6 +2,7 @@ package swim
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -26,7 +27,7 @@ func checkTLS(given *tls.Config, node string) error {
 	if err := secure.Check(given, node); err != nil {
 		return err
 	}
-	c, err := secure.Config(given, secure.Acceptor, nil)
+	c, err := secure.Config(context.Background(), given, secure.Acceptor, nil)
 	if err != nil || !areVerified(c) {
 		return err
 	}
@@ -67,9 +68,9 @@ type ownCertificate struct {
 const refusedMost = 16
 
 // newOwnCertificate returns one that has looked at the certificate that a node starts with.
-func newOwnCertificate(cfg Config, log *logqueue.Queue) *ownCertificate {
+func newOwnCertificate(ctx context.Context, cfg Config, log *logqueue.Queue) *ownCertificate {
 	o := &ownCertificate{node: cfg.Name, log: log, refused: map[string]*reminder{}}
-	if c, err := secure.Config(cfg.TLS, secure.Acceptor, nil); err == nil { // else each connection says so
+	if c, err := secure.Config(ctx, cfg.TLS, secure.Acceptor, nil); err == nil { // else each connection says so
 		o.look(c)
 	}
 	return o

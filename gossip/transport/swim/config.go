@@ -42,9 +42,10 @@ type Config struct {
 	// The certificate must be valid for Name, and for both server and client authentication. The
 	// node logs a warning if it can tell that peers will reject the certificate.
 	//
-	// Connections then use TLS 1.3, and UDP packets are encrypted with keys that members distribute
-	// among themselves. Key and Keys apply only to peers without a certificate. If there are no
-	// keys, such peers are rejected. See gossip/docs/security.md.
+	// Connections then use TLS 1.3, and UDP packets are encrypted with keys that each pair of nodes
+	// derives from a TLS handshake. The certificates of peers are verified again every few seconds,
+	// and a peer that no longer passes loses access. Key and Keys apply only to peers without a
+	// certificate. If there are no keys, such peers are rejected. See gossip/docs/security.md.
 	TLS *tls.Config
 
 	// Bind is the host:port to listen on, for both UDP and TCP. The default is "127.0.0.1:7946".
@@ -193,6 +194,7 @@ type Config struct {
 	Cut func(from, to string, ch transport.Channel) bool
 
 	renewals <-chan time.Time // when the packet key changes, in tests; nil: every packetKeyLife
+	legacy   bool             // in tests: offers no session keys, like release 81a32fe
 
 	// Tests set these to supply sockets that are already open, or an in-memory network.
 	// If nil, the operating system's sockets are used.

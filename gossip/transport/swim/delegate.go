@@ -2,6 +2,7 @@ package swim
 
 import (
 	"bytes"
+	"net/netip"
 	"reflect"
 	"sync"
 	"time"
@@ -151,6 +152,9 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		t.roster.set(n.Name, s)
 		t.socks.repeated.stale.Store(true) // its address may be taken over now
 		t.links.Drop(n.Name)
+		if ip, ok := netip.AddrFromSlice(n.Addr); ok {
+			t.socks.sessions.dropLegacy(netip.AddrPortFrom(ip.Unmap(), n.Port))
+		}
 		if t.roster.isAlone() {
 			select {
 			case t.alone <- struct{}{}:

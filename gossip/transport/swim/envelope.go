@@ -24,7 +24,7 @@ import (
 // seals, and any opens.
 //
 // Between nodes with certificates a stream is in TLS, where it needs no seal, and packets are sealed
-// with other keys: see packetKeys.
+// with other keys: see session.go.
 //
 // memberlist could do this itself. Its decoder, though, also takes an older format, told
 // apart by a byte that no seal covers, and fails on what comes out if that byte was changed.
@@ -95,6 +95,9 @@ func (e *envelope) openPacket(b []byte, more ...packetKey) (msg, key []byte, err
 	b, ok := bytes.CutPrefix(b, e.label)
 	if !ok {
 		return nil, nil, errLabel
+	}
+	if len(more) > 0 && len(b) > 0 && b[0] == sessionFormat && !e.isPlain() {
+		return nil, nil, errNoSession
 	}
 	if msg, err = e.open(b, e.cluster, *e.seals.Load()); err == nil {
 		return msg, nil, nil

@@ -29,7 +29,7 @@ func (s *sockets) refuse(from net.Addr, err error) {
 	switch {
 	case s.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 		return // cut off by this node
-	case errors.Is(err, errNotForUs): // its sender will find out
+	case errors.Is(err, errNotForUs), errors.Is(err, errNoSession): // its sender will find out
 		reason, level = rejectLabel, slog.LevelDebug
 	case errors.Is(err, errLabel):
 		reason = rejectLabel
@@ -55,6 +55,8 @@ type exchange struct {
 	limit   time.Time // no deadline is earlier
 	tls     *tls.Conn // around conn; nil: there is none
 	mark    []byte    // says whom it is for; nil: whoever is there
+	target  contact   // what was dialed
+	session *session  // waits for the peer's introduction; nil: none does
 	heard   bool
 	msg     []byte // what is left to read
 }
@@ -93,7 +95,11 @@ func (x *exchange) hear() error {
 	if x.tls != nil {
 		in.from = x.tls
 	}
-	msg, err := x.receive(in)
+	var msg []byte
+	err := x.finishSession()
+	if err == nil {
+		msg, err = x.receive(in)
+	}
 	if err != nil {
 		if x.tls == nil || len(in.b) > 0 || !isCutOff(err) { // else it was given up after the handshake
 			x.s.refuse(x.RemoteAddr(), err)

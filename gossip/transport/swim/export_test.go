@@ -119,6 +119,27 @@ func (t *Transport) standingNow() standing {
 // RenewPacketKeys makes the packet key of a node change at each tick, in place of every hour.
 func (c *Config) RenewPacketKeys(ticks <-chan time.Time) { c.renewals = ticks }
 
+// Legacy makes a node use published packet keys instead of session keys, like release 81a32fe.
+func (c *Config) Legacy() { c.legacy = true }
+
+// Forge returns the packets with which t could send a datagram to a member now: one encrypted with
+// their session's key, and one with the member's published packet key.
+func (t *Transport) Forge(name string, msg []byte) [][]byte {
+	p, _ := t.roster.find(name)
+	msg = append([]byte{kindUser}, frameDatagram(msg)...)
+	s := t.socks
+	s.sessions.mu.Lock()
+	defer s.sessions.mu.Unlock()
+	return [][]byte{s.sessions.usable(contact{addr: p.addr}).seal(s.envelope, msg), s.envelope.seal(msg, newPacketKey(t.roster.packetKey(name)).seal)}
+}
+
+// Sessions returns the number of sessions whose packets t can open.
+func (t *Transport) Sessions() int {
+	t.socks.sessions.mu.Lock()
+	defer t.socks.sessions.mu.Unlock()
+	return len(t.socks.sessions.byID)
+}
+
 // PacketConn is the UDP socket of a node.
 type PacketConn = packetConn
 

@@ -43,7 +43,8 @@ func (t *Transport) judge(c claim) bool {
 	if err != nil || t.socks.isOwn(addr) {
 		return false
 	}
-	t.unlisted.Store(true) // whoever believes the claim does not believe us
+	t.unlisted.Store(true)        // whoever believes the claim does not believe us
+	t.socks.sessions.retire(addr) // they may belong to an earlier process at that address
 	tag := byte(questionTag)
 	if processOf(c.incarnation) != nil {
 		tag = standingTag

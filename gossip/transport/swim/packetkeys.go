@@ -6,15 +6,16 @@ import (
 	"crypto/cipher"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"net/netip"
 	"strings"
 	"sync"
 	"time"
 )
 
-// packetKeys are the keys of packets between nodes with certificates. Each node draws one, and
-// tells the others in its metadata, which they hear over TLS or in packets that are sealed so.
+// packetKeys encrypt the packets exchanged with nodes of release 81a32fe, which have certificates but
+// no sessions. Each node generates a key and publishes it in its metadata. A former member can know
+// these keys, so they are accepted only while such a node is a verified peer; see
+// sessions.admitsLegacy.
 //
 // A message is sealed with the key of who is to get it. An answer, though, may be for a process of
 // which this one has not heard: it is sealed with the answering node's own key, which who asks has. Of
@@ -37,8 +38,6 @@ const (
 	packetKeyLife  = time.Hour // of the latest; it opens packets for as long again
 	lateMost       = 10_000    // addresses: a member may invent them
 )
-
-var errNoPacketKey = errors.New("swim: cannot encrypt the packet: the peer has no certificate, and this node has no shared key")
 
 func newPacketKey(b []byte) packetKey {
 	block, err := aes.NewCipher(b)

@@ -28,6 +28,9 @@ func (r *renewed) config(name string) swim.Config {
 	cfg := r.nw.config(name)
 	certified(&cfg)
 	cfg.PushPullInterval = time.Hour // keys are told in packets
+	if name != "a" {
+		cfg.Legacy() // only such peers use packet keys
+	}
 	r.set(&cfg)
 	r.ticks[name] = make(chan time.Time)
 	cfg.RenewPacketKeys(r.ticks[name])

@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -18,17 +19,23 @@ import (
 // tlsFirst is the first byte of a connection that begins with TLS.
 const tlsFirst = 22
 
-// secure runs TLS on a connection of membership, within the connection's deadline.
+// secure runs TLS on a membership connection, within the connection's deadline, and begins a
+// session.
 func (x *exchange) secure(given *tls.Config) error {
 	role := secure.Acceptor
 	if x.dialled {
 		role = secure.Dialer
 	}
-	cfg, err := secure.Config(given, role, x.conn)
+	ctx, cancel := context.WithTimeout(x.s.ctx, x.s.patience)
+	defer cancel()
+	cfg, err := secure.Config(ctx, given, role, x.conn)
 	if err != nil {
-		return fmt.Errorf("%w: cannot load this node's certificate: %w", errCertificate, err)
+		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", errCertificate, err)
 	}
 	x.s.own.look(cfg)
+	if !x.s.legacy {
+		cfg.NextProtos = []string{sessionProtocol}
+	}
 	c, err := secure.Handshake(x.conn, cfg, role)
 	if err != nil {
 		if isCutOff(err) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
@@ -37,7 +44,7 @@ func (x *exchange) secure(given *tls.Config) error {
 		return fmt.Errorf("%w: %w", errCertificate, err)
 	}
 	x.tls = c
-	return nil
+	return x.beginSession(secure.NewPeer(given, role, c))
 }
 
 // isCutOff reports whether the other side has closed a connection without a word.
@@ -66,27 +73,56 @@ func (s *sockets) dialSecure(connect func() (*exchange, error)) (*exchange, erro
 	return nil, fmt.Errorf("swim: %w", err)
 }
 
-// sealPacket returns a message of memberlist's as it is sent to who has a name there.
-func (s *sockets) sealPacket(msg []byte, to memberlist.Address) ([]byte, error) {
+// sendPacket encrypts a message of memberlist's and sends it. If the receiver has a certificate, the
+// message waits for a session, and is lost if none can be established.
+func (s *sockets) sendPacket(msg []byte, to memberlist.Address) error {
+	var process []byte // nil: whichever process has the address
 	answer := to.Name == "" || isAnswer(msg)
-	sealed := msg
 	if !answer {
-		sealed = markPacket(msg, s.processNamed(to.Name))
+		process = s.processNamed(to.Name)
 	}
-	if s.packetKeys == nil {
-		return s.envelope.packet(sealed), nil
+	if s.sessions == nil {
+		return s.write(s.envelope.packet(markPacket(msg, process)), to.Addr)
 	}
 	theirs := s.packetKeyNamed(to.Name)
-	switch {
-	case theirs == nil && s.envelope.hasKeys():
-		return s.envelope.packet(sealed), nil
-	case answer:
-		addr, err := netip.ParseAddrPort(to.Addr)
-		return s.envelope.seal(sealed, s.packetKeys.forAnswer(addr)), err
-	case theirs == nil:
-		return nil, errNoPacketKey
+	if theirs == nil && s.envelope.hasKeys() {
+		return s.write(s.envelope.packet(markPacket(msg, process)), to.Addr)
 	}
-	return s.envelope.seal(sealed, s.packetKeys.forMessage(theirs, isQuestion(msg))), nil
+	addr, err := netip.ParseAddrPort(to.Addr)
+	if err != nil {
+		return err
+	}
+	return s.sessions.with(contact{addr, process}, func(via *session) error {
+		switch {
+		case !via.isLegacy():
+			return s.write(via.seal(s.envelope, msg), to.Addr)
+		case answer:
+			return s.write(s.envelope.seal(msg, s.packetKeys.forAnswer(addr)), to.Addr)
+		case theirs == nil:
+			return nil // lost; memberlist would not suspect the peer after an error
+		}
+		return s.write(s.envelope.seal(markPacket(msg, process), s.packetKeys.forMessage(theirs, isQuestion(msg))), to.Addr)
+	})
+}
+
+// openPacket returns a copy of the message in a packet.
+func (s *sockets) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
+	if s.sessions != nil {
+		if msg, ok := s.sessions.open(s.envelope, b); ok {
+			return msg, nil
+		}
+	}
+	msg, key, err := s.envelope.openPacket(b, s.packetKeys.list()...)
+	if err != nil {
+		return nil, err
+	}
+	if key != nil {
+		if !s.sessions.admitsLegacy(from) {
+			return nil, errNoSession
+		}
+		s.packetKeys.heard(from, key)
+	}
+	return unmarkPacket(msg, s.process)
 }
 
 var _ net.Conn = (*exchange)(nil)

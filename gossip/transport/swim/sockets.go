@@ -45,6 +45,8 @@ type sockets struct {
 
 	tls            *tls.Config              // nil: there are no certificates, and no packetKeys
 	own            *ownCertificate          // there
+	sessions       *sessions                // nil without certificates
+	legacy         bool                     // Config.legacy
 	packetKeys     *packetKeys              // of this process
 	packetKeyNamed func(name string) []byte // of a member; nil: none
 
@@ -95,6 +97,7 @@ func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) 
 	}
 	s := &sockets{
 		tls:      cfg.TLS,
+		legacy:   cfg.legacy,
 		count:    count,
 		envelope: envelope,
 		datagram: max(cfg.MaxDatagram, leastLargest),
@@ -109,7 +112,7 @@ func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) 
 		repeated: newRepeated(),
 	}
 	if s.tls != nil {
-		s.own = newOwnCertificate(cfg, count.log)
+		s.own = newOwnCertificate(ctx, cfg, count.log)
 		s.packetKeys = &packetKeys{}
 		s.packetKeys.renew()
 	}
@@ -135,12 +138,18 @@ func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) 
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if s.tls != nil {
+		s.sessions = newSessions(s.ctx, cfg, count, s.dialSession)
+	}
 	return s, nil
 }
 
 // run begins to read. Connections that are links go to serve, all others and
 // packets to memberlist.
 func (s *sockets) run(serve func(net.Conn)) {
+	if s.sessions != nil {
+		s.wg.Go(s.sessions.run)
+	}
 	s.wg.Go(s.readPackets)
 	s.wg.Go(func() { s.accept(serve) })
 }
@@ -181,11 +190,7 @@ func (s *sockets) readPackets() {
 		s.count.add(udpBytesIn, n)
 		from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 		sender := net.UDPAddrFromAddrPort(from)
-		msg, key, err := s.envelope.openPacket(buf[:n], s.packetKeys.list()...)
-		if err == nil {
-			s.packetKeys.heard(from, key)
-			msg, err = unmarkPacket(msg, s.process)
-		}
+		msg, err := s.openPacket(buf[:n], from)
 		if err == nil {
 			if msg = s.repeated.strip(now, msg); msg == nil {
 				continue
@@ -290,21 +295,22 @@ func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	addr := a.Addr
+	err := s.sendPacket(b, a)
+	return time.Now(), err
+}
+
+// write sends a finished packet.
+func (s *sockets) write(packet []byte, addr string) error {
 	if addr = s.routed(addr, transport.Datagram); addr == "" {
-		return time.Now(), nil
+		return nil
 	}
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
-		return time.Time{}, err
-	}
-	packet, err := s.sealPacket(b, a)
-	if err != nil {
-		return time.Time{}, err
+		return err
 	}
 	n, err := s.udp.WriteToUDPAddrPort(packet, to)
 	s.count.add(udpBytesOut, n)
-	return time.Now(), err
+	return err
 }
 
 // DialTimeout implements memberlist.Transport.
@@ -319,19 +325,19 @@ func (s *sockets) DialAddressTimeout(a memberlist.Address, limit time.Duration) 
 	deadline := time.Now().Add(max(limit, s.probeLimit()))
 	ctx, cancel := context.WithDeadline(s.ctx, deadline)
 	defer cancel()
+	addr, _ := netip.ParseAddrPort(a.Addr) // memberlist has resolved it
+	to := contact{addr, s.processNamed(a.Name)}
 	x, err := s.dialSecure(func() (*exchange, error) {
 		c, err := s.dial(ctx, a.Addr)
 		if err != nil {
 			return nil, err
 		}
-		return &exchange{conn: c, dialled: true, limit: deadline}, c.SetDeadline(deadline)
+		return &exchange{conn: c, dialled: true, limit: deadline, target: to}, c.SetDeadline(deadline)
 	})
 	if err != nil {
 		return nil, err
 	}
-	if a.Name != "" {
-		x.mark = streamMark(s.processNamed(a.Name))
-	}
+	x.mark = streamMark(to.process)
 	return x, nil
 }
 

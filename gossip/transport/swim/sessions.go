@@ -1,0 +1,307 @@
+package swim
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+)
+
+const (
+	// sessionRenewal is the age at which a session is replaced when it is next used. It ends at
+	// twice this age.
+	sessionRenewal = time.Hour
+	// sessionsPerPeer is how many sessions are kept for an address. After concurrent handshakes, the
+	// two ends may disagree about which one is the newest.
+	sessionsPerPeer = 4
+	// maxUnsolicited is the number of running handshakes at which incoming packets start no more.
+	maxUnsolicited = 8
+)
+
+// sessions is the table of a node's sessions. It enforces one rule: a packet is sent or accepted
+// only while the peer's certificate has been verified within secure.Lease.
+type sessions struct {
+	ctx        context.Context
+	count      *counters
+	dial       func(ctx context.Context, to contact) error // establishes a session
+	interval   time.Duration                               // between verifications
+	grace      time.Duration                               // for replacing a session that failed verification
+	backoff    time.Duration                               // after a handshake that left packets without a session
+	maxDials   int
+	maxWaiting int
+	dials      sync.WaitGroup
+
+	mu      sync.Mutex
+	byID    map[uint32]*session           // all that can open packets
+	byAddr  map[netip.AddrPort][]*session // those that are verified periodically, oldest first
+	legacy  map[*session]struct{}         // the legacy ones among those
+	dialing map[netip.AddrPort][]waiter   // has an entry for each running handshake
+	waiting int                           // waiters in dialing
+}
+
+// A waiter is a packet that waits for a session.
+type waiter struct {
+	to   contact
+	send func(*session) error
+}
+
+func newSessions(ctx context.Context, cfg Config, count *counters, dial func(context.Context, contact) error) *sessions {
+	return &sessions{
+		ctx: ctx, count: count, dial: dial,
+		interval: min(secure.RecheckInterval, cfg.TCPTimeout/2),
+		// A refused peer gets no answers, and must not be heard once it starts to suspect others.
+		grace:    min(cfg.ProbeTimeout, time.Second),
+		backoff:  min(cfg.ProbeTimeout, time.Second) / 2,
+		maxDials: cfg.MaxConns, maxWaiting: cfg.DatagramQueue,
+		byID: map[uint32]*session{}, byAddr: map[netip.AddrPort][]*session{},
+		legacy: map[*session]struct{}{}, dialing: map[netip.AddrPort][]waiter{},
+	}
+}
+
+// register gives a new session its ID, and accepts its packets from now on.
+func (t *sessions) register(s *session) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for s.id = rand.Uint32(); t.byID[s.id] != nil; s.id++ {
+	}
+	s.expires = s.started.Add(secure.Lease)
+	t.byID[s.id] = s
+}
+
+// establish makes s the session for packets to its peer.
+func (t *sessions) establish(s *session) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s.isLegacy() {
+		s.expires = s.started.Add(secure.Lease)
+	}
+	// Only sessions with keys can still be in use at the other end.
+	t.remove(s.contact.addr, (*session).isLegacy)
+	list := append(t.byAddr[s.contact.addr], s)
+	t.byAddr[s.contact.addr] = slices.Delete(list, 0, max(0, len(list)-sessionsPerPeer))
+	if s.isLegacy() {
+		t.legacy[s] = struct{}{}
+	}
+}
+
+// remove stops using and verifying the matching sessions of an address. Their packets are accepted
+// until they expire. t.mu is held.
+func (t *sessions) remove(addr netip.AddrPort, match func(*session) bool) {
+	t.byAddr[addr] = slices.DeleteFunc(t.byAddr[addr], func(s *session) bool {
+		if !match(s) {
+			return false
+		}
+		delete(t.legacy, s)
+		return true
+	})
+	if len(t.byAddr[addr]) == 0 {
+		delete(t.byAddr, addr)
+	}
+}
+
+// find returns the unexpired session with the given ID, or nil.
+func (t *sessions) find(id uint32) *session {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.byID[id]; s != nil && time.Now().Before(s.expires) {
+		return s
+	}
+	return nil
+}
+
+// usable returns the session for packets to a contact, or nil. t.mu is held.
+func (t *sessions) usable(to contact) *session {
+	for _, s := range slices.Backward(t.byAddr[to.addr]) {
+		if !s.retired && time.Now().Before(s.expires) && (to.process == nil || bytes.Equal(to.process, s.contact.process)) {
+			return s
+		}
+	}
+	return nil
+}
+
+// with calls send with the session for a contact. If there is none yet, it returns nil without
+// blocking, and send is called after a successful handshake or not at all.
+func (t *sessions) with(to contact, send func(*session) error) error {
+	t.mu.Lock()
+	s := t.usable(to)
+	switch {
+	case s != nil && time.Since(s.started) >= sessionRenewal:
+		t.connect(to)
+	case s != nil:
+	case t.waiting < t.maxWaiting && t.connect(to):
+		t.dialing[to.addr] = append(t.dialing[to.addr], waiter{to, send})
+		t.waiting++
+	default:
+		t.count.inc(dropSendFull)
+	}
+	t.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	return send(s)
+}
+
+// connect starts a handshake with a contact unless one is running, and reports whether one is
+// running now. t.mu is held.
+func (t *sessions) connect(to contact) bool {
+	if _, ok := t.dialing[to.addr]; ok {
+		return true
+	}
+	if len(t.dialing) >= t.maxDials || t.ctx.Err() != nil {
+		return false
+	}
+	t.dialing[to.addr] = nil
+	t.dials.Go(func() {
+		for again := true; again; {
+			err := t.dial(t.ctx, to)
+			if err != nil && t.ctx.Err() == nil {
+				t.count.log.Limited("session", slog.LevelDebug, "swim: cannot establish a session", "err", err)
+			}
+			if !t.flush(to.addr) || err != nil {
+				select {
+				case <-time.After(t.backoff):
+				case <-t.ctx.Done():
+				}
+			}
+			to, again = t.next(to.addr)
+		}
+	})
+	return true
+}
+
+// flush sends the packets that wait for an address, drops those that still have no session, and
+// reports whether all had one.
+func (t *sessions) flush(addr netip.AddrPort) (all bool) {
+	t.mu.Lock()
+	waiters := t.dialing[addr]
+	t.dialing[addr] = nil
+	t.waiting -= len(waiters)
+	t.mu.Unlock()
+	all = true
+	for _, w := range waiters {
+		t.mu.Lock()
+		s := t.usable(w.to)
+		t.mu.Unlock()
+		if s == nil || w.send(s) != nil {
+			t.count.inc(dropSendFailed)
+		}
+		all = all && s != nil
+	}
+	return all
+}
+
+// next returns the contact for another handshake if more packets wait for an address. Otherwise it
+// records that no handshake is running.
+func (t *sessions) next(addr netip.AddrPort) (to contact, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if waiters := t.dialing[addr]; len(waiters) > 0 && t.ctx.Err() == nil {
+		return waiters[len(waiters)-1].to, true
+	}
+	delete(t.dialing, addr)
+	return contact{}, false
+}
+
+// retire makes the next packet to an address wait for a new handshake. The table may be nil.
+func (t *sessions) retire(addr netip.AddrPort) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.byAddr[addr] {
+		s.retired = true
+	}
+}
+
+// admitsLegacy reports whether to accept a packet that is encrypted with a published packet key. Such
+// a packet does not identify its sender, and its source address may have been translated. It is
+// therefore accepted if any verified peer needs these keys. If the sender is not known to be such a
+// peer, a handshake finds out.
+func (t *sessions) admitsLegacy(from netip.AddrPort) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.usable(contact{addr: from}); (s == nil || !s.isLegacy()) && len(t.dialing) < maxUnsolicited {
+		t.connect(contact{addr: from})
+	}
+	for s := range t.legacy {
+		if time.Now().Before(s.expires) {
+			return true
+		}
+	}
+	return false
+}
+
+// dropLegacy forgets the legacy session of a member that has failed or left. The table may be nil.
+func (t *sessions) dropLegacy(addr netip.AddrPort) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.remove(addr, (*session).isLegacy)
+}
+
+// run verifies all sessions periodically until t.ctx is done, and then waits for the handshakes.
+func (t *sessions) run() {
+	ticker := time.NewTicker(t.interval)
+	defer ticker.Stop()
+	for t.ctx.Err() == nil {
+		select {
+		case <-ticker.C:
+			for _, s := range t.sweep() {
+				if t.ctx.Err() == nil {
+					t.settle(s, s.peer.Verify(t.ctx))
+				}
+			}
+		case <-t.ctx.Done():
+		}
+	}
+	t.mu.Lock() // waits for a call of connect that has not seen t.ctx end
+	clear(t.byID)
+	t.mu.Unlock()
+	t.dials.Wait()
+}
+
+// sweep forgets the sessions that have ended, and returns those to verify.
+func (t *sessions) sweep() (list []*session) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	for addr := range t.byAddr {
+		t.remove(addr, func(s *session) bool { return now.Sub(s.started) >= 2*sessionRenewal })
+		list = append(list, t.byAddr[addr]...)
+	}
+	maps.DeleteFunc(t.byID, func(_ uint32, s *session) bool { return now.After(s.expires) })
+	for _, s := range list {
+		if !s.isLegacy() {
+			t.byID[s.id] = s // its lease may only have lapsed while this process was suspended
+		}
+	}
+	return list
+}
+
+// settle extends or ends a session after a verification. The peer may have renewed its certificate
+// and does not know that the session has ended, so a handshake follows.
+func (t *sessions) settle(s *session, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err == nil {
+		s.expires = time.Now().Add(secure.Lease)
+		return
+	}
+	if end := time.Now().Add(t.grace); end.Before(s.expires) {
+		s.expires = end
+	}
+	t.remove(s.contact.addr, func(other *session) bool { return other == s })
+	if t.usable(s.contact) == nil && t.connect(s.contact) {
+		t.count.log.Limited("revoked", slog.LevelInfo, "swim: ended a session whose certificate is no longer valid", "addr", s.contact.addr, "err", err)
+	}
+}
