@@ -64,7 +64,7 @@ var own = map[string][]string{
 	"gossip/store/disk":                 {"gossip/store"},
 	"gossip/store/record":               {"clock", "model", "gossip/message", "gossip/store"},
 	"gossip/store/storetest":            {"gossip/store"},
-	"gossip": {"clock", "model", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/wire", "gossip/internal/logqueue", "gossip/internal/streamio", "gossip/transport",
+	"gossip": {"clock", "model", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/wire", "gossip/internal/logqueue", "gossip/internal/secure", "gossip/internal/streamio", "gossip/textfile", "gossip/transport",
 		"gossip/transport/swim", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/textfile"},
 	"gossip/debug":        {"model", "gossip"},
 	"gossip/docs":         {},

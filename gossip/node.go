@@ -339,6 +339,7 @@ func newNode(cfg Config, lines *logqueue.Queue) (*Node, error) {
 		n.reloads.add(name, reload)
 	}
 	addSigningKeys(&n.reloads, cfg)
+	n.reloads.addTLS(cfg.TLS, n.log)
 	n.recorder = &persistence{node: n}
 	n.notes = newNotes(n)
 	n.patience, n.hurry = context.WithCancel(context.Background())
