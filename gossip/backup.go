@@ -162,7 +162,7 @@ func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 		}
 		var changed []byte
 		err := record.Decode(records, func(c *record.Changes) error {
-			c.Members = nil // the restored node may start among other nodes
+			c.Members, c.Former = nil, nil // the restored node may start among other nodes
 			if c.Owner != nil {
 				moved = c.Owner.Cluster != cfg.Cluster
 				c.Owner = &record.Owner{Cluster: cfg.Cluster, Node: cfg.Name}

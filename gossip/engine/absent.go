@@ -18,8 +18,32 @@ type absent struct {
 
 // noteMember records that membership has reported a node, or that the node's epoch has changed.
 func (e *membership) noteMember(name string) {
-	delete(e.absent.epochs, name)
+	if epoch, ok := e.absent.epochs[name]; ok {
+		delete(e.absent.epochs, name)
+		e.noteFormer(name, epoch)
+	}
 	e.journal.member(name)
+}
+
+// noteFormer records that an incarnation of a node has been a member. The node may be running behind
+// a partition, so it counts toward the majority until it leaves or is excluded, even if it never
+// wrote (R7).
+func (e *membership) noteFormer(name string, epoch uint64) {
+	if e.seats.IsExcluded(name) || len(e.removed) >= e.cfg.MaxPeers {
+		return
+	}
+	e.removed[name] = max(e.removed[name], epoch)
+	e.census.Touch(name)
+}
+
+// formerRecords returns the records of all former members that have not left.
+func (e *membership) formerRecords() (all []clock.Replica) {
+	for _, name := range slices.Sorted(maps.Keys(e.removed)) {
+		if id := (clock.Replica{Node: name, Epoch: e.removed[name]}); !e.retired.HasLeft(id) {
+			all = append(all, id)
+		}
+	}
+	return all
 }
 
 // memberRecord returns the record to store for a node. Its epoch is 0 if the node is not a member.
@@ -44,7 +68,7 @@ func (e *membership) memberRecords() (all []clock.Replica) {
 	return all
 }
 
-// restoreMembers loads the members of a record as absent.
+// restoreMembers loads the members of a record as absent, and its former members.
 func (e *membership) restoreMembers(c *record.Changes) {
 	for _, m := range c.Members {
 		if e.absent.epochs == nil {
@@ -53,6 +77,13 @@ func (e *membership) restoreMembers(c *record.Changes) {
 		if e.absent.epochs[m.Node] = m.Epoch; m.Epoch == 0 {
 			delete(e.absent.epochs, m.Node)
 		}
+		e.census.Touch(m.Node)
+	}
+	for _, m := range c.Former {
+		if e.removed[m.Node] = m.Epoch; m.Epoch == 0 {
+			delete(e.removed, m.Node)
+		}
+		e.census.Touch(m.Node)
 	}
 }
 

@@ -45,6 +45,7 @@ func (e *repairing) SetGuest(now time.Time, name string, here bool) {
 		return
 	}
 	epoch, absent := e.absent.epochs[name]
+	delete(e.absent.epochs, name)
 	e.SetPeer(now, name, PeerAlive)
 	if absent { // a stream does not make it a member
 		e.absent.epochs[name] = epoch

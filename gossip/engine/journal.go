@@ -178,6 +178,7 @@ func (e *Engine) Changes() *record.Changes {
 	}
 	for _, node := range j.members {
 		c.Members = append(c.Members, e.memberRecord(node))
+		c.Former = append(c.Former, clock.Replica{Node: node, Epoch: e.removed[node]})
 	}
 	for _, s := range e.spaceOrder {
 		if s.modelled && !e.isModelled(s) {
@@ -264,7 +265,7 @@ func (e *Engine) Standing() *record.Changes {
 		c.Marks = append(c.Marks, record.Mark{Replica: id, Head: head})
 	}
 	slices.SortFunc(c.Marks, func(a, b record.Mark) int { return a.Replica.Compare(b.Replica) })
-	c.Retired, c.Seats, c.Members = e.retired.All(), e.seats.All(), e.memberRecords()
+	c.Retired, c.Seats, c.Members, c.Former = e.retired.All(), e.seats.All(), e.memberRecords(), e.formerRecords()
 	c.Reopened = slices.Sorted(maps.Keys(e.accounts.reopened))
 	return c
 }

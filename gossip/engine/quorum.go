@@ -53,8 +53,9 @@ func (e *membership) takeSeat(seat message.Seat) {
 	}
 	e.journal.seat(seat.Node)
 	e.census.Touch(seat.Node)
-	if e.seats.IsExcluded(seat.Node) {
+	if e.seats.IsExcluded(seat.Node) && e.removed[seat.Node] > 0 {
 		delete(e.removed, seat.Node) // the seat remembers it from now on
+		e.journal.member(seat.Node)
 	}
 	if e.seats.Pinned() != pinned {
 		for _, r := range e.order {

@@ -211,6 +211,8 @@ var regressions = []struct {
 			[]string{"replica vanished", "restart with state"}},
 		{8880000000288, "a node withdrew an expired value of a pruned replica, and then accepted the value that it had replaced",
 			[]string{"replica vanished", "restart with state", "update expired"}},
+		{23734540459501, "a restart forgot two voters that had left and returned, so both sides of a partition had a majority",
+			[]string{"replica vanished", "restart with state"}},
 	}},
 	{"map", ofModel("map"), []regression{
 		{832, "a newcomer heard of replicas that had vanished, and was clean without what took their place",

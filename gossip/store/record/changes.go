@@ -30,6 +30,9 @@ type Changes struct {
 	// Members lists the nodes that have become members, each with its latest known epoch, and
 	// those that have ceased to be members, with epoch 0.
 	Members []clock.Replica
+	// Former lists the nodes that have been members and may still be running, each with its latest
+	// known epoch. An epoch of 0 removes a node from the list.
+	Former []clock.Replica
 	// Reopened lists hashes of keys and dots to which the accounted versions do not apply (see
 	// Mark.Unaccounted). They are added to the earlier hashes with the same Life.Accounts.
 	Reopened []uint64
@@ -41,7 +44,7 @@ type Changes struct {
 func (c *Changes) IsEmpty() bool {
 	return c.Owner == nil && c.Life == nil && len(c.Spaces) == 0 && len(c.Went) == 0 &&
 		len(c.Came) == 0 && len(c.Marks) == 0 && len(c.Retired) == 0 && len(c.Seats) == 0 &&
-		len(c.Members) == 0 && len(c.Reopened) == 0 && c.Check == nil
+		len(c.Members) == 0 && len(c.Former) == 0 && len(c.Reopened) == 0 && c.Check == nil
 }
 
 // Owner holds the cluster name and name of the node that a store belongs to. It prevents another node
@@ -130,6 +133,7 @@ const (
 	typeSeats       store.Type = 27
 	typeRetracted   store.Type = 29
 	typeMembers     store.Type = 31
+	typeFormer      store.Type = 33
 )
 
 // Flags of an update.

@@ -106,6 +106,10 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 		for d.more() {
 			c.Seats = append(c.Seats, message.Seat{Node: d.str(), Turn: d.uint(), Failed: d.time(), Pinned: d.uint()})
 		}
+	case typeFormer:
+		for d.more() {
+			c.Former = append(c.Former, clock.Replica{Node: d.str(), Epoch: d.uint()})
+		}
 	case typeMembers:
 		for d.more() {
 			c.Members = append(c.Members, clock.Replica{Node: d.str(), Epoch: d.uint()})

@@ -119,6 +119,11 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.uint(m.Epoch)
 	}
 	e.end(typeMembers)
+	for _, m := range c.Former {
+		e.str(m.Node)
+		e.uint(m.Epoch)
+	}
+	e.end(typeFormer)
 	for i := range c.Retired {
 		e.retirement(&c.Retired[i])
 	}

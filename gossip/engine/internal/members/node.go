@@ -14,6 +14,7 @@ type Node struct {
 	Confirms  bool      // … and which counts when writes are confirmed
 	Failed    time.Time // since when membership says that it has failed; zero: it does not
 	Elsewhere uint64    // the epoch with which others may have it as a member; 0: nobody has told of it
+	Stored    uint64    // the epoch with which it was a member before a restart; 0 once membership has reported it
 	Replicas  []Replica // its lives, ascending
 }
 

@@ -178,7 +178,7 @@ func (c *Census) countSeat(t *tally, s *standing) {
 // mayBeAlive reports whether a node that is not a member may be running behind a partition: there
 // is evidence of it, and it has neither left nor been declared lost since.
 func (c *Census) mayBeAlive(s *standing) bool {
-	latest := clock.Replica{Node: s.life.Node, Epoch: s.Elsewhere}
+	latest := clock.Replica{Node: s.life.Node, Epoch: max(s.Elsewhere, s.Stored)}
 	if !s.Failed.IsZero() || s.absent || c.Seats.Of(s.life.Node).Turn > 0 {
 		latest.Epoch = max(latest.Epoch, s.Epoch, 1) // 1 stands for an unknown epoch
 	}
