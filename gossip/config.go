@@ -91,9 +91,7 @@ type Config struct {
 	// author. Verify requires Sign, and Start checks that it accepts this node's own signatures. By
 	// default signatures are not checked.
 	//
-	// The node remembers an accepted signature for up to 5 seconds. Start also calls Verify once with
-	// a signature that does not match. If that error has a method Reload() error, as those of
-	// signing.Keys do, the method becomes the source "signing" in Reload.
+	// The node remembers an accepted signature for up to 5 seconds.
 	Verify func(node string, message, signature []byte) error
 
 	// SignedFrom is the time from which updates must be signed. Set it when you enable signatures

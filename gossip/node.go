@@ -338,7 +338,6 @@ func newNode(cfg Config, lines *logqueue.Queue) (*Node, error) {
 	for name, reload := range cfg.Reload {
 		n.reloads.add(name, reload)
 	}
-	addSigningKeys(&n.reloads, cfg)
 	n.reloads.addTLS(cfg.TLS, n.log)
 	n.recorder = &persistence{node: n}
 	n.notes = newNotes(n)

@@ -29,7 +29,7 @@ func authorOf(cfg Config) (*proof.Author, error) {
 	if cfg.Sign == nil {
 		return nil, nil
 	}
-	test := testMessage(cfg)
+	test := []byte("scuttlebutt test " + cfg.Cluster)
 	signature := cfg.Sign(test)
 	if len(signature) == 0 {
 		return nil, errors.New("gossip: Config.Sign: returned no signature; check that the signing key is loaded")
@@ -42,26 +42,6 @@ func authorOf(cfg Config) (*proof.Author, error) {
 	return &proof.Author{
 		Cluster: cfg.Cluster, Node: cfg.Name, Sign: cfg.Sign, Signature: len(signature) + moreSignature, Salt: new(salt).now, Guard: new(sync.Mutex),
 	}, nil
-}
-
-// testMessage returns the message with which a starting node tries Config.Sign and Config.Verify.
-func testMessage(cfg Config) []byte { return []byte("scuttlebutt test " + cfg.Cluster) }
-
-// addSigningKeys makes the keys behind Config.Verify a source to reload, if they can be reloaded.
-// A function has no methods, so Verify offers that through its errors, and must reject something first.
-func addSigningKeys(r *reloads, cfg Config) {
-	if cfg.Verify == nil {
-		return
-	}
-	var keys interface {
-		error
-		Reload() error
-	}
-	test := testMessage(cfg)
-	signature := cfg.Sign(test)
-	if errors.As(cfg.Verify(signerOf(cfg.Name), append(test, '!'), signature), &keys) {
-		r.add("signing", keys.Reload)
-	}
 }
 
 // saltLasts is how long a salt is used. In so little time nobody who has learnt it finds two values with one hash.

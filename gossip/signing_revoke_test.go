@@ -31,6 +31,7 @@ func keyDirectory(t *testing.T, nodes ...string) (string, func(*Config)) {
 			t.Fatal(err)
 		}
 		c.Sign, c.Verify = signing.Key(keyOf(c.Name)), keys.Verify
+		c.Reload = map[string]func() error{"signing": keys.Reload}
 	}
 }
 

@@ -24,11 +24,17 @@ func Handler(n *gossip.Node) http.Handler {
 
 // answer writes v as JSON.
 func answer(w http.ResponseWriter, status int, v any) {
-	w.Header().Set("Content-Type", "application/json")
+	setHeaders(w)
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(v) // all that can fail is the client
+}
+
+// setHeaders marks a response as JSON that must not be cached.
+func setHeaders(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
 }
 
 func fail(w http.ResponseWriter, status int, message string) {

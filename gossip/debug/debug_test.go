@@ -88,6 +88,9 @@ func TestSpaces(t *testing.T) {
 		if got := w.Body.String(); !strings.Contains(got, want) || !json.Valid([]byte(got)) || (w.Code == 200) == strings.HasPrefix(got, `{"error"`) {
 			t.Errorf("%s: %d %s, want %s", path, w.Code, got, want)
 		}
+		if got := w.Header().Get("Cache-Control"); got != "no-store" {
+			t.Errorf("%s: Cache-Control = %q, want no-store", path, got)
+		}
 	}
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/debug/gossip/spaces/hits", nil))

@@ -39,7 +39,7 @@ func space(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	kind, _ := h.(model.Typed)
-	w.Header().Set("Content-Type", "application/json")
+	setHeaders(w)
 	writeEntries(w, kind, list, r.FormValue("prefix"), limit, func(name string, value any) string {
 		shown := fmt.Sprintf(`"name":%s,"value":%s`, encode(name), short(encode(value), cut))
 		writer, at, ok := gossip.LastWrite(n, r.PathValue("name"), name)

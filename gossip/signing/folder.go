@@ -58,8 +58,8 @@ func Folder(dir string) (*Keys, error) {
 }
 
 // Reload reads the directory now, and returns an error that names the files that cannot be read. The
-// other files take effect regardless. A node calls Reload by itself if its gossip.Config.Verify is
-// [Keys.Verify], or wraps that method's errors.
+// other files take effect regardless. Add Reload to gossip.Config.Reload, so that the node reports
+// such files even while no signature is rejected.
 func (k *Keys) Reload() error {
 	k.reading.Lock()
 	defer k.reading.Unlock()
@@ -90,18 +90,8 @@ func (k *Keys) Verify(node string, message, signature []byte) error {
 	if s.err != nil {
 		err = fmt.Errorf("%w; the key directory could not be reloaded: %w", err, s.err)
 	}
-	return rejection{err, k}
+	return err
 }
-
-// A rejection is an error of [Keys.Verify]. Package gossip looks for its Reload method.
-type rejection struct {
-	err  error
-	keys *Keys
-}
-
-func (r rejection) Error() string { return r.err.Error() }
-func (r rejection) Unwrap() error { return r.err }
-func (r rejection) Reload() error { return r.keys.Reload() }
 
 func (s *snapshot) verifies(node string, message, signature []byte) bool {
 	for _, key := range s.keys[node] {
