@@ -157,7 +157,7 @@ func (s *sockets) dialSession(ctx context.Context, to contact) error {
 		return err
 	}
 	x := &exchange{conn: c, dialled: true, target: to}
-	defer x.Close()
+	defer func() { _ = x.Close() }() // nothing remains to be read
 	if err = cmp.Or(c.SetDeadline(deadline), x.secure(s.tls)); err == nil {
 		err = x.finishSession()
 	}
