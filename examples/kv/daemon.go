@@ -50,7 +50,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		reload["key-file"] = secrets.reload
 	}
 	warnOpen(o, log)
-	nodes, https, err := o.tls.protect(log)
+	nodes, https, err := o.tls.protect(reload, log)
 	if err != nil {
 		return nil, err
 	}

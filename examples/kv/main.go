@@ -11,11 +11,11 @@
 //
 //	kv members
 //	kv put greeting hello
-//	kv get -http 127.0.0.1:8081 greeting
+//	kv -http http://127.0.0.1:8081 get greeting
 //
 // By default, keys are kept only in memory, and anyone who can reach the ports can read and write
 // them. The -data flag also stores the keys on disk. The -tls-cert, -tls-key, -tls-ca, and -access
-// flags secure the ports.
+// flags secure the ports, and -allow-host keeps web pages from reaching the API by DNS rebinding.
 //
 // Run kv -help for all flags, commands, and routes. The [README] has a walkthrough, the operator's
 // guide, and the limits and exit statuses.

@@ -21,7 +21,7 @@ import (
 // A failed reload shows in the log, the status, and a metric, until the file is fixed.
 func TestFailedReloadIsVisible(t *testing.T) {
 	t.Parallel()
-	for _, source := range []string{"access", "key-file"} {
+	for _, source := range []string{"access", "key-file", "tls", "tls without a CA"} {
 		t.Run(source, func(t *testing.T) {
 			t.Parallel()
 			ca, dir := gossiptest.NewAuthority(), t.TempDir()

@@ -3,12 +3,14 @@ package main
 import (
 	"bufio"
 	"crypto/tls"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -126,5 +128,32 @@ func TestRevokedClientsLoseAccess(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The daemon and the commands read PEM files and variables in the forms that editors leave.
+func TestPEMFilesAsSaved(t *testing.T) {
+	t.Parallel()
+	ca := gossiptest.NewAuthority()
+	server, amy, access := certify(t, ca, "a"), certify(t, ca, "amy"), filepath.Join(t.TempDir(), "access")
+	der, _ := pem.Decode([]byte(contents(t, amy.CA)))
+	for _, f := range []gossip.TLSFiles{server, amy} {
+		save(t, f.Cert, asUTF16(strings.ReplaceAll(contents(t, f.Cert), "\n", "\r\n")))
+		save(t, f.Key, "\ufeff# key\n  "+strings.ReplaceAll(contents(t, f.Key), "\n", "\n  "))
+		save(t, f.CA, contents(t, certify(t, gossiptest.NewAuthority(), "b").CA)+"\ufeff"+contents(t, f.CA))
+	}
+	save(t, access, "read cert amy\n")
+	p := launch(t, "a", "-tls-cert", server.Cert, "-tls-key", server.Key, "-tls-ca", server.CA, "-access", access, "-http", certifiedHTTP)
+	members := func() ([]byte, error) {
+		cmd := at(t, p.http, "members")
+		cmd.Env = append(cmd.Env, caVar+"="+amy.CA+"\r", certVar+`="`+amy.Cert+`"`, keyVar+"= "+amy.Key)
+		return cmd.CombinedOutput()
+	}
+	if out, err := members(); err != nil {
+		t.Errorf("members: %v: %s", err, out)
+	}
+	save(t, amy.CA, string(der.Bytes))
+	if out, err := members(); err == nil || !strings.Contains(string(out), amy.CA+": the file is binary") {
+		t.Errorf("members with a DER file: %v: %s", err, out)
 	}
 }

@@ -43,8 +43,9 @@ func (f tlsFiles) checkPair() error {
 	return nil
 }
 
-// protect returns what gossip and HTTPS need, each nil if it is not to use TLS.
-func (f tlsFiles) protect(log *slog.Logger) (nodes, server *tls.Config, err error) {
+// protect returns the configurations for gossip and HTTPS, each nil if it is not to use TLS. It adds
+// the files to the sources in reload.
+func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (nodes, server *tls.Config, err error) {
 	if f.cert == "" {
 		return nil, nil, nil
 	}
@@ -61,10 +62,11 @@ func (f tlsFiles) protect(log *slog.Logger) (nodes, server *tls.Config, err erro
 		c.ClientAuth = tls.VerifyClientCertIfGiven // others may have a token
 		return c, nil
 	}}
-	if f.ca != "" {
-		nodes = certs
+	if f.ca == "" {
+		reload["tls"] = func() error { return gossip.ReloadTLS(certs) }
+		return nil, server, nil
 	}
-	return nodes, server, nil
+	return certs, server, nil // the node reloads its own configuration
 }
 
 // clientCAs returns a function that reports the current CAs of the configuration for gossip, which
