@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -126,7 +125,7 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 }
 
 // defaultNode returns the address that a command uses without -http.
-func defaultNode() string { return cmp.Or(os.Getenv(nodeVar), defaultHTTP) }
+func defaultNode() string { return cmp.Or(getenv(nodeVar), defaultHTTP) }
 
 // flagSet returns the flags of a command. Most are those of all commands.
 func (c *caller) flagSet(cmd command) *flag.FlagSet {
