@@ -1,4 +1,4 @@
-package gossip_test
+package arch
 
 import (
 	"fmt"

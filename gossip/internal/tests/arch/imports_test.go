@@ -1,4 +1,4 @@
-package gossip_test
+package arch
 
 import (
 	"bytes"
@@ -24,6 +24,9 @@ import (
 // whom, what is pure, and what lies at the top.
 
 const module = "github.com/insecure-scuttlebutt/scuttlebutt/"
+
+// root is the top directory of the repository.
+const root = "../../../.."
 
 // own lists every package, and which of the others its code may import. Tests
 // may import any of them but examples and bench.
@@ -66,16 +69,17 @@ var own = map[string][]string{
 	"gossip/store/storetest":            {"gossip/store"},
 	"gossip": {"clock", "model", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/wire", "gossip/internal/logqueue", "gossip/internal/secure", "gossip/internal/streamio", "gossip/textfile", "gossip/transport",
 		"gossip/transport/swim", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/textfile"},
-	"gossip/debug":        {"model", "gossip"},
-	"gossip/docs":         {},
-	"gossip/original":     {"clock", "model", "gossip/internal/streamio"},
-	"gossip/gossiptest":   {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
-	"examples/kv":         {"clock", "model", "gossip", "gossip/debug", "gossip/store", "gossip/textfile"},
-	"examples/board":      {"model", "gossip", "gossip/original"},
-	"examples/counter":    {"model", "gossip"},
-	"examples/presence":   {"model", "gossip"},
-	"examples/monitoring": {},
-	"examples/cluster":    {"clock", "model", "gossip", "gossip/transport", "gossip/transport/swim"},
+	"gossip/debug":               {"model", "gossip"},
+	"gossip/docs":                {},
+	"gossip/internal/tests/arch": {},
+	"gossip/original":            {"clock", "model", "gossip/internal/streamio"},
+	"gossip/gossiptest":          {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
+	"examples/kv":                {"clock", "model", "gossip", "gossip/debug", "gossip/store", "gossip/textfile"},
+	"examples/board":             {"model", "gossip", "gossip/original"},
+	"examples/counter":           {"model", "gossip"},
+	"examples/presence":          {"model", "gossip"},
+	"examples/monitoring":        {},
+	"examples/cluster":           {"clock", "model", "gossip", "gossip/transport", "gossip/transport/swim"},
 	"bench": {"clock", "model", "flowcontrol", "gossip", "gossip/engine", "gossip/message", "gossip/wire", "gossip/sim", "gossip/signing",
 		"gossip/transport", "gossip/transport/swim", "gossip/gossiptest"},
 }
@@ -179,7 +183,7 @@ var listPackages = sync.OnceValues(func() (map[string]listed, error) {
 	all := make(map[string]listed)
 	for _, args := range [][]string{{"./..."}, exported} {
 		cmd := exec.Command("go", append([]string{"list", "-e", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles"}, args...)...)
-		cmd.Dir, cmd.Stderr = "..", os.Stderr
+		cmd.Dir, cmd.Stderr = root, os.Stderr
 		out, err := cmd.Output()
 		if err != nil {
 			return nil, err
@@ -266,7 +270,7 @@ func TestArchitecture(t *testing.T) {
 
 func TestTopLevel(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "git", "ls-files")
-	cmd.Dir = ".."
+	cmd.Dir = root
 	out, err := cmd.Output()
 	if err != nil {
 		t.Skip("not a git checkout: ", err) // what belongs to the project is what git tracks
