@@ -5,14 +5,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -71,38 +66,6 @@ func TestQuestionsWithoutAnAnswer(t *testing.T) {
 		}()
 		if _, err := a.notes.ask(t.Context(), "nobody", question{}); !errors.Is(err, ErrClosed) {
 			t.Errorf("closed meanwhile: %v", err)
-		}
-	})
-}
-
-// A question that is no JSON, an answer that nobody waits for, and one for another life change nothing.
-func TestOddNotes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net := memnet.New(memnet.Config{})
-		a, b := startOn(t, net, "a"), startOn(t, net, "b")
-		time.Sleep(10 * time.Second) // virtual time
-		var answers []string
-		net.Tap(func(from, _ string, _ transport.Channel, msg []byte) {
-			if m, err := codec.Decode(msg); err == nil && m.Kind == message.Answer && from == "a" {
-				answers = append(answers, string(m.Note))
-			}
-		})
-		self := a.Status().Self
-		for _, m := range []engine.Message{
-			{Kind: message.Ask, To: self.Epoch, Note: []byte("{")},
-			{Kind: message.Ask, To: self.Epoch + 1, Note: []byte("{}")},
-			{Kind: message.Answer, To: self.Epoch, Exchange: 9, Note: []byte("{}")},
-		} {
-			m.Format, m.From = message.FormatNotes, b.Status().Self
-			net.Inject("a", transport.Stream, codec.Encode(&m))
-			synctest.Wait()
-		}
-		m := engine.Message{Format: message.FormatNotes, Kind: message.Ask, To: self.Epoch, From: clock.Replica{Node: "stranger"}}
-		net.Inject("a", transport.Stream, codec.Encode(&m))
-		synctest.Wait()
-		net.Tap(nil)
-		if len(answers) != 1 || !strings.Contains(answers[0], "cannot decode the request") {
-			t.Errorf("answers: %q", answers)
 		}
 	})
 }

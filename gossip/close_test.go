@@ -5,15 +5,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
@@ -28,10 +24,13 @@ import (
 // lineHandler calls a function for each line of any level.
 type lineHandler func(msg string)
 
-func (lineHandler) Enabled(context.Context, slog.Level) bool        { return true }
+func (lineHandler) Enabled(context.Context, slog.Level) bool { return true }
+
 func (h lineHandler) Handle(_ context.Context, r slog.Record) error { h(r.Message); return nil }
-func (h lineHandler) WithAttrs([]slog.Attr) slog.Handler            { return h }
-func (h lineHandler) WithGroup(string) slog.Handler                 { return h }
+
+func (h lineHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+func (h lineHandler) WithGroup(string) slog.Handler { return h }
 
 // startReal starts a node on loopback, closed when the test ends.
 func startReal(t *testing.T, name string, m *model.Map[string], change func(*Config)) *Node {
@@ -49,65 +48,6 @@ func startReal(t *testing.T, name string, m *model.Map[string], change func(*Con
 		t.Fatal(err)
 	}
 	return n
-}
-
-// A closed node is freed, with its handles, though its registry lives on, its logger knows it,
-// and memberlist has something under way.
-func TestCloseFreesNode(t *testing.T) {
-	t.Parallel()
-	registry := prometheus.NewPedanticRegistry()
-	freed, handler := make(chan struct{}), new(atomic.Int64)
-	var over atomic.Bool
-	func() {
-		var b model.Map[string]
-		other := startReal(t, "b", &b, nil)
-		var known atomic.Pointer[Node]
-		cfg := Config{Name: "a", Bind: testutil.Loopback() + ":0", Join: []string{other.Status().Addr}, Metrics: registry, Interval: 50 * time.Millisecond}
-		cfg.Logger = slog.New(lineHandler(func(string) {
-			if n := known.Load(); n != nil {
-				n.Members()
-			}
-			if over.Load() {
-				handler.Add(1)
-			}
-		}))
-		n, err := Start(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		known.Store(n)
-		runtime.AddCleanup(n, func(c chan struct{}) { close(c) }, freed)
-		m := new(model.Map[string])
-		if err := n.Attach("s", m); err != nil {
-			t.Fatal(err)
-		}
-		var watching sync.WaitGroup
-		watching.Go(func() {
-			for range m.Watch(context.Background(), model.WatchConfig{State: true}) {
-			}
-		})
-		set(t, m, "k", "v")
-		testutil.Eventually(t, "b has it", has(&b, "k", "v"))
-		_ = other.Close() // a has a probe under way, or a suspicion, when it is closed
-		_ = n.Close()
-		over.Store(true)
-		watching.Wait() // it ends by itself
-	}()
-	testutil.Eventually(t, "the node is freed", func() bool {
-		runtime.GC()
-		select {
-		case <-freed:
-			return true
-		default:
-			return false
-		}
-	})
-	if all, err := registry.Gather(); err != nil || len(all) > 0 {
-		t.Errorf("after Close the registry has %d metrics, error %v", len(all), err)
-	}
-	if n := handler.Load(); n > 0 {
-		t.Errorf("%d lines after Close", n)
-	}
 }
 
 // A handler may write to the node that logs, read it, and be slow, whatever is logged.

@@ -188,3 +188,32 @@ func Example_cacheInvalidation() {
 	fmt.Println(cache)
 	// Output: map[user/2:ben]
 }
+
+// A service runs behind a load balancer, which sends each request to any of its nodes. What a user has
+// changed is there when the next page is shown; an order is taken only if another node has it, too.
+func ExampleConfirm() {
+	ctx := context.Background()
+	here, there := startTwo(ctx)
+	defer here.Close()
+	defer there.Close()
+	var orders, list model.Map[int]
+	if err := errors.Join(here.Attach("orders", &orders), there.Attach("orders", &list)); err != nil {
+		log.Fatal(err)
+	}
+
+	if err := orders.Set(ctx, "tea", 3); err != nil {
+		log.Fatal(err)
+	}
+	soon, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := gossip.Confirm(soon, here, 2); err != nil {
+		log.Fatal(err) // say that it is not certain: the order is not taken back
+	}
+	cookie := gossip.Token(here)
+
+	if err := gossip.Await(soon, there, cookie); err != nil {
+		log.Print("this page may be old: ", err)
+	}
+	fmt.Println(list.Get("tea"))
+	// Output: 3 true
+}

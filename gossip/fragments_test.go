@@ -4,93 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// countWarnings returns a logger that counts the messages that contain the given text.
-func countWarnings(text string) (*slog.Logger, *atomic.Int32) {
-	var n atomic.Int32
-	return slog.New(lineHandler(func(line string) {
-		if strings.Contains(line, text) {
-			n.Add(1)
-		}
-	})), &n
-}
-
-// An update that exceeds the transport's limit arrives, and so do the updates after it.
-func TestUpdateTooLargeForTransport(t *testing.T) {
-	for name, tt := range map[string]struct {
-		net        memnet.Config
-		size       int
-		roundsOnly bool
-	}{
-		"default limit": {memnet.Config{}, 5 << 20, false},
-		"small limit":   {memnet.Config{MaxStream: 8 << 10}, 500 << 10, false},
-		"rounds only":   {memnet.Config{MaxStream: 64 << 10}, 500 << 10, true},
-		"datagram":      {memnet.Config{MaxDatagram: 300}, 500, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				net := memnet.New(tt.net)
-				log, warnings := countWarnings("too large for the transport")
-				use := func(c *Config) { c.MaxUpdate, c.RoundsOnly, c.Logger = 8<<20, tt.roundsOnly, log }
-				a, b := startOn(t, net, "a", use), startOn(t, net, "b", use)
-				set(t, &a.m, "large", "not yet")
-				eventually(t, time.Minute, "b has the first value", has(&b.m, "large", "not yet"))
-				value := strings.Repeat("v", tt.size)
-				set(t, &a.m, "large", value)
-				set(t, &a.m, "small", "v")
-				late := startOn(t, net, "late", use)
-				for _, p := range []*peer{b, late} {
-					eventually(t, time.Minute, "both updates arrive", func() bool { return has(&p.m, "large", value)() && has(&p.m, "small", "v")() })
-				}
-				eventually(t, time.Second, "a warning is logged", func() bool { return warnings.Load() > 0 })
-			})
-		})
-	}
-}
-
-// The two ends of a swim link need not agree on MaxStream.
-func TestUpdateTooLargeForSwim(t *testing.T) {
-	t.Parallel()
-	log, warnings := countWarnings("larger than MaxStream")
-	a, err := Start(t.Context(), Config{Name: "a", Bind: testutil.Loopback() + ":0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer a.Close()
-	tr, err := swim.Start(t.Context(), swim.Config{Name: "b", Bind: testutil.Loopback() + ":0", Join: []string{a.Status().Addr}, MaxStream: 64 << 10, Logger: log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := Start(t.Context(), Config{Name: "b", Transport: tr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer b.Close()
-	var ofA, ofB model.Map[string]
-	attach(t, a, "s", &ofA)
-	attach(t, b, "s", &ofB)
-	for i, m := range []*model.Map[string]{&ofA, &ofB} {
-		set(t, m, fmt.Sprint("large", i), strings.Repeat("v", 500<<10))
-		set(t, m, fmt.Sprint("small", i), "v")
-	}
-	testutil.Eventually(t, "both have all updates", func() bool { return ofA.Len() == 4 && ofB.Len() == 4 })
-	testutil.Eventually(t, "the receiver logs a warning", func() bool { return warnings.Load() > 0 })
-}
 
 func TestAssemblerTakesAnyOrder(t *testing.T) {
 	for seed := range uint64(50) {

@@ -8,9 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // members parses "a! b? c- d." : alive without a mark, suspect?, failed-, left.;
@@ -140,26 +138,4 @@ func TestMemberEventsTimeline(t *testing.T) {
 	if len(seen) != 2 || !slices.Contains([]string{"a"}, seen["a"].Name) {
 		t.Errorf("seen = %v, want a and me", seen)
 	}
-}
-
-// Deletes wait for a failed node until somebody declares it lost, and then no longer.
-func TestRetiredIsNotWaitedFor(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net := memnet.New(memnet.Config{})
-		a, b, c := startOn(t, net, "a"), startOn(t, net, "b"), startOn(t, net, "c")
-		set(t, &a.m, "k", "v")
-		eventually(t, time.Minute, "b and c have it", func() bool { return has(&b.m, "k", "v")() && has(&c.m, "k", "v")() })
-		net.Crash("c")
-		if err := a.m.Delete(t.Context(), "k"); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(5 * time.Minute) // virtual time
-		if a.Status().Oldest.IsZero() {
-			t.Fatal("the delete was collected, though c may come back without it")
-		}
-		if err := a.Retire(t.Context(), "c"); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, time.Minute, "the delete is collected", func() bool { return a.Status().Oldest.IsZero() && b.Status().Oldest.IsZero() })
-	})
 }

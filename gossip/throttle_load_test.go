@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"fmt"
-	"math"
 	"sync"
 	"testing"
 	"time"
@@ -12,54 +11,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
-
-// A node alone writes as fast as it likes, whatever its budget is.
-func TestAloneIsNotThrottled(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a := startOn(t, memnet.New(memnet.Config{}), "a", narrow)
-		start := time.Now()
-		for i := range 20_000 {
-			if err := a.m.TrySet(t.Context(), fmt.Sprint(i), "v"); err != nil {
-				t.Fatalf("write %d: %v", i, err)
-			}
-		}
-		if d := time.Since(start); d != 0 {
-			t.Errorf("took %v", d)
-		}
-		if r := a.Status().Rates; !math.IsInf(r.Maximum, 1) {
-			t.Errorf("rates %+v, want no maximum", r)
-		}
-	})
-}
-
-// With default settings an idle cluster takes a burst of thousands at once, and more
-// of them in no time.
-func TestIdleClusterIsNotThrottled(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net := memnet.New(memnet.Config{})
-		peers := []*peer{startOn(t, net, "a"), startOn(t, net, "b"), startOn(t, net, "c")}
-		set(t, &peers[0].m, "first", "v")
-		eventually(t, 10*time.Second, "all agree", agree(peers...))
-		for range Size(2, 3) {
-			time.Sleep(time.Minute) // virtual time
-			for i := range 5000 {
-				for _, p := range peers {
-					if err := p.m.TrySet(t.Context(), fmt.Sprint(p.cfg.Name, i), "value"); err != nil {
-						t.Fatalf("write %d: %v", i, err)
-					}
-				}
-			}
-		}
-		start := time.Now()
-		for i := range 50_000 {
-			set(t, &peers[0].m, fmt.Sprint("more ", i), "value")
-		}
-		if d := time.Since(start); d > time.Second {
-			t.Errorf("50,000 writes took %v", d)
-		}
-		eventually(t, time.Minute, "all agree", agree(peers...))
-	})
-}
 
 // Four nodes write as fast as they may through a network that carries far less: none
 // falls far behind, and all get the same.

@@ -1,0 +1,382 @@
+package network
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/signing"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// These tests use real sockets and real time, on loopback.
+
+// startSigned starts a node that signs with a key that all others know.
+func startSigned(t *testing.T, name string, opts ...fixture.Option) *fixture.Node {
+	t.Helper()
+	fast := func(c *gossip.Config) { c.Interval = 200 * time.Millisecond }
+	return fixture.Listen(t, name, append([]fixture.Option{fast, fixture.Signed, fixture.Metered}, opts...)...)
+}
+
+// liar is a transport that alters what its node passes on.
+type liar struct {
+	*swim.Transport
+	codec *wire.Codec
+	alter func(u *model.Update) *model.Update
+}
+
+func (l *liar) Send(to string, ch transport.Channel, msg []byte) error {
+	m, err := l.codec.Decode(bytes.Clone(msg))
+	if err != nil {
+		return err
+	}
+	for _, b := range m.Batches {
+		for i, u := range b.Updates {
+			b.Updates[i] = l.alter(u)
+		}
+	}
+	return l.Transport.Send(to, ch, l.codec.Encode(m))
+}
+
+func (l *liar) SendFunc(to string, _ int, encode func([]byte) []byte) error {
+	return l.Send(to, transport.Stream, encode(nil))
+}
+
+// startLiar starts a node that alters what it passes on.
+func startLiar(t *testing.T, name string, join *fixture.Node, alter func(u *model.Update) *model.Update) *fixture.Node {
+	t.Helper()
+	sockets, err := swim.Start(t.Context(), swim.Config{Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: []string{join.Status().Addr}, MaxStream: 16 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startSigned(t, name, func(c *gossip.Config) {
+		c.Bind, c.Transport = "", &liar{sockets, wire.New("scuttlebutt"), alter}
+	})
+}
+
+// An update that somebody alters on its way is refused, and counted, and the genuine one is taken from the
+// next node that has it.
+func TestAlteredUpdate(t *testing.T) {
+	t.Parallel()
+	amy := startSigned(t, "amy")
+	dir := t.TempDir()
+	bob := startSigned(t, "bob", func(c *gossip.Config) { fixture.Join(amy)(c); fixture.Dir(dir)(c) })
+	mallory := startLiar(t, "mallory", amy, func(u *model.Update) *model.Update {
+		if u.Replica.Node != "amy" || !bytes.Contains(u.Value, []byte("genuine")) {
+			return u
+		}
+		altered := *u
+		altered.SetValue(append(bytes.ReplaceAll(u.Value, []byte("genuine"), []byte("altered")), u.Proof()...), len(u.Proof()))
+		return &altered
+	})
+	amy.Set(t, "key", "genuine")
+	testutil.Eventually(t, "all have it", func() bool { return bob.Has("key", "genuine")() && mallory.Has("key", "genuine")() })
+	if err := errors.Join(amy.Close(), bob.Close()); err != nil {
+		t.Fatal(err)
+	}
+	carol := startSigned(t, "carol", fixture.Join(mallory))
+	testutil.Eventually(t, "carol refuses what mallory passes on", func() bool { return carol.RejectedFrom(t, "mallory") > 0 })
+	if v, ok := carol.Map.Get("key"); ok {
+		t.Errorf("carol shows %q", v)
+	}
+	mallory.Set(t, "own", "of mallory")
+	testutil.Eventually(t, "carol takes what mallory writes", carol.Has("own", "of mallory"))
+	bob = startSigned(t, "bob", func(c *gossip.Config) { fixture.Join(carol)(c); fixture.Dir(dir)(c) })
+	testutil.Eventually(t, "carol has it from bob", carol.Has("key", "genuine"))
+	if n := carol.RejectedFrom(t, "bob"); n > 0 {
+		t.Errorf("%d updates of bob were refused", n)
+	}
+}
+
+// Who takes the name of a node, but does not have its key, writes for nobody. That does not keep the
+// node from writing later.
+func TestNameWithoutKey(t *testing.T) {
+	t.Parallel()
+	bob := startSigned(t, "bob")
+	impostor := startSigned(t, "amy", func(c *gossip.Config) {
+		fixture.Join(bob)(c)
+		c.Sign, c.Verify = signing.Key(fixture.PrivateKey("mallory")), nil
+	})
+	impostor.Set(t, "key", "forged")
+	testutil.Eventually(t, "bob refuses it", func() bool { return bob.RejectedFrom(t, "amy") > 0 })
+	if err := impostor.Close(); err != nil {
+		t.Fatal(err)
+	}
+	amy := startSigned(t, "amy", fixture.Join(bob))
+	amy.Set(t, "other key", "genuine")
+	testutil.Eventually(t, "bob takes what amy writes", bob.Has("other key", "genuine"))
+	if v, ok := bob.Map.Get("key"); ok {
+		t.Errorf("bob shows %q", v)
+	}
+	if v, ok := amy.Map.Get("key"); ok {
+		t.Errorf("amy shows %q", v)
+	}
+}
+
+// A node that does not sign is refused by those who demand it, but for what it wrote before SignedFrom. Their
+// logs say what it lacks.
+func TestUnsigned(t *testing.T) {
+	t.Parallel()
+	begin, log := time.Now().Add(-time.Hour), new(fixture.Log)
+	amy := startSigned(t, "amy", func(c *gossip.Config) { c.Sign, c.Verify = nil, nil })
+	amy.Set(t, "key", "value")
+	bob := startSigned(t, "bob", func(c *gossip.Config) {
+		fixture.Join(amy)(c)
+		c.SignedFrom, c.Logger = begin, slog.New(slog.NewTextHandler(log, nil))
+	})
+	carol := startSigned(t, "carol", func(c *gossip.Config) { fixture.Join(amy)(c); c.SignedFrom = begin.Add(2 * time.Hour) })
+	testutil.Eventually(t, "carol takes it, and bob refuses it", func() bool { return carol.Has("key", "value")() && bob.RejectedFrom(t, "amy") > 0 })
+	if v, ok := bob.Map.Get("key"); ok {
+		t.Errorf("bob shows %q", v)
+	}
+	testutil.Eventually(t, "bob's log says why", func() bool { return len(log.Lines("set Config.Sign on its author")) > 0 })
+}
+
+// A node that others would refuse all updates of does not start.
+func TestWrongKey(t *testing.T) {
+	for what, tt := range map[string]struct {
+		sign   func([]byte) []byte
+		verify func(string, []byte, []byte) error
+		from   time.Time
+		is     error
+		want   []string
+	}{
+		"the key of another node": {signing.Key(fixture.PrivateKey("bob")), fixture.Verify, time.Time{}, signing.ErrSignature, []string{"Config.Verify", `"amy"`}},
+		"a key that was not read": {signing.Key(nil), fixture.Verify, time.Time{}, nil, []string{"Config.Sign", "check that the signing key is loaded"}},
+		"the same without Verify": {signing.Key(nil), nil, time.Time{}, nil, []string{"Config.Sign", "check that the signing key is loaded"}},
+		"Verify alone":            {nil, fixture.Verify, time.Time{}, nil, []string{"Config.Sign: is required when Verify is set"}},
+		"SignedFrom alone":        {nil, nil, time.Now(), nil, []string{"Config.SignedFrom"}},
+	} {
+		n, err := gossip.Start(t.Context(), gossip.Config{Name: "amy", Bind: testutil.Loopback() + ":0", Sign: tt.sign, Verify: tt.verify, SignedFrom: tt.from})
+		if err == nil {
+			_ = n.Close()
+			t.Errorf("with %s it starts", what)
+			continue
+		}
+		if tt.is != nil && !errors.Is(err, tt.is) {
+			t.Errorf("with %s: %v, want %v", what, err, tt.is)
+		}
+		for _, words := range tt.want {
+			if !strings.Contains(err.Error(), words) {
+				t.Errorf("with %s: %v, want %s", what, err, words)
+			}
+		}
+	}
+}
+
+// writing has a node write about 1,000 keys a second, until it is told to end; then it returns how many.
+func writing(t *testing.T, p *fixture.Node, prefix string) (end func() int) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	n := 0
+	writer.Go(func() {
+		for pace := time.NewTicker(time.Millisecond); ctx.Err() == nil; <-pace.C {
+			if err := p.Map.Set(t.Context(), fmt.Sprint(prefix, n), "v"); err != nil {
+				t.Errorf("%s %d: %v", prefix, n, err)
+				return
+			}
+			n++
+		}
+	})
+	return func() int {
+		cancel()
+		writer.Wait()
+		return n
+	}
+}
+
+// A node gets another key, or its first one, while all write. No write is refused or lost, and a node that
+// joins later takes what was signed with the old key from others.
+func TestSigningKeyChanges(t *testing.T) {
+	t.Parallel()
+	bob, old, next := fixture.PrivateKey("bob"), fixture.PrivateKey("old"), fixture.PrivateKey("next")
+	t.Run("folder", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		fixture.PublishKeys(t, dir, "bob", bob)
+		fixture.PublishKeys(t, dir, "amy", old)
+		fixture.PublishKeys(t, dir, "carol", bob)
+		keys, err := signing.Folder(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		with := func(key ed25519.PrivateKey) fixture.Option {
+			return func(c *gossip.Config) { c.Sign, c.Verify = signing.Key(key), keys.Verify }
+		}
+		testNewKey(t, with(bob), with(old), with(next), func() {
+			fixture.PublishKeys(t, dir, "amy", old, next)
+			message := []byte("message")
+			testutil.Eventually(t, "the new key counts", func() bool { return keys.Verify("amy", message, signing.Key(next)(message)) == nil })
+		})
+	})
+	t.Run("authority", func(t *testing.T) {
+		t.Parallel()
+		authority := fixture.PrivateKey("authority")
+		with := func(key ed25519.PrivateKey) fixture.Option {
+			return func(c *gossip.Config) {
+				c.Sign = signing.Vouched(key, signing.Vouch(authority, c.Name, fixture.PublicKey(key)))
+				c.Verify = signing.Authority(fixture.PublicKey(authority))
+			}
+		}
+		testNewKey(t, with(bob), with(old), with(next), func() {})
+	})
+	t.Run("first key", func(t *testing.T) {
+		t.Parallel()
+		from := time.Now().Add(time.Hour)
+		with := func(c *gossip.Config) { fixture.Signed(c); c.SignedFrom = from }
+		testNewKey(t, with, func(c *gossip.Config) { c.Sign, c.Verify = nil, nil }, with, func() {})
+	})
+}
+
+// testNewKey starts bob, and amy with her old key and then with the next one. announce is called before that.
+// Carol, who comes last, has bob's key.
+func testNewKey(t *testing.T, bobs, old, next fixture.Option, announce func()) {
+	t.Helper()
+	bob := startSigned(t, "bob", bobs)
+	bobEnds := writing(t, bob, "of bob ")
+	dir, addr, written := t.TempDir(), testutil.Loopback()+":0", 0
+	for life, key := range []fixture.Option{old, next} {
+		amy := startSigned(t, "amy", func(c *gossip.Config) { fixture.Join(bob)(c); fixture.Dir(dir)(c); key(c); c.Bind = addr })
+		prefix := fmt.Sprintf("of amy in life %d ", life)
+		amyEnds := writing(t, amy, prefix)
+		testutil.Eventually(t, "bob has something of amy", func() bool { _, ok := bob.Map.Get(prefix + "100"); return ok })
+		if life == 0 {
+			announce()
+		}
+		written += amyEnds()
+		if life == 1 {
+			written += bobEnds()
+			testutil.Eventually(t, "both have all", func() bool { return amy.Map.Len() == written && bob.Map.Len() == written })
+		}
+		if n := amy.RejectedFrom(t, "bob"); n > 0 {
+			t.Errorf("amy has refused %d updates", n)
+		}
+		addr = amy.Status().Addr
+		if err := amy.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	carol := startSigned(t, "carol", func(c *gossip.Config) { fixture.Join(bob)(c); bobs(c) })
+	testutil.Eventually(t, "carol has all from bob", func() bool { return carol.Map.Len() == written })
+	if n := bob.RejectedFrom(t, "amy") + carol.RejectedFrom(t, "bob"); n > 0 {
+		t.Errorf("%d updates were refused", n)
+	}
+	t.Logf("%d writes", written)
+}
+
+// A backup has the signatures of all authors: whoever is made of it can pass on all that it has. They do not
+// count in another cluster. There a node signs anew what was written under its name, and the rest needs
+// SignedFrom.
+func TestSignedBackup(t *testing.T) {
+	t.Parallel()
+	amy := startSigned(t, "amy", fixture.Dir(t.TempDir()))
+	bob := startSigned(t, "bob", fixture.Join(amy))
+	for i := range 300 {
+		amy.Set(t, fmt.Sprint("of amy ", i), "v")
+		bob.Set(t, fmt.Sprint("of bob ", i), "v")
+	}
+	testutil.Eventually(t, "amy has all", func() bool { return amy.Map.Len() == 600 })
+	saved := fixture.Backup(t, amy)
+	for _, p := range []*fixture.Node{amy, bob} { // nobody else can help
+		if err := p.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, tt := range []struct {
+		what, node, cluster string
+		signedFrom          time.Time
+		takes               int
+	}{
+		{"the same node", "amy", "", time.Time{}, 600},
+		{"another node", "carol", "", time.Time{}, 600},
+		{"another cluster", "amy", "other", time.Time{}, 300},
+		{"another node in another cluster", "carol", "other", time.Time{}, 0},
+		{"another cluster with SignedFrom", "carol", "other", time.Now(), 600},
+	} {
+		t.Run(tt.what, func(t *testing.T) {
+			t.Parallel()
+			change := func(c *gossip.Config) { c.Cluster, c.SignedFrom = tt.cluster, tt.signedFrom }
+			cfg := gossip.Config{Name: tt.node, Dir: t.TempDir()}
+			change(&cfg)
+			cfg.SignedFrom = time.Time{} // needs Verify
+			if err := gossip.Restore(t.Context(), cfg, bytes.NewReader(saved)); err != nil {
+				t.Fatal(err)
+			}
+			restored := startSigned(t, tt.node, func(c *gossip.Config) { change(c); fixture.Dir(cfg.Dir)(c) })
+			if n := restored.Map.Len(); n != 600 {
+				t.Errorf("it has %d keys, want 600", n)
+			}
+			restored.Set(t, "new", "v")
+			log := new(fixture.Log)
+			dave := startSigned(t, "dave", func(c *gossip.Config) {
+				change(c)
+				fixture.Join(restored)(c)
+				c.Logger = slog.New(slog.NewTextHandler(log, nil))
+			})
+			testutil.Eventually(t, "dave has what is signed", func() bool { return dave.Map.Len() >= tt.takes+1 })
+			if tt.takes < 600 {
+				testutil.Eventually(t, "dave refuses the rest", func() bool { return dave.RejectedFrom(t, tt.node) > 0 })
+				testutil.Eventually(t, "dave's log says what to do", func() bool {
+					return len(log.Lines("another cluster's backup; set Config.SignedFrom to accept it")) > 0
+				})
+			} else if n := dave.RejectedFrom(t, tt.node); n > 0 {
+				t.Errorf("%d updates were refused", n)
+			}
+			if n := dave.Map.Len(); n != tt.takes+1 {
+				t.Errorf("dave has %d keys, want %d", n, tt.takes+1)
+			}
+		})
+	}
+}
+
+// Who may not write reads everything and passes it on. What somebody writes who has no right, but does not
+// know that, shows nowhere else, and holds up nobody. The log says who wrote where.
+func TestRights(t *testing.T) {
+	t.Parallel()
+	log := new(fixture.Log)
+	rules := func(c *gossip.Config) {
+		c.MayWrite = func(node, space string, _ time.Time) bool { return space != "s" || node == "amy" }
+	}
+	amy := startSigned(t, "amy", rules)
+	bob := startSigned(t, "bob", func(c *gossip.Config) {
+		rules(c)
+		fixture.Join(amy)(c)
+		c.Logger = slog.New(slog.NewTextHandler(log, nil))
+	})
+	amy.Set(t, "key", "value")
+	testutil.Eventually(t, "bob shows it", bob.Has("key", "value"))
+	if err := bob.Map.Set(t.Context(), "key", "other"); !errors.Is(err, gossip.ErrNoRight) {
+		t.Errorf("bob writes: %v, want ErrNoRight", err)
+	}
+	mallory := startSigned(t, "mallory", fixture.Join(bob))
+	testutil.Eventually(t, "mallory shows it", mallory.Has("key", "value"))
+	mallory.Set(t, "key", "other")
+	mallory.Set(t, "another key", "other")
+	testutil.Eventually(t, "both have refused it", func() bool { return amy.Status().Stats.Unauthorized > 0 && bob.Status().Stats.Unauthorized > 0 })
+	amy.Set(t, "last", "word")
+	testutil.Eventually(t, "bob shows the last word", bob.Has("last", "word"))
+	for _, p := range []*fixture.Node{amy, bob} {
+		if v, _ := p.Map.Get("key"); v != "value" || p.Map.Len() != 2 {
+			t.Errorf("%s shows %q and %d keys", p.Name, v, p.Map.Len())
+		}
+	}
+	testutil.Eventually(t, "both are clean", func() bool { return amy.Status().Clean && bob.Status().Clean })
+	testutil.Eventually(t, "bob has logged who wrote where", func() bool { return len(log.Lines("author=mallory space=s")) > 0 })
+	if lines := log.Lines("update ignored"); len(lines) > len(log.Lines("author=mallory")) {
+		t.Errorf("bob has logged what was returned to it: %q", lines)
+	}
+}

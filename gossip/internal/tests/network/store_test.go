@@ -1,0 +1,202 @@
+package network
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// writerEnv names the variable that makes the test binary a node with a store, which writes
+// until it is killed: "name folder seed". The seed "-" is none. It prints its address and how
+// many of its keys it found, from the first on; then the number of each key that it has written.
+const writerEnv = "GOSSIP_TEST_WRITER"
+
+func writer(what string) error {
+	var name, dir, seed string
+	if _, err := fmt.Sscan(what, &name, &dir, &seed); err != nil {
+		return fmt.Errorf("%s=%q: %w", writerEnv, what, err)
+	}
+	c := gossip.Config{Name: name, Bind: testutil.Loopback() + ":0", Dir: dir, Flow: gossip.FlowOff}
+	if seed != "-" {
+		c.Join = []string{seed}
+	}
+	n, err := gossip.Start(context.Background(), c)
+	if err != nil {
+		return err
+	}
+	defer n.Close()
+	var m model.Map[int]
+	if err := n.Attach("map", &m); err != nil {
+		return err
+	}
+	key := func(i int) string { return fmt.Sprintf("%s/%d", name, i) }
+	last := 0
+	for _, found := m.Get(key(1)); found; _, found = m.Get(key(last + 1)) {
+		last++
+	}
+	fmt.Println(n.Status().Addr, last)
+	for {
+		last++
+		if err := m.Set(context.Background(), key(last), last); err != nil {
+			return err
+		}
+		fmt.Println(last)
+	}
+}
+
+// writerProcess is such a process.
+type writerProcess struct {
+	cmd          *exec.Cmd
+	addr         string
+	found        int          // of its keys, when it started
+	acknowledged atomic.Int64 // the latest key that it has said it wrote
+	read         sync.WaitGroup
+}
+
+func startWriter(t *testing.T, name, dir, seed string) *writerProcess {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := &writerProcess{cmd: exec.CommandContext(t.Context(), self)}
+	v.cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %s %s", writerEnv, name, filepath.Join(dir, name), seed))
+	v.cmd.Stderr = os.Stderr
+	out, err := v.cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := v.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	in := bufio.NewReader(out)
+	if _, err := fmt.Fscanln(in, &v.addr, &v.found); err != nil {
+		t.Fatalf("%s did not start: %v", name, err)
+	}
+	v.read.Go(func() {
+		for {
+			line, err := in.ReadString('\n')
+			if err == io.EOF {
+				return // the last line may be cut off
+			}
+			var key int64
+			if _, err := fmt.Sscan(line, &key); err != nil {
+				return
+			}
+			v.acknowledged.Store(key)
+		}
+	})
+	return v
+}
+
+// kill ends the process at once, and returns the last key that it acknowledged.
+func (v *writerProcess) kill(t *testing.T) int {
+	t.Helper()
+	if err := v.cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	v.read.Wait()
+	_ = v.cmd.Wait() // it was killed
+	return int(v.acknowledged.Load())
+}
+
+// Three processes write all the time. One of them, or all at once, are killed with SIGKILL and
+// started again: each has everything that it had acknowledged.
+func TestKilled(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	names := []string{"a", "b", "c"}
+	all := make([]*writerProcess, len(names))
+	acknowledged := make([]int, len(names))
+	start := func(i int, seed string) {
+		all[i] = startWriter(t, names[i], dir, seed)
+		if all[i].found < acknowledged[i] {
+			t.Errorf("%s has %d of the %d keys that it had acknowledged", names[i], all[i].found, acknowledged[i])
+		}
+	}
+	for i := range names {
+		start(i, seedOf(all, i))
+	}
+	for round := range fixture.Size(2, 6) {
+		victims := []int{round % 3}
+		if round%2 == 1 {
+			victims = []int{0, 1, 2}
+		}
+		for _, i := range victims {
+			testutil.Eventually(t, names[i]+" has written 100 more keys", func() bool {
+				return all[i].acknowledged.Load() >= int64(all[i].found+100)
+			})
+		}
+		for _, i := range victims {
+			acknowledged[i] = all[i].kill(t)
+			all[i] = nil
+		}
+		for _, i := range victims {
+			start(i, seedOf(all, i))
+		}
+	}
+	for _, v := range all {
+		v.kill(t)
+	}
+}
+
+// seedOf returns the address of another process than the one at i; "-" if there is none.
+func seedOf(all []*writerProcess, i int) string {
+	for j, v := range all {
+		if v != nil && j != i {
+			return v.addr
+		}
+	}
+	return "-"
+}
+
+// Starts that fail after the store is open leave no time for a snapshot in the background. The
+// directory stays small all the same.
+func TestFailedStartsKeepDirSmall(t *testing.T) {
+	dir := t.TempDir()
+	net := memnet.New(memnet.Config{})
+	a := fixture.Start(t, net, "a", fixture.Dir(dir))
+	for i := range 10 {
+		a.Set(t, fmt.Sprint(i), "v")
+	}
+	if err := a.Close(); err != nil {
+		t.Fatal(err)
+	}
+	taken, err := gossip.Start(t.Context(), gossip.Config{Name: "other", Bind: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for i := range 20 {
+		if n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Dir: dir, Bind: taken.Status().Addr}); err == nil {
+			n.Close()
+			t.Fatal("the node started on a port that is taken")
+		}
+		entries, err := os.ReadDir(dir)
+		size := int64(0)
+		for _, e := range entries {
+			if info, err := e.Info(); err == nil {
+				size += info.Size()
+			}
+		}
+		if err != nil || size > 17<<20 || len(entries) > 9 {
+			t.Fatalf("start %d: %v take %d bytes, error %v; want at most 9 files and 17 MiB", i, entries, size, err)
+		}
+	}
+	if a = fixture.StartAlone(t, "a", fixture.Dir(dir)); a.Map.Len() != 10 {
+		t.Errorf("there are %d keys, want 10", a.Map.Len())
+	}
+}

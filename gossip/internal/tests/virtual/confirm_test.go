@@ -1,0 +1,263 @@
+package virtual
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+// within returns a context that ends after so long.
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// Who waits in vain is told how many have the write, and who does not. It stays, and is confirmed
+// when the others can be reached.
+func TestConfirmInVain(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
+		fixture.Eventually(t, time.Minute, "they know each other", func() bool { return a.Status().Peers == 2 && c.Status().Peers == 2 })
+		if err := gossip.Confirm(within(t, time.Minute), a.Node, gossip.All); err != nil {
+			t.Fatal(err)
+		}
+		net.Partition([]string{"a", "b"}, []string{"c"})
+		a.Set(t, "k", "v")
+		if err := gossip.Confirm(within(t, time.Second), a.Node, gossip.Majority); err != nil {
+			t.Error(err)
+		}
+		for _, copies := range []gossip.Copies{3, gossip.All, 7} {
+			err := gossip.Confirm(within(t, time.Second), a.Node, copies)
+			var few *gossip.ConfirmError
+			if !errors.As(err, &few) || few.Have != 2 || !slices.Equal(few.Lacking, []string{"c"}) || !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%d copies: %v", copies, err)
+			}
+		}
+		c.Set(t, "l", "v")
+		if err := gossip.Confirm(within(t, time.Second), c.Node, gossip.Majority); err == nil {
+			t.Error("c has a majority for itself")
+		}
+		ended := make(chan error)
+		go func() { ended <- gossip.Confirm(within(t, time.Hour), a.Node, gossip.All) }()
+		time.Sleep(10 * time.Second) // the bubble's time: it takes none
+		net.Heal()
+		if err := <-ended; err != nil || !c.Has("k", "v")() || !b.Has("k", "v")() {
+			t.Errorf("after the cut: %v", err)
+		}
+		for _, copies := range []gossip.Copies{0, -3} {
+			if err := gossip.Confirm(t.Context(), a.Node, copies); err == nil || errors.As(err, new(*gossip.ConfirmError)) {
+				t.Errorf("%d copies: %v", copies, err)
+			}
+		}
+		go func() { ended <- gossip.Confirm(t.Context(), a.Node, 7) }()
+		synctest.Wait()
+		if err := a.Close(); err != nil && !errors.Is(err, gossip.ErrClosed) {
+			t.Error(err)
+		}
+		if err := <-ended; !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("closed while it waits: %v", err)
+		}
+		if err := gossip.Confirm(t.Context(), a.Node, 1); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("closed: %v", err)
+		}
+	})
+}
+
+// The error says who is missing, if anybody is.
+func TestConfirmErrorNames(t *testing.T) {
+	t.Parallel()
+	for want, names := range map[string]string{
+		"gossip: 2 of 2 nodes have the write, and the cluster has fewer than the 3 members requested: why": "",
+		"gossip: 2 of 4 nodes have the write, missing on b, c: why":                                        "b c",
+		"gossip: 2 of 9 nodes have the write, missing on b, c, d, e, f and 2 more: why":                    "b c d e f g h",
+	} {
+		if got := (&gossip.ConfirmError{Have: 2, Lacking: strings.Fields(names), Err: errors.New("why"), Wanted: 3}).Error(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// A read waits for what its token stands for, and no longer.
+func TestAwait(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		none := gossip.Token(a.Node)
+		fixture.Eventually(t, time.Minute, "they know each other", func() bool { return a.Status().Peers == 1 && b.Status().Peers == 1 })
+		for i := range 20 {
+			value := strings.Repeat("v", i+1)
+			a.Set(t, "k", value)
+			if err := gossip.Await(within(t, time.Minute), b.Node, none, gossip.Token(a.Node)); err != nil || !b.Has("k", value)() {
+				t.Errorf("write %d: %v", i, err)
+			}
+		}
+		net.Partition([]string{"a"}, []string{"b"})
+		a.Set(t, "k", "cut")
+		if err := gossip.Await(within(t, time.Second), b.Node, gossip.Token(a.Node)); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("behind a cut: %v", err)
+		}
+		if err := gossip.Await(canceled(), a.Node, gossip.Token(a.Node)); err != nil {
+			t.Errorf("at its own node: %v", err)
+		}
+		ended := make(chan error)
+		go func() { ended <- gossip.Await(t.Context(), b.Node, gossip.Token(a.Node)) }()
+		synctest.Wait()
+		if err := b.Close(); err != nil && !errors.Is(err, gossip.ErrClosed) {
+			t.Error(err)
+		}
+		if err := <-ended; !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("closed while it waits: %v", err)
+		}
+	})
+}
+
+// A token is good for as long as somebody keeps it: its node may begin again, with or without what it
+// had, leave, and be forgotten.
+func TestAwaitOldToken(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		dir := t.TempDir()
+		a := fixture.Start(t, net, "a", fixture.Dir(filepath.Join(dir, "a")), quickly)
+		b := fixture.Start(t, net, "b", quickly)
+		net.Partition([]string{"a"}, []string{"b"})
+		a.Set(t, "k", "before")
+		tokens := []string{gossip.Token(a.Node)}
+		a = restart(t, net, a, fixture.Dir(filepath.Join(dir, "a")), quickly)
+		net.Heal()
+		if err := gossip.Await(within(t, time.Minute), b.Node, tokens...); err != nil || !b.Has("k", "before")() {
+			t.Errorf("its node has begun again: %v", err)
+		}
+		for i := range 3 {
+			a.Set(t, "k", strings.Repeat("v", i+1))
+			tokens = append(tokens, gossip.Token(a.Node))
+			fixture.Eventually(t, time.Minute, "b has it", b.Has("k", strings.Repeat("v", i+1)))
+			a = restart(t, net, a, quickly)
+		}
+		a.Set(t, "k", "last")
+		if err := a.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		fixture.Eventually(t, time.Hour, "lives are forgotten", func() bool { return b.Status().Stats.Vanished > 2 })
+		c := fixture.Start(t, net, "c", quickly)
+		for _, n := range []*fixture.Node{b, c} {
+			if err := gossip.Await(within(t, time.Minute), n.Node, tokens...); err != nil {
+				t.Errorf("at %s: %v", n.Name, err)
+			}
+		}
+	})
+}
+
+// What a node wrote that was declared lost before others had it will never come.
+func TestAwaitLost(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		a.Set(t, "k", "v")
+		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "v"))
+		net.Partition([]string{"a"}, []string{"b"})
+		a.Set(t, "k", "lost")
+		token := gossip.Token(a.Node)
+		net.Crash("a")
+		fixture.Eventually(t, time.Minute, "a is lost", func() bool { return b.Retire(t.Context(), "a") == nil })
+		if err := gossip.Await(within(t, time.Minute), b.Node, token); !errors.Is(err, gossip.ErrLost) {
+			t.Errorf("got %v, want ErrLost", err)
+		}
+	})
+}
+
+// unconfirmed writes a key, and returns the members that Confirm still lacks after a minute.
+func unconfirmed(t *testing.T, p *fixture.Node, copies gossip.Copies) []string {
+	t.Helper()
+	p.Set(t, "k", "v")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := gossip.Confirm(ctx, p.Node, copies)
+	if e, ok := errors.AsType[*gossip.ConfirmError](err); ok {
+		return e.Lacking
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return nil
+}
+
+// A node that restarts alone counts the members that it had, even though they never wrote.
+func TestConfirmCountsRememberedMembers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		durable := func(c *gossip.Config) { c.Dir = dir }
+		net := memnet.New(memnet.Config{})
+		a, gone := fixture.Start(t, net, "a", durable), fixture.Start(t, net, "gone")
+		fixture.Start(t, net, "b")
+		fixture.Start(t, net, "c")
+		fixture.Eventually(t, time.Second, "a has its peers", func() bool { return a.Status().Peers == 3 })
+		if err := gone.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if lacking := unconfirmed(t, a, gossip.All); lacking != nil {
+			t.Fatalf("%v have not confirmed", lacking)
+		}
+		var backup bytes.Buffer
+		if err := a.Backup(t.Context(), &backup); err != nil {
+			t.Fatal(err)
+		}
+		want := func(when string, p *fixture.Node, copies gossip.Copies, names ...string) {
+			t.Helper()
+			if lacking := unconfirmed(t, p, copies); !slices.Equal(lacking, names) {
+				t.Errorf("%s: Confirm(%d) lacks %v, want %v", when, copies, lacking, names)
+			}
+		}
+		restart := func() {
+			t.Helper()
+			if err := a.Close(); err != nil {
+				t.Fatal(err)
+			}
+			net = memnet.New(memnet.Config{})
+			a = fixture.Start(t, net, "a", durable)
+		}
+		for range 2 {
+			restart()
+			begin := time.Now()
+			if err := a.Synced(t.Context()); err != nil || time.Since(begin) != defaultJoinTimeout {
+				t.Errorf("Synced returned %v after %v, want it to wait for the members", err, time.Since(begin))
+			}
+			want("alone", a, gossip.Majority, "b", "c")
+			want("alone", a, gossip.All, "b", "c")
+			want("alone", a, 1)
+		}
+		b := fixture.Start(t, net, "b")
+		want("with b", a, gossip.Majority)
+		want("with b", a, gossip.All, "c")
+		if err := a.Retire(t.Context(), "c"); err != nil {
+			t.Fatal(err)
+		}
+		want("after Retire", a, gossip.All)
+
+		restart()
+		_ = b.Close()
+		want("alone again", a, gossip.All, "b")
+		time.Sleep(defaultRemoveAfter) // virtual time
+		restart()
+		want("after RemoveAfter", a, gossip.All)
+
+		dir = t.TempDir()
+		if err := gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, &backup); err != nil {
+			t.Fatal(err)
+		}
+		restart()
+		want("restored from a backup", a, gossip.All)
+	})
+}

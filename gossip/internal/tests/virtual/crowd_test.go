@@ -1,0 +1,236 @@
+package virtual
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"iter"
+	"math/rand"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+var (
+	crowdNodes = flag.Int("crowd-nodes", 100, "how many nodes the cluster of TestCrowd has")
+	crowdTurns = flag.Int("crowd-turns", 5, "how often TestCrowd repeats each case")
+)
+
+// A whole node works in a large cluster, in which all have metadata, while somebody reads its MemberEvents.
+// None of that may grow with the cluster: .ci/growth counts the statements of each case.
+func TestCrowd(t *testing.T) {
+	for name, turn := range map[string]func(c *crowd, i int){
+		"rest": func(c *crowd, _ int) {
+			before := c.equalExchanges()
+			if time.Sleep(5 * time.Second); c.equalExchanges() == before { // virtual time
+				c.t.Fatal("no exchange has found that there is nothing new")
+			}
+		},
+		"write": func(c *crowd, i int) {
+			c.must(c.node.SetMetadata(c.t.Context(), fmt.Append(nil, i)))
+			c.expect("a", transport.Alive, fmt.Sprint(i))
+		},
+		"metadata": func(c *crowd, i int) {
+			c.describe(c.members[i+1].Name, 2)
+			c.expect(c.members[i+1].Name, transport.Alive, "2")
+		},
+		"member": func(c *crowd, i int) {
+			c.move(i+1, transport.Failed)
+			c.expect(c.members[i+1].Name, transport.Failed, "")
+			c.move(i+1, transport.Alive)
+			c.expect(c.members[i+1].Name, transport.Alive, "1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startCrowd(t, *crowdNodes, false)
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				for i := range *crowdTurns {
+					turn(c, i)
+				}
+				runtime.ReadMemStats(&after)
+				t.Logf("%d B/op", (after.TotalAlloc-before.TotalAlloc)/uint64(*crowdTurns))
+			})
+		})
+	}
+}
+
+func TestWholeVectors(t *testing.T) {
+	for _, whole := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startCrowd(t, 100, whole)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if (c.asked.Sketch == nil) != whole || (len(c.asked.Entries) == 99) != whole {
+				t.Errorf("WholeVectors %t: the last SYN has %d entries, and the sketch %v", whole, len(c.asked.Entries), c.asked.Sketch)
+			}
+		})
+	}
+}
+
+// metadataSpace is the reserved space in which nodes publish their metadata.
+const metadataSpace = "gossip:metadata"
+
+// crowd is the transport of a node in a large cluster. One engine answers for all other members.
+type crowd struct {
+	t      *testing.T
+	node   *gossip.Node
+	events func() (gossip.MemberEvent, bool)
+	inbox  chan transport.Packet
+
+	mu      sync.Mutex
+	codec   *wire.Codec
+	twin    *engine.Engine
+	asked   engine.Digest // of the node's last SYN
+	members []transport.Member
+	moves   []transport.Member
+	changed chan struct{}
+	closed  bool
+}
+
+// startCrowd returns a cluster that has come to rest.
+func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
+	c := &crowd{t: t, inbox: make(chan transport.Packet, 1024), codec: wire.New("crowd"), changed: make(chan struct{})}
+	c.members = []transport.Member{{Name: "a", Self: true}}
+	for i := range nodes - 1 {
+		c.members = append(c.members, transport.Member{Name: fmt.Sprintf("node-%05d", i), Format: uint8(message.Formats - 1)})
+	}
+	var err error
+	c.twin, err = engine.New(time.Now(), engine.Config{
+		Self: clock.Replica{Node: "twin", Epoch: 1}, Cluster: "crowd", Codec: c.codec, Rand: rand.New(rand.NewSource(1)),
+	})
+	c.must(err)
+	c.must(c.twin.Attach(metadataSpace, new(model.Presence[[]byte])))
+	c.node, err = gossip.Start(t.Context(), gossip.Config{Name: "a", Cluster: "crowd", Transport: c, Seed: 1, WholeVectors: wholeVectors})
+	c.must(err)
+	t.Cleanup(func() { c.must(c.node.Close()) })
+	for _, m := range c.members[1:] {
+		synctest.Wait()
+		c.describe(m.Name, 1)
+	}
+	time.Sleep(time.Minute) // virtual time
+	next, stop := iter.Pull(c.node.MemberEvents(t.Context()))
+	t.Cleanup(stop)
+	for range nodes {
+		if e, _ := next(); !e.Joined {
+			t.Fatalf("event %+v, want one of a member that has joined", e)
+		}
+	}
+	c.events = next
+	return c
+}
+
+func (c *crowd) must(err error) {
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// equalExchanges avoids Node.Status, whose cost grows with the cluster.
+func (c *crowd) equalExchanges() (n uint64) {
+	testhook.ReadEngine(c.node, func(e *engine.Engine) { n = e.Stats().Exchanges.Equal })
+	return n
+}
+
+// expect lets the node settle, and reads its next event.
+func (c *crowd) expect(name string, s transport.State, metadata string) {
+	time.Sleep(100 * time.Millisecond) // virtual time
+	if e, _ := c.events(); e.Name != name || e.State != s || string(e.Metadata) != metadata {
+		c.t.Fatalf("event %+v, want %s, %v, %q", e, name, s, metadata)
+	}
+}
+
+// describe lets a member write a version of its metadata, which is that number.
+func (c *crowd) describe(name string, v clock.Version) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	id, at := clock.Replica{Node: name, Epoch: 1}, clock.TimestampOf(time.Now())
+	u := &model.Update{Dot: clock.Dot{Replica: id, Version: v}, Space: metadataSpace, Value: fmt.Append(nil, v), Time: at}
+	m := &engine.Message{
+		Format: message.Formats - 1, Kind: engine.Live, From: id, Exchange: 1, HLC: at,
+		Batches: []engine.Batch{{Replica: id, From: v - 1, Through: v, Updates: []*model.Update{u}}},
+	}
+	_, err := c.twin.Step(time.Now(), m)
+	c.must(err)
+	c.inbox <- transport.Packet{Bytes: c.codec.Encode(m)}
+}
+
+func (c *crowd) move(member int, to transport.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.members[member].State = to
+	c.moves = append(c.moves, c.members[member])
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+func (c *crowd) Send(to string, _ transport.Channel, b []byte) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return transport.ErrClosed
+	}
+	m, err := c.codec.Decode(b)
+	if err != nil {
+		return err
+	}
+	if m.Kind == engine.Syn {
+		c.asked = m.Digest
+	}
+	out, err := c.twin.Step(time.Now(), m)
+	for _, answer := range out.Send {
+		answer.Message.From.Node = to
+		c.inbox <- transport.Packet{Bytes: c.codec.Encode(answer.Message)}
+	}
+	return err
+}
+
+func (c *crowd) Receive() <-chan transport.Packet { return c.inbox }
+
+func (c *crowd) Members() ([]transport.Member, <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.members), c.changed
+}
+
+func (c *crowd) Close(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	close(c.inbox)
+	return nil
+}
+
+func (c *crowd) TrackMembers() transport.Tracker { return &crowdTracker{c, -1} }
+
+type crowdTracker struct {
+	*crowd
+	told int // of the moves; -1: nothing yet
+}
+
+func (t *crowdTracker) Changes() (transport.Changes, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	changed := t.members
+	if t.told >= 0 {
+		changed = t.moves[t.told:]
+	}
+	t.told = len(t.moves)
+	return transport.Changes{Members: slices.Clone(changed)}, t.changed
+}
+
+func (*crowdTracker) Stop() {}

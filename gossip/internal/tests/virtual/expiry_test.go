@@ -1,0 +1,233 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// journal is a watch that writes down when it was shown what.
+type journal struct {
+	mu    sync.Mutex
+	lines []string
+	ended chan struct{}
+}
+
+func keep(ctx context.Context, m *model.Map[string], cfg model.WatchConfig) *journal {
+	j := &journal{ended: make(chan struct{})}
+	begin := time.Now()
+	go func() {
+		defer close(j.ended)
+		for c := range m.Watch(ctx, cfg) {
+			line := fmt.Sprintf("%v %s=%s", time.Since(begin).Round(time.Millisecond), c.Key, c.Value)
+			if c.Deleted {
+				line = fmt.Sprintf("%v %s gone, was %q, by %q", time.Since(begin).Round(time.Millisecond), c.Key, c.Old, c.Replica.Node)
+			}
+			j.mu.Lock()
+			j.lines = append(j.lines, line)
+			j.mu.Unlock()
+		}
+	}()
+	synctest.Wait() // it has begun
+	return j
+}
+
+// take returns what was written down since the last call.
+func (j *journal) take() string {
+	synctest.Wait()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	s := strings.Join(j.lines, "; ")
+	j.lines = nil
+	return s
+}
+
+// A value is gone on all nodes in the millisecond in which it is due, connected or
+// not, for readers and watches alike; nothing else happens then.
+func TestExpiryEverywhere(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		if err := a.Map.SetTTL(t.Context(), "k", "v", 10*time.Second); err != nil { // it may wait until a is a member
+			t.Fatal(err)
+		}
+		_, due, _ := a.Map.GetWithExpiry("k")
+		begin := due.Add(-10 * time.Second)
+		if off := time.Until(begin).Abs(); off > time.Millisecond { // of several updates in a millisecond the second is due in the next
+			t.Errorf("what is written now for 10 s is due %v off", off)
+		}
+		a.Set(t, "stays", "v")
+		fixture.Eventually(t, 5*time.Second, "b has both", func() bool { return b.Map.Len() == 2 })
+		if v, at, ok := b.Map.GetWithExpiry("k"); v != "v" || !ok || !at.Equal(begin.Add(10*time.Second)) {
+			t.Errorf("b has %q, %v until %v, want until %v", v, ok, at.Sub(begin), 10*time.Second)
+		}
+		if _, at, ok := b.Map.GetWithExpiry("stays"); !ok || !at.IsZero() {
+			t.Errorf("what stays: %v, until %v", ok, at)
+		}
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		time.Sleep(time.Until(begin.Add(5 * time.Second))) // virtual time
+		watches := []*journal{keep(t.Context(), &a.Map, model.WatchConfig{}), keep(t.Context(), &b.Map, model.WatchConfig{})}
+		time.Sleep(4999 * time.Millisecond) // virtual time
+		for i, p := range []*fixture.Node{a, b} {
+			if got := watches[i].take(); got != "" || p.Map.Len() != 2 {
+				t.Errorf("%s, a millisecond before: %d keys, %s", p.Name, p.Map.Len(), got)
+			}
+		}
+		time.Sleep(time.Millisecond) // virtual time
+		for i, p := range []*fixture.Node{a, b} {
+			if got, want := watches[i].take(), `5s k gone, was "v", by ""`; got != want {
+				t.Errorf("%s has shown %s, want %s", p.Name, got, want)
+			}
+			if _, ok := p.Map.Get("k"); ok || p.Map.Len() != 1 {
+				t.Errorf("%s: k is there: %v; %d keys, want 1", p.Name, ok, p.Map.Len())
+			}
+			for key := range p.Map.All() {
+				if key != "stays" {
+					t.Errorf("%s: All has %q", p.Name, key)
+				}
+			}
+			fixture.CheckInvariants(t, p)
+			if s := p.Status().Spaces[0]; s.Expired != 1 || s.Keys() != 1 {
+				t.Errorf("%s: %d expired, %d keys, want 1 and 1", p.Name, s.Expired, s.Keys())
+			}
+		}
+		time.Sleep(time.Minute) // virtual time
+		for _, w := range watches {
+			if got := w.take(); got != "" {
+				t.Errorf("later: %s", got)
+			}
+		}
+	})
+}
+
+// What comes late does not show that it was there; what is written anew does. A watch
+// that begins, and a model that is attached, begin without it.
+func TestExpiredBeforeItCame(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		relay := fixture.StartBare(t, net, "relay")
+		a.Set(t, "k", "old")
+		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("k", "old"))
+		net.Partition([]string{"b"})
+		if err := a.Map.SetTTL(t.Context(), "k", "short", time.Second); err != nil {
+			t.Fatal(err)
+		}
+		_ = a.Map.SetTTL(t.Context(), "l", "short", time.Second)
+		time.Sleep(2 * time.Second) // virtual time
+		w := keep(t.Context(), &b.Map, withState)
+		net.Heal()
+		fixture.Eventually(t, time.Minute, "b knows what has expired", func() bool { return b.Map.Len() == 0 })
+		time.Sleep(10 * time.Second) // virtual time
+		if got := w.take(); !strings.HasPrefix(got, "0s k=old; ") || !strings.HasSuffix(got, `k gone, was "old", by ""`) || strings.Count(got, ";") != 1 {
+			t.Errorf("b has shown %s, want that the old value went", got)
+		}
+		var late model.Map[string]
+		if err := relay.Attach("s", &late); err != nil {
+			t.Fatal(err)
+		}
+		if late.Len() != 0 {
+			t.Errorf("attached later: %d keys", late.Len())
+		}
+		if got := keep(t.Context(), &late, withState).take(); got != "" {
+			t.Errorf("attached later, the watch begins with %s", got)
+		}
+		fixture.Must(t, late.Set(t.Context(), "k", "new"))
+		fixture.Eventually(t, 5*time.Second, "it is there again", b.Has("k", "new"))
+		if err := b.Map.Update(t.Context(), "l", func(old string, ok bool) string { return fmt.Sprint(old, ok) }); err != nil {
+			t.Fatal(err)
+		}
+		fixture.Eventually(t, 5*time.Second, "an update found nothing", a.Has("l", "false"))
+	})
+}
+
+func TestSetTTLErrors(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := fixture.StartAlone(t, "a")
+		for _, ttl := range []time.Duration{0, -time.Second} {
+			if err := a.Map.SetTTL(t.Context(), "k", "v", ttl); err == nil || !strings.Contains(err.Error(), "TTL") || a.Map.Len() > 0 {
+				t.Errorf("TTL %v: %v, %d keys", ttl, err, a.Map.Len())
+			}
+		}
+		if err := a.Map.SetTTL(t.Context(), "k", "v", 1<<63-1); err != nil || !a.Has("k", "v")() {
+			t.Errorf("the longest TTL: %v", err)
+		}
+		_ = a.Close()
+		if err := a.Map.SetTTL(t.Context(), "k", "v", time.Second); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("closed: %v", err)
+		}
+	})
+}
+
+// What is counted for a while, and elements that are in a set for a while, are gone on all nodes
+// at once, and nothing stays of them. What comes later counts, also where the old is known still.
+func TestCountersAndSetsExpire(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		names := []string{"a", "b", "c"}
+		cluster := gossiptest.Start(t, names...)
+		var hits [3]model.Counter
+		var tags [3]model.Set[string]
+		for i, name := range names {
+			if err := cluster.Node(name).Attach("hits", &hits[i]); err != nil {
+				t.Fatal(err)
+			}
+			if err := cluster.Node(name).Attach("tags", &tags[i]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx, begin := t.Context(), time.Now()
+		do := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		shows := func(when time.Duration, want string) {
+			t.Helper()
+			time.Sleep(time.Until(begin.Add(when))) // virtual time
+			synctest.Wait()
+			for i := range names {
+				got := fmt.Sprint(maps.Collect(hits[i].All()), hits[i].Len(), slices.Collect(tags[i].All("post")), tags[i].Len("post"))
+				if got != want {
+					t.Errorf("after %v %s shows %s, want %s", when, names[i], got, want)
+				}
+			}
+		}
+		do(hits[0].AddTTL(ctx, "home", 1, 5*time.Second))
+		do(hits[0].AddTTL(ctx, "home", 1, 10*time.Second))
+		do(tags[0].AddTTL(ctx, "post", 10*time.Second, "go", "gossip"))
+		time.Sleep(5 * time.Second) // virtual time
+		do(hits[1].AddTTL(ctx, "home", 3, 10*time.Second))
+		do(tags[1].Add(ctx, "post", "go"))
+		shows(9*time.Second, "map[home:5] 1 [go gossip] 2")
+		cluster.Partition([]string{"c"})
+		shows(11*time.Second, "map[home:3] 1 [go] 1")
+		shows(16*time.Second, "map[] 0 [go] 1")
+		do(hits[0].AddTTL(ctx, "home", 1, time.Minute))
+		do(hits[0].Add(ctx, "home", 7))
+		cluster.Heal()
+		cluster.Agree()
+		shows(30*time.Second, "map[home:8] 1 [go] 1")
+		shows(2*time.Minute, "map[home:7] 1 [go] 1")
+		time.Sleep(10 * time.Minute) // virtual time
+		for _, s := range cluster.Node("c").Status().Spaces {
+			if s.Updates != 1 {
+				t.Errorf("%+v: what has expired is kept", s)
+			}
+		}
+	})
+}

@@ -1,0 +1,234 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Each case is something that happens to a cluster of a, b and c. Then a is asked why another node
+// shows the key k, or does not.
+func TestExplain(t *testing.T) {
+	type cluster struct {
+		t       *testing.T
+		net     *memnet.Network
+		a, b, c *fixture.Node
+	}
+	agree := func(w cluster, value string) {
+		for _, p := range []*fixture.Node{w.a, w.b, w.c} {
+			fixture.Eventually(w.t, time.Minute, "all agree", p.Has("k", value))
+		}
+	}
+	for _, tt := range []struct {
+		name  string
+		do    func(w cluster)
+		node  string
+		cause gossip.Cause
+		text  string // that is a part of the sentence
+	}{
+		{"shown", func(w cluster) { w.b.Set(w.t, "k", "v"); agree(w, "v") }, "c", gossip.CauseShown, "c shows it, as b wrote it "},
+		{"shown here", func(w cluster) { w.b.Set(w.t, "k", "v"); agree(w, "v") }, "a", gossip.CauseShown, "a shows it, as b wrote it "},
+		{"never written", func(w cluster) { w.b.Set(w.t, "other", "v") }, "c", gossip.CauseUnwritten, "no node has the key"},
+		{"deleted", func(w cluster) {
+			w.b.Set(w.t, "k", "v")
+			agree(w, "v")
+			if err := w.c.Map.Delete(w.t.Context(), "k"); err != nil {
+				w.t.Fatal(err)
+			}
+			agree(w, "")
+		}, "b", gossip.CauseDeleted, "c deleted the key "},
+		{"expired", func(w cluster) {
+			if err := w.b.Map.SetTTL(w.t.Context(), "k", "v", time.Second); err != nil {
+				w.t.Fatal(err)
+			}
+			agree(w, "v")
+			agree(w, "")
+		}, "c", gossip.CauseExpired, "the key has expired: b wrote it "},
+		{"detached", func(w cluster) {
+			w.b.Set(w.t, "k", "v")
+			agree(w, "v")
+			if err := w.c.Detach("s"); err != nil {
+				w.t.Fatal(err)
+			}
+		}, "c", gossip.CauseDetached, "only relays it"},
+		{"full", func(w cluster) {
+			var m model.Map[string]
+			if err := errors.Join(w.b.Detach("s"), w.b.AttachWith("s", &m, gossip.SpaceConfig{MaxKeys: 1})); err != nil {
+				w.t.Fatal(err)
+			}
+			fixture.Must(w.t, m.Set(w.t.Context(), "other", "v"))
+			if err := m.Set(w.t.Context(), "k", "v"); !errors.Is(err, gossip.ErrQuota) {
+				w.t.Fatal(err)
+			}
+		}, "c", gossip.CauseFull, "b has rejected writes to \"s\" because the space is full there: it holds 1 keys"},
+		{"crashed", func(w cluster) {
+			w.b.Set(w.t, "k", "v")
+			agree(w, "v")
+			w.net.Crash("c")
+			time.Sleep(time.Minute) // virtual time
+		}, "c", gossip.CauseAway, "c is down or unreachable: it failed "},
+		{"left", func(w cluster) {
+			if err := w.c.Leave(w.t.Context()); err != nil {
+				w.t.Fatal(err)
+			}
+		}, "c", gossip.CauseAway, "c has left"},
+		{"nobody", func(cluster) {}, "d", gossip.CauseUnknown, "no member is called d"},
+		{"cut off", func(w cluster) {
+			w.net.Partition([]string{"a"}, []string{"b", "c"})
+			w.b.Set(w.t, "k", "v")
+			time.Sleep(time.Minute) // virtual time
+		}, "a", gossip.CauseAway, "a does not have the key and cannot reach any other node; b and c did not answer (last contact 1m"},
+		{"on its way", func(w cluster) {
+			w.b.Set(w.t, "k", "old")
+			agree(w, "old")
+			w.b.Set(w.t, "k", "v")
+		}, "c", gossip.CauseUnderway, "c has not received that write yet; it still shows the value that b wrote "},
+		{"clock of an earlier release", func(w cluster) {
+			p := startPuppet(w.t, w.net, "p", time.Hour, 1, "a", "b", "c")
+			if err := p.set("k", "v"); err != nil {
+				w.t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second) // virtual time
+		}, "c", gossip.CauseClock, "c is holding back updates from p because their timestamps are 59m"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) {
+				w := cluster{t: t, net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: time.Millisecond}})}
+				slow := func(c *gossip.Config) { c.RoundsOnly = tt.cause == gossip.CauseUnderway }
+				w.a, w.b, w.c = fixture.Start(t, w.net, "a", slow), fixture.Start(t, w.net, "b", slow), fixture.Start(t, w.net, "c", slow)
+				time.Sleep(5 * time.Second) // virtual time
+				tt.do(w)
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				e, err := gossip.Explain(ctx, w.a.Node, "s", "k", tt.node)
+				if err != nil || e.Cause != tt.cause || !strings.Contains(e.Text, tt.text) {
+					t.Errorf("%s, %v: %s\nwant %s: … %s …", e.Cause, err, e, tt.cause, tt.text)
+				}
+			})
+		})
+	}
+}
+
+// What has no keys cannot be asked for them.
+func TestExplainWithoutKeys(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := fixture.StartBare(t, memnet.New(memnet.Config{}), "a")
+		if err := n.Attach("text", new(model.Text)); err != nil {
+			t.Fatal(err)
+		}
+		if e, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); err == nil || !strings.Contains(err.Error(), "has no keys") {
+			t.Errorf("%v, %v", e, err)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("on a closed node: %v", err)
+		}
+	})
+}
+
+// By whose rules a writer has no right, that one says so.
+func TestExplainRights(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.MayWrite = func(node, _ string, _ time.Time) bool { return node == "a" } })
+		b := fixture.Start(t, net, "b")
+		b.Set(t, "k", "v")
+		fixture.Eventually(t, 10*time.Second, "a has refused it", func() bool { return a.Status().Stats.Unauthorized > 0 })
+		if e, err := gossip.Explain(t.Context(), b.Node, "s", "k", "a"); err != nil || e.Cause != gossip.CauseRefused {
+			t.Errorf("%s, %v: %s, want %s", e.Cause, err, e, gossip.CauseRefused)
+		}
+	})
+}
+
+// Any node shows what all others say of themselves, and who says nothing.
+func TestViews(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 40 * time.Millisecond, MaxDelay: 40 * time.Millisecond}})
+		begin := time.Now()
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		fixture.Start(t, net, "gone")
+		startPuppet(t, net, "old", 0, 1, "a", "b")
+		time.Sleep(10 * time.Second) // virtual time
+		net.Crash("gone")
+		b.Set(t, "k", "v")
+		fixture.Eventually(t, time.Minute, "it arrives", a.Has("k", "v"))
+		time.Sleep(time.Minute) // virtual time
+
+		views := gossip.Views(t.Context(), a.Node)
+		var lines []string
+		for _, v := range views {
+			lines = append(lines, v.Name+" "+v.State)
+		}
+		if want := []string{"a alive", "b alive", "gone failed", "old alive"}; !slices.Equal(lines, want) {
+			t.Fatalf("%q, want %q", lines, want)
+		}
+		one, two, gone, old := views[0], views[1], views[2], views[3]
+		if one.News < 40*time.Millisecond || one.News > 50*time.Millisecond || two.News != 0 {
+			t.Errorf("news were %v old at a and %v at b, which had none", one.News, two.News)
+		}
+		if one.Received != 1 || two.Written != 1 || !slices.Equal(two.Links, []string{"a", "old"}) || len(two.Members) != 4 || !two.Clean || two.Spaces[0].Keys() != 1 {
+			t.Errorf("a says %+v\nb says %+v", one, two)
+		}
+		if took := one.Started.Sub(begin); took < 0 || took > time.Second {
+			t.Errorf("a says that it started %v after it did", took)
+		}
+		if gone.Error != "" || !gone.Started.IsZero() || !strings.Contains(old.Error, "no answer") {
+			t.Errorf("%+v, and %+v", gone, old)
+		}
+		if by, at, ok := gossip.LastWrite(a.Node, "s", "k"); !ok || by != b.Status().Self || time.Since(at) > 2*time.Minute {
+			t.Errorf("written by %v at %v, %v", by, at, ok)
+		}
+		if _, _, ok := gossip.LastWrite(a.Node, "s", "other"); ok {
+			t.Error("somebody wrote what nobody did")
+		}
+	})
+}
+
+// A question that is no JSON, an answer that nobody waits for, and one for another life change nothing.
+func TestOddNotes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		time.Sleep(10 * time.Second) // virtual time
+		var answers []string
+		net.Tap(func(from, _ string, _ transport.Channel, msg []byte) {
+			if m, err := codec.Decode(msg); err == nil && m.Kind == message.Answer && from == "a" {
+				answers = append(answers, string(m.Note))
+			}
+		})
+		self := a.Status().Self
+		for _, m := range []engine.Message{
+			{Kind: message.Ask, To: self.Epoch, Note: []byte("{")},
+			{Kind: message.Ask, To: self.Epoch + 1, Note: []byte("{}")},
+			{Kind: message.Answer, To: self.Epoch, Exchange: 9, Note: []byte("{}")},
+		} {
+			m.Format, m.From = message.FormatNotes, b.Status().Self
+			net.Inject("a", transport.Stream, codec.Encode(&m))
+			synctest.Wait()
+		}
+		m := engine.Message{Format: message.FormatNotes, Kind: message.Ask, To: self.Epoch, From: clock.Replica{Node: "stranger"}}
+		net.Inject("a", transport.Stream, codec.Encode(&m))
+		synctest.Wait()
+		net.Tap(nil)
+		if len(answers) != 1 || !strings.Contains(answers[0], "cannot decode the request") {
+			t.Errorf("answers: %q", answers)
+		}
+	})
+}

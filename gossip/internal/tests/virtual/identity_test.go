@@ -1,0 +1,176 @@
+package virtual
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+// A node starts after its clock was set back by an hour: the cluster knows an
+// incarnation that is later. It writes as soon as it may, takes an epoch after all it
+// sees, and loses nothing; so does the incarnation after it.
+func TestClockSetBackBeforeRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		b, c := fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
+		before := clock.Replica{Node: "a", Epoch: uint64(time.Now().Add(time.Hour).UnixMilli())}
+		net.Inject("b", transport.Stream, forged(b, before, before, 0,
+			forgery(time.Now(), "kept", "first life"), forgery(time.Now(), "changed", "first life")))
+		fixture.Eventually(t, 5*time.Second, "c knows the first life", c.Has("changed", "first life"))
+
+		seen := before
+		for life := range 3 {
+			registry := prometheus.NewPedanticRegistry()
+			low := clock.Replica{Node: "a", Epoch: uint64(time.Now().UnixMilli())} // it may have another at once
+			a := fixture.Start(t, net, "a", func(cfg *gossip.Config) { cfg.Metrics = registry })
+			if low.Compare(seen) >= 0 {
+				t.Fatalf("starts as %v, the cluster knows %v: that shows nothing", low, seen)
+			}
+			value := fmt.Sprint("life ", life)
+			for i := range 5 {
+				a.Set(t, fmt.Sprint("early ", i), value)
+			}
+			a.Set(t, "changed", value)
+			fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(a, b, c))
+			self := a.Status().Self
+			if self.Epoch <= seen.Epoch {
+				t.Errorf("goes on as %v, want a later epoch than %v", self, seen)
+			}
+			if n := fixture.Scrape(t, registry)[`scuttlebutt_epochs_total{node="a"}`]; n != 1 {
+				t.Errorf("scuttlebutt_epochs_total = %v, want 1", n)
+			}
+			a.Set(t, "more", value)
+			fixture.Eventually(t, 5*time.Second, "all have what it writes now", func() bool {
+				return b.Has("more", value)() && c.Has("more", value)() && b.Status().Vector.Version(self) == a.Status().Vector.Version(self)
+			})
+			for _, p := range []*fixture.Node{a, b, c} {
+				if !p.Has("kept", "first life")() || !p.Has("changed", value)() {
+					t.Errorf("%s, life %d: kept or changed is wrong", p.Name, life)
+				}
+			}
+			fixture.CheckInvariants(t, a, b, c)
+			if err := a.Close(); err != nil {
+				t.Fatal(err)
+			}
+			seen = self
+		}
+	})
+}
+
+// Somebody writes under a live node's identity, versions that it has not reached
+// yet. It takes a new epoch; its own updates and the other's are everywhere. It hears of
+// that in a round, before others have what it writes itself: else there is a fork.
+func TestForeignWritesUnderOwnIdentity(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		rounds := func(c *gossip.Config) { c.RoundsOnly = true }
+		peers := []*fixture.Node{fixture.Start(t, net, "a", rounds), fixture.Start(t, net, "b", rounds), fixture.Start(t, net, "c", rounds)}
+		a, b := peers[0], peers[1]
+		a.Set(t, "own", "v")
+		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("own", "v"))
+		old := a.Status().Self
+		net.Inject("b", transport.Stream, forged(b, stranger, old, 1,
+			forgery(time.Now(), "foreign", "w"), forgery(time.Now(), "foreign too", "w")))
+		synctest.Wait()
+		net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true}) // so that c gets no other version 2
+		a.Set(t, "meanwhile", "v")                                   // version 2, like the first foreign one
+		fixture.Eventually(t, 10*time.Second, "c has the foreign writes", peers[2].Has("foreign too", "w"))
+		net.ResetLink("a", "c")
+		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(peers...))
+		if s := a.Status(); s.Self.Epoch <= old.Epoch || s.Stats.Epochs != 1 {
+			t.Errorf("goes on as %v after %v, %d new epochs, want 1", s.Self, old, s.Stats.Epochs)
+		}
+		a.Set(t, "later", "v")
+		for key, value := range map[string]string{"own": "v", "meanwhile": "v", "later": "v", "foreign": "w", "foreign too": "w"} {
+			for _, p := range peers {
+				fixture.Eventually(t, 10*time.Second, p.Name+" has "+key, p.Has(key, value))
+			}
+		}
+		fixture.Eventually(t, 10*time.Second, "all agree again", fixture.Agree(peers...))
+		fixture.CheckInvariants(t, peers...)
+	})
+}
+
+// One dot with two contents: whichever of them is the larger, every node counts
+// it or repairs it, all end with what its living owner wrote, and other replicas
+// go on.
+func TestForkIsSettled(t *testing.T) {
+	replaced := 0
+	for i := range 6 {
+		bubble.Test(t, func(t *testing.T) {
+			if fork(t, fmt.Sprint("other content ", i)) {
+				replaced++
+			}
+		})
+	}
+	if replaced == 0 || replaced == 6 {
+		t.Errorf("the other content is the larger %d times of 6, want some", replaced)
+	}
+}
+
+// fork has a node of four learn another content of a dot, and reports whether
+// that replaced the first one.
+func fork(t *testing.T, content string) bool {
+	net := memnet.New(memnet.Config{Faults: memnet.Faults{MaxDelay: 10 * time.Millisecond}})
+	registry := prometheus.NewPedanticRegistry()
+	var peers []*fixture.Node
+	for _, name := range names(4) {
+		peers = append(peers, fixture.Start(t, net, name, func(c *gossip.Config) { c.Metrics = registry }))
+	}
+	a, b := peers[0], peers[1]
+	a.Set(t, "k", "content")
+	fixture.Eventually(t, 5*time.Second, "all have it", fixture.Agree(peers...))
+	self := a.Status().Self
+	net.Inject("b", transport.Stream, forged(b, stranger, self, 0, forgery(time.Now(), "k", content)))
+	synctest.Wait()
+	if s := b.Status().Stats; s.Forks != 1 {
+		t.Errorf("b counts %d forks, want 1", s.Forks)
+	}
+	shown, _ := b.Map.Get("k")
+	if shown != content && shown != "content" {
+		t.Errorf("b shows %q", shown)
+	}
+	time.Sleep(time.Minute) // virtual time
+	fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(peers...))
+	for _, p := range peers {
+		if !p.Has("k", "content")() { // the owner lives: it has issued its own write again
+			v, _ := p.Map.Get("k")
+			t.Errorf("%s shows %q", p.Name, v)
+		}
+	}
+	if shown == content { // b has withdrawn an update, so it needs a resync, which spreads the other content
+		metered := fixture.Scrape(t, registry)
+		for _, name := range []string{"forks", "repairs", "repaired_updates"} {
+			sum := 0.0
+			for _, p := range peers {
+				sum += metered[fmt.Sprintf("scuttlebutt_%s_total{node=%q}", name, p.Name)]
+			}
+			if sum == 0 {
+				t.Errorf("scuttlebutt_%s_total is 0 on all nodes", name)
+			}
+		}
+	}
+	for _, p := range peers {
+		p.Set(t, "by "+p.Name, "v")
+	}
+	fixture.Eventually(t, 10*time.Second, "all go on", func() bool {
+		for _, p := range peers {
+			if p.Map.Len() != 5 {
+				return false
+			}
+		}
+		return true
+	})
+	fixture.CheckInvariants(t, peers...)
+	return shown == content
+}

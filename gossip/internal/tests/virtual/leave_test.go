@@ -1,0 +1,404 @@
+package virtual
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+)
+
+// handoffTimeout is how long Leave lets a handoff go without progress.
+const handoffTimeout = 5 * time.Second
+
+func TestLeaveHandsOver(t *testing.T) {
+	for seed := range uint64(20) {
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{Seed: int64(seed), Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})
+			seeded := func(c *gossip.Config) { c.Seed = int64(seed) + 1 }
+			a, b, c := fixture.Start(t, net, "a", seeded), fixture.Start(t, net, "b", seeded), fixture.Start(t, net, "c", seeded)
+			time.Sleep(time.Minute) // rounds are rare now
+			for i := range 10 {
+				a.Set(t, fmt.Sprint(i), "last words")
+			}
+			start := time.Now()
+			if err := a.Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if d := time.Since(start); d > 3*time.Second {
+				t.Errorf("seed %d: leaving took %v", seed, d)
+			}
+			if b.Map.Len() != 10 && c.Map.Len() != 10 {
+				t.Errorf("seed %d: the last writes are at nobody", seed)
+			}
+			if state(b, "a") != transport.Left || b.Status().Peers != 1 {
+				t.Errorf("seed %d: b sees a as %v", seed, state(b, "a"))
+			}
+			fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(b, c))
+			if b.Map.Len() != 10 {
+				t.Errorf("seed %d: updates of a node that left are gone", seed)
+			}
+		})
+	}
+}
+
+// With nothing to hand over leaving takes but a goodbye, and no time if there is nobody.
+func TestLeaveAtOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		a.Set(t, "k", "v")
+		fixture.Eventually(t, 10*time.Second, "b has it", b.Has("k", "v"))
+		time.Sleep(10 * time.Second) // virtual time
+		start := time.Now()
+		if err := a.Leave(t.Context()); err != nil {
+			t.Error(err)
+		}
+		b.Set(t, "k", "w")
+		if err := b.Leave(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if d := time.Since(start); d > 100*time.Millisecond {
+			t.Errorf("took %v, want at most 100 ms", d)
+		}
+	})
+}
+
+// Two nodes that leave at about the same moment, each with a new write, do not wait for each other.
+// A node that waited would take the five seconds of handoffTimeout.
+func TestLeaveTogether(t *testing.T) {
+	for seed := range int64(50) {
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})
+			a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Seed = 2*seed + 1 })
+			b := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Seed = 2*seed + 2 })
+			fixture.Eventually(t, time.Second, "they know each other", func() bool { return a.Status().Peers*b.Status().Peers == 1 })
+			time.Sleep(time.Duration(seed%2) * time.Minute) // they have just met, or have been idle
+			var wg sync.WaitGroup
+			for p, delay := range map[*fixture.Node]time.Duration{a: 0, b: time.Duration(seed%5) * 10 * time.Millisecond} {
+				p.Set(t, p.Name, "last words")
+				wg.Go(func() {
+					time.Sleep(delay)
+					start := time.Now()
+					if err := p.Leave(t.Context()); err != nil {
+						t.Errorf("seed %d: %s: Leave: %v", seed, p.Name, err)
+					}
+					if d := time.Since(start); d > time.Second {
+						t.Errorf("seed %d: %s took %v to leave, want at most 1s", seed, p.Name, d)
+					}
+				})
+			}
+			wg.Wait()
+		})
+	}
+}
+
+// Who finds nobody to hand over to says so if others were expected, and how many keys go.
+func TestLeaveWithoutHeirs(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		end  func(net *memnet.Network, b *fixture.Node) error // of the other node
+		keys int
+		want error
+	}{
+		{"the other one left", func(_ *memnet.Network, b *fixture.Node) error { return b.Leave(context.Background()) }, 3, nil},
+		{"the other one failed", func(net *memnet.Network, _ *fixture.Node) error { net.Crash("b"); return nil }, 3, gossip.ErrNotHandedOver},
+		{"there is nothing to lose", func(net *memnet.Network, _ *fixture.Node) error { net.Crash("b"); return nil }, 0, nil},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{})
+			var log bytes.Buffer
+			a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+			b := fixture.Start(t, net, "b")
+			for i := range tt.keys {
+				a.Set(t, fmt.Sprint(i), "v")
+			}
+			a.Set(t, "deleted", "v")
+			if err := a.Map.Delete(t.Context(), "deleted"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second) // virtual time
+			if err := tt.end(net, b); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second) // virtual time: b is found failed
+			if err := a.Leave(t.Context()); !errors.Is(err, tt.want) {
+				t.Errorf("%s: Leave: %v, want %v", tt.name, err, tt.want)
+			}
+			if said := strings.Contains(log.String(), fmt.Sprint("keys=", tt.keys)); said != (tt.want != nil) {
+				t.Errorf("%s: the log says how many keys go: %v\n%s", tt.name, said, &log)
+			}
+		})
+	}
+}
+
+func TestLeaveGivesUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
+		a, _ := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		time.Sleep(10 * time.Second) // virtual time
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		a.Set(t, "k", "v")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		start := time.Now()
+		if err := a.Leave(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Leave: %v, want the context's error", err)
+		}
+		if d := time.Since(start); d != time.Second {
+			t.Errorf("took %v, want 1 s", d)
+		}
+		if err := a.Map.Set(t.Context(), "k", "v"); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("Set: %v, want ErrClosed", err)
+		}
+	})
+}
+
+func TestLeaveWithoutDeadlineEnds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		time.Sleep(10 * time.Second) // virtual time
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		a.Set(t, "k", "v")
+		start := time.Now()
+		if err := a.Leave(t.Context()); !errors.Is(err, gossip.ErrNotHandedOver) {
+			t.Errorf("Leave: %v, want ErrNotHandedOver: nobody has the last write", err)
+		}
+		if d := time.Since(start); d != handoffTimeout {
+			t.Errorf("took %v, want %v", d, handoffTimeout)
+		}
+		if state(b, "a") != transport.Left {
+			t.Error("a did not say goodbye")
+		}
+	})
+}
+
+// Close ends a Leave that waits; writes are refused meanwhile.
+func TestCloseWhileLeaving(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
+		a, _ := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		time.Sleep(10 * time.Second) // virtual time
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		a.Set(t, "k", "v")
+		left := make(chan error)
+		start := time.Now()
+		go func() { left <- a.Leave(context.Background()) }()
+		time.Sleep(time.Second) // virtual time
+		if err := a.Map.Set(t.Context(), "k", "w"); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("Set while leaving: %v, want ErrClosed", err)
+		}
+		if err := a.Leave(t.Context()); !errors.Is(err, gossip.ErrClosed) {
+			t.Errorf("second Leave: %v, want ErrClosed", err)
+		}
+		closed := a.Close()
+		errs := []error{closed, <-left}
+		if n := len(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, gossip.ErrClosed) })); n != 1 {
+			t.Errorf("Close: %v, and Leave: want ErrClosed from one of them", closed)
+		}
+		if d := time.Since(start); d > time.Second {
+			t.Errorf("took %v, want no more than 1 s", d)
+		}
+	})
+}
+
+func TestMemberEvents(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a")
+		var got []string
+		slow := false
+		done := make(chan struct{})
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			defer close(done)
+			for e := range a.MemberEvents(ctx) {
+				got = append(got, fmt.Sprint(e.Name, " ", e.State, " ", e.Joined))
+				if a.Status(); slow { // the loop may call the node, and take its time
+					time.Sleep(time.Minute) // virtual time
+				}
+			}
+		}()
+		expect := func(want ...string) {
+			t.Helper()
+			synctest.Wait()
+			if !slices.Equal(got, want) {
+				t.Errorf("events %q, want %q", got, want)
+			}
+			got = nil
+		}
+		expect("a alive true")
+		b := fixture.Start(t, net, "b")
+		expect("b alive true")
+		_ = b.Leave(t.Context())
+		expect("b left false")
+		fixture.Start(t, net, "c")
+		expect("c alive true")
+		net.Partition([]string{"c"})
+		time.Sleep(10 * time.Second) // virtual time
+		expect("c suspect false", "c failed false")
+		net.Heal()
+		expect("c alive false")
+		slow = true
+		fixture.Start(t, net, "d")
+		expect("d alive true")
+		for range 3 { // the reader sleeps and misses that
+			net.Partition([]string{"c"})
+			time.Sleep(5 * time.Second) // virtual time
+			net.Heal()
+		}
+		net.Partition([]string{"d"})
+		time.Sleep(2 * time.Minute) // virtual time
+		expect("d failed false")
+		cancel()
+		<-done
+	})
+}
+
+// On a bad network, a Leave that did not give up has handed over everything,
+// also while others write all the time.
+func TestLeaveOnABadNetwork(t *testing.T) {
+	for seed := range fixture.Size(2, 12) {
+		busy := seed%2 == 1
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{Seed: int64(seed), Faults: memnet.Faults{
+				Loss: 0.3, Duplicate: 0.1, Streams: true, MinDelay: time.Millisecond, MaxDelay: 50 * time.Millisecond,
+			}})
+			seeded := func(c *gossip.Config) { c.Seed = int64(seed) + 1 }
+			a := fixture.Start(t, net, "a", seeded)
+			others := make([]*fixture.Node, 5)
+			for i := range others {
+				others[i] = fixture.Start(t, net, fmt.Sprint("b", i), seeded)
+			}
+			time.Sleep(time.Minute) // virtual time
+			write := func(d time.Duration) {
+				for i := 0; busy && i < int(d/time.Millisecond); i++ {
+					others[i%len(others)].Set(t, fmt.Sprint("noise", i%100), fmt.Sprint(i))
+					time.Sleep(time.Millisecond) // virtual time
+				}
+			}
+			write(2 * time.Second)
+			for i := range 10 {
+				a.Set(t, fmt.Sprint(i), "last words")
+			}
+			start := time.Now()
+			left := make(chan error)
+			go func() { left <- a.Leave(context.Background()) }()
+			write(2 * time.Second)
+			if err := <-left; err != nil {
+				t.Error(err)
+			}
+			gaveUp := time.Since(start) >= handoffTimeout
+			time.Sleep(10 * time.Second) // virtual time
+			if n := others[0].Status().Vector.Version(a.Status().Self); n != 10 && !gaveUp {
+				t.Errorf("seed %d, busy %v: %d of 10 updates were handed over", seed, busy, n)
+			}
+		})
+	}
+}
+
+// inherit starts nodes that have bulkKeys keys, whose writer has left.
+func inherit(t *testing.T, net *memnet.Network, names ...string) (heirs []*fixture.Node) {
+	t.Helper()
+	writer := startWithBulk(t, net, "writer")
+	for _, name := range names {
+		p := fixture.Start(t, net, name, smallWindow)
+		if err := p.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		heirs = append(heirs, p)
+	}
+	if err := writer.Leave(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return heirs
+}
+
+// Leave hands off keys that other nodes wrote, however long that takes. Nodes that leave together do not
+// rely on each other.
+func TestLeaveHandsOffInheritedKeys(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
+		bubble.Test(t, func(t *testing.T) {
+			net := slowNetwork(100 * time.Millisecond)
+			old := inherit(t, net, names...)
+			young, begin := fixture.Start(t, net, "young", smallWindow), time.Now()
+			var wg sync.WaitGroup
+			for _, p := range old {
+				wg.Go(func() {
+					if err := p.Leave(t.Context()); err != nil || young.Map.Len() != bulkKeys {
+						t.Errorf("%s: Leave returned %v when the heir had %d of %d keys", p.Name, err, young.Map.Len(), bulkKeys)
+					}
+				})
+			}
+			wg.Wait()
+			if d := time.Since(begin); d < 2*handoffTimeout {
+				t.Errorf("the handoff took only %v, which does not test a slow one", d)
+			}
+			if err := young.Synced(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// Leave reports the keys that it has inherited and could not hand off.
+func TestLeaveReportsInheritedKeys(t *testing.T) {
+	for _, cutShort := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{DetectAfter: time.Hour, Faults: memnet.Faults{MinDelay: 100 * time.Millisecond, Streams: true}})
+			old := inherit(t, net, "a")[0]
+			young := fixture.Start(t, net, "young", smallWindow)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			time.AfterFunc(time.Second, func() {
+				if cutShort {
+					cancel()
+				} else {
+					net.Partition([]string{"young"})
+				}
+			})
+			if err := old.Leave(ctx); !errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, context.Canceled) != cutShort {
+				t.Errorf("cut short: %t: Leave returned %v, want ErrNotHandedOver", cutShort, err)
+			}
+			time.Sleep(time.Minute) // virtual time
+			if young.Status().Synced {
+				t.Errorf("the heir is synced with %d of %d keys", young.Map.Len(), bulkKeys)
+			}
+		})
+	}
+}
+
+// A cluster that shuts down as a whole has no heirs, and its nodes soon find that out.
+func TestWholeClusterLeaves(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := slowNetwork(time.Millisecond)
+		var all []*fixture.Node
+		for _, name := range names(20) {
+			all = append(all, fixture.Start(t, net, name))
+			all[len(all)-1].Set(t, name, "v")
+		}
+		begin := time.Now()
+		var wg sync.WaitGroup
+		for _, p := range all {
+			wg.Go(func() {
+				if err := p.Leave(t.Context()); err != nil || time.Since(begin) > time.Second {
+					t.Errorf("%s: Leave returned %v after %v", p.Name, err, time.Since(begin))
+				}
+			})
+		}
+		wg.Wait()
+	})
+}

@@ -1,0 +1,466 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// In a cluster in which not all have links to all, a write is everywhere after a few
+// messages in a row all the same, without a round.
+func TestLiveInALargeCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const nodes = 24
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 2 * time.Millisecond}})
+		var peers []*fixture.Node
+		for i := range nodes {
+			peers = append(peers, fixture.Start(t, net, fmt.Sprintf("n%02d", i), func(c *gossip.Config) { c.Interval = time.Hour }))
+		}
+		time.Sleep(12 * time.Hour) // rounds are rare
+		ends, begun := 0, uint64(0)
+		for _, p := range peers {
+			s := p.Status()
+			ends += s.Links
+			begun += s.Stats.Exchanges.Started
+		}
+		if ends > 12*nodes {
+			t.Errorf("%d ends of links, want about 8 of each of %d nodes", ends, nodes)
+		}
+		for i := range 5 {
+			for j, p := range peers {
+				p.Set(t, fmt.Sprint(i, " ", j), "v")
+			}
+			time.Sleep(30 * time.Millisecond) // virtual time
+			synctest.Wait()
+			for _, p := range peers {
+				if got := p.Map.Len(); got != (i+1)*nodes {
+					t.Fatalf("%s has %d keys 30 ms after write %d of each, want %d", p.Name, got, i+1, (i+1)*nodes)
+				}
+			}
+		}
+		applied, twice := uint64(0), uint64(0)
+		for _, p := range peers {
+			s := p.Status()
+			applied += s.Stats.LiveApplied
+			twice += s.Stats.LiveRedundant
+			begun -= s.Stats.Exchanges.Started
+		}
+		if begun != 0 || twice > 2*applied {
+			t.Errorf("%d exchanges; %d updates came over links, %d came again", -begun, applied, twice)
+		}
+	})
+}
+
+// A value that is too large for a live message is everywhere after a few messages in a row
+// all the same, without a round.
+func TestLargeValuesAtOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
+		var peers []*fixture.Node
+		for i := range 4 {
+			peers = append(peers, fixture.Start(t, net, fmt.Sprint("n", i), func(c *gossip.Config) { c.Interval = time.Hour }))
+		}
+		time.Sleep(12 * time.Hour) // rounds are rare
+		for i, size := range []int{1, 500_000, 530_000, 1_000_000, 1, 1_000_000} {
+			value := strings.Repeat("v", size)
+			peers[i%2].Set(t, "before", fmt.Sprint(i)) // the others rely on the links
+			peers[i%2].Set(t, "large", value)
+			time.Sleep(20 * time.Millisecond) // virtual time
+			synctest.Wait()
+			for _, p := range peers {
+				if got, _ := p.Map.Get("large"); got != value {
+					t.Errorf("%s has a value of %d bytes 20 ms after one of %d was written", p.Name, len(got), size)
+				}
+			}
+		}
+	})
+}
+
+// What is written after a value that uses up the budget of an exchange comes with the next one,
+// at once.
+func TestWritesBehindLargeValues(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
+		var peers []*fixture.Node
+		write := func(what string) {
+			for _, p := range peers {
+				p.Set(t, what+p.Name, "v")
+			}
+		}
+		for i := range 3 {
+			peers = append(peers, fixture.Start(t, net, fmt.Sprint("n", i), func(c *gossip.Config) { c.MaxUpdate = 4 << 20 }))
+		}
+		time.Sleep(10 * time.Second) // virtual time
+		write("before")
+		time.Sleep(300 * time.Millisecond) // virtual time
+		peers[0].Set(t, "large", strings.Repeat("v", 3<<20))
+		write("after")
+		time.Sleep(100 * time.Millisecond) // virtual time
+		synctest.Wait()
+		for _, p := range peers {
+			if n := p.Map.Len(); n != 7 {
+				t.Errorf("%s has %d keys after 100 ms, want 7", p.Name, n)
+			}
+		}
+	})
+}
+
+// severed is a transport whose connections go for good while a message is given to one.
+type severed struct {
+	transport.Linker
+	armed, gone atomic.Bool
+	changed     chan struct{}
+}
+
+func (s *severed) Send(to string, ch transport.Channel, msg []byte) error {
+	if ch != transport.Stream || !s.armed.Load() {
+		return s.Linker.Send(to, ch, msg)
+	}
+	s.gone.Store(true)
+	s.tell()
+	return transport.ErrQueueFull
+}
+
+func (s *severed) tell() {
+	select {
+	case s.changed <- struct{}{}:
+	default: // the last one was not seen yet
+	}
+}
+
+func (s *severed) Links(buf []transport.Link) []transport.Link {
+	if s.gone.Load() {
+		return buf
+	}
+	return s.Linker.Links(buf)
+}
+
+func (s *severed) Changed() <-chan struct{} { return s.changed }
+
+// The engine learns that a link is gone, even if it went with a message.
+func TestLinkGoesWithMessage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		s := &severed{changed: make(chan struct{}, 1)}
+		a := fixture.Start(t, net, "a", func(cfg *gossip.Config) {
+			s.Linker = cfg.Transport.(transport.Linker)
+			cfg.Transport = s
+		})
+		fixture.Start(t, net, "b")
+		fixture.Eventually(t, time.Minute, "there is a link", func() bool {
+			s.tell()
+			return a.Status().Links == 1
+		})
+		s.armed.Store(true)
+		if err := a.Map.Set(t.Context(), "k", "v"); err != nil {
+			t.Fatal(err)
+		}
+		fixture.Eventually(t, time.Minute, "there is none", func() bool { return s.gone.Load() && a.Status().Links == 0 })
+	})
+}
+
+// countWarnings returns a logger that counts the messages that contain the given text.
+func countWarnings(text string) (*slog.Logger, *atomic.Int32) {
+	var n atomic.Int32
+	return slog.New(lineHandler(func(line string) {
+		if strings.Contains(line, text) {
+			n.Add(1)
+		}
+	})), &n
+}
+
+// An update that exceeds the transport's limit arrives, and so do the updates after it.
+func TestUpdateTooLargeForTransport(t *testing.T) {
+	for name, tt := range map[string]struct {
+		net        memnet.Config
+		size       int
+		roundsOnly bool
+	}{
+		"default limit": {memnet.Config{}, 5 << 20, false},
+		"small limit":   {memnet.Config{MaxStream: 8 << 10}, 500 << 10, false},
+		"rounds only":   {memnet.Config{MaxStream: 64 << 10}, 500 << 10, true},
+		"datagram":      {memnet.Config{MaxDatagram: 300}, 500, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				net := memnet.New(tt.net)
+				log, warnings := countWarnings("too large for the transport")
+				use := func(c *gossip.Config) { c.MaxUpdate, c.RoundsOnly, c.Logger = 8<<20, tt.roundsOnly, log }
+				a, b := fixture.Start(t, net, "a", use), fixture.Start(t, net, "b", use)
+				a.Set(t, "large", "not yet")
+				fixture.Eventually(t, time.Minute, "b has the first value", b.Has("large", "not yet"))
+				value := strings.Repeat("v", tt.size)
+				a.Set(t, "large", value)
+				a.Set(t, "small", "v")
+				late := fixture.Start(t, net, "late", use)
+				for _, p := range []*fixture.Node{b, late} {
+					fixture.Eventually(t, time.Minute, "both updates arrive", func() bool { return p.Has("large", value)() && p.Has("small", "v")() })
+				}
+				fixture.Eventually(t, time.Second, "a warning is logged", func() bool { return warnings.Load() > 0 })
+			})
+		})
+	}
+}
+
+// A linked peer dies, or stops, or is cut off, while all nodes write. From a second later
+// on the others have each other's writes as soon as before; what they send to the one that
+// is gone does not grow with what is written; and when it is back all have everything.
+func TestPeerFaults(t *testing.T) {
+	tests := []struct {
+		name   string
+		writes bool // the victim goes on writing
+		begin  func(f *faulty)
+		end    func(f *faulty)
+	}{
+		{
+			"kill", false,
+			func(f *faulty) { f.net.Crash(victim) },
+			func(f *faulty) { f.join(victim) },
+		},
+		{
+			"stop", false,
+			func(f *faulty) { f.holds[victim].set(true) },
+			func(f *faulty) { f.holds[victim].set(false) },
+		},
+		{
+			"partition", true,
+			func(f *faulty) { f.net.Partition([]string{victim}) },
+			func(f *faulty) { f.net.Heal() },
+		},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) {
+				f := startFaulty(t)
+				ctx, stop := context.WithCancel(t.Context())
+				victims, stopVictim := context.WithCancel(ctx)
+				f.write(ctx, others...)
+				f.write(victims, victim)
+
+				before := f.measure(3 * time.Second)
+				if !tt.writes {
+					stopVictim()
+					time.Sleep(time.Second) // virtual time; what it wrote has left it
+				}
+				f.sent.Store(0)
+				tt.begin(f)
+				time.Sleep(time.Second) // virtual time; the bound that is promised
+				during := f.measure(3 * time.Second)
+				sent := f.sent.Load()
+				tt.end(f)
+				time.Sleep(time.Second) // virtual time
+				after := f.measure(3 * time.Second)
+				stop()
+				stopVictim()
+				f.loops.Wait()
+
+				t.Logf("p99 before %v, during %v, after %v; %d bytes to the victim", before, during, after, sent)
+				for _, p99 := range []time.Duration{during, after} {
+					if p99 > before+maxDelay/4 {
+						t.Errorf("p99 %v, %v before", p99, before)
+					}
+				}
+				if most := int64(len(others) * 80 << 10); sent > most { // 64 KiB of updates each, and what is around them
+					t.Errorf("%d bytes went to the one that was gone, at most %d", sent, most)
+				}
+				f.agree()
+			})
+		})
+	}
+}
+
+const (
+	victim     = "d"
+	pace       = 20 * time.Millisecond // between two writes of a node
+	valueBytes = 4000
+	maxDelay   = 4 * time.Millisecond // of the network
+)
+
+var others = []string{"a", "b", "c"}
+
+// faulty is a cluster with a victim.
+type faulty struct {
+	t     *testing.T
+	net   *memnet.Network
+	peers map[string]*fixture.Node
+	holds map[string]*hold
+	sent  atomic.Int64 // bytes to the victim
+	loops sync.WaitGroup
+
+	mu      sync.Mutex
+	written map[string]string
+	seen    map[string]time.Duration // by receiver and value: how old it was when it showed
+}
+
+func startFaulty(t *testing.T) *faulty {
+	f := &faulty{
+		t: t, peers: map[string]*fixture.Node{}, holds: map[string]*hold{}, written: map[string]string{}, seen: map[string]time.Duration{},
+		net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: maxDelay / 4, MaxDelay: maxDelay}}),
+	}
+	f.net.Tap(func(_, to string, _ transport.Channel, msg []byte) {
+		if to == victim {
+			f.sent.Add(int64(len(msg)))
+		}
+	})
+	for _, name := range append(slices.Clone(others), victim) {
+		f.join(name)
+	}
+	fixture.Eventually(t, 10*time.Second, "all have links to each other", func() bool {
+		return !slices.ContainsFunc(slices.Collect(maps.Values(f.peers)), func(p *fixture.Node) bool { return p.Status().Links < len(others) })
+	})
+	for _, name := range others {
+		go f.watch(f.peers[name])
+	}
+	synctest.Wait() // they have begun
+	return f
+}
+
+func (f *faulty) join(name string) {
+	f.peers[name] = fixture.Start(f.t, f.net, name, func(c *gossip.Config) {
+		f.holds[name] = newHold(c.Transport.(*memnet.Endpoint))
+		c.Transport = f.holds[name]
+	})
+}
+
+// write has nodes write until ctx is done.
+func (f *faulty) write(ctx context.Context, names ...string) {
+	for _, name := range names {
+		p := f.peers[name]
+		f.loops.Go(func() {
+			for i := 0; ctx.Err() == nil; i++ {
+				key, value := fmt.Sprint(name, "/", i%25), fmt.Sprint(i, " of ", name, strings.Repeat(".", valueBytes))
+				if i%7 == 0 {
+					key = fmt.Sprint(name, "/once/", i)
+				}
+				p.Set(f.t, key, value)
+				f.mu.Lock()
+				f.written[key] = value
+				f.mu.Unlock()
+				time.Sleep(pace) // virtual time
+			}
+		})
+	}
+}
+
+// watch notes how old others' writes are when they show.
+func (f *faulty) watch(p *fixture.Node) {
+	for c := range p.Map.Watch(f.t.Context(), model.WatchConfig{}) {
+		if c.Replica.Node == p.Name || c.Replica.Node == victim {
+			continue
+		}
+		f.mu.Lock()
+		f.seen[p.Name+" "+c.Value] = time.Since(c.Time.Time())
+		f.mu.Unlock()
+	}
+}
+
+// measure returns the 99th percentile of the ages in a while.
+func (f *faulty) measure(d time.Duration) time.Duration {
+	f.mu.Lock()
+	clear(f.seen)
+	f.mu.Unlock()
+	time.Sleep(d) // virtual time
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	ages := slices.Sorted(maps.Values(f.seen))
+	if want := int(d/pace) * len(others) * (len(others) - 1); len(ages) < want*98/100 {
+		f.t.Errorf("%d writes showed in %v, want about %d", len(ages), d, want)
+	}
+	return ages[len(ages)*99/100]
+}
+
+// agree waits until all nodes show all that was written, and nothing else.
+func (f *faulty) agree() {
+	f.t.Helper()
+	fixture.Eventually(f.t, 10*time.Second, "all have everything", func() bool {
+		for _, p := range f.peers {
+			if !p.Status().Clean || !maps.Equal(maps.Collect(p.Map.All()), f.written) {
+				return false
+			}
+		}
+		return true
+	})
+	want := f.peers[victim].Status()
+	for name, p := range f.peers {
+		if s := p.Status(); s.Vector.Compare(want.Vector) != clock.Equal || s.Spaces[0].Hash != want.Spaces[0].Hash {
+			f.t.Errorf("%s has %v, %s has %v", name, s.Vector, victim, want.Vector)
+		}
+		fixture.CheckInvariants(f.t, p)
+	}
+}
+
+// hold is a transport of a node that can be stopped: then nothing comes, what arrives
+// waits as far as there is room, and nothing goes.
+type hold struct {
+	*memnet.Endpoint
+	in   chan transport.Packet
+	held chan bool
+	mute atomic.Bool
+}
+
+func newHold(e *memnet.Endpoint) *hold {
+	h := &hold{Endpoint: e, in: make(chan transport.Packet), held: make(chan bool)}
+	go h.run()
+	return h
+}
+
+func (h *hold) run() {
+	defer close(h.in)
+	for {
+		select {
+		case is := <-h.held:
+			for is {
+				is = <-h.held
+			}
+		case p, ok := <-h.Endpoint.Receive():
+			if !ok {
+				return
+			}
+			h.in <- p
+		}
+	}
+}
+
+func (h *hold) set(held bool) {
+	h.mute.Store(held)
+	h.held <- held
+}
+
+// Receive implements transport.Transport.
+func (h *hold) Receive() <-chan transport.Packet { return h.in }
+
+// Send implements transport.Transport.
+func (h *hold) Send(to string, ch transport.Channel, msg []byte) error {
+	if h.mute.Load() {
+		return nil
+	}
+	return h.Endpoint.Send(to, ch, msg)
+}
+
+// lineHandler calls a function for each line of any level.
+type lineHandler func(msg string)
+
+func (lineHandler) Enabled(context.Context, slog.Level) bool { return true }
+
+func (h lineHandler) Handle(_ context.Context, r slog.Record) error { h(r.Message); return nil }
+
+func (h lineHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+func (h lineHandler) WithGroup(string) slog.Handler { return h }

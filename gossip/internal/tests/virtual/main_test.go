@@ -1,0 +1,11 @@
+// Package virtual tests package gossip through its public API, on in-memory networks and in virtual
+// time. Sleeping costs nothing here, and timings are exact.
+package virtual
+
+import (
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+)
+
+func TestMain(m *testing.M) { fixture.Main(m) }

@@ -1,0 +1,284 @@
+package virtual
+
+import (
+	"errors"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func TestMetrics(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		registry := prometheus.NewPedanticRegistry()
+		metrics := func(c *gossip.Config) { c.Metrics = registry }
+		a, b := fixture.Start(t, net, "a", metrics), fixture.Start(t, net, "b", metrics)
+		var numbers model.Map[int]
+		fixture.Must(t, a.Attach("n", &numbers))
+		a.Set(t, "k", "v")
+		a.Set(t, "l", "v")
+		_ = numbers.Set(t.Context(), "n", 1)
+		fixture.Eventually(t, 10*time.Second, "b has three", func() bool { return b.Status().Stats.UpdatesApplied == 3 })
+		_ = a.Map.Delete(t.Context(), "l")
+		fixture.Eventually(t, 10*time.Second, "b has four", func() bool { return b.Status().Stats.UpdatesApplied == 4 })
+		time.Sleep(time.Second) // rounds go on, and nothing is collected yet
+
+		got := fixture.Scrape(t, registry)
+		for name, want := range map[string]float64{
+			`scuttlebutt_updates_total{direction="written",node="a"}`:  4,
+			`scuttlebutt_updates_total{direction="received",node="b"}`: 4,
+			`scuttlebutt_clean{node="b"}`:                              1,
+			`scuttlebutt_pending{node="b"}`:                            0,
+			`scuttlebutt_replicas{node="b"}`:                           1,
+			`scuttlebutt_members{node="a",state="alive"}`:              2,
+			`scuttlebutt_members{node="a",state="failed"}`:             0,
+			`scuttlebutt_retained_updates{node="b",space="s"}`:         2,
+			`scuttlebutt_tombstones{node="b",space="s"}`:               1,
+			`scuttlebutt_retained_updates{node="b",space=""}`:          1, // relayed
+			`scuttlebutt_retained_updates{node="a",space="n"}`:         1,
+			`scuttlebutt_staleness_seconds_count{node="b"}`:            3,
+			`scuttlebutt_dropped_total{node="a",reason="cluster"}`:     0,
+		} {
+			if v, ok := got[name]; !ok || v != want {
+				t.Errorf("%s = %v, %v, want %v", name, v, ok, want)
+			}
+		}
+		for _, name := range []string{
+			`scuttlebutt_messages_total{direction="sent",kind="syn",node="a"}`,
+			`scuttlebutt_messages_total{direction="received",kind="ack",node="a"}`,
+			`scuttlebutt_bytes_total{channel="datagram",direction="sent",node="a"}`,
+			`scuttlebutt_bytes_total{channel="datagram",direction="received",node="b"}`,
+			`scuttlebutt_exchanges_total{node="a",result="equal"}`,
+		} {
+			if got[name] == 0 {
+				t.Errorf("%s is %v, want more than 0", name, got[name])
+			}
+		}
+
+		// One registry has no room for two nodes of one name.
+		if err := startAlone(t, gossip.Config{Name: "a", Metrics: registry}); err == nil {
+			t.Error("two nodes of one name have registered")
+		}
+
+		_ = a.Close()
+		if got := fixture.Scrape(t, registry); len(got) == 0 || slices.ContainsFunc(keys(got), func(s string) bool { return strings.Contains(s, `node="a"`) }) {
+			t.Error("a closed node's metrics are still registered")
+		}
+		again := fixture.Start(t, net, "a", metrics)
+		_ = again.Close()
+		_ = b.Close()
+		if got := fixture.Scrape(t, registry); len(got) != 0 {
+			t.Errorf("%d metrics are left", len(got))
+		}
+	})
+}
+
+// A registerer with a label node keeps it, and its nodes are told apart by another.
+func TestMetricsWithLabelNode(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewPedanticRegistry()
+		labelled := prometheus.WrapRegistererWith(prometheus.Labels{"node": "k8s-7"}, registry)
+		net := memnet.New(memnet.Config{})
+		metrics := func(c *gossip.Config) { c.Metrics = labelled }
+		a, b := fixture.Start(t, net, "a", metrics), fixture.Start(t, net, "b", metrics)
+		wantNodes(t, registry, `exported_node="a",node="k8s-7"`, `exported_node="b",node="k8s-7"`)
+
+		refused := gossip.Config{Name: "a", Metrics: labelled}
+		if err := startAlone(t, refused); !errors.As(err, new(prometheus.AlreadyRegisteredError)) {
+			t.Errorf("a second a: %v, want that its metrics are there already", err)
+		}
+		_ = a.Close()
+		wantNodes(t, registry, `exported_node="b",node="k8s-7"`)
+		_ = b.Close()
+		wantNodes(t, registry)
+	})
+}
+
+// Nodes of one name in different clusters share a registry; the first has the labels that
+// it has alone.
+func TestMetricsOfSeveralClusters(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewPedanticRegistry()
+		start := func(cluster, name string) *fixture.Node {
+			return fixture.StartAlone(t, name, func(c *gossip.Config) { c.Cluster, c.Metrics = cluster, registry })
+		}
+		orders := start("orders", "host-1")
+		wantNodes(t, registry, `node="host-1"`)
+		billing := start("billing", "host-1")
+		start("billing", "host-2")
+		start("orders", "stock/host-1") // a name that looks like the label of the next
+		start("stock", "host-1")
+		wantNodes(t, registry, `node="billing/host-1"`, `node="host-1"`, `node="host-2"`, `node="stock/host-1"`, `node="stock/stock/host-1"`)
+
+		if err := startAlone(t, gossip.Config{Name: "host-1", Cluster: "billing", Metrics: registry}); err == nil {
+			t.Error("two nodes of one name and cluster have registered")
+		}
+		_ = orders.Close()
+		_ = billing.Close()
+		wantNodes(t, registry, `node="host-2"`, `node="stock/host-1"`, `node="stock/stock/host-1"`)
+	})
+}
+
+// A node that cannot register all its metrics does not start, and leaves none behind.
+func TestMetricsRefused(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewPedanticRegistry()
+		other := prometheus.NewGauge(prometheus.GaugeOpts{Name: "scuttlebutt_clean", Help: "Something else."})
+		registry.MustRegister(other)
+		err := startAlone(t, gossip.Config{Name: "a", Metrics: registry})
+		if err == nil || !strings.HasPrefix(err.Error(), "gossip: Config.Metrics: ") || !strings.Contains(err.Error(), "scuttlebutt_clean") {
+			t.Errorf("Start: %v, want an error that names Config.Metrics and the metric", err)
+		}
+		if got := keys(fixture.Scrape(t, registry)); !slices.Equal(got, []string{"scuttlebutt_clean{}"}) {
+			t.Errorf("registered: %v", got)
+		}
+	})
+}
+
+// startAlone starts a node on a network of its own, and returns why it cannot.
+func startAlone(t *testing.T, cfg gossip.Config) error {
+	t.Helper()
+	endpoint, err := memnet.New(memnet.Config{}).Join(cfg.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer endpoint.Close(t.Context())
+	cfg.Transport = endpoint
+	n, err := gossip.Start(t.Context(), cfg)
+	if err == nil {
+		_ = n.Close()
+	}
+	return err
+}
+
+// wantNodes compares the labels of a metric that every node has once.
+func wantNodes(t *testing.T, registry *prometheus.Registry, want ...string) {
+	t.Helper()
+	var got []string
+	for name := range fixture.Scrape(t, registry) {
+		if labels, ok := strings.CutPrefix(name, "scuttlebutt_clean{"); ok {
+			got = append(got, strings.TrimSuffix(labels, "}"))
+		}
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		t.Errorf("nodes by their labels: %q, want %q", got, want)
+	}
+}
+
+// A quantile is known to a bucket: where a cluster is healthy, and where it is
+// not, that must say something.
+func TestStalenessBuckets(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	fixture.StartAlone(t, "a", fixture.Metrics(registry))
+	families, err := registry.Gather()
+	fixture.Must(t, err)
+	var bounds []float64
+	for _, f := range families {
+		if f.GetName() == "scuttlebutt_staleness_seconds" {
+			for _, b := range f.GetMetric()[0].GetHistogram().GetBucket() {
+				bounds = append(bounds, b.GetUpperBound())
+			}
+		}
+	}
+	for _, r := range []struct{ from, to, ratio float64 }{
+		{bounds[0], 300, 5}, {.05, .5, 1.5001}, {5, 30, 1.5001},
+	} {
+		at := r.from
+		if !slices.Contains(bounds, r.from) || !slices.Contains(bounds, r.to) {
+			t.Errorf("no bucket ends at %v, or at %v", r.from, r.to)
+		}
+		for _, b := range bounds {
+			if b <= r.from || b > r.to {
+				continue
+			}
+			if b > r.ratio*at {
+				t.Errorf("from %v to %v in one bucket, want at most %v times", at, b, r.ratio)
+			}
+			at = b
+		}
+	}
+}
+
+// Every metric is listed in docs/monitoring.md, and no other.
+func TestMetricsAreDocumented(t *testing.T) {
+	doc, err := os.ReadFile("../../../docs/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed := map[string]bool{}
+	for _, name := range regexp.MustCompile(`\bscuttlebutt_[a-z_]+`).FindAllString(string(doc), -1) {
+		listed[name] = true
+	}
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewPedanticRegistry()
+		net := memnet.New(memnet.Config{})
+		a := fixture.Start(t, net, "a", func(c *gossip.Config) {
+			c.Metrics, c.Dir = registry, t.TempDir()
+			c.Transport = counting{c.Transport.(*memnet.Endpoint)}
+		})
+		// One gauge has series only while collection waits for a node.
+		b := fixture.Start(t, net, "b")
+		a.Set(t, "k", "v")
+		fixture.Eventually(t, time.Minute, "b has k", b.Has("k", "v"))
+		fixture.Must(t, b.Close())
+		a.Delete(t, "k")
+		fixture.Eventually(t, time.Minute, "a waits for b", waitsFor(a, "b"))
+		families, err := registry.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range families {
+			if !listed[f.GetName()] {
+				t.Errorf("%s is not documented", f.GetName())
+			}
+			delete(listed, f.GetName())
+		}
+	})
+	for name := range listed {
+		t.Errorf("%s is documented and does not exist", name)
+	}
+}
+
+// counting is a transport with counters of its own.
+type counting struct{ *memnet.Endpoint }
+
+func (counting) Counters() map[string]uint64 { return map[string]uint64{"resent": 3} }
+
+func TestMetricsLint(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewPedanticRegistry()
+		fixture.StartAlone(t, "a", func(c *gossip.Config) { c.Metrics, c.Dir = registry, t.TempDir() })
+		families, err := registry.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		problems, err := promlint.NewWithMetricFamilies(families).Lint()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range problems {
+			t.Errorf("%s: %s", p.Metric, p.Text)
+		}
+	})
+}
+
+func keys(m map[string]float64) []string {
+	var list []string
+	for k := range m {
+		list = append(list, k)
+	}
+	return list
+}

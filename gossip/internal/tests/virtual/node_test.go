@@ -1,0 +1,486 @@
+package virtual
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+func TestTwoNodesReplicate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		a.Set(t, "k", "v")
+		if !a.Has("k", "v")() {
+			t.Error("a write does not show at once where it was made")
+		}
+		fixture.Eventually(t, 5*time.Second, "b has a's write", b.Has("k", "v"))
+		b.Set(t, "k", "w")
+		fixture.Eventually(t, 5*time.Second, "a has b's overwrite", a.Has("k", "w"))
+		if err := a.Map.Delete(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		fixture.Eventually(t, 5*time.Second, "b has a's delete", b.Has("k", ""))
+		for _, n := range []*fixture.Node{a, b} {
+			fixture.CheckInvariants(t, n)
+			s := n.Status()
+			if !s.Clean || s.Pending != 0 || s.Vector.Len() != 2 || s.Peers != 1 || s.Self.Node != n.Name || s.Addr == "" {
+				t.Errorf("status %+v", s)
+			}
+			if len(s.Spaces) != 1 || s.Spaces[0].Tombstones != 1 || s.Spaces[0].Updates != 1 {
+				t.Errorf("spaces %+v, want one with one tombstone", s.Spaces)
+			}
+		}
+	})
+}
+
+// A write wakes a node that has slowed down: what is fresh need not wait for
+// the next round of a quiet cluster.
+func TestWriteWakesTheTimer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		b.Set(t, "first", "v")
+		time.Sleep(10 * time.Minute) // virtual time
+		a.Set(t, "k", "v")
+		fixture.Eventually(t, 100*time.Millisecond, "b has the write", b.Has("k", "v"))
+	})
+}
+
+func TestLateJoinerGetsAll(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		value := strings.Repeat("v", 1000)
+		for i := range 3000 { // several budgets
+			a.Set(t, fmt.Sprint("a", i), value)
+			b.Set(t, fmt.Sprint("b", i%100), value+fmt.Sprint(i))
+		}
+		time.Sleep(time.Minute) // virtual time
+		c := fixture.Start(t, net, "c")
+		fixture.Eventually(t, time.Minute, "c has all", func() bool { return c.Map.Len() == 3100 })
+		fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(a, b, c))
+	})
+}
+
+func TestSpaces(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b, c := fixture.StartBare(t, net, "a"), fixture.StartBare(t, net, "b"), fixture.StartBare(t, net, "c")
+		var textA, textB model.Map[string]
+		var numA, numC model.Map[int]
+		fixture.Must(t, a.Attach("text", &textA))
+		fixture.Must(t, a.Attach("num", &numA))
+		fixture.Must(t, b.Attach("text", &textB))
+		fixture.Must(t, c.Attach("num", &numC))
+		fixture.Must(t, textA.Set(t.Context(), "k", "v"))
+		if err := numA.Set(t.Context(), "k", 7); err != nil {
+			t.Fatal(err)
+		}
+		fixture.Eventually(t, 10*time.Second, "each space has its own", func() bool {
+			n, _ := numC.Get("k")
+			return fixture.Has(&textB, "k", "v")() && n == 7
+		})
+		time.Sleep(10 * time.Second) // virtual time
+		// a is gone: c attaches what it has only relayed.
+		if err := a.Close(); err != nil {
+			t.Fatal(err)
+		}
+		var textC model.Map[string]
+		fixture.Must(t, c.Attach("text", &textC))
+		if !fixture.Has(&textC, "k", "v")() {
+			t.Error("attaching late does not show what is known")
+		}
+		if err := c.Attach("text", new(model.Map[string])); !errors.Is(err, gossip.ErrAttached) {
+			t.Errorf("second Attach: %v, want ErrAttached", err)
+		}
+		if err := c.Attach("other", &textC); err == nil {
+			t.Error("one handle was attached twice")
+		}
+		for _, bad := range []string{"", strings.Repeat("s", 129), "\xff"} {
+			if err := c.Attach(bad, new(model.Map[string])); err == nil {
+				t.Errorf("attached a space with the name %q", bad)
+			}
+		}
+	})
+}
+
+// A handle that was refused can be attached elsewhere.
+func TestRefusedAttachDoesNotBind(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := fixture.StartAlone(t, "a")
+		var m model.Map[string]
+		if err := a.Attach("s", &m); !errors.Is(err, gossip.ErrAttached) {
+			t.Fatalf("Attach: %v, want ErrAttached", err)
+		}
+		fixture.Must(t, a.Attach("other", &m))
+	})
+}
+
+func TestTooLarge(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		small := func(c *gossip.Config) { c.MaxUpdate = 4096; c.Budget = 512 }
+		a, b := fixture.Start(t, net, "a", small), fixture.Start(t, net, "b", small)
+		a.Set(t, "before", "v")
+		if err := a.Map.Set(t.Context(), "k", strings.Repeat("v", 4096)); !errors.Is(err, gossip.ErrTooLarge) {
+			t.Fatalf("Set: %v, want ErrTooLarge", err)
+		}
+		if a.Map.Len() != 1 || a.Status().Stats.UpdatesWritten != 1 {
+			t.Error("a refused write left something")
+		}
+		// Larger than the budget, and than a datagram: it passes all the same.
+		a.Set(t, "large", strings.Repeat("v", 3500))
+		a.Set(t, "after", "v")
+		fixture.Eventually(t, 10*time.Second, "b has all three", func() bool { return b.Map.Len() == 3 })
+	})
+}
+
+func TestClosed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		a.Set(t, "k", "v")
+		time.Sleep(5 * time.Second) // virtual time
+		var late []gossip.MemberEvent
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for e := range a.MemberEvents(context.Background()) {
+				late = append(late, e)
+			}
+		}()
+		synctest.Wait()
+		if err := a.Close(); err != nil {
+			t.Fatal(err)
+		}
+		<-done // events end
+		for name, err := range map[string]error{
+			"Close":  a.Close(),
+			"Leave":  a.Leave(t.Context()),
+			"Attach": a.Attach("t", new(model.Map[int])),
+			"Set":    a.Map.Set(t.Context(), "k", "v"),
+			"Delete": a.Map.Delete(t.Context(), "k"),
+		} {
+			if !errors.Is(err, gossip.ErrClosed) {
+				t.Errorf("%s: %v, want ErrClosed", name, err)
+			}
+		}
+		if !a.Has("k", "v")() || len(a.Members()) != 0 || a.Status().Self.Node != "a" {
+			t.Error("a closed node cannot be read")
+		}
+		for range a.MemberEvents(t.Context()) {
+			t.Error("a closed node has events")
+		}
+		fixture.Eventually(t, 10*time.Second, "b sees a fail", func() bool { return state(b, "a") == transport.Failed })
+	})
+}
+
+func TestContextOfWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := fixture.StartAlone(t, "a")
+		if err := a.Map.Set(canceled(), "k", "v"); !errors.Is(err, context.Canceled) {
+			t.Errorf("Set: %v, want the context's error", err)
+		}
+		if a.Map.Len() != 0 {
+			t.Error("a cancelled write was made")
+		}
+	})
+}
+
+// Readers, writers and gossip at once; run with -race.
+func TestConcurrently(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MaxDelay: 5 * time.Millisecond}})
+		fast := func(c *gossip.Config) { c.Interval = 20 * time.Millisecond }
+		peers := []*fixture.Node{fixture.Start(t, net, "a", fast), fixture.Start(t, net, "b", fast), fixture.Start(t, net, "c", fast)}
+		var wg sync.WaitGroup
+		for i, p := range peers {
+			for g := range 3 {
+				wg.Go(func() {
+					for k := range 60 {
+						key := fmt.Sprint(k % 20)
+						switch (k + g + i) % 5 {
+						case 0:
+							_ = p.Map.Delete(t.Context(), key)
+						case 1:
+							p.Map.Get(key)
+						case 2:
+							for range p.Map.All() {
+								p.Map.Len()
+							}
+						default:
+							_ = p.Map.Set(t.Context(), key, fmt.Sprint(i, g, k))
+						}
+						p.Status()
+						p.Members()
+						time.Sleep(time.Millisecond) // virtual time
+					}
+				})
+			}
+		}
+		wg.Wait()
+		fixture.Eventually(t, 20*time.Second, "all agree", fixture.Agree(peers...))
+	})
+}
+
+func state(p *fixture.Node, name string) transport.State {
+	for _, m := range p.Members() {
+		if m.Name == name {
+			return m.State
+		}
+	}
+	return transport.State(255)
+}
+
+// What other clusters, other versions and broken programs send changes nothing,
+// is counted, and is logged once a second for each reason.
+func TestForeignMessages(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		var log bytes.Buffer
+		begin, registry := time.Now(), prometheus.NewRegistry()
+		a := fixture.Start(t, net, "a", fixture.Metrics(registry), func(c *gossip.Config) {
+			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		})
+		other := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Cluster = "other" })
+		other.Set(t, "k", "other")
+		broken, err := net.Join("d")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer broken.Close(t.Context())
+		partial := codec.Encode(&engine.Message{Kind: engine.Syn, From: stranger, Exchange: 1}) // a SYN has a whole digest
+		for range 10 {
+			for _, msg := range []string{"", "junk", "\xdf\xff\xff\xff\xff", strings.Repeat("\x91", 1000), string(partial)} {
+				if err := broken.Send("a", transport.Stream, []byte(msg)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		time.Sleep(time.Minute) // virtual time
+		synctest.Wait()         // nobody writes to the log
+		for _, r := range []string{"cluster", "refused", "malformed"} {
+			if fixture.Sum(t, registry, "scuttlebutt_dropped_total", fmt.Sprintf("reason=%q", r)) == 0 {
+				t.Errorf("no message was dropped for reason %v", r)
+			}
+			most := 1 + int(time.Since(begin)/time.Second)
+			if n := strings.Count(log.String(), "reason="+r); n < 1 || n > most {
+				t.Errorf("reason %v is logged %d times, want from 1 to %d", r, n, most)
+			}
+		}
+		if s := a.Status(); a.Map.Len() != 0 || s.Vector.Len() != 0 {
+			t.Errorf("foreign messages changed the state: %v", s.Vector)
+		}
+		if err := a.Close(); err != nil { // before log is read again
+			t.Fatal(err)
+		}
+	})
+}
+
+// failing is a transport that can say why it stopped.
+type failing struct {
+	*memnet.Endpoint
+	why error
+}
+
+func (f failing) Err() error { return f.why }
+
+// A node whose transport stops closes by itself, and says why.
+func TestTransportStops(t *testing.T) {
+	broken := errors.New("the cable is cut")
+	tests := []struct {
+		name   string
+		change fixture.Option
+		want   error
+	}{
+		{"no reason", func(*gossip.Config) {}, gossip.ErrClosed},
+		{"name taken", func(c *gossip.Config) { c.Transport = failing{c.Transport.(*memnet.Endpoint), swim.ErrNameTaken} }, gossip.ErrNameTaken},
+		{"other reason", func(c *gossip.Config) { c.Transport = failing{c.Transport.(*memnet.Endpoint), broken} }, broken},
+	}
+	for _, tt := range tests {
+		bubble.Test(t, func(t *testing.T) {
+			net := memnet.New(memnet.Config{})
+			registry := prometheus.NewRegistry()
+			a := fixture.Start(t, net, "a", tt.change, func(c *gossip.Config) { c.Metrics = registry })
+			a.Set(t, "k", "v")
+			if a.Err() != nil {
+				t.Errorf("%s: Err of an open node: %v", tt.name, a.Err())
+			}
+			net.Crash("a")
+			<-a.Done()
+			synctest.Wait()
+			for what, err := range map[string]error{
+				"Err": a.Err(), "Set": a.Map.Set(t.Context(), "k", "v"),
+				"Leave": a.Leave(t.Context()), "Close": a.Close(),
+			} {
+				if !errors.Is(err, gossip.ErrClosed) || !errors.Is(err, tt.want) {
+					t.Errorf("%s: %s: %v, want ErrClosed and %v", tt.name, what, err, tt.want)
+				}
+			}
+			if got := fixture.Scrape(t, registry); len(got) != 0 {
+				t.Errorf("%s: %d metrics are left", tt.name, len(got))
+			}
+			if !a.Has("k", "v")() {
+				t.Errorf("%s: the map cannot be read any more", tt.name)
+			}
+		})
+	}
+}
+
+func TestSetKeysWithoutAny(t *testing.T) {
+	tr, err := memnet.New(memnet.Config{}).Join("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Transport: tr})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	if err := n.SetKeys(nil); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("SetKeys with a transport that has none: %v, want ErrUnsupported", err)
+	}
+}
+
+// What Status and Members return has a JSON form, with nothing missing.
+func TestStatusAndMembersAsJSON(t *testing.T) {
+	t.Parallel()
+	c := gossiptest.Start(t, "a", "b")
+	var m model.Map[string]
+	if err := c.Node("a").Attach("s", &m); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Set(t.Context(), "k", "v"); err != nil {
+		t.Fatal(err)
+	}
+	status := c.Node("a").Status()
+	b, err := json.Marshal(status)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		fmt.Sprintf(`"%v":%d`, status.Self, status.Vector.Version(status.Self)), `"Space":"s"`, `"Type":"map"`,
+	} {
+		if !strings.Contains(string(b), want) {
+			t.Errorf("%s: no %s", b, want)
+		}
+	}
+	if b, err := json.Marshal(c.Node("a").Members()); err != nil || !strings.Contains(string(b), `"Name":"b"`) {
+		t.Errorf("%s, %v", b, err)
+	}
+	alone, err := json.Marshal(gossiptest.Start(t, "alone").Node("alone").Status())
+	if err != nil || !strings.Contains(string(alone), `"Maximum":null`) { // writes are not held back
+		t.Errorf("%s, %v", alone, err)
+	}
+	shows(t, reflect.TypeFor[gossip.Status](), "Status")
+	shows(t, reflect.TypeFor[gossip.Member](), "Member")
+}
+
+// shows fails for types within t that would be {} in JSON, or cannot be marshalled.
+func shows(t *testing.T, in reflect.Type, path string) {
+	t.Helper()
+	if in.Implements(reflect.TypeFor[json.Marshaler]()) || in == reflect.TypeFor[time.Time]() {
+		return
+	}
+	switch in.Kind() {
+	case reflect.Slice, reflect.Array, reflect.Pointer:
+		shows(t, in.Elem(), path)
+	case reflect.Map, reflect.Interface, reflect.Chan, reflect.Func, reflect.Float64:
+		t.Errorf("%s: a %v may have no JSON form", path, in)
+	case reflect.Struct:
+		for i := range in.NumField() {
+			f := in.Field(i)
+			if !f.IsExported() {
+				t.Errorf("%s.%s does not show", path, f.Name)
+				continue
+			}
+			shows(t, f.Type, path+"."+f.Name)
+		}
+	}
+}
+
+// A node that gets new rules with a restart shows what they allow of what it has stored, as the others do.
+func TestRulesOfRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, dir := memnet.New(memnet.Config{}), t.TempDir()
+		rule := func(names string) func(c *gossip.Config) {
+			return func(c *gossip.Config) {
+				c.MayWrite = func(node, _ string, _ time.Time) bool { return strings.Contains(names, node) }
+			}
+		}
+		stored := func(c *gossip.Config) { c.Dir = dir }
+		a, b := fixture.Start(t, net, "a", rule("a")), fixture.Start(t, net, "b", stored, rule("ab"))
+		a.Set(t, "k", "a's")
+		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "a's"))
+		b.Set(t, "k", "b's")
+		b.Set(t, "l", "b's")
+		fixture.Eventually(t, time.Minute, "a refuses it", func() bool { return a.Status().Stats.Unauthorized >= 2 })
+		b = restart(t, net, b, stored, rule("a"))
+		fixture.Eventually(t, time.Minute, "b shows what a does", func() bool { return b.Has("k", "a's")() && b.Map.Len() == 1 })
+		before := a.Status().Stats.Mismatches
+		time.Sleep(time.Minute) // virtual time
+		if n := a.Status().Stats.Mismatches - before; n > 0 || !b.Status().Clean {
+			t.Errorf("%d comparisons differed within a minute; b is clean: %t", n, b.Status().Clean)
+		}
+	})
+}
+
+// The manual lists every exported error of the package.
+func TestErrorsAreListed(t *testing.T) {
+	t.Parallel()
+	files, err := filepath.Glob("../../../*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := map[string]string{}
+	for _, name := range files {
+		b, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		source[name] = string(b)
+	}
+	page, err := os.ReadFile("../../../docs/errors.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared, found := regexp.MustCompile(`(?m)^(?:\t|var |type )(Err\w+|[A-Z]\w*Error)(?: = | struct)`), 0
+	for name, text := range source {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		for _, m := range declared.FindAllStringSubmatch(text, -1) {
+			if found++; !strings.Contains(string(page), "| `"+m[1]+"` |") {
+				t.Errorf("%s: %s has no row in docs/errors.md", name, m[1])
+			}
+		}
+	}
+	if found < 20 {
+		t.Errorf("found %d errors only", found)
+	}
+}

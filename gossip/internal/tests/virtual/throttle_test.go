@@ -1,0 +1,442 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// How flow control treats links that are full.
+const (
+	burstGrace    = 20 * time.Millisecond  // how long links may be full before writers wait
+	burstRecovery = 100 * time.Millisecond // how long they must have room before the next burst
+	maxLinkWait   = 100 * time.Millisecond // how long one writer waits for room
+)
+
+// narrow makes exchanges carry some 20 to 60 updates, ten times per second.
+func narrow(c *gossip.Config) {
+	c.Budget = 1024
+	c.Interval, c.MinInterval = 100*time.Millisecond, 100*time.Millisecond
+}
+
+// pair is two nodes with a narrow network between them, after their first
+// exchanges.
+func pair(t *testing.T, change ...fixture.Option) (net *memnet.Network, a, b *fixture.Node) {
+	t.Helper()
+	net = memnet.New(memnet.Config{DetectAfter: time.Hour})
+	change = append([]fixture.Option{narrow}, change...)
+	a, b = fixture.Start(t, net, "a", change...), fixture.Start(t, net, "b", change...)
+	a.Set(t, "first", "v")
+	fixture.Eventually(t, 10*time.Second, "b has it", b.Has("first", "v"))
+	time.Sleep(2 * time.Second) // virtual time
+	return net, a, b
+}
+
+// exhaust writes until p is throttled, and returns how many writes that took.
+func exhaust(t *testing.T, p *fixture.Node) int {
+	t.Helper()
+	for i := range 10_000 {
+		switch err := p.Map.TrySet(t.Context(), fmt.Sprint("exhaust ", i), "v"); {
+		case errors.Is(err, gossip.ErrThrottled):
+			return i
+		case err != nil:
+			t.Fatal(err)
+		}
+	}
+	t.Fatal("10,000 writes were not throttled")
+	return 0
+}
+
+// Without flow control nobody waits.
+func TestFlowOff(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, a, _ := pair(t, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
+		for i := range 10_000 {
+			if err := a.Map.TrySet(t.Context(), fmt.Sprint(i), "v"); err != nil {
+				t.Fatalf("write %d: %v", i, err)
+			}
+		}
+		if r := a.Status().Rates; !math.IsInf(r.Maximum, 1) || r.Desired != 0 || r.Capacity != 0 {
+			t.Errorf("rates %+v", r)
+		}
+	})
+}
+
+// Writes that would have to wait and are told not to are refused and counted, and
+// nothing of them is left.
+func TestTrySetIsRefused(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		net, a, b := pair(t, fixture.Metrics(registry))
+		n := exhaust(t, a)
+		if n < 10 || n > 40 { // a burst of about a budget is free
+			t.Errorf("throttled after %d writes", n)
+		}
+		before := a.Status()
+		for range 9 {
+			if err := a.Map.TrySet(t.Context(), "refused", "v"); !errors.Is(err, gossip.ErrThrottled) {
+				t.Fatalf("TrySet: %v, want ErrThrottled", err)
+			}
+		}
+		after := a.Status()
+		counted := fixture.Sum(t, registry, "scuttlebutt_throttled_total", `node="a"`)
+		if counted != 10 || after.Stats.UpdatesWritten != before.Stats.UpdatesWritten || !a.Has("refused", "")() {
+			t.Errorf("%v were counted, %d written", counted, after.Stats.UpdatesWritten-before.Stats.UpdatesWritten)
+		}
+		if r := after.Rates; r.Desired <= r.Maximum || r.Maximum <= 0 || r.Capacity <= 0 || math.IsInf(r.Maximum, 1) {
+			t.Errorf("rates %+v, want more desired than there is", r)
+		}
+		net.SetFaults(memnet.Faults{})
+		time.Sleep(time.Second) // virtual time
+		if err := a.Map.TrySet(t.Context(), "later", "v"); err != nil {
+			t.Errorf("TrySet a second later: %v", err)
+		}
+		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
+		time.Sleep(30 * time.Second) // virtual time
+		if r := a.Status().Rates; r.Desired > 1 {
+			t.Errorf("rates %+v long after the last write", r)
+		}
+	})
+}
+
+// Set waits, no longer than its context allows. What is given up is not written.
+func TestSetWaits(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		net, a, _ := pair(t, fixture.Metrics(registry))
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) // the rate stays what it is
+		exhaust(t, a)
+		rate := a.Status().Rates.Maximum
+		begin := time.Now()
+		const n = 100
+		for i := range n {
+			a.Set(t, fmt.Sprint("waits ", i), "v")
+		}
+		if got := n / time.Since(begin).Seconds(); math.Abs(got-rate) > 0.05*rate {
+			t.Errorf("%.1f writes per second, may %.1f", got, rate)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
+		defer cancel()
+		begin = time.Now()
+		err := a.Map.Set(ctx, "hopeless", "v")
+		if !errors.Is(err, gossip.ErrThrottled) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Set: %v, want ErrThrottled and the context's error", err)
+		}
+		if d := time.Since(begin); d != time.Microsecond {
+			t.Errorf("gave up after %v", d)
+		}
+		time.Sleep(time.Second) // virtual time
+		if !a.Has("hopeless", "")() {
+			t.Error("a write was made that was given up")
+		}
+		if w := fixture.Sum(t, registry, "scuttlebutt_writers_waiting", `node="a"`); w != 0 {
+			t.Errorf("%v writers are waiting, want 0", w)
+		}
+		// The writer that gave up has left the queue, so later writers can wait and get their turn.
+		exhaust(t, a)
+		fixture.Must(t, a.Map.Set(within(t, time.Minute), "next", "v"))
+	})
+}
+
+// Those who wait are served in the order in which they came, and those who come
+// meanwhile do not overtake them.
+func TestWritersAreServedInOrder(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		net, a, _ := pair(t, fixture.Metrics(registry))
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		exhaust(t, a)
+		var mu sync.Mutex
+		var served []int
+		var wg sync.WaitGroup
+		for i := range 10 {
+			wg.Go(func() {
+				if err := a.Map.Set(t.Context(), fmt.Sprint("waits ", i), "v"); err != nil {
+					t.Error(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				served = append(served, i)
+			})
+			synctest.Wait()
+		}
+		if w := fixture.Sum(t, registry, "scuttlebutt_writers_waiting", `node="a"`); w != 10 {
+			t.Errorf("%v writers wait, want 10", w)
+		}
+		wg.Wait()
+		if want := "[0 1 2 3 4 5 6 7 8 9]"; fmt.Sprint(served) != want {
+			t.Errorf("served %v, want %v", served, want)
+		}
+	})
+}
+
+// When the last peer is gone nobody waits any more.
+func TestLoneSurvivorIsNotThrottled(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, a, b := pair(t)
+		exhaust(t, a)
+		if err := b.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // virtual time
+		begin := time.Now()
+		for i := range 10_000 {
+			a.Set(t, fmt.Sprint(i), "v")
+		}
+		if d := time.Since(begin); d != 0 {
+			t.Errorf("writes took %v", d)
+		}
+	})
+}
+
+// An update that no message has had yet may be replaced, or deleted, as often as one
+// likes: others see the last one only.
+func TestOverwritingUnsentIsFree(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, a, b := pair(t, func(c *gossip.Config) { c.RoundsOnly = true })
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		exhaust(t, a)
+		for i := range 1000 {
+			if err := a.Map.TrySet(t.Context(), "exhaust 0", fmt.Sprint(i)); err != nil {
+				t.Fatalf("overwrite %d: %v", i, err)
+			}
+		}
+		begin := time.Now()
+		if err := a.Map.Update(t.Context(), "exhaust 1", func(old string, ok bool) string { return old + "!" }); err != nil {
+			t.Error(err)
+		}
+		if err := a.Map.Delete(t.Context(), "exhaust 2"); err != nil {
+			t.Error(err)
+		}
+		if err := a.Map.Delete(t.Context(), "never there"); err != nil {
+			t.Error(err)
+		}
+		if d := time.Since(begin); d != 0 {
+			t.Errorf("free writes took %v", d)
+		}
+		if err := a.Map.TrySet(t.Context(), "another", "v"); !errors.Is(err, gossip.ErrThrottled) {
+			t.Errorf("TrySet of another key: %v, want ErrThrottled", err)
+		}
+		net.SetFaults(memnet.Faults{})
+		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
+		if !b.Has("exhaust 0", "999")() || !b.Has("exhaust 1", "v!")() || !b.Has("exhaust 2", "")() {
+			t.Error("the last values did not arrive")
+		}
+		for a.Map.TrySet(t.Context(), "exhaust 3", "v") == nil { // what was sent costs
+			time.Sleep(time.Millisecond) // virtual time
+		}
+	})
+}
+
+// A write of several updates is one write: it waits once, and those after it pay.
+func TestLargeWriteIsPaidForLater(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, a, _ := pair(t)
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		n := exhaust(t, a)
+		begin := time.Now()
+		err := a.Map.Edit(t.Context(), func(e *model.MapEdit[string]) (err error) {
+			for i := range n {
+				err = errors.Join(err, e.Set(fmt.Sprint("many ", i), "v"))
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := time.Since(begin)
+		a.Set(t, "next", "v")
+		if d := time.Since(begin); d < time.Duration(n-2)*first {
+			t.Errorf("the write of %d took %v, the next one was there after %v", n, first, d)
+		}
+	})
+}
+
+// What happens to writers shows in metrics; without flow control there are none.
+func TestThrottleMetrics(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		registry := prometheus.NewPedanticRegistry()
+		net, a, b := pair(t, func(c *gossip.Config) {
+			if c.Metrics = registry; c.Name == "b" {
+				c.Flow = gossip.FlowOff
+			}
+		})
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+		exhaust(t, a)
+		for i := range 7 {
+			go func() { _ = a.Map.Set(t.Context(), fmt.Sprint("waits ", i), "v") }()
+		}
+		synctest.Wait()
+		waiting := fixture.Scrape(t, registry)
+		time.Sleep(10 * time.Second) // virtual time
+		got := fixture.Scrape(t, registry)
+		for name, want := range map[string]float64{
+			`scuttlebutt_throttled_total{node="a"}`:          1,
+			`scuttlebutt_writers_waiting{node="a"}`:          0,
+			`scuttlebutt_write_wait_seconds_count{node="a"}`: 7,
+		} {
+			if v, ok := got[name]; !ok || v != want {
+				t.Errorf("%s = %v, %v, want %v", name, v, ok, want)
+			}
+		}
+		if v := waiting[`scuttlebutt_writers_waiting{node="a"}`]; v != 7 {
+			t.Errorf("%v writers wait, want 7", v)
+		}
+		desired, maximum := `scuttlebutt_write_rate{node="a",rate="desired"}`, `scuttlebutt_write_rate{node="a",rate="maximum"}`
+		if waiting[desired] <= waiting[maximum] || got[desired] >= got[maximum] || got[maximum] <= 0 {
+			t.Errorf("while they wait ρ is %v, τ %v; then %v and %v", waiting[desired], waiting[maximum], got[desired], got[maximum])
+		}
+		if s := a.Status().Rates; got[`scuttlebutt_write_rate{node="a",rate="capacity"}`] != s.Capacity || s.Capacity <= 0 {
+			t.Errorf("status %+v", s)
+		}
+		for name := range got {
+			if strings.Contains(name, "write_") && strings.Contains(name, `node="b"`) {
+				t.Errorf("%s without flow control", name)
+			}
+		}
+		_ = b.Close()
+	})
+}
+
+// A node alone writes as fast as it likes, whatever its budget is.
+func TestAloneIsNotThrottled(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := fixture.StartAlone(t, "a", narrow)
+		start := time.Now()
+		for i := range 20_000 {
+			if err := a.Map.TrySet(t.Context(), fmt.Sprint(i), "v"); err != nil {
+				t.Fatalf("write %d: %v", i, err)
+			}
+		}
+		if d := time.Since(start); d != 0 {
+			t.Errorf("took %v", d)
+		}
+		if r := a.Status().Rates; !math.IsInf(r.Maximum, 1) {
+			t.Errorf("rates %+v, want no maximum", r)
+		}
+	})
+}
+
+// With default settings an idle cluster takes a burst of thousands at once, and more
+// of them in no time.
+func TestIdleClusterIsNotThrottled(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		peers := []*fixture.Node{fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")}
+		peers[0].Set(t, "first", "v")
+		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(peers...))
+		for range fixture.Size(2, 3) {
+			time.Sleep(time.Minute) // virtual time
+			for i := range 5000 {
+				for _, p := range peers {
+					if err := p.Map.TrySet(t.Context(), fmt.Sprint(p.Name, i), "value"); err != nil {
+						t.Fatalf("write %d: %v", i, err)
+					}
+				}
+			}
+		}
+		start := time.Now()
+		for i := range 50_000 {
+			peers[0].Set(t, fmt.Sprint("more ", i), "value")
+		}
+		if d := time.Since(start); d > time.Second {
+			t.Errorf("50,000 writes took %v", d)
+		}
+		fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(peers...))
+	})
+}
+
+// flood lets a node try to write so many updates of a kilobyte each millisecond, for a
+// while, and returns how many were refused.
+func flood(t *testing.T, p *fixture.Node, each int, d time.Duration) (refused int) {
+	t.Helper()
+	value := strings.Repeat("x", 1000)
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Millisecond) { // virtual time
+		for i := range each {
+			switch err := p.Map.TrySet(t.Context(), fmt.Sprint(time.Now().UnixMicro(), " ", i), value); {
+			case errors.Is(err, gossip.ErrThrottled):
+				refused++
+			case err != nil:
+				t.Fatal(err)
+			}
+		}
+	}
+	return refused
+}
+
+// Who writes more than links carry is let in for a moment, and then no more than they
+// carry; who waits, waits for a moment.
+func TestFullLinksHoldWritersBack(t *testing.T) {
+	for _, flow := range []gossip.FlowControl{gossip.FlowQuota, gossip.FlowOff} {
+		t.Run(flow.String(), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
+				a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Flow = flow })
+				b := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Flow = flow })
+				a.Set(t, "first", "v")
+				fixture.Eventually(t, 10*time.Second, "b has it, over a link", func() bool { return b.Has("first", "v")() && a.Status().Links == 1 })
+				time.Sleep(5 * time.Second) // virtual time
+				const each = 20
+				burst := flood(t, a, each, burstGrace)
+				after := flood(t, a, each, 300*time.Millisecond)
+				begin := time.Now()
+				a.Set(t, "waits", "v")
+				waited := time.Since(begin)
+				if flow == gossip.FlowOff {
+					if burst+after > 0 || waited > 0 {
+						t.Errorf("without flow control %d and %d writes were refused, one waited for %v", burst, after, waited)
+					}
+					return
+				}
+				if burst > 0 || after < each*100 || waited > maxLinkWait {
+					t.Errorf("at first %d writes were refused, then %d of %d; one waited for %v", burst, after, each*300, waited)
+				}
+				fixture.Eventually(t, 20*time.Second, "both agree", fixture.Agree(a, b))
+				time.Sleep(burstRecovery) // virtual time
+				if again := flood(t, a, each, burstGrace); again > 0 {
+					t.Errorf("of a burst after a calm %d were refused", again)
+				}
+			})
+		})
+	}
+}
+
+// What takes the place of the little that a node has written never waits for links.
+func TestOverwritingLittleIsFree(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		fixture.Eventually(t, 10*time.Second, "there is a link", func() bool { return a.Status().Links == 1 && b.Status().Links == 1 })
+		time.Sleep(5 * time.Second) // virtual time
+		value := strings.Repeat("x", 1000)
+		const keys = 100
+		writes := fixture.Size(50_000, 200_000)
+		for i := range writes {
+			if err := a.Map.TrySet(t.Context(), fmt.Sprint(i%keys), fmt.Sprint(i)+value); err != nil {
+				t.Fatalf("write %d: %v", i, err)
+			}
+			if i%200 == 0 {
+				time.Sleep(time.Millisecond) // virtual time
+			}
+		}
+		fixture.Eventually(t, time.Second, "both agree", fixture.Agree(a, b))
+		if n := b.Status().Stats.LiveApplied; n > uint64(writes/10) {
+			t.Errorf("%d updates came over the link, of %d that were written", n, writes)
+		}
+	})
+}

@@ -1,0 +1,387 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"pgregory.net/rapid"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+var withState = model.WatchConfig{State: true}
+
+// replay is a watch that keeps what it was shown, one change per token of gate;
+// a nil gate is always open.
+type replay struct {
+	gate    chan struct{}
+	moment  func(map[string]string) // called after each change without More
+	ended   chan struct{}
+	changes atomic.Int64
+
+	mu    sync.Mutex
+	shown map[string]string
+	wrong []string
+}
+
+// follow starts a replay of m.
+func follow(ctx context.Context, m *model.Map[string], cfg model.WatchConfig, gate chan struct{}, moment func(map[string]string)) *replay {
+	r := &replay{gate: gate, moment: moment, ended: make(chan struct{}), shown: map[string]string{}}
+	go func() {
+		defer close(r.ended)
+		for c := range m.Watch(ctx, cfg) {
+			if r.gate != nil {
+				<-r.gate
+			}
+			r.changes.Add(1)
+			r.apply(c)
+		}
+	}()
+	synctest.Wait() // it has begun
+	return r
+}
+
+func (r *replay) apply(c model.MapChange[string]) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if old, ok := r.shown[c.Key]; ok != c.Existed || old != c.Old || c.Deleted && !ok {
+		r.wrong = append(r.wrong, fmt.Sprintf("%+v, but the watch has shown %q, %v", c, old, ok))
+	}
+	if c.Deleted {
+		delete(r.shown, c.Key)
+	} else {
+		r.shown[c.Key] = c.Value
+	}
+	if r.moment != nil && !c.More {
+		r.moment(r.shown)
+	}
+}
+
+// shows returns a condition: what the watch has shown adds up to the map.
+func (r *replay) shows(t *testing.T, m *model.Map[string]) func() bool {
+	return func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, w := range r.wrong {
+			t.Error(w)
+		}
+		r.wrong = nil
+		return maps.Equal(r.shown, maps.Collect(m.All()))
+	}
+}
+
+func TestWatchAcrossNodes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		a.Set(t, "before", "v")
+		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("before", "v"))
+		next := make(chan model.MapChange[string])
+		go func() {
+			for c := range b.Map.Watch(t.Context(), withState) {
+				next <- c
+			}
+		}()
+		if c := <-next; c.Key != "before" || c.Value != "v" || c.Replica != a.Status().Self || c.More {
+			t.Errorf("state: %+v", c)
+		}
+		for _, tt := range []struct {
+			by    *fixture.Node
+			value string
+			old   string
+		}{{a, "1", ""}, {b, "2", "1"}, {a, "", "2"}, {b, "3", ""}} {
+			start := time.Now()
+			if tt.value == "" {
+				_ = tt.by.Map.Delete(t.Context(), "k")
+			} else {
+				tt.by.Set(t, "k", tt.value)
+			}
+			c := <-next
+			if c.Key != "k" || c.Value != tt.value || c.Deleted != (tt.value == "") || c.Old != tt.old || c.Existed != (tt.old != "") ||
+				c.Replica != tt.by.Status().Self || c.Time.Time().Before(start.Truncate(time.Millisecond)) {
+				t.Errorf("%q at %s: %+v", tt.value, tt.by.Name, c)
+			}
+			if took := time.Since(start); took > time.Second {
+				t.Errorf("%q at %s is shown at b after %v", tt.value, tt.by.Name, took)
+			}
+			fixture.Eventually(t, 5*time.Second, "both agree", fixture.Agree(a, b))
+		}
+	})
+}
+
+// A watch that stands still holds up nobody, keeps no more than there are keys,
+// and is shown the latest when it goes on.
+func TestSlowWatch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		registry := prometheus.NewPedanticRegistry()
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b", func(c *gossip.Config) { c.Metrics = registry })
+		gate := make(chan struct{})
+		slow := follow(t.Context(), &b.Map, withState, gate, nil)
+		fast := follow(t.Context(), &b.Map, withState, nil, nil)
+		for round := range 50 {
+			for k := range 20 {
+				a.Set(t, fmt.Sprint("k", k), fmt.Sprint(round))
+			}
+			a.Set(t, "passing", "v")
+			time.Sleep(time.Second) // virtual time
+			_ = a.Map.Delete(t.Context(), "passing")
+			time.Sleep(time.Second) // virtual time
+			if !fast.shows(t, &b.Map)() || !fixture.Agree(a, b)() {
+				t.Fatalf("round %d: a watch that stands still holds up others", round)
+			}
+		}
+		const perWatch = 2 * (20 + 1) // the keys, and what is shown now
+		got := fixture.Scrape(t, registry)
+		if n := got[`scuttlebutt_watchers{node="b"}`]; n != 2 {
+			t.Errorf("%v watchers, want 2", n)
+		}
+		if n := got[`scuttlebutt_watch_pending{node="b"}`]; n < 20 || n > perWatch {
+			t.Errorf("%v changes are kept after 50 writes to each of 20 keys, want at most %d", n, perWatch)
+		}
+		close(gate)
+		fixture.Eventually(t, time.Second, "the slow one has caught up", slow.shows(t, &b.Map))
+		if s, f := slow.changes.Load(), fast.changes.Load(); s > perWatch || f < 50*22 {
+			t.Errorf("%d changes were shown to the slow one, want at most %d; %d to the fast one, want all", s, perWatch, f)
+		}
+		if n := fixture.Scrape(t, registry)[`scuttlebutt_watch_pending{node="b"}`]; n != 0 {
+			t.Errorf("%v changes are kept for watches that have seen all", n)
+		}
+	})
+}
+
+// The body may write, also to what it watches, and may watch.
+func TestWatchBodyMayDoAnything(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := fixture.StartAlone(t, "a")
+		a.Set(t, "k", "0")
+		for c := range a.Map.Watch(t.Context(), withState) {
+			if c.Value == "10" {
+				break
+			}
+			err := a.Map.Update(t.Context(), "k", func(old string, _ bool) string {
+				var n int
+				fmt.Sscan(old, &n)
+				return fmt.Sprint(n + 1)
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range a.Map.Watch(t.Context(), withState) {
+				break
+			}
+		}
+	})
+}
+
+// Nothing is missing and nothing repeated between the state and the first
+// change, while somebody writes as fast as he can.
+func TestWatchBeginsExactly(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := fixture.StartAlone(t, "a")
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for i := 0; ctx.Err() == nil; i++ {
+				_ = a.Map.Set(ctx, "k", fmt.Sprint(i))
+			}
+		}()
+		for range 300 {
+			r := replay{shown: map[string]string{}}
+			n := 0
+			for c := range a.Map.Watch(ctx, withState) {
+				r.apply(c)
+				if n++; n == 3 {
+					break
+				}
+			}
+			if len(r.wrong) > 0 {
+				t.Fatal(r.wrong)
+			}
+		}
+		cancel()
+		<-done
+	})
+}
+
+// Many watches come and go while many write; for the race detector.
+func TestManyWatches(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net := memnet.New(memnet.Config{})
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		for i := range 100 {
+			p, cfg := []*fixture.Node{a, b}[i%2], model.WatchConfig{State: i%3 > 0, Prefix: strings.Repeat("1", i%2)}
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					n := 0
+					for range p.Map.Watch(ctx, cfg) {
+						if n++; n > i {
+							break
+						}
+					}
+					time.Sleep(time.Millisecond) // virtual time
+				}
+			})
+		}
+		for g := range 4 {
+			p := []*fixture.Node{a, b}[g%2]
+			for i := range 200 {
+				if key := fmt.Sprint(i % 17); i%5 == 0 {
+					_ = p.Map.Delete(ctx, key)
+				} else {
+					_ = p.Map.Update(ctx, key, func(old string, ok bool) string { return fmt.Sprint(i) })
+				}
+				time.Sleep(time.Millisecond) // virtual time
+			}
+		}
+		final := follow(ctx, &b.Map, withState, nil, nil)
+		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
+		if !final.shows(t, &a.Map)() {
+			t.Errorf("shown %v", final.shown)
+		}
+		cancel()
+		wg.Wait()
+		<-final.ended
+	})
+}
+
+// history is a watcher that notes every state in which the keys with a prefix
+// have ever been. It never has anything to take.
+type history struct {
+	prefix string
+	now    map[string]string
+	states map[string]bool
+}
+
+func (h *history) Start() {
+	h.now, h.states = map[string]string{}, map[string]bool{}
+	h.states[fingerprint(h.now)] = true // begun before the first write
+}
+
+func (h *history) Note(c model.Change) {
+	if key := string(c.New.Key); strings.HasPrefix(key, h.prefix) {
+		if delete(h.now, key); !c.New.IsTombstone() {
+			h.now[key] = string(c.New.Value)
+		}
+		h.states[fingerprint(h.now)] = true
+	}
+}
+
+func (h *history) Take() bool { return false }
+
+func (h *history) Len() int { return 0 }
+
+func fingerprint(m map[string]string) string {
+	var b strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		fmt.Fprintf(&b, "%q=%q ", key, m[key])
+	}
+	return b.String()
+}
+
+// Whatever is written at two nodes, and however slowly watches read: at each
+// moment that a watch shows, its changes add up to a state that the map has had,
+// and at last to the state that it has.
+func TestWatchReplays(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		bubble.Test(t, func(t *testing.T) { watchReplays(t, rt) })
+	})
+}
+
+func watchReplays(t *testing.T, rt *rapid.T) {
+	net := memnet.New(memnet.Config{Seed: 1, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 40 * time.Millisecond, Loss: 0.1}})
+	peers := []*fixture.Node{fixture.StartBare(t, net, "a"), fixture.StartBare(t, net, "b")}
+	defer func() {
+		for _, p := range peers {
+			_ = p.Close()
+		}
+	}()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	type watching struct {
+		*replay
+		of     *fixture.Node
+		prefix string
+	}
+	var watches []watching
+	histories := map[*fixture.Node]map[string]*history{}
+	for _, p := range peers {
+		m := &hostedMap{Map: &p.Map}
+		fixture.Must(t, p.Attach("s", m))
+		histories[p] = map[string]*history{}
+		for _, prefix := range []string{"", "a"} {
+			h := &history{prefix: prefix}
+			histories[p][prefix] = h
+			go m.host.Watch(ctx, h)(func() bool { return true })
+		}
+	}
+	synctest.Wait() // the histories have started
+	begin := func(cfg model.WatchConfig) {
+		p := rapid.SampledFrom(peers).Draw(rt, "watched")
+		h := histories[p][cfg.Prefix]
+		w := watching{of: p, prefix: cfg.Prefix, replay: follow(ctx, &p.Map, cfg, make(chan struct{}), func(shown map[string]string) {
+			testhook.Pause(p.Node, func() { // guards the history
+				if !h.states[fingerprint(shown)] {
+					rt.Errorf("%s has never shown %s", p.Name, fingerprint(shown))
+				}
+			})
+		})}
+		watches = append(watches, w)
+	}
+	begin(model.WatchConfig{}) // from the first write on: no state needed
+	for i := range rapid.IntRange(1, 40).Draw(rt, "steps") {
+		p := rapid.SampledFrom(peers).Draw(rt, "peer")
+		key := rapid.SampledFrom([]string{"", "a", "ab", "b"}).Draw(rt, "key")
+		switch rapid.IntRange(0, 9).Draw(rt, "step") {
+		case 0:
+			begin(model.WatchConfig{State: true, Prefix: rapid.SampledFrom([]string{"", "a"}).Draw(rt, "prefix")})
+		case 1:
+			time.Sleep(time.Duration(rapid.IntRange(1, 100).Draw(rt, "ms")) * time.Millisecond) // virtual time
+		case 2, 3, 4:
+			w := rapid.SampledFrom(watches).Draw(rt, "reader")
+			for range rapid.IntRange(1, 4).Draw(rt, "reads") {
+				synctest.Wait()
+				select {
+				case w.gate <- struct{}{}:
+				default: // nothing to show
+				}
+			}
+		case 5, 6:
+			_ = p.Map.Delete(ctx, key)
+		default:
+			_ = p.Map.Set(ctx, key, fmt.Sprint(i))
+		}
+	}
+	for _, w := range watches {
+		close(w.gate)
+	}
+	fixture.Eventually(t, time.Minute, "both agree", fixture.Agree(peers...))
+	for _, w := range watches {
+		w.mu.Lock()
+		if want := maps.Collect(w.of.Map.Prefix(w.prefix)); !maps.Equal(w.shown, want) || len(w.wrong) > 0 {
+			rt.Errorf("shown %v, want %v; %q", w.shown, want, w.wrong)
+		}
+		w.mu.Unlock()
+	}
+	cancel()
+	for _, w := range watches {
+		<-w.ended
+	}
+}
