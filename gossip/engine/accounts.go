@@ -4,6 +4,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // accounts is the evidence by which a node tells a dead update from one that it merely lacks.
@@ -104,12 +105,12 @@ func (e *store) withdraw(r *replica, en updates.Entry, out *Output) {
 // isExplained reports whether a join with a clean peer that has this vector would leave no doubt
 // about any update that this node lacks. That is so if each hole is covered by the peer's vector,
 // is below A, or has a known superseder.
-func (e *history) isExplained(theirs *vector) bool {
+func (e *history) isExplained(theirs *vector.Vector) bool {
 	for _, r := range e.order {
 		if r.id == e.self || r.vanished {
 			continue
 		}
-		from := min(theirs.version(r.id), r.version)
+		from := min(theirs.Version(r.id), r.version)
 		if len(e.accounts.reopened) == 0 {
 			from = max(from, r.accounted)
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // Copies is the number of nodes, including the writer, that must have a write for it to be
@@ -154,7 +155,7 @@ func (e *membership) counts(now time.Time, p *peer) bool {
 
 // covers reports whether has includes all versions of wanted.
 func covers(has, wanted []DigestEntry) bool {
-	return !slices.ContainsFunc(wanted, func(d DigestEntry) bool { return versionOf(has, d.Replica) < d.Version })
+	return !slices.ContainsFunc(wanted, func(d DigestEntry) bool { return vector.VersionIn(has, d.Replica) < d.Version })
 }
 
 // askMembers sends an inquiry to live members that have not confirmed all writes. With again it also asks
@@ -234,7 +235,7 @@ func answersAtOnce(m *Message) bool { return m.Format < FormatNotes }
 func (e *confirming) noteHas(p *peer, digest []DigestEntry) {
 	all := e.Written()
 	for i, d := range all {
-		all[i].Version = max(versionOf(digest, d.Replica), versionOf(p.holding.get().has, d.Replica))
+		all[i].Version = max(vector.VersionIn(digest, d.Replica), vector.VersionIn(p.holding.get().has, d.Replica))
 	}
 	e.holders.note(p, all)
 }
@@ -248,7 +249,7 @@ func (e *confirming) noteDigest(p *peer, m *Message) {
 	if m.SaysEqual() && p.mine != nil && p.mine.id == m.Exchange {
 		digest = e.Written()
 		for i, d := range digest {
-			digest[i].Version = p.mine.mine.version(d.Replica)
+			digest[i].Version = p.mine.mine.Version(d.Replica)
 		}
 	}
 	e.noteHas(p, digest)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // SetFollower adds the named node as a follower, or removes it if here is false. A follower
@@ -125,7 +126,7 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 
 // hearLeader notes what a leader knows, and what was collected there. While this node only waits for its members,
 // it takes no later vector: they might never catch up with a leader that keeps writing.
-func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector) {
+func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector.Vector) {
 	g := &p.guest.edit().gone
 	for _, r := range m.Reports {
 		if r.Member != m.From || r.Safe <= g.done {
@@ -177,7 +178,7 @@ func (e *membership) collectFollowed(now time.Time) (more bool) {
 			if n == collectMost {
 				return true
 			}
-			if item := e.collectable.Pop(); item.Version <= g.vector.version(item.Replica.id) {
+			if item := e.collectable.Pop(); item.Version <= g.vector.want.Version(item.Replica.id) {
 				e.collectOne(item, g.through)
 			} else {
 				e.spared = append(e.spared, item)

@@ -98,7 +98,7 @@ func (e *identity) hearHeir(p *peer, m *Message) {
 		theirs = x.mine
 	}
 	for id, en := range h.left { // order: the entries are independent
-		if v := min(theirs.version(id), en.target); v > en.held {
+		if v := min(theirs.Version(id), en.target); v > en.held {
 			en.held = v
 			h.progress++
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // An open hole raises the horizon to its sender's whole vector, most of which this node knows already. That part
@@ -13,23 +14,23 @@ import (
 
 // horizonOf returns H of a replica.
 func horizonOf(e *history, r *replica) clock.Version {
-	return max(r.horizon, e.raisedTo.version(r.id))
+	return max(r.horizon, e.raisedTo.Version(r.id))
 }
 
 // raiseAll raises the horizon to everything that the sender of an open hole knew, or had behind its own
 // horizon (R4). It looks only at what differs from the last time, or at first from this node's vector.
-func (e *history) raiseAll(theirs *vector, exceptions []clock.Entry) {
+func (e *history) raiseAll(theirs *vector.Vector, exceptions []clock.Entry) {
 	last := e.raisedTo
 	e.raisedTo = theirs
 	raise := func(id clock.Replica) {
-		version := max(theirs.version(id), last.version(id))
+		version := max(theirs.Version(id), last.Version(id))
 		if version == 0 {
 			return
 		}
 		if r := e.replica(id); r != nil {
 			e.raise(r, version)
 		} else {
-			e.raisedTo = e.raisedTo.lacking(id)
+			e.raisedTo = e.raisedTo.Without(id)
 		}
 	}
 	if last == nil {
@@ -37,7 +38,7 @@ func (e *history) raiseAll(theirs *vector, exceptions []clock.Entry) {
 			raise(r.id)
 		}
 	}
-	for d := range differences(theirs, cmp.Or(last, e.digest)) {
+	for d := range vector.Differences(theirs, cmp.Or(last, e.digest)) {
 		raise(d.Replica)
 	}
 	if !e.cfg.Unsafe.NoInherit {
@@ -47,7 +48,7 @@ func (e *history) raiseAll(theirs *vector, exceptions []clock.Entry) {
 
 // spellHorizon writes the whole horizon into the replicas, for a resync: O(replicas).
 func (e *repairing) spellHorizon() {
-	for _, d := range e.raisedTo.entries() {
+	for _, d := range e.raisedTo.Entries() {
 		if r := e.lookup(d.Replica); r != nil {
 			e.raise(r, d.Version)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -34,10 +35,10 @@ type history struct {
 	last     *replica                   // of the latest lookup
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
 	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
-	raisedTo *vector                    // H is at least this, whatever replicas and raised say; nil: they say all
+	raisedTo *vector.Vector             // H is at least this, whatever replicas and raised say; nil: they say all
 	era      uint64                     // grows when updates are taken back: only then does the vector fall
 	changes  uint64                     // grows with every change of the vector
-	digest   *vector                    // what snapshot returned last
+	digest   *vector.Vector             // what snapshot returned last
 	held     []DigestEntry              // its entries that are held
 	moved    []*replica                 // which may have other entries now
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/repair"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 const (
@@ -90,7 +91,7 @@ func (e *repairing) wantsCleaning(now time.Time) bool {
 }
 
 // gradeOf returns what a resync can achieve with a peer that has this vector and has sent this ACK.
-func (e *repairing) gradeOf(p *peer, theirs *vector, ack *Message) grade {
+func (e *repairing) gradeOf(p *peer, theirs *vector.Vector, ack *Message) grade {
 	switch {
 	case ack.RetiredSum != e.retiredSum(p) || !e.roomFor(theirs, ack.Exceptions, nil):
 		return fetchOnly
@@ -135,7 +136,7 @@ func (e *store) sharedSpaces(p *peer, theirs []SpaceHash) []*space {
 
 // startResync begins a resync with a peer that has this vector and has sent this ACK. It reports
 // whether the two will compare their states.
-func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs *vector, ack *Message) bool {
+func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs *vector.Vector, ack *Message) bool {
 	if e.isResyncing(now) {
 		return false
 	}
@@ -150,7 +151,7 @@ func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs *vec
 		return false
 	}
 	rs := &e.resync
-	rs.start, rs.spaces, rs.floors = theirs.entries(), e.sharedSpaces(p, ack.Hashes), map[clock.Replica]clock.Version{}
+	rs.start, rs.spaces, rs.floors = theirs.Entries(), e.sharedSpaces(p, ack.Hashes), map[clock.Replica]clock.Version{}
 	e.spellHorizon()
 	e.raised = map[*replica]clock.Version{}
 	e.beginSurvey()
@@ -240,7 +241,7 @@ func (e *repairing) forgetResync(p *peer) {
 // With the grade settles, the horizon falls to Q and what open holes have raised since P. V ≥ H then
 // still implies an exact state. The peer retained each live update up to P, unless it had seen a
 // superseder, which Q covers. Each hole above P was explained at the start, or has raised the horizon.
-func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vector) {
+func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
 	rs := &e.resync
 	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !e.roomFor(theirs, nil, nil) {
 		return
@@ -261,7 +262,7 @@ func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 	e.doubt.unsure = e.doubt.unsure || len(rs.dead) > 0 // until they are gone; this is no new doubt
 	e.dirtySince = now
 	e.stats.Rebased++
-	rs.stage, rs.end = waiting, theirs.entries()
+	rs.stage, rs.end = waiting, theirs.Entries()
 }
 
 // finishResync ends a resync once this node covers Q. Before that, a dead update must stay, because

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -46,13 +47,13 @@ func (n *resyncing) start(change func(m *Message)) bool {
 	if change != nil {
 		change(m)
 	}
-	return n.startResync(n.now, n.peer, comparing, vectorOf(n.knows(5)), m)
+	return n.startResync(n.now, n.peer, comparing, vector.Of(n.knows(5)), m)
 }
 
 // settles lets the peer show what it knows when all was compared.
 func (n *resyncing) settles(version clock.Version, more ...DigestEntry) {
 	n.resync.stage, n.resync.doubts = asking, n.doubt.count
-	n.settle(n.now, n.peer, n.resync.exchange, vectorOf(append(n.knows(version), more...)))
+	n.settle(n.now, n.peer, n.resync.exchange, vector.Of(append(n.knows(version), more...)))
 }
 
 func (n *resyncing) knows(version clock.Version) []DigestEntry {
@@ -195,7 +196,7 @@ func TestRefusedHoleKeepsResync(t *testing.T) {
 	n.resync.doubts = n.doubt.count
 	n.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.lookup(n.other), 6)
 	n.resync.stage = asking
-	n.settle(n.now, n.peer, n.resync.exchange, vectorOf(n.knows(5)))
+	n.settle(n.now, n.peer, n.resync.exchange, vector.Of(n.knows(5)))
 	n.finishResync(new(Output))
 	if !n.survey.peers[n.peer] || !n.wantsCleaning(n.now) {
 		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.survey.peers[n.peer], n.wantsCleaning(n.now))

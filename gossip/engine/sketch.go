@@ -7,6 +7,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/sketch"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
@@ -17,7 +18,7 @@ const fewCells = 32
 // sketching is what it takes to make and read sketches of this node's vector.
 type sketching struct {
 	vector    *sketch.Vector // nil: none was needed
-	at        *vector        // the snapshot that it stands for
+	at        *vector.Vector // the snapshot that it stands for
 	differing float64        // replicas that differed of late between two nodes, as a mean
 	told      [8]toldVector  // the latest ones; the next one takes the place of told[next]
 	next      int
@@ -25,13 +26,13 @@ type sketching struct {
 
 // toldVector is a vector of this node, without what was held.
 type toldVector struct {
-	vector *vector
+	vector *vector.Vector
 	sum    Hash
 	cells  []byte // the first ones
 }
 
 // recall returns the vector of which this is a sketch; nil: it is none of the latest.
-func (s *sketching) recall(k *message.Sketch) *vector {
+func (s *sketching) recall(k *message.Sketch) *vector.Vector {
 	for _, t := range s.told {
 		if t.vector != nil && t.sum == k.Sum && bytes.HasPrefix(k.Cells, t.cells) {
 			return t.vector
@@ -42,35 +43,35 @@ func (s *sketching) recall(k *message.Sketch) *vector {
 
 // atHand is what the SYN or ACK that is being handled shows of its sender's vector.
 type atHand struct {
-	vector  *vector
+	vector  *vector.Vector
 	reading *reading // of the sketch in a SYN; nil: it has none
 }
 
 // reading is what the sketch in a SYN stood for.
 type reading struct {
-	said    *vector       // the vector, but for replicas that this node cannot name; nothing is held
-	vector  *vector       // the same with what is held
-	sum     Hash          // of said
-	unknown []uint64      // the other replicas, by their ids; if there are any, the rest is not proved yet
-	missing uint64        // versions that there are of those
-	listed  []DigestEntry // what the SYN says besides
+	said    *vector.Vector // the vector, but for replicas that this node cannot name; nothing is held
+	vector  *vector.Vector // the same with what is held
+	sum     Hash           // of said
+	unknown []uint64       // the other replicas, by their ids; if there are any, the rest is not proved yet
+	missing uint64         // versions that there are of those
+	listed  []DigestEntry  // what the SYN says besides
 }
 
 // sketched returns a snapshot of this node's vector as sketches take it.
-func (e *peering) sketched(mine *vector) *sketch.Vector {
+func (e *peering) sketched(mine *vector.Vector) *sketch.Vector {
 	s := &e.sketching
 	if s.vector == nil {
-		s.vector, s.at = sketch.New(e.hasher, sketch.Bits{ID: e.cfg.Sketches.IDBits, Sum: e.cfg.Sketches.SumBits}), new(vector)
+		s.vector, s.at = sketch.New(e.hasher, sketch.Bits{ID: e.cfg.Sketches.IDBits, Sum: e.cfg.Sketches.SumBits}), new(vector.Vector)
 	}
 	if s.at == mine {
 		return s.vector
 	}
 	news := 0
-	for _, d := range differences(s.at, mine) {
+	for _, d := range vector.Differences(s.at, mine) {
 		s.vector.Set(d.Entry)
 		news++
 	}
-	if e.eager > 0 && s.at.size > 0 { // no links bring them to others
+	if e.eager > 0 && s.at.Len() > 0 { // no links bring them to others
 		s.differing = max(s.differing, float64(news))
 	}
 	s.at = mine
@@ -106,18 +107,18 @@ func (e *peering) cellsFor(p *peer, replicas int) int {
 // abridge puts a sketch into a SYN in place of the vector, if that is shorter and p reads it. Beside it
 // are the entries that the peer is to leave out: what is held, and what is streamed.
 func (e *peering) abridge(now time.Time, p *peer, x *exchange, syn *Message, streamed []DigestEntry) bool {
-	if !e.takesSketch(p, syn, x.mine.size) {
+	if !e.takesSketch(p, syn, x.mine.Len()) {
 		return false
 	}
 	v := e.sketched(x.mine)
-	n := e.cellsFor(p, x.mine.size)
+	n := e.cellsFor(p, x.mine.Len())
 	if n == 0 || v.IsAmbiguous() {
 		return false
 	}
 	short := *syn
 	short.Format = max(p.format, p.reads)
 	e.tellTime(now, &short)
-	short.Digest = Digest{Base: syn.Digest.Base, Entries: patched(e.held, streamed), Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)}}
+	short.Digest = Digest{Base: syn.Digest.Base, Entries: vector.Patch(e.held, streamed), Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)}}
 	if !e.hasRoomForSketch(short) {
 		return false
 	}
@@ -159,8 +160,8 @@ func (e *peering) readSyn(now time.Time, p *peer, syn *Message, all bool, out *O
 		differing[i].Entry = d.Entries[i]
 	}
 	if r.vector = own; d.Len() > 0 {
-		r.said = r.said.with(differing)
-		r.vector = r.said.with(r.listed)
+		r.said = r.said.With(differing)
+		r.vector = r.said.With(r.listed)
 	}
 	whole := *syn
 	whole.Digest = Digest{Full: true, Base: syn.Digest.Base, Entries: differing}
@@ -169,11 +170,11 @@ func (e *peering) readSyn(now time.Time, p *peer, syn *Message, all bool, out *O
 
 // difference returns how the vector that the sketch in a SYN stands for differs from this node's. Often it is one
 // that this node had: its peer has heard of nothing since. Then the sketch may be too short to be read.
-func (e *peering) difference(own *vector, syn *Message) (d sketch.Difference, ok bool) {
+func (e *peering) difference(own *vector.Vector, syn *Message) (d sketch.Difference, ok bool) {
 	s, v := syn.Digest.Sketch, e.sketched(own)
 	if then := e.sketching.recall(s); then != nil && len(unnamed(then, own)) == 0 {
 		d.Sum = s.Sum
-		for here, there := range differences(own, then) {
+		for here, there := range vector.Differences(own, then) {
 			if here.Version != there.Version {
 				d.Entries = append(d.Entries, there.Entry)
 			}
@@ -188,37 +189,26 @@ func (e *peering) difference(own *vector, syn *Message) (d sketch.Difference, ok
 }
 
 // released returns the latest snapshot without saying what is held.
-func (e *peering) released(own *vector) *vector {
+func (e *peering) released(own *vector.Vector) *vector.Vector {
 	held := slices.Clone(e.held)
 	for i := range held {
 		held[i].Held = false
 	}
-	return own.with(held)
-}
-
-// isEmpty reports whether an entry says nothing.
-func isEmpty(d DigestEntry) bool { return d.Version == 0 && !d.Held }
-
-// without returns a digest that does not name what its sender knows nothing of.
-func without(entries []DigestEntry) []DigestEntry {
-	if !slices.ContainsFunc(entries, isEmpty) {
-		return entries
-	}
-	return slices.DeleteFunc(slices.Clone(entries), isEmpty)
+	return own.With(held)
 }
 
 // abridgeAnswer gives an ACK a digest that says only where this node's vector differs from that of a SYN
 // which came as a sketch. One that differs much, or has to go in parts, is to be whole.
-func (e *peering) abridgeAnswer(ack *Message, x *exchange, mine *vector) bool {
+func (e *peering) abridgeAnswer(ack *Message, x *exchange, mine *vector.Vector) bool {
 	r := x.reading
 	if r == nil {
 		return false
 	}
 	short := *ack
-	short.Digest = Digest{Base: ack.Digest.Base, Entries: replaced(r.said, mine), Sketch: &message.Sketch{
+	short.Digest = Digest{Base: ack.Digest.Base, Entries: vector.Diff(r.said, mine), Sketch: &message.Sketch{
 		Sum: e.sketched(x.mine).Sum().Plus(r.sum), Unknown: r.unknown,
 	}}
-	if len(short.Digest.Entries)+len(r.unknown) >= mine.size || !e.hasRoomForSketch(short) {
+	if len(short.Digest.Entries)+len(r.unknown) >= mine.Len() || !e.hasRoomForSketch(short) {
 		return false
 	}
 	ack.Digest = short.Digest
@@ -227,13 +217,13 @@ func (e *peering) abridgeAnswer(ack *Message, x *exchange, mine *vector) bool {
 
 // readAck returns the vector of an ACK that says only where it differs from this node's SYN; false:
 // one of the two has read the other one wrongly.
-func (e *peering) readAck(x *exchange, d *Digest) (theirs *vector, ok bool) {
+func (e *peering) readAck(x *exchange, d *Digest) (theirs *vector.Vector, ok bool) {
 	v := e.sketching.vector
 	read := x.sum
 	unknown := make([]DigestEntry, len(d.Sketch.Unknown))
 	for i, id := range d.Sketch.Unknown {
 		r, ok := v.Named(id)
-		version := x.said.version(r)
+		version := x.said.Version(r)
 		if !ok || version == 0 {
 			return nil, false
 		}
@@ -241,17 +231,17 @@ func (e *peering) readAck(x *exchange, d *Digest) (theirs *vector, ok bool) {
 		read = read.Minus(v.Hash(clock.Entry{Replica: r, Version: version}))
 	}
 	slices.SortFunc(unknown, func(a, b DigestEntry) int { return a.Replica.Compare(b.Replica) })
-	theirs = x.said.with(unknown)
+	theirs = x.said.With(unknown)
 	sum := read
 	for _, c := range d.Entries {
-		sum = sum.Minus(v.Hash(clock.Entry{Replica: c.Replica, Version: theirs.version(c.Replica)})).Plus(v.Hash(c.Entry))
+		sum = sum.Minus(v.Hash(clock.Entry{Replica: c.Replica, Version: theirs.Version(c.Replica)})).Plus(v.Hash(c.Entry))
 	}
-	return theirs.with(d.Entries), sum.Plus(read) == d.Sketch.Sum
+	return theirs.With(d.Entries), sum.Plus(read) == d.Sketch.Sum
 }
 
 // unnamed returns what a peer with this vector cannot name in a sketch of another one.
-func unnamed(mine, theirs *vector) (all []DigestEntry) {
-	for d, own := range differences(theirs, mine) {
+func unnamed(mine, theirs *vector.Vector) (all []DigestEntry) {
+	for d, own := range vector.Differences(theirs, mine) {
 		if d.Version == 0 && own.Version > 0 {
 			all = append(all, own)
 		}
@@ -287,7 +277,7 @@ func (e *Engine) read(now time.Time, p *peer, m *Message, out *Output) *Message 
 			}
 			e.atHand.vector = theirs
 			whole := *m
-			whole.Digest = Digest{Full: true, Base: m.Digest.Base, Entries: without(m.Digest.Entries)}
+			whole.Digest = Digest{Full: true, Base: m.Digest.Base, Entries: vector.Compact(m.Digest.Entries)}
 			return &whole
 		}
 		x.cells = sketch.Most // the next one is whole
@@ -299,7 +289,7 @@ func (e *Engine) read(now time.Time, p *peer, m *Message, out *Output) *Message 
 }
 
 // noteShown notes what a message shows to exist, and returns what is certain of its sender's vector.
-func (e *Engine) noteShown(m *Message) *vector {
+func (e *Engine) noteShown(m *Message) *vector.Vector {
 	theirs, shown := e.atHand.vector, m.Digest.Entries
 	if r := e.atHand.reading; r != nil && len(r.unknown) > 0 {
 		theirs, shown = nil, r.listed
@@ -308,7 +298,7 @@ func (e *Engine) noteShown(m *Message) *vector {
 		theirs, shown = nil, nil
 	}
 	if e.noteHeads(shown); theirs == nil {
-		return vectorOf(shown)
+		return vector.Of(shown)
 	}
 	return theirs
 }
@@ -319,17 +309,17 @@ func (e *Engine) show(now time.Time, m *Message) bool {
 	h := &e.atHand
 	switch {
 	case h.vector == nil:
-		h.vector = vectorOf(m.Digest.Entries)
+		h.vector = vector.Of(m.Digest.Entries)
 	case e.isOver(m.From):
-		h.vector = new(vector)
+		h.vector = new(vector.Vector)
 	case e.retired.Len() > 0:
 		var gone []DigestEntry
-		for d := range differences(h.vector, e.snapshot(now)) {
+		for d := range vector.Differences(h.vector, e.snapshot(now)) {
 			if e.IsVanished(d.Replica) {
 				gone = append(gone, DigestEntry{Entry: clock.Entry{Replica: d.Replica}})
 			}
 		}
-		h.vector = h.vector.with(gone)
+		h.vector = h.vector.With(gone)
 	}
 	return m.SaysEqual() || m.Digest.Full && (h.reading == nil || len(h.reading.unknown) == 0)
 }
@@ -338,12 +328,12 @@ func (e *Engine) show(now time.Time, m *Message) bool {
 // some entries.
 func readLate(ack *Message) *Message {
 	late := *ack
-	late.Digest = Digest{Entries: without(ack.Digest.Entries)}
+	late.Digest = Digest{Entries: vector.Compact(ack.Digest.Entries)}
 	return &late
 }
 
 // news returns what the peer of an exchange does not know of this node's vector of now: what has
 // changed since it was told, and what it could not name then.
 func (e *peering) news(now time.Time, x *exchange) []DigestEntry {
-	return patched(x.unnamed, changed(x.mine, e.snapshot(now)))
+	return vector.Patch(x.unnamed, vector.Changed(x.mine, e.snapshot(now)))
 }

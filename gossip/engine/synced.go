@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // askAtOnce is the maximum number of members that a starting or leaving node queries at a time.
@@ -262,7 +263,7 @@ func (e *peering) shownBeyond(m *Message) (all []DigestEntry) {
 	if m.SaysEqual() {
 		return nil
 	}
-	for d := range differences(e.atHand.vector, e.digest) {
+	for d := range vector.Differences(e.atHand.vector, e.digest) {
 		if d.Version > e.versionOf(d.Replica) {
 			all = append(all, d)
 		}

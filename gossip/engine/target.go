@@ -1,18 +1,22 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
+)
 
 // target is a vector that nodes are to reach. To check a node, it is enough to look where that differs from
 // this one, and at what this one lacked. So the check stays cheap, however old the vector is.
 type target struct {
-	*vector
+	want   *vector.Vector
 	lacked []DigestEntry // what this node did not know of it, …
 	era    uint64        // … in this era: within one, it goes on knowing the rest
 }
 
-func (e *membership) newTarget(now time.Time, v *vector) *target {
-	t := &target{vector: v, era: e.era}
-	for d, own := range differences(v, e.snapshot(now)) {
+func (e *membership) newTarget(now time.Time, v *vector.Vector) *target {
+	t := &target{want: v, era: e.era}
+	for d, own := range vector.Differences(v, e.snapshot(now)) {
 		if d.Version > own.Version {
 			t.lacked = append(t.lacked, d)
 		}
@@ -21,17 +25,17 @@ func (e *membership) newTarget(now time.Time, v *vector) *target {
 }
 
 // includes reports whether has includes all of a target, except for vanished replicas.
-func (e *membership) includes(now time.Time, has *vector, t *target) bool {
+func (e *membership) includes(now time.Time, has *vector.Vector, t *target) bool {
 	if t.era != e.era {
-		*t = *e.newTarget(now, t.vector)
+		*t = *e.newTarget(now, t.want)
 	}
 	for _, d := range t.lacked {
-		if has.version(d.Replica) < d.Version && !e.IsVanished(d.Replica) {
+		if has.Version(d.Replica) < d.Version && !e.IsVanished(d.Replica) {
 			return false
 		}
 	}
-	for d := range differences(has, e.snapshot(now)) {
-		if d.Version < t.version(d.Replica) && !e.IsVanished(d.Replica) {
+	for d := range vector.Differences(has, e.snapshot(now)) {
+		if d.Version < t.want.Version(d.Replica) && !e.IsVanished(d.Replica) {
 			return false
 		}
 	}

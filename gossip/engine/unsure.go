@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -11,8 +12,8 @@ import (
 // way that its horizon does not show (R9).
 type doubt struct {
 	unsure bool
-	count  uint64  // grows with each new reason; a resync settles only those from before it compared
-	holes  *vector // an open hole up to here may stand for a live update; nil: none may
+	count  uint64         // grows with each new reason; a resync settles only those from before it compared
+	holes  *vector.Vector // an open hole up to here may stand for a live update; nil: none may
 
 	// shadows are updates that were replaced before everything that they supersede had arrived,
 	// by the hash of their space and key.
@@ -40,11 +41,11 @@ func (e *history) doubtHoles() {
 func (e *history) doubtBatch(b *Batch) {
 	e.becomeUnsure()
 	if e.doubt.holes == nil {
-		e.doubt.holes = new(vector)
+		e.doubt.holes = new(vector.Vector)
 	}
-	if d := e.entryOf(b.Replica); b.Through > e.doubt.holes.version(b.Replica) {
+	if d := e.entryOf(b.Replica); b.Through > e.doubt.holes.Version(b.Replica) {
 		d.Version = b.Through
-		e.doubt.holes = e.doubt.holes.with([]DigestEntry{d})
+		e.doubt.holes = e.doubt.holes.With([]DigestEntry{d})
 	}
 }
 
@@ -89,7 +90,7 @@ func (e *history) becomeSure() {
 }
 
 // doubtfulHoles returns the vector up to which open holes must be marked as unsure in messages to p.
-func (e *history) doubtfulHoles(p *peer) *vector {
+func (e *history) doubtfulHoles(p *peer) *vector.Vector {
 	// The updates of a vanished replica go on superseding others until they are dropped. An earlier
 	// release needs the mark on every hole, because it does not derive doubt from what it lacks.
 	if e.IsUnsure() && (len(e.remains) > 0 || p.format < FormatJoin) {
@@ -99,9 +100,9 @@ func (e *history) doubtfulHoles(p *peer) *vector {
 }
 
 // hasDoubtfulHole reports whether a message has an open hole within a vector.
-func hasDoubtfulHole(m *Message, holes *vector) bool {
+func hasDoubtfulHole(m *Message, holes *vector.Vector) bool {
 	return holes != nil && slices.ContainsFunc(m.Batches, func(b Batch) bool {
-		return !b.Closed && b.From < holes.version(b.Replica) && pack.HasHole(&b, b.From, b.Through)
+		return !b.Closed && b.From < holes.Version(b.Replica) && pack.HasHole(&b, b.From, b.Through)
 	})
 }
 
