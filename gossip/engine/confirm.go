@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // Copies is the number of nodes, including the writer, that must have a write for it to be
@@ -36,14 +35,6 @@ type Inquiry struct {
 	copies   Copies
 	written  []DigestEntry
 	reissued uint64 // the value of Engine.reissued when written was taken
-}
-
-// inquiries are the inquiries of this node that are under way. The zero value has none.
-type inquiries struct {
-	wanted []DigestEntry // the writes of the latest inquiry, which include those of all others
-	most   int           // how many members are asked
-	again  time.Time     // when members that have not answered are asked again; zero: no caller waits
-	pause  time.Duration // the time between two such attempts
 }
 
 // Written returns the highest version that this node wrote in each of its three most recent
@@ -80,23 +71,18 @@ func (e *confirming) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	if e.IsConfirmed(now, q) {
 		return q, out
 	}
-	begins := e.inquiries.again.IsZero()
-	if begins {
-		e.inquiries.pause = max(e.cfg.MinInterval/2, time.Millisecond)
-		e.inquiries.again = now.Add(e.inquiries.pause)
-	}
-	e.inquiries.most = max(e.inquiries.most, e.needed(now, copies)) // without this node that is one to spare
-	e.askMembers(now, begins, &out)
+	wasIdle := e.acks.Start(now, e.needed(now, copies)) // the count includes this node, so one peer is a spare
+	e.askMembers(now, wasIdle, &out)
 	return q, out
 }
 
 // EndInquiries stops sending ack requests. Call it when no caller is waiting for confirmation.
-func (e *confirming) EndInquiries() { e.inquiries = inquiries{} }
+func (e *confirming) EndInquiries() { e.acks.Stop() }
 
 // renew makes an inquiry cover everything that was written here so far.
 func (e *confirming) renew(q *Inquiry) {
 	q.written, q.reissued = e.Written(), e.reissued
-	e.inquiries.wanted = q.written
+	e.acks.Want(q.written)
 }
 
 // IsConfirmed reports whether enough members have stored the writes of q. If this node has since
@@ -110,19 +96,13 @@ func (e *confirming) IsConfirmed(now time.Time, q *Inquiry) bool {
 	}
 	if q.reissued != e.reissued {
 		e.renew(q)
-		e.inquiries.again = now
+		e.acks.RetryAt(now)
 	}
 	others := e.needed(now, q.copies) - 1
 	if len(q.written) == 0 {
 		return e.takeView(now).Confirming >= others
 	}
-	candidates := e.holders.from(q.written)
-	for ; others > 0 && len(candidates) >= others; candidates = candidates[1:] {
-		if p := candidates[0]; e.counts(now, p) && covers(p.holding.get().has, q.written) {
-			others--
-		}
-	}
-	return others <= 0
+	return e.acks.Reached(q.written, others, func(name string) bool { return e.counts(now, e.peers[name]) })
 }
 
 // needed returns how many nodes must have a write, this one included.
@@ -136,7 +116,7 @@ func (e *confirming) Lacking(now time.Time, q *Inquiry) (names []string, have in
 	for _, p := range e.peerOrder {
 		switch {
 		case !e.counts(now, p):
-		case covers(p.holding.get().has, q.written):
+		case e.acks.Acked(p.name, q.written):
 			have++
 		default:
 			names = append(names, p.name)
@@ -153,16 +133,11 @@ func (e *membership) counts(now time.Time, p *peer) bool {
 	return !p.isGuest() && e.isMember(now, p) && !e.isOver(clock.Replica{Node: p.name, Epoch: p.epoch})
 }
 
-// covers reports whether has includes all versions of wanted.
-func covers(has, wanted []DigestEntry) bool {
-	return !slices.ContainsFunc(wanted, func(d DigestEntry) bool { return vector.VersionIn(has, d.Replica) < d.Version })
-}
-
 // askMembers sends an inquiry to live members that have not confirmed all writes. With again it also asks
 // those that have not answered the last one. Members with links come first, and among them the names that
 // follow this node's, so that not all nodes ask the same members.
 func (e *confirming) askMembers(now time.Time, again bool, out *Output) {
-	left := e.inquiries.most
+	left := e.acks.Fanout()
 	linked := make(peerList, 0, 32)
 	for _, l := range e.links.All() {
 		if p := e.peers[l.Peer]; p != nil && p.state == PeerAlive {
@@ -179,51 +154,38 @@ func (e *confirming) askMembers(now time.Time, again bool, out *Output) {
 			if left--; left < 0 {
 				return
 			}
-			if !covers(p.holding.get().has, e.inquiries.wanted) && (p.holding.get().asked == nil || again) {
-				e.inquireOf(now, p, out)
-			}
+			e.inquireOf(now, p, again, out)
 		}
 	}
 }
 
-// inquireOf sends an inquiry to a member, which answers when it has stored the writes. There is one at a
-// time: its answer triggers the next one.
-func (e *confirming) inquireOf(now time.Time, p *peer, out *Output) {
-	m := e.message(now, p, Live, 0)
-	m.Same, m.Digest.Entries = true, e.inquiries.wanted
-	p.holding.edit().asked = m.Digest.Entries
-	out.send(p.name, e.links.To(p.name) != nil, m)
+// inquireOf sends an ack request to a member, unless the tracker sees no need. The member answers when
+// it has stored the writes.
+func (e *confirming) inquireOf(now time.Time, p *peer, repeat bool, out *Output) {
+	if e.acks.Ask(p.name, repeat) {
+		m := e.message(now, p, Live, 0)
+		m.Same, m.Digest.Entries = true, e.acks.Wanted()
+		out.send(p.name, e.links.To(p.name) != nil, m)
+	}
 }
 
-// askAgain repeats the inquiries without an answer after a pause, and asks as many other members. What nodes
-// of earlier releases have is found out by an exchange.
+// askAgain repeats the unanswered ack requests when a retry is due, and asks more members.
 func (e *confirming) askAgain(now time.Time, out *Output) {
-	q := &e.inquiries
-	if q.again.IsZero() || now.Before(q.again) {
+	if !e.acks.Retry(now) {
 		return
 	}
-	q.pause = min(2*q.pause, e.cfg.Interval, e.cfg.Timeout/2)
-	q.again = now.Add(q.pause)
-	q.most = min(2*q.most, e.cfg.MaxPeers)
-	if slices.ContainsFunc(e.holders.hasty, func(p *peer) bool { return !covers(p.holding.get().has, q.wanted) }) {
+	if e.acks.LegacyLacks() {
 		e.hurry(now)
 	}
 	e.askMembers(now, true, out)
 }
 
-// onConfirmation notes which writes a member has. If it lacks some that it was asked for, then this is the
-// answer to an earlier inquiry, or the member runs an earlier release: see answersAtOnce.
+// onConfirmation handles a member's answer to an ack request, and sends it the next request if this
+// node has written more since.
 func (e *confirming) onConfirmation(now time.Time, p *peer, m *Message, out *Output) {
-	h := p.holding.edit()
-	e.noteHas(p, m.Digest.Entries)
-	if h.asked != nil && !covers(h.has, h.asked) {
-		e.holders.hasty.set(p, answersAtOnce(m))
-		return // it is asked again after a pause
-	}
-	h.asked = nil
-	e.holders.hasty.remove(p)
-	if !e.inquiries.again.IsZero() && p.state == PeerAlive && !covers(h.has, e.inquiries.wanted) {
-		e.inquireOf(now, p, out)
+	e.acks.Record(p.name, e.Written(), m.Digest.Entries)
+	if e.acks.Answered(p.name, answersAtOnce(m)) && e.acks.Active() && p.state == PeerAlive {
+		e.inquireOf(now, p, false, out)
 	}
 }
 
@@ -231,18 +193,9 @@ func (e *confirming) onConfirmation(now time.Time, p *peer, m *Message, out *Out
 // takes them for ordinary LIVE messages, and answers at once, whether it has the writes or not.
 func answersAtOnce(m *Message) bool { return m.Format < FormatNotes }
 
-// noteHas notes which of this node's writes a member has, according to a digest.
-func (e *confirming) noteHas(p *peer, digest []DigestEntry) {
-	all := e.Written()
-	for i, d := range all {
-		all[i].Version = max(vector.VersionIn(digest, d.Replica), vector.VersionIn(p.holding.get().has, d.Replica))
-	}
-	e.holders.note(p, all)
-}
-
 // noteDigest notes what an ACK says about the writes that a node of an earlier release has.
 func (e *confirming) noteDigest(p *peer, m *Message) {
-	if e.inquiries.again.IsZero() || !answersAtOnce(m) {
+	if !e.acks.Active() || !answersAtOnce(m) {
 		return
 	}
 	digest := m.Digest.Entries
@@ -252,5 +205,5 @@ func (e *confirming) noteDigest(p *peer, m *Message) {
 			digest[i].Version = p.mine.mine.Version(d.Replica)
 		}
 	}
-	e.noteHas(p, digest)
+	e.acks.Record(p.name, e.Written(), digest)
 }

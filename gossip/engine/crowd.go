@@ -20,7 +20,6 @@ type crowd struct {
 	guests    peerList // who is a guest
 	silent    peerList // peers in the initial sync that have sent no vector, or only a partial one
 	ahead     peerList // peers whose goals this node may not have reached
-	holders   holders  // who has confirmed writes of this node
 	count     headcount
 	near      *schedule.Neighbours
 	ownName   string // the name of this node
@@ -117,7 +116,6 @@ func (c *crowd) exclude(p *peer) {
 	for _, l := range []*peerList{&c.peerOrder, &c.stirred, &c.silent, &c.ahead} {
 		l.remove(p)
 	}
-	c.holders.forget(p)
 	c.forgetKnown(p)
 	p.stirred = false
 }

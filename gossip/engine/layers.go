@@ -5,6 +5,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/confirm"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
@@ -90,13 +91,15 @@ type peering struct {
 	packer
 
 	crowd
-	followers map[string]bool // nodes that follow this one: they only receive updates
-	sketching sketching
-	atHand    atHand
-	catchup   catchup
-	joinUntil time.Time                       // not admitted yet, and waiting until then; zero: a member
-	firstSync firstSync                       // what it waits for after its start
-	refused   map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
+	acks        confirm.Tracker
+	ackRequests confirm.Inbox
+	followers   map[string]bool // nodes that follow this one: they only receive updates
+	sketching   sketching
+	atHand      atHand
+	catchup     catchup
+	joinUntil   time.Time                       // not admitted yet, and waiting until then; zero: a member
+	firstSync   firstSync                       // what it waits for after its start
+	refused     map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
 
 	interval time.Duration // between rounds, now
 	eager    int           // rounds to come that do not make interval longer
@@ -163,9 +166,6 @@ type identity struct {
 // the same question for others.
 type confirming struct {
 	identity
-
-	inquiries inquiries
-	requests  []request
 }
 
 // Engine is the replication protocol of one node, as a deterministic state machine. It performs no

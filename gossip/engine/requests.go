@@ -1,50 +1,25 @@
 package engine
 
 import (
-	"slices"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// request is an inquiry of another node that this one has not answered yet.
-type request struct {
-	from    *peer
-	epoch   uint64        // of the life that asks
-	at      time.Time     // when the inquiry arrived
-	entries []DigestEntry // what this node is asked to have
-}
-
-// onInquiry notes an inquiry of a peer, in place of an earlier one.
-func (e *confirming) onInquiry(now time.Time, p *peer, m *Message) {
-	e.requests = slices.DeleteFunc(e.requests, func(q request) bool { return q.from == p })
-	e.requests = append(e.requests, request{p, p.epoch, now, slices.Clone(m.Digest.Entries)})
-}
-
-// confirmOthers answers the inquiries about updates that this node has by now. It forgets an inquiry after a
-// Timeout: a peer that still waits asks again before that.
+// confirmOthers answers the ack requests whose writes this node has by now.
 func (e *confirming) confirmOthers(now time.Time, out *Output) {
-	if len(e.requests) == 0 {
-		return
+	seen := func(d clock.Dot) bool {
+		seen, _ := e.HasSeen(d)
+		return seen
 	}
-	e.requests = slices.DeleteFunc(e.requests, func(q request) bool {
-		p := q.from
-		if e.peers[p.name] != p || p.epoch != q.epoch || now.Sub(q.at) >= e.cfg.Timeout {
-			return true
-		}
-		for _, d := range q.entries {
-			if seen, _ := e.HasSeen(clock.Dot(d.Entry)); !seen {
-				return false
-			}
-		}
-		m := e.message(now, p, Receipt, 0)
-		for _, d := range q.entries {
+	for _, q := range e.ackRequests.Ready(now, seen) {
+		m := e.message(now, e.peers[q.From], Receipt, 0)
+		for _, d := range q.Writes {
 			d.Version = max(d.Version, e.versionOf(d.Replica))
 			m.Digest.Entries = append(m.Digest.Entries, d)
 		}
-		out.Send = append(out.Send, Envelope{To: p.name, Stream: e.links.To(p.name) != nil, Stored: true, Message: m})
-		return true
-	})
+		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.links.To(q.From) != nil, Stored: true, Message: m})
+	}
 }
 
 // HasSeen reports whether this node's models reflect the update d, or a later update that

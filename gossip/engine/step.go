@@ -164,7 +164,7 @@ func (e *Engine) handle(now time.Time, p *peer, m *Message, out *Output) {
 		e.onRepair(now, p, m, out)
 	case Live:
 		if m.IsInquiry() && e.reads() >= FormatNotes { // a node that acts as an earlier release takes it for a live message
-			e.onInquiry(now, p, m)
+			e.ackRequests.Add(now, p.name, m.Digest.Entries)
 		} else {
 			e.onLive(now, p, m, out)
 		}
@@ -218,7 +218,8 @@ func (e *repairing) restart(p *peer) {
 	e.forgetResync(p)
 	p.its = nil
 	p.parts.drop()
-	e.holders.forget(p)
+	e.acks.Forget(p.name)
+	e.ackRequests.Forget(p.name)
 	e.forgetKnown(p)
 	e.resetLink(p.name)
 	p.lacking, p.answered, p.hlc, p.format, p.cells = 0, 0, 0, FormatBase, 0
