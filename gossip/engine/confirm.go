@@ -175,7 +175,7 @@ func (e *confirming) askAgain(now time.Time, out *Output) {
 		return
 	}
 	if e.acks.LegacyLacks() {
-		e.hurry(now)
+		e.Hurry(now)
 	}
 	e.askMembers(now, true, out)
 }

@@ -46,7 +46,7 @@ func (e *Engine) BeginHandoff(now time.Time) {
 			e.handoff.left[r.id] = &handoffEntry{target: r.version}
 		}
 	}
-	e.hurry(now)
+	e.Hurry(now)
 }
 
 // Handoff returns the state of the handoff that [Engine.BeginHandoff] started.

@@ -9,6 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -100,11 +101,7 @@ type peering struct {
 	joinUntil   time.Time                       // not admitted yet, and waiting until then; zero: a member
 	firstSync   firstSync                       // what it waits for after its start
 	refused     map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
-
-	interval time.Duration // between rounds, now
-	eager    int           // rounds to come that do not make interval longer
-	round    time.Time     // when the last round was
-	next     time.Time     // when the next one is due
+	rounds      schedule.Timer
 }
 
 // membership is what the members have reported to know: what all know may be collected.

@@ -11,7 +11,7 @@ import (
 func (e *membership) moveSeats(now time.Time, moved []message.Seat) {
 	if len(moved) > 0 && !e.cfg.Silent {
 		e.takeSeats(moved)
-		e.hurry(now)
+		e.Hurry(now)
 	}
 }
 

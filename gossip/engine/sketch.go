@@ -71,7 +71,7 @@ func (e *peering) sketched(mine *vector.Vector) *sketch.Vector {
 		s.vector.Set(d.Entry)
 		news++
 	}
-	if e.eager > 0 && s.at.Len() > 0 { // no links bring them to others
+	if e.rounds.IsEager() && s.at.Len() > 0 { // no links bring them to others
 		s.differing = max(s.differing, float64(news))
 	}
 	s.at = mine

@@ -13,9 +13,7 @@ import (
 // have arrived or Config.Timeout has passed, so the caller must not reuse their buffers.
 func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.readClock(now)
-	if now.Before(e.round) { // the clock was set back: rounds must not wait until it has caught up
-		e.round, e.next = now, now
-	}
+	e.rounds.CheckClock(now)
 	clear(e.shown) // so that the garbage collector can free what it refers to
 	out := Output{Changed: e.shown[:0]}
 	e.shown = nil
@@ -47,7 +45,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.sortOut(now, &out)
 	e.finishResync(&out)
 	if e.closeAccounts(); e.IsUnsure() {
-		e.wake() // rounds begin resyncs
+		e.rounds.Wake() // rounds begin resyncs
 	}
 	if e.follows && !e.home && e.isHome(now) {
 		e.pursue(now, &out) // leaders have waited for this

@@ -1,5 +1,5 @@
-// Package schedule chooses a node's partner for each round, and the neighbors to which it keeps
-// links. The choices depend only on names and clocks, so nodes agree without exchanging messages.
+// Package schedule decides when a node starts a round, with which partner, and to which neighbors it
+// keeps links. The last two choices depend only on names and clocks, so nodes agree without exchanging messages.
 //
 // # Partners
 //

@@ -1,0 +1,35 @@
+package schedule
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestTimer(t *testing.T) {
+	now := time.Unix(100, 0)
+	timer := NewTimer(now, 0, 1, 4, 16)
+	check := func(step string, want ...time.Duration) {
+		t.Helper()
+		var got []time.Duration
+		for range want {
+			got = append(got, timer.Next().Sub(timer.Last()))
+			now = timer.Next()
+			timer.Start(now, false)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("times between rounds %s = %d, want %d", step, got, want)
+		}
+	}
+	check("at first", 0, 4, 4)
+	timer.Hurry(now, 1)
+	check("after Hurry", 1, 1, 1, 1, 2, 4, 4)
+	for range 3 {
+		timer.Relax()
+	}
+	check("after Relax", 16, 16)
+	timer.Wake()
+	check("after Wake", 4, 4)
+	timer.CheckClock(now.Add(-time.Hour))
+	check("after the clock was set back", 0, 4)
+}
