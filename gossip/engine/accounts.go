@@ -23,95 +23,95 @@ type accounts struct {
 
 // isDead reports whether this node can prove that an update of r is dead. key is the hash of the
 // update's space and key.
-func (e *store) isDead(r *replica, version clock.Version, key uint64) bool {
+func (st *state) isDead(r *replica, version clock.Version, key uint64) bool {
 	dot := clock.Dot{Replica: r.id, Version: version}
-	switch a := &e.accounts; {
-	case !e.collecting || e.cfg.Unsafe.Unaccounted:
+	switch a := &st.accounts; {
+	case !st.collecting || st.cfg.Unsafe.Unaccounted:
 		return false // without collection, only a retained update can supersede it, and the model knows
 	case r.vanished || r.log.Has(version):
 		return false
 	case a.buried[dot]:
 		return true
 	default:
-		return version <= r.accounted && !a.reopened[key] && !a.reopened[e.hashOfDot(dot)]
+		return version <= r.accounted && !a.reopened[key] && !a.reopened[st.hashOfDot(dot)]
 	}
 }
 
-func (e *history) hashOfDot(d clock.Dot) uint64 { return e.hasher.Member(d, 0).Lo }
+func (st *state) hashOfDot(d clock.Dot) uint64 { return st.hasher.Member(d, 0).Lo }
 
 // closeAccounts advances A to V if this node is clean. It must not be called while a message is
 // partly applied.
-func (e *history) closeAccounts() {
-	if !e.Clean() {
+func (st *state) closeAccounts() {
+	if !st.isClean() {
 		return
 	}
-	a := &e.accounts
+	a := &st.accounts
 	for _, r := range a.open {
 		if r.open = false; r.accounted < r.version {
-			e.journal.touch(r)
+			st.journal.touch(r)
 			r.accounted = r.version
 		}
 	}
 	clear(a.open)
-	a.open, a.buried, e.survey = a.open[:0], nil, survey{}
+	a.open, a.buried, st.survey = a.open[:0], nil, survey{}
 }
 
 // setAccounted sets A of a replica, which is never above V.
-func (e *history) setAccounted(r *replica, version clock.Version) {
+func (st *state) setAccounted(r *replica, version clock.Version) {
 	if r.accounted = min(version, r.version); r.accounted < r.version && !r.open {
-		r.open, e.accounts.open = true, append(e.accounts.open, r)
+		r.open, st.accounts.open = true, append(st.accounts.open, r)
 	}
 }
 
 // adopt raises A to the vector of a clean peer whose state this node has joined.
-func (e *history) adopt(theirs []DigestEntry) {
+func (st *state) adopt(theirs []DigestEntry) {
 	for _, d := range theirs {
-		if r := e.lookup(d.Replica); r != nil && d.Version > r.accounted {
-			e.journal.touch(r)
-			e.setAccounted(r, d.Version)
+		if r := st.lookup(d.Replica); r != nil && d.Version > r.accounted {
+			st.journal.touch(r)
+			st.setAccounted(r, d.Version)
 		}
 	}
 }
 
 // bury remembers that a peer has declared an update of r dead.
-func (e *history) bury(r *replica, version clock.Version) {
-	if e.accounts.buried == nil {
-		e.accounts.buried = map[clock.Dot]bool{}
+func (st *state) bury(r *replica, version clock.Version) {
+	if st.accounts.buried == nil {
+		st.accounts.buried = map[clock.Dot]bool{}
 	}
-	e.accounts.buried[clock.Dot{Replica: r.id, Version: version}] = true
+	st.accounts.buried[clock.Dot{Replica: r.id, Version: version}] = true
 }
 
 // reopen exempts a key or a dot, given by its hash, from A.
-func (e *history) reopen(hash uint64) {
-	a := &e.accounts
-	if a.reopened[hash] || e.cfg.Unsafe.NoReopen {
+func (st *state) reopen(hash uint64) {
+	a := &st.accounts
+	if a.reopened[hash] || st.cfg.Unsafe.NoReopen {
 		return
 	}
 	if a.reopened == nil {
 		a.reopened = map[uint64]bool{}
 	}
 	a.reopened[hash] = true
-	e.journal.reopen(hash)
+	st.journal.reopen(hash)
 }
 
 // withdraw removes an update that nothing has superseded. The updates that it had superseded are
 // live again, so this node must get them back from its peers.
-func (e *store) withdraw(r *replica, en updates.Entry, out *Output) {
-	e.reopen(e.hasher.Key(en.Update.Space, en.Update.Key))
-	e.discard(r, en, out)
-	e.doubtHoles()
+func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
+	st.reopen(st.hasher.Key(en.Update.Space, en.Update.Key))
+	st.discard(r, en, out)
+	st.doubtHoles()
 }
 
 // isExplained reports whether a join with a clean peer that has this vector would leave no doubt
 // about any update that this node lacks. That is so if each hole is covered by the peer's vector,
 // is below A, or has a known superseder.
-func (e *history) isExplained(theirs *vector.Vector) bool {
-	for _, r := range e.order {
-		if r.id == e.self || r.vanished {
+func (st *state) isExplained(theirs *vector.Vector) bool {
+	for _, r := range st.order {
+		if r.id == st.self || r.vanished {
 			continue
 		}
 		from := min(theirs.Version(r.id), r.version)
-		if len(e.accounts.reopened) == 0 {
+		if len(st.accounts.reopened) == 0 {
 			from = max(from, r.accounted)
 		}
 		holes := uint64(r.version-from) - uint64(r.log.CountAfter(from))
@@ -122,7 +122,7 @@ func (e *history) isExplained(theirs *vector.Vector) bool {
 			if r.log.Has(v) {
 				continue
 			}
-			if _, _, ok := r.successor(e.era, v); !ok {
+			if _, _, ok := r.successor(st.era, v); !ok {
 				return false
 			}
 			holes--

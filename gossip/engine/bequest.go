@@ -29,15 +29,15 @@ type bequest struct {
 // The copies belong to a new incarnation. They keep their timestamps, unless those came from a
 // clock that was far ahead, so later writes and deletes by other nodes still win. Bequest does not
 // change the engine.
-func (e *identity) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
-	own := slices.Collect(e.lookup(e.self).log.After(after))
+func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Update, keys int) {
+	own := slices.Collect(e.state.lookup(e.state.self).log.After(after))
 	for _, en := range own {
-		if !e.spaces[en.Update.Space].isDead(en.Update) {
+		if !e.state.spaces[en.Update.Space].isDead(en.Update) {
 			keys++
 		}
 	}
-	all = anew(own, clock.Replica{Node: e.self.Node, Epoch: e.self.Epoch + 1}, 0)
-	again, right := dating{ahead: e.lead(now)}, e.right(now)
+	all = anew(own, clock.Replica{Node: e.state.self.Node, Epoch: e.state.self.Epoch + 1}, 0)
+	again, right := dating{ahead: e.clocks.lead(now)}, e.clocks.right(now)
 	for _, u := range all {
 		if u.Time > right {
 			again.date(u)
@@ -53,7 +53,7 @@ func (e *identity) Bequest(now time.Time, after clock.Version) (all []*model.Upd
 //
 // An update with missing dependencies waits for up to twice Config.Interval. Dependencies that have
 // not arrived by then are dropped, because only the replaced process may have known them.
-func (e *identity) Inherit(now time.Time, all []*model.Update) Output {
+func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
 	var out Output
 	e.bequest = bequest{left: all, until: now.Add(2 * e.cfg.Interval)}
 	e.passOn(now, &out)
@@ -61,38 +61,38 @@ func (e *identity) Inherit(now time.Time, all []*model.Update) Output {
 }
 
 // passOn shows others what Inherit took, as far as that need not wait.
-func (e *identity) passOn(now time.Time, out *Output) {
+func (e *Engine) passOn(now time.Time, out *Output) {
 	b := &e.bequest
 	for ; len(b.left) > 0; b.left = b.left[1:] {
 		u := b.left[0]
-		if !e.depsKnown(u) {
+		if !e.state.depsKnown(u) {
 			if now.Before(b.until) {
 				return
 			}
-			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.isKnown(d) }))
+			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.state.isKnown(d) }))
 		}
-		r, s := e.replica(u.Replica), e.space(u.Space)
+		r, s := e.state.replica(u.Replica), e.state.space(u.Space)
 		if r == nil || s == nil {
 			return // there is no room: it is never done
 		}
-		e.freshen(r, out)
-		e.advance(r, u.Version)
-		e.integrate(r, s, e.hasher.Own(u), out)
+		e.live.freshen(r, out)
+		e.state.advance(r, u.Version)
+		e.state.integrate(r, s, e.hasher.Own(u), out)
 		b.last = u.Dot
 		e.announce(now)
 	}
 }
 
 // HasPassedOn reports whether a peer has all the updates that were given to [Engine.Inherit].
-func (e *identity) HasPassedOn() bool { return e.bequest.passed }
+func (e *Engine) HasPassedOn() bool { return e.bequest.passed }
 
 // Head returns the highest version of a replica that is known to exist, here or at a peer. It
 // returns 0 if no version is known or the replica has been pruned.
-func (e *membership) Head(id clock.Replica) clock.Version {
-	if r := e.lookup(id); r != nil && !r.vanished {
+func (e *Engine) Head(id clock.Replica) clock.Version {
+	if r := e.state.lookup(id); r != nil && !r.vanished {
 		return r.head
 	}
-	return e.heads[id]
+	return e.state.heads[id]
 }
 
 // anew returns copies of updates as those of another replica, from a version on. What they build

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 )
@@ -15,11 +16,11 @@ type crowd struct {
 	peerOrder peerList
 	living    peerList // who is alive
 	failed    peerList
-	stirred   peerList // with whom something may be under way, and who is only answered
-	met       peerList // who has a guest's goal
-	guests    peerList // who is a guest
-	silent    peerList // peers in the initial sync that have sent no vector, or only a partial one
-	ahead     peerList // peers whose goals this node may not have reached
+	stirred   peerList            // with whom something may be under way, and who is only answered
+	met       peerList            // who has a guest's goal
+	guests    peerList            // who is a guest
+	followers map[string]bool     // nodes that only receive updates from this one; they need not be peers
+	conflicts map[string]peerList // by space, the peers that were seen with a model of another type
 	count     headcount
 	near      *schedule.Neighbours
 	ownName   string // the name of this node
@@ -27,7 +28,7 @@ type crowd struct {
 }
 
 func newCrowd(self string, hash schedule.Hash) crowd {
-	return crowd{ownName: self, peers: map[string]*peer{}, near: schedule.NewNeighbours(self, hash)}
+	return crowd{ownName: self, peers: map[string]*peer{}, followers: map[string]bool{}, conflicts: map[string]peerList{}, near: schedule.NewNeighbours(self, hash)}
 }
 
 // headcount counts the living peers that were heard, and those of them with each flag.
@@ -91,95 +92,111 @@ func (l peerList) names(yield func(string) bool) {
 }
 
 // of returns the list of those in a state, nil if there is none.
-func (c *crowd) of(s PeerState) *peerList {
+func (pt *crowd) of(s PeerState) *peerList {
 	switch s {
 	case PeerAlive:
-		return &c.living
+		return &pt.living
 	case PeerFailed:
-		return &c.failed
+		return &pt.failed
 	}
 	return nil
 }
 
 // include adds a peer that is only answered.
-func (c *crowd) include(p *peer) {
-	c.peers[p.name] = p
-	c.peerOrder.add(p)
-	c.stir(p)
+func (pt *crowd) include(p *peer) {
+	pt.peers[p.name] = p
+	pt.peerOrder.add(p)
+	pt.stir(p)
 }
 
 // exclude forgets a peer.
-func (c *crowd) exclude(p *peer) {
-	c.setGuest(p, guest{})
-	c.setState(p, PeerRemoved)
-	delete(c.peers, p.name)
-	for _, l := range []*peerList{&c.peerOrder, &c.stirred, &c.silent, &c.ahead} {
+func (pt *crowd) exclude(p *peer) {
+	pt.setRole(p, ordinary)
+	p.guest.drop()
+	pt.met.remove(p)
+	pt.setState(p, PeerRemoved)
+	delete(pt.peers, p.name)
+	pt.peerOrder.remove(p)
+	pt.stirred.remove(p)
+	for space, l := range pt.conflicts { // order: the lists are independent
 		l.remove(p)
+		pt.conflicts[space] = l
 	}
-	c.forgetKnown(p)
+	pt.forgetKnown(p)
 	p.stirred = false
 }
 
+// addConflict records that a peer's model for a space has a different type.
+func (pt *crowd) addConflict(space string, p *peer) {
+	l := pt.conflicts[space]
+	l.add(p)
+	pt.conflicts[space] = l
+}
+
 // setState gives a peer another state.
-func (c *crowd) setState(p *peer, s PeerState) {
+func (pt *crowd) setState(p *peer, s PeerState) {
 	if p.state == s {
 		return
 	}
-	c.count.add(p, -1)
-	defer c.count.add(p, +1)
+	pt.count.add(p, -1)
+	defer pt.count.add(p, +1)
 	if p.state == PeerAlive {
-		c.near.Remove(p.name)
-		c.ownPlace -= c.isBefore(p)
+		pt.near.Remove(p.name)
+		pt.ownPlace -= pt.isBefore(p)
 	}
-	if l := c.of(p.state); l != nil {
+	if l := pt.of(p.state); l != nil {
 		l.remove(p)
 	}
 	if p.state = s; s == PeerAlive {
-		c.near.Add(p.name)
-		c.ownPlace += c.isBefore(p)
+		pt.near.Add(p.name)
+		pt.ownPlace += pt.isBefore(p)
 	}
-	if l := c.of(s); l != nil {
+	if l := pt.of(s); l != nil {
 		l.add(p)
 	}
 }
 
 // isBefore returns 1 if a peer comes before this node by name, else 0.
-func (c *crowd) isBefore(p *peer) int {
-	if p.name < c.ownName {
+func (pt *crowd) isBefore(p *peer) int {
+	if p.name < pt.ownName {
 		return 1
 	}
 	return 0
 }
 
-// setGuest notes what a peer is beside a member.
-func (c *crowd) setGuest(p *peer, g guest) {
-	if p.guest.drop(); g.here || g.goal != nil {
-		*p.guest.edit() = g
-	}
-	c.guests.set(p, g.here)
-	c.met.set(p, g.goal != nil)
+// setRole changes the role of a peer.
+func (pt *crowd) setRole(p *peer, r role) {
+	p.role = r
+	pt.guests.set(p, p.isGuest())
+}
+
+// setGoal makes this node wait for the state that the peer reports next.
+func (pt *crowd) setGoal(p *peer) {
+	g := p.guest.edit()
+	g.goal, g.covered = &goal{}, time.Time{}
+	pt.met.add(p)
 }
 
 // stir notes that something is under way with a peer.
-func (c *crowd) stir(p *peer) {
+func (pt *crowd) stir(p *peer) {
 	if !p.stirred {
 		p.stirred = true
-		c.stirred.add(p)
+		pt.stirred.add(p)
 	}
 }
 
 // check returns the first list that does not have whom it should.
-func (c *crowd) check() error {
+func (pt *crowd) check() error {
 	living, failed, count := 0, 0, headcount{}
-	for _, p := range c.peerOrder {
+	for _, p := range pt.peerOrder {
 		count.add(p, +1)
-		l := c.of(p.state)
+		l := pt.of(p.state)
 		if l != nil {
 			if _, ok := l.search(p.name); !ok {
 				return fmt.Errorf("engine: %s is not listed among those in its state", p.name)
 			}
 		}
-		switch _, stirred := c.stirred.search(p.name); {
+		switch _, stirred := pt.stirred.search(p.name); {
 		case stirred != p.stirred, !stirred && !p.isQuiet():
 			return fmt.Errorf("engine: something is under way with %s, and it is not listed so", p.name)
 		case p.state == PeerAlive:
@@ -187,21 +204,21 @@ func (c *crowd) check() error {
 		case p.state == PeerFailed:
 			failed++
 		}
-		if _, here := c.guests.search(p.name); here != p.isGuest() {
+		if _, here := pt.guests.search(p.name); here != p.isGuest() {
 			return fmt.Errorf("engine: whether %s is a guest is not listed", p.name)
 		}
-		if _, met := c.met.search(p.name); met != (p.guest.get().goal != nil) {
+		if _, met := pt.met.search(p.name); met != (p.guest.get().goal != nil) {
 			return fmt.Errorf("engine: whether this node has met %s is not listed", p.name)
 		}
 	}
-	if count != c.count {
-		return fmt.Errorf("engine: the living peers are %+v, counted %+v", count, c.count)
+	if count != pt.count {
+		return fmt.Errorf("engine: the living peers are %+v, counted %+v", count, pt.count)
 	}
-	if place, _ := c.living.search(c.ownName); place != c.ownPlace {
-		return fmt.Errorf("engine: %d living peers come before this node, counted %d", place, c.ownPlace)
+	if place, _ := pt.living.search(pt.ownName); place != pt.ownPlace {
+		return fmt.Errorf("engine: %d living peers come before this node, counted %d", place, pt.ownPlace)
 	}
-	if living != len(c.living) || failed != len(c.failed) {
-		return fmt.Errorf("engine: %d peers are alive and %d failed, listed %d and %d", living, failed, len(c.living), len(c.failed))
+	if living != len(pt.living) || failed != len(pt.failed) {
+		return fmt.Errorf("engine: %d peers are alive and %d failed, listed %d and %d", living, failed, len(pt.living), len(pt.failed))
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ type Contact struct {
 }
 
 // Contact returns the most recent contact with the named peer. If the peer is unknown, ok is false.
-func (e *peering) Contact(name string) (c Contact, ok bool) {
-	p := e.peers[name]
+func (e *Engine) Contact(name string) (c Contact, ok bool) {
+	p := e.crowd.peers[name]
 	if p == nil {
 		return Contact{}, false
 	}
@@ -50,21 +50,21 @@ type Reach struct {
 }
 
 // Reach returns how many of a replica's updates this node has, and what is delaying the next one.
-func (e *peering) Reach(now time.Time, id clock.Replica) Reach {
-	r := e.lookup(id)
+func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
+	r := e.state.lookup(id)
 	if r == nil {
-		return Reach{Full: len(e.order) >= e.cfg.MaxReplicas && !e.IsVanished(id), Refused: hasRefused(e, id)}
+		return Reach{Full: len(e.state.order) >= e.cfg.MaxReplicas && !e.IsVanished(id), Refused: e.state.hasRefused(id)}
 	}
-	reach := Reach{Version: r.version, Early: e.early(now, r), Refused: hasRefused(e, id)}
-	if d := r.wait.get().awaited; d != (clock.Dot{}) && !e.isKnown(d) {
+	reach := Reach{Version: r.version, Early: e.state.early(now, r), Refused: e.state.hasRefused(id)}
+	if d := r.wait.get().awaited; d != (clock.Dot{}) && !e.state.isKnown(d) {
 		reach.Awaited = d
 	}
 	return reach
 }
 
 // early returns the time until which the next update of a replica must wait; 0: it need not.
-func (e *peering) early(now time.Time, r *replica) clock.Timestamp {
-	if t := r.waitsFor(); t > e.limit(now) && !r.believed {
+func (st *state) early(now time.Time, r *replica) clock.Timestamp {
+	if t := r.waitsFor(); t > st.clocks.limit(now) && !r.believed {
 		return t
 	}
 	return 0
@@ -72,12 +72,12 @@ func (e *peering) early(now time.Time, r *replica) clock.Timestamp {
 
 // Early returns a replica whose next update is held because its timestamp is too far ahead, and the
 // time until which it is held. If there is no such replica, until is 0.
-func (e *peering) Early(now time.Time) (id clock.Replica, until clock.Timestamp) {
-	if e.clocks.waits.IsZero() {
+func (e *Engine) Early(now time.Time) (id clock.Replica, until clock.Timestamp) {
+	if e.state.waits.IsZero() {
 		return id, 0
 	}
-	for _, r := range e.clocks.waiting {
-		if t := e.early(now, r); t > 0 {
+	for _, r := range e.state.waiting {
+		if t := e.state.early(now, r); t > 0 {
 			return r.id, t
 		}
 	}
@@ -86,8 +86,8 @@ func (e *peering) Early(now time.Time) (id clock.Replica, until clock.Timestamp)
 
 // Find returns the update that a space retains for a key, or nil if there is none. If the space has
 // no model that is a [model.Finder], ok is false.
-func (e *peering) Find(space string, key []byte) (u *model.Update, ok bool) {
-	s := e.lookupSpace(space)
+func (e *Engine) Find(space string, key []byte) (u *model.Update, ok bool) {
+	s := e.state.lookupSpace(space)
 	if s == nil || s.finder == nil {
 		return nil, false
 	}

@@ -10,17 +10,17 @@ import (
 )
 
 // SetOrder changes the order in which updates are packed.
-func (e *Engine) SetOrder(o Order) { e.packing.Order = o }
+func (e *Engine) SetOrder(o Order) { e.packer.packing.Order = o }
 
 // Lose makes the engine lose a retained update, as damaged memory might.
 func (e *Engine) Lose(d clock.Dot) bool {
-	r := e.lookup(d.Replica)
+	r := e.state.lookup(d.Replica)
 	if r == nil {
 		return false
 	}
 	en, ok := r.log.Get(d.Version)
 	if ok {
-		e.discard(r, en, new(Output))
+		e.state.discard(r, en, new(Output))
 	}
 	return ok
 }
@@ -28,28 +28,28 @@ func (e *Engine) Lose(d clock.Dot) bool {
 // Replace puts another content under a retained dot and makes the books right, as
 // a second writer under the same identity would.
 func (e *Engine) Replace(d clock.Dot, value string) {
-	r := e.lookup(d.Replica)
+	r := e.state.lookup(d.Replica)
 	en, _ := r.log.Get(d.Version)
 	u := *en.Update
 	u.Value = []byte(value)
 	var out Output
-	e.discard(r, en, &out)
-	e.integrate(r, e.spaces[u.Space], e.hasher.Own(&u), &out)
+	e.state.discard(r, en, &out)
+	e.state.integrate(r, e.state.spaces[u.Space], e.hasher.Own(&u), &out)
 }
 
 // BecomeUnsure makes the engine look for a resync.
-func (e *Engine) BecomeUnsure(time.Time) { e.becomeUnsure() }
+func (e *Engine) BecomeUnsure(time.Time) { e.state.becomeUnsure() }
 
 // Flip changes the value of a retained update behind the engine's back.
 func (e *Engine) Flip(d clock.Dot) {
-	en, _ := e.lookup(d.Replica).log.Get(d.Version)
+	en, _ := e.state.lookup(d.Replica).log.Get(d.Version)
 	en.Update.Value[0] ^= 0xff
 }
 
 // Retained returns the retained updates of a replica.
 func (e *Engine) Retained(id clock.Replica) []*model.Update {
 	var all []*model.Update
-	if r := e.lookup(id); r != nil {
+	if r := e.state.lookup(id); r != nil {
 		for en := range r.log.After(0) {
 			all = append(all, en.Update)
 		}
@@ -60,23 +60,23 @@ func (e *Engine) Retained(id clock.Replica) []*model.Update {
 // Break breaks an invariant behind the engine's back, at a replica with several
 // retained updates. The word says which; Check must see all of them.
 func (e *Engine) Break(id clock.Replica, word string) {
-	r := e.lookup(id)
+	r := e.state.lookup(id)
 	first, last := r.log.Next(0), r.log.Latest()
 	change := func(version clock.Version, how func(*updates.Owned)) {
 		o, _ := r.log.Remove(version, e.hasher)
 		how(&o)
 		r.log.Insert(o, e.hasher)
 	}
-	s := e.spaces[first.Space]
+	s := e.state.spaces[first.Space]
 	switch word {
 	case "order":
-		slices.Reverse(e.order)
+		slices.Reverse(e.state.order)
 	case "stranger":
 		first.Replica.Epoch++
 	case "vector":
 		r.version--
 	case "behind":
-		e.behind++
+		e.state.behind++
 	case "superseded":
 		change(last.Version, func(o *updates.Owned) {
 			u := *o.Update
@@ -102,7 +102,7 @@ func (e *Engine) Break(id clock.Replica, word string) {
 
 // CollectSome collects what one Tick does, as if a time were stable, and reports whether
 // some is left.
-func (e *Engine) CollectSome(stable clock.Timestamp) bool { return e.collect(stable) }
+func (e *Engine) CollectSome(stable clock.Timestamp) bool { return e.state.collect(stable) }
 
 // ScrubMost is how many updates Scrub looks at.
 const ScrubMost = scrubMost
@@ -111,14 +111,16 @@ const ScrubMost = scrubMost
 const ScrubPass = scrubPass
 
 // SetScrub sets how many updates, and bytes of them, are looked at again at a time.
-func (e *Engine) SetScrub(updates, bytes int) { e.scrubPart = scrubPart{updates, updates, bytes} }
+func (e *Engine) SetScrub(updates, bytes int) {
+	e.scrubber.scrubPart = scrubPart{updates, updates, bytes}
+}
 
 // Scrubbed returns the update that was looked at last.
-func (e *Engine) Scrubbed() clock.Dot { return e.scrubbed }
+func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.scrubbed }
 
 // CorruptAt flips a bit of an update's value, and reports whether it is there.
 func (e *Engine) CorruptAt(d clock.Dot) bool {
-	en, ok := e.lookup(d.Replica).log.Get(d.Version)
+	en, ok := e.state.lookup(d.Replica).log.Get(d.Version)
 	if ok {
 		en.Update.Value[0] ^= 1
 	}
@@ -127,44 +129,44 @@ func (e *Engine) CorruptAt(d clock.Dot) bool {
 
 // Scrub looks at some of what is retained, as an exchange does that finds equal vectors.
 func (e *Engine) Scrub() {
-	e.scrubAt = time.Time{}
-	e.scrub(time.UnixMilli(1), new(Output))
+	e.scrubber.scrubAt = time.Time{}
+	e.scrubber.scrub(time.UnixMilli(1), new(Output))
 }
 
 // Scheduled returns the peer whom the schedule has for a round at now.
 func (e *Engine) Scheduled(now time.Time) string { return e.scheduled(now, 0).name }
 
 // Window returns the weight that the link to a peer carries without a receipt.
-func (e *Engine) Window(peer string) int { return e.links.To(peer).Size() }
+func (e *Engine) Window(peer string) int { return e.live.links.To(peer).Size() }
 
 // FindDead has a resync with a peer that has this vector find retained updates to be dead.
 func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
-	e.resync = resync{stage: waiting, end: at, dead: dots, peer: new(peer), grade: adopts}
+	e.recovery.resync = resync{stage: waiting, end: at, dead: dots, peer: new(peer), grade: adopts}
 }
 
 // Raise raises the horizon of a replica, as an open hole does.
 func (e *Engine) Raise(now time.Time, d clock.Dot) {
-	e.dirtySince = now
-	e.raise(e.lookup(d.Replica), d.Version)
+	e.state.dirtySince = now
+	e.state.raise(e.state.lookup(d.Replica), d.Version)
 }
 
 // Report returns a report of a member that has this node's view, and knows everything up to now.
 func (e *Engine) Report(now time.Time, of clock.Replica) Report {
-	v, at := e.takeView(now), e.Now(now)
+	v, at := e.roster.takeView(now), e.Now(now)
 	return Report{Member: of, HLC: at, Safe: at, View: v.Hash, Outside: v.Outside, Waits: true}
 }
 
 // ForgetHoles makes the next open hole the first one.
-func (e *Engine) ForgetHoles() { e.raisedTo = nil }
+func (e *Engine) ForgetHoles() { e.state.raisedTo = nil }
 
 // ActAsEarliest sets Config.Formats to 1.
 func (e *Engine) ActAsEarliest() { e.cfg.Formats = 1 }
 
 // SetCollected sets up to when something was collected.
-func (e *Engine) SetCollected(t clock.Timestamp) { e.collected = t }
+func (e *Engine) SetCollected(t clock.Timestamp) { e.state.collected = t }
 
 // Begin begins an exchange with a peer.
 func (e *Engine) Begin(now time.Time, peer string) (out Output) {
-	e.begin(now, e.peers[peer], &out)
+	e.begin(now, e.crowd.peers[peer], &out)
 	return out
 }

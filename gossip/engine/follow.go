@@ -12,12 +12,9 @@ import (
 // SetFollower adds the named node as a follower, or removes it if here is false. A follower
 // receives the updates that it requests, and new updates immediately. This node ignores the
 // follower's own updates and reports, and never waits for it.
-func (e *linking) SetFollower(name string, here bool) {
-	if delete(e.followers, name); here {
-		if e.followers == nil {
-			e.followers = map[string]bool{}
-		}
-		e.followers[name] = true
+func (e *Engine) SetFollower(name string, here bool) {
+	if delete(e.crowd.followers, name); here {
+		e.crowd.followers[name] = true
 	}
 	e.live.stale = true
 }
@@ -28,20 +25,20 @@ func (e *linking) SetFollower(name string, here bool) {
 //
 // The node accepts nothing from the upstream during its initial sync with its own cluster. Follow
 // starts that sync unless [Engine.Await] has been called.
-func (e *linking) Follow(now time.Time, name string) {
-	p := e.peers[name]
+func (e *Engine) Follow(now time.Time, name string) {
+	p := e.crowd.peers[name]
 	if p == nil || !p.isGuest() {
 		return
 	}
-	g := p.guest.edit()
-	g.leads, g.since, e.live.stale = true, now, true
-	e.census.Touch(name)
-	e.forgetKnown(p)
-	e.follows = true
+	e.crowd.setRole(p, upstream)
+	e.live.stale = true
+	e.state.census.Touch(name)
+	e.crowd.forgetKnown(p)
+	e.upstreams.follows = true
 	if e.firstSync.since.IsZero() {
 		e.Await(now)
 	}
-	if l := e.links.To(name); l != nil { // of an earlier stream that went both ways
+	if l := e.live.links.To(name); l != nil { // of an earlier stream that went both ways
 		l.Mute = true
 	}
 }
@@ -51,12 +48,12 @@ const homeFirst = time.Minute
 
 // isHome reports whether this node has the state of its own cluster, as Synced tells. Until then it takes nothing
 // from a leader, so that it does not show values that its own members have replaced or deleted.
-func (e *membership) isHome(now time.Time) bool {
-	if !e.home {
+func (e *Engine) isHome(now time.Time) bool {
+	if !e.upstreams.home {
 		synced, _ := e.Synced(now)
-		e.home = synced && !e.IsJoining(now) || now.Sub(e.firstSync.since) >= homeFirst
+		e.upstreams.home = synced && !e.IsJoining(now) || now.Sub(e.firstSync.since) >= homeFirst
 	}
-	return e.home
+	return e.upstreams.home
 }
 
 // question returns the part of a follower's message that asks for something; nil: it asks for nothing.
@@ -91,17 +88,17 @@ type gone struct {
 }
 
 // tellGone returns the report that a follower gets instead of the members' reports: what was collected here.
-func (e *membership) tellGone() []Report {
-	through := max(e.collected, e.followed)
+func (up *upstreams) tellGone() []Report {
+	through := max(up.state.collected, up.followed)
 	if through == 0 {
 		return nil
 	}
-	return []Report{{Member: e.self, Safe: through}}
+	return []Report{{Member: up.state.self, Safe: through}}
 }
 
 // hearVector notes what a peer knows, according to a SYN or an ACK.
-func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
-	if !e.follows {
+func (e *Engine) hearVector(now time.Time, p *peer, m *Message) {
+	if !e.upstreams.follows {
 		return // this node has never followed anybody
 	}
 	knew := e.atHand.vector
@@ -112,11 +109,11 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 		knew = p.mine.mine
 	}
 	if p.isLeader() {
-		e.hearLeader(now, p, m, knew)
+		e.upstreams.hearLeader(now, p, m, knew)
 		return
 	}
-	for _, leader := range e.guests {
-		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.includes(now, knew, g.vector) {
+	for _, leader := range e.crowd.guests {
+		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.state.includes(now, knew, g.vector) {
 			g.knowers[p] = true
 		} else {
 			delete(g.knowers, p)
@@ -126,92 +123,92 @@ func (e *membership) hearVector(now time.Time, p *peer, m *Message) {
 
 // hearLeader notes what a leader knows, and what was collected there. While this node only waits for its members,
 // it takes no later vector: they might never catch up with a leader that keeps writing.
-func (e *membership) hearLeader(now time.Time, p *peer, m *Message, knew *vector.Vector) {
+func (up *upstreams) hearLeader(now time.Time, p *peer, m *Message, knew *vector.Vector) {
 	g := &p.guest.edit().gone
 	for _, r := range m.Reports {
 		if r.Member != m.From || r.Safe <= g.done {
 			continue
 		}
-		if g.through <= g.done || !e.includes(now, knew, g.vector) || !e.includes(now, e.snapshot(now), g.vector) {
-			g.through, g.vector, g.knowers = r.Safe, e.newTarget(now, knew), map[*peer]bool{}
+		if g.through <= g.done || !up.state.includes(now, knew, g.vector) || !up.state.includes(now, up.state.snapshot(now), g.vector) {
+			g.through, g.vector, g.knowers = r.Safe, up.state.newTarget(now, knew), map[*peer]bool{}
 		}
 	}
 }
 
 // forgetKnown forgets that a peer knows what leaders knew.
-func (c *crowd) forgetKnown(p *peer) {
-	for _, leader := range c.guests {
+func (pt *crowd) forgetKnown(p *peer) {
+	for _, leader := range pt.guests {
 		delete(leader.guest.edit().gone.knowers, p)
 	}
 }
 
 // hearRetired notes the retirements that a leader knows of.
-func (e *membership) hearRetired(p *peer, all []Retirement) {
+func (up *upstreams) hearRetired(p *peer, all []Retirement) {
 	known := &p.guest.edit().retired
 	for _, t := range all {
-		if known.Len() < e.cfg.MaxReplicas {
-			known.Take(e.hasher, t)
+		if known.Len() < up.cfg.MaxReplicas {
+			known.Take(up.hasher, t)
 		}
 	}
 }
 
 // retiredSum returns the hash of all retirements that is sent to a peer. For a leader it covers only those that
 // the leader itself has sent.
-func (e *membership) retiredSum(p *peer) uint64 {
+func (rc *recovery) retiredSum(p *peer) uint64 {
 	if p.isLeader() {
 		g := p.guest.get()
 		return g.retired.Sum()
 	}
-	return e.retired.Sum()
+	return rc.state.retired.Sum()
 }
 
 // collectFollowed collects what this node's leaders have collected, once this node knows everything that they
 // knew. It keeps tombstones that a leader does not know, as they may hide updates that the leader still has.
 // It reports whether there is more to do in the next Tick.
-func (e *membership) collectFollowed(now time.Time) (more bool) {
-	for _, p := range e.guests {
+func (up *upstreams) collectFollowed(now time.Time) (more bool) {
+	for _, p := range up.crowd.guests {
 		g := &p.guest.edit().gone
-		if !p.isLeader() || g.through <= g.done || !e.isKnownToAll(now, g) {
+		if !p.isLeader() || g.through <= g.done || !up.isKnownToAll(now, g) {
 			continue
 		}
-		for n := 0; e.isDue(g.through); n++ {
+		for n := 0; up.state.isDue(g.through); n++ {
 			if n == collectMost {
 				return true
 			}
-			if item := e.collectable.Pop(); item.Version <= g.vector.want.Version(item.Replica.id) {
-				e.collectOne(item, g.through)
+			if item := up.state.collectable.Pop(); item.Version <= g.vector.want.Version(item.Replica.id) {
+				up.state.collectOne(item, g.through)
 			} else {
-				e.spared = append(e.spared, item)
+				up.spared = append(up.spared, item)
 			}
 		}
-		if g.done = g.through; len(e.spared) == 0 {
-			e.followed = max(e.followed, g.through)
+		if g.done = g.through; len(up.spared) == 0 {
+			up.followed = max(up.followed, g.through)
 		}
-		e.endSparing()
+		up.endSparing()
 	}
-	e.endSparing() // the leader for which they were spared may have gone
+	up.endSparing() // the leader for which they were spared may have gone
 	return false
 }
 
 // isKnownToAll reports whether this node and all its members know everything that a leader knew.
-func (e *membership) isKnownToAll(now time.Time, g *gone) bool {
+func (up *upstreams) isKnownToAll(now time.Time, g *gone) bool {
 	// What distant members know is not known here.
-	if !e.Clean() || e.takeView(now).Has(members.Distant) {
+	if !up.state.isClean() || up.roster.takeView(now).Has(members.Distant) {
 		return false
 	}
-	unheard := len(e.living) + len(e.failed) - len(g.knowers)
-	for _, p := range slices.Concat(e.guests, e.failed) { // all others are members
-		if !g.knowers[p] && !e.isMember(now, p) {
+	unheard := len(up.crowd.living) + len(up.crowd.failed) - len(g.knowers)
+	for _, p := range slices.Concat(up.crowd.guests, up.crowd.failed) { // all others are members
+		if !g.knowers[p] && !up.roster.isMember(now, p) {
 			unheard--
 		}
 	}
-	return unheard == 0 && e.includes(now, e.snapshot(now), g.vector)
+	return unheard == 0 && up.state.includes(now, up.state.snapshot(now), g.vector)
 }
 
 // endSparing puts the spared updates back among those that wait to be collected.
-func (e *membership) endSparing() {
-	for _, item := range e.spared {
-		e.collectable.Add(item, e.dead)
+func (up *upstreams) endSparing() {
+	for _, item := range up.spared {
+		up.state.collectable.Add(item, up.state.dead)
 	}
-	e.spared = nil
+	up.spared = nil
 }

@@ -37,27 +37,27 @@ func readBy(m *Message) Format {
 	return m.Format
 }
 
-// reads returns the newest format that this node reads.
-func (e *history) reads() Format { return Format(e.cfg.Formats - 1) }
+// newestFormat returns the newest format that this node reads.
+func (c *Config) newestFormat() Format { return Format(c.Formats - 1) }
 
 // agreeOn notes the newest format that both this life of a peer and this node read.
-func (e *peering) agreeOn(p *peer, m *Message, out *Output) {
+func (e *Engine) agreeOn(p *peer, m *Message, out *Output) {
 	waits := e.waitsForFormat(p)
-	p.format = max(p.format, min(readBy(m), e.reads()))
+	p.format = max(p.format, min(readBy(m), e.cfg.newestFormat()))
 	out.Fresh = out.Fresh || waits && !e.waitsForFormat(p)
 }
 
 // SetFormat records the newest format that a peer supports, according to membership. The peer's own
 // messages take precedence, but in a large cluster most peers have not sent any yet.
-func (e *peering) SetFormat(name string, f Format) {
-	if p := e.peers[name]; p != nil {
-		p.reads = min(f, e.reads())
+func (e *Engine) SetFormat(name string, f Format) {
+	if p := e.crowd.peers[name]; p != nil {
+		p.reads = min(f, e.cfg.newestFormat())
 	}
 }
 
 // waitsForFormat reports whether live messages wait until it is known what a peer reads: without their
 // proofs it might refuse the updates. The exchange that begins each link tells.
-func (e *peering) waitsForFormat(p *peer) bool {
+func (e *Engine) waitsForFormat(p *peer) bool {
 	return e.cfg.Proofs && (p == nil || p.format == FormatBase)
 }
 
@@ -71,8 +71,8 @@ func formatOf(kind Kind, p *peer) Format {
 }
 
 // liveFormat returns the format of live messages with updates to p.
-func (e *packer) liveFormat(p *peer) Format {
-	if e.cfg.Proofs && p != nil && p.format >= FormatProofs {
+func (pk *packer) liveFormat(p *peer) Format {
+	if pk.cfg.Proofs && p != nil && p.format >= FormatProofs {
 		return FormatProofs
 	}
 	return FormatBase

@@ -9,50 +9,64 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 )
 
-// guest is what a peer is beside a member, or instead of one: somebody at the other end of a stream
-// that the caller was given.
+// A role says how this node relates to a peer. These are the transitions:
+//
+//	ordinary -> streamPeer                  SetGuest adds it
+//	streamPeer -> upstream                  Follow
+//	upstream -> streamPeer                  SetGuest adds it again, for a new stream
+//	streamPeer, upstream -> ordinary        SetPeer names it, or it is dropped
+//
+// Being a follower is not a role, because a node of any role can also follow this one.
+type role uint8
+
+const (
+	ordinary   role = iota // membership reports it, or this node only answers it
+	streamPeer             // only a stream reaches it, and updates flow both ways
+	upstream               // only a stream reaches it, and updates flow only to this node
+)
+
+// guest is the state of a peer at the other end of a stream. The peer can have any role.
 type guest struct {
-	here    bool            // membership does not know of it
-	goal    *goal           // what it knew when the stream began; nil: nobody asks
-	covered time.Time       // since when this node knows that, and is not clean; zero: it does not, or is
-	leads   bool            // this node only takes from it, …
-	since   time.Time       // … since then, …
-	gone    gone            // … and collects what that has collected
-	retired members.Retired // what it has said to be over
+	goal    *goal           // what the peer had when the stream began, or nil if no caller waits for that
+	covered time.Time       // since when this node has reached the goal without being clean, or zero
+	gone    gone            // what an upstream's cluster has collected
+	retired members.Retired // the retirements that an upstream has sent
 }
 
-// isGuest and isLeader are asked for each message: they copy nothing.
-func (p *peer) isGuest() bool  { return p.guest.kept != nil && p.guest.kept.here }
-func (p *peer) isLeader() bool { return p.guest.kept != nil && p.guest.kept.leads }
+func (p *peer) isGuest() bool  { return p.role != ordinary }
+func (p *peer) isLeader() bool { return p.role == upstream }
 
-// isNew reports whether a guest has not said yet what it knows. It gets nothing before: this node is
-// to know that there is somebody else who has what it wrote (R7).
-func (g guest) isNew() bool { return g.here && (g.goal == nil || g.goal.epoch == 0) }
+// isNewGuest reports whether p is a stream peer that has not sent its vector yet. It gets no updates
+// before that, because this node must first learn that another node may hold its writes (R7).
+func (p *peer) isNewGuest() bool {
+	if !p.isGuest() {
+		return false
+	}
+	g := p.guest.kept
+	return g == nil || g.goal == nil || g.goal.epoch == 0
+}
 
 // SetGuest adds the named node as a stream peer, or removes it if here is false. A stream peer (or
 // guest) is a node that membership does not report, and that only this node can reach. This node
 // relays updates between it and the cluster. Writes never wait for a stream peer. If
 // [Engine.SetPeer] later names the node, it stops being a stream peer.
-func (e *repairing) SetGuest(now time.Time, name string, here bool) {
-	if name == e.self.Node {
+func (e *Engine) SetGuest(now time.Time, name string, here bool) {
+	if name == e.state.self.Node {
 		return
 	}
-	p := e.peers[name]
+	p := e.crowd.peers[name]
 	if !here {
 		if p != nil && p.isGuest() {
 			e.dropPeer(name)
 		}
 		return
 	}
-	epoch, absent := e.absent.epochs[name]
-	delete(e.absent.epochs, name)
-	e.SetPeer(now, name, PeerAlive)
-	if absent { // a stream does not make it a member
-		e.absent.epochs[name] = epoch
-	}
-	if p = e.peers[name]; p != nil {
-		e.setGuest(p, guest{here: true, goal: &goal{}})
-		e.stopAwaiting(p) // the initial sync concerns only members
+	e.state.journal.member(name) // a stream peer is not stored as a member
+	if p = e.setPeerState(now, name, PeerAlive); p != nil {
+		p.guest.drop()
+		e.crowd.setRole(p, streamPeer)
+		e.crowd.setGoal(p)
+		e.firstSync.stopAwaiting(p) // the initial sync concerns only members
 		e.live.stale = true
 	}
 }
@@ -61,10 +75,8 @@ func (e *repairing) SetGuest(now time.Time, name string, here bool) {
 // caught up with it.
 func (e *Engine) Meet(now time.Time, name string) Output {
 	var out Output
-	if p := e.peers[name]; p != nil && p.state == PeerAlive {
-		g := p.guest.get()
-		g.goal, g.covered = &goal{}, time.Time{}
-		e.setGuest(p, g)
+	if p := e.crowd.peers[name]; p != nil && p.state == PeerAlive {
+		e.crowd.setGoal(p)
 		if !e.isBusy(now, p) {
 			e.begin(now, p, &out)
 		}
@@ -75,8 +87,8 @@ func (e *Engine) Meet(now time.Time, name string) Output {
 // pursue goes on with those whom this node has met until it has what they had: somebody waits for that.
 // Rounds alone would turn to them seldom, if an exchange has not brought everything.
 func (e *Engine) pursue(now time.Time, out *Output) {
-	for _, p := range e.met {
-		if g := p.guest.get().goal; p.state == PeerAlive && !e.isBusy(now, p) && (g.epoch == 0 || !e.reaches(now, g)) {
+	for _, p := range e.crowd.met {
+		if g := p.guest.get().goal; p.state == PeerAlive && !e.isBusy(now, p) && (g.epoch == 0 || !e.firstSync.reaches(now, g)) {
 			e.begin(now, p, out)
 		}
 	}
@@ -85,9 +97,9 @@ func (e *Engine) pursue(now time.Time, out *Output) {
 // Wait keeps the exchanges with a stream peer or follower from timing out while messages to or from
 // it are in flight on a slow stream. Call it more often than once per Config.Interval for as long
 // as they are.
-func (e *repairing) Wait(now time.Time, name string) {
-	p := e.peers[name]
-	if p == nil || !p.isGuest() && !e.followers[name] {
+func (e *Engine) Wait(now time.Time, name string) {
+	p := e.crowd.peers[name]
+	if p == nil || !p.isGuest() && !e.crowd.followers[name] {
 		return
 	}
 	for _, x := range []*exchange{p.mine, p.its} {
@@ -103,10 +115,10 @@ func (e *repairing) Wait(now time.Time, name string) {
 	if c := &e.catchup; c.peer == p && c.isActive(now) {
 		c.until = now.Add(e.cfg.Timeout)
 	}
-	if rs := &e.resync; rs.peer == p && e.isResyncing(now) {
+	if rs := &e.recovery.resync; rs.peer == p && e.recovery.isResyncing(now) {
 		rs.until = now.Add(e.cfg.Timeout)
 	}
-	if l := e.links.To(name); l != nil {
+	if l := e.live.links.To(name); l != nil {
 		l.Wait(now)
 	}
 }
@@ -115,16 +127,16 @@ func (e *repairing) Wait(now time.Time, name string) {
 // its vector after [Engine.Meet]. Like [Engine.Synced], it does not wait for updates that this node
 // cannot accept, and waits at most Config.JoinTimeout to become clean. It always returns true for a
 // follower.
-func (e *membership) HasMet(now time.Time, name string) bool {
-	if e.followers[name] {
+func (e *Engine) HasMet(now time.Time, name string) bool {
+	if e.crowd.followers[name] {
 		return true
 	}
-	p := e.peers[name]
+	p := e.crowd.peers[name]
 	if p == nil {
 		return false
 	}
 	g := p.guest.get()
-	if g.goal == nil || g.goal.epoch == 0 || !e.reaches(now, g.goal) {
+	if g.goal == nil || g.goal.epoch == 0 || !e.firstSync.reaches(now, g.goal) {
 		return false
 	}
 	if e.Clean() {
@@ -142,10 +154,10 @@ func (e *membership) HasMet(now time.Time, name string) bool {
 //
 // A stream peer must pass both lists to [Engine.Hear] before it handles any message. Otherwise it
 // could collect tombstones as if these nodes did not exist.
-func (e *membership) Lives() (living, others []clock.Replica) {
-	living = []clock.Replica{e.self}
-	for _, p := range e.peerOrder {
-		switch id := (clock.Replica{Node: p.name, Epoch: max(p.epoch, e.lastEpoch(p.name))}); {
+func (e *Engine) Lives() (living, others []clock.Replica) {
+	living = []clock.Replica{e.state.self}
+	for _, p := range e.crowd.peerOrder {
+		switch id := (clock.Replica{Node: p.name, Epoch: max(p.epoch, e.state.lastEpoch(p.name))}); {
 		case id.Epoch == 0: // nothing has been heard of it
 		case p.state == PeerAlive:
 			living = append(living, id)
@@ -153,31 +165,31 @@ func (e *membership) Lives() (living, others []clock.Replica) {
 			others = append(others, id)
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(e.abroad)) {
-		if p := e.peers[node]; p == nil || p.state == PeerRemoved {
-			others = append(others, clock.Replica{Node: node, Epoch: e.abroad[node]})
+	for _, node := range slices.Sorted(maps.Keys(e.roster.abroad)) {
+		if p := e.crowd.peers[node]; p == nil || p.state == PeerRemoved {
+			others = append(others, clock.Replica{Node: node, Epoch: e.roster.abroad[node]})
 		}
 	}
 	return living, others
 }
 
 // Hear records the incarnations that [Engine.Lives] returned on a stream peer.
-func (e *membership) Hear(lives []clock.Replica) {
+func (e *Engine) Hear(lives []clock.Replica) {
 	for _, id := range lives {
-		_, known := e.abroad[id.Node]
-		if !known && len(e.abroad) >= e.cfg.MaxPeers || id.Node == e.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
+		_, known := e.roster.abroad[id.Node]
+		if !known && len(e.roster.abroad) >= e.cfg.MaxPeers || id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
 			continue
 		}
-		if e.abroad == nil {
-			e.abroad = map[string]uint64{}
+		if e.roster.abroad == nil {
+			e.roster.abroad = map[string]uint64{}
 		}
-		e.abroad[id.Node] = max(e.abroad[id.Node], id.Epoch)
-		e.census.Touch(id.Node)
+		e.roster.abroad[id.Node] = max(e.roster.abroad[id.Node], id.Epoch)
+		e.state.census.Touch(id.Node)
 	}
 }
 
 // isDirect reports whether the writer of a replica tells the members itself what it writes.
-func (e *linking) isDirect(r *replica) bool {
-	p := e.peers[r.id.Node]
-	return p != nil && !p.isGuest() && p.epoch == r.id.Epoch && e.links.To(p.name) != nil
+func (bc *live) isDirect(r *replica) bool {
+	p := bc.crowd.peers[r.id.Node]
+	return p != nil && !p.isGuest() && p.epoch == r.id.Epoch && bc.links.To(p.name) != nil
 }

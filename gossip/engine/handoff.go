@@ -41,7 +41,7 @@ type Handoff struct {
 // node.
 func (e *Engine) BeginHandoff(now time.Time) {
 	e.handoff = handoff{begun: true, after: e.exchanges, left: map[clock.Replica]*handoffEntry{}}
-	for _, r := range e.order {
+	for _, r := range e.state.order {
 		if r.log.Len() > 0 {
 			e.handoff.left[r.id] = &handoffEntry{target: r.version}
 		}
@@ -50,29 +50,29 @@ func (e *Engine) BeginHandoff(now time.Time) {
 }
 
 // Handoff returns the state of the handoff that [Engine.BeginHandoff] started.
-func (e *identity) Handoff() Handoff {
+func (e *Engine) Handoff() Handoff {
 	h := &e.handoff
 	for id, en := range h.left { // order: the entries are independent
-		if r := e.lookup(id); r == nil || r.vanished || r.log.Len() == 0 || en.held >= min(en.target, r.version) {
+		if r := e.state.lookup(id); r == nil || r.vanished || r.log.Len() == 0 || en.held >= min(en.target, r.version) {
 			delete(h.left, id)
 		}
 	}
-	return Handoff{Done: len(h.left) == 0, AllLeaving: h.together && !slices.ContainsFunc(e.living, mayInherit), Progress: h.progress}
+	return Handoff{Done: len(h.left) == 0, AllLeaving: h.together && !slices.ContainsFunc(e.crowd.living, mayInherit), Progress: h.progress}
 }
 
 // NotHandedOff returns, for each space, the number of retained updates that no remaining member is
 // known to have. It counts tombstones, but not expired values.
-func (e *identity) NotHandedOff() map[string]int {
+func (e *Engine) NotHandedOff() map[string]int {
 	n := map[string]int{}
-	for _, r := range e.order {
+	for _, r := range e.state.order {
 		from := r.version
 		if en := e.handoff.left[r.id]; en != nil {
 			from = en.held
-		} else if r.id == e.self {
-			from = e.published
+		} else if r.id == e.state.self {
+			from = e.incarnation.published
 		}
 		for en := range r.log.After(from) {
-			if u := en.Update; u.IsTombstone() || !e.spaces[u.Space].isDead(u) {
+			if u := en.Update; u.IsTombstone() || !e.state.spaces[u.Space].isDead(u) {
 				n[u.Space]++
 			}
 		}
@@ -83,14 +83,14 @@ func (e *identity) NotHandedOff() map[string]int {
 func mayInherit(p *peer) bool { return p.state == PeerAlive && !p.isGuest() && !p.leaving }
 
 // hearHeir records whether the sender of an ACK is leaving and, if it is not, which versions it has.
-func (e *identity) hearHeir(p *peer, m *Message) {
+func (e *Engine) hearHeir(p *peer, m *Message) {
 	h, x := &e.handoff, p.mine
 	if m.Kind != Ack || x == nil || x.id != m.Exchange {
 		return
 	}
 	p.leaving = m.Leaving
 	h.together = h.together || m.Leaving
-	if !h.begun || x.id <= h.after || !mayInherit(p) || e.isOver(m.From) {
+	if !h.begun || x.id <= h.after || !mayInherit(p) || e.state.isOver(m.From) {
 		return
 	}
 	theirs := e.atHand.vector
@@ -107,7 +107,7 @@ func (e *identity) hearHeir(p *peer, m *Message) {
 
 // noteHandoffProgress records progress when an heir requests the next part of a catch-up or snapshot.
 // The heir might not send its vector until the transfer is complete.
-func (e *identity) noteHandoffProgress(p *peer, m *Message) {
+func (e *Engine) noteHandoffProgress(p *peer, m *Message) {
 	if !e.handoff.begun || m.Kind != Pull || !mayInherit(p) {
 		return
 	}
@@ -120,6 +120,6 @@ func (e *identity) noteHandoffProgress(p *peer, m *Message) {
 // leaving. When a large cluster shuts down, its nodes thus learn quickly that there is no heir.
 func (e *Engine) askForHeirs(now time.Time, out *Output) {
 	if h := &e.handoff; h.begun && h.together && len(h.left) > 0 {
-		e.askSome(now, e.living, mayInherit, out)
+		e.askSome(now, e.crowd.living, mayInherit, out)
 	}
 }

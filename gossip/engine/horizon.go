@@ -13,54 +13,54 @@ import (
 // A replica's own horizon is exact wherever it is above the vector.
 
 // horizonOf returns H of a replica.
-func horizonOf(e *history, r *replica) clock.Version {
-	return max(r.horizon, e.raisedTo.Version(r.id))
+func (st *state) horizonOf(r *replica) clock.Version {
+	return max(r.horizon, st.raisedTo.Version(r.id))
 }
 
 // raiseAll raises the horizon to everything that the sender of an open hole knew, or had behind its own
 // horizon (R4). It looks only at what differs from the last time, or at first from this node's vector.
-func (e *history) raiseAll(theirs *vector.Vector, exceptions []clock.Entry) {
-	last := e.raisedTo
-	e.raisedTo = theirs
+func (st *state) raiseAll(theirs *vector.Vector, exceptions []clock.Entry) {
+	last := st.raisedTo
+	st.raisedTo = theirs
 	raise := func(id clock.Replica) {
 		version := max(theirs.Version(id), last.Version(id))
 		if version == 0 {
 			return
 		}
-		if r := e.replica(id); r != nil {
-			e.raise(r, version)
+		if r := st.replica(id); r != nil {
+			st.raise(r, version)
 		} else {
-			e.raisedTo = e.raisedTo.Without(id)
+			st.raisedTo = st.raisedTo.Without(id)
 		}
 	}
 	if last == nil {
-		for _, r := range e.moved { // the digest may say more of these than is known
+		for _, r := range st.moved { // the digest may say more of these than is known
 			raise(r.id)
 		}
 	}
-	for d := range vector.Differences(theirs, cmp.Or(last, e.digest)) {
+	for d := range vector.Differences(theirs, cmp.Or(last, st.digest)) {
 		raise(d.Replica)
 	}
-	if !e.cfg.Unsafe.NoInherit {
-		e.raiseExceptions(exceptions)
+	if !st.cfg.Unsafe.NoInherit {
+		st.raiseExceptions(exceptions)
 	}
 }
 
 // spellHorizon writes the whole horizon into the replicas, for a resync: O(replicas).
-func (e *repairing) spellHorizon() {
-	for _, d := range e.raisedTo.Entries() {
-		if r := e.lookup(d.Replica); r != nil {
-			e.raise(r, d.Version)
+func (st *state) spellHorizon() {
+	for _, d := range st.raisedTo.Entries() {
+		if r := st.lookup(d.Replica); r != nil {
+			st.raise(r, d.Version)
 		}
 	}
-	e.raisedTo = nil
+	st.raisedTo = nil
 }
 
 // raiseExceptions raises the horizon to what another node's was above its vector.
-func (e *history) raiseExceptions(exceptions []clock.Entry) {
+func (st *state) raiseExceptions(exceptions []clock.Entry) {
 	for _, x := range exceptions {
-		if r := e.replica(x.Replica); r != nil {
-			e.raise(r, x.Version)
+		if r := st.replica(x.Replica); r != nil {
+			st.raise(r, x.Version)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (e *history) raiseExceptions(exceptions []clock.Entry) {
 // raiseBatches raises the horizon to the last updates of a message's batches: a closed hole was superseded
 // by one of them, or by one that went before, in a message that may be lost. When all batches were applied this
 // changes nothing; when one was not, this node is dirty until it is.
-func (e *history) raiseBatches(m *Message) {
+func (st *state) raiseBatches(m *Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		last := b.From
@@ -78,8 +78,8 @@ func (e *history) raiseBatches(m *Message) {
 		if last == 0 {
 			continue
 		}
-		if r := e.replica(b.Replica); r != nil {
-			e.raise(r, last)
+		if r := st.replica(b.Replica); r != nil {
+			st.raise(r, last)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func (j *journal) clear() {
 // Config.Persist, call it after every call that may change the state, and before the change becomes
 // visible to others. The result is valid until the next call.
 func (e *Engine) Changes() *record.Changes {
-	j := &e.journal
+	j := &e.state.journal
 	c := &j.changes
 	if !j.on {
 		return nil
@@ -146,17 +146,17 @@ func (e *Engine) Changes() *record.Changes {
 	came, went := c.Came[:0], c.Went[:0]
 	*c = record.Changes{Went: j.went, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0], Reopened: j.reopened}
 	if len(j.went) > 0 { // some may have gone again; others may be back
-		j.came = slices.DeleteFunc(j.came, func(u *model.Update) bool { return !e.replicas[u.Replica].retains(u) })
+		j.came = slices.DeleteFunc(j.came, func(u *model.Update) bool { return !e.state.replicas[u.Replica].retains(u) })
 	}
 	c.Came = j.came
 	for _, u := range c.Came {
 		j.life.Clock = max(j.life.Clock, u.Time)
-		if r := e.lookup(u.Replica); r != nil && r.touched > 0 {
+		if r := e.state.lookup(u.Replica); r != nil && r.touched > 0 {
 			j.replicas[r.touched-1].stored.reach(u.Version)
 		}
 	}
 	for _, r := range j.replicas {
-		if e.replicas[r.id] != r.replica {
+		if e.state.replicas[r.id] != r.replica {
 			c.Marks = append(c.Marks, record.Mark{Replica: r.id})
 		} else if b := r.bounds(); b != r.stored {
 			c.Marks = append(c.Marks, r.mark())
@@ -164,33 +164,33 @@ func (e *Engine) Changes() *record.Changes {
 	}
 	slices.SortFunc(j.heads, clock.Replica.Compare)
 	for _, id := range slices.Compact(j.heads) {
-		if e.lookup(id) == nil {
-			c.Marks = append(c.Marks, record.Mark{Replica: id, Head: e.heads[id]})
+		if e.state.lookup(id) == nil {
+			c.Marks = append(c.Marks, record.Mark{Replica: id, Head: e.state.heads[id]})
 		}
 	}
 	for _, node := range j.retired {
-		if t := e.retired.Of(node); t != nil {
+		if t := e.state.retired.Of(node); t != nil {
 			c.Retired = append(c.Retired, *t)
 		}
 	}
 	for _, node := range j.seats {
-		c.Seats = append(c.Seats, e.seats.Of(node))
+		c.Seats = append(c.Seats, e.roster.seats.Of(node))
 	}
 	for _, node := range j.members {
-		c.Members = append(c.Members, e.memberRecord(node))
-		c.Former = append(c.Former, clock.Replica{Node: node, Epoch: e.removed[node]})
+		c.Members = append(c.Members, e.roster.memberRecord(node))
+		c.Former = append(c.Former, clock.Replica{Node: node, Epoch: e.roster.removed[node]})
 	}
-	for _, s := range e.spaceOrder {
-		if s.modelled && !e.isModelled(s) {
+	for _, s := range e.state.spaceOrder {
+		if s.modelled && !e.state.isModelled(s) {
 			s.modelled = false
 			j.attach(s)
 		}
 	}
 	for _, s := range j.spaces {
-		c.Spaces = append(c.Spaces, e.spaceRecord(s))
+		c.Spaces = append(c.Spaces, e.state.spaceRecord(s))
 	}
 	if !j.named {
-		j.named, c.Owner = true, e.owner()
+		j.named, c.Owner = true, e.state.owner()
 	}
 	// The clock moves with each message. It matters as far as something was known by it.
 	life := e.life()
@@ -198,7 +198,7 @@ func (e *Engine) Changes() *record.Changes {
 		life.Clock = j.life.Clock
 	}
 	if life != j.life {
-		life.Clock = e.hlc.Last()
+		life.Clock = e.clocks.hlc.Last()
 		j.life, c.Life = life, &life
 	}
 	j.came, j.went = came, went // c has the others
@@ -213,18 +213,18 @@ func (e *Engine) Changes() *record.Changes {
 // so far. It lets the caller take an incremental snapshot of an engine that does not have
 // Config.Persist. With Config.Persist, recording stays on.
 func (e *Engine) Record(on bool) {
-	e.journal.clear() // Standing says how everything is
-	e.journal.on = on || e.cfg.Persist
+	e.state.journal.clear() // Standing says how everything is
+	e.state.journal.on = on || e.cfg.Persist
 }
 
 // isModelled reports whether a space has a model, or had one when it was stored and nothing
 // has come since: then a model has seen all that superseded something.
-func (e *store) isModelled(s *space) bool {
-	return s.model != nil || s.modelled && e.changes == e.restoredAt
+func (st *state) isModelled(s *space) bool {
+	return s.model != nil || s.modelled && st.changes == st.restoredAt
 }
 
-func (e *store) spaceRecord(s *space) record.Space {
-	return record.Space{Name: s.name, Type: s.modelType, Modelled: e.isModelled(s)}
+func (st *state) spaceRecord(s *space) record.Space {
+	return record.Space{Name: s.name, Type: s.modelType, Modelled: st.isModelled(s)}
 }
 
 // retains reports whether an update is in the log; r may be nil.
@@ -236,14 +236,14 @@ func (r *replica) retains(u *model.Update) bool {
 	return ok && en.Update == u
 }
 
-func (e *repairing) owner() *record.Owner {
-	return &record.Owner{Cluster: e.cfg.Cluster, Node: e.self.Node}
+func (st *state) owner() *record.Owner {
+	return &record.Owner{Cluster: st.cfg.Cluster, Node: st.self.Node}
 }
 
-func (e *repairing) life() record.Life {
+func (e *Engine) life() record.Life {
 	return record.Life{
-		Epoch: e.self.Epoch, Clock: e.hlc.Last(), Collected: e.collected, Safe: e.safe,
-		Unsure: e.IsUnsure(), Accounts: e.accounts.generation,
+		Epoch: e.state.self.Epoch, Clock: e.clocks.hlc.Last(), Collected: e.state.collected, Safe: e.roster.safe,
+		Unsure: e.IsUnsure(), Accounts: e.state.accounts.generation,
 	}
 }
 
@@ -252,21 +252,21 @@ func (e *repairing) life() record.Life {
 // those calls.
 func (e *Engine) Standing() *record.Changes {
 	life := e.life()
-	c := &record.Changes{Owner: e.owner(), Life: &life}
-	for _, s := range e.spaceOrder {
-		c.Spaces = append(c.Spaces, e.spaceRecord(s))
+	c := &record.Changes{Owner: e.state.owner(), Life: &life}
+	for _, s := range e.state.spaceOrder {
+		c.Spaces = append(c.Spaces, e.state.spaceRecord(s))
 	}
-	for _, r := range e.order {
+	for _, r := range e.state.order {
 		if r.bounds() != (bounds{}) {
 			c.Marks = append(c.Marks, r.mark())
 		}
 	}
-	for id, head := range e.heads { // order: they are sorted
+	for id, head := range e.state.heads { // order: they are sorted
 		c.Marks = append(c.Marks, record.Mark{Replica: id, Head: head})
 	}
 	slices.SortFunc(c.Marks, func(a, b record.Mark) int { return a.Replica.Compare(b.Replica) })
-	c.Retired, c.Seats, c.Members, c.Former = e.retired.All(), e.seats.All(), e.memberRecords(), e.formerRecords()
-	c.Reopened = slices.Sorted(maps.Keys(e.accounts.reopened))
+	c.Retired, c.Seats, c.Members, c.Former = e.state.retired.All(), e.roster.seats.All(), e.roster.memberRecords(), e.roster.formerRecords()
+	c.Reopened = slices.Sorted(maps.Keys(e.state.accounts.reopened))
 	return c
 }
 
@@ -275,8 +275,8 @@ func (e *Engine) Standing() *record.Changes {
 // result is empty. The state may change between calls.
 func (e *Engine) RetainedAfter(after clock.Dot, most int) []*model.Update {
 	var all []*model.Update
-	i, _ := e.order.search(after.Replica)
-	for _, r := range e.order[i:] {
+	i, _ := e.state.order.search(after.Replica)
+	for _, r := range e.state.order[i:] {
 		if r.id != after.Replica {
 			after.Version = 0
 		}

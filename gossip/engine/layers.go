@@ -1,12 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/confirm"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/links"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
@@ -15,24 +15,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The state of an engine lies in layers. Each embeds the one below, and uses nothing of
-// those above: the compiler sees to that. A method belongs to the lowest layer that has all
-// it needs, unless it is about something higher.
+// state is the replicated state: the log and the vectors of each replica, and the spaces with their
+// models. It knows nothing about peers. An update is in the log, in its model, in the counts, and in
+// the state hash, or in none of them.
+type state struct {
+	cfg       *Config
+	clocks    *clocks
+	hasher    *updates.Hasher
+	stats     *Stats
+	onRelease func(*replica) // called when a replica is forgotten
 
-// history is what is known of each replica: its vector V, its horizon H, and the log of
-// what is retained. Whatever is said of the state as a whole follows from these.
-type history struct {
-	cfg    Config
-	self   clock.Replica
-	hlc    clock.HLC
-	clocks clocks
-	hasher *updates.Hasher
-	stats  Stats // each layer counts its own
-
+	self     clock.Replica
 	replicas map[clock.Replica]*replica
 	order    replicaList                // all replicas
 	remains  replicaList                // those that have vanished, and are not forgotten yet
 	lagging  replicaList                // those that are behind their horizon, and some that were
+	waiting  replicaList                // those whose next update may be held because its timestamp is too far ahead
+	waits    time.Time                  // since when such an update has been held, or zero
 	named    uint64                     // grows with each replica, peer and retirement that is new
 	last     *replica                   // of the latest lookup
 	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
@@ -44,125 +43,171 @@ type history struct {
 	held     []DigestEntry              // its entries that are held
 	moved    []*replica                 // which may have other entries now
 
-	journal       journal
-	restoredAt    uint64         // changes, when all was restored; 0: nothing was
-	restoredUntil time.Time      // until then models may be missing that the node had before; zero: it had none
-	census        members.Census // of all nodes; each layer touches those of which it changes something
-	retired       members.Retired
-	heads         map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
-	accounts      accounts
-	doubt         doubt
-	survey        survey
-	dirtySince    time.Time // meaningful while behind > 0
-}
-
-// store is the spaces, their models, and what of the log waits to expire or to be collected.
-// An update is in the log, in its model, in the counts and in the state hash, or in none.
-type store struct {
-	history
+	heads    map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
+	headless bool                            // there were too many heads
+	refused  map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
+	retired  members.Retired
+	census   members.Census // of all nodes; a component that changes something about a node touches it here
 
 	spaces     map[string]*space
 	spaceOrder []*space // ascending by name
 	lastSpace  *space   // of the latest lookupSpace
 	relayed    int      // updates in spaces without a model
+	written    written
 
 	collectable collect.Queue[*replica] // what waits to be collected, by the time that must be stable
 	expiries    collect.Queue[*replica] // what will expire, by when it does
 	collected   clock.Timestamp         // up to here something was collected
 	lifts       uint64                  // how often a floor rose
 	collecting  bool                    // somebody may have collected something
-	written     written
 
-	scrubbed   clock.Dot                    // the last update that was looked at again
-	scrubPlace int                          // of its replica in order, unless some have come or gone since
-	scrubPart  scrubPart                    // how many at a time
-	scrubAt    time.Time                    // when the last part was
-	scrubGroup [scrubTogether]updates.Entry // memory for those that are looked at together
+	accounts   accounts
+	doubt      doubt
+	survey     survey
+	dirtySince time.Time // meaningful while behind > 0
+
+	journal       journal
+	restoredAt    uint64    // changes, when all was restored; 0: nothing was
+	restoredUntil time.Time // until then models may be missing that the node had before; zero: it had none
 }
 
-// packer fills messages with updates, in the order of the configuration.
+// packer fills messages with updates, and knows how large a message may be.
 type packer struct {
-	store
+	cfg    *Config
+	state  *state
+	hasher *updates.Hasher
+	stats  *Stats
 
 	packing pack.Packer
 }
 
-// peering is the peers, what is under way with each, and whose turn it is next.
-type peering struct {
-	packer
-
-	crowd
-	acks        confirm.Tracker
-	ackRequests confirm.Inbox
-	followers   map[string]bool // nodes that follow this one: they only receive updates
-	sketching   sketching
-	atHand      atHand
-	catchup     catchup
-	joinUntil   time.Time                       // not admitted yet, and waiting until then; zero: a member
-	firstSync   firstSync                       // what it waits for after its start
-	refused     map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
-	rounds      schedule.Timer
-}
-
-// membership is what the members have reported to know: what all know may be collected.
-type membership struct {
-	peering
+// roster decides which nodes are members and which count toward the majority (R10, R16). It combines
+// what membership reports with the reports and seats that nodes gossip.
+type roster struct {
+	cfg    *Config
+	clocks *clocks
+	state  *state
+	crowd  *crowd
+	hasher *updates.Hasher
 
 	reports     members.Reports
 	seats       members.Seats
-	reportEvery time.Duration            // the minimum time between two reports, according to the latest view
-	home        bool                     // isHome has been true
-	followed    clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
-	spared      []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
-	follows     bool                     // this node has followed another one
-	abroad      map[string]uint64        // the epochs of nodes that stream peers have as members, or know of
-	removed     map[string]uint64        // the epochs of former members, which may still run behind a partition
+	safe        clock.Timestamp   // the highest safe time that any node reported (R6)
+	reportEvery time.Duration     // the minimum time between two reports, according to the latest view
+	abroad      map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
+	removed     map[string]uint64 // the epochs of former members, which may still run behind a partition
 	absent      absent
-	safe        clock.Timestamp // the highest safe time that any node reported (R6)
-	reportedAt  time.Time       // when this node last reported
-	headless    bool            // there were too many heads
-	collectAt   time.Time
-	unfinished  bool            // what is stable was too much to collect at once
-	stableAt    clock.Timestamp // R7, of the latest look; 0: not usable
-	blocked     bool            // … though something waited for it
 }
 
-// linking is the links, over which fresh updates go at once.
-type linking struct {
-	membership
+// collector decides when this node writes a report, and when it collects tombstones (R6 to R8).
+type collector struct {
+	cfg    *Config
+	state  *state
+	roster *roster
 
-	links links.Links[*replica]
-	live  live
+	reportedAt time.Time       // when this node last reported
+	collectAt  time.Time       // when the next collection is due
+	unfinished bool            // the last collection stopped at its limit, with more to do
+	stableAt   clock.Timestamp // the latest stable time (R7), or 0 if there is none
+	blocked    bool            // something was still waiting after the last collection
 }
 
-// repairing mends what exchanges cannot: a horizon that nobody can reach, what was deleted
-// while this node was away, and damage.
-type repairing struct {
-	linking
+// upstreams makes a follower collect the tombstones that the clusters of its upstreams have collected.
+type upstreams struct {
+	cfg    *Config
+	state  *state
+	crowd  *crowd
+	roster *roster
+	hasher *updates.Hasher
+
+	follows  bool                     // this node has followed another one
+	home     bool                     // isHome has been true
+	followed clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
+	spared   []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
+}
+
+// recovery makes a dirty node clean. It runs one resync at a time, and concludes surveys. It handles
+// what exchanges cannot: a horizon that no peer can reach, deletes that this node has missed, and damage.
+type recovery struct {
+	cfg    *Config
+	clocks *clocks
+	state  *state
+	crowd  *crowd
+	roster *roster
+	stats  *Stats
 
 	resync resync
 }
 
-// identity is under which name this node writes, and whether it still may.
-type identity struct {
-	repairing
+// incarnation tracks whether this node may still write under its replica ID, state.self.
+//
+// An incarnation ends in one of two ways. A node that shuts down goes through the phases in order. A
+// node whose ID is used by another writer, or was retired by its peers, starts a new incarnation and
+// reissues the writes that its peers lack (R1, R13). That can happen in any phase.
+type incarnation struct {
+	cfg *Config
 
-	published clock.Version // some peer has shown that it knows self up to here
-	stolen    bool          // somebody else writes under self: it needs a new epoch (R1)
-	forked    clock.Version // from here on somebody else's updates under self are others; 0: that is not known
-	aside     aside
-	epochAt   time.Time // when the last one was taken
-	departed  bool      // this node does not write again
-	goodbye   bool      // … and a peer knows that
-	bequest   bequest
-	handoff   handoff
-	reissued  uint64 // how often this node has issued writes again, as a new replica
+	phase     phase
+	joinUntil time.Time     // when this node stops waiting for admission, or zero once it is admitted
+	published clock.Version // the highest version of this incarnation that a peer is known to have
+	epochAt   time.Time     // when this incarnation began, or zero for the first one of the process
+	reissued  uint64        // the number of times that this node has reissued writes
+
+	stolen bool          // another writer uses this ID, so a new incarnation is due
+	forked clock.Version // the first version at which the two writers differ, or 0 if it is unknown
+	again  *dating       // the timestamps for the writes to reissue, or nil if they keep theirs
+	aside  aside
 }
 
-// confirming finds out which members have this node's writes, for callers that wait for that. It also answers
-// the same question for others.
-type confirming struct {
-	identity
+// A phase is a stage in the orderly shutdown of an incarnation.
+type phase uint8
+
+const (
+	running   phase = iota
+	departing       // it has retired itself, and writes no more
+	departed        // a peer has learned of the retirement
+)
+
+// depart moves from running to departing.
+func (inc *incarnation) depart() {
+	if inc.phase == running {
+		inc.phase = departing
+	}
+}
+
+// confirmDeparture moves from departing to departed.
+func (inc *incarnation) confirmDeparture() {
+	if inc.phase == departing {
+		inc.phase = departed
+	}
+}
+
+// resume moves back to running. The incarnation stays retired, so the node starts a new one.
+func (inc *incarnation) resume() { inc.phase = running }
+
+// markConflict records that another writer uses this node's replica ID.
+func (inc *incarnation) markConflict() { inc.stolen = true }
+
+// markFork records that another writer has used the dot of u for u. The writes that are reissued get
+// later timestamps than u, so that they win, unless u is later than limit.
+func (inc *incarnation) markFork(u *model.Update, limit clock.Timestamp) {
+	inc.markConflict()
+	if inc.forked == 0 || u.Version < inc.forked {
+		inc.forked = u.Version
+	}
+	if inc.again == nil {
+		inc.again = new(dating)
+	}
+	if u.Time <= limit {
+		inc.again.last = max(inc.again.last, u.Time)
+	}
+}
+
+// renew starts a new incarnation without a conflict, and returns the timestamps for its reissued writes.
+func (inc *incarnation) renew(now time.Time) *dating {
+	times := cmp.Or(inc.again, new(dating))
+	inc.epochAt, inc.published, inc.stolen, inc.forked, inc.again = now, 0, false, 0, nil
+	return times
 }
 
 // Engine is the replication protocol of one node, as a deterministic state machine. It performs no
@@ -174,9 +219,34 @@ type confirming struct {
 // StableTime, Replicas, Spaces, Stats, Pending, CatchUp, Next, HasSeen, FindLife, and Named. Each
 // model decides which of its own reads are safe at other times.
 type Engine struct {
-	confirming
+	cfg    Config
+	hasher *updates.Hasher
+	stats  Stats
 
-	exchanges uint64    // the last exchange id given
+	// Each component owns its state and makes decisions. None refers to the Engine, which routes
+	// messages to them and builds the answers. New shows which depends on which.
+	clocks      clocks
+	state       state
+	crowd       crowd
+	rounds      schedule.Timer
+	packer      packer
+	sketching   sketching
+	live        live
+	roster      roster
+	collector   collector
+	upstreams   upstreams
+	recovery    recovery
+	scrubber    scrubber
+	incarnation incarnation
+	firstSync   firstSync
+	handoff     handoff
+	bequest     bequest
+	acks        confirm.Tracker
+	ackRequests confirm.Inbox
+
+	exchanges uint64 // the last exchange id given
+	atHand    atHand
+	catchup   catchup
 	toServe   []turnOf  // whose turn it is to be sent a part of what they catch up with
 	serveAt   time.Time // when it is the next one's
 

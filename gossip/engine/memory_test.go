@@ -70,12 +70,10 @@ func TestGuestIsForgotten(t *testing.T) {
 	p := &peer{name: "a"}
 	c := newCrowd("b", func(_, _ string) uint64 { return 0 })
 	c.include(p)
-	c.setGuest(p, guest{here: true})
-	if !p.isGuest() {
-		t.Error("it is no guest")
-	}
-	if c.setGuest(p, guest{}); p.guest != (rare[guest]{}) {
-		t.Error("something is kept of a guest that has gone")
+	c.setRole(p, streamPeer)
+	c.setGoal(p)
+	if c.exclude(p); p.isGuest() || p.guest.kept != nil || len(c.guests)+len(c.met) > 0 {
+		t.Errorf("after removal, the peer is %+v and the table is %+v; want no stream state", p, c)
 	}
 }
 

@@ -70,7 +70,7 @@ type drops struct {
 
 // forgetSuccessors makes all holes open: what is remembered to have replaced something may be gone. It must be
 // called whenever the vector falls.
-func (e *history) forgetSuccessors() { e.era++ }
+func (st *state) forgetSuccessors() { st.era++ }
 
 // replacedIn returns the replacements of an era, to be added to.
 func (r *replica) replacedIn(era uint64) *replacements {

@@ -29,15 +29,15 @@ func TestAccountsSurviveRestart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n := newResyncing(t, Config{Persist: true})
-			r := n.lookup(n.other)
-			n.lift(r, 1)
+			r := n.state.lookup(n.other)
+			n.state.lift(r, 1)
 			u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 4}, Space: "s", Key: []byte("k"), Time: 1}
-			n.integrate(r, n.spaces["s"], n.hasher.Own(u), new(Output))
-			n.closeAccounts()
+			n.state.integrate(r, n.state.spaces["s"], n.hasher.Own(u), new(Output))
+			n.state.closeAccounts()
 			en, _ := r.log.Get(4)
-			n.withdraw(r, en, new(Output))
-			if n.advance(r, 8); !tt.unsure {
-				n.becomeSure()
+			n.state.withdraw(r, en, new(Output))
+			if n.state.advance(r, 8); !tt.unsure {
+				n.state.becomeSure()
 			}
 			changes := n.Changes()
 			tt.store(changes)
@@ -51,7 +51,7 @@ func TestAccountsSurviveRestart(t *testing.T) {
 			}
 			after.Restored(n.now)
 			dead := func(v clock.Version, key string) bool {
-				return after.isDead(after.lookup(n.other), v, after.hasher.Key("s", []byte(key)))
+				return after.state.isDead(after.state.lookup(n.other), v, after.hasher.Key("s", []byte(key)))
 			}
 			got := [3]bool{dead(2, "other"), dead(3, "k"), dead(7, "other")}
 			if want := [3]bool{tt.accounted, tt.reopened, tt.received}; got != want {

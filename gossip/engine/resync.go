@@ -62,42 +62,42 @@ const (
 )
 
 // isResyncing reports whether a resync needs answers from its peer.
-func (e *repairing) isResyncing(now time.Time) bool {
-	return e.resync.stage == comparing || e.resync.stage == asking || e.isFetching(now)
+func (rc *recovery) isResyncing(now time.Time) bool {
+	return rc.resync.stage == comparing || rc.resync.stage == asking || rc.isFetching(now)
 }
 
 // isFetching reports whether the first stage is in progress. Open holes from other peers are not
 // applied meanwhile, so that the horizon stands still.
-func (e *repairing) isFetching(now time.Time) bool {
-	return e.resync.stage == fetching && now.Before(e.resync.until)
+func (rc *recovery) isFetching(now time.Time) bool {
+	return rc.resync.stage == fetching && now.Before(rc.resync.until)
 }
 
 // fetchesIn reports whether the first stage is this exchange with p.
-func (e *repairing) fetchesIn(now time.Time, p *peer, exchange uint64) bool {
-	return e.isFetching(now) && e.resync.peer == p && e.resync.exchange == exchange
+func (rc *recovery) fetchesIn(now time.Time, p *peer, exchange uint64) bool {
+	return rc.isFetching(now) && rc.resync.peer == p && rc.resync.exchange == exchange
 }
 
 // wantsCleaning reports whether the next exchange should begin a resync. A node that is catching up
 // is usually clean when that ends. A resync that waits for Q does not settle newer doubts, which may
 // be the reason why it never covers Q.
-func (e *repairing) wantsCleaning(now time.Time) bool {
-	switch rs := &e.resync; {
-	case e.Clean() || e.isResyncing(now):
+func (e *Engine) wantsCleaning(now time.Time) bool {
+	switch rs := &e.recovery.resync; {
+	case e.Clean() || e.recovery.isResyncing(now):
 		return false
-	case e.IsUnsure() && (rs.stage != waiting || rs.doubts != e.doubt.count):
+	case e.IsUnsure() && (rs.stage != waiting || rs.doubts != e.state.doubt.count):
 		return true
 	}
-	return now.Sub(e.dirtySince) >= cleanAfter && !(e.catchup.paced && e.catchup.isActive(now))
+	return now.Sub(e.state.dirtySince) >= cleanAfter && !(e.catchup.paced && e.catchup.isActive(now))
 }
 
 // gradeOf returns what a resync can achieve with a peer that has this vector and has sent this ACK.
-func (e *repairing) gradeOf(p *peer, theirs *vector.Vector, ack *Message) grade {
+func (rc *recovery) gradeOf(p *peer, theirs *vector.Vector, ack *Message) grade {
 	switch {
-	case ack.RetiredSum != e.retiredSum(p) || !e.roomFor(theirs, ack.Exceptions, nil):
+	case ack.RetiredSum != rc.retiredSum(p) || !rc.state.roomFor(theirs, ack.Exceptions, nil):
 		return fetchOnly
-	case len(ack.Exceptions) > 0 || !e.Clean() && !e.vouchedFor(p, ack.Hashes):
+	case len(ack.Exceptions) > 0 || !rc.state.isClean() && !rc.vouchedFor(p, ack.Hashes):
 		return joins
-	case !e.isExplained(theirs):
+	case !rc.state.isExplained(theirs):
 		return adopts
 	}
 	return settles
@@ -105,27 +105,27 @@ func (e *repairing) gradeOf(p *peer, theirs *vector.Vector, ack *Message) grade 
 
 // vouchedFor reports whether a peer with these spaces has a model for each space in which either
 // node retains updates (R14). A leader need not have the spaces that only its follower writes to.
-func (e *store) vouchedFor(p *peer, theirs []SpaceHash) bool {
+func (rc *recovery) vouchedFor(p *peer, theirs []SpaceHash) bool {
 	known := map[string]bool{}
 	for _, h := range theirs {
-		if h.Relayed || e.space(h.Space) == nil {
+		if h.Relayed || rc.state.space(h.Space) == nil {
 			return false
 		}
 		known[h.Space] = true
 	}
-	return p.isLeader() || !slices.ContainsFunc(e.spaceOrder, func(s *space) bool { return s.updates > 0 && !known[s.name] })
+	return p.isLeader() || !slices.ContainsFunc(rc.state.spaceOrder, func(s *space) bool { return s.updates > 0 && !known[s.name] })
 }
 
 // sharedSpaces returns the spaces that a resync compares with a peer that has these hashes.
-func (e *store) sharedSpaces(p *peer, theirs []SpaceHash) []*space {
+func (rc *recovery) sharedSpaces(p *peer, theirs []SpaceHash) []*space {
 	listed := map[*space]SpaceHash{}
 	for _, h := range theirs {
 		if !h.Relayed {
-			e.space(h.Space)
+			rc.state.space(h.Space)
 		}
-		listed[e.spaces[h.Space]] = h
+		listed[rc.state.spaces[h.Space]] = h
 	}
-	return slices.DeleteFunc(slices.Clone(e.spaceOrder), func(s *space) bool {
+	return slices.DeleteFunc(slices.Clone(rc.state.spaceOrder), func(s *space) bool {
 		h, ok := listed[s]
 		if p.format < FormatJoin { // it answers only for its models
 			return !ok || h.Relayed
@@ -136,58 +136,58 @@ func (e *store) sharedSpaces(p *peer, theirs []SpaceHash) []*space {
 
 // startResync begins a resync with a peer that has this vector and has sent this ACK. It reports
 // whether the two will compare their states.
-func (e *repairing) startResync(now time.Time, p *peer, first stage, theirs *vector.Vector, ack *Message) bool {
-	if e.isResyncing(now) {
+func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vector.Vector, ack *Message) bool {
+	if rc.isResyncing(now) {
 		return false
 	}
-	g := e.gradeOf(p, theirs, ack)
+	g := rc.gradeOf(p, theirs, ack)
 	if g == fetchOnly && first != fetching {
 		return false
 	}
-	e.resync = resync{
-		stage: first, peer: p, exchange: ack.Exchange, until: now.Add(p.standstill()), grade: g, recovering: !e.Clean(),
+	rc.resync = resync{
+		stage: first, peer: p, exchange: ack.Exchange, until: now.Add(p.standstill()), grade: g, recovering: !rc.state.isClean(),
 	}
 	if g == fetchOnly {
 		return false
 	}
-	rs := &e.resync
-	rs.start, rs.spaces, rs.floors = theirs.Entries(), e.sharedSpaces(p, ack.Hashes), map[clock.Replica]clock.Version{}
-	e.spellHorizon()
-	e.raised = map[*replica]clock.Version{}
-	e.beginSurvey()
+	rs := &rc.resync
+	rs.start, rs.spaces, rs.floors = theirs.Entries(), rc.sharedSpaces(p, ack.Hashes), map[clock.Replica]clock.Version{}
+	rc.state.spellHorizon()
+	rc.state.raised = map[*replica]clock.Version{}
+	rc.state.beginSurvey()
 	return true
 }
 
 // hearResync notes a message of the resync's peer. A peer that has become unsure vouches for nothing.
-func (e *repairing) hearResync(p *peer, m *Message) {
-	if rs := &e.resync; rs.peer == p && m.Unsure {
+func (rc *recovery) hearResync(p *peer, m *Message) {
+	if rs := &rc.resync; rs.peer == p && m.Unsure {
 		rs.grade = min(rs.grade, joins)
 	}
 }
 
 // keepFetching notes progress of the first stage, if it is this exchange.
-func (e *repairing) keepFetching(now time.Time, p *peer, exchange uint64) {
-	if rs := &e.resync; rs.stage == fetching && rs.peer == p && rs.exchange == exchange {
+func (rc *recovery) keepFetching(now time.Time, p *peer, exchange uint64) {
+	if rs := &rc.resync; rs.stage == fetching && rs.peer == p && rs.exchange == exchange {
 		rs.until = now.Add(p.standstill())
 	}
 }
 
 // fetched ends the first stage. all says that this node now covers P.
 func (e *Engine) fetched(now time.Time, p *peer, all bool, out *Output) {
-	if all && !e.Clean() && e.resync.grade > fetchOnly && e.mayRepair(now, p) {
+	if all && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.mayRepair(now, p) {
 		e.compare(now, out)
 		return
 	}
-	e.endResync()
+	e.recovery.endResync()
 }
 
 // compare begins the second stage. The updates of vanished replicas go first, so that this node can
 // take back the live updates that they had superseded.
 func (e *Engine) compare(now time.Time, out *Output) {
-	e.dropVanished(out)
-	e.beginSurvey()
-	rs := &e.resync
-	rs.stage, rs.doubts, rs.lifts = comparing, e.doubt.count, e.lifts
+	e.state.dropVanished(out)
+	e.state.beginSurvey()
+	rs := &e.recovery.resync
+	rs.stage, rs.doubts, rs.lifts = comparing, e.state.doubt.count, e.state.lifts
 	rs.peer.trouble.edit().repairFrom = now.Add(repairEvery)
 	e.stats.Repairs++
 	e.compareSpace(now, out)
@@ -195,9 +195,9 @@ func (e *Engine) compare(now time.Time, out *Output) {
 
 // compared ends the second stage, and asks the peer for its present vector.
 func (e *Engine) compared(now time.Time, out *Output) {
-	rs := &e.resync
+	rs := &e.recovery.resync
 	if e.begin(now, rs.peer, out); rs.peer.mine == nil {
-		e.endResync()
+		e.recovery.endResync()
 		return
 	}
 	rs.stage, rs.exchange, rs.until = asking, rs.peer.mine.id, now.Add(e.repairPatience(rs.peer))
@@ -205,12 +205,12 @@ func (e *Engine) compared(now time.Time, out *Output) {
 
 // retryResync repeats the questions that the peer has not answered in time, or abandons the resync.
 func (e *Engine) retryResync(now time.Time, out *Output) {
-	rs := &e.resync
+	rs := &e.recovery.resync
 	if rs.stage == idle || rs.stage == waiting || now.Before(rs.until) {
 		return
 	}
 	if rs.retries--; rs.retries < 0 || rs.peer.state == PeerFailed {
-		e.endResync()
+		e.recovery.endResync()
 		return
 	}
 	rs.until = now.Add(e.repairPatience(rs.peer))
@@ -225,14 +225,14 @@ func (e *Engine) retryResync(now time.Time, out *Output) {
 }
 
 // endResync abandons or finishes the resync. The live updates that it has brought stay.
-func (e *repairing) endResync() { e.resync, e.raised = resync{}, nil }
+func (rc *recovery) endResync() { rc.resync, rc.state.raised = resync{}, nil }
 
 // forgetResync forgets what was done with a peer that is gone or has restarted.
-func (e *repairing) forgetResync(p *peer) {
-	e.noteDeparture(p)
-	delete(e.survey.peers, p)
-	if e.resync.peer == p && e.resync.stage != waiting {
-		e.endResync()
+func (rc *recovery) forgetResync(p *peer) {
+	rc.noteDeparture(p)
+	delete(rc.state.survey.peers, p.name)
+	if rc.resync.peer == p && rc.resync.stage != waiting {
+		rc.endResync()
 	}
 }
 
@@ -241,99 +241,99 @@ func (e *repairing) forgetResync(p *peer) {
 // With the grade settles, the horizon falls to Q and what open holes have raised since P. V ≥ H then
 // still implies an exact state. The peer retained each live update up to P, unless it had seen a
 // superseder, which Q covers. Each hole above P was explained at the start, or has raised the horizon.
-func (e *repairing) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
-	rs := &e.resync
-	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !e.roomFor(theirs, nil, nil) {
+func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
+	rs := &rc.resync
+	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !rc.state.roomFor(theirs, nil, nil) {
 		return
 	}
 	for id, floor := range rs.floors { // order: each is for itself
-		if r := e.lookup(id); r != nil {
-			e.lift(r, floor)
+		if r := rc.state.lookup(id); r != nil {
+			rc.state.lift(r, floor)
 		}
 	}
 	if rs.grade == settles {
-		e.spellHorizon()
-		for _, r := range e.order {
-			e.place(r, r.version, e.raised[r])
+		rc.state.spellHorizon()
+		for _, r := range rc.state.order {
+			rc.state.place(r, r.version, rc.state.raised[r])
 		}
 	}
-	e.raised = nil
-	e.raiseAll(theirs, nil)
-	e.doubt.unsure = e.doubt.unsure || len(rs.dead) > 0 // until they are gone; this is no new doubt
-	e.dirtySince = now
-	e.stats.Rebased++
+	rc.state.raised = nil
+	rc.state.raiseAll(theirs, nil)
+	rc.state.doubt.unsure = rc.state.doubt.unsure || len(rs.dead) > 0 // until they are gone; this is no new doubt
+	rc.state.dirtySince = now
+	rc.stats.Rebased++
 	rs.stage, rs.end = waiting, theirs.Entries()
 }
 
 // finishResync ends a resync once this node covers Q. Before that, a dead update must stay, because
 // its superseder may be missing.
-func (e *repairing) finishResync(out *Output) {
-	if e.resync.stage != waiting {
+func (rc *recovery) finishResync(out *Output) {
+	if rc.resync.stage != waiting {
 		return
 	}
-	for rs := &e.resync; rs.known < len(rs.end); rs.known++ {
-		if d := rs.end[rs.known]; e.versionOf(d.Replica) < d.Version && !e.IsVanished(d.Replica) {
+	for rs := &rc.resync; rs.known < len(rs.end); rs.known++ {
+		if d := rs.end[rs.known]; rc.state.versionOf(d.Replica) < d.Version && !rc.state.isPruned(d.Replica) {
 			return
 		}
 	}
-	rs := e.resync
-	e.endResync()
-	e.dropDead(rs.dead, rs.grade >= adopts, out)
+	rs := rc.resync
+	rc.endResync()
+	rc.state.dropDead(rs.dead, rs.grade >= adopts, out)
 	if rs.grade >= adopts {
-		e.adopt(rs.start)
+		rc.state.adopt(rs.start)
 	}
-	if rs.doubts != e.doubt.count {
+	if rs.doubts != rc.state.doubt.count {
 		return
 	}
 	if rs.grade == settles {
-		e.becomeSure()
+		rc.state.becomeSure()
 	}
-	if e.survey.peers != nil && e.peers[rs.peer.name] == rs.peer {
-		e.survey.peers[rs.peer] = true
+	if rc.state.survey.peers != nil && rc.crowd.peers[rs.peer.name] == rs.peer {
+		rc.state.survey.peers[rs.peer.name] = true
 	}
 }
 
 // dropDead removes the updates that a peer has declared dead. A tombstone or an expired update goes
 // only if A is about to cover what it has superseded; otherwise it waits to be collected.
-func (e *store) dropDead(dead []clock.Dot, accounted bool, out *Output) {
-	before := e.stats.Dead
+func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
+	before := st.stats.Dead
 	for _, d := range dead {
-		r := e.lookup(d.Replica)
+		r := st.lookup(d.Replica)
 		if r == nil {
 			continue
 		}
 		en, ok := r.log.Get(d.Version)
-		if !ok || !accounted && (en.Update.IsTombstone() || e.spaces[en.Update.Space].isDead(en.Update)) {
+		if !ok || !accounted && (en.Update.IsTombstone() || st.spaces[en.Update.Space].isDead(en.Update)) {
 			continue
 		}
 		if !accounted {
-			e.bury(r, d.Version)
+			st.bury(r, d.Version)
 		}
-		e.collecting = true // or the peer could not have declared it dead
-		e.stats.Dead++
-		e.stats.DeadBytes += uint64(bytesOf(en.Update))
-		e.discard(r, en, out)
+		st.collecting = true // or the peer could not have declared it dead
+		st.stats.Dead++
+		st.stats.DeadBytes += uint64(bytesOf(en.Update))
+		st.discard(r, en, out)
 	}
-	if e.stats.Dead > before {
-		e.stats.Resets++
+	if st.stats.Dead > before {
+		st.stats.Resets++
 	}
 }
 
 // passFloor reports whether an open hole below the sender's floor may be applied. The hole may stand
 // for a collected tombstone that this node never saw (R9). So it is applied only in the first stage
 // of a resync, whose second stage finds out what the tombstone had deleted.
-func (e *repairing) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
-	if !e.cfg.Unsafe.PerReplica {
-		fetches := e.fetchesIn(now, p, m.Exchange) && e.resync.grade != fetchOnly
+func (rc *recovery) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
+	if !rc.cfg.Unsafe.PerReplica {
+		fetches := rc.fetchesIn(now, p, m.Exchange) && rc.resync.grade != fetchOnly
 		// A refused hole changes no state, so it only has to trigger a new resync. If it also voided
 		// the earlier ones, those could be repeated forever, and keep that resync from starting.
-		if fetches || !e.IsUnsure() || e.resync.stage == waiting {
-			e.becomeUnsure()
+		if fetches || !rc.state.needsResync() || rc.resync.stage == waiting {
+			rc.state.becomeUnsure()
 		}
 		if !fetches {
 			return false
 		}
 	}
-	e.lift(r, floor)
+	rc.state.lift(r, floor)
 	return true
 }

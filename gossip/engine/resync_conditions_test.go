@@ -36,24 +36,24 @@ func newResyncing(t *testing.T, cfg Config) *resyncing {
 		t.Fatal(err)
 	}
 	n.SetPeer(n.now, "peer", PeerAlive)
-	n.peer = n.peers["peer"]
-	n.place(n.replica(n.other), 5, 5)
+	n.peer = n.crowd.peers["peer"]
+	n.state.place(n.state.replica(n.other), 5, 5)
 	return n
 }
 
 // start begins a resync with the peer, which can tell what is dead unless change says otherwise.
 func (n *resyncing) start(change func(m *Message)) bool {
-	m := &Message{Exchange: 1, Hashes: n.hashes(), RetiredSum: n.retired.Sum()}
+	m := &Message{Exchange: 1, Hashes: n.state.hashes(), RetiredSum: n.state.retired.Sum()}
 	if change != nil {
 		change(m)
 	}
-	return n.startResync(n.now, n.peer, comparing, vector.Of(n.knows(5)), m)
+	return n.recovery.startResync(n.now, n.peer, comparing, vector.Of(n.knows(5)), m)
 }
 
 // settles lets the peer show what it knows when all was compared.
 func (n *resyncing) settles(version clock.Version, more ...DigestEntry) {
-	n.resync.stage, n.resync.doubts = asking, n.doubt.count
-	n.settle(n.now, n.peer, n.resync.exchange, vector.Of(append(n.knows(version), more...)))
+	n.recovery.resync.stage, n.recovery.resync.doubts = asking, n.state.doubt.count
+	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(append(n.knows(version), more...)))
 }
 
 func (n *resyncing) knows(version clock.Version) []DigestEntry {
@@ -62,7 +62,7 @@ func (n *resyncing) knows(version clock.Version) []DigestEntry {
 
 func (n *resyncing) want(horizon clock.Version, clean bool) {
 	n.t.Helper()
-	if got := n.lookup(n.other).horizon; got != horizon || n.Clean() != clean {
+	if got := n.state.lookup(n.other).horizon; got != horizon || n.Clean() != clean {
 		n.t.Errorf("the horizon is %d, and clean %t; want %d, %t", got, n.Clean(), horizon, clean)
 	}
 }
@@ -70,7 +70,7 @@ func (n *resyncing) want(horizon clock.Version, clean bool) {
 // Who has not heard which lives are over may retain what went with them.
 func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.becomeUnsure()
+	n.state.becomeUnsure()
 	if n.start(func(m *Message) { m.RetiredSum++ }) {
 		t.Error("it compares with one that has not")
 	}
@@ -82,7 +82,7 @@ func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 // The horizon falls to what the peer knew at the end, and no lower.
 func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.raise(n.lookup(n.other), 9) // by an open hole: what explains it died
+	n.state.raise(n.state.lookup(n.other), 9) // by an open hole: what explains it died
 	n.start(nil)
 	n.settles(7)
 	n.want(7, false)
@@ -91,13 +91,13 @@ func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
 // The horizon does not fall with a peer that cannot vouch for all holes.
 func TestResyncThatCannotSettle(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.raise(n.lookup(n.other), 9)
+	n.state.raise(n.state.lookup(n.other), 9)
 	for _, change := range []func(m *Message){
 		func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 8}} },
 		func(m *Message) { m.Hashes[0].Relayed = true },
-		func(*Message) { n.place(n.lookup(n.other), 6, 9) }, // a hole above the peer's vector
+		func(*Message) { n.state.place(n.state.lookup(n.other), 6, 9) }, // a hole above the peer's vector
 	} {
-		if n.endResync(); !n.start(change) {
+		if n.recovery.endResync(); !n.start(change) {
 			t.Fatal("the two do not compare what they have")
 		}
 		n.settles(7)
@@ -108,12 +108,12 @@ func TestResyncThatCannotSettle(t *testing.T) {
 // A peer that becomes unsure during a resync vouches for nothing.
 func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.raise(n.lookup(n.other), 9)
+	n.state.raise(n.state.lookup(n.other), 9)
 	n.start(nil)
-	n.hearResync(n.peer, &Message{Unsure: true})
+	n.recovery.hearResync(n.peer, &Message{Unsure: true})
 	n.settles(5)
-	n.finishResync(new(Output))
-	if n.want(9, false); n.lookup(n.other).accounted != 0 {
+	n.recovery.finishResync(new(Output))
+	if n.want(9, false); n.state.lookup(n.other).accounted != 0 {
 		t.Error("it has adopted the peer's vector")
 	}
 }
@@ -121,7 +121,7 @@ func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 // What the peer knows must fit into this node's tables: else it would be clean too early.
 func TestResyncNeedsRoom(t *testing.T) {
 	n := newResyncing(t, Config{MaxReplicas: 2})
-	n.raise(n.lookup(n.other), 9)
+	n.state.raise(n.state.lookup(n.other), 9)
 	n.start(nil)
 	n.settles(5, DigestEntry{Entry: clock.Entry{Replica: clock.Replica{Node: "third", Epoch: 1}, Version: 1}})
 	n.want(9, false)
@@ -132,25 +132,25 @@ func TestResyncNeedsRoom(t *testing.T) {
 func TestResyncLeavesNoDoubt(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.start(nil)
-	n.resync.dead = []clock.Dot{{Replica: n.other, Version: 3}}
+	n.recovery.resync.dead = []clock.Dot{{Replica: n.other, Version: 3}}
 	n.settles(5)
 	n.want(5, false)
-	n.finishResync(new(Output))
+	n.recovery.finishResync(new(Output))
 	n.want(5, true)
 
-	n.becomeUnsure()
+	n.state.becomeUnsure()
 	n.start(nil)
 	n.settles(5)
-	n.becomeUnsure()
-	n.finishResync(new(Output))
+	n.state.becomeUnsure()
+	n.recovery.finishResync(new(Output))
 	n.want(5, false)
 }
 
 // Who had the rest of what this node has may have died: then the others know enough.
 func TestResyncBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.lift(n.lookup(n.other), 9)
-	n.becomeUnsure()
+	n.state.lift(n.state.lookup(n.other), 9)
+	n.state.becomeUnsure()
 	if !n.start(nil) {
 		t.Error("nobody can help it, though the peer knows the same")
 	}
@@ -160,13 +160,13 @@ func TestResyncBelowAFloor(t *testing.T) {
 // begins anew.
 func TestResyncWaitsInVain(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.becomeUnsure()
+	n.state.becomeUnsure()
 	n.start(nil)
 	n.settles(7)
 	if n.wantsCleaning(n.now) {
 		t.Error("it does not wait for what it lacks")
 	}
-	n.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.lookup(n.other), 6)
+	n.recovery.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
 	if !n.wantsCleaning(n.now) {
 		t.Error("it waits for what it has refused")
 	}
@@ -176,11 +176,11 @@ func TestResyncWaitsInVain(t *testing.T) {
 // the two will compare what they have.
 func TestHoleBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
-	m, r := &Message{Exchange: 1}, n.lookup(n.other)
+	m, r := &Message{Exchange: 1}, n.state.lookup(n.other)
 	pass := func(rs resync) bool {
 		rs.peer, rs.exchange, rs.until = n.peer, 1, n.now.Add(time.Second)
-		n.resync = rs
-		return n.passFloor(n.now, n.peer, m, r, 4)
+		n.recovery.resync = rs
+		return n.recovery.passFloor(n.now, n.peer, m, r, 4)
 	}
 	if pass(resync{stage: comparing, grade: joins}) || pass(resync{stage: fetching}) || !pass(resync{stage: fetching, grade: joins}) {
 		t.Error("it is applied when nothing finds out what else is dead, or not when that is so")
@@ -191,14 +191,14 @@ func TestHoleBelowAFloor(t *testing.T) {
 // for as long as such holes arrive, and never fetch from their sender.
 func TestRefusedHoleKeepsResync(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.becomeUnsure()
+	n.state.becomeUnsure()
 	n.start(func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 6}} })
-	n.resync.doubts = n.doubt.count
-	n.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.lookup(n.other), 6)
-	n.resync.stage = asking
-	n.settle(n.now, n.peer, n.resync.exchange, vector.Of(n.knows(5)))
-	n.finishResync(new(Output))
-	if !n.survey.peers[n.peer] || !n.wantsCleaning(n.now) {
-		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.survey.peers[n.peer], n.wantsCleaning(n.now))
+	n.recovery.resync.doubts = n.state.doubt.count
+	n.recovery.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
+	n.recovery.resync.stage = asking
+	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(n.knows(5)))
+	n.recovery.finishResync(new(Output))
+	if !n.state.survey.peers[n.peer.name] || !n.wantsCleaning(n.now) {
+		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.state.survey.peers[n.peer.name], n.wantsCleaning(n.now))
 	}
 }

@@ -20,35 +20,35 @@ const (
 )
 
 // maxUpdateFor returns what a message to a peer says of MaxUpdate.
-func (e *packer) maxUpdateFor(p *peer) uint32 {
+func (pk *packer) maxUpdateFor(p *peer) uint32 {
 	if p != nil && p.format == FormatBase && p.maxUpdate > 0 {
 		return p.maxUpdate
 	}
-	return uint32(e.cfg.MaxUpdate)
+	return uint32(pk.cfg.MaxUpdate)
 }
 
 // takes returns how many bytes a message to a peer may have.
-func (e *packer) takes(p *peer) int {
+func (pk *packer) takes(p *peer) int {
 	if p.format > FormatBase {
 		return math.MaxInt
 	}
-	return max(baseStream, int(e.maxUpdateFor(p))+envelope)
+	return max(baseStream, int(pk.maxUpdateFor(p))+envelope)
 }
 
 // fits reports whether a message to a peer may have n bytes if so many of them are those of its
 // only write.
-func (e *packer) fits(p *peer, n, write int) bool {
-	beyond := max(0, write-e.cfg.MaxUpdate)
-	return n <= min(e.cfg.MaxStream+beyond, e.takes(p))
+func (pk *packer) fits(p *peer, n, write int) bool {
+	beyond := max(0, write-pk.cfg.MaxUpdate)
+	return n <= min(pk.cfg.MaxStream+beyond, pk.takes(p))
 }
 
 // takenBy leaves out of what a peer lacks the replicas whose next update is too large for it, and
 // everything if this node only takes from it.
-func (e *packer) takenBy(p *peer, lacked []candidate) []candidate {
+func (pk *packer) takenBy(p *peer, lacked []candidate) []candidate {
 	if p.isLeader() {
 		return nil
 	}
-	most := e.takes(p) - envelope
+	most := pk.takes(p) - envelope
 	isTooLarge := func(c candidate) bool {
 		u := c.replica.log.Next(c.from)
 		return u != nil && len(u.Key)+len(u.Value) > most
@@ -60,4 +60,4 @@ func (e *packer) takenBy(p *peer, lacked []candidate) []candidate {
 }
 
 // listSize returns how many bytes a message may have that has no updates.
-func (e *packer) listSize() int { return min(e.cfg.MaxStream, listMost) }
+func (pk *packer) listSize() int { return min(pk.cfg.MaxStream, listMost) }

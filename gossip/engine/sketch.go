@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/sketch"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
@@ -17,6 +19,11 @@ const fewCells = 32
 
 // sketching is what it takes to make and read sketches of this node's vector.
 type sketching struct {
+	cfg    *Config
+	state  *state
+	rounds *schedule.Timer
+	hasher *updates.Hasher
+
 	vector    *sketch.Vector // nil: none was needed
 	at        *vector.Vector // the snapshot that it stands for
 	differing float64        // replicas that differed of late between two nodes, as a mean
@@ -32,8 +39,8 @@ type toldVector struct {
 }
 
 // recall returns the vector of which this is a sketch; nil: it is none of the latest.
-func (s *sketching) recall(k *message.Sketch) *vector.Vector {
-	for _, t := range s.told {
+func (sk *sketching) recall(k *message.Sketch) *vector.Vector {
+	for _, t := range sk.told {
 		if t.vector != nil && t.sum == k.Sum && bytes.HasPrefix(k.Cells, t.cells) {
 			return t.vector
 		}
@@ -58,45 +65,44 @@ type reading struct {
 }
 
 // sketched returns a snapshot of this node's vector as sketches take it.
-func (e *peering) sketched(mine *vector.Vector) *sketch.Vector {
-	s := &e.sketching
-	if s.vector == nil {
-		s.vector, s.at = sketch.New(e.hasher, sketch.Bits{ID: e.cfg.Sketches.IDBits, Sum: e.cfg.Sketches.SumBits}), new(vector.Vector)
+func (sk *sketching) sketched(mine *vector.Vector) *sketch.Vector {
+	if sk.vector == nil {
+		sk.vector, sk.at = sketch.New(sk.hasher, sketch.Bits{ID: sk.cfg.Sketches.IDBits, Sum: sk.cfg.Sketches.SumBits}), new(vector.Vector)
 	}
-	if s.at == mine {
-		return s.vector
+	if sk.at == mine {
+		return sk.vector
 	}
 	news := 0
-	for _, d := range vector.Differences(s.at, mine) {
-		s.vector.Set(d.Entry)
+	for _, d := range vector.Differences(sk.at, mine) {
+		sk.vector.Set(d.Entry)
 		news++
 	}
-	if e.rounds.IsEager() && s.at.Len() > 0 { // no links bring them to others
-		s.differing = max(s.differing, float64(news))
+	if sk.rounds.IsEager() && sk.at.Len() > 0 { // no links bring them to others
+		sk.differing = max(sk.differing, float64(news))
 	}
-	s.at = mine
-	s.told[s.next] = toldVector{e.released(mine), s.vector.Sum(), s.vector.Sketch(sketch.Cells(0))}
-	s.next = (s.next + 1) % len(s.told)
-	return s.vector
+	sk.at = mine
+	sk.told[sk.next] = toldVector{sk.state.released(mine), sk.vector.Sum(), sk.vector.Sketch(sketch.Cells(0))}
+	sk.next = (sk.next + 1) % len(sk.told)
+	return sk.vector
 }
 
 // noteDiffering notes how many replicas differed between two nodes.
-func (s *sketching) noteDiffering(n int) { s.differing += (float64(n) - s.differing) / 4 }
+func (sk *sketching) noteDiffering(n int) { sk.differing += (float64(n) - sk.differing) / 4 }
 
 // takesSketch reports whether a SYN to p may have a sketch in place of the vector. Not to a peer that has
 // not shown to read them, or may be another life by now: it has not answered two of them. A node that is
 // dirty needs more than a sketch tells, and so does one that has just met a guest.
-func (e *peering) takesSketch(p *peer, syn *Message, replicas int) bool {
-	from := e.cfg.Sketches.From
-	return from >= 0 && replicas >= from && max(p.format, p.reads) >= FormatSketch && p.unheard < 2 && !syn.Cleaning && !p.guest.get().isNew()
+func (sk *sketching) takesSketch(p *peer, syn *Message, replicas int) bool {
+	from := sk.cfg.Sketches.From
+	return from >= 0 && replicas >= from && max(p.format, p.reads) >= FormatSketch && p.unheard < 2 && !syn.Cleaning && !p.isNewGuest()
 }
 
 // cellsFor returns how many cells the sketch in a SYN to p has; 0: the whole vector is shorter.
-func (e *peering) cellsFor(p *peer, replicas int) int {
-	cfg := &e.cfg.Sketches
+func (sk *sketching) cellsFor(p *peer, replicas int) int {
+	cfg := &sk.cfg.Sketches
 	n := max(cfg.Cells, int(p.cells))
 	if n == 0 {
-		n = sketch.Cells(e.sketching.differing)
+		n = sketch.Cells(sk.differing)
 	}
 	if n > sketch.Most || n >= replicas && n > cfg.Cells { // an entry takes about as many bytes as a cell
 		return 0
@@ -106,55 +112,55 @@ func (e *peering) cellsFor(p *peer, replicas int) int {
 
 // abridge puts a sketch into a SYN in place of the vector, if that is shorter and p reads it. Beside it
 // are the entries that the peer is to leave out: what is held, and what is streamed.
-func (e *peering) abridge(now time.Time, p *peer, x *exchange, syn *Message, streamed []DigestEntry) bool {
-	if !e.takesSketch(p, syn, x.mine.Len()) {
+func (e *Engine) abridge(now time.Time, p *peer, x *exchange, syn *Message, streamed []DigestEntry) bool {
+	if !e.sketching.takesSketch(p, syn, x.mine.Len()) {
 		return false
 	}
-	v := e.sketched(x.mine)
-	n := e.cellsFor(p, x.mine.Len())
+	v := e.sketching.sketched(x.mine)
+	n := e.sketching.cellsFor(p, x.mine.Len())
 	if n == 0 || v.IsAmbiguous() {
 		return false
 	}
 	short := *syn
 	short.Format = max(p.format, p.reads)
-	e.tellTime(now, &short)
-	short.Digest = Digest{Base: syn.Digest.Base, Entries: vector.Patch(e.held, streamed), Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)}}
-	if !e.hasRoomForSketch(short) {
+	e.clocks.tellTime(now, &short)
+	short.Digest = Digest{Base: syn.Digest.Base, Entries: vector.Patch(e.state.held, streamed), Sketch: &message.Sketch{Sum: v.Sum(), Cells: v.Sketch(n)}}
+	if !e.packer.hasRoomForSketch(short) {
 		return false
 	}
-	*syn, x.cells, x.said, x.sum = short, n, e.released(x.mine), v.Sum()
+	*syn, x.cells, x.said, x.sum = short, n, e.state.released(x.mine), v.Sum()
 	return true
 }
 
 // hasRoomForSketch reports whether a message with a sketch fits in one piece, even if this node's
 // exceptions are added to it. A sketch cannot be sent in parts.
-func (e *peering) hasRoomForSketch(m Message) bool {
-	if e.behind > 0 {
-		m.Exceptions = e.exceptions()
+func (pk *packer) hasRoomForSketch(m Message) bool {
+	if pk.state.behind > 0 {
+		m.Exceptions = pk.state.exceptions()
 	}
-	return e.hasRoom(&m)
+	return pk.hasRoom(&m)
 }
 
 // readSyn returns a SYN with the vector that its sketch stands for; nil: it cannot be read, and the
 // peer is told so. all: nor can one with replicas that this node cannot name.
-func (e *peering) readSyn(now time.Time, p *peer, syn *Message, all bool, out *Output) (*Message, *reading) {
+func (e *Engine) readSyn(now time.Time, p *peer, syn *Message, all bool, out *Output) (*Message, *reading) {
 	s := syn.Digest.Sketch
 	if s == nil {
 		return syn, nil
 	}
-	own := e.snapshot(now)
-	d, ok := e.difference(own, syn)
+	own := e.state.snapshot(now)
+	d, ok := e.sketching.difference(own, syn)
 	if !ok || all && len(d.Unknown) > 0 {
 		ack := e.message(now, p, Ack, syn.Exchange)
-		ack.To, ack.Format = syn.From.Epoch, min(readBy(syn), e.reads())
+		ack.To, ack.Format = syn.From.Epoch, min(readBy(syn), e.cfg.newestFormat())
 		ack.Digest.Sketch = &message.Sketch{Unread: true}
 		out.send(p.name, false, ack)
 		return nil, nil
 	}
-	if !e.followers[p.name] { // it always differs by what its own cluster wrote
+	if !e.crowd.followers[p.name] { // it always differs by what its own cluster wrote
 		e.sketching.noteDiffering(d.Len())
 	}
-	r := &reading{said: e.released(own), sum: d.Sum, unknown: d.Unknown, missing: d.Versions, listed: syn.Digest.Entries}
+	r := &reading{said: e.state.released(own), sum: d.Sum, unknown: d.Unknown, missing: d.Versions, listed: syn.Digest.Entries}
 	differing := make([]DigestEntry, len(d.Entries))
 	for i := range d.Entries {
 		differing[i].Entry = d.Entries[i]
@@ -170,9 +176,9 @@ func (e *peering) readSyn(now time.Time, p *peer, syn *Message, all bool, out *O
 
 // difference returns how the vector that the sketch in a SYN stands for differs from this node's. Often it is one
 // that this node had: its peer has heard of nothing since. Then the sketch may be too short to be read.
-func (e *peering) difference(own *vector.Vector, syn *Message) (d sketch.Difference, ok bool) {
-	s, v := syn.Digest.Sketch, e.sketched(own)
-	if then := e.sketching.recall(s); then != nil && len(unnamed(then, own)) == 0 {
+func (sk *sketching) difference(own *vector.Vector, syn *Message) (d sketch.Difference, ok bool) {
+	s, v := syn.Digest.Sketch, sk.sketched(own)
+	if then := sk.recall(s); then != nil && len(unnamed(then, own)) == 0 {
 		d.Sum = s.Sum
 		for here, there := range vector.Differences(own, then) {
 			if here.Version != there.Version {
@@ -189,8 +195,8 @@ func (e *peering) difference(own *vector.Vector, syn *Message) (d sketch.Differe
 }
 
 // released returns the latest snapshot without saying what is held.
-func (e *peering) released(own *vector.Vector) *vector.Vector {
-	held := slices.Clone(e.held)
+func (st *state) released(own *vector.Vector) *vector.Vector {
+	held := slices.Clone(st.held)
 	for i := range held {
 		held[i].Held = false
 	}
@@ -199,16 +205,16 @@ func (e *peering) released(own *vector.Vector) *vector.Vector {
 
 // abridgeAnswer gives an ACK a digest that says only where this node's vector differs from that of a SYN
 // which came as a sketch. One that differs much, or has to go in parts, is to be whole.
-func (e *peering) abridgeAnswer(ack *Message, x *exchange, mine *vector.Vector) bool {
+func (e *Engine) abridgeAnswer(ack *Message, x *exchange, mine *vector.Vector) bool {
 	r := x.reading
 	if r == nil {
 		return false
 	}
 	short := *ack
 	short.Digest = Digest{Base: ack.Digest.Base, Entries: vector.Diff(r.said, mine), Sketch: &message.Sketch{
-		Sum: e.sketched(x.mine).Sum().Plus(r.sum), Unknown: r.unknown,
+		Sum: e.sketching.sketched(x.mine).Sum().Plus(r.sum), Unknown: r.unknown,
 	}}
-	if len(short.Digest.Entries)+len(r.unknown) >= mine.Len() || !e.hasRoomForSketch(short) {
+	if len(short.Digest.Entries)+len(r.unknown) >= mine.Len() || !e.packer.hasRoomForSketch(short) {
 		return false
 	}
 	ack.Digest = short.Digest
@@ -217,8 +223,8 @@ func (e *peering) abridgeAnswer(ack *Message, x *exchange, mine *vector.Vector) 
 
 // readAck returns the vector of an ACK that says only where it differs from this node's SYN; false:
 // one of the two has read the other one wrongly.
-func (e *peering) readAck(x *exchange, d *Digest) (theirs *vector.Vector, ok bool) {
-	v := e.sketching.vector
+func (sk *sketching) readAck(x *exchange, d *Digest) (theirs *vector.Vector, ok bool) {
+	v := sk.vector
 	read := x.sum
 	unknown := make([]DigestEntry, len(d.Sketch.Unknown))
 	for i, id := range d.Sketch.Unknown {
@@ -271,7 +277,7 @@ func (e *Engine) read(now time.Time, p *peer, m *Message, out *Output) *Message 
 		return readLate(m)
 	}
 	if !s.Unread {
-		if theirs, ok := e.readAck(x, &m.Digest); ok {
+		if theirs, ok := e.sketching.readAck(x, &m.Digest); ok {
 			if !p.isLeader() {
 				e.sketching.noteDiffering(len(m.Digest.Entries) + len(s.Unknown))
 			}
@@ -294,10 +300,10 @@ func (e *Engine) noteShown(m *Message) *vector.Vector {
 	if r := e.atHand.reading; r != nil && len(r.unknown) > 0 {
 		theirs, shown = nil, r.listed
 	}
-	if e.isOver(m.From) {
+	if e.state.isOver(m.From) {
 		theirs, shown = nil, nil
 	}
-	if e.noteHeads(shown); theirs == nil {
+	if e.state.noteHeads(shown); theirs == nil {
 		return vector.Of(shown)
 	}
 	return theirs
@@ -310,11 +316,11 @@ func (e *Engine) show(now time.Time, m *Message) bool {
 	switch {
 	case h.vector == nil:
 		h.vector = vector.Of(m.Digest.Entries)
-	case e.isOver(m.From):
+	case e.state.isOver(m.From):
 		h.vector = new(vector.Vector)
-	case e.retired.Len() > 0:
+	case e.state.retired.Len() > 0:
 		var gone []DigestEntry
-		for d := range vector.Differences(h.vector, e.snapshot(now)) {
+		for d := range vector.Differences(h.vector, e.state.snapshot(now)) {
 			if e.IsVanished(d.Replica) {
 				gone = append(gone, DigestEntry{Entry: clock.Entry{Replica: d.Replica}})
 			}
@@ -334,6 +340,6 @@ func readLate(ack *Message) *Message {
 
 // news returns what the peer of an exchange does not know of this node's vector of now: what has
 // changed since it was told, and what it could not name then.
-func (e *peering) news(now time.Time, x *exchange) []DigestEntry {
-	return vector.Patch(x.unnamed, vector.Changed(x.mine, e.snapshot(now)))
+func (e *Engine) news(now time.Time, x *exchange) []DigestEntry {
+	return vector.Patch(x.unnamed, vector.Changed(x.mine, e.state.snapshot(now)))
 }

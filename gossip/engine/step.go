@@ -12,7 +12,7 @@ import (
 // exception is a digest in several parts. The engine holds on to those messages until all parts
 // have arrived or Config.Timeout has passed, so the caller must not reuse their buffers.
 func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
-	e.readClock(now)
+	e.clocks.readClock(now)
 	e.rounds.CheckClock(now)
 	clear(e.shown) // so that the garbage collector can free what it refers to
 	out := Output{Changed: e.shown[:0]}
@@ -24,42 +24,42 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	if p == nil {
 		return out, fmt.Errorf("%w: cannot track sender %v: the limit of %d peers has been reached", ErrMessage, m.From, e.cfg.MaxPeers)
 	}
-	e.stir(p)
-	if e.followers[p.name] {
+	e.crowd.stir(p)
+	if e.crowd.followers[p.name] {
 		m = question(m)
 	}
 	if m == nil || !e.meet(now, p, m, &out) {
 		return out, nil
 	}
-	before, told := e.changes, e.live.told
+	before, told := e.state.changes, e.live.told
 	if m = e.learn(now, p, m, &out); m == nil {
 		return out, nil
 	}
 	e.handle(now, p, m, &out)
-	e.noteKnown(m)
+	e.live.noteKnown(m)
 	e.noteHandoffProgress(p, m)
-	if e.stolen {
-		e.newEpoch(now, e.self, &out)
+	if e.incarnation.stolen {
+		e.newEpoch(now, e.state.self, &out)
 	}
 	e.beginAnew(now, &out)
 	e.sortOut(now, &out)
-	e.finishResync(&out)
-	if e.closeAccounts(); e.IsUnsure() {
+	e.recovery.finishResync(&out)
+	if e.state.closeAccounts(); e.IsUnsure() {
 		e.rounds.Wake() // rounds begin resyncs
 	}
-	if e.follows && !e.home && e.isHome(now) {
+	if e.upstreams.follows && !e.upstreams.home && e.isHome(now) {
 		e.pursue(now, &out) // leaders have waited for this
 	}
 	if !e.firstSync.asked {
 		e.askForGoals(now, &out) // later attempts wait for a round
 	}
-	e.expireDue(now, &out) // some updates had expired before they arrived
+	e.state.expireDue(now, &out) // some updates had expired before they arrived
 	e.confirmOthers(now, &out)
-	if e.changes-before != e.live.told-told && !(e.catchup.paced && e.catchup.isActive(now)) {
+	if e.state.changes-before != e.live.told-told && !(e.catchup.paced && e.catchup.isActive(now)) {
 		e.announce(now) // others may lack what is new here
 	}
-	e.noteSent(&out)
-	e.detour(&out)
+	e.live.noteSent(&out)
+	e.live.detour(&out)
 	if cap(out.Changed) <= maxShown {
 		e.shown = out.Changed
 	}
@@ -69,12 +69,12 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 // meet checks which life of the peer has sent a message, and to which life of this node. It also compares
 // their clocks. It reports whether the message is to be handled.
 func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
-	if m.Kind != Syn && m.Kind != Live && m.To != e.self.Epoch {
+	if m.Kind != Syn && m.Kind != Live && m.To != e.state.self.Epoch {
 		e.observePeer(now, p, m)
 		return false // sent to an earlier life, which may have known more than this one
 	}
 	if m.From.Epoch < p.epoch {
-		if e.followers[p.name] {
+		if e.crowd.followers[p.name] {
 			return false // the later life is forgotten before long; then this one counts
 		}
 		e.onPast(now, p, m, out)
@@ -86,20 +86,20 @@ func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
 	}
 	if p.epoch != m.From.Epoch {
 		p.epoch, p.leaving = m.From.Epoch, false
-		e.census.Touch(p.name)
+		e.state.census.Touch(p.name)
 		if p.state != PeerRemoved {
-			e.noteMember(p.name)
+			e.roster.noteMember(p.name)
 		}
 	}
 	e.agreeOn(p, m, out)
 	p.unheard = 0
 	p.maxUpdate = m.MaxUpdate
-	e.count.add(p, -1)
+	e.crowd.count.add(p, -1)
 	p.joining = m.Joining
-	e.count.add(p, +1)
+	e.crowd.count.add(p, +1)
 	e.observeClock(now, p, m) // first: it tells how far the message's time can be believed
 	e.observePeer(now, p, m)
-	e.expireDue(now, out) // a repair goes by what has expired
+	e.state.expireDue(now, out) // a repair goes by what has expired
 	return true
 }
 
@@ -117,17 +117,17 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 		return nil
 	}
 	switch {
-	case e.followers[p.name]:
+	case e.crowd.followers[p.name]:
 		if m = e.assemble(now, p, m); m != nil {
 			e.show(now, m)
 		}
 		return m
 	case p.isLeader():
-		e.hearRetired(p, m.Retired)
-		e.pinUpstream(m)
+		e.upstreams.hearRetired(p, m.Retired)
+		e.roster.pinUpstream(m)
 	default:
 		e.takeReports(now, m.Reports, out)
-		e.takeSeats(m.Seats)
+		e.roster.takeSeats(m.Seats)
 	}
 	theirs := e.noteShown(m)
 	e.notePublished(theirs) // updates that others know need not be issued again
@@ -137,7 +137,7 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 	}
 	if m.Kind == Syn || m.Kind == Ack {
 		if m = e.assemble(now, p, m); m != nil && e.show(now, m) {
-			out.Fresh = out.Fresh || p.guest.get().isNew() && len(e.links.Fresh()) > 0
+			out.Fresh = out.Fresh || p.isNewGuest() && len(e.live.links.Fresh()) > 0
 			e.hearGoal(p, m)
 			e.hearHeir(p, m)
 			e.hearVector(now, p, m)
@@ -161,7 +161,7 @@ func (e *Engine) handle(now time.Time, p *peer, m *Message, out *Output) {
 	case Repair:
 		e.onRepair(now, p, m, out)
 	case Live:
-		if m.IsInquiry() && e.reads() >= FormatNotes { // a node that acts as an earlier release takes it for a live message
+		if m.IsInquiry() && e.cfg.newestFormat() >= FormatNotes { // a node that acts as an earlier release takes it for a live message
 			e.ackRequests.Add(now, p.name, m.Digest.Entries)
 		} else {
 			e.onLive(now, p, m, out)
@@ -183,16 +183,16 @@ func (e *Engine) handle(now time.Time, p *peer, m *Message, out *Output) {
 const maxShown = 4096
 
 // validate returns an error for a message that no correct node sends.
-func (e *identity) validate(m *Message) error {
+func (e *Engine) validate(m *Message) error {
 	d := &m.Digest
 	switch {
-	case m.Format > e.reads():
-		return fmt.Errorf("%w: format %d is newer than %d, the newest that this node supports", ErrMessage, m.Format, e.reads())
+	case m.Format > e.cfg.newestFormat():
+		return fmt.Errorf("%w: format %d is newer than %d, the newest that this node supports", ErrMessage, m.Format, e.cfg.newestFormat())
 	case m.Kind < Syn || m.Kind > Graft:
 		return fmt.Errorf("%w: unknown kind %d", ErrMessage, m.Kind)
 	case m.From.Node == "" || len(m.From.Node) > MaxName:
 		return fmt.Errorf("%w: sender's name has an invalid length of %d bytes", ErrMessage, len(m.From.Node))
-	case m.From.Node == e.self.Node:
+	case m.From.Node == e.state.self.Node:
 		return fmt.Errorf("%w: sender %v uses this node's name; node names must be unique", ErrMessage, m.From)
 	case d.Sketch != nil && (m.Kind != Syn && m.Kind != Ack || d.Parts > 1):
 		return fmt.Errorf("%w: unexpected sketch in a %v message with %d parts", ErrMessage, m.Kind, d.Parts)
@@ -211,15 +211,15 @@ func (e *identity) validate(m *Message) error {
 }
 
 // restart drops the state that belongs to an earlier life of the peer.
-func (e *repairing) restart(p *peer) {
+func (e *Engine) restart(p *peer) {
 	e.end(p)
-	e.forgetResync(p)
+	e.recovery.forgetResync(p)
 	p.its = nil
 	p.parts.drop()
 	e.acks.Forget(p.name)
 	e.ackRequests.Forget(p.name)
-	e.forgetKnown(p)
-	e.resetLink(p.name)
+	e.crowd.forgetKnown(p)
+	e.live.resetLink(p.name)
 	p.lacking, p.answered, p.hlc, p.format, p.cells = 0, 0, 0, FormatBase, 0
 	clear(p.pulls)
 	if t := p.trouble.kept; t != nil {
@@ -229,11 +229,11 @@ func (e *repairing) restart(p *peer) {
 
 // observePeer notes the sender's clock, so that this node's timestamps are later than all that it has seen.
 // It ignores a clock that is too far ahead.
-func (e *identity) observePeer(now time.Time, p *peer, m *Message) {
-	e.count.add(p, -1)
-	defer e.count.add(p, +1)
+func (e *Engine) observePeer(now time.Time, p *peer, m *Message) {
+	e.crowd.count.add(p, -1)
+	defer e.crowd.count.add(p, +1)
 	p.heard, p.earlier, p.legacy = now, p.format < FormatClocks, p.format < FormatJoin
-	if e.isGuess(m) {
+	if e.clocks.isGuess(m) {
 		return
 	}
 	hlc := m.HLC
@@ -241,7 +241,7 @@ func (e *identity) observePeer(now time.Time, p *peer, m *Message) {
 		p.hlc = hlc
 		p.slow = now.Sub(hlc.Time()) > e.cfg.MaxDrift
 	}
-	if hlc <= e.limit(now) && !e.cfg.Unsafe.OwnClock {
-		e.observe(hlc)
+	if hlc <= e.clocks.limit(now) && !e.cfg.Unsafe.OwnClock {
+		e.clocks.observe(hlc)
 	}
 }

@@ -26,13 +26,13 @@ func (a *aside) holds(u *model.Update) bool { return u.Replica == a.life && u.Ve
 // askFor puts aside what old, this node's stolen identity, has after a version that others surely
 // know, and returns what they surely do not: what was written after the fork, if one was seen, and
 // what had been put aside of an earlier life.
-func (e *identity) askFor(now time.Time, old *replica, known clock.Version, out *Output) []updates.Entry {
-	again := e.aside.own
-	e.aside = aside{life: old.id, kept: old.version}
+func (e *Engine) askFor(now time.Time, old *replica, known clock.Version, out *Output) []updates.Entry {
+	again := e.incarnation.aside.own
+	e.incarnation.aside = aside{life: old.id, kept: old.version}
 	e.putAside(now, old, known, out)
-	if own := e.aside.own; e.forked > 0 {
-		i, _ := slices.BinarySearchFunc(own, e.forked, func(en updates.Entry, v clock.Version) int { return cmp.Compare(en.Update.Version, v) })
-		e.aside.own, again = own[:i:i], append(again, own[i:]...)
+	if own := e.incarnation.aside.own; e.incarnation.forked > 0 {
+		i, _ := slices.BinarySearchFunc(own, e.incarnation.forked, func(en updates.Entry, v clock.Version) int { return cmp.Compare(en.Update.Version, v) })
+		e.incarnation.aside.own, again = own[:i:i], append(again, own[i:]...)
 	}
 	return again
 }
@@ -40,7 +40,7 @@ func (e *identity) askFor(now time.Time, old *replica, known clock.Version, out 
 // lately returns the first version that others know and that was written within a Timeout; 0: there is
 // none. The thief may have used it at the same time, and be known to others still: only what is issued
 // again takes the place of all copies, so that both updates stay.
-func (e *identity) lately(now time.Time, old *replica, known clock.Version) clock.Version {
+func (e *Engine) lately(now time.Time, old *replica, known clock.Version) clock.Version {
 	since := clock.TimestampOf(e.Time(now).Add(-e.cfg.Timeout))
 	for en := range old.log.After(0) {
 		if en.Update.Version <= known && en.Update.Time > since {
@@ -53,35 +53,35 @@ func (e *identity) lately(now time.Time, old *replica, known clock.Version) cloc
 // putAside takes all that follows a version out of r, a replica that was this node and was stolen.
 // This node is dirty until it knows what others have there: it does not know any more what it told
 // them.
-func (e *identity) putAside(now time.Time, r *replica, kept clock.Version, out *Output) {
-	a := &e.aside
+func (e *Engine) putAside(now time.Time, r *replica, kept clock.Version, out *Output) {
+	a := &e.incarnation.aside
 	var own []updates.Entry
 	for _, en := range slices.Collect(r.log.After(kept)) {
 		if a.holds(en.Update) {
 			own = append(own, en)
 		}
-		e.withdraw(r, en, out)
+		e.state.withdraw(r, en, out)
 	}
 	a.own, a.kept, a.since = append(own, a.own...), kept, now
-	e.forgetSuccessors()
-	e.endResync()
+	e.state.forgetSuccessors()
+	e.recovery.endResync()
 	known := r.head
-	e.advance(r, kept)
-	e.raise(r, known)
-	e.dirtySince = now
+	e.state.advance(r, kept)
+	e.state.raise(r, known)
+	e.state.dirtySince = now
 }
 
 // sortOut issues again what was put aside and others do not have. They know one line of updates:
 // what follows the first difference is missing there, too, and what comes before it and is not
 // retained is dead. If they do not tell within a Timeout, all is issued again.
-func (e *identity) sortOut(now time.Time, out *Output) {
-	a := &e.aside
+func (e *Engine) sortOut(now time.Time, out *Output) {
+	a := &e.incarnation.aside
 	if len(a.own) == 0 {
 		return
 	}
 	own := a.own
-	r, last := e.lookup(a.life), own[len(own)-1].Update.Version
-	final, over := e.final(a.life)
+	r, last := e.state.lookup(a.life), own[len(own)-1].Update.Version
+	final, over := e.state.final(a.life)
 	switch {
 	case e.IsVanished(a.life):
 		own = nil
@@ -94,7 +94,7 @@ func (e *identity) sortOut(now time.Time, out *Output) {
 	}
 	a.own = nil
 	if len(own) > 0 {
-		e.reissue(now, own, &dating{last: e.hlc.Next(e.Time(now))}, out) // later than all of this life
+		e.reissue(now, own, &dating{last: e.clocks.hlc.Next(e.Time(now))}, out) // later than all of this life
 	}
 }
 
@@ -111,7 +111,7 @@ func (r *replica) misses(own updates.Entry) bool {
 
 // findForks looks in a batch for updates that are retained here with another
 // content: two writers used one identity (R1).
-func (e *identity) findForks(now time.Time, r *replica, b *Batch, out *Output) {
+func (e *Engine) findForks(now time.Time, r *replica, b *Batch, out *Output) {
 	for _, u := range b.Updates {
 		if u.Version > r.version {
 			return
@@ -126,29 +126,21 @@ func (e *identity) findForks(now time.Time, r *replica, b *Batch, out *Output) {
 
 // fork settles two contents of one dot: the larger hash wins, here and, by
 // repair, everywhere. If it is this node's own identity, it needs another.
-func (e *identity) fork(now time.Time, r *replica, have updates.Entry, u *model.Update, content uint64, out *Output) {
+func (e *Engine) fork(now time.Time, r *replica, have updates.Entry, u *model.Update, content uint64, out *Output) {
 	e.stats.Forks++
 	switch {
-	case r.id == e.self: // what was written here is about to be issued again under another
-		if e.stolen = true; e.forked == 0 || u.Version < e.forked {
-			e.forked = u.Version
-		}
-		if e.clocks.again == nil {
-			e.clocks.again = new(dating)
-		}
-		if u.Time <= e.limit(now) { // what is issued again wins over the thief's
-			e.clocks.again.last = max(e.clocks.again.last, u.Time)
-		}
+	case r.id == e.state.self: // what was written here is about to be issued again under another
+		e.incarnation.markFork(u, e.clocks.limit(now))
 		return
-	case e.aside.holds(have.Update):
+	case e.incarnation.aside.holds(have.Update):
 		e.putAside(now, r, u.Version-1, out)
 		return
 	case content < have.Content:
 		return
 	}
-	e.withdraw(r, have, out)
-	e.forgetSuccessors()
-	if s := e.space(u.Space); s != nil {
-		e.integrate(r, s, e.hasher.OfEntry(updates.Entry{Update: retain(r, s, u), Content: content}), out)
+	e.state.withdraw(r, have, out)
+	e.state.forgetSuccessors()
+	if s := e.state.space(u.Space); s != nil {
+		e.state.integrate(r, s, e.hasher.OfEntry(updates.Entry{Update: retain(r, s, u), Content: content}), out)
 	}
 }

@@ -14,6 +14,12 @@ const askAtOnce = 16
 
 // firstSync is the state of the initial sync. See "Catching up" in gossip/docs/membership.md.
 type firstSync struct {
+	cfg   *Config
+	state *state
+	crowd *crowd
+
+	silent   peerList         // peers that have sent no vector, or only a partial one
+	ahead    peerList         // peers whose goals this node may not have reached
 	starting bool             // the caller does not consider this node synced yet
 	active   bool             // Await has been called, and the sync is not complete
 	since    time.Time        // when Await was called
@@ -57,62 +63,64 @@ func worthOf(p *peer, m *Message) worth {
 // SetStarting tells the engine whether the caller is still waiting for the initial sync. While it is,
 // other new nodes do not rely on this node's state, and [Majority] and [All] are not confirmed until
 // this node has found a member. Passing false ends the sync that [Engine.Await] began.
-func (e *peering) SetStarting(starting bool) {
+func (e *Engine) SetStarting(starting bool) {
 	if e.firstSync.starting = starting; !starting {
-		e.endFirstSync()
+		e.firstSync.endFirstSync()
 	}
 }
 
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
 // by the peers that are alive now, excluding stream peers. [Engine.Synced] reports when the sync is
 // complete.
-func (e *peering) Await(now time.Time) {
-	e.endFirstSync()
-	e.firstSync = firstSync{starting: e.firstSync.starting, active: true, since: now}
-	for _, p := range e.living {
+func (e *Engine) Await(now time.Time) { e.firstSync.begin(now) }
+
+func (is *firstSync) begin(now time.Time) {
+	is.endFirstSync()
+	*is = firstSync{cfg: is.cfg, state: is.state, crowd: is.crowd, starting: is.starting, active: true, since: now}
+	for _, p := range is.crowd.living {
 		if !p.isGuest() {
 			p.goal = &goal{}
-			e.silent.add(p)
+			is.silent.add(p)
 		}
 	}
 }
 
 // awaitLate includes a new member in the initial sync. Its state is required only if no earlier
 // member is synced.
-func (e *peering) awaitLate(p *peer) {
-	if e.firstSync.active && p.goal == nil {
+func (is *firstSync) awaitLate(p *peer) {
+	if is.active && p.goal == nil {
 		p.goal = &goal{late: true}
-		e.silent.add(p)
+		is.silent.add(p)
 	}
 }
 
 // stopAwaiting takes a node that is no longer a member out of the initial sync. If it has shown state
 // that this node lacks, that state is still awaited.
-func (e *peering) stopAwaiting(p *peer) {
+func (is *firstSync) stopAwaiting(p *peer) {
 	if p.goal != nil && len(p.goal.left) > 0 {
-		if e.firstSync.lost == nil {
-			e.firstSync.lost = map[string]*goal{}
+		if is.lost == nil {
+			is.lost = map[string]*goal{}
 		}
-		e.firstSync.lost[p.name] = p.goal
+		is.lost[p.name] = p.goal
 	}
 	p.goal = nil
-	e.silent.remove(p)
-	e.ahead.remove(p)
+	is.silent.remove(p)
+	is.ahead.remove(p)
 }
 
 // dropGoal stops waiting for a node and its state.
-func (e *peering) dropGoal(name string) {
-	if p := e.peers[name]; p != nil {
-		e.stopAwaiting(p)
+func (is *firstSync) dropGoal(name string) {
+	if p := is.crowd.peers[name]; p != nil {
+		is.stopAwaiting(p)
 	}
-	delete(e.firstSync.lost, name)
+	delete(is.lost, name)
 }
 
-func (e *peering) endFirstSync() {
-	for _, p := range e.peerOrder {
+func (is *firstSync) endFirstSync() {
+	for _, p := range is.crowd.peerOrder {
 		p.goal = nil
 	}
-	e.silent, e.ahead, e.firstSync.lost, e.firstSync.active = nil, nil, nil, false
+	is.silent, is.ahead, is.lost, is.active = nil, nil, nil, false
 }
 
 // Synced reports whether the initial sync is complete. That is so in either of two cases:
@@ -134,23 +142,24 @@ func (e *peering) endFirstSync() {
 //
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
-func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
-	s := &e.firstSync
-	if !s.active {
+func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) { return e.firstSync.isDone(now) }
+
+func (is *firstSync) isDone(now time.Time) (ok bool, due time.Time) {
+	if !is.active {
 		return true, time.Time{}
 	}
-	if ok, due = e.hasAll(now); !ok {
-		s.covered = time.Time{}
+	if ok, due = is.hasAll(now); !ok {
+		is.covered = time.Time{}
 		return false, due
 	}
-	if s.covered.IsZero() {
-		s.covered = now
+	if is.covered.IsZero() {
+		is.covered = now
 	}
-	if due = s.covered.Add(e.cfg.JoinTimeout); !e.Clean() && now.Before(due) {
+	if due = is.covered.Add(is.cfg.JoinTimeout); !is.state.isClean() && now.Before(due) {
 		return false, due
 	}
-	if !s.starting {
-		e.endFirstSync()
+	if !is.starting {
+		is.endFirstSync()
 	}
 	return true, time.Time{}
 }
@@ -158,66 +167,64 @@ func (e *peering) Synced(now time.Time) (ok bool, due time.Time) {
 // SyncSources reports whether any peer has answered during the initial sync, and whether this node
 // has everything that a synced peer had. If synced is false, a node that this one has not found may
 // hold the cluster's state.
-func (e *peering) SyncSources() (answered, synced bool) {
+func (e *Engine) SyncSources() (answered, synced bool) {
 	return e.firstSync.answers > 0, e.firstSync.vouched
 }
 
 // hasAll is [Engine.Synced] without the condition that this node is clean.
-func (e *peering) hasAll(now time.Time) (ok bool, due time.Time) {
-	s := &e.firstSync
-	e.noteReached(now)
-	limit := s.since.Add(e.cfg.JoinTimeout)
-	for _, p := range e.ahead {
-		if !s.vouched || p.state == PeerAlive && !p.goal.late {
-			if hasRefused(e, p.goal.left[0].Replica) {
+func (is *firstSync) hasAll(now time.Time) (ok bool, due time.Time) {
+	is.noteReached(now)
+	limit := is.since.Add(is.cfg.JoinTimeout)
+	for _, p := range is.ahead {
+		if !is.vouched || p.state == PeerAlive && !p.goal.late {
+			if is.state.hasRefused(p.goal.left[0].Replica) {
 				due = limit
 			}
 			return false, due
 		}
 	}
-	if !s.vouched {
-		return len(e.silent) == 0 && len(s.lost) == 0, time.Time{}
+	if !is.vouched {
+		return len(is.silent) == 0 && len(is.lost) == 0, time.Time{}
 	}
 	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
-	return e.hasAskedEnough(now) || !slices.ContainsFunc(e.silent, unheard), limit
+	return is.hasAskedEnough(now) || !slices.ContainsFunc(is.silent, unheard), limit
 }
 
 // hasAskedEnough reports whether a node that has the state of a synced peer stops waiting for silent ones.
-func (e *peering) hasAskedEnough(now time.Time) bool {
-	return e.firstSync.answers >= askAtOnce || now.Sub(e.firstSync.since) >= e.cfg.JoinTimeout
+func (is *firstSync) hasAskedEnough(now time.Time) bool {
+	return is.answers >= askAtOnce || now.Sub(is.since) >= is.cfg.JoinTimeout
 }
 
 // noteReached forgets the goals that this node has reached.
-func (e *peering) noteReached(now time.Time) {
-	s := &e.firstSync
+func (is *firstSync) noteReached(now time.Time) {
 	reached := func(g *goal) bool {
-		ok := e.reaches(now, g)
-		s.vouched = s.vouched || ok && g.worth == complete
+		ok := is.reaches(now, g)
+		is.vouched = is.vouched || ok && g.worth == complete
 		return ok
 	}
-	e.ahead = slices.DeleteFunc(e.ahead, func(p *peer) bool { return reached(p.goal) })
-	maps.DeleteFunc(s.lost, func(_ string, g *goal) bool { return reached(g) })
+	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.goal) })
+	maps.DeleteFunc(is.lost, func(_ string, g *goal) bool { return reached(g) })
 }
 
 // isIncomplete reports whether this node lacks state that a peer has reported, or may lack the state
 // of a member that failed before it answered.
-func (e *peering) isIncomplete(now time.Time) bool {
-	e.noteReached(now)
-	return len(e.ahead)+len(e.firstSync.lost) > 0 || slices.ContainsFunc(e.silent, func(p *peer) bool { return p.state == PeerFailed })
+func (is *firstSync) isIncomplete(now time.Time) bool {
+	is.noteReached(now)
+	return len(is.ahead)+len(is.lost) > 0 || slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerFailed })
 }
 
 // askForGoals starts exchanges with members whose vectors the initial sync still needs. The first
 // exchange with any peer brings most of the state, so the others wait until that has arrived.
 func (e *Engine) askForGoals(now time.Time, out *Output) {
 	s := &e.firstSync
-	if !s.active || s.answers == 0 || s.vouched && e.hasAskedEnough(now) {
+	if !s.active || s.answers == 0 || s.vouched && e.firstSync.hasAskedEnough(now) {
 		return
 	}
-	if e.noteReached(now); slices.ContainsFunc(e.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
+	if e.firstSync.noteReached(now); slices.ContainsFunc(e.firstSync.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
 		return
 	}
 	s.asked = true
-	e.askSome(now, e.silent, func(p *peer) bool { return !s.vouched || p.goal.epoch == 0 }, out)
+	e.askSome(now, e.firstSync.silent, func(p *peer) bool { return !s.vouched || p.goal.epoch == 0 }, out)
 }
 
 // askSome starts exchanges with up to askAtOnce live peers in all for which wanted returns true,
@@ -238,8 +245,8 @@ func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, o
 
 // hearGoal records the vector in a SYN or ACK as the peer's goal, if it is the first one from the
 // peer's current incarnation, or has a higher worth than the previous one.
-func (e *peering) hearGoal(p *peer, m *Message) {
-	if e.isOver(m.From) {
+func (e *Engine) hearGoal(p *peer, m *Message) {
+	if e.state.isOver(m.From) {
 		return
 	}
 	if g := p.guest.get().goal; g != nil && g.epoch != m.From.Epoch {
@@ -254,17 +261,17 @@ func (e *peering) hearGoal(p *peer, m *Message) {
 	}
 	g.epoch, g.left, g.worth = m.From.Epoch, e.shownBeyond(m), worth
 	delete(e.firstSync.lost, p.name)
-	e.silent.set(p, worth == partial)
-	e.ahead.add(p)
+	e.firstSync.silent.set(p, worth == partial)
+	e.firstSync.ahead.add(p)
 }
 
 // shownBeyond returns the entries of the vector in a SYN or ACK that exceed this node's.
-func (e *peering) shownBeyond(m *Message) (all []DigestEntry) {
+func (e *Engine) shownBeyond(m *Message) (all []DigestEntry) {
 	if m.SaysEqual() {
 		return nil
 	}
-	for d := range vector.Differences(e.atHand.vector, e.digest) {
-		if d.Version > e.versionOf(d.Replica) {
+	for d := range vector.Differences(e.atHand.vector, e.state.digest) {
+		if d.Version > e.state.versionOf(d.Replica) {
 			all = append(all, d)
 		}
 	}
@@ -272,15 +279,15 @@ func (e *peering) shownBeyond(m *Message) (all []DigestEntry) {
 }
 
 // reaches reports whether this node has every update in g, except for those that it cannot accept.
-func (e *peering) reaches(now time.Time, g *goal) bool {
+func (is *firstSync) reaches(now time.Time, g *goal) bool {
 	for ; len(g.left) > 0; g.left = g.left[1:] {
 		d := g.left[0]
-		r := e.lookup(d.Replica)
+		r := is.state.lookup(d.Replica)
 		switch {
-		case e.isKnown(clock.Dot(d.Entry)):
-		case r == nil && len(e.order) >= e.cfg.MaxReplicas:
-		case r != nil && r.wait.get().awaited == clock.Dot{} && e.isHeld(now, r):
-		case hasRefused(e, d.Replica) && !now.Before(e.firstSync.since.Add(e.cfg.JoinTimeout)):
+		case is.state.isKnown(clock.Dot(d.Entry)):
+		case r == nil && len(is.state.order) >= is.cfg.MaxReplicas:
+		case r != nil && r.wait.get().awaited == clock.Dot{} && is.state.isHeld(now, r):
+		case is.state.hasRefused(d.Replica) && !now.Before(is.since.Add(is.cfg.JoinTimeout)):
 		default:
 			return false
 		}
@@ -295,15 +302,15 @@ const refusedMost = 1024
 
 // Refused tells the engine that the caller removed the update d from a message, for example because
 // its signature was invalid.
-func (e *peering) Refused(d clock.Dot) {
-	if e.refused == nil || len(e.refused) >= refusedMost {
-		e.refused = map[clock.Replica]clock.Version{}
+func (e *Engine) Refused(d clock.Dot) {
+	if e.state.refused == nil || len(e.state.refused) >= refusedMost {
+		e.state.refused = map[clock.Replica]clock.Version{}
 	}
-	e.refused[d.Replica] = d.Version
+	e.state.refused[d.Replica] = d.Version
 }
 
 // hasRefused reports whether an update of a replica was rejected and has not been accepted since.
-func hasRefused(e *peering, id clock.Replica) bool {
-	v, ok := e.refused[id]
-	return ok && !e.isKnown(clock.Dot{Replica: id, Version: v})
+func (st *state) hasRefused(id clock.Replica) bool {
+	v, ok := st.refused[id]
+	return ok && !st.isKnown(clock.Dot{Replica: id, Version: v})
 }

@@ -14,9 +14,9 @@ type target struct {
 	era    uint64        // … in this era: within one, it goes on knowing the rest
 }
 
-func (e *membership) newTarget(now time.Time, v *vector.Vector) *target {
-	t := &target{want: v, era: e.era}
-	for d, own := range vector.Differences(v, e.snapshot(now)) {
+func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
+	t := &target{want: v, era: st.era}
+	for d, own := range vector.Differences(v, st.snapshot(now)) {
 		if d.Version > own.Version {
 			t.lacked = append(t.lacked, d)
 		}
@@ -25,17 +25,17 @@ func (e *membership) newTarget(now time.Time, v *vector.Vector) *target {
 }
 
 // includes reports whether has includes all of a target, except for vanished replicas.
-func (e *membership) includes(now time.Time, has *vector.Vector, t *target) bool {
-	if t.era != e.era {
-		*t = *e.newTarget(now, t.want)
+func (st *state) includes(now time.Time, has *vector.Vector, t *target) bool {
+	if t.era != st.era {
+		*t = *st.newTarget(now, t.want)
 	}
 	for _, d := range t.lacked {
-		if has.Version(d.Replica) < d.Version && !e.IsVanished(d.Replica) {
+		if has.Version(d.Replica) < d.Version && !st.isPruned(d.Replica) {
 			return false
 		}
 	}
-	for d := range vector.Differences(has, e.snapshot(now)) {
-		if d.Version < t.want.Version(d.Replica) && !e.IsVanished(d.Replica) {
+	for d := range vector.Differences(has, st.snapshot(now)) {
+		if d.Version < t.want.Version(d.Replica) && !st.isPruned(d.Replica) {
 			return false
 		}
 	}

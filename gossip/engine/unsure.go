@@ -22,81 +22,83 @@ type doubt struct {
 
 // IsUnsure reports whether this node needs a resync because it may retain a dead update or lack a
 // live one (R9). Such a node is not clean, even if its vector has reached its horizon.
-func (e *history) IsUnsure() bool { return e.doubt.unsure }
+func (e *Engine) IsUnsure() bool { return e.state.needsResync() }
+
+func (st *state) needsResync() bool { return st.doubt.unsure }
 
 // becomeUnsure notes a new reason for doubt. Earlier resyncs do not settle it.
-func (e *history) becomeUnsure() {
-	e.doubt.unsure = true
-	e.doubt.count++
-	e.survey = survey{}
+func (st *state) becomeUnsure() {
+	st.doubt.unsure = true
+	st.doubt.count++
+	st.survey = survey{}
 }
 
 // doubtHoles makes this node unsure because any update that it lacks may be live.
-func (e *history) doubtHoles() {
-	e.becomeUnsure()
-	e.doubt.holes = e.snapshot(e.clocks.looked)
+func (st *state) doubtHoles() {
+	st.becomeUnsure()
+	st.doubt.holes = st.snapshot(st.clocks.looked)
 }
 
 // doubtBatch makes this node unsure because the holes of a batch may stand for live updates.
-func (e *history) doubtBatch(b *Batch) {
-	e.becomeUnsure()
-	if e.doubt.holes == nil {
-		e.doubt.holes = new(vector.Vector)
+func (st *state) doubtBatch(b *Batch) {
+	st.becomeUnsure()
+	if st.doubt.holes == nil {
+		st.doubt.holes = new(vector.Vector)
 	}
-	if d := e.entryOf(b.Replica); b.Through > e.doubt.holes.Version(b.Replica) {
+	if d := st.entryOf(b.Replica); b.Through > st.doubt.holes.Version(b.Replica) {
 		d.Version = b.Through
-		e.doubt.holes = e.doubt.holes.With([]DigestEntry{d})
+		st.doubt.holes = st.doubt.holes.With([]DigestEntry{d})
 	}
 }
 
 // shadow lets u, which is not retained, supersede other updates until this node's doubt ends. Its
 // replacement may have a shorter context, and so may not supersede them.
-func (e *history) shadow(u *model.Update) {
-	if e.doubt.shadows == nil {
-		e.doubt.shadows = map[uint64][]*model.Update{}
+func (st *state) shadow(u *model.Update) {
+	if st.doubt.shadows == nil {
+		st.doubt.shadows = map[uint64][]*model.Update{}
 	}
-	key := e.hasher.Key(u.Space, u.Key)
-	e.doubt.shadows[key] = append(e.doubt.shadows[key], u)
+	key := st.hasher.Key(u.Space, u.Key)
+	st.doubt.shadows[key] = append(st.doubt.shadows[key], u)
 }
 
 // discardReplaced removes the retained updates that the context of u names. The model has not
 // removed them, because it considers u redundant.
-func (e *store) discardReplaced(s *space, u *model.Update, out *Output) {
+func (st *state) discardReplaced(s *space, u *model.Update, out *Output) {
 	for id, version := range u.Context.All() {
-		r := e.lookup(id)
+		r := st.lookup(id)
 		if r == nil {
 			continue
 		}
 		if en, ok := r.log.Get(version); ok && en.Update.Space == u.Space && s.model.Supersedes(u, en.Update) {
-			e.discard(r, en, out)
+			st.discard(r, en, out)
 		}
 	}
 }
 
 // isShadowed reports whether a shadow supersedes u, an update of an attached space.
-func (e *history) isShadowed(s *space, u *model.Update) bool {
-	return e.doubt.shadows != nil && slices.ContainsFunc(e.doubt.shadows[e.hasher.Key(u.Space, u.Key)], func(by *model.Update) bool {
+func (st *state) isShadowed(s *space, u *model.Update) bool {
+	return st.doubt.shadows != nil && slices.ContainsFunc(st.doubt.shadows[st.hasher.Key(u.Space, u.Key)], func(by *model.Update) bool {
 		return by.Space == u.Space && s.model.Supersedes(by, u)
 	})
 }
 
 // becomeSure ends all doubt.
-func (e *history) becomeSure() {
-	e.doubt = doubt{count: e.doubt.count}
-	if a := &e.accounts; len(a.reopened) > 0 {
-		a.reopened, e.journal.reopened = nil, nil
+func (st *state) becomeSure() {
+	st.doubt = doubt{count: st.doubt.count}
+	if a := &st.accounts; len(a.reopened) > 0 {
+		a.reopened, st.journal.reopened = nil, nil
 		a.generation++
 	}
 }
 
 // doubtfulHoles returns the vector up to which open holes must be marked as unsure in messages to p.
-func (e *history) doubtfulHoles(p *peer) *vector.Vector {
+func (rc *recovery) doubtfulHoles(p *peer) *vector.Vector {
 	// The updates of a vanished replica go on superseding others until they are dropped. An earlier
 	// release needs the mark on every hole, because it does not derive doubt from what it lacks.
-	if e.IsUnsure() && (len(e.remains) > 0 || p.format < FormatJoin) {
-		return e.snapshot(e.clocks.looked)
+	if rc.state.needsResync() && (len(rc.state.remains) > 0 || p.format < FormatJoin) {
+		return rc.state.snapshot(rc.clocks.looked)
 	}
-	return e.doubt.holes
+	return rc.state.doubt.holes
 }
 
 // hasDoubtfulHole reports whether a message has an open hole within a vector.
@@ -109,11 +111,11 @@ func hasDoubtfulHole(m *Message, holes *vector.Vector) bool {
 // markDoubt marks a packed message to p as unsure if it has a doubtful hole, which makes p unsure too.
 // A resync with p may settle the doubt, so until one has ended, the batches are cut short instead.
 // It reports whether they were.
-func (e *history) markDoubt(m *Message, p *peer) (cut bool) {
-	if !hasDoubtfulHole(m, e.doubtfulHoles(p)) {
+func (rc *recovery) markDoubt(m *Message, p *peer) (cut bool) {
+	if !hasDoubtfulHole(m, rc.doubtfulHoles(p)) {
 		return false
 	}
-	if m.Unsure = e.survey.peers[p] || p.state != PeerAlive; m.Unsure {
+	if m.Unsure = rc.state.survey.peers[p.name] || p.state != PeerAlive; m.Unsure {
 		return false
 	}
 	return pack.CutHoles(m)
