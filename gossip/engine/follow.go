@@ -97,11 +97,11 @@ func (up *upstreams) tellGone() []Report {
 }
 
 // hearVector notes what a peer knows, according to a SYN or an ACK.
-func (e *Engine) hearVector(now time.Time, p *peer, m *Message) {
-	if !e.upstreams.follows {
+func (up *upstreams) hearVector(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
+	if !up.follows {
 		return // this node has never followed anybody
 	}
-	knew := e.atHand.vector
+	knew := theirs
 	if m.SaysEqual() {
 		if p.mine == nil || p.mine.id != m.Exchange {
 			return
@@ -109,11 +109,11 @@ func (e *Engine) hearVector(now time.Time, p *peer, m *Message) {
 		knew = p.mine.mine
 	}
 	if p.isLeader() {
-		e.upstreams.hearLeader(now, p, m, knew)
+		up.hearLeader(now, p, m, knew)
 		return
 	}
-	for _, leader := range e.crowd.guests {
-		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && e.state.includes(now, knew, g.vector) {
+	for _, leader := range up.crowd.guests {
+		if g := &leader.guest.edit().gone; g.through > g.done && p.state != PeerRemoved && up.state.includes(now, knew, g.vector) {
 			g.knowers[p] = true
 		} else {
 			delete(g.knowers, p)

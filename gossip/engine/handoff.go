@@ -5,11 +5,14 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
 // handoff tracks whether the remaining members have the state of a node that is leaving. An heir is a
 // live member that is not leaving, and so can receive that state.
 type handoff struct {
+	state *state
+
 	begun    bool
 	after    uint64                          // the ID of the last exchange before the handoff began
 	left     map[clock.Replica]*handoffEntry // the replicas that no heir is known to have in full
@@ -40,7 +43,7 @@ type Handoff struct {
 // send after this call, because a member that had the state earlier may have handed it off to this
 // node.
 func (e *Engine) BeginHandoff(now time.Time) {
-	e.handoff = handoff{begun: true, after: e.exchanges, left: map[clock.Replica]*handoffEntry{}}
+	e.handoff = handoff{state: &e.state, begun: true, after: e.exchanges, left: map[clock.Replica]*handoffEntry{}}
 	for _, r := range e.state.order {
 		if r.log.Len() > 0 {
 			e.handoff.left[r.id] = &handoffEntry{target: r.version}
@@ -83,17 +86,16 @@ func (e *Engine) NotHandedOff() map[string]int {
 func mayInherit(p *peer) bool { return p.state == PeerAlive && !p.isGuest() && !p.leaving }
 
 // hearHeir records whether the sender of an ACK is leaving and, if it is not, which versions it has.
-func (e *Engine) hearHeir(p *peer, m *Message) {
-	h, x := &e.handoff, p.mine
+func (h *handoff) hearHeir(p *peer, m *Message, theirs *vector.Vector) {
+	x := p.mine
 	if m.Kind != Ack || x == nil || x.id != m.Exchange {
 		return
 	}
 	p.leaving = m.Leaving
 	h.together = h.together || m.Leaving
-	if !h.begun || x.id <= h.after || !mayInherit(p) || e.state.isOver(m.From) {
+	if !h.begun || x.id <= h.after || !mayInherit(p) || h.state.isOver(m.From) {
 		return
 	}
-	theirs := e.atHand.vector
 	if m.SaysEqual() {
 		theirs = x.mine
 	}
@@ -107,12 +109,12 @@ func (e *Engine) hearHeir(p *peer, m *Message) {
 
 // noteHandoffProgress records progress when an heir requests the next part of a catch-up or snapshot.
 // The heir might not send its vector until the transfer is complete.
-func (e *Engine) noteHandoffProgress(p *peer, m *Message) {
-	if !e.handoff.begun || m.Kind != Pull || !mayInherit(p) {
+func (h *handoff) noteHandoffProgress(p *peer, m *Message) {
+	if !h.begun || m.Kind != Pull || !mayInherit(p) {
 		return
 	}
 	if x := p.exchange(m.Exchange); x != nil && (x.serving != nil || x.snapshot != nil) {
-		e.handoff.progress++
+		h.progress++
 	}
 }
 

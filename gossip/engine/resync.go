@@ -174,7 +174,7 @@ func (rc *recovery) keepFetching(now time.Time, p *peer, exchange uint64) {
 
 // fetched ends the first stage. all says that this node now covers P.
 func (e *Engine) fetched(now time.Time, p *peer, all bool, out *Output) {
-	if all && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.mayRepair(now, p) {
+	if all && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.recovery.mayRepair(now, p) {
 		e.compare(now, out)
 		return
 	}
@@ -200,7 +200,7 @@ func (e *Engine) compared(now time.Time, out *Output) {
 		e.recovery.endResync()
 		return
 	}
-	rs.stage, rs.exchange, rs.until = asking, rs.peer.mine.id, now.Add(e.repairPatience(rs.peer))
+	rs.stage, rs.exchange, rs.until = asking, rs.peer.mine.id, now.Add(e.recovery.repairPatience(rs.peer))
 }
 
 // retryResync repeats the questions that the peer has not answered in time, or abandons the resync.
@@ -213,7 +213,7 @@ func (e *Engine) retryResync(now time.Time, out *Output) {
 		e.recovery.endResync()
 		return
 	}
-	rs.until = now.Add(e.repairPatience(rs.peer))
+	rs.until = now.Add(e.recovery.repairPatience(rs.peer))
 	if rs.stage == asking {
 		e.begin(now, rs.peer, out)
 		return

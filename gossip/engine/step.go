@@ -37,7 +37,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	}
 	e.handle(now, p, m, &out)
 	e.live.noteKnown(m)
-	e.noteHandoffProgress(p, m)
+	e.handoff.noteHandoffProgress(p, m)
 	if e.incarnation.stolen {
 		e.newEpoch(now, e.state.self, &out)
 	}
@@ -138,9 +138,9 @@ func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message
 	if m.Kind == Syn || m.Kind == Ack {
 		if m = e.assemble(now, p, m); m != nil && e.show(now, m) {
 			out.Fresh = out.Fresh || p.isNewGuest() && len(e.live.links.Fresh()) > 0
-			e.hearGoal(p, m)
-			e.hearHeir(p, m)
-			e.hearVector(now, p, m)
+			e.firstSync.hearGoal(p, m, e.atHand.vector)
+			e.handoff.hearHeir(p, m, e.atHand.vector)
+			e.upstreams.hearVector(now, p, m, e.atHand.vector)
 		}
 	}
 	return m

@@ -245,33 +245,33 @@ func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, o
 
 // hearGoal records the vector in a SYN or ACK as the peer's goal, if it is the first one from the
 // peer's current incarnation, or has a higher worth than the previous one.
-func (e *Engine) hearGoal(p *peer, m *Message) {
-	if e.state.isOver(m.From) {
+func (is *firstSync) hearGoal(p *peer, m *Message, theirs *vector.Vector) {
+	if is.state.isOver(m.From) {
 		return
 	}
 	if g := p.guest.get().goal; g != nil && g.epoch != m.From.Epoch {
-		g.epoch, g.left = m.From.Epoch, e.shownBeyond(m)
+		g.epoch, g.left = m.From.Epoch, is.shownBeyond(m, theirs)
 	}
 	g, worth := p.goal, worthOf(p, m)
-	if g == nil || g.epoch == m.From.Epoch && (worth <= g.worth || e.firstSync.vouched) {
+	if g == nil || g.epoch == m.From.Epoch && (worth <= g.worth || is.vouched) {
 		return
 	}
 	if g.epoch == 0 {
-		e.firstSync.answers++
+		is.answers++
 	}
-	g.epoch, g.left, g.worth = m.From.Epoch, e.shownBeyond(m), worth
-	delete(e.firstSync.lost, p.name)
-	e.firstSync.silent.set(p, worth == partial)
-	e.firstSync.ahead.add(p)
+	g.epoch, g.left, g.worth = m.From.Epoch, is.shownBeyond(m, theirs), worth
+	delete(is.lost, p.name)
+	is.silent.set(p, worth == partial)
+	is.ahead.add(p)
 }
 
 // shownBeyond returns the entries of the vector in a SYN or ACK that exceed this node's.
-func (e *Engine) shownBeyond(m *Message) (all []DigestEntry) {
+func (is *firstSync) shownBeyond(m *Message, theirs *vector.Vector) (all []DigestEntry) {
 	if m.SaysEqual() {
 		return nil
 	}
-	for d := range vector.Differences(e.atHand.vector, e.state.digest) {
-		if d.Version > e.state.versionOf(d.Replica) {
+	for d := range vector.Differences(theirs, is.state.digest) {
+		if d.Version > is.state.versionOf(d.Replica) {
 			all = append(all, d)
 		}
 	}
