@@ -7,16 +7,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// accounts is the evidence by which a node tells a dead update from one that it merely lacks.
+// accounting is the evidence by which a node tells a dead update from one that it merely lacks.
 // Its main part, the accounted vector A, is in replica.accounted. See gossip/docs/repair.md.
-type accounts struct {
-	open []*replica // replicas whose A may be below V
+type accounting struct {
+	pending []*replica // replicas whose A may be below V
 
-	// reopened holds the hashes of the keys and dots to which A does not apply, because an update
+	// exempt holds the hashes of the keys and dots to which A does not apply, because an update
 	// was withdrawn there. It is empty unless the node is unsure.
-	reopened map[uint64]bool
-	// buried holds the dots above A that a peer has declared dead.
-	buried map[clock.Dot]bool
+	exempt map[uint64]bool
+	// declaredDead holds the dots above A that a peer has declared dead.
+	declaredDead map[clock.Dot]bool
 	// generation grows each time reopened is emptied, so that a store can empty it too.
 	generation uint64
 }
@@ -25,46 +25,46 @@ type accounts struct {
 // update's space and key.
 func (st *state) isDead(r *replica, version clock.Version, key uint64) bool {
 	dot := clock.Dot{Replica: r.id, Version: version}
-	switch a := &st.accounts; {
+	switch a := &st.accounting; {
 	case !st.collecting || st.cfg.Unsafe.Unaccounted:
 		return false // without collection, only a retained update can supersede it, and the model knows
-	case r.vanished || r.log.Has(version):
+	case r.pruned || r.log.Has(version):
 		return false
-	case a.buried[dot]:
+	case a.declaredDead[dot]:
 		return true
 	default:
-		return version <= r.accounted && !a.reopened[key] && !a.reopened[st.hashOfDot(dot)]
+		return version <= r.accounted && !a.exempt[key] && !a.exempt[st.hashOfDot(dot)]
 	}
 }
 
 func (st *state) hashOfDot(d clock.Dot) uint64 { return st.hasher.Member(d, 0).Lo }
 
-// closeAccounts advances A to V if this node is clean. It must not be called while a message is
+// advanceAccounted advances A to V if this node is clean. It must not be called while a message is
 // partly applied.
-func (st *state) closeAccounts() {
+func (st *state) advanceAccounted() {
 	if !st.isClean() {
 		return
 	}
-	a := &st.accounts
-	for _, r := range a.open {
-		if r.open = false; r.accounted < r.version {
+	a := &st.accounting
+	for _, r := range a.pending {
+		if r.unaccounted = false; r.accounted < r.version {
 			st.journal.touch(r)
 			r.accounted = r.version
 		}
 	}
-	clear(a.open)
-	a.open, a.buried, st.survey = a.open[:0], nil, survey{}
+	clear(a.pending)
+	a.pending, a.declaredDead, st.survey = a.pending[:0], nil, survey{}
 }
 
 // setAccounted sets A of a replica, which is never above V.
 func (st *state) setAccounted(r *replica, version clock.Version) {
-	if r.accounted = min(version, r.version); r.accounted < r.version && !r.open {
-		r.open, st.accounts.open = true, append(st.accounts.open, r)
+	if r.accounted = min(version, r.version); r.accounted < r.version && !r.unaccounted {
+		r.unaccounted, st.accounting.pending = true, append(st.accounting.pending, r)
 	}
 }
 
-// adopt raises A to the vector of a clean peer whose state this node has joined.
-func (st *state) adopt(theirs []DigestEntry) {
+// adoptAccounted raises A to the vector of a clean peer whose state this node has joined.
+func (st *state) adoptAccounted(theirs []DigestEntry) {
 	for _, d := range theirs {
 		if r := st.lookup(d.Replica); r != nil && d.Version > r.accounted {
 			st.journal.touch(r)
@@ -73,33 +73,33 @@ func (st *state) adopt(theirs []DigestEntry) {
 	}
 }
 
-// bury remembers that a peer has declared an update of r dead.
-func (st *state) bury(r *replica, version clock.Version) {
-	if st.accounts.buried == nil {
-		st.accounts.buried = map[clock.Dot]bool{}
+// markDead remembers that a peer has declared an update of r dead.
+func (st *state) markDead(r *replica, version clock.Version) {
+	if st.accounting.declaredDead == nil {
+		st.accounting.declaredDead = map[clock.Dot]bool{}
 	}
-	st.accounts.buried[clock.Dot{Replica: r.id, Version: version}] = true
+	st.accounting.declaredDead[clock.Dot{Replica: r.id, Version: version}] = true
 }
 
-// reopen exempts a key or a dot, given by its hash, from A.
-func (st *state) reopen(hash uint64) {
-	a := &st.accounts
-	if a.reopened[hash] || st.cfg.Unsafe.NoReopen {
+// exempt exempts a key or a dot, given by its hash, from A.
+func (st *state) exempt(hash uint64) {
+	a := &st.accounting
+	if a.exempt[hash] || st.cfg.Unsafe.NoReopen {
 		return
 	}
-	if a.reopened == nil {
-		a.reopened = map[uint64]bool{}
+	if a.exempt == nil {
+		a.exempt = map[uint64]bool{}
 	}
-	a.reopened[hash] = true
-	st.journal.reopen(hash)
+	a.exempt[hash] = true
+	st.journal.exempt(hash)
 }
 
 // withdraw removes an update that nothing has superseded. The updates that it had superseded are
 // live again, so this node must get them back from its peers.
 func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
-	st.reopen(st.hasher.Key(en.Update.Space, en.Update.Key))
+	st.exempt(st.hasher.Key(en.Update.Space, en.Update.Key))
 	st.discard(r, en, out)
-	st.doubtHoles()
+	st.suspectAllHoles()
 }
 
 // isExplained reports whether a join with a clean peer that has this vector would leave no doubt
@@ -107,11 +107,11 @@ func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
 // is below A, or has a known superseder.
 func (st *state) isExplained(theirs *vector.Vector) bool {
 	for _, r := range st.order {
-		if r.id == st.self || r.vanished {
+		if r.id == st.self || r.pruned {
 			continue
 		}
 		from := min(theirs.Version(r.id), r.version)
-		if len(st.accounts.reopened) == 0 {
+		if len(st.accounting.exempt) == 0 {
 			from = max(from, r.accounted)
 		}
 		holes := uint64(r.version-from) - uint64(r.log.CountAfter(from))

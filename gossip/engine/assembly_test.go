@@ -149,14 +149,14 @@ func TestExceptionsAreToldOnce(t *testing.T) {
 	soil(1, clock.Replica{Node: "a", Epoch: 1}, all[:50], 9)
 	asked := syn(7)
 	asked.Credit = 0
-	told := map[clock.Replica]clock.Version{}
+	sent := map[clock.Replica]clock.Version{}
 	for _, env := range give(t, w, n, asked).Send {
 		for _, x := range env.Message.Exceptions {
-			told[x.Replica] = x.Version
+			sent[x.Replica] = x.Version
 		}
 	}
-	if len(told) != 50 || told[all[0]] != 9 {
-		t.Errorf("the ACK tells of %d exceptions, %d of the first; want 50, 9", len(told), told[all[0]])
+	if len(sent) != 50 || sent[all[0]] != 9 {
+		t.Errorf("the ACK tells of %d exceptions, %d of the first; want 50, 9", len(sent), sent[all[0]])
 	}
 	soil(2, clock.Replica{Node: "b", Epoch: 1}, []clock.Replica{all[0], all[1], all[55]}, 10)
 	pull := message(engine.Pull, 7)

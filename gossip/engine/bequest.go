@@ -14,12 +14,12 @@ import (
 // which joins for that. It passes it on as the updates of one more life of the process, the one
 // after its own, of which nobody has heard: its own may have vanished (R13).
 
-// bequest is what this node passes on for a process that was replaced.
-type bequest struct {
-	left   []*model.Update // what this node does not show to others yet
-	until  time.Time       // so long they wait for updates that they build on
-	last   clock.Dot       // of those that it shows; zero: none
-	passed bool            // some peer has shown to know all of it
+// inherited is what this node passes on for a process that was replaced.
+type inherited struct {
+	pending   []*model.Update // what this node does not show to others yet
+	deadline  time.Time       // so long they wait for updates that they build on
+	last      clock.Dot       // of those that it shows; zero: none
+	delivered bool            // some peer has shown to know all of it
 }
 
 // Bequest prepares a handoff for a process that another process has replaced under the same node
@@ -36,11 +36,11 @@ func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Updat
 			keys++
 		}
 	}
-	all = anew(own, clock.Replica{Node: e.state.self.Node, Epoch: e.state.self.Epoch + 1}, 0)
-	again, right := dating{ahead: e.clocks.lead(now)}, e.clocks.right(now)
+	all = renumber(own, clock.Replica{Node: e.state.self.Node, Epoch: e.state.self.Epoch + 1}, 0)
+	again, right := restamper{skew: e.time.lastWriteSkew(now)}, e.time.maxPlausible(now)
 	for _, u := range all {
 		if u.Time > right {
-			again.date(u)
+			again.restamp(u)
 		}
 		again.last = u.Time
 	}
@@ -55,27 +55,27 @@ func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Updat
 // not arrived by then are dropped, because only the replaced process may have known them.
 func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
 	var out Output
-	e.bequest = bequest{left: all, until: now.Add(2 * e.cfg.Interval)}
-	e.passOn(now, &out)
+	e.inherited = inherited{pending: all, deadline: now.Add(2 * e.cfg.Interval)}
+	e.publishInherited(now, &out)
 	return out
 }
 
-// passOn shows others what Inherit took, as far as that need not wait.
-func (e *Engine) passOn(now time.Time, out *Output) {
-	b := &e.bequest
-	for ; len(b.left) > 0; b.left = b.left[1:] {
-		u := b.left[0]
+// publishInherited shows others what Inherit took, as far as that need not wait.
+func (e *Engine) publishInherited(now time.Time, out *Output) {
+	b := &e.inherited
+	for ; len(b.pending) > 0; b.pending = b.pending[1:] {
+		u := b.pending[0]
 		if !e.state.depsKnown(u) {
-			if now.Before(b.until) {
+			if now.Before(b.deadline) {
 				return
 			}
 			u.Deps = clock.NewDots(slices.DeleteFunc(slices.Clone(u.Deps.All()), func(d clock.Dot) bool { return !e.state.isKnown(d) }))
 		}
-		r, s := e.state.replica(u.Replica), e.state.space(u.Space)
+		r, s := e.state.getOrAddReplica(u.Replica), e.state.getOrAddSpace(u.Space)
 		if r == nil || s == nil {
 			return // there is no room: it is never done
 		}
-		e.live.freshen(r, out)
+		e.broadcast.markFresh(r, out)
 		e.state.advance(r, u.Version)
 		e.state.integrate(r, s, e.hasher.Own(u), out)
 		b.last = u.Dot
@@ -84,20 +84,20 @@ func (e *Engine) passOn(now time.Time, out *Output) {
 }
 
 // HasPassedOn reports whether a peer has all the updates that were given to [Engine.Inherit].
-func (e *Engine) HasPassedOn() bool { return e.bequest.passed }
+func (e *Engine) HasPassedOn() bool { return e.inherited.delivered }
 
 // Head returns the highest version of a replica that is known to exist, here or at a peer. It
 // returns 0 if no version is known or the replica has been pruned.
 func (e *Engine) Head(id clock.Replica) clock.Version {
-	if r := e.state.lookup(id); r != nil && !r.vanished {
+	if r := e.state.lookup(id); r != nil && !r.pruned {
 		return r.head
 	}
 	return e.state.heads[id]
 }
 
-// anew returns copies of updates as those of another replica, from a version on. What they build
+// renumber returns copies of updates as those of another replica, from a version on. What they build
 // on of each other is renamed.
-func anew(own []updates.Entry, as clock.Replica, from clock.Version) []*model.Update {
+func renumber(own []updates.Entry, as clock.Replica, from clock.Version) []*model.Update {
 	renamed := make(map[clock.Dot]clock.Dot, len(own))
 	all := make([]*model.Update, len(own))
 	for i, en := range own {

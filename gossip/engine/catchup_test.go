@@ -50,12 +50,12 @@ func (w *world) knowAll(n *node) bool {
 func TestCatchUpFillsAWindow(t *testing.T) {
 	t.Parallel()
 	w, old, young := newcomers(t, 1, 1)
-	under, most, pushes := 0, 0, 0
+	under, upper, pushes := 0, 0, 0
 	exchanges := map[uint64]bool{}
 	w.spy = func(m *engine.Message, d *delivery) bool {
 		if m.Kind == engine.Push {
 			under += w.bytesOf(m)
-			most = max(most, under)
+			upper = max(upper, under)
 			pushes++
 			exchanges[m.Exchange] = true
 		} else if m.Kind == engine.Pull { // what came before it is not under way any more
@@ -66,8 +66,8 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 	}
 	w.announce()
 	w.until(time.Minute, "the newcomer has everything", func() bool { return w.knowAll(young[0]) })
-	if limit := catchUpWindow + catchUpWindow/4 + 500; most > limit || most < catchUpWindow/2 {
-		t.Errorf("up to %d bytes were under way, want about %d, at most %d", most, catchUpWindow, limit)
+	if limit := catchUpWindow + catchUpWindow/4 + 500; upper > limit || upper < catchUpWindow/2 {
+		t.Errorf("up to %d bytes were under way, want about %d, at most %d", upper, catchUpWindow, limit)
 	}
 	if len(exchanges) != 1 || pushes < 10 {
 		t.Errorf("%d messages in %d exchanges", pushes, len(exchanges))
@@ -215,10 +215,10 @@ func TestCatchUpIsFair(t *testing.T) {
 	}
 	done := map[string]time.Time{}
 	w.until(time.Minute, "all have everything", func() bool {
-		least, most := clock.Version(catchUpKeys), clock.Version(0)
+		least, upper := clock.Version(catchUpKeys), clock.Version(0)
 		for _, n := range young {
 			v := n.e.Vector().Version(w.nodes[0].e.Self())
-			least, most = min(least, v), max(most, v)
+			least, upper = min(least, v), max(upper, v)
 			if v == catchUpKeys && done[n.name].IsZero() {
 				done[n.name] = w.now
 			}

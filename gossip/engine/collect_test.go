@@ -169,7 +169,7 @@ func TestOneThatDoesNotCollect(t *testing.T) {
 // readers wait: between rounds there are Ticks that do nothing else.
 func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
 	t.Parallel()
-	const keys, most = 600, 256
+	const keys, upper = 600, 256
 	w := newWorld(t, 1, 3, collecting)
 	w.lax = true // too many updates to check everything after every event
 	w.fill(keys, "value")
@@ -180,8 +180,8 @@ func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
 	for n := w.nodes[0]; n.e.Stats().Collected < keys; {
 		before := n.e.Stats()
 		took += w.until(time.Minute, "more is collected", func() bool { return n.e.Stats().Collected > before.Collected })
-		if got := n.e.Stats().Collected - before.Collected; got > most {
-			t.Fatalf("%d tombstones at once, at most %d", got, most)
+		if got := n.e.Stats().Collected - before.Collected; got > upper {
+			t.Fatalf("%d tombstones at once, at most %d", got, upper)
 		}
 		if before.Collected == 0 {
 			took = 0 // that was the wait for reports

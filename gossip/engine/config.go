@@ -213,11 +213,11 @@ type Unsafe struct {
 }
 
 const (
-	// chunk is how many bytes of updates go into one message of an exchange unless a
+	// chunkSize is how many bytes of updates go into one message of an exchange unless a
 	// single update is larger: it bounds how long one Step holds its caller's lock.
-	chunk = 128 << 10
-	// envelope is room for everything in a message but its updates.
-	envelope = 64 << 10
+	chunkSize = 128 << 10
+	// messageOverhead is room for everything in a message but its updates.
+	messageOverhead = 64 << 10
 )
 
 // WithDefaults returns a copy of c in which each zero field that has a default is set to it.
@@ -233,7 +233,7 @@ func (c Config) WithDefaults() Config {
 	c.Budget = cmp.Or(c.Budget, 1<<20)
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1400)
 	c.MaxUpdate = cmp.Or(c.MaxUpdate, 1<<20)
-	c.MaxStream = cmp.Or(c.MaxStream, c.MaxUpdate+envelope)
+	c.MaxStream = cmp.Or(c.MaxStream, c.MaxUpdate+messageOverhead)
 	c.MaxPeers = cmp.Or(c.MaxPeers, 10_000)
 	c.MaxReplicas = cmp.Or(c.MaxReplicas, 100_000)
 	c.MaxSpaces = cmp.Or(c.MaxSpaces, 1_000)

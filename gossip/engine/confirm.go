@@ -19,8 +19,8 @@ const (
 	All
 )
 
-// of returns the number of nodes for a given number of members.
-func (c Copies) of(members int) int {
+// resolve returns the number of nodes for a given number of members.
+func (c Copies) resolve(members int) int {
 	switch c {
 	case Majority:
 		return members/2 + 1
@@ -44,7 +44,7 @@ func (e *Engine) Written() []DigestEntry { return e.state.writtenVersions() }
 func (st *state) writtenVersions() []DigestEntry {
 	i, _ := st.order.search(st.self)
 	var all []DigestEntry
-	for ; i >= 0 && len(all) < livesMost; i-- {
+	for ; i >= 0 && len(all) < maxWrittenIncarnations; i-- {
 		if i == len(st.order) {
 			continue
 		}
@@ -52,7 +52,7 @@ func (st *state) writtenVersions() []DigestEntry {
 		if r.id.Node != st.self.Node {
 			break
 		}
-		if r.version > 0 && !r.vanished {
+		if r.version > 0 && !r.pruned {
 			all = append(all, DigestEntry{Entry: clock.Entry{Replica: r.id, Version: r.version}})
 		}
 	}
@@ -60,8 +60,8 @@ func (st *state) writtenVersions() []DigestEntry {
 	return all
 }
 
-// livesMost is the largest number of lives that Written returns.
-const livesMost = 3
+// maxWrittenIncarnations is the largest number of lives that Written returns.
+const maxWrittenIncarnations = 3
 
 // Inquire starts asking members to acknowledge everything that this node has written so far. It
 // keeps asking until [Engine.EndInquiries] is called. Call [Engine.IsConfirmed] after each Step,
@@ -69,20 +69,20 @@ const livesMost = 3
 func (e *Engine) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 	var out Output
 	q := &Inquiry{copies: copies}
-	e.renew(q)
+	e.renewInquiry(q)
 	if e.IsConfirmed(now, q) {
 		return q, out
 	}
-	wasIdle := e.acks.Start(now, e.roster.needed(now, copies)) // the count includes this node, so one peer is a spare
-	e.askMembers(now, wasIdle, &out)
+	wasIdle := e.acks.Start(now, e.roster.copiesNeeded(now, copies)) // the count includes this node, so one peer is a spare
+	e.requestAcks(now, wasIdle, &out)
 	return q, out
 }
 
 // EndInquiries stops sending ack requests. Call it when no caller is waiting for confirmation.
 func (e *Engine) EndInquiries() { e.acks.Stop() }
 
-// renew makes an inquiry cover everything that was written here so far.
-func (e *Engine) renew(q *Inquiry) {
+// renewInquiry makes an inquiry cover everything that was written here so far.
+func (e *Engine) renewInquiry(q *Inquiry) {
 	q.written, q.reissued = e.Written(), e.incarnation.reissued
 	e.acks.Want(q.written)
 }
@@ -90,121 +90,121 @@ func (e *Engine) renew(q *Inquiry) {
 // IsConfirmed reports whether enough members have stored the writes of q. If this node has since
 // started a new incarnation and reissued those writes, the members must have the reissued updates.
 func (e *Engine) IsConfirmed(now time.Time, q *Inquiry) bool {
-	if len(e.incarnation.aside.own) > 0 {
+	if len(e.incarnation.quarantine.updates) > 0 {
 		return false // some of the writes may have to be issued again
 	}
-	if q.copies < 0 && e.firstSync.starting && e.firstSync.answers == 0 {
+	if q.copies < 0 && e.initialSync.starting && e.initialSync.answers == 0 {
 		return false // this node does not know the members yet
 	}
 	if q.reissued != e.incarnation.reissued {
-		e.renew(q)
+		e.renewInquiry(q)
 		e.acks.RetryAt(now)
 	}
-	others := e.roster.needed(now, q.copies) - 1
+	others := e.roster.copiesNeeded(now, q.copies) - 1
 	if len(q.written) == 0 {
-		return e.roster.takeView(now).Confirming >= others
+		return e.roster.view(now).Confirming >= others
 	}
-	return e.acks.Reached(q.written, others, func(name string) bool { return e.roster.counts(now, e.crowd.peers[name]) })
+	return e.acks.Reached(q.written, others, func(name string) bool { return e.roster.canConfirm(now, e.peers.byName[name]) })
 }
 
-// needed returns how many nodes must have a write, this one included.
-func (ro *roster) needed(now time.Time, copies Copies) int {
-	return copies.of(ro.takeView(now).Confirming + len(ro.absentMembers(now)) + 1)
+// copiesNeeded returns how many nodes must have a write, this one included.
+func (ro *roster) copiesNeeded(now time.Time, copies Copies) int {
+	return copies.resolve(ro.view(now).Confirming + len(ro.absentNames(now)) + 1)
 }
 
 // Lacking returns the names of the members that have not confirmed q, and the number of nodes,
 // including this one, that have its writes.
 func (e *Engine) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
-	for _, p := range e.crowd.peerOrder {
+	for _, p := range e.peers.all {
 		switch {
-		case !e.roster.counts(now, p):
+		case !e.roster.canConfirm(now, p):
 		case e.acks.Acked(p.name, q.written):
 			have++
 		default:
 			names = append(names, p.name)
 		}
 	}
-	names = append(names, e.roster.absentMembers(now)...)
+	names = append(names, e.roster.absentNames(now)...)
 	slices.Sort(names)
 	return names, have + 1
 }
 
-// counts reports whether a peer is one of the members among which Copies are counted: it is alive, or
+// canConfirm reports whether a peer is one of the members among which Copies are counted: it is alive, or
 // failed not long ago, and was not declared lost.
-func (ro *roster) counts(now time.Time, p *peer) bool {
-	return !p.isGuest() && ro.isMember(now, p) && !ro.state.isOver(clock.Replica{Node: p.name, Epoch: p.epoch})
+func (ro *roster) canConfirm(now time.Time, p *peer) bool {
+	return !p.isStreamPeer() && ro.isMember(now, p) && !ro.state.isRetired(clock.Replica{Node: p.name, Epoch: p.epoch})
 }
 
-// askMembers sends an inquiry to live members that have not confirmed all writes. With again it also asks
+// requestAcks sends an inquiry to live members that have not confirmed all writes. With again it also asks
 // those that have not answered the last one. Members with links come first, and among them the names that
 // follow this node's, so that not all nodes ask the same members.
-func (e *Engine) askMembers(now time.Time, again bool, out *Output) {
+func (e *Engine) requestAcks(now time.Time, again bool, out *Output) {
 	left := e.acks.Fanout()
 	linked := make(peerList, 0, 32)
-	for _, l := range e.live.links.All() {
-		if p := e.crowd.peers[l.Peer]; p != nil && p.state == PeerAlive {
+	for _, l := range e.broadcast.links.All() {
+		if p := e.peers.byName[l.Peer]; p != nil && p.state == PeerAlive {
 			linked = append(linked, p)
 		}
 	}
-	for pass, all := range []peerList{linked, e.crowd.living} {
+	for pass, all := range []peerList{linked, e.peers.alive} {
 		next, _ := all.search(e.state.self.Node)
 		for i := range all {
 			p := all[(next+i)%len(all)]
-			if !e.roster.counts(now, p) || pass > 0 && e.live.links.To(p.name) != nil {
+			if !e.roster.canConfirm(now, p) || pass > 0 && e.broadcast.links.To(p.name) != nil {
 				continue
 			}
 			if left--; left < 0 {
 				return
 			}
-			e.inquireOf(now, p, again, out)
+			e.requestAck(now, p, again, out)
 		}
 	}
 }
 
-// inquireOf sends an ack request to a member, unless the tracker sees no need. The member answers when
+// requestAck sends an ack request to a member, unless the tracker sees no need. The member answers when
 // it has stored the writes.
-func (e *Engine) inquireOf(now time.Time, p *peer, repeat bool, out *Output) {
+func (e *Engine) requestAck(now time.Time, p *peer, repeat bool, out *Output) {
 	if e.acks.Ask(p.name, repeat) {
-		m := e.message(now, p, Live, 0)
+		m := e.newMessage(now, p, Live, 0)
 		m.Same, m.Digest.Entries = true, e.acks.Wanted()
-		out.send(p.name, e.live.links.To(p.name) != nil, m)
+		out.send(p.name, e.broadcast.links.To(p.name) != nil, m)
 	}
 }
 
-// askAgain repeats the unanswered ack requests when a retry is due, and asks more members.
-func (e *Engine) askAgain(now time.Time, out *Output) {
+// retryAckRequests repeats the unanswered ack requests when a retry is due, and asks more members.
+func (e *Engine) retryAckRequests(now time.Time, out *Output) {
 	if !e.acks.Retry(now) {
 		return
 	}
 	if e.acks.LegacyLacks() {
 		e.Hurry(now)
 	}
-	e.askMembers(now, true, out)
+	e.requestAcks(now, true, out)
 }
 
-// onConfirmation handles a member's answer to an ack request, and sends it the next request if this
+// onWriteAck handles a member's answer to an ack request, and sends it the next request if this
 // node has written more since.
-func (e *Engine) onConfirmation(now time.Time, p *peer, m *Message, out *Output) {
+func (e *Engine) onWriteAck(now time.Time, p *peer, m *Message, out *Output) {
 	e.acks.Record(p.name, e.Written(), m.Digest.Entries)
-	if e.acks.Answered(p.name, answersAtOnce(m)) && e.acks.Active() && p.state == PeerAlive {
-		e.inquireOf(now, p, false, out)
+	if e.acks.Answered(p.name, ignoresAckRequests(m)) && e.acks.Active() && p.state == PeerAlive {
+		e.requestAck(now, p, false, out)
 	}
 }
 
-// answersAtOnce reports whether the sender of a message runs a release that does not know inquiries. It
+// ignoresAckRequests reports whether the sender of a message runs a release that does not know inquiries. It
 // takes them for ordinary LIVE messages, and answers at once, whether it has the writes or not.
-func answersAtOnce(m *Message) bool { return m.Format < FormatNotes }
+func ignoresAckRequests(m *Message) bool { return m.Format < FormatNotes }
 
-// noteDigest notes what an ACK says about the writes that a node of an earlier release has.
-func (e *Engine) noteDigest(p *peer, m *Message) {
-	if !e.acks.Active() || !answersAtOnce(m) {
+// recordLegacyAck notes what an ACK says about the writes that a node of an earlier release has.
+func (e *Engine) recordLegacyAck(p *peer, m *Message) {
+	if !e.acks.Active() || !ignoresAckRequests(m) {
 		return
 	}
 	digest := m.Digest.Entries
-	if m.SaysEqual() && p.mine != nil && p.mine.id == m.Exchange {
+	if m.SaysEqual() && p.outgoing != nil && p.outgoing.id == m.Exchange {
 		digest = e.Written()
 		for i, d := range digest {
-			digest[i].Version = p.mine.mine.Version(d.Replica)
+			digest[i].Version = p.outgoing.ours.Version(d.Replica)
 		}
 	}
 	e.acks.Record(p.name, e.Written(), digest)

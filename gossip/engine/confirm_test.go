@@ -57,7 +57,7 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 func TestConfirmOverLinks(t *testing.T) {
 	t.Parallel()
 	for _, copies := range []engine.Copies{1, 2, 5, 8, engine.Majority, engine.All} {
-		w := linked(t, 1, 8, rare)
+		w := linked(t, 1, 8, lazy)
 		w.lag = func(string, string, bool) time.Duration { return time.Millisecond }
 		for i := range 20 {
 			n := w.nodes[w.rng.Intn(8)]
@@ -76,7 +76,7 @@ func TestConfirmOverLinks(t *testing.T) {
 // What a member says late, of a write that nobody waits for any more, is no reason for exchanges.
 func TestConfirmLateAnswers(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, rare)
+	w := linked(t, 1, 4, lazy)
 	n, slow := w.nodes[0], w.nodes[1].name
 	w.lag = func(from, _ string, _ bool) time.Duration {
 		if from == slow {

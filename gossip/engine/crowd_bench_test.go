@@ -18,7 +18,7 @@ func BenchmarkCrowd(b *testing.B) {
 	for _, tt := range crowdCases {
 		for _, n := range []int{1000, 10_000} {
 			b.Run(fmt.Sprintf("%s/%d", tt.name, n), func(b *testing.B) {
-				c := newCrowd(b, n)
+				c := newPeerTable(b, n)
 				if tt.before != nil {
 					tt.before(c)
 				}
@@ -36,42 +36,42 @@ func BenchmarkCrowd(b *testing.B) {
 
 var crowdCases = []struct {
 	name         string
-	before, each func(*crowd)
+	before, each func(*peerTable)
 	reached      func(*engine.Engine) bool
 }{
-	{name: "rest", each: (*crowd).round},
-	{name: "rest-with-few-keys", before: (*crowd).empty, each: (*crowd).round},
-	{name: "write", each: func(c *crowd) { c.write(model.Draft{Value: []byte("v")}) }},
-	{name: "difference", each: func(c *crowd) { c.news(c.any(), c.now, c.twin); c.round() }},
-	{name: "open-hole", each: func(c *crowd) { c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
+	{name: "rest", each: (*peerTable).round},
+	{name: "rest-with-few-keys", before: (*peerTable).empty, each: (*peerTable).round},
+	{name: "write", each: func(c *peerTable) { c.write(model.Draft{Value: []byte("v")}) }},
+	{name: "difference", each: func(c *peerTable) { c.news(c.any(), c.now, c.twin); c.round() }},
+	{name: "open-hole", each: func(c *peerTable) { c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
 		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
-	{name: "first-open-hole", each: func(c *crowd) { c.node.ForgetHoles(); c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
+	{name: "first-open-hole", each: func(c *peerTable) { c.node.ForgetHoles(); c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
 		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
-	{name: "own-clock", before: func(c *crowd) { c.node.ActAsEarliest() }, each: func(c *crowd) { c.write(model.Draft{Value: []byte("v")}) }},
-	{name: "guest", before: func(c *crowd) { c.node.SetGuest(c.now, "twin", true); c.visit() }, each: (*crowd).visit},
-	{name: "leader", before: (*crowd).follow, each: func(c *crowd) { c.visit(); c.round() }},
-	{name: "neighbours", each: func(c *crowd) {
+	{name: "own-clock", before: func(c *peerTable) { c.node.ActAsEarliest() }, each: func(c *peerTable) { c.write(model.Draft{Value: []byte("v")}) }},
+	{name: "guest", before: func(c *peerTable) { c.node.SetGuest(c.now, "twin", true); c.visit() }, each: (*peerTable).visit},
+	{name: "leader", before: (*peerTable).follow, each: func(c *peerTable) { c.visit(); c.round() }},
+	{name: "neighbours", each: func(c *peerTable) {
 		for _, name := range c.node.Neighbours()[:2] {
 			c.node.SetPeer(c.now, name, engine.PeerRemoved)
 			c.node.SetPeer(c.now, fmt.Sprint("new-", c.rng.Int()), engine.PeerAlive)
 		}
 	}},
-	{name: "dirty", before: func(c *crowd) { c.node.Raise(c.now, clock.Dot{Replica: c.others[0], Version: 1 << 40}) },
-		each: func(c *crowd) {
+	{name: "dirty", before: func(c *peerTable) { c.node.Raise(c.now, clock.Dot{Replica: c.others[0], Version: 1 << 40}) },
+		each: func(c *peerTable) {
 			c.write(model.Draft{Value: []byte("v")})
 			c.carry(c.node.Meet(c.now, c.others[1].Node).Send)
 		},
 		reached: func(e *engine.Engine) bool { return !e.Clean() }},
-	{name: "early-update", before: func(c *crowd) { c.news(c.any(), c.now.Add(1e4*time.Hour), c.node) }, each: (*crowd).round,
+	{name: "early-update", before: func(c *peerTable) { c.news(c.any(), c.now.Add(1e4*time.Hour), c.node) }, each: (*peerTable).round,
 		reached: func(e *engine.Engine) bool { return e.Stats().Held > 0 }},
-	{name: "first-sync", before: func(c *crowd) { c.node.Await(c.now) },
-		each: func(c *crowd) { c.news(c.any(), c.now, c.twin); c.round(); c.node.Synced(c.now) }},
-	{name: "confirm", each: (*crowd).confirm},
-	{name: "delete-waits", before: (*crowd).delete, each: (*crowd).round,
+	{name: "first-sync", before: func(c *peerTable) { c.node.Await(c.now) },
+		each: func(c *peerTable) { c.news(c.any(), c.now, c.twin); c.round(); c.node.Synced(c.now) }},
+	{name: "confirm", each: (*peerTable).confirm},
+	{name: "delete-waits", before: (*peerTable).delete, each: (*peerTable).round,
 		reached: func(e *engine.Engine) bool { _, why := e.Stable(); return len(why) > 900 }},
-	{name: "reports", before: (*crowd).allReport, each: func(c *crowd) { c.delete(); c.report(c.any(), c.node); c.round() },
+	{name: "reports", before: (*peerTable).allReport, each: func(c *peerTable) { c.delete(); c.report(c.any(), c.node); c.round() },
 		reached: func(e *engine.Engine) bool { return e.StableTime() > 0 }},
-	{name: "member", before: (*crowd).delete, each: func(c *crowd) {
+	{name: "member", before: (*peerTable).delete, each: func(c *peerTable) {
 		name := c.any().Node
 		for _, s := range []engine.PeerState{engine.PeerFailed, engine.PeerRemoved, engine.PeerAlive} {
 			c.node.SetPeer(c.now, name, s)
@@ -85,7 +85,7 @@ var crowdCases = []struct {
 // A scrub passes a bounded number of replicas that retain nothing, and still comes to every update.
 func TestScrubAmongEmptyReplicas(t *testing.T) {
 	t.Parallel()
-	c := newCrowd(t, 1000)
+	c := newPeerTable(t, 1000)
 	c.empty()
 	c.node.SetScrub(64, 1<<20)
 	for _, i := range []int{0, 65, 66, 500, 998} {
@@ -101,8 +101,8 @@ func TestScrubAmongEmptyReplicas(t *testing.T) {
 	}
 }
 
-// crowd is a node of a large cluster, and a twin that answers for whomever the node turns to.
-type crowd struct {
+// peerTable is a node of a large cluster, and a twin that answers for whomever the node turns to.
+type peerTable struct {
 	b          testing.TB
 	now        time.Time
 	rng        *rand.Rand
@@ -111,8 +111,8 @@ type crowd struct {
 	versions   map[clock.Replica]clock.Version
 }
 
-func newCrowd(b testing.TB, n int) *crowd {
-	c := &crowd{b: b, now: time.UnixMilli(1_700_000_000_000), rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
+func newPeerTable(b testing.TB, n int) *peerTable {
+	c := &peerTable{b: b, now: time.UnixMilli(1_700_000_000_000), rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
 	c.node, c.twin = c.start("node", false), c.start("twin", true)
 	for i := range n - 1 {
 		id := clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: 1}
@@ -127,7 +127,7 @@ func newCrowd(b testing.TB, n int) *crowd {
 	return c
 }
 
-func (c *crowd) start(name string, silent bool) *engine.Engine {
+func (c *peerTable) start(name string, silent bool) *engine.Engine {
 	e, err := engine.New(c.now, engine.Config{
 		Self: clock.Replica{Node: name, Epoch: 1}, Cluster: "bench", Codec: wire.New("bench"), Rand: rand.New(rand.NewSource(1)),
 		Collect: true, Silent: silent,
@@ -139,16 +139,16 @@ func (c *crowd) start(name string, silent bool) *engine.Engine {
 	return e
 }
 
-func (c *crowd) must(err error) {
+func (c *peerTable) must(err error) {
 	if err != nil {
 		c.b.Fatal(err)
 	}
 }
 
-func (c *crowd) any() clock.Replica { return c.others[c.rng.Intn(len(c.others))] }
+func (c *peerTable) any() clock.Replica { return c.others[c.rng.Intn(len(c.others))] }
 
 // tell gives engines a message of one of the others.
-func (c *crowd) tell(m engine.Message, to ...*engine.Engine) {
+func (c *peerTable) tell(m engine.Message, to ...*engine.Engine) {
 	m.Format, m.To, m.HLC = engine.FormatProofs, 1, max(m.HLC, clock.TimestampOf(c.now))
 	for _, e := range to {
 		_, err := e.Step(c.now, &m)
@@ -157,7 +157,7 @@ func (c *crowd) tell(m engine.Message, to ...*engine.Engine) {
 }
 
 // news lets one of the others write at a time, and engines hear of it.
-func (c *crowd) news(of clock.Replica, at time.Time, to ...*engine.Engine) clock.Dot {
+func (c *peerTable) news(of clock.Replica, at time.Time, to ...*engine.Engine) clock.Dot {
 	c.versions[of]++
 	dot := clock.Dot{Replica: of, Version: c.versions[of]}
 	u := &model.Update{Dot: dot, Space: "map", Key: fmt.Append(nil, dot), Value: []byte("v"), Time: clock.TimestampOf(at)}
@@ -166,19 +166,19 @@ func (c *crowd) news(of clock.Replica, at time.Time, to ...*engine.Engine) clock
 	return dot
 }
 
-func (c *crowd) write(d model.Draft) {
+func (c *peerTable) write(d model.Draft) {
 	d.Key = []byte("k")
 	_, err := c.node.Write(c.now, "map", []model.Draft{d})
 	c.must(err)
 }
 
-func (c *crowd) delete() { c.write(model.Draft{Kind: model.Tombstone}) }
+func (c *peerTable) delete() { c.write(model.Draft{Kind: model.Tombstone}) }
 
-func (c *crowd) report(of clock.Replica, to ...*engine.Engine) {
+func (c *peerTable) report(of clock.Replica, to ...*engine.Engine) {
 	c.tell(engine.Message{Kind: engine.Fin, From: c.others[0], Reports: []engine.Report{c.node.Report(c.now, of)}}, to...)
 }
 
-func (c *crowd) allReport() {
+func (c *peerTable) allReport() {
 	for _, id := range c.others {
 		c.report(id, c.node, c.twin)
 	}
@@ -186,7 +186,7 @@ func (c *crowd) allReport() {
 }
 
 // empty leaves nothing of what the others wrote, as if it had been replaced.
-func (c *crowd) empty() {
+func (c *peerTable) empty() {
 	for _, id := range c.others {
 		c.node.Lose(clock.Dot{Replica: id, Version: 1})
 		c.twin.Lose(clock.Dot{Replica: id, Version: 1})
@@ -194,7 +194,7 @@ func (c *crowd) empty() {
 }
 
 // follow makes the twin a leader that has collected something.
-func (c *crowd) follow() {
+func (c *peerTable) follow() {
 	c.twin.SetFollower("node", true)
 	c.twin.SetCollected(clock.TimestampOf(c.now))
 	c.node.SetGuest(c.now, "twin", true)
@@ -204,7 +204,7 @@ func (c *crowd) follow() {
 }
 
 // visit lets the node fetch news from the twin, under the twin's own name.
-func (c *crowd) visit() {
+func (c *peerTable) visit() {
 	dot := c.news(c.any(), c.now, c.twin)
 	c.carry(c.node.Begin(c.now, "twin").Send)
 	if seen, _ := c.node.HasSeen(dot); !seen {
@@ -213,7 +213,7 @@ func (c *crowd) visit() {
 }
 
 // confirm writes, and lets two others confirm that.
-func (c *crowd) confirm() {
+func (c *peerTable) confirm() {
 	c.write(model.Draft{Value: []byte("v")})
 	q, out := c.node.Inquire(c.now, 3)
 	for i, env := range out.Send[:2] {
@@ -226,7 +226,7 @@ func (c *crowd) confirm() {
 }
 
 // round lets a second or more pass, until the node begins a round, and carries all of that.
-func (c *crowd) round() {
+func (c *peerTable) round() {
 	if c.now = c.now.Add(time.Second); c.node.Next().After(c.now) {
 		c.now = c.node.Next()
 	}
@@ -234,7 +234,7 @@ func (c *crowd) round() {
 }
 
 // carry takes messages of the node to the twin, and its answers back.
-func (c *crowd) carry(all []engine.Envelope) {
+func (c *peerTable) carry(all []engine.Envelope) {
 	for _, env := range all {
 		answers, err := c.twin.Step(c.now, env.Message)
 		c.must(err)

@@ -21,13 +21,13 @@ type Contact struct {
 
 // Contact returns the most recent contact with the named peer. If the peer is unknown, ok is false.
 func (e *Engine) Contact(name string) (c Contact, ok bool) {
-	p := e.crowd.peers[name]
+	p := e.peers.byName[name]
 	if p == nil {
 		return Contact{}, false
 	}
-	c = Contact{Life: clock.Replica{Node: name, Epoch: p.epoch}, Format: p.format, Heard: p.heard}
+	c = Contact{Life: clock.Replica{Node: name, Epoch: p.epoch}, Format: p.format, Heard: p.lastHeard}
 	if p.state == PeerFailed {
-		c.Failed = p.trouble.get().failed
+		c.Failed = p.problems.get().failedAt
 	}
 	return c, true
 }
@@ -55,16 +55,16 @@ func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
 	if r == nil {
 		return Reach{Full: len(e.state.order) >= e.cfg.MaxReplicas && !e.IsVanished(id), Refused: e.state.hasRefused(id)}
 	}
-	reach := Reach{Version: r.version, Early: e.state.early(now, r), Refused: e.state.hasRefused(id)}
-	if d := r.wait.get().awaited; d != (clock.Dot{}) && !e.state.isKnown(d) {
+	reach := Reach{Version: r.version, Early: e.state.heldUntil(now, r), Refused: e.state.hasRefused(id)}
+	if d := r.hold.get().dependency; d != (clock.Dot{}) && !e.state.isKnown(d) {
 		reach.Awaited = d
 	}
 	return reach
 }
 
-// early returns the time until which the next update of a replica must wait; 0: it need not.
-func (st *state) early(now time.Time, r *replica) clock.Timestamp {
-	if t := r.waitsFor(); t > st.clocks.limit(now) && !r.believed {
+// heldUntil returns the time until which the next update of a replica must wait; 0: it need not.
+func (st *state) heldUntil(now time.Time, r *replica) clock.Timestamp {
+	if t := r.futureTime(); t > st.time.maxAccepted(now) && !r.acceptFuture {
 		return t
 	}
 	return 0
@@ -73,11 +73,11 @@ func (st *state) early(now time.Time, r *replica) clock.Timestamp {
 // Early returns a replica whose next update is held because its timestamp is too far ahead, and the
 // time until which it is held. If there is no such replica, until is 0.
 func (e *Engine) Early(now time.Time) (id clock.Replica, until clock.Timestamp) {
-	if e.state.waits.IsZero() {
+	if e.state.futureSince.IsZero() {
 		return id, 0
 	}
-	for _, r := range e.state.waiting {
-		if t := e.state.early(now, r); t > 0 {
+	for _, r := range e.state.future {
+		if t := e.state.heldUntil(now, r); t > 0 {
 			return r.id, t
 		}
 	}

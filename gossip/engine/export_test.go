@@ -10,7 +10,7 @@ import (
 )
 
 // SetOrder changes the order in which updates are packed.
-func (e *Engine) SetOrder(o Order) { e.packer.packing.Order = o }
+func (e *Engine) SetOrder(o Order) { e.packer.updates.Order = o }
 
 // Lose makes the engine lose a retained update, as damaged memory might.
 func (e *Engine) Lose(d clock.Dot) bool {
@@ -38,7 +38,7 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 }
 
 // BecomeUnsure makes the engine look for a resync.
-func (e *Engine) BecomeUnsure(time.Time) { e.state.becomeUnsure() }
+func (e *Engine) BecomeUnsure(time.Time) { e.state.requireResync() }
 
 // Flip changes the value of a retained update behind the engine's back.
 func (e *Engine) Flip(d clock.Dot) {
@@ -105,18 +105,18 @@ func (e *Engine) Break(id clock.Replica, word string) {
 func (e *Engine) CollectSome(stable clock.Timestamp) bool { return e.state.collect(stable) }
 
 // ScrubMost is how many updates Scrub looks at.
-const ScrubMost = scrubMost
+const ScrubMost = maxScrubUpdates
 
 // ScrubPass is how long it takes to look at all again.
-const ScrubPass = scrubPass
+const ScrubPass = scrubPeriod
 
 // SetScrub sets how many updates, and bytes of them, are looked at again at a time.
 func (e *Engine) SetScrub(updates, bytes int) {
-	e.scrubber.scrubPart = scrubPart{updates, updates, bytes}
+	e.scrubber.limits = scrubLimits{updates, updates, bytes}
 }
 
 // Scrubbed returns the update that was looked at last.
-func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.scrubbed }
+func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.last }
 
 // CorruptAt flips a bit of an update's value, and reports whether it is there.
 func (e *Engine) CorruptAt(d clock.Dot) bool {
@@ -129,15 +129,15 @@ func (e *Engine) CorruptAt(d clock.Dot) bool {
 
 // Scrub looks at some of what is retained, as an exchange does that finds equal vectors.
 func (e *Engine) Scrub() {
-	e.scrubber.scrubAt = time.Time{}
+	e.scrubber.lastAt = time.Time{}
 	e.scrubber.scrub(time.UnixMilli(1), new(Output))
 }
 
 // Scheduled returns the peer whom the schedule has for a round at now.
-func (e *Engine) Scheduled(now time.Time) string { return e.scheduled(now, 0).name }
+func (e *Engine) Scheduled(now time.Time) string { return e.scheduledPartner(now, 0).name }
 
 // Window returns the weight that the link to a peer carries without a receipt.
-func (e *Engine) Window(peer string) int { return e.live.links.To(peer).Size() }
+func (e *Engine) Window(peer string) int { return e.broadcast.links.To(peer).Size() }
 
 // FindDead has a resync with a peer that has this vector find retained updates to be dead.
 func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
@@ -147,17 +147,17 @@ func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
 // Raise raises the horizon of a replica, as an open hole does.
 func (e *Engine) Raise(now time.Time, d clock.Dot) {
 	e.state.dirtySince = now
-	e.state.raise(e.state.lookup(d.Replica), d.Version)
+	e.state.raiseHorizon(e.state.lookup(d.Replica), d.Version)
 }
 
 // Report returns a report of a member that has this node's view, and knows everything up to now.
 func (e *Engine) Report(now time.Time, of clock.Replica) Report {
-	v, at := e.roster.takeView(now), e.Now(now)
+	v, at := e.roster.view(now), e.Now(now)
 	return Report{Member: of, HLC: at, Safe: at, View: v.Hash, Outside: v.Outside, Waits: true}
 }
 
 // ForgetHoles makes the next open hole the first one.
-func (e *Engine) ForgetHoles() { e.state.raisedTo = nil }
+func (e *Engine) ForgetHoles() { e.state.horizonBase = nil }
 
 // ActAsEarliest sets Config.Formats to 1.
 func (e *Engine) ActAsEarliest() { e.cfg.Formats = 1 }
@@ -167,6 +167,6 @@ func (e *Engine) SetCollected(t clock.Timestamp) { e.state.collected = t }
 
 // Begin begins an exchange with a peer.
 func (e *Engine) Begin(now time.Time, peer string) (out Output) {
-	e.begin(now, e.crowd.peers[peer], &out)
+	e.startExchange(now, e.peers.byName[peer], &out)
 	return out
 }

@@ -60,8 +60,8 @@ func TestRatesRideInExchanges(t *testing.T) {
 	for _, n := range w.nodes {
 		asked += int(n.e.Stats().Exchanges.Answered)
 	}
-	if told := len(flows[0].told) + len(flows[1].told); told != 2*asked {
-		t.Errorf("%d exchanges were told %d times, want twice each", asked, told)
+	if sent := len(flows[0].told) + len(flows[1].told); sent != 2*asked {
+		t.Errorf("%d exchanges were told %d times, want twice each", asked, sent)
 	}
 }
 

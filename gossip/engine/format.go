@@ -22,15 +22,15 @@ func firstExchange(random uint64, h *updates.Hasher, self clock.Replica, reads F
 // and a node whose machine was restored with its memory may have used the next ones: it leaves out
 // many.
 func nextExchange(last uint64, p *peer) uint64 {
-	if !p.ignores {
+	if !p.ignoredSyn {
 		return last + 1
 	}
-	p.ignores = false
+	p.ignoredSyn = false
 	return last + 1<<24
 }
 
-// readBy returns the newest format that the sender of a message has shown to read.
-func readBy(m *Message) Format {
+// formatShownBy returns the newest format that the sender of a message has shown to read.
+func formatShownBy(m *Message) Format {
 	if m.Kind == Syn {
 		return max(m.Format, Format(m.Exchange>>formatShift))
 	}
@@ -40,18 +40,18 @@ func readBy(m *Message) Format {
 // newestFormat returns the newest format that this node reads.
 func (c *Config) newestFormat() Format { return Format(c.Formats - 1) }
 
-// agreeOn notes the newest format that both this life of a peer and this node read.
-func (e *Engine) agreeOn(p *peer, m *Message, out *Output) {
+// negotiateFormat notes the newest format that both this life of a peer and this node read.
+func (e *Engine) negotiateFormat(p *peer, m *Message, out *Output) {
 	waits := e.waitsForFormat(p)
-	p.format = max(p.format, min(readBy(m), e.cfg.newestFormat()))
+	p.format = max(p.format, min(formatShownBy(m), e.cfg.newestFormat()))
 	out.Fresh = out.Fresh || waits && !e.waitsForFormat(p)
 }
 
 // SetFormat records the newest format that a peer supports, according to membership. The peer's own
 // messages take precedence, but in a large cluster most peers have not sent any yet.
 func (e *Engine) SetFormat(name string, f Format) {
-	if p := e.crowd.peers[name]; p != nil {
-		p.reads = min(f, e.cfg.newestFormat())
+	if p := e.peers.byName[name]; p != nil {
+		p.announcedFormat = min(f, e.cfg.newestFormat())
 	}
 }
 

@@ -25,24 +25,24 @@ const (
 	upstream               // only a stream reaches it, and updates flow only to this node
 )
 
-// guest is the state of a peer at the other end of a stream. The peer can have any role.
-type guest struct {
-	goal    *goal           // what the peer had when the stream began, or nil if no caller waits for that
-	covered time.Time       // since when this node has reached the goal without being clean, or zero
-	gone    gone            // what an upstream's cluster has collected
-	retired members.Retired // the retirements that an upstream has sent
+// streamState is the state of a peer at the other end of a stream. The peer can have any role.
+type streamState struct {
+	goal      *goal              // what the peer had when the stream began, or nil if no caller waits for that
+	reachedAt time.Time          // since when this node has reached the goal without being clean, or zero
+	collected upstreamCollection // what an upstream's cluster has collected
+	retired   members.Retired    // the retirements that an upstream has sent
 }
 
-func (p *peer) isGuest() bool  { return p.role != ordinary }
-func (p *peer) isLeader() bool { return p.role == upstream }
+func (p *peer) isStreamPeer() bool { return p.role != ordinary }
+func (p *peer) isUpstream() bool   { return p.role == upstream }
 
-// isNewGuest reports whether p is a stream peer that has not sent its vector yet. It gets no updates
+// isNewStreamPeer reports whether p is a stream peer that has not sent its vector yet. It gets no updates
 // before that, because this node must first learn that another node may hold its writes (R7).
-func (p *peer) isNewGuest() bool {
-	if !p.isGuest() {
+func (p *peer) isNewStreamPeer() bool {
+	if !p.isStreamPeer() {
 		return false
 	}
-	g := p.guest.kept
+	g := p.stream.ptr
 	return g == nil || g.goal == nil || g.goal.epoch == 0
 }
 
@@ -54,20 +54,20 @@ func (e *Engine) SetGuest(now time.Time, name string, here bool) {
 	if name == e.state.self.Node {
 		return
 	}
-	p := e.crowd.peers[name]
+	p := e.peers.byName[name]
 	if !here {
-		if p != nil && p.isGuest() {
+		if p != nil && p.isStreamPeer() {
 			e.dropPeer(name)
 		}
 		return
 	}
 	e.state.journal.member(name) // a stream peer is not stored as a member
 	if p = e.setPeerState(now, name, PeerAlive); p != nil {
-		p.guest.drop()
-		e.crowd.setRole(p, streamPeer)
-		e.crowd.setGoal(p)
-		e.firstSync.stopAwaiting(p) // the initial sync concerns only members
-		e.live.stale = true
+		p.stream.reset()
+		e.peers.setRole(p, streamPeer)
+		e.peers.setGoal(p)
+		e.initialSync.stopAwaiting(p) // the initial sync concerns only members
+		e.broadcast.stale = true
 	}
 }
 
@@ -75,21 +75,21 @@ func (e *Engine) SetGuest(now time.Time, name string, here bool) {
 // caught up with it.
 func (e *Engine) Meet(now time.Time, name string) Output {
 	var out Output
-	if p := e.crowd.peers[name]; p != nil && p.state == PeerAlive {
-		e.crowd.setGoal(p)
+	if p := e.peers.byName[name]; p != nil && p.state == PeerAlive {
+		e.peers.setGoal(p)
 		if !e.isBusy(now, p) {
-			e.begin(now, p, &out)
+			e.startExchange(now, p, &out)
 		}
 	}
 	return out
 }
 
-// pursue goes on with those whom this node has met until it has what they had: somebody waits for that.
+// syncStreamPeers goes on with those whom this node has met until it has what they had: somebody waits for that.
 // Rounds alone would turn to them seldom, if an exchange has not brought everything.
-func (e *Engine) pursue(now time.Time, out *Output) {
-	for _, p := range e.crowd.met {
-		if g := p.guest.get().goal; p.state == PeerAlive && !e.isBusy(now, p) && (g.epoch == 0 || !e.firstSync.reaches(now, g)) {
-			e.begin(now, p, out)
+func (e *Engine) syncStreamPeers(now time.Time, out *Output) {
+	for _, p := range e.peers.withGoal {
+		if g := p.stream.get().goal; p.state == PeerAlive && !e.isBusy(now, p) && (g.epoch == 0 || !e.initialSync.reaches(now, g)) {
+			e.startExchange(now, p, out)
 		}
 	}
 }
@@ -98,27 +98,27 @@ func (e *Engine) pursue(now time.Time, out *Output) {
 // it are in flight on a slow stream. Call it more often than once per Config.Interval for as long
 // as they are.
 func (e *Engine) Wait(now time.Time, name string) {
-	p := e.crowd.peers[name]
-	if p == nil || !p.isGuest() && !e.crowd.followers[name] {
+	p := e.peers.byName[name]
+	if p == nil || !p.isStreamPeer() && !e.peers.followers[name] {
 		return
 	}
-	for _, x := range []*exchange{p.mine, p.its} {
+	for _, x := range []*exchange{p.outgoing, p.incoming} {
 		if x != nil {
-			x.active = now
+			x.lastActive = now
 		}
 	}
-	for _, a := range p.parts.get() {
+	for _, a := range p.assemblies.get() {
 		if a != nil {
-			a.active = now
+			a.lastActive = now
 		}
 	}
 	if c := &e.catchup; c.peer == p && c.isActive(now) {
-		c.until = now.Add(e.cfg.Timeout)
+		c.deadline = now.Add(e.cfg.Timeout)
 	}
 	if rs := &e.recovery.resync; rs.peer == p && e.recovery.isResyncing(now) {
-		rs.until = now.Add(e.cfg.Timeout)
+		rs.deadline = now.Add(e.cfg.Timeout)
 	}
-	if l := e.live.links.To(name); l != nil {
+	if l := e.broadcast.links.To(name); l != nil {
 		l.Wait(now)
 	}
 }
@@ -128,25 +128,25 @@ func (e *Engine) Wait(now time.Time, name string) {
 // cannot accept, and waits at most Config.JoinTimeout to become clean. It always returns true for a
 // follower.
 func (e *Engine) HasMet(now time.Time, name string) bool {
-	if e.crowd.followers[name] {
+	if e.peers.followers[name] {
 		return true
 	}
-	p := e.crowd.peers[name]
+	p := e.peers.byName[name]
 	if p == nil {
 		return false
 	}
-	g := p.guest.get()
-	if g.goal == nil || g.goal.epoch == 0 || !e.firstSync.reaches(now, g.goal) {
+	g := p.stream.get()
+	if g.goal == nil || g.goal.epoch == 0 || !e.initialSync.reaches(now, g.goal) {
 		return false
 	}
 	if e.Clean() {
 		return true
 	}
-	if g.covered.IsZero() {
-		g.covered = now
-		p.guest.edit().covered = now
+	if g.reachedAt.IsZero() {
+		g.reachedAt = now
+		p.stream.edit().reachedAt = now
 	}
-	return now.Sub(g.covered) >= e.cfg.JoinTimeout
+	return now.Sub(g.reachedAt) >= e.cfg.JoinTimeout
 }
 
 // Lives returns the latest known incarnation of each node. The first result holds this node and its
@@ -156,7 +156,7 @@ func (e *Engine) HasMet(now time.Time, name string) bool {
 // could collect tombstones as if these nodes did not exist.
 func (e *Engine) Lives() (living, others []clock.Replica) {
 	living = []clock.Replica{e.state.self}
-	for _, p := range e.crowd.peerOrder {
+	for _, p := range e.peers.all {
 		switch id := (clock.Replica{Node: p.name, Epoch: max(p.epoch, e.state.lastEpoch(p.name))}); {
 		case id.Epoch == 0: // nothing has been heard of it
 		case p.state == PeerAlive:
@@ -165,9 +165,9 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 			others = append(others, id)
 		}
 	}
-	for _, node := range slices.Sorted(maps.Keys(e.roster.abroad)) {
-		if p := e.crowd.peers[node]; p == nil || p.state == PeerRemoved {
-			others = append(others, clock.Replica{Node: node, Epoch: e.roster.abroad[node]})
+	for _, node := range slices.Sorted(maps.Keys(e.roster.remote)) {
+		if p := e.peers.byName[node]; p == nil || p.state == PeerRemoved {
+			others = append(others, clock.Replica{Node: node, Epoch: e.roster.remote[node]})
 		}
 	}
 	return living, others
@@ -176,20 +176,20 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 // Hear records the incarnations that [Engine.Lives] returned on a stream peer.
 func (e *Engine) Hear(lives []clock.Replica) {
 	for _, id := range lives {
-		_, known := e.roster.abroad[id.Node]
-		if !known && len(e.roster.abroad) >= e.cfg.MaxPeers || id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
+		_, known := e.roster.remote[id.Node]
+		if !known && len(e.roster.remote) >= e.cfg.MaxPeers || id.Node == e.state.self.Node || id.Node == "" || len(id.Node) > MaxName || id.Epoch == 0 {
 			continue
 		}
-		if e.roster.abroad == nil {
-			e.roster.abroad = map[string]uint64{}
+		if e.roster.remote == nil {
+			e.roster.remote = map[string]uint64{}
 		}
-		e.roster.abroad[id.Node] = max(e.roster.abroad[id.Node], id.Epoch)
+		e.roster.remote[id.Node] = max(e.roster.remote[id.Node], id.Epoch)
 		e.state.census.Touch(id.Node)
 	}
 }
 
 // isDirect reports whether the writer of a replica tells the members itself what it writes.
-func (bc *live) isDirect(r *replica) bool {
-	p := bc.crowd.peers[r.id.Node]
-	return p != nil && !p.isGuest() && p.epoch == r.id.Epoch && bc.links.To(p.name) != nil
+func (bc *broadcaster) isDirect(r *replica) bool {
+	p := bc.peers.byName[r.id.Node]
+	return p != nil && !p.isStreamPeer() && p.epoch == r.id.Epoch && bc.links.To(p.name) != nil
 }

@@ -13,11 +13,11 @@ import (
 type handoff struct {
 	state *state
 
-	begun    bool
-	after    uint64                          // the ID of the last exchange before the handoff began
-	left     map[clock.Replica]*handoffEntry // the replicas that no heir is known to have in full
-	progress uint64
-	together bool // some member has reported that it is also leaving
+	started       bool
+	after         uint64                          // the ID of the last exchange before the handoff began
+	pending       map[clock.Replica]*handoffEntry // the replicas that no heir is known to have in full
+	progress      uint64
+	othersLeaving bool // some member has reported that it is also leaving
 }
 
 // handoffEntry is the state of the handoff of one replica.
@@ -43,10 +43,10 @@ type Handoff struct {
 // send after this call, because a member that had the state earlier may have handed it off to this
 // node.
 func (e *Engine) BeginHandoff(now time.Time) {
-	e.handoff = handoff{state: &e.state, begun: true, after: e.exchanges, left: map[clock.Replica]*handoffEntry{}}
+	e.handoff = handoff{state: &e.state, started: true, after: e.lastExchange, pending: map[clock.Replica]*handoffEntry{}}
 	for _, r := range e.state.order {
 		if r.log.Len() > 0 {
-			e.handoff.left[r.id] = &handoffEntry{target: r.version}
+			e.handoff.pending[r.id] = &handoffEntry{target: r.version}
 		}
 	}
 	e.Hurry(now)
@@ -55,12 +55,12 @@ func (e *Engine) BeginHandoff(now time.Time) {
 // Handoff returns the state of the handoff that [Engine.BeginHandoff] started.
 func (e *Engine) Handoff() Handoff {
 	h := &e.handoff
-	for id, en := range h.left { // order: the entries are independent
-		if r := e.state.lookup(id); r == nil || r.vanished || r.log.Len() == 0 || en.held >= min(en.target, r.version) {
-			delete(h.left, id)
+	for id, en := range h.pending { // order: the entries are independent
+		if r := e.state.lookup(id); r == nil || r.pruned || r.log.Len() == 0 || en.held >= min(en.target, r.version) {
+			delete(h.pending, id)
 		}
 	}
-	return Handoff{Done: len(h.left) == 0, AllLeaving: h.together && !slices.ContainsFunc(e.crowd.living, mayInherit), Progress: h.progress}
+	return Handoff{Done: len(h.pending) == 0, AllLeaving: h.othersLeaving && !slices.ContainsFunc(e.peers.alive, canReceiveHandoff), Progress: h.progress}
 }
 
 // NotHandedOff returns, for each space, the number of retained updates that no remaining member is
@@ -69,7 +69,7 @@ func (e *Engine) NotHandedOff() map[string]int {
 	n := map[string]int{}
 	for _, r := range e.state.order {
 		from := r.version
-		if en := e.handoff.left[r.id]; en != nil {
+		if en := e.handoff.pending[r.id]; en != nil {
 			from = en.held
 		} else if r.id == e.state.self {
 			from = e.incarnation.published
@@ -83,23 +83,23 @@ func (e *Engine) NotHandedOff() map[string]int {
 	return n
 }
 
-func mayInherit(p *peer) bool { return p.state == PeerAlive && !p.isGuest() && !p.leaving }
+func canReceiveHandoff(p *peer) bool { return p.state == PeerAlive && !p.isStreamPeer() && !p.leaving }
 
-// hearHeir records whether the sender of an ACK is leaving and, if it is not, which versions it has.
-func (h *handoff) hearHeir(p *peer, m *Message, theirs *vector.Vector) {
-	x := p.mine
+// observeAck records whether the sender of an ACK is leaving and, if it is not, which versions it has.
+func (h *handoff) observeAck(p *peer, m *Message, theirs *vector.Vector) {
+	x := p.outgoing
 	if m.Kind != Ack || x == nil || x.id != m.Exchange {
 		return
 	}
 	p.leaving = m.Leaving
-	h.together = h.together || m.Leaving
-	if !h.begun || x.id <= h.after || !mayInherit(p) || h.state.isOver(m.From) {
+	h.othersLeaving = h.othersLeaving || m.Leaving
+	if !h.started || x.id <= h.after || !canReceiveHandoff(p) || h.state.isRetired(m.From) {
 		return
 	}
 	if m.SaysEqual() {
-		theirs = x.mine
+		theirs = x.ours
 	}
-	for id, en := range h.left { // order: the entries are independent
+	for id, en := range h.pending { // order: the entries are independent
 		if v := min(theirs.Version(id), en.target); v > en.held {
 			en.held = v
 			h.progress++
@@ -107,10 +107,10 @@ func (h *handoff) hearHeir(p *peer, m *Message, theirs *vector.Vector) {
 	}
 }
 
-// noteHandoffProgress records progress when an heir requests the next part of a catch-up or snapshot.
+// observePull records progress when an heir requests the next part of a catch-up or snapshot.
 // The heir might not send its vector until the transfer is complete.
-func (h *handoff) noteHandoffProgress(p *peer, m *Message) {
-	if !h.begun || m.Kind != Pull || !mayInherit(p) {
+func (h *handoff) observePull(p *peer, m *Message) {
+	if !h.started || m.Kind != Pull || !canReceiveHandoff(p) {
 		return
 	}
 	if x := p.exchange(m.Exchange); x != nil && (x.serving != nil || x.snapshot != nil) {
@@ -118,10 +118,10 @@ func (h *handoff) noteHandoffProgress(p *peer, m *Message) {
 	}
 }
 
-// askForHeirs queries several members at a time, once any member has reported that it is also
+// findHandoffPeers queries several members at a time, once any member has reported that it is also
 // leaving. When a large cluster shuts down, its nodes thus learn quickly that there is no heir.
-func (e *Engine) askForHeirs(now time.Time, out *Output) {
-	if h := &e.handoff; h.begun && h.together && len(h.left) > 0 {
-		e.askSome(now, e.crowd.living, mayInherit, out)
+func (e *Engine) findHandoffPeers(now time.Time, out *Output) {
+	if h := &e.handoff; h.started && h.othersLeaving && len(h.pending) > 0 {
+		e.querySome(now, e.peers.alive, canReceiveHandoff, out)
 	}
 }

@@ -14,27 +14,27 @@ import (
 
 // horizonOf returns H of a replica.
 func (st *state) horizonOf(r *replica) clock.Version {
-	return max(r.horizon, st.raisedTo.Version(r.id))
+	return max(r.horizon, st.horizonBase.Version(r.id))
 }
 
-// raiseAll raises the horizon to everything that the sender of an open hole knew, or had behind its own
+// raiseHorizonTo raises the horizon to everything that the sender of an open hole knew, or had behind its own
 // horizon (R4). It looks only at what differs from the last time, or at first from this node's vector.
-func (st *state) raiseAll(theirs *vector.Vector, exceptions []clock.Entry) {
-	last := st.raisedTo
-	st.raisedTo = theirs
+func (st *state) raiseHorizonTo(theirs *vector.Vector, exceptions []clock.Entry) {
+	last := st.horizonBase
+	st.horizonBase = theirs
 	raise := func(id clock.Replica) {
 		version := max(theirs.Version(id), last.Version(id))
 		if version == 0 {
 			return
 		}
-		if r := st.replica(id); r != nil {
-			st.raise(r, version)
+		if r := st.getOrAddReplica(id); r != nil {
+			st.raiseHorizon(r, version)
 		} else {
-			st.raisedTo = st.raisedTo.Without(id)
+			st.horizonBase = st.horizonBase.Without(id)
 		}
 	}
 	if last == nil {
-		for _, r := range st.moved { // the digest may say more of these than is known
+		for _, r := range st.changed { // the digest may say more of these than is known
 			raise(r.id)
 		}
 	}
@@ -46,21 +46,21 @@ func (st *state) raiseAll(theirs *vector.Vector, exceptions []clock.Entry) {
 	}
 }
 
-// spellHorizon writes the whole horizon into the replicas, for a resync: O(replicas).
-func (st *state) spellHorizon() {
-	for _, d := range st.raisedTo.Entries() {
+// materializeHorizon writes the whole horizon into the replicas, for a resync: O(replicas).
+func (st *state) materializeHorizon() {
+	for _, d := range st.horizonBase.Entries() {
 		if r := st.lookup(d.Replica); r != nil {
-			st.raise(r, d.Version)
+			st.raiseHorizon(r, d.Version)
 		}
 	}
-	st.raisedTo = nil
+	st.horizonBase = nil
 }
 
 // raiseExceptions raises the horizon to what another node's was above its vector.
 func (st *state) raiseExceptions(exceptions []clock.Entry) {
 	for _, x := range exceptions {
-		if r := st.replica(x.Replica); r != nil {
-			st.raise(r, x.Version)
+		if r := st.getOrAddReplica(x.Replica); r != nil {
+			st.raiseHorizon(r, x.Version)
 		}
 	}
 }
@@ -78,8 +78,8 @@ func (st *state) raiseBatches(m *Message) {
 		if last == 0 {
 			continue
 		}
-		if r := st.replica(b.Replica); r != nil {
-			st.raise(r, last)
+		if r := st.getOrAddReplica(b.Replica); r != nil {
+			st.raiseHorizon(r, last)
 		}
 	}
 }

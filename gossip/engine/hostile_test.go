@@ -46,8 +46,8 @@ func TestSmallMessages(t *testing.T) {
 // that answer. What comes of others meanwhile does not harm it.
 func TestAssemblyHasAnEnd(t *testing.T) {
 	t.Parallel()
-	const most = 10
-	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: most})
+	const upper = 10
+	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: upper})
 	n := w.nodes[0]
 	part := func(exchange uint64, i, of, entries int) *engine.Message {
 		m := syn(exchange)
@@ -57,8 +57,8 @@ func TestAssemblyHasAnEnd(t *testing.T) {
 		m.Digest.Part, m.Digest.Parts = uint16(i), uint16(of)
 		return m
 	}
-	if _, err := n.e.Step(w.now, part(1, 0, 2*most+2, 1)); !errors.Is(err, engine.ErrMessage) {
-		t.Errorf("%d parts: got %v, want ErrMessage", 2*most+2, err)
+	if _, err := n.e.Step(w.now, part(1, 0, 2*upper+2, 1)); !errors.Is(err, engine.ErrMessage) {
+		t.Errorf("%d parts: got %v, want ErrMessage", 2*upper+2, err)
 	}
 	for i := range 3 {
 		if out := give(t, w, n, part(2, i, 3, 4)); len(out.Send) != 0 {

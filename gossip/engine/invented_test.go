@@ -13,8 +13,8 @@ import (
 // neither the node itself nor the replicas that it has.
 func TestInventedReplicas(t *testing.T) {
 	t.Parallel()
-	const most = 100
-	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: most})
+	const upper = 100
+	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: upper})
 	n := w.nodes[0]
 	good := clock.Replica{Node: "good"}
 	give(t, w, n, message(engine.Push, 1, batch(good, updateOf(good, 1, "first"))))
@@ -22,8 +22,8 @@ func TestInventedReplicas(t *testing.T) {
 		r := clock.Replica{Node: fmt.Sprint("invented-", i)}
 		give(t, w, n, message(engine.Push, uint64(i+2), batch(r, updateOf(r, 1, "k"))))
 	}
-	if got := n.e.Vector().Len(); got > most {
-		t.Errorf("%d replicas, want at most %d", got, most)
+	if got := n.e.Vector().Len(); got > upper {
+		t.Errorf("%d replicas, want at most %d", got, upper)
 	}
 	if n.e.Stats().BatchesRefused == 0 {
 		t.Error("nothing was refused")

@@ -13,24 +13,24 @@ import (
 // journal notes what changes of that which must survive a crash, until Changes is called. It
 // notes nothing unless it is on.
 type journal struct {
-	on       bool
-	came     []*model.Update // retained from now on, unless they …
-	went     []clock.Dot     // … are here as well
-	replicas []touched       // of which V, H, the floor or the head may have moved
-	heads    []clock.Replica // of which only a head is known
-	retired  []string        // nodes of which something more is over
-	seats    []string        // nodes whose seats have changed
-	members  []string        // nodes that may have become or ceased to be members
-	reopened []uint64        // added to accounts.reopened
-	spaces   []*space        // that are new, or have another model
-	life     record.Life     // as it was returned last
-	named    bool            // it was said whose state this is
-	scan     uint64          // of the snapshot that is restored; see record.Check
-	changes  record.Changes  // its memory is used again
+	on            bool
+	added         []*model.Update  // retained from now on, unless they …
+	removed       []clock.Dot      // … are here as well
+	replicas      []touchedReplica // of which V, H, the floor or the head may have moved
+	heads         []clock.Replica  // of which only a head is known
+	retired       []string         // nodes of which something more is over
+	seats         []string         // nodes whose seats have changed
+	members       []string         // nodes that may have become or ceased to be members
+	exempted      []uint64         // added to accounts.reopened
+	spaces        []*space         // that are new, or have another model
+	life          record.Life      // as it was returned last
+	ownerRecorded bool             // it was said whose state this is
+	scan          uint64           // of the snapshot that is restored; see record.Check
+	changes       record.Changes   // its memory is used again
 }
 
-// touched is a replica whose bounds may have moved.
-type touched struct {
+// touchedReplica is a replica whose bounds may have moved.
+type touchedReplica struct {
 	*replica
 	stored bounds // as a store has them
 }
@@ -38,55 +38,55 @@ type touched struct {
 // bounds are what a store has of a replica beside its updates.
 type bounds struct {
 	version, horizon, floor, head, unaccounted clock.Version
-	over                                       bool
+	pruned                                     bool
 }
 
-// unsaid are bounds that no replica has. A store may have a head of a new one, which need not be
+// unknownBounds are bounds that no replica has. A store may have a head of a new one, which need not be
 // true any more when the first change of it is said.
-var unsaid = bounds{horizon: math.MaxUint64}
+var unknownBounds = bounds{horizon: math.MaxUint64}
 
-// reach is what an update says of them by itself.
-func (b *bounds) reach(version clock.Version) {
+// include is what an update says of them by itself.
+func (b *bounds) include(version clock.Version) {
 	b.version = max(b.version, version)
 	b.head = max(b.head, b.version)
 }
 
 func (r *replica) bounds() bounds {
-	return bounds{r.version, r.horizon, r.floor, r.head, r.version - r.accounted, r.vanished}
+	return bounds{r.version, r.horizon, r.floor, r.head, r.version - r.accounted, r.pruned}
 }
 
 func (r *replica) mark() record.Mark {
 	return record.Mark{
-		Replica: r.id, Version: r.version, Horizon: r.horizon, Floor: r.floor, Head: r.head, Over: r.vanished,
+		Replica: r.id, Version: r.version, Horizon: r.horizon, Floor: r.floor, Head: r.head, Over: r.pruned,
 		Unaccounted: r.version - r.accounted,
 	}
 }
 
 // touch notes that bounds of r are about to move, or that it is forgotten: a store has them as they are.
-func (j *journal) touch(r *replica) { j.note(r, r.bounds()) }
+func (j *journal) touch(r *replica) { j.touchFrom(r, r.bounds()) }
 
-// note notes the same of a replica of which a store has these bounds.
-func (j *journal) note(r *replica, stored bounds) {
-	if j.on && r.touched == 0 {
-		j.replicas = append(j.replicas, touched{r, stored})
-		r.touched = int32(len(j.replicas))
+// touchFrom notes the same of a replica of which a store has these bounds.
+func (j *journal) touchFrom(r *replica, stored bounds) {
+	if j.on && r.journalIndex == 0 {
+		j.replicas = append(j.replicas, touchedReplica{r, stored})
+		r.journalIndex = int32(len(j.replicas))
 	}
 }
 
 func (j *journal) add(u *model.Update) {
 	if j.on {
-		j.came = append(j.came, u)
+		j.added = append(j.added, u)
 	}
 }
 
 func (j *journal) drop(d clock.Dot) {
 	if j.on {
-		j.went = append(j.went, d)
+		j.removed = append(j.removed, d)
 	}
 }
 
-// hear notes that the head of a replica moved, of which no more is known, or that it is forgotten.
-func (j *journal) hear(id clock.Replica) {
+// head notes that the head of a replica moved, of which no more is known, or that it is forgotten.
+func (j *journal) head(id clock.Replica) {
 	if j.on {
 		j.heads = append(j.heads, id)
 	}
@@ -110,9 +110,9 @@ func (j *journal) member(node string) {
 	}
 }
 
-func (j *journal) reopen(hash uint64) {
+func (j *journal) exempt(hash uint64) {
 	if j.on {
-		j.reopened = append(j.reopened, hash)
+		j.exempted = append(j.exempted, hash)
 	}
 }
 
@@ -125,12 +125,12 @@ func (j *journal) attach(s *space) {
 // clear forgets what was noted.
 func (j *journal) clear() {
 	for _, r := range j.replicas {
-		r.touched = 0
+		r.journalIndex = 0
 	}
 	clear(j.replicas)
-	j.came, j.went, j.replicas = j.came[:0], j.went[:0], j.replicas[:0]
+	j.added, j.removed, j.replicas = j.added[:0], j.removed[:0], j.replicas[:0]
 	j.heads, j.retired, j.spaces = j.heads[:0], j.retired[:0], j.spaces[:0]
-	j.seats, j.members, j.reopened = nil, nil, nil
+	j.seats, j.members, j.exempted = nil, nil, nil
 }
 
 // Changes returns the changes to store since the previous call, or nil if there are none. With
@@ -143,16 +143,16 @@ func (e *Engine) Changes() *record.Changes {
 		return nil
 	}
 	clear(c.Came) // updates that are superseded need not live on here
-	came, went := c.Came[:0], c.Went[:0]
-	*c = record.Changes{Went: j.went, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0], Reopened: j.reopened}
-	if len(j.went) > 0 { // some may have gone again; others may be back
-		j.came = slices.DeleteFunc(j.came, func(u *model.Update) bool { return !e.state.replicas[u.Replica].retains(u) })
+	added, removed := c.Came[:0], c.Went[:0]
+	*c = record.Changes{Went: j.removed, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0], Reopened: j.exempted}
+	if len(j.removed) > 0 { // some may have gone again; others may be back
+		j.added = slices.DeleteFunc(j.added, func(u *model.Update) bool { return !e.state.replicas[u.Replica].retains(u) })
 	}
-	c.Came = j.came
+	c.Came = j.added
 	for _, u := range c.Came {
 		j.life.Clock = max(j.life.Clock, u.Time)
-		if r := e.state.lookup(u.Replica); r != nil && r.touched > 0 {
-			j.replicas[r.touched-1].stored.reach(u.Version)
+		if r := e.state.lookup(u.Replica); r != nil && r.journalIndex > 0 {
+			j.replicas[r.journalIndex-1].stored.include(u.Version)
 		}
 	}
 	for _, r := range j.replicas {
@@ -178,30 +178,30 @@ func (e *Engine) Changes() *record.Changes {
 	}
 	for _, node := range j.members {
 		c.Members = append(c.Members, e.roster.memberRecord(node))
-		c.Former = append(c.Former, clock.Replica{Node: node, Epoch: e.roster.removed[node]})
+		c.Former = append(c.Former, clock.Replica{Node: node, Epoch: e.roster.former[node]})
 	}
 	for _, s := range e.state.spaceOrder {
-		if s.modelled && !e.state.isModelled(s) {
-			s.modelled = false
+		if s.hadModel && !e.state.hasModelState(s) {
+			s.hadModel = false
 			j.attach(s)
 		}
 	}
 	for _, s := range j.spaces {
 		c.Spaces = append(c.Spaces, e.state.spaceRecord(s))
 	}
-	if !j.named {
-		j.named, c.Owner = true, e.state.owner()
+	if !j.ownerRecorded {
+		j.ownerRecorded, c.Owner = true, e.state.ownerRecord()
 	}
 	// The clock moves with each message. It matters as far as something was known by it.
-	life := e.life()
+	life := e.lifeRecord()
 	if c.IsEmpty() || life.Clock < j.life.Clock {
 		life.Clock = j.life.Clock
 	}
 	if life != j.life {
-		life.Clock = e.clocks.hlc.Last()
+		life.Clock = e.time.hlc.Last()
 		j.life, c.Life = life, &life
 	}
-	j.came, j.went = came, went // c has the others
+	j.added, j.removed = added, removed // c has the others
 	j.clear()
 	if c.IsEmpty() {
 		return nil
@@ -217,14 +217,14 @@ func (e *Engine) Record(on bool) {
 	e.state.journal.on = on || e.cfg.Persist
 }
 
-// isModelled reports whether a space has a model, or had one when it was stored and nothing
+// hasModelState reports whether a space has a model, or had one when it was stored and nothing
 // has come since: then a model has seen all that superseded something.
-func (st *state) isModelled(s *space) bool {
-	return s.model != nil || s.modelled && st.changes == st.restoredAt
+func (st *state) hasModelState(s *space) bool {
+	return s.model != nil || s.hadModel && st.changes == st.restoredAt
 }
 
 func (st *state) spaceRecord(s *space) record.Space {
-	return record.Space{Name: s.name, Type: s.modelType, Modelled: st.isModelled(s)}
+	return record.Space{Name: s.name, Type: s.modelType, Modelled: st.hasModelState(s)}
 }
 
 // retains reports whether an update is in the log; r may be nil.
@@ -236,14 +236,14 @@ func (r *replica) retains(u *model.Update) bool {
 	return ok && en.Update == u
 }
 
-func (st *state) owner() *record.Owner {
+func (st *state) ownerRecord() *record.Owner {
 	return &record.Owner{Cluster: st.cfg.Cluster, Node: st.self.Node}
 }
 
-func (e *Engine) life() record.Life {
+func (e *Engine) lifeRecord() record.Life {
 	return record.Life{
-		Epoch: e.state.self.Epoch, Clock: e.clocks.hlc.Last(), Collected: e.state.collected, Safe: e.roster.safe,
-		Unsure: e.IsUnsure(), Accounts: e.state.accounts.generation,
+		Epoch: e.state.self.Epoch, Clock: e.time.hlc.Last(), Collected: e.state.collected, Safe: e.roster.maxSafe,
+		Unsure: e.IsUnsure(), Accounts: e.state.accounting.generation,
 	}
 }
 
@@ -251,8 +251,8 @@ func (e *Engine) life() record.Life {
 // result, the updates from [Engine.RetainedAfter], and all [Engine.Changes] since the first of
 // those calls.
 func (e *Engine) Standing() *record.Changes {
-	life := e.life()
-	c := &record.Changes{Owner: e.state.owner(), Life: &life}
+	life := e.lifeRecord()
+	c := &record.Changes{Owner: e.state.ownerRecord(), Life: &life}
 	for _, s := range e.state.spaceOrder {
 		c.Spaces = append(c.Spaces, e.state.spaceRecord(s))
 	}
@@ -266,14 +266,14 @@ func (e *Engine) Standing() *record.Changes {
 	}
 	slices.SortFunc(c.Marks, func(a, b record.Mark) int { return a.Replica.Compare(b.Replica) })
 	c.Retired, c.Seats, c.Members, c.Former = e.state.retired.All(), e.roster.seats.All(), e.roster.memberRecords(), e.roster.formerRecords()
-	c.Reopened = slices.Sorted(maps.Keys(e.state.accounts.reopened))
+	c.Reopened = slices.Sorted(maps.Keys(e.state.accounting.exempt))
 	return c
 }
 
 // RetainedAfter returns up to most retained updates that follow the dot after, in dot order. To
 // iterate, start with the zero Dot, and then pass the dot of the last update returned until the
 // result is empty. The state may change between calls.
-func (e *Engine) RetainedAfter(after clock.Dot, most int) []*model.Update {
+func (e *Engine) RetainedAfter(after clock.Dot, upper int) []*model.Update {
 	var all []*model.Update
 	i, _ := e.state.order.search(after.Replica)
 	for _, r := range e.state.order[i:] {
@@ -281,7 +281,7 @@ func (e *Engine) RetainedAfter(after clock.Dot, most int) []*model.Update {
 			after.Version = 0
 		}
 		for en := range r.log.After(after.Version) {
-			if len(all) == most {
+			if len(all) == upper {
 				return all
 			}
 			all = append(all, en.Update)

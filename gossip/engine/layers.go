@@ -20,49 +20,49 @@ import (
 // the state hash, or in none of them.
 type state struct {
 	cfg       *Config
-	clocks    *clocks
+	time      *timekeeper
 	hasher    *updates.Hasher
 	stats     *Stats
 	onRelease func(*replica) // called when a replica is forgotten
 
-	self     clock.Replica
-	replicas map[clock.Replica]*replica
-	order    replicaList                // all replicas
-	remains  replicaList                // those that have vanished, and are not forgotten yet
-	lagging  replicaList                // those that are behind their horizon, and some that were
-	waiting  replicaList                // those whose next update may be held because its timestamp is too far ahead
-	waits    time.Time                  // since when such an update has been held, or zero
-	named    uint64                     // grows with each replica, peer and retirement that is new
-	last     *replica                   // of the latest lookup
-	behind   int                        // replicas whose vector is below their horizon; 0 means clean (R4)
-	raised   map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
-	raisedTo *vector.Vector             // H is at least this, whatever replicas and raised say; nil: they say all
-	era      uint64                     // grows when updates are taken back: only then does the vector fall
-	changes  uint64                     // grows with every change of the vector
-	digest   *vector.Vector             // what snapshot returned last
-	held     []DigestEntry              // its entries that are held
-	moved    []*replica                 // which may have other entries now
+	self        clock.Replica
+	replicas    map[clock.Replica]*replica
+	order       replicaList                // all replicas
+	pruned      replicaList                // those that have vanished, and are not forgotten yet
+	lagging     replicaList                // those that are behind their horizon, and some that were
+	future      replicaList                // those whose next update may be held because its timestamp is too far ahead
+	futureSince time.Time                  // since when such an update has been held, or zero
+	namesSeen   uint64                     // grows with each replica, peer and retirement that is new
+	lastLookup  *replica                   // of the latest lookup
+	behind      int                        // replicas whose vector is below their horizon; 0 means clean (R4)
+	raised      map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
+	horizonBase *vector.Vector             // H is at least this, whatever replicas and raised say; nil: they say all
+	era         uint64                     // grows when updates are taken back: only then does the vector fall
+	changes     uint64                     // grows with every change of the vector
+	digest      *vector.Vector             // what snapshot returned last
+	held        []DigestEntry              // its entries that are held
+	changed     []*replica                 // which may have other entries now
 
-	heads    map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
-	headless bool                            // there were too many heads
-	refused  map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
-	retired  members.Retired
-	census   members.Census // of all nodes; a component that changes something about a node touches it here
+	heads        map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
+	tooManyHeads bool                            // there were too many heads
+	refused      map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
+	retired      members.Retired
+	census       members.Census // of all nodes; a component that changes something about a node touches it here
 
-	spaces     map[string]*space
-	spaceOrder []*space // ascending by name
-	lastSpace  *space   // of the latest lookupSpace
-	relayed    int      // updates in spaces without a model
-	written    written
+	spaces       map[string]*space
+	spaceOrder   []*space // ascending by name
+	lastSpace    *space   // of the latest lookupSpace
+	relayed      int      // updates in spaces without a model
+	recentWrites writeCache
 
 	collectable collect.Queue[*replica] // what waits to be collected, by the time that must be stable
 	expiries    collect.Queue[*replica] // what will expire, by when it does
 	collected   clock.Timestamp         // up to here something was collected
-	lifts       uint64                  // how often a floor rose
+	floorRaises uint64                  // how often a floor rose
 	collecting  bool                    // somebody may have collected something
 
-	accounts   accounts
-	doubt      doubt
+	accounting accounting
+	need       resyncNeed
 	survey     survey
 	dirtySince time.Time // meaningful while behind > 0
 
@@ -78,25 +78,25 @@ type packer struct {
 	hasher *updates.Hasher
 	stats  *Stats
 
-	packing pack.Packer
+	updates pack.Packer
 }
 
 // roster decides which nodes are members and which count toward the majority (R10, R16). It combines
 // what membership reports with the reports and seats that nodes gossip.
 type roster struct {
 	cfg    *Config
-	clocks *clocks
+	time   *timekeeper
 	state  *state
-	crowd  *crowd
+	peers  *peerTable
 	hasher *updates.Hasher
 
-	reports     members.Reports
-	seats       members.Seats
-	safe        clock.Timestamp   // the highest safe time that any node reported (R6)
-	reportEvery time.Duration     // the minimum time between two reports, according to the latest view
-	abroad      map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
-	removed     map[string]uint64 // the epochs of former members, which may still run behind a partition
-	absent      absent
+	reports        members.Reports
+	seats          members.Seats
+	maxSafe        clock.Timestamp   // the highest safe time that any node reported (R6)
+	reportInterval time.Duration     // the minimum time between two reports, according to the latest view
+	remote         map[string]uint64 // the epochs of nodes that stream peers have as members, or know of
+	former         map[string]uint64 // the epochs of former members, which may still run behind a partition
+	absent         absentMembers
 }
 
 // collector decides when this node writes a report, and when it collects tombstones (R6 to R8).
@@ -116,23 +116,23 @@ type collector struct {
 type upstreams struct {
 	cfg    *Config
 	state  *state
-	crowd  *crowd
+	peers  *peerTable
 	roster *roster
 	hasher *updates.Hasher
 
-	follows  bool                     // this node has followed another one
-	home     bool                     // isHome has been true
-	followed clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
-	spared   []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
+	follows          bool                     // this node has followed another one
+	accepting        bool                     // isHome has been true
+	collectedThrough clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
+	kept             []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
 }
 
 // recovery makes a dirty node clean. It runs one resync at a time, and concludes surveys. It handles
 // what exchanges cannot: a horizon that no peer can reach, deletes that this node has missed, and damage.
 type recovery struct {
 	cfg    *Config
-	clocks *clocks
+	time   *timekeeper
 	state  *state
-	crowd  *crowd
+	peers  *peerTable
 	roster *roster
 	stats  *Stats
 
@@ -150,13 +150,13 @@ type incarnation struct {
 	phase     phase
 	joinUntil time.Time     // when this node stops waiting for admission, or zero once it is admitted
 	published clock.Version // the highest version of this incarnation that a peer is known to have
-	epochAt   time.Time     // when this incarnation began, or zero for the first one of the process
+	startedAt time.Time     // when this incarnation began, or zero for the first one of the process
 	reissued  uint64        // the number of times that this node has reissued writes
 
-	stolen bool          // another writer uses this ID, so a new incarnation is due
-	forked clock.Version // the first version at which the two writers differ, or 0 if it is unknown
-	again  *dating       // the timestamps for the writes to reissue, or nil if they keep theirs
-	aside  aside
+	conflicted bool          // another writer uses this ID, so a new incarnation is due
+	forkedAt   clock.Version // the first version at which the two writers differ, or 0 if it is unknown
+	restamper  *restamper    // the timestamps for the writes to reissue, or nil if they keep theirs
+	quarantine quarantine
 }
 
 // A phase is a stage in the orderly shutdown of an incarnation.
@@ -186,27 +186,27 @@ func (inc *incarnation) confirmDeparture() {
 func (inc *incarnation) resume() { inc.phase = running }
 
 // markConflict records that another writer uses this node's replica ID.
-func (inc *incarnation) markConflict() { inc.stolen = true }
+func (inc *incarnation) markConflict() { inc.conflicted = true }
 
 // markFork records that another writer has used the dot of u for u. The writes that are reissued get
 // later timestamps than u, so that they win, unless u is later than limit.
 func (inc *incarnation) markFork(u *model.Update, limit clock.Timestamp) {
 	inc.markConflict()
-	if inc.forked == 0 || u.Version < inc.forked {
-		inc.forked = u.Version
+	if inc.forkedAt == 0 || u.Version < inc.forkedAt {
+		inc.forkedAt = u.Version
 	}
-	if inc.again == nil {
-		inc.again = new(dating)
+	if inc.restamper == nil {
+		inc.restamper = new(restamper)
 	}
 	if u.Time <= limit {
-		inc.again.last = max(inc.again.last, u.Time)
+		inc.restamper.last = max(inc.restamper.last, u.Time)
 	}
 }
 
 // renew starts a new incarnation without a conflict, and returns the timestamps for its reissued writes.
-func (inc *incarnation) renew(now time.Time) *dating {
-	times := cmp.Or(inc.again, new(dating))
-	inc.epochAt, inc.published, inc.stolen, inc.forked, inc.again = now, 0, false, 0, nil
+func (inc *incarnation) renew(now time.Time) *restamper {
+	times := cmp.Or(inc.restamper, new(restamper))
+	inc.startedAt, inc.published, inc.conflicted, inc.forkedAt, inc.restamper = now, 0, false, 0, nil
 	return times
 }
 
@@ -225,31 +225,31 @@ type Engine struct {
 
 	// Each component owns its state and makes decisions. None refers to the Engine, which routes
 	// messages to them and builds the answers. New shows which depends on which.
-	clocks      clocks
+	time        timekeeper
 	state       state
-	crowd       crowd
+	peers       peerTable
 	rounds      schedule.Timer
 	packer      packer
-	sketching   sketching
-	live        live
+	sketcher    sketcher
+	broadcast   broadcaster
 	roster      roster
 	collector   collector
 	upstreams   upstreams
 	recovery    recovery
 	scrubber    scrubber
 	incarnation incarnation
-	firstSync   firstSync
+	initialSync initialSync
 	handoff     handoff
-	bequest     bequest
+	inherited   inherited
 	acks        confirm.Tracker
 	ackRequests confirm.Inbox
 
-	exchanges uint64 // the last exchange id given
-	atHand    atHand
-	catchup   catchup
-	toServe   []turnOf  // whose turn it is to be sent a part of what they catch up with
-	serveAt   time.Time // when it is the next one's
+	lastExchange uint64 // the last exchange id given
+	received     receivedVector
+	catchup      catchup
+	serveQueue   []catchUpTurn // whose turn it is to be sent a part of what they catch up with
+	serveAt      time.Time     // when it is the next one's
 
-	changed []model.Change // of the latest Write: its memory is used again
-	shown   []model.Change // what the latest Step returned: its memory is used again
+	writeChanges []model.Change // of the latest Write: its memory is used again
+	stepChanges  []model.Change // what the latest Step returned: its memory is used again
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// rare lets rounds play no part.
-var rare = engine.Config{Interval: time.Hour}
+// lazy lets rounds play no part.
+var lazy = engine.Config{Interval: time.Hour}
 
 // linked returns nodes that have links to each other and know the same.
 func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
@@ -25,7 +25,7 @@ func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
 func TestLiveCrossesAPairOnce(t *testing.T) {
 	t.Parallel()
 	const nodes, writes = 8, 120
-	w := linked(t, 1, nodes, rare)
+	w := linked(t, 1, nodes, lazy)
 	w.faults.delay = 20 * time.Millisecond
 	rounds := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started })
 	for i := range writes {
@@ -71,7 +71,7 @@ func TestLiveContention(t *testing.T) {
 func TestLiveBrokenLink(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {
-		w := linked(t, seed, 4, rare)
+		w := linked(t, seed, 4, lazy)
 		w.faults.delay = 10 * time.Millisecond
 		for i := range 100 {
 			w.mustWrite(w.nodes[w.rng.Intn(4)], "s", fmt.Sprint("k", i), "v")
@@ -105,7 +105,7 @@ func TestLiveUncovered(t *testing.T) {
 func TestLiveWindow(t *testing.T) {
 	t.Parallel()
 	const keys, writes = 100, 1_500
-	w := linked(t, 1, 3, rare)
+	w := linked(t, 1, 3, lazy)
 	w.lax = true // for speed
 	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 	x := w.lanes[[2]string{a.name, b.name}]
@@ -136,7 +136,7 @@ func TestLiveWindow(t *testing.T) {
 func TestLiveTree(t *testing.T) {
 	t.Parallel()
 	const nodes = 20
-	w := linked(t, 1, nodes, rare)
+	w := linked(t, 1, nodes, lazy)
 	w.lax = true // for speed
 	w.faults.delay = 5 * time.Millisecond
 	links := 0
@@ -199,7 +199,7 @@ func TestLiveTree(t *testing.T) {
 func TestFirstUpdateOfWriter(t *testing.T) {
 	t.Parallel()
 	const nodes, old = 60, 4
-	w := linked(t, 1, nodes, rare)
+	w := linked(t, 1, nodes, lazy)
 	w.lax = true // for speed
 	w.faults.delay = 20 * time.Millisecond
 	write := func(n *node, key string) (took time.Duration, twice uint64) {
@@ -250,7 +250,7 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 func TestTreesFindOtherWays(t *testing.T) {
 	t.Parallel()
 	const nodes, rounds = 60, 5
-	w := linked(t, 1, nodes, rare)
+	w := linked(t, 1, nodes, lazy)
 	w.lax = true // for speed
 	w.faults.delay = 5 * time.Millisecond
 	write := func(n *node, key string) {

@@ -68,11 +68,11 @@ func TestPeersAndReplicasAreSmall(t *testing.T) {
 func TestGuestIsForgotten(t *testing.T) {
 	t.Parallel()
 	p := &peer{name: "a"}
-	c := newCrowd("b", func(_, _ string) uint64 { return 0 })
-	c.include(p)
+	c := newPeerTable("b", func(_, _ string) uint64 { return 0 })
+	c.add(p)
 	c.setRole(p, streamPeer)
 	c.setGoal(p)
-	if c.exclude(p); p.isGuest() || p.guest.kept != nil || len(c.guests)+len(c.met) > 0 {
+	if c.remove(p); p.isStreamPeer() || p.stream.ptr != nil || len(c.streamPeers)+len(c.withGoal) > 0 {
 		t.Errorf("after removal, the peer is %+v and the table is %+v; want no stream state", p, c)
 	}
 }
@@ -80,14 +80,14 @@ func TestGuestIsForgotten(t *testing.T) {
 // What is rare is only changed where it is kept.
 func TestRare(t *testing.T) {
 	t.Parallel()
-	var r rare[trouble]
-	if r.get().types["space"] != "" || r.kept != nil {
+	var r lazy[peerProblems]
+	if r.get().modelTypes["space"] != "" || r.ptr != nil {
 		t.Error("to look at it keeps something")
 	}
 	at := time.Unix(1, 0)
-	r.edit().failed = at
-	r.edit().mended = at
-	if got := r.get(); got.failed != at || got.mended != at {
+	r.edit().failedAt = at
+	r.edit().gapRepairAt = at
+	if got := r.get(); got.failedAt != at || got.gapRepairAt != at {
 		t.Errorf("it is %+v after two changes", got)
 	}
 }

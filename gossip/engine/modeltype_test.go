@@ -15,7 +15,7 @@ func TestTypesOfAPeerAreLimited(t *testing.T) {
 	for i := range 10_000 {
 		hashes = append(hashes, SpaceHash{Space: fmt.Sprint(i), Type: "map"})
 	}
-	if e.noteTypes(p, hashes); len(p.trouble.get().types) != 100 {
-		t.Errorf("%d types are kept, want 100", len(p.trouble.get().types))
+	if e.checkModelTypes(p, hashes); len(p.problems.get().modelTypes) != 100 {
+		t.Errorf("%d types are kept, want 100", len(p.problems.get().modelTypes))
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// moveSeats changes which nodes count toward the majority, and tells the peers soon (R16).
-func (e *Engine) moveSeats(now time.Time, moved []message.Seat) {
+// changeSeats changes which nodes count toward the majority, and tells the peers soon (R16).
+func (e *Engine) changeSeats(now time.Time, moved []message.Seat) {
 	if len(moved) > 0 && !e.cfg.Silent {
-		e.roster.takeSeats(moved)
+		e.roster.mergeSeats(moved)
 		e.Hurry(now)
 	}
 }
@@ -19,11 +19,11 @@ func (e *Engine) moveSeats(now time.Time, moved []message.Seat) {
 // The other nodes may be alive behind a partition, and hold more of those incarnations.
 func (ro *roster) pin(now time.Time, node string) {
 	seat := ro.seats.Of(node)
-	latest := uint64(max(ro.clocks.clusterTime(now).UnixMilli(), 0)) + farthest // a later epoch comes from a wrong clock
+	latest := uint64(max(ro.time.clusterTime(now).UnixMilli(), 0)) + maxEpochJitter // a later epoch comes from a wrong clock
 	for _, r := range ro.state.order {
 		seat.Pinned = max(seat.Pinned, min(r.id.Epoch, latest))
 	}
-	ro.takeSeat(seat)
+	ro.mergeSeat(seat)
 }
 
 // pinUpstream keeps this cluster from pruning the replicas in a message from an upstream. The upstream
@@ -32,29 +32,29 @@ func (ro *roster) pin(now time.Time, node string) {
 func (ro *roster) pinUpstream(m *Message) {
 	for i := range m.Batches {
 		if epoch := m.Batches[i].Replica.Epoch; epoch > ro.seats.Pinned() {
-			ro.takeSeat(message.Seat{Node: ro.state.self.Node, Pinned: epoch})
+			ro.mergeSeat(message.Seat{Node: ro.state.self.Node, Pinned: epoch})
 		}
 	}
 }
 
-// takeSeats merges the seats of a message into this node's.
-func (ro *roster) takeSeats(all []message.Seat) {
+// mergeSeats merges the seats of a message into this node's.
+func (ro *roster) mergeSeats(all []message.Seat) {
 	for _, seat := range all {
 		if seat.Node != "" && len(seat.Node) <= MaxName {
-			ro.takeSeat(seat)
+			ro.mergeSeat(seat)
 		}
 	}
 }
 
-func (ro *roster) takeSeat(seat message.Seat) {
+func (ro *roster) mergeSeat(seat message.Seat) {
 	pinned := ro.seats.Pinned()
 	if !ro.seats.Take(ro.hasher, seat, ro.cfg.MaxReplicas) {
 		return
 	}
 	ro.state.journal.seat(seat.Node)
 	ro.state.census.Touch(seat.Node)
-	if ro.seats.IsExcluded(seat.Node) && ro.removed[seat.Node] > 0 {
-		delete(ro.removed, seat.Node) // the seat remembers it from now on
+	if ro.seats.IsExcluded(seat.Node) && ro.former[seat.Node] > 0 {
+		delete(ro.former, seat.Node) // the seat remembers it from now on
 		ro.state.journal.member(seat.Node)
 	}
 	if ro.seats.Pinned() != pinned {
@@ -64,14 +64,14 @@ func (ro *roster) takeSeat(seat message.Seat) {
 	}
 }
 
-// lacksSeats reports whether the sender of an ACK has other seats than this node.
-func (ro *roster) lacksSeats(ack *Message) bool {
+// seatsDiffer reports whether the sender of an ACK has other seats than this node.
+func (ro *roster) seatsDiffer(ack *Message) bool {
 	return ack.Format >= FormatJoin && ro.seats.Len() > 0 && ack.SeatSum != ro.seats.Sum()
 }
 
 // addSeats puts as many seats as fit into the FIN that answers an ACK.
 func (e *Engine) addSeats(fin, ack *Message) {
-	if !e.roster.lacksSeats(ack) {
+	if !e.roster.seatsDiffer(ack) {
 		return
 	}
 	all := e.roster.seats.Choose(ack.SeatSum == 0, e.cfg.Rand)

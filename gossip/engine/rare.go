@@ -1,23 +1,23 @@
 package engine
 
-// rare is what there is about few peers or replicas only. About all others it is zero, and takes no memory.
-type rare[T any] struct{ kept *T }
+// lazy is what there is about few peers or replicas only. About all others it is zero, and takes no memory.
+type lazy[T any] struct{ ptr *T }
 
 // get returns a copy.
-func (r rare[T]) get() (v T) {
-	if r.kept != nil {
-		v = *r.kept
+func (r lazy[T]) get() (v T) {
+	if r.ptr != nil {
+		v = *r.ptr
 	}
 	return v
 }
 
 // edit returns what is kept, to be changed.
-func (r *rare[T]) edit() *T {
-	if r.kept == nil {
-		r.kept = new(T)
+func (r *lazy[T]) edit() *T {
+	if r.ptr == nil {
+		r.ptr = new(T)
 	}
-	return r.kept
+	return r.ptr
 }
 
-// drop makes it zero.
-func (r *rare[T]) drop() { r.kept = nil }
+// reset makes it zero.
+func (r *lazy[T]) reset() { r.ptr = nil }

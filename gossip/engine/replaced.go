@@ -16,18 +16,18 @@ type replacement struct {
 type replacements []replacement
 
 const (
-	// replacementsLen is the largest length of a ring …
-	replacementsLen = 256
+	// maxRingSize is the largest length of a ring …
+	maxRingSize = 256
 	// … where there are so few replicas that all rings have no more entries than this;
 	// where there are more it is less, but not less than replacementsLeast.
-	replacementsAll   = 1 << 20
-	replacementsLeast = 16
+	maxRingEntries = 1 << 20
+	minRingSize    = 16
 )
 
-// replacementsMost returns how long the ring of each of so many replicas may be.
-func replacementsMost(replicas int) int {
-	n := replacementsLen
-	for n > replacementsLeast && n*replicas > replacementsAll {
+// ringLimit returns how long the ring of each of so many replicas may be.
+func ringLimit(replicas int) int {
+	n := maxRingSize
+	for n > minRingSize && n*replicas > maxRingEntries {
 		n /= 2
 	}
 	return n
@@ -39,7 +39,7 @@ func (r *replacements) add(dropped clock.Version, by *replica, version clock.Ver
 		*r = make(replacements, 1)
 	}
 	at := r.at(dropped)
-	for at.dropped != 0 && at.dropped != dropped && len(*r) < replacementsMost(replicas) {
+	for at.dropped != 0 && at.dropped != dropped && len(*r) < ringLimit(replicas) {
 		r.grow()
 		at = r.at(dropped)
 	}
@@ -62,8 +62,8 @@ func (r *replacements) grow() {
 	*r = longer
 }
 
-// drops is the replacements of a replica, which hold for one era.
-type drops struct {
+// eraReplacements is the replacements of a replica, which hold for one era.
+type eraReplacements struct {
 	replacements
 	era uint64
 }
@@ -75,7 +75,7 @@ func (st *state) forgetSuccessors() { st.era++ }
 // replacedIn returns the replacements of an era, to be added to.
 func (r *replica) replacedIn(era uint64) *replacements {
 	if r.replaced == nil || r.replaced.era != era {
-		r.replaced = &drops{era: era}
+		r.replaced = &eraReplacements{era: era}
 	}
 	return &r.replaced.replacements
 }
@@ -85,7 +85,7 @@ func (r *replica) replacedIn(era uint64) *replacements {
 // it went, for the next time.
 func (r *replica) successor(era uint64, version clock.Version) (by *replica, v clock.Version, ok bool) {
 	var way []*replacement
-	for range replacementsLen {
+	for range maxRingSize {
 		if r.replaced == nil || r.replaced.era != era {
 			return nil, 0, false
 		}

@@ -13,7 +13,7 @@ import (
 func TestSuccessorShortensItsWay(t *testing.T) {
 	t.Parallel()
 	r := &replica{}
-	const last = replacementsLen
+	const last = maxRingSize
 	r.log.Insert(updates.Owned{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: last}}}}, updates.NewHasher(""))
 	for v := clock.Version(1); v < last; v++ {
 		r.replacedIn(0).add(v, r, v+1, 2)

@@ -28,8 +28,8 @@ func (l *replicaList) remove(r *replica) {
 	}
 }
 
-// of returns the lives of a node: a part of the list.
-func (l replicaList) of(node string) replicaList {
+// ofNode returns the lives of a node: a part of the list.
+func (l replicaList) ofNode(node string) replicaList {
 	from, _ := l.search(clock.Replica{Node: node})
 	to := from
 	for to < len(l) && l[to].id.Node == node {

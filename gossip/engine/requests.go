@@ -6,19 +6,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// confirmOthers answers the ack requests whose writes this node has by now.
-func (e *Engine) confirmOthers(now time.Time, out *Output) {
+// answerAckRequests answers the ack requests whose writes this node has by now.
+func (e *Engine) answerAckRequests(now time.Time, out *Output) {
 	seen := func(d clock.Dot) bool {
 		seen, _ := e.HasSeen(d)
 		return seen
 	}
 	for _, q := range e.ackRequests.Ready(now, seen) {
-		m := e.message(now, e.crowd.peers[q.From], Receipt, 0)
+		m := e.newMessage(now, e.peers.byName[q.From], Receipt, 0)
 		for _, d := range q.Writes {
 			d.Version = max(d.Version, e.state.versionOf(d.Replica))
 			m.Digest.Entries = append(m.Digest.Entries, d)
 		}
-		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.live.links.To(q.From) != nil, Stored: true, Message: m})
+		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.broadcast.links.To(q.From) != nil, Stored: true, Message: m})
 	}
 }
 
@@ -28,8 +28,8 @@ func (e *Engine) confirmOthers(now time.Time, out *Output) {
 func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen(d) }
 
 func (st *state) hasSeen(d clock.Dot) (seen, void bool) {
-	final, over := st.final(d.Replica)
-	void = over && d.Version > final
+	final, retired := st.final(d.Replica)
+	void = retired && d.Version > final
 	r := st.replicas[d.Replica] // not lookup, which only one goroutine may call at a time
 	known := void || st.isPruned(d.Replica) || r != nil && r.version >= d.Version
 	return known && (d.Replica == st.self || st.isClean()), void
@@ -44,7 +44,7 @@ func (e *Engine) FindLife(epoch uint64, isNode func(name string) bool) (clock.Re
 			return r.id, true
 		}
 	}
-	for _, p := range e.crowd.peerOrder {
+	for _, p := range e.peers.all {
 		if isNode(p.name) {
 			return clock.Replica{Node: p.name, Epoch: epoch}, true
 		}
@@ -59,7 +59,7 @@ func (e *Engine) FindLife(epoch uint64, isNode func(name string) bool) (clock.Re
 
 // Named returns a positive counter that grows whenever this node learns of a new node or
 // incarnation. While it is unchanged, repeating a failed [Engine.FindLife] is pointless.
-func (e *Engine) Named() uint64 { return e.state.named }
+func (e *Engine) Named() uint64 { return e.state.namesSeen }
 
-// inquiryMost is the largest number of replicas in an inquiry.
-const inquiryMost = 16
+// maxAckRequestEntries is the largest number of replicas in an inquiry.
+const maxAckRequestEntries = 16

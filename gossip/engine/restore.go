@@ -22,45 +22,45 @@ func (e *Engine) Restore(c *record.Changes) error {
 	}
 	if c.Life != nil {
 		if c.Life.Accounts != e.state.journal.life.Accounts {
-			e.state.accounts.reopened = nil
+			e.state.accounting.exempt = nil
 		}
 		e.state.journal.life = *c.Life
-		e.clocks.observe(c.Life.Clock)
+		e.time.observe(c.Life.Clock)
 	}
 	for _, hash := range c.Reopened {
-		e.state.reopen(hash)
+		e.state.exempt(hash)
 	}
-	e.roster.takeSeats(c.Seats)
+	e.roster.mergeSeats(c.Seats)
 	e.roster.restoreMembers(c)
 	for _, was := range c.Spaces {
-		s := e.state.space(was.Name)
+		s := e.state.getOrAddSpace(was.Name)
 		if s == nil {
 			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.state.spaces))
 		}
-		s.modelType, s.modelled = was.Type, was.Modelled
+		s.modelType, s.hadModel = was.Type, was.Modelled
 	}
 	for _, d := range c.Went {
 		if r := e.state.lookup(d.Replica); r != nil {
 			if en, ok := r.log.Get(d.Version); ok {
-				e.state.forget(e.state.spaces[en.Update.Space], r, en.Update)
+				e.state.removeFromLog(e.state.spaces[en.Update.Space], r, en.Update)
 			}
 		}
 	}
 	for _, u := range c.Came {
-		r, s := e.state.restored(u.Replica), e.state.space(u.Space)
+		r, s := e.state.restoreReplica(u.Replica), e.state.getOrAddSpace(u.Space)
 		if s == nil {
 			return fmt.Errorf("engine: cannot restore the stored state: it exceeds the limit of %d spaces", len(e.state.spaces))
 		}
 		if _, ok := r.log.Get(u.Version); !ok {
 			o := e.hasher.Own(u)
 			r.log.Insert(o, e.hasher)
-			account(s, o, +1)
+			countUpdate(s, o, +1)
 			e.state.relayed++
 		}
-		e.clocks.observe(u.Time)
+		e.time.observe(u.Time)
 		b := r.bounds()
-		b.reach(u.Version)
-		e.state.bound(r, b)
+		b.include(u.Version)
+		e.state.restoreBounds(r, b)
 	}
 	for _, m := range c.Marks {
 		e.state.restoreMark(m)
@@ -69,11 +69,11 @@ func (e *Engine) Restore(c *record.Changes) error {
 		e.state.retired.Set(e.hasher, t)
 		e.state.census.Touch(t.Node)
 	}
-	return e.state.verify(c.Check)
+	return e.state.verifySum(c.Check)
 }
 
-// verify compares what was restored so far with what it must come to; nil: nothing is said of that.
-func (st *state) verify(c *record.Check) error {
+// verifySum compares what was restored so far with what it must come to; nil: nothing is said of that.
+func (st *state) verifySum(c *record.Check) error {
 	switch {
 	case c == nil:
 	case c.Sum == (Hash{}):
@@ -90,14 +90,14 @@ func (e *Engine) Sum() Hash { return e.state.sum() }
 func (st *state) sum() Hash {
 	var sum Hash
 	for _, s := range st.spaceOrder {
-		sum = sum.Plus(s.all)
+		sum = sum.Plus(s.fullHash)
 	}
 	return sum
 }
 
-// restored returns the state of a replica that a store knows, and makes it if need be. What has
+// restoreReplica returns the state of a replica that a store knows, and makes it if need be. What has
 // vanished may still retain something.
-func (st *state) restored(id clock.Replica) *replica {
+func (st *state) restoreReplica(id clock.Replica) *replica {
 	if r := st.lookup(id); r != nil {
 		return r
 	}
@@ -106,10 +106,10 @@ func (st *state) restored(id clock.Replica) *replica {
 	return st.addReplica(id, head)
 }
 
-// bound sets bounds of r.
-func (st *state) bound(r *replica, b bounds) {
-	st.place(r, b.version, b.horizon)
-	r.head, r.floor, r.vanished = b.head, b.floor, b.over
+// restoreBounds sets bounds of r.
+func (st *state) restoreBounds(r *replica, b bounds) {
+	st.setBounds(r, b.version, b.horizon)
+	r.head, r.floor, r.pruned = b.head, b.floor, b.pruned
 	st.setAccounted(r, b.version-min(b.version, b.unaccounted))
 }
 
@@ -119,13 +119,13 @@ func (st *state) restoreMark(m record.Mark) {
 	case m == record.Mark{Replica: m.Replica}:
 		delete(st.heads, m.Replica)
 		if r != nil && r.log.Len() == 0 && r.id != st.self {
-			st.place(r, 0, 0)
+			st.setBounds(r, 0, 0)
 			st.release(r)
 		}
 	case r == nil && m == record.Mark{Replica: m.Replica, Head: m.Head}:
 		st.heads[m.Replica] = m.Head
 	default:
-		st.bound(st.restored(m.Replica), bounds{m.Version, m.Horizon, m.Floor, m.Head, m.Unaccounted, m.Over})
+		st.restoreBounds(st.restoreReplica(m.Replica), bounds{m.Version, m.Horizon, m.Floor, m.Head, m.Unaccounted, m.Over})
 	}
 }
 
@@ -142,50 +142,50 @@ func (e *Engine) Restored(now time.Time) {
 			e.state.release(first)
 		}
 		e.state.self = next
-		e.state.restored(next)
+		e.state.restoreReplica(next)
 	}
 	e.state.changes++
 	for _, r := range e.state.order {
-		r.grown, r.supersededElsewhere, r.changed = e.state.changes, r.version, e.clocks.hlc.Last()
+		r.advancedAt, r.supersededElsewhere, r.changedAt = e.state.changes, r.version, e.time.hlc.Last()
 		e.state.collecting = e.state.collecting || r.floor > 0
-		e.state.lifts += min(uint64(r.floor), 1)
-		if r.vanished {
-			e.state.remains.add(r)
+		e.state.floorRaises += min(uint64(r.floor), 1)
+		if r.pruned {
+			e.state.pruned.add(r)
 		}
 	}
 	e.roster.absent.since = now
-	e.state.collected, e.roster.safe = life.Collected, life.Safe
+	e.state.collected, e.roster.maxSafe = life.Collected, life.Safe
 	e.state.collecting = e.state.collecting || life.Collected > 0 || life.Safe > 0 || e.state.retired.HasVanished()
 	if life.Unsure {
-		e.state.doubtHoles()
+		e.state.suspectAllHoles()
 	}
 	if e.state.behind > 0 {
 		e.state.dirtySince = now
 	}
 	e.state.journal.clear()
 	e.state.journal.on = e.cfg.Persist
-	e.state.restoreAccounts(life)
-	e.state.refuseRestored()
-	e.state.sweep() // which the store is to know
+	e.state.restoreAccounted(life)
+	e.state.dropUnauthorized()
+	e.state.releasePruned() // which the store is to know
 	e.state.restoredAt, e.state.restoredUntil = e.state.changes, now.Add(e.cfg.Timeout)
-	e.state.doubtEnd()
+	e.state.forgetOwnRetirement()
 }
 
-// restoreAccounts ends the restoring of A. An earlier release did not store it. If such a node was not
+// restoreAccounted ends the restoring of A. An earlier release did not store it. If such a node was not
 // clean, it may have lacked any live update, so its A is empty.
-func (st *state) restoreAccounts(life record.Life) {
-	st.accounts.generation = max(life.Accounts, 1)
+func (st *state) restoreAccounted(life record.Life) {
+	st.accounting.generation = max(life.Accounts, 1)
 	if life.Accounts == 0 && !st.isClean() {
 		for _, r := range st.order {
 			st.journal.touch(r)
 			st.setAccounted(r, 0)
 		}
 	}
-	st.closeAccounts()
+	st.advanceAccounted()
 }
 
-// refuseRestored forgets updates whose authors had no right to write them, by the rules that hold in this life.
-func (st *state) refuseRestored() {
+// dropUnauthorized forgets updates whose authors had no right to write them, by the rules that hold in this life.
+func (st *state) dropUnauthorized() {
 	if st.cfg.Rights == nil {
 		return
 	}
@@ -198,14 +198,14 @@ func (st *state) refuseRestored() {
 		}
 		for _, u := range refused {
 			st.stats.Unauthorized++
-			st.forget(st.spaces[u.Space], r, u)
+			st.removeFromLog(st.spaces[u.Space], r, u)
 		}
 	}
 }
 
-// doubtEnd forgets that an earlier life of this node is over, if the process ended before it could
+// forgetOwnRetirement forgets that an earlier life of this node is over, if the process ended before it could
 // begin the next one. Others say it again, and then the node issues again what they do not count.
-func (st *state) doubtEnd() {
+func (st *state) forgetOwnRetirement() {
 	t := st.retired.Of(st.self.Node)
 	if t == nil {
 		return
@@ -213,9 +213,9 @@ func (st *state) doubtEnd() {
 	if r := st.lookup(clock.Replica{Node: t.Node, Epoch: t.Gone}); r == nil || r.version <= t.Final {
 		return
 	}
-	doubted := *t
-	doubted.Gone, doubted.Final = 0, 0
-	st.retired.Set(st.hasher, doubted)
+	claim := *t
+	claim.Gone, claim.Final = 0, 0
+	st.retired.Set(st.hasher, claim)
 	st.census.Touch(t.Node)
 	st.journal.retire(t.Node)
 }

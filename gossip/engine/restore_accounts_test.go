@@ -30,14 +30,14 @@ func TestAccountsSurviveRestart(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			n := newResyncing(t, Config{Persist: true})
 			r := n.state.lookup(n.other)
-			n.state.lift(r, 1)
+			n.state.liftFloor(r, 1)
 			u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 4}, Space: "s", Key: []byte("k"), Time: 1}
 			n.state.integrate(r, n.state.spaces["s"], n.hasher.Own(u), new(Output))
-			n.state.closeAccounts()
+			n.state.advanceAccounted()
 			en, _ := r.log.Get(4)
 			n.state.withdraw(r, en, new(Output))
 			if n.state.advance(r, 8); !tt.unsure {
-				n.state.becomeSure()
+				n.state.clearResyncNeed()
 			}
 			changes := n.Changes()
 			tt.store(changes)

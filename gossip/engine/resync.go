@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cleanAfter is how long a node may be behind its horizon before it begins a resync.
-	cleanAfter = 3 * time.Second
+	// resyncDelay is how long a node may be behind its horizon before it begins a resync.
+	resyncDelay = 3 * time.Second
 	// resyncRetries is how often in a row a resync repeats its questions before it is abandoned.
 	resyncRetries = 4
 )
@@ -22,21 +22,21 @@ const (
 type resync struct {
 	stage    stage
 	peer     *peer
-	until    time.Time     // without progress by then, the resync is retried or abandoned
+	deadline time.Time     // without progress by then, the resync is retried or abandoned
 	retries  int           // that are left; none until the peer has answered a step
 	exchange uint64        // fetching, comparing: the exchange that began it; asking: the first that shows Q
 	start    []DigestEntry // P, the peer's vector at the start; only updates up to here are compared
 	end      []DigestEntry // waiting: Q, the peer's vector after the comparison
-	known    int           // waiting: the number of entries of Q that are known to be covered
+	covered  int           // waiting: the number of entries of Q that are known to be covered
 	grade    grade
 
-	spaces     []*space // still to be compared; the first is in progress
-	union      repair.Union
-	floors     map[clock.Replica]clock.Version // the peer's
-	dead       []clock.Dot                     // retained here, and dead according to the peer
-	recovering bool                            // this node was not clean at the start
-	doubts     uint64                          // doubt.count when the comparison began
-	lifts      uint64                          // store.lifts at that time
+	spaces      []*space // still to be compared; the first is in progress
+	union       repair.Union
+	floors      map[clock.Replica]clock.Version // the peer's
+	dead        []clock.Dot                     // retained here, and dead according to the peer
+	recovering  bool                            // this node was not clean at the start
+	reasons     uint64                          // doubt.count when the comparison began
+	floorRaises uint64                          // store.lifts at that time
 }
 
 // stage is the state of a resync. It goes through the stages in order, and back to idle from any of
@@ -56,7 +56,7 @@ type grade uint8
 
 const (
 	fetchOnly grade = iota // the two know of different retirements, so they cannot compare
-	joins                  // the states are joined, which counts toward a survey
+	merges                 // the states are joined, which counts toward a survey
 	adopts                 // the peer is clean: A rises to P
 	settles                // P and A explain all holes: the horizon falls, and doubt ends
 )
@@ -69,7 +69,7 @@ func (rc *recovery) isResyncing(now time.Time) bool {
 // isFetching reports whether the first stage is in progress. Open holes from other peers are not
 // applied meanwhile, so that the horizon stands still.
 func (rc *recovery) isFetching(now time.Time) bool {
-	return rc.resync.stage == fetching && now.Before(rc.resync.until)
+	return rc.resync.stage == fetching && now.Before(rc.resync.deadline)
 }
 
 // fetchesIn reports whether the first stage is this exchange with p.
@@ -77,43 +77,43 @@ func (rc *recovery) fetchesIn(now time.Time, p *peer, exchange uint64) bool {
 	return rc.isFetching(now) && rc.resync.peer == p && rc.resync.exchange == exchange
 }
 
-// wantsCleaning reports whether the next exchange should begin a resync. A node that is catching up
+// wantsResync reports whether the next exchange should begin a resync. A node that is catching up
 // is usually clean when that ends. A resync that waits for Q does not settle newer doubts, which may
 // be the reason why it never covers Q.
-func (e *Engine) wantsCleaning(now time.Time) bool {
+func (e *Engine) wantsResync(now time.Time) bool {
 	switch rs := &e.recovery.resync; {
 	case e.Clean() || e.recovery.isResyncing(now):
 		return false
-	case e.IsUnsure() && (rs.stage != waiting || rs.doubts != e.state.doubt.count):
+	case e.IsUnsure() && (rs.stage != waiting || rs.reasons != e.state.need.reasons):
 		return true
 	}
-	return now.Sub(e.state.dirtySince) >= cleanAfter && !(e.catchup.paced && e.catchup.isActive(now))
+	return now.Sub(e.state.dirtySince) >= resyncDelay && !(e.catchup.paced && e.catchup.isActive(now))
 }
 
 // gradeOf returns what a resync can achieve with a peer that has this vector and has sent this ACK.
 func (rc *recovery) gradeOf(p *peer, theirs *vector.Vector, ack *Message) grade {
 	switch {
-	case ack.RetiredSum != rc.retiredSum(p) || !rc.state.roomFor(theirs, ack.Exceptions, nil):
+	case ack.RetiredSum != rc.retiredSum(p) || !rc.state.hasRoomFor(theirs, ack.Exceptions, nil):
 		return fetchOnly
-	case len(ack.Exceptions) > 0 || !rc.state.isClean() && !rc.vouchedFor(p, ack.Hashes):
-		return joins
+	case len(ack.Exceptions) > 0 || !rc.state.isClean() && !rc.hasAllModels(p, ack.Hashes):
+		return merges
 	case !rc.state.isExplained(theirs):
 		return adopts
 	}
 	return settles
 }
 
-// vouchedFor reports whether a peer with these spaces has a model for each space in which either
+// hasAllModels reports whether a peer with these spaces has a model for each space in which either
 // node retains updates (R14). A leader need not have the spaces that only its follower writes to.
-func (rc *recovery) vouchedFor(p *peer, theirs []SpaceHash) bool {
+func (rc *recovery) hasAllModels(p *peer, theirs []SpaceHash) bool {
 	known := map[string]bool{}
 	for _, h := range theirs {
-		if h.Relayed || rc.state.space(h.Space) == nil {
+		if h.Relayed || rc.state.getOrAddSpace(h.Space) == nil {
 			return false
 		}
 		known[h.Space] = true
 	}
-	return p.isLeader() || !slices.ContainsFunc(rc.state.spaceOrder, func(s *space) bool { return s.updates > 0 && !known[s.name] })
+	return p.isUpstream() || !slices.ContainsFunc(rc.state.spaceOrder, func(s *space) bool { return s.updates > 0 && !known[s.name] })
 }
 
 // sharedSpaces returns the spaces that a resync compares with a peer that has these hashes.
@@ -121,7 +121,7 @@ func (rc *recovery) sharedSpaces(p *peer, theirs []SpaceHash) []*space {
 	listed := map[*space]SpaceHash{}
 	for _, h := range theirs {
 		if !h.Relayed {
-			rc.state.space(h.Space)
+			rc.state.getOrAddSpace(h.Space)
 		}
 		listed[rc.state.spaces[h.Space]] = h
 	}
@@ -145,91 +145,91 @@ func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vec
 		return false
 	}
 	rc.resync = resync{
-		stage: first, peer: p, exchange: ack.Exchange, until: now.Add(p.standstill()), grade: g, recovering: !rc.state.isClean(),
+		stage: first, peer: p, exchange: ack.Exchange, deadline: now.Add(p.stallTimeout()), grade: g, recovering: !rc.state.isClean(),
 	}
 	if g == fetchOnly {
 		return false
 	}
 	rs := &rc.resync
 	rs.start, rs.spaces, rs.floors = theirs.Entries(), rc.sharedSpaces(p, ack.Hashes), map[clock.Replica]clock.Version{}
-	rc.state.spellHorizon()
+	rc.state.materializeHorizon()
 	rc.state.raised = map[*replica]clock.Version{}
 	rc.state.beginSurvey()
 	return true
 }
 
-// hearResync notes a message of the resync's peer. A peer that has become unsure vouches for nothing.
-func (rc *recovery) hearResync(p *peer, m *Message) {
+// observe notes a message of the resync's peer. A peer that has become unsure vouches for nothing.
+func (rc *recovery) observe(p *peer, m *Message) {
 	if rs := &rc.resync; rs.peer == p && m.Unsure {
-		rs.grade = min(rs.grade, joins)
+		rs.grade = min(rs.grade, merges)
 	}
 }
 
-// keepFetching notes progress of the first stage, if it is this exchange.
-func (rc *recovery) keepFetching(now time.Time, p *peer, exchange uint64) {
+// extendFetch notes progress of the first stage, if it is this exchange.
+func (rc *recovery) extendFetch(now time.Time, p *peer, exchange uint64) {
 	if rs := &rc.resync; rs.stage == fetching && rs.peer == p && rs.exchange == exchange {
-		rs.until = now.Add(p.standstill())
+		rs.deadline = now.Add(p.stallTimeout())
 	}
 }
 
-// fetched ends the first stage. all says that this node now covers P.
-func (e *Engine) fetched(now time.Time, p *peer, all bool, out *Output) {
+// endFetch ends the first stage. all says that this node now covers P.
+func (e *Engine) endFetch(now time.Time, p *peer, all bool, out *Output) {
 	if all && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.recovery.mayRepair(now, p) {
-		e.compare(now, out)
+		e.startComparison(now, out)
 		return
 	}
 	e.recovery.endResync()
 }
 
-// compare begins the second stage. The updates of vanished replicas go first, so that this node can
+// startComparison begins the second stage. The updates of vanished replicas go first, so that this node can
 // take back the live updates that they had superseded.
-func (e *Engine) compare(now time.Time, out *Output) {
-	e.state.dropVanished(out)
+func (e *Engine) startComparison(now time.Time, out *Output) {
+	e.state.dropPruned(out)
 	e.state.beginSurvey()
 	rs := &e.recovery.resync
-	rs.stage, rs.doubts, rs.lifts = comparing, e.state.doubt.count, e.state.lifts
-	rs.peer.trouble.edit().repairFrom = now.Add(repairEvery)
+	rs.stage, rs.reasons, rs.floorRaises = comparing, e.state.need.reasons, e.state.floorRaises
+	rs.peer.problems.edit().nextRepairAt = now.Add(minRepairInterval)
 	e.stats.Repairs++
 	e.compareSpace(now, out)
 }
 
-// compared ends the second stage, and asks the peer for its present vector.
-func (e *Engine) compared(now time.Time, out *Output) {
+// endComparison ends the second stage, and asks the peer for its present vector.
+func (e *Engine) endComparison(now time.Time, out *Output) {
 	rs := &e.recovery.resync
-	if e.begin(now, rs.peer, out); rs.peer.mine == nil {
+	if e.startExchange(now, rs.peer, out); rs.peer.outgoing == nil {
 		e.recovery.endResync()
 		return
 	}
-	rs.stage, rs.exchange, rs.until = asking, rs.peer.mine.id, now.Add(e.recovery.repairPatience(rs.peer))
+	rs.stage, rs.exchange, rs.deadline = asking, rs.peer.outgoing.id, now.Add(e.recovery.stepTimeout(rs.peer))
 }
 
 // retryResync repeats the questions that the peer has not answered in time, or abandons the resync.
 func (e *Engine) retryResync(now time.Time, out *Output) {
 	rs := &e.recovery.resync
-	if rs.stage == idle || rs.stage == waiting || now.Before(rs.until) {
+	if rs.stage == idle || rs.stage == waiting || now.Before(rs.deadline) {
 		return
 	}
 	if rs.retries--; rs.retries < 0 || rs.peer.state == PeerFailed {
 		e.recovery.endResync()
 		return
 	}
-	rs.until = now.Add(e.recovery.repairPatience(rs.peer))
+	rs.deadline = now.Add(e.recovery.stepTimeout(rs.peer))
 	if rs.stage == asking {
-		e.begin(now, rs.peer, out)
+		e.startExchange(now, rs.peer, out)
 		return
 	}
 	for _, hashes := range rs.union.Retry() {
 		e.sendHashes(now, hashes, out)
 	}
-	e.ask(now, out)
+	e.requestDots(now, out)
 }
 
 // endResync abandons or finishes the resync. The live updates that it has brought stay.
 func (rc *recovery) endResync() { rc.resync, rc.state.raised = resync{}, nil }
 
-// forgetResync forgets what was done with a peer that is gone or has restarted.
-func (rc *recovery) forgetResync(p *peer) {
-	rc.noteDeparture(p)
+// forgetPeer forgets what was done with a peer that is gone or has restarted.
+func (rc *recovery) forgetPeer(p *peer) {
+	rc.onDeparture(p)
 	delete(rc.state.survey.peers, p.name)
 	if rc.resync.peer == p && rc.resync.stage != waiting {
 		rc.endResync()
@@ -243,23 +243,23 @@ func (rc *recovery) forgetResync(p *peer) {
 // superseder, which Q covers. Each hole above P was explained at the start, or has raised the horizon.
 func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
 	rs := &rc.resync
-	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !rc.state.roomFor(theirs, nil, nil) {
+	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !rc.state.hasRoomFor(theirs, nil, nil) {
 		return
 	}
 	for id, floor := range rs.floors { // order: each is for itself
 		if r := rc.state.lookup(id); r != nil {
-			rc.state.lift(r, floor)
+			rc.state.liftFloor(r, floor)
 		}
 	}
 	if rs.grade == settles {
-		rc.state.spellHorizon()
+		rc.state.materializeHorizon()
 		for _, r := range rc.state.order {
-			rc.state.place(r, r.version, rc.state.raised[r])
+			rc.state.setBounds(r, r.version, rc.state.raised[r])
 		}
 	}
 	rc.state.raised = nil
-	rc.state.raiseAll(theirs, nil)
-	rc.state.doubt.unsure = rc.state.doubt.unsure || len(rs.dead) > 0 // until they are gone; this is no new doubt
+	rc.state.raiseHorizonTo(theirs, nil)
+	rc.state.need.needed = rc.state.need.needed || len(rs.dead) > 0 // until they are gone; this is no new doubt
 	rc.state.dirtySince = now
 	rc.stats.Rebased++
 	rs.stage, rs.end = waiting, theirs.Entries()
@@ -271,8 +271,8 @@ func (rc *recovery) finishResync(out *Output) {
 	if rc.resync.stage != waiting {
 		return
 	}
-	for rs := &rc.resync; rs.known < len(rs.end); rs.known++ {
-		if d := rs.end[rs.known]; rc.state.versionOf(d.Replica) < d.Version && !rc.state.isPruned(d.Replica) {
+	for rs := &rc.resync; rs.covered < len(rs.end); rs.covered++ {
+		if d := rs.end[rs.covered]; rc.state.versionOf(d.Replica) < d.Version && !rc.state.isPruned(d.Replica) {
 			return
 		}
 	}
@@ -280,15 +280,15 @@ func (rc *recovery) finishResync(out *Output) {
 	rc.endResync()
 	rc.state.dropDead(rs.dead, rs.grade >= adopts, out)
 	if rs.grade >= adopts {
-		rc.state.adopt(rs.start)
+		rc.state.adoptAccounted(rs.start)
 	}
-	if rs.doubts != rc.state.doubt.count {
+	if rs.reasons != rc.state.need.reasons {
 		return
 	}
 	if rs.grade == settles {
-		rc.state.becomeSure()
+		rc.state.clearResyncNeed()
 	}
-	if rc.state.survey.peers != nil && rc.crowd.peers[rs.peer.name] == rs.peer {
+	if rc.state.survey.peers != nil && rc.peers.byName[rs.peer.name] == rs.peer {
 		rc.state.survey.peers[rs.peer.name] = true
 	}
 }
@@ -307,7 +307,7 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 			continue
 		}
 		if !accounted {
-			st.bury(r, d.Version)
+			st.markDead(r, d.Version)
 		}
 		st.collecting = true // or the peer could not have declared it dead
 		st.stats.Dead++
@@ -319,21 +319,21 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 	}
 }
 
-// passFloor reports whether an open hole below the sender's floor may be applied. The hole may stand
+// acceptBelowFloor reports whether an open hole below the sender's floor may be applied. The hole may stand
 // for a collected tombstone that this node never saw (R9). So it is applied only in the first stage
 // of a resync, whose second stage finds out what the tombstone had deleted.
-func (rc *recovery) passFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
+func (rc *recovery) acceptBelowFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
 	if !rc.cfg.Unsafe.PerReplica {
 		fetches := rc.fetchesIn(now, p, m.Exchange) && rc.resync.grade != fetchOnly
 		// A refused hole changes no state, so it only has to trigger a new resync. If it also voided
 		// the earlier ones, those could be repeated forever, and keep that resync from starting.
 		if fetches || !rc.state.needsResync() || rc.resync.stage == waiting {
-			rc.state.becomeUnsure()
+			rc.state.requireResync()
 		}
 		if !fetches {
 			return false
 		}
 	}
-	rc.state.lift(r, floor)
+	rc.state.liftFloor(r, floor)
 	return true
 }

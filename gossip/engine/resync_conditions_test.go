@@ -36,8 +36,8 @@ func newResyncing(t *testing.T, cfg Config) *resyncing {
 		t.Fatal(err)
 	}
 	n.SetPeer(n.now, "peer", PeerAlive)
-	n.peer = n.crowd.peers["peer"]
-	n.state.place(n.state.replica(n.other), 5, 5)
+	n.peer = n.peers.byName["peer"]
+	n.state.setBounds(n.state.getOrAddReplica(n.other), 5, 5)
 	return n
 }
 
@@ -52,7 +52,7 @@ func (n *resyncing) start(change func(m *Message)) bool {
 
 // settles lets the peer show what it knows when all was compared.
 func (n *resyncing) settles(version clock.Version, more ...DigestEntry) {
-	n.recovery.resync.stage, n.recovery.resync.doubts = asking, n.state.doubt.count
+	n.recovery.resync.stage, n.recovery.resync.reasons = asking, n.state.need.reasons
 	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(append(n.knows(version), more...)))
 }
 
@@ -70,7 +70,7 @@ func (n *resyncing) want(horizon clock.Version, clean bool) {
 // Who has not heard which lives are over may retain what went with them.
 func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.becomeUnsure()
+	n.state.requireResync()
 	if n.start(func(m *Message) { m.RetiredSum++ }) {
 		t.Error("it compares with one that has not")
 	}
@@ -82,7 +82,7 @@ func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 // The horizon falls to what the peer knew at the end, and no lower.
 func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.raise(n.state.lookup(n.other), 9) // by an open hole: what explains it died
+	n.state.raiseHorizon(n.state.lookup(n.other), 9) // by an open hole: what explains it died
 	n.start(nil)
 	n.settles(7)
 	n.want(7, false)
@@ -91,11 +91,11 @@ func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
 // The horizon does not fall with a peer that cannot vouch for all holes.
 func TestResyncThatCannotSettle(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.raise(n.state.lookup(n.other), 9)
+	n.state.raiseHorizon(n.state.lookup(n.other), 9)
 	for _, change := range []func(m *Message){
 		func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 8}} },
 		func(m *Message) { m.Hashes[0].Relayed = true },
-		func(*Message) { n.state.place(n.state.lookup(n.other), 6, 9) }, // a hole above the peer's vector
+		func(*Message) { n.state.setBounds(n.state.lookup(n.other), 6, 9) }, // a hole above the peer's vector
 	} {
 		if n.recovery.endResync(); !n.start(change) {
 			t.Fatal("the two do not compare what they have")
@@ -108,9 +108,9 @@ func TestResyncThatCannotSettle(t *testing.T) {
 // A peer that becomes unsure during a resync vouches for nothing.
 func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.raise(n.state.lookup(n.other), 9)
+	n.state.raiseHorizon(n.state.lookup(n.other), 9)
 	n.start(nil)
-	n.recovery.hearResync(n.peer, &Message{Unsure: true})
+	n.recovery.observe(n.peer, &Message{Unsure: true})
 	n.settles(5)
 	n.recovery.finishResync(new(Output))
 	if n.want(9, false); n.state.lookup(n.other).accounted != 0 {
@@ -121,7 +121,7 @@ func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 // What the peer knows must fit into this node's tables: else it would be clean too early.
 func TestResyncNeedsRoom(t *testing.T) {
 	n := newResyncing(t, Config{MaxReplicas: 2})
-	n.state.raise(n.state.lookup(n.other), 9)
+	n.state.raiseHorizon(n.state.lookup(n.other), 9)
 	n.start(nil)
 	n.settles(5, DigestEntry{Entry: clock.Entry{Replica: clock.Replica{Node: "third", Epoch: 1}, Version: 1}})
 	n.want(9, false)
@@ -138,10 +138,10 @@ func TestResyncLeavesNoDoubt(t *testing.T) {
 	n.recovery.finishResync(new(Output))
 	n.want(5, true)
 
-	n.state.becomeUnsure()
+	n.state.requireResync()
 	n.start(nil)
 	n.settles(5)
-	n.state.becomeUnsure()
+	n.state.requireResync()
 	n.recovery.finishResync(new(Output))
 	n.want(5, false)
 }
@@ -149,8 +149,8 @@ func TestResyncLeavesNoDoubt(t *testing.T) {
 // Who had the rest of what this node has may have died: then the others know enough.
 func TestResyncBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.lift(n.state.lookup(n.other), 9)
-	n.state.becomeUnsure()
+	n.state.liftFloor(n.state.lookup(n.other), 9)
+	n.state.requireResync()
 	if !n.start(nil) {
 		t.Error("nobody can help it, though the peer knows the same")
 	}
@@ -160,14 +160,14 @@ func TestResyncBelowAFloor(t *testing.T) {
 // begins anew.
 func TestResyncWaitsInVain(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.becomeUnsure()
+	n.state.requireResync()
 	n.start(nil)
 	n.settles(7)
-	if n.wantsCleaning(n.now) {
+	if n.wantsResync(n.now) {
 		t.Error("it does not wait for what it lacks")
 	}
-	n.recovery.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
-	if !n.wantsCleaning(n.now) {
+	n.recovery.acceptBelowFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
+	if !n.wantsResync(n.now) {
 		t.Error("it waits for what it has refused")
 	}
 }
@@ -178,11 +178,11 @@ func TestHoleBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
 	m, r := &Message{Exchange: 1}, n.state.lookup(n.other)
 	pass := func(rs resync) bool {
-		rs.peer, rs.exchange, rs.until = n.peer, 1, n.now.Add(time.Second)
+		rs.peer, rs.exchange, rs.deadline = n.peer, 1, n.now.Add(time.Second)
 		n.recovery.resync = rs
-		return n.recovery.passFloor(n.now, n.peer, m, r, 4)
+		return n.recovery.acceptBelowFloor(n.now, n.peer, m, r, 4)
 	}
-	if pass(resync{stage: comparing, grade: joins}) || pass(resync{stage: fetching}) || !pass(resync{stage: fetching, grade: joins}) {
+	if pass(resync{stage: comparing, grade: merges}) || pass(resync{stage: fetching}) || !pass(resync{stage: fetching, grade: merges}) {
 		t.Error("it is applied when nothing finds out what else is dead, or not when that is so")
 	}
 }
@@ -191,14 +191,14 @@ func TestHoleBelowAFloor(t *testing.T) {
 // for as long as such holes arrive, and never fetch from their sender.
 func TestRefusedHoleKeepsResync(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.becomeUnsure()
+	n.state.requireResync()
 	n.start(func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 6}} })
-	n.recovery.resync.doubts = n.state.doubt.count
-	n.recovery.passFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
+	n.recovery.resync.reasons = n.state.need.reasons
+	n.recovery.acceptBelowFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
 	n.recovery.resync.stage = asking
 	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(n.knows(5)))
 	n.recovery.finishResync(new(Output))
-	if !n.state.survey.peers[n.peer.name] || !n.wantsCleaning(n.now) {
-		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.state.survey.peers[n.peer.name], n.wantsCleaning(n.now))
+	if !n.state.survey.peers[n.peer.name] || !n.wantsResync(n.now) {
+		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.state.survey.peers[n.peer.name], n.wantsResync(n.now))
 	}
 }

@@ -268,7 +268,7 @@ func TestBadMessages(t *testing.T) {
 // catches up, other replicas go on, and its HLC is not believed.
 func TestHeldUpdates(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 3, earlier)
+	w := newWorld(t, 1, 3, subtract)
 	fast := w.nodes[2]
 	real := w.now
 	w.now = real.Add(20 * time.Minute)
@@ -292,13 +292,13 @@ func TestHeldUpdates(t *testing.T) {
 	w.converge(time.Minute)
 }
 
-// earlier is the configuration of nodes that know no clocks but their own, as earlier releases.
-var earlier = engine.Config{Formats: int(engine.FormatClocks)}
+// subtract is the configuration of nodes that know no clocks but their own, as earlier releases.
+var subtract = engine.Config{Formats: int(engine.FormatClocks)}
 
 // A node whose clock is far ahead of most peers refuses its own writes if it cannot correct it.
 func TestClockAheadOfPeers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, earlier)
+	w := newWorld(t, 1, 1, subtract)
 	e := w.nodes[0].e
 	e.SetPeer(w.now, "peer", engine.PeerAlive)
 	m := message(engine.Push, 1)

@@ -13,10 +13,10 @@ import (
 // reaches it never, and what its writer wrote later only once the update is superseded.
 
 const (
-	// baseStream is how long a message may be that any node takes, in bytes.
-	baseStream = 4<<20 - envelope
-	// listMost is how long a message may be that has no updates.
-	listMost = 1<<20 + envelope
+	// maxBaseMessage is how long a message may be that any node takes, in bytes.
+	maxBaseMessage = 4<<20 - messageOverhead
+	// maxListMessage is how long a message may be that has no updates.
+	maxListMessage = 1<<20 + messageOverhead
 )
 
 // maxUpdateFor returns what a message to a peer says of MaxUpdate.
@@ -27,37 +27,37 @@ func (pk *packer) maxUpdateFor(p *peer) uint32 {
 	return uint32(pk.cfg.MaxUpdate)
 }
 
-// takes returns how many bytes a message to a peer may have.
-func (pk *packer) takes(p *peer) int {
+// maxMessageFor returns how many bytes a message to a peer may have.
+func (pk *packer) maxMessageFor(p *peer) int {
 	if p.format > FormatBase {
 		return math.MaxInt
 	}
-	return max(baseStream, int(pk.maxUpdateFor(p))+envelope)
+	return max(maxBaseMessage, int(pk.maxUpdateFor(p))+messageOverhead)
 }
 
 // fits reports whether a message to a peer may have n bytes if so many of them are those of its
 // only write.
 func (pk *packer) fits(p *peer, n, write int) bool {
 	beyond := max(0, write-pk.cfg.MaxUpdate)
-	return n <= min(pk.cfg.MaxStream+beyond, pk.takes(p))
+	return n <= min(pk.cfg.MaxStream+beyond, pk.maxMessageFor(p))
 }
 
-// takenBy leaves out of what a peer lacks the replicas whose next update is too large for it, and
+// sendableTo leaves out of what a peer lacks the replicas whose next update is too large for it, and
 // everything if this node only takes from it.
-func (pk *packer) takenBy(p *peer, lacked []candidate) []candidate {
-	if p.isLeader() {
+func (pk *packer) sendableTo(p *peer, missing []candidate) []candidate {
+	if p.isUpstream() {
 		return nil
 	}
-	most := pk.takes(p) - envelope
+	upper := pk.maxMessageFor(p) - messageOverhead
 	isTooLarge := func(c candidate) bool {
 		u := c.replica.log.Next(c.from)
-		return u != nil && len(u.Key)+len(u.Value) > most
+		return u != nil && len(u.Key)+len(u.Value) > upper
 	}
-	if !slices.ContainsFunc(lacked, isTooLarge) {
-		return lacked
+	if !slices.ContainsFunc(missing, isTooLarge) {
+		return missing
 	}
-	return slices.DeleteFunc(slices.Clone(lacked), isTooLarge)
+	return slices.DeleteFunc(slices.Clone(missing), isTooLarge)
 }
 
-// listSize returns how many bytes a message may have that has no updates.
-func (pk *packer) listSize() int { return min(pk.cfg.MaxStream, listMost) }
+// maxListSize returns how many bytes a message may have that has no updates.
+func (pk *packer) maxListSize() int { return min(pk.cfg.MaxStream, maxListMessage) }

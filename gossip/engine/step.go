@@ -12,147 +12,147 @@ import (
 // exception is a digest in several parts. The engine holds on to those messages until all parts
 // have arrived or Config.Timeout has passed, so the caller must not reuse their buffers.
 func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
-	e.clocks.readClock(now)
+	e.time.read(now)
 	e.rounds.CheckClock(now)
-	clear(e.shown) // so that the garbage collector can free what it refers to
-	out := Output{Changed: e.shown[:0]}
-	e.shown = nil
+	clear(e.stepChanges) // so that the garbage collector can free what it refers to
+	out := Output{Changed: e.stepChanges[:0]}
+	e.stepChanges = nil
 	if err := e.validate(m); err != nil {
 		return out, err
 	}
-	p := e.peer(m.From.Node)
+	p := e.getOrAddPeer(m.From.Node)
 	if p == nil {
 		return out, fmt.Errorf("%w: cannot track sender %v: the limit of %d peers has been reached", ErrMessage, m.From, e.cfg.MaxPeers)
 	}
-	e.crowd.stir(p)
-	if e.crowd.followers[p.name] {
-		m = question(m)
+	e.peers.activate(p)
+	if e.peers.followers[p.name] {
+		m = stripUpdates(m)
 	}
-	if m == nil || !e.meet(now, p, m, &out) {
+	if m == nil || !e.checkIncarnations(now, p, m, &out) {
 		return out, nil
 	}
-	before, told := e.state.changes, e.live.told
-	if m = e.learn(now, p, m, &out); m == nil {
+	before, sent := e.state.changes, e.broadcast.announced
+	if m = e.preprocess(now, p, m, &out); m == nil {
 		return out, nil
 	}
-	e.handle(now, p, m, &out)
-	e.live.noteKnown(m)
-	e.handoff.noteHandoffProgress(p, m)
-	if e.incarnation.stolen {
-		e.newEpoch(now, e.state.self, &out)
+	e.dispatch(now, p, m, &out)
+	e.broadcast.recordKnown(m)
+	e.handoff.observePull(p, m)
+	if e.incarnation.conflicted {
+		e.renewIncarnation(now, e.state.self, &out)
 	}
-	e.beginAnew(now, &out)
-	e.sortOut(now, &out)
+	e.renewIfRetired(now, &out)
+	e.resolveQuarantine(now, &out)
 	e.recovery.finishResync(&out)
-	if e.state.closeAccounts(); e.IsUnsure() {
+	if e.state.advanceAccounted(); e.IsUnsure() {
 		e.rounds.Wake() // rounds begin resyncs
 	}
-	if e.upstreams.follows && !e.upstreams.home && e.isHome(now) {
-		e.pursue(now, &out) // leaders have waited for this
+	if e.upstreams.follows && !e.upstreams.accepting && e.acceptsUpstreams(now) {
+		e.syncStreamPeers(now, &out) // leaders have waited for this
 	}
-	if !e.firstSync.asked {
-		e.askForGoals(now, &out) // later attempts wait for a round
+	if !e.initialSync.asked {
+		e.queryMembers(now, &out) // later attempts wait for a round
 	}
 	e.state.expireDue(now, &out) // some updates had expired before they arrived
-	e.confirmOthers(now, &out)
-	if e.state.changes-before != e.live.told-told && !(e.catchup.paced && e.catchup.isActive(now)) {
+	e.answerAckRequests(now, &out)
+	if e.state.changes-before != e.broadcast.announced-sent && !(e.catchup.paced && e.catchup.isActive(now)) {
 		e.announce(now) // others may lack what is new here
 	}
-	e.live.noteSent(&out)
-	e.live.detour(&out)
-	if cap(out.Changed) <= maxShown {
-		e.shown = out.Changed
+	e.broadcast.recordSent(&out)
+	e.broadcast.preferLinks(&out)
+	if cap(out.Changed) <= maxReusedStepChanges {
+		e.stepChanges = out.Changed
 	}
 	return out, nil
 }
 
-// meet checks which life of the peer has sent a message, and to which life of this node. It also compares
+// checkIncarnations checks which life of the peer has sent a message, and to which life of this node. It also compares
 // their clocks. It reports whether the message is to be handled.
-func (e *Engine) meet(now time.Time, p *peer, m *Message, out *Output) bool {
+func (e *Engine) checkIncarnations(now time.Time, p *peer, m *Message, out *Output) bool {
 	if m.Kind != Syn && m.Kind != Live && m.To != e.state.self.Epoch {
 		e.observePeer(now, p, m)
 		return false // sent to an earlier life, which may have known more than this one
 	}
 	if m.From.Epoch < p.epoch {
-		if e.crowd.followers[p.name] {
+		if e.peers.followers[p.name] {
 			return false // the later life is forgotten before long; then this one counts
 		}
-		e.onPast(now, p, m, out)
-		e.beginAnew(now, out) // to whom its life is over it cannot say that theirs is past
+		e.onOldIncarnation(now, p, m, out)
+		e.renewIfRetired(now, out) // to whom its life is over it cannot say that theirs is past
 		return false
 	}
 	if p.epoch != 0 && p.epoch != m.From.Epoch {
-		e.restart(p)
+		e.resetPeer(p)
 	}
 	if p.epoch != m.From.Epoch {
 		p.epoch, p.leaving = m.From.Epoch, false
 		e.state.census.Touch(p.name)
 		if p.state != PeerRemoved {
-			e.roster.noteMember(p.name)
+			e.roster.recordMember(p.name)
 		}
 	}
-	e.agreeOn(p, m, out)
-	p.unheard = 0
+	e.negotiateFormat(p, m, out)
+	p.unansweredSketches = 0
 	p.maxUpdate = m.MaxUpdate
-	e.crowd.count.add(p, -1)
+	e.peers.counts.add(p, -1)
 	p.joining = m.Joining
-	e.crowd.count.add(p, +1)
+	e.peers.counts.add(p, +1)
 	e.observeClock(now, p, m) // first: it tells how far the message's time can be believed
 	e.observePeer(now, p, m)
 	e.state.expireDue(now, out) // a repair goes by what has expired
 	return true
 }
 
-// learn notes what a message of any kind says about replicas: first which lives are over, and then up to
+// preprocess notes what a message of any kind says about replicas: first which lives are over, and then up to
 // where the others are known. It returns the rest of the message, to be handled by its kind; nil: there is
 // nothing to handle, or parts of the message are missing.
-func (e *Engine) learn(now time.Time, p *peer, m *Message, out *Output) *Message {
-	if p.isLeader() && (!isAnswer(m.Kind) || !e.isHome(now)) {
+func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Message {
+	if p.isUpstream() && (!isAcceptedFromUpstream(m.Kind) || !e.acceptsUpstreams(now)) {
 		return nil
 	}
-	if m = e.read(now, p, m, out); m == nil {
+	if m = e.decodeSketch(now, p, m, out); m == nil {
 		return nil
 	}
-	if m = e.dropRetired(now, p, m, out); m == nil {
+	if m = e.filterRetired(now, p, m, out); m == nil {
 		return nil
 	}
 	switch {
-	case e.crowd.followers[p.name]:
+	case e.peers.followers[p.name]:
 		if m = e.assemble(now, p, m); m != nil {
-			e.show(now, m)
+			e.setReceivedVector(now, m)
 		}
 		return m
-	case p.isLeader():
-		e.upstreams.hearRetired(p, m.Retired)
+	case p.isUpstream():
+		e.upstreams.observeRetirements(p, m.Retired)
 		e.roster.pinUpstream(m)
 	default:
-		e.takeReports(now, m.Reports, out)
-		e.roster.takeSeats(m.Seats)
+		e.mergeReports(now, m.Reports, out)
+		e.roster.mergeSeats(m.Seats)
 	}
-	theirs := e.noteShown(m)
-	e.notePublished(theirs) // updates that others know need not be issued again
+	theirs := e.observeHeads(m)
+	e.recordPublished(theirs) // updates that others know need not be issued again
 	e.checkOwnEpochs(now, theirs, out)
 	if m.Kind == Ack {
-		e.noteReply(now, p, m.Exchange)
+		e.recordReply(now, p, m.Exchange)
 	}
 	if m.Kind == Syn || m.Kind == Ack {
-		if m = e.assemble(now, p, m); m != nil && e.show(now, m) {
-			out.Fresh = out.Fresh || p.isNewGuest() && len(e.live.links.Fresh()) > 0
-			e.firstSync.hearGoal(p, m, e.atHand.vector)
-			e.handoff.hearHeir(p, m, e.atHand.vector)
-			e.upstreams.hearVector(now, p, m, e.atHand.vector)
+		if m = e.assemble(now, p, m); m != nil && e.setReceivedVector(now, m) {
+			out.Fresh = out.Fresh || p.isNewStreamPeer() && len(e.broadcast.links.Fresh()) > 0
+			e.initialSync.observeVector(p, m, e.received.vector)
+			e.handoff.observeAck(p, m, e.received.vector)
+			e.upstreams.observeVector(now, p, m, e.received.vector)
 		}
 	}
 	return m
 }
 
-// handle does what depends on the kind of a message.
-func (e *Engine) handle(now time.Time, p *peer, m *Message, out *Output) {
+// dispatch does what depends on the kind of a message.
+func (e *Engine) dispatch(now time.Time, p *peer, m *Message, out *Output) {
 	switch m.Kind {
 	case Syn:
 		e.onSyn(now, p, m, out)
 	case Ack:
-		e.noteDigest(p, m)
+		e.recordLegacyAck(p, m)
 		e.onAck(now, p, m, out)
 	case Fin, Push:
 		e.onDelta(now, p, m, out)
@@ -168,7 +168,7 @@ func (e *Engine) handle(now time.Time, p *peer, m *Message, out *Output) {
 		}
 	case Receipt:
 		if m.IsConfirmation() {
-			e.onConfirmation(now, p, m, out)
+			e.onWriteAck(now, p, m, out)
 		} else {
 			e.onReceipt(now, p, m, out)
 		}
@@ -179,8 +179,8 @@ func (e *Engine) handle(now time.Time, p *peer, m *Message, out *Output) {
 	}
 }
 
-// maxShown is the largest number of changes whose memory is reused by the next Step.
-const maxShown = 4096
+// maxReusedStepChanges is the largest number of changes whose memory is reused by the next Step.
+const maxReusedStepChanges = 4096
 
 // validate returns an error for a message that no correct node sends.
 func (e *Engine) validate(m *Message) error {
@@ -204,44 +204,44 @@ func (e *Engine) validate(m *Message) error {
 		return fmt.Errorf("%w: digest part %d of %d carries updates, but only the last part may", ErrMessage, d.Part, d.Parts)
 	case m.Kind == Repair && m.Repair == nil:
 		return fmt.Errorf("%w: repair message has no repair step", ErrMessage)
-	case m.IsInquiry() && len(d.Entries) > inquiryMost:
-		return fmt.Errorf("%w: ack request names %d replicas, the limit is %d", ErrMessage, len(d.Entries), inquiryMost)
+	case m.IsInquiry() && len(d.Entries) > maxAckRequestEntries:
+		return fmt.Errorf("%w: ack request names %d replicas, the limit is %d", ErrMessage, len(d.Entries), maxAckRequestEntries)
 	}
 	return nil
 }
 
-// restart drops the state that belongs to an earlier life of the peer.
-func (e *Engine) restart(p *peer) {
-	e.end(p)
-	e.recovery.forgetResync(p)
-	p.its = nil
-	p.parts.drop()
+// resetPeer drops the state that belongs to an earlier life of the peer.
+func (e *Engine) resetPeer(p *peer) {
+	e.endExchange(p)
+	e.recovery.forgetPeer(p)
+	p.incoming = nil
+	p.assemblies.reset()
 	e.acks.Forget(p.name)
 	e.ackRequests.Forget(p.name)
-	e.crowd.forgetKnown(p)
-	e.live.resetLink(p.name)
-	p.lacking, p.answered, p.hlc, p.format, p.cells = 0, 0, 0, FormatBase, 0
+	e.peers.forgetCoverage(p)
+	e.broadcast.resetLink(p.name)
+	p.lacking, p.lastAnswered, p.hlc, p.format, p.cells = 0, 0, 0, FormatBase, 0
 	clear(p.pulls)
-	if t := p.trouble.kept; t != nil {
-		t.mended, t.types, t.served = time.Time{}, nil, served{}
+	if t := p.problems.ptr; t != nil {
+		t.gapRepairAt, t.modelTypes, t.servedRepair = time.Time{}, nil, servedRepair{}
 	}
 }
 
 // observePeer notes the sender's clock, so that this node's timestamps are later than all that it has seen.
 // It ignores a clock that is too far ahead.
 func (e *Engine) observePeer(now time.Time, p *peer, m *Message) {
-	e.crowd.count.add(p, -1)
-	defer e.crowd.count.add(p, +1)
-	p.heard, p.earlier, p.legacy = now, p.format < FormatClocks, p.format < FormatJoin
-	if e.clocks.isGuess(m) {
+	e.peers.counts.add(p, -1)
+	defer e.peers.counts.add(p, +1)
+	p.lastHeard, p.ownClock, p.legacy = now, p.format < FormatClocks, p.format < FormatJoin
+	if e.time.isUnverified(m) {
 		return
 	}
 	hlc := m.HLC
 	if hlc >= p.hlc { // a lower one comes from a delayed message, and does not show the present clock
 		p.hlc = hlc
-		p.slow = now.Sub(hlc.Time()) > e.cfg.MaxDrift
+		p.slowClock = now.Sub(hlc.Time()) > e.cfg.MaxDrift
 	}
-	if hlc <= e.clocks.limit(now) && !e.cfg.Unsafe.OwnClock {
-		e.clocks.observe(hlc)
+	if hlc <= e.time.maxAccepted(now) && !e.cfg.Unsafe.OwnClock {
+		e.time.observe(hlc)
 	}
 }

@@ -30,12 +30,12 @@ func TestRoundsLeaveStreamsOut(t *testing.T) {
 	others := func(s engine.Stats) uint64 {
 		return s.OpenHoles + s.UpdatesRedundant + s.UpdatesApplied - s.LiveApplied
 	}
-	rounds, came, more := w.sum(exchanges), w.sum(live), w.sum(others)
+	rounds, added, more := w.sum(exchanges), w.sum(live), w.sum(others)
 	w.overwrite(500 * time.Millisecond)
 	if n := w.sum(exchanges) - rounds; n < 8 {
 		t.Errorf("there were %d rounds, want at least 8", n)
 	}
-	if n := w.sum(live) - came; n < 1000 {
+	if n := w.sum(live) - added; n < 1000 {
 		t.Errorf("%d updates came over links, want at least 1000", n)
 	}
 	if n := w.sum(others) - more; n > 0 {

@@ -29,8 +29,8 @@ func (rc *recovery) wantsToSurvey(now time.Time, p *peer) bool {
 
 // isCurrent reports whether r is the present incarnation of this node or of a member.
 func (ro *roster) isCurrent(now time.Time, r *replica) bool {
-	p := ro.crowd.peers[r.id.Node]
-	return r.id == ro.state.self || p != nil && p.epoch == r.id.Epoch && ro.isMember(now, p) && !ro.state.isOver(r.id)
+	p := ro.peers.byName[r.id.Node]
+	return r.id == ro.state.self || p != nil && p.epoch == r.id.Epoch && ro.isMember(now, p) && !ro.state.isRetired(r.id)
 }
 
 // beginSurvey begins a survey, unless one is in progress.
@@ -44,9 +44,9 @@ func (st *state) beginSurvey() {
 	}
 }
 
-// noteDeparture discards the survey's progress if a live member goes away before its turn. That member
+// onDeparture discards the survey's progress if a live member goes away before its turn. That member
 // may have told one that was surveyed earlier about a delete.
-func (rc *recovery) noteDeparture(p *peer) {
+func (rc *recovery) onDeparture(p *peer) {
 	if p.state == PeerAlive && rc.state.needsResync() && !rc.state.survey.peers[p.name] {
 		rc.state.survey = survey{}
 	}
@@ -58,11 +58,11 @@ func (rc *recovery) isSurveyed(now time.Time) bool {
 	missing := func(p *peer) bool {
 		return !rc.state.survey.peers[p.name] && (p.state == PeerAlive || rc.roster.isMember(now, p))
 	}
-	if slices.ContainsFunc(rc.crowd.living, missing) || slices.ContainsFunc(rc.crowd.failed, missing) {
+	if slices.ContainsFunc(rc.peers.alive, missing) || slices.ContainsFunc(rc.peers.failed, missing) {
 		return false
 	}
-	v := rc.roster.takeView(now)
-	return len(rc.crowd.guests) > 0 || v.HasMajority() && !v.Has(members.Distant)
+	v := rc.roster.view(now)
+	return len(rc.peers.streamPeers) > 0 || v.HasMajority() && !v.Has(members.Distant)
 }
 
 // concludeSurvey makes this node clean if its survey is complete (R12). It stops waiting for the
@@ -74,13 +74,13 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 	rc.state.beginSurvey() // a node without members has no resyncs
 	for _, r := range slices.Clone(rc.state.lagging) {
 		if r.isBehind() && r.horizon <= rc.state.survey.horizon[r] && !rc.roster.isCurrent(now, r) {
-			rc.state.place(r, r.version, r.version)
+			rc.state.setBounds(r, r.version, r.version)
 			rc.stats.GivenUp++
 		}
 	}
 	if rc.state.needsResync() {
-		rc.state.dropVanished(out)
-		rc.state.becomeSure()
+		rc.state.dropPruned(out)
+		rc.state.clearResyncNeed()
 		rc.stats.GivenUp++
 	}
 	rc.state.survey, rc.resync = survey{}, resync{}

@@ -9,48 +9,48 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// askAtOnce is the maximum number of members that a starting or leaving node queries at a time.
-const askAtOnce = 16
+// maxConcurrentQueries is the maximum number of members that a starting or leaving node queries at a time.
+const maxConcurrentQueries = 16
 
-// firstSync is the state of the initial sync. See "Catching up" in gossip/docs/membership.md.
-type firstSync struct {
+// initialSync is the state of the initial sync. See "Catching up" in gossip/docs/membership.md.
+type initialSync struct {
 	cfg   *Config
 	state *state
-	crowd *crowd
+	peers *peerTable
 
-	silent   peerList         // peers that have sent no vector, or only a partial one
-	ahead    peerList         // peers whose goals this node may not have reached
-	starting bool             // the caller does not consider this node synced yet
-	active   bool             // Await has been called, and the sync is not complete
-	since    time.Time        // when Await was called
-	covered  time.Time        // when this node had received everything and began waiting to become clean, or zero
-	answers  int              // the number of peers that have sent their vectors
-	asked    bool             // askForGoals has started exchanges
-	vouched  bool             // this node has everything that some synced peer had
-	lost     map[string]*goal // the unreached goals of nodes that are no longer peers
+	silent         peerList         // peers that have sent no vector, or only a partial one
+	ahead          peerList         // peers whose goals this node may not have reached
+	starting       bool             // the caller does not consider this node synced yet
+	active         bool             // Await has been called, and the sync is not complete
+	since          time.Time        // when Await was called
+	reachedAt      time.Time        // when this node had received everything and began waiting to become clean, or zero
+	answers        int              // the number of peers that have sent their vectors
+	asked          bool             // askForGoals has started exchanges
+	hasSyncedState bool             // this node has everything that some synced peer had
+	lost           map[string]*goal // the unreached goals of nodes that are no longer peers
 }
 
 // A goal is the state that a peer reported in its version vector. The initial sync reaches the goal
 // when this node has received that state.
 type goal struct {
-	epoch uint64        // the incarnation that sent the vector, or 0 if none has
-	left  []DigestEntry // the vector entries that were ahead of this node, starting at the first that still is
-	worth worth
-	late  bool // the peer became a member after Await
+	epoch        uint64        // the incarnation that sent the vector, or 0 if none has
+	missing      []DigestEntry // the vector entries that were ahead of this node, starting at the first that still is
+	completeness completeness
+	late         bool // the peer became a member after Await
 }
 
-// worth describes how complete a peer's state was when it sent its vector.
-type worth uint8
+// completeness describes how complete a peer's state was when it sent its vector.
+type completeness uint8
 
 const (
-	partial   worth = iota // the peer knew that it was missing state, or did not report whether it was
-	plausible              // the peer was also starting, but did not know of any missing state
-	complete               // the peer was synced
+	partial   completeness = iota // the peer knew that it was missing state, or did not report whether it was
+	plausible                     // the peer was also starting, but did not know of any missing state
+	complete                      // the peer was synced
 )
 
-// worthOf returns the worth of the vector in a SYN or ACK. Earlier releases don't report whether they
+// completenessOf returns the worth of the vector in a SYN or ACK. Earlier releases don't report whether they
 // are synced, so they are assumed to be.
-func worthOf(p *peer, m *Message) worth {
+func completenessOf(p *peer, m *Message) completeness {
 	switch {
 	case p.format < FormatJoin || m.Kind == Ack && !m.Starting:
 		return complete
@@ -64,21 +64,21 @@ func worthOf(p *peer, m *Message) worth {
 // other new nodes do not rely on this node's state, and [Majority] and [All] are not confirmed until
 // this node has found a member. Passing false ends the sync that [Engine.Await] began.
 func (e *Engine) SetStarting(starting bool) {
-	if e.firstSync.starting = starting; !starting {
-		e.firstSync.endFirstSync()
+	if e.initialSync.starting = starting; !starting {
+		e.initialSync.end()
 	}
 }
 
 // Await begins the initial sync of a node that has just started. The goal is to get everything held
 // by the peers that are alive now, excluding stream peers. [Engine.Synced] reports when the sync is
 // complete.
-func (e *Engine) Await(now time.Time) { e.firstSync.begin(now) }
+func (e *Engine) Await(now time.Time) { e.initialSync.begin(now) }
 
-func (is *firstSync) begin(now time.Time) {
-	is.endFirstSync()
-	*is = firstSync{cfg: is.cfg, state: is.state, crowd: is.crowd, starting: is.starting, active: true, since: now}
-	for _, p := range is.crowd.living {
-		if !p.isGuest() {
+func (is *initialSync) begin(now time.Time) {
+	is.end()
+	*is = initialSync{cfg: is.cfg, state: is.state, peers: is.peers, starting: is.starting, active: true, since: now}
+	for _, p := range is.peers.alive {
+		if !p.isStreamPeer() {
 			p.goal = &goal{}
 			is.silent.add(p)
 		}
@@ -87,7 +87,7 @@ func (is *firstSync) begin(now time.Time) {
 
 // awaitLate includes a new member in the initial sync. Its state is required only if no earlier
 // member is synced.
-func (is *firstSync) awaitLate(p *peer) {
+func (is *initialSync) awaitLate(p *peer) {
 	if is.active && p.goal == nil {
 		p.goal = &goal{late: true}
 		is.silent.add(p)
@@ -96,8 +96,8 @@ func (is *firstSync) awaitLate(p *peer) {
 
 // stopAwaiting takes a node that is no longer a member out of the initial sync. If it has shown state
 // that this node lacks, that state is still awaited.
-func (is *firstSync) stopAwaiting(p *peer) {
-	if p.goal != nil && len(p.goal.left) > 0 {
+func (is *initialSync) stopAwaiting(p *peer) {
+	if p.goal != nil && len(p.goal.missing) > 0 {
 		if is.lost == nil {
 			is.lost = map[string]*goal{}
 		}
@@ -109,15 +109,15 @@ func (is *firstSync) stopAwaiting(p *peer) {
 }
 
 // dropGoal stops waiting for a node and its state.
-func (is *firstSync) dropGoal(name string) {
-	if p := is.crowd.peers[name]; p != nil {
+func (is *initialSync) dropGoal(name string) {
+	if p := is.peers.byName[name]; p != nil {
 		is.stopAwaiting(p)
 	}
 	delete(is.lost, name)
 }
 
-func (is *firstSync) endFirstSync() {
-	for _, p := range is.crowd.peerOrder {
+func (is *initialSync) end() {
+	for _, p := range is.peers.all {
 		p.goal = nil
 	}
 	is.silent, is.ahead, is.lost, is.active = nil, nil, nil, false
@@ -142,24 +142,24 @@ func (is *firstSync) endFirstSync() {
 //
 // If ok is false but may become true through the passage of time alone, due is that time. Synced
 // modifies the engine, so it must not run concurrently with readers.
-func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) { return e.firstSync.isDone(now) }
+func (e *Engine) Synced(now time.Time) (ok bool, due time.Time) { return e.initialSync.isDone(now) }
 
-func (is *firstSync) isDone(now time.Time) (ok bool, due time.Time) {
+func (is *initialSync) isDone(now time.Time) (ok bool, due time.Time) {
 	if !is.active {
 		return true, time.Time{}
 	}
 	if ok, due = is.hasAll(now); !ok {
-		is.covered = time.Time{}
+		is.reachedAt = time.Time{}
 		return false, due
 	}
-	if is.covered.IsZero() {
-		is.covered = now
+	if is.reachedAt.IsZero() {
+		is.reachedAt = now
 	}
-	if due = is.covered.Add(is.cfg.JoinTimeout); !is.state.isClean() && now.Before(due) {
+	if due = is.reachedAt.Add(is.cfg.JoinTimeout); !is.state.isClean() && now.Before(due) {
 		return false, due
 	}
 	if !is.starting {
-		is.endFirstSync()
+		is.end()
 	}
 	return true, time.Time{}
 }
@@ -168,22 +168,22 @@ func (is *firstSync) isDone(now time.Time) (ok bool, due time.Time) {
 // has everything that a synced peer had. If synced is false, a node that this one has not found may
 // hold the cluster's state.
 func (e *Engine) SyncSources() (answered, synced bool) {
-	return e.firstSync.answers > 0, e.firstSync.vouched
+	return e.initialSync.answers > 0, e.initialSync.hasSyncedState
 }
 
 // hasAll is [Engine.Synced] without the condition that this node is clean.
-func (is *firstSync) hasAll(now time.Time) (ok bool, due time.Time) {
-	is.noteReached(now)
+func (is *initialSync) hasAll(now time.Time) (ok bool, due time.Time) {
+	is.dropReached(now)
 	limit := is.since.Add(is.cfg.JoinTimeout)
 	for _, p := range is.ahead {
-		if !is.vouched || p.state == PeerAlive && !p.goal.late {
-			if is.state.hasRefused(p.goal.left[0].Replica) {
+		if !is.hasSyncedState || p.state == PeerAlive && !p.goal.late {
+			if is.state.hasRefused(p.goal.missing[0].Replica) {
 				due = limit
 			}
 			return false, due
 		}
 	}
-	if !is.vouched {
+	if !is.hasSyncedState {
 		return len(is.silent) == 0 && len(is.lost) == 0, time.Time{}
 	}
 	unheard := func(p *peer) bool { return p.state == PeerAlive && p.goal.epoch == 0 && !p.goal.late }
@@ -191,15 +191,15 @@ func (is *firstSync) hasAll(now time.Time) (ok bool, due time.Time) {
 }
 
 // hasAskedEnough reports whether a node that has the state of a synced peer stops waiting for silent ones.
-func (is *firstSync) hasAskedEnough(now time.Time) bool {
-	return is.answers >= askAtOnce || now.Sub(is.since) >= is.cfg.JoinTimeout
+func (is *initialSync) hasAskedEnough(now time.Time) bool {
+	return is.answers >= maxConcurrentQueries || now.Sub(is.since) >= is.cfg.JoinTimeout
 }
 
-// noteReached forgets the goals that this node has reached.
-func (is *firstSync) noteReached(now time.Time) {
+// dropReached forgets the goals that this node has reached.
+func (is *initialSync) dropReached(now time.Time) {
 	reached := func(g *goal) bool {
 		ok := is.reaches(now, g)
-		is.vouched = is.vouched || ok && g.worth == complete
+		is.hasSyncedState = is.hasSyncedState || ok && g.completeness == complete
 		return ok
 	}
 	is.ahead = slices.DeleteFunc(is.ahead, func(p *peer) bool { return reached(p.goal) })
@@ -208,65 +208,65 @@ func (is *firstSync) noteReached(now time.Time) {
 
 // isIncomplete reports whether this node lacks state that a peer has reported, or may lack the state
 // of a member that failed before it answered.
-func (is *firstSync) isIncomplete(now time.Time) bool {
-	is.noteReached(now)
+func (is *initialSync) isIncomplete(now time.Time) bool {
+	is.dropReached(now)
 	return len(is.ahead)+len(is.lost) > 0 || slices.ContainsFunc(is.silent, func(p *peer) bool { return p.state == PeerFailed })
 }
 
-// askForGoals starts exchanges with members whose vectors the initial sync still needs. The first
+// queryMembers starts exchanges with members whose vectors the initial sync still needs. The first
 // exchange with any peer brings most of the state, so the others wait until that has arrived.
-func (e *Engine) askForGoals(now time.Time, out *Output) {
-	s := &e.firstSync
-	if !s.active || s.answers == 0 || s.vouched && e.firstSync.hasAskedEnough(now) {
+func (e *Engine) queryMembers(now time.Time, out *Output) {
+	s := &e.initialSync
+	if !s.active || s.answers == 0 || s.hasSyncedState && e.initialSync.hasAskedEnough(now) {
 		return
 	}
-	if e.firstSync.noteReached(now); slices.ContainsFunc(e.firstSync.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
+	if e.initialSync.dropReached(now); slices.ContainsFunc(e.initialSync.ahead, func(p *peer) bool { return p.state == PeerAlive }) {
 		return
 	}
 	s.asked = true
-	e.askSome(now, e.firstSync.silent, func(p *peer) bool { return !s.vouched || p.goal.epoch == 0 }, out)
+	e.querySome(now, e.initialSync.silent, func(p *peer) bool { return !s.hasSyncedState || p.goal.epoch == 0 }, out)
 }
 
-// askSome starts exchanges with up to askAtOnce live peers in all for which wanted returns true,
+// querySome starts exchanges with up to askAtOnce live peers in all for which wanted returns true,
 // beginning at a random index. Exchanges that are already in progress count toward the limit.
-func (e *Engine) askSome(now time.Time, all peerList, wanted func(*peer) bool, out *Output) {
+func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool, out *Output) {
 	if len(all) == 0 {
 		return
 	}
-	first, left := e.cfg.Rand.Intn(len(all)), askAtOnce
+	first, left := e.cfg.Rand.Intn(len(all)), maxConcurrentQueries
 	for i := 0; i < len(all) && left > 0; i++ {
 		if p := all[(first+i)%len(all)]; p.state == PeerAlive && wanted(p) {
 			if left--; !e.isBusy(now, p) {
-				e.begin(now, p, out)
+				e.startExchange(now, p, out)
 			}
 		}
 	}
 }
 
-// hearGoal records the vector in a SYN or ACK as the peer's goal, if it is the first one from the
+// observeVector records the vector in a SYN or ACK as the peer's goal, if it is the first one from the
 // peer's current incarnation, or has a higher worth than the previous one.
-func (is *firstSync) hearGoal(p *peer, m *Message, theirs *vector.Vector) {
-	if is.state.isOver(m.From) {
+func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector) {
+	if is.state.isRetired(m.From) {
 		return
 	}
-	if g := p.guest.get().goal; g != nil && g.epoch != m.From.Epoch {
-		g.epoch, g.left = m.From.Epoch, is.shownBeyond(m, theirs)
+	if g := p.stream.get().goal; g != nil && g.epoch != m.From.Epoch {
+		g.epoch, g.missing = m.From.Epoch, is.entriesAhead(m, theirs)
 	}
-	g, worth := p.goal, worthOf(p, m)
-	if g == nil || g.epoch == m.From.Epoch && (worth <= g.worth || is.vouched) {
+	g, level := p.goal, completenessOf(p, m)
+	if g == nil || g.epoch == m.From.Epoch && (level <= g.completeness || is.hasSyncedState) {
 		return
 	}
 	if g.epoch == 0 {
 		is.answers++
 	}
-	g.epoch, g.left, g.worth = m.From.Epoch, is.shownBeyond(m, theirs), worth
+	g.epoch, g.missing, g.completeness = m.From.Epoch, is.entriesAhead(m, theirs), level
 	delete(is.lost, p.name)
-	is.silent.set(p, worth == partial)
+	is.silent.set(p, level == partial)
 	is.ahead.add(p)
 }
 
-// shownBeyond returns the entries of the vector in a SYN or ACK that exceed this node's.
-func (is *firstSync) shownBeyond(m *Message, theirs *vector.Vector) (all []DigestEntry) {
+// entriesAhead returns the entries of the vector in a SYN or ACK that exceed this node's.
+func (is *initialSync) entriesAhead(m *Message, theirs *vector.Vector) (all []DigestEntry) {
 	if m.SaysEqual() {
 		return nil
 	}
@@ -279,31 +279,31 @@ func (is *firstSync) shownBeyond(m *Message, theirs *vector.Vector) (all []Diges
 }
 
 // reaches reports whether this node has every update in g, except for those that it cannot accept.
-func (is *firstSync) reaches(now time.Time, g *goal) bool {
-	for ; len(g.left) > 0; g.left = g.left[1:] {
-		d := g.left[0]
+func (is *initialSync) reaches(now time.Time, g *goal) bool {
+	for ; len(g.missing) > 0; g.missing = g.missing[1:] {
+		d := g.missing[0]
 		r := is.state.lookup(d.Replica)
 		switch {
 		case is.state.isKnown(clock.Dot(d.Entry)):
 		case r == nil && len(is.state.order) >= is.cfg.MaxReplicas:
-		case r != nil && r.wait.get().awaited == clock.Dot{} && is.state.isHeld(now, r):
+		case r != nil && r.hold.get().dependency == clock.Dot{} && is.state.isHeld(now, r):
 		case is.state.hasRefused(d.Replica) && !now.Before(is.since.Add(is.cfg.JoinTimeout)):
 		default:
 			return false
 		}
 	}
-	g.left = nil
+	g.missing = nil
 	return true
 }
 
-// refusedMost limits the number of replicas for which a rejected update is remembered. A sender can
+// maxRefused limits the number of replicas for which a rejected update is remembered. A sender can
 // invent any number of replicas. Forgetting one is harmless, because rejected updates are sent again.
-const refusedMost = 1024
+const maxRefused = 1024
 
 // Refused tells the engine that the caller removed the update d from a message, for example because
 // its signature was invalid.
 func (e *Engine) Refused(d clock.Dot) {
-	if e.state.refused == nil || len(e.state.refused) >= refusedMost {
+	if e.state.refused == nil || len(e.state.refused) >= maxRefused {
 		e.state.refused = map[clock.Replica]clock.Version{}
 	}
 	e.state.refused[d.Replica] = d.Version

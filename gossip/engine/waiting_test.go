@@ -121,16 +121,16 @@ func TestEachUpdateWaitsForWhatItBuildsOn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
 	n := w.nodes[0]
-	living, over, r := clock.Replica{Node: "living"}, clock.Replica{Node: "over", Epoch: 1}, clock.Replica{Node: "r"}
+	living, retired, r := clock.Replica{Node: "living"}, clock.Replica{Node: "over", Epoch: 1}, clock.Replica{Node: "r"}
 	n.e.SetPeer(w.now, "peer", engine.PeerAlive)
 	one, two := updateOf(r, 1, "k1"), updateOf(r, 2, "k2")
-	one.Deps, two.Deps = clock.NewDots([]clock.Dot{{Replica: living, Version: 1}}), clock.NewDots([]clock.Dot{{Replica: over, Version: 1}})
+	one.Deps, two.Deps = clock.NewDots([]clock.Dot{{Replica: living, Version: 1}}), clock.NewDots([]clock.Dot{{Replica: retired, Version: 1}})
 	exchange := uint64(0)
 	knows := func(want clock.Version, why string, batches ...engine.Batch) {
 		t.Helper()
 		exchange++
 		m := message(engine.Push, exchange, batches...)
-		m.Retired = []engine.Retirement{{Node: over.Node, Gone: over.Epoch + 1}}
+		m.Retired = []engine.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
 		give(t, w, n, m)
 		if got := n.e.Vector().Version(r); got != want {
 			t.Fatalf("%s: it knows %d of the updates, want %d", why, got, want)

@@ -22,7 +22,7 @@ func (w *world) flood(n *node, each int, d time.Duration) {
 // A window grows while it is full and receipts come soon, and shrinks while they come late.
 func TestWindowFollowsReceipts(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 2, rare)
+	w := linked(t, 1, 2, lazy)
 	w.lax = true // for speed
 	a, b := w.nodes[0], w.nodes[1]
 	first := a.e.Window(b.name)
@@ -51,7 +51,7 @@ func TestWindowFollowsReceipts(t *testing.T) {
 func TestWindowOfDistantPeer(t *testing.T) {
 	t.Parallel()
 	for _, jitter := range []time.Duration{0, 8 * time.Millisecond} {
-		w := linked(t, 1, 2, rare)
+		w := linked(t, 1, 2, lazy)
 		w.lax = true // for speed
 		begin := w.now
 		w.lag = func(string, string, bool) time.Duration {
@@ -73,7 +73,7 @@ func TestWindowOfDistantPeer(t *testing.T) {
 // after a second not even if it is the only one.
 func TestRoom(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, rare)
+	w := linked(t, 1, 4, lazy)
 	w.lax = true // for speed
 	a := w.nodes[0]
 	stick := func(peers ...*node) {
@@ -81,7 +81,7 @@ func TestRoom(t *testing.T) {
 			w.lanes[[2]string{a.name, p.name}].stuck = true
 		}
 	}
-	if alone := newWorld(t, 1, 1, rare).nodes[0].e.Room(); alone != math.MaxInt {
+	if alone := newWorld(t, 1, 1, lazy).nodes[0].e.Room(); alone != math.MaxInt {
 		t.Errorf("without links there is room for %d", alone)
 	}
 	stick(w.nodes[1])
@@ -104,7 +104,7 @@ func TestRoom(t *testing.T) {
 // it, and for ever if all of it is little.
 func TestUnsent(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, rare)
+	w := linked(t, 1, 4, lazy)
 	w.lax = true // for speed
 	a := w.nodes[0]
 	unsent := func(key string) bool { return a.e.Unsent("s", []byte(key), a.e.Spread()) }
@@ -133,7 +133,7 @@ func TestUnsent(t *testing.T) {
 // lagging returns two linked nodes. Receipts of the second came soon; now each of its messages
 // takes as long as late says.
 func lagging(t *testing.T, late func() time.Duration) (w *world, a, b *node) {
-	w = linked(t, 1, 2, rare)
+	w = linked(t, 1, 2, lazy)
 	w.lax = true // for speed
 	a, b = w.nodes[0], w.nodes[1]
 	w.flood(a, 5, 100*time.Millisecond)
@@ -178,7 +178,7 @@ func TestLinkRestsEvenly(t *testing.T) {
 		messages++
 		return late[messages%len(late)]
 	})
-	var came []time.Time
+	var added []time.Time
 	for i, seen := 0, uint64(0); i < 10_000; i++ {
 		if i == 2500 {
 			late = []time.Duration{0, 120 * time.Millisecond}
@@ -186,16 +186,16 @@ func TestLinkRestsEvenly(t *testing.T) {
 		w.mustWrite(a, "s", fmt.Sprint("k", i%25), strings.Repeat("x", 2000))
 		w.pass(400 * time.Microsecond)
 		if n := b.e.Stats().LiveApplied; n != seen {
-			if came, seen = append(came, w.now), n; i < 2500 {
-				came = nil
+			if added, seen = append(added, w.now), n; i < 2500 {
+				added = nil
 			}
 		}
 	}
-	if len(came) < 5 {
-		t.Fatalf("in three seconds messages came at %v", came)
+	if len(added) < 5 {
+		t.Fatalf("in three seconds messages came at %v", added)
 	}
-	for i := 1; i < len(came); i++ {
-		if gap := came[i].Sub(came[i-1]); gap < 300*time.Millisecond {
+	for i := 1; i < len(added); i++ {
+		if gap := added[i].Sub(added[i-1]); gap < 300*time.Millisecond {
 			t.Errorf("a message came %v after the last one", gap)
 		}
 	}
