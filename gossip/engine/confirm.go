@@ -129,12 +129,6 @@ func (e *Engine) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	return names, have + 1
 }
 
-// canConfirm reports whether a peer is one of the members among which Copies are counted: it is alive, or
-// failed not long ago, and was not declared lost.
-func (ro *roster) canConfirm(now time.Time, p *peer) bool {
-	return !p.isStreamPeer() && ro.isMember(now, p) && !ro.state.isRetired(clock.Replica{Node: p.name, Epoch: p.epoch})
-}
-
 // requestAcks sends an inquiry to live members that have not confirmed all writes. With again it also asks
 // those that have not answered the last one. Members with links come first, and among them the names that
 // follow this node's, so that not all nodes ask the same members.
@@ -209,3 +203,22 @@ func (e *Engine) recordLegacyAck(p *peer, m *Message) {
 	}
 	e.acks.Record(p.name, e.Written(), digest)
 }
+
+// answerAckRequests answers the ack requests whose writes this node has by now.
+func (e *Engine) answerAckRequests(now time.Time, out *Output) {
+	seen := func(d clock.Dot) bool {
+		seen, _ := e.HasSeen(d)
+		return seen
+	}
+	for _, q := range e.ackRequests.Ready(now, seen) {
+		m := e.newMessage(now, e.peers.byName[q.From], Receipt, 0)
+		for _, d := range q.Writes {
+			d.Version = max(d.Version, e.state.versionOf(d.Replica))
+			m.Digest.Entries = append(m.Digest.Entries, d)
+		}
+		out.Send = append(out.Send, Envelope{To: q.From, Stream: e.broadcast.links.To(q.From) != nil, Stored: true, Message: m})
+	}
+}
+
+// maxAckRequestEntries is the largest number of replicas in an inquiry.
+const maxAckRequestEntries = 16

@@ -67,7 +67,7 @@ func TestPeersAndReplicasAreSmall(t *testing.T) {
 // What is kept of a guest goes with it.
 func TestGuestIsForgotten(t *testing.T) {
 	t.Parallel()
-	p := &peer{name: "a"}
+	p := &peer{name: "a", state: PeerRemoved}
 	c := newPeerTable("b", func(_, _ string) uint64 { return 0 })
 	c.add(p)
 	c.setRole(p, streamPeer)

@@ -5,9 +5,25 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
+
+// upstreams makes a follower collect the tombstones that the clusters of its upstreams have collected.
+type upstreams struct {
+	cfg    *Config
+	state  *state
+	peers  *peerTable
+	roster *roster
+	hasher *updates.Hasher
+
+	follows          bool                     // this node has followed another one
+	accepting        bool                     // isHome has been true
+	collectedThrough clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
+	kept             []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
+}
 
 // SetFollower adds the named node as a follower, or removes it if here is false. A follower
 // receives the updates that it requests, and new updates immediately. This node ignores the
@@ -211,4 +227,40 @@ func (up *upstreams) requeueKept() {
 		up.state.collectable.Add(item, up.state.countDead)
 	}
 	up.kept = nil
+}
+
+// target is a vector that nodes are to reach. To check a node, it is enough to look where that differs from
+// this one, and at what this one lacked. So the check stays cheap, however old the vector is.
+type target struct {
+	want    *vector.Vector
+	missing []DigestEntry // what this node did not know of it, …
+	era     uint64        // … in this era: within one, it goes on knowing the rest
+}
+
+func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
+	t := &target{want: v, era: st.era}
+	for d, own := range vector.Differences(v, st.snapshot(now)) {
+		if d.Version > own.Version {
+			t.missing = append(t.missing, d)
+		}
+	}
+	return t
+}
+
+// reachesTarget reports whether has includes all of a target, except for vanished replicas.
+func (st *state) reachesTarget(now time.Time, has *vector.Vector, t *target) bool {
+	if t.era != st.era {
+		*t = *st.newTarget(now, t.want)
+	}
+	for _, d := range t.missing {
+		if has.Version(d.Replica) < d.Version && !st.isPruned(d.Replica) {
+			return false
+		}
+	}
+	for d := range vector.Differences(has, st.snapshot(now)) {
+		if d.Version < t.want.Version(d.Replica) && !st.isPruned(d.Replica) {
+			return false
+		}
+	}
+	return true
 }

@@ -172,3 +172,107 @@ func (bc *broadcaster) forgetReplica(r *replica) {
 	bc.links.Forget(r)
 	bc.writers = slices.DeleteFunc(bc.writers, func(o *replica) bool { return o == r })
 }
+
+// Neighbours returns the peers to which this node wants links. In a cluster of up to Config.Mesh
+// nodes, these are all live peers. In a larger one, they are the next node on a ring and a few
+// others, chosen by hashing node names. Each node then has about log2(N) + 3 links, including
+// incoming ones. The links connect all nodes, and few of them change when a node joins or leaves.
+//
+// The engine never modifies the returned slice.
+func (e *Engine) Neighbours() []string {
+	e.broadcast.updateNeighbors()
+	return e.broadcast.wanted
+}
+
+// isSparse reports whether this node passes on what is new.
+func (bc *broadcaster) isSparse() bool {
+	bc.updateNeighbors()
+	return bc.sparse
+}
+
+// isLinked reports whether all wanted links are there: then links carry what is new.
+func (bc *broadcaster) isLinked() bool {
+	bc.updateNeighbors()
+	return bc.linked
+}
+
+func (bc *broadcaster) updateNeighbors() {
+	if !bc.stale {
+		return
+	}
+	bc.stale, bc.sparse, bc.hasStreams = false, len(bc.peers.alive) >= bc.cfg.Mesh, len(bc.peers.followers) > 0 || len(bc.peers.streamPeers) > 0
+	if bc.sparse {
+		bc.wanted = bc.peers.neighbors.Wanted()
+	} else {
+		bc.wanted = slices.Collect(bc.peers.alive.names)
+	}
+	bc.linked = len(bc.wanted) > 0 && !slices.ContainsFunc(bc.wanted, func(name string) bool { return bc.links.To(name) == nil })
+}
+
+// What a writer's link brings without a gap needs nobody else to bring it. While it comes,
+// this node tells the peers of its exchanges to leave it out, as what it holds back: under
+// load they always know something that is on its way here, too, and would send it with open
+// holes (R4).
+//
+// A link that loses something shows that by a gap, or it breaks; one that has nothing more
+// to say is not relied on after two Intervals. A node that has been dirty for long, or waits to
+// be reset, takes what it can get (R5, R9).
+
+// linkTrust returns for how long a link is relied on after it has brought something, which must not
+// have been made longer ago than that.
+func (bc *broadcaster) linkTrust() time.Duration { return 2 * bc.cfg.Interval }
+
+// recordStreamed notes which batches of a live message were its sender's own, and applied to
+// their ends not long after it was made.
+func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		r := bc.state.lookup(b.Replica)
+		if r == nil || b.Replica != m.From {
+			continue
+		}
+		if r.streamedAt = (time.Time{}); r.version >= b.Through && now.Sub(m.HLC.Time()) < bc.linkTrust() {
+			r.streamedAt = now
+		}
+	}
+}
+
+// isStreamed reports whether a link to its writer brings what is new of a replica.
+func (e *Engine) isStreamed(now time.Time, r *replica) bool {
+	return !r.streamedAt.IsZero() && now.Sub(r.streamedAt) < e.broadcast.linkTrust() && e.broadcast.links.To(r.id.Node) != nil &&
+		!e.IsUnsure() && !e.wantsResync(now) && !e.recovery.isFetching(now)
+}
+
+// clearStreamed relies on a peer's link no more, until it has brought something again.
+func (bc *broadcaster) clearStreamed(peer string) {
+	for _, r := range bc.state.order.ofNode(peer) {
+		r.streamedAt = time.Time{}
+	}
+}
+
+// streamedEntries returns the entries of a vector that a peer is to leave out: what is streamed, and what
+// this node itself writes. Where links bring that, the peer may have more of it than the digest
+// says by the time it answers.
+func (e *Engine) streamedEntries(now time.Time, mine *vector.Vector) []DigestEntry {
+	if e.Links() == 0 {
+		return nil
+	}
+	var all []DigestEntry
+	leaveOut := func(id clock.Replica) {
+		if v := mine.Version(id); v > 0 {
+			all = append(all, DigestEntry{Entry: clock.Entry{Replica: id, Version: v}, Held: true})
+		}
+	}
+	leaveOut(e.state.self)
+	for _, l := range e.broadcast.links.All() {
+		p := e.peers.byName[l.Peer]
+		if p == nil {
+			continue
+		}
+		if r := e.state.lookup(clock.Replica{Node: p.name, Epoch: p.epoch}); r != nil && e.isStreamed(now, r) {
+			leaveOut(r.id)
+		}
+	}
+	slices.SortFunc(all, func(a, b DigestEntry) int { return a.Replica.Compare(b.Replica) })
+	return all
+}

@@ -1,0 +1,389 @@
+package engine
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/collect"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// collector decides when this node writes a report, and when it collects tombstones (R6 to R8).
+type collector struct {
+	cfg    *Config
+	state  *state
+	roster *roster
+
+	reportedAt time.Time       // when this node last reported
+	collectAt  time.Time       // when the next collection is due
+	unfinished bool            // the last collection stopped at its limit, with more to do
+	stableAt   clock.Timestamp // the latest stable time (R7), or 0 if there is none
+	blocked    bool            // something was still waiting after the last collection
+}
+
+// StableTime returns the most recently computed stable time, up to which all members know every
+// update (R7). It returns 0 if that time is unknown or nothing is waiting to be collected.
+func (e *Engine) StableTime() clock.Timestamp { return e.collector.stableAt }
+
+// Stable returns the same time as [Engine.StableTime]. If something is waiting to be collected, it
+// also returns the reasons for the delay, which takes time proportional to the number of nodes.
+func (e *Engine) Stable() (through clock.Timestamp, why []string) {
+	for _, o := range e.collector.obstacles() {
+		why = append(why, o.Reason)
+	}
+	return e.collector.stableAt, why
+}
+
+// Awaited returns the sorted names of the nodes that tombstone collection is waiting for. It takes
+// time proportional to the number of nodes.
+func (e *Engine) Awaited() (nodes []string) {
+	for _, o := range e.collector.obstacles() {
+		if o.Node != "" {
+			nodes = append(nodes, o.Node)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// obstacles returns what stands against a stable time, if something did at the last look: O(nodes).
+func (gc *collector) obstacles() (why []members.Obstacle) {
+	if !gc.blocked {
+		return nil
+	}
+	if !gc.state.isClean() {
+		why = append(why, members.Obstacle{Node: gc.state.self.Node, Reason: "this node is not clean"})
+	}
+	if gc.state.tooManyHeads {
+		why = append(why, members.Obstacle{Reason: "there are more replicas than MaxReplicas"})
+	}
+	return append(why, gc.state.census.Obstacles(updates.NewHasher(gc.cfg.Cluster))...) // its own: others may read, too
+}
+
+const (
+	// maxCollectPerTick bounds how many updates one Tick collects, so that it does not hold its
+	// caller's lock for more than about half a millisecond (BenchmarkCollect).
+	maxCollectPerTick = 256
+	// collectPause is how long it is until the next Tick collects more: others get the lock in between.
+	collectPause = time.Microsecond
+)
+
+// enqueue notes an update that is retained from now on, if it is dead or will expire.
+func (st *state) enqueue(r *replica, u *model.Update) {
+	if !u.Collectable() {
+		return
+	}
+	switch s := st.spaces[u.Space]; {
+	case s.isDead(u):
+		st.collectable.Add(collect.Item[*replica]{Time: deadSince(u), Replica: r, Version: u.Version}, st.countDead)
+	case s.expirer != nil && u.Expires != 0:
+		st.expiries.Add(collect.Item[*replica]{Time: u.Expires, Replica: r, Version: u.Version}, st.countExpiring)
+	}
+}
+
+// countDead counts the updates that wait to be collected, in attached spaces.
+func (st *state) countDead() int {
+	n := 0
+	for _, s := range st.spaceOrder {
+		if s.model != nil {
+			n += s.tombstones + s.expired
+		}
+	}
+	return n
+}
+
+// runCollection writes a report when one is due and collects what has become stable; both at
+// most once per Interval or ReportInterval, or as soon as may be while collecting is not
+// finished, and neither where nothing waits.
+func (e *Engine) runCollection(now time.Time) {
+	if !e.cfg.Collect || now.Before(e.collector.collectAt) {
+		return
+	}
+	e.collector.collectAt, e.collector.unfinished = now.Add(min(e.cfg.Interval, e.cfg.ReportInterval)), false
+	e.state.releasePruned()
+	if e.upstreams.collect(now) {
+		e.collector.collectSoon(now)
+		return
+	}
+	if e.cfg.Unsafe.Grace > 0 {
+		e.collector.collectSome(now, clock.TimestampOf(now.Add(-e.cfg.Unsafe.Grace)))
+		return
+	}
+	for e.state.collectable.Len() > 0 && !e.state.collectable.First().IsRetained() {
+		e.state.collectable.Pop()
+	}
+	if e.peers.counts.legacy == 0 {
+		e.changeSeats(now, e.roster.view(now).BeginMoves(e.time.now(now)))
+	}
+	v := e.roster.view(now)
+	if e.collector.reportDue(now, v) {
+		e.changeSeats(now, v.EndMoves())
+		e.writeReport(now, e.roster.view(now))
+		v = e.roster.view(now)
+	}
+	waits := e.state.countDead() > 0 || v.Has(members.Former)
+	if e.collector.stableAt = 0; waits && e.Clean() && !e.state.tooManyHeads {
+		e.collector.stableAt = v.Stable(e.time.hlc.Last())
+	}
+	if e.collector.stableAt > 0 {
+		e.collector.forgetHeads(now, v)
+		e.collector.collectSome(now, e.collector.stableAt)
+		e.proposePruning(now, e.collector.stableAt)
+	}
+	e.collector.blocked = waits && (e.collector.stableAt == 0 || e.state.countDead() > 0)
+}
+
+// OldestDead returns the approximate time at which the oldest uncollected tombstone was written or
+// the oldest uncollected update expired. It considers only attached spaces, and returns 0 if
+// nothing is waiting to be collected.
+func (e *Engine) OldestDead() clock.Timestamp {
+	if e.state.collectable.Len() == 0 || e.state.countDead() == 0 {
+		return 0
+	}
+	return e.state.collectable.First().Time
+}
+
+// collectSome collects, and if some is left sees to it that a Tick comes soon. That one
+// looks anew at what is stable.
+func (gc *collector) collectSome(now time.Time, through clock.Timestamp) {
+	if gc.state.collect(through) {
+		gc.collectSoon(now)
+	}
+}
+
+// collectSoon sees to it that the next Tick collects more.
+func (gc *collector) collectSoon(now time.Time) {
+	gc.unfinished, gc.collectAt = true, now.Add(collectPause)
+}
+
+// collect drops what is dead up to a stable time, in attached spaces, and raises the
+// floors of its replicas (R8). It reports whether some is left for the next Tick.
+func (st *state) collect(through clock.Timestamp) (more bool) {
+	for n := 0; n < maxCollectPerTick && st.isDue(through); n++ {
+		if item := st.collectable.Pop(); st.collectOne(item, through) {
+			st.collected = max(st.collected, item.Time)
+		}
+	}
+	return st.isDue(through)
+}
+
+// isDue reports whether something waits that may be collected when this time is stable.
+func (st *state) isDue(through clock.Timestamp) bool {
+	return st.collectable.Len() > 0 && st.collectable.First().Time <= through
+}
+
+// collectOne drops an update if it is retained, and was dead at a time.
+func (st *state) collectOne(item collect.Item[*replica], through clock.Timestamp) bool {
+	en, ok := item.Replica.log.Get(item.Version)
+	if !ok {
+		return false
+	}
+	u := en.Update
+	s := st.spaces[u.Space]
+	if s.model == nil || !s.isDead(u) || deadSince(u) > through {
+		return false
+	}
+	s.model.Discard(u)
+	st.removeFromLog(s, item.Replica, u)
+	st.liftFloor(item.Replica, item.Version)
+	st.countCollected(u)
+	return true
+}
+
+// collectThrough drops the tombstones and expired updates of a replica up to a version, which others have
+// collected already. An expired update goes only if it had expired by the time hlc.
+func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Timestamp) {
+	if floor > r.version {
+		return
+	}
+	st.liftFloor(r, floor)
+	var dead []*model.Update
+	for en := range r.log.After(0) {
+		if en.Update.Version > r.floor {
+			break
+		}
+		if u := en.Update; st.spaces[u.Space].isDead(u) && deadSince(u) <= max(u.Time, hlc) {
+			dead = append(dead, u)
+		}
+	}
+	for _, u := range dead {
+		s := st.spaces[u.Space]
+		s.model.Discard(u)
+		st.removeFromLog(s, r, u)
+		st.countCollected(u)
+	}
+}
+
+func (st *state) countCollected(u *model.Update) {
+	st.stats.Collected++
+	st.stats.CollectedBytes += uint64(bytesOf(u))
+}
+
+// liftFloor raises the floor of r.
+func (st *state) liftFloor(r *replica, floor clock.Version) {
+	if floor > r.floor {
+		st.touch(r)
+		r.floor = floor
+		st.floorRaises++
+		st.collecting = true
+	}
+}
+
+// reportIntervalPerNode times the number of members is the least time between two reports of one member
+// in a large cluster (R6).
+const reportIntervalPerNode = 50 * time.Millisecond
+
+// mergeReports keeps those of a message that are newer than what is here.
+func (e *Engine) mergeReports(now time.Time, all []Report, out *Output) {
+	for i := range all {
+		if r := &all[i]; r.Member.Node == e.state.self.Node && r.Member.Epoch > e.state.self.Epoch && r.Member.Epoch < math.MaxUint64 {
+			e.renewIncarnation(now, r.Member, out) // another life of this node reported (R1)
+		}
+		if r := &all[i]; r.Member.Node != "" && len(r.Member.Node) <= MaxName && r.Member != e.state.self {
+			e.roster.mergeReport(now, r)
+		}
+	}
+}
+
+// addReports puts reports into a message to a peer whose reports have this sum, if
+// it has others, and as many as there is room for.
+func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
+	if e.peers.followers[p.name] {
+		m.Reports = e.upstreams.followerReports()
+		return
+	}
+	if theirs == e.roster.reports.Sum() {
+		return
+	}
+	all := e.roster.reports.Choose(e.cfg.Rand)
+	if m.Reports = all; e.packer.hasRoom(m) {
+		return
+	}
+	m.Reports = all[:sort.Search(len(all), func(i int) bool {
+		m.Reports = all[:i+1]
+		return !e.packer.hasRoom(m)
+	})]
+}
+
+// reportDue reports whether this node should write a report: tombstones wait for it,
+// here or at somebody who has reported since; and not too often. A node that is not clean
+// reports only so that seats can change.
+func (gc *collector) reportDue(now time.Time, v members.View) bool {
+	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsToMove() || now.Sub(gc.reportedAt) < gc.roster.reportInterval {
+		return false
+	}
+	return gc.hasWork(v) || v.Waits(gc.state.self)
+}
+
+// hasWork reports whether something waits here to be collected, or replicas to vanish, or
+// others to hear what was collected here, or a seat to change.
+func (gc *collector) hasWork(v members.View) bool {
+	return v.Has(members.Former) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsToMove()
+}
+
+// mustAnnounce reports whether this node has collected something that its own report does not cover:
+// the others need that.
+func (gc *collector) mustAnnounce() bool {
+	own := gc.roster.reports.Of(gc.state.self.Node)
+	return gc.state.collected > 0 && (own == nil || own.Member != gc.state.self || own.Safe < gc.state.collected)
+}
+
+// writeReport writes this node's report.
+func (e *Engine) writeReport(now time.Time, v members.View) {
+	e.collector.reportedAt = now
+	e.stats.Reports++
+	written := e.time.hlc.Next(e.Time(now))
+	r := &Report{
+		Member: e.state.self, Head: e.state.lookup(e.state.self).version, HLC: written,
+		View: v.Hash, Outside: v.Outside, Waits: e.collector.hasWork(v), Seats: e.roster.seats.Stamp(),
+	}
+	if e.Clean() {
+		r.Safe = v.Safe(written)
+		e.state.retired.Agree(v.Proof(), e.state.changes)
+	}
+	e.roster.mergeReport(now, r)
+	e.Hurry(now)
+}
+
+// recordHead notes that a replica has versions up to here, known or not (R7).
+func (st *state) recordHead(id clock.Replica, version clock.Version) {
+	if version == 0 {
+		return
+	}
+	if st.isRetired(id) {
+		final, ok := st.final(id)
+		if !ok || st.isPruned(id) {
+			return // what is not here is not waited for
+		}
+		version = min(version, final)
+	}
+	if r := st.lookup(id); r != nil {
+		if version > r.head {
+			st.touch(r)
+			r.head = version
+		}
+		return
+	}
+	if _, ok := st.heads[id]; !ok && len(st.heads) >= st.cfg.MaxReplicas {
+		st.tooManyHeads = true
+		return
+	}
+	if version > st.heads[id] {
+		st.heads[id] = version
+		st.journal.head(id)
+	}
+}
+
+// forgetHeads forgets the updates of former members that are known to exist and that no member has.
+func (gc *collector) forgetHeads(now time.Time, v members.View) {
+	for _, node := range v.With(members.Missing) {
+		for _, r := range gc.state.order.ofNode(node) {
+			if !gc.roster.isCurrent(now, r) {
+				gc.state.touch(r)
+				r.head = r.version
+			}
+		}
+	}
+	for id := range gc.state.heads { // order: Changes sorts them
+		gc.state.journal.head(id)
+	}
+	clear(gc.state.heads)
+}
+
+// recordHeads notes what a digest shows to exist.
+func (st *state) recordHeads(digest []DigestEntry) {
+	if len(digest) < len(st.order)/8 {
+		for _, d := range digest {
+			st.recordHead(d.Replica, d.Version)
+		}
+		return
+	}
+	i := 0
+	for _, d := range digest {
+		for i < len(st.order) && st.order[i].id.Compare(d.Replica) < 0 {
+			i++
+		}
+		if st.retired.Len() == 0 && i < len(st.order) && st.order[i].id == d.Replica {
+			if r := st.order[i]; d.Version > r.head {
+				st.touch(r)
+				r.head = d.Version
+			}
+		} else {
+			st.recordHead(d.Replica, d.Version)
+		}
+	}
+}
+
+// withoutPruned returns the entries of a digest that are not of vanished replicas: who has
+// not heard of that still names them.
+func (st *state) withoutPruned(digest []DigestEntry) []DigestEntry {
+	if st.retired.Len() == 0 || !slices.ContainsFunc(digest, func(d DigestEntry) bool { return st.isPruned(d.Replica) }) {
+		return digest
+	}
+	return slices.DeleteFunc(slices.Clone(digest), func(d DigestEntry) bool { return st.isPruned(d.Replica) })
+}

@@ -1,0 +1,232 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Self returns the replica ID under which this node currently writes. It changes when the node
+// starts a new incarnation (R1).
+func (e *Engine) Self() clock.Replica { return e.state.self }
+
+// Published returns the highest version of this node's own updates that a peer is known to have.
+func (e *Engine) Published() clock.Version { return e.incarnation.published }
+
+// LastVersion returns the version of the latest update that this incarnation wrote, or 0 if there
+// is none.
+func (e *Engine) LastVersion() clock.Version {
+	if r := e.state.replicas[e.state.self]; r != nil { // not lookup, which only one goroutine may call at a time
+		return r.version
+	}
+	return 0
+}
+
+// Clean reports whether this node is clean: its state is exactly the result of applying every
+// update that its version vector covers (R4).
+func (e *Engine) Clean() bool { return e.state.isClean() }
+
+// Vector returns a copy of the version vector, which records for each replica the version up to
+// which all updates are known. Pruned replicas are omitted.
+func (e *Engine) Vector() clock.Vector {
+	entries := make([]clock.Entry, 0, len(e.state.order))
+	for _, r := range e.state.order {
+		if !r.pruned {
+			entries = append(entries, clock.Entry{Replica: r.id, Version: r.version})
+		}
+	}
+	return clock.NewVector(entries)
+}
+
+// Replicas returns the number of entries in [Engine.Vector].
+func (e *Engine) Replicas() int {
+	n := 0
+	for _, r := range e.state.order {
+		if !r.pruned && r.version > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// Horizon returns a copy of the horizon: the versions that the vector must reach before the node
+// can be clean (R4).
+func (e *Engine) Horizon() clock.Vector {
+	entries := make([]clock.Entry, 0, len(e.state.order))
+	for _, r := range e.state.order {
+		entries = append(entries, clock.Entry{Replica: r.id, Version: e.state.horizonOf(r)})
+	}
+	return clock.NewVector(entries)
+}
+
+// Floors returns the floor of each replica: the highest of its versions that has been collected
+// (R8).
+func (e *Engine) Floors() clock.Vector {
+	var entries []clock.Entry
+	for _, r := range e.state.order {
+		if r.floor > 0 {
+			entries = append(entries, clock.Entry{Replica: r.id, Version: r.floor})
+		}
+	}
+	return clock.NewVector(entries)
+}
+
+// Head returns the highest version of a replica that is known to exist, here or at a peer. It
+// returns 0 if no version is known or the replica has been pruned.
+func (e *Engine) Head(id clock.Replica) clock.Version {
+	if r := e.state.lookup(id); r != nil && !r.pruned {
+		return r.head
+	}
+	return e.state.heads[id]
+}
+
+// Stats returns the counters accumulated since [New].
+func (e *Engine) Stats() Stats {
+	s := e.stats
+	s.UpdatesSent += e.packer.updates.Sent()
+	return s
+}
+
+// Mishaps returns the sum of the [Stats] counters Mismatches, Damaged, Forks, Anew, and Resets. It
+// is a cheap way to detect that one of them has changed.
+func (e *Engine) Mishaps() uint64 {
+	s := &e.stats
+	return s.Mismatches + s.Damaged + s.Forks + s.Anew + s.Resets
+}
+
+// Pending estimates how far behind this node is. It returns the largest number of versions that any
+// one peer was last seen to have and this node lacks, excluding those that are arriving over links.
+func (e *Engine) Pending() uint64 {
+	var n uint64
+	for _, p := range e.peers.all {
+		n = max(n, p.lacking)
+	}
+	return n
+}
+
+// HasSeen reports whether this node's models reflect the update d, or a later update that
+// superseded it. If void is true, they never will: as far as this node knows, the incarnation that
+// wrote d was retired before that version.
+func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen(d) }
+
+func (st *state) hasSeen(d clock.Dot) (seen, void bool) {
+	final, retired := st.final(d.Replica)
+	void = retired && d.Version > final
+	r := st.replicas[d.Replica] // not lookup, which only one goroutine may call at a time
+	known := void || st.isPruned(d.Replica) || r != nil && r.version >= d.Version
+	return known && (d.Replica == st.self || st.isClean()), void
+}
+
+// FindLife returns the replica ID with the given epoch of the node whose name satisfies isNode. It
+// returns false if this node has not heard of such a node. It takes time proportional to the number
+// of nodes and replicas.
+func (e *Engine) FindLife(epoch uint64, isNode func(name string) bool) (clock.Replica, bool) {
+	for _, r := range e.state.order {
+		if r.id.Epoch == epoch && isNode(r.id.Node) {
+			return r.id, true
+		}
+	}
+	for _, p := range e.peers.all {
+		if isNode(p.name) {
+			return clock.Replica{Node: p.name, Epoch: epoch}, true
+		}
+	}
+	for _, t := range e.state.retired.All() {
+		if isNode(t.Node) {
+			return clock.Replica{Node: t.Node, Epoch: epoch}, true
+		}
+	}
+	return clock.Replica{}, false
+}
+
+// Named returns a positive counter that grows whenever this node learns of a new node or
+// incarnation. While it is unchanged, repeating a failed [Engine.FindLife] is pointless.
+func (e *Engine) Named() uint64 { return e.state.namesSeen }
+
+// Contact describes this node's most recent contact with a peer.
+type Contact struct {
+	// Life is the incarnation of the peer that sent the latest message.
+	Life clock.Replica
+	// Format is the newest format that both nodes are known to support.
+	Format Format
+	// Heard is when the latest message arrived, or zero if none has.
+	Heard time.Time
+	// Failed is when membership reported the peer as failed, or zero if it is not failed.
+	Failed time.Time
+}
+
+// Contact returns the most recent contact with the named peer. If the peer is unknown, ok is false.
+func (e *Engine) Contact(name string) (c Contact, ok bool) {
+	p := e.peers.byName[name]
+	if p == nil {
+		return Contact{}, false
+	}
+	c = Contact{Life: clock.Replica{Node: name, Epoch: p.epoch}, Format: p.format, Heard: p.lastHeard}
+	if p.state == PeerFailed {
+		c.Failed = p.problems.get().failedAt
+	}
+	return c, true
+}
+
+// Reach describes how many of a replica's updates this node has, and what is delaying the next one.
+type Reach struct {
+	// Version is the version up to which all updates are known.
+	Version clock.Version
+	// Early is the time until which the next update is held because its timestamp is too far ahead,
+	// or 0 if it is not held.
+	Early clock.Timestamp
+	// Awaited is a missing update that the next update depends on, or zero if there is none.
+	Awaited clock.Dot
+	// Full indicates that the replica cannot be tracked because Config.MaxReplicas has been
+	// reached.
+	Full bool
+	// Refused indicates that an update after Version arrived and was rejected. See
+	// [Engine.Refused].
+	Refused bool
+}
+
+// Reach returns how many of a replica's updates this node has, and what is delaying the next one.
+func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
+	r := e.state.lookup(id)
+	if r == nil {
+		return Reach{Full: len(e.state.order) >= e.cfg.MaxReplicas && !e.IsVanished(id), Refused: e.state.hasRefused(id)}
+	}
+	reach := Reach{Version: r.version, Early: e.state.heldUntil(now, r), Refused: e.state.hasRefused(id)}
+	if d := r.hold.get().dependency; d != (clock.Dot{}) && !e.state.isKnown(d) {
+		reach.Awaited = d
+	}
+	return reach
+}
+
+// heldUntil returns the time until which the next update of a replica must wait; 0: it need not.
+func (st *state) heldUntil(now time.Time, r *replica) clock.Timestamp {
+	if t := r.futureTime(); t > st.time.maxAccepted(now) && !r.acceptFuture {
+		return t
+	}
+	return 0
+}
+
+// Early returns a replica whose next update is held because its timestamp is too far ahead, and the
+// time until which it is held. If there is no such replica, until is 0.
+func (e *Engine) Early(now time.Time) (id clock.Replica, until clock.Timestamp) {
+	if e.state.futureSince.IsZero() {
+		return id, 0
+	}
+	for _, r := range e.state.future {
+		if t := e.state.heldUntil(now, r); t > 0 {
+			return r.id, t
+		}
+	}
+	return id, 0
+}
+
+// Find returns the update that a space retains for a key, or nil if there is none. If the space has
+// no model that is a [model.Finder], ok is false.
+func (e *Engine) Find(space string, key []byte) (u *model.Update, ok bool) {
+	s := e.state.lookupSpace(space)
+	if s == nil || s.finder == nil {
+		return nil, false
+	}
+	return s.finder.Find(key), true
+}

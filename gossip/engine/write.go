@@ -1,0 +1,212 @@
+package engine
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Write turns drafts into updates of this replica and applies them to a space. If it returns an
+// error, none of the drafts was written.
+//
+// The errors include [ErrNotAttached], [ErrJoining], [ErrClock], [ErrTooLarge], [ErrNoRight], and
+// [ErrQuota]. Write also fails if a draft has a negative TTL, or has a TTL and the model is not a
+// [model.Expirer].
+func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Output, error) {
+	var out Output
+	e.time.read(now)
+	s := e.state.lookupSpace(space)
+	if s == nil || s.model == nil {
+		return out, fmt.Errorf("%w: %q", ErrNotAttached, space)
+	}
+	if e.IsJoining(now) || e.state.isRetired(e.state.self) {
+		return out, ErrJoining
+	}
+	if e.isClockAhead() {
+		return out, ErrClock
+	}
+	self := e.state.getOrAddReplica(e.state.self)
+	if self == nil {
+		return out, fmt.Errorf("engine: cannot write: the limit of %d replicas has been reached; retire nodes that are permanently gone", e.cfg.MaxReplicas)
+	}
+	var one [1]*model.Update // most writes have one
+	updates := one[:]
+	if len(drafts) != 1 {
+		updates = make([]*model.Update, len(drafts))
+	}
+	hlc, at := e.time.hlc, e.Time(now)
+	joined := joinedGroup{maxBytes: e.cfg.MaxUpdate}
+	for i := range drafts {
+		d := &drafts[i]
+		if d.TTL != 0 && (d.TTL < 0 || s.expirer == nil) {
+			return out, fmt.Errorf("engine: cannot write with a TTL of %v to %q: the TTL must not be negative, and the model must support expiry", d.TTL, space)
+		}
+		if n := len(d.Key) + len(d.Value); n > e.cfg.MaxUpdate { // not worth a copy
+			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, n, e.cfg.MaxUpdate)
+		}
+		dot := clock.Dot{Replica: e.state.self, Version: self.version + clock.Version(i) + 1}
+		if i == 0 || !d.Joined {
+			hlc.Next(at)
+		}
+		u := d.Update(dot, hlc.Last(), s.name)
+		if u.Expires != 0 {
+			e.correctExpiry(at, u)
+		}
+		n := e.cfg.Codec.UpdateSize(u)
+		if n > e.cfg.MaxUpdate {
+			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, n, e.cfg.MaxUpdate)
+		}
+		if err := joined.add(d.Joined, n); err != nil {
+			return out, err
+		}
+		if e.cfg.Rights != nil && e.cfg.Rights.Refuses(u) {
+			return out, fmt.Errorf("%w: %q", ErrNoRight, space)
+		}
+		e.packer.updates.Expect(n)
+		updates[i] = u
+	}
+	if len(updates) == 0 {
+		return out, nil
+	}
+	if err := s.checkQuota(updates); err != nil {
+		return out, err
+	}
+	e.time.hlc = hlc
+	out.Changed = e.writeChanges[:0]
+	e.issue(self, s, updates, &out)
+	if e.writeChanges = out.Changed; cap(e.writeChanges) > maxReusedWriteChanges {
+		e.writeChanges = nil
+	}
+	e.state.advanceAccounted()
+	e.announce(now)
+	return out, nil
+}
+
+// MaxJoined is the largest number of updates that can be joined into a group, which every node
+// applies atomically.
+const MaxJoined = maxUpdatesPerMessage
+
+// joinedGroup counts the updates of a write that belong together (R15).
+type joinedGroup struct {
+	maxBytes int // bytes
+	bytes    int
+	count    int
+}
+
+// add adds an update of so many bytes, which may begin anew.
+func (j *joinedGroup) add(isJoined bool, bytes int) error {
+	if !isJoined {
+		j.bytes, j.count = 0, 0
+	}
+	j.bytes += bytes
+	j.count++
+	switch {
+	case j.count > MaxJoined:
+		return fmt.Errorf("%w: an atomic write is limited to %d updates; split it into smaller writes", ErrTooLarge, MaxJoined)
+	case j.bytes > j.maxBytes:
+		return fmt.Errorf("%w: an atomic write of %d updates totals %d bytes, the limit is %d; split it into smaller writes", ErrTooLarge, j.count, j.bytes, j.maxBytes)
+	}
+	return nil
+}
+
+// maxReusedWriteChanges is of how many changes Write keeps the memory.
+const maxReusedWriteChanges = 16
+
+// issue integrates new updates of this replica, whose versions follow its last.
+func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Output) {
+	e.broadcast.markFresh(self, out)
+	unchanged := e.state.changes == e.state.restoredAt
+	for _, u := range updates {
+		e.state.advance(self, u.Version)
+		e.state.integrate(self, s, e.hasher.Own(u), out)
+		e.broadcast.links.Wrote(u)
+		e.state.recordWrite(u)
+	}
+	e.time.cluster.Begin()
+	e.time.lastWrite = writeTime{updates[len(updates)-1].Time, e.time.lastRead, e.time.latestSeen}
+	if unchanged { // but for what models have seen
+		e.state.restoredAt = e.state.changes
+	}
+	e.stats.UpdatesWritten += uint64(len(updates))
+}
+
+// isClockAhead reports whether this node goes by its own clock, and that is more than MaxDrift
+// ahead of those of most peers that were heard of lately.
+func (e *Engine) isClockAhead() bool {
+	return !e.time.usesClusterTime() && e.peers.counts.slowClock*2 > e.peers.counts.heard
+}
+
+// Unsent reports whether this incarnation wrote the key at a version higher than after. A new write
+// to the key would replace that update, if it is still retained. If the model is not a
+// [model.Finder], the engine remembers only a limited number of recently written keys.
+func (e *Engine) Unsent(space string, key []byte, after clock.Version) bool {
+	if s := e.state.lookupSpace(space); s != nil && s.finder != nil {
+		u := s.finder.Find(key)
+		return u != nil && u.Replica == e.state.self && u.Version > after
+	}
+	self := e.state.lookup(e.state.self)
+	if self == nil {
+		return false
+	}
+	if w := &e.state.recentWrites; w.replica != e.state.self {
+		*w = writeCache{replica: e.state.self, sets: make([][writeCacheWays]cachedWrite, writeCacheSets)}
+		for en := range self.log.After(self.version - min(self.version, writeCacheSets*writeCacheWays)) {
+			e.state.recordWrite(en.Update)
+		}
+	}
+	return e.state.recentWrites.version(e.hasher.Key(space, key)) > after
+}
+
+// recordWrite remembers an update of this replica, newer than all before.
+func (st *state) recordWrite(u *model.Update) {
+	if st.recentWrites.replica == st.self {
+		st.recentWrites.add(st.hasher.Key(u.Space, u.Key), u.Version)
+	}
+}
+
+// writeCache remembers the versions of a replica's latest updates by the hash of what
+// they write to. Each hash has a set, in which it takes the place of the one that was
+// written longest ago. The zero value, before somebody asks, remembers nothing.
+type writeCache struct {
+	replica clock.Replica
+	sets    [][writeCacheWays]cachedWrite
+}
+
+// cachedWrite is an update. Zero: none.
+type cachedWrite struct {
+	hash    uint64
+	version clock.Version
+}
+
+const (
+	writeCacheSets = 1 << 9
+	writeCacheWays = 8
+)
+
+// add notes an update that is newer than all before.
+func (w *writeCache) add(hash uint64, version clock.Version) {
+	set, oldest := &w.sets[hash%writeCacheSets], 0
+	for i := range set {
+		if set[i].hash == hash {
+			oldest = i
+			break
+		}
+		if set[i].version < set[oldest].version {
+			oldest = i
+		}
+	}
+	set[oldest] = cachedWrite{hash, version}
+}
+
+// version returns the version of the newest update with a hash, 0 if there is none.
+func (w *writeCache) version(hash uint64) clock.Version {
+	set := &w.sets[hash%writeCacheSets]
+	for i := range set {
+		if set[i].hash == hash {
+			return set[i].version
+		}
+	}
+	return 0
+}
