@@ -15,12 +15,11 @@ import (
 type accounting struct {
 	pending []*replica // replicas whose A may be below V
 
-	// exempt holds the hashes of the keys and dots to which A does not apply, because an update
-	// was withdrawn there. It is empty unless the node is unsure.
-	exempt map[uint64]bool
-	// declaredDead holds the dots above A that a peer has declared dead.
+	// exempt holds the hashes of the keys and dots to which A does not apply, because an update was
+	// withdrawn there. It is empty unless the node needs a resync.
+	exempt       map[uint64]bool
 	declaredDead map[clock.Dot]bool
-	// generation grows each time reopened is emptied, so that a store can empty it too.
+	// generation grows each time exempt is emptied, so that a store can empty it too.
 	generation uint64
 }
 
@@ -76,7 +75,7 @@ func (st *state) adoptAccounted(theirs []DigestEntry) {
 	}
 }
 
-// markDead remembers that a peer has declared an update of r dead.
+// markDead records that a peer has declared an update of r dead, although it is above A.
 func (st *state) markDead(r *replica, version clock.Version) {
 	if st.accounting.declaredDead == nil {
 		st.accounting.declaredDead = map[clock.Dot]bool{}
@@ -84,7 +83,7 @@ func (st *state) markDead(r *replica, version clock.Version) {
 	st.accounting.declaredDead[clock.Dot{Replica: r.id, Version: version}] = true
 }
 
-// exempt exempts a key or a dot, given by its hash, from A.
+// exempt excludes a key or a dot, given by its hash, from A.
 func (st *state) exempt(hash uint64) {
 	a := &st.accounting
 	if a.exempt[hash] || st.cfg.Unsafe.NoReopen {
@@ -105,9 +104,9 @@ func (st *state) withdraw(r *replica, en updates.Entry, out *Output) {
 	st.suspectAllHoles()
 }
 
-// isExplained reports whether a join with a clean peer that has this vector would leave no doubt
-// about any update that this node lacks. That is so if each hole is covered by the peer's vector,
-// is below A, or has a known superseder.
+// isExplained reports whether a resync with a clean peer that has this vector would account for
+// every update that this node lacks. That is so if each hole is covered by the peer's vector, is
+// below A, or has a known superseder.
 func (st *state) isExplained(theirs *vector.Vector) bool {
 	for _, r := range st.order {
 		if r.id == st.self || r.pruned {
@@ -134,12 +133,12 @@ func (st *state) isExplained(theirs *vector.Vector) bool {
 	return true
 }
 
-// resyncNeed is the state of an unsure node: one that may retain a dead update, or lack a live one, in a
-// way that its horizon does not show (R9).
+// resyncNeed is the state of a node that needs a resync: it may retain a dead update, or lack a
+// live one, in a way that its horizon does not show (R9).
 type resyncNeed struct {
 	needed       bool
-	reasons      uint64         // grows with each new reason; a resync settles only those from before it compared
-	suspectHoles *vector.Vector // an open hole up to here may stand for a live update; nil: none may
+	reasons      uint64         // counts the reasons; a resync settles only those from before its comparison
+	suspectHoles *vector.Vector // an open hole up to here may stand for a live update; nil if none may
 
 	// shadows are updates that were replaced before everything that they supersede had arrived,
 	// by the hash of their space and key.
@@ -152,20 +151,21 @@ func (e *Engine) IsUnsure() bool { return e.state.needsResync() }
 
 func (st *state) needsResync() bool { return st.need.needed }
 
-// requireResync notes a new reason for doubt. Earlier resyncs do not settle it.
+// requireResync records a new reason for a resync. Resyncs that have already compared don't settle
+// it.
 func (st *state) requireResync() {
 	st.need.needed = true
 	st.need.reasons++
 	st.survey = survey{}
 }
 
-// suspectAllHoles makes this node unsure because any update that it lacks may be live.
+// suspectAllHoles requires a resync, because any update that this node lacks may be live.
 func (st *state) suspectAllHoles() {
 	st.requireResync()
 	st.need.suspectHoles = st.snapshot(st.time.lastRead)
 }
 
-// suspectBatch makes this node unsure because the holes of a batch may stand for live updates.
+// suspectBatch requires a resync, because the holes of a batch may stand for live updates.
 func (st *state) suspectBatch(b *Batch) {
 	st.requireResync()
 	if st.need.suspectHoles == nil {
@@ -177,8 +177,8 @@ func (st *state) suspectBatch(b *Batch) {
 	}
 }
 
-// shadow lets u, which is not retained, supersede other updates until this node's doubt ends. Its
-// replacement may have a shorter context, and so may not supersede them.
+// shadow lets u, which is not retained, supersede other updates for as long as this node needs a
+// resync. The replacement of u may have a shorter context, and so may not supersede them.
 func (st *state) shadow(u *model.Update) {
 	if st.need.shadows == nil {
 		st.need.shadows = map[uint64][]*model.Update{}
@@ -208,41 +208,11 @@ func (st *state) isShadowed(s *space, u *model.Update) bool {
 	})
 }
 
-// clearResyncNeed ends all doubt.
+// clearResyncNeed records that all reasons for a resync are settled.
 func (st *state) clearResyncNeed() {
 	st.need = resyncNeed{reasons: st.need.reasons}
 	if a := &st.accounting; len(a.exempt) > 0 {
 		a.exempt, st.journal.exempted = nil, nil
 		a.generation++
 	}
-}
-
-// suspectHolesFor returns the vector up to which open holes must be marked as unsure in messages to p.
-func (rc *recovery) suspectHolesFor(p *peer) *vector.Vector {
-	// The updates of a vanished replica go on superseding others until they are dropped. An earlier
-	// release needs the mark on every hole, because it does not derive doubt from what it lacks.
-	if rc.state.needsResync() && (len(rc.state.pruned) > 0 || p.format < FormatJoin) {
-		return rc.state.snapshot(rc.time.lastRead)
-	}
-	return rc.state.need.suspectHoles
-}
-
-// hasSuspectHole reports whether a message has an open hole within a vector.
-func hasSuspectHole(m *Message, holes *vector.Vector) bool {
-	return holes != nil && slices.ContainsFunc(m.Batches, func(b Batch) bool {
-		return !b.Closed && b.From < holes.Version(b.Replica) && pack.HasHole(&b, b.From, b.Through)
-	})
-}
-
-// markSuspectHoles marks a packed message to p as unsure if it has a doubtful hole, which makes p unsure too.
-// A resync with p may settle the doubt, so until one has ended, the batches are cut short instead.
-// It reports whether they were.
-func (rc *recovery) markSuspectHoles(m *Message, p *peer) (cut bool) {
-	if !hasSuspectHole(m, rc.suspectHolesFor(p)) {
-		return false
-	}
-	if m.Unsure = rc.state.survey.peers[p.name] || p.state != PeerAlive; m.Unsure {
-		return false
-	}
-	return pack.CutHoles(m)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// broadcaster is what the engine keeps for live updates, beside the links.
+// broadcaster decides which updates go over which links as live updates.
 type broadcaster struct {
 	cfg   *Config
 	time  *timekeeper
@@ -17,11 +17,11 @@ type broadcaster struct {
 	peers *peerTable
 
 	links      links.Links[*replica]
-	lastNumber uint64 // of the last live message
-	announced  uint64 // changes of the vector that others hear of without this node's rounds
-	relaying   bool   // what is applied now is passed on
+	lastNumber uint64 // the number of the last live message
+	announced  uint64 // counts the changes of the vector that peers learn of without this node's rounds
+	relaying   bool   // the updates that are being applied are forwarded over links
 
-	writers recentWriters // whose trees a new one may take
+	writers recentWriters // the writers whose broadcast trees a new writer may borrow
 
 	// Up to Config.Mesh nodes, each has a link to every other and relays nothing. In a larger cluster,
 	// a node has a few neighbors and relays all new updates.
@@ -70,22 +70,23 @@ func (e *Engine) SetLink(now time.Time, peer string, up bool) Output {
 // Links returns the number of links that are up.
 func (e *Engine) Links() int { return len(e.broadcast.links.All()) }
 
-// resetLink begins a new life of a link, if there is one.
+// resetLink forgets what was sent over the link to a peer, if there is one.
 func (bc *broadcaster) resetLink(peer string) {
 	bc.clearStreamed(peer)
 	bc.links.Reset(peer)
 }
 
-// markFresh notes that what follows in a replica is to go out over links.
+// markFresh records that the next updates of r are to be sent over links.
 func (bc *broadcaster) markFresh(r *replica, out *Output) {
 	if bc.links.Freshen(r) {
 		out.Fresh = true
 	}
 }
 
-// recordApplied notes that a replica has changed since before. Others need no rounds to hear
-// of it if this node passes it on over links, or if its writer has links to this node and, as
-// far as one can know, to all others. What is not passed on no link lacks.
+// recordApplied records that updates of r were applied since state.changes had the value before.
+// Peers need no extra rounds to learn of them if this node relays them, or if their writer has a
+// link to this node and presumably to all others. Updates that are not relayed are skipped on all
+// links.
 func (bc *broadcaster) recordApplied(r *replica, before uint64) {
 	direct := !bc.isSparse() && bc.isDirect(r)
 	if !bc.relaying || direct {
@@ -96,8 +97,8 @@ func (bc *broadcaster) recordApplied(r *replica, before uint64) {
 	}
 }
 
-// recordSent notes what is sent to peers with links in exchanges. It goes over the link,
-// too, so that it does not come before or after its time.
+// recordSent records the updates that exchanges send to linked peers. Those messages go over the
+// link too, so that they stay in order with the live updates.
 func (bc *broadcaster) recordSent(out *Output) {
 	for i := range out.Send {
 		env := &out.Send[i]
@@ -115,10 +116,10 @@ func (bc *broadcaster) recordSent(out *Output) {
 	}
 }
 
-// preferLinks has messages go over the link to a peer, if there is one, after an exchange that was not answered.
-// Datagrams may not arrive: some firewalls drop them, and a node that was killed and starts again at another
-// address is looked for at the old one until that is found failed. After the next such exchange they go as
-// usual, for the link may be what leads nowhere.
+// preferLinks routes messages over the link to a peer after an unanswered exchange. Datagrams may
+// not be arriving: some firewalls drop them, and a node that restarts at another address gets them
+// at the old one until it is found to have failed. After a second unanswered exchange, messages
+// take the usual route again, because the link may be the broken path.
 func (bc *broadcaster) preferLinks(out *Output) {
 	if bc.cfg.MaxStream < bc.cfg.MaxDatagram {
 		return // a datagram may be too long for a link
@@ -131,7 +132,7 @@ func (bc *broadcaster) preferLinks(out *Output) {
 	}
 }
 
-// recordKnown notes what a message shows that its sender knows.
+// recordKnown records which updates the sender of a message has, so that its link skips them.
 func (bc *broadcaster) recordKnown(m *Message) {
 	l := bc.links.To(m.From.Node)
 	if l == nil {
@@ -147,7 +148,7 @@ func (bc *broadcaster) recordKnown(m *Message) {
 	}
 }
 
-// updateRoom finds out how much may be written here.
+// updateRoom recomputes the results of [Engine.Room] and [Engine.Spread].
 func (bc *broadcaster) updateRoom(now time.Time) {
 	self, retained := bc.state.lookup(bc.state.self), 0
 	if self != nil {
@@ -184,13 +185,14 @@ func (e *Engine) Neighbours() []string {
 	return e.broadcast.wanted
 }
 
-// isSparse reports whether this node passes on what is new.
+// isSparse reports whether the cluster is too large for a full mesh, so that this node relays
+// updates.
 func (bc *broadcaster) isSparse() bool {
 	bc.updateNeighbors()
 	return bc.sparse
 }
 
-// isLinked reports whether all wanted links are there: then links carry what is new.
+// isLinked reports whether all wanted links are up, so that they carry the new updates.
 func (bc *broadcaster) isLinked() bool {
 	bc.updateNeighbors()
 	return bc.linked
@@ -200,7 +202,8 @@ func (bc *broadcaster) updateNeighbors() {
 	if !bc.stale {
 		return
 	}
-	bc.stale, bc.sparse, bc.hasStreams = false, len(bc.peers.alive) >= bc.cfg.Mesh, len(bc.peers.followers) > 0 || len(bc.peers.streamPeers) > 0
+	bc.stale, bc.sparse = false, len(bc.peers.alive) >= bc.cfg.Mesh
+	bc.hasStreams = len(bc.peers.followers) > 0 || len(bc.peers.streamPeers) > 0
 	if bc.sparse {
 		bc.wanted = bc.peers.neighbors.Wanted()
 	} else {
@@ -209,21 +212,19 @@ func (bc *broadcaster) updateNeighbors() {
 	bc.linked = len(bc.wanted) > 0 && !slices.ContainsFunc(bc.wanted, func(name string) bool { return bc.links.To(name) == nil })
 }
 
-// What a writer's link brings without a gap needs nobody else to bring it. While it comes,
-// this node tells the peers of its exchanges to leave it out, as what it holds back: under
-// load they always know something that is on its way here, too, and would send it with open
-// holes (R4).
+// A replica is streamed while the link to its writer delivers its updates without gaps. This node
+// then marks it as held in its digests, so that other peers leave it out. Under load, they always
+// have some update that is already on its way here, and would send it again with open holes (R4).
 //
-// A link that loses something shows that by a gap, or it breaks; one that has nothing more
-// to say is not relied on after two Intervals. A node that has been dirty for long, or waits to
-// be reset, takes what it can get (R5, R9).
+// A link that loses an update shows a gap, or breaks. A silent link is trusted for two Intervals. A
+// node that needs a resync, or has been dirty for long, accepts updates from everyone (R5, R9).
 
-// linkTrust returns for how long a link is relied on after it has brought something, which must not
-// have been made longer ago than that.
+// linkTrust returns how long a replica counts as streamed after a live message. The message must
+// not be older than that either.
 func (bc *broadcaster) linkTrust() time.Duration { return 2 * bc.cfg.Interval }
 
-// recordStreamed notes which batches of a live message were its sender's own, and applied to
-// their ends not long after it was made.
+// recordStreamed marks the sender's own replica as streamed if its batch in a recent live message
+// was applied in full.
 func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
@@ -237,22 +238,22 @@ func (bc *broadcaster) recordStreamed(now time.Time, m *Message) {
 	}
 }
 
-// isStreamed reports whether a link to its writer brings what is new of a replica.
+// isStreamed reports whether the link to the writer of r is delivering its new updates.
 func (e *Engine) isStreamed(now time.Time, r *replica) bool {
 	return !r.streamedAt.IsZero() && now.Sub(r.streamedAt) < e.broadcast.linkTrust() && e.broadcast.links.To(r.id.Node) != nil &&
 		!e.IsUnsure() && !e.wantsResync(now) && !e.recovery.isFetching(now)
 }
 
-// clearStreamed relies on a peer's link no more, until it has brought something again.
+// clearStreamed stops trusting the link to a peer until it delivers another update.
 func (bc *broadcaster) clearStreamed(peer string) {
 	for _, r := range bc.state.order.ofNode(peer) {
 		r.streamedAt = time.Time{}
 	}
 }
 
-// streamedEntries returns the entries of a vector that a peer is to leave out: what is streamed, and what
-// this node itself writes. Where links bring that, the peer may have more of it than the digest
-// says by the time it answers.
+// streamedEntries returns the entries of a vector that a peer is to leave out: the streamed
+// replicas, and this node's own. By the time that the peer answers, links may have brought it more
+// of this node's updates than the digest says.
 func (e *Engine) streamedEntries(now time.Time, mine *vector.Vector) []DigestEntry {
 	if e.Links() == 0 {
 		return nil
@@ -275,4 +276,10 @@ func (e *Engine) streamedEntries(now time.Time, mine *vector.Vector) []DigestEnt
 	}
 	slices.SortFunc(all, func(a, b DigestEntry) int { return a.Replica.Compare(b.Replica) })
 	return all
+}
+
+// isDirect reports whether the writer of a replica is a member with a link to this node.
+func (bc *broadcaster) isDirect(r *replica) bool {
+	p := bc.peers.byName[r.id.Node]
+	return p != nil && !p.isStreamPeer() && p.epoch == r.id.Epoch && bc.links.To(p.name) != nil
 }

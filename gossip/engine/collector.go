@@ -51,7 +51,7 @@ func (e *Engine) Awaited() (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// obstacles returns what stands against a stable time, if something did at the last look: O(nodes).
+// obstacles returns the reasons why the last collection was blocked, if it was. It takes O(nodes).
 func (gc *collector) obstacles() (why []members.Obstacle) {
 	if !gc.blocked {
 		return nil
@@ -62,18 +62,20 @@ func (gc *collector) obstacles() (why []members.Obstacle) {
 	if gc.state.tooManyHeads {
 		why = append(why, members.Obstacle{Reason: "there are more replicas than MaxReplicas"})
 	}
-	return append(why, gc.state.census.Obstacles(updates.NewHasher(gc.cfg.Cluster))...) // its own: others may read, too
+	return append(why, gc.state.census.Obstacles(updates.NewHasher(gc.cfg.Cluster))...) // a separate hasher, for concurrent readers
 }
 
 const (
 	// maxCollectPerTick bounds how many updates one Tick collects, so that it does not hold its
 	// caller's lock for more than about half a millisecond (BenchmarkCollect).
 	maxCollectPerTick = 256
-	// collectPause is how long it is until the next Tick collects more: others get the lock in between.
+	// collectPause is the delay before the next Tick collects more. It lets others take the
+	// caller's lock.
 	collectPause = time.Microsecond
 )
 
-// enqueue notes an update that is retained from now on, if it is dead or will expire.
+// enqueue adds a newly retained update to the collection queue if it is dead, or to the expiry
+// queue if it has a TTL.
 func (st *state) enqueue(r *replica, u *model.Update) {
 	if !u.Collectable() {
 		return
@@ -97,9 +99,9 @@ func (st *state) countDead() int {
 	return n
 }
 
-// runCollection writes a report when one is due and collects what has become stable; both at
-// most once per Interval or ReportInterval, or as soon as may be while collecting is not
-// finished, and neither where nothing waits.
+// runCollection writes a report if one is due, and collects the tombstones that have become stable.
+// It runs once per Interval or ReportInterval, whichever is shorter, and again soon if it stopped
+// at its limit.
 func (e *Engine) runCollection(now time.Time) {
 	if !e.cfg.Collect || now.Before(e.collector.collectAt) {
 		return
@@ -148,21 +150,21 @@ func (e *Engine) OldestDead() clock.Timestamp {
 	return e.state.collectable.First().Time
 }
 
-// collectSome collects, and if some is left sees to it that a Tick comes soon. That one
-// looks anew at what is stable.
+// collectSome collects one batch, and schedules another if more is due. That one recomputes the
+// stable time.
 func (gc *collector) collectSome(now time.Time, through clock.Timestamp) {
 	if gc.state.collect(through) {
 		gc.collectSoon(now)
 	}
 }
 
-// collectSoon sees to it that the next Tick collects more.
+// collectSoon makes the next Tick collect more.
 func (gc *collector) collectSoon(now time.Time) {
 	gc.unfinished, gc.collectAt = true, now.Add(collectPause)
 }
 
-// collect drops what is dead up to a stable time, in attached spaces, and raises the
-// floors of its replicas (R8). It reports whether some is left for the next Tick.
+// collect drops the updates of attached spaces that were dead at the stable time through, and
+// raises the floors of their replicas (R8). It reports whether it stopped at its limit.
 func (st *state) collect(through clock.Timestamp) (more bool) {
 	for n := 0; n < maxCollectPerTick && st.isDue(through); n++ {
 		if item := st.collectable.Pop(); st.collectOne(item, through) {
@@ -172,12 +174,12 @@ func (st *state) collect(through clock.Timestamp) (more bool) {
 	return st.isDue(through)
 }
 
-// isDue reports whether something waits that may be collected when this time is stable.
+// isDue reports whether any update can be collected at the stable time through.
 func (st *state) isDue(through clock.Timestamp) bool {
 	return st.collectable.Len() > 0 && st.collectable.First().Time <= through
 }
 
-// collectOne drops an update if it is retained, and was dead at a time.
+// collectOne drops an update if it is still retained, and was dead at the time through.
 func (st *state) collectOne(item collect.Item[*replica], through clock.Timestamp) bool {
 	en, ok := item.Replica.log.Get(item.Version)
 	if !ok {
@@ -195,8 +197,9 @@ func (st *state) collectOne(item collect.Item[*replica], through clock.Timestamp
 	return true
 }
 
-// collectThrough drops the tombstones and expired updates of a replica up to a version, which others have
-// collected already. An expired update goes only if it had expired by the time hlc.
+// collectThrough drops the tombstones and expired updates of a replica up to a version, because
+// other nodes have already collected them. An expired update is dropped only if it had expired by
+// the time hlc.
 func (st *state) collectThrough(r *replica, floor clock.Version, hlc clock.Timestamp) {
 	if floor > r.version {
 		return
@@ -234,15 +237,15 @@ func (st *state) liftFloor(r *replica, floor clock.Version) {
 	}
 }
 
-// reportIntervalPerNode times the number of members is the least time between two reports of one member
-// in a large cluster (R6).
+// reportIntervalPerNode, multiplied by the number of members, is the minimum time between two
+// reports of one member in a large cluster (R6).
 const reportIntervalPerNode = 50 * time.Millisecond
 
-// mergeReports keeps those of a message that are newer than what is here.
+// mergeReports keeps the reports of a message that are newer than the known ones.
 func (e *Engine) mergeReports(now time.Time, all []Report, out *Output) {
 	for i := range all {
 		if r := &all[i]; r.Member.Node == e.state.self.Node && r.Member.Epoch > e.state.self.Epoch && r.Member.Epoch < math.MaxUint64 {
-			e.renewIncarnation(now, r.Member, out) // another life of this node reported (R1)
+			e.renewIncarnation(now, r.Member, out) // a later incarnation of this node has reported (R1)
 		}
 		if r := &all[i]; r.Member.Node != "" && len(r.Member.Node) <= MaxName && r.Member != e.state.self {
 			e.roster.mergeReport(now, r)
@@ -250,8 +253,8 @@ func (e *Engine) mergeReports(now time.Time, all []Report, out *Output) {
 	}
 }
 
-// addReports puts reports into a message to a peer whose reports have this sum, if
-// it has others, and as many as there is room for.
+// addReports adds as many reports to a message as fit, unless the peer's hash of its reports,
+// theirs, shows that it has the same ones.
 func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 	if e.peers.followers[p.name] {
 		m.Reports = e.upstreams.followerReports()
@@ -270,9 +273,9 @@ func (e *Engine) addReports(p *peer, m *Message, theirs uint64) {
 	})]
 }
 
-// reportDue reports whether this node should write a report: tombstones wait for it,
-// here or at somebody who has reported since; and not too often. A node that is not clean
-// reports only so that seats can change.
+// reportDue reports whether this node should write a report. It does so, at most once per report
+// interval, if it has work or another node has asked for reports. A dirty node reports only so that
+// seats can change.
 func (gc *collector) reportDue(now time.Time, v members.View) bool {
 	if gc.cfg.Silent || !gc.state.isClean() && !v.WantsToMove() || now.Sub(gc.reportedAt) < gc.roster.reportInterval {
 		return false
@@ -280,20 +283,19 @@ func (gc *collector) reportDue(now time.Time, v members.View) bool {
 	return gc.hasWork(v) || v.Waits(gc.state.self)
 }
 
-// hasWork reports whether something waits here to be collected, or replicas to vanish, or
-// others to hear what was collected here, or a seat to change.
+// hasWork reports whether this node needs reports: to collect tombstones, to prune replicas, to
+// announce a collection, or to change a seat.
 func (gc *collector) hasWork(v members.View) bool {
 	return v.Has(members.Former) || gc.state.countDead() > 0 || gc.mustAnnounce() || v.WantsToMove()
 }
 
-// mustAnnounce reports whether this node has collected something that its own report does not cover:
-// the others need that.
+// mustAnnounce reports whether this node has collected beyond the safe time in its own report. The
+// other nodes need a newer report to do the same.
 func (gc *collector) mustAnnounce() bool {
 	own := gc.roster.reports.Of(gc.state.self.Node)
 	return gc.state.collected > 0 && (own == nil || own.Member != gc.state.self || own.Safe < gc.state.collected)
 }
 
-// writeReport writes this node's report.
 func (e *Engine) writeReport(now time.Time, v members.View) {
 	e.collector.reportedAt = now
 	e.stats.Reports++
@@ -310,35 +312,6 @@ func (e *Engine) writeReport(now time.Time, v members.View) {
 	e.Hurry(now)
 }
 
-// recordHead notes that a replica has versions up to here, known or not (R7).
-func (st *state) recordHead(id clock.Replica, version clock.Version) {
-	if version == 0 {
-		return
-	}
-	if st.isRetired(id) {
-		final, ok := st.final(id)
-		if !ok || st.isPruned(id) {
-			return // what is not here is not waited for
-		}
-		version = min(version, final)
-	}
-	if r := st.lookup(id); r != nil {
-		if version > r.head {
-			st.touch(r)
-			r.head = version
-		}
-		return
-	}
-	if _, ok := st.heads[id]; !ok && len(st.heads) >= st.cfg.MaxReplicas {
-		st.tooManyHeads = true
-		return
-	}
-	if version > st.heads[id] {
-		st.heads[id] = version
-		st.journal.head(id)
-	}
-}
-
 // forgetHeads forgets the updates of former members that are known to exist and that no member has.
 func (gc *collector) forgetHeads(now time.Time, v members.View) {
 	for _, node := range v.With(members.Missing) {
@@ -353,37 +326,4 @@ func (gc *collector) forgetHeads(now time.Time, v members.View) {
 		gc.state.journal.head(id)
 	}
 	clear(gc.state.heads)
-}
-
-// recordHeads notes what a digest shows to exist.
-func (st *state) recordHeads(digest []DigestEntry) {
-	if len(digest) < len(st.order)/8 {
-		for _, d := range digest {
-			st.recordHead(d.Replica, d.Version)
-		}
-		return
-	}
-	i := 0
-	for _, d := range digest {
-		for i < len(st.order) && st.order[i].id.Compare(d.Replica) < 0 {
-			i++
-		}
-		if st.retired.Len() == 0 && i < len(st.order) && st.order[i].id == d.Replica {
-			if r := st.order[i]; d.Version > r.head {
-				st.touch(r)
-				r.head = d.Version
-			}
-		} else {
-			st.recordHead(d.Replica, d.Version)
-		}
-	}
-}
-
-// withoutPruned returns the entries of a digest that are not of vanished replicas: who has
-// not heard of that still names them.
-func (st *state) withoutPruned(digest []DigestEntry) []DigestEntry {
-	if st.retired.Len() == 0 || !slices.ContainsFunc(digest, func(d DigestEntry) bool { return st.isPruned(d.Replica) }) {
-		return digest
-	}
-	return slices.DeleteFunc(slices.Clone(digest), func(d DigestEntry) bool { return st.isPruned(d.Replica) })
 }

@@ -213,10 +213,10 @@ type Unsafe struct {
 }
 
 const (
-	// chunkSize is how many bytes of updates go into one message of an exchange unless a
-	// single update is larger: it bounds how long one Step holds its caller's lock.
+	// chunkSize limits the bytes of updates in one message of an exchange, unless a single update
+	// is larger. It bounds how long one Step holds its caller's lock.
 	chunkSize = 128 << 10
-	// messageOverhead is room for everything in a message but its updates.
+	// messageOverhead is the room for everything in a message except its updates.
 	messageOverhead = 64 << 10
 )
 

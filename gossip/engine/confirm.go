@@ -34,7 +34,7 @@ func (c Copies) resolve(members int) int {
 type Inquiry struct {
 	copies   Copies
 	written  []DigestEntry
-	reissued uint64 // the value of Engine.reissued when written was taken
+	reissued uint64 // the value of incarnation.reissued when written was taken
 }
 
 // Written returns the highest version that this node wrote in each of its three most recent
@@ -60,7 +60,6 @@ func (st *state) writtenVersions() []DigestEntry {
 	return all
 }
 
-// maxWrittenIncarnations is the largest number of lives that Written returns.
 const maxWrittenIncarnations = 3
 
 // Inquire starts asking members to acknowledge everything that this node has written so far. It
@@ -81,7 +80,7 @@ func (e *Engine) Inquire(now time.Time, copies Copies) (*Inquiry, Output) {
 // EndInquiries stops sending ack requests. Call it when no caller is waiting for confirmation.
 func (e *Engine) EndInquiries() { e.acks.Stop() }
 
-// renewInquiry makes an inquiry cover everything that was written here so far.
+// renewInquiry makes q cover everything that this node has written so far.
 func (e *Engine) renewInquiry(q *Inquiry) {
 	q.written, q.reissued = e.Written(), e.incarnation.reissued
 	e.acks.Want(q.written)
@@ -91,7 +90,7 @@ func (e *Engine) renewInquiry(q *Inquiry) {
 // started a new incarnation and reissued those writes, the members must have the reissued updates.
 func (e *Engine) IsConfirmed(now time.Time, q *Inquiry) bool {
 	if len(e.incarnation.quarantine.updates) > 0 {
-		return false // some of the writes may have to be issued again
+		return false // some of the writes may have to be reissued
 	}
 	if q.copies < 0 && e.initialSync.starting && e.initialSync.answers == 0 {
 		return false // this node does not know the members yet
@@ -129,10 +128,10 @@ func (e *Engine) Lacking(now time.Time, q *Inquiry) (names []string, have int) {
 	return names, have + 1
 }
 
-// requestAcks sends an inquiry to live members that have not confirmed all writes. With again it also asks
-// those that have not answered the last one. Members with links come first, and among them the names that
-// follow this node's, so that not all nodes ask the same members.
-func (e *Engine) requestAcks(now time.Time, again bool, out *Output) {
+// requestAcks sends ack requests to the live members that have not confirmed all writes. With
+// repeat, it also repeats unanswered requests. Members with links come first. Within each group, it
+// starts at the name after this node's, so that not all nodes ask the same members.
+func (e *Engine) requestAcks(now time.Time, repeat bool, out *Output) {
 	left := e.acks.Fanout()
 	linked := make(peerList, 0, 32)
 	for _, l := range e.broadcast.links.All() {
@@ -150,7 +149,7 @@ func (e *Engine) requestAcks(now time.Time, again bool, out *Output) {
 			if left--; left < 0 {
 				return
 			}
-			e.requestAck(now, p, again, out)
+			e.requestAck(now, p, repeat, out)
 		}
 	}
 }
@@ -185,11 +184,13 @@ func (e *Engine) onWriteAck(now time.Time, p *peer, m *Message, out *Output) {
 	}
 }
 
-// ignoresAckRequests reports whether the sender of a message runs a release that does not know inquiries. It
-// takes them for ordinary LIVE messages, and answers at once, whether it has the writes or not.
+// ignoresAckRequests reports whether the sender of a message runs a release without ack requests.
+// Such a node takes them for ordinary LIVE messages, and answers immediately, whether or not it has
+// the writes.
 func ignoresAckRequests(m *Message) bool { return m.Format < FormatNotes }
 
-// recordLegacyAck notes what an ACK says about the writes that a node of an earlier release has.
+// recordLegacyAck takes the digest in an ACK as an acknowledgment, if its sender ignores ack
+// requests.
 func (e *Engine) recordLegacyAck(p *peer, m *Message) {
 	if !e.acks.Active() || !ignoresAckRequests(m) {
 		return
@@ -220,5 +221,5 @@ func (e *Engine) answerAckRequests(now time.Time, out *Output) {
 	}
 }
 
-// maxAckRequestEntries is the largest number of replicas in an inquiry.
+// maxAckRequestEntries limits the number of replicas in an ack request.
 const maxAckRequestEntries = 16

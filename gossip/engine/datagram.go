@@ -1,25 +1,24 @@
 package engine
 
-// Where connections cannot be made, whatever does not fit into a datagram is lost. So
-// when a peer to which there is no link has not answered twice in a row, messages of the
-// exchanges that this node begins with it carry no more updates than a datagram has room
-// for, and more of them follow each other (PULL and PUSH). Now and then one is tried
-// that is not narrow.
+// If connections to a peer cannot be opened, every message that exceeds a datagram is lost. So
+// after two unanswered exchanges with a peer that has no link, this node starts datagram-only
+// exchanges. Their messages carry only as many updates as fit in a datagram, and PULL and PUSH
+// fetch the rest. Now and then, an ordinary exchange is tried again.
 
 const (
-	// maxStreamFailures is how many exchanges in a row must have been without an answer.
+	// maxStreamFailures is the number of unanswered exchanges in a row that causes the switch.
 	maxStreamFailures = 2
-	// maxDatagramOnly is how many narrow ones there are until one is tried that is not.
+	// maxDatagramOnly is the number of datagram-only exchanges between two ordinary ones.
 	maxDatagramOnly = 8
 )
 
-// pathState is what is known of streams to a peer and back.
+// pathState tracks whether messages on the stream channel reach a peer and come back.
 type pathState struct {
-	unanswered   int32 // exchanges in a row that were not narrow
-	datagramOnly int32 // exchanges since the last that was not
+	unanswered   int32 // consecutive unanswered ordinary exchanges
+	datagramOnly int32 // datagram-only exchanges since the last ordinary one
 }
 
-// isDatagramOnly decides whether the next exchange with a peer is narrow.
+// isDatagramOnly decides whether the next exchange with a peer is datagram-only, and counts it.
 func (bc *broadcaster) isDatagramOnly(p *peer) bool {
 	w := &p.path
 	if w.unanswered < maxStreamFailures || w.datagramOnly == maxDatagramOnly || bc.links.To(p.name) != nil {
@@ -30,7 +29,7 @@ func (bc *broadcaster) isDatagramOnly(p *peer) bool {
 	return true
 }
 
-// record notes whether an exchange was answered.
+// record records whether an exchange was answered.
 func (w *pathState) record(x *exchange, answered bool) {
 	switch {
 	case x.datagramOnly:
@@ -41,8 +40,8 @@ func (w *pathState) record(x *exchange, answered bool) {
 	}
 }
 
-// roomIn returns how many bytes of updates a message of an exchange may carry, of which so
-// many are left.
+// roomIn returns how many bytes of updates a message of exchange x may carry, if left bytes of its
+// budget remain.
 func (pk *packer) roomIn(m *Message, x *exchange, left int) int {
 	if !x.datagramOnly {
 		return left

@@ -46,9 +46,9 @@
 //   - The floor: a missing version up to here may be a collected tombstone.
 //   - The accounted vector A: an update up to here that is not retained is dead.
 //
-// A node is unsure, or needs a resync, if it may retain a dead update or lack a live one. It is
-// clean if it is not unsure and V covers H. Its state is then exactly the result of all updates up
-// to V. Otherwise it is dirty.
+// A node needs a resync if it may retain a dead update or lack a live one. It is clean if it needs
+// none and V covers H. Its state is then exactly the result of all updates up to V. Otherwise it is
+// dirty.
 //
 // # Further reading
 //

@@ -5,22 +5,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 )
 
-// formatShift is where the number of an exchange says which formats its initiator reads.
+// formatShift is the bit position, in an exchange ID, of the newest format that its initiator
+// reads.
 const formatShift = 56
 
-// firstExchange returns the number before a node's first exchange. Its highest byte is the
-// newest format that the node reads: so every SYN says it, in a place that nodes which know
-// only FormatBase leave zero and do not look at. The rest is unlikely to repeat that of an
-// earlier life, or to be that of a peer, even if all nodes have the same seed: two exchanges of
-// one number between the same nodes would be confused.
+// firstExchange returns the ID that precedes a node's first exchange. Its top byte is the newest
+// format that the node reads. Every SYN thus announces that format, in a place that nodes with only
+// FormatBase leave zero and ignore. The other bits make a clash with the IDs of a peer or an
+// earlier incarnation unlikely, even if all nodes use the same seed. Two exchanges with one ID
+// between the same nodes would be confused.
 func firstExchange(random uint64, h *updates.Hasher, self clock.Replica, reads Format) uint64 {
 	random ^= h.Member(clock.Dot{Replica: self}, 0).Lo
 	return random>>16 | uint64(reads)<<formatShift
 }
 
-// nextExchange returns the number of an exchange with p. Peers answer only higher ones than before,
-// and a node whose machine was restored with its memory may have used the next ones: it leaves out
-// many.
+// nextExchange returns the ID for an exchange with p. Peers answer only increasing IDs. If p
+// ignored the last SYN, this node's machine may have been restored from a memory snapshot, and may
+// have used the next IDs already, so it skips many.
 func nextExchange(last uint64, p *peer) uint64 {
 	if !p.ignoredSyn {
 		return last + 1
@@ -29,7 +30,7 @@ func nextExchange(last uint64, p *peer) uint64 {
 	return last + 1<<24
 }
 
-// formatShownBy returns the newest format that the sender of a message has shown to read.
+// formatShownBy returns the newest format that the sender of a message is known to read.
 func formatShownBy(m *Message) Format {
 	if m.Kind == Syn {
 		return max(m.Format, Format(m.Exchange>>formatShift))
@@ -40,7 +41,8 @@ func formatShownBy(m *Message) Format {
 // newestFormat returns the newest format that this node reads.
 func (c *Config) newestFormat() Format { return Format(c.Formats - 1) }
 
-// negotiateFormat notes the newest format that both this life of a peer and this node read.
+// negotiateFormat records the newest format that both this node and the peer's current incarnation
+// read.
 func (e *Engine) negotiateFormat(p *peer, m *Message, out *Output) {
 	waits := e.waitsForFormat(p)
 	p.format = max(p.format, min(formatShownBy(m), e.cfg.newestFormat()))
@@ -55,14 +57,16 @@ func (e *Engine) SetFormat(name string, f Format) {
 	}
 }
 
-// waitsForFormat reports whether live messages wait until it is known what a peer reads: without their
-// proofs it might refuse the updates. The exchange that begins each link tells.
+// waitsForFormat reports whether live messages to a peer must wait until its format is known. The
+// peer might reject updates that arrive without their signatures. The exchange that starts each
+// link reveals the format.
 func (e *Engine) waitsForFormat(p *peer) bool {
 	return e.cfg.Proofs && (p == nil || p.format == FormatBase)
 }
 
-// formatOf returns the format of a message to p. A SYN may meet another life of p, of
-// another release, and a LIVE is the same for all who get it: feed may give it a later one.
+// formatOf returns the format of a message to p. A SYN uses FormatBase, because it may reach a new
+// incarnation of p that runs another release. So does a LIVE, which goes to several peers, unless
+// sendLive picks a newer format.
 func formatOf(kind Kind, p *peer) Format {
 	if kind == Syn || kind == Live {
 		return FormatBase
@@ -70,7 +74,7 @@ func formatOf(kind Kind, p *peer) Format {
 	return p.format
 }
 
-// liveFormat returns the format of live messages with updates to p.
+// liveFormat returns the format of live updates to p.
 func (pk *packer) liveFormat(p *peer) Format {
 	if pk.cfg.Proofs && p != nil && p.format >= FormatProofs {
 		return FormatProofs

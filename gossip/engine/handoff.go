@@ -10,14 +10,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// handoff tracks whether the remaining members have the state of a node that is leaving. An heir is a
-// live member that is not leaving, and so can receive that state.
+// handoff tracks whether the remaining members have the state of a node that is leaving. A receiver
+// is a live member that is not leaving, and so can take that state.
 type handoff struct {
 	state *state
 
 	started       bool
 	after         uint64                          // the ID of the last exchange before the handoff began
-	pending       map[clock.Replica]*handoffEntry // the replicas that no heir is known to have in full
+	pending       map[clock.Replica]*handoffEntry // the replicas that no receiver is known to have in full
 	progress      uint64
 	othersLeaving bool // some member has reported that it is also leaving
 }
@@ -25,7 +25,7 @@ type handoff struct {
 // handoffEntry is the state of the handoff of one replica.
 type handoffEntry struct {
 	target clock.Version // this node's version when the handoff began
-	held   clock.Version // the highest version that an heir has reported, up to target
+	held   clock.Version // the highest version that a receiver has reported, up to target
 }
 
 // Handoff describes the progress of a leaving node in handing off its state.
@@ -109,8 +109,8 @@ func (h *handoff) observeAck(p *peer, m *Message, theirs *vector.Vector) {
 	}
 }
 
-// observePull records progress when an heir requests the next part of a catch-up or snapshot.
-// The heir might not send its vector until the transfer is complete.
+// observePull records progress when a receiver requests the next part of a catch-up or snapshot.
+// The receiver might not send its vector until the transfer is complete.
 func (h *handoff) observePull(p *peer, m *Message) {
 	if !h.started || m.Kind != Pull || !canReceiveHandoff(p) {
 		return
@@ -121,24 +121,24 @@ func (h *handoff) observePull(p *peer, m *Message) {
 }
 
 // findHandoffPeers queries several members at a time, once any member has reported that it is also
-// leaving. When a large cluster shuts down, its nodes thus learn quickly that there is no heir.
+// leaving. When a large cluster shuts down, its nodes thus learn quickly that there is no receiver.
 func (e *Engine) findHandoffPeers(now time.Time, out *Output) {
 	if h := &e.handoff; h.started && h.othersLeaving && len(h.pending) > 0 {
 		e.querySome(now, e.peers.alive, canReceiveHandoff, out)
 	}
 }
 
-// A process that finds that another one has taken its place, under its name, cannot gossip any
-// more: to others its life is past. What only it has written a node of another name can pass on,
-// which joins for that. It passes it on as the updates of one more life of the process, the one
-// after its own, of which nobody has heard: its own may have vanished (R13).
-
-// inherited is what this node passes on for a process that was replaced.
+// inherited holds the writes that this node publishes for a replaced process.
+//
+// A process whose name another process has taken can no longer gossip, because its peers consider
+// its incarnation outdated. So it starts a handoff node, under another name, to publish the writes
+// that only it has. The writes get the next epoch of the process, because its own incarnation may
+// have been pruned (R13).
 type inherited struct {
-	pending   []*model.Update // what this node does not show to others yet
-	deadline  time.Time       // so long they wait for updates that they build on
-	last      clock.Dot       // of those that it shows; zero: none
-	delivered bool            // some peer has shown to know all of it
+	pending   []*model.Update // the updates that are not published yet
+	deadline  time.Time       // when they stop waiting for their dependencies
+	last      clock.Dot       // the last published update, or zero
+	delivered bool            // some peer has all of them
 }
 
 // Bequest prepares a handoff for a process that another process has replaced under the same node
@@ -156,12 +156,12 @@ func (e *Engine) Bequest(now time.Time, after clock.Version) (all []*model.Updat
 		}
 	}
 	all = renumber(own, clock.Replica{Node: e.state.self.Node, Epoch: e.state.self.Epoch + 1}, 0)
-	again, right := restamper{skew: e.time.lastWriteSkew(now)}, e.time.maxPlausible(now)
+	times, limit := restamper{skew: e.time.lastWriteSkew(now)}, e.time.maxPlausible(now)
 	for _, u := range all {
-		if u.Time > right {
-			again.restamp(u)
+		if u.Time > limit {
+			times.restamp(u)
 		}
-		again.last = u.Time
+		times.last = u.Time
 	}
 	return all, keys
 }
@@ -179,7 +179,8 @@ func (e *Engine) Inherit(now time.Time, all []*model.Update) Output {
 	return out
 }
 
-// publishInherited shows others what Inherit took, as far as that need not wait.
+// publishInherited publishes the inherited updates, up to the first one that is waiting for a
+// dependency.
 func (e *Engine) publishInherited(now time.Time, out *Output) {
 	b := &e.inherited
 	for ; len(b.pending) > 0; b.pending = b.pending[1:] {
@@ -192,7 +193,7 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 		}
 		r, s := e.state.getOrAddReplica(u.Replica), e.state.getOrAddSpace(u.Space)
 		if r == nil || s == nil {
-			return // there is no room: it is never done
+			return // a limit has been reached, so the handoff never completes
 		}
 		e.broadcast.markFresh(r, out)
 		e.state.advance(r, u.Version)
@@ -205,14 +206,14 @@ func (e *Engine) publishInherited(now time.Time, out *Output) {
 // HasPassedOn reports whether a peer has all the updates that were given to [Engine.Inherit].
 func (e *Engine) HasPassedOn() bool { return e.inherited.delivered }
 
-// renumber returns copies of updates as those of another replica, from a version on. What they build
-// on of each other is renamed.
+// renumber returns copies of updates as the updates of another replica that follow the version
+// from. Their dependencies on each other are renumbered too.
 func renumber(own []updates.Entry, as clock.Replica, from clock.Version) []*model.Update {
 	renamed := make(map[clock.Dot]clock.Dot, len(own))
 	all := make([]*model.Update, len(own))
 	for i, en := range own {
 		u := *en.Update
-		u.SetValue(u.Value, 0) // what proved the other one says nothing of this one
+		u.SetValue(u.Value, 0) // drop the signature, which covers the old dot
 		u.Dot = clock.Dot{Replica: as, Version: from + clock.Version(i) + 1}
 		deps := slices.Clone(u.Deps.All())
 		for i, d := range deps {

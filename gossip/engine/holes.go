@@ -7,18 +7,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
 
-// An open hole raises the horizon to its sender's whole vector, most of which this node knows already. That part
-// is not written into each replica: history.raisedTo stands for it. It is not stored either: it matters only
-// when the vector falls, and then the node stops being clean anyway.
-// A replica's own horizon is exact wherever it is above the vector.
-
 // horizonOf returns H of a replica.
+//
+// An open hole raises the horizon to its sender's whole vector, most of which this node already
+// covers. That part is kept in horizonBase, instead of being written into each replica. It is not
+// stored, because it matters only if the vector falls, and then the node is dirty anyway.
+// replica.horizon is exact wherever it is above the vector.
 func (st *state) horizonOf(r *replica) clock.Version {
 	return max(r.horizon, st.horizonBase.Version(r.id))
 }
 
-// raiseHorizonTo raises the horizon to everything that the sender of an open hole knew, or had behind its own
-// horizon (R4). It looks only at what differs from the last time, or at first from this node's vector.
+// raiseHorizonTo raises the horizon to the vector and the exceptions of a peer that has sent an
+// open hole (R4). It visits only the replicas in which theirs differs from the previous such vector
+// or, the first time, from this node's.
 func (st *state) raiseHorizonTo(theirs *vector.Vector, exceptions []clock.Entry) {
 	last := st.horizonBase
 	st.horizonBase = theirs
@@ -34,7 +35,7 @@ func (st *state) raiseHorizonTo(theirs *vector.Vector, exceptions []clock.Entry)
 		}
 	}
 	if last == nil {
-		for _, r := range st.changed { // the digest may say more of these than is known
+		for _, r := range st.changed { // the digest may be ahead of these replicas
 			raise(r.id)
 		}
 	}
@@ -46,7 +47,8 @@ func (st *state) raiseHorizonTo(theirs *vector.Vector, exceptions []clock.Entry)
 	}
 }
 
-// materializeHorizon writes the whole horizon into the replicas, for a resync: O(replicas).
+// materializeHorizon writes the whole horizon into the replicas, for a resync. It takes
+// O(replicas).
 func (st *state) materializeHorizon() {
 	for _, d := range st.horizonBase.Entries() {
 		if r := st.lookup(d.Replica); r != nil {
@@ -56,7 +58,7 @@ func (st *state) materializeHorizon() {
 	st.horizonBase = nil
 }
 
-// raiseExceptions raises the horizon to what another node's was above its vector.
+// raiseExceptions raises the horizon to a peer's exceptions.
 func (st *state) raiseExceptions(exceptions []clock.Entry) {
 	for _, x := range exceptions {
 		if r := st.getOrAddReplica(x.Replica); r != nil {
@@ -65,9 +67,10 @@ func (st *state) raiseExceptions(exceptions []clock.Entry) {
 	}
 }
 
-// raiseBatches raises the horizon to the last updates of a message's batches: a closed hole was superseded
-// by one of them, or by one that went before, in a message that may be lost. When all batches were applied this
-// changes nothing; when one was not, this node is dirty until it is.
+// raiseBatches raises the horizon to the last update of each batch in a message with closed holes.
+// Each of those holes was superseded by one of these updates or an earlier one, whose message may
+// have been lost. If all batches were applied, this changes nothing. Otherwise the node is dirty
+// until it has the rest.
 func (st *state) raiseBatches(m *Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
@@ -84,29 +87,28 @@ func (st *state) raiseBatches(m *Message) {
 	}
 }
 
-// replacement says what made a dropped update redundant.
+// A replacement records which update superseded a dropped one.
 type replacement struct {
 	dropped clock.Version
 	by      *replica
 	version clock.Version
 }
 
-// replacements remembers the last drops of one replica's updates, each with the
-// update that superseded it: it is how a sender knows that a hole is closed (R3).
-// It is a ring indexed by version, whose length is a power of two and grows when two
-// versions want one place; what fell out of it counts as open.
+// replacements records the latest drops of one replica's updates. A sender uses it to show that a
+// hole is closed (R3). It is a ring indexed by version, whose length is a power of two and doubles
+// when two versions collide. A hole that has fallen out of the ring counts as open.
 type replacements []replacement
 
 const (
-	// maxRingSize is the largest length of a ring …
+	// maxRingSize is the largest length of a ring.
 	maxRingSize = 256
-	// … where there are so few replicas that all rings have no more entries than this;
-	// where there are more it is less, but not less than replacementsLeast.
+	// With many replicas, rings are shorter, so that all of them together have at most
+	// maxRingEntries entries. The limit for one ring is never below minRingSize.
 	maxRingEntries = 1 << 20
 	minRingSize    = 16
 )
 
-// ringLimit returns how long the ring of each of so many replicas may be.
+// ringLimit returns the largest length of a ring, given the number of replicas.
 func ringLimit(replicas int) int {
 	n := maxRingSize
 	for n > minRingSize && n*replicas > maxRingEntries {
@@ -115,7 +117,7 @@ func ringLimit(replicas int) int {
 	return n
 }
 
-// add remembers a drop; replicas is how many there are.
+// add records a drop. replicas is the number of replicas, which limits the ring's length.
 func (r *replacements) add(dropped clock.Version, by *replica, version clock.Version, replicas int) {
 	if *r == nil {
 		*r = make(replacements, 1)
@@ -128,12 +130,11 @@ func (r *replacements) add(dropped clock.Version, by *replica, version clock.Ver
 	*at = replacement{dropped, by, version}
 }
 
-// at returns the place of a version.
 func (r replacements) at(version clock.Version) *replacement {
 	return &r[version%clock.Version(len(r))]
 }
 
-// grow doubles a ring: what had a place of its own has one.
+// grow doubles the ring's length, and keeps all entries.
 func (r *replacements) grow() {
 	longer := make(replacements, 2*len(*r))
 	for _, one := range *r {
@@ -144,17 +145,17 @@ func (r *replacements) grow() {
 	*r = longer
 }
 
-// eraReplacements is the replacements of a replica, which hold for one era.
+// eraReplacements holds replacements, which are valid only while state.era is unchanged.
 type eraReplacements struct {
 	replacements
 	era uint64
 }
 
-// forgetSuccessors makes all holes open: what is remembered to have replaced something may be gone. It must be
-// called whenever the vector falls.
+// forgetSuccessors makes all holes open, because the updates that superseded them may be gone. It
+// must be called whenever the vector falls.
 func (st *state) forgetSuccessors() { st.era++ }
 
-// replacedIn returns the replacements of an era, to be added to.
+// replacedIn returns the replacements of r for an era, and discards those of an earlier one.
 func (r *replica) replacedIn(era uint64) *replacements {
 	if r.replaced == nil || r.replaced.era != era {
 		r.replaced = &eraReplacements{era: era}
@@ -162,11 +163,11 @@ func (r *replica) replacedIn(era uint64) *replacements {
 	return &r.replaced.replacements
 }
 
-// successor returns the retained update that made version redundant, directly or
-// over others; ok is false when that is not remembered. It shortens the way that
-// it went, for the next time.
+// successor returns the retained update that superseded a version, directly or through a chain of
+// others. ok is false if that is unknown. It compresses the path that it followed, to speed up the
+// next call.
 func (r *replica) successor(era uint64, version clock.Version) (by *replica, v clock.Version, ok bool) {
-	var way []*replacement
+	var path []*replacement
 	for range maxRingSize {
 		if r.replaced == nil || r.replaced.era != era {
 			return nil, 0, false
@@ -176,12 +177,12 @@ func (r *replica) successor(era uint64, version clock.Version) (by *replica, v c
 			return nil, 0, false
 		}
 		if s.by.log.Has(s.version) {
-			for _, w := range way {
+			for _, w := range path {
 				w.by, w.version = s.by, s.version
 			}
 			return s.by, s.version, true
 		}
-		way = append(way, s)
+		path = append(path, s)
 		r, version = s.by, s.version
 	}
 	return nil, 0, false

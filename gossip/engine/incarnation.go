@@ -42,7 +42,8 @@ const (
 	departed        // a peer has learned of the retirement
 )
 
-// canRenew reports whether this node may take a new epoch.
+// canRenew reports whether this node may start a new incarnation. It starts at most one per
+// Timeout, so that two nodes with one name don't flood the cluster with replicas.
 func (inc *incarnation) canRenew(now time.Time) bool {
 	return inc.startedAt.IsZero() || now.Sub(inc.startedAt) >= inc.cfg.Timeout
 }
@@ -71,8 +72,8 @@ func (inc *incarnation) resume() { inc.phase = running }
 // markConflict records that another writer uses this node's replica ID.
 func (inc *incarnation) markConflict() { inc.conflicted = true }
 
-// markFork records that another writer has used the dot of u for u. The writes that are reissued get
-// later timestamps than u, so that they win, unless u is later than limit.
+// markFork records that another writer has issued u under this node's replica ID. The writes that
+// are reissued get later timestamps than u, so that they win, unless u is later than limit.
 func (inc *incarnation) markFork(u *model.Update, limit clock.Timestamp) {
 	inc.markConflict()
 	if inc.forkedAt == 0 || u.Version < inc.forkedAt {
@@ -107,8 +108,8 @@ func (e *Engine) Join(now time.Time) {
 // members may have collected.
 func (e *Engine) IsJoining(now time.Time) bool { return e.incarnation.isJoining(now) }
 
-// checkAdmission ends the waiting when an ACK admits this node, or when all living peers wait
-// as well: somebody must begin.
+// checkAdmission ends the wait for admission if an ACK admits this node. It also does so if all
+// live peers are waiting too, because one node must go first.
 func (e *Engine) checkAdmission(ack *Message) {
 	if e.incarnation.joinUntil.IsZero() {
 		return
@@ -118,10 +119,9 @@ func (e *Engine) checkAdmission(ack *Message) {
 	}
 }
 
-// checkOwnEpochs looks in a peer's vector for replicas of this node's name. One that
-// is newer than this one, or is this one with updates that this one never wrote,
-// shows an incarnation that this one does not descend from: take a new epoch
-// (R1).
+// checkOwnEpochs looks for this node's name in a peer's vector. A later epoch, or versions of this
+// incarnation that it never wrote, show that another process has used the name. This node then
+// starts a new incarnation (R1).
 func (e *Engine) checkOwnEpochs(now time.Time, theirs *vector.Vector, out *Output) {
 	newest := e.state.self
 	for d := range theirs.From(e.state.self) {
@@ -140,8 +140,8 @@ func (e *Engine) checkOwnEpochs(now time.Time, theirs *vector.Vector, out *Outpu
 	}
 }
 
-// recordPublished notes how much of what was written here, or is passed on for somebody, has arrived
-// where this vector comes from.
+// recordPublished records how many of this node's own and inherited updates a peer has, according
+// to its vector.
 func (e *Engine) recordPublished(theirs *vector.Vector) {
 	if last := e.inherited.last; last.Version > 0 && len(e.inherited.pending) == 0 && theirs.Version(last.Replica) >= last.Version {
 		e.inherited.delivered = true
@@ -151,10 +151,9 @@ func (e *Engine) recordPublished(theirs *vector.Vector) {
 	}
 }
 
-// renewIncarnation makes this node a new replica, later than newest, and issues again what others are not
-// known to have of the old one. If that identity was stolen, they are to tell first what they have:
-// see aside. At most one new epoch is taken per Timeout, so that two nodes of one name do not flood
-// the cluster with replicas.
+// renewIncarnation starts an incarnation that is later than newest, if canRenew allows it. It
+// reissues the updates of the old one that peers are not known to have. After a replica ID
+// conflict, those updates go into quarantine first.
 func (e *Engine) renewIncarnation(now time.Time, newest clock.Replica, out *Output) {
 	if !e.incarnation.canRenew(now) {
 		return
@@ -174,7 +173,7 @@ func (e *Engine) renewIncarnation(now time.Time, newest clock.Replica, out *Outp
 	switch {
 	case e.incarnation.conflicted && !e.state.isRetired(e.state.self):
 		own = e.startQuarantine(now, old, known, out)
-	case e.incarnation.restamper != nil: // what is issued again with an earlier time they would hide
+	case e.incarnation.restamper != nil: // the originals would supersede copies with earlier timestamps
 		for _, en := range own {
 			e.state.withdraw(old, en, out)
 		}
@@ -184,14 +183,14 @@ func (e *Engine) renewIncarnation(now time.Time, newest clock.Replica, out *Outp
 	e.startIncarnation(now, next, own, out)
 }
 
-// maxEpochJitter is how far ahead of the clock a new epoch may be, in milliseconds. Two lives that do not know of each
-// other choose at random, and hardly ever the same one. Until the clock has caught up, a node that restarts without
-// its state has to choose again.
+// maxEpochJitter is how far ahead of the clock a new epoch may be, in milliseconds. Two processes
+// that don't know of each other then almost never pick the same one. Until the clock passes that
+// epoch, a node that restarts without its state has to pick again.
 const maxEpochJitter = 1 << 20
 
-// nextEpoch returns an identity of this node that is later than newest. Who has met another
-// life of its name has a clock that stepped back, or a double. Then there may be still others
-// of which no one told, with epochs near this one.
+// nextEpoch returns a replica ID for this node that is later than newest. If this node has met
+// another incarnation of its name, then its clock has stepped back or it has a duplicate. There may
+// be more such incarnations with nearby epochs, so it adds a random amount.
 func (e *Engine) nextEpoch(now time.Time, newest clock.Replica) clock.Replica {
 	next := clock.Replica{Node: e.state.self.Node, Epoch: max(uint64(max(e.time.wall(now).UnixMilli(), 0)), newest.Epoch+1)}
 	if e.incarnation.conflicted || newest.Epoch > e.state.self.Epoch || next.Epoch == newest.Epoch+1 {
@@ -200,7 +199,7 @@ func (e *Engine) nextEpoch(now time.Time, newest clock.Replica) clock.Replica {
 	return next
 }
 
-// startIncarnation makes this node another replica, which issues own updates again.
+// startIncarnation switches to the replica ID next, and reissues the given updates under it.
 func (e *Engine) startIncarnation(now time.Time, next clock.Replica, own []updates.Entry, out *Output) {
 	e.stats.Epochs++
 	e.state.self = next
@@ -208,14 +207,14 @@ func (e *Engine) startIncarnation(now time.Time, next clock.Replica, own []updat
 	e.reissue(now, own, e.incarnation.renew(now), out)
 }
 
-// reissue issues updates of earlier lives of this node again, with other times, but for those of
-// spaces without a model.
+// reissue writes updates of earlier incarnations again under the current one, with timestamps from
+// times. It skips the updates of spaces without a model.
 func (e *Engine) reissue(now time.Time, own []updates.Entry, times *restamper, out *Output) {
 	e.incarnation.reissued++
 	own = slices.DeleteFunc(own, func(en updates.Entry) bool { return e.state.spaces[en.Update.Space].model == nil })
 	self := e.state.getOrAddReplica(e.state.self)
 	if self == nil {
-		return // there are too many replicas to write anything
+		return // MaxReplicas has been reached
 	}
 	for _, u := range renumber(own, e.state.self, self.version) {
 		times.restamp(u)
@@ -225,8 +224,8 @@ func (e *Engine) reissue(now time.Time, own []updates.Entry, times *restamper, o
 	e.announce(now)
 }
 
-// keptThrough returns up to which version this node's updates need not be issued again when it takes a
-// new epoch: others know those, and may have dropped them since.
+// keptThrough returns the version up to which this node's updates need not be reissued in a new
+// incarnation. Peers have had those updates, and may have dropped them since.
 func (e *Engine) keptThrough() clock.Version {
 	if final, ok := e.state.final(e.state.self); ok {
 		return final
@@ -234,7 +233,7 @@ func (e *Engine) keptThrough() clock.Version {
 	return e.incarnation.published
 }
 
-// renewIfRetired makes this node a new replica if its life is over for others (R13).
+// renewIfRetired starts a new incarnation if peers have retired the current one (R13).
 func (e *Engine) renewIfRetired(now time.Time, out *Output) {
 	if e.incarnation.phase != running || !e.state.isRetired(e.state.self) {
 		return
@@ -243,7 +242,7 @@ func (e *Engine) renewIfRetired(now time.Time, out *Output) {
 	old, known := e.state.self, e.keptThrough()
 	e.renewIncarnation(now, clock.Replica{Node: old.Node, Epoch: members.Latest(t)}, out)
 	if e.state.self == old {
-		return // not yet
+		return // too soon
 	}
 	e.stats.Anew++
 	if r := e.state.lookup(old); r != nil && r.version > known {
@@ -254,38 +253,39 @@ func (e *Engine) renewIfRetired(now time.Time, out *Output) {
 	}
 }
 
-// quarantine is what this node wrote under an identity that was stolen, until others have told what they
-// know under it. The thief may be this node itself: where a machine is restored with its memory, a
-// life goes on from an earlier moment. Then others know most of this, and may have deleted it since.
+// A quarantine holds this node's writes under a conflicted replica ID, until peers have shown which
+// updates they have under that ID. The other writer may be this node itself: a machine that is
+// restored from a memory snapshot continues from an earlier moment. Peers then have most of these
+// writes already, and may have deleted them since.
 type quarantine struct {
 	replica clock.Replica
-	kept    clock.Version   // up to here the log has what this node wrote; what follows there is others'
-	updates []updates.Entry // what this node wrote after that, ascending
-	since   time.Time       // when it was put here
+	kept    clock.Version   // the log has this node's writes up to here, and the other writer's after it
+	updates []updates.Entry // this node's later writes, in ascending order
+	since   time.Time       // when they were quarantined
 }
 
-// isOwn reports whether the log has an update that this node wrote under the stolen identity.
+// isOwn reports whether u, a retained update, is one of this node's writes under the conflicted ID.
 func (a *quarantine) isOwn(u *model.Update) bool {
 	return u.Replica == a.replica && u.Version <= a.kept
 }
 
-// startQuarantine puts aside what old, this node's stolen identity, has after a version that others surely
-// know, and returns what they surely do not: what was written after the fork, if one was seen, and
-// what had been put aside of an earlier life.
+// startQuarantine quarantines the updates of old after the version known, which peers certainly
+// have. It returns the updates to reissue immediately, which peers certainly lack: those from a
+// detected fork on, and those left in quarantine by an earlier incarnation.
 func (e *Engine) startQuarantine(now time.Time, old *replica, known clock.Version, out *Output) []updates.Entry {
-	again := e.incarnation.quarantine.updates
+	reissue := e.incarnation.quarantine.updates
 	e.incarnation.quarantine = quarantine{replica: old.id, kept: old.version}
 	e.quarantineAfter(now, old, known, out)
 	if own := e.incarnation.quarantine.updates; e.incarnation.forkedAt > 0 {
 		i, _ := slices.BinarySearchFunc(own, e.incarnation.forkedAt, func(en updates.Entry, v clock.Version) int { return cmp.Compare(en.Update.Version, v) })
-		e.incarnation.quarantine.updates, again = own[:i:i], append(again, own[i:]...)
+		e.incarnation.quarantine.updates, reissue = own[:i:i], append(reissue, own[i:]...)
 	}
-	return again
+	return reissue
 }
 
-// firstRecentWrite returns the first version that others know and that was written within a Timeout; 0: there is
-// none. The thief may have used it at the same time, and be known to others still: only what is issued
-// again takes the place of all copies, so that both updates stay.
+// firstRecentWrite returns the first version up to known that was written within the last Timeout,
+// or 0 if there is none. The other writer may have used that version at the same time, and some
+// peers may hold its update instead. Reissuing from there on ensures that both updates survive.
 func (e *Engine) firstRecentWrite(now time.Time, old *replica, known clock.Version) clock.Version {
 	since := clock.TimestampOf(e.Time(now).Add(-e.cfg.Timeout))
 	for en := range old.log.After(0) {
@@ -296,9 +296,9 @@ func (e *Engine) firstRecentWrite(now time.Time, old *replica, known clock.Versi
 	return 0
 }
 
-// quarantineAfter takes all that follows a version out of r, a replica that was this node and was stolen.
-// This node is dirty until it knows what others have there: it does not know any more what it told
-// them.
+// quarantineAfter withdraws all updates after a version from r, a conflicted replica of this node,
+// and quarantines those that this node wrote. The node is then dirty until it has the updates that
+// its peers hold there.
 func (e *Engine) quarantineAfter(now time.Time, r *replica, kept clock.Version, out *Output) {
 	a := &e.incarnation.quarantine
 	var own []updates.Entry
@@ -317,9 +317,10 @@ func (e *Engine) quarantineAfter(now time.Time, r *replica, kept clock.Version, 
 	e.state.dirtySince = now
 }
 
-// resolveQuarantine issues again what was put aside and others do not have. They know one line of updates:
-// what follows the first difference is missing there, too, and what comes before it and is not
-// retained is dead. If they do not tell within a Timeout, all is issued again.
+// resolveQuarantine reissues the quarantined updates that peers lack. Peers know one sequence of
+// updates under the old ID. They lack everything from the first difference on, and an update before
+// it that they don't retain is dead. If their sequence has not arrived within a Timeout, all
+// updates are reissued.
 func (e *Engine) resolveQuarantine(now time.Time, out *Output) {
 	a := &e.incarnation.quarantine
 	if len(a.updates) == 0 {
@@ -340,12 +341,13 @@ func (e *Engine) resolveQuarantine(now time.Time, out *Output) {
 	}
 	a.updates = nil
 	if len(own) > 0 {
-		e.reissue(now, own, &restamper{last: e.time.hlc.Next(e.Time(now))}, out) // later than all of this life
+		e.reissue(now, own, &restamper{last: e.time.hlc.Next(e.Time(now))}, out) // later than all writes of this incarnation
 	}
 }
 
-// surelyLacks reports whether others surely do not know an update under its dot. They have another one
-// there; or none, but a later one whose time is earlier.
+// surelyLacks reports whether the peers' log r shows that they never had the update own. That is so
+// if r has another update under its dot, ends before it, or continues with an update that has an
+// earlier timestamp.
 func (r *replica) surelyLacks(own updates.Entry) bool {
 	u := own.Update
 	if have, ok := r.log.Get(u.Version); ok {
@@ -355,8 +357,8 @@ func (r *replica) surelyLacks(own updates.Entry) bool {
 	return u.Version > r.version || next != nil && next.Time < u.Time
 }
 
-// findForks looks in a batch for updates that are retained here with another
-// content: two writers used one identity (R1).
+// findForks looks in a batch for updates that are retained here with different content, which shows
+// that two writers used one replica ID (R1).
 func (e *Engine) findForks(now time.Time, r *replica, b *Batch, out *Output) {
 	for _, u := range b.Updates {
 		if u.Version > r.version {
@@ -370,12 +372,12 @@ func (e *Engine) findForks(now time.Time, r *replica, b *Batch, out *Output) {
 	}
 }
 
-// resolveFork settles two contents of one dot: the larger hash wins, here and, by
-// repair, everywhere. If it is this node's own identity, it needs another.
+// resolveFork resolves two different updates with one dot. The larger content hash wins, and repair
+// spreads it to all nodes. A fork in this node's own replica leads to a new incarnation instead.
 func (e *Engine) resolveFork(now time.Time, r *replica, have updates.Entry, u *model.Update, content uint64, out *Output) {
 	e.stats.Forks++
 	switch {
-	case r.id == e.state.self: // what was written here is about to be issued again under another
+	case r.id == e.state.self: // this node's update will be reissued
 		e.incarnation.markFork(u, e.time.maxAccepted(now))
 		return
 	case e.incarnation.quarantine.isOwn(have.Update):

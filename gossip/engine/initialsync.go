@@ -25,7 +25,7 @@ type initialSync struct {
 	since          time.Time        // when Await was called
 	reachedAt      time.Time        // when this node had received everything and began waiting to become clean, or zero
 	answers        int              // the number of peers that have sent their vectors
-	asked          bool             // askForGoals has started exchanges
+	asked          bool             // queryMembers has started exchanges
 	hasSyncedState bool             // this node has everything that some synced peer had
 	lost           map[string]*goal // the unreached goals of nodes that are no longer peers
 }
@@ -48,8 +48,8 @@ const (
 	complete                      // the peer was synced
 )
 
-// completenessOf returns the worth of the vector in a SYN or ACK. Earlier releases don't report whether they
-// are synced, so they are assumed to be.
+// completenessOf returns the completeness of the vector in a SYN or ACK. Earlier releases don't
+// report whether they are synced, so they are assumed to be.
 func completenessOf(p *peer, m *Message) completeness {
 	switch {
 	case p.format < FormatJoin || m.Kind == Ack && !m.Starting:
@@ -227,8 +227,9 @@ func (e *Engine) queryMembers(now time.Time, out *Output) {
 	e.querySome(now, e.initialSync.silent, func(p *peer) bool { return !s.hasSyncedState || p.goal.epoch == 0 }, out)
 }
 
-// querySome starts exchanges with up to askAtOnce live peers in all for which wanted returns true,
-// beginning at a random index. Exchanges that are already in progress count toward the limit.
+// querySome starts exchanges with up to maxConcurrentQueries live peers in all for which wanted
+// returns true, beginning at a random index. Exchanges that are already in progress count toward
+// the limit.
 func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool, out *Output) {
 	if len(all) == 0 {
 		return
@@ -243,8 +244,8 @@ func (e *Engine) querySome(now time.Time, all peerList, wanted func(*peer) bool,
 	}
 }
 
-// observeVector records the vector in a SYN or ACK as the peer's goal, if it is the first one from the
-// peer's current incarnation, or has a higher worth than the previous one.
+// observeVector records the vector in a SYN or ACK as the peer's goal, if it is the first one from
+// the peer's current incarnation, or is more complete than the previous one.
 func (is *initialSync) observeVector(p *peer, m *Message, theirs *vector.Vector) {
 	if is.state.isRetired(m.From) {
 		return

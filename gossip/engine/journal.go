@@ -10,42 +10,42 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// journal notes what changes of that which must survive a crash, until Changes is called. It
-// notes nothing unless it is on.
+// A journal collects the changes to the persistent state until [Engine.Changes] is called. It
+// records nothing unless it is on.
 type journal struct {
 	on            bool
-	added         []*model.Update  // retained from now on, unless they …
-	removed       []clock.Dot      // … are here as well
-	replicas      []touchedReplica // of which V, H, the floor or the head may have moved
-	heads         []clock.Replica  // of which only a head is known
-	retired       []string         // nodes of which something more is over
+	added         []*model.Update  // updates that entered the log; some may be in removed too
+	removed       []clock.Dot      // updates that left the log
+	replicas      []touchedReplica // replicas whose bounds may have changed
+	heads         []clock.Replica  // replicas known only by their head, which has changed
+	retired       []string         // nodes whose retirement records have changed
 	seats         []string         // nodes whose seats have changed
 	members       []string         // nodes that may have become or ceased to be members
-	exempted      []uint64         // added to accounts.reopened
-	spaces        []*space         // that are new, or have another model
-	life          record.Life      // as it was returned last
-	ownerRecorded bool             // it was said whose state this is
-	scan          uint64           // of the snapshot that is restored; see record.Check
-	changes       record.Changes   // its memory is used again
+	exempted      []uint64         // additions to accounting.exempt
+	spaces        []*space         // spaces that are new, or whose model has changed
+	life          record.Life      // the last one that Changes returned
+	ownerRecorded bool             // Changes has returned the owner
+	scan          uint64           // identifies the snapshot being restored; see record.Check
+	changes       record.Changes   // the reused result of Changes
 }
 
-// touchedReplica is a replica whose bounds may have moved.
+// A touchedReplica is a replica whose bounds may have changed.
 type touchedReplica struct {
 	*replica
-	stored bounds // as a store has them
+	stored bounds // the bounds that the store has
 }
 
-// bounds are what a store has of a replica beside its updates.
+// bounds is the stored state of a replica, apart from its updates.
 type bounds struct {
 	version, horizon, floor, head, unaccounted clock.Version
 	pruned                                     bool
 }
 
-// unknownBounds are bounds that no replica has. A store may have a head of a new one, which need not be
-// true any more when the first change of it is said.
+// unknownBounds differs from the bounds of every replica, and so forces a new replica's bounds to
+// be stored. The store may have an outdated head for it.
 var unknownBounds = bounds{horizon: math.MaxUint64}
 
-// include is what an update says of them by itself.
+// include applies what a stored update with this version implies.
 func (b *bounds) include(version clock.Version) {
 	b.version = max(b.version, version)
 	b.head = max(b.head, b.version)
@@ -62,10 +62,10 @@ func (r *replica) mark() record.Mark {
 	}
 }
 
-// touch notes that bounds of r are about to move, or that it is forgotten: a store has them as they are.
+// touch must be called before the bounds of r change, or before r is released.
 func (j *journal) touch(r *replica) { j.touchFrom(r, r.bounds()) }
 
-// touchFrom notes the same of a replica of which a store has these bounds.
+// touchFrom is like touch, for a replica whose stored bounds are given.
 func (j *journal) touchFrom(r *replica, stored bounds) {
 	if j.on && r.journalIndex == 0 {
 		j.replicas = append(j.replicas, touchedReplica{r, stored})
@@ -85,7 +85,7 @@ func (j *journal) drop(d clock.Dot) {
 	}
 }
 
-// head notes that the head of a replica moved, of which no more is known, or that it is forgotten.
+// head records a change in state.heads.
 func (j *journal) head(id clock.Replica) {
 	if j.on {
 		j.heads = append(j.heads, id)
@@ -122,7 +122,6 @@ func (j *journal) attach(s *space) {
 	}
 }
 
-// clear forgets what was noted.
 func (j *journal) clear() {
 	for _, r := range j.replicas {
 		r.journalIndex = 0
@@ -142,10 +141,10 @@ func (e *Engine) Changes() *record.Changes {
 	if !j.on {
 		return nil
 	}
-	clear(c.Came) // updates that are superseded need not live on here
+	clear(c.Came) // let the garbage collector free superseded updates
 	added, removed := c.Came[:0], c.Went[:0]
 	*c = record.Changes{Went: j.removed, Marks: c.Marks[:0], Retired: c.Retired[:0], Spaces: c.Spaces[:0], Reopened: j.exempted}
-	if len(j.removed) > 0 { // some may have gone again; others may be back
+	if len(j.removed) > 0 { // an update may have been added and removed, or removed and added again
 		j.added = slices.DeleteFunc(j.added, func(u *model.Update) bool { return !e.state.replicas[u.Replica].retains(u) })
 	}
 	c.Came = j.added
@@ -192,7 +191,7 @@ func (e *Engine) Changes() *record.Changes {
 	if !j.ownerRecorded {
 		j.ownerRecorded, c.Owner = true, e.state.ownerRecord()
 	}
-	// The clock moves with each message. It matters as far as something was known by it.
+	// The clock advances with every message, so it is stored only along with other changes.
 	life := e.lifeRecord()
 	if c.IsEmpty() || life.Clock < j.life.Clock {
 		life.Clock = j.life.Clock
@@ -201,7 +200,7 @@ func (e *Engine) Changes() *record.Changes {
 		life.Clock = e.time.hlc.Last()
 		j.life, c.Life = life, &life
 	}
-	j.added, j.removed = added, removed // c has the others
+	j.added, j.removed = added, removed // swap buffers with c
 	j.clear()
 	if c.IsEmpty() {
 		return nil
@@ -213,12 +212,12 @@ func (e *Engine) Changes() *record.Changes {
 // so far. It lets the caller take an incremental snapshot of an engine that does not have
 // Config.Persist. With Config.Persist, recording stays on.
 func (e *Engine) Record(on bool) {
-	e.state.journal.clear() // Standing says how everything is
+	e.state.journal.clear() // the caller starts from Standing
 	e.state.journal.on = on || e.cfg.Persist
 }
 
-// hasModelState reports whether a space has a model, or had one when it was stored and nothing
-// has come since: then a model has seen all that superseded something.
+// hasModelState reports whether a model has seen all updates of a space. That is so if the space
+// has a model, or had one when it was stored and nothing has changed since.
 func (st *state) hasModelState(s *space) bool {
 	return s.model != nil || s.hadModel && st.changes == st.restoredAt
 }
@@ -227,7 +226,7 @@ func (st *state) spaceRecord(s *space) record.Space {
 	return record.Space{Name: s.name, Type: s.modelType, Modelled: st.hasModelState(s)}
 }
 
-// retains reports whether an update is in the log; r may be nil.
+// retains reports whether u is in the log. r may be nil.
 func (r *replica) retains(u *model.Update) bool {
 	if r == nil {
 		return false
@@ -261,19 +260,20 @@ func (e *Engine) Standing() *record.Changes {
 			c.Marks = append(c.Marks, r.mark())
 		}
 	}
-	for id, head := range e.state.heads { // order: they are sorted
+	for id, head := range e.state.heads { // order: sorted below
 		c.Marks = append(c.Marks, record.Mark{Replica: id, Head: head})
 	}
 	slices.SortFunc(c.Marks, func(a, b record.Mark) int { return a.Replica.Compare(b.Replica) })
-	c.Retired, c.Seats, c.Members, c.Former = e.state.retired.All(), e.roster.seats.All(), e.roster.memberRecords(), e.roster.formerRecords()
+	c.Retired, c.Seats = e.state.retired.All(), e.roster.seats.All()
+	c.Members, c.Former = e.roster.memberRecords(), e.roster.formerRecords()
 	c.Reopened = slices.Sorted(maps.Keys(e.state.accounting.exempt))
 	return c
 }
 
-// RetainedAfter returns up to most retained updates that follow the dot after, in dot order. To
+// RetainedAfter returns up to limit retained updates that follow the dot after, in dot order. To
 // iterate, start with the zero Dot, and then pass the dot of the last update returned until the
 // result is empty. The state may change between calls.
-func (e *Engine) RetainedAfter(after clock.Dot, upper int) []*model.Update {
+func (e *Engine) RetainedAfter(after clock.Dot, limit int) []*model.Update {
 	var all []*model.Update
 	i, _ := e.state.order.search(after.Replica)
 	for _, r := range e.state.order[i:] {
@@ -281,7 +281,7 @@ func (e *Engine) RetainedAfter(after clock.Dot, upper int) []*model.Update {
 			after.Version = 0
 		}
 		for en := range r.log.After(after.Version) {
-			if len(all) == upper {
+			if len(all) == limit {
 				return all
 			}
 			all = append(all, en.Update)

@@ -22,21 +22,21 @@ type packer struct {
 	updates pack.Packer
 }
 
-// MaxUpdate limits only what this node writes. Others may write larger updates: a message with
-// one of them is longer than MaxStream, by as much as the update is longer than MaxUpdate.
+// MaxUpdate limits only this node's writes. Other nodes may write larger updates, and a message
+// with one of them exceeds MaxStream by as much as the update exceeds MaxUpdate.
 //
-// Nodes that read only FormatBase demand that all nodes have one MaxUpdate. Each is told its
-// own, and is sent nothing that is longer than it takes: an update that is too large for it
-// reaches it never, and what its writer wrote later only once the update is superseded.
+// Nodes that read only FormatBase require all nodes to have the same MaxUpdate. So each is told its
+// own value, and gets no message that is larger than it accepts. An update that is too large never
+// reaches such a node, and the writer's later updates reach it only once that one is superseded.
 
 const (
-	// maxBaseMessage is how long a message may be that any node takes, in bytes.
+	// maxBaseMessage is the message size, in bytes, that every release accepts.
 	maxBaseMessage = 4<<20 - messageOverhead
-	// maxListMessage is how long a message may be that has no updates.
+	// maxListMessage limits the size of a message without updates.
 	maxListMessage = 1<<20 + messageOverhead
 )
 
-// maxUpdateFor returns what a message to a peer says of MaxUpdate.
+// maxUpdateFor returns the MaxUpdate field for a message to p.
 func (pk *packer) maxUpdateFor(p *peer) uint32 {
 	if p != nil && p.format == FormatBase && p.maxUpdate > 0 {
 		return p.maxUpdate
@@ -44,7 +44,7 @@ func (pk *packer) maxUpdateFor(p *peer) uint32 {
 	return uint32(pk.cfg.MaxUpdate)
 }
 
-// maxMessageFor returns how many bytes a message to a peer may have.
+// maxMessageFor returns the size of the largest message that p accepts.
 func (pk *packer) maxMessageFor(p *peer) int {
 	if p.format > FormatBase {
 		return math.MaxInt
@@ -52,23 +52,23 @@ func (pk *packer) maxMessageFor(p *peer) int {
 	return max(maxBaseMessage, int(pk.maxUpdateFor(p))+messageOverhead)
 }
 
-// fits reports whether a message to a peer may have n bytes if so many of them are those of its
-// only write.
+// fits reports whether a message of n bytes may be sent to p, given that its only write takes write
+// bytes.
 func (pk *packer) fits(p *peer, n, write int) bool {
 	beyond := max(0, write-pk.cfg.MaxUpdate)
 	return n <= min(pk.cfg.MaxStream+beyond, pk.maxMessageFor(p))
 }
 
-// sendableTo leaves out of what a peer lacks the replicas whose next update is too large for it, and
-// everything if this node only takes from it.
+// sendableTo returns the candidates whose next update is not too large for p. For an upstream, it
+// returns none.
 func (pk *packer) sendableTo(p *peer, missing []candidate) []candidate {
 	if p.isUpstream() {
 		return nil
 	}
-	upper := pk.maxMessageFor(p) - messageOverhead
+	limit := pk.maxMessageFor(p) - messageOverhead
 	isTooLarge := func(c candidate) bool {
 		u := c.replica.log.Next(c.from)
-		return u != nil && len(u.Key)+len(u.Value) > upper
+		return u != nil && len(u.Key)+len(u.Value) > limit
 	}
 	if !slices.ContainsFunc(missing, isTooLarge) {
 		return missing
@@ -76,7 +76,7 @@ func (pk *packer) sendableTo(p *peer, missing []candidate) []candidate {
 	return slices.DeleteFunc(slices.Clone(missing), isTooLarge)
 }
 
-// maxListSize returns how many bytes a message may have that has no updates.
+// maxListSize returns the size limit for a message without updates.
 func (pk *packer) maxListSize() int { return min(pk.cfg.MaxStream, maxListMessage) }
 
 // hasRoom reports whether m leaves room for the largest update in a stream message.
@@ -84,10 +84,10 @@ func (pk *packer) hasRoom(m *Message) bool {
 	return pk.cfg.Codec.Size(m)+pk.cfg.MaxUpdate <= pk.cfg.MaxStream
 }
 
-// halfMessage is half of what a message has beside the largest update.
+// halfMessage returns half of the room that a message has besides the largest update.
 func (pk *packer) halfMessage() int { return (pk.cfg.MaxStream - pk.cfg.MaxUpdate) / 2 }
 
-// fitEntries gives a PULL as many entries as fit into a message of at most limit bytes.
+// fitEntries gives a message as many of the digest entries as fit within limit bytes.
 func (pk *packer) fitEntries(pull *Message, ask []DigestEntry, limit int) {
 	fit := sort.Search(len(ask), func(i int) bool {
 		pull.Digest.Entries = ask[:i+1]
@@ -96,10 +96,9 @@ func (pk *packer) fitEntries(pull *Message, ask []DigestEntry, limit int) {
 	pull.Digest.Entries = ask[:fit]
 }
 
-// fill packs what the peer lacks into m, as the exchange's budget and the peer's
-// credit allow, and returns m's size. A message beside whose exceptions no update
-// fits carries none of them, and no open hole; one whose digest leaves no room
-// carries no updates.
+// fill packs updates that the peer lacks into m, within the exchange's budget and the peer's
+// credit, and returns the size of m. If the exceptions leave no room for an update, m carries no
+// exceptions and no open holes. If the digest leaves no room, it carries no updates.
 func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint32) int {
 	room := int(min(chunkSize, int64(e.cfg.Budget-x.sent), int64(credit)))
 	if room <= 0 || len(missing) == 0 {
@@ -122,13 +121,14 @@ func (e *Engine) fill(m *Message, x *exchange, missing []candidate, credit uint3
 	return done.Size
 }
 
-// prepareForUpdates gives a message that is to have updates the exceptions that go with open holes.
-// gapless: it must not have open holes; !ok: it has no room for updates.
+// prepareForUpdates adds the exceptions that must accompany open holes to a message. If they don't
+// fit, it returns gapless, and the message must not have open holes. If ok is false, there is no
+// room for updates at all.
 func (pk *packer) prepareForUpdates(m *Message, x *exchange) (gapless, ok bool) {
 	m.Exceptions = unsentExceptions(x.sentExceptions, pk.state.exceptions())
 	if ok = pk.hasRoom(m); !ok && len(m.Reports) > 0 {
 		reports := m.Reports
-		m.Reports = nil // they can wait: others have them, too, and every exchange brings some
+		m.Reports = nil // later exchanges can carry them
 		if ok = pk.hasRoom(m); !ok {
 			m.Reports = reports
 		}
@@ -140,7 +140,7 @@ func (pk *packer) prepareForUpdates(m *Message, x *exchange) (gapless, ok bool) 
 	return gapless, ok
 }
 
-// pack fills m with what a peer lacks, whose digest this is, as far as room bytes go.
+// pack fills m with up to room bytes of updates for a peer with the vector theirs.
 func (pk *packer) pack(m *Message, to *peer, missing []candidate, theirs *vector.Vector, room int) pack.Packed {
 	all := make([]pack.Candidate, len(missing))
 	for i, c := range missing {
@@ -149,12 +149,10 @@ func (pk *packer) pack(m *Message, to *peer, missing []candidate, theirs *vector
 	return pk.updates.Fill(m, all, theirs.Version, room, pk.fitsFor(to))
 }
 
-// fitsFor returns which messages to a peer may have so many bytes.
 func (pk *packer) fitsFor(to *peer) pack.Fits {
 	return func(n, write int) bool { return pk.fits(to, n, write) }
 }
 
-// toPack returns what packing needs to know of a candidate.
 func (c candidate) toPack() pack.Candidate {
 	r := c.replica
 	return pack.Candidate{
@@ -163,7 +161,7 @@ func (c candidate) toPack() pack.Candidate {
 	}
 }
 
-// successorOf returns what made an update of a retained replica redundant, if that is known.
+// successorOf returns the update that superseded d, if that is known. The replica of d must exist.
 func (st *state) successorOf(d clock.Dot) (clock.Dot, bool) {
 	r, version, ok := st.lookup(d.Replica).successor(st.era, d.Version)
 	if !ok {
@@ -177,22 +175,22 @@ func (st *state) successorOf(d clock.Dot) (clock.Dot, bool) {
 // optional.
 func (e *Engine) Reuse(m *Message) { e.packer.updates.Reuse(m) }
 
-// packNext fills m with what is next.
+// packNext fills m with the next updates of a catch-up.
 func (pk *packer) packNext(m *Message, x *exchange, smaller int) pack.Packed {
 	s := x.serving
 	p := pk.updates.Begin(m, pk.fitsFor(x.peer))
-	room, upper := min(s.messageSize, chunkSize/smaller), maxUpdatesPerMessage/smaller
+	room, maxUpdates := min(s.messageSize, chunkSize/smaller), maxUpdatesPerMessage/smaller
 	done := 0
 	for i := range s.pending {
-		if p.Updates() == upper {
+		if p.Updates() == maxUpdates {
 			break
 		}
 		c := &s.pending[i]
 		if !pk.state.isObsolete(*c) {
 			lacks, fits := c.toPack(), false
-			c.from, fits = p.Add(&lacks, upper-p.Updates(), room)
+			c.from, fits = p.Add(&lacks, maxUpdates-p.Updates(), room)
 			if !fits || c.from < c.replica.version {
-				break // nothing more fits, or there are as many as a message may have
+				break // the message is full
 			}
 		}
 		done++
@@ -201,24 +199,24 @@ func (pk *packer) packNext(m *Message, x *exchange, smaller int) pack.Packed {
 	return p.Finish(x.theirs.Version)
 }
 
-// maxSnapshots bounds how many cleaning exchanges a node serves at a time: each keeps a
-// pointer and a hash per update that its peer lacked.
+// maxSnapshots limits how many resyncs a node serves snapshots for at a time. Each keeps a pointer
+// and a hash for every update that its peer lacked.
 const maxSnapshots = 2
 
-// snapshotRange is what a snapshot has of one replica.
+// A snapshotRange is one replica's part of a resync snapshot.
 type snapshotRange struct {
 	replica clock.Replica
-	from    clock.Version // the peer knows up to here, or was sent it
+	from    clock.Version // the peer has everything up to here
 	through clock.Version
 	floor   clock.Version
 	updates []updates.Entry
 	wanted  bool // the peer still lacks some of it
 }
 
-// takeResyncSnapshot takes a snapshot of all that a peer lacks, if this node
-// does not serve too many already. What is superseded afterwards is still
-// sent: the peer ends with exactly this node's state of now, and no hole that
-// only something newer explains.
+// takeResyncSnapshot captures all updates that a peer lacks, and reports false if this node is
+// already serving too many snapshots. Updates that are superseded later are still sent. The peer
+// thus ends up with exactly this node's current state, without holes that only newer updates
+// explain.
 func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	serving := 0
 	for _, p := range e.peers.active {
@@ -240,7 +238,7 @@ func (e *Engine) takeResyncSnapshot(now time.Time, x *exchange) bool {
 	return true
 }
 
-// advanceSnapshot notes what a pull says: what the peer still lacks, and from where on.
+// advanceSnapshot records which parts of the snapshot the peer still lacks, according to a PULL.
 func (x *exchange) advanceSnapshot(known []DigestEntry) {
 	i := 0
 	for j := range x.snapshot {
@@ -258,8 +256,8 @@ func (x *exchange) advanceSnapshot(known []DigestEntry) {
 	}
 }
 
-// fillFromSnapshot packs the next part of a snapshot into m, replica by replica,
-// outside of the budget, and returns m's size or a little more.
+// fillFromSnapshot packs the next part of a snapshot into m, replica by replica, regardless of the
+// budget. It returns an upper bound on the size of m.
 func (pk *packer) fillFromSnapshot(m *Message, x *exchange) int {
 	sizer := pk.cfg.Codec.Sizer(m)
 	size := pk.cfg.Codec.Size(m)
@@ -282,7 +280,7 @@ func (pk *packer) fillFromSnapshot(m *Message, x *exchange) int {
 				break
 			}
 			if pk.hasher.IsDamaged(en) {
-				m.Unsure = true // it is not passed on, and its hole is not dead
+				m.Unsure = true // the update is left out, and its hole must not count as dead
 				continue
 			}
 			if full = len(b.Updates) == MaxBatch; !full {

@@ -9,32 +9,35 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 )
 
-// peerTable is all peers, and those of them that matter in a round, which does not go through all. Only
-// its methods add and remove peers, and change their states.
+// peerTable holds all peers, and indexes them so that a round does not have to visit each one. Only
+// its methods add or remove a peer, or change its state or role.
 type peerTable struct {
 	byName      map[string]*peer
 	all         peerList
-	alive       peerList // who is alive
+	alive       peerList
 	failed      peerList
-	active      peerList            // with whom something may be under way, and who is only answered
-	withGoal    peerList            // who has a guest's goal
-	streamPeers peerList            // who is a guest
+	active      peerList            // peers that may have an exchange in progress, and all non-members
+	withGoal    peerList            // peers whose streamState has a goal
+	streamPeers peerList            // including upstreams
 	followers   map[string]bool     // nodes that only receive updates from this one; they need not be peers
 	conflicts   map[string]peerList // by space, the peers that were seen with a model of another type
 	counts      peerCounts
 	neighbors   *schedule.Neighbours
-	selfName    string // the name of this node
-	selfIndex   int    // … and how many of the living come before that
+	selfName    string
+	selfIndex   int // the index that this node would have in alive
 }
 
 func newPeerTable(self string, hash schedule.Hash) peerTable {
-	return peerTable{selfName: self, byName: map[string]*peer{}, followers: map[string]bool{}, conflicts: map[string]peerList{}, neighbors: schedule.NewNeighbours(self, hash)}
+	return peerTable{
+		selfName: self, byName: map[string]*peer{}, followers: map[string]bool{},
+		conflicts: map[string]peerList{}, neighbors: schedule.NewNeighbours(self, hash),
+	}
 }
 
-// peerCounts counts the living peers that were heard, and those of them with each flag.
+// peerCounts counts the live peers that have sent a message, and those among them with each flag.
 type peerCounts struct{ heard, slowClock, joining, ownClock, legacy int }
 
-// add takes a peer out (sign -1) before it changes, and counts it again (+1) afterwards.
+// add counts a peer. Call it with sign -1 before changing the peer's flags, and with +1 afterward.
 func (h *peerCounts) add(p *peer, sign int) {
 	if p.state != PeerAlive || p.lastHeard.IsZero() {
 		return
@@ -54,7 +57,7 @@ func (h *peerCounts) add(p *peer, sign int) {
 	}
 }
 
-// peerList is peers, ascending by name.
+// A peerList is sorted by name.
 type peerList []*peer
 
 func (l peerList) search(name string) (int, bool) {
@@ -82,7 +85,6 @@ func (l *peerList) set(p *peer, listed bool) {
 	}
 }
 
-// names iterates over the names.
 func (l peerList) names(yield func(string) bool) {
 	for _, p := range l {
 		if !yield(p.name) {
@@ -91,7 +93,7 @@ func (l peerList) names(yield func(string) bool) {
 	}
 }
 
-// inState returns the list of those in a state, nil if there is none.
+// inState returns the list for a state, or nil if there is no such list.
 func (pt *peerTable) inState(s PeerState) *peerList {
 	switch s {
 	case PeerAlive:
@@ -102,14 +104,13 @@ func (pt *peerTable) inState(s PeerState) *peerList {
 	return nil
 }
 
-// add adds a peer that is only answered.
+// add adds a peer whose state is PeerRemoved.
 func (pt *peerTable) add(p *peer) {
 	pt.byName[p.name] = p
 	pt.all.add(p)
 	pt.activate(p)
 }
 
-// remove forgets a peer.
 func (pt *peerTable) remove(p *peer) {
 	pt.setRole(p, ordinary)
 	p.stream.reset()
@@ -133,7 +134,6 @@ func (pt *peerTable) addConflict(space string, p *peer) {
 	pt.conflicts[space] = l
 }
 
-// setState gives a peer another state.
 func (pt *peerTable) setState(p *peer, s PeerState) {
 	if p.state == s {
 		return
@@ -164,7 +164,6 @@ func (pt *peerTable) isBefore(p *peer) int {
 	return 0
 }
 
-// setRole changes the role of a peer.
 func (pt *peerTable) setRole(p *peer, r role) {
 	p.role = r
 	pt.streamPeers.set(p, p.isStreamPeer())
@@ -177,7 +176,7 @@ func (pt *peerTable) setGoal(p *peer) {
 	pt.withGoal.add(p)
 }
 
-// activate notes that something is under way with a peer.
+// activate records that an exchange with a peer may be in progress.
 func (pt *peerTable) activate(p *peer) {
 	if !p.active {
 		p.active = true
@@ -185,7 +184,7 @@ func (pt *peerTable) activate(p *peer) {
 	}
 }
 
-// check returns the first list that does not have whom it should.
+// check returns an error if an index or a count is wrong.
 func (pt *peerTable) check() error {
 	living, failed, count := 0, 0, peerCounts{}
 	for _, p := range pt.all {
@@ -193,29 +192,29 @@ func (pt *peerTable) check() error {
 		l := pt.inState(p.state)
 		if l != nil {
 			if _, ok := l.search(p.name); !ok {
-				return fmt.Errorf("engine: %s is not listed among those in its state", p.name)
+				return fmt.Errorf("engine: %s is not in the list for its state", p.name)
 			}
 		}
 		switch _, active := pt.active.search(p.name); {
 		case active != p.active, !active && !p.isIdle():
-			return fmt.Errorf("engine: something is under way with %s, and it is not listed so", p.name)
+			return fmt.Errorf("engine: the activity of %s disagrees with the active list", p.name)
 		case p.state == PeerAlive:
 			living++
 		case p.state == PeerFailed:
 			failed++
 		}
 		if _, here := pt.streamPeers.search(p.name); here != p.isStreamPeer() {
-			return fmt.Errorf("engine: whether %s is a guest is not listed", p.name)
+			return fmt.Errorf("engine: the role of %s disagrees with the list of stream peers", p.name)
 		}
 		if _, met := pt.withGoal.search(p.name); met != (p.stream.get().goal != nil) {
-			return fmt.Errorf("engine: whether this node has met %s is not listed", p.name)
+			return fmt.Errorf("engine: the goal of %s disagrees with the list of peers with goals", p.name)
 		}
 	}
 	if count != pt.counts {
-		return fmt.Errorf("engine: the living peers are %+v, counted %+v", count, pt.counts)
+		return fmt.Errorf("engine: the live peers are %+v, counted %+v", count, pt.counts)
 	}
 	if place, _ := pt.alive.search(pt.selfName); place != pt.selfIndex {
-		return fmt.Errorf("engine: %d living peers come before this node, counted %d", place, pt.selfIndex)
+		return fmt.Errorf("engine: %d live peers come before this node, counted %d", place, pt.selfIndex)
 	}
 	if living != len(pt.alive) || failed != len(pt.failed) {
 		return fmt.Errorf("engine: %d peers are alive and %d failed, listed %d and %d", living, failed, len(pt.alive), len(pt.failed))

@@ -7,17 +7,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// In a large cluster everything that is new is passed on over all links, at first. Who
-// gets an update that it has got over another link before refuses that writer's updates on
-// this one (PRUNE): so for each writer a tree remains. When the link breaks over which they
-// come, or exchanges bring them first again and again, they are asked for on others
-// (GRAFT), and the tree grows anew. Rounds carry what is missing meanwhile.
+// Large clusters forward live updates with Plumtree. At first, a node relays each new update over
+// all links. A node that receives an update twice sends PRUNE over the slower link, which stops
+// that writer's updates there. One tree per writer remains. If the link that delivers a writer
+// breaks, or exchanges repeatedly deliver its updates first, the node sends GRAFT over other links
+// to rebuild the tree. Rounds deliver anything that is missed meanwhile.
 
-// maxRelayedUpdates is how many updates of an exchange are passed on at most: more are of a node that
-// catches up, and no news to others.
+// maxRelayedUpdates limits how many updates from one message of an exchange are relayed. A larger
+// number means that this node is catching up, and that its peers already have them.
 const maxRelayedUpdates = 64
 
-// decideRelaying notes whether what is applied of a message is passed on.
+// decideRelaying decides whether the new updates in a message are relayed.
 func (bc *broadcaster) decideRelaying(m *Message) {
 	n := 0
 	for i := range m.Batches {
@@ -26,8 +26,8 @@ func (bc *broadcaster) decideRelaying(m *Message) {
 	bc.relaying = (bc.isSparse() || bc.hasStreams) && (m.Kind == Live || n <= maxRelayedUpdates)
 }
 
-// versionsBefore returns what is known of the replicas of a message's batches, nil where
-// it does not matter.
+// versionsBefore returns this node's entries for the replicas of a message's batches. It returns
+// nil in a full mesh, which has no trees.
 func (bc *broadcaster) versionsBefore(m *Message) []DigestEntry {
 	if !bc.isSparse() {
 		return nil
@@ -39,7 +39,8 @@ func (bc *broadcaster) versionsBefore(m *Message) []DigestEntry {
 	return all
 }
 
-// updateTrees notes over which links updates come first, and refuses the others'.
+// updateTrees records which link delivers each writer's updates first, and prunes the link to p for
+// duplicates.
 func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []DigestEntry, out *Output) {
 	if e.broadcast.links.To(p.name) == nil {
 		return
@@ -65,23 +66,24 @@ func (e *Engine) updateTrees(now time.Time, p *peer, m *Message, before []Digest
 	e.sendTreeMessages(now, p, Prune, refused, out)
 }
 
-// maxBorrowedTrees is how many trees a new writer follows. Not all nodes know the same writers at the same time: with
-// several, they have enough in common to reach all but a few, and those ask for what they miss.
+// maxBorrowedTrees is how many existing trees a new writer's updates follow. Nodes don't all know
+// the same writers at the same time. With several trees, they overlap enough to reach nearly all
+// nodes, and the rest send GRAFT.
 const maxBorrowedTrees = 4
 
-// recentWindow is how long ago a writer may have written whose tree others follow. What has become of older trees is
-// not known so well.
+// recentWindow is how recently a writer must have written for its tree to be borrowed. Older trees
+// may be broken.
 const recentWindow = 10 * time.Second
 
-// recentWriters are the first ones, by replica, that have written a moment ago: more than are followed, so that there
-// are enough when one of them writes no more.
+// recentWriters holds the recent writers with the lowest replica IDs. It has more than are
+// borrowed, so that enough remain when one stops writing.
 type recentWriters []*replica
 
 const maxRecentWriters = 4 * maxBorrowedTrees
 
 func (r *replica) isRecent(now clock.Timestamp) bool { return r.changedAt.Add(recentWindow) > now }
 
-// add notes that a link has brought news of a replica.
+// add records that a link has delivered new updates of r.
 func (w *recentWriters) add(r *replica, now clock.Timestamp) {
 	if slices.Contains(*w, r) {
 		return
@@ -94,8 +96,8 @@ func (w *recentWriters) add(r *replica, now clock.Timestamp) {
 	}
 }
 
-// borrowTrees lets the first updates of a new writer take trees that are there: those of the first writers that
-// have written a moment ago. If there are none, they go over all links.
+// borrowTrees routes the first updates of a new writer along the trees of recent writers. If there
+// are none, the updates go over all links.
 func (bc *broadcaster) borrowTrees(r *replica) {
 	if own := bc.state.lookup(bc.state.self); own.isRecent(bc.time.hlc.Last()) {
 		bc.writers.add(own, bc.time.hlc.Last())
@@ -109,13 +111,13 @@ func (bc *broadcaster) borrowTrees(r *replica) {
 	bc.links.Follow(r, others...)
 }
 
-// graftAround finds other ways for what came over a link that broke.
+// graftAround finds other routes for the writers whose updates came over a broken link.
 func (e *Engine) graftAround(now time.Time, peer string, out *Output) {
 	e.graft(now, peer, e.broadcast.links.Brings(peer), out)
 }
 
-// onMissedLive notes that an exchange has brought news of a replica. What was written a moment ago should have
-// come over a link: the node may have been left out by the trees that a new writer has taken.
+// onMissedLive handles new updates of r that arrived in an exchange. A recent update should have
+// come over a link, so this node may be outside the trees that a new writer has borrowed.
 func (e *Engine) onMissedLive(now time.Time, r *replica, b *Batch, out *Output) {
 	fresh := len(b.Updates) > 0 && b.Updates[len(b.Updates)-1].Time.Add(recentWindow) > e.time.hlc.Last()
 	if e.broadcast.links.Missed(r, fresh) {
@@ -123,7 +125,7 @@ func (e *Engine) onMissedLive(now time.Time, r *replica, b *Batch, out *Output) 
 	}
 }
 
-// graft asks for updates of replicas that do not come any more, but not the peer from which that is known.
+// graft asks linked peers, other than except, to send the updates of the lost replicas.
 func (e *Engine) graft(now time.Time, except string, lost []*replica, out *Output) {
 	if len(lost) == 0 {
 		return
@@ -141,7 +143,7 @@ func (e *Engine) graft(now time.Time, except string, lost []*replica, out *Outpu
 	}
 }
 
-// sendTreeMessages sends a PRUNE or GRAFT, as many as it takes.
+// sendTreeMessages sends the entries in as many PRUNE or GRAFT messages as they need.
 func (e *Engine) sendTreeMessages(now time.Time, p *peer, k Kind, all []DigestEntry, out *Output) {
 	slices.SortFunc(all, func(a, b DigestEntry) int { return a.Replica.Compare(b.Replica) })
 	for len(all) > 0 {
@@ -155,7 +157,7 @@ func (e *Engine) sendTreeMessages(now time.Time, p *peer, k Kind, all []DigestEn
 	}
 }
 
-// onPrune sends no more of these replicas over the link to a peer.
+// onPrune stops sending the named replicas over the link to a peer.
 func (e *Engine) onPrune(p *peer, m *Message) {
 	l := e.broadcast.links.To(p.name)
 	if l == nil {
@@ -168,8 +170,8 @@ func (e *Engine) onPrune(p *peer, m *Message) {
 	}
 }
 
-// onGraft sends these replicas over the link to a peer again, from what it has on. Those that came from there
-// are lost here, too.
+// onGraft resumes sending the named replicas over the link to a peer, from the peer's versions. If
+// that peer was this node's source for one of them, this node needs a new source too.
 func (e *Engine) onGraft(now time.Time, p *peer, m *Message, out *Output) {
 	l := e.broadcast.links.To(p.name)
 	if l == nil {

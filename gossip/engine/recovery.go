@@ -6,6 +6,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/members"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/pack"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/repair"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/vector"
 )
@@ -24,42 +25,52 @@ type recovery struct {
 }
 
 const (
-	// resyncDelay is how long a node may be behind its horizon before it begins a resync.
+	// resyncDelay is how long a node may be behind its horizon before it starts a resync.
 	resyncDelay = 3 * time.Second
-	// resyncRetries is how often in a row a resync repeats its questions before it is abandoned.
+	// resyncRetries is how many times in a row a resync repeats its requests before it is
+	// abandoned.
 	resyncRetries = 4
 )
 
-// resync joins the state of one peer into this node's, while both go on writing. It is the only way
-// in which a node removes a dead update, or takes an update that its vector already covers. A node
-// drives one resync at a time. gossip/docs/repair.md states the rule.
+// A resync merges the state of one peer into this node's, while both go on writing. It is the only
+// way in which a node removes a dead update, or accepts an update that its vector already covers. A
+// node drives one resync at a time. See gossip/docs/repair.md.
 type resync struct {
 	stage    stage
 	peer     *peer
 	deadline time.Time     // without progress by then, the resync is retried or abandoned
-	retries  int           // that are left; none until the peer has answered a step
-	exchange uint64        // fetching, comparing: the exchange that began it; asking: the first that shows Q
-	start    []DigestEntry // P, the peer's vector at the start; only updates up to here are compared
-	end      []DigestEntry // waiting: Q, the peer's vector after the comparison
-	covered  int           // waiting: the number of entries of Q that are known to be covered
+	retries  int           // the retries left; none until the peer has answered a step
+	exchange uint64        // the exchange that started it or, while asking, the first one that can show Q
+	start    []DigestEntry // P, the peer's vector at the start; only updates up to P are compared
+	end      []DigestEntry // Q, the peer's vector after the comparison
+	covered  int           // the number of entries of Q that this node is known to cover
 	grade    grade
 
 	spaces      []*space // still to be compared; the first is in progress
 	union       repair.Union
-	floors      map[clock.Replica]clock.Version // the peer's
+	floors      map[clock.Replica]clock.Version // the peer's floors
 	dead        []clock.Dot                     // retained here, and dead according to the peer
 	recovering  bool                            // this node was not clean at the start
-	reasons     uint64                          // doubt.count when the comparison began
-	floorRaises uint64                          // store.lifts at that time
+	reasons     uint64                          // resyncNeed.reasons when the comparison started
+	floorRaises uint64                          // state.floorRaises when the comparison started
 }
 
-// stage is the state of a resync. It goes through the stages in order, and back to idle from any of
-// them. Nodes with equal vectors skip fetching.
+// A stage is the state of a resync. These are the transitions:
+//
+//	idle      -> fetching    startResync, on an ACK with a snapshot
+//	idle      -> comparing   startResync, on an ACK with an equal vector
+//	fetching  -> comparing   startComparison
+//	comparing -> asking      endComparison
+//	asking    -> waiting     settle
+//	waiting   -> idle        finishResync, which applies the result
+//	any       -> idle        endResync, which abandons the resync
+//
+// A new resync also replaces one that is waiting, or has stalled while fetching.
 type stage uint8
 
 const (
 	idle      stage = iota
-	fetching        // taking everything up to P from a snapshot of the peer
+	fetching        // fetching everything up to P from the peer's snapshot
 	comparing       // exchanging the live updates up to P, and learning which are dead
 	asking          // waiting for the ACK that shows Q
 	waiting         // waiting to cover Q, which includes whatever superseded the dead updates
@@ -69,10 +80,10 @@ const (
 type grade uint8
 
 const (
-	fetchOnly grade = iota // the two know of different retirements, so they cannot compare
-	merges                 // the states are joined, which counts toward a survey
+	fetchOnly grade = iota // the two nodes know of different retirements, so they cannot compare
+	merges                 // the states are merged, which counts toward a survey
 	adopts                 // the peer is clean: A rises to P
-	settles                // P and A explain all holes: the horizon falls, and doubt ends
+	settles                // P and A explain all holes: the horizon falls, and no further resync is needed
 )
 
 // isResyncing reports whether a resync needs answers from its peer.
@@ -80,20 +91,20 @@ func (rc *recovery) isResyncing(now time.Time) bool {
 	return rc.resync.stage == comparing || rc.resync.stage == asking || rc.isFetching(now)
 }
 
-// isFetching reports whether the first stage is in progress. Open holes from other peers are not
-// applied meanwhile, so that the horizon stands still.
+// isFetching reports whether a resync is fetching. Open holes from other peers are refused
+// meanwhile, so that the horizon stands still.
 func (rc *recovery) isFetching(now time.Time) bool {
 	return rc.resync.stage == fetching && now.Before(rc.resync.deadline)
 }
 
-// fetchesIn reports whether the first stage is this exchange with p.
+// fetchesIn reports whether a resync is fetching in this exchange with p.
 func (rc *recovery) fetchesIn(now time.Time, p *peer, exchange uint64) bool {
 	return rc.isFetching(now) && rc.resync.peer == p && rc.resync.exchange == exchange
 }
 
-// wantsResync reports whether the next exchange should begin a resync. A node that is catching up
-// is usually clean when that ends. A resync that waits for Q does not settle newer doubts, which may
-// be the reason why it never covers Q.
+// wantsResync reports whether the next exchange should start a resync. A node that is catching up
+// is usually clean when that ends. A resync that is waiting for Q does not settle newer reasons,
+// which may be why it never covers Q.
 func (e *Engine) wantsResync(now time.Time) bool {
 	switch rs := &e.recovery.resync; {
 	case e.Clean() || e.recovery.isResyncing(now):
@@ -118,7 +129,8 @@ func (rc *recovery) gradeOf(p *peer, theirs *vector.Vector, ack *Message) grade 
 }
 
 // hasAllModels reports whether a peer with these spaces has a model for each space in which either
-// node retains updates (R14). A leader need not have the spaces that only its follower writes to.
+// node retains updates (R14). An upstream need not have the spaces that only its follower writes
+// to.
 func (rc *recovery) hasAllModels(p *peer, theirs []SpaceHash) bool {
 	known := map[string]bool{}
 	for _, h := range theirs {
@@ -172,21 +184,21 @@ func (rc *recovery) startResync(now time.Time, p *peer, first stage, theirs *vec
 	return true
 }
 
-// observe notes a message of the resync's peer. A peer that has become unsure vouches for nothing.
+// observe lowers the grade if a message shows that the resync's peer now needs a resync itself.
 func (rc *recovery) observe(p *peer, m *Message) {
 	if rs := &rc.resync; rs.peer == p && m.Unsure {
 		rs.grade = min(rs.grade, merges)
 	}
 }
 
-// extendFetch notes progress of the first stage, if it is this exchange.
+// extendFetch extends the deadline if the resync is fetching in this exchange.
 func (rc *recovery) extendFetch(now time.Time, p *peer, exchange uint64) {
 	if rs := &rc.resync; rs.stage == fetching && rs.peer == p && rs.exchange == exchange {
 		rs.deadline = now.Add(p.stallTimeout())
 	}
 }
 
-// endFetch ends the first stage. all says that this node now covers P.
+// endFetch ends the fetching stage. all reports whether this node now covers P.
 func (e *Engine) endFetch(now time.Time, p *peer, all bool, out *Output) {
 	if all && !e.Clean() && e.recovery.resync.grade > fetchOnly && e.recovery.mayRepair(now, p) {
 		e.startComparison(now, out)
@@ -195,8 +207,8 @@ func (e *Engine) endFetch(now time.Time, p *peer, all bool, out *Output) {
 	e.recovery.endResync()
 }
 
-// startComparison begins the second stage. The updates of vanished replicas go first, so that this node can
-// take back the live updates that they had superseded.
+// startComparison starts the comparing stage. It first drops the updates of pruned replicas, so
+// that this node can accept the live updates that they had superseded.
 func (e *Engine) startComparison(now time.Time, out *Output) {
 	e.state.dropPruned(out)
 	e.state.beginSurvey()
@@ -207,7 +219,7 @@ func (e *Engine) startComparison(now time.Time, out *Output) {
 	e.compareSpace(now, out)
 }
 
-// endComparison ends the second stage, and asks the peer for its present vector.
+// endComparison starts the asking stage, with an exchange that will show Q.
 func (e *Engine) endComparison(now time.Time, out *Output) {
 	rs := &e.recovery.resync
 	if e.startExchange(now, rs.peer, out); rs.peer.outgoing == nil {
@@ -217,7 +229,7 @@ func (e *Engine) endComparison(now time.Time, out *Output) {
 	rs.stage, rs.exchange, rs.deadline = asking, rs.peer.outgoing.id, now.Add(e.recovery.stepTimeout(rs.peer))
 }
 
-// retryResync repeats the questions that the peer has not answered in time, or abandons the resync.
+// retryResync repeats the requests that the peer has not answered in time, or abandons the resync.
 func (e *Engine) retryResync(now time.Time, out *Output) {
 	rs := &e.recovery.resync
 	if rs.stage == idle || rs.stage == waiting || now.Before(rs.deadline) {
@@ -238,10 +250,10 @@ func (e *Engine) retryResync(now time.Time, out *Output) {
 	e.requestDots(now, out)
 }
 
-// endResync abandons or finishes the resync. The live updates that it has brought stay.
+// endResync returns to idle. The live updates that the resync has delivered stay.
 func (rc *recovery) endResync() { rc.resync, rc.state.raised = resync{}, nil }
 
-// forgetPeer forgets what was done with a peer that is gone or has restarted.
+// forgetPeer discards the progress made with a peer that is gone or has restarted.
 func (rc *recovery) forgetPeer(p *peer) {
 	rc.onDeparture(p)
 	delete(rc.state.survey.peers, p.name)
@@ -250,17 +262,18 @@ func (rc *recovery) forgetPeer(p *peer) {
 	}
 }
 
-// settle takes Q, if this exchange with p shows it.
+// settle starts the waiting stage, if this exchange with p shows Q.
 //
-// With the grade settles, the horizon falls to Q and what open holes have raised since P. V ≥ H then
-// still implies an exact state. The peer retained each live update up to P, unless it had seen a
-// superseder, which Q covers. Each hole above P was explained at the start, or has raised the horizon.
+// With the grade settles, the horizon falls to Q, or to where open holes have raised it since P. V
+// ≥ H then still implies an exact state. The peer retained each live update up to P, unless it had
+// seen a superseder, which Q covers. Each hole above P was explained at the start, or has raised
+// the horizon.
 func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vector.Vector) {
 	rs := &rc.resync
 	if rs.stage != asking || rs.peer != p || exchange < rs.exchange || !rc.state.hasRoomFor(theirs, nil, nil) {
 		return
 	}
-	for id, floor := range rs.floors { // order: each is for itself
+	for id, floor := range rs.floors { // order: the replicas are independent
 		if r := rc.state.lookup(id); r != nil {
 			rc.state.liftFloor(r, floor)
 		}
@@ -273,7 +286,7 @@ func (rc *recovery) settle(now time.Time, p *peer, exchange uint64, theirs *vect
 	}
 	rc.state.raised = nil
 	rc.state.raiseHorizonTo(theirs, nil)
-	rc.state.need.needed = rc.state.need.needed || len(rs.dead) > 0 // until they are gone; this is no new doubt
+	rc.state.need.needed = rc.state.need.needed || len(rs.dead) > 0 // until they are dropped; this is not a new reason
 	rc.state.dirtySince = now
 	rc.stats.Rebased++
 	rs.stage, rs.end = waiting, theirs.Entries()
@@ -323,7 +336,7 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 		if !accounted {
 			st.markDead(r, d.Version)
 		}
-		st.collecting = true // or the peer could not have declared it dead
+		st.collecting = true // otherwise the peer could not have declared it dead
 		st.stats.Dead++
 		st.stats.DeadBytes += uint64(bytesOf(en.Update))
 		st.discard(r, en, out)
@@ -333,9 +346,9 @@ func (st *state) dropDead(dead []clock.Dot, accounted bool, out *Output) {
 	}
 }
 
-// acceptBelowFloor reports whether an open hole below the sender's floor may be applied. The hole may stand
-// for a collected tombstone that this node never saw (R9). So it is applied only in the first stage
-// of a resync, whose second stage finds out what the tombstone had deleted.
+// acceptBelowFloor reports whether an open hole below the sender's floor may be applied. The hole
+// may stand for a collected tombstone that this node never saw (R9). So it is applied only while a
+// resync is fetching, and the comparison then finds what the tombstone had deleted.
 func (rc *recovery) acceptBelowFloor(now time.Time, p *peer, m *Message, r *replica, floor clock.Version) bool {
 	if !rc.cfg.Unsafe.PerReplica {
 		fetches := rc.fetchesIn(now, p, m.Exchange) && rc.resync.grade != fetchOnly
@@ -352,16 +365,16 @@ func (rc *recovery) acceptBelowFloor(now time.Time, p *peer, m *Message, r *repl
 	return true
 }
 
-// survey is how a node becomes clean when no clean peer can settle its doubt: it resyncs with every
-// member. Then it has every live update that a member has, and none that a member knows to be dead.
-// Collection needs a majority, so if the members are one, some member knows of each collected delete.
+// A survey makes a node clean when no clean peer can: the node resyncs with every member. It then
+// has every live update that a member has, and none that a member knows to be dead. Collection
+// needs a majority, so if the members are a majority, one of them knows of each collected delete.
 type survey struct {
-	peers   map[string]bool            // the resyncs that have ended; nil: none has begun
-	horizon map[*replica]clock.Version // of the replicas that were behind when the first one began
+	peers   map[string]bool            // the peers with which a resync has finished; nil if none has started
+	horizon map[*replica]clock.Version // the horizons of the replicas that were behind when the first resync started
 }
 
-// needsSurvey reports whether ordinary exchanges may never make this node clean: it is unsure, or it
-// waits for updates of an incarnation that is not a member.
+// needsSurvey reports whether ordinary exchanges may never make this node clean. That is so if it
+// needs a resync, or is waiting for updates of an incarnation that is not a member.
 func (rc *recovery) needsSurvey(now time.Time) bool {
 	return rc.state.needsResync() || slices.ContainsFunc(rc.state.lagging, func(r *replica) bool { return r.isBehind() && !rc.roster.isCurrent(now, r) })
 }
@@ -382,8 +395,8 @@ func (st *state) beginSurvey() {
 	}
 }
 
-// onDeparture discards the survey's progress if a live member goes away before its turn. That member
-// may have told one that was surveyed earlier about a delete.
+// onDeparture discards the survey's progress if a live member goes away before its turn. That
+// member may have passed a delete to one that was surveyed earlier.
 func (rc *recovery) onDeparture(p *peer) {
 	if p.state == PeerAlive && rc.state.needsResync() && !rc.state.survey.peers[p.name] {
 		rc.state.survey = survey{}
@@ -422,4 +435,45 @@ func (rc *recovery) concludeSurvey(now time.Time, out *Output) {
 		rc.stats.GivenUp++
 	}
 	rc.state.survey, rc.resync = survey{}, resync{}
+}
+
+// suspectHolesFor returns the vector up to which open holes are suspect in messages to p.
+func (rc *recovery) suspectHolesFor(p *peer) *vector.Vector {
+	// The updates of a pruned replica go on superseding others until they are dropped. An earlier
+	// release needs the mark on every hole, because it cannot tell by itself that it needs a
+	// resync.
+	if rc.state.needsResync() && (len(rc.state.pruned) > 0 || p.format < FormatJoin) {
+		return rc.state.snapshot(rc.time.lastRead)
+	}
+	return rc.state.need.suspectHoles
+}
+
+// hasSuspectHole reports whether a message has an open hole within a vector.
+func hasSuspectHole(m *Message, holes *vector.Vector) bool {
+	return holes != nil && slices.ContainsFunc(m.Batches, func(b Batch) bool {
+		return !b.Closed && b.From < holes.Version(b.Replica) && pack.HasHole(&b, b.From, b.Through)
+	})
+}
+
+// markSuspectHoles sets Unsure in a packed message to p if it has a suspect hole, so that p needs a
+// resync too. A resync with p may clear the suspicion, so until one has ended, the batches are cut
+// before the hole instead. It reports whether they were cut.
+func (rc *recovery) markSuspectHoles(m *Message, p *peer) (cut bool) {
+	if !hasSuspectHole(m, rc.suspectHolesFor(p)) {
+		return false
+	}
+	if m.Unsure = rc.state.survey.peers[p.name] || p.state != PeerAlive; m.Unsure {
+		return false
+	}
+	return pack.CutHoles(m)
+}
+
+// retiredSum returns the hash of retirements to compare with a peer's. For an upstream, it covers
+// only those that the upstream has sent.
+func (rc *recovery) retiredSum(p *peer) uint64 {
+	if p.isUpstream() {
+		g := p.stream.get()
+		return g.retired.Sum()
+	}
+	return rc.state.retired.Sum()
 }

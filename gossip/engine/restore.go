@@ -72,7 +72,7 @@ func (e *Engine) Restore(c *record.Changes) error {
 	return e.state.verifySum(c.Check)
 }
 
-// verifySum compares what was restored so far with what it must come to; nil: nothing is said of that.
+// verifySum compares the state restored so far with a stored checksum, which may be nil.
 func (st *state) verifySum(c *record.Check) error {
 	switch {
 	case c == nil:
@@ -95,8 +95,8 @@ func (st *state) sum() Hash {
 	return sum
 }
 
-// restoreReplica returns the state of a replica that a store knows, and makes it if need be. What has
-// vanished may still retain something.
+// restoreReplica returns a stored replica, and adds it if necessary. Unlike getOrAddReplica, it
+// also adds a pruned one, which may still retain updates.
 func (st *state) restoreReplica(id clock.Replica) *replica {
 	if r := st.lookup(id); r != nil {
 		return r
@@ -106,7 +106,6 @@ func (st *state) restoreReplica(id clock.Replica) *replica {
 	return st.addReplica(id, head)
 }
 
-// restoreBounds sets bounds of r.
 func (st *state) restoreBounds(r *replica, b bounds) {
 	st.setBounds(r, b.version, b.horizon)
 	r.head, r.floor, r.pruned = b.head, b.floor, b.pruned
@@ -166,13 +165,13 @@ func (e *Engine) Restored(now time.Time) {
 	e.state.journal.on = e.cfg.Persist
 	e.state.restoreAccounted(life)
 	e.state.dropUnauthorized()
-	e.state.releasePruned() // which the store is to know
+	e.state.releasePruned() // after the journal is on, so that the store learns of it
 	e.state.restoredAt, e.state.restoredUntil = e.state.changes, now.Add(e.cfg.Timeout)
 	e.state.forgetOwnRetirement()
 }
 
-// restoreAccounted ends the restoring of A. An earlier release did not store it. If such a node was not
-// clean, it may have lacked any live update, so its A is empty.
+// restoreAccounted finishes restoring A. An earlier release did not store it. If such a node was
+// dirty, it may have lacked any live update, so its A is empty.
 func (st *state) restoreAccounted(life record.Life) {
 	st.accounting.generation = max(life.Accounts, 1)
 	if life.Accounts == 0 && !st.isClean() {
@@ -184,7 +183,7 @@ func (st *state) restoreAccounted(life record.Life) {
 	st.advanceAccounted()
 }
 
-// dropUnauthorized forgets updates whose authors had no right to write them, by the rules that hold in this life.
+// dropUnauthorized drops the restored updates that the current Config.Rights refuses.
 func (st *state) dropUnauthorized() {
 	if st.cfg.Rights == nil {
 		return
@@ -203,8 +202,9 @@ func (st *state) dropUnauthorized() {
 	}
 }
 
-// forgetOwnRetirement forgets that an earlier life of this node is over, if the process ended before it could
-// begin the next one. Others say it again, and then the node issues again what they do not count.
+// forgetOwnRetirement forgets the retirement of an earlier incarnation of this node, if the process
+// ended before it could reissue the writes beyond the final version. Peers send the retirement
+// again, and the node then reissues those writes.
 func (st *state) forgetOwnRetirement() {
 	t := st.retired.Of(st.self.Node)
 	if t == nil {
@@ -213,9 +213,9 @@ func (st *state) forgetOwnRetirement() {
 	if r := st.lookup(clock.Replica{Node: t.Node, Epoch: t.Gone}); r == nil || r.version <= t.Final {
 		return
 	}
-	claim := *t
-	claim.Gone, claim.Final = 0, 0
-	st.retired.Set(st.hasher, claim)
+	rest := *t
+	rest.Gone, rest.Final = 0, 0
+	st.retired.Set(st.hasher, rest)
 	st.census.Touch(t.Node)
 	st.journal.retire(t.Node)
 }

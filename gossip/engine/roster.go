@@ -31,8 +31,8 @@ type roster struct {
 	absent         absentMembers
 }
 
-// isMember reports whether a node counts as a member: it is alive, or failed not
-// long ago (R10). One that left in order does not, nor one that was declared lost since it failed.
+// isMember reports whether a peer counts as a member: it is alive, or failed less than RemoveAfter
+// ago (R10). A failed peer that has left or was retired does not count.
 func (ro *roster) isMember(now time.Time, p *peer) bool {
 	if p.state != PeerFailed {
 		return p.state == PeerAlive && !p.isUpstream()
@@ -41,7 +41,7 @@ func (ro *roster) isMember(now time.Time, p *peer) bool {
 		!ro.state.retired.HasLeft(clock.Replica{Node: p.name, Epoch: max(p.epoch, ro.state.lastEpoch(p.name), 1)})
 }
 
-// initCensus sets up the census, which knows of this node only.
+// initCensus sets up the census, with only this node in it.
 func (ro *roster) initCensus() {
 	ro.state.census = members.Census{
 		Self: ro.state.self.Node, RemoveAfter: ro.cfg.RemoveAfter, Minority: ro.cfg.Unsafe.Minority,
@@ -55,7 +55,8 @@ func (ro *roster) initCensus() {
 	ro.state.census.Touch(ro.state.self.Node)
 }
 
-// describe returns what the census is to know of a node. Whatever changes any of it must touch the node there.
+// describe returns the census's input for a node. Code that changes any of it must touch the node
+// in the census.
 func (ro *roster) describe(now time.Time, node string) members.Node {
 	n := members.Node{Elsewhere: max(ro.remote[node], ro.former[node]), Stored: ro.absent.epochs[node]}
 	if node == ro.state.self.Node {
@@ -74,10 +75,11 @@ func (ro *roster) describe(now time.Time, node string) members.Node {
 	return n
 }
 
-// overdueReports is how many intervals between reports pass before a report is overdue.
+// overdueReports is the number of report intervals after which a report is overdue.
 const overdueReports = 3
 
-// view returns the view of now. It takes as long as nodes have changed since the last one.
+// view returns the current view of the cluster. Its cost depends on how many nodes have changed
+// since the last call.
 func (ro *roster) view(now time.Time) members.View {
 	ago := func(d time.Duration) clock.Timestamp { return clock.TimestampOf(ro.time.clusterTime(now).Add(-d)) }
 	v := ro.state.census.Look(members.Moment{Now: now, Since: ago(ro.cfg.RemoveAfter), Fresh: ago(overdueReports * ro.reportInterval)})
@@ -85,13 +87,13 @@ func (ro *roster) view(now time.Time) members.View {
 	return v
 }
 
-// canConfirm reports whether a peer is one of the members among which Copies are counted: it is alive, or
-// failed not long ago, and was not declared lost.
+// canConfirm reports whether a peer counts toward [Copies]: it is a member, and is neither a stream
+// peer nor retired.
 func (ro *roster) canConfirm(now time.Time, p *peer) bool {
 	return !p.isStreamPeer() && ro.isMember(now, p) && !ro.state.isRetired(clock.Replica{Node: p.name, Epoch: p.epoch})
 }
 
-// isCurrent reports whether r is the present incarnation of this node or of a member.
+// isCurrent reports whether r is the current incarnation of this node or of a member.
 func (ro *roster) isCurrent(now time.Time, r *replica) bool {
 	p := ro.peers.byName[r.id.Node]
 	return r.id == ro.state.self || p != nil && p.epoch == r.id.Epoch && ro.isMember(now, p) && !ro.state.isRetired(r.id)
@@ -117,7 +119,7 @@ func (ro *roster) mergeReport(now time.Time, r *Report) {
 	ro.state.collecting = ro.state.collecting || r.Safe > 0
 }
 
-// changeSeats changes which nodes count toward the majority, and tells the peers soon (R16).
+// changeSeats applies this node's changes to the seats, and spreads them soon (R16).
 func (e *Engine) changeSeats(now time.Time, moved []message.Seat) {
 	if len(moved) > 0 && !e.cfg.Silent {
 		e.roster.mergeSeats(moved)
@@ -125,8 +127,9 @@ func (e *Engine) changeSeats(now time.Time, moved []message.Seat) {
 	}
 }
 
-// pin keeps all known incarnations from vanishing, because a node is declared lost without a majority.
-// The other nodes may be alive behind a partition, and hold more of those incarnations.
+// pin keeps all known incarnations from being pruned, because a node is being retired without a
+// majority. The other nodes may be alive behind a partition, and hold more updates of those
+// incarnations.
 func (ro *roster) pin(now time.Time, node string) {
 	seat := ro.seats.Of(node)
 	latest := uint64(max(ro.time.clusterTime(now).UnixMilli(), 0)) + maxEpochJitter // a later epoch comes from a wrong clock
@@ -191,8 +194,9 @@ func (e *Engine) addSeats(fin, ack *Message) {
 	})]
 }
 
-// absentMembers holds the members that an earlier incarnation stored, and that membership has not reported since
-// the restart. Confirmation counts them as if they had failed at the restart.
+// absentMembers holds the members that an earlier incarnation stored, and that membership has not
+// reported since the restart. They still count as voters, and confirmation counts them as if they
+// had failed at the restart.
 type absentMembers struct {
 	epochs map[string]uint64 // the last known epoch of each member, or 1 if it is unknown
 	since  time.Time

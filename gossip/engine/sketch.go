@@ -13,32 +13,33 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// minRetryCells is how many cells a sketch has at least after one that could not be read: a message more costs
-// more than a few cells.
+// minRetryCells is the minimum size of a sketch that follows one that could not be decoded. Another
+// retry would cost more than a few extra cells.
 const minRetryCells = 32
 
-// sketcher is what it takes to make and read sketches of this node's vector.
+// sketcher encodes this node's vector as a sketch, a rateless IBLT, and decodes the sketches of
+// peers.
 type sketcher struct {
 	cfg    *Config
 	state  *state
 	rounds *schedule.Timer
 	hasher *updates.Hasher
 
-	vector    *sketch.Vector  // nil: none was needed
-	source    *vector.Vector  // the snapshot that it stands for
-	differing float64         // replicas that differed of late between two nodes, as a mean
-	recent    [8]recentVector // the latest ones; the next one takes the place of told[next]
+	vector    *sketch.Vector  // nil until a sketch is needed
+	source    *vector.Vector  // the snapshot that vector encodes
+	differing float64         // the moving average of the number of replicas in which two nodes differ
+	recent    [8]recentVector // a ring of the latest vectors; next is the index to overwrite
 	next      int
 }
 
-// recentVector is a vector of this node, without what was held.
+// A recentVector is a vector that this node has had, without Held flags.
 type recentVector struct {
 	vector *vector.Vector
 	sum    Hash
-	cells  []byte // the first ones
+	cells  []byte // the first cells of its sketch
 }
 
-// recall returns the vector of which this is a sketch; nil: it is none of the latest.
+// recall returns the recent vector that has this sketch, or nil.
 func (sk *sketcher) recall(k *message.Sketch) *vector.Vector {
 	for _, t := range sk.recent {
 		if t.vector != nil && t.sum == k.Sum && bytes.HasPrefix(k.Cells, t.cells) {
@@ -48,23 +49,23 @@ func (sk *sketcher) recall(k *message.Sketch) *vector.Vector {
 	return nil
 }
 
-// receivedVector is what the SYN or ACK that is being handled shows of its sender's vector.
+// receivedVector is the sender's vector in the SYN or ACK that is being handled.
 type receivedVector struct {
 	vector  *vector.Vector
-	decoded *decodedSketch // of the sketch in a SYN; nil: it has none
+	decoded *decodedSketch // nil unless it is a SYN with a sketch
 }
 
-// decodedSketch is what the sketch in a SYN stood for.
+// decodedSketch is the content of the sketch in a SYN.
 type decodedSketch struct {
-	sketched *vector.Vector // the vector, but for replicas that this node cannot name; nothing is held
-	vector   *vector.Vector // the same with what is held
-	sum      Hash           // of said
-	unknown  []uint64       // the other replicas, by their ids; if there are any, the rest is not proved yet
-	missing  uint64         // versions that there are of those
-	listed   []DigestEntry  // what the SYN says besides
+	sketched *vector.Vector // the vector without unknown replicas, and without Held flags
+	vector   *vector.Vector // sketched with the Held flags
+	sum      Hash           // the hash of sketched
+	unknown  []uint64       // the hashes of the replicas that this node does not know; if there are any, sketched is not verified yet
+	missing  uint64         // the total of their versions
+	listed   []DigestEntry  // the entries that the SYN lists beside its sketch
 }
 
-// encoderFor returns a snapshot of this node's vector as sketches take it.
+// encoderFor updates the encoder to a snapshot of this node's vector, and returns it.
 func (sk *sketcher) encoderFor(mine *vector.Vector) *sketch.Vector {
 	if sk.vector == nil {
 		sk.vector, sk.source = sketch.New(sk.hasher, sketch.Bits{ID: sk.cfg.Sketches.IDBits, Sum: sk.cfg.Sketches.SumBits}), new(vector.Vector)
@@ -77,7 +78,7 @@ func (sk *sketcher) encoderFor(mine *vector.Vector) *sketch.Vector {
 		sk.vector.Set(d.Entry)
 		news++
 	}
-	if sk.rounds.IsEager() && sk.source.Len() > 0 { // no links bring them to others
+	if sk.rounds.IsEager() && sk.source.Len() > 0 { // without links, peers lack these changes
 		sk.differing = max(sk.differing, float64(news))
 	}
 	sk.source = mine
@@ -86,18 +87,19 @@ func (sk *sketcher) encoderFor(mine *vector.Vector) *sketch.Vector {
 	return sk.vector
 }
 
-// recordDifferences notes how many replicas differed between two nodes.
+// recordDifferences records in how many replicas two nodes differed.
 func (sk *sketcher) recordDifferences(n int) { sk.differing += (float64(n) - sk.differing) / 4 }
 
-// canSend reports whether a SYN to p may have a sketch in place of the vector. Not to a peer that has
-// not shown to read them, or may be another life by now: it has not answered two of them. A node that is
-// dirty needs more than a sketch tells, and so does one that has just met a guest.
+// canSend reports whether a SYN to p may carry a sketch in place of the vector. The peer must be
+// known to read sketches. After two unanswered ones, it may have restarted with an earlier release.
+// A resync, and the first exchange with a stream peer, need the full vector.
 func (sk *sketcher) canSend(p *peer, syn *Message, replicas int) bool {
 	from := sk.cfg.Sketches.From
-	return from >= 0 && replicas >= from && max(p.format, p.announcedFormat) >= FormatSketch && p.unansweredSketches < 2 && !syn.Cleaning && !p.isNewStreamPeer()
+	return from >= 0 && replicas >= from && max(p.format, p.announcedFormat) >= FormatSketch &&
+		p.unansweredSketches < 2 && !syn.Cleaning && !p.isNewStreamPeer()
 }
 
-// cellsFor returns how many cells the sketch in a SYN to p has; 0: the whole vector is shorter.
+// cellsFor returns the size of the sketch for a SYN to p, or 0 if the full vector is shorter.
 func (sk *sketcher) cellsFor(p *peer, replicas int) int {
 	cfg := &sk.cfg.Sketches
 	n := max(cfg.Cells, int(p.cells))
@@ -110,8 +112,9 @@ func (sk *sketcher) cellsFor(p *peer, replicas int) int {
 	return n
 }
 
-// sketchSyn puts a sketch into a SYN in place of the vector, if that is shorter and p reads it. Beside it
-// are the entries that the peer is to leave out: what is held, and what is streamed.
+// sketchSyn puts a sketch into a SYN in place of the vector, if that is shorter and p can read it,
+// and reports whether it did. The held and streamed entries, which the peer is to leave out, are
+// listed beside the sketch.
 func (e *Engine) sketchSyn(now time.Time, p *peer, x *exchange, syn *Message, streamed []DigestEntry) bool {
 	if !e.sketcher.canSend(p, syn, x.ours.Len()) {
 		return false
@@ -141,8 +144,9 @@ func (pk *packer) hasRoomForSketch(m Message) bool {
 	return pk.hasRoom(&m)
 }
 
-// decodeSyn returns a SYN with the vector that its sketch stands for; nil: it cannot be read, and the
-// peer is told so. all: nor can one with replicas that this node cannot name.
+// decodeSyn decodes the sketch in a SYN. It returns a copy of the SYN whose digest has the entries
+// that differ from this node's. If decoding fails, it tells the peer and returns nil. With all set,
+// an unknown replica counts as a failure.
 func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, all bool, out *Output) (*Message, *decodedSketch) {
 	s := syn.Digest.Sketch
 	if s == nil {
@@ -157,7 +161,7 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, all bool, out *
 		out.send(p.name, false, ack)
 		return nil, nil
 	}
-	if !e.peers.followers[p.name] { // it always differs by what its own cluster wrote
+	if !e.peers.followers[p.name] { // a follower always differs by its own cluster's writes
 		e.sketcher.recordDifferences(d.Len())
 	}
 	r := &decodedSketch{sketched: e.state.withoutHeld(own), sum: d.Sum, unknown: d.Unknown, missing: d.Versions, listed: syn.Digest.Entries}
@@ -174,8 +178,9 @@ func (e *Engine) decodeSyn(now time.Time, p *peer, syn *Message, all bool, out *
 	return &whole, r
 }
 
-// difference returns how the vector that the sketch in a SYN stands for differs from this node's. Often it is one
-// that this node had: its peer has heard of nothing since. Then the sketch may be too short to be read.
+// difference returns how the vector in the sketch of a SYN differs from this node's. The peer often
+// has one of this node's recent vectors, which is recognized even if the sketch is too short to
+// decode.
 func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Difference, ok bool) {
 	s, v := syn.Digest.Sketch, sk.encoderFor(own)
 	if then := sk.recall(s); then != nil && len(unknownTo(then, own)) == 0 {
@@ -194,7 +199,7 @@ func (sk *sketcher) difference(own *vector.Vector, syn *Message) (d sketch.Diffe
 	return v.Read(s.Cells, s.Sum, listed)
 }
 
-// withoutHeld returns the latest snapshot without saying what is held.
+// withoutHeld returns own, the latest snapshot, without its Held flags.
 func (st *state) withoutHeld(own *vector.Vector) *vector.Vector {
 	held := slices.Clone(st.held)
 	for i := range held {
@@ -203,8 +208,8 @@ func (st *state) withoutHeld(own *vector.Vector) *vector.Vector {
 	return own.With(held)
 }
 
-// sketchAck gives an ACK a digest that says only where this node's vector differs from that of a SYN
-// which came as a sketch. One that differs much, or has to go in parts, is to be whole.
+// sketchAck gives an ACK a digest with only the differences from the sketch in its SYN, and reports
+// whether it did. It does not if the vectors differ a lot, or the message would need several parts.
 func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool {
 	r := x.decoded
 	if r == nil {
@@ -221,8 +226,8 @@ func (e *Engine) sketchAck(ack *Message, x *exchange, mine *vector.Vector) bool 
 	return true
 }
 
-// decodeAck returns the vector of an ACK that says only where it differs from this node's SYN; false:
-// one of the two has read the other one wrongly.
+// decodeAck returns the vector of an ACK that lists only its differences from this node's sketch.
+// ok is false if the hashes show that one of the nodes decoded wrongly.
 func (sk *sketcher) decodeAck(x *exchange, d *Digest) (theirs *vector.Vector, ok bool) {
 	v := sk.vector
 	read := x.sum
@@ -245,7 +250,8 @@ func (sk *sketcher) decodeAck(x *exchange, d *Digest) (theirs *vector.Vector, ok
 	return theirs.With(d.Entries), sum.Plus(read) == d.Sketch.Sum
 }
 
-// unknownTo returns what a peer with this vector cannot name in a sketch of another one.
+// unknownTo returns the entries of mine whose replicas are not in theirs. A peer with that vector
+// cannot identify them in a sketch.
 func unknownTo(mine, theirs *vector.Vector) (all []DigestEntry) {
 	for d, own := range vector.Differences(theirs, mine) {
 		if d.Version == 0 && own.Version > 0 {
@@ -255,8 +261,9 @@ func unknownTo(mine, theirs *vector.Vector) (all []DigestEntry) {
 	return all
 }
 
-// decodeSketch notes the vector that the sketch in a SYN or an ACK stands for. It returns the message with a digest
-// of what this node has otherwise, or may have; nil: there is nothing to handle.
+// decodeSketch sets e.received from the sketch in a SYN or ACK. It returns the message with a
+// digest of the entries that may differ from this node's, or nil if there is nothing more to
+// handle.
 func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *Message {
 	e.received = receivedVector{}
 	s := m.Digest.Sketch
@@ -265,7 +272,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 	}
 	if m.Kind == Syn {
 		if m.Exchange <= p.lastAnswered {
-			return nil // repeated or late
+			return nil // a duplicate or a late one
 		}
 		if m, e.received.decoded = e.decodeSyn(now, p, m, false, out); m != nil {
 			e.received.vector = e.received.decoded.vector
@@ -286,7 +293,7 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 			whole.Digest = Digest{Full: true, Base: m.Digest.Base, Entries: vector.Compact(m.Digest.Entries)}
 			return &whole
 		}
-		x.cells = sketch.Most // the next one is whole
+		x.cells = sketch.Most // the retry sends the full vector
 	}
 	e.recordReply(now, p, m.Exchange)
 	p.cells, p.outgoing = int32(max(4*x.cells, minRetryCells)), nil
@@ -294,7 +301,8 @@ func (e *Engine) decodeSketch(now time.Time, p *peer, m *Message, out *Output) *
 	return nil
 }
 
-// observeHeads notes what a message shows to exist, and returns what is certain of its sender's vector.
+// observeHeads records the versions that a message shows to exist. It returns the part of the
+// sender's vector that is certain.
 func (e *Engine) observeHeads(m *Message) *vector.Vector {
 	theirs, shown := e.received.vector, m.Digest.Entries
 	if r := e.received.decoded; r != nil && len(r.unknown) > 0 {
@@ -309,8 +317,8 @@ func (e *Engine) observeHeads(m *Message) *vector.Vector {
 	return theirs
 }
 
-// setReceivedVector notes the vector of a SYN or an ACK whose digest is whole, but for what has vanished, and
-// reports whether it is all that the sender knows.
+// setReceivedVector sets e.received from a complete SYN or ACK, without pruned replicas. It reports
+// whether the sender's whole vector is known.
 func (e *Engine) setReceivedVector(now time.Time, m *Message) bool {
 	h := &e.received
 	switch {
@@ -330,16 +338,17 @@ func (e *Engine) setReceivedVector(now time.Time, m *Message) bool {
 	return m.SaysEqual() || m.Digest.Full && (h.decoded == nil || len(h.decoded.unknown) == 0)
 }
 
-// stripSketch returns an ACK without a sketch that nobody can read any more: of the vector, it only shows
-// some entries.
+// stripSketch returns a copy of an ACK whose sketch can no longer be decoded. Only the listed
+// entries remain.
 func stripSketch(ack *Message) *Message {
 	late := *ack
 	late.Digest = Digest{Entries: vector.Compact(ack.Digest.Entries)}
 	return &late
 }
 
-// vectorChanges returns what the peer of an exchange does not know of this node's vector of now: what has
-// changed since it was told, and what it could not name then.
+// vectorChanges returns the entries of this node's current vector that the peer of an exchange does
+// not know: those that have changed since the digest was sent, and those that it could not
+// identify.
 func (e *Engine) vectorChanges(now time.Time, x *exchange) []DigestEntry {
 	return vector.Patch(x.unknownToPeer, vector.Changed(x.ours, e.state.snapshot(now)))
 }

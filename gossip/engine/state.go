@@ -21,43 +21,43 @@ type state struct {
 	time      *timekeeper
 	hasher    *updates.Hasher
 	stats     *Stats
-	onRelease func(*replica) // called when a replica is forgotten
+	onRelease func(*replica) // called when a replica is released
 
 	self        clock.Replica
 	replicas    map[clock.Replica]*replica
 	order       replicaList                // all replicas
-	pruned      replicaList                // those that have vanished, and are not forgotten yet
-	lagging     replicaList                // those that are behind their horizon, and some that were
-	future      replicaList                // those whose next update may be held because its timestamp is too far ahead
+	pruned      replicaList                // the pruned replicas that still retain updates
+	lagging     replicaList                // the replicas that are behind their horizon, and some that were
+	future      replicaList                // the replicas whose next update may be held because its timestamp is too far ahead
 	futureSince time.Time                  // since when such an update has been held, or zero
-	namesSeen   uint64                     // grows with each replica, peer and retirement that is new
-	lastLookup  *replica                   // of the latest lookup
-	behind      int                        // replicas whose vector is below their horizon; 0 means clean (R4)
-	raised      map[*replica]clock.Version // what open holes raised H to since the latest resync began; nil: nobody asks
-	horizonBase *vector.Vector             // H is at least this, whatever replicas and raised say; nil: they say all
-	era         uint64                     // grows when updates are taken back: only then does the vector fall
-	changes     uint64                     // grows with every change of the vector
-	digest      *vector.Vector             // what snapshot returned last
-	held        []DigestEntry              // its entries that are held
-	changed     []*replica                 // which may have other entries now
+	namesSeen   uint64                     // grows with each new replica, peer, and retirement
+	lastLookup  *replica                   // caches the result of lookup
+	behind      int                        // the number of replicas whose V is below H (R4)
+	raised      map[*replica]clock.Version // how far open holes have raised H since the resync started; nil without a resync
+	horizonBase *vector.Vector             // a lower bound on H, or nil; see horizonOf
+	era         uint64                     // grows when updates are retracted, which is the only way that V falls
+	changes     uint64                     // grows with every change of the digest
+	digest      *vector.Vector             // the last result of snapshot
+	held        []DigestEntry              // the held entries of digest
+	changed     []*replica                 // the replicas whose entries in digest may be outdated
 
-	heads        map[clock.Replica]clock.Version // of replicas that nothing is known of but that they exist
-	tooManyHeads bool                            // there were too many heads
-	refused      map[clock.Replica]clock.Version // updates that came and were not taken, of a few replicas
+	heads        map[clock.Replica]clock.Version // the highest known versions of replicas that are not in replicas
+	tooManyHeads bool                            // heads has reached MaxReplicas
+	refused      map[clock.Replica]clock.Version // the latest rejected update of some replicas
 	retired      members.Retired
-	census       members.Census // of all nodes; a component that changes something about a node touches it here
+	census       members.Census // a component that changes the state of a node must touch it here
 
 	spaces       map[string]*space
-	spaceOrder   []*space // ascending by name
-	lastSpace    *space   // of the latest lookupSpace
-	relayed      int      // updates in spaces without a model
+	spaceOrder   []*space // sorted by name
+	lastSpace    *space   // caches the result of lookupSpace
+	relayed      int      // the number of updates in spaces without a model
 	recentWrites writeCache
 
-	collectable collect.Queue[*replica] // what waits to be collected, by the time that must be stable
-	expiries    collect.Queue[*replica] // what will expire, by when it does
-	collected   clock.Timestamp         // up to here something was collected
-	floorRaises uint64                  // how often a floor rose
-	collecting  bool                    // somebody may have collected something
+	collectable collect.Queue[*replica] // dead updates, by the time that must be stable to collect them
+	expiries    collect.Queue[*replica] // updates with a TTL, by expiry time
+	collected   clock.Timestamp         // the time of the latest collected update
+	floorRaises uint64                  // counts the times that a floor has risen
+	collecting  bool                    // some node may have collected a tombstone
 
 	accounting accounting
 	need       resyncNeed
@@ -65,13 +65,13 @@ type state struct {
 	dirtySince time.Time // meaningful while behind > 0
 
 	journal       journal
-	restoredAt    uint64    // changes, when all was restored; 0: nothing was
-	restoredUntil time.Time // until then models may be missing that the node had before; zero: it had none
+	restoredAt    uint64    // the value of changes after restoring, or 0 if nothing was restored
+	restoredUntil time.Time // until when the stored spaces may still get their models, or zero
 }
 
 func (st *state) isClean() bool { return st.behind == 0 && !st.needsResync() }
 
-// lookup returns the state of a replica, nil when there is none.
+// lookup returns a replica, or nil. It writes to a cache, so concurrent readers must not call it.
 func (st *state) lookup(id clock.Replica) *replica {
 	if st.lastLookup != nil && st.lastLookup.id == id {
 		return st.lastLookup
@@ -83,8 +83,8 @@ func (st *state) lookup(id clock.Replica) *replica {
 	return r
 }
 
-// getOrAddReplica returns the state of a replica and makes it if need be; nil when the
-// limit of replicas is reached, or it has vanished (R13).
+// getOrAddReplica returns a replica, and adds it if necessary. It returns nil if MaxReplicas has
+// been reached, or the replica was pruned (R13).
 func (st *state) getOrAddReplica(id clock.Replica) *replica {
 	if r := st.lookup(id); r != nil {
 		return r
@@ -97,7 +97,6 @@ func (st *state) getOrAddReplica(id clock.Replica) *replica {
 	return st.addReplica(id, head)
 }
 
-// addReplica makes the state of a replica of which there is none.
 func (st *state) addReplica(id clock.Replica, head clock.Version) *replica {
 	r := &replica{id: id, head: head}
 	st.census.Touch(id.Node)
@@ -126,7 +125,7 @@ func (st *state) raiseHorizon(r *replica, version clock.Version) {
 	st.setBounds(r, r.version, max(r.horizon, version))
 }
 
-// setBounds sets V and H of r and keeps count of what is behind the horizon.
+// setBounds sets V and H of r, and updates everything that is derived from them.
 func (st *state) setBounds(r *replica, version, horizon clock.Version) {
 	if version < r.version {
 		horizon = max(horizon, st.horizonBase.Version(r.id))
@@ -152,14 +151,14 @@ func (st *state) setBounds(r *replica, version, horizon clock.Version) {
 	st.markChanged(r)
 }
 
-// touch notes that bounds of r are about to move, or that it is forgotten.
+// touch must be called before the bounds of r change, or before r is released.
 func (st *state) touch(r *replica) {
 	st.journal.touch(r)
 	r.notifyCensus(&st.census)
 }
 
-// integrate lets the model see u, an update of r, retains it if it counts, and
-// drops what it supersedes.
+// integrate applies an update of r to its model. Unless the update is redundant or unauthorized, it
+// is retained, and the updates that it supersedes are dropped.
 func (st *state) integrate(r *replica, s *space, o updates.Owned, out *Output) {
 	u := o.Update
 	if st.cfg.Rights != nil && st.cfg.Rights.Refuses(u) {
@@ -196,11 +195,12 @@ func (st *state) integrate(r *replica, s *space, o updates.Owned, out *Output) {
 	st.enqueue(r, u)
 }
 
-// dropSuperseded takes an update of a space out of the log that another one, of author, made redundant.
+// dropSuperseded removes u from the log, because by, an update of author, has superseded it.
 //
-// If by does not hide all that u did, its writer knew that all members have applied u. So the hole
-// that u leaves is like one of what was collected: who restarts without u may have what u hid (R9).
-// And if this node was no member then, that may still come here.
+// If by has a shorter context than u, its writer knew that all members had applied u. The hole that
+// u leaves is then like that of a collected tombstone: a node that restarts without u may have the
+// updates that u superseded (R9). And if this node was not a member at the time, those updates may
+// still arrive here.
 func (st *state) dropSuperseded(s *space, u *model.Update, author *replica, by *model.Update) {
 	r := st.lookup(u.Replica)
 	if r == nil {
@@ -224,7 +224,7 @@ func (st *state) dropSuperseded(s *space, u *model.Update, author *replica, by *
 	r.replacedIn(st.era).add(u.Version, author, by.Version, len(st.order))
 }
 
-// lacksSome reports whether something in a context is not known here, and not in another one.
+// lacksSome reports whether context covers a version that neither this node nor other covers.
 func (st *state) lacksSome(context, other clock.Vector) bool {
 	for r, v := range context.All() {
 		if v > st.versionOf(r) && v > other.Version(r) && !st.isPruned(r) {
@@ -234,7 +234,8 @@ func (st *state) lacksSome(context, other clock.Vector) bool {
 	return false
 }
 
-// supersedesAsMuch reports whether an update supersedes all that one does which it has superseded.
+// supersedesAsMuch reports whether by, which has superseded u, also supersedes everything that u
+// does.
 func supersedesAsMuch(by, u *model.Update) bool {
 	if u.Context.Len() == 0 {
 		return true
@@ -243,7 +244,7 @@ func supersedesAsMuch(by, u *model.Update) bool {
 	return c == clock.After || c == clock.Equal
 }
 
-// removeFromLog takes an update of r in a space out of the log.
+// removeFromLog removes u from the log of r and from the counters of s, but not from the model.
 func (st *state) removeFromLog(s *space, r *replica, u *model.Update) {
 	o, ok := r.log.Remove(u.Version, st.hasher)
 	if !ok {
@@ -259,7 +260,8 @@ func (st *state) removeFromLog(s *space, r *replica, u *model.Update) {
 	r.notifyCensus(&st.census)
 }
 
-// countUpdate adds an update to the figures of its space (sign +1) or takes it out (-1).
+// countUpdate adds an update to the counters and hashes of its space (sign +1), or subtracts it
+// (-1).
 func countUpdate(s *space, o updates.Owned, sign int) {
 	u := o.Update
 	bytes := int64(sign) * bytesOf(u)
@@ -280,12 +282,12 @@ func countUpdate(s *space, o updates.Owned, sign int) {
 		with = Hash.Minus
 	}
 	s.fullHash = with(s.fullHash, o.Member)
-	if !u.Collectable() { // else it is gone sooner on some nodes than on others
+	if !u.Collectable() { // nodes collect the others at different times
 		s.hash = with(s.hash, o.Member)
 	}
 }
 
-// versionOf returns what is known of a replica.
+// versionOf returns V of a replica, or 0 if it is unknown.
 func (st *state) versionOf(id clock.Replica) clock.Version {
 	if r := st.lookup(id); r != nil {
 		return r.version
@@ -293,8 +295,7 @@ func (st *state) versionOf(id clock.Replica) clock.Version {
 	return 0
 }
 
-// lastEpoch returns the highest epoch of a node of which this node knows updates, 0 if
-// of none.
+// lastEpoch returns the highest epoch of a node from which this node has updates, or 0.
 func (st *state) lastEpoch(node string) uint64 {
 	for _, r := range slices.Backward(st.order.ofNode(node)) {
 		if r.version > 0 {
@@ -304,7 +305,7 @@ func (st *state) lastEpoch(node string) uint64 {
 	return 0
 }
 
-// entryOf returns what this node knows of a replica.
+// entryOf returns this node's digest entry for a replica.
 func (st *state) entryOf(id clock.Replica) DigestEntry {
 	d := DigestEntry{Entry: clock.Entry{Replica: id}}
 	if r := st.lookup(id); r != nil {
@@ -313,7 +314,7 @@ func (st *state) entryOf(id clock.Replica) DigestEntry {
 	return d
 }
 
-// isKnown reports whether an update is known, or does not count any more (R13).
+// isKnown reports whether the vector covers an update, or the update no longer counts (R13).
 func (st *state) isKnown(d clock.Dot) bool {
 	if final, ok := st.final(d.Replica); ok && d.Version > final || st.isPruned(d.Replica) {
 		return true
@@ -322,8 +323,7 @@ func (st *state) isKnown(d clock.Dot) bool {
 	return r != nil && r.version >= d.Version
 }
 
-// discard removes a retained update from the log and from its model, without
-// another taking its place.
+// discard removes a retained update from the log and from its model, without a replacement.
 func (st *state) discard(r *replica, en updates.Entry, out *Output) {
 	s := st.spaces[en.Update.Space]
 	if s.model != nil {
@@ -333,7 +333,8 @@ func (st *state) discard(r *replica, en updates.Entry, out *Output) {
 	st.removeFromLog(s, r, en.Update)
 }
 
-// snapshot returns this node's vector as digests say it: O(replicas that have moved since the last one).
+// snapshot returns this node's vector for digests. Its cost depends on how many replicas have
+// changed since the last call.
 func (st *state) snapshot(now time.Time) *vector.Vector {
 	if len(st.changed) == 0 {
 		return st.digest
@@ -344,7 +345,7 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 	for i, r := range st.changed {
 		d := DigestEntry{Entry: clock.Entry{Replica: r.id}}
 		if r.inChanged = false; i > 0 && st.changed[i-1].id == r.id {
-			continue // the same one, forgotten and met again
+			continue // it was released and added again
 		}
 		if r = st.replicas[r.id]; r != nil && !r.pruned {
 			r.arrivals.Note(r.version, at)
@@ -353,7 +354,7 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 			}
 		}
 		diff = append(diff, d)
-		if r != nil && r.isWaiting() { // time alone may change it
+		if r != nil && r.isWaiting() { // the hold can end by time alone
 			r.inChanged, rest = true, append(rest, r)
 		}
 	}
@@ -362,7 +363,7 @@ func (st *state) snapshot(now time.Time) *vector.Vector {
 	return st.digest
 }
 
-// markChanged notes that a replica may have another entry in the next snapshot.
+// markChanged records that the entry of r may differ in the next snapshot.
 func (st *state) markChanged(r *replica) {
 	if !r.inChanged {
 		r.inChanged, st.changed = true, append(st.changed, r)

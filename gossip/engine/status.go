@@ -17,7 +17,7 @@ func (e *Engine) Published() clock.Version { return e.incarnation.published }
 // LastVersion returns the version of the latest update that this incarnation wrote, or 0 if there
 // is none.
 func (e *Engine) LastVersion() clock.Version {
-	if r := e.state.replicas[e.state.self]; r != nil { // not lookup, which only one goroutine may call at a time
+	if r := e.state.replicas[e.state.self]; r != nil { // lookup is not safe for concurrent readers
 		return r.version
 	}
 	return 0
@@ -113,7 +113,7 @@ func (e *Engine) HasSeen(d clock.Dot) (seen, void bool) { return e.state.hasSeen
 func (st *state) hasSeen(d clock.Dot) (seen, void bool) {
 	final, retired := st.final(d.Replica)
 	void = retired && d.Version > final
-	r := st.replicas[d.Replica] // not lookup, which only one goroutine may call at a time
+	r := st.replicas[d.Replica] // lookup is not safe for concurrent readers
 	known := void || st.isPruned(d.Replica) || r != nil && r.version >= d.Version
 	return known && (d.Replica == st.self || st.isClean()), void
 }
@@ -199,7 +199,7 @@ func (e *Engine) Reach(now time.Time, id clock.Replica) Reach {
 	return reach
 }
 
-// heldUntil returns the time until which the next update of a replica must wait; 0: it need not.
+// heldUntil returns the timestamp because of which the next update of r is held, or 0.
 func (st *state) heldUntil(now time.Time, r *replica) clock.Timestamp {
 	if t := r.futureTime(); t > st.time.maxAccepted(now) && !r.acceptFuture {
 		return t

@@ -21,7 +21,7 @@ import (
 func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.time.read(now)
 	e.rounds.CheckClock(now)
-	clear(e.stepChanges) // so that the garbage collector can free what it refers to
+	clear(e.stepChanges) // let the garbage collector free the updates
 	out := Output{Changed: e.stepChanges[:0]}
 	e.stepChanges = nil
 	if err := e.validate(m); err != nil {
@@ -38,7 +38,7 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	if m == nil || !e.checkIncarnations(now, p, m, &out) {
 		return out, nil
 	}
-	before, sent := e.state.changes, e.broadcast.announced
+	before, announced := e.state.changes, e.broadcast.announced
 	if m = e.preprocess(now, p, m, &out); m == nil {
 		return out, nil
 	}
@@ -52,18 +52,18 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	e.resolveQuarantine(now, &out)
 	e.recovery.finishResync(&out)
 	if e.state.advanceAccounted(); e.IsUnsure() {
-		e.rounds.Wake() // rounds begin resyncs
+		e.rounds.Wake() // only rounds start resyncs
 	}
 	if e.upstreams.follows && !e.upstreams.accepting && e.acceptsUpstreams(now) {
-		e.syncStreamPeers(now, &out) // leaders have waited for this
+		e.syncStreamPeers(now, &out) // the upstreams have been waiting for this
 	}
 	if !e.initialSync.asked {
 		e.queryMembers(now, &out) // later attempts wait for a round
 	}
 	e.state.expireDue(now, &out) // some updates had expired before they arrived
 	e.answerAckRequests(now, &out)
-	if e.state.changes-before != e.broadcast.announced-sent && !(e.catchup.paced && e.catchup.isActive(now)) {
-		e.announce(now) // others may lack what is new here
+	if e.state.changes-before != e.broadcast.announced-announced && !(e.catchup.paced && e.catchup.isActive(now)) {
+		e.announce(now) // peers may lack the new updates
 	}
 	e.broadcast.recordSent(&out)
 	e.broadcast.preferLinks(&out)
@@ -73,19 +73,19 @@ func (e *Engine) Step(now time.Time, m *Message) (Output, error) {
 	return out, nil
 }
 
-// checkIncarnations checks which life of the peer has sent a message, and to which life of this node. It also compares
-// their clocks. It reports whether the message is to be handled.
+// checkIncarnations checks the incarnations of a message's sender and recipient, and observes the
+// sender's clock. It reports whether the message needs further handling.
 func (e *Engine) checkIncarnations(now time.Time, p *peer, m *Message, out *Output) bool {
 	if m.Kind != Syn && m.Kind != Live && m.To != e.state.self.Epoch {
 		e.observePeer(now, p, m)
-		return false // sent to an earlier life, which may have known more than this one
+		return false // meant for an earlier incarnation, which may have known more than this one
 	}
 	if m.From.Epoch < p.epoch {
 		if e.peers.followers[p.name] {
-			return false // the later life is forgotten before long; then this one counts
+			return false // the later incarnation is soon forgotten, and then this one counts
 		}
 		e.onOldIncarnation(now, p, m, out)
-		e.renewIfRetired(now, out) // to whom its life is over it cannot say that theirs is past
+		e.renewIfRetired(now, out) // the peer ignores this node while it is retired
 		return false
 	}
 	if p.epoch != 0 && p.epoch != m.From.Epoch {
@@ -104,15 +104,15 @@ func (e *Engine) checkIncarnations(now time.Time, p *peer, m *Message, out *Outp
 	e.peers.counts.add(p, -1)
 	p.joining = m.Joining
 	e.peers.counts.add(p, +1)
-	e.observeClock(now, p, m) // first: it tells how far the message's time can be believed
+	e.observeClock(now, p, m) // first, because it determines which timestamps are acceptable
 	e.observePeer(now, p, m)
-	e.state.expireDue(now, out) // a repair goes by what has expired
+	e.state.expireDue(now, out) // a repair must see the updates that have expired
 	return true
 }
 
-// preprocess notes what a message of any kind says about replicas: first which lives are over, and then up to
-// where the others are known. It returns the rest of the message, to be handled by its kind; nil: there is
-// nothing to handle, or parts of the message are missing.
+// preprocess handles the parts that all kinds of message share: first retirements, and then
+// reports, seats, and the vector. It returns the rest of the message for dispatch, or nil if there
+// is nothing to handle or parts are still missing.
 func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Message {
 	if p.isUpstream() && (!isAcceptedFromUpstream(m.Kind) || !e.acceptsUpstreams(now)) {
 		return nil
@@ -137,7 +137,7 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 		e.roster.mergeSeats(m.Seats)
 	}
 	theirs := e.observeHeads(m)
-	e.recordPublished(theirs) // updates that others know need not be issued again
+	e.recordPublished(theirs) // published updates need not be reissued
 	e.checkOwnEpochs(now, theirs, out)
 	if m.Kind == Ack {
 		e.recordReply(now, p, m.Exchange)
@@ -153,7 +153,6 @@ func (e *Engine) preprocess(now time.Time, p *peer, m *Message, out *Output) *Me
 	return m
 }
 
-// dispatch does what depends on the kind of a message.
 func (e *Engine) dispatch(now time.Time, p *peer, m *Message, out *Output) {
 	switch m.Kind {
 	case Syn:
@@ -168,7 +167,7 @@ func (e *Engine) dispatch(now time.Time, p *peer, m *Message, out *Output) {
 	case Repair:
 		e.onRepair(now, p, m, out)
 	case Live:
-		if m.IsInquiry() && e.cfg.newestFormat() >= FormatNotes { // a node that acts as an earlier release takes it for a live message
+		if m.IsInquiry() && e.cfg.newestFormat() >= FormatNotes { // earlier releases take it for a live message
 			e.ackRequests.Add(now, p.name, m.Digest.Entries)
 		} else {
 			e.onLive(now, p, m, out)
@@ -217,7 +216,7 @@ func (e *Engine) validate(m *Message) error {
 	return nil
 }
 
-// resetPeer drops the state that belongs to an earlier life of the peer.
+// resetPeer drops the state that belongs to an earlier incarnation of the peer.
 func (e *Engine) resetPeer(p *peer) {
 	e.endExchange(p)
 	e.recovery.forgetPeer(p)
@@ -234,8 +233,8 @@ func (e *Engine) resetPeer(p *peer) {
 	}
 }
 
-// observePeer notes the sender's clock, so that this node's timestamps are later than all that it has seen.
-// It ignores a clock that is too far ahead.
+// observePeer records that a peer was heard, and advances the hybrid clock past the message's. It
+// ignores a clock that is too far ahead.
 func (e *Engine) observePeer(now time.Time, p *peer, m *Message) {
 	e.peers.counts.add(p, -1)
 	defer e.peers.counts.add(p, +1)
@@ -244,7 +243,7 @@ func (e *Engine) observePeer(now time.Time, p *peer, m *Message) {
 		return
 	}
 	hlc := m.HLC
-	if hlc >= p.hlc { // a lower one comes from a delayed message, and does not show the present clock
+	if hlc >= p.hlc { // a lower one comes from a delayed message
 		p.hlc = hlc
 		p.slowClock = now.Sub(hlc.Time()) > e.cfg.MaxDrift
 	}
@@ -253,12 +252,12 @@ func (e *Engine) observePeer(now time.Time, p *peer, m *Message) {
 	}
 }
 
-// onOldIncarnation takes a message of an earlier life of a peer: it is late, or that node's clock
-// stepped back and it does not know of its later life. A SYN is answered with what it
-// needs to find out; nothing that is under way with the later life is touched. This node
-// may be in the same position, and find it out from that life only.
+// onOldIncarnation handles a message from an earlier incarnation of a peer. The message is late, or
+// the peer's clock has stepped back and it does not know of its later incarnation. The answer to a
+// SYN tells it. Exchanges with the later incarnation are not affected. This node may be in the same
+// position, and may learn of that only from this message.
 func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Output) {
-	e.mergeRetirements(now, m.Retired, out) // they hold whoever says so
+	e.mergeRetirements(now, m.Retired, out) // retirements are valid whoever sends them
 	var r *decodedSketch
 	if m.Kind == Syn {
 		if m, r = e.decodeSyn(now, p, m, true, out); m == nil {
@@ -275,7 +274,7 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 		e.checkOwnEpochs(now, vector.Of(digest), out)
 	}
 	if m.Kind != Syn {
-		// One that is meant for an earlier life of this node says what that one knew.
+		// A message for an earlier incarnation of this node assumes what that one knew.
 		if m.To == e.state.self.Epoch && !e.state.isRetired(m.From) {
 			e.applyBatches(now, p, m, nil, out)
 		}
@@ -283,21 +282,22 @@ func (e *Engine) onOldIncarnation(now time.Time, p *peer, m *Message, out *Outpu
 	}
 	ack := e.newMessage(now, p, Ack, m.Exchange)
 	ack.To = m.From.Epoch
-	ack.Format = min(formatShownBy(m), e.cfg.newestFormat()) // the later life may be of another release
+	ack.Format = min(formatShownBy(m), e.cfg.newestFormat()) // the two incarnations may run different releases
 	ack.RetiredSum = e.state.retired.Sum()
 	e.addRetirements(p, ack, m.RetiredSum)
-	later := DigestEntry{Entry: e.state.entryOf(clock.Replica{Node: p.name, Epoch: p.epoch}).Entry} // it need not have written
+	later := DigestEntry{Entry: e.state.entryOf(clock.Replica{Node: p.name, Epoch: p.epoch}).Entry} // listed even if it has not written
 	ack.Digest = Digest{Full: true, Base: e.state.changes, Entries: vector.Patch(e.state.snapshot(now).Entries(), []DigestEntry{later})}
 	e.packer.sendDigest(p.name, ack, out, e.cfg.Codec.Size)
 }
 
-// filterRetired takes from a message what is over, and returns what is left of it (R13). From one
-// whose life is over it takes nothing else: such a node learns that first, and begins
-// anew. nil means that there is nothing left.
+// filterRetired merges the retirements in a message, and returns the message without its pruned
+// replicas (R13), or nil if nothing is left. From a retired sender it accepts no updates: that node
+// must first learn of its retirement and start a new incarnation.
 //
-// Who has not heard that a replica has vanished may have got more of it since. That may have
-// superseded what is missing in his batches, and it does not count here. So no holes are taken from
-// him in an exchange that shows that: a later message of it may overtake the one that tells him.
+// A peer that has not heard of a pruning may have received more updates of the pruned replica.
+// Those don't count here, but may explain the holes in its batches. So batches with holes are
+// dropped for the rest of an exchange that names a pruned replica, because a later message may
+// overtake the one that informs the peer.
 func (e *Engine) filterRetired(now time.Time, p *peer, m *Message, out *Output) *Message {
 	e.mergeRetirements(now, m.Retired, out)
 	if (m.Kind == Syn || m.Kind == Ack) && m.RetiredSum == e.state.retired.Sum() {

@@ -84,8 +84,8 @@ func (e *Engine) Meet(now time.Time, name string) Output {
 	return out
 }
 
-// syncStreamPeers goes on with those whom this node has met until it has what they had: somebody waits for that.
-// Rounds alone would turn to them seldom, if an exchange has not brought everything.
+// syncStreamPeers starts exchanges with the peers whose goals this node has not reached, because a
+// caller is waiting for that. Ordinary rounds would seldom pick them.
 func (e *Engine) syncStreamPeers(now time.Time, out *Output) {
 	for _, p := range e.peers.withGoal {
 		if g := p.stream.get().goal; p.state == PeerAlive && !e.isBusy(now, p) && (g.epoch == 0 || !e.initialSync.reaches(now, g)) {
@@ -158,7 +158,7 @@ func (e *Engine) Lives() (living, others []clock.Replica) {
 	living = []clock.Replica{e.state.self}
 	for _, p := range e.peers.all {
 		switch id := (clock.Replica{Node: p.name, Epoch: max(p.epoch, e.state.lastEpoch(p.name))}); {
-		case id.Epoch == 0: // nothing has been heard of it
+		case id.Epoch == 0: // its incarnation is unknown
 		case p.state == PeerAlive:
 			living = append(living, id)
 		case p.state == PeerFailed:
@@ -186,10 +186,4 @@ func (e *Engine) Hear(lives []clock.Replica) {
 		e.roster.remote[id.Node] = max(e.roster.remote[id.Node], id.Epoch)
 		e.state.census.Touch(id.Node)
 	}
-}
-
-// isDirect reports whether the writer of a replica tells the members itself what it writes.
-func (bc *broadcaster) isDirect(r *replica) bool {
-	p := bc.peers.byName[r.id.Node]
-	return p != nil && !p.isStreamPeer() && p.epoch == r.id.Epoch && bc.links.To(p.name) != nil
 }

@@ -56,7 +56,7 @@ func (e *Engine) Tick(now time.Time) Output {
 	e.checkTimestamps(now, &out)
 	e.publishInherited(now, &out)
 	e.resolveQuarantine(now, &out)
-	e.roster.view(now) // also if nobody needs it: the census forgets who is gone, and no work piles up
+	e.roster.view(now) // even if unused, so that the census drops departed nodes and no work piles up
 	e.runCollection(now)
 	e.answerAckRequests(now, &out)
 	p, alone := e.chooseRoundPeer(now)
@@ -80,17 +80,17 @@ func (e *Engine) Tick(now time.Time) Output {
 // hand off its updates before it leaves.
 func (e *Engine) Hurry(now time.Time) { e.rounds.Hurry(now, len(e.peers.all)) }
 
-// announce sees to it that others hear of what is new here: by links, or, if some peer
-// has none, by rounds that come soon.
+// announce makes sure that peers learn of new updates. If some wanted link is down, it hurries the
+// next round.
 func (e *Engine) announce(now time.Time) {
 	if !e.broadcast.isLinked() {
 		e.Hurry(now)
 		return
 	}
-	e.rounds.Wake() // rounds mend what links lose
+	e.rounds.Wake() // rounds recover what links lose
 }
 
-// expireExchanges ends what has been silent for too long. With most peers nothing is under way.
+// expireExchanges ends the exchanges and digests that have timed out, and drops silent non-members.
 func (e *Engine) expireExchanges(now time.Time) {
 	e.broadcast.links.Expire(now, e.cfg.Timeout)
 	e.broadcast.updateRoom(now)
@@ -120,15 +120,15 @@ func (e *Engine) expireExchanges(now time.Time) {
 	}
 }
 
-// idlePeers is those of a list that have no exchange under way.
+// idlePeers is a view of a list without the peers that are busy.
 type idlePeers struct {
 	all  peerList
-	busy []int // places of the others, ascending
+	busy []int // the indexes of the busy peers, ascending
 }
 
 func (f idlePeers) len() int { return len(f.all) - len(f.busy) }
 
-// at returns the nth of them.
+// at returns the nth idle peer.
 func (f idlePeers) at(n int) *peer {
 	for _, busy := range f.busy {
 		if busy <= n {
@@ -138,7 +138,7 @@ func (f idlePeers) at(n int) *peer {
 	return f.all[n]
 }
 
-// idlePeers returns the peers in a state that have no exchange under way.
+// idlePeers returns the peers in a state that have no exchange in progress.
 func (e *Engine) idlePeers(now time.Time, s PeerState) idlePeers {
 	f := idlePeers{all: *e.peers.inState(s)}
 	for _, p := range e.peers.active {
@@ -150,8 +150,8 @@ func (e *Engine) idlePeers(now time.Time, s PeerState) idlePeers {
 	return f
 }
 
-// scheduledPartner returns the peer whom the schedule has for a round at now, or so many rounds
-// further on in the same cycle, nil when there is no living one.
+// scheduledPartner returns the schedule's partner for the round at now, or for the round that is
+// ahead rounds later in the same cycle. It returns nil if there is no live peer.
 func (e *Engine) scheduledPartner(now time.Time, ahead uint64) *peer {
 	if len(e.peers.alive) == 0 {
 		return nil
@@ -164,11 +164,11 @@ func (e *Engine) scheduledPartner(now time.Time, ahead uint64) *peer {
 	return e.peers.alive[n]
 }
 
-// failedPeerOdds is how often, in rounds, a failed peer is tried: partitions heal.
+// One round in failedPeerOdds tries a failed peer, in case a partition has healed.
 const failedPeerOdds = 10
 
-// chooseRoundPeer returns the peer of the next round, nil when there is none or each has
-// an exchange under way, and whether this node is alone.
+// chooseRoundPeer returns the peer for the next round, or nil if no peer is idle. It also reports
+// whether this node has no peers at all.
 func (e *Engine) chooseRoundPeer(now time.Time) (p *peer, alone bool) {
 	alone = len(e.peers.alive) == 0 && len(e.peers.failed) == 0
 	if failed, rng := e.idlePeers(now, PeerFailed), e.cfg.Rand; failed.len() > 0 && (e.idlePeers(now, PeerAlive).len() == 0 || rng.Intn(failedPeerOdds) == 0) {
@@ -177,8 +177,8 @@ func (e *Engine) chooseRoundPeer(now time.Time) (p *peer, alone bool) {
 	return e.choosePartner(now, 0), alone
 }
 
-// choosePartner returns the living peer that the schedule has for a round at now, or for one
-// further on, or if that has an exchange under way another one at random, nil if all have.
+// choosePartner returns the scheduled partner or, if that one is busy, a random idle live peer. It
+// returns nil if there is none.
 func (e *Engine) choosePartner(now time.Time, ahead uint64) *peer {
 	living := e.idlePeers(now, PeerAlive)
 	if living.len() == 0 {

@@ -8,42 +8,43 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// timekeeper is what this node knows of time beside its hybrid clock. Timestamps, drift and expiry
-// go by the cluster's time, timers by the node's own clock. An ACK says what its sender's clocks
-// show, and the SYN's time bounds how long ago that was.
+// timekeeper holds this node's clocks. Timestamps, drift checks, and expiry use cluster time, and
+// timers use the local clock. An ACK carries its sender's clocks, and the time since the SYN bounds
+// the error of that reading.
 //
-// A node that was alone may have written under a clock that was far ahead. When it hears the
-// others, or its clock is set, it issues that anew: see comeBack. What was built on others'
-// updates from as far ahead keeps its time. Others hold it for two Timeouts, then they take it,
-// and their HLC runs ahead until time has caught up. That harms nobody: expiry does not go by
-// it. What a living node of an earlier release writes is held until its time.
+// A node that was alone may have written while its clock was far ahead. When it hears from peers,
+// or its clock is corrected, it reissues those writes; see retractFutureWrites. A write that
+// followed another node's update from the far future keeps its timestamp. Peers hold it for two
+// Timeouts and then accept it, and their hybrid clocks run ahead until time catches up. That is
+// harmless, because expiry uses cluster time. The writes of a live node of an earlier release are
+// held until their time.
 type timekeeper struct {
 	cfg *Config
 
 	hlc        clock.HLC
 	cluster    clock.Cluster
-	lastRead   time.Time       // when it was told what this node's clock shows
-	latestSeen clock.Timestamp // the latest of all that this life did not write
-	lastWrite  writeTime       // in this life
-	lastExpiry clock.Timestamp // when the last update expired that has
+	lastRead   time.Time       // the time of the last call to read
+	latestSeen clock.Timestamp // the latest timestamp that did not come from this incarnation's writes
+	lastWrite  writeTime       // of this incarnation
+	lastExpiry clock.Timestamp // the expiry time of the last update that expired
 }
 
-// writeTime is what a node remembers of a write.
+// writeTime records when a write was made.
 type writeTime struct {
-	time       clock.Timestamp // that it got
-	at         time.Time       // when it was, by timers
-	latestSeen clock.Timestamp // the latest of all others' then
+	time       clock.Timestamp // its timestamp
+	at         time.Time       // the time by the local timers
+	latestSeen clock.Timestamp // timekeeper.latestSeen at that time
 }
 
-// restamper gives updates that are issued anew the times that they had, or should have had.
+// A restamper gives reissued updates the timestamps that they had, or should have had.
 type restamper struct {
-	skew     time.Duration   // how far the clock was ahead that they were written under
-	previous clock.Timestamp // of the update before
-	last     clock.Timestamp // that it got
+	skew     time.Duration   // how far the clock was ahead when they were written
+	previous clock.Timestamp // the old timestamp of the previous update
+	last     clock.Timestamp // its new timestamp
 }
 
-// restamp gives an update its time. It lives as long from then on as it was to live. Updates of one
-// write stay together (R15).
+// restamp sets the timestamp of an update, and preserves its TTL. The updates of one write keep
+// sharing a timestamp (R15).
 func (d *restamper) restamp(u *model.Update) {
 	was := u.Time
 	if was != d.previous {
@@ -55,8 +56,8 @@ func (d *restamper) restamp(u *model.Update) {
 	}
 }
 
-// usesClusterTime reports whether this node goes by the cluster's time. One that is like a node of
-// an earlier release goes by its own clock.
+// usesClusterTime reports whether this node uses cluster time. One that acts as an earlier release
+// uses its own clock.
 func (tk *timekeeper) usesClusterTime() bool { return tk.cfg.newestFormat() >= FormatClocks }
 
 // Time returns cluster time: this node's clock, corrected by the clocks of the members that it
@@ -65,17 +66,17 @@ func (e *Engine) Time(now time.Time) time.Time { return e.time.clusterTime(now) 
 
 func (tk *timekeeper) clusterTime(now time.Time) time.Time { return tk.cluster.Time(tk.wall(now)) }
 
-// timerTime returns when timers reach a time of the cluster.
+// timerTime returns the time by the local timers at which cluster time reaches t.
 func (tk *timekeeper) timerTime(t clock.Timestamp) time.Time {
-	looked := tk.lastRead
-	return looked.Add(t.Reached().Sub(tk.clusterTime(looked).Round(0)))
+	last := tk.lastRead
+	return last.Add(t.Reached().Sub(tk.clusterTime(last).Round(0)))
 }
 
 // ClockAhead returns how far this node's clock is ahead of cluster time. The result is negative if
 // the clock is behind. See [clock.Cluster.Off] for the meaning of sure.
 func (e *Engine) ClockAhead() (ahead time.Duration, sure bool) { return e.time.cluster.Off() }
 
-// wall returns what this node's clock shows.
+// wall returns the reading of this node's wall clock.
 func (tk *timekeeper) wall(now time.Time) time.Time {
 	if tk.cfg.Clock != nil {
 		return tk.cfg.Clock.Shows(now)
@@ -83,7 +84,8 @@ func (tk *timekeeper) wall(now time.Time) time.Time {
 	return now
 }
 
-// read takes notice of this node's clock. It is called before anything else is done.
+// read observes this node's clock. Each call into the engine that depends on cluster time starts
+// with it.
 func (tk *timekeeper) read(now time.Time) {
 	tk.lastRead = now
 	if tk.usesClusterTime() {
@@ -91,13 +93,13 @@ func (tk *timekeeper) read(now time.Time) {
 	}
 }
 
-// maxPlausible returns the latest time that a clock may show that is right, or nearly.
+// maxPlausible returns the latest timestamp that a roughly correct clock can produce.
 func (tk *timekeeper) maxPlausible(now time.Time) clock.Timestamp {
 	return clock.TimestampOf(tk.clusterTime(now).Add(tk.cfg.MaxDrift))
 }
 
-// maxAccepted returns up to which time updates are believed: what is as late as something that is
-// known does no harm.
+// maxAccepted returns the latest timestamp that this node accepts. One that is no later than the
+// hybrid clock is harmless, even if it is implausible.
 func (tk *timekeeper) maxAccepted(now time.Time) clock.Timestamp {
 	if tk.usesClusterTime() {
 		return max(tk.maxPlausible(now), tk.hlc.Last().Add(clock.Tolerance))
@@ -105,13 +107,13 @@ func (tk *timekeeper) maxAccepted(now time.Time) clock.Timestamp {
 	return tk.maxPlausible(now)
 }
 
-// observe makes this node's later writes later than what others have shown.
+// observe ensures that future writes are later than t, a timestamp from elsewhere.
 func (tk *timekeeper) observe(t clock.Timestamp) {
 	tk.hlc.Observe(t)
 	tk.latestSeen = max(tk.latestSeen, t)
 }
 
-// stamp makes a message say what the clocks here show.
+// stamp sets the clock fields of a message.
 func (tk *timekeeper) stamp(now time.Time, m *Message) {
 	m.HLC = max(tk.hlc.Last(), clock.TimestampOf(tk.clusterTime(now)))
 	if m.Format < FormatClocks {
@@ -123,8 +125,7 @@ func (tk *timekeeper) stamp(now time.Time, m *Message) {
 	}
 }
 
-// observeClock takes notice of the clock of a peer that answers a SYN: only then it is known
-// how long ago it can have said what it says.
+// observeClock records the clock in an ACK. Only an answer to a SYN has a known maximum age.
 func (e *Engine) observeClock(now time.Time, p *peer, m *Message) {
 	if !e.time.usesClusterTime() || m.Kind != Ack || m.HLC == 0 || p.outgoing == nil || p.outgoing.id != m.Exchange || p.outgoing.theirs != nil {
 		return
@@ -136,7 +137,7 @@ func (e *Engine) observeClock(now time.Time, p *peer, m *Message) {
 	half := took / 2
 	ahead := func(t clock.Timestamp) time.Duration { return t.Time().Sub(e.time.wall(now).Add(-half).Round(0)) }
 	r := clock.Reading{Ahead: ahead(m.Clock), Bound: half + time.Millisecond, Time: ahead(m.Time), Told: m.Time != 0}
-	if m.Clock == 0 { // of an earlier release, which says only its HLC: that may run ahead
+	if m.Clock == 0 { // an earlier release sends only its hybrid clock, which may run ahead
 		if r.Ahead = ahead(m.HLC); r.Ahead > 0 && r.Ahead <= e.cfg.MaxDrift {
 			r.Ahead = 0
 		}
@@ -145,16 +146,16 @@ func (e *Engine) observeClock(now time.Time, p *peer, m *Message) {
 	e.time.cluster.Hear(p.name, r, len(e.peers.alive))
 }
 
-// isUnverified reports whether the HLC of a message may be no more than what a clock shows that
-// nobody has compared with others. Such a message brings nothing that is as late. An HLC that is
-// later than its sender's clock is that of an update.
+// isUnverified reports whether the HLC of a message may be just the reading of a clock that was
+// never compared with others. Such a message has no updates, so its HLC can be ignored. An HLC that
+// is ahead of its sender's clock comes from an update.
 func (tk *timekeeper) isUnverified(m *Message) bool {
 	return tk.usesClusterTime() && len(m.Batches) == 0 && (m.Kind == Syn || m.Clock != 0 && m.Time == 0 && m.HLC <= m.Clock)
 }
 
-// checkTimestamps issues own updates anew that are too far ahead. What others had two Timeouts to
-// issue anew, and did not, is taken as it is: they cannot, as it was built on what is as far
-// ahead, or are gone.
+// checkTimestamps reissues this node's writes if they are too far ahead. It accepts the held
+// updates of other nodes once those have had two Timeouts to do the same. Such a writer is gone, or
+// cannot reissue because its write followed one from the far future.
 func (e *Engine) checkTimestamps(now time.Time, out *Output) {
 	c := &e.time
 	if !e.time.usesClusterTime() {
@@ -170,36 +171,37 @@ func (e *Engine) checkTimestamps(now time.Time, out *Output) {
 	e.state.future = slices.DeleteFunc(e.state.future, func(r *replica) bool {
 		t := r.futureTime()
 		r.acceptFuture = t > limit && now.Sub(e.state.futureSince) > 2*e.cfg.Timeout && !e.isLegacyWriter(now, r.id)
-		return t == 0 // not all up to the limit: that is too high while this node's clock is wrong
+		return t == 0 // don't compare with limit, which is too high while this node's clock is wrong
 	})
 	if len(e.state.future) == 0 {
 		e.state.futureSince = time.Time{}
 	}
 }
 
-// isLegacyWriter reports whether the writer of a replica lives and goes by its own clock, as
+// isLegacyWriter reports whether the writer of a replica is running, and uses its own clock as
 // earlier releases do.
 func (e *Engine) isLegacyWriter(now time.Time, id clock.Replica) bool {
 	p := e.peers.byName[id.Node]
 	return p != nil && p.epoch == id.Epoch && p.format < FormatClocks && (p.state == PeerAlive || now.Sub(p.lastHeard) < e.cfg.RemoveAfter)
 }
 
-// retractFutureWrites ends this life before the first write whose time is far ahead, and issues what it
-// wrote from there on anew in the next one, with the time that it should have had. So what others
-// wrote and deleted since then wins. That life has not reported (R6): nobody has collected what
-// it deletes before all members know that. What was built on others' updates from as far ahead
-// stays as it is: it must be later than those.
+// retractFutureWrites retires this incarnation just before its first write from the far future. The
+// next incarnation reissues the writes from there on, with the timestamps that they should have
+// had, so later writes and deletes by other nodes win. That incarnation has not reported yet (R6),
+// so no node collects its tombstones before all members have them. Writes that followed other
+// nodes' updates from the far future stay as they are, because they must remain later than those.
 func (e *Engine) retractFutureWrites(now time.Time, out *Output) {
-	c, right := &e.time, e.time.maxPlausible(now)
-	if c.latestSeen > right || c.lastWrite.time <= c.latestSeen.Add(clock.Tolerance) || e.incarnation.phase != running || e.state.isRetired(e.state.self) || !e.incarnation.canRenew(now) {
+	c, limit := &e.time, e.time.maxPlausible(now)
+	if c.latestSeen > limit || c.lastWrite.time <= c.latestSeen.Add(clock.Tolerance) ||
+		e.incarnation.phase != running || e.state.isRetired(e.state.self) || !e.incarnation.canRenew(now) {
 		return
 	}
 	if len(e.state.order) >= e.cfg.MaxReplicas {
-		return // without room for a new replica, the retracted writes could not be issued again
+		return // without room for a new replica, the retracted writes could not be reissued
 	}
 	ends, known := Retirement{Node: e.state.self.Node, Gone: e.state.self.Epoch, Retracted: true}, c.lastWrite.latestSeen
 	for en := range e.state.lookup(e.state.self).log.After(0) {
-		if en.Update.Time <= right {
+		if en.Update.Time <= limit {
 			ends.Final, known = en.Update.Version, max(known, en.Update.Time)
 		}
 	}
@@ -211,7 +213,8 @@ func (e *Engine) retractFutureWrites(now time.Time, out *Output) {
 	e.renewIfRetired(now, out)
 }
 
-// lastWriteSkew returns how far the time of this node's last write is ahead of when it was made.
+// lastWriteSkew returns how far the timestamp of this node's last write is ahead of the cluster
+// time at which it was made.
 func (tk *timekeeper) lastWriteSkew(now time.Time) time.Duration {
 	w := tk.lastWrite
 	made := tk.clusterTime(now).Add(-now.Sub(w.at))
@@ -223,8 +226,8 @@ func subtract(t clock.Timestamp, d time.Duration) clock.Timestamp {
 	return t - min(t, clock.Timestamp(d/time.Millisecond)<<16)
 }
 
-// expiryTime returns up to when updates have expired. That is not known while this node's
-// clock may just have been set.
+// expiryTime returns the time up to which updates have expired. That is unknown just after this
+// node's clock has jumped.
 func (tk *timekeeper) expiryTime(now time.Time) (clock.Timestamp, bool) {
 	if !tk.usesClusterTime() {
 		return tk.now(now), true
@@ -232,12 +235,21 @@ func (tk *timekeeper) expiryTime(now time.Time) (clock.Timestamp, bool) {
 	return clock.TimestampOf(tk.clusterTime(now)), !tk.cluster.Doubts(now, tk.cfg.Timeout)
 }
 
-// correctExpiry lets an update of now expire after its TTL though its time runs ahead of the
-// clocks, because somebody's did. Earlier releases go by its time.
+// correctExpiry makes a new update expire after its TTL, even if its timestamp is ahead of cluster
+// time because some node's clock was. It does nothing while a peer runs an earlier release, which
+// measures expiry by the hybrid clock.
 func (e *Engine) correctExpiry(at time.Time, u *model.Update) {
 	lead := u.Time.Time().Sub(max(clock.TimestampOf(at), e.time.lastExpiry).Time())
 	if !e.time.usesClusterTime() || lead <= clock.Tolerance || e.peers.counts.ownClock > 0 {
 		return
 	}
 	u.Expires = subtract(u.Expires, lead)
+}
+
+// Now returns the later of cluster time and the latest timestamp that this node has seen. No future
+// local write has an earlier timestamp.
+func (e *Engine) Now(now time.Time) clock.Timestamp { return e.time.now(now) }
+
+func (tk *timekeeper) now(now time.Time) clock.Timestamp {
+	return max(tk.hlc.Last(), clock.TimestampOf(tk.clusterTime(now)))
 }

@@ -20,7 +20,7 @@ type upstreams struct {
 	hasher *updates.Hasher
 
 	follows          bool                     // this node has followed another one
-	accepting        bool                     // isHome has been true
+	accepting        bool                     // acceptsUpstreams has returned true
 	collectedThrough clock.Timestamp          // the time up to which this node has repeated its upstreams' collections
 	kept             []collect.Item[*replica] // items that this node keeps while it repeats an upstream's collection
 }
@@ -54,16 +54,17 @@ func (e *Engine) Follow(now time.Time, name string) {
 	if e.initialSync.since.IsZero() {
 		e.Await(now)
 	}
-	if l := e.broadcast.links.To(name); l != nil { // of an earlier stream that went both ways
+	if l := e.broadcast.links.To(name); l != nil { // from an earlier two-way stream
 		l.Mute = true
 	}
 }
 
-// maxUpstreamDelay is how long a leader waits for the first synchronisation at most.
+// maxUpstreamDelay limits how long upstreams wait for the initial sync.
 const maxUpstreamDelay = time.Minute
 
-// acceptsUpstreams reports whether this node has the state of its own cluster, as Synced tells. Until then it takes nothing
-// from a leader, so that it does not show values that its own members have replaced or deleted.
+// acceptsUpstreams reports whether the initial sync with this node's own cluster is complete. Until
+// then it accepts nothing from an upstream, so that it does not show values that its own members
+// have replaced or deleted.
 func (e *Engine) acceptsUpstreams(now time.Time) bool {
 	if !e.upstreams.accepting {
 		synced, _ := e.Synced(now)
@@ -72,7 +73,7 @@ func (e *Engine) acceptsUpstreams(now time.Time) bool {
 	return e.upstreams.accepting
 }
 
-// stripUpdates returns the part of a follower's message that asks for something; nil: it asks for nothing.
+// stripUpdates returns only the requests in a follower's message, or nil if it has none.
 func stripUpdates(m *Message) *Message {
 	q := *m
 	q.Batches, q.Reports, q.Retired, q.Seats = nil, nil, nil, nil
@@ -91,19 +92,20 @@ func stripUpdates(m *Message) *Message {
 	return &q
 }
 
-// isAcceptedFromUpstream reports whether messages of this kind are accepted from a leader.
 func isAcceptedFromUpstream(k Kind) bool { return k == Ack || k == Push || k == Live || k == Repair }
 
-// upstreamCollection says what a leader's cluster has collected.
+// upstreamCollection describes what an upstream's cluster has collected: all updates within target
+// that were dead at the time through.
 type upstreamCollection struct {
-	through clock.Timestamp // it has collected all updates that were dead at this time, …
-	target  *target         // … among those that it knew
-	done    clock.Timestamp // this node has done the same up to this time
+	through clock.Timestamp
+	target  *target         // the upstream's vector
+	done    clock.Timestamp // this node has collected the same updates up to this time
 
-	coveredBy map[*peer]bool // the members that were heard to know all of vector
+	coveredBy map[*peer]bool // the members that are known to cover target
 }
 
-// followerReports returns the report that a follower gets instead of the members' reports: what was collected here.
+// followerReports returns the report that a follower gets instead of the members' reports. It says
+// up to which time this node has collected.
 func (up *upstreams) followerReports() []Report {
 	through := max(up.state.collected, up.collectedThrough)
 	if through == 0 {
@@ -112,10 +114,10 @@ func (up *upstreams) followerReports() []Report {
 	return []Report{{Member: up.state.self, Safe: through}}
 }
 
-// observeVector notes what a peer knows, according to a SYN or an ACK.
+// observeVector records the vector in a peer's SYN or ACK.
 func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *vector.Vector) {
 	if !up.follows {
-		return // this node has never followed anybody
+		return
 	}
 	known := theirs
 	if m.SaysEqual() {
@@ -137,8 +139,9 @@ func (up *upstreams) observeVector(now time.Time, p *peer, m *Message, theirs *v
 	}
 }
 
-// observeUpstream notes what a leader knows, and what was collected there. While this node only waits for its members,
-// it takes no later vector: they might never catch up with a leader that keeps writing.
+// observeUpstream records an upstream's vector, and what its cluster has collected. While this node
+// is waiting only for its members, it keeps the current target, because they might never catch up
+// with an upstream that keeps writing.
 func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *vector.Vector) {
 	g := &p.stream.edit().collected
 	for _, r := range m.Reports {
@@ -151,14 +154,14 @@ func (up *upstreams) observeUpstream(now time.Time, p *peer, m *Message, known *
 	}
 }
 
-// forgetCoverage forgets that a peer knows what leaders knew.
+// forgetCoverage forgets that a peer covers the targets of upstreams.
 func (pt *peerTable) forgetCoverage(p *peer) {
 	for _, upstreamPeer := range pt.streamPeers {
 		delete(upstreamPeer.stream.edit().collected.coveredBy, p)
 	}
 }
 
-// observeRetirements notes the retirements that a leader knows of.
+// observeRetirements records the retirements that an upstream has sent.
 func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 	known := &p.stream.edit().retired
 	for _, t := range all {
@@ -168,19 +171,9 @@ func (up *upstreams) observeRetirements(p *peer, all []Retirement) {
 	}
 }
 
-// retiredSum returns the hash of all retirements that is sent to a peer. For a leader it covers only those that
-// the leader itself has sent.
-func (rc *recovery) retiredSum(p *peer) uint64 {
-	if p.isUpstream() {
-		g := p.stream.get()
-		return g.retired.Sum()
-	}
-	return rc.state.retired.Sum()
-}
-
-// collect collects what this node's leaders have collected, once this node knows everything that they
-// knew. It keeps tombstones that a leader does not know, as they may hide updates that the leader still has.
-// It reports whether there is more to do in the next Tick.
+// collect repeats the collections of the upstreams, once this node and its members have everything
+// that an upstream had. It keeps the tombstones that the upstream does not have, because they may
+// hide updates that the upstream retains. It reports whether there is more to do in the next Tick.
 func (up *upstreams) collect(now time.Time) (more bool) {
 	for _, p := range up.peers.streamPeers {
 		g := &p.stream.edit().collected
@@ -202,13 +195,13 @@ func (up *upstreams) collect(now time.Time) (more bool) {
 		}
 		up.requeueKept()
 	}
-	up.requeueKept() // the leader for which they were spared may have gone
+	up.requeueKept() // the upstream for which they were kept may be gone
 	return false
 }
 
-// isCoveredByAll reports whether this node and all its members know everything that a leader knew.
+// isCoveredByAll reports whether this node and all its members cover an upstream's target.
 func (up *upstreams) isCoveredByAll(now time.Time, g *upstreamCollection) bool {
-	// What distant members know is not known here.
+	// The vectors of distant members are unknown here.
 	if !up.state.isClean() || up.roster.view(now).Has(members.Distant) {
 		return false
 	}
@@ -221,7 +214,7 @@ func (up *upstreams) isCoveredByAll(now time.Time, g *upstreamCollection) bool {
 	return unheard == 0 && up.state.reachesTarget(now, up.state.snapshot(now), g.target)
 }
 
-// requeueKept puts the spared updates back among those that wait to be collected.
+// requeueKept returns the kept updates to the collection queue.
 func (up *upstreams) requeueKept() {
 	for _, item := range up.kept {
 		up.state.collectable.Add(item, up.state.countDead)
@@ -229,12 +222,13 @@ func (up *upstreams) requeueKept() {
 	up.kept = nil
 }
 
-// target is a vector that nodes are to reach. To check a node, it is enough to look where that differs from
-// this one, and at what this one lacked. So the check stays cheap, however old the vector is.
+// A target is a vector that nodes are to reach. To check a node, it is enough to look at missing,
+// and at the entries in which that node differs from this one. So the check stays cheap however old
+// the target is.
 type target struct {
 	want    *vector.Vector
-	missing []DigestEntry // what this node did not know of it, …
-	era     uint64        // … in this era: within one, it goes on knowing the rest
+	missing []DigestEntry // the entries of want that this node did not cover
+	era     uint64        // state.era at that time; within an era, this node keeps covering the rest
 }
 
 func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
@@ -247,7 +241,7 @@ func (st *state) newTarget(now time.Time, v *vector.Vector) *target {
 	return t
 }
 
-// reachesTarget reports whether has includes all of a target, except for vanished replicas.
+// reachesTarget reports whether the vector has covers a target, except for pruned replicas.
 func (st *state) reachesTarget(now time.Time, has *vector.Vector, t *target) bool {
 	if t.era != st.era {
 		*t = *st.newTarget(now, t.want)

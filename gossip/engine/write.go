@@ -31,7 +31,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 	if self == nil {
 		return out, fmt.Errorf("engine: cannot write: the limit of %d replicas has been reached; retire nodes that are permanently gone", e.cfg.MaxReplicas)
 	}
-	var one [1]*model.Update // most writes have one
+	var one [1]*model.Update // avoids an allocation for most writes
 	updates := one[:]
 	if len(drafts) != 1 {
 		updates = make([]*model.Update, len(drafts))
@@ -43,7 +43,7 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 		if d.TTL != 0 && (d.TTL < 0 || s.expirer == nil) {
 			return out, fmt.Errorf("engine: cannot write with a TTL of %v to %q: the TTL must not be negative, and the model must support expiry", d.TTL, space)
 		}
-		if n := len(d.Key) + len(d.Value); n > e.cfg.MaxUpdate { // not worth a copy
+		if n := len(d.Key) + len(d.Value); n > e.cfg.MaxUpdate { // reject it before copying
 			return out, fmt.Errorf("%w: got %d bytes, must be at most %d", ErrTooLarge, n, e.cfg.MaxUpdate)
 		}
 		dot := clock.Dot{Replica: e.state.self, Version: self.version + clock.Version(i) + 1}
@@ -88,14 +88,14 @@ func (e *Engine) Write(now time.Time, space string, drafts []model.Draft) (Outpu
 // applies atomically.
 const MaxJoined = maxUpdatesPerMessage
 
-// joinedGroup counts the updates of a write that belong together (R15).
+// joinedGroup counts the updates of an atomic write (R15).
 type joinedGroup struct {
-	maxBytes int // bytes
+	maxBytes int
 	bytes    int
 	count    int
 }
 
-// add adds an update of so many bytes, which may begin anew.
+// add counts an update, which starts a new group unless isJoined is set.
 func (j *joinedGroup) add(isJoined bool, bytes int) error {
 	if !isJoined {
 		j.bytes, j.count = 0, 0
@@ -111,10 +111,10 @@ func (j *joinedGroup) add(isJoined bool, bytes int) error {
 	return nil
 }
 
-// maxReusedWriteChanges is of how many changes Write keeps the memory.
+// maxReusedWriteChanges is the largest number of changes whose memory is reused by the next Write.
 const maxReusedWriteChanges = 16
 
-// issue integrates new updates of this replica, whose versions follow its last.
+// issue integrates new updates of this node's replica, whose versions follow its last one.
 func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Output) {
 	e.broadcast.markFresh(self, out)
 	unchanged := e.state.changes == e.state.restoredAt
@@ -126,14 +126,14 @@ func (e *Engine) issue(self *replica, s *space, updates []*model.Update, out *Ou
 	}
 	e.time.cluster.Begin()
 	e.time.lastWrite = writeTime{updates[len(updates)-1].Time, e.time.lastRead, e.time.latestSeen}
-	if unchanged { // but for what models have seen
+	if unchanged { // local writes don't count as changes for hasModelState
 		e.state.restoredAt = e.state.changes
 	}
 	e.stats.UpdatesWritten += uint64(len(updates))
 }
 
-// isClockAhead reports whether this node goes by its own clock, and that is more than MaxDrift
-// ahead of those of most peers that were heard of lately.
+// isClockAhead reports whether this node uses its own clock, and that clock is more than MaxDrift
+// ahead of those of most live peers.
 func (e *Engine) isClockAhead() bool {
 	return !e.time.usesClusterTime() && e.peers.counts.slowClock*2 > e.peers.counts.heard
 }
@@ -159,22 +159,21 @@ func (e *Engine) Unsent(space string, key []byte, after clock.Version) bool {
 	return e.state.recentWrites.version(e.hasher.Key(space, key)) > after
 }
 
-// recordWrite remembers an update of this replica, newer than all before.
+// recordWrite adds this node's newest update to the write cache, if the cache is in use.
 func (st *state) recordWrite(u *model.Update) {
 	if st.recentWrites.replica == st.self {
 		st.recentWrites.add(st.hasher.Key(u.Space, u.Key), u.Version)
 	}
 }
 
-// writeCache remembers the versions of a replica's latest updates by the hash of what
-// they write to. Each hash has a set, in which it takes the place of the one that was
-// written longest ago. The zero value, before somebody asks, remembers nothing.
+// A writeCache maps the hashes of recently written keys to their latest versions. It is
+// set-associative, and evicts the oldest write in a set. It stays empty until the first call to
+// Unsent that needs it.
 type writeCache struct {
 	replica clock.Replica
 	sets    [][writeCacheWays]cachedWrite
 }
 
-// cachedWrite is an update. Zero: none.
 type cachedWrite struct {
 	hash    uint64
 	version clock.Version
@@ -185,7 +184,7 @@ const (
 	writeCacheWays = 8
 )
 
-// add notes an update that is newer than all before.
+// add records an update that is newer than all earlier ones.
 func (w *writeCache) add(hash uint64, version clock.Version) {
 	set, oldest := &w.sets[hash%writeCacheSets], 0
 	for i := range set {
@@ -200,7 +199,7 @@ func (w *writeCache) add(hash uint64, version clock.Version) {
 	set[oldest] = cachedWrite{hash, version}
 }
 
-// version returns the version of the newest update with a hash, 0 if there is none.
+// version returns the version of the newest update with a hash, or 0.
 func (w *writeCache) version(hash uint64) clock.Version {
 	set := &w.sets[hash%writeCacheSets]
 	for i := range set {

@@ -10,27 +10,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Vector is what a node knows, as digests say it: entries that ascend by replica. It never changes.
-// It is a tree, and vectors that are made from each other share most of their parts. So it costs O(log replicas)
-// for each entry to make one with some other entries, and to compare the two. The zero value is empty, and
-// nil has no entries either.
+// A Vector is an immutable list of digest entries, sorted by replica. It is a tree, and vectors
+// that are derived from each other share most of their nodes. Changing an entry, or finding a
+// difference between two such vectors, therefore takes O(log n).
+//
+// The zero value is empty. Entries, Version, and Without also accept nil.
 type Vector struct {
-	leaf  []message.DigestEntry // its entries, or …
-	parts []*Vector             // … the vectors that it is made of; none is empty
-	first clock.Replica         // of all entries
-	size  int                   // entries in all
+	leaf  []message.DigestEntry // the entries of a leaf
+	parts []*Vector             // the children of an inner node; none is empty
+	first clock.Replica         // the replica of the first entry
+	size  int                   // the number of entries
 }
 
-// fanout is how many entries or parts a vector has at first; at most it has twice as many.
+// fanout is the initial number of entries or children of a node. A node splits when it has more
+// than twice as many.
 const fanout = 16
 
-// Of returns the vector with these entries, in replica order. It keeps the slice.
+// Of returns the vector with these entries, which must be sorted. It keeps the slice.
 func Of(entries []message.DigestEntry) *Vector {
 	var one [1]*Vector // most digests are short
 	return rootOf(appendLeaves(one[:0], entries))
 }
 
-// split iterates over a list: whole, or in pieces if it is too long for one vector.
+// split iterates over the pieces of a list that each fit in one node.
 func split[T any](all []T) iter.Seq[[]T] {
 	size := fanout
 	if len(all) <= 2*fanout {
@@ -39,7 +41,7 @@ func split[T any](all []T) iter.Seq[[]T] {
 	return slices.Chunk(all, size)
 }
 
-// appendLeaves appends as many vectors as it takes to hold entries.
+// appendLeaves appends the leaves that hold the entries.
 func appendLeaves(all []*Vector, entries []message.DigestEntry) []*Vector {
 	for leaf := range split(entries) {
 		all = append(all, &Vector{leaf: leaf, first: leaf[0].Replica, size: len(leaf)})
@@ -47,7 +49,7 @@ func appendLeaves(all []*Vector, entries []message.DigestEntry) []*Vector {
 	return all
 }
 
-// appendParents appends as many vectors as it takes to hold others.
+// appendParents appends the parent nodes that hold others.
 func appendParents(all, others []*Vector) []*Vector {
 	for parts := range split(others) {
 		v := &Vector{parts: slices.Clone(parts), first: parts[0].first} // a shared array would keep old parts alive
@@ -59,7 +61,7 @@ func appendParents(all, others []*Vector) []*Vector {
 	return all
 }
 
-// rootOf returns the one vector that is made of some.
+// rootOf builds a tree above nodes of equal height.
 func rootOf(all []*Vector) *Vector {
 	for len(all) > 1 {
 		all = appendParents(nil, all)
@@ -73,7 +75,7 @@ func rootOf(all []*Vector) *Vector {
 // Len returns the number of entries.
 func (v *Vector) Len() int { return v.size }
 
-// Entries returns all entries: O(replicas), unless these are few. The slice must not be changed.
+// Entries returns all entries. The caller must not modify the slice.
 func (v *Vector) Entries() []message.DigestEntry {
 	switch {
 	case v == nil:
@@ -91,12 +93,12 @@ func (v *Vector) appendTo(all []message.DigestEntry) []message.DigestEntry {
 	return append(all, v.leaf...)
 }
 
-// partOf returns which of the parts a replica belongs to.
+// partOf returns the index of the child in which a replica belongs.
 func (v *Vector) partOf(id clock.Replica) int {
 	return sort.Search(len(v.parts)-1, func(i int) bool { return v.parts[i+1].first.Compare(id) > 0 })
 }
 
-// From returns an iterator over the entries from a replica on.
+// From iterates over the entries, starting at a replica.
 func (v *Vector) From(id clock.Replica) iter.Seq[message.DigestEntry] {
 	return func(yield func(message.DigestEntry) bool) { v.walk(id, yield) }
 }
@@ -115,7 +117,7 @@ func (v *Vector) walk(from clock.Replica, yield func(message.DigestEntry) bool) 
 	return true
 }
 
-// Version returns the version of a replica, 0 when it has none.
+// Version returns the version of a replica, or 0 if it has no entry.
 func (v *Vector) Version(id clock.Replica) clock.Version {
 	if v == nil {
 		return 0
@@ -126,8 +128,8 @@ func (v *Vector) Version(id clock.Replica) clock.Version {
 	return VersionIn(v.leaf, id)
 }
 
-// With returns the vector with other entries in place of its own, in replica order. One that says nothing
-// takes its replica out.
+// With returns a copy of v with the sorted entries of diff in place of its own. A zero entry
+// removes its replica.
 func (v *Vector) With(diff []message.DigestEntry) *Vector {
 	if len(diff) == 0 {
 		return v
@@ -135,7 +137,7 @@ func (v *Vector) With(diff []message.DigestEntry) *Vector {
 	return rootOf(v.appendWith(nil, diff))
 }
 
-// Without returns the vector without a replica; nil stays nil.
+// Without returns a copy of v without a replica. If v is nil, so is the result.
 func (v *Vector) Without(id clock.Replica) *Vector {
 	if v == nil {
 		return nil
@@ -143,7 +145,8 @@ func (v *Vector) Without(id clock.Replica) *Vector {
 	return v.With([]message.DigestEntry{{Entry: clock.Entry{Replica: id}}})
 }
 
-// appendWith appends what becomes of the vector with other entries: none, one or several of its height.
+// appendWith applies diff to v, and appends the resulting nodes, of which there may be none or
+// several.
 func (v *Vector) appendWith(all []*Vector, diff []message.DigestEntry) []*Vector {
 	if len(v.parts) == 0 {
 		return appendLeaves(all, Compact(Patch(v.leaf, diff)))
@@ -160,13 +163,13 @@ func (v *Vector) appendWith(all []*Vector, diff []message.DigestEntry) []*Vector
 	return appendParents(all, append(parts, v.parts[done:]...))
 }
 
-// cursor is what is left of a vector that is gone through.
+// A cursor is the unvisited rest of a vector.
 type cursor struct {
-	leaf []message.DigestEntry // come first
-	rest []*Vector             // follow, the last one first
+	leaf []message.DigestEntry // the next entries
+	rest []*Vector             // a stack of the nodes after them
 }
 
-// next returns the vector that follows the leaf, nil if none does.
+// next returns the node on top of the stack, or nil.
 func (c cursor) next() *Vector {
 	if len(c.rest) == 0 {
 		return nil
@@ -174,10 +177,10 @@ func (c cursor) next() *Vector {
 	return c.rest[len(c.rest)-1]
 }
 
-// skip returns the cursor after the next vector.
+// skip pops the next node.
 func (c cursor) skip() cursor { return cursor{rest: c.rest[:len(c.rest)-1]} }
 
-// open returns the cursor at the entries or parts of the next vector.
+// open replaces the next node with its entries or children.
 func (c cursor) open() cursor {
 	v := c.next()
 	c = c.skip()
@@ -186,7 +189,8 @@ func (c cursor) open() cursor {
 	return c
 }
 
-// align moves two cursors on until each is at an entry or at its end. It skips the parts that they share.
+// align advances two cursors until each is at an entry or at its end. It skips the nodes that they
+// share.
 func align(a, b cursor) (cursor, cursor) {
 	for {
 		v, w := a.next(), b.next()
@@ -203,8 +207,8 @@ func align(a, b cursor) (cursor, cursor) {
 	}
 }
 
-// Differences iterates over the replicas that two vectors have otherwise: each with its entries in both,
-// of which one says nothing where its vector has none.
+// Differences iterates over the pairs of entries in which two vectors differ. If a vector has no
+// entry for the replica, its element of the pair is a zero entry.
 func Differences(v, w *Vector) iter.Seq2[message.DigestEntry, message.DigestEntry] {
 	return func(yield func(message.DigestEntry, message.DigestEntry) bool) {
 		if v == w {
@@ -243,7 +247,7 @@ func Differences(v, w *Vector) iter.Seq2[message.DigestEntry, message.DigestEntr
 	}
 }
 
-// Equal reports whether two vectors say the same, whatever is held.
+// Equal reports whether two vectors have the same versions. It ignores Held.
 func Equal(v, w *Vector) bool {
 	for d, e := range Differences(v, w) {
 		if d.Version != e.Version {
@@ -253,7 +257,8 @@ func Equal(v, w *Vector) bool {
 	return true
 }
 
-// Diff returns the entries that now has otherwise than before. Those that only before has say nothing.
+// Diff returns the entries of now that differ from before, with a zero entry for each removed
+// replica.
 func Diff(before, now *Vector) []message.DigestEntry {
 	var diff []message.DigestEntry
 	for _, d := range Differences(before, now) {
@@ -262,12 +267,12 @@ func Diff(before, now *Vector) []message.DigestEntry {
 	return diff
 }
 
-// Changed returns the entries of now that are not in before.
+// Changed is like [Diff], but leaves out removed replicas.
 func Changed(before, now *Vector) []message.DigestEntry {
 	return slices.DeleteFunc(Diff(before, now), IsZero)
 }
 
-// VersionIn returns the version of a replica in a digest, 0 when it has none.
+// VersionIn returns the version of a replica in a sorted digest, or 0 if it has no entry.
 func VersionIn(digest []message.DigestEntry, id clock.Replica) clock.Version {
 	i, ok := slices.BinarySearchFunc(digest, id, func(d message.DigestEntry, r clock.Replica) int { return d.Replica.Compare(r) })
 	if !ok {
@@ -276,10 +281,11 @@ func VersionIn(digest []message.DigestEntry, id clock.Replica) clock.Version {
 	return digest[i].Version
 }
 
-// IsZero reports whether an entry says nothing.
+// IsZero reports whether d is a zero entry: one that names a replica, but has no version and is not
+// held.
 func IsZero(d message.DigestEntry) bool { return d.Version == 0 && !d.Held }
 
-// Compact returns a digest that does not name what its sender knows nothing of.
+// Compact returns a digest without its zero entries.
 func Compact(entries []message.DigestEntry) []message.DigestEntry {
 	if !slices.ContainsFunc(entries, IsZero) {
 		return entries
@@ -287,8 +293,8 @@ func Compact(entries []message.DigestEntry) []message.DigestEntry {
 	return slices.DeleteFunc(slices.Clone(entries), IsZero)
 }
 
-// Patch returns before with the entries of diff put in. It shares before when
-// there is nothing to put.
+// Patch merges the entries of diff into a sorted digest. If diff is empty, it returns before
+// itself.
 func Patch(before, diff []message.DigestEntry) []message.DigestEntry {
 	if len(diff) == 0 {
 		return before
