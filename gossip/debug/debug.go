@@ -22,13 +22,13 @@ func Handler(n *gossip.Node) http.Handler {
 	return mux
 }
 
-// answer writes v as JSON.
+// writeJSON writes a response with v as its body.
 func answer(w http.ResponseWriter, status int, v any) {
 	setHeaders(w)
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(v) // all that can fail is the client
+	_ = e.Encode(v) // fails only if the client has disconnected
 }
 
 // setHeaders marks a response as JSON that must not be cached.

@@ -20,8 +20,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// attachAll gives a node a model of each type with something in it, and one whose value does not
-// decode.
+// attachAll attaches a populated model of each type to node a, and one with a value that cannot be
+// decoded.
 func attachAll(t *testing.T, c *gossiptest.Cluster) {
 	t.Helper()
 	var (
@@ -99,7 +99,7 @@ func TestSpaces(t *testing.T) {
 	}
 }
 
-// The status and the data of the page name the node that collection waits for.
+// Both /status and /nodes name the node that collection is waiting for.
 func TestWaitingFor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := gossiptest.Start(t, "a", "b", "c")
@@ -172,7 +172,7 @@ func ExampleHandler() {
 	mux := http.NewServeMux()
 	mux.Handle("/debug/gossip/", http.StripPrefix("/debug/gossip", debug.Handler(node)))
 
-	w := httptest.NewRecorder() // in a program, http.ListenAndServe
+	w := httptest.NewRecorder() // a real program would call http.ListenAndServe
 	mux.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/debug/gossip/spaces/settings", nil))
 	fmt.Print(w.Body)
 	// Output: {"type":"map","entries":[{"name":"theme","value":"dark"}],"more":false}

@@ -9,11 +9,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// fresh is how long an answer of GET /nodes is good for others, too: however many people look at the
-// page, nodes are asked no more often.
+// viewsTTL is how long the result of GET /nodes is cached. It bounds the load on the cluster,
+// however many people have the page open.
 const fresh = 900 * time.Millisecond
 
-// nodes asks all members what they say of themselves.
+// nodesHandler serves GET /nodes, which queries all members for their status.
 type nodes struct {
 	node *gossip.Node
 
@@ -22,7 +22,7 @@ type nodes struct {
 	asked time.Time
 }
 
-// get returns what they said a moment ago, or asks them.
+// get returns the cached views, and refreshes them first if they have expired.
 func (a *nodes) get(ctx context.Context) []gossip.View {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -44,7 +44,7 @@ func (a *nodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}{a.node.Status().Self.Node, views})
 }
 
-// explainWait bounds how long GET /explain waits for nodes.
+// explainTimeout limits how long GET /explain waits for other nodes.
 const explainWait = 5 * time.Second
 
 func explain(n *gossip.Node, w http.ResponseWriter, r *http.Request) {

@@ -9,13 +9,14 @@ import (
 //go:embed page
 var files embed.FS
 
-// policy lets the page load nothing but its own files, and nobody else show it in theirs.
+// contentSecurityPolicy lets the page load only its own files, and keeps other sites from framing
+// it.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// page serves the page for people.
+// pageHandler serves the static files of the web page.
 func page() http.Handler {
-	dir, _ := fs.Sub(files, "page") // its name is valid
+	dir, _ := fs.Sub(files, "page") // cannot fail for a valid path
 	server := http.FileServerFS(dir)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Security-Policy", policy)

@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// defaultLimit is how many entries an answer has unless the request says it.
+// defaultLimit is the default of the query parameter limit.
 const defaultLimit = 1000
 
 func space(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
@@ -50,7 +50,8 @@ func space(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// number returns a parameter of a request, which is a number above 0.
+// positiveParam returns a query parameter that must be a positive integer, or fallback if it is
+// absent.
 func number(r *http.Request, name string, unless int) (int, error) {
 	text := r.FormValue(name)
 	if text == "" {
@@ -63,7 +64,8 @@ func number(r *http.Request, name string, unless int) (int, error) {
 	return n, nil
 }
 
-// short returns a value of at most so many bytes as it is, and the beginning of a longer one as text.
+// truncate returns a JSON value unchanged if it has at most limit bytes. Otherwise it returns the
+// beginning of the value as a JSON string.
 func short(value []byte, most int) []byte {
 	if len(value) <= most {
 		return value
@@ -76,8 +78,8 @@ func short(value []byte, most int) []byte {
 	return encode(strings.ToValidUTF8(begin, "") + " …")
 }
 
-// writeEntries writes entries as they come: a long answer is nowhere in memory as a whole. fields
-// returns what is said of one.
+// writeEntries streams the entries, so that a long response is never held in memory. fields returns
+// the JSON members of one entry.
 func writeEntries(w http.ResponseWriter, kind model.Typed, list model.Lister, prefix string, limit int, fields func(name string, value any) string) {
 	name := ""
 	if kind != nil {
@@ -97,20 +99,20 @@ func writeEntries(w http.ResponseWriter, kind model.Typed, list model.Lister, pr
 		}
 		written++
 		if _, err := fmt.Fprintf(w, "{%s}", fields(name, value)); err != nil {
-			return // the client has gone
+			return // the client has disconnected
 		}
 	}
 	fmt.Fprintf(w, "],\"more\":%v}\n", more)
 }
 
-// encode returns a value as JSON. What has none, such as NaN or a map with structs as keys, is
-// text, as Go prints it; so are an error, and bytes that are text.
+// encode returns v as JSON. An error or a []byte of valid UTF-8 becomes a string. So does a value
+// that JSON cannot express, such as NaN or a map with struct keys, formatted as by package fmt.
 func encode(v any) []byte {
 	switch of := v.(type) {
 	case error:
 		v = "error: " + of.Error()
 	case []byte:
-		if utf8.Valid(of) { // else it is base64
+		if utf8.Valid(of) { // otherwise it is encoded in base64
 			v = string(of)
 		}
 	}

@@ -145,7 +145,7 @@ func status(n *gossip.Node) Status {
 		out.Vector[r.String()] = uint64(v)
 	}
 	for _, sp := range s.Spaces {
-		if !sp.Attached { // relayed for others
+		if !sp.Attached { // the node only relays this space
 			continue
 		}
 		hash := sp.Hash.Bytes()
@@ -157,7 +157,7 @@ func status(n *gossip.Node) Status {
 	return out
 }
 
-// rfc3339 is a time as JSON has it here; "" for none.
+// rfc3339 formats t in UTC with milliseconds. It returns "" for the zero time.
 func rfc3339(t time.Time) string {
 	if t.IsZero() {
 		return ""

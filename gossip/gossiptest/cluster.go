@@ -45,7 +45,7 @@ type Cluster struct {
 	t     testing.TB
 	mu    sync.Mutex
 	nodes map[string]*gossip.Node
-	side  map[string]int // of the partition
+	side  map[string]int // each node's group in the current partition
 }
 
 // Start starts one node for each name, as [Cluster.Join] does, and returns the cluster. The nodes
@@ -122,7 +122,7 @@ func (c *Cluster) Agree() {
 	Eventually(c.t, "the nodes agree", c.differ)
 }
 
-// differ returns an error that describes two nodes that should agree and do not, or nil.
+// checkAgreement returns an error that describes two nodes that should agree and do not, or nil.
 func (c *Cluster) differ() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

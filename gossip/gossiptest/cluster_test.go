@@ -34,7 +34,7 @@ func testPartition(t *testing.T) {
 	cluster.Agree()
 	shows("c", "blue")
 
-	// A node that comes back gets all from the others.
+	// A restarted node fetches the state from the others.
 	if err := cluster.Node("b").Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 )
 
-// BenchmarkSync is a node that has nothing, and gets 100,000 keys of 20 bytes with values of 100 over
-// TCP from one that has them.
+// BenchmarkSync measures how fast an empty node receives 100,000 keys of 20 bytes, with values of
+// 100 bytes, over TCP.
 func BenchmarkSync(b *testing.B) {
 	const keys = 100_000
 	full := new(original.Map[string])

@@ -11,39 +11,40 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// scope returns the name that an update is about. Of the updates with one name, the latest counts.
-// columns is the JSON object of the parts that the update sets, or nil if it replaces the whole.
+// A scope returns the name (the key, row, or event) that an update applies to. Among the updates of
+// one name, later ones take precedence. columns is the JSON object of the columns that the update
+// sets, or nil if it replaces the whole value.
 type scope func(u update) (name string, columns json.RawMessage, err error)
 
-// supersedes reports whether a is later than b, and nothing of b shows beside it.
+// supersedes reports whether a is later than b and overwrites all of it.
 func (s scope) supersedes(a, b *model.Update) bool {
 	e, ok := s.read(a)
 	o, too := s.read(b)
 	return ok && too && e.name == o.name && e.supersedes(o)
 }
 
-// document is what all models of this package are: updates of the original, each as the value of
-// one update of the node. What is said of a model's state holds under the node's lock.
+// document is the model that Map, Events, and Doc share. It stores each update of the JavaScript
+// protocol as the value of one [model.Update]. The node's lock guards its state.
 type document struct {
 	scope   scope
 	host    model.Host
 	self    model.SelfHost
-	names   map[string][]*entry // ascending; nearly always one
-	odd     map[clock.Dot]bool  // retained updates that make no sense: nobody looks at them
-	count   int                 // entries of names
-	sources map[string]latest   // of each source the latest update that was ever here
+	names   map[string][]*entry // in ascending order; usually one per name
+	odd     map[clock.Dot]bool  // retained updates that cannot be decoded, and are ignored
+	count   int                 // number of entries in names
+	sources map[string]latest   // the latest update ever applied from each source
 	issued  float64             // the timestamp of this node's latest update
 	last    []*model.Update     // backs the last Effect's Superseded
 	now     func() time.Time
 }
 
-// latest is the latest update of a source.
+// latest identifies the latest update of a source.
 type latest struct {
 	time float64
-	dot  clock.Dot // that of the copy which came first
+	dot  clock.Dot // the dot of the first copy that was applied
 }
 
-// bind is [model.Handle]'s Bind.
+// bind implements the Bind method of [model.Handle].
 func (d *document) bind(h model.Host, s scope) error {
 	if d.host != nil {
 		return errors.New("original: the model is already attached")
@@ -62,7 +63,7 @@ func (d *document) bind(h model.Host, s scope) error {
 
 func (d *document) read(u *model.Update) (e *entry, ok bool) { return d.scope.read(u) }
 
-// read returns what an update of the node says; ok is false if that makes no sense.
+// read decodes a node's update, and reports whether it is valid.
 func (s scope) read(u *model.Update) (e *entry, ok bool) {
 	in, err := parse(u.Value)
 	if err != nil {
@@ -140,7 +141,7 @@ func (d *document) Discard(u *model.Update) {
 		delete(d.names, e.name)
 		return
 	}
-	d.names[e.name] = slices.Concat(group[:i], group[i+1:]) // readers may have the old one
+	d.names[e.name] = slices.Concat(group[:i], group[i+1:]) // copy, because readers may hold the old slice
 }
 
 // Verify reports whether the document's state is consistent with a retained update. It implements
@@ -156,7 +157,7 @@ func (d *document) Verify(u *model.Update) bool {
 	})
 }
 
-// group returns the updates that say what a name has, the latest last.
+// group returns the entries of a name, in ascending order.
 func (d *document) group(name string) []*entry {
 	if d.host == nil {
 		return nil
@@ -165,7 +166,7 @@ func (d *document) group(name string) []*entry {
 	return d.names[name]
 }
 
-// all returns the updates of all names, by name.
+// all returns a snapshot of the entries of all names.
 func (d *document) all() map[string][]*entry {
 	if d.host == nil {
 		return nil

@@ -99,12 +99,12 @@ func (m *Events) Watch(ctx context.Context) iter.Seq[Event] {
 }
 
 func eventOf(e *entry) Event {
-	u, _ := parse(e.update.Value) // it is held, so these have succeeded
+	u, _ := parse(e.update.Value) // neither call can fail for an entry
 	name, rest, _ := named(u.change)
 	args := []any{}
 	for b := rest.next(); b != nil; b = rest.next() {
 		var arg any
-		_ = json.Unmarshal(b, &arg) // a number that no float64 can hold stays nil
+		_ = json.Unmarshal(b, &arg) // a number that overflows float64 stays nil
 		args = append(args, arg)
 	}
 	return Event{Name: name, Args: args, Source: e.source, Time: timeOf(e.time)}
@@ -121,7 +121,8 @@ func (m *Events) Supersedes(a, b *model.Update) bool { return scope(momentOf).su
 // is already attached or h is not a [model.SelfHost].
 func (m *Events) Bind(h model.Host) error { return m.bind(h, momentOf) }
 
-// momentOf is the [scope] of [Events]: each is about nothing but itself.
+// eventScope is the [scope] of [Events]. It gives each event a unique name, so none replaces
+// another.
 func momentOf(u update) (moment string, _ json.RawMessage, err error) {
 	_, _, err = named(u.change)
 	return strconv.FormatFloat(u.time, 'g', -1, 64) + " " + u.source, nil, err

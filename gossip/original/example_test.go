@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// start starts a node that has a document. Real programs have a node already.
+// start starts a node and attaches document to it. A real program would use its existing node.
 func start(document model.Handle) *gossip.Node {
 	node, err := gossip.Start(context.Background(), gossip.Config{Name: "amy", Bind: "127.0.0.1:0"})
 	if err == nil {

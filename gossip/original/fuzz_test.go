@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Whatever a peer sends is refused, or is what encoding/json makes of it. What another node has
-// written is read without harm, whatever it is.
+// FuzzUpdate checks that a peer's line is either rejected or decoded as encoding/json decodes it,
+// and that no value written by another node causes a panic.
 func FuzzUpdate(f *testing.F) {
 	for _, line := range []string{
 		`[["k",{"a":[1,"]"]}],1795359957870.001,"A"]`, `[["k\"\\",null],1,"\u00e9","signature"]`, "[ [1 , 2 ], -1e3 , \"X\" ]\r", `[]`, `[[]]`, `{"id":1}`, `"`, `[ ]`, `[1,2,"]`,

@@ -41,7 +41,7 @@ func (s *session) isGreeted() bool {
 	}
 }
 
-// greet handles a header from the peer. Only the first one has an effect.
+// handleHeader handles a header from the peer. Only the first one has an effect.
 func (s *session) greet(line []byte) error {
 	raw, err := splitHeader(line)
 	if err != nil || s.isGreeted() {

@@ -61,7 +61,7 @@ func TestHeaderCheckCannotBeSkipped(t *testing.T) {
 				}
 				in, peer := io.Pipe()
 				go func() {
-					synctest.Wait() // the node has sent all that it is willing to
+					synctest.Wait() // until the node has sent all it can without a header
 					io.WriteString(peer, strings.Join(tt.lines, "\n"))
 					peer.Close()
 				}()
@@ -103,7 +103,7 @@ func TestHeaderCheckDelaysUpdates(t *testing.T) {
 	}
 }
 
-// Two nodes that check each other do not wait for each other.
+// Two nodes that check each other's headers do not deadlock.
 func TestHeaderCheckAtBothEnds(t *testing.T) {
 	for _, pair := range [][2]original.SyncConfig{{{}, {}}, {{WriteOnly: true}, {ReadOnly: true}}} {
 		bubble.Test(t, func(t *testing.T) {

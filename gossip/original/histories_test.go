@@ -24,24 +24,24 @@ var (
 	seed      = flag.Uint64("seed", 0, "of the first random history")
 )
 
-// handle is what the models have in common.
+// handle is the interface that Map, Events, and Doc share.
 type handle interface {
 	model.Handle
 	Sync(ctx context.Context, rw io.ReadWriter, cfg original.SyncConfig) error
 }
 
-// kind is a model of this package, and how nodes and peers use it.
+// A kind describes how nodes and JavaScript peers use one of the models.
 type kind[M handle] struct {
-	name  string // of the peers' model
+	name  string // the model's name in peer.js
 	fresh func() M
-	write func(ctx context.Context, m M, name string, value any) error // nil: deletes
-	names func(ctx context.Context, m M) iter.Seq[string]              // of what there is, and of what changes
-	show  func(m M) any                                                // what peers show of the same
+	write func(ctx context.Context, m M, name string, value any) error // a nil value deletes
+	names func(ctx context.Context, m M) iter.Seq[string]              // yields existing names, then changed ones
+	show  func(m M) any                                                // the state, in the form that peers report
 
-	change func(name string, value any) any // as peers write it
+	change func(name string, value any) any // the change that a peer writes
 }
 
-// world is a cluster of three nodes, and four peers of the original that come and go.
+// A scenario is a cluster of three nodes, and four JavaScript peers that connect and disconnect.
 type world[M handle] struct {
 	*peers
 	kind[M]
@@ -50,8 +50,8 @@ type world[M handle] struct {
 	nodes   []M
 	ports   []int
 	online  []bool
-	time    []float64                                   // of each peer the latest timestamp
-	mark    func(rng *rand.Rand, peer int, name string) // lets a peer write something new
+	time    []float64                                   // each peer's latest timestamp
+	mark    func(rng *rand.Rand, peer int, name string) // makes a peer write a new name
 }
 
 var nodeNames = []string{"a", "b", "c"}
@@ -77,7 +77,7 @@ func newWorld[M handle](t *testing.T, k kind[M]) *world[M] {
 
 func id(peer int) string { return fmt.Sprint("p", peer) }
 
-// move connects a peer that is away to any node, or takes it away.
+// toggle disconnects a peer that is online, or connects it to a random node.
 func (w *world[M]) move(rng *rand.Rand, peer int) {
 	if w.online[peer] {
 		w.ask("disconnect", id(peer))
@@ -87,7 +87,7 @@ func (w *world[M]) move(rng *rand.Rand, peer int) {
 	w.online[peer] = !w.online[peer]
 }
 
-// writes lets a peer write, with a timestamp that others often have, too.
+// peerWrite makes a peer write. Its timestamp often equals that of another peer's write.
 func (w *world[M]) writes(rng *rand.Rand, peer int, name string, value any) {
 	w.time[peer] += float64(1 + rng.IntN(2))
 	if ok := w.ask("update", id(peer), w.change(name, value), w.time[peer]); ok != true {
@@ -95,7 +95,8 @@ func (w *world[M]) writes(rng *rand.Rand, peer int, name string, value any) {
 	}
 }
 
-// settle connects all, and waits until everybody has what everybody wrote: marks come after that.
+// settle reconnects all nodes and peers, and waits until each has every write. To detect that, each
+// writes a unique name last.
 func (w *world[M]) settle(rng *rand.Rand, round uint64) {
 	w.t.Helper()
 	w.cluster.Heal()
@@ -133,7 +134,7 @@ func (w *world[M]) settle(rng *rand.Rand, round uint64) {
 	w.cluster.Agree()
 }
 
-// compare checks that all show the same.
+// compare checks that all nodes and peers have the same state.
 func (w *world[M]) compare(round uint64, story []string) {
 	w.t.Helper()
 	want := w.show(w.nodes[0])
@@ -152,10 +153,10 @@ func (w *world[M]) compare(round uint64, story []string) {
 	}
 }
 
-// together is how many histories are written into one document.
+// historiesPerDocument is the number of histories that share one document.
 const together = 25
 
-// run lets nodes and peers write at random, and compares what they show in the end.
+// runHistories runs random histories with values from value.
 func run[M handle](t *testing.T, k kind[M], value func(*rand.Rand) any) {
 	t.Parallel()
 	end := *seed + uint64(*histories)
@@ -169,7 +170,7 @@ func run[M handle](t *testing.T, k kind[M], value func(*rand.Rand) any) {
 	}
 }
 
-// history is one random history.
+// history performs random writes, partitions, and reconnects, and then checks for convergence.
 func (w *world[M]) history(rng *rand.Rand, round uint64, value func(*rand.Rand) any) {
 	var story []string
 	for range 1 + rng.IntN(30) {

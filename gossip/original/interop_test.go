@@ -10,7 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 )
 
-// What nodes write is on a peer of the original, and the other way round, whatever text it is.
+// Writes replicate in both directions between nodes and a JavaScript peer, even with unusual
+// characters.
 func TestModelOfTheOriginal(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)
@@ -38,7 +39,7 @@ func TestModelOfTheOriginal(t *testing.T) {
 	}
 }
 
-// Each option of a side goes with those of the other side that make sense.
+// Each SyncConfig works with the matching stream options of the npm module.
 func TestOptionsOfTheOriginal(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)
@@ -46,7 +47,7 @@ func TestOptionsOfTheOriginal(t *testing.T) {
 	for i, tt := range []struct {
 		theirs string
 		ours   original.SyncConfig
-		goes   [2]bool // to the node, to the peer
+		goes   [2]bool // whether updates reach the node, and the peer
 	}{
 		{`{}`, original.SyncConfig{Live: true}, both},
 		{`{}`, original.SyncConfig{}, both},

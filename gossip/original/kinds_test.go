@@ -125,7 +125,7 @@ func TestRandomHistoriesOfDocs(t *testing.T) {
 	})
 }
 
-// Rows that somebody deletes are gone everywhere, also on peers that were away, and can be set again.
+// A deleted row disappears everywhere, even on peers that were offline, and can be set again.
 func TestRowsAreDeletedEverywhere(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, docKind)

@@ -15,8 +15,8 @@ import (
 
 var cases = flag.Int("cases", 50, "histories on which the laws of each model are checked")
 
-// drafts returns a function that writes updates as peers send them: few timestamps and sources, so
-// that they meet; some make no sense.
+// drafts returns a generator of updates as peers send them. It uses few timestamps and sources, so
+// that updates collide. The changes may be invalid.
 func drafts[M any](changes ...string) func(*rand.Rand, M) []model.Draft {
 	return func(rng *rand.Rand, _ M) []model.Draft {
 		change := changes[rng.IntN(len(changes))]

@@ -170,11 +170,11 @@ func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(keyOf).super
 // is already attached or h is not a [model.SelfHost].
 func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, keyOf) }
 
-// keyOf is the [scope] of a [Map]: what has a value is a key.
+// mapScope is the [scope] of a [Map]. An update replaces the value of one key.
 func keyOf(u update) (key string, _ json.RawMessage, err error) {
 	key, _, err = named(u.change)
 	return key, nil, err
 }
 
-// timeOf returns the time of a timestamp.
+// timeOf converts a timestamp in milliseconds since the Unix epoch to a time.
 func timeOf(ms float64) time.Time { return time.UnixMicro(int64(ms * 1000)) }

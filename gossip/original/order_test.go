@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// host is a node without a network.
+// fakeHost applies writes directly to a model, without a node.
 type host struct {
 	model.Host
 	model   model.Model
@@ -34,8 +34,8 @@ func (h *host) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
 	return nil
 }
 
-// A peer that changes nodes leaves updates on several. On all nodes each comes after the one before,
-// for peers ignore what is older than something that they have.
+// A peer that reconnects elsewhere writes through several nodes. Each of its updates must depend on
+// the previous one, because peers ignore a source's updates if they arrive out of order.
 func TestUpdatesOfASourceStayInOrder(t *testing.T) {
 	t.Parallel()
 	var m Map[int]
@@ -45,7 +45,7 @@ func TestUpdatesOfASourceStayInOrder(t *testing.T) {
 	}
 	first := clock.Dot{Replica: clock.Replica{Node: "a", Epoch: 1}, Version: 7}
 	m.Apply(&model.Update{Dot: first, Value: []byte(`[["x",1],1,"X"]`)})
-	for i := 1; i < 4; i++ { // the first is the one that is known
+	for i := 1; i < 4; i++ { // the first update is already known
 		u, err := receive(fmt.Appendf(nil, `[["x%d",1],%d,"X"]`, i, i))
 		if err != nil {
 			t.Fatal(err)
@@ -80,7 +80,7 @@ func TestCopiesStay(t *testing.T) {
 		}
 		updates = append(updates, u)
 	}
-	for _, u := range updates { // a node may apply several, and then tell of them
+	for _, u := range updates { // a node may apply several updates before it notifies watchers
 		live.Note(model.Change{New: u})
 	}
 	if !slices.Equal(live.pending, updates[:1]) {
@@ -94,7 +94,7 @@ func TestCopiesStay(t *testing.T) {
 	}
 }
 
-// Strings are ordered as in JavaScript, where what is beyond U+FFFF comes before U+E000.
+// Strings are ordered as in JavaScript, where characters beyond U+FFFF come before U+E000.
 func TestOrderOfSources(t *testing.T) {
 	t.Parallel()
 	sorted := []string{"", "A", "B", "a", "ab", "é", "\U0001F600", "\uE000", "\uFFFD"}
@@ -105,8 +105,8 @@ func TestOrderOfSources(t *testing.T) {
 	}
 }
 
-// What a node writes is later than what it sees there, and than all that it wrote, whatever its clock
-// says.
+// Whatever the clock says, a local write is later than the value it replaces and than all earlier
+// local writes.
 func TestWritesAreLaterThanWhatTheyReplace(t *testing.T) {
 	t.Parallel()
 	var m Map[string]

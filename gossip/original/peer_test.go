@@ -12,14 +12,14 @@ import (
 	"testing"
 )
 
-// peers is a process of Node.js with replicas of the original modules.
+// peers is a Node.js process that runs replicas of the npm modules.
 type peers struct {
 	t       *testing.T
 	to      io.Writer
 	answers *bufio.Reader
 }
 
-// startPeers starts one, or skips the test and says how to get the modules.
+// startPeers starts the process. If the modules are not installed, it skips the test.
 func startPeers(t *testing.T) *peers {
 	t.Helper()
 	node, err := exec.LookPath("node")
@@ -27,7 +27,7 @@ func startPeers(t *testing.T) *peers {
 		_, err = os.Stat("testdata/peer/node_modules/scuttlebutt")
 	}
 	if err != nil {
-		t.Skipf("NOT TESTED against the original module, which is not here (%v). Get Node.js, and run: npm ci --ignore-scripts --prefix gossip/original/testdata/peer", err) // it needs Node.js; CI has it
+		t.Skipf("NOT TESTED against the original module, which is not here (%v). Get Node.js, and run: npm ci --ignore-scripts --prefix gossip/original/testdata/peer", err) // CI installs them
 	}
 	cmd := exec.CommandContext(t.Context(), node, "testdata/peer/peer.js")
 	cmd.Stderr = os.Stderr
@@ -49,10 +49,9 @@ func startPeers(t *testing.T) *peers {
 	return &peers{t, to, bufio.NewReader(from)}
 }
 
-// rawJSON is JSON as it is.
 type rawJSON = json.RawMessage
 
-// ask makes a request, and returns the answer.
+// call sends a request to peer.js and returns the result.
 func (p *peers) ask(request ...any) any {
 	p.t.Helper()
 	b, err := json.Marshal(request)
@@ -76,7 +75,7 @@ func (p *peers) ask(request ...any) any {
 	return answer.Value
 }
 
-// serve speaks with all who connect to a port, which it returns, until the test ends.
+// serve listens on a loopback port, and calls sync for each connection until the test ends.
 func serve(t *testing.T, sync func(net.Conn) error) (port int) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -127,7 +126,7 @@ func pipe(t testing.TB) (ours, theirs net.Conn) {
 	return ours, theirs
 }
 
-// isGone reports whether an error is that of a peer that has closed its socket.
+// isDisconnect reports whether err means that the peer has closed its socket.
 func isGone(err error) bool {
 	return errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(err.Error(), "broken pipe") || strings.Contains(err.Error(), "connection reset")
 }

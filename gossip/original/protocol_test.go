@@ -18,13 +18,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// stream is what a peer has sent, and what it gets.
+// stream combines a peer's input and output.
 type stream struct {
 	io.Reader
 	io.Writer
 }
 
-// attached returns a model on a node of its own.
+// attach attaches m to a new node, and returns m.
 func attached[M model.Handle](t *testing.T, m M) M {
 	t.Helper()
 	if err := gossiptest.Start(t, "a").Node("a").Attach("document", m); err != nil {
@@ -33,8 +33,8 @@ func attached[M model.Handle](t *testing.T, m M) M {
 	return m
 }
 
-// hears lets a model speak with a peer that sends some lines, and returns what that gets after the
-// header.
+// exchange syncs m with a peer that sends the given lines. It returns the lines that m sends after
+// its header.
 func hears(t *testing.T, m handle, cfg original.SyncConfig, lines ...string) ([]string, error) {
 	t.Helper()
 	var out bytes.Buffer
@@ -46,8 +46,8 @@ func hears(t *testing.T, m handle, cfg original.SyncConfig, lines ...string) ([]
 	return strings.Split(strings.TrimSpace(rest), "\n"), err
 }
 
-// What two peers of the original have said to each other: a node in the place of the second one, that
-// has what it had, answers with the same, and shows the same in the end.
+// TestRecorded replays conversations between two JavaScript peers. A node that replaces the second
+// peer sends the same updates, and ends in the same state.
 func TestRecorded(t *testing.T) {
 	t.Parallel()
 	const live = "live"
@@ -112,8 +112,8 @@ func TestRecorded(t *testing.T) {
 
 const greeting, inSync = `{"id":"X","clock":{}}`, `"SYNC"`
 
-// What a peer sends that is wrong is ignored where the original does that. Otherwise an error says
-// what it is.
+// A node ignores the invalid input that the npm module ignores. Other invalid input causes a
+// descriptive error.
 func TestWhatPeersSend(t *testing.T) {
 	t.Parallel()
 	future := `[["k",1],9e15,"X"]`
@@ -176,7 +176,7 @@ func TestWhatPeersSend(t *testing.T) {
 	}
 }
 
-// A dump holds all there is, and a node that reads it has the same.
+// Loading a dump restores the whole document.
 func TestDump(t *testing.T) {
 	t.Parallel()
 	m := attached(t, new(original.Map[string]))
@@ -212,7 +212,8 @@ func TestDump(t *testing.T) {
 	}
 }
 
-// Sync ends with its context, with the node, and when a space is detached, whatever the peer does.
+// Sync rejects an unattached model and an invalid configuration. It returns when its context ends
+// or the space is detached, even if the peer stays connected.
 func TestSyncEnds(t *testing.T) {
 	t.Parallel()
 	node := gossiptest.Start(t, "a").Node("a")
@@ -246,12 +247,12 @@ func TestSyncEnds(t *testing.T) {
 	}
 }
 
-// A peer is told that both are in sync before the stream ends, also by a node that only reads.
+// A node sends the SYNC marker before it ends the stream, even with ReadOnly.
 func TestPeersHearOfTheEnd(t *testing.T) {
 	t.Parallel()
 	m := attached(t, new(original.Map[int]))
 	for _, cfg := range []original.SyncConfig{{}, {ReadOnly: true}} {
-		for range 100 { // the node reads and writes at the same time
+		for range 100 { // the reader and the writer race
 			ours, theirs := pipe(t)
 			ended := make(chan error, 1)
 			go func() { ended <- m.Sync(t.Context(), ours, cfg) }()

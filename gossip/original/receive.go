@@ -17,10 +17,10 @@ const MaxLine = 16 << 20
 
 var errLongLine = fmt.Errorf("original: the peer sent a line of more than %d bytes", MaxLine)
 
-// most is how many updates are written in one step.
+// maxBatch is the maximum number of a peer's updates that are written in one transaction.
 const most = 64
 
-// read takes what the peer sends, until that ends.
+// read receives the peer's messages until the stream ends or no more are needed.
 func (s *session) read(ctx context.Context) error {
 	r := bufio.NewReaderSize(s.stream, 64<<10)
 	var batch []update
@@ -28,7 +28,7 @@ func (s *session) read(ctx context.Context) error {
 		line, err := readLine(r)
 		if err != nil && !errors.Is(err, io.EOF) {
 			if s.cfg.WriteOnly && !s.awaitsCheck() && !errors.Is(err, errLongLine) {
-				return nil // who writes to a file has nothing to read
+				return nil // a write-only stream, such as a file, need not be readable
 			}
 			return err
 		}
@@ -64,7 +64,7 @@ func (s *session) read(ctx context.Context) error {
 	}
 }
 
-// atEnd returns what is wrong with the peer's end.
+// checkEOF returns an error if the peer ended the stream too early.
 func (s *session) atEnd() error {
 	if s.awaitsCheck() {
 		return fmt.Errorf("%w: %w", errNoHeader, io.ErrUnexpectedEOF)
@@ -77,7 +77,8 @@ func (s *session) atEnd() error {
 	return fmt.Errorf("original: the peer ended the stream before sending all of its updates: %w", io.ErrUnexpectedEOF)
 }
 
-// readLine returns the next line, which is valid until the next call; with io.EOF what is left.
+// readLine returns the next line, which is valid until the next call. At the end of the stream, it
+// returns the remaining bytes and io.EOF.
 func readLine(r *bufio.Reader) ([]byte, error) {
 	line, err := r.ReadSlice('\n')
 	if !errors.Is(err, bufio.ErrBufferFull) {
@@ -104,14 +105,14 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 	return all, err
 }
 
-// hasLine reports whether another line can be read at once.
+// hasLine reports whether r has buffered a complete line.
 func hasLine(r *bufio.Reader) bool {
 	b, _ := r.Peek(r.Buffered())
 	return bytes.IndexByte(b, '\n') >= 0
 }
 
-// message takes a message that is no update, and returns one that is. What the original ignores is
-// ignored: valid JSON without a meaning.
+// handleLine handles one message. If it is an update to store, handleLine returns it with ok set.
+// Like the npm module, it ignores valid JSON that has no meaning in the protocol.
 func (s *session) message(line []byte) (u update, ok bool, err error) {
 	switch {
 	case len(line) == 0:
@@ -134,7 +135,8 @@ func (s *session) message(line []byte) (u update, ok bool, err error) {
 	return update{}, false, fmt.Errorf("original: the peer does not speak the protocol: %.80q is not JSON", line)
 }
 
-// take writes updates of the peer. If some cannot be written, it says which.
+// store writes a batch of the peer's updates. If that fails, it retries them one at a time, so that
+// the error can identify the refused update.
 func (s *session) take(ctx context.Context, batch []update) error {
 	if len(batch) > 1 && s.doc.receive(ctx, batch) == nil {
 		return nil

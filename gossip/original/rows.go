@@ -135,7 +135,7 @@ func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(columnsOf).supe
 // is already attached or h is not a [model.SelfHost].
 func (m *Doc) Bind(h model.Host) error { return m.bind(h, columnsOf) }
 
-// columnsOf is the [scope] of a [Doc]: what has values are the columns of a row.
+// rowScope is the [scope] of a [Doc]. An update sets some columns of one row, or deletes the row.
 func columnsOf(u update) (row string, columns json.RawMessage, err error) {
 	row, rest, err := named(u.change)
 	columns = rest.next()
@@ -152,14 +152,15 @@ func columnsOf(u update) (row string, columns json.RawMessage, err error) {
 	return row, columns, nil
 }
 
-// idColumn is the column in which the original keeps the name of a row.
+// idColumn is the column in which the npm module keeps the name of a row.
 const idColumn = "id"
 
-// rowOf returns what updates make of a row; they are in ascending order.
+// rowOf merges the entries of a row, which are in ascending order, and reports whether the row
+// exists.
 func rowOf(group []*entry) (Row, bool) {
 	var row Row
 	for _, e := range group {
-		u, _ := parse(e.update.Value) // it is held, so these have succeeded
+		u, _ := parse(e.update.Value) // neither call can fail for an entry
 		_, columns, _ := columnsOf(u)
 		if columns == nil {
 			row = nil
@@ -170,7 +171,7 @@ func rowOf(group []*entry) (Row, bool) {
 		}
 		for key, b := range members(columns) {
 			var v any
-			_ = json.Unmarshal(b, &v) // a number that no float64 can hold stays nil
+			_ = json.Unmarshal(b, &v) // a number that overflows float64 stays nil
 			row[text(key)] = v
 		}
 	}

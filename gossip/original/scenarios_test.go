@@ -11,9 +11,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 )
 
-// What the modules' own tests do with two or three replicas, with a node in the place of one. Random
-// updates, both ways and with reconnects, are in TestRandomHistories; options in
-// TestOptionsOfTheOriginal; signatures in TestSignedByPeers.
+// TestNPMScenarios repeats the scenarios of the npm modules' own tests, with a node in place of one
+// replica. Other tests cover random updates with reconnects (TestRandomHistories*), options
+// (TestNPMStreamOptions), and signatures (TestSignedByPeers).
 func TestScenariosOfTheOriginal(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)

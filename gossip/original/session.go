@@ -14,18 +14,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// synced is the message that says: you have all that I had.
+// syncMarker is the message that follows the initial updates.
 const synced = "SYNC"
 
 // flushTimeout is how long a session that has failed to read lets its writer finish a message.
 const flushTimeout = time.Second
 
-// session is one connection to a peer: one half reads, and one writes.
+// A session is one connection to a peer. One goroutine reads, and another writes.
 type session struct {
 	doc  *document
 	rw   io.ReadWriter
 	cfg  SyncConfig
-	stop context.CancelFunc // ends what is sent
+	stop context.CancelFunc // stops the writer
 
 	stream *streamio.Stream // all reads and writes of rw go through it
 	isDump chan bool        // capacity 1: whether the other end is a dump, once that is known
@@ -34,10 +34,10 @@ type session struct {
 	greeted chan struct{} // closed when the peer's header has been accepted
 
 	mu       sync.Mutex
-	heard    map[string]float64 // of each source the latest update that the peer has
-	sent     bool               // all that was here when the peer's header came
-	received bool               // all that the peer had
-	ended    bool               // the peer sends nothing more
+	heard    map[string]float64 // the latest timestamp that the peer has from each source
+	sent     bool               // the initial updates and the SYNC marker were sent
+	received bool               // the peer's SYNC marker has arrived
+	ended    bool               // the reader has finished
 }
 
 func newSession(d *document, rw io.ReadWriter, cfg SyncConfig) *session {
@@ -65,7 +65,7 @@ func (s *session) run(ctx context.Context) error {
 		defer close(written)
 		switch err := s.write(writing); {
 		case err != nil && s.cfg.ReadOnly:
-			s.note(&s.sent) // the peer is gone, or does not read
+			s.note(&s.sent) // the peer has disconnected or does not read
 		case err != nil:
 			fail(err)
 		}
@@ -82,7 +82,7 @@ func (s *session) run(ctx context.Context) error {
 		s.end()
 	}
 	<-written
-	err := context.Cause(all) // the first thing that went wrong
+	err := context.Cause(all) // the first error
 	if err != nil {
 		s.stream.Abort()
 	}
@@ -130,13 +130,14 @@ func (s *session) awaitSynced(ctx context.Context) error {
 	return s.whyStopped(ctx)
 }
 
-// whyStopped returns why the host no longer serves the document: the node is closed, or the space
+// stopReason returns why the host no longer serves the document: the node is closed, or the space
 // is detached. Only a write reports which.
 func (s *session) whyStopped(ctx context.Context) error {
 	return s.doc.host.Write(ctx, false, func(*model.Tx) error { return model.ErrDetached })
 }
 
-// end notes that the peer sends nothing more: what it lacks is sent, and nothing after that.
+// readDone records that the reader has finished. The writer stops once it has sent the initial
+// updates.
 func (s *session) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,14 +146,14 @@ func (s *session) end() {
 	}
 }
 
-// isOver reports whether nothing is to be sent after what the peer lacked.
+// stopsAfterSync reports whether the writer should stop after the initial updates.
 func (s *session) isOver() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ended || !s.cfg.Live
 }
 
-// write sends the header, the history that the peer lacks, and then what is new.
+// write sends the header, the updates that the peer lacks, the SYNC marker, and then new updates.
 func (s *session) write(ctx context.Context) error {
 	if s.cfg.ReadOnly && !s.hasPeer(ctx) {
 		s.note(&s.sent)
@@ -175,7 +176,7 @@ func (s *session) write(ctx context.Context) error {
 		}
 	}
 	if s.cfg.ReadOnly {
-		return s.sendSynced(w) // it has nothing that the peer is to have
+		return s.sendSynced(w)
 	}
 	if err := s.awaitSynced(ctx); err != nil || ctx.Err() != nil {
 		return err
@@ -200,7 +201,7 @@ func (s *session) write(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	return s.whyStopped(ctx) // the watch has ended by itself
+	return s.whyStopped(ctx) // the host ended the watch
 }
 
 func (s *session) sendSynced(w *bufio.Writer) error {
@@ -214,7 +215,8 @@ func (s *session) sendSynced(w *bufio.Writer) error {
 	return nil
 }
 
-// note notes that one half is in sync. When both are, that may be all there is to do.
+// markSynced sets s.sent or s.received. When that completes the initial exchange, it calls
+// SyncConfig.InSync and, unless the session is live, closes the stream for writing.
 func (s *session) note(half *bool) {
 	s.mu.Lock()
 	before := s.inSync()
@@ -228,21 +230,20 @@ func (s *session) note(half *bool) {
 		s.cfg.InSync()
 	}
 	if c, ok := s.rw.(closeWriter); ok && !s.cfg.Live {
-		_ = c.CloseWrite() // if that fails, so does the next Read
+		_ = c.CloseWrite() // if this fails, so does the next Read
 	}
 }
 
-// closeWriter is a stream that can tell the peer that nothing more comes. The peer ends its half then,
-// too, and nothing is lost of what it still sends.
+// A closeWriter is a stream that can be half-closed. The peer then closes its half too, and no data
+// in flight is lost.
 type closeWriter interface{ CloseWrite() error }
 
-// inSync reports whether the peer was sent all that it is to have, SYNC included, and this node has all
-// that it is to take. mu is held.
+// inSync reports whether the initial exchange is complete. The caller holds s.mu.
 func (s *session) inSync() bool {
 	return s.sent && (s.received || s.cfg.WriteOnly)
 }
 
-// send sends an update that the peer does not have.
+// send sends an update, unless the peer already has it.
 func (s *session) send(w *bufio.Writer, e *entry) error {
 	if !s.learns(e.source, e.time) {
 		return nil
@@ -253,7 +254,7 @@ func (s *session) send(w *bufio.Writer, e *entry) error {
 	return w.WriteByte('\n')
 }
 
-// learns notes that the peer has an update, and reports whether that is new.
+// advancePeer records that the peer has an update, and reports whether it lacked the update before.
 func (s *session) learns(source string, time float64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 )
 
-// Peers that sign what they write check each other's signatures, on whichever way it comes: two
-// nodes pass it on as it is. What an unknown one has signed they ignore.
+// Nodes forward signed updates unchanged, so peers can verify each other's signatures across two
+// nodes, and ignore updates from an unknown signer.
 func TestSignedByPeers(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)

@@ -93,7 +93,7 @@ func unescape(line []byte) []byte {
 	return out
 }
 
-// text returns the name that a valid JSON string stands for.
+// unquote decodes a valid JSON string, and preserves lone surrogates.
 func text(b []byte) string {
 	in := b[1 : len(b)-1]
 	valid := utf8.Valid(in)
@@ -137,7 +137,7 @@ func units(name string) []uint16 {
 	return all
 }
 
-// quote returns a name as a JSON string. It fails unless text would return the same name.
+// quote encodes a name as a JSON string. It fails unless unquote would return the same name.
 func quote(name string) (json.RawMessage, error) {
 	if utf8.ValidString(name) {
 		return encode(name)

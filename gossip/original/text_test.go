@@ -58,7 +58,7 @@ func TestNonASCIIText(t *testing.T) {
 	}
 }
 
-// The npm module gets text whole, however the socket splits it.
+// The npm module receives text intact, however the socket splits it.
 func TestNonASCIITextReachesPeer(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)

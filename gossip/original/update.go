@@ -13,20 +13,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// illegal is the name that the original refuses for keys, rows, events and sources.
+// illegalName is the name that the npm module rejects for keys, rows, events, and sources.
 const illegal = "__proto__"
 
 var errNoUpdate = errors.New("original: an update must have the form [change, timestamp, source]")
 
-// update is an update of the original: a change, and which one of its source it is.
+// update is an update of the JavaScript protocol: a change, identified by its timestamp and source.
 type update struct {
-	line   []byte // all of it as JSON, without a line's end: also what may follow the source
+	line   []byte // the whole JSON array, including any elements after the source
 	change json.RawMessage
-	time   float64 // milliseconds since 1970; each source's are ascending
+	time   float64 // milliseconds since the Unix epoch; increases within a source
 	source string
 }
 
-// receive reads an update that a peer has sent. It owns what it returns.
+// parsePeerLine parses an update that a peer has sent. The result does not alias line.
 func receive(line []byte) (update, error) {
 	var compact bytes.Buffer
 	compact.Grow(len(line))
@@ -36,7 +36,7 @@ func receive(line []byte) (update, error) {
 	return parse(unescape(compact.Bytes()))
 }
 
-// parse reads an update without spaces. What it returns refers to the line.
+// parse parses an update in compact JSON. The result aliases line.
 func parse(line []byte) (update, error) {
 	if !json.Valid(line) {
 		return update{}, errNoUpdate
@@ -63,7 +63,7 @@ func number(b json.RawMessage) (float64, bool) {
 	return f, err == nil
 }
 
-// newUpdate makes an update of a change that JSON can express.
+// newUpdate encodes change as JSON, and returns an update that contains it.
 func newUpdate(change any, time float64, source string) (update, error) {
 	b, err := encode(change)
 	if err != nil {
@@ -72,7 +72,8 @@ func newUpdate(change any, time float64, source string) (update, error) {
 	return stamp(b, time, source)
 }
 
-// stamp makes an update of a change that is already compact JSON, and copies the change only once.
+// newRawUpdate is like newUpdate for a change that is already compact JSON. It copies the change
+// only once.
 func stamp(change json.RawMessage, time float64, source string) (update, error) {
 	origin, err := encode([]any{time, source})
 	if err != nil {
@@ -85,7 +86,7 @@ func stamp(change json.RawMessage, time float64, source string) (update, error) 
 	return update{line: line, change: change, time: time, source: source}, nil
 }
 
-// encode is json.Marshal, but leaves <, > and & as they are.
+// encode is like json.Marshal, but does not escape <, >, and &.
 func encode(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -98,8 +99,8 @@ func encode(v any) ([]byte, error) {
 
 func isNull(b []byte) bool { return string(b) == "null" }
 
-// named takes a change apart that is a list, and begins with a name. A name that is a number, true,
-// false or null is the text of that, as it is in JavaScript.
+// splitChange splits a change into its first element, a name, and the remaining elements. As in
+// JavaScript, a name that is a number, true, false, or null is converted to a string.
 func named(change json.RawMessage) (name string, rest list, err error) {
 	rest = elements(change)
 	first := rest.next()
@@ -120,18 +121,18 @@ func named(change json.RawMessage) (name string, rest list, err error) {
 	return name, rest, nil
 }
 
-// entry is an update of the original as a model holds it.
+// An entry is a decoded update that a document retains.
 type entry struct {
-	update  *model.Update // its value is the line
-	name    string        // what it is about
+	update  *model.Update // its value is the update's line
+	name    string        // the key, row, or event
 	time    float64
 	source  string
-	columns []string // that it sets, sorted; nil: it replaces all that is older
+	columns []string // the columns that it sets, sorted; nil if it replaces the whole value
 	repeats bool     // the model already had a copy when this one was applied
 }
 
-// compare orders updates as the original's Doc does: by timestamps, then by sources. Copies of
-// one, which several nodes wrote, are ordered by their dots.
+// compare orders updates as the npm module crdt does: by timestamp, then by source. Copies of one
+// update, which different nodes wrote, are ordered by their dots.
 func (e *entry) compare(o *entry) int {
 	if c := compareOrigins(e.time, e.source, o.time, o.source); c != 0 {
 		return c
@@ -146,7 +147,7 @@ func compareOrigins(time float64, source string, otherTime float64, otherSource 
 // isCopy reports whether two entries are the same update, which two nodes received from peers.
 func (e *entry) isCopy(o *entry) bool { return e.time == o.time && e.source == o.source }
 
-// supersedes reports whether nothing of o shows beside e.
+// supersedes reports whether e is later than o and overwrites all of it.
 func (e *entry) supersedes(o *entry) bool {
 	return e.follows(o) && (e.columns == nil || o.columns != nil && !slices.ContainsFunc(o.columns, e.lacks))
 }
@@ -177,7 +178,7 @@ func (e *entry) lacks(column string) bool {
 	return !ok
 }
 
-// compareStrings orders strings as JavaScript does: by their units in UTF-16.
+// compareStrings orders strings as JavaScript does: by their UTF-16 code units.
 func compareStrings(a, b string) int {
 	if a == b {
 		return 0

@@ -11,16 +11,16 @@ import (
 
 var _ model.Watcher = (*tail)(nil)
 
-// slack is how many entries a watch keeps, beside twice as many as there are in the model, before
-// it looks for those that were replaced.
+// pendingSlack is the number of updates that a watcher may queue beyond twice the size of the
+// document. Past that, it drops the superseded ones.
 const slack = 1024
 
-// tail gathers updates that a loop has not had yet: first all there are, then those that come. Those
-// of one source are in ascending order.
+// A watcher queues updates for one consumer: first all existing ones, then new ones as they are
+// applied. The updates of each source are in ascending order.
 type tail struct {
 	doc     *document
-	began   bool // the state was taken
-	first   bool // what was taken is the state
+	began   bool // Take has been called
+	first   bool // taken holds the initial updates
 	pending []*model.Update
 	taken   []*model.Update
 }
@@ -46,20 +46,20 @@ func (t *tail) Note(c model.Change) {
 	}
 }
 
-// repeats reports whether the model already had another copy of an update when this one was applied.
+// isDuplicate reports whether the document already had another copy of u when u was applied.
 func (t *tail) repeats(u *model.Update) bool {
 	e, ok := t.doc.read(u)
 	return ok && slices.ContainsFunc(t.doc.names[e.name], func(o *entry) bool { return o.update.Dot == u.Dot && o.repeats })
 }
 
-// isGone reports whether the model has no copy of an update any more.
+// isGone reports whether the document no longer has any copy of u.
 func (t *tail) isGone(u *model.Update) bool {
 	e, ok := t.doc.read(u)
 	return !ok || !slices.ContainsFunc(t.doc.names[e.name], func(o *entry) bool { return bytes.Equal(o.update.Value, u.Value) })
 }
 
-// Take implements [model.Watcher]. The first time there is something in any case: the state, which
-// may be empty.
+// Take implements [model.Watcher]. The first call always returns true, even if the document is
+// empty.
 func (t *tail) Take() bool {
 	some := !t.began || len(t.pending) > 0
 	t.first, t.began = !t.began, true
@@ -70,11 +70,12 @@ func (t *tail) Take() bool {
 // Len implements [model.Watcher].
 func (t *tail) Len() int { return len(t.pending) + len(t.taken) }
 
-// next returns what was taken. The list stays: Len may be looking at it.
+// next decodes the updates from the last Take. It leaves the length of t.taken unchanged, because
+// Len may run concurrently.
 func (t *tail) next() []*entry {
 	all := make([]*entry, 0, len(t.taken))
 	for i, u := range t.taken {
-		t.taken[i] = nil // it may be garbage soon
+		t.taken[i] = nil // allow garbage collection
 		if e, ok := t.doc.read(u); ok {
 			all = append(all, e)
 		}
@@ -85,8 +86,8 @@ func (t *tail) next() []*entry {
 	return all
 }
 
-// watch returns a loop over the updates of a model: first all there are, by their timestamps, then
-// those that come.
+// watch returns an iterator that yields the existing updates in timestamp order, and then new ones
+// as they are applied.
 func (d *document) watch(ctx context.Context) iter.Seq[*entry] {
 	return func(yield func(*entry) bool) {
 		if d.host == nil {

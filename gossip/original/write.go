@@ -18,7 +18,8 @@ import (
 // up.
 const MaxAhead = 10 * time.Minute
 
-// write makes a change on this node. It is later than all that the node knows of that name.
+// write makes a local change to the key, row, or event named subject. Its timestamp is later than
+// that of every known update of that name.
 func (d *document) write(ctx context.Context, wait bool, subject string, values ...any) error {
 	if d.host == nil {
 		return model.ErrDetached
@@ -61,8 +62,8 @@ func newChange(name string, values []any) (json.RawMessage, error) {
 	return append(change, ']'), nil
 }
 
-// put writes a change under this node's name, and a timestamp that is larger than one that is
-// known, and than those of all that the node has written.
+// put writes a change with this node as its source. Its timestamp is greater than after, and
+// greater than any that the node has issued.
 func (d *document) put(tx *model.Tx, change json.RawMessage, after float64) error {
 	self := d.self.Self().String()
 	after = max(after, d.issued, d.sources[self].time)
@@ -76,7 +77,7 @@ func (d *document) put(tx *model.Tx, change json.RawMessage, after float64) erro
 	return nil
 }
 
-// receive writes what a peer has sent, in one step: what is not known, and has not been replaced.
+// receive writes a peer's updates in one transaction, and skips those that are known or superseded.
 func (d *document) receive(ctx context.Context, updates []update) error {
 	ahead := float64(d.now().Add(MaxAhead).UnixMilli())
 	for _, u := range updates {
@@ -88,10 +89,10 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 		}
 	}
 	if !d.lacksAny(updates) {
-		return nil // as with all that comes back to where it was sent from
+		return nil // the usual case when a peer echoes updates
 	}
 	return d.host.Write(ctx, true, func(tx *model.Tx) error {
-		batch := make(map[string]float64) // what is about to be the latest of each source
+		batch := make(map[string]float64) // the latest timestamp of each source in this transaction
 		for _, u := range updates {
 			l, known := d.sources[u.source]
 			if at, ok := batch[u.source]; known && l.time >= u.time || ok && at >= u.time {
@@ -106,7 +107,7 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 	})
 }
 
-// lacksAny reports whether this node does not know one of some updates.
+// lacksAny reports whether any of the updates is new to this node.
 func (d *document) lacksAny(updates []update) bool {
 	defer d.host.RUnlock(d.host.RLock())
 	for _, u := range updates {
@@ -117,21 +118,21 @@ func (d *document) lacksAny(updates []update) bool {
 	return false
 }
 
-// take writes an update that a peer has sent; l is the latest of its source here.
+// accept writes one update from a peer. l is the latest known update of its source.
 //
-// Peers of the original take no update of a source that is older than one they have. So each must
-// come after the one before on all nodes, whichever of them wrote it: it depends on that.
+// JavaScript peers ignore an update if they have a later one from the same source. The update
+// therefore depends on l, so that all nodes apply the two in order, whichever nodes wrote them.
 func (d *document) take(tx *model.Tx, u update, l latest) error {
 	name, columns, err := d.scope(u)
 	if err != nil {
-		return nil // the original drops it, too
+		return nil // the npm module drops it too
 	}
 	// The columns stay encoded, because the host has not yet checked the size of the update.
 	e := &entry{update: new(model.Update), name: name, time: u.time, source: u.source}
 	for _, o := range d.names[name] {
 		if d.ties(o, u) {
-			// Of two changes with one timestamp, peers keep the one that they saw last. So the
-			// one that counts is written again, a moment later.
+			// Of two changes with the same timestamp, peers keep the one that they saw last.
+			// Writing the winner again with a later timestamp makes them agree.
 			if winner, err := parse(o.update.Value); err == nil && o.compare(e) > 0 {
 				return d.put(tx, winner.change, u.time)
 			}
@@ -149,7 +150,8 @@ func (d *document) take(tx *model.Tx, u update, l latest) error {
 	return nil
 }
 
-// ties reports whether an update has the timestamp of one that is here, but says something else.
+// conflicts reports whether o replaces the whole value, and u is a different change with the same
+// timestamp from another source.
 func (d *document) ties(o *entry, u update) bool {
 	if o.time != u.time || o.source == u.source || o.columns != nil {
 		return false

@@ -16,7 +16,7 @@ type Backup struct {
 	header
 	w      io.Writer
 	frames uint64
-	frame  []byte // the last that was written: its memory is used again
+	frame  []byte
 }
 
 // NewBackup writes a backup header to w and returns the Backup. It uses only cfg.Rand, which is
@@ -90,7 +90,7 @@ func Restore(files Files, cfg Config, backup io.Reader, change func(records []by
 	if err != nil {
 		return err
 	}
-	_ = s.Close() // the store is complete: this only adds a marker, as the next commit would
+	_ = s.Close() // the store is already complete; Close only adds a marker
 	return nil
 }
 
@@ -102,7 +102,7 @@ func ReadBackup(backup io.Reader, load func(records []byte) error) error {
 	return r.backup(backup)
 }
 
-// backup loads a backup.
+// backup verifies the header of a backup and loads its parts.
 func (r *reader) backup(in io.Reader) error {
 	f := file{kind: backupKind}
 	b := make([]byte, headerLen)

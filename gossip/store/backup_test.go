@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
-// backUp returns a backup with parts.
+// newBackup returns a backup that has the given parts.
 func backUp(t *testing.T, parts ...string) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -35,7 +35,7 @@ func restore(files store.Files, backup []byte) error {
 	})
 }
 
-// A store has what is made of a backup. Restore overwrites none.
+// Restore stores the transformed parts of a backup, and never overwrites a store.
 func TestBackup(t *testing.T) {
 	disk := newDisk()
 	backup := backUp(t, "a", "", "b", "c")
@@ -50,8 +50,8 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// A backup that was cut off or damaged anywhere is refused, and leaves no store: the next one can
-// be restored there.
+// Restore rejects a backup that is truncated or corrupt at any byte, and can then be retried in the
+// same directory.
 func TestDamagedBackup(t *testing.T) {
 	backup := backUp(t, "first", "second")
 	disk := newDisk()
@@ -73,8 +73,7 @@ func TestDamagedBackup(t *testing.T) {
 	}
 }
 
-// Power fails while a backup is restored: there is nothing or everything, and it can be tried
-// again as long as there is nothing.
+// After a power failure during Restore, either the store is complete or Restore can be retried.
 func TestRestoreFails(t *testing.T) {
 	backup := backUp(t, "a", "b")
 	for calls := 1; calls < 30; calls++ {
@@ -92,10 +91,11 @@ func TestRestoreFails(t *testing.T) {
 	}
 }
 
-// An error says whether a backup is incomplete, damaged or something else, and does not blame the store.
+// The error says whether the input is truncated, corrupt, or not a backup, and does not blame the
+// store.
 func TestBadBackup(t *testing.T) {
 	backup := backUp(t, "first", "second")
-	part := 128 + 24 + len("first") // where the second begins
+	part := 128 + 24 + len("first") // offset of the second part
 	flipped := func(at int) []byte {
 		b := bytes.Clone(backup)
 		b[at] ^= 1
@@ -127,7 +127,7 @@ func TestBadBackup(t *testing.T) {
 	}
 }
 
-// A store that cannot be made leaves no files, and can be made later.
+// A failed attempt to create a store leaves no files, and can be retried.
 func TestNothingLeft(t *testing.T) {
 	backup := backUp(t, "first", "second")
 	empty := func(what string, disk *storetest.Disk, err error) {
@@ -138,7 +138,7 @@ func TestNothingLeft(t *testing.T) {
 	}
 	disk := newDisk()
 	empty("a backup that was cut off", disk, restore(disk, backup[:len(backup)-1]))
-	disk.Room = 1100 // for the log
+	disk.Room = 1100 // enough only for the log
 	empty("no room for the backup", disk, restore(disk, backup))
 	_, err := store.Open(disk, store.Config{Rand: rand.Uint64, LogSize: 1050}, func([]byte) error { return nil })
 	empty("no room for a new store", disk, err)

@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// Reseal makes the sums of a file right, whatever it has, as if there were none.
+// FixChecksums recomputes all checksums of a file, so that they no longer detect corruption.
 func Reseal(b []byte) {
 	if len(b) < headerLen {
 		return

@@ -47,22 +47,22 @@ type File interface {
 	Sync() error
 }
 
-// kind tells logs from snapshots.
+// kind is the type of a file. It is stored in the header, after the magic string.
 type kind byte
 
 const (
 	logKind      kind = 'l'
 	snapshotKind kind = 's'
-	backupKind   kind = 'b' // a stream, not a file of a store
+	backupKind   kind = 'b' // a stream, never a file in the store's directory
 )
 
-// prefixes begin the names of files.
+// prefixes maps each kind of file to the prefix of its name.
 var prefixes = map[kind]string{logKind: "log-", snapshotKind: "snap-"}
 
-// fresh ends the name of a file that does not count yet.
+// tempSuffix ends the name of a file that is still being written. Open never loads such a file.
 const fresh = ".new"
 
-// file is what the name of a file says.
+// file is the parsed name of a log or snapshot.
 type file struct {
 	kind   kind
 	number uint64
@@ -80,7 +80,8 @@ func (f file) String() string {
 	return name
 }
 
-// parse reads a name. Other files than a store's may lie in its folder.
+// parseName parses a file name. It returns false for any name but that of a log or snapshot,
+// because the directory may contain other files.
 func parse(name string) (f file, ok bool) {
 	rest, isFresh := strings.CutSuffix(name, fresh)
 	for _, k := range []kind{logKind, snapshotKind} {
@@ -93,7 +94,7 @@ func parse(name string) (f file, ok bool) {
 	return f, false
 }
 
-// list returns the store's files.
+// listFiles returns the store's logs and snapshots, including temporary ones.
 func list(files Files) ([]file, error) {
 	names, err := files.Names()
 	if err != nil {
@@ -108,8 +109,8 @@ func list(files Files) ([]file, error) {
 	return all, nil
 }
 
-// remove removes the files for which old returns true. Snapshots go first: a crash must not
-// leave one without its logs.
+// removeFiles removes the files for which old returns true. It durably removes snapshots first,
+// because a crash must not leave a snapshot without its logs.
 func remove(files Files, old func(file) bool) error {
 	all, err := list(files)
 	if err != nil {
@@ -136,7 +137,7 @@ func remove(files Files, old func(file) bool) error {
 	return nil
 }
 
-// create makes a fresh file and writes its header.
+// createTemp creates a file under its temporary name and writes its header.
 func create(files Files, h header, size int64) (File, error) {
 	h.fresh = true
 	w, err := files.Create(h.file.String(), size)
@@ -150,15 +151,15 @@ func create(files Files, h header, size int64) (File, error) {
 	return w, nil
 }
 
-// discard closes and removes a fresh file. If that fails, the next snapshot or Open removes it.
+// discard closes and removes a temporary file. If that fails, the next snapshot or Open removes it.
 func discard(files Files, f file, w File) {
 	w.Close()
 	f.fresh = true
 	_ = files.Remove(f.String())
 }
 
-// publish makes a fresh file durable, closes it, and gives it its final name. Windows cannot rename
-// an open file.
+// publish makes a temporary file durable, closes it, and gives it its final name. The file is
+// closed first because Windows cannot rename an open file.
 func publish(files Files, f file, w File) error {
 	if err := cmp.Or(w.Sync(), w.Close()); err != nil {
 		return fmt.Errorf("store: sync %v: %w", f, err)
@@ -170,7 +171,7 @@ func publish(files Files, f file, w File) error {
 // file is closed.
 func publishOpen(files Files, f file, w File) (File, error) {
 	v, ok := files.(Volume)
-	if !ok { // the file could not be opened again
+	if !ok { // without Reopen, the file must stay open
 		if err := w.Sync(); err != nil {
 			w.Close()
 			return nil, fmt.Errorf("store: sync %v: %w", f, err)
@@ -191,7 +192,7 @@ func publishOpen(files Files, f file, w File) (File, error) {
 	return w, nil
 }
 
-// rename durably gives a fresh file its final name.
+// rename durably gives a temporary file its final name.
 func rename(files Files, f file) error {
 	from := f
 	from.fresh = true

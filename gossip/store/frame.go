@@ -7,13 +7,15 @@ import (
 	"math"
 )
 
-// frameLen is the length of what a frame has before its records: tag, mark, length, sum.
+// frameHeaderLen is the length of the fields that precede a frame's records: the tag (8 bytes), the
+// mark (8), the length (4), and the checksum (4).
 const frameLen = 24
 
-// maxRecords is the most that a frame can hold.
+// maxRecords is the maximum total size of the records in one frame, in bytes.
 const maxRecords = math.MaxUint32
 
-// seal fills in the first frameLen bytes of a frame, whose records are there.
+// putFrameHeader fills in the first frameHeaderLen bytes of frame. The records must already follow
+// them.
 func seal(frame []byte, tag, mark uint64) {
 	binary.LittleEndian.PutUint64(frame, tag)
 	binary.LittleEndian.PutUint64(frame[8:], mark)
@@ -21,24 +23,26 @@ func seal(frame []byte, tag, mark uint64) {
 	binary.LittleEndian.PutUint32(frame[20:], frameSum(frame[:frameLen], frame[frameLen:]))
 }
 
-// frameSum returns the sum over a frame's head, but the place of the sum itself, and records.
+// frameSum returns the checksum of a frame. It covers the records, and the header except for the
+// checksum field.
 func frameSum(head, records []byte) uint32 {
 	return crc32.Update(crc32.Checksum(head[:20], castagnoli), castagnoli, records)
 }
 
-// frame is one that was read.
+// frame is a decoded frame. In a log, mark is the offset up to which the log was durable when the
+// frame was written. In a snapshot or backup, it is the frame's sequence number.
 type frame struct {
 	mark    uint64
 	records []byte
 }
 
-// size returns how many bytes the frame takes in its file.
+// size returns the encoded size of the frame.
 func (f frame) size() int64 { return frameLen + int64(len(f.records)) }
 
-// frameSize returns the size of a frame, of which b has the head.
+// frameSize returns the encoded size of the frame whose header is at the start of b.
 func frameSize(b []byte) int64 { return frameLen + int64(binary.LittleEndian.Uint32(b[16:])) }
 
-// readFrame returns the frame that b begins with, if it is whole.
+// readFrame decodes the frame at the start of b, and reports whether it is complete and intact.
 func readFrame(b []byte, tag uint64) (f frame, ok bool) {
 	if len(b) < frameLen || binary.LittleEndian.Uint64(b) != tag {
 		return f, false
@@ -51,7 +55,8 @@ func readFrame(b []byte, tag uint64) (f frame, ok bool) {
 	return f, binary.LittleEndian.Uint32(b[20:]) == frameSum(b, f.records)
 }
 
-// marked returns whether a whole frame somewhere in b says that its log was durable beyond at.
+// syncedBeyond reports whether an intact frame anywhere in b shows that its log was durable beyond
+// the offset at.
 func marked(b []byte, tag uint64, at int64) bool {
 	begin := binary.LittleEndian.AppendUint64(nil, tag)
 	for {

@@ -7,13 +7,13 @@ import (
 	"hash/crc32"
 )
 
-// format is what this release writes, and the newest that it reads.
+// format is the file format that this release writes, and the newest one that it reads.
 const format = 1
 
 // headerLen is the length of a file's header.
 const headerLen = 128
 
-// Where a header has what: see gossip/docs/storage-format.md.
+// Offsets of the fields in a file header. See gossip/docs/storage-format.md.
 const (
 	atFormat  = 8
 	atNumber  = 16
@@ -32,22 +32,22 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// place is where a log ended.
+// position is an offset in a log, at the end of a frame or of the header.
 type place struct {
-	number uint64 // of the log; 0: there is none
+	number uint64 // the log's number, or 0 for no log
 	end    int64
 }
 
-// header begins a file.
+// header is the decoded header of a log, snapshot, or backup.
 type header struct {
 	file
-	line    uint64 // shared by logs that continue each other
-	before  place  // log: what it continues; snapshot: up to where it needs the logs
-	durable int64  // log: up to where it was durable when it got its name
-	release string // that wrote it
+	line    uint64 // random ID shared by a snapshot and the logs that continue it
+	before  place  // log: the end of the previous log; snapshot: how far the logs must reach
+	durable int64  // log: the offset up to which it was durable when it got its final name
+	release string // the release that wrote the file
 }
 
-// tag begins each frame of the file.
+// tag returns the value that starts each frame of the file.
 func (h *header) tag() uint64 {
 	tag := h.line + 2*h.number
 	if h.kind == snapshotKind {
@@ -71,8 +71,8 @@ func (h *header) encode() []byte {
 	return b
 }
 
-// decodeHeader reads the header of f. Nothing but the sum is taken for granted of a format
-// that this release does not know.
+// decodeHeader decodes the header of f. In an unknown format, it relies only on the magic string,
+// the checksum, the format number, and the release.
 func decodeHeader(f file, b []byte) (*header, error) {
 	if len(b) < headerLen || binary.LittleEndian.Uint32(b[atSum:]) != crc32.Checksum(b[:atSum], castagnoli) || string(b[:len(magic)]) != magic {
 		return nil, damaged(f, 0, "the header is missing or corrupt")
@@ -98,7 +98,7 @@ func IsBackup(begin []byte) bool {
 	return len(begin) > atFormat && string(begin[:atFormat]) == backupMagic && begin[atFormat] <= format
 }
 
-// damaged returns an ErrDamaged that says where.
+// damaged returns an ErrDamaged that names the file and the offset.
 func damaged(f file, at int64, what string) error {
 	if f.kind == backupKind {
 		return badBackup(fmt.Sprintf("the backup is damaged at byte %d: %s", at, what))
@@ -106,7 +106,8 @@ func damaged(f file, at int64, what string) error {
 	return fmt.Errorf("%w: %v at byte %d: %s", ErrDamaged, f, at, what)
 }
 
-// cutOff returns the ErrDamaged of a file that ends too early, somewhere after its first bytes.
+// truncated returns the ErrDamaged for a file that ends too early. The file is intact up to the
+// given number of bytes.
 func cutOff(f file, bytes int64) error {
 	if f.kind == backupKind {
 		return badBackup(fmt.Sprintf("the backup is incomplete: it was cut off after byte %d", bytes))
@@ -114,7 +115,8 @@ func cutOff(f file, bytes int64) error {
 	return damaged(f, bytes, "the file is truncated")
 }
 
-// badBackup is an ErrDamaged whose text does not blame the store: that is where the backup was to go.
+// badBackup is an ErrDamaged whose text blames the backup, and not the store that it was to be
+// restored to.
 type badBackup string
 
 func (b badBackup) Error() string { return "store: " + string(b) }

@@ -2,17 +2,17 @@ package store
 
 import "fmt"
 
-// log is a log file that is being written.
+// logWriter appends frames to a log file.
 type log struct {
 	header
 	w      File
-	size   int64 // the bytes that it has reserved
-	end    int64 // where the next frame begins
-	synced int64 // up to where the file is durable
+	size   int64 // preallocated size
+	end    int64 // offset of the next frame
+	synced int64 // offset up to which the file is durable
 }
 
-// write appends a frame, whose head it fills in. After an error the next frame takes its
-// place; that must not be shorter.
+// write fills in the header of frame and appends it to the log. After an error, the next frame
+// overwrites this one, so it must be at least as long.
 func (l *log) write(frame []byte) error {
 	seal(frame, l.tag(), uint64(l.synced))
 	if _, err := l.w.WriteAt(frame, l.end); err != nil {
@@ -22,7 +22,7 @@ func (l *log) write(frame []byte) error {
 	return nil
 }
 
-// sync makes all frames durable. After an error nothing is known of those since the last sync.
+// sync makes all frames durable. After an error, any frame since the last sync may be lost.
 func (l *log) sync() error {
 	if l.synced == l.end {
 		return nil

@@ -46,7 +46,7 @@ func furthest(all []marker, line uint64) (best marker) {
 	return best
 }
 
-// mark replaces the markers with one for p, up to which the logs must already be durable.
+// mark replaces all markers with one for p. The logs must already be durable up to p.
 func (s *Store) mark(p place) error {
 	all, err := markers(s.files)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Store) mark(p place) error {
 	s.marked = m
 	for _, old := range all {
 		if old != m {
-			_ = s.files.Remove(old.String()) // it is harmless, and the next call tries again
+			_ = s.files.Remove(old.String()) // an old marker is harmless, and the next call retries
 		}
 	}
 	return nil

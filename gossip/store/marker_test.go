@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
-// named returns the names of the files that start with prefix, in order.
+// listFiles returns the names of the files that start with prefix, in order.
 func named(disk *storetest.Disk, prefix string) []string {
 	names, _ := disk.Names()
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })

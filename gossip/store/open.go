@@ -17,7 +17,8 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if cfg.Rand == nil {
 		return nil, errors.New("store: Config.Rand is required")
 	}
-	// What a process saw that was killed since may not be durable: files are about to depend on it.
+	// A killed process may have left directory changes that are not durable yet, and new files are
+	// about to depend on them.
 	if err := files.Sync(); err != nil {
 		return nil, fmt.Errorf("store: sync directory: %w", err)
 	}
@@ -97,7 +98,8 @@ func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]place, erro
 	return append(logs, reached), nil
 }
 
-// covers returns ErrDamaged unless logs that end at p reach want, as the file named by says they do.
+// covers returns ErrDamaged if logs that end at p do not reach want. The error names by, the file
+// that requires want.
 func (p place) covers(want place, by fmt.Stringer) error {
 	f := file{kind: logKind, number: want.number}
 	switch {
@@ -109,8 +111,8 @@ func (p place) covers(want place, by fmt.Stringer) error {
 	return nil
 }
 
-// reclaim removes all files but the snapshot and its logs, and releases the unused ends of those.
-// It needs no free space, so it makes room on a disk that the store has filled.
+// reclaim removes all files except the snapshot and its logs, and releases the unused space at the
+// end of each log. It needs no free space, so it makes room on a disk that the store has filled.
 func (s *Store) reclaim(snapshot file, logs []place) error {
 	needed := map[file]bool{snapshot: true}
 	for _, l := range logs {
@@ -130,8 +132,9 @@ func (s *Store) reclaim(snapshot file, logs []place) error {
 	return nil
 }
 
-// begin makes a new store, which begins with a snapshot that fill adds parts to. A crash in an earlier
-// attempt may have left files. After an error those of this one are gone.
+// initialize creates a new store, and calls fill to add the parts of its first snapshot. It
+// tolerates the files of an earlier attempt that crashed, unless they contain records. After an
+// error, it removes the files that it created.
 func (s *Store) begin(r *reader, all []file, fill func(*Snapshot) error) error {
 	for _, f := range all {
 		if f.fresh {
@@ -156,7 +159,7 @@ func (s *Store) begin(r *reader, all []file, fill func(*Snapshot) error) error {
 	}
 	if err != nil {
 		s.drop()
-		_ = remove(s.files, func(f file) bool { return f.number > before }) // if that fails, the next attempt does it
+		_ = remove(s.files, func(f file) bool { return f.number > before }) // on failure, the next attempt retries
 	}
 	return err
 }

@@ -70,7 +70,7 @@ func readPart(in io.Reader, tag, n uint64) (frame, error) {
 
 func corruptPart(n uint64) error { return badPart(fmt.Sprintf("part %d is corrupt", n)) }
 
-// partial is a frame that is being read.
+// partialFrame is a frame that is being read.
 type partial struct {
 	head   [frameLen]byte
 	pieces [][]byte // the records so far; all pieces but the last have pieceSize bytes

@@ -20,18 +20,18 @@ var (
 	firstSeed = flag.Int64("first-seed", 1, "the first of them")
 )
 
-// Types of records: the state is a map.
+// Record types of the simulated application, whose state is a map.
 const (
-	typeSet store.Type = 2 // key, value
-	typeCut store.Type = 4 // key: it has no value
+	typeSet store.Type = 2 // sets a key to a value
+	typeCut store.Type = 4 // deletes a key
 )
 
 const keys = 12
 
-// count is the key that has the number of the latest write.
+// countKey is the key that holds the number of the latest write.
 const count = 0
 
-// state is what the records of a test end in.
+// state is the map that results from applying records.
 type state map[byte]uint64
 
 func (s state) load(b []byte) error {
@@ -60,24 +60,24 @@ func set(b []byte, key byte, value uint64) []byte {
 	return store.AppendRecord(b, typeSet, append(data, make([]byte, value%7*50)...))
 }
 
-// world is a node that keeps its state on a disk.
+// A simulation runs a store on a faulty disk, and tracks which writes must survive.
 type world struct {
 	*rand.Rand
 	disk  *storetest.Disk
 	store *store.Store
 	state
-	writes [][]byte // the records of each, since the beginning
-	kept   uint64   // writes that are said to be durable
-	marked uint64   // writes that were when …
-	marker uint64   // … this one was made
-	told   uint64   // writes that are said to be written
+	writes [][]byte // the records of every write so far
+	kept   uint64   // number of writes acknowledged as durable
+	marked uint64   // the value of durable just before the write lastWrite
+	marker uint64   // number of the latest write that was committed successfully
+	told   uint64   // number of writes acknowledged as written
 	seen   map[string]int
 	misuse error // an error that the store caused itself
 
 	snapshot *store.Snapshot
-	scanned  int // keys that it has
+	scanned  int // number of keys added to the snapshot
 
-	old                *storetest.Disk // a copy
+	old                *storetest.Disk // an earlier copy of the disk, or nil
 	oldKept, oldWrites uint64
 
 	weakness
@@ -101,7 +101,7 @@ func (w *world) open() (state, []byte, error) {
 	return s, all, err
 }
 
-// at returns the state after n writes.
+// stateAfter returns the state after n writes.
 func (w *world) at(n uint64) state {
 	s := state{}
 	for _, b := range w.writes[:n] {
@@ -112,7 +112,8 @@ func (w *world) at(n uint64) state {
 	return s
 }
 
-// reopen loads the store, and checks that it is the state after at least least writes.
+// reopen opens the store, and checks that it holds the state after minWrites or more writes. It may
+// first let the power fail during other attempts to open it.
 func (w *world) reopen(least uint64) error {
 	w.disk.Room, w.disk.FailSync, w.disk.FailWrite, w.disk.Power = 0, 0, 0, 0
 	for w.Intn(4) == 0 {
@@ -138,13 +139,13 @@ func (w *world) reopen(least uint64) error {
 		return errors.Join(err, fmt.Errorf("loaded again: %v, the first time %v", again, s))
 	}
 	if n < w.oldWrites {
-		w.old = nil // other writes are about to have their numbers
+		w.old = nil // new writes are about to reuse the numbers of the copy's writes
 	}
 	w.state, w.writes, w.told, w.kept = s, w.writes[:n], n, min(w.kept, n)
 	return nil
 }
 
-// write changes some keys.
+// write changes a few random keys.
 func (w *world) write() {
 	b := set(nil, count, uint64(len(w.writes)+1))
 	for range 1 + w.Intn(3) {
@@ -182,7 +183,7 @@ func (w *world) commit(b []byte, sync bool) {
 	}
 }
 
-// scan goes on with a snapshot.
+// stepSnapshot starts, continues, or publishes a snapshot.
 func (w *world) scan() {
 	var err error
 	switch {
@@ -222,10 +223,10 @@ func (w *world) failed(what string, err error) {
 	}
 }
 
-// step does something, and returns what went wrong.
+// step performs one random action. It returns an error if a check fails.
 func (w *world) step() error {
 	if w.disk.Power < 0 && w.Intn(2) == 0 {
-		w.seen["killed"]++ // while it did something
+		w.seen["killed"]++ // in the middle of an operation
 		return w.reopen(w.told)
 	}
 	if w.disk.Power < 0 {
@@ -287,7 +288,8 @@ func (w *world) run(steps int) error {
 	return nil
 }
 
-// run runs worlds with all seeds, and checks that they saw what they are for.
+// forEachSeed calls f with a simulation for each seed. In a long run, it also checks that each
+// event in want occurred.
 func run(t *testing.T, want []string, f func(w *world) error) {
 	t.Helper()
 	seen := map[string]int{}
@@ -308,15 +310,15 @@ func run(t *testing.T, want []string, f func(w *world) error) {
 	}
 }
 
-// What was acknowledged is there after every crash, and what is there is the state of one
-// moment; loaded twice it is the same.
+// After any crash, the store holds all acknowledged writes, and its state is the result of some
+// prefix of the writes. Opening it twice yields the same records.
 func TestCrashes(t *testing.T) {
 	run(t, []string{"commit failed", "snapshot", "snapshot failed", "power failure", "killed", "closed", "old copy", "lost"}, func(w *world) error {
 		return w.run(300)
 	})
 }
 
-// Damage is found, or has taken away nothing but the end.
+// Open either detects damage, or loses only the last writes.
 func TestDamage(t *testing.T) {
 	run(t, []string{"found", "end is missing", "no harm"}, func(w *world) error {
 		if err := w.run(50 + w.Intn(100)); err != nil {
@@ -326,7 +328,7 @@ func TestDamage(t *testing.T) {
 	})
 }
 
-// damage changes something on the disk, and opens the store.
+// damage corrupts a file and reopens the store.
 func (w *world) damage() error {
 	w.disk = w.disk.Crash()
 	if err := w.reopen(w.kept); err != nil {
@@ -335,7 +337,7 @@ func (w *world) damage() error {
 	what := w.disk.Damage()
 	n, least := uint64(len(w.writes)), uint64(0)
 	if strings.Contains(what, "flipped") && n >= w.marker {
-		least = w.marked // a later frame says so
+		least = w.marked // a later frame shows that these were durable
 	}
 	if strings.HasSuffix(what, "removed") {
 		least = min(n, w.kept)

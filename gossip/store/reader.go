@@ -12,7 +12,7 @@ import (
 type reader struct {
 	files Files
 	load  func(records []byte) error
-	read  int64 // bytes of frames
+	read  int64 // total size of the frames loaded so far
 }
 
 // open opens a file and reads its header.
@@ -35,7 +35,7 @@ func (r *reader) open(f file) (*header, io.ReadCloser, error) {
 	return h, in, nil
 }
 
-// isEnd reports whether a file had no more.
+// isEOF reports whether err means that the input has ended.
 func isEnd(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
 
 // header reads the header of a file.
@@ -47,7 +47,7 @@ func (r *reader) header(f file) (*header, error) {
 	return h, in.Close()
 }
 
-// whole reads a file; b is what follows the header.
+// readFile returns the header of f and all bytes that follow it.
 func (r *reader) whole(f file) (h *header, b []byte, err error) {
 	h, in, err := r.open(f)
 	if err != nil {
@@ -66,7 +66,7 @@ func (r *reader) whole(f file) (h *header, b []byte, err error) {
 	return h, buf.Bytes(), nil
 }
 
-// pass hands over the records of a frame.
+// loadFrame passes the records of the frame at offset at to r.load.
 func (r *reader) pass(h *header, at int64, f frame) error {
 	r.read += f.size()
 	if err := r.load(f.records); err != nil {
@@ -85,7 +85,7 @@ func (r *reader) snapshot(f file) (*header, error) {
 	return h, r.parts(h, in)
 }
 
-// parts loads the parts of a snapshot or backup, up to its end.
+// parts loads the parts of a snapshot or backup, up to the empty frame that ends it.
 func (r *reader) parts(h *header, in io.Reader) error {
 	at := int64(headerLen)
 	for n := uint64(0); ; n++ {
@@ -109,7 +109,7 @@ func (r *reader) parts(h *header, in io.Reader) error {
 	}
 }
 
-// line returns the logs that continue a snapshot, in order.
+// chain returns the headers of the logs that continue a snapshot, in order.
 func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 	logs := make(map[uint64]*header)
 	for _, f := range all {
@@ -124,10 +124,10 @@ func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 			logs[h.number] = h
 		}
 	}
-	// An attempt to begin a log may have failed after it had its name. Then the next one
-	// continues the same log, and has all that the first has.
+	// An attempt to start a log may have failed after the file got its final name. The next attempt
+	// then continues the same log, and contains all records of the failed one.
 	next := make(map[uint64]*header)
-	for _, h := range logs { // order: the highest counts
+	for _, h := range logs { // order: the highest number wins
 		before := h.before.number
 		if h.number == snapshot.number {
 			continue
@@ -150,7 +150,8 @@ func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 	return line, nil
 }
 
-// log loads a log that another continues: it must lead to its end.
+// log loads a log that has a successor. Its frames must reach exactly to end, the offset that the
+// successor recorded.
 func (r *reader) log(f file, end int64) error {
 	h, b, err := r.whole(f)
 	if err != nil {
@@ -170,8 +171,8 @@ func (r *reader) log(f file, end int64) error {
 	return nil
 }
 
-// lastLog loads the log that no other continues. It returns the offset up to which the log was
-// surely durable and the offset at which it ends, and appends the records in between to rest.
+// lastLog loads the last log of a chain. It returns the offset up to which the log is known to have
+// been durable and the offset at which it ends, and appends the records in between to rest.
 func (r *reader) lastLog(f file, rest *[]byte) (durable, end int64, err error) {
 	h, b, err := r.whole(f)
 	if err != nil {

@@ -2,7 +2,7 @@ package store
 
 import "fmt"
 
-// syncEach is after how many bytes a snapshot is synced, so that no sync takes long.
+// snapshotSyncBytes is the number of bytes between syncs of a snapshot. It keeps each sync short.
 const syncEach = 1 << 20
 
 // A Snapshot is a snapshot file in progress. It takes effect when it is passed to [Store.Publish].
@@ -10,12 +10,12 @@ type Snapshot struct {
 	files Files
 	header
 	w         File
-	frames    uint64 // that were written
-	end       int64  // where the next begins
-	synced    int64  // up to where the file is durable
-	frame     []byte // the last that was written: its memory is used again
-	err       error  // of Add
-	logged    int64  // bytes of the logs before
+	frames    uint64
+	end       int64 // offset of the next frame
+	synced    int64 // offset up to which the file is durable
+	frame     []byte
+	err       error // the first error from Add
+	logged    int64 // Store.logged when the snapshot started
 	published bool
 }
 
@@ -25,7 +25,7 @@ type Snapshot struct {
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.snapshot = nil
 	if s.fault != nil {
-		s.drop() // what was written since does not count
+		s.drop() // logs written since the fault are invalid
 		if err := remove(s.files, func(f file) bool { return f.number > s.last }); err != nil {
 			return nil, err
 		}
@@ -76,7 +76,7 @@ func (p *Snapshot) write(records []byte) error {
 	return nil
 }
 
-// finish writes the last frame, and the header anew.
+// finish writes the empty last frame, and rewrites the header with the final value of p.prev.
 func (p *Snapshot) finish() error {
 	if err := p.write(nil); err != nil {
 		return err
@@ -121,7 +121,8 @@ func (s *Store) publish(p *Snapshot) error {
 	if err := s.sync(); err != nil {
 		return err
 	}
-	// Parts may have what the log says only now: without it they are the state of no moment.
+	// The parts may reflect changes that were logged while they were read. They are consistent only
+	// together with the log up to this point.
 	p.before = place{number: s.log.number, end: s.log.end}
 	if err := p.finish(); err != nil {
 		return err

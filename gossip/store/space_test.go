@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
-// used returns the size of the files on a disk that has a limit.
+// usedSpace returns the total size of the files. disk.Room must be set.
 func used(disk *storetest.Disk) int { return disk.Room - int(disk.Free()) }
 
 func compact(s *store.Store, state []byte) error {
@@ -60,7 +60,7 @@ func TestCrashLoop(t *testing.T) {
 func TestOpenOnDiskFullOfLogs(t *testing.T) {
 	disk, cfg := newDisk(), store.Config{Rand: rand.Uint64, LogSize: 10_000}
 	for range 10 {
-		s, err := store.Open(struct{ store.Files }{disk}, cfg, func([]byte) error { return nil }) // it cannot truncate
+		s, err := store.Open(struct{ store.Files }{disk}, cfg, func([]byte) error { return nil }) // hides Truncate
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestSmallDisk(t *testing.T) {
 	disk.Room = 1 << 20
 	s, _ := open(t, disk, store.Config{})
 	state := bytes.Repeat([]byte("s"), 100<<10)
-	for i := range 500 { // five times the disk
+	for i := range 500 { // five times the size of the disk
 		err := s.Commit(state[:10<<10], true)
 		if err == nil && s.Due() {
 			err = compact(s, state)

@@ -49,23 +49,23 @@ func (c Config) withDefaults() Config {
 type Store struct {
 	files  Files
 	cfg    Config
-	number uint64 // the highest of any file
+	number uint64 // the highest number of any file
 
-	line    uint64 // of the log
-	log     *log   // nil: the next write begins one …
-	before  place  // … that continues this
-	waiting []byte // room for the head of a frame, then records that are in no log
+	line    uint64 // ID of the current chain of logs
+	log     *log   // the open log, or nil if the next write must start one
+	before  place  // the position that the next log continues from
+	waiting []byte // space for a frame header, followed by the records not yet written
 	marked  marker // the latest durable marker
 
-	// fault is why the files do not lead to what is in memory. Nothing counts until a
-	// snapshot has replaced them; the log that continues it begins a line.
+	// fault, if not nil, is the error that made the files stop matching the caller's state. Commits
+	// then fail until a snapshot replaces the files. That snapshot starts a new chain.
 	fault    error
-	last     uint64    // the last log that counts, while there is a fault
-	snapshot *Snapshot // that is being written
+	last     uint64    // during a fault, the number of the last valid log
+	snapshot *Snapshot // the snapshot in progress, or nil
 
-	logged int64 // bytes of the logs since the latest snapshot, with the unused ends of all but the last
-	base   int64 // bytes of that snapshot
-	free   int64 // bytes that were free on the disk before the latest log began
+	logged int64 // size of the logs since the latest snapshot, including the unused ends of closed logs
+	base   int64 // size of the latest snapshot
+	free   int64 // free disk space before the latest log was created
 }
 
 // Commit appends records to the log, and makes them durable if sync is true. The commit is atomic:
@@ -76,7 +76,7 @@ type Store struct {
 // next Commit retries, even one without records, or [Store.Due] asks for a snapshot.
 func (s *Store) Commit(records []byte, sync bool) error {
 	if s.fault != nil && s.snapshot == nil {
-		return s.fault // the snapshot to come has them
+		return s.fault // the next snapshot will contain these records
 	}
 	s.waiting = append(s.waiting, records...)
 	if err := s.write(); err != nil {
@@ -120,7 +120,7 @@ func (s *Store) Close() error {
 	return err
 }
 
-// write puts what waits into the log, as one frame.
+// write appends the pending records to the log as one frame. It starts a new log if necessary.
 func (s *Store) write() error {
 	size := int64(len(s.waiting))
 	if size == frameLen {
@@ -148,7 +148,7 @@ func (s *Store) write() error {
 	return nil
 }
 
-// wait leaves records where they are, unless there are too many.
+// writeFailed keeps the pending records for a retry, unless they exceed MaxWaiting. It returns err.
 func (s *Store) wait(err error) error {
 	if len(s.waiting)-frameLen > s.cfg.MaxWaiting {
 		return s.lose(err)
@@ -156,10 +156,10 @@ func (s *Store) wait(err error) error {
 	return err
 }
 
-// clear makes room for the next records.
+// resetPending empties s.pending, except for the space for a frame header.
 func (s *Store) clear() {
 	if cap(s.waiting) > 1<<20 {
-		s.waiting = nil // one large write needs no memory for ever
+		s.waiting = nil // don't keep the memory of one large write
 	}
 	s.waiting = append(s.waiting[:0], make([]byte, frameLen)...)
 }
@@ -174,7 +174,8 @@ func (s *Store) sync() error {
 	return nil
 }
 
-// lose gives up the log: memory does not follow from the files any more.
+// lose records a fault and abandons the log, because the files no longer match the caller's state.
+// It returns err.
 func (s *Store) lose(err error) error {
 	if s.fault == nil {
 		s.last = s.before.number
@@ -187,7 +188,7 @@ func (s *Store) lose(err error) error {
 	return err
 }
 
-// drop forgets the log and what waits for it.
+// dropLog closes the log without syncing it, and discards the pending records.
 func (s *Store) drop() {
 	if s.log != nil {
 		s.log.w.Close()
@@ -196,8 +197,11 @@ func (s *Store) drop() {
 	s.clear()
 }
 
-// beginLog begins the log that continues s.before, with what waits. It has that before it has
-// its name: what waits may be durable at the end of the log before, which now ends earlier.
+// startLog starts the log that continues from s.prev, and writes the pending records to it.
+//
+// The records must be durable before the log gets its final name. After Open, they may include
+// records that are already durable in the previous log, beyond s.prev, and the new log makes
+// readers ignore those copies.
 func (s *Store) beginLog() error {
 	s.number++
 	end := int64(headerLen)
@@ -230,7 +234,7 @@ func (s *Store) beginLog() error {
 	return nil
 }
 
-// endLog makes the log durable and closes it: the next write begins another.
+// endLog syncs and closes the log. The next write starts a new one.
 func (s *Store) endLog() error {
 	if err := s.sync(); err != nil || s.log == nil {
 		return err

@@ -17,7 +17,7 @@ import (
 
 func newDisk() *storetest.Disk { return storetest.NewDisk(rand.New(rand.NewSource(1))) }
 
-// open opens a store, and returns what it had with a space after each piece.
+// open opens a store. It also returns the loaded records, with a space after each piece.
 func open(t *testing.T, disk *storetest.Disk, cfg store.Config) (*store.Store, string) {
 	t.Helper()
 	var all strings.Builder
@@ -33,13 +33,13 @@ func open(t *testing.T, disk *storetest.Disk, cfg store.Config) (*store.Store, s
 	return s, all.String()
 }
 
-// A store without room takes records up to a limit, and writes them when there is room.
+// On a full disk, a store buffers records up to MaxWaiting, and writes them once there is room.
 func TestFull(t *testing.T) {
 	disk := newDisk()
 	s, _ := open(t, disk, store.Config{LogSize: 1100, MaxWaiting: 500})
 	big := bytes.Repeat([]byte("x"), 400)
 	for _, tt := range []struct {
-		room    int // 0: enough
+		room    int // 0 means unlimited
 		records []byte
 		want    error
 		due     bool
@@ -47,12 +47,12 @@ func TestFull(t *testing.T) {
 		{0, []byte("a"), nil, false},
 		{1, big, nil, false}, // the log has room
 		{1, big, nil, false},
-		{1, big, storetest.ErrFull, false}, // it waits
+		{1, big, storetest.ErrFull, false}, // buffered
 		{1, nil, storetest.ErrFull, false},
-		{0, []byte("b"), nil, false}, // both are written
+		{0, []byte("b"), nil, false}, // also writes the buffered records
 		{1, big, nil, false},
 		{1, big, storetest.ErrFull, false},
-		{1, big, storetest.ErrFull, true}, // too much
+		{1, big, storetest.ErrFull, true}, // exceeds MaxWaiting
 		{0, []byte("c"), storetest.ErrFull, true},
 	} {
 		disk.Room = tt.room
@@ -79,8 +79,8 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// A snapshot that is to heal a store fails at any call, and so does the next attempt, before
-// power fails: what was durable before is there.
+// Two attempts at a recovery snapshot fail, each at any operation, and then the power fails.
+// Records that were durable before survive.
 func TestHealingFails(t *testing.T) {
 	for first := 1; first < 16; first++ {
 		for second := 1; second < 16; second++ {
@@ -111,7 +111,7 @@ func TestHealingFails(t *testing.T) {
 	}
 }
 
-// What a later release wrote is refused, and the error names the release.
+// Open rejects data from a later release, and the error names that release.
 func TestNewer(t *testing.T) {
 	disk := newDisk()
 	s, _ := open(t, disk, store.Config{Release: "v7.8.9"})
@@ -141,7 +141,7 @@ func TestNewer(t *testing.T) {
 	}
 }
 
-// rewrite changes a file.
+// rewrite replaces the contents of a file with the result of change.
 func rewrite(t *testing.T, disk *storetest.Disk, name string, change func([]byte)) {
 	t.Helper()
 	in, err := disk.Open(name)
@@ -181,8 +181,8 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// Each start begins a log, which reserves its size. However often a store is opened, and however little is
-// written, its files take no more room than busy ones.
+// Each restart preallocates a new log. Nearly empty logs still make a snapshot due, so the number
+// of files stays bounded.
 func TestRoomOfRestarts(t *testing.T) {
 	disk, most := newDisk(), 0
 	for i := range 50 {
@@ -208,7 +208,7 @@ func TestRoomOfRestarts(t *testing.T) {
 		}
 		most = max(most, len(names))
 	}
-	if most > 6 { // a snapshot, 4 logs and the latest
+	if most > 6 { // a snapshot, 4 logs, and one more file
 		t.Errorf("there were %d files", most)
 	}
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
-// What the tests with random disks are worth: each of their checks fails for a store in which
-// something is left out that it relies on, or does itself.
+// TestFindsMutants validates the simulation: its checks must detect each deliberate defect in the
+// store or the disk.
 func TestFindsWeakStores(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		weakness
-		want string // what is found
+		want string // part of the expected error
 	}{
 		{"syncs do nothing", weakness{through: files(weakFiles{sync: never})}, "writes are there, want"},
 		{"failed syncs are repeated", weakness{through: files(weakFiles{sync: twice})}, "writes are there, want"},
@@ -46,11 +46,11 @@ func TestFindsWeakStores(t *testing.T) {
 	}
 }
 
-// weakness is what a world leaves out.
+// A mutant is a deliberate defect. The zero value is none.
 type weakness struct {
-	through  func(*storetest.Disk) store.Files // nil: the disk
-	halves   bool                              // records of one write go with two commits
-	careless bool                              // errors of a commit are not looked at
+	through  func(*storetest.Disk) store.Files // wraps the disk, if not nil
+	halves   bool                              // split each write into two commits
+	careless bool                              // treat failed commits as successful
 }
 
 func (w *world) disks() store.Files {
@@ -71,14 +71,14 @@ func (w *world) commitWhole(b []byte, sync bool) error {
 	return w.store.Commit(b, sync)
 }
 
-// weakFiles are files of which something does not work as a store needs it.
+// faultyFiles overrides how files are synced or read.
 type weakFiles struct {
 	store.Files
 	sync func(store.File) error
 	read func([]byte)
 }
 
-// files returns what makes a disk so weak.
+// wrapIn returns a function that wraps a disk in w.
 func files(w weakFiles) func(*storetest.Disk) store.Files {
 	return func(d *storetest.Disk) store.Files {
 		w.Files = d
@@ -88,8 +88,8 @@ func files(w weakFiles) func(*storetest.Disk) store.Files {
 
 func never(store.File) error { return nil }
 
-// twice trusts a sync that follows one that failed, as if the system still had what it could not
-// store.
+// retrySync retries a failed sync and trusts the result, although the first attempt may have
+// discarded the data.
 func twice(f store.File) error {
 	if f.Sync() == nil {
 		return nil
@@ -122,7 +122,7 @@ type weakFile struct {
 
 func (f weakFile) Sync() error { return f.sync(f.File) }
 
-// forgetful is a disk that shows now what was written, now what it has stored.
+// unstableReads is a disk whose reads randomly include or omit unsynced data.
 type forgetful struct{ *storetest.Disk }
 
 func (d forgetful) Open(name string) (io.ReadCloser, error) {

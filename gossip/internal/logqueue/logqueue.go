@@ -1,6 +1,6 @@
-// Package logqueue passes log lines to a slog.Handler that may do whatever it likes: it may
-// be slow, or call the node whose lines it gets. Who logs may hold locks, so lines wait in a
-// bounded queue, and one goroutine, which holds none, calls the handler.
+// Package logqueue decouples logging from the application's slog.Handler, which may be slow or call
+// back into the node. Callers may hold locks, so lines wait in a bounded queue, and a goroutine
+// that holds no locks passes them to the handler.
 package logqueue
 
 import (
@@ -11,41 +11,41 @@ import (
 )
 
 const (
-	// maxLines is how many lines may wait for the handler. What comes then is lost, and the
-	// next line that is written says how many were.
+	// maxLines is the capacity of the queue. Further lines are dropped, and a warning before the
+	// next line reports how many.
 	maxLines = 256
-	// pause is the least time between two limited lines of one kind.
+	// minInterval is the minimum time between two rate-limited lines of the same kind.
 	pause = time.Second
-	// Patience is how long Close waits, at most, for the handler to take what waits.
+	// Patience is how long Close waits for the handler to process the queued lines.
 	Patience = time.Second
 )
 
-// Queue is where lines wait. All methods are safe for concurrent use; but for Close, none
-// waits, and none calls the handler.
+// A Queue holds log lines until the handler can process them. All methods are safe for concurrent
+// use. None calls the handler directly, and only Close blocks.
 type Queue struct {
 	mu     sync.Mutex
-	next   slog.Handler // takes the lines; nil: nobody does
-	lines  []line       // that wait, oldest first
-	lost   int          // lines for which there was no room
+	next   slog.Handler // the destination, or nil to discard lines
+	lines  []line       // oldest first
+	lost   int          // number of lines dropped since the last warning
 	kinds  map[string]*kind
-	idle   chan struct{} // closed when all is written; nil: it is
+	idle   chan struct{} // closed when the queue has drained; nil while no goroutine is running
 	closed bool
 }
 
-// line is a line and who takes it: next, or what With made of that.
+// line is a queued record and its handler, which is Queue.next or was derived from it.
 type line struct {
 	to     slog.Handler
 	record slog.Record
 }
 
-// kind is what is kept of the limited lines of one kind.
+// limiter is the rate limit of one kind of line.
 type kind struct {
-	next    time.Time // when there may be another one
-	omitted uint64    // since the last one
+	next    time.Time // when the next line is allowed
+	omitted uint64    // number of lines suppressed since the last one
 }
 
-// New returns a queue of lines for a logger; nil: they go nowhere. If that logger is another
-// queue's, lines go through to it at once: it has the goroutine.
+// New returns a queue that writes to l. If l is nil, lines are discarded. If l is the logger of
+// another Queue, lines go directly into that queue.
 func New(l *slog.Logger) *Queue {
 	q := &Queue{kinds: map[string]*kind{}}
 	if l != nil && l.Handler() != slog.DiscardHandler {
@@ -54,8 +54,8 @@ func New(l *slog.Logger) *Queue {
 	return q
 }
 
-// Logger returns a logger whose lines go into the queue. Those of all levels do: to ask the
-// handler which it wants is left to the goroutine, too.
+// Logger returns a logger that writes to the queue. It accepts all levels, because even the
+// handler's Enabled method may be called only from the queue's goroutine.
 func (q *Queue) Logger() *slog.Logger {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -65,7 +65,7 @@ func (q *Queue) Logger() *slog.Logger {
 	return slog.New(handler{q, q.next})
 }
 
-// Log logs a line. Nothing happens without a queue.
+// Log queues a line. It does nothing if q is nil.
 func (q *Queue) Log(level slog.Level, msg string, args ...any) {
 	if q == nil {
 		return
@@ -75,9 +75,9 @@ func (q *Queue) Log(level slog.Level, msg string, args ...any) {
 	q.log(time.Now(), level, msg, args)
 }
 
-// Limited logs a line unless there was one of its kind less than a second ago. The next one
-// says how many were omitted. Whoever can cause lines cannot fill the log with them. There
-// must be few kinds: they are remembered. Nothing happens without a queue.
+// Limited is like Log, but logs at most one line of each kind per second, so that outside input
+// cannot flood the log. The next line of that kind reports how many were omitted. Kinds are never
+// forgotten, so they must come from a small set.
 func (q *Queue) Limited(of string, level slog.Level, msg string, args ...any) {
 	if q == nil {
 		return
@@ -104,7 +104,7 @@ func (q *Queue) Limited(of string, level slog.Level, msg string, args ...any) {
 	q.log(now, level, msg, args)
 }
 
-// log adds a line. q.mu is held.
+// log creates a record and queues it. The caller holds q.mu.
 func (q *Queue) log(now time.Time, level slog.Level, msg string, args []any) {
 	if q.next == nil {
 		return
@@ -114,7 +114,7 @@ func (q *Queue) log(now time.Time, level slog.Level, msg string, args []any) {
 	q.put(line{q.next, r})
 }
 
-// put adds a line. q.mu is held.
+// put queues a line, and starts the goroutine if necessary. The caller holds q.mu.
 func (q *Queue) put(l line) {
 	if q.closed {
 		return
@@ -136,7 +136,7 @@ func (q *Queue) put(l line) {
 	}
 }
 
-// write calls the handler for each line until none waits.
+// drain passes lines to the handler until the queue is empty.
 func (q *Queue) write(idle chan struct{}) {
 	defer close(idle)
 	for l, lost, ok := q.take(); ok; l, lost, ok = q.take() {
@@ -151,12 +151,12 @@ func (q *Queue) write(idle chan struct{}) {
 
 func handle(to slog.Handler, r slog.Record) {
 	if ctx := context.Background(); to.Enabled(ctx, r.Level) {
-		_ = to.Handle(ctx, r) // there is nobody to tell
+		_ = to.Handle(ctx, r) // there is nowhere to report the error
 	}
 }
 
-// take returns the oldest line, and how many were lost since the last call; false: there is
-// none, and the goroutine ends.
+// pop removes the oldest line, and also returns the number of lines dropped since the last call. If
+// the queue is empty, it returns false, and the goroutine must exit.
 func (q *Queue) take() (l line, lost int, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -170,9 +170,9 @@ func (q *Queue) take() (l line, lost int, ok bool) {
 	return l, lost, true
 }
 
-// Close takes no more lines, and returns when the handler has had those that wait, or after
-// Patience: then it gets no more of them. So the handler may call it, but that takes as long.
-// A closed queue does not hold on to the handler.
+// Close stops accepting lines, and waits until the handler has processed the queued ones. After
+// Patience, it discards the rest, so a call from the handler itself is slow but does not deadlock.
+// A closed queue keeps no reference to the handler.
 func (q *Queue) Close() {
 	q.mu.Lock()
 	q.closed = true

@@ -31,7 +31,7 @@ func newQueue(f func(line string)) *logqueue.Queue {
 	return logqueue.New(slog.New(sink{slog.NewTextHandler(nil, nil), f}))
 }
 
-// TestLimited: a kind has a line a second, and says what was left out.
+// Limited logs one line of each kind per second, and reports how many it omitted.
 func TestLimited(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var got []string
@@ -39,7 +39,7 @@ func TestLimited(t *testing.T) {
 		for range 25 { // 2.5 s
 			q.Limited("a", slog.LevelWarn, "refused", "from", "x")
 			q.Limited("b", slog.LevelInfo, "seen")
-			time.Sleep(100 * time.Millisecond) // the bubble's time: it takes none
+			time.Sleep(100 * time.Millisecond) // virtual time
 		}
 		q.Close()
 		want := []string{
@@ -53,8 +53,8 @@ func TestLimited(t *testing.T) {
 	})
 }
 
-// TestSlowHandler: who logs does not wait, what finds no room is counted, and Close waits
-// for the rest, but not for ever.
+// A blocked handler does not block logging. Dropped lines are counted, and Close waits for the
+// rest.
 func TestSlowHandler(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var got []string
@@ -66,7 +66,7 @@ func TestSlowHandler(t *testing.T) {
 		begin := time.Now()
 		log := q.Logger()
 		log.Info("first")
-		synctest.Wait() // it is being written
+		synctest.Wait() // until the handler blocks
 		for i := range 300 {
 			log.Info("line", "i", i)
 		}
@@ -87,7 +87,7 @@ func TestSlowHandler(t *testing.T) {
 	})
 }
 
-// TestCloseInHandler: a handler may close the queue that calls it.
+// A handler may close the queue that calls it.
 func TestCloseInHandler(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var q *logqueue.Queue
@@ -102,7 +102,7 @@ func TestCloseInHandler(t *testing.T) {
 		q.Logger().Info("one")
 		q.Logger().Info("two")
 		synctest.Wait()
-		time.Sleep(time.Minute) // the bubble's time: it takes none
+		time.Sleep(time.Minute) // virtual time
 		synctest.Wait()
 		if took != logqueue.Patience || lines != 1 {
 			t.Errorf("Close took %v, want %v; %d lines, want 1", took, logqueue.Patience, lines)
@@ -110,8 +110,7 @@ func TestCloseInHandler(t *testing.T) {
 	})
 }
 
-// TestNested: a queue whose logger is another's ends on its own, and leaves the other
-// the order of all lines.
+// A queue that writes to another one can be closed separately, and the lines of both stay in order.
 func TestNested(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var got []string

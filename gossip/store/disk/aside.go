@@ -15,7 +15,7 @@ import (
 // a snapshot do, but a snapshot with only some of its logs could appear complete.
 var prefixes = []string{"snap-", "log-", "newest-"}
 
-// bareName is a file of a folder whose store was set aside.
+// bareName is the name of the empty file that marks a directory whose store was set aside.
 const bareName = "bare"
 
 // IsBare reports whether the store in dir was moved away by [SetAside], and [Refilled] has not been

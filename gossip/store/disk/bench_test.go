@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// BenchmarkWrite is durable writes of 120 bytes: writers at the same time share the syncs.
+// BenchmarkWrite measures durable writes of 120 bytes. Concurrent writers share syncs.
 func BenchmarkWrite(b *testing.B) {
 	for _, writers := range []int{1, 16, 256} {
 		b.Run(fmt.Sprint("writers=", writers), func(b *testing.B) {

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	retry = time.Second          // between attempts after an error
-	rest  = 2 * time.Millisecond // between writes that nobody waits for
+	retry = time.Second          // time between attempts after an error
+	rest  = 2 * time.Millisecond // time between writes, unless the policy is SyncAlways
 )
 
 var errBehind = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
 
-// commit writes what is appended, until the store is closed.
+// commitLoop writes the appended records and starts snapshots, until the store is closed.
 func (s *Store) commit() {
 	tick := time.NewTicker(min(s.cfg.Interval, retry))
 	defer tick.Stop()
@@ -23,7 +23,7 @@ func (s *Store) commit() {
 		case <-s.closing:
 			return
 		case <-s.wake:
-		case <-tick.C: // after an error there may be something to try again
+		case <-tick.C: // also retries a failed write
 			s.look()
 		}
 		sync := s.cfg.Sync == SyncAlways || s.cfg.Sync == SyncInterval && time.Since(synced) >= s.cfg.Interval
@@ -37,16 +37,16 @@ func (s *Store) commit() {
 		}
 		s.io.Unlock()
 		if s.cfg.Sync == SyncAlways {
-			runtime.Gosched() // who was woken writes again: the next group has them all
+			runtime.Gosched() // let the woken writers append again, so that they share the next sync
 		} else {
 			s.pause(rest)
 		}
 	}
 }
 
-// look checks that the store's files are still in place. An open log accepts writes even after it
-// or its directory was removed, but nobody would find them. A snapshot then replaces all files, as
-// soon as there is a directory for it.
+// checkFiles checks that the store's files are still in place. An open log accepts writes even
+// after it or its directory was removed, but those writes would be lost. A snapshot then replaces
+// all files, as soon as there is a directory for it.
 func (s *Store) look() {
 	usable, lost := s.folder.check()
 	s.homeless = !usable
@@ -57,7 +57,7 @@ func (s *Store) look() {
 	}
 }
 
-// flush writes what was appended so far. The caller has s.io.
+// flush writes the records appended so far. The caller holds s.io.
 func (s *Store) flush(sync bool) error {
 	s.mu.Lock()
 	g := s.next
@@ -86,7 +86,7 @@ func (s *Store) count(more Stats) {
 	s.stats.Snapshots += more.Snapshots
 }
 
-// note remembers, and logs, whether the disk works.
+// setErr records the result of a write, and logs when the disk fails or recovers.
 func (s *Store) note(err error) {
 	s.mu.Lock()
 	before := s.err
@@ -100,7 +100,7 @@ func (s *Store) note(err error) {
 	}
 }
 
-// pause waits, and returns false when the store is closed meanwhile.
+// sleep waits for d. It returns false early if the store is closed.
 func (s *Store) pause(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Hold keeps the store from writing until the function that it returns is called.
+// BlockWrites keeps the store from writing until release is called.
 func (s *Store) Hold() (release func()) {
 	s.io.Lock()
 	return s.io.Unlock
@@ -23,7 +23,7 @@ func OnSyncDir(t testing.TB, f func(path string)) {
 	t.Cleanup(func() { syncDir = sync })
 }
 
-// WriteSnapshot makes a store with a state.
+// WriteSnapshot creates a store in dir whose snapshot holds state.
 func WriteSnapshot(t testing.TB, dir string, state iter.Seq[[]byte]) {
 	s, err := Open(dir, Config{State: state}, func([]byte) func() error { return func() error { return nil } })
 	if err != nil {
@@ -37,7 +37,7 @@ func WriteSnapshot(t testing.TB, dir string, state iter.Seq[[]byte]) {
 	}
 }
 
-// Idle keeps the store from opening files until the function that it returns is called.
+// BlockOpens keeps the store from opening files until release is called.
 func (s *Store) Idle() (release func()) {
 	s.folder.spares.mu.Lock()
 	return s.folder.spares.mu.Unlock

@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// allocate reserves the blocks of a new file: each sync has less to tell the file system then,
-// and a log that was begun does not run out of space.
+// allocate preallocates the blocks of a new file. Each sync then has less metadata to write, and a
+// log cannot run out of space once it has been started.
 func allocate(f *os.File, size int64) error {
 	if size == 0 {
 		return nil
@@ -16,14 +16,14 @@ func allocate(f *os.File, size int64) error {
 		switch err := syscall.Fallocate(int(f.Fd()), 0, 0, size); {
 		case errors.Is(err, syscall.EINTR):
 		case err == nil, errors.Is(err, syscall.EOPNOTSUPP), errors.Is(err, syscall.ENOSYS):
-			return nil // or the file grows
+			return nil // without fallocate, the file grows as it is written
 		default:
 			return &os.PathError{Op: "fallocate", Path: f.Name(), Err: err}
 		}
 	}
 }
 
-// syncData makes durable what a file has, and its size.
+// syncData makes a file's contents and size durable.
 func syncData(f *os.File) error {
 	for {
 		err := syscall.Fdatasync(int(f.Fd()))

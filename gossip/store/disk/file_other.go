@@ -4,6 +4,6 @@ package disk
 
 import "os"
 
-func allocate(*os.File, int64) error { return nil } // files grow
+func allocate(*os.File, int64) error { return nil } // files grow as they are written
 
 func syncData(f *os.File) error { return f.Sync() }

@@ -19,8 +19,8 @@ var errGone = errors.New("disk: the directory was removed or replaced")
 // storeFile matches the names of the files that a store depends on.
 var storeFile = regexp.MustCompile(`^((snap|log)-\d{8,}|newest-\d{8,}-[0-9a-f]{16}-\d+)$`)
 
-// A folder is a locked directory of the file system. It keeps track of the store's files, so that
-// it can tell when another program removes them. It is safe for concurrent use.
+// A directory is a locked directory of the file system. It keeps track of the store's files, so
+// that it can tell when another program removes them. It is safe for concurrent use.
 type folder struct {
 	dir    string // an absolute path
 	spares spares
@@ -53,7 +53,7 @@ func openFolder(dir string) (*folder, error) {
 	return d, nil
 }
 
-// take locks the directory that is now at d.dir, in place of any earlier one.
+// acquireLock locks the directory that is now at d.dir, and releases any earlier lock.
 func (d *folder) take() error {
 	l, err := lockFolder(d.dir)
 	if err != nil {
@@ -74,9 +74,9 @@ func (d *folder) close() {
 	d.lock.close()
 }
 
-// check compares the directory with what the store has put there. If lost is not nil, it says why the
-// store must be rewritten. If usable is false, the rewrite must wait, and all operations fail until a
-// later check succeeds.
+// check compares the directory with the files that the store has created. If lost is not nil, it
+// says why the store must be rewritten. If usable is false, the rewrite must wait, and all
+// operations fail until a later check succeeds.
 func (d *folder) check() (usable bool, lost error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -249,11 +249,12 @@ func (d *folder) Remove(name string) error {
 
 func (d *folder) Sync() error { return d.do(func() error { return syncDir(d.lock.dir) }) }
 
-// existing is the size for which folder.Create reopens a file instead of creating it.
+// reopenSize is the size for which directory.Create reopens a file instead of creating it.
 const existing = -1
 
-// wrapped is a folder that is accessed through Config.Through. That wrapper has only the methods of
-// store.Files, so Reopen passes through its Create, which lets it wrap every file that is written.
+// wrappedDirectory is a directory that is accessed through Config.Through. That wrapper has only
+// the methods of store.Files, so Reopen passes through its Create, which lets it wrap every file
+// that is written.
 type wrapped struct {
 	store.Files
 	folder *folder
@@ -267,7 +268,7 @@ func (w wrapped) Truncate(name string, size int64) error { return w.folder.Trunc
 
 func (w wrapped) Free() int64 { return w.folder.Free() }
 
-// file is an open file of a folder.
+// file is an open file in a directory.
 type file struct {
 	*os.File
 	spares *spares

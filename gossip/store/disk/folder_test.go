@@ -85,7 +85,7 @@ func TestFileIsRemoved(t *testing.T) {
 					if running {
 						settle()
 						must(t, n.put(t))
-						copied := t.TempDir() // what a kill would leave
+						copied := t.TempDir() // the files that a killed process would leave
 						must(t, os.CopyFS(copied, os.DirFS(dir)))
 						if got := mustOpen(t, copied, disk.Config{}).last; !maps.Equal(got, n.last) {
 							t.Errorf("stored %v, want %v", got, n.last)

@@ -37,7 +37,7 @@ func fillDisk(dir string) error {
 	n.pad = make([]byte, 1000)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for _, more := range []int{0, 300} { // few wait for room; so many that a snapshot is needed, but not that they fill the disk again
+	for _, more := range []int{0, 300} { // The first backlog fits in the buffer. The second needs a snapshot, but does not fill the disk again.
 		for err = nil; err == nil; {
 			_, p := n.write(1)
 			err = n.Wait(ctx, p)
@@ -51,7 +51,7 @@ func fillDisk(dir string) error {
 		if err := os.Remove(ballast); err != nil {
 			return err
 		}
-		for err = syscall.ENOSPC; errors.Is(err, syscall.ENOSPC); { // what waited may fill the disk once more, until a snapshot takes its place
+		for err = syscall.ENOSPC; errors.Is(err, syscall.ENOSPC); { // the backlog may fill the disk once more, until a snapshot replaces it
 			if err := log.wait(ctx, "store recovered"); err != nil {
 				return fmt.Errorf("there is room: %w, %w", err, n.Err())
 			}
@@ -79,18 +79,18 @@ func fillDisk(dir string) error {
 	return n.Close()
 }
 
-// A store on a full disk says so, takes changes all the same, and stores them when there is
-// room again.
+// On a full disk, a store reports the error, keeps accepting records, and stores them once there is
+// room.
 func TestFull(t *testing.T) {
 	cmd := child(t, "full", t.TempDir())
-	cmd.SysProcAttr = &syscall.SysProcAttr{ // it may mount what it likes, and nobody else sees that
+	cmd.SysProcAttr = &syscall.SysProcAttr{ // new namespaces let the child mount a private file system
 		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS,
 		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 	}
 	err := cmd.Run()
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.ENOSPC) {
-		t.Skip("no namespaces here: ", err) // the tests of package store have a full disk of their own
+		t.Skip("no namespaces here: ", err) // package store also tests a simulated full disk
 	}
 	if err != nil {
 		t.Error(err)

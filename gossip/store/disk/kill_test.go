@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
 
-// writeForever writes with several writers, and prints what is durable.
+// writeForever writes from several goroutines, and prints each write once it is durable.
 func writeForever(dir string) error {
 	n, err := openNode(dir, disk.Config{Files: small})
 	if err != nil {
@@ -52,8 +52,7 @@ func child(t *testing.T, what, dir string) *exec.Cmd {
 	return cmd
 }
 
-// A process is killed in the middle of its writes, again and again: what it said was durable
-// is there.
+// A process is repeatedly killed while it writes. Every write that it reported as durable survives.
 func TestKilled(t *testing.T) {
 	dir := t.TempDir()
 	for round := range 8 {
@@ -72,7 +71,7 @@ func TestKilled(t *testing.T) {
 			var w uint32
 			var number uint64
 			if _, err := fmt.Sscan(in.Text(), &w, &number); err != nil {
-				break // the last line may be cut off
+				break // the last line may be incomplete
 			}
 			durable[w] = number
 			if lines == enough {

@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// loader calls a load function for several pieces at a time, and what that returned in order.
+// A loader decodes pieces of a store concurrently, and applies the results in order.
 type loader struct {
 	load    func(records []byte) (apply func() error)
-	room    chan struct{}            // holds as much as may be loaded and not applied yet
-	pieces  chan chan (func() error) // in order
+	room    chan struct{}            // limits the number of pieces that are not applied yet
+	pieces  chan chan (func() error) // the result of each call to load, in order
 	applied sync.WaitGroup
 
 	mu  sync.Mutex
-	err error // the first
+	err error // the first error from an apply function
 }
 
 func newLoader(load func([]byte) func() error) *loader {
@@ -23,7 +23,7 @@ func newLoader(load func([]byte) func() error) *loader {
 	return l
 }
 
-// add begins to load a piece. It returns the error of an earlier one.
+// add starts decoding a piece. It returns the error from an earlier piece, if any.
 func (l *loader) add(records []byte) error {
 	l.room <- struct{}{}
 	piece := make(chan func() error, 1)
@@ -51,7 +51,7 @@ func (l *loader) failed() error {
 	return l.err
 }
 
-// end waits until all is applied.
+// finish waits until all pieces have been applied, and returns the first error.
 func (l *loader) end() error {
 	close(l.pieces)
 	l.applied.Wait()

@@ -62,7 +62,7 @@ func (l *lock) explain(err error) error {
 	return fmt.Errorf("%w: %s: locked by %s; stop it or use another directory", ErrLocked, l.dir.Name(), by)
 }
 
-// takeFile locks the lock file, and creates it if necessary. It does not wait.
+// acquireFile locks the lock file, and creates it if necessary. It does not wait.
 func (l *lock) takeFile() error {
 	f, err := lockFile(l.path())
 	if err != nil {

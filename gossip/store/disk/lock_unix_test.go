@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// One at a time has the lock, though each removes its file.
+// The lock stays exclusive even though each holder removes the lock file.
 func TestRemoveLock(t *testing.T) {
 	dir := t.TempDir()
 	var holders, locked atomic.Int32
@@ -19,7 +19,7 @@ func TestRemoveLock(t *testing.T) {
 		all.Go(func() {
 			for range 30 {
 				f, err := lockFolder(dir)
-				if errors.Is(err, ErrLocked) { // the others were quicker for long
+				if errors.Is(err, ErrLocked) { // timed out behind the other goroutines
 					continue
 				}
 				if err != nil {
@@ -30,7 +30,7 @@ func TestRemoveLock(t *testing.T) {
 					t.Errorf("%d have the lock", n)
 				}
 				locked.Add(1)
-				time.Sleep(time.Millisecond) // others try meanwhile
+				time.Sleep(time.Millisecond) // give the others a chance to contend
 				holders.Add(-1)
 				removeLock(f)
 			}

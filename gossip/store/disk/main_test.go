@@ -15,10 +15,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
 
-// childEnv names the variable that makes the test binary one of children.
+// childEnv is the environment variable that makes the test binary run one of children.
 const childEnv = "SCUTTLEBUTT_DISK_TEST"
 
-// children are what tests do in a process of its own, with a folder.
+// children holds the functions that tests run in a child process.
 var children = map[string]func(dir string) error{"write": writeForever}
 
 func TestMain(m *testing.M) {
@@ -32,12 +32,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// node is the state of a test, a number for each writer, and where it is stored.
+// A node is a store and its application state, which is a counter for each writer.
 type node struct {
 	*disk.Store
-	mu   sync.Mutex // held while the state changes and Append is called: the order is the same
+	mu   sync.Mutex // held across a change and its Append, to keep them in the same order
 	last map[uint32]uint64
-	pad  []byte // makes records longer
+	pad  []byte // appended to each record
 }
 
 func openNode(dir string, cfg disk.Config) (*node, error) {
@@ -65,7 +65,7 @@ func (n *node) record(writer uint32) []byte {
 	return store.AppendRecord(nil, 2, append(b, n.pad...))
 }
 
-// state yields the state, a writer at a time.
+// state yields one record for each writer.
 func (n *node) state(yield func([]byte) bool) {
 	n.mu.Lock()
 	writers := make([]uint32, 0, len(n.last))
@@ -83,7 +83,7 @@ func (n *node) state(yield func([]byte) bool) {
 	}
 }
 
-// write changes the number of a writer, and returns it and where it is stored.
+// write increments a writer's counter, and returns its new value and the position of its record.
 func (n *node) write(writer uint32) (uint64, disk.Position) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -91,7 +91,7 @@ func (n *node) write(writer uint32) (uint64, disk.Position) {
 	return n.last[writer], n.Append(n.record(writer))
 }
 
-// lines passes on what is logged.
+// logLines is an io.Writer that sends each log line to a channel.
 type lines chan string
 
 func (l lines) Write(b []byte) (int, error) {
@@ -99,7 +99,7 @@ func (l lines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// wait returns when a line has a text.
+// wait waits for a line that contains text.
 func (l lines) wait(ctx context.Context, text string) error {
 	for {
 		select {

@@ -22,7 +22,7 @@ func Restore(dir string, cfg store.Config, backup io.Reader, change func(records
 	made := missing(dir)
 	if err = restore(dir, cfg, backup, change); err != nil {
 		for _, d := range made {
-			_ = os.Remove(d) // unless somebody else has put something there
+			_ = os.Remove(d) // fails if another program has added files
 		}
 	}
 	return err

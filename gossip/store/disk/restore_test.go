@@ -13,7 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
 
-// A backup that cannot be restored leaves no trace, neither in a folder that there was nor of a new one.
+// A failed Restore leaves no files in an existing directory, and removes any directories that it
+// created.
 func TestRestoreLeavesNothing(t *testing.T) {
 	var backup bytes.Buffer
 	b, err := store.NewBackup(&backup, store.Config{Rand: rand.Uint64})

@@ -61,8 +61,8 @@ func (s *Store) startSnapshot() {
 	}
 }
 
-// finished records the result of a snapshot. Each attempt starts a new log, so attempts become less
-// frequent while they fail.
+// recordSnapshot records the result of a snapshot. Each attempt starts a new log, so attempts
+// become less frequent while they fail.
 func (s *Store) finished(err error) {
 	s.io.Lock()
 	defer s.io.Unlock()
@@ -74,7 +74,8 @@ func (s *Store) finished(err error) {
 	s.failedAt, s.backoff = time.Now(), min(max(retry, 2*s.backoff), maxBackoff)
 }
 
-// snapshot writes a snapshot, and leaves most of the disk's time to commits unless it is urgent.
+// snapshot writes a snapshot in the background. It uses at most a quarter of the disk's time,
+// unless commits are failing or the disk is nearly full.
 func (s *Store) snapshot() error {
 	return s.writeSnapshot(func(took time.Duration) bool {
 		if s.Err() != nil || s.folder.Free() < lowSpace {

@@ -72,23 +72,23 @@ type Store struct {
 	cfg      Config
 	folder   *folder
 	closing  chan struct{}
-	homeless bool          // there is no usable directory; only for the goroutine that commits
+	homeless bool          // the directory is unusable; owned by commitLoop, and then by Close
 	scanning chan struct{} // holds a value while a snapshot is being written
 	running  sync.WaitGroup
-	wake     chan struct{} // there are records
+	wake     chan struct{} // signals commitLoop that there are new records
 
-	mu     sync.Mutex // held for moments only
-	next   *group     // takes records
-	last   *group     // has the latest records; nil: nothing was appended yet
-	spare  []byte     // memory for the one after it
-	err    error      // why records are not durable
+	mu     sync.Mutex // never held during I/O
+	next   *group     // the group that Append adds to
+	last   *group     // the group with the latest records, or nil before the first Append
+	spare  []byte     // buffer to reuse for the group after next
+	err    error      // the result of the latest write
 	stats  Stats
 	closed bool
 
-	io       sync.Mutex // held while files are written; taken before mu
+	io       sync.Mutex // held while files are written; acquired before mu
 	files    *store.Store
 	failedAt time.Time     // when a snapshot last failed
-	backoff  time.Duration // the time from then to the next attempt
+	backoff  time.Duration // time from failedAt to the next attempt
 }
 
 // Stats holds counters that start at zero in [Open].
@@ -101,16 +101,16 @@ type Stats struct {
 	Snapshots uint64
 }
 
-// maxBehind is how many bytes of records may wait for a disk that is busy. What comes then is
-// left to a snapshot.
+// maxBacklog is the number of bytes of records that may wait for a busy disk. Beyond it, the
+// records are dropped, and a snapshot stores their changes.
 const maxBehind = 64 << 20
 
-// group is the records that are written together.
+// A group holds the records that are written in one commit.
 type group struct {
 	records []byte
-	lost    bool          // there were too many
-	done    chan struct{} // closed when …
-	err     error         // … this is known
+	lost    bool          // the records exceeded maxBacklog and were dropped
+	done    chan struct{} // closed when the commit has finished
+	err     error         // the result; valid once done is closed
 }
 
 // A Position identifies a point in the sequence of appended records, for [Store.Wait]. The zero
@@ -184,7 +184,7 @@ func (s *Store) Append(records []byte) Position {
 	}
 	select {
 	case s.wake <- struct{}{}:
-	default: // it is awake
+	default: // a signal is already pending
 	}
 	return Position{g}
 }
@@ -200,7 +200,7 @@ func (s *Store) Latest() Position {
 	select {
 	case <-s.last.done:
 		if s.last.err != nil && !s.closed {
-			return Position{s.next} // which tries again
+			return Position{s.next} // the next commit retries
 		}
 	default:
 	}

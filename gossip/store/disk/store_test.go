@@ -16,10 +16,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
 
-// small makes many files and snapshots.
+// small makes a store start new logs and snapshots often.
 var small = store.Config{LogSize: 8 << 10, SnapshotAfter: 32 << 10}
 
-// What many writers wrote is there after a restart, in each mode.
+// Concurrent writes survive a restart under each sync policy.
 func TestRestart(t *testing.T) {
 	for name, mode := range map[string]disk.Sync{"always": disk.SyncAlways, "interval": disk.SyncInterval, "never": disk.SyncNever} {
 		t.Run(name, func(t *testing.T) {
@@ -50,15 +50,15 @@ func TestRestart(t *testing.T) {
 				want = n.last
 			}
 			names, err := os.ReadDir(dir)
-			if err != nil || len(names) > 20 { // 7,200 records of 15 bytes or more would fill many more
+			if err != nil || len(names) > 20 { // without snapshots, 7,200 records of 15 bytes or more would need many more
 				t.Errorf("%d files are left, error %v", len(names), err)
 			}
 		})
 	}
 }
 
-// A folder that is removed is no place for records, though the files in it are still open. When there is one
-// again, everything is put there.
+// Writes fail once the directory is removed, although its files are still open. When the directory
+// exists again, the store rewrites its state there.
 func TestFolderIsRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n, err := openNode(dir, disk.Config{Files: small})
@@ -75,13 +75,13 @@ func TestFolderIsRemoved(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	for err = nil; err == nil; { // until it is noticed
+	for err = nil; err == nil; { // until the store notices
 		err = write()
 	}
 	if !errors.Is(err, disk.ErrNotDurable) {
 		t.Errorf("without its folder: %v", err)
 	}
-	// Another store may come into its place, which is not to be touched.
+	// The store must not touch another store that takes its place.
 	foreign := filepath.Join(dir, "snap-00000009")
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(foreign, []byte("other"), 0o600)); err != nil {
 		t.Fatal(err)
@@ -156,7 +156,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// Who waits for a slow disk can give up; the records are stored all the same.
+// Canceling Wait on a slow disk does not keep the records from being stored.
 func TestWaitEnds(t *testing.T) {
 	dir := t.TempDir()
 	n, err := openNode(dir, disk.Config{})
@@ -180,7 +180,7 @@ func TestWaitEnds(t *testing.T) {
 	n.Close()
 }
 
-// Records that a slow disk cannot take are left to a snapshot.
+// A backlog that is too large for a slow disk is stored by a snapshot.
 func TestBehind(t *testing.T) {
 	dir := t.TempDir()
 	log := make(lines, 100)
@@ -211,8 +211,7 @@ func TestBehind(t *testing.T) {
 	again.Close()
 }
 
-// An error of load, wherever it comes, ends Open with that error, and the store can be opened
-// again.
+// Open returns an error from any piece, and the store can be opened again afterward.
 func TestLoadFails(t *testing.T) {
 	dir := t.TempDir()
 	n, err := openNode(dir, disk.Config{})
@@ -247,7 +246,7 @@ func TestLoadFails(t *testing.T) {
 	n.Close()
 }
 
-// What cannot be a store is refused with the reason.
+// Open rejects a path that does not hold a valid store, and gives the reason.
 func TestRefused(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")

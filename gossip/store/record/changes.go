@@ -115,7 +115,7 @@ type Check struct {
 	Sum message.Hash
 }
 
-// Types of records.
+// Record types. Readers skip an odd type that they don't know; see [store.Type].
 const (
 	typeNames       store.Type = 2
 	typeCame        store.Type = 4
@@ -138,9 +138,9 @@ const (
 
 // Flags of an update.
 const (
-	flagReplica = 1 << iota // it is another's than the previous one
-	flagSpace               // it is of another space than the previous one
+	flagReplica = 1 << iota // the replica differs from that of the previous update
+	flagSpace               // the space differs from that of the previous update
 	flagExpires
-	flagRefs // it has a context or dependencies
+	flagRefs // the update has a context or dependencies
 	flagsEnd
 )

@@ -15,7 +15,7 @@ func TestDamagedCount(t *testing.T) {
 	testutil.Subprocess(t, func(t *testing.T) {
 		const size = 1 << 20
 		names := store.AppendRecord(nil, 2, []byte{1, 1, 'a', 1, 1, 's'})
-		update := []byte{1 | 2 | 8, 0, 0, 0, 2, 2, 0, 0} // up to its context
+		update := []byte{1 | 2 | 8, 0, 0, 0, 2, 2, 0, 0} // an update, up to its context
 		for name, tt := range map[string]struct {
 			record store.Type
 			before []byte // the fields before the count

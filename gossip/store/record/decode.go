@@ -50,15 +50,15 @@ func Decode(b []byte, f func(*Changes) error) error {
 	return f(c)
 }
 
-// decoder reads the fields of a record. Once one was malformed all are zero.
+// A decoder reads the fields of a record. After a malformed field, all reads return zero values.
 type decoder struct {
-	b        []byte // what is left
+	b        []byte // the unread part of the record
 	bad      bool
 	replicas []clock.Replica
 	spaces   []string
 }
 
-// record reads the rest of a record into c, and returns false for an unknown type.
+// record decodes the data of a record into c. It returns false if the type is unknown.
 func (d *decoder) record(t store.Type, c *Changes) bool {
 	switch t {
 	case typeNames:
@@ -139,10 +139,10 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 
 func (d *decoder) more() bool { return len(d.b) > 0 && !d.bad }
 
-// fail ends the record.
+// fail marks the record as malformed and discards the rest of it.
 func (d *decoder) fail() { d.bad, d.b = true, nil }
 
-// take returns the next n bytes, nil if there are fewer.
+// take returns the next n bytes. If fewer remain, it fails and returns nil.
 func (d *decoder) take(n uint64) []byte {
 	if n > uint64(len(d.b)) {
 		d.fail()
@@ -260,7 +260,8 @@ func (d *decoder) updates(c *Changes) {
 	}
 }
 
-// proofs gives updates their proofs.
+// proofs decodes signatures and attaches them to their updates. Each is preceded by the number of
+// unsigned updates to skip.
 func (d *decoder) proofs(all []*model.Update) {
 	for d.more() {
 		without, proof := d.uint(), d.bytes()
@@ -270,7 +271,7 @@ func (d *decoder) proofs(all []*model.Update) {
 		}
 		proved := *all[without]
 		proved.SetValue(slices.Concat(proved.Value, proof), len(proof))
-		all[without] = proved.Clone() // in one piece
+		all[without] = proved.Clone() // Clone puts the update's data in one allocation
 		all = all[without+1:]
 	}
 }

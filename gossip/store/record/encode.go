@@ -14,17 +14,17 @@ import (
 type Encoder struct {
 	replicas names[clock.Replica]
 	spaces   names[string]
-	fields   []byte // of the record that is being written
-	body     []byte // records after the names
+	fields   []byte // the fields of the current record
+	body     []byte // the finished records, which follow the names record
 }
 
-// names gives each name a number, from 0, in the order in which they are asked for.
+// A nameTable numbers names from 0, in order of first use.
 type names[T comparable] struct {
 	list    []T
-	numbers map[T]uint64 // of those beyond fewNames
+	numbers map[T]uint64 // indexes the names after the first linearNames
 }
 
-// fewNames are found faster one by one.
+// linearNames is the number of names for which a linear search is faster than a map.
 const fewNames = 8
 
 func (n *names[T]) reset() {
@@ -154,7 +154,7 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 	return append(b, e.body...)
 }
 
-// end ends a record, unless it would be empty.
+// end appends the current record to e.body, unless it has no fields.
 func (e *Encoder) end(t store.Type) {
 	if len(e.fields) > 0 {
 		e.body = store.AppendRecord(e.body, t, e.fields)
@@ -228,7 +228,8 @@ func (e *Encoder) updates(all []*model.Update) {
 	}
 }
 
-// proofs writes the proofs of those updates that have one.
+// proofs encodes the signatures of the signed updates. Each is preceded by the number of unsigned
+// updates since the previous one.
 func (e *Encoder) proofs(all []*model.Update) {
 	without := 0
 	for _, u := range all {

@@ -19,8 +19,8 @@ import (
 
 var writeFormat = flag.String("write-format", "", "write a store into this new folder of testdata")
 
-// formats are the stores in testdata, each written by the first release with its format, and
-// what they have. Every later release opens them.
+// formats maps each store in testdata to its contents. Each was written by the first release with
+// its format, and every later release must open it.
 var formats = map[string][]*record.Changes{
 	"format-1": {snapshot1, write1, over1},
 }
@@ -88,10 +88,10 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// write makes a store of a snapshot and what was committed after it.
+// writeStore writes a store to dir, with all[0] as its snapshot and the rest as commits.
 func write(t *testing.T, dir string, all []*record.Changes) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err) // what a release has written stays as it is
+		t.Fatal(err) // never overwrite the store of an earlier release
 	}
 	disk := storetest.NewDisk(rand.New(rand.NewSource(1)))
 	s, err := store.Open(disk, store.Config{Rand: rand.New(rand.NewSource(1)).Uint64, Release: "test", LogSize: 1000}, func([]byte) error { return nil })

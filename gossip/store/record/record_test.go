@@ -23,10 +23,10 @@ func decode(b []byte) ([]*record.Changes, error) {
 	return all, err
 }
 
-// gen draws changes of all sorts.
+// gen generates random changes.
 type gen struct{ *rand.Rand }
 
-// uint returns small numbers, and now and then any.
+// uint returns a random number that is usually small.
 func (g gen) uint() uint64 {
 	if g.Intn(10) == 0 {
 		return g.Uint64()
@@ -89,8 +89,7 @@ func (g gen) changes() *record.Changes {
 	return c
 }
 
-// What is encoded is decoded, also when several changes follow each other, as in one write of
-// a store.
+// Decode reverses Append, even if one buffer holds several Changes, as a group commit does.
 func TestRoundTrip(t *testing.T) {
 	var enc record.Encoder
 	for seed := range int64(2000) {
@@ -107,7 +106,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// A write that takes the place of another needs few bytes beside its key and value.
+// An overwrite is encoded in only a few bytes more than its key and value.
 func TestSize(t *testing.T) {
 	self := clock.Replica{Node: "node-1", Epoch: 1_790_000_000_000}
 	c := &record.Changes{
@@ -130,7 +129,7 @@ func TestSize(t *testing.T) {
 	}
 }
 
-// Later releases add types: even ones must be known.
+// Decode skips an unknown record type if it is odd, and rejects it if it is even.
 func TestUnknown(t *testing.T) {
 	b := new(record.Encoder).Append(nil, &record.Changes{Life: &record.Life{Epoch: 1}})
 	if got, err := decode(store.AppendRecord(b, 1001, []byte("news"))); err != nil || len(got) != 1 || got[0].Life.Epoch != 1 {

@@ -34,7 +34,7 @@ var (
 	ErrOpen = errors.New("storetest: the file is open")
 )
 
-// sector is what a disk writes as a whole or not at all.
+// sector is the size of the unit that the disk writes atomically.
 const sector = 512
 
 // A Disk is an in-memory [store.Volume] that gives only the weakest guarantees of a real disk. Its
@@ -55,16 +55,16 @@ type Disk struct {
 	Windows bool
 
 	rand    *rand.Rand
-	names   map[string]*content // as programs see them
-	stored  map[string]*content // as they are on the disk
-	unknown map[string]bool     // names that may be on the disk in either way
+	names   map[string]*content // the directory as programs see it
+	stored  map[string]*content // the durable directory
+	unknown map[string]bool     // names that a crash may take from either map
 }
 
-// content is what a file has.
+// content is the data of a file.
 type content struct {
-	now     []byte       // as programs see it
-	stored  []byte       // as it is on the disk
-	unknown map[int]bool // sectors that may be on the disk in either way
+	now     []byte       // the data as programs see it
+	stored  []byte       // the durable data
+	unknown map[int]bool // sectors that a crash may take from either slice
 	open    int          // the number of open handles
 }
 
@@ -106,7 +106,7 @@ func (d *Disk) Kill() {
 	}
 }
 
-// on reports whether there is power for one more change.
+// usePower counts one operation against Power, and reports whether the power is still on.
 func (d *Disk) on() bool {
 	if d.Power == 1 {
 		d.Power = -1
@@ -117,7 +117,7 @@ func (d *Disk) on() bool {
 	return d.Power >= 0
 }
 
-// all returns the names that programs see or the disk has.
+// all returns the union of the visible and the durable directory entries.
 func (d *Disk) all() map[string]*content {
 	all := maps.Clone(d.stored)
 	maps.Copy(all, d.names)
@@ -134,7 +134,7 @@ func (c *content) crash(r *rand.Rand) []byte {
 	return b
 }
 
-// store puts a sector of what programs see into b, and returns b.
+// store copies sector i of the visible data into b, and returns the possibly extended slice.
 func (c *content) store(b []byte, i int) []byte {
 	end := min((i+1)*sector, len(c.now))
 	b = append(b, make([]byte, max(0, end-len(b)))...)
@@ -152,7 +152,7 @@ func (d *Disk) Damage() string {
 	}
 	name := names[d.rand.Intn(len(names))]
 	c := d.names[name]
-	used := len(bytes.TrimRight(c.now, "\x00")) // most of an allocated file is empty
+	used := len(bytes.TrimRight(c.now, "\x00")) // most of a preallocated file is zeros
 	if used == 0 {
 		return "nothing"
 	}
@@ -313,19 +313,19 @@ func (d *Disk) Sync() error {
 
 func (d *Disk) fails(p float64) bool { return p > 0 && d.rand.Float64() < p }
 
-// room returns how many bytes the files can grow.
+// room returns the number of bytes by which the files can grow.
 func (d *Disk) room() int {
 	if d.Room == 0 {
 		return math.MaxInt
 	}
 	room := d.Room
-	for _, c := range d.names { // order: a sum
+	for _, c := range d.names { // order: addition is commutative
 		room -= len(c.now)
 	}
 	return max(0, room)
 }
 
-// file is a file that is being written.
+// file is an open handle.
 type file struct {
 	disk    *Disk
 	content *content
