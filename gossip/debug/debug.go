@@ -12,18 +12,18 @@ import (
 func Handler(n *gossip.Node) http.Handler {
 	mux := http.NewServeMux()
 	for _, path := range []string{"/{$}", "/page.js", "/page.css"} {
-		mux.Handle("GET "+path, page())
+		mux.Handle("GET "+path, pageHandler())
 	}
-	mux.Handle("GET /nodes", &nodes{node: n})
-	mux.HandleFunc("GET /explain", func(w http.ResponseWriter, r *http.Request) { explain(n, w, r) })
-	mux.HandleFunc("GET /members", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, members(n)) })
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, status(n)) })
-	mux.HandleFunc("GET /spaces/{name}", func(w http.ResponseWriter, r *http.Request) { space(n, w, r) })
+	mux.Handle("GET /nodes", &nodesHandler{node: n})
+	mux.HandleFunc("GET /explain", func(w http.ResponseWriter, r *http.Request) { serveExplain(n, w, r) })
+	mux.HandleFunc("GET /members", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, members(n)) })
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, status(n)) })
+	mux.HandleFunc("GET /spaces/{name}", func(w http.ResponseWriter, r *http.Request) { serveSpace(n, w, r) })
 	return mux
 }
 
 // writeJSON writes a response with v as its body.
-func answer(w http.ResponseWriter, status int, v any) {
+func writeJSON(w http.ResponseWriter, status int, v any) {
 	setHeaders(w)
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
@@ -37,6 +37,6 @@ func setHeaders(w http.ResponseWriter) {
 	w.Header().Set("Cache-Control", "no-store")
 }
 
-func fail(w http.ResponseWriter, status int, message string) {
-	answer(w, status, map[string]string{"error": message})
+func writeError(w http.ResponseWriter, status int, message string) {
+	writeJSON(w, status, map[string]string{"error": message})
 }

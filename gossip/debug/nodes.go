@@ -11,44 +11,44 @@ import (
 
 // viewsTTL is how long the result of GET /nodes is cached. It bounds the load on the cluster,
 // however many people have the page open.
-const fresh = 900 * time.Millisecond
+const viewsTTL = 900 * time.Millisecond
 
 // nodesHandler serves GET /nodes, which queries all members for their status.
-type nodes struct {
+type nodesHandler struct {
 	node *gossip.Node
 
-	mu    sync.Mutex
-	views []gossip.View
-	asked time.Time
+	mu        sync.Mutex
+	views     []gossip.View
+	fetchedAt time.Time
 }
 
 // get returns the cached views, and refreshes them first if they have expired.
-func (a *nodes) get(ctx context.Context) []gossip.View {
+func (a *nodesHandler) get(ctx context.Context) []gossip.View {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if time.Since(a.asked) > fresh {
-		a.views, a.asked = gossip.Views(context.WithoutCancel(ctx), a.node), time.Now()
+	if time.Since(a.fetchedAt) > viewsTTL {
+		a.views, a.fetchedAt = gossip.Views(context.WithoutCancel(ctx), a.node), time.Now()
 	}
 	return a.views
 }
 
 // ServeHTTP implements http.Handler.
-func (a *nodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *nodesHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	views := a.get(r.Context())
 	if views == nil {
 		views = []gossip.View{}
 	}
-	answer(w, http.StatusOK, struct {
+	writeJSON(w, http.StatusOK, struct {
 		Self  string        `json:"self"`
 		Nodes []gossip.View `json:"nodes"`
 	}{a.node.Status().Self.Node, views})
 }
 
 // explainTimeout limits how long GET /explain waits for other nodes.
-const explainWait = 5 * time.Second
+const explainTimeout = 5 * time.Second
 
-func explain(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), explainWait)
+func serveExplain(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), explainTimeout)
 	defer cancel()
 	name := r.FormValue("node")
 	if name == "" {
@@ -56,10 +56,10 @@ func explain(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	}
 	e, err := gossip.Explain(ctx, n, r.FormValue("space"), r.FormValue("key"), name)
 	if err != nil {
-		fail(w, http.StatusBadRequest, err.Error())
+		writeError(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	answer(w, http.StatusOK, explanation(e))
+	writeJSON(w, http.StatusOK, explanation(e))
 }
 
 // Explanation is the response to GET /explain. It is the JSON form of a [gossip.Explanation], and

@@ -17,31 +17,31 @@ import (
 // defaultLimit is the default of the query parameter limit.
 const defaultLimit = 1000
 
-func space(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
-	limit, err := number(r, "limit", defaultLimit)
+func serveSpace(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
+	limit, err := positiveParam(r, "limit", defaultLimit)
 	if err != nil {
-		fail(w, http.StatusBadRequest, err.Error())
+		writeError(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	cut, err := number(r, "cut", math.MaxInt)
+	cut, err := positiveParam(r, "cut", math.MaxInt)
 	if err != nil {
-		fail(w, http.StatusBadRequest, err.Error())
+		writeError(w, http.StatusBadRequest, err.Error())
 		return
 	}
 	h := n.Model(r.PathValue("name"))
 	if h == nil {
-		fail(w, http.StatusNotFound, "no model is attached to this space")
+		writeError(w, http.StatusNotFound, "no model is attached to this space")
 		return
 	}
 	list, ok := h.(model.Lister)
 	if !ok {
-		fail(w, http.StatusNotImplemented, fmt.Sprintf("cannot list a %T: it does not implement model.Lister", h))
+		writeError(w, http.StatusNotImplemented, fmt.Sprintf("cannot list a %T: it does not implement model.Lister", h))
 		return
 	}
 	kind, _ := h.(model.Typed)
 	setHeaders(w)
 	writeEntries(w, kind, list, r.FormValue("prefix"), limit, func(name string, value any) string {
-		shown := fmt.Sprintf(`"name":%s,"value":%s`, encode(name), short(encode(value), cut))
+		shown := fmt.Sprintf(`"name":%s,"value":%s`, encode(name), truncate(encode(value), cut))
 		writer, at, ok := gossip.LastWrite(n, r.PathValue("name"), name)
 		if !ok || r.FormValue("writers") != "true" {
 			return shown
@@ -52,10 +52,10 @@ func space(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 
 // positiveParam returns a query parameter that must be a positive integer, or fallback if it is
 // absent.
-func number(r *http.Request, name string, unless int) (int, error) {
+func positiveParam(r *http.Request, name string, fallback int) (int, error) {
 	text := r.FormValue(name)
 	if text == "" {
-		return unless, nil
+		return fallback, nil
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
@@ -66,14 +66,14 @@ func number(r *http.Request, name string, unless int) (int, error) {
 
 // truncate returns a JSON value unchanged if it has at most limit bytes. Otherwise it returns the
 // beginning of the value as a JSON string.
-func short(value []byte, most int) []byte {
-	if len(value) <= most {
+func truncate(value []byte, limit int) []byte {
+	if len(value) <= limit {
 		return value
 	}
-	begin := string(value[:most])
+	begin := string(value[:limit])
 	var text string
 	if json.Unmarshal(value, &text) == nil {
-		begin = text[:min(len(text), most)]
+		begin = text[:min(len(text), limit)]
 	}
 	return encode(strings.ToValidUTF8(begin, "") + " …")
 }
@@ -108,12 +108,12 @@ func writeEntries(w http.ResponseWriter, kind model.Typed, list model.Lister, pr
 // encode returns v as JSON. An error or a []byte of valid UTF-8 becomes a string. So does a value
 // that JSON cannot express, such as NaN or a map with struct keys, formatted as by package fmt.
 func encode(v any) []byte {
-	switch of := v.(type) {
+	switch value := v.(type) {
 	case error:
-		v = "error: " + of.Error()
+		v = "error: " + value.Error()
 	case []byte:
-		if utf8.Valid(of) { // otherwise it is encoded in base64
-			v = string(of)
+		if utf8.Valid(value) { // otherwise it is encoded in base64
+			v = string(value)
 		}
 	}
 	var b bytes.Buffer

@@ -119,11 +119,11 @@ func (c *Cluster) Heal() { c.Partition() }
 // [Timeout].
 func (c *Cluster) Agree() {
 	c.t.Helper()
-	Eventually(c.t, "the nodes agree", c.differ)
+	Eventually(c.t, "the nodes agree", c.checkAgreement)
 }
 
 // checkAgreement returns an error that describes two nodes that should agree and do not, or nil.
-func (c *Cluster) differ() error {
+func (c *Cluster) checkAgreement() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	type seen struct {

@@ -19,23 +19,23 @@ type scope func(u update) (name string, columns json.RawMessage, err error)
 // supersedes reports whether a is later than b and overwrites all of it.
 func (s scope) supersedes(a, b *model.Update) bool {
 	e, ok := s.read(a)
-	o, too := s.read(b)
-	return ok && too && e.name == o.name && e.supersedes(o)
+	o, otherOK := s.read(b)
+	return ok && otherOK && e.name == o.name && e.supersedes(o)
 }
 
 // document is the model that Map, Events, and Doc share. It stores each update of the JavaScript
 // protocol as the value of one [model.Update]. The node's lock guards its state.
 type document struct {
-	scope   scope
-	host    model.Host
-	self    model.SelfHost
-	names   map[string][]*entry // in ascending order; usually one per name
-	odd     map[clock.Dot]bool  // retained updates that cannot be decoded, and are ignored
-	count   int                 // number of entries in names
-	sources map[string]latest   // the latest update ever applied from each source
-	issued  float64             // the timestamp of this node's latest update
-	last    []*model.Update     // backs the last Effect's Superseded
-	now     func() time.Time
+	scope      scope
+	host       model.Host
+	self       model.SelfHost
+	names      map[string][]*entry // in ascending order; usually one per name
+	invalid    map[clock.Dot]bool  // retained updates that cannot be decoded, and are ignored
+	count      int                 // number of entries in names
+	sources    map[string]latest   // the latest update ever applied from each source
+	issued     float64             // the timestamp of this node's latest update
+	superseded []*model.Update     // backs the last Effect's Superseded
+	now        func() time.Time
 }
 
 // latest identifies the latest update of a source.
@@ -54,7 +54,7 @@ func (d *document) bind(h model.Host, s scope) error {
 		return errors.New("original: cannot attach: the host does not implement model.SelfHost")
 	}
 	d.host, d.self, d.scope = h, self, s
-	d.names, d.odd, d.sources = make(map[string][]*entry), make(map[clock.Dot]bool), make(map[string]latest)
+	d.names, d.invalid, d.sources = make(map[string][]*entry), make(map[clock.Dot]bool), make(map[string]latest)
 	if d.now == nil {
 		d.now = time.Now
 	}
@@ -80,7 +80,7 @@ func columnNames(columns json.RawMessage) []string {
 	}
 	names := make([]string, 0, countMembers(columns))
 	for key := range members(columns) {
-		names = append(names, text(key))
+		names = append(names, unquote(key))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -91,7 +91,7 @@ func columnNames(columns json.RawMessage) []string {
 func (d *document) Apply(u *model.Update) model.Effect {
 	e, ok := d.read(u)
 	if !ok {
-		d.odd[u.Dot] = true
+		d.invalid[u.Dot] = true
 		return model.Effect{}
 	}
 	if l, ok := d.sources[e.source]; !ok || l.time < e.time {
@@ -105,22 +105,22 @@ func (d *document) Apply(u *model.Update) model.Effect {
 		if o.supersedes(e) {
 			return model.Effect{Redundant: true}
 		}
-		e.repeats = e.repeats || o.isCopy(e)
+		e.duplicate = e.duplicate || o.isCopy(e)
 	}
-	clear(d.last)
-	d.last = d.last[:0]
+	clear(d.superseded)
+	d.superseded = d.superseded[:0]
 	kept := make([]*entry, 0, len(group)+1)
 	for _, o := range group {
 		if e.supersedes(o) {
-			d.last = append(d.last, o.update)
+			d.superseded = append(d.superseded, o.update)
 		} else {
 			kept = append(kept, o)
 		}
 	}
 	i, _ := slices.BinarySearchFunc(kept, e, (*entry).compare)
 	d.names[e.name] = slices.Insert(kept, i, e)
-	d.count += 1 - len(d.last)
-	return model.Effect{Superseded: d.last}
+	d.count += 1 - len(d.superseded)
+	return model.Effect{Superseded: d.superseded}
 }
 
 // Discard removes an update from the document. It implements [model.Model], and only the node
@@ -128,7 +128,7 @@ func (d *document) Apply(u *model.Update) model.Effect {
 func (d *document) Discard(u *model.Update) {
 	e, ok := d.read(u)
 	if !ok {
-		delete(d.odd, u.Dot)
+		delete(d.invalid, u.Dot)
 		return
 	}
 	group := d.names[e.name]
@@ -149,7 +149,7 @@ func (d *document) Discard(u *model.Update) {
 func (d *document) Verify(u *model.Update) bool {
 	e, ok := d.read(u)
 	if !ok {
-		return d.odd[u.Dot]
+		return d.invalid[u.Dot]
 	}
 	return slices.ContainsFunc(d.names[e.name], func(o *entry) bool {
 		return o.update.Dot == u.Dot && bytes.Equal(o.update.Value, u.Value) &&

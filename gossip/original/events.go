@@ -100,7 +100,7 @@ func (m *Events) Watch(ctx context.Context) iter.Seq[Event] {
 
 func eventOf(e *entry) Event {
 	u, _ := parse(e.update.Value) // neither call can fail for an entry
-	name, rest, _ := named(u.change)
+	name, rest, _ := splitChange(u.change)
 	args := []any{}
 	for b := rest.next(); b != nil; b = rest.next() {
 		var arg any
@@ -115,15 +115,15 @@ func (m *Events) Type() string { return "original-events" }
 
 // Supersedes implements [model.Model]. Events do not replace each other, so it always reports
 // false.
-func (m *Events) Supersedes(a, b *model.Update) bool { return scope(momentOf).supersedes(a, b) }
+func (m *Events) Supersedes(a, b *model.Update) bool { return scope(eventScope).supersedes(a, b) }
 
 // Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
 // is already attached or h is not a [model.SelfHost].
-func (m *Events) Bind(h model.Host) error { return m.bind(h, momentOf) }
+func (m *Events) Bind(h model.Host) error { return m.bind(h, eventScope) }
 
 // eventScope is the [scope] of [Events]. It gives each event a unique name, so none replaces
 // another.
-func momentOf(u update) (moment string, _ json.RawMessage, err error) {
-	_, _, err = named(u.change)
+func eventScope(u update) (name string, _ json.RawMessage, err error) {
+	_, _, err = splitChange(u.change)
 	return strconv.FormatFloat(u.time, 'g', -1, 64) + " " + u.source, nil, err
 }

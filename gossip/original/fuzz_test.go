@@ -18,12 +18,12 @@ func FuzzUpdate(f *testing.F) {
 		f.Add([]byte(line))
 	}
 	f.Fuzz(func(t *testing.T, line []byte) {
-		for _, s := range []scope{keyOf, momentOf, columnsOf} {
+		for _, s := range []scope{mapScope, eventScope, rowScope} {
 			if u, err := parse(line); err == nil {
 				_, _, _ = s(u)
 			}
 		}
-		u, err := receive(line)
+		u, err := parsePeerLine(line)
 		if err != nil {
 			return
 		}
@@ -34,7 +34,7 @@ func FuzzUpdate(f *testing.F) {
 				t.Errorf("%q is kept as %q and forwarded as %q (%v)", line, kept, forwarded, err)
 			}
 		}
-		if quoted, err := quote(u.source); err != nil || text(quoted) != u.source {
+		if quoted, err := quote(u.source); err != nil || unquote(quoted) != u.source {
 			t.Errorf("the source %q is written as %s (%v)", u.source, quoted, err)
 		}
 		var parts []json.RawMessage

@@ -29,12 +29,12 @@ func checksHeader(rw io.ReadWriter, cfg SyncConfig) bool {
 }
 
 // awaitsCheck reports whether SyncConfig.Header has yet to accept the peer.
-func (s *session) awaitsCheck() bool { return s.checked && !s.isGreeted() }
+func (s *session) awaitsCheck() bool { return s.checked && !s.hasHeader() }
 
-// isGreeted reports whether the peer's header has been accepted.
-func (s *session) isGreeted() bool {
+// hasHeader reports whether the peer's header has been accepted.
+func (s *session) hasHeader() bool {
 	select {
-	case <-s.greeted:
+	case <-s.headerDone:
 		return true
 	default:
 		return false
@@ -42,9 +42,9 @@ func (s *session) isGreeted() bool {
 }
 
 // handleHeader handles a header from the peer. Only the first one has an effect.
-func (s *session) greet(line []byte) error {
+func (s *session) handleHeader(line []byte) error {
 	raw, err := splitHeader(line)
-	if err != nil || s.isGreeted() {
+	if err != nil || s.hasHeader() {
 		return err
 	}
 	clock, err := decodeClock(raw.clock)
@@ -53,18 +53,18 @@ func (s *session) greet(line []byte) error {
 	}
 	s.identify(string(raw.dump) == "true")
 	if s.cfg.Header != nil {
-		header := SyncHeader{ID: text(raw.id), Clock: maps.Clone(clock), Metadata: bytes.Clone(raw.meta)}
+		header := SyncHeader{ID: unquote(raw.id), Clock: maps.Clone(clock), Metadata: bytes.Clone(raw.meta)}
 		if err := s.cfg.Header(header); err != nil {
 			return err
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for source, at := range s.heard {
+	for source, at := range s.peerClock {
 		clock[source] = max(at, clock[source])
 	}
-	s.heard = clock
-	close(s.greeted)
+	s.peerClock = clock
+	close(s.headerDone)
 	return nil
 }
 
@@ -82,7 +82,7 @@ func splitHeader(line []byte) (rawHeader, error) {
 	}
 	h := rawHeader{id: json.RawMessage(`""`)}
 	for key, value := range members(line) {
-		switch name := text(key); {
+		switch name := unquote(key); {
 		case strings.EqualFold(name, "id") && !isNull(value):
 			h.id = value
 		case strings.EqualFold(name, "clock"):
@@ -111,8 +111,8 @@ func decodeClock(object json.RawMessage) (map[string]float64, error) {
 	}
 	clock := make(map[string]float64, n)
 	for source, value := range members(object) {
-		if at, ok := number(value); ok && at != 0 {
-			clock[text(source)] = at
+		if at, ok := parseNumber(value); ok && at != 0 {
+			clock[unquote(source)] = at
 		}
 	}
 	return clock, nil
@@ -126,7 +126,7 @@ func (s *session) sendHeader(w *bufio.Writer) error {
 		Dump  bool            `json:"dump,omitempty"` // the writer reads nothing
 	}{Meta: s.cfg.Metadata, Dump: !s.reads()}
 	id, heads := s.doc.heads()
-	clock, err := object(heads)
+	clock, err := encodeObject(heads)
 	var line []byte
 	if err == nil {
 		header.ID, header.Clock = id, clock

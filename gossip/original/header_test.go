@@ -38,17 +38,17 @@ func TestHeaderCheckCannotBeSkipped(t *testing.T) {
 			want  string
 		}{
 			"nothing":           {nil, "did not begin with a header"},
-			"no header":         {[]string{update, inSync}, "did not begin with a header"},
-			"only the marker":   {[]string{inSync}, "did not begin with a header"},
+			"no header":         {[]string{update, syncLine}, "did not begin with a header"},
+			"only the marker":   {[]string{syncLine}, "did not begin with a header"},
 			"only filler":       {[]string{"", "null", `"x"`}, "did not begin with a header"},
-			"late header":       {[]string{update, friend, inSync}, "did not begin with a header"},
-			"header in a list":  {[]string{"[" + friend + "]", update, inSync}, "did not begin with a header"},
-			"rejected":          {[]string{greeting, update, inSync}, "unknown peer"},
-			"second header":     {[]string{greeting, friend, update, inSync}, "unknown peer"},
-			"dump":              {[]string{`{"id":"X","clock":{},"dump":true}`, update, inSync}, "unknown peer"},
-			"no id":             {[]string{`{"clock":{}}`, update, inSync}, "unknown peer"},
-			"empty header":      {[]string{`{}`, update, inSync}, "no clock"},
-			"incomplete header": {[]string{friend[:len(friend)-1], update, inSync}, "cannot decode"},
+			"late header":       {[]string{update, friend, syncLine}, "did not begin with a header"},
+			"header in a list":  {[]string{"[" + friend + "]", update, syncLine}, "did not begin with a header"},
+			"rejected":          {[]string{peerHeader, update, syncLine}, "unknown peer"},
+			"second header":     {[]string{peerHeader, friend, update, syncLine}, "unknown peer"},
+			"dump":              {[]string{`{"id":"X","clock":{},"dump":true}`, update, syncLine}, "unknown peer"},
+			"no id":             {[]string{`{"clock":{}}`, update, syncLine}, "unknown peer"},
+			"empty header":      {[]string{`{}`, update, syncLine}, "no clock"},
+			"incomplete header": {[]string{friend[:len(friend)-1], update, syncLine}, "cannot decode"},
 		} {
 			for _, cfg := range syncModes {
 				cfg.InSync = func() { t.Errorf("%s: InSync was called", name) }
@@ -90,7 +90,7 @@ func TestHeaderCheckDelaysUpdates(t *testing.T) {
 				}
 				return nil
 			}
-			in := strings.Join([]string{"", `{ "id" : "X", "clock" : { "Y" : 2 , "Z" : null }, "meta" : [1, 2] }`, `{"id":"Y","clock":{}}`, `[["theirs","v"],1,"X"]`, inSync}, "\n")
+			in := strings.Join([]string{"", `{ "id" : "X", "clock" : { "Y" : 2 , "Z" : null }, "meta" : [1, 2] }`, `{"id":"Y","clock":{}}`, `[["theirs","v"],1,"X"]`, syncLine}, "\n")
 			err := m.Sync(t.Context(), stream{strings.NewReader(in), &out}, cfg)
 			_, received := m.Get("theirs")
 			if sent := strings.Contains(out.String(), "secret"); err != nil || received == cfg.WriteOnly || sent == cfg.ReadOnly {

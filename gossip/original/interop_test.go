@@ -12,7 +12,7 @@ import (
 
 // Writes replicate in both directions between nodes and a JavaScript peer, even with unusual
 // characters.
-func TestModelOfTheOriginal(t *testing.T) {
+func TestNPMModel(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)
 	cluster := gossiptest.Start(t, "a", "b")
@@ -26,21 +26,21 @@ func TestModelOfTheOriginal(t *testing.T) {
 	if err := a.Set(ctx, "from <Go> & é€😀", 1.5); err != nil {
 		t.Fatal(err)
 	}
-	p.ask("create", "A", "model")
-	p.ask("call", "A", "set", "from \u2028\"JS\"\\", map[string]any{"é€😀": nil})
-	p.ask("connect", "A", serve(t, func(c net.Conn) error { return a.Sync(ctx, c, original.SyncConfig{Live: true}) }))
+	p.call("create", "A", "model")
+	p.call("call", "A", "set", "from \u2028\"JS\"\\", map[string]any{"é€😀": nil})
+	p.call("connect", "A", serve(t, func(c net.Conn) error { return a.Sync(ctx, c, original.SyncConfig{Live: true}) }))
 	cluster.Agree()
 	want := map[string]any{"from <Go> & é€😀": 1.5, "from \u2028\"JS\"\\": map[string]any{"é€😀": nil}}
-	if got := p.ask("state", "A"); !reflect.DeepEqual(got, want) {
+	if got := p.call("state", "A"); !reflect.DeepEqual(got, want) {
 		t.Errorf("the peer shows %v", got)
 	}
-	if got := mapKind.show(&b); !reflect.DeepEqual(got, want) {
+	if got := mapKind.state(&b); !reflect.DeepEqual(got, want) {
 		t.Errorf("the other node shows %v", got)
 	}
 }
 
 // Each SyncConfig works with the matching stream options of the npm module.
-func TestOptionsOfTheOriginal(t *testing.T) {
+func TestNPMStreamOptions(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)
 	both, toNode, toPeer := [2]bool{true, true}, [2]bool{true, false}, [2]bool{false, true}
@@ -65,7 +65,7 @@ func TestOptionsOfTheOriginal(t *testing.T) {
 		{`{"writable":false}`, original.SyncConfig{Live: true, Header: acceptAll}, toNode},
 		{`{"readable":false,"sendClock":true}`, original.SyncConfig{WriteOnly: true, Live: true, Header: acceptAll}, toPeer},
 	} {
-		m := attached(t, new(original.Map[any]))
+		m := attach(t, new(original.Map[any]))
 		if err := m.Set(t.Context(), "node", 1.0); err != nil {
 			t.Fatal(err)
 		}
@@ -75,16 +75,16 @@ func TestOptionsOfTheOriginal(t *testing.T) {
 			return nil
 		})
 		id := fmt.Sprint("options-", i)
-		p.ask("create", id, "model")
-		p.ask("call", id, "set", "peer", 2)
-		p.ask("connect", id, port, rawJSON(tt.theirs))
+		p.call("create", id, "model")
+		p.call("call", id, "set", "peer", 2)
+		p.call("connect", id, port, rawJSON(tt.theirs))
 		if tt.goes[1] {
-			p.ask("until", id, "node")
+			p.call("until", id, "node")
 		}
-		p.ask("disconnect", id)
+		p.call("disconnect", id)
 		err := <-ended
 		_, toNode := m.Get("peer")
-		_, toPeer := p.ask("state", id).(map[string]any)["node"]
+		_, toPeer := p.call("state", id).(map[string]any)["node"]
 		if got := [2]bool{toNode, toPeer}; err != nil || got != tt.goes {
 			t.Errorf("%s and %+v: %v, to the node and to the peer: %v, want %v", tt.theirs, tt.ours, err, got, tt.goes)
 		}

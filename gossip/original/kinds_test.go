@@ -14,8 +14,8 @@ import (
 func change(name string, value any) any { return []any{name, value} }
 
 var mapKind = kind[*original.Map[any]]{
-	name:  "model",
-	fresh: func() *original.Map[any] { return new(original.Map[any]) },
+	name:     "model",
+	newModel: func() *original.Map[any] { return new(original.Map[any]) },
 	write: func(ctx context.Context, m *original.Map[any], name string, value any) error {
 		if value == nil {
 			return m.Delete(ctx, name)
@@ -31,7 +31,7 @@ var mapKind = kind[*original.Map[any]]{
 			}
 		}
 	},
-	show: func(m *original.Map[any]) any {
+	state: func(m *original.Map[any]) any {
 		all := map[string]any{}
 		for key, v := range m.All() {
 			all[key] = v
@@ -42,7 +42,7 @@ var mapKind = kind[*original.Map[any]]{
 }
 
 func TestRandomHistoriesOfMaps(t *testing.T) {
-	run(t, mapKind, func(rng *rand.Rand) any {
+	runHistories(t, mapKind, func(rng *rand.Rand) any {
 		if rng.IntN(8) == 0 {
 			return nil
 		}
@@ -51,8 +51,8 @@ func TestRandomHistoriesOfMaps(t *testing.T) {
 }
 
 var eventKind = kind[*original.Events]{
-	name:  "events",
-	fresh: func() *original.Events { return new(original.Events) },
+	name:     "events",
+	newModel: func() *original.Events { return new(original.Events) },
 	write: func(ctx context.Context, m *original.Events, name string, value any) error {
 		return m.Emit(ctx, name, value)
 	},
@@ -65,7 +65,7 @@ var eventKind = kind[*original.Events]{
 			}
 		}
 	},
-	show: func(m *original.Events) any {
+	state: func(m *original.Events) any {
 		var all []any
 		for e := range m.All() {
 			all = append(all, slices.Concat([]any{e.Name}, e.Args))
@@ -76,12 +76,12 @@ var eventKind = kind[*original.Events]{
 }
 
 func TestRandomHistoriesOfEvents(t *testing.T) {
-	run(t, eventKind, func(rng *rand.Rand) any { return float64(rng.IntN(9)) })
+	runHistories(t, eventKind, func(rng *rand.Rand) any { return float64(rng.IntN(9)) })
 }
 
 var docKind = kind[*original.Doc]{
-	name:  "doc",
-	fresh: func() *original.Doc { return new(original.Doc) },
+	name:     "doc",
+	newModel: func() *original.Doc { return new(original.Doc) },
 	write: func(ctx context.Context, m *original.Doc, name string, value any) error {
 		switch value := value.(type) {
 		case nil:
@@ -92,7 +92,7 @@ var docKind = kind[*original.Doc]{
 		return m.Set(ctx, name, original.Row{"mark": value})
 	},
 	names: func(ctx context.Context, m *original.Doc) iter.Seq[string] { return m.Watch(ctx) },
-	show: func(m *original.Doc) any {
+	state: func(m *original.Doc) any {
 		all := map[string]any{}
 		for name, row := range m.All() {
 			shown := map[string]any{"id": name}
@@ -112,7 +112,7 @@ var docKind = kind[*original.Doc]{
 }
 
 func TestRandomHistoriesOfDocs(t *testing.T) {
-	run(t, docKind, func(rng *rand.Rand) any {
+	runHistories(t, docKind, func(rng *rand.Rand) any {
 		row := original.Row{}
 		for len(row) == 0 {
 			for _, column := range []string{"x", "y", "z"} {
@@ -128,30 +128,30 @@ func TestRandomHistoriesOfDocs(t *testing.T) {
 // A deleted row disappears everywhere, even on peers that were offline, and can be set again.
 func TestRowsAreDeletedEverywhere(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, docKind)
+	w := newScenario(t, docKind)
 	w.mark = func(_ *rand.Rand, peer int, name string) {
-		w.ask("call", id(peer), "set", name, original.Row{"mark": 1})
+		w.call("call", id(peer), "set", name, original.Row{"mark": 1})
 	}
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	w.settle(rng, 0)
-	var story []string
+	var events []string
 	for round := uint64(1); round < 2*uint64(*histories); round++ {
-		away, actor, row := rng.IntN(4), rng.IntN(4), []string{"r", "s"}[rng.IntN(2)]
-		w.move(rng, away)
+		offline, actor, row := rng.IntN(4), rng.IntN(4), []string{"r", "s"}[rng.IntN(2)]
+		w.toggle(rng, offline)
 		value := any(original.Row{[]string{"x", "y"}[rng.IntN(2)]: float64(round)})
 		if rng.IntN(3) == 0 {
 			value = nil
 		}
-		if actor == away {
-			story = append(story, fmt.Sprintf("%s is away, node a writes %s %v", id(away), row, value))
+		if actor == offline {
+			events = append(events, fmt.Sprintf("%s is away, node a writes %s %v", id(offline), row, value))
 			if err := w.write(t.Context(), w.nodes[0], row, value); err != nil {
 				t.Fatal(err)
 			}
 		} else {
-			story = append(story, fmt.Sprintf("%s is away, %s writes %s %v", id(away), id(actor), row, value))
-			w.ask("call", id(actor), "set", row, value)
+			events = append(events, fmt.Sprintf("%s is away, %s writes %s %v", id(offline), id(actor), row, value))
+			w.call("call", id(actor), "set", row, value)
 		}
 		w.settle(rng, round)
-		w.compare(round, story)
+		w.compare(round, events)
 	}
 }

@@ -24,7 +24,7 @@ func drafts[M any](changes ...string) func(*rand.Rand, M) []model.Draft {
 	}
 }
 
-func TestMapKeepsTheLaws(t *testing.T) {
+func TestMapLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*original.Map[any]]{
 		New:    func() *original.Map[any] { return new(original.Map[any]) },
@@ -34,7 +34,7 @@ func TestMapKeepsTheLaws(t *testing.T) {
 	})
 }
 
-func TestDocKeepsTheLaws(t *testing.T) {
+func TestDocLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*original.Doc]{
 		New:    func() *original.Doc { return new(original.Doc) },
@@ -44,7 +44,7 @@ func TestDocKeepsTheLaws(t *testing.T) {
 	})
 }
 
-func TestEventsKeepTheLaws(t *testing.T) {
+func TestEventsLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*original.Events]{
 		New:    func() *original.Events { return new(original.Events) },

@@ -75,7 +75,7 @@ func decodeKey[V any](key string, group []*entry) (value V, ok bool, err error) 
 	if err != nil {
 		return value, false, nil
 	}
-	_, rest, err := named(u.change)
+	_, rest, err := splitChange(u.change)
 	encoded := rest.next()
 	if err != nil || encoded == nil || isNull(encoded) {
 		return value, false, nil
@@ -164,15 +164,15 @@ func (m *Map[V]) Type() string { return "original-map" }
 
 // Supersedes implements [model.Model]. It reports whether a is a later write than b to the same
 // key.
-func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(keyOf).supersedes(a, b) }
+func (m *Map[V]) Supersedes(a, b *model.Update) bool { return scope(mapScope).supersedes(a, b) }
 
 // Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
 // is already attached or h is not a [model.SelfHost].
-func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, keyOf) }
+func (m *Map[V]) Bind(h model.Host) error { return m.bind(h, mapScope) }
 
 // mapScope is the [scope] of a [Map]. An update replaces the value of one key.
-func keyOf(u update) (key string, _ json.RawMessage, err error) {
-	key, _, err = named(u.change)
+func mapScope(u update) (key string, _ json.RawMessage, err error) {
+	key, _, err = splitChange(u.change)
 	return key, nil, err
 }
 

@@ -51,13 +51,13 @@ func TestLineMemoryIsBounded(t *testing.T) {
 			"too many sources":      {new(original.Map[any]), `{"clock":{` + distinctMembers(500_000) + `"":1}}`, "500001 sources"},
 			"too long":              {new(original.Map[any]), strings.Repeat("x", 2*original.MaxLine), "more than"},
 		} {
-			m := attached(t, tt.model)
-			if _, err := hears(t, m, original.SyncConfig{}, greeting, `[["held",{"a":1}],5,"W"]`, inSync); err != nil {
+			m := attach(t, tt.model)
+			if _, err := exchange(t, m, original.SyncConfig{}, peerHeader, `[["held",{"a":1}],5,"W"]`, syncLine); err != nil {
 				t.Fatal(err)
 			}
-			in := tt.line + "\n" + inSync
+			in := tt.line + "\n" + syncLine
 			if tt.line[0] == '[' {
-				in = greeting + "\n" + in
+				in = peerHeader + "\n" + in
 			}
 			var err error
 			used := testutil.Allocated(func() {

@@ -11,17 +11,17 @@ import (
 )
 
 // fakeHost applies writes directly to a model, without a node.
-type host struct {
+type fakeHost struct {
 	model.Host
 	model   model.Model
 	updates []*model.Update
 }
 
-func (h *host) Self() clock.Replica { return clock.Replica{Node: "b", Epoch: 1} }
-func (h *host) RLock() int          { return 0 }
-func (h *host) RUnlock(int)         {}
+func (h *fakeHost) Self() clock.Replica { return clock.Replica{Node: "b", Epoch: 1} }
+func (h *fakeHost) RLock() int          { return 0 }
+func (h *fakeHost) RUnlock(int)         {}
 
-func (h *host) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
+func (h *fakeHost) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
 	var tx model.Tx
 	if err := f(&tx); err != nil {
 		return err
@@ -39,14 +39,14 @@ func (h *host) Write(_ context.Context, _ bool, f func(*model.Tx) error) error {
 func TestUpdatesOfASourceStayInOrder(t *testing.T) {
 	t.Parallel()
 	var m Map[int]
-	h := &host{model: &m}
+	h := &fakeHost{model: &m}
 	if err := m.Bind(h); err != nil {
 		t.Fatal(err)
 	}
 	first := clock.Dot{Replica: clock.Replica{Node: "a", Epoch: 1}, Version: 7}
 	m.Apply(&model.Update{Dot: first, Value: []byte(`[["x",1],1,"X"]`)})
 	for i := 1; i < 4; i++ { // the first update is already known
-		u, err := receive(fmt.Appendf(nil, `[["x%d",1],%d,"X"]`, i, i))
+		u, err := parsePeerLine(fmt.Appendf(nil, `[["x%d",1],%d,"X"]`, i, i))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,15 +61,15 @@ func TestUpdatesOfASourceStayInOrder(t *testing.T) {
 
 // If nodes get the same update from different peers, all copies are kept, and the update shows once. A
 // later update of the same source must never reach a node before it has any copy.
-func TestCopiesStay(t *testing.T) {
+func TestCopiesAreRetained(t *testing.T) {
 	t.Parallel()
 	var m Events
-	h := &host{model: &m}
+	h := &fakeHost{model: &m}
 	if err := m.Bind(h); err != nil {
 		t.Fatal(err)
 	}
 	updates := make([]*model.Update, 0, 3)
-	live := tail{doc: &m.document}
+	live := watcher{doc: &m.document}
 	for i, node := range []string{"c", "a", "b"} {
 		u := &model.Update{
 			Dot:   clock.Dot{Replica: clock.Replica{Node: node, Epoch: 1}, Version: 1},
@@ -86,7 +86,7 @@ func TestCopiesStay(t *testing.T) {
 	if !slices.Equal(live.pending, updates[:1]) {
 		t.Errorf("a watch has %v, want the first copy", live.pending)
 	}
-	first := tail{doc: &m.document}
+	first := watcher{doc: &m.document}
 	first.Start()
 	first.Take()
 	if all, shown := m.history(), first.next(); len(all) != 1 || len(shown) != 1 || m.Len() != 1 {
@@ -110,7 +110,7 @@ func TestOrderOfSources(t *testing.T) {
 func TestWritesAreLaterThanWhatTheyReplace(t *testing.T) {
 	t.Parallel()
 	var m Map[string]
-	h := &host{model: &m}
+	h := &fakeHost{model: &m}
 	if err := m.Bind(h); err != nil {
 		t.Fatal(err)
 	}

@@ -14,9 +14,9 @@ import (
 
 // peers is a Node.js process that runs replicas of the npm modules.
 type peers struct {
-	t       *testing.T
-	to      io.Writer
-	answers *bufio.Reader
+	t         *testing.T
+	to        io.Writer
+	responses *bufio.Reader
 }
 
 // startPeers starts the process. If the modules are not installed, it skips the test.
@@ -52,7 +52,7 @@ func startPeers(t *testing.T) *peers {
 type rawJSON = json.RawMessage
 
 // call sends a request to peer.js and returns the result.
-func (p *peers) ask(request ...any) any {
+func (p *peers) call(request ...any) any {
 	p.t.Helper()
 	b, err := json.Marshal(request)
 	if err != nil {
@@ -61,7 +61,7 @@ func (p *peers) ask(request ...any) any {
 	if _, err := p.to.Write(append(b, '\n')); err != nil {
 		p.t.Fatal(err)
 	}
-	line, err := p.answers.ReadBytes('\n')
+	line, err := p.responses.ReadBytes('\n')
 	if err != nil {
 		p.t.Fatalf("%s: %v", b, err)
 	}
@@ -96,7 +96,7 @@ func serve(t *testing.T, sync func(net.Conn) error) (port int) {
 			}
 			go func() {
 				defer conn.Close()
-				if err := sync(conn); err != nil && t.Context().Err() == nil && !isGone(err) {
+				if err := sync(conn); err != nil && t.Context().Err() == nil && !isDisconnect(err) {
 					t.Errorf("%v", err)
 				}
 			}()
@@ -127,6 +127,6 @@ func pipe(t testing.TB) (ours, theirs net.Conn) {
 }
 
 // isDisconnect reports whether err means that the peer has closed its socket.
-func isGone(err error) bool {
+func isDisconnect(err error) bool {
 	return errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(err.Error(), "broken pipe") || strings.Contains(err.Error(), "connection reset")
 }

@@ -25,7 +25,7 @@ type stream struct {
 }
 
 // attach attaches m to a new node, and returns m.
-func attached[M model.Handle](t *testing.T, m M) M {
+func attach[M model.Handle](t *testing.T, m M) M {
 	t.Helper()
 	if err := gossiptest.Start(t, "a").Node("a").Attach("document", m); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func attached[M model.Handle](t *testing.T, m M) M {
 
 // exchange syncs m with a peer that sends the given lines. It returns the lines that m sends after
 // its header.
-func hears(t *testing.T, m handle, cfg original.SyncConfig, lines ...string) ([]string, error) {
+func exchange(t *testing.T, m handle, cfg original.SyncConfig, lines ...string) ([]string, error) {
 	t.Helper()
 	var out bytes.Buffer
 	err := m.Sync(t.Context(), stream{strings.NewReader(strings.Join(lines, "\n")), &out}, cfg)
@@ -65,7 +65,7 @@ func TestRecorded(t *testing.T) {
 				live, `[["a2",[1,2.5,null]],1795359958341,"A"]`, `[["a1","B-overwrites"],1795359958493,"B"]`,
 			},
 			[]string{`{"id":"B","clock":{"B":1795359958014.001}}`, `[["b1",{"n":1}],1795359958014,"B"]`, `[["shared","from-B"],1795359958014.001,"B"]`, `"SYNC"`},
-			func(m handle) any { return mapKind.show(m.(*original.Map[any])) },
+			func(m handle) any { return mapKind.state(m.(*original.Map[any])) },
 			map[string]any{"a1": "B-overwrites", "shared": "from-B", "b1": map[string]any{"n": 1.0}, "a2": []any{1.0, 2.5, nil}},
 		},
 		{
@@ -75,7 +75,7 @@ func TestRecorded(t *testing.T) {
 				live, `[["late","A"],1795359959498,"A"]`,
 			},
 			[]string{`{"id":"B","clock":{"B":1795359959152}}`, `[["bye",{"x":true}],1795359959152,"B"]`, `"SYNC"`},
-			func(m handle) any { return eventKind.show(m.(*original.Events)) },
+			func(m handle) any { return eventKind.state(m.(*original.Events)) },
 			[]any{[]any{"hello", "wörld"}, []any{"hello", 2.0}, []any{"bye", map[string]any{"x": true}}, []any{"late", "A"}},
 		},
 		{
@@ -85,22 +85,22 @@ func TestRecorded(t *testing.T) {
 				live, `[["r1",{"what":4}],1795359960642,"A"]`, `[["r2",null],1795359960792,"B"]`,
 			},
 			[]string{`{"id":"B","clock":{"B":1795359960300}}`, `[["r1",{"what":9}],1795359960300,"B"]`, `"SYNC"`},
-			func(m handle) any { return docKind.show(m.(*original.Doc)) },
+			func(m handle) any { return docKind.state(m.(*original.Doc)) },
 			map[string]any{"r1": map[string]any{"id": "r1", "type": "thing", "what": 4.0}},
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			attached(t, tt.model)
-			if _, err := hears(t, tt.model, original.SyncConfig{ReadOnly: true}, tt.second...); err != nil {
+			attach(t, tt.model)
+			if _, err := exchange(t, tt.model, original.SyncConfig{ReadOnly: true}, tt.second...); err != nil {
 				t.Fatal(err)
 			}
 			end := slices.Index(tt.first, live)
-			got, err := hears(t, tt.model, original.SyncConfig{}, tt.first[:end]...)
+			got, err := exchange(t, tt.model, original.SyncConfig{}, tt.first[:end]...)
 			if want := tt.second[1:]; err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("it answers\n%s, %v\nwant\n%s", strings.Join(got, "\n"), err, strings.Join(want, "\n"))
 			}
-			if _, err := hears(t, tt.model, original.SyncConfig{Live: true}, slices.Concat(tt.first[:end], tt.first[end+1:])...); err != nil {
+			if _, err := exchange(t, tt.model, original.SyncConfig{Live: true}, slices.Concat(tt.first[:end], tt.first[end+1:])...); err != nil {
 				t.Error(err)
 			}
 			if got := tt.show(tt.model); !reflect.DeepEqual(got, tt.want) {
@@ -110,11 +110,11 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
-const greeting, inSync = `{"id":"X","clock":{}}`, `"SYNC"`
+const peerHeader, syncLine = `{"id":"X","clock":{}}`, `"SYNC"`
 
 // A node ignores the invalid input that the npm module ignores. Other invalid input causes a
 // descriptive error.
-func TestWhatPeersSend(t *testing.T) {
+func TestPeerInput(t *testing.T) {
 	t.Parallel()
 	future := `[["k",1],9e15,"X"]`
 	for _, tt := range []struct {
@@ -150,28 +150,28 @@ func TestWhatPeersSend(t *testing.T) {
 		{`[["k","` + strings.Repeat("x", 2<<20) + `"],10,"X"]`, gossip.ErrTooLarge.Error(), 0},
 		{future, `cannot accept the update from "X" with timestamp 9e+15: the timestamp is more than 10m0s ahead`, 0},
 	} {
-		m := attached(t, new(original.Map[any]))
-		_, err := hears(t, m, original.SyncConfig{}, greeting, tt.line, inSync)
+		m := attach(t, new(original.Map[any]))
+		_, err := exchange(t, m, original.SyncConfig{}, peerHeader, tt.line, syncLine)
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) || m.Len() != tt.keys {
 			t.Errorf("%.80s: %v, want %q; %d keys, want %d", tt.line, err, tt.want, m.Len(), tt.keys)
 		}
 	}
 	signed := `[["k",1],10,"X","a signature"]`
-	m := attached(t, new(original.Map[any]))
-	_, _ = hears(t, m, original.SyncConfig{}, greeting, signed, inSync)
-	if got, err := hears(t, m, original.SyncConfig{}, greeting, inSync); err != nil || !slices.Equal(got, []string{signed, inSync}) {
+	m := attach(t, new(original.Map[any]))
+	_, _ = exchange(t, m, original.SyncConfig{}, peerHeader, signed, syncLine)
+	if got, err := exchange(t, m, original.SyncConfig{}, peerHeader, syncLine); err != nil || !slices.Equal(got, []string{signed, syncLine}) {
 		t.Errorf("a signed update is passed on as %q, %v", got, err)
 	}
-	m = attached(t, new(original.Map[any]))
+	m = attach(t, new(original.Map[any]))
 	var refused []error
-	_, err := hears(t, m, original.SyncConfig{Refused: func(err error) error {
+	_, err := exchange(t, m, original.SyncConfig{Refused: func(err error) error {
 		refused = append(refused, err)
 		return nil
-	}}, greeting, `[["a",1],10,"X"]`, future, `[["b",1],10,"Y"]`, inSync)
+	}}, peerHeader, `[["a",1],10,"X"]`, future, `[["b",1],10,"Y"]`, syncLine)
 	if err != nil || len(refused) != 1 || m.Len() != 2 {
 		t.Errorf("%v, refused %v, %d keys", err, refused, m.Len())
 	}
-	if _, err := hears(t, m, original.SyncConfig{}, greeting, `[["c",1],10,"Z"]`); !errors.Is(err, io.ErrUnexpectedEOF) || m.Len() != 3 {
+	if _, err := exchange(t, m, original.SyncConfig{}, peerHeader, `[["c",1],10,"Z"]`); !errors.Is(err, io.ErrUnexpectedEOF) || m.Len() != 3 {
 		t.Errorf("a peer that ends too early: %v, %d keys", err, m.Len())
 	}
 }
@@ -179,7 +179,7 @@ func TestWhatPeersSend(t *testing.T) {
 // Loading a dump restores the whole document.
 func TestDump(t *testing.T) {
 	t.Parallel()
-	m := attached(t, new(original.Map[string]))
+	m := attach(t, new(original.Map[string]))
 	for _, key := range []string{"a", "b", "a"} {
 		if err := m.Set(t.Context(), key, "<"+key+">"); err != nil {
 			t.Fatal(err)
@@ -200,7 +200,7 @@ func TestDump(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	restored := attached(t, new(original.Map[string]))
+	restored := attach(t, new(original.Map[string]))
 	var header original.SyncHeader
 	synced := 0
 	err = restored.Sync(t.Context(), f, original.SyncConfig{ReadOnly: true, Header: func(h original.SyncHeader) error {
@@ -237,7 +237,7 @@ func TestSyncEnds(t *testing.T) {
 		go func() {
 			ended <- m.Sync(ctx, ours, original.SyncConfig{Live: true, InSync: tt.end})
 		}()
-		if _, err := io.WriteString(theirs, greeting+"\n"+inSync+"\n"); err != nil {
+		if _, err := io.WriteString(theirs, peerHeader+"\n"+syncLine+"\n"); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-ended; !errors.Is(err, tt.want) {
@@ -248,20 +248,20 @@ func TestSyncEnds(t *testing.T) {
 }
 
 // A node sends the SYNC marker before it ends the stream, even with ReadOnly.
-func TestPeersHearOfTheEnd(t *testing.T) {
+func TestSyncMarkerPrecedesEOF(t *testing.T) {
 	t.Parallel()
-	m := attached(t, new(original.Map[int]))
+	m := attach(t, new(original.Map[int]))
 	for _, cfg := range []original.SyncConfig{{}, {ReadOnly: true}} {
 		for range 100 { // the reader and the writer race
 			ours, theirs := pipe(t)
 			ended := make(chan error, 1)
 			go func() { ended <- m.Sync(t.Context(), ours, cfg) }()
-			if _, err := io.WriteString(theirs, greeting+"\n"+inSync+"\n"); err != nil {
+			if _, err := io.WriteString(theirs, peerHeader+"\n"+syncLine+"\n"); err != nil {
 				t.Fatal(err)
 			}
 			got, err := io.ReadAll(theirs)
 			theirs.Close()
-			if err = errors.Join(err, <-ended); err != nil || !strings.HasSuffix(string(got), inSync+"\n") {
+			if err = errors.Join(err, <-ended); err != nil || !strings.HasSuffix(string(got), syncLine+"\n") {
 				t.Fatalf("%+v: the peer gets %s, %v", cfg, got, err)
 			}
 		}

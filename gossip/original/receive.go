@@ -18,7 +18,7 @@ const MaxLine = 16 << 20
 var errLongLine = fmt.Errorf("original: the peer sent a line of more than %d bytes", MaxLine)
 
 // maxBatch is the maximum number of a peer's updates that are written in one transaction.
-const most = 64
+const maxBatch = 64
 
 // read receives the peer's messages until the stream ends or no more are needed.
 func (s *session) read(ctx context.Context) error {
@@ -33,39 +33,39 @@ func (s *session) read(ctx context.Context) error {
 			return err
 		}
 		line = bytes.TrimSpace(line)
-		u, ok, bad := s.message(line)
-		if bad != nil {
-			return bad
+		u, ok, lineErr := s.handleLine(line)
+		if lineErr != nil {
+			return lineErr
 		}
-		if s.cfg.WriteOnly && !s.cfg.Live && s.isGreeted() {
+		if s.cfg.WriteOnly && !s.cfg.Live && s.hasHeader() {
 			return nil // only the header was needed
 		}
-		if ok || s.isGreeted() || string(line) == `"`+synced+`"` {
+		if ok || s.hasHeader() || string(line) == `"`+syncMarker+`"` {
 			s.identify(false) // unless the header has said that this is a dump
 		}
 		if ok {
 			batch = append(batch, u)
 		}
-		if !ok || err != nil || len(batch) == most || !hasLine(r) {
-			if bad := s.take(ctx, batch); bad != nil {
-				return bad
+		if !ok || err != nil || len(batch) == maxBatch || !hasLine(r) {
+			if lineErr := s.store(ctx, batch); lineErr != nil {
+				return lineErr
 			}
 			batch = batch[:0]
 		}
-		if string(line) == `"`+synced+`"` {
-			s.note(&s.received)
+		if string(line) == `"`+syncMarker+`"` {
+			s.markSynced(&s.received)
 			if _, ok := s.rw.(closeWriter); !ok && !s.cfg.Live {
 				return nil
 			}
 		}
 		if err != nil {
-			return s.atEnd()
+			return s.checkEOF()
 		}
 	}
 }
 
 // checkEOF returns an error if the peer ended the stream too early.
-func (s *session) atEnd() error {
+func (s *session) checkEOF() error {
 	if s.awaitsCheck() {
 		return fmt.Errorf("%w: %w", errNoHeader, io.ErrUnexpectedEOF)
 	}
@@ -113,22 +113,22 @@ func hasLine(r *bufio.Reader) bool {
 
 // handleLine handles one message. If it is an update to store, handleLine returns it with ok set.
 // Like the npm module, it ignores valid JSON that has no meaning in the protocol.
-func (s *session) message(line []byte) (u update, ok bool, err error) {
+func (s *session) handleLine(line []byte) (u update, ok bool, err error) {
 	switch {
 	case len(line) == 0:
 		return update{}, false, nil
-	case s.awaitsCheck() && (line[0] == '[' || string(line) == `"`+synced+`"`):
+	case s.awaitsCheck() && (line[0] == '[' || string(line) == `"`+syncMarker+`"`):
 		return update{}, false, fmt.Errorf("%w: got %#.80q", errNoHeader, line)
 	case line[0] == '[':
-		if u, err = receive(line); errors.Is(err, errNoUpdate) || err == nil && s.cfg.WriteOnly {
+		if u, err = parsePeerLine(line); errors.Is(err, errInvalidUpdate) || err == nil && s.cfg.WriteOnly {
 			return update{}, false, nil
 		}
 		if err == nil {
-			s.learns(u.source, u.time)
+			s.advancePeer(u.source, u.time)
 			return u, true, nil
 		}
 	case line[0] == '{':
-		return update{}, false, s.greet(line)
+		return update{}, false, s.handleHeader(line)
 	case json.Valid(line):
 		return update{}, false, nil
 	}
@@ -137,7 +137,7 @@ func (s *session) message(line []byte) (u update, ok bool, err error) {
 
 // store writes a batch of the peer's updates. If that fails, it retries them one at a time, so that
 // the error can identify the refused update.
-func (s *session) take(ctx context.Context, batch []update) error {
+func (s *session) store(ctx context.Context, batch []update) error {
 	if len(batch) > 1 && s.doc.receive(ctx, batch) == nil {
 		return nil
 	}

@@ -60,7 +60,7 @@ func (m *Doc) set(ctx context.Context, wait bool, row string, columns Row) error
 	if len(columns) == 0 {
 		return fmt.Errorf("original: no columns to set in row %q", row)
 	}
-	encoded, err := object(columns)
+	encoded, err := encodeObject(columns)
 	if err != nil {
 		return fmt.Errorf("original: %w", err)
 	}
@@ -129,15 +129,15 @@ func (m *Doc) Type() string { return "original-doc" }
 
 // Supersedes implements [model.Model]. It reports whether a is later than b and either deletes the
 // same row or overwrites every column that b sets.
-func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(columnsOf).supersedes(a, b) }
+func (m *Doc) Supersedes(a, b *model.Update) bool { return scope(rowScope).supersedes(a, b) }
 
 // Bind implements [model.Handle]. The node calls it during Attach. It returns an error if the model
 // is already attached or h is not a [model.SelfHost].
-func (m *Doc) Bind(h model.Host) error { return m.bind(h, columnsOf) }
+func (m *Doc) Bind(h model.Host) error { return m.bind(h, rowScope) }
 
 // rowScope is the [scope] of a [Doc]. An update sets some columns of one row, or deletes the row.
-func columnsOf(u update) (row string, columns json.RawMessage, err error) {
-	row, rest, err := named(u.change)
+func rowScope(u update) (row string, columns json.RawMessage, err error) {
+	row, rest, err := splitChange(u.change)
 	columns = rest.next()
 	switch {
 	case err != nil:
@@ -161,7 +161,7 @@ func rowOf(group []*entry) (Row, bool) {
 	var row Row
 	for _, e := range group {
 		u, _ := parse(e.update.Value) // neither call can fail for an entry
-		_, columns, _ := columnsOf(u)
+		_, columns, _ := rowScope(u)
 		if columns == nil {
 			row = nil
 			continue
@@ -172,7 +172,7 @@ func rowOf(group []*entry) (Row, bool) {
 		for key, b := range members(columns) {
 			var v any
 			_ = json.Unmarshal(b, &v) // a number that overflows float64 stays nil
-			row[text(key)] = v
+			row[unquote(key)] = v
 		}
 	}
 	delete(row, idColumn)

@@ -15,7 +15,7 @@ import (
 )
 
 // syncMarker is the message that follows the initial updates.
-const synced = "SYNC"
+const syncMarker = "SYNC"
 
 // flushTimeout is how long a session that has failed to read lets its writer finish a message.
 const flushTimeout = time.Second
@@ -30,20 +30,20 @@ type session struct {
 	stream *streamio.Stream // all reads and writes of rw go through it
 	isDump chan bool        // capacity 1: whether the other end is a dump, once that is known
 
-	checked bool          // no updates pass in either direction until cfg.Header has accepted the peer
-	greeted chan struct{} // closed when the peer's header has been accepted
+	checked    bool          // no updates pass in either direction until cfg.Header has accepted the peer
+	headerDone chan struct{} // closed when the peer's header has been accepted
 
-	mu       sync.Mutex
-	heard    map[string]float64 // the latest timestamp that the peer has from each source
-	sent     bool               // the initial updates and the SYNC marker were sent
-	received bool               // the peer's SYNC marker has arrived
-	ended    bool               // the reader has finished
+	mu        sync.Mutex
+	peerClock map[string]float64 // the latest timestamp that the peer has from each source
+	sent      bool               // the initial updates and the SYNC marker were sent
+	received  bool               // the peer's SYNC marker has arrived
+	ended     bool               // the reader has finished
 }
 
 func newSession(d *document, rw io.ReadWriter, cfg SyncConfig) *session {
 	return &session{
 		doc: d, rw: rw, cfg: cfg, checked: checksHeader(rw, cfg),
-		isDump: make(chan bool, 1), greeted: make(chan struct{}), heard: make(map[string]float64),
+		isDump: make(chan bool, 1), headerDone: make(chan struct{}), peerClock: make(map[string]float64),
 	}
 }
 
@@ -54,10 +54,10 @@ func (s *session) reads() bool {
 
 // run reads and writes until both halves have ended, or one has failed.
 func (s *session) run(ctx context.Context) error {
-	all, fail := context.WithCancelCause(ctx)
+	runCtx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	s.stream = streamio.New(all, s.rw)
-	writing, stop := context.WithCancel(all)
+	s.stream = streamio.New(runCtx, s.rw)
+	writing, stop := context.WithCancel(runCtx)
 	defer stop()
 	s.stop = stop
 	written := make(chan struct{})
@@ -65,13 +65,13 @@ func (s *session) run(ctx context.Context) error {
 		defer close(written)
 		switch err := s.write(writing); {
 		case err != nil && s.cfg.ReadOnly:
-			s.note(&s.sent) // the peer has disconnected or does not read
+			s.markSynced(&s.sent) // the peer has disconnected or does not read
 		case err != nil:
 			fail(err)
 		}
 	}()
 	if s.reads() {
-		if err := s.read(all); err != nil && all.Err() == nil {
+		if err := s.read(runCtx); err != nil && runCtx.Err() == nil {
 			stop()
 			streamio.Within(flushTimeout, func() { <-written })
 			fail(err)
@@ -79,10 +79,10 @@ func (s *session) run(ctx context.Context) error {
 			s.stream.Abort()
 			return err
 		}
-		s.end()
+		s.readDone()
 	}
 	<-written
-	err := context.Cause(all) // the first error
+	err := context.Cause(runCtx) // the first error
 	if err != nil {
 		s.stream.Abort()
 	}
@@ -127,27 +127,27 @@ func (s *session) awaitSynced(ctx context.Context) error {
 	if h, ok := s.doc.host.(model.SyncedHost); !ok || h.AwaitSynced(ctx) || ctx.Err() != nil {
 		return nil
 	}
-	return s.whyStopped(ctx)
+	return s.stopReason(ctx)
 }
 
 // stopReason returns why the host no longer serves the document: the node is closed, or the space
 // is detached. Only a write reports which.
-func (s *session) whyStopped(ctx context.Context) error {
+func (s *session) stopReason(ctx context.Context) error {
 	return s.doc.host.Write(ctx, false, func(*model.Tx) error { return model.ErrDetached })
 }
 
 // readDone records that the reader has finished. The writer stops once it has sent the initial
 // updates.
-func (s *session) end() {
+func (s *session) readDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended = true; s.sent || !s.isGreeted() && !s.cfg.WriteOnly {
+	if s.ended = true; s.sent || !s.hasHeader() && !s.cfg.WriteOnly {
 		s.stop()
 	}
 }
 
 // stopsAfterSync reports whether the writer should stop after the initial updates.
-func (s *session) isOver() bool {
+func (s *session) stopsAfterSync() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ended || !s.cfg.Live
@@ -156,7 +156,7 @@ func (s *session) isOver() bool {
 // write sends the header, the updates that the peer lacks, the SYNC marker, and then new updates.
 func (s *session) write(ctx context.Context) error {
 	if s.cfg.ReadOnly && !s.hasPeer(ctx) {
-		s.note(&s.sent)
+		s.markSynced(&s.sent)
 		return nil
 	}
 	if s.cfg.WriteOnly { // first, so that the header's clock is complete too
@@ -170,7 +170,7 @@ func (s *session) write(ctx context.Context) error {
 	}
 	if !s.cfg.WriteOnly || s.checked {
 		select {
-		case <-s.greeted:
+		case <-s.headerDone:
 		case <-ctx.Done():
 			return nil
 		}
@@ -181,7 +181,7 @@ func (s *session) write(ctx context.Context) error {
 	if err := s.awaitSynced(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	t := &tail{doc: s.doc}
+	t := &watcher{doc: s.doc}
 	for range s.doc.host.Watch(ctx, t) {
 		for _, e := range t.next() {
 			if err := s.send(w, e); err != nil {
@@ -194,30 +194,30 @@ func (s *session) write(ctx context.Context) error {
 			}
 			continue
 		}
-		if err := s.sendSynced(w); err != nil || s.isOver() {
+		if err := s.sendSynced(w); err != nil || s.stopsAfterSync() {
 			return err
 		}
 	}
 	if ctx.Err() != nil {
 		return nil
 	}
-	return s.whyStopped(ctx) // the host ended the watch
+	return s.stopReason(ctx) // the host ended the watch
 }
 
 func (s *session) sendSynced(w *bufio.Writer) error {
-	if _, err := w.WriteString("\"" + synced + "\"\n"); err != nil {
+	if _, err := w.WriteString("\"" + syncMarker + "\"\n"); err != nil {
 		return err
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	s.note(&s.sent)
+	s.markSynced(&s.sent)
 	return nil
 }
 
 // markSynced sets s.sent or s.received. When that completes the initial exchange, it calls
 // SyncConfig.InSync and, unless the session is live, closes the stream for writing.
-func (s *session) note(half *bool) {
+func (s *session) markSynced(half *bool) {
 	s.mu.Lock()
 	before := s.inSync()
 	*half = true
@@ -245,7 +245,7 @@ func (s *session) inSync() bool {
 
 // send sends an update, unless the peer already has it.
 func (s *session) send(w *bufio.Writer, e *entry) error {
-	if !s.learns(e.source, e.time) {
+	if !s.advancePeer(e.source, e.time) {
 		return nil
 	}
 	if _, err := w.Write(appendASCII(w.AvailableBuffer(), e.update.Value)); err != nil {
@@ -255,12 +255,12 @@ func (s *session) send(w *bufio.Writer, e *entry) error {
 }
 
 // advancePeer records that the peer has an update, and reports whether it lacked the update before.
-func (s *session) learns(source string, time float64) bool {
+func (s *session) advancePeer(source string, time float64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if at, ok := s.heard[source]; ok && at >= time {
+	if at, ok := s.peerClock[source]; ok && at >= time {
 		return false
 	}
-	s.heard[source] = time
+	s.peerClock[source] = time
 	return true
 }

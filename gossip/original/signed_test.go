@@ -23,17 +23,17 @@ func TestSignedByPeers(t *testing.T) {
 	live := original.SyncConfig{Live: true}
 	here := serve(t, func(c net.Conn) error { return a.Sync(t.Context(), c, live) })
 	there := serve(t, func(c net.Conn) error { return b.Sync(t.Context(), c, live) })
-	p.ask("secure", "amy", "events", true)
-	p.ask("secure", "bob", "events", true)
-	p.ask("secure", "eve", "events", false)
-	p.ask("call", "eve", "emit", "hello", "from eve")
-	p.ask("connect", "eve", here)
+	p.call("secure", "amy", "events", true)
+	p.call("secure", "bob", "events", true)
+	p.call("secure", "eve", "events", false)
+	p.call("call", "eve", "emit", "hello", "from eve")
+	p.call("connect", "eve", here)
 	cluster.Agree()
-	p.ask("connect", "bob", there)
-	p.ask("connect", "amy", here)
-	p.ask("call", "amy", "emit", "hello", "from amy")
-	p.ask("until", "bob", "from amy")
-	if got := p.ask("state", "bob").([]any); len(got) != 1 {
+	p.call("connect", "bob", there)
+	p.call("connect", "amy", here)
+	p.call("call", "amy", "emit", "hello", "from amy")
+	p.call("until", "bob", "from amy")
+	if got := p.call("state", "bob").([]any); len(got) != 1 {
 		t.Errorf("bob takes %v, want only what amy has signed", got)
 	}
 	cluster.Agree()

@@ -45,7 +45,7 @@ func startMap(t *testing.T, network *memnet.Network, name string) *original.Map[
 
 func TestReadingLeavesDumpUnchanged(t *testing.T) {
 	t.Parallel()
-	from := attached(t, new(original.Map[string]))
+	from := attach(t, new(original.Map[string]))
 	for i := range 100 {
 		if err := from.Set(t.Context(), fmt.Sprint(i), strings.Repeat("v", 2000)); err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestReadingLeavesDumpUnchanged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		to := attached(t, new(original.Map[string]))
+		to := attach(t, new(original.Map[string]))
 		if err := to.Sync(t.Context(), tt.wrap(f), tt.cfg); (err == nil) != (tt.keys > 0) || to.Len() != tt.keys {
 			t.Errorf("%s: got %d keys and %v, want %d keys", name, to.Len(), err, tt.keys)
 		}
@@ -88,7 +88,7 @@ func TestReadingLeavesDumpUnchanged(t *testing.T) {
 		}
 	}
 	buffer := bytes.NewBufferString(unmarked)
-	if err := attached(t, new(original.Map[string])).Sync(t.Context(), buffer, original.SyncConfig{ReadOnly: true}); err != nil || buffer.Len() > 0 {
+	if err := attach(t, new(original.Map[string])).Sync(t.Context(), buffer, original.SyncConfig{ReadOnly: true}); err != nil || buffer.Len() > 0 {
 		t.Errorf("got %v, and the buffer holds %.80q", err, buffer)
 	}
 }
@@ -100,10 +100,10 @@ func TestReadOnlyAnswersWrappedPeer(t *testing.T) {
 		here, there := net.Pipe()
 		defer here.Close()
 		go func() {
-			fmt.Fprintln(there, greeting)
+			fmt.Fprintln(there, peerHeader)
 			r := bufio.NewReader(there)
 			if _, err := r.ReadString('\n'); err == nil {
-				fmt.Fprintf(there, "%s\n%s\n", `[["k","v"],1,"X"]`, inSync)
+				fmt.Fprintf(there, "%s\n%s\n", `[["k","v"],1,"X"]`, syncLine)
 			}
 			_, _ = io.Copy(io.Discard, r)
 		}()
@@ -169,7 +169,7 @@ func TestSyncWaitsUntilCaughtUp(t *testing.T) {
 			if m.Len() != 0 {
 				t.Fatal("the node has caught up too early for this test")
 			}
-			if got, err := hears(t, m, cfg, greeting, inSync); err != nil || len(got) != 2 {
+			if got, err := exchange(t, m, cfg, peerHeader, syncLine); err != nil || len(got) != 2 {
 				t.Errorf("%+v: sent %q, %v; want the update and the marker", cfg, got, err)
 			}
 		})

@@ -94,7 +94,7 @@ func unescape(line []byte) []byte {
 }
 
 // unquote decodes a valid JSON string, and preserves lone surrogates.
-func text(b []byte) string {
+func unquote(b []byte) string {
 	in := b[1 : len(b)-1]
 	valid := utf8.Valid(in)
 	if valid && bytes.IndexByte(in, '\\') < 0 {
@@ -146,14 +146,14 @@ func quote(name string) (json.RawMessage, error) {
 	for _, unit := range units(name) {
 		b = appendEscape(b, rune(unit))
 	}
-	if b = append(b, '"'); text(b) != name {
+	if b = append(b, '"'); unquote(b) != name {
 		return nil, fmt.Errorf("the name %.80q: %w", name, errInvalidText)
 	}
 	return b, nil
 }
 
-// object encodes a map whose keys are names. The keys are sorted, as encoding/json sorts them.
-func object[V any](m map[string]V) (json.RawMessage, error) {
+// encodeObject encodes a map whose keys are names. The keys are sorted, as encoding/json sorts them.
+func encodeObject[V any](m map[string]V) (json.RawMessage, error) {
 	b := []byte{'{'}
 	for i, name := range slices.Sorted(maps.Keys(m)) {
 		key, err := quote(name)

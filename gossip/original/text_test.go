@@ -62,7 +62,7 @@ func TestNonASCIIText(t *testing.T) {
 func TestNonASCIITextReachesPeer(t *testing.T) {
 	t.Parallel()
 	p := startPeers(t)
-	m := attached(t, new(original.Map[any]))
+	m := attach(t, new(original.Map[any]))
 	want := map[string]any{}
 	for i := range 20 {
 		key, value := fmt.Sprint("鍵", i), strings.Repeat("日本語😀", 5000)
@@ -71,9 +71,9 @@ func TestNonASCIITextReachesPeer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.ask("create", "A", "model")
-	p.ask("connect", "A", serve(t, func(c net.Conn) error { return m.Sync(t.Context(), c, original.SyncConfig{Live: true}) }))
-	if got := p.ask("state", "A"); !reflect.DeepEqual(got, want) {
+	p.call("create", "A", "model")
+	p.call("connect", "A", serve(t, func(c net.Conn) error { return m.Sync(t.Context(), c, original.SyncConfig{Live: true}) }))
+	if got := p.call("state", "A"); !reflect.DeepEqual(got, want) {
 		t.Error("the peer shows damaged text")
 	}
 }
@@ -81,16 +81,16 @@ func TestNonASCIITextReachesPeer(t *testing.T) {
 // Names that differ only in a lone surrogate stay distinct: keys, sources, rows, and columns.
 func TestLoneSurrogates(t *testing.T) {
 	t.Parallel()
-	m := attached(t, new(original.Map[json.RawMessage]))
+	m := attach(t, new(original.Map[json.RawMessage]))
 	updates := []string{`[["\ud83d","\udc00"],1,"\ud800"]`, `[["\ud83e","b"],1,"\ud801"]`, `[["\ufffd","c"],1,"\ufffd"]`}
-	if _, err := hears(t, m, original.SyncConfig{}, slices.Concat([]string{greeting}, updates, []string{inSync})...); err != nil || m.Len() != 3 {
+	if _, err := exchange(t, m, original.SyncConfig{}, slices.Concat([]string{peerHeader}, updates, []string{syncLine})...); err != nil || m.Len() != 3 {
 		t.Fatalf("got %d keys and %v, want 3 keys", m.Len(), err)
 	}
 	if got, _ := m.Get("\xed\xa0\xbd"); string(got) != `"\udc00"` {
 		t.Errorf("got the value %s, want it unchanged", got)
 	}
-	got, err := hears(t, m, original.SyncConfig{}, `{"id":"X","clock":{"\ud801":1}}`, inSync)
-	if want := []string{updates[0], updates[2], inSync}; err != nil || !slices.Equal(got, want) {
+	got, err := exchange(t, m, original.SyncConfig{}, `{"id":"X","clock":{"\ud801":1}}`, syncLine)
+	if want := []string{updates[0], updates[2], syncLine}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("sent %q, %v; want %q", got, err, want)
 	}
 	for key := range m.All() {
@@ -102,8 +102,8 @@ func TestLoneSurrogates(t *testing.T) {
 		t.Errorf("%d keys remain after deleting all", m.Len())
 	}
 
-	doc := attached(t, new(original.Doc))
-	_, err = hears(t, doc, original.SyncConfig{}, greeting, `[["\ud83d",{"\ud83d":1}],1,"X"]`, `[["\ud83d",{"\ud83e":2}],2,"X"]`, `[["\ud83e",{"a":3}],3,"X"]`, inSync)
+	doc := attach(t, new(original.Doc))
+	_, err = exchange(t, doc, original.SyncConfig{}, peerHeader, `[["\ud83d",{"\ud83d":1}],1,"X"]`, `[["\ud83d",{"\ud83e":2}],2,"X"]`, `[["\ud83e",{"a":3}],3,"X"]`, syncLine)
 	row, _ := doc.Get("\xed\xa0\xbd")
 	if err = errors.Join(err, doc.Set(t.Context(), "copy", row)); err != nil || doc.Len() != 3 || len(row) != 2 {
 		t.Fatalf("got %d rows, the row %q, and %v; want 3 rows and 2 columns", doc.Len(), row, err)
@@ -121,8 +121,8 @@ func TestInvalidUTF8IsRefused(t *testing.T) {
 	t.Parallel()
 	const bad = "caf\xe9"
 	ctx := t.Context()
-	m, doc, events := attached(t, new(original.Map[any])), attached(t, new(original.Doc)), attached(t, new(original.Events))
-	_, fromPeer := hears(t, m, original.SyncConfig{}, greeting, `[["`+bad+`",1],1,"X"]`, inSync)
+	m, doc, events := attach(t, new(original.Map[any])), attach(t, new(original.Doc)), attach(t, new(original.Events))
+	_, fromPeer := exchange(t, m, original.SyncConfig{}, peerHeader, `[["`+bad+`",1],1,"X"]`, syncLine)
 	for what, err := range map[string]error{
 		"key":           m.Set(ctx, bad, 1),
 		"deleted key":   m.Delete(ctx, bad),

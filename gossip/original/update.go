@@ -14,9 +14,9 @@ import (
 )
 
 // illegalName is the name that the npm module rejects for keys, rows, events, and sources.
-const illegal = "__proto__"
+const illegalName = "__proto__"
 
-var errNoUpdate = errors.New("original: an update must have the form [change, timestamp, source]")
+var errInvalidUpdate = errors.New("original: an update must have the form [change, timestamp, source]")
 
 // update is an update of the JavaScript protocol: a change, identified by its timestamp and source.
 type update struct {
@@ -27,7 +27,7 @@ type update struct {
 }
 
 // parsePeerLine parses an update that a peer has sent. The result does not alias line.
-func receive(line []byte) (update, error) {
+func parsePeerLine(line []byte) (update, error) {
 	var compact bytes.Buffer
 	compact.Grow(len(line))
 	if err := json.Compact(&compact, line); err != nil {
@@ -39,23 +39,23 @@ func receive(line []byte) (update, error) {
 // parse parses an update in compact JSON. The result aliases line.
 func parse(line []byte) (update, error) {
 	if !json.Valid(line) {
-		return update{}, errNoUpdate
+		return update{}, errInvalidUpdate
 	}
 	parts := elements(line)
 	change, timestamp, quoted := parts.next(), parts.next(), parts.next()
 	if quoted == nil || quoted[0] != '"' {
-		return update{}, errNoUpdate
+		return update{}, errInvalidUpdate
 	}
-	time, ok := number(timestamp)
-	source := text(quoted)
-	if !ok || source == illegal {
-		return update{}, errNoUpdate
+	time, ok := parseNumber(timestamp)
+	source := unquote(quoted)
+	if !ok || source == illegalName {
+		return update{}, errInvalidUpdate
 	}
 	return update{line, change, time, source}, nil
 }
 
-// number decodes a valid JSON value, and reports whether it is a number that a float64 can hold.
-func number(b json.RawMessage) (float64, bool) {
+// parseNumber decodes a valid JSON value, and reports whether it is a number that a float64 can hold.
+func parseNumber(b json.RawMessage) (float64, bool) {
 	if b[0] != '-' && (b[0] < '0' || b[0] > '9') {
 		return 0, false // ParseFloat would copy the value into its error
 	}
@@ -69,12 +69,12 @@ func newUpdate(change any, time float64, source string) (update, error) {
 	if err != nil {
 		return update{}, fmt.Errorf("original: %w", err)
 	}
-	return stamp(b, time, source)
+	return newRawUpdate(b, time, source)
 }
 
 // newRawUpdate is like newUpdate for a change that is already compact JSON. It copies the change
 // only once.
-func stamp(change json.RawMessage, time float64, source string) (update, error) {
+func newRawUpdate(change json.RawMessage, time float64, source string) (update, error) {
 	origin, err := encode([]any{time, source})
 	if err != nil {
 		return update{}, fmt.Errorf("original: %w", err)
@@ -101,7 +101,7 @@ func isNull(b []byte) bool { return string(b) == "null" }
 
 // splitChange splits a change into its first element, a name, and the remaining elements. As in
 // JavaScript, a name that is a number, true, false, or null is converted to a string.
-func named(change json.RawMessage) (name string, rest list, err error) {
+func splitChange(change json.RawMessage) (name string, rest list, err error) {
 	rest = elements(change)
 	first := rest.next()
 	if first == nil {
@@ -109,13 +109,13 @@ func named(change json.RawMessage) (name string, rest list, err error) {
 	}
 	switch first[0] {
 	case '"':
-		name = text(first)
+		name = unquote(first)
 	case '[', '{':
 		return "", nil, fmt.Errorf("original: %.80s is not a valid name", first)
 	default:
 		name = string(first)
 	}
-	if name == illegal {
+	if name == illegalName {
 		return "", nil, fmt.Errorf("original: the name %q is not allowed", name)
 	}
 	return name, rest, nil
@@ -123,12 +123,12 @@ func named(change json.RawMessage) (name string, rest list, err error) {
 
 // An entry is a decoded update that a document retains.
 type entry struct {
-	update  *model.Update // its value is the update's line
-	name    string        // the key, row, or event
-	time    float64
-	source  string
-	columns []string // the columns that it sets, sorted; nil if it replaces the whole value
-	repeats bool     // the model already had a copy when this one was applied
+	update    *model.Update // its value is the update's line
+	name      string        // the key, row, or event
+	time      float64
+	source    string
+	columns   []string // the columns that it sets, sorted; nil if it replaces the whole value
+	duplicate bool     // the model already had a copy when this one was applied
 }
 
 // compare orders updates as the npm module crdt does: by timestamp, then by source. Copies of one
@@ -165,7 +165,7 @@ func (e *entry) covers(columns json.RawMessage) bool {
 		return true
 	}
 	for key := range members(columns) {
-		if e.lacks(text(key)) {
+		if e.lacks(unquote(key)) {
 			return false
 		}
 	}

@@ -10,7 +10,7 @@ func TestCompareStringsFollowsUTF16(t *testing.T) {
 	var names []string
 	for _, a := range parts {
 		for _, b := range parts {
-			names = append(names, text([]byte(`"`+a+b+`"`)), text([]byte(`"`+a+b+`😀😀a"`)))
+			names = append(names, unquote([]byte(`"`+a+b+`"`)), unquote([]byte(`"`+a+b+`😀😀a"`)))
 		}
 	}
 	for _, a := range names {

@@ -9,24 +9,24 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var _ model.Watcher = (*tail)(nil)
+var _ model.Watcher = (*watcher)(nil)
 
 // pendingSlack is the number of updates that a watcher may queue beyond twice the size of the
 // document. Past that, it drops the superseded ones.
-const slack = 1024
+const pendingSlack = 1024
 
 // A watcher queues updates for one consumer: first all existing ones, then new ones as they are
 // applied. The updates of each source are in ascending order.
-type tail struct {
+type watcher struct {
 	doc     *document
-	began   bool // Take has been called
+	started bool // Take has been called
 	first   bool // taken holds the initial updates
 	pending []*model.Update
 	taken   []*model.Update
 }
 
 // Start implements [model.Watcher].
-func (t *tail) Start() {
+func (t *watcher) Start() {
 	t.pending = make([]*model.Update, 0, t.doc.count)
 	for _, group := range t.doc.names { // order: next sorts them
 		for _, e := range group {
@@ -36,43 +36,43 @@ func (t *tail) Start() {
 }
 
 // Note implements [model.Watcher].
-func (t *tail) Note(c model.Change) {
-	if c.New == nil || t.repeats(c.New) {
+func (t *watcher) Note(c model.Change) {
+	if c.New == nil || t.isDuplicate(c.New) {
 		return
 	}
 	t.pending = append(t.pending, c.New)
-	if len(t.pending) > 2*t.doc.count+slack {
+	if len(t.pending) > 2*t.doc.count+pendingSlack {
 		t.pending = slices.DeleteFunc(t.pending, t.isGone)
 	}
 }
 
 // isDuplicate reports whether the document already had another copy of u when u was applied.
-func (t *tail) repeats(u *model.Update) bool {
+func (t *watcher) isDuplicate(u *model.Update) bool {
 	e, ok := t.doc.read(u)
-	return ok && slices.ContainsFunc(t.doc.names[e.name], func(o *entry) bool { return o.update.Dot == u.Dot && o.repeats })
+	return ok && slices.ContainsFunc(t.doc.names[e.name], func(o *entry) bool { return o.update.Dot == u.Dot && o.duplicate })
 }
 
 // isGone reports whether the document no longer has any copy of u.
-func (t *tail) isGone(u *model.Update) bool {
+func (t *watcher) isGone(u *model.Update) bool {
 	e, ok := t.doc.read(u)
 	return !ok || !slices.ContainsFunc(t.doc.names[e.name], func(o *entry) bool { return bytes.Equal(o.update.Value, u.Value) })
 }
 
 // Take implements [model.Watcher]. The first call always returns true, even if the document is
 // empty.
-func (t *tail) Take() bool {
-	some := !t.began || len(t.pending) > 0
-	t.first, t.began = !t.began, true
+func (t *watcher) Take() bool {
+	some := !t.started || len(t.pending) > 0
+	t.first, t.started = !t.started, true
 	t.taken, t.pending = t.pending, nil
 	return some
 }
 
 // Len implements [model.Watcher].
-func (t *tail) Len() int { return len(t.pending) + len(t.taken) }
+func (t *watcher) Len() int { return len(t.pending) + len(t.taken) }
 
 // next decodes the updates from the last Take. It leaves the length of t.taken unchanged, because
 // Len may run concurrently.
-func (t *tail) next() []*entry {
+func (t *watcher) next() []*entry {
 	all := make([]*entry, 0, len(t.taken))
 	for i, u := range t.taken {
 		t.taken[i] = nil // allow garbage collection
@@ -93,7 +93,7 @@ func (d *document) watch(ctx context.Context) iter.Seq[*entry] {
 		if d.host == nil {
 			return
 		}
-		t := &tail{doc: d}
+		t := &watcher{doc: d}
 		for range d.host.Watch(ctx, t) {
 			for _, e := range t.next() {
 				if ctx.Err() != nil || !yield(e) {

@@ -68,7 +68,7 @@ func (d *document) put(tx *model.Tx, change json.RawMessage, after float64) erro
 	self := d.self.Self().String()
 	after = max(after, d.issued, d.sources[self].time)
 	at := max(float64(d.now().UnixMicro())/1000, math.Nextafter(after, math.Inf(1)))
-	u, err := stamp(change, at, self)
+	u, err := newRawUpdate(change, at, self)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (d *document) receive(ctx context.Context, updates []update) error {
 				continue
 			}
 			batch[u.source] = u.time
-			if err := d.take(tx, u, l); err != nil {
+			if err := d.accept(tx, u, l); err != nil {
 				return err
 			}
 		}
@@ -122,7 +122,7 @@ func (d *document) lacksAny(updates []update) bool {
 //
 // JavaScript peers ignore an update if they have a later one from the same source. The update
 // therefore depends on l, so that all nodes apply the two in order, whichever nodes wrote them.
-func (d *document) take(tx *model.Tx, u update, l latest) error {
+func (d *document) accept(tx *model.Tx, u update, l latest) error {
 	name, columns, err := d.scope(u)
 	if err != nil {
 		return nil // the npm module drops it too
@@ -130,7 +130,7 @@ func (d *document) take(tx *model.Tx, u update, l latest) error {
 	// The columns stay encoded, because the host has not yet checked the size of the update.
 	e := &entry{update: new(model.Update), name: name, time: u.time, source: u.source}
 	for _, o := range d.names[name] {
-		if d.ties(o, u) {
+		if d.conflicts(o, u) {
 			// Of two changes with the same timestamp, peers keep the one that they saw last.
 			// Writing the winner again with a later timestamp makes them agree.
 			if winner, err := parse(o.update.Value); err == nil && o.compare(e) > 0 {
@@ -152,7 +152,7 @@ func (d *document) take(tx *model.Tx, u update, l latest) error {
 
 // conflicts reports whether o replaces the whole value, and u is a different change with the same
 // timestamp from another source.
-func (d *document) ties(o *entry, u update) bool {
+func (d *document) conflicts(o *entry, u update) bool {
 	if o.time != u.time || o.source == u.source || o.columns != nil {
 		return false
 	}

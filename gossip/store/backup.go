@@ -22,7 +22,7 @@ type Backup struct {
 // NewBackup writes a backup header to w and returns the Backup. It uses only cfg.Rand, which is
 // required, and cfg.Release.
 func NewBackup(w io.Writer, cfg Config) (*Backup, error) {
-	b := &Backup{w: w, header: header{file: file{kind: backupKind}, line: cfg.Rand(), release: cfg.Release}}
+	b := &Backup{w: w, header: header{file: file{kind: backupKind}, chain: cfg.Rand(), release: cfg.Release}}
 	if _, err := w.Write(b.encode()); err != nil {
 		return nil, fmt.Errorf("store: write backup: %w", err)
 	}
@@ -45,8 +45,8 @@ func (b *Backup) write(records []byte) error {
 	if int64(len(records)) > maxRecords {
 		return fmt.Errorf("store: a part of %d bytes does not fit into a frame", len(records))
 	}
-	b.frame = append(append(b.frame[:0], make([]byte, frameLen)...), records...)
-	seal(b.frame, b.tag(), b.frames)
+	b.frame = append(append(b.frame[:0], make([]byte, frameHeaderLen)...), records...)
+	putFrameHeader(b.frame, b.tag(), b.frames)
 	b.frames++
 	if _, err := b.w.Write(b.frame); err != nil {
 		return fmt.Errorf("store: write backup: %w", err)
@@ -64,20 +64,20 @@ func Restore(files Files, cfg Config, backup io.Reader, change func(records []by
 	if cfg.Rand == nil {
 		return errors.New("store: Config.Rand is required")
 	}
-	all, err := list(files)
+	all, err := listFiles(files)
 	if err != nil {
 		return err
 	}
 	s := &Store{files: files, cfg: cfg.withDefaults()}
 	for _, f := range all {
-		if f.kind == snapshotKind && !f.fresh {
+		if f.kind == snapshotKind && !f.temp {
 			return fmt.Errorf("%w: %v", ErrExists, f)
 		}
 		s.number = max(s.number, f.number)
 	}
-	s.clear()
+	s.resetPending()
 	r := reader{files: files}
-	err = s.begin(&r, all, func(p *Snapshot) error {
+	err = s.initialize(&r, all, func(p *Snapshot) error {
 		r.load = func(records []byte) error {
 			records, err := change(records)
 			if err != nil {
@@ -107,14 +107,14 @@ func (r *reader) backup(in io.Reader) error {
 	f := file{kind: backupKind}
 	b := make([]byte, headerLen)
 	n, err := io.ReadFull(in, b)
-	if err != nil && !isEnd(err) {
+	if err != nil && !isEOF(err) {
 		return fmt.Errorf("store: read %v: %w", f, err)
 	}
 	if known := min(n, len(backupMagic)); string(b[:known]) != backupMagic[:known] {
 		return badBackup("this is not a backup")
 	}
 	if n < headerLen {
-		return cutOff(f, int64(n))
+		return truncated(f, int64(n))
 	}
 	h, err := decodeHeader(f, b)
 	if err != nil {

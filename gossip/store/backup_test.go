@@ -11,7 +11,7 @@ import (
 )
 
 // newBackup returns a backup that has the given parts.
-func backUp(t *testing.T, parts ...string) []byte {
+func newBackup(t *testing.T, parts ...string) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	b, err := store.NewBackup(&out, store.Config{Rand: rand.New(rand.NewSource(1)).Uint64, Release: "v7.8.9"})
@@ -38,7 +38,7 @@ func restore(files store.Files, backup []byte) error {
 // Restore stores the transformed parts of a backup, and never overwrites a store.
 func TestBackup(t *testing.T) {
 	disk := newDisk()
-	backup := backUp(t, "a", "", "b", "c")
+	backup := newBackup(t, "a", "", "b", "c")
 	if err := restore(disk, backup); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestBackup(t *testing.T) {
 // Restore rejects a backup that is truncated or corrupt at any byte, and can then be retried in the
 // same directory.
 func TestDamagedBackup(t *testing.T) {
-	backup := backUp(t, "first", "second")
+	backup := newBackup(t, "first", "second")
 	disk := newDisk()
 	for i := range backup {
 		if err := restore(disk, backup[:i]); !errors.Is(err, store.ErrDamaged) {
@@ -75,7 +75,7 @@ func TestDamagedBackup(t *testing.T) {
 
 // After a power failure during Restore, either the store is complete or Restore can be retried.
 func TestRestoreFails(t *testing.T) {
-	backup := backUp(t, "a", "b")
+	backup := newBackup(t, "a", "b")
 	for calls := 1; calls < 30; calls++ {
 		disk := newDisk()
 		disk.Power = calls
@@ -94,7 +94,7 @@ func TestRestoreFails(t *testing.T) {
 // The error says whether the input is truncated, corrupt, or not a backup, and does not blame the
 // store.
 func TestBadBackup(t *testing.T) {
-	backup := backUp(t, "first", "second")
+	backup := newBackup(t, "first", "second")
 	part := 128 + 24 + len("first") // offset of the second part
 	flipped := func(at int) []byte {
 		b := bytes.Clone(backup)
@@ -128,8 +128,8 @@ func TestBadBackup(t *testing.T) {
 }
 
 // A failed attempt to create a store leaves no files, and can be retried.
-func TestNothingLeft(t *testing.T) {
-	backup := backUp(t, "first", "second")
+func TestFailedCreationLeavesNoFiles(t *testing.T) {
+	backup := newBackup(t, "first", "second")
 	empty := func(what string, disk *storetest.Disk, err error) {
 		t.Helper()
 		if names, _ := disk.Names(); err == nil || len(names) > 0 {

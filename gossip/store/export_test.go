@@ -6,13 +6,13 @@ import (
 )
 
 // FixChecksums recomputes all checksums of a file, so that they no longer detect corruption.
-func Reseal(b []byte) {
+func FixChecksums(b []byte) {
 	if len(b) < headerLen {
 		return
 	}
 	binary.LittleEndian.PutUint32(b[atSum:], crc32.Checksum(b[:atSum], castagnoli))
 	tag := binary.LittleEndian.Uint64(b[headerLen:])
-	for b = b[headerLen:]; len(b) >= frameLen && binary.LittleEndian.Uint64(b) == tag && frameSize(b) <= int64(len(b)); b = b[frameSize(b):] {
-		binary.LittleEndian.PutUint32(b[20:], frameSum(b[:frameLen], b[frameLen:frameSize(b)]))
+	for b = b[headerLen:]; len(b) >= frameHeaderLen && binary.LittleEndian.Uint64(b) == tag && frameSize(b) <= int64(len(b)); b = b[frameSize(b):] {
+		binary.LittleEndian.PutUint32(b[20:], frameSum(b[:frameHeaderLen], b[frameHeaderLen:frameSize(b)]))
 	}
 }

@@ -60,13 +60,13 @@ const (
 var prefixes = map[kind]string{logKind: "log-", snapshotKind: "snap-"}
 
 // tempSuffix ends the name of a file that is still being written. Open never loads such a file.
-const fresh = ".new"
+const tempSuffix = ".new"
 
 // file is the parsed name of a log or snapshot.
 type file struct {
 	kind   kind
 	number uint64
-	fresh  bool
+	temp   bool
 }
 
 func (f file) String() string {
@@ -74,20 +74,20 @@ func (f file) String() string {
 		return "backup"
 	}
 	name := fmt.Sprintf("%s%08d", prefixes[f.kind], f.number)
-	if f.fresh {
-		name += fresh
+	if f.temp {
+		name += tempSuffix
 	}
 	return name
 }
 
 // parseName parses a file name. It returns false for any name but that of a log or snapshot,
 // because the directory may contain other files.
-func parse(name string) (f file, ok bool) {
-	rest, isFresh := strings.CutSuffix(name, fresh)
+func parseName(name string) (f file, ok bool) {
+	rest, isTemp := strings.CutSuffix(name, tempSuffix)
 	for _, k := range []kind{logKind, snapshotKind} {
 		if digits, found := strings.CutPrefix(rest, prefixes[k]); found {
 			n, err := strconv.ParseUint(digits, 10, 64)
-			f = file{kind: k, number: n, fresh: isFresh}
+			f = file{kind: k, number: n, temp: isTemp}
 			return f, err == nil && f.String() == name
 		}
 	}
@@ -95,14 +95,14 @@ func parse(name string) (f file, ok bool) {
 }
 
 // listFiles returns the store's logs and snapshots, including temporary ones.
-func list(files Files) ([]file, error) {
+func listFiles(files Files) ([]file, error) {
 	names, err := files.Names()
 	if err != nil {
 		return nil, fmt.Errorf("store: list files: %w", err)
 	}
 	var all []file
 	for _, name := range names {
-		if f, ok := parse(name); ok {
+		if f, ok := parseName(name); ok {
 			all = append(all, f)
 		}
 	}
@@ -111,8 +111,8 @@ func list(files Files) ([]file, error) {
 
 // removeFiles removes the files for which old returns true. It durably removes snapshots first,
 // because a crash must not leave a snapshot without its logs.
-func remove(files Files, old func(file) bool) error {
-	all, err := list(files)
+func removeFiles(files Files, old func(file) bool) error {
+	all, err := listFiles(files)
 	if err != nil {
 		return err
 	}
@@ -138,8 +138,8 @@ func remove(files Files, old func(file) bool) error {
 }
 
 // createTemp creates a file under its temporary name and writes its header.
-func create(files Files, h header, size int64) (File, error) {
-	h.fresh = true
+func createTemp(files Files, h header, size int64) (File, error) {
+	h.temp = true
 	w, err := files.Create(h.file.String(), size)
 	if err != nil {
 		return nil, fmt.Errorf("store: create %v: %w", h.file, err)
@@ -154,7 +154,7 @@ func create(files Files, h header, size int64) (File, error) {
 // discard closes and removes a temporary file. If that fails, the next snapshot or Open removes it.
 func discard(files Files, f file, w File) {
 	w.Close()
-	f.fresh = true
+	f.temp = true
 	_ = files.Remove(f.String())
 }
 
@@ -195,7 +195,7 @@ func publishOpen(files Files, f file, w File) (File, error) {
 // rename durably gives a temporary file its final name.
 func rename(files Files, f file) error {
 	from := f
-	from.fresh = true
+	from.temp = true
 	if err := files.Rename(from.String(), f.String()); err != nil {
 		return fmt.Errorf("store: rename %v: %w", from, err)
 	}

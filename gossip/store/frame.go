@@ -9,18 +9,18 @@ import (
 
 // frameHeaderLen is the length of the fields that precede a frame's records: the tag (8 bytes), the
 // mark (8), the length (4), and the checksum (4).
-const frameLen = 24
+const frameHeaderLen = 24
 
 // maxRecords is the maximum total size of the records in one frame, in bytes.
 const maxRecords = math.MaxUint32
 
 // putFrameHeader fills in the first frameHeaderLen bytes of frame. The records must already follow
 // them.
-func seal(frame []byte, tag, mark uint64) {
+func putFrameHeader(frame []byte, tag, mark uint64) {
 	binary.LittleEndian.PutUint64(frame, tag)
 	binary.LittleEndian.PutUint64(frame[8:], mark)
-	binary.LittleEndian.PutUint32(frame[16:], uint32(len(frame)-frameLen))
-	binary.LittleEndian.PutUint32(frame[20:], frameSum(frame[:frameLen], frame[frameLen:]))
+	binary.LittleEndian.PutUint32(frame[16:], uint32(len(frame)-frameHeaderLen))
+	binary.LittleEndian.PutUint32(frame[20:], frameSum(frame[:frameHeaderLen], frame[frameHeaderLen:]))
 }
 
 // frameSum returns the checksum of a frame. It covers the records, and the header except for the
@@ -37,27 +37,27 @@ type frame struct {
 }
 
 // size returns the encoded size of the frame.
-func (f frame) size() int64 { return frameLen + int64(len(f.records)) }
+func (f frame) size() int64 { return frameHeaderLen + int64(len(f.records)) }
 
 // frameSize returns the encoded size of the frame whose header is at the start of b.
-func frameSize(b []byte) int64 { return frameLen + int64(binary.LittleEndian.Uint32(b[16:])) }
+func frameSize(b []byte) int64 { return frameHeaderLen + int64(binary.LittleEndian.Uint32(b[16:])) }
 
 // readFrame decodes the frame at the start of b, and reports whether it is complete and intact.
 func readFrame(b []byte, tag uint64) (f frame, ok bool) {
-	if len(b) < frameLen || binary.LittleEndian.Uint64(b) != tag {
+	if len(b) < frameHeaderLen || binary.LittleEndian.Uint64(b) != tag {
 		return f, false
 	}
 	size := frameSize(b)
 	if size > int64(len(b)) {
 		return f, false
 	}
-	f = frame{mark: binary.LittleEndian.Uint64(b[8:]), records: b[frameLen:size:size]}
+	f = frame{mark: binary.LittleEndian.Uint64(b[8:]), records: b[frameHeaderLen:size:size]}
 	return f, binary.LittleEndian.Uint32(b[20:]) == frameSum(b, f.records)
 }
 
 // syncedBeyond reports whether an intact frame anywhere in b shows that its log was durable beyond
 // the offset at.
-func marked(b []byte, tag uint64, at int64) bool {
+func syncedBeyond(b []byte, tag uint64, at int64) bool {
 	begin := binary.LittleEndian.AppendUint64(nil, tag)
 	for {
 		i := bytes.Index(b, begin)

@@ -17,8 +17,8 @@ const headerLen = 128
 const (
 	atFormat  = 8
 	atNumber  = 16
-	atLine    = 24
-	atBefore  = 32
+	atChain   = 24
+	atPrev    = 32
 	atEnd     = 40
 	atDurable = 48
 	atRelease = 56
@@ -33,7 +33,7 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // position is an offset in a log, at the end of a frame or of the header.
-type place struct {
+type position struct {
 	number uint64 // the log's number, or 0 for no log
 	end    int64
 }
@@ -41,15 +41,15 @@ type place struct {
 // header is the decoded header of a log, snapshot, or backup.
 type header struct {
 	file
-	line    uint64 // random ID shared by a snapshot and the logs that continue it
-	before  place  // log: the end of the previous log; snapshot: how far the logs must reach
-	durable int64  // log: the offset up to which it was durable when it got its final name
-	release string // the release that wrote the file
+	chain   uint64   // random ID shared by a snapshot and the logs that continue it
+	prev    position // log: the end of the previous log; snapshot: how far the logs must reach
+	durable int64    // log: the offset up to which it was durable when it got its final name
+	release string   // the release that wrote the file
 }
 
 // tag returns the value that starts each frame of the file.
 func (h *header) tag() uint64 {
-	tag := h.line + 2*h.number
+	tag := h.chain + 2*h.number
 	if h.kind == snapshotKind {
 		tag++
 	}
@@ -62,9 +62,9 @@ func (h *header) encode() []byte {
 	b[len(magic)] = byte(h.kind)
 	binary.LittleEndian.PutUint32(b[atFormat:], format)
 	binary.LittleEndian.PutUint64(b[atNumber:], h.number)
-	binary.LittleEndian.PutUint64(b[atLine:], h.line)
-	binary.LittleEndian.PutUint64(b[atBefore:], h.before.number)
-	binary.LittleEndian.PutUint64(b[atEnd:], uint64(h.before.end))
+	binary.LittleEndian.PutUint64(b[atChain:], h.chain)
+	binary.LittleEndian.PutUint64(b[atPrev:], h.prev.number)
+	binary.LittleEndian.PutUint64(b[atEnd:], uint64(h.prev.end))
 	binary.LittleEndian.PutUint64(b[atDurable:], uint64(h.durable))
 	copy(b[atRelease:atSum], h.release)
 	binary.LittleEndian.PutUint32(b[atSum:], crc32.Checksum(b[:atSum], castagnoli))
@@ -82,8 +82,8 @@ func decodeHeader(f file, b []byte) (*header, error) {
 		return nil, fmt.Errorf("%w: %v was written by release %s in format %d, but this release reads formats up to %d; upgrade to read it", ErrNewer, f, release, n, format)
 	}
 	h := &header{
-		file: f, line: binary.LittleEndian.Uint64(b[atLine:]), release: release,
-		before:  place{number: binary.LittleEndian.Uint64(b[atBefore:]), end: int64(binary.LittleEndian.Uint64(b[atEnd:]))},
+		file: f, chain: binary.LittleEndian.Uint64(b[atChain:]), release: release,
+		prev:    position{number: binary.LittleEndian.Uint64(b[atPrev:]), end: int64(binary.LittleEndian.Uint64(b[atEnd:]))},
 		durable: int64(binary.LittleEndian.Uint64(b[atDurable:])),
 	}
 	if kind(b[len(magic)]) != f.kind || binary.LittleEndian.Uint64(b[atNumber:]) != f.number {
@@ -108,7 +108,7 @@ func damaged(f file, at int64, what string) error {
 
 // truncated returns the ErrDamaged for a file that ends too early. The file is intact up to the
 // given number of bytes.
-func cutOff(f file, bytes int64) error {
+func truncated(f file, bytes int64) error {
 	if f.kind == backupKind {
 		return badBackup(fmt.Sprintf("the backup is incomplete: it was cut off after byte %d", bytes))
 	}

@@ -3,7 +3,7 @@ package store
 import "fmt"
 
 // logWriter appends frames to a log file.
-type log struct {
+type logWriter struct {
 	header
 	w      File
 	size   int64 // preallocated size
@@ -13,8 +13,8 @@ type log struct {
 
 // write fills in the header of frame and appends it to the log. After an error, the next frame
 // overwrites this one, so it must be at least as long.
-func (l *log) write(frame []byte) error {
-	seal(frame, l.tag(), uint64(l.synced))
+func (l *logWriter) write(frame []byte) error {
+	putFrameHeader(frame, l.tag(), uint64(l.synced))
 	if _, err := l.w.WriteAt(frame, l.end); err != nil {
 		return fmt.Errorf("store: write %v: %w", l.file, err)
 	}
@@ -23,7 +23,7 @@ func (l *log) write(frame []byte) error {
 }
 
 // sync makes all frames durable. After an error, any frame since the last sync may be lost.
-func (l *log) sync() error {
+func (l *logWriter) sync() error {
 	if l.synced == l.end {
 		return nil
 	}

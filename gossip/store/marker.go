@@ -14,11 +14,11 @@ const markerFormat = "newest-%08d-%016x-%d"
 // A marker is only a lower bound, and applies only to its own chain. It therefore stays true when a
 // release that ignores markers continues or replaces the store.
 type marker struct {
-	line uint64
-	place
+	chain uint64
+	position
 }
 
-func (m marker) String() string { return fmt.Sprintf(markerFormat, m.number, m.line, m.end) }
+func (m marker) String() string { return fmt.Sprintf(markerFormat, m.number, m.chain, m.end) }
 
 // markers returns the markers in the directory.
 func markers(files Files) ([]marker, error) {
@@ -29,7 +29,7 @@ func markers(files Files) ([]marker, error) {
 	var all []marker
 	for _, name := range names {
 		var m marker
-		if _, err := fmt.Sscanf(name, markerFormat, &m.number, &m.line, &m.end); err == nil && m.String() == name {
+		if _, err := fmt.Sscanf(name, markerFormat, &m.number, &m.chain, &m.end); err == nil && m.String() == name {
 			all = append(all, m)
 		}
 	}
@@ -37,9 +37,9 @@ func markers(files Files) ([]marker, error) {
 }
 
 // furthest returns the marker that reaches furthest in a chain, or the zero marker if it has none.
-func furthest(all []marker, line uint64) (best marker) {
+func furthest(all []marker, chain uint64) (best marker) {
 	for _, m := range all {
-		if m.line == line && (m.number > best.number || m.number == best.number && m.end > best.end) {
+		if m.chain == chain && (m.number > best.number || m.number == best.number && m.end > best.end) {
 			best = m
 		}
 	}
@@ -47,12 +47,12 @@ func furthest(all []marker, line uint64) (best marker) {
 }
 
 // mark replaces all markers with one for p. The logs must already be durable up to p.
-func (s *Store) mark(p place) error {
+func (s *Store) mark(p position) error {
 	all, err := markers(s.files)
 	if err != nil {
 		return err
 	}
-	m := marker{s.line, p}
+	m := marker{s.chain, p}
 	if !slices.Contains(all, m) {
 		w, err := s.files.Create(m.String(), 0)
 		if err == nil {
@@ -77,8 +77,8 @@ func (s *Store) mark(p place) error {
 // markLog makes sure that a marker names the current log. An empty log is marked only if its chain
 // has no marker yet, so that Open can remove the logs of interrupted snapshots.
 func (s *Store) markLog() error {
-	if s.log == nil || s.marked.line == s.line && (s.marked.number == s.log.number || s.log.end == headerLen) {
+	if s.log == nil || s.marked.chain == s.chain && (s.marked.number == s.log.number || s.log.end == headerLen) {
 		return nil
 	}
-	return s.mark(place{number: s.log.number, end: headerLen})
+	return s.mark(position{number: s.log.number, end: headerLen})
 }

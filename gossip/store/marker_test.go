@@ -12,7 +12,7 @@ import (
 )
 
 // listFiles returns the names of the files that start with prefix, in order.
-func named(disk *storetest.Disk, prefix string) []string {
+func listFiles(disk *storetest.Disk, prefix string) []string {
 	names, _ := disk.Names()
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 }
@@ -38,12 +38,12 @@ func commit(t *testing.T, s *store.Store, all ...string) {
 // wantDamaged checks that Open reports damage to a file, and changes nothing.
 func wantDamaged(t *testing.T, disk *storetest.Disk, file string) {
 	t.Helper()
-	before := named(disk, "")
+	before := listFiles(disk, "")
 	_, err := store.Open(disk, store.Config{Rand: rand.Uint64}, func([]byte) error { return nil })
 	if !errors.Is(err, store.ErrDamaged) || !strings.Contains(err.Error(), file) {
 		t.Errorf("with %q: got %v, want ErrDamaged that names %s", before, err, file)
 	}
-	if after := named(disk, ""); !slices.Equal(before, after) {
+	if after := listFiles(disk, ""); !slices.Equal(before, after) {
 		t.Errorf("Open changed %q to %q", before, after)
 	}
 }
@@ -60,7 +60,7 @@ func TestNewestLogsAreMissing(t *testing.T) {
 				}
 			}
 			disk = disk.Crash()
-			logs := named(disk, "log-")
+			logs := listFiles(disk, "log-")
 			removeFiles(t, disk, logs[len(logs)-missing:]...)
 			wantDamaged(t, disk, logs[len(logs)-missing:][0][:len("log-0000000")])
 		}
@@ -80,11 +80,11 @@ func TestClosedLogIsTruncated(t *testing.T) {
 
 // A restored store has all its data in the snapshot.
 func TestOnlySnapshotIsMissing(t *testing.T) {
-	disk, backup := newDisk(), backUp(t, "a")
+	disk, backup := newDisk(), newBackup(t, "a")
 	if err := restore(disk, backup); err != nil {
 		t.Fatal(err)
 	}
-	removeFiles(t, disk, named(disk, "snap-")...)
+	removeFiles(t, disk, listFiles(disk, "snap-")...)
 	wantDamaged(t, disk, "snapshot")
 	if err := restore(disk, backup); err != nil {
 		t.Fatal(err)
@@ -100,10 +100,10 @@ func TestMarkersOfEarlierReleases(t *testing.T) {
 		disk := newDisk()
 		s, _ := open(t, disk, store.Config{LogSize: 1000})
 		commit(t, s, "a")
-		marker := named(disk, "newest-")[0]
+		marker := listFiles(disk, "newest-")[0]
 		s, _ = open(t, disk, store.Config{LogSize: 1000})
 		commit(t, s, "b")
-		removeFiles(t, disk, named(disk, "newest-")...)
+		removeFiles(t, disk, listFiles(disk, "newest-")...)
 		if left == "of another chain" {
 			marker = "newest-00000099-0123456789abcdef-128"
 		}

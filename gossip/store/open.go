@@ -22,7 +22,7 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if err := files.Sync(); err != nil {
 		return nil, fmt.Errorf("store: sync directory: %w", err)
 	}
-	all, err := list(files)
+	all, err := listFiles(files)
 	if err != nil {
 		return nil, err
 	}
@@ -31,11 +31,11 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 		return nil, err
 	}
 	s := &Store{files: files, cfg: cfg.withDefaults()}
-	s.clear()
+	s.resetPending()
 	newest := file{kind: snapshotKind}
 	for _, f := range all {
 		s.number = max(s.number, f.number)
-		if f.kind == snapshotKind && !f.fresh {
+		if f.kind == snapshotKind && !f.temp {
 			newest.number = max(newest.number, f.number)
 		}
 	}
@@ -44,7 +44,7 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 		if len(marks) > 0 {
 			return nil, fmt.Errorf("%w: the snapshot is missing, but %v shows that there was one", ErrDamaged, marks[0])
 		}
-		if err := s.begin(&r, all, func(*Snapshot) error { return nil }); err != nil {
+		if err := s.initialize(&r, all, func(*Snapshot) error { return nil }); err != nil {
 			return nil, err
 		}
 		return s, nil
@@ -53,7 +53,7 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	if err != nil {
 		return nil, err
 	}
-	s.line, s.base, s.marked = h.line, r.read, furthest(marks, h.line)
+	s.chain, s.snapshotSize, s.marked = h.chain, r.bytesRead, furthest(marks, h.chain)
 	logs, err := s.loadLogs(&r, all, h)
 	if err == nil && cfg.Loaded != nil {
 		err = cfg.Loaded()
@@ -69,38 +69,38 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 
 // loadLogs loads the logs that continue a snapshot, and prepares the store to continue them. It
 // returns the ends of the logs that are still needed, in order.
-func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]place, error) {
-	line, err := r.line(all, snapshot)
+func (s *Store) loadLogs(r *reader, all []file, snapshot *header) ([]position, error) {
+	chain, err := r.chain(all, snapshot)
 	if err != nil {
 		return nil, err
 	}
-	var logs []place
-	for i, next := range line[1:] {
-		if err := r.log(line[i].file, next.before.end); err != nil {
+	var logs []position
+	for i, next := range chain[1:] {
+		if err := r.log(chain[i].file, next.prev.end); err != nil {
 			return nil, err
 		}
-		logs = append(logs, next.before)
+		logs = append(logs, next.prev)
 	}
-	last := line[len(line)-1]
-	durable, end, err := r.lastLog(last.file, &s.waiting)
+	last := chain[len(chain)-1]
+	durable, end, err := r.lastLog(last.file, &s.pending)
 	if err != nil {
 		return nil, err
 	}
-	reached := place{number: last.number, end: end}
-	if err := cmp.Or(reached.covers(snapshot.before, snapshot.file), reached.covers(s.marked.place, s.marked)); err != nil {
+	reached := position{number: last.number, end: end}
+	if err := cmp.Or(reached.covers(snapshot.prev, snapshot.file), reached.covers(s.marked.position, s.marked)); err != nil {
 		return nil, err
 	}
-	if end == headerLen && last.number > max(snapshot.before.number, snapshot.number, s.marked.number) {
-		s.before = last.before // an interrupted snapshot left this empty log
+	if end == headerLen && last.number > max(snapshot.prev.number, snapshot.number, s.marked.number) {
+		s.prev = last.prev // an interrupted snapshot left this empty log
 		return logs, nil
 	}
-	s.before = place{number: last.number, end: durable}
+	s.prev = position{number: last.number, end: durable}
 	return append(logs, reached), nil
 }
 
 // covers returns ErrDamaged if logs that end at p do not reach want. The error names by, the file
 // that requires want.
-func (p place) covers(want place, by fmt.Stringer) error {
+func (p position) covers(want position, by fmt.Stringer) error {
 	f := file{kind: logKind, number: want.number}
 	switch {
 	case p.number < want.number:
@@ -113,21 +113,21 @@ func (p place) covers(want place, by fmt.Stringer) error {
 
 // reclaim removes all files except the snapshot and its logs, and releases the unused space at the
 // end of each log. It needs no free space, so it makes room on a disk that the store has filled.
-func (s *Store) reclaim(snapshot file, logs []place) error {
+func (s *Store) reclaim(snapshot file, logs []position) error {
 	needed := map[file]bool{snapshot: true}
 	for _, l := range logs {
 		needed[file{kind: logKind, number: l.number}] = true
 		trim(s.files, l)
 	}
-	if err := remove(s.files, func(f file) bool { return !needed[f] }); err != nil {
+	if err := removeFiles(s.files, func(f file) bool { return !needed[f] }); err != nil {
 		return err
 	}
 	s.free = freeSpace(s.files)
 	for _, l := range logs { // a short log counts at full size, which limits the number of files
 		s.logged += max(l.end, s.cfg.logSize(s.free))
 	}
-	if s.marked.number < s.before.number {
-		_ = s.mark(s.before) // the next commit that writes needs a marker too, and reports the error
+	if s.marked.number < s.prev.number {
+		_ = s.mark(s.prev) // the next commit that writes needs a marker too, and reports the error
 	}
 	return nil
 }
@@ -135,12 +135,12 @@ func (s *Store) reclaim(snapshot file, logs []place) error {
 // initialize creates a new store, and calls fill to add the parts of its first snapshot. It
 // tolerates the files of an earlier attempt that crashed, unless they contain records. After an
 // error, it removes the files that it created.
-func (s *Store) begin(r *reader, all []file, fill func(*Snapshot) error) error {
+func (s *Store) initialize(r *reader, all []file, fill func(*Snapshot) error) error {
 	for _, f := range all {
-		if f.fresh {
+		if f.temp {
 			continue
 		}
-		h, b, err := r.whole(f)
+		h, b, err := r.readFile(f)
 		if err != nil {
 			return err
 		}
@@ -158,8 +158,8 @@ func (s *Store) begin(r *reader, all []file, fill func(*Snapshot) error) error {
 		err = s.Publish(p)
 	}
 	if err != nil {
-		s.drop()
-		_ = remove(s.files, func(f file) bool { return f.number > before }) // on failure, the next attempt retries
+		s.dropLog()
+		_ = removeFiles(s.files, func(f file) bool { return f.number > before }) // on failure, the next attempt retries
 	}
 	return err
 }

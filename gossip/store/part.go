@@ -29,14 +29,14 @@ func (b badPart) Error() string { return string(b) }
 // reads them in pieces, and watches for the start of the next frame, which shows that the length is
 // too large.
 func readPart(in io.Reader, tag, n uint64) (frame, error) {
-	var p partial
+	var p partialFrame
 	if _, err := io.ReadFull(in, p.head[:]); err != nil {
 		return frame{}, err
 	}
 	if binary.LittleEndian.Uint64(p.head[:]) != tag || binary.LittleEndian.Uint64(p.head[8:]) != n {
 		return frame{}, corruptPart(n)
 	}
-	length := frameSize(p.head[:]) - frameLen
+	length := frameSize(p.head[:]) - frameHeaderLen
 	nextHead := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, tag), n+1)
 	next := int64(-1) // offset of the first nextHead in the records
 	var err error
@@ -56,7 +56,7 @@ func readPart(in io.Reader, tag, n uint64) (frame, error) {
 		}
 	}
 	switch {
-	case err != nil && !isEnd(err):
+	case err != nil && !isEOF(err):
 		return frame{}, err
 	case next >= 0 || p.hasLength(0): // the last frame is empty, and none follows it
 		return frame{}, badPart(fmt.Sprintf("the length of part %d is corrupt: it is %d, but the part has %d bytes", n, length, max(next, 0)))
@@ -71,14 +71,14 @@ func readPart(in io.Reader, tag, n uint64) (frame, error) {
 func corruptPart(n uint64) error { return badPart(fmt.Sprintf("part %d is corrupt", n)) }
 
 // partialFrame is a frame that is being read.
-type partial struct {
-	head   [frameLen]byte
+type partialFrame struct {
+	head   [frameHeaderLen]byte
 	pieces [][]byte // the records so far; all pieces but the last have pieceSize bytes
 	size   int64    // total length of the pieces
 }
 
 // read adds a piece of n bytes, or of fewer if it returns an error.
-func (p *partial) read(in io.Reader, n int64) error {
+func (p *partialFrame) read(in io.Reader, n int64) error {
 	piece := make([]byte, n)
 	got, err := io.ReadFull(in, piece)
 	p.pieces = append(p.pieces, piece[:got])
@@ -87,7 +87,7 @@ func (p *partial) read(in io.Reader, n int64) error {
 }
 
 // hasLength reports whether the frame's checksum matches if its records are the first length bytes.
-func (p *partial) hasLength(length int64) bool {
+func (p *partialFrame) hasLength(length int64) bool {
 	head := p.head
 	binary.LittleEndian.PutUint32(head[16:], uint32(length))
 	sum := frameSum(head[:], nil)
@@ -100,7 +100,7 @@ func (p *partial) hasLength(length int64) bool {
 }
 
 // find returns the offset of the first occurrence of sep that ends in the last piece, or -1.
-func (p *partial) find(sep []byte) int64 {
+func (p *partialFrame) find(sep []byte) int64 {
 	last := p.pieces[len(p.pieces)-1]
 	start := p.size - int64(len(last))
 	if len(p.pieces) > 1 {
@@ -117,7 +117,7 @@ func (p *partial) find(sep []byte) int64 {
 }
 
 // records returns the pieces as one slice.
-func (p *partial) records() []byte {
+func (p *partialFrame) records() []byte {
 	if len(p.pieces) == 1 {
 		return p.pieces[0]
 	}

@@ -28,8 +28,8 @@ func TestDamagedLength(t *testing.T) {
 			return b
 		}
 		rest := strings.Repeat("x", 9*mib)
-		backup, small := backUp(t, "first", rest), backUp(t, "first")
-		straddling := backUp(t, rest[:mib-5], rest) // the second frame starts at the end of a piece
+		backup, small := newBackup(t, "first", rest), newBackup(t, "first")
+		straddling := newBackup(t, rest[:mib-5], rest) // the second frame starts at the end of a piece
 		badSum := withLength(backup, firstFrame, math.MaxUint32)
 		badSum[firstFrame+atLength+4]++
 		for name, tt := range map[string]struct {
@@ -59,11 +59,11 @@ func TestDamagedLength(t *testing.T) {
 
 // A part can have any size, and can contain the bytes that start the next frame.
 func TestLargeParts(t *testing.T) {
-	nextHead := string(backUp(t, "")[firstFrame:][:8]) + "\x01\x00\x00\x00\x00\x00\x00\x00"
+	nextHead := string(newBackup(t, "")[firstFrame:][:8]) + "\x01\x00\x00\x00\x00\x00\x00\x00"
 	for _, size := range []int{mib - 1, mib, mib + 1, 2 * mib} {
 		want := []string{nextHead + strings.Repeat("x", size-len(nextHead)), "last"}
 		var got []string
-		err := store.ReadBackup(bytes.NewReader(backUp(t, want...)), func(b []byte) error {
+		err := store.ReadBackup(bytes.NewReader(newBackup(t, want...)), func(b []byte) error {
 			got = append(got, string(b))
 			return nil
 		})

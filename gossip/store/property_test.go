@@ -22,14 +22,14 @@ var (
 
 // Record types of the simulated application, whose state is a map.
 const (
-	typeSet store.Type = 2 // sets a key to a value
-	typeCut store.Type = 4 // deletes a key
+	typeSet    store.Type = 2 // sets a key to a value
+	typeDelete store.Type = 4 // deletes a key
 )
 
 const keys = 12
 
 // countKey is the key that holds the number of the latest write.
-const count = 0
+const countKey = 0
 
 // state is the map that results from applying records.
 type state map[byte]uint64
@@ -45,7 +45,7 @@ func (s state) load(b []byte) error {
 			return errors.New("a record is too short")
 		case t == typeSet:
 			s[data[0]] = binary.LittleEndian.Uint64(data[1:])
-		case t == typeCut:
+		case t == typeDelete:
 			delete(s, data[0])
 		default:
 			return t.Unknown()
@@ -61,40 +61,40 @@ func set(b []byte, key byte, value uint64) []byte {
 }
 
 // A simulation runs a store on a faulty disk, and tracks which writes must survive.
-type world struct {
+type simulation struct {
 	*rand.Rand
 	disk  *storetest.Disk
 	store *store.Store
 	state
-	writes [][]byte // the records of every write so far
-	kept   uint64   // number of writes acknowledged as durable
-	marked uint64   // the value of durable just before the write lastWrite
-	marker uint64   // number of the latest write that was committed successfully
-	told   uint64   // number of writes acknowledged as written
-	seen   map[string]int
-	misuse error // an error that the store caused itself
+	writes        [][]byte // the records of every write so far
+	durable       uint64   // number of writes acknowledged as durable
+	provenDurable uint64   // the value of durable just before the write lastWrite
+	lastWrite     uint64   // number of the latest write that was committed successfully
+	written       uint64   // number of writes acknowledged as written
+	seen          map[string]int
+	misuse        error // an error that the store caused itself
 
 	snapshot *store.Snapshot
 	scanned  int // number of keys added to the snapshot
 
-	old                *storetest.Disk // an earlier copy of the disk, or nil
-	oldKept, oldWrites uint64
+	old                   *storetest.Disk // an earlier copy of the disk, or nil
+	oldDurable, oldWrites uint64
 
-	weakness
+	mutant
 }
 
-func newWorld(seed int64) *world {
+func newSimulation(seed int64) *simulation {
 	r := rand.New(rand.NewSource(seed))
-	return &world{Rand: r, disk: storetest.NewDisk(r), state: state{}, seen: map[string]int{}}
+	return &simulation{Rand: r, disk: storetest.NewDisk(r), state: state{}, seen: map[string]int{}}
 }
 
-func (w *world) open() (state, []byte, error) {
+func (w *simulation) open() (state, []byte, error) {
 	s, all := state{}, []byte(nil)
 	var err error
 	w.snapshot = nil
 	w.disk.Kill()
-	w.disk.Windows = w.through == nil // a wrapper hides Reopen
-	w.store, err = store.Open(w.disks(), store.Config{Rand: w.Uint64, LogSize: 3000, MaxWaiting: 2000, SnapshotAfter: 4000}, func(b []byte) error {
+	w.disk.Windows = w.wrap == nil // a wrapper hides Reopen
+	w.store, err = store.Open(w.files(), store.Config{Rand: w.Uint64, LogSize: 3000, MaxWaiting: 2000, SnapshotAfter: 4000}, func(b []byte) error {
 		all = append(all, b...)
 		return s.load(b)
 	})
@@ -102,7 +102,7 @@ func (w *world) open() (state, []byte, error) {
 }
 
 // stateAfter returns the state after n writes.
-func (w *world) at(n uint64) state {
+func (w *simulation) stateAfter(n uint64) state {
 	s := state{}
 	for _, b := range w.writes[:n] {
 		if err := s.load(b); err != nil {
@@ -114,24 +114,24 @@ func (w *world) at(n uint64) state {
 
 // reopen opens the store, and checks that it holds the state after minWrites or more writes. It may
 // first let the power fail during other attempts to open it.
-func (w *world) reopen(least uint64) error {
+func (w *simulation) reopen(minWrites uint64) error {
 	w.disk.Room, w.disk.FailSync, w.disk.FailWrite, w.disk.Power = 0, 0, 0, 0
 	for w.Intn(4) == 0 {
 		w.disk.Power = 1 + w.Intn(10)
 		if _, _, err := w.open(); err != nil && !errors.Is(err, storetest.ErrOff) {
 			return fmt.Errorf("before power fails: %w", err)
 		}
-		w.disk, least = w.disk.Crash(), min(least, w.kept)
+		w.disk, minWrites = w.disk.Crash(), min(minWrites, w.durable)
 	}
 	s, all, err := w.open()
 	if err != nil {
 		return err
 	}
-	n := s[count]
-	if n < least || n > uint64(len(w.writes)) {
-		return fmt.Errorf("%d writes are there, want %d to %d", n, least, len(w.writes))
+	n := s[countKey]
+	if n < minWrites || n > uint64(len(w.writes)) {
+		return fmt.Errorf("%d writes are there, want %d to %d", n, minWrites, len(w.writes))
 	}
-	if want := w.at(n); !maps.Equal(s, want) {
+	if want := w.stateAfter(n); !maps.Equal(s, want) {
 		return fmt.Errorf("after %d writes: got %v, want %v", n, s, want)
 	}
 	again, same, err := w.open()
@@ -141,16 +141,16 @@ func (w *world) reopen(least uint64) error {
 	if n < w.oldWrites {
 		w.old = nil // new writes are about to reuse the numbers of the copy's writes
 	}
-	w.state, w.writes, w.told, w.kept = s, w.writes[:n], n, min(w.kept, n)
+	w.state, w.writes, w.written, w.durable = s, w.writes[:n], n, min(w.durable, n)
 	return nil
 }
 
 // write changes a few random keys.
-func (w *world) write() {
-	b := set(nil, count, uint64(len(w.writes)+1))
+func (w *simulation) write() {
+	b := set(nil, countKey, uint64(len(w.writes)+1))
 	for range 1 + w.Intn(3) {
 		if key := byte(1 + w.Intn(keys)); w.Intn(3) == 0 {
-			b = store.AppendRecord(b, typeCut, []byte{key})
+			b = store.AppendRecord(b, typeDelete, []byte{key})
 		} else {
 			b = set(b, key, w.Uint64())
 		}
@@ -167,24 +167,24 @@ func (w *world) write() {
 	w.commit(b, w.Intn(2) == 0)
 }
 
-func (w *world) commit(b []byte, sync bool) {
-	kept := w.kept
-	err := w.commitWhole(b, sync)
-	if err != nil && !w.careless {
+func (w *simulation) commit(b []byte, sync bool) {
+	durable := w.durable
+	err := w.commitRecords(b, sync)
+	if err != nil && !w.ignoreErrors {
 		w.failed("commit failed", err)
 		return
 	}
-	w.told = uint64(len(w.writes))
+	w.written = uint64(len(w.writes))
 	if b != nil {
-		w.marked, w.marker = kept, w.told
+		w.provenDurable, w.lastWrite = durable, w.written
 	}
 	if sync {
-		w.kept = w.told
+		w.durable = w.written
 	}
 }
 
 // stepSnapshot starts, continues, or publishes a snapshot.
-func (w *world) scan() {
+func (w *simulation) stepSnapshot() {
 	var err error
 	switch {
 	case w.snapshot == nil:
@@ -204,8 +204,8 @@ func (w *world) scan() {
 	default:
 		if err = w.store.Publish(w.snapshot); err == nil {
 			w.seen["snapshot"]++
-			w.told = uint64(len(w.writes))
-			w.kept = w.told
+			w.written = uint64(len(w.writes))
+			w.durable = w.written
 			err = w.snapshot.Clean()
 		}
 		w.snapshot = nil
@@ -216,7 +216,7 @@ func (w *world) scan() {
 }
 
 // failed counts an error. Only the disk's faults may cause one.
-func (w *world) failed(what string, err error) {
+func (w *simulation) failed(what string, err error) {
 	w.seen[what]++
 	if errors.Is(err, storetest.ErrOpen) {
 		w.misuse = err
@@ -224,15 +224,15 @@ func (w *world) failed(what string, err error) {
 }
 
 // step performs one random action. It returns an error if a check fails.
-func (w *world) step() error {
+func (w *simulation) step() error {
 	if w.disk.Power < 0 && w.Intn(2) == 0 {
 		w.seen["killed"]++ // in the middle of an operation
-		return w.reopen(w.told)
+		return w.reopen(w.written)
 	}
 	if w.disk.Power < 0 {
 		w.seen["power failure"]++
 		w.disk = w.disk.Crash()
-		return w.reopen(w.kept)
+		return w.reopen(w.durable)
 	}
 	switch n := w.Intn(100); {
 	case n < 60:
@@ -241,7 +241,7 @@ func (w *world) step() error {
 		w.commit(nil, true)
 	case n < 85:
 		if w.snapshot != nil || w.store.Due() || w.Intn(10) == 0 {
-			w.scan()
+			w.stepSnapshot()
 		}
 	case n < 86:
 		w.disk.FailSync = w.Float64() * w.Float64()
@@ -252,31 +252,31 @@ func (w *world) step() error {
 	case n < 96:
 		w.disk.Room, w.disk.FailSync, w.disk.FailWrite = 0, 0, 0
 	case n < 97 && w.old == nil:
-		w.old, w.oldKept, w.oldWrites = w.disk.Crash(), w.kept, uint64(len(w.writes))
+		w.old, w.oldDurable, w.oldWrites = w.disk.Crash(), w.durable, uint64(len(w.writes))
 	case n < 97 && w.Intn(10) == 0:
 		w.seen["old copy"]++
-		w.disk, w.old, w.kept = w.old, nil, w.oldKept
+		w.disk, w.old, w.durable = w.old, nil, w.oldDurable
 		w.writes = w.writes[:w.oldWrites]
-		return w.reopen(w.kept)
+		return w.reopen(w.durable)
 	case n < 98:
 		w.disk.Power = 1 + w.Intn(20)
 	case n < 99:
 		w.seen["killed"]++
-		return w.reopen(w.told)
+		return w.reopen(w.written)
 	default:
 		w.seen["closed"]++
 		if err := w.store.Close(); err != nil {
-			return w.reopen(w.told)
+			return w.reopen(w.written)
 		}
-		w.told = uint64(len(w.writes))
-		w.kept = w.told
+		w.written = uint64(len(w.writes))
+		w.durable = w.written
 		w.disk = w.disk.Crash()
-		return w.reopen(w.kept)
+		return w.reopen(w.durable)
 	}
 	return nil
 }
 
-func (w *world) run(steps int) error {
+func (w *simulation) run(steps int) error {
 	if _, _, err := w.open(); err != nil {
 		return err
 	}
@@ -290,11 +290,11 @@ func (w *world) run(steps int) error {
 
 // forEachSeed calls f with a simulation for each seed. In a long run, it also checks that each
 // event in want occurred.
-func run(t *testing.T, want []string, f func(w *world) error) {
+func forEachSeed(t *testing.T, want []string, f func(w *simulation) error) {
 	t.Helper()
 	seen := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		w := newWorld(seed)
+		w := newSimulation(seed)
 		if err := f(w); err != nil {
 			t.Fatalf("replay: go test ./gossip/store -run '%s$' -first-seed %d -seeds 1\n%v", t.Name(), seed, err)
 		}
@@ -313,14 +313,14 @@ func run(t *testing.T, want []string, f func(w *world) error) {
 // After any crash, the store holds all acknowledged writes, and its state is the result of some
 // prefix of the writes. Opening it twice yields the same records.
 func TestCrashes(t *testing.T) {
-	run(t, []string{"commit failed", "snapshot", "snapshot failed", "power failure", "killed", "closed", "old copy", "lost"}, func(w *world) error {
+	forEachSeed(t, []string{"commit failed", "snapshot", "snapshot failed", "power failure", "killed", "closed", "old copy", "lost"}, func(w *simulation) error {
 		return w.run(300)
 	})
 }
 
 // Open either detects damage, or loses only the last writes.
 func TestDamage(t *testing.T) {
-	run(t, []string{"found", "end is missing", "no harm"}, func(w *world) error {
+	forEachSeed(t, []string{"found", "end is missing", "no harm"}, func(w *simulation) error {
 		if err := w.run(50 + w.Intn(100)); err != nil {
 			return err
 		}
@@ -329,20 +329,20 @@ func TestDamage(t *testing.T) {
 }
 
 // damage corrupts a file and reopens the store.
-func (w *world) damage() error {
+func (w *simulation) damage() error {
 	w.disk = w.disk.Crash()
-	if err := w.reopen(w.kept); err != nil {
+	if err := w.reopen(w.durable); err != nil {
 		return err
 	}
 	what := w.disk.Damage()
-	n, least := uint64(len(w.writes)), uint64(0)
-	if strings.Contains(what, "flipped") && n >= w.marker {
-		least = w.marked // a later frame shows that these were durable
+	n, minWrites := uint64(len(w.writes)), uint64(0)
+	if strings.Contains(what, "flipped") && n >= w.lastWrite {
+		minWrites = w.provenDurable // a later frame shows that these were durable
 	}
 	if strings.HasSuffix(what, "removed") {
-		least = min(n, w.kept)
+		minWrites = min(n, w.durable)
 	}
-	err := w.reopen(least)
+	err := w.reopen(minWrites)
 	switch {
 	case errors.Is(err, store.ErrDamaged):
 		w.seen["found"]++

@@ -10,9 +10,9 @@ import (
 
 // reader reads the files of a store.
 type reader struct {
-	files Files
-	load  func(records []byte) error
-	read  int64 // total size of the frames loaded so far
+	files     Files
+	load      func(records []byte) error
+	bytesRead int64 // total size of the frames loaded so far
 }
 
 // open opens a file and reads its header.
@@ -23,7 +23,7 @@ func (r *reader) open(f file) (*header, io.ReadCloser, error) {
 	}
 	b := make([]byte, headerLen)
 	n, err := io.ReadFull(in, b)
-	if err != nil && !isEnd(err) {
+	if err != nil && !isEOF(err) {
 		in.Close()
 		return nil, nil, fmt.Errorf("store: read %v: %w", f, err)
 	}
@@ -36,7 +36,7 @@ func (r *reader) open(f file) (*header, io.ReadCloser, error) {
 }
 
 // isEOF reports whether err means that the input has ended.
-func isEnd(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
 
 // header reads the header of a file.
 func (r *reader) header(f file) (*header, error) {
@@ -48,7 +48,7 @@ func (r *reader) header(f file) (*header, error) {
 }
 
 // readFile returns the header of f and all bytes that follow it.
-func (r *reader) whole(f file) (h *header, b []byte, err error) {
+func (r *reader) readFile(f file) (h *header, b []byte, err error) {
 	h, in, err := r.open(f)
 	if err != nil {
 		return nil, nil, err
@@ -67,8 +67,8 @@ func (r *reader) whole(f file) (h *header, b []byte, err error) {
 }
 
 // loadFrame passes the records of the frame at offset at to r.load.
-func (r *reader) pass(h *header, at int64, f frame) error {
-	r.read += f.size()
+func (r *reader) loadFrame(h *header, at int64, f frame) error {
+	r.bytesRead += f.size()
 	if err := r.load(f.records); err != nil {
 		return fmt.Errorf("store: %v at byte %d, written by release %q: %w", h.file, at, h.release, err)
 	}
@@ -94,15 +94,15 @@ func (r *reader) parts(h *header, in io.Reader) error {
 		switch {
 		case errors.As(err, &bad):
 			return damaged(h.file, at, string(bad))
-		case isEnd(err):
-			return cutOff(h.file, at)
+		case isEOF(err):
+			return truncated(h.file, at)
 		case err != nil:
 			return fmt.Errorf("store: read %v after byte %d: %w", h.file, at, err)
 		}
 		if len(part.records) == 0 {
 			return nil
 		}
-		if err := r.pass(h, at, part); err != nil {
+		if err := r.loadFrame(h, at, part); err != nil {
 			return err
 		}
 		at += part.size()
@@ -110,17 +110,17 @@ func (r *reader) parts(h *header, in io.Reader) error {
 }
 
 // chain returns the headers of the logs that continue a snapshot, in order.
-func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
+func (r *reader) chain(all []file, snapshot *header) ([]*header, error) {
 	logs := make(map[uint64]*header)
 	for _, f := range all {
-		if f.kind != logKind || f.fresh || f.number < snapshot.number {
+		if f.kind != logKind || f.temp || f.number < snapshot.number {
 			continue
 		}
 		h, err := r.header(f)
 		if err != nil {
 			return nil, err
 		}
-		if h.line == snapshot.line {
+		if h.chain == snapshot.chain {
 			logs[h.number] = h
 		}
 	}
@@ -128,7 +128,7 @@ func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 	// then continues the same log, and contains all records of the failed one.
 	next := make(map[uint64]*header)
 	for _, h := range logs { // order: the highest number wins
-		before := h.before.number
+		before := h.prev.number
 		if h.number == snapshot.number {
 			continue
 		}
@@ -143,17 +143,17 @@ func (r *reader) line(all []file, snapshot *header) ([]*header, error) {
 	if first == nil {
 		return nil, damaged(file{kind: logKind, number: snapshot.number}, 0, fmt.Sprintf("the file is missing, but %v needs it", snapshot.file))
 	}
-	var line []*header
+	var chain []*header
 	for h := first; h != nil; h = next[h.number] {
-		line = append(line, h)
+		chain = append(chain, h)
 	}
-	return line, nil
+	return chain, nil
 }
 
 // log loads a log that has a successor. Its frames must reach exactly to end, the offset that the
 // successor recorded.
 func (r *reader) log(f file, end int64) error {
-	h, b, err := r.whole(f)
+	h, b, err := r.readFile(f)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (r *reader) log(f file, end int64) error {
 		if !ok || at+part.size() > end {
 			return damaged(f, at, fmt.Sprintf("records are corrupt or missing: the log should continue to byte %d", end))
 		}
-		if err := r.pass(h, at, part); err != nil {
+		if err := r.loadFrame(h, at, part); err != nil {
 			return err
 		}
 		at, b = at+part.size(), b[part.size():]
@@ -174,7 +174,7 @@ func (r *reader) log(f file, end int64) error {
 // lastLog loads the last log of a chain. It returns the offset up to which the log is known to have
 // been durable and the offset at which it ends, and appends the records in between to rest.
 func (r *reader) lastLog(f file, rest *[]byte) (durable, end int64, err error) {
-	h, b, err := r.whole(f)
+	h, b, err := r.readFile(f)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -190,14 +190,14 @@ func (r *reader) lastLog(f file, rest *[]byte) (durable, end int64, err error) {
 		if !ok {
 			break
 		}
-		if err := r.pass(h, at, part); err != nil {
+		if err := r.loadFrame(h, at, part); err != nil {
 			return 0, 0, err
 		}
 		durable = max(durable, int64(part.mark))
 		all = append(all, found{part, at})
 		at, b = at+part.size(), b[part.size():]
 	}
-	if at < h.durable || marked(b, h.tag(), at) {
+	if at < h.durable || syncedBeyond(b, h.tag(), at) {
 		return 0, 0, damaged(f, at, "records that were synced are corrupt or missing")
 	}
 	for _, f := range all {

@@ -3,7 +3,7 @@ package store
 import "fmt"
 
 // snapshotSyncBytes is the number of bytes between syncs of a snapshot. It keeps each sync short.
-const syncEach = 1 << 20
+const snapshotSyncBytes = 1 << 20
 
 // A Snapshot is a snapshot file in progress. It takes effect when it is passed to [Store.Publish].
 type Snapshot struct {
@@ -25,19 +25,19 @@ type Snapshot struct {
 func (s *Store) Snapshot() (*Snapshot, error) {
 	s.snapshot = nil
 	if s.fault != nil {
-		s.drop() // logs written since the fault are invalid
-		if err := remove(s.files, func(f file) bool { return f.number > s.last }); err != nil {
+		s.dropLog() // logs written since the fault are invalid
+		if err := removeFiles(s.files, func(f file) bool { return f.number > s.lastValid }); err != nil {
 			return nil, err
 		}
-		s.line = s.cfg.Rand()
+		s.chain = s.cfg.Rand()
 	} else if err := s.endLog(); err != nil {
 		return nil, err
 	}
-	if err := s.beginLog(); err != nil {
+	if err := s.startLog(); err != nil {
 		return nil, err
 	}
-	h := header{file: file{kind: snapshotKind, number: s.number}, line: s.line, release: s.cfg.Release}
-	w, err := create(s.files, h, 0)
+	h := header{file: file{kind: snapshotKind, number: s.number}, chain: s.chain, release: s.cfg.Release}
+	w, err := createTemp(s.files, h, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +59,14 @@ func (p *Snapshot) write(records []byte) error {
 	if int64(len(records)) > maxRecords {
 		return fmt.Errorf("store: a part of %d bytes does not fit into a frame", len(records))
 	}
-	p.frame = append(append(p.frame[:0], make([]byte, frameLen)...), records...)
-	seal(p.frame, p.tag(), p.frames)
+	p.frame = append(append(p.frame[:0], make([]byte, frameHeaderLen)...), records...)
+	putFrameHeader(p.frame, p.tag(), p.frames)
 	if _, err := p.w.WriteAt(p.frame, p.end); err != nil {
 		return fmt.Errorf("store: write %v: %w", p.file, err)
 	}
 	p.frames++
 	p.end += int64(len(p.frame))
-	if p.end-p.synced < syncEach {
+	if p.end-p.synced < snapshotSyncBytes {
 		return nil
 	}
 	if err := p.w.Sync(); err != nil {
@@ -123,7 +123,7 @@ func (s *Store) publish(p *Snapshot) error {
 	}
 	// The parts may reflect changes that were logged while they were read. They are consistent only
 	// together with the log up to this point.
-	p.before = place{number: s.log.number, end: s.log.end}
+	p.prev = position{number: s.log.number, end: s.log.end}
 	if err := p.finish(); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (s *Store) publish(p *Snapshot) error {
 		return err
 	}
 	p.published, s.snapshot = true, nil
-	s.fault, s.logged, s.base = nil, s.logged-p.logged, p.end
+	s.fault, s.logged, s.snapshotSize = nil, s.logged-p.logged, p.end
 	return nil
 }
 
@@ -141,5 +141,5 @@ func (p *Snapshot) Clean() error {
 	if !p.published {
 		return nil
 	}
-	return remove(p.files, func(f file) bool { return f.number < p.number })
+	return removeFiles(p.files, func(f file) bool { return f.number < p.number })
 }

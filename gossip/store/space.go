@@ -37,7 +37,7 @@ func (c Config) snapshotAfter(free int64) int64 {
 
 // trim releases the space that a closed log has reserved beyond its end. If that fails, the space
 // is released when a snapshot replaces the log.
-func trim(files Files, p place) {
+func trim(files Files, p position) {
 	if v, ok := files.(Volume); ok {
 		_ = v.Truncate(file{kind: logKind, number: p.number}.String(), p.end)
 	}

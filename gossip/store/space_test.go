@@ -13,7 +13,7 @@ import (
 )
 
 // usedSpace returns the total size of the files. disk.Room must be set.
-func used(disk *storetest.Disk) int { return disk.Room - int(disk.Free()) }
+func usedSpace(disk *storetest.Disk) int { return disk.Room - int(disk.Free()) }
 
 func compact(s *store.Store, state []byte) error {
 	p, err := s.Snapshot()
@@ -43,10 +43,10 @@ func TestCrashLoop(t *testing.T) {
 				t.Fatal(err)
 			}
 			if i == 0 {
-				first = used(disk)
+				first = usedSpace(disk)
 			}
-			if want := first + i*len(records)*200; used(disk) > want {
-				t.Fatalf("records %q, start %d: the files take %d bytes, want at most %d", records, i, used(disk), want)
+			if want := first + i*len(records)*200; usedSpace(disk) > want {
+				t.Fatalf("records %q, start %d: the files take %d bytes, want at most %d", records, i, usedSpace(disk), want)
 			}
 		}
 		disk.Kill()
@@ -67,7 +67,7 @@ func TestOpenOnDiskFullOfLogs(t *testing.T) {
 		commit(t, s, "a")
 	}
 	disk.Room = 1 << 20
-	disk.Room = used(disk)
+	disk.Room = usedSpace(disk)
 	s, got := open(t, disk, cfg)
 	if want := strings.Repeat("a", 10); strings.ReplaceAll(got, " ", "") != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -101,18 +101,18 @@ func TestFailedLogsAreRemoved(t *testing.T) {
 	disk.Windows = true
 	s, _ := open(t, disk, store.Config{LogSize: 1000})
 	commit(t, s, "a")
-	before := named(disk, "log-")
+	before := listFiles(disk, "log-")
 	for range 50 {
 		disk.Kill()
 		disk.FailSync = 0
 		s, _ = open(t, disk, store.Config{LogSize: 1000})
 		disk.FailSync = 0.7
-		if _, err := s.Snapshot(); err != nil && !slices.Equal(named(disk, "log-"), before) {
-			t.Fatalf("after %v: the logs are %q, want %q", err, named(disk, "log-"), before)
+		if _, err := s.Snapshot(); err != nil && !slices.Equal(listFiles(disk, "log-"), before) {
+			t.Fatalf("after %v: the logs are %q, want %q", err, listFiles(disk, "log-"), before)
 		}
 		disk.Kill()
 		disk.FailSync = 0
 		open(t, disk, store.Config{LogSize: 1000})
-		before = named(disk, "log-")
+		before = listFiles(disk, "log-")
 	}
 }

@@ -51,21 +51,21 @@ type Store struct {
 	cfg    Config
 	number uint64 // the highest number of any file
 
-	line    uint64 // ID of the current chain of logs
-	log     *log   // the open log, or nil if the next write must start one
-	before  place  // the position that the next log continues from
-	waiting []byte // space for a frame header, followed by the records not yet written
-	marked  marker // the latest durable marker
+	chain   uint64     // ID of the current chain of logs
+	log     *logWriter // the open log, or nil if the next write must start one
+	prev    position   // the position that the next log continues from
+	pending []byte     // space for a frame header, followed by the records not yet written
+	marked  marker     // the latest durable marker
 
 	// fault, if not nil, is the error that made the files stop matching the caller's state. Commits
 	// then fail until a snapshot replaces the files. That snapshot starts a new chain.
-	fault    error
-	last     uint64    // during a fault, the number of the last valid log
-	snapshot *Snapshot // the snapshot in progress, or nil
+	fault     error
+	lastValid uint64    // during a fault, the number of the last valid log
+	snapshot  *Snapshot // the snapshot in progress, or nil
 
-	logged int64 // size of the logs since the latest snapshot, including the unused ends of closed logs
-	base   int64 // size of the latest snapshot
-	free   int64 // free disk space before the latest log was created
+	logged       int64 // size of the logs since the latest snapshot, including the unused ends of closed logs
+	snapshotSize int64 // size of the latest snapshot
+	free         int64 // free disk space before the latest log was created
 }
 
 // Commit appends records to the log, and makes them durable if sync is true. The commit is atomic:
@@ -78,7 +78,7 @@ func (s *Store) Commit(records []byte, sync bool) error {
 	if s.fault != nil && s.snapshot == nil {
 		return s.fault // the next snapshot will contain these records
 	}
-	s.waiting = append(s.waiting, records...)
+	s.pending = append(s.pending, records...)
 	if err := s.write(); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (s *Store) Lose(err error) { _ = s.lose(err) }
 // Due reports whether the caller should start a snapshot, because the logs have grown large or an
 // error has made the files unusable. It returns false while a snapshot is in progress.
 func (s *Store) Due() bool {
-	return s.snapshot == nil && (s.fault != nil || s.logged > max(s.cfg.snapshotAfter(s.free), s.base))
+	return s.snapshot == nil && (s.fault != nil || s.logged > max(s.cfg.snapshotAfter(s.free), s.snapshotSize))
 }
 
 // Close makes all committed records durable, discards any unpublished snapshot, and closes the
@@ -112,7 +112,7 @@ func (s *Store) Close() error {
 	}
 	if err == nil && s.log != nil && s.log.end > headerLen {
 		// The exact end lets Open tell a truncated log from a crash. The records are safe without it.
-		_ = s.mark(place{number: s.log.number, end: s.log.end})
+		_ = s.mark(position{number: s.log.number, end: s.log.end})
 	}
 	if s.log != nil {
 		s.log.w.Close()
@@ -122,12 +122,12 @@ func (s *Store) Close() error {
 
 // write appends the pending records to the log as one frame. It starts a new log if necessary.
 func (s *Store) write() error {
-	size := int64(len(s.waiting))
-	if size == frameLen {
+	size := int64(len(s.pending))
+	if size == frameHeaderLen {
 		return nil
 	}
-	if size-frameLen > maxRecords {
-		return s.lose(fmt.Errorf("store: %d bytes of records do not fit into a frame", size-frameLen))
+	if size-frameHeaderLen > maxRecords {
+		return s.lose(fmt.Errorf("store: %d bytes of records do not fit into a frame", size-frameHeaderLen))
 	}
 	if s.log != nil && s.log.end > headerLen && s.log.end+size > s.log.size {
 		if err := s.endLog(); err != nil {
@@ -135,33 +135,33 @@ func (s *Store) write() error {
 		}
 	}
 	if s.log == nil {
-		if err := s.beginLog(); err != nil {
-			return s.wait(err)
+		if err := s.startLog(); err != nil {
+			return s.writeFailed(err)
 		}
 		return nil
 	}
-	if err := s.log.write(s.waiting); err != nil {
-		return s.wait(err)
+	if err := s.log.write(s.pending); err != nil {
+		return s.writeFailed(err)
 	}
 	s.logged += size
-	s.clear()
+	s.resetPending()
 	return nil
 }
 
 // writeFailed keeps the pending records for a retry, unless they exceed MaxWaiting. It returns err.
-func (s *Store) wait(err error) error {
-	if len(s.waiting)-frameLen > s.cfg.MaxWaiting {
+func (s *Store) writeFailed(err error) error {
+	if len(s.pending)-frameHeaderLen > s.cfg.MaxWaiting {
 		return s.lose(err)
 	}
 	return err
 }
 
 // resetPending empties s.pending, except for the space for a frame header.
-func (s *Store) clear() {
-	if cap(s.waiting) > 1<<20 {
-		s.waiting = nil // don't keep the memory of one large write
+func (s *Store) resetPending() {
+	if cap(s.pending) > 1<<20 {
+		s.pending = nil // don't keep the memory of one large write
 	}
-	s.waiting = append(s.waiting[:0], make([]byte, frameLen)...)
+	s.pending = append(s.pending[:0], make([]byte, frameHeaderLen)...)
 }
 
 func (s *Store) sync() error {
@@ -178,23 +178,23 @@ func (s *Store) sync() error {
 // It returns err.
 func (s *Store) lose(err error) error {
 	if s.fault == nil {
-		s.last = s.before.number
+		s.lastValid = s.prev.number
 		if s.log != nil {
-			s.last = s.log.number
+			s.lastValid = s.log.number
 		}
 	}
 	s.fault, s.snapshot = err, nil
-	s.drop()
+	s.dropLog()
 	return err
 }
 
 // dropLog closes the log without syncing it, and discards the pending records.
-func (s *Store) drop() {
+func (s *Store) dropLog() {
 	if s.log != nil {
 		s.log.w.Close()
 	}
-	s.log, s.before = nil, place{}
-	s.clear()
+	s.log, s.prev = nil, position{}
+	s.resetPending()
 }
 
 // startLog starts the log that continues from s.prev, and writes the pending records to it.
@@ -202,22 +202,22 @@ func (s *Store) drop() {
 // The records must be durable before the log gets its final name. After Open, they may include
 // records that are already durable in the previous log, beyond s.prev, and the new log makes
 // readers ignore those copies.
-func (s *Store) beginLog() error {
+func (s *Store) startLog() error {
 	s.number++
 	end := int64(headerLen)
-	if len(s.waiting) > frameLen {
-		end += int64(len(s.waiting))
+	if len(s.pending) > frameHeaderLen {
+		end += int64(len(s.pending))
 	}
-	h := header{file: file{kind: logKind, number: s.number}, line: s.line, before: s.before, durable: end, release: s.cfg.Release}
+	h := header{file: file{kind: logKind, number: s.number}, chain: s.chain, prev: s.prev, durable: end, release: s.cfg.Release}
 	free := freeSpace(s.files)
 	size := max(s.cfg.logSize(free), end)
-	w, err := create(s.files, h, size)
+	w, err := createTemp(s.files, h, size)
 	if err != nil {
 		return err
 	}
-	l := &log{header: h, w: w, size: size, end: headerLen}
+	l := &logWriter{header: h, w: w, size: size, end: headerLen}
 	if end > headerLen {
-		if err := l.write(s.waiting); err != nil {
+		if err := l.write(s.pending); err != nil {
 			discard(s.files, h.file, w)
 			return err
 		}
@@ -225,12 +225,12 @@ func (s *Store) beginLog() error {
 	if l.w, err = publishOpen(s.files, h.file, w); err != nil {
 		// The file may have either name. If it stayed, each retry would reserve another log.
 		_ = s.files.Remove(h.file.String())
-		_ = s.files.Remove(h.file.String() + fresh)
+		_ = s.files.Remove(h.file.String() + tempSuffix)
 		return err
 	}
 	l.synced, s.free = l.end, free
 	s.log, s.logged = l, s.logged+l.end-headerLen
-	s.clear()
+	s.resetPending()
 	return nil
 }
 
@@ -241,7 +241,7 @@ func (s *Store) endLog() error {
 	}
 	s.log.w.Close()
 	s.logged += max(0, s.log.size-s.log.end)
-	s.before, s.log = place{number: s.log.number, end: s.log.end}, nil
-	trim(s.files, s.before)
+	s.prev, s.log = position{number: s.log.number, end: s.log.end}, nil
+	trim(s.files, s.prev)
 	return nil
 }

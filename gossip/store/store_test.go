@@ -34,7 +34,7 @@ func open(t *testing.T, disk *storetest.Disk, cfg store.Config) (*store.Store, s
 }
 
 // On a full disk, a store buffers records up to MaxWaiting, and writes them once there is room.
-func TestFull(t *testing.T) {
+func TestFullDisk(t *testing.T) {
 	disk := newDisk()
 	s, _ := open(t, disk, store.Config{LogSize: 1100, MaxWaiting: 500})
 	big := bytes.Repeat([]byte("x"), 400)
@@ -81,7 +81,7 @@ func TestFull(t *testing.T) {
 
 // Two attempts at a recovery snapshot fail, each at any operation, and then the power fails.
 // Records that were durable before survive.
-func TestHealingFails(t *testing.T) {
+func TestRecoverySnapshotFails(t *testing.T) {
 	for first := 1; first < 16; first++ {
 		for second := 1; second < 16; second++ {
 			disk := storetest.NewDisk(rand.New(rand.NewSource(int64(first*100 + second))))
@@ -112,7 +112,7 @@ func TestHealingFails(t *testing.T) {
 }
 
 // Open rejects data from a later release, and the error names that release.
-func TestNewer(t *testing.T) {
+func TestNewerRelease(t *testing.T) {
 	disk := newDisk()
 	s, _ := open(t, disk, store.Config{Release: "v7.8.9"})
 	if err := errors.Join(s.Commit(store.AppendRecord(nil, 8, nil), true), s.Close()); err != nil {
@@ -183,8 +183,8 @@ func FuzzRecord(f *testing.F) {
 
 // Each restart preallocates a new log. Nearly empty logs still make a snapshot due, so the number
 // of files stays bounded.
-func TestRoomOfRestarts(t *testing.T) {
-	disk, most := newDisk(), 0
+func TestRestartsBoundFileCount(t *testing.T) {
+	disk, maxFiles := newDisk(), 0
 	for i := range 50 {
 		s, _ := open(t, disk, store.Config{LogSize: 1000, SnapshotAfter: 4000})
 		if err := s.Commit([]byte{byte(i)}, true); err != nil {
@@ -206,9 +206,9 @@ func TestRoomOfRestarts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		most = max(most, len(names))
+		maxFiles = max(maxFiles, len(names))
 	}
-	if most > 6 { // a snapshot, 4 logs, and one more file
-		t.Errorf("there were %d files", most)
+	if maxFiles > 6 { // a snapshot, 4 logs, and one more file
+		t.Errorf("there were %d files", maxFiles)
 	}
 }

@@ -13,25 +13,25 @@ import (
 
 // TestFindsMutants validates the simulation: its checks must detect each deliberate defect in the
 // store or the disk.
-func TestFindsWeakStores(t *testing.T) {
+func TestFindsMutants(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		weakness
+		mutant
 		want string // part of the expected error
 	}{
-		{"syncs do nothing", weakness{through: files(weakFiles{sync: never})}, "writes are there, want"},
-		{"failed syncs are repeated", weakness{through: files(weakFiles{sync: twice})}, "writes are there, want"},
-		{"errors do not count", weakness{careless: true}, "writes are there, want"},
-		{"a write is two", weakness{halves: true}, "writes: got"},
-		{"no sums", weakness{through: files(weakFiles{read: store.Reseal})}, "writes: got"},
-		{"reads differ", weakness{through: func(d *storetest.Disk) store.Files { return forgetful{d} }}, "loaded again"},
+		{"syncs do nothing", mutant{wrap: wrapIn(faultyFiles{sync: skipSync})}, "writes are there, want"},
+		{"failed syncs are repeated", mutant{wrap: wrapIn(faultyFiles{sync: retrySync})}, "writes are there, want"},
+		{"errors do not count", mutant{ignoreErrors: true}, "writes are there, want"},
+		{"a write is two", mutant{splitWrites: true}, "writes: got"},
+		{"no sums", mutant{wrap: wrapIn(faultyFiles{read: store.FixChecksums})}, "writes: got"},
+		{"reads differ", mutant{wrap: func(d *storetest.Disk) store.Files { return unstableReads{d} }}, "loaded again"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			const most = 2000
-			for seed := range int64(most) {
-				w := newWorld(seed)
-				w.weakness = tt.weakness
+			const maxSeeds = 2000
+			for seed := range int64(maxSeeds) {
+				w := newSimulation(seed)
+				w.mutant = tt.mutant
 				err := w.run(100)
 				if err == nil {
 					err = w.damage()
@@ -41,27 +41,27 @@ func TestFindsWeakStores(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("%q is not found within %d seeds", tt.want, most)
+			t.Errorf("%q is not found within %d seeds", tt.want, maxSeeds)
 		})
 	}
 }
 
 // A mutant is a deliberate defect. The zero value is none.
-type weakness struct {
-	through  func(*storetest.Disk) store.Files // wraps the disk, if not nil
-	halves   bool                              // split each write into two commits
-	careless bool                              // treat failed commits as successful
+type mutant struct {
+	wrap         func(*storetest.Disk) store.Files // wraps the disk, if not nil
+	splitWrites  bool                              // split each write into two commits
+	ignoreErrors bool                              // treat failed commits as successful
 }
 
-func (w *world) disks() store.Files {
-	if w.through == nil {
+func (w *simulation) files() store.Files {
+	if w.wrap == nil {
 		return w.disk
 	}
-	return w.through(w.disk)
+	return w.wrap(w.disk)
 }
 
-func (w *world) commitWhole(b []byte, sync bool) error {
-	if w.halves && b != nil {
+func (w *simulation) commitRecords(b []byte, sync bool) error {
+	if w.splitWrites && b != nil {
 		_, _, rest, err := store.ReadRecord(b)
 		if err = errors.Join(err, w.store.Commit(b[:len(b)-len(rest)], sync)); err != nil {
 			return err
@@ -72,40 +72,40 @@ func (w *world) commitWhole(b []byte, sync bool) error {
 }
 
 // faultyFiles overrides how files are synced or read.
-type weakFiles struct {
+type faultyFiles struct {
 	store.Files
 	sync func(store.File) error
 	read func([]byte)
 }
 
 // wrapIn returns a function that wraps a disk in w.
-func files(w weakFiles) func(*storetest.Disk) store.Files {
+func wrapIn(w faultyFiles) func(*storetest.Disk) store.Files {
 	return func(d *storetest.Disk) store.Files {
 		w.Files = d
 		return w
 	}
 }
 
-func never(store.File) error { return nil }
+func skipSync(store.File) error { return nil }
 
 // retrySync retries a failed sync and trusts the result, although the first attempt may have
 // discarded the data.
-func twice(f store.File) error {
+func retrySync(f store.File) error {
 	if f.Sync() == nil {
 		return nil
 	}
 	return f.Sync()
 }
 
-func (w weakFiles) Create(name string, size int64) (store.File, error) {
+func (w faultyFiles) Create(name string, size int64) (store.File, error) {
 	f, err := w.Files.Create(name, size)
 	if err == nil && w.sync != nil {
-		f = weakFile{f, w.sync}
+		f = faultyFile{f, w.sync}
 	}
 	return f, err
 }
 
-func (w weakFiles) Open(name string) (io.ReadCloser, error) {
+func (w faultyFiles) Open(name string) (io.ReadCloser, error) {
 	f, err := w.Files.Open(name)
 	if err != nil || w.read == nil {
 		return f, err
@@ -115,17 +115,17 @@ func (w weakFiles) Open(name string) (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(b)), errors.Join(err, f.Close())
 }
 
-type weakFile struct {
+type faultyFile struct {
 	store.File
 	sync func(store.File) error
 }
 
-func (f weakFile) Sync() error { return f.sync(f.File) }
+func (f faultyFile) Sync() error { return f.sync(f.File) }
 
 // unstableReads is a disk whose reads randomly include or omit unsynced data.
-type forgetful struct{ *storetest.Disk }
+type unstableReads struct{ *storetest.Disk }
 
-func (d forgetful) Open(name string) (io.ReadCloser, error) {
+func (d unstableReads) Open(name string) (io.ReadCloser, error) {
 	if f, err := d.Crash().Open(name); err == nil {
 		return f, nil
 	}

@@ -15,7 +15,7 @@ const (
 	// next line reports how many.
 	maxLines = 256
 	// minInterval is the minimum time between two rate-limited lines of the same kind.
-	pause = time.Second
+	minInterval = time.Second
 	// Patience is how long Close waits for the handler to process the queued lines.
 	Patience = time.Second
 )
@@ -23,13 +23,13 @@ const (
 // A Queue holds log lines until the handler can process them. All methods are safe for concurrent
 // use. None calls the handler directly, and only Close blocks.
 type Queue struct {
-	mu     sync.Mutex
-	next   slog.Handler // the destination, or nil to discard lines
-	lines  []line       // oldest first
-	lost   int          // number of lines dropped since the last warning
-	kinds  map[string]*kind
-	idle   chan struct{} // closed when the queue has drained; nil while no goroutine is running
-	closed bool
+	mu       sync.Mutex
+	next     slog.Handler // the destination, or nil to discard lines
+	lines    []line       // oldest first
+	dropped  int          // number of lines dropped since the last warning
+	limiters map[string]*limiter
+	idle     chan struct{} // closed when the queue has drained; nil while no goroutine is running
+	closed   bool
 }
 
 // line is a queued record and its handler, which is Queue.next or was derived from it.
@@ -39,7 +39,7 @@ type line struct {
 }
 
 // limiter is the rate limit of one kind of line.
-type kind struct {
+type limiter struct {
 	next    time.Time // when the next line is allowed
 	omitted uint64    // number of lines suppressed since the last one
 }
@@ -47,7 +47,7 @@ type kind struct {
 // New returns a queue that writes to l. If l is nil, lines are discarded. If l is the logger of
 // another Queue, lines go directly into that queue.
 func New(l *slog.Logger) *Queue {
-	q := &Queue{kinds: map[string]*kind{}}
+	q := &Queue{limiters: map[string]*limiter{}}
 	if l != nil && l.Handler() != slog.DiscardHandler {
 		q.next = l.Handler()
 	}
@@ -78,7 +78,7 @@ func (q *Queue) Log(level slog.Level, msg string, args ...any) {
 // Limited is like Log, but logs at most one line of each kind per second, so that outside input
 // cannot flood the log. The next line of that kind reports how many were omitted. Kinds are never
 // forgotten, so they must come from a small set.
-func (q *Queue) Limited(of string, level slog.Level, msg string, args ...any) {
+func (q *Queue) Limited(kind string, level slog.Level, msg string, args ...any) {
 	if q == nil {
 		return
 	}
@@ -87,10 +87,10 @@ func (q *Queue) Limited(of string, level slog.Level, msg string, args ...any) {
 	if q.next == nil || q.closed {
 		return
 	}
-	k := q.kinds[of]
+	k := q.limiters[kind]
 	if k == nil {
-		k = &kind{}
-		q.kinds[of] = k
+		k = &limiter{}
+		q.limiters[kind] = k
 	}
 	now := time.Now()
 	if now.Before(k.next) {
@@ -100,7 +100,7 @@ func (q *Queue) Limited(of string, level slog.Level, msg string, args ...any) {
 	if k.omitted > 0 {
 		args = append(args, "omitted", k.omitted)
 	}
-	*k = kind{next: now.Add(pause)}
+	*k = limiter{next: now.Add(minInterval)}
 	q.log(now, level, msg, args)
 }
 
@@ -126,23 +126,23 @@ func (q *Queue) put(l line) {
 		return
 	}
 	if len(q.lines) == maxLines {
-		q.lost++
+		q.dropped++
 		return
 	}
 	q.lines = append(q.lines, l)
 	if q.idle == nil {
 		q.idle = make(chan struct{})
-		go q.write(q.idle)
+		go q.drain(q.idle)
 	}
 }
 
 // drain passes lines to the handler until the queue is empty.
-func (q *Queue) write(idle chan struct{}) {
+func (q *Queue) drain(idle chan struct{}) {
 	defer close(idle)
-	for l, lost, ok := q.take(); ok; l, lost, ok = q.take() {
-		if lost > 0 {
+	for l, dropped, ok := q.pop(); ok; l, dropped, ok = q.pop() {
+		if dropped > 0 {
 			r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were lost: the log handler is too slow", 0)
-			r.Add("lines", lost)
+			r.Add("lines", dropped)
 			handle(l.to, r)
 		}
 		handle(l.to, l.record)
@@ -157,17 +157,17 @@ func handle(to slog.Handler, r slog.Record) {
 
 // pop removes the oldest line, and also returns the number of lines dropped since the last call. If
 // the queue is empty, it returns false, and the goroutine must exit.
-func (q *Queue) take() (l line, lost int, ok bool) {
+func (q *Queue) pop() (l line, dropped int, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.lines) == 0 {
 		q.idle = nil
 		return line{}, 0, false
 	}
-	l, lost = q.lines[0], q.lost
+	l, dropped = q.lines[0], q.dropped
 	q.lines[0] = line{}
-	q.lines, q.lost = q.lines[1:], 0
-	return l, lost, true
+	q.lines, q.dropped = q.lines[1:], 0
+	return l, dropped, true
 }
 
 // Close stops accepting lines, and waits until the handler has processed the queued ones. After
@@ -188,7 +188,7 @@ func (q *Queue) Close() {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.next, q.lines, q.kinds = nil, nil, nil
+	q.next, q.lines, q.limiters = nil, nil, nil
 }
 
 // handler is the slog.Handler of a Queue's loggers.

@@ -38,7 +38,7 @@ func Refilled(dir string) error {
 // the current time, and returns its path. The next [Open] creates an empty store, and [IsBare]
 // reports true until [Refilled] is called. SetAside returns [ErrLocked] if the store is open.
 func SetAside(dir string) (to string, err error) {
-	lock, err := lockFolder(dir)
+	lock, err := acquireLock(dir)
 	if err != nil {
 		return "", err
 	}

@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	retry = time.Second          // time between attempts after an error
-	rest  = 2 * time.Millisecond // time between writes, unless the policy is SyncAlways
+	retryInterval = time.Second          // time between attempts after an error
+	writeInterval = 2 * time.Millisecond // time between writes, unless the policy is SyncAlways
 )
 
-var errBehind = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
+var errBacklog = errors.New("disk: the disk cannot keep up; the next snapshot will store the backlog")
 
 // commitLoop writes the appended records and starts snapshots, until the store is closed.
-func (s *Store) commit() {
-	tick := time.NewTicker(min(s.cfg.Interval, retry))
+func (s *Store) commitLoop() {
+	tick := time.NewTicker(min(s.cfg.Interval, retryInterval))
 	defer tick.Stop()
 	synced := time.Now()
 	for {
@@ -24,7 +24,7 @@ func (s *Store) commit() {
 			return
 		case <-s.wake:
 		case <-tick.C: // also retries a failed write
-			s.look()
+			s.checkFiles()
 		}
 		sync := s.cfg.Sync == SyncAlways || s.cfg.Sync == SyncInterval && time.Since(synced) >= s.cfg.Interval
 		s.io.Lock()
@@ -32,14 +32,14 @@ func (s *Store) commit() {
 		if sync {
 			synced = time.Now()
 		}
-		if !s.homeless {
+		if !s.noDir {
 			s.startSnapshot()
 		}
 		s.io.Unlock()
 		if s.cfg.Sync == SyncAlways {
 			runtime.Gosched() // let the woken writers append again, so that they share the next sync
 		} else {
-			s.pause(rest)
+			s.sleep(writeInterval)
 		}
 	}
 }
@@ -47,9 +47,9 @@ func (s *Store) commit() {
 // checkFiles checks that the store's files are still in place. An open log accepts writes even
 // after it or its directory was removed, but those writes would be lost. A snapshot then replaces
 // all files, as soon as there is a directory for it.
-func (s *Store) look() {
-	usable, lost := s.folder.check()
-	s.homeless = !usable
+func (s *Store) checkFiles() {
+	usable, lost := s.dir.check()
+	s.noDir = !usable
 	if lost != nil {
 		s.io.Lock()
 		defer s.io.Unlock()
@@ -64,12 +64,12 @@ func (s *Store) flush(sync bool) error {
 	s.next = &group{records: s.spare[:0], done: make(chan struct{})}
 	s.mu.Unlock()
 	if g.lost {
-		s.files.Lose(errBehind)
+		s.files.Lose(errBacklog)
 	}
 	g.err = s.files.Commit(g.records, sync)
-	s.note(g.err)
+	s.setErr(g.err)
 	if g.err == nil && len(g.records) > 0 {
-		s.count(Stats{Bytes: uint64(len(g.records)), Commits: 1})
+		s.addStats(Stats{Bytes: uint64(len(g.records)), Commits: 1})
 	}
 	close(g.done)
 	if s.spare = nil; cap(g.records) <= 1<<20 {
@@ -78,7 +78,7 @@ func (s *Store) flush(sync bool) error {
 	return g.err
 }
 
-func (s *Store) count(more Stats) {
+func (s *Store) addStats(more Stats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stats.Bytes += more.Bytes
@@ -87,7 +87,7 @@ func (s *Store) count(more Stats) {
 }
 
 // setErr records the result of a write, and logs when the disk fails or recovers.
-func (s *Store) note(err error) {
+func (s *Store) setErr(err error) {
 	s.mu.Lock()
 	before := s.err
 	s.err = err
@@ -101,7 +101,7 @@ func (s *Store) note(err error) {
 }
 
 // sleep waits for d. It returns false early if the store is closed.
-func (s *Store) pause(d time.Duration) bool {
+func (s *Store) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

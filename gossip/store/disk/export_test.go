@@ -7,7 +7,7 @@ import (
 )
 
 // BlockWrites keeps the store from writing until release is called.
-func (s *Store) Hold() (release func()) {
+func (s *Store) BlockWrites() (release func()) {
 	s.io.Lock()
 	return s.io.Unlock
 }
@@ -38,7 +38,7 @@ func WriteSnapshot(t testing.TB, dir string, state iter.Seq[[]byte]) {
 }
 
 // BlockOpens keeps the store from opening files until release is called.
-func (s *Store) Idle() (release func()) {
-	s.folder.spares.mu.Lock()
-	return s.folder.spares.mu.Unlock
+func (s *Store) BlockOpens() (release func()) {
+	s.dir.spares.mu.Lock()
+	return s.dir.spares.mu.Unlock
 }

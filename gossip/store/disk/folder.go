@@ -21,7 +21,7 @@ var storeFile = regexp.MustCompile(`^((snap|log)-\d{8,}|newest-\d{8,}-[0-9a-f]{1
 
 // A directory is a locked directory of the file system. It keeps track of the store's files, so
 // that it can tell when another program removes them. It is safe for concurrent use.
-type folder struct {
+type directory struct {
 	dir    string // an absolute path
 	spares spares
 
@@ -31,15 +31,15 @@ type folder struct {
 	err   error           // why the directory must not be used
 }
 
-var _ store.Volume = (*folder)(nil)
+var _ store.Volume = (*directory)(nil)
 
-// openFolder locks the directory at an absolute path, and creates it if necessary.
-func openFolder(dir string) (*folder, error) {
+// openDirectory locks the directory at an absolute path, and creates it if necessary.
+func openDirectory(dir string) (*directory, error) {
 	if err := makeDir(dir); err != nil {
 		return nil, err
 	}
-	d := &folder{dir: dir}
-	if err := d.take(); err != nil {
+	d := &directory{dir: dir}
+	if err := d.acquireLock(); err != nil {
 		return nil, err
 	}
 	names, err := d.list()
@@ -54,8 +54,8 @@ func openFolder(dir string) (*folder, error) {
 }
 
 // acquireLock locks the directory that is now at d.dir, and releases any earlier lock.
-func (d *folder) take() error {
-	l, err := lockFolder(d.dir)
+func (d *directory) acquireLock() error {
+	l, err := acquireLock(d.dir)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (d *folder) take() error {
 }
 
 // close unlocks the directory.
-func (d *folder) close() {
+func (d *directory) close() {
 	d.spares.close()
 	d.lock.close()
 }
@@ -77,14 +77,14 @@ func (d *folder) close() {
 // check compares the directory with the files that the store has created. If lost is not nil, it
 // says why the store must be rewritten. If usable is false, the rewrite must wait, and all
 // operations fail until a later check succeeds.
-func (d *folder) check() (usable bool, lost error) {
+func (d *directory) check() (usable bool, lost error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.spares.refill()
-	if !hasName(d.lock.dir) {
+	if !isAtPath(d.lock.dir) {
 		err := d.checkForeign(nil) // before the lock is taken, so that the other store can be used
 		if err == nil {
-			err = d.take()
+			err = d.acquireLock()
 		}
 		if err != nil {
 			d.err = fmt.Errorf("%w: %w", errGone, err)
@@ -112,7 +112,7 @@ func (d *folder) check() (usable bool, lost error) {
 
 // checkForeign returns an error if the directory has store files other than own. They belong to
 // another store, and a snapshot would remove them.
-func (d *folder) checkForeign(own map[string]bool) error {
+func (d *directory) checkForeign(own map[string]bool) error {
 	names, err := d.list()
 	if err != nil {
 		return err
@@ -126,28 +126,28 @@ func (d *folder) checkForeign(own map[string]bool) error {
 }
 
 // do calls f with d.mu held, unless the directory at d.dir is not the store's.
-func (d *folder) do(f func() error) error {
+func (d *directory) do(f func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.err != nil {
 		return d.err
 	}
-	if !hasName(d.lock.dir) {
+	if !isAtPath(d.lock.dir) {
 		return errGone
 	}
 	return f()
 }
 
 // add records that the store has a file.
-func (d *folder) add(name string) {
+func (d *directory) add(name string) {
 	if storeFile.MatchString(name) {
 		d.known[name] = true
 	}
 }
 
-func (d *folder) path(name string) string { return filepath.Join(d.dir, name) }
+func (d *directory) path(name string) string { return filepath.Join(d.dir, name) }
 
-func (d *folder) list() (names []string, err error) {
+func (d *directory) list() (names []string, err error) {
 	err = d.spares.use(func() error {
 		entries, err := os.ReadDir(d.dir)
 		for _, e := range entries {
@@ -158,7 +158,7 @@ func (d *folder) list() (names []string, err error) {
 	return names, err
 }
 
-func (d *folder) open(name string, flag int) (file, error) {
+func (d *directory) open(name string, flag int) (file, error) {
 	f := file{spares: &d.spares}
 	err := d.do(func() error {
 		err := d.spares.use(func() (err error) {
@@ -173,7 +173,7 @@ func (d *folder) open(name string, flag int) (file, error) {
 	return f, err
 }
 
-func (d *folder) Names() (names []string, err error) {
+func (d *directory) Names() (names []string, err error) {
 	err = d.do(func() error {
 		names, err = d.list()
 		return err
@@ -181,7 +181,7 @@ func (d *folder) Names() (names []string, err error) {
 	return names, err
 }
 
-func (d *folder) Open(name string) (io.ReadCloser, error) {
+func (d *directory) Open(name string) (io.ReadCloser, error) {
 	f, err := d.open(name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
@@ -189,8 +189,8 @@ func (d *folder) Open(name string) (io.ReadCloser, error) {
 	return f, nil
 }
 
-func (d *folder) Create(name string, size int64) (store.File, error) {
-	if size == existing {
+func (d *directory) Create(name string, size int64) (store.File, error) {
+	if size == reopenSize {
 		return d.Reopen(name)
 	}
 	f, err := d.open(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
@@ -204,7 +204,7 @@ func (d *folder) Create(name string, size int64) (store.File, error) {
 	return f, nil
 }
 
-func (d *folder) Reopen(name string) (store.File, error) {
+func (d *directory) Reopen(name string) (store.File, error) {
 	f, err := d.open(name, os.O_WRONLY)
 	if err != nil {
 		return nil, err
@@ -212,13 +212,13 @@ func (d *folder) Reopen(name string) (store.File, error) {
 	return f, nil
 }
 
-func (d *folder) Truncate(name string, size int64) error {
+func (d *directory) Truncate(name string, size int64) error {
 	return d.do(func() error { return os.Truncate(d.path(name), size) })
 }
 
-func (d *folder) Free() int64 { return freeSpace(d.dir) }
+func (d *directory) Free() int64 { return freeSpace(d.dir) }
 
-func (d *folder) Rename(from, to string) error {
+func (d *directory) Rename(from, to string) error {
 	return d.do(func() error {
 		err := os.Rename(d.path(from), d.path(to))
 		if err == nil {
@@ -229,7 +229,7 @@ func (d *folder) Rename(from, to string) error {
 }
 
 // Remove does not hold d.mu while it removes the file, because that is slow for a large one.
-func (d *folder) Remove(name string) error {
+func (d *directory) Remove(name string) error {
 	err := d.do(func() error {
 		if d.known[name] {
 			d.known[name] = false
@@ -247,26 +247,26 @@ func (d *folder) Remove(name string) error {
 	return err
 }
 
-func (d *folder) Sync() error { return d.do(func() error { return syncDir(d.lock.dir) }) }
+func (d *directory) Sync() error { return d.do(func() error { return syncDir(d.lock.dir) }) }
 
 // reopenSize is the size for which directory.Create reopens a file instead of creating it.
-const existing = -1
+const reopenSize = -1
 
 // wrappedDirectory is a directory that is accessed through Config.Through. That wrapper has only
 // the methods of store.Files, so Reopen passes through its Create, which lets it wrap every file
 // that is written.
-type wrapped struct {
+type wrappedDirectory struct {
 	store.Files
-	folder *folder
+	dir *directory
 }
 
-var _ store.Volume = wrapped{}
+var _ store.Volume = wrappedDirectory{}
 
-func (w wrapped) Reopen(name string) (store.File, error) { return w.Create(name, existing) }
+func (w wrappedDirectory) Reopen(name string) (store.File, error) { return w.Create(name, reopenSize) }
 
-func (w wrapped) Truncate(name string, size int64) error { return w.folder.Truncate(name, size) }
+func (w wrappedDirectory) Truncate(name string, size int64) error { return w.dir.Truncate(name, size) }
 
-func (w wrapped) Free() int64 { return w.folder.Free() }
+func (w wrappedDirectory) Free() int64 { return w.dir.Free() }
 
 // file is an open file in a directory.
 type file struct {

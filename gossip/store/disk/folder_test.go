@@ -134,7 +134,7 @@ func TestChdir(t *testing.T) {
 
 // The store waits while its directory is elsewhere, leaves another store in its place alone, and
 // continues when the directory is back.
-func TestFolderIsRenamed(t *testing.T) {
+func TestDirectoryIsRenamed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "data")
 		n := mustOpen(t, dir, disk.Config{Files: small})
@@ -157,7 +157,7 @@ func TestFolderIsRenamed(t *testing.T) {
 	})
 }
 
-func TestCloseWithoutFolder(t *testing.T) {
+func TestCloseWithoutDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n := mustOpen(t, dir, disk.Config{Files: small})
 	must(t, errors.Join(n.put(t), os.RemoveAll(dir)))

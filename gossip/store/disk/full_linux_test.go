@@ -28,7 +28,7 @@ func fillDisk(dir string) error {
 		return err
 	}
 	cfg := disk.Config{Files: store.Config{LogSize: 64 << 10, SnapshotAfter: 8 << 20, MaxWaiting: 256 << 10}}
-	log := make(lines, 100)
+	log := make(logLines, 100)
 	cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	n, err := openNode(filepath.Join(dir, "store"), cfg)
 	if err != nil {
@@ -81,7 +81,7 @@ func fillDisk(dir string) error {
 
 // On a full disk, a store reports the error, keeps accepting records, and stores them once there is
 // room.
-func TestFull(t *testing.T) {
+func TestFullDisk(t *testing.T) {
 	cmd := child(t, "full", t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{ // new namespaces let the child mount a private file system
 		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS,

@@ -29,8 +29,8 @@ type lock struct {
 	file *os.File
 }
 
-// lockFolder locks a directory until the lock is closed or the process exits.
-func lockFolder(path string) (*lock, error) {
+// acquireLock locks a directory until the lock is closed or the process exits.
+func acquireLock(path string) (*lock, error) {
 	dir, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
@@ -38,7 +38,7 @@ func lockFolder(path string) (*lock, error) {
 	l := &lock{dir: dir}
 	for begin := time.Now(); ; time.Sleep(lockTimeout / 50) {
 		if err = lockDir(dir); err == nil {
-			err = l.takeFile()
+			err = l.acquireFile()
 		}
 		if err == nil {
 			return l, nil
@@ -63,12 +63,12 @@ func (l *lock) explain(err error) error {
 }
 
 // acquireFile locks the lock file, and creates it if necessary. It does not wait.
-func (l *lock) takeFile() error {
+func (l *lock) acquireFile() error {
 	f, err := lockFile(l.path())
 	if err != nil {
 		return err
 	}
-	if !hasName(f) { // its last holder removed it, so others will lock a new file
+	if !isAtPath(f) { // its last holder removed it, so others will lock a new file
 		f.Close()
 		return errBusy
 	}
@@ -85,10 +85,10 @@ func (l *lock) takeFile() error {
 
 // renew replaces a lock file that was removed. It fails only if another process locked it first.
 func (l *lock) renew() error {
-	if hasName(l.file) {
+	if isAtPath(l.file) {
 		return nil
 	}
-	switch err := l.takeFile(); {
+	switch err := l.acquireFile(); {
 	case errors.Is(err, errBusy):
 		return l.explain(err)
 	case err == nil:
@@ -109,11 +109,11 @@ func removeLock(l *lock) {
 	l.dir.Close()
 }
 
-// hasName reports whether an open file or directory is still the one at its path.
-func hasName(f *os.File) bool {
+// isAtPath reports whether an open file or directory is still the one at its path.
+func isAtPath(f *os.File) bool {
 	opened, err := f.Stat()
-	named, failed := os.Stat(f.Name())
-	if err = errors.Join(err, failed); err != nil {
+	named, statErr := os.Stat(f.Name())
+	if err = errors.Join(err, statErr); err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	return os.SameFile(opened, named)

@@ -18,7 +18,7 @@ func TestRemoveLock(t *testing.T) {
 	for range 4 {
 		all.Go(func() {
 			for range 30 {
-				f, err := lockFolder(dir)
+				f, err := acquireLock(dir)
 				if errors.Is(err, ErrLocked) { // timed out behind the other goroutines
 					continue
 				}

@@ -92,15 +92,15 @@ func (n *node) write(writer uint32) (uint64, disk.Position) {
 }
 
 // logLines is an io.Writer that sends each log line to a channel.
-type lines chan string
+type logLines chan string
 
-func (l lines) Write(b []byte) (int, error) {
+func (l logLines) Write(b []byte) (int, error) {
 	l <- string(b)
 	return len(b), nil
 }
 
 // wait waits for a line that contains text.
-func (l lines) wait(ctx context.Context, text string) error {
+func (l logLines) wait(ctx context.Context, text string) error {
 	for {
 		select {
 		case line := <-l:

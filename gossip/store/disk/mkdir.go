@@ -13,7 +13,7 @@ import (
 // makeDir creates the directory at an absolute path and its missing parents, and makes their names
 // durable.
 func makeDir(path string) error {
-	for _, dir := range slices.Backward(missing(path)) {
+	for _, dir := range slices.Backward(missingDirs(path)) {
 		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("disk: %w", err)
 		}
@@ -24,8 +24,8 @@ func makeDir(path string) error {
 	return nil
 }
 
-// missing returns the directories that makeDir would create, the innermost first.
-func missing(dir string) []string {
+// missingDirs returns the directories that makeDir would create, the innermost first.
+func missingDirs(dir string) []string {
 	var all []string
 	for ; ; dir = filepath.Dir(dir) {
 		if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {

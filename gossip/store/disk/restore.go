@@ -19,9 +19,9 @@ func Restore(dir string, cfg store.Config, backup io.Reader, change func(records
 	if err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
-	made := missing(dir)
+	created := missingDirs(dir)
 	if err = restore(dir, cfg, backup, change); err != nil {
-		for _, d := range made {
+		for _, d := range created {
 			_ = os.Remove(d) // fails if another program has added files
 		}
 	}
@@ -29,18 +29,18 @@ func Restore(dir string, cfg store.Config, backup io.Reader, change func(records
 }
 
 func restore(dir string, cfg store.Config, backup io.Reader, change func(records []byte) ([]byte, error)) error {
-	_, unlocked := os.Lstat(filepath.Join(dir, lockName))
-	folder, err := openFolder(dir)
+	_, statErr := os.Lstat(filepath.Join(dir, lockName))
+	d, err := openDirectory(dir)
 	if err != nil {
 		return err
 	}
-	defer folder.close()
+	defer d.close()
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Uint64
 	}
-	err = store.Restore(folder, cfg, backup, change)
-	if err != nil && errors.Is(unlocked, fs.ErrNotExist) {
-		removeLock(folder.lock)
+	err = store.Restore(d, cfg, backup, change)
+	if err != nil && errors.Is(statErr, fs.ErrNotExist) {
+		removeLock(d.lock)
 	}
 	return err
 }

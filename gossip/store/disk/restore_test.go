@@ -27,19 +27,19 @@ func TestRestoreLeavesNothing(t *testing.T) {
 	restore := func(dir string, from io.Reader) error {
 		return disk.Restore(dir, store.Config{}, from, func(b []byte) ([]byte, error) { return b, nil })
 	}
-	was := t.TempDir()
-	if err := os.WriteFile(filepath.Join(was, "notes"), nil, 0o600); err != nil {
+	existing := t.TempDir()
+	if err := os.WriteFile(filepath.Join(existing, "notes"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{was, filepath.Join(was, "new", "store")} {
+	for _, dir := range []string{existing, filepath.Join(existing, "new", "store")} {
 		if err := restore(dir, bytes.NewReader(backup.Bytes()[:backup.Len()-1])); !errors.Is(err, store.ErrDamaged) {
 			t.Errorf("cut off: got %v, want ErrDamaged", err)
 		}
-		if left, err := os.ReadDir(was); err != nil || len(left) != 1 {
+		if left, err := os.ReadDir(existing); err != nil || len(left) != 1 {
 			t.Errorf("%s: there are %v, error %v, want the notes only", dir, left, err)
 		}
 	}
-	for _, dir := range []string{was, filepath.Join(was, "new", "store")} {
+	for _, dir := range []string{existing, filepath.Join(existing, "new", "store")} {
 		if err := restore(dir, bytes.NewReader(backup.Bytes())); err != nil {
 			t.Errorf("%s: %v", dir, err)
 		}

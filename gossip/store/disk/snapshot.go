@@ -22,18 +22,18 @@ const (
 // again later. Compact must not run concurrently with [Store.Close].
 func (s *Store) Compact(ctx context.Context) error {
 	select {
-	case s.scanning <- struct{}{}:
+	case s.snapshotting <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer func() { <-s.scanning }()
+	defer func() { <-s.snapshotting }()
 	s.io.Lock()
 	due := s.files.Due()
 	s.io.Unlock()
 	if !due {
 		return nil
 	}
-	s.finished(s.writeSnapshot(func(time.Duration) bool { return ctx.Err() == nil }))
+	s.recordSnapshot(s.writeSnapshot(func(time.Duration) bool { return ctx.Err() == nil }))
 	return context.Cause(ctx)
 }
 
@@ -45,17 +45,17 @@ func (s *Store) startSnapshot() {
 	s.mu.Lock()
 	closed, backoff := s.closed, s.backoff
 	if s.err != nil {
-		backoff = min(backoff, retry)
+		backoff = min(backoff, retryInterval)
 	}
 	s.mu.Unlock()
 	if closed || time.Since(s.failedAt) < backoff {
 		return
 	}
 	select {
-	case s.scanning <- struct{}{}:
+	case s.snapshotting <- struct{}{}:
 		s.running.Go(func() {
-			s.finished(s.snapshot())
-			<-s.scanning
+			s.recordSnapshot(s.snapshot())
+			<-s.snapshotting
 		})
 	default:
 	}
@@ -63,7 +63,7 @@ func (s *Store) startSnapshot() {
 
 // recordSnapshot records the result of a snapshot. Each attempt starts a new log, so attempts
 // become less frequent while they fail.
-func (s *Store) finished(err error) {
+func (s *Store) recordSnapshot(err error) {
 	s.io.Lock()
 	defer s.io.Unlock()
 	if err == nil || errors.Is(err, errAborted) {
@@ -71,17 +71,17 @@ func (s *Store) finished(err error) {
 		return
 	}
 	s.cfg.Logger.Warn("snapshot failed", "error", err)
-	s.failedAt, s.backoff = time.Now(), min(max(retry, 2*s.backoff), maxBackoff)
+	s.failedAt, s.backoff = time.Now(), min(max(retryInterval, 2*s.backoff), maxBackoff)
 }
 
 // snapshot writes a snapshot in the background. It uses at most a quarter of the disk's time,
 // unless commits are failing or the disk is nearly full.
 func (s *Store) snapshot() error {
 	return s.writeSnapshot(func(took time.Duration) bool {
-		if s.Err() != nil || s.folder.Free() < lowSpace {
+		if s.Err() != nil || s.dir.Free() < lowSpace {
 			took = 0
 		}
-		return s.pause(3 * took)
+		return s.sleep(3 * took)
 	})
 }
 
@@ -115,12 +115,12 @@ func (s *Store) writeSnapshot(proceed func(took time.Duration) bool) error {
 		if s.Err() != nil {
 			_ = p.Clean() // the next write may need the space; the call below returns the error
 		}
-		s.note(nil)
+		s.setErr(nil)
 	}
 	s.io.Unlock()
 	if err != nil {
 		return err
 	}
-	s.count(Stats{Snapshots: 1})
+	s.addStats(Stats{Snapshots: 1})
 	return p.Clean()
 }

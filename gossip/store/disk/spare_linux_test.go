@@ -26,7 +26,7 @@ func writeWithoutDescriptors(dir string) error {
 	n.pad = make([]byte, 4000)
 	var taken []*os.File
 	for i := 0; i < 40 || n.Stats().Snapshots < 2; i++ {
-		release := n.Idle()
+		release := n.BlockOpens()
 		for err = nil; err == nil; {
 			var f *os.File
 			if f, err = os.Open(os.DevNull); err == nil {

@@ -69,13 +69,13 @@ type Config struct {
 
 // A Store is an open store in a directory. It is safe for concurrent use.
 type Store struct {
-	cfg      Config
-	folder   *folder
-	closing  chan struct{}
-	homeless bool          // the directory is unusable; owned by commitLoop, and then by Close
-	scanning chan struct{} // holds a value while a snapshot is being written
-	running  sync.WaitGroup
-	wake     chan struct{} // signals commitLoop that there are new records
+	cfg          Config
+	dir          *directory
+	closing      chan struct{}
+	noDir        bool          // the directory is unusable; owned by commitLoop, and then by Close
+	snapshotting chan struct{} // holds a value while a snapshot is being written
+	running      sync.WaitGroup
+	wake         chan struct{} // signals commitLoop that there are new records
 
 	mu     sync.Mutex // never held during I/O
 	next   *group     // the group that Append adds to
@@ -103,7 +103,7 @@ type Stats struct {
 
 // maxBacklog is the number of bytes of records that may wait for a busy disk. Beyond it, the
 // records are dropped, and a snapshot stores their changes.
-const maxBehind = 64 << 20
+const maxBacklog = 64 << 20
 
 // A group holds the records that are written in one commit.
 type group struct {
@@ -135,35 +135,35 @@ func Open(dir string, cfg Config, load func(records []byte) (apply func() error)
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
-	folder, err := openFolder(abs)
+	d, err := openDirectory(abs)
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Files.Rand == nil {
 		cfg.Files.Rand = rand.Uint64
 	}
-	var in store.Files = folder
+	var in store.Files = d
 	if cfg.Through != nil {
-		in = wrapped{cfg.Through(folder), folder}
+		in = wrappedDirectory{cfg.Through(d), d}
 	}
 	l := newLoader(load)
-	cfg.Files.Loaded = sync.OnceValue(l.end)
+	cfg.Files.Loaded = sync.OnceValue(l.finish)
 	files, err := store.Open(in, cfg.Files, l.add)
 	_ = cfg.Files.Loaded() // stops the loader if Open has not
 	if err != nil {
-		folder.close()
+		d.close()
 		return nil, fmt.Errorf("disk: %s: %w", dir, err)
 	}
 	s := &Store{
-		cfg: cfg, folder: folder, files: files, closing: make(chan struct{}), wake: make(chan struct{}, 1),
-		scanning: make(chan struct{}, 1), next: &group{done: make(chan struct{})},
+		cfg: cfg, dir: d, files: files, closing: make(chan struct{}), wake: make(chan struct{}, 1),
+		snapshotting: make(chan struct{}, 1), next: &group{done: make(chan struct{})},
 	}
-	s.running.Go(s.commit)
+	s.running.Go(s.commitLoop)
 	return s, nil
 }
 
 // Dir returns the absolute path of the store's directory.
-func (s *Store) Dir() string { return s.folder.dir }
+func (s *Store) Dir() string { return s.dir.dir }
 
 // Append queues records after all earlier ones, and returns the position to pass to [Store.Wait].
 // It does no I/O and does not retain the slice.
@@ -177,7 +177,7 @@ func (s *Store) Append(records []byte) Position {
 	}
 	g := s.next
 	s.last = g
-	if g.lost = g.lost || len(g.records)+len(records) > maxBehind; g.lost {
+	if g.lost = g.lost || len(g.records)+len(records) > maxBacklog; g.lost {
 		g.records = nil
 	} else {
 		g.records = append(g.records, records...)
@@ -259,12 +259,12 @@ func (s *Store) Close() error {
 	close(s.closing)
 	s.running.Wait()
 
-	s.look()
+	s.checkFiles()
 	s.io.Lock()
 	failing := s.flush(true) != nil && s.files.Due() // files.Close returns the error
 	s.io.Unlock()
-	if failing && !s.homeless {
-		s.finished(s.writeSnapshot(func(time.Duration) bool { return true }))
+	if failing && !s.noDir {
+		s.recordSnapshot(s.writeSnapshot(func(time.Duration) bool { return true }))
 	}
 
 	s.io.Lock()
@@ -274,6 +274,6 @@ func (s *Store) Close() error {
 	defer s.mu.Unlock()
 	s.err, s.next.err = ErrClosed, ErrClosed
 	close(s.next.done)
-	s.folder.close()
+	s.dir.close()
 	return err
 }

@@ -59,7 +59,7 @@ func TestRestart(t *testing.T) {
 
 // Writes fail once the directory is removed, although its files are still open. When the directory
 // exists again, the store rewrites its state there.
-func TestFolderIsRemoved(t *testing.T) {
+func TestDirectoryIsRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n, err := openNode(dir, disk.Config{Files: small})
 	if err != nil {
@@ -157,13 +157,13 @@ func TestClosed(t *testing.T) {
 }
 
 // Canceling Wait on a slow disk does not keep the records from being stored.
-func TestWaitEnds(t *testing.T) {
+func TestWaitCanceled(t *testing.T) {
 	dir := t.TempDir()
 	n, err := openNode(dir, disk.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	release := n.Hold()
+	release := n.BlockWrites()
 	_, p := n.write(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -181,15 +181,15 @@ func TestWaitEnds(t *testing.T) {
 }
 
 // A backlog that is too large for a slow disk is stored by a snapshot.
-func TestBehind(t *testing.T) {
+func TestBacklog(t *testing.T) {
 	dir := t.TempDir()
-	log := make(lines, 100)
+	log := make(logLines, 100)
 	n, err := openNode(dir, disk.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.pad = make([]byte, 1<<20)
-	release := n.Hold()
+	release := n.BlockWrites()
 	for range 70 {
 		n.write(1)
 	}
@@ -247,7 +247,7 @@ func TestLoadFails(t *testing.T) {
 }
 
 // Open rejects a path that does not hold a valid store, and gives the reason.
-func TestRefused(t *testing.T) {
+func TestOpenInvalidPath(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

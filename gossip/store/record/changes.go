@@ -118,12 +118,12 @@ type Check struct {
 // Record types. Readers skip an odd type that they don't know; see [store.Type].
 const (
 	typeNames       store.Type = 2
-	typeCame        store.Type = 4
-	typeWent        store.Type = 6
+	typeAdded       store.Type = 4
+	typeRemoved     store.Type = 6
 	typeMarks       store.Type = 8
 	typeRetired     store.Type = 10
 	typeSpaces      store.Type = 12
-	typeLife        store.Type = 14
+	typeIncarnation store.Type = 14
 	typeOwner       store.Type = 16
 	typeCheck       store.Type = 17
 	typeProofs      store.Type = 19

@@ -65,7 +65,7 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 		d.names()
 	case typeOwner:
 		c.Owner = &Owner{Cluster: d.str(), Node: d.str()}
-	case typeLife:
+	case typeIncarnation:
 		c.Life = &Life{Epoch: d.uint(), Clock: d.time(), Collected: d.time(), Safe: d.time(), Unsure: d.bool()}
 	case typeSpaces:
 		for d.more() {
@@ -73,11 +73,11 @@ func (d *decoder) record(t store.Type, c *Changes) bool {
 		}
 	case typeProofs:
 		d.proofs(c.Came)
-	case typeWent:
+	case typeRemoved:
 		for d.more() {
 			c.Went = append(c.Went, d.dot())
 		}
-	case typeCame:
+	case typeAdded:
 		d.updates(c)
 	case typeMarks:
 		for d.more() {
@@ -264,15 +264,15 @@ func (d *decoder) updates(c *Changes) {
 // unsigned updates to skip.
 func (d *decoder) proofs(all []*model.Update) {
 	for d.more() {
-		without, proof := d.uint(), d.bytes()
-		if without >= uint64(len(all)) || len(proof) > model.MaxProof {
+		unsigned, proof := d.uint(), d.bytes()
+		if unsigned >= uint64(len(all)) || len(proof) > model.MaxProof {
 			d.fail()
 			return
 		}
-		proved := *all[without]
-		proved.SetValue(slices.Concat(proved.Value, proof), len(proof))
-		all[without] = proved.Clone() // Clone puts the update's data in one allocation
-		all = all[without+1:]
+		signed := *all[unsigned]
+		signed.SetValue(slices.Concat(signed.Value, proof), len(proof))
+		all[unsigned] = signed.Clone() // Clone puts the update's data in one allocation
+		all = all[unsigned+1:]
 	}
 }
 

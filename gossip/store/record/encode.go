@@ -12,28 +12,28 @@ import (
 // An Encoder encodes [Changes], and reuses its buffers between calls. The zero value is ready to
 // use. It is not safe for concurrent use.
 type Encoder struct {
-	replicas names[clock.Replica]
-	spaces   names[string]
+	replicas nameTable[clock.Replica]
+	spaces   nameTable[string]
 	fields   []byte // the fields of the current record
 	body     []byte // the finished records, which follow the names record
 }
 
 // A nameTable numbers names from 0, in order of first use.
-type names[T comparable] struct {
+type nameTable[T comparable] struct {
 	list    []T
 	numbers map[T]uint64 // indexes the names after the first linearNames
 }
 
 // linearNames is the number of names for which a linear search is faster than a map.
-const fewNames = 8
+const linearNames = 8
 
-func (n *names[T]) reset() {
+func (n *nameTable[T]) reset() {
 	n.list = n.list[:0]
 	clear(n.numbers)
 }
 
-func (n *names[T]) number(name T) uint64 {
-	for i, o := range n.list[:min(len(n.list), fewNames)] {
+func (n *nameTable[T]) number(name T) uint64 {
+	for i, o := range n.list[:min(len(n.list), linearNames)] {
 		if o == name {
 			return uint64(i)
 		}
@@ -43,7 +43,7 @@ func (n *names[T]) number(name T) uint64 {
 	}
 	i := uint64(len(n.list))
 	n.list = append(n.list, name)
-	if i >= fewNames {
+	if i >= linearNames {
 		if n.numbers == nil {
 			n.numbers = make(map[T]uint64)
 		}
@@ -68,7 +68,7 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.uint(uint64(c.Life.Collected))
 		e.uint(uint64(c.Life.Safe))
 		e.bool(c.Life.Unsure)
-		e.end(typeLife)
+		e.end(typeIncarnation)
 		if c.Life.Accounts > 0 {
 			e.uint(c.Life.Accounts)
 			e.end(typeAccounts)
@@ -83,9 +83,9 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 	for _, d := range c.Went {
 		e.dot(d.Replica, d.Version)
 	}
-	e.end(typeWent)
+	e.end(typeRemoved)
 	e.updates(c.Came)
-	e.end(typeCame)
+	e.end(typeAdded)
 	e.proofs(c.Came)
 	e.end(typeProofs)
 	for _, m := range c.Marks {
@@ -231,15 +231,15 @@ func (e *Encoder) updates(all []*model.Update) {
 // proofs encodes the signatures of the signed updates. Each is preceded by the number of unsigned
 // updates since the previous one.
 func (e *Encoder) proofs(all []*model.Update) {
-	without := 0
+	unsigned := 0
 	for _, u := range all {
 		if n := u.ProofSize(); n > 0 {
-			e.uint(uint64(without))
+			e.uint(uint64(unsigned))
 			e.uint(uint64(n))
 			e.fields = u.AppendProof(e.fields)
-			without = 0
+			unsigned = 0
 		} else {
-			without++
+			unsigned++
 		}
 	}
 }

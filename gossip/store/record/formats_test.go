@@ -22,7 +22,7 @@ var writeFormat = flag.String("write-format", "", "write a store into this new f
 // formats maps each store in testdata to its contents. Each was written by the first release with
 // its format, and every later release must open it.
 var formats = map[string][]*record.Changes{
-	"format-1": {snapshot1, write1, over1},
+	"format-1": {snapshot1, write1, retire1},
 }
 
 var (
@@ -46,7 +46,7 @@ var (
 		Went: []clock.Dot{{Replica: alice, Version: 3}},
 		Came: []*model.Update{{Dot: clock.Dot{Replica: alice, Version: 8}, Time: 117_309_440_000_000_008, Space: "colours", Key: []byte("sky"), Value: []byte("grey")}},
 	}
-	over1 = &record.Changes{
+	retire1 = &record.Changes{
 		Retired: []message.Retirement{{Node: "carol", Gone: 17, Final: 4, Vanished: []uint64{15, 16}, Before: 9, Kept: []uint64{3}, Proof: 1 << 60}},
 		Check:   &record.Check{Scan: 99, Sum: message.Hash{Hi: 1, Lo: 2}},
 	}
@@ -54,7 +54,7 @@ var (
 
 func TestFormats(t *testing.T) {
 	if *writeFormat != "" {
-		write(t, filepath.Join("testdata", *writeFormat), formats[*writeFormat])
+		writeStore(t, filepath.Join("testdata", *writeFormat), formats[*writeFormat])
 	}
 	for name, want := range formats {
 		disk := storetest.NewDisk(rand.New(rand.NewSource(1)))
@@ -89,7 +89,7 @@ func TestFormats(t *testing.T) {
 }
 
 // writeStore writes a store to dir, with all[0] as its snapshot and the rest as commits.
-func write(t *testing.T, dir string, all []*record.Changes) {
+func writeStore(t *testing.T, dir string, all []*record.Changes) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err) // never overwrite the store of an earlier release
 	}

@@ -130,7 +130,7 @@ func TestSize(t *testing.T) {
 }
 
 // Decode skips an unknown record type if it is odd, and rejects it if it is even.
-func TestUnknown(t *testing.T) {
+func TestUnknownType(t *testing.T) {
 	b := new(record.Encoder).Append(nil, &record.Changes{Life: &record.Life{Epoch: 1}})
 	if got, err := decode(store.AppendRecord(b, 1001, []byte("news"))); err != nil || len(got) != 1 || got[0].Life.Epoch != 1 {
 		t.Errorf("an odd type: got %v, error %v", got, err)

@@ -54,25 +54,25 @@ type Disk struct {
 	// Windows makes Rename and Remove fail with [ErrOpen] while the file is open.
 	Windows bool
 
-	rand    *rand.Rand
-	names   map[string]*content // the directory as programs see it
-	stored  map[string]*content // the durable directory
-	unknown map[string]bool     // names that a crash may take from either map
+	rand     *rand.Rand
+	names    map[string]*content // the directory as programs see it
+	stored   map[string]*content // the durable directory
+	unsynced map[string]bool     // names that a crash may take from either map
 }
 
 // content is the data of a file.
 type content struct {
-	now     []byte       // the data as programs see it
-	stored  []byte       // the durable data
-	unknown map[int]bool // sectors that a crash may take from either slice
-	open    int          // the number of open handles
+	visible  []byte       // the data as programs see it
+	stored   []byte       // the durable data
+	unsynced map[int]bool // sectors that a crash may take from either slice
+	open     int          // the number of open handles
 }
 
 var _ store.Volume = (*Disk)(nil)
 
 // NewDisk returns an empty disk without faults. The disk takes ownership of r.
 func NewDisk(r *rand.Rand) *Disk {
-	return &Disk{rand: r, names: map[string]*content{}, stored: map[string]*content{}, unknown: map[string]bool{}}
+	return &Disk{rand: r, names: map[string]*content{}, stored: map[string]*content{}, unsynced: map[string]bool{}}
 }
 
 // Crash returns a new disk with the contents that d might have after a power failure. Each unsynced
@@ -84,7 +84,7 @@ func (d *Disk) Crash() *Disk {
 	copies := make(map[*content]*content) // a file may have two names
 	for _, name := range slices.Sorted(maps.Keys(d.all())) {
 		c := d.stored[name]
-		if d.unknown[name] && d.rand.Intn(2) == 0 {
+		if d.unsynced[name] && d.rand.Intn(2) == 0 {
 			c = d.names[name]
 		}
 		if c == nil {
@@ -92,7 +92,7 @@ func (d *Disk) Crash() *Disk {
 		}
 		if copies[c] == nil {
 			b := c.crash(d.rand)
-			copies[c] = &content{now: b, stored: bytes.Clone(b), unknown: map[int]bool{}}
+			copies[c] = &content{visible: b, stored: bytes.Clone(b), unsynced: map[int]bool{}}
 		}
 		after.names[name], after.stored[name] = copies[c], copies[c]
 	}
@@ -107,7 +107,7 @@ func (d *Disk) Kill() {
 }
 
 // usePower counts one operation against Power, and reports whether the power is still on.
-func (d *Disk) on() bool {
+func (d *Disk) usePower() bool {
 	if d.Power == 1 {
 		d.Power = -1
 	}
@@ -126,7 +126,7 @@ func (d *Disk) all() map[string]*content {
 
 func (c *content) crash(r *rand.Rand) []byte {
 	b := bytes.Clone(c.stored)
-	for _, i := range slices.Sorted(maps.Keys(c.unknown)) {
+	for _, i := range slices.Sorted(maps.Keys(c.unsynced)) {
 		if r.Intn(2) == 0 {
 			b = c.store(b, i)
 		}
@@ -136,9 +136,9 @@ func (c *content) crash(r *rand.Rand) []byte {
 
 // store copies sector i of the visible data into b, and returns the possibly extended slice.
 func (c *content) store(b []byte, i int) []byte {
-	end := min((i+1)*sector, len(c.now))
+	end := min((i+1)*sector, len(c.visible))
 	b = append(b, make([]byte, max(0, end-len(b)))...)
-	copy(b[i*sector:end], c.now[i*sector:end])
+	copy(b[i*sector:end], c.visible[i*sector:end])
 	return b
 }
 
@@ -152,7 +152,7 @@ func (d *Disk) Damage() string {
 	}
 	name := names[d.rand.Intn(len(names))]
 	c := d.names[name]
-	used := len(bytes.TrimRight(c.now, "\x00")) // most of a preallocated file is zeros
+	used := len(bytes.TrimRight(c.visible, "\x00")) // most of a preallocated file is zeros
 	if used == 0 {
 		return "nothing"
 	}
@@ -164,14 +164,14 @@ func (d *Disk) Damage() string {
 		delete(d.stored, name)
 	case 1:
 		what = "cut off"
-		c.now = c.now[:at]
+		c.visible = c.visible[:at]
 	case 2:
 		what = "zeros"
-		clear(c.now[at/sector*sector : min(len(c.now), (at/sector+1)*sector)])
+		clear(c.visible[at/sector*sector : min(len(c.visible), (at/sector+1)*sector)])
 	default:
-		c.now[at] ^= 1 << d.rand.Intn(8)
+		c.visible[at] ^= 1 << d.rand.Intn(8)
 	}
-	c.stored = bytes.Clone(c.now)
+	c.stored = bytes.Clone(c.visible)
 	return fmt.Sprintf("%s at byte %d: %s", name, at, what)
 }
 
@@ -187,7 +187,7 @@ func (d *Disk) Open(name string) (io.ReadCloser, error) {
 	return struct {
 		io.Reader
 		io.Closer
-	}{bytes.NewReader(bytes.Clone(c.now)), d.handle(c)}, nil
+	}{bytes.NewReader(bytes.Clone(c.visible)), d.handle(c)}, nil
 }
 
 func (d *Disk) handle(c *content) *file {
@@ -213,12 +213,12 @@ func (d *Disk) Truncate(name string, size int64) error {
 	if !ok {
 		return &fs.PathError{Op: "truncate", Path: name, Err: fs.ErrNotExist}
 	}
-	if !d.on() {
+	if !d.usePower() {
 		return ErrOff
 	}
-	c.now = c.now[:min(int(size), len(c.now))]
-	c.stored = c.stored[:min((len(c.now)+sector-1)/sector*sector, len(c.stored))]
-	maps.DeleteFunc(c.unknown, func(i int, _ bool) bool { return i*sector >= len(c.now) })
+	c.visible = c.visible[:min(int(size), len(c.visible))]
+	c.stored = c.stored[:min((len(c.visible)+sector-1)/sector*sector, len(c.stored))]
+	maps.DeleteFunc(c.unsynced, func(i int, _ bool) bool { return i*sector >= len(c.visible) })
 	return nil
 }
 
@@ -235,7 +235,7 @@ func (d *Disk) Create(name string, size int64) (store.File, error) {
 	if d.names[name] != nil {
 		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
 	}
-	if !d.on() {
+	if !d.usePower() {
 		return nil, ErrOff
 	}
 	if d.fails(d.FailWrite) {
@@ -244,8 +244,8 @@ func (d *Disk) Create(name string, size int64) (store.File, error) {
 	if int(size) > d.room() {
 		return nil, ErrFull
 	}
-	c := &content{now: make([]byte, size), unknown: map[int]bool{}}
-	d.names[name], d.unknown[name] = c, true
+	c := &content{visible: make([]byte, size), unsynced: map[int]bool{}}
+	d.names[name], d.unsynced[name] = c, true
 	return d.handle(c), nil
 }
 
@@ -258,15 +258,15 @@ func (d *Disk) Rename(from, to string) error {
 	if d.Windows && c.open > 0 {
 		return &fs.PathError{Op: "rename", Path: from, Err: ErrOpen}
 	}
-	if !d.on() {
+	if !d.usePower() {
 		return ErrOff
 	}
 	if d.fails(d.FailWrite) {
 		return ErrFault
 	}
-	d.names[to], d.unknown[to] = c, true
+	d.names[to], d.unsynced[to] = c, true
 	delete(d.names, from)
-	d.unknown[from] = true
+	d.unsynced[from] = true
 	return nil
 }
 
@@ -278,11 +278,11 @@ func (d *Disk) Remove(name string) error {
 	if d.Windows && d.names[name].open > 0 {
 		return &fs.PathError{Op: "remove", Path: name, Err: ErrOpen}
 	}
-	if !d.on() {
+	if !d.usePower() {
 		return ErrOff
 	}
 	delete(d.names, name)
-	d.unknown[name] = true
+	d.unsynced[name] = true
 	return nil
 }
 
@@ -290,11 +290,11 @@ func (d *Disk) Remove(name string) error {
 // and a later Sync stores the rest. Disk does not model file systems that lose these changes,
 // because those accept no further writes.
 func (d *Disk) Sync() error {
-	if !d.on() {
+	if !d.usePower() {
 		return ErrOff
 	}
 	failed := d.fails(d.FailSync)
-	for _, name := range slices.Sorted(maps.Keys(d.unknown)) {
+	for _, name := range slices.Sorted(maps.Keys(d.unsynced)) {
 		if failed && d.rand.Intn(2) == 0 {
 			continue
 		}
@@ -303,7 +303,7 @@ func (d *Disk) Sync() error {
 		} else {
 			delete(d.stored, name)
 		}
-		delete(d.unknown, name)
+		delete(d.unsynced, name)
 	}
 	if failed {
 		return ErrFault
@@ -320,7 +320,7 @@ func (d *Disk) room() int {
 	}
 	room := d.Room
 	for _, c := range d.names { // order: addition is commutative
-		room -= len(c.now)
+		room -= len(c.visible)
 	}
 	return max(0, room)
 }
@@ -337,22 +337,22 @@ func (f *file) WriteAt(b []byte, at int64) (int, error) {
 	if f.closed {
 		return 0, fs.ErrClosed
 	}
-	if !f.disk.on() {
+	if !f.disk.usePower() {
 		return 0, ErrOff
 	}
 	var err error
 	c := f.content
-	if more := int(at) + len(b) - len(c.now); more > f.disk.room() {
+	if more := int(at) + len(b) - len(c.visible); more > f.disk.room() {
 		b, err = b[:max(0, len(b)-more+f.disk.room())], ErrFull
 	}
 	if f.disk.fails(f.disk.FailWrite) {
 		b, err = b[:f.disk.rand.Intn(len(b)+1)], ErrFault
 	}
 	end := int(at) + len(b)
-	c.now = append(c.now, make([]byte, max(0, end-len(c.now)))...)
-	copy(c.now[at:], b)
+	c.visible = append(c.visible, make([]byte, max(0, end-len(c.visible)))...)
+	copy(c.visible[at:], b)
 	for i := int(at) / sector; i*sector < end; i++ {
-		c.unknown[i] = true
+		c.unsynced[i] = true
 	}
 	return len(b), err
 }
@@ -363,17 +363,17 @@ func (f *file) Sync() error {
 	if f.closed {
 		return fs.ErrClosed
 	}
-	if !f.disk.on() {
+	if !f.disk.usePower() {
 		return ErrOff
 	}
 	c := f.content
 	failed := f.disk.fails(f.disk.FailSync)
-	for _, i := range slices.Sorted(maps.Keys(c.unknown)) {
+	for _, i := range slices.Sorted(maps.Keys(c.unsynced)) {
 		if !failed || f.disk.rand.Intn(2) == 0 {
 			c.stored = c.store(c.stored, i)
 		}
 	}
-	clear(c.unknown)
+	clear(c.unsynced)
 	if failed {
 		return ErrFault
 	}
