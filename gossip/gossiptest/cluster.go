@@ -31,6 +31,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
@@ -146,4 +147,17 @@ func (c *Cluster) checkAgreement() error {
 		}
 	}
 	return nil
+}
+
+// Timeout is how long [Eventually] and [Cluster.Agree] wait before they fail the test.
+const Timeout = testutil.Timeout
+
+// Eventually polls cond until it returns true or a nil error. If that takes longer than [Timeout],
+// it fails the test with a message that includes the description what and the last error. It must
+// be called from the test's goroutine.
+//
+//	gossiptest.Eventually(t, "the flag reaches b", func() bool { return flags.Len() == 1 })
+func Eventually[F func() bool | func() error](t testing.TB, what string, cond F) {
+	t.Helper()
+	testutil.Eventually(t, what, cond)
 }

@@ -4,9 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -263,4 +268,289 @@ func (s *session) advancePeer(source string, time float64) bool {
 	}
 	s.peerClock[source] = time
 	return true
+}
+
+// MaxLine is the maximum size, in bytes, of one message from a peer. A longer message ends Sync
+// with an error. An escaped non-ASCII character counts with its size in UTF-8. The longest message
+// is often the header, which lists every source.
+const MaxLine = 16 << 20
+
+var errLongLine = fmt.Errorf("original: the peer sent a line of more than %d bytes", MaxLine)
+
+// maxBatch is the maximum number of a peer's updates that are written in one transaction.
+const maxBatch = 64
+
+// read receives the peer's messages until the stream ends or no more are needed.
+func (s *session) read(ctx context.Context) error {
+	r := bufio.NewReaderSize(s.stream, 64<<10)
+	var batch []update
+	for {
+		line, err := readLine(r)
+		if err != nil && !errors.Is(err, io.EOF) {
+			if s.cfg.WriteOnly && !s.awaitsCheck() && !errors.Is(err, errLongLine) {
+				return nil // a write-only stream, such as a file, need not be readable
+			}
+			return err
+		}
+		line = bytes.TrimSpace(line)
+		u, ok, lineErr := s.handleLine(line)
+		if lineErr != nil {
+			return lineErr
+		}
+		if s.cfg.WriteOnly && !s.cfg.Live && s.hasHeader() {
+			return nil // only the header was needed
+		}
+		if ok || s.hasHeader() || string(line) == `"`+syncMarker+`"` {
+			s.identify(false) // unless the header has said that this is a dump
+		}
+		if ok {
+			batch = append(batch, u)
+		}
+		if !ok || err != nil || len(batch) == maxBatch || !hasLine(r) {
+			if lineErr := s.store(ctx, batch); lineErr != nil {
+				return lineErr
+			}
+			batch = batch[:0]
+		}
+		if string(line) == `"`+syncMarker+`"` {
+			s.markSynced(&s.received)
+			if _, ok := s.rw.(closeWriter); !ok && !s.cfg.Live {
+				return nil
+			}
+		}
+		if err != nil {
+			return s.checkEOF()
+		}
+	}
+}
+
+// checkEOF returns an error if the peer ended the stream too early.
+func (s *session) checkEOF() error {
+	if s.awaitsCheck() {
+		return fmt.Errorf("%w: %w", errNoHeader, io.ErrUnexpectedEOF)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.received || s.cfg.WriteOnly {
+		return nil
+	}
+	return fmt.Errorf("original: the peer ended the stream before sending all of its updates: %w", io.ErrUnexpectedEOF)
+}
+
+// readLine returns the next line, which is valid until the next call. At the end of the stream, it
+// returns the remaining bytes and io.EOF.
+func readLine(r *bufio.Reader) ([]byte, error) {
+	line, err := r.ReadSlice('\n')
+	if !errors.Is(err, bufio.ErrBufferFull) {
+		return line, err
+	}
+	all := bytes.Clone(line)
+	for errors.Is(err, bufio.ErrBufferFull) {
+		line, err = r.ReadSlice('\n')
+		if len(all)+len(line) > cap(all) {
+			// append grows by a quarter at a time, which would allocate five times the line.
+			size := 2 * cap(all)
+			if size >= MaxLine {
+				size = MaxLine + r.Size()
+			}
+			all = append(make([]byte, 0, size), all...)
+		}
+		if all = append(all, line...); len(all) > MaxLine {
+			all = unescape(all)
+		}
+		if len(all) > MaxLine {
+			return nil, errLongLine
+		}
+	}
+	return all, err
+}
+
+// hasLine reports whether r has buffered a complete line.
+func hasLine(r *bufio.Reader) bool {
+	b, _ := r.Peek(r.Buffered())
+	return bytes.IndexByte(b, '\n') >= 0
+}
+
+// handleLine handles one message. If it is an update to store, handleLine returns it with ok set.
+// Like the npm module, it ignores valid JSON that has no meaning in the protocol.
+func (s *session) handleLine(line []byte) (u update, ok bool, err error) {
+	switch {
+	case len(line) == 0:
+		return update{}, false, nil
+	case s.awaitsCheck() && (line[0] == '[' || string(line) == `"`+syncMarker+`"`):
+		return update{}, false, fmt.Errorf("%w: got %#.80q", errNoHeader, line)
+	case line[0] == '[':
+		if u, err = parsePeerLine(line); errors.Is(err, errInvalidUpdate) || err == nil && s.cfg.WriteOnly {
+			return update{}, false, nil
+		}
+		if err == nil {
+			s.advancePeer(u.source, u.time)
+			return u, true, nil
+		}
+	case line[0] == '{':
+		return update{}, false, s.handleHeader(line)
+	case json.Valid(line):
+		return update{}, false, nil
+	}
+	return update{}, false, fmt.Errorf("original: the peer does not speak the protocol: %.80q is not JSON", line)
+}
+
+// store writes a batch of the peer's updates. If that fails, it retries them one at a time, so that
+// the error can identify the refused update.
+func (s *session) store(ctx context.Context, batch []update) error {
+	if len(batch) > 1 && s.doc.receive(ctx, batch) == nil {
+		return nil
+	}
+	for i, u := range batch {
+		err := s.doc.receive(ctx, batch[i:i+1])
+		if err == nil {
+			continue
+		}
+		err = fmt.Errorf("original: cannot accept the update from %.80q with timestamp %v: %w", u.source, u.time, err)
+		if ctx.Err() == nil && s.cfg.Refused != nil {
+			err = s.cfg.Refused(err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxSources limits the clock in a peer's header, whose decoded entries can be ten times the size of
+// their JSON. With the source names that nodes and the npm module choose, a header reaches MaxLine
+// first.
+const maxSources = 500_000
+
+var errNoHeader = errors.New("original: the peer did not begin with a header, which SyncConfig.Header requires")
+
+// checksHeader reports whether cfg.Header must accept a header before any update passes. The only
+// exception is a dump that is written to a file or a buffer, where no peer exists.
+func checksHeader(rw io.ReadWriter, cfg SyncConfig) bool {
+	_, isBuffer := rw.(*bytes.Buffer)
+	noPeer := cfg.WriteOnly && (isBuffer || streamio.IsFile(rw))
+	return cfg.Header != nil && !noPeer
+}
+
+// awaitsCheck reports whether SyncConfig.Header has yet to accept the peer.
+func (s *session) awaitsCheck() bool { return s.checked && !s.hasHeader() }
+
+// hasHeader reports whether the peer's header has been accepted.
+func (s *session) hasHeader() bool {
+	select {
+	case <-s.headerDone:
+		return true
+	default:
+		return false
+	}
+}
+
+// handleHeader handles a header from the peer. Only the first one has an effect.
+func (s *session) handleHeader(line []byte) error {
+	raw, err := splitHeader(line)
+	if err != nil || s.hasHeader() {
+		return err
+	}
+	clock, err := decodeClock(raw.clock)
+	if err != nil {
+		return err
+	}
+	s.identify(string(raw.dump) == "true")
+	if s.cfg.Header != nil {
+		header := SyncHeader{ID: unquote(raw.id), Clock: maps.Clone(clock), Metadata: bytes.Clone(raw.meta)}
+		if err := s.cfg.Header(header); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for source, at := range s.peerClock {
+		clock[source] = max(at, clock[source])
+	}
+	s.peerClock = clock
+	close(s.headerDone)
+	return nil
+}
+
+// rawHeader holds the fields of a header as parts of its line. The id is always a JSON string.
+type rawHeader struct {
+	id, clock, meta, dump json.RawMessage
+}
+
+// splitHeader finds the fields of a header. It avoids json.Unmarshal, which allocates up to ten
+// times the size of a string that is not valid UTF-8.
+func splitHeader(line []byte) (rawHeader, error) {
+	if !json.Valid(line) {
+		err := json.Unmarshal(line, new(struct{})) // decodes nothing, but describes the syntax error
+		return rawHeader{}, fmt.Errorf("original: cannot decode the peer's header: %w", err)
+	}
+	h := rawHeader{id: json.RawMessage(`""`)}
+	for key, value := range members(line) {
+		switch name := unquote(key); {
+		case strings.EqualFold(name, "id") && !isNull(value):
+			h.id = value
+		case strings.EqualFold(name, "clock"):
+			h.clock = value
+		case strings.EqualFold(name, "meta"):
+			h.meta = value
+		case strings.EqualFold(name, "dump"):
+			h.dump = value
+		}
+	}
+	if h.id[0] != '"' {
+		return rawHeader{}, fmt.Errorf("original: the id in the peer's header must be a string, got %.80s", h.id)
+	}
+	if h.clock == nil || isNull(h.clock) {
+		return rawHeader{}, errors.New("original: the peer's header has no clock")
+	}
+	return h, nil
+}
+
+// decodeClock decodes the clock of a header. As in the npm module, a value other than an object
+// counts as empty, and a timestamp of 0 or null counts as absent.
+func decodeClock(object json.RawMessage) (map[string]float64, error) {
+	n := countMembers(object)
+	if n > maxSources {
+		return nil, fmt.Errorf("original: the clock in the peer's header has %d sources, which exceeds the limit of %d", n, maxSources)
+	}
+	clock := make(map[string]float64, n)
+	for source, value := range members(object) {
+		if at, ok := parseNumber(value); ok && at != 0 {
+			clock[unquote(source)] = at
+		}
+	}
+	return clock, nil
+}
+
+func (s *session) sendHeader(w *bufio.Writer) error {
+	header := struct {
+		ID    string          `json:"id"`
+		Clock json.RawMessage `json:"clock"`
+		Meta  any             `json:"meta,omitempty"`
+		Dump  bool            `json:"dump,omitempty"` // the writer reads nothing
+	}{Meta: s.cfg.Metadata, Dump: !s.reads()}
+	id, heads := s.doc.heads()
+	clock, err := encodeObject(heads)
+	var line []byte
+	if err == nil {
+		header.ID, header.Clock = id, clock
+		line, err = encode(header)
+	}
+	if err != nil {
+		return fmt.Errorf("original: cannot encode the header: %w", err)
+	}
+	if _, err := w.Write(append(appendASCII(nil, line), '\n')); err != nil {
+		return err
+	}
+	return w.Flush()
+}
+
+// heads returns this node's source name, and the latest timestamp of each source.
+func (d *document) heads() (id string, heads map[string]float64) {
+	defer d.host.RUnlock(d.host.RLock())
+	heads = make(map[string]float64, len(d.sources))
+	for source, l := range d.sources {
+		heads[source] = l.time
+	}
+	return d.self.Self().String(), heads
 }

@@ -16,32 +16,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/original"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 var syncModes = []original.SyncConfig{{}, {Live: true}, {ReadOnly: true}, {WriteOnly: true}, {ReadOnly: true, Live: true}, {WriteOnly: true, Live: true}}
-
-// startMap starts a node with a map on an in-memory network.
-func startMap(t *testing.T, network *memnet.Network, name string) *original.Map[string] {
-	t.Helper()
-	endpoint, err := network.Join(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, err := gossip.Start(t.Context(), gossip.Config{Name: name, Transport: endpoint})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { node.Close() })
-	m := new(original.Map[string])
-	if err := node.Attach("document", m); err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
 
 func TestReadingLeavesDumpUnchanged(t *testing.T) {
 	t.Parallel()
@@ -174,4 +155,37 @@ func TestSyncWaitsUntilCaughtUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+// BenchmarkSync measures how fast an empty node receives 100,000 keys of 20 bytes, with values of
+// 100 bytes, over TCP.
+func BenchmarkSync(b *testing.B) {
+	const keys = 100_000
+	full := new(original.Map[string])
+	if err := gossiptest.Start(b, "full").Node("full").Attach("document", full); err != nil {
+		b.Fatal(err)
+	}
+	for i := range keys {
+		if err := full.Set(b.Context(), fmt.Sprintf("key-%016d", i), strings.Repeat("v", 100)); err != nil {
+			b.Fatal(err)
+		}
+	}
+	for b.Loop() {
+		b.StopTimer()
+		empty := new(original.Map[string])
+		if err := gossiptest.Start(b, "empty").Node("empty").Attach("document", empty); err != nil {
+			b.Fatal(err)
+		}
+		ours, theirs := pipe(b)
+		b.StartTimer()
+		sent := make(chan error, 1)
+		go func() { sent <- full.Sync(b.Context(), theirs, original.SyncConfig{}) }()
+		if err := empty.Sync(b.Context(), ours, original.SyncConfig{}); err != nil {
+			b.Fatal(err)
+		}
+		if err := <-sent; err != nil || empty.Len() != keys {
+			b.Fatalf("%v, %d keys", err, empty.Len())
+		}
+	}
+	b.ReportMetric(float64(b.N*keys)/b.Elapsed().Seconds(), "updates/s")
 }

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -54,15 +52,6 @@ func parse(line []byte) (update, error) {
 	return update{line, change, time, source}, nil
 }
 
-// parseNumber decodes a valid JSON value, and reports whether it is a number that a float64 can hold.
-func parseNumber(b json.RawMessage) (float64, bool) {
-	if b[0] != '-' && (b[0] < '0' || b[0] > '9') {
-		return 0, false // ParseFloat would copy the value into its error
-	}
-	f, err := strconv.ParseFloat(string(b), 64)
-	return f, err == nil
-}
-
 // newUpdate encodes change as JSON, and returns an update that contains it.
 func newUpdate(change any, time float64, source string) (update, error) {
 	b, err := encode(change)
@@ -85,19 +74,6 @@ func newRawUpdate(change json.RawMessage, time float64, source string) (update, 
 	}
 	return update{line: line, change: change, time: time, source: source}, nil
 }
-
-// encode is like json.Marshal, but does not escape <, >, and &.
-func encode(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return nil, err
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
-}
-
-func isNull(b []byte) bool { return string(b) == "null" }
 
 // splitChange splits a change into its first element, a name, and the remaining elements. As in
 // JavaScript, a name that is a number, true, false, or null is converted to a string.
@@ -176,21 +152,4 @@ func (e *entry) covers(columns json.RawMessage) bool {
 func (e *entry) lacks(column string) bool {
 	_, ok := slices.BinarySearch(e.columns, column)
 	return !ok
-}
-
-// compareStrings orders strings as JavaScript does: by their UTF-16 code units.
-func compareStrings(a, b string) int {
-	if a == b {
-		return 0
-	}
-	i := 0
-	for i < len(a) && i < len(b) && a[i] == b[i] {
-		i++
-	}
-	for i > 0 && i < len(a) && !utf8.RuneStart(a[i]) {
-		i--
-	}
-	// The first character that differs decides, or the next one if the first is a lone surrogate.
-	end := i + 2*utf8.UTFMax
-	return slices.Compare(units(a[i:min(end, len(a))]), units(b[i:min(end, len(b))]))
 }

@@ -11,25 +11,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/storetest"
 )
 
-// listFiles returns the names of the files that start with prefix, in order.
-func listFiles(disk *storetest.Disk, prefix string) []string {
-	names, _ := disk.Names()
-	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
-}
-
 func removeFiles(t *testing.T, disk *storetest.Disk, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if err := disk.Remove(name); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func commit(t *testing.T, s *store.Store, all ...string) {
-	t.Helper()
-	for _, records := range all {
-		if err := s.Commit([]byte(records), true); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 )
 
 // Sentinel errors. They are usually wrapped, so test for them with [errors.Is].
@@ -244,4 +245,77 @@ func (s *Store) endLog() error {
 	s.prev, s.log = position{number: s.log.number, end: s.log.end}, nil
 	trim(s.files, s.prev)
 	return nil
+}
+
+// logWriter appends frames to a log file.
+type logWriter struct {
+	header
+	w      File
+	size   int64 // preallocated size
+	end    int64 // offset of the next frame
+	synced int64 // offset up to which the file is durable
+}
+
+// write fills in the header of frame and appends it to the log. After an error, the next frame
+// overwrites this one, so it must be at least as long.
+func (l *logWriter) write(frame []byte) error {
+	putFrameHeader(frame, l.tag(), uint64(l.synced))
+	if _, err := l.w.WriteAt(frame, l.end); err != nil {
+		return fmt.Errorf("store: write %v: %w", l.file, err)
+	}
+	l.end += int64(len(frame))
+	return nil
+}
+
+// sync makes all frames durable. After an error, any frame since the last sync may be lost.
+func (l *logWriter) sync() error {
+	if l.synced == l.end {
+		return nil
+	}
+	if err := l.w.Sync(); err != nil {
+		return fmt.Errorf("store: sync %v: %w", l.file, err)
+	}
+	l.synced = l.end
+	return nil
+}
+
+const (
+	defaultLogSize       = 16 << 20
+	minLogSize           = 64 << 10
+	defaultSnapshotAfter = 64 << 20
+)
+
+// freeSpace returns the number of bytes by which the files can grow, or math.MaxInt64 if that is
+// unknown.
+func freeSpace(files Files) int64 {
+	if v, ok := files.(Volume); ok {
+		return v.Free()
+	}
+	return math.MaxInt64
+}
+
+// logSize returns the number of bytes that a new log reserves. By default it leaves most of a
+// nearly full disk for the snapshot that will replace the logs.
+func (c Config) logSize(free int64) int64 {
+	if c.LogSize != 0 {
+		return int64(c.LogSize)
+	}
+	return min(defaultLogSize, max(minLogSize, free/4))
+}
+
+// snapshotAfter returns the size of the logs above which a snapshot is due. By default, that is
+// before the logs have taken the space that the snapshot needs.
+func (c Config) snapshotAfter(free int64) int64 {
+	if c.SnapshotAfter != 0 {
+		return int64(c.SnapshotAfter)
+	}
+	return min(defaultSnapshotAfter, free)
+}
+
+// trim releases the space that a closed log has reserved beyond its end. If that fails, the space
+// is released when a snapshot replaces the log.
+func trim(files Files, p position) {
+	if v, ok := files.(Volume); ok {
+		_ = v.Truncate(file{kind: logKind, number: p.number}.String(), p.end)
+	}
 }

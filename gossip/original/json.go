@@ -8,13 +8,78 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
+
+// A list is the unread part of a valid JSON array or object. Reading it allocates nothing, so the
+// number of elements in a peer's line has no effect on memory.
+type list []byte
+
+// elements returns the elements of a valid, compact JSON array. It is empty for any other value.
+func elements(array []byte) list {
+	if len(array) == 0 || array[0] != '[' {
+		return nil
+	}
+	return array[1:]
+}
+
+// next returns the next element, or nil at the end. In an object, keys and values alternate.
+func (l *list) next() json.RawMessage {
+	b, depth := *l, 0
+	*l = nil
+	for i := 0; i < len(b); i++ {
+		switch c := b[i]; {
+		case c == '"':
+			for i++; b[i] != '"'; i++ {
+				if b[i] == '\\' {
+					i++
+				}
+			}
+		case c == '[' || c == '{':
+			depth++
+		case depth > 0 && (c == ']' || c == '}'):
+			depth--
+		case depth == 0 && (c == ',' || c == ':'):
+			*l = b[i+1:]
+			return json.RawMessage(b[:i])
+		case i > 0 && (c == ']' || c == '}'):
+			return json.RawMessage(b[:i])
+		}
+	}
+	return nil
+}
+
+// members returns an iterator over the keys, still quoted, and the values of a valid JSON object.
+// It is empty for any other value.
+func members(object []byte) iter.Seq2[json.RawMessage, json.RawMessage] {
+	return func(yield func(key, value json.RawMessage) bool) {
+		object := bytes.TrimSpace(object)
+		if len(object) == 0 || object[0] != '{' {
+			return
+		}
+		for l := list(object[1:]); ; {
+			key, value := l.next(), l.next()
+			if value == nil || !yield(bytes.TrimSpace(key), bytes.TrimSpace(value)) {
+				return
+			}
+		}
+	}
+}
+
+// countMembers returns how many members [members] yields.
+func countMembers(object []byte) (n int) {
+	for range members(object) {
+		n++
+	}
+	return n
+}
 
 // A JavaScript string is a sequence of UTF-16 code units, so it can hold a lone surrogate, which
 // UTF-8 cannot express. Package encoding/json replaces those, and invalid bytes, with U+FFFD. That
@@ -230,4 +295,43 @@ func hasInvalidText(v reflect.Value, depth int) bool {
 	default:
 	}
 	return invalid
+}
+
+// encode is like json.Marshal, but does not escape <, >, and &.
+func encode(v any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		return nil, err
+	}
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
+}
+
+func isNull(b []byte) bool { return string(b) == "null" }
+
+// parseNumber decodes a valid JSON value, and reports whether it is a number that a float64 can hold.
+func parseNumber(b json.RawMessage) (float64, bool) {
+	if b[0] != '-' && (b[0] < '0' || b[0] > '9') {
+		return 0, false // ParseFloat would copy the value into its error
+	}
+	f, err := strconv.ParseFloat(string(b), 64)
+	return f, err == nil
+}
+
+// compareStrings orders strings as JavaScript does: by their UTF-16 code units.
+func compareStrings(a, b string) int {
+	if a == b {
+		return 0
+	}
+	i := 0
+	for i < len(a) && i < len(b) && a[i] == b[i] {
+		i++
+	}
+	for i > 0 && i < len(a) && !utf8.RuneStart(a[i]) {
+		i--
+	}
+	// The first character that differs decides, or the next one if the first is a lone surrogate.
+	end := i + 2*utf8.UTFMax
+	return slices.Compare(units(a[i:min(end, len(a))]), units(b[i:min(end, len(b))]))
 }

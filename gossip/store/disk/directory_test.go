@@ -12,51 +12,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// mustOpen opens a node that is closed when the test ends.
-func mustOpen(t *testing.T, dir string, cfg disk.Config) *node {
-	t.Helper()
-	n, err := openNode(dir, cfg)
-	must(t, err)
-	t.Cleanup(func() { n.Close() })
-	return n
-}
-
-// put writes and waits for the disk.
-func (n *node) put(t *testing.T) error {
-	t.Helper()
-	_, p := n.write(1)
-	return n.Wait(t.Context(), p)
-}
-
-// wantStored closes n, and checks that dir has its state.
-func wantStored(t *testing.T, n *node, dir string) {
-	t.Helper()
-	must(t, n.Close())
-	if got := mustOpen(t, dir, disk.Config{}).last; !maps.Equal(got, n.last) {
-		t.Errorf("stored %v, want %v", got, n.last)
-	}
-}
-
-// settle gives the store some virtual time to notice a change and react to it.
-func settle() {
-	time.Sleep(5 * time.Second)
-	synctest.Wait()
-}
 
 // newest returns the last file in dir that matches pattern.
 func newest(t *testing.T, dir, pattern string) string {
