@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -177,11 +178,7 @@ func (d *document) all() map[string][]*entry {
 		return nil
 	}
 	defer d.host.RUnlock(d.host.RLock())
-	all := make(map[string][]*entry, len(d.names))
-	for name, group := range d.names {
-		all[name] = group
-	}
-	return all
+	return maps.Clone(d.names)
 }
 
 // MaxAhead is how far ahead of this node's clock the timestamp of a peer's update may be. An update

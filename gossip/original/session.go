@@ -20,7 +20,7 @@ import (
 )
 
 // syncMarker is the message that follows the initial updates.
-const syncMarker = "SYNC"
+const syncMarker = `"SYNC"`
 
 // flushTimeout is how long a session that has failed to read lets its writer finish a message.
 const flushTimeout = time.Second
@@ -210,7 +210,7 @@ func (s *session) write(ctx context.Context) error {
 }
 
 func (s *session) sendSynced(w *bufio.Writer) error {
-	if _, err := w.WriteString("\"" + syncMarker + "\"\n"); err != nil {
+	if _, err := w.WriteString(syncMarker + "\n"); err != nil {
 		return err
 	}
 	if err := w.Flush(); err != nil {
@@ -300,7 +300,7 @@ func (s *session) read(ctx context.Context) error {
 		if s.cfg.WriteOnly && !s.cfg.Live && s.hasHeader() {
 			return nil // only the header was needed
 		}
-		if ok || s.hasHeader() || string(line) == `"`+syncMarker+`"` {
+		if ok || s.hasHeader() || string(line) == syncMarker {
 			s.identify(false) // unless the header has said that this is a dump
 		}
 		if ok {
@@ -312,7 +312,7 @@ func (s *session) read(ctx context.Context) error {
 			}
 			batch = batch[:0]
 		}
-		if string(line) == `"`+syncMarker+`"` {
+		if string(line) == syncMarker {
 			s.markSynced(&s.received)
 			if _, ok := s.rw.(closeWriter); !ok && !s.cfg.Live {
 				return nil
@@ -377,7 +377,7 @@ func (s *session) handleLine(line []byte) (u update, ok bool, err error) {
 	switch {
 	case len(line) == 0:
 		return update{}, false, nil
-	case s.awaitsCheck() && (line[0] == '[' || string(line) == `"`+syncMarker+`"`):
+	case s.awaitsCheck() && (line[0] == '[' || string(line) == syncMarker):
 		return update{}, false, fmt.Errorf("%w: got %#.80q", errNoHeader, line)
 	case line[0] == '[':
 		if u, err = parsePeerLine(line); errors.Is(err, errInvalidUpdate) || err == nil && s.cfg.WriteOnly {

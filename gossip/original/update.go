@@ -110,14 +110,10 @@ type entry struct {
 // compare orders updates as the npm module crdt does: by timestamp, then by source. Copies of one
 // update, which different nodes wrote, are ordered by their dots.
 func (e *entry) compare(o *entry) int {
-	if c := compareOrigins(e.time, e.source, o.time, o.source); c != 0 {
+	if c := cmp.Or(cmp.Compare(e.time, o.time), compareStrings(e.source, o.source)); c != 0 {
 		return c
 	}
 	return e.update.Dot.Compare(o.update.Dot)
-}
-
-func compareOrigins(time float64, source string, otherTime float64, otherSource string) int {
-	return cmp.Or(cmp.Compare(time, otherTime), compareStrings(source, otherSource))
 }
 
 // isCopy reports whether two entries are the same update, which two nodes received from peers.

@@ -14,9 +14,8 @@ var ErrExists = errors.New("store: the folder has a state already")
 // Backup is not safe for concurrent use.
 type Backup struct {
 	header
-	w      io.Writer
-	frames uint64
-	frame  []byte
+	w     io.Writer
+	parts partEncoder
 }
 
 // NewBackup writes a backup header to w and returns the Backup. It uses only cfg.Rand, which is
@@ -42,13 +41,11 @@ func (b *Backup) Add(records []byte) error {
 func (b *Backup) End() error { return b.write(nil) }
 
 func (b *Backup) write(records []byte) error {
-	if int64(len(records)) > maxRecords {
-		return fmt.Errorf("store: a part of %d bytes does not fit into a frame", len(records))
+	frame, err := b.parts.next(b.tag(), records)
+	if err != nil {
+		return err
 	}
-	b.frame = append(append(b.frame[:0], make([]byte, frameHeaderLen)...), records...)
-	putFrameHeader(b.frame, b.tag(), b.frames)
-	b.frames++
-	if _, err := b.w.Write(b.frame); err != nil {
+	if _, err := b.w.Write(frame); err != nil {
 		return fmt.Errorf("store: write backup: %w", err)
 	}
 	return nil

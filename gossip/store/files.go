@@ -130,8 +130,8 @@ func removeFiles(files Files, old func(file) bool) error {
 		if !removed || k == logKind {
 			continue
 		}
-		if err := files.Sync(); err != nil {
-			return fmt.Errorf("store: sync directory: %w", err)
+		if err := syncDir(files); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -199,6 +199,10 @@ func rename(files Files, f file) error {
 	if err := files.Rename(from.String(), f.String()); err != nil {
 		return fmt.Errorf("store: rename %v: %w", from, err)
 	}
+	return syncDir(files)
+}
+
+func syncDir(files Files) error {
 	if err := files.Sync(); err != nil {
 		return fmt.Errorf("store: sync directory: %w", err)
 	}

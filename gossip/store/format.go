@@ -140,6 +140,23 @@ func putFrameHeader(frame []byte, tag, mark uint64) {
 	binary.LittleEndian.PutUint32(frame[20:], frameSum(frame[:frameHeaderLen], frame[frameHeaderLen:]))
 }
 
+// A partEncoder encodes the parts of a snapshot or backup as consecutively numbered frames.
+type partEncoder struct {
+	count uint64
+	buf   []byte
+}
+
+// next returns the next frame, which is valid until the next call.
+func (e *partEncoder) next(tag uint64, records []byte) ([]byte, error) {
+	if int64(len(records)) > maxRecords {
+		return nil, fmt.Errorf("store: a part of %d bytes does not fit into a frame", len(records))
+	}
+	e.buf = append(append(e.buf[:0], make([]byte, frameHeaderLen)...), records...)
+	putFrameHeader(e.buf, tag, e.count)
+	e.count++
+	return e.buf, nil
+}
+
 // frameSum returns the checksum of a frame. It covers the records, and the header except for the
 // checksum field.
 func frameSum(head, records []byte) uint32 {

@@ -62,8 +62,8 @@ func (s *Store) mark(p position) error {
 			return fmt.Errorf("store: create %v: %w", m, err)
 		}
 	}
-	if err := s.files.Sync(); err != nil {
-		return fmt.Errorf("store: sync directory: %w", err)
+	if err := syncDir(s.files); err != nil {
+		return err
 	}
 	s.marked = m
 	for _, old := range all {

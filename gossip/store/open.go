@@ -19,8 +19,8 @@ func Open(files Files, cfg Config, load func(records []byte) error) (*Store, err
 	}
 	// A killed process may have left directory changes that are not durable yet, and new files are
 	// about to depend on them.
-	if err := files.Sync(); err != nil {
-		return nil, fmt.Errorf("store: sync directory: %w", err)
+	if err := syncDir(files); err != nil {
+		return nil, err
 	}
 	all, err := listFiles(files)
 	if err != nil {

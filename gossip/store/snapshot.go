@@ -10,10 +10,9 @@ type Snapshot struct {
 	files Files
 	header
 	w         File
-	frames    uint64
+	parts     partEncoder
 	end       int64 // offset of the next frame
 	synced    int64 // offset up to which the file is durable
-	frame     []byte
 	err       error // the first error from Add
 	logged    int64 // Store.logged when the snapshot started
 	published bool
@@ -56,16 +55,14 @@ func (p *Snapshot) Add(records []byte) error {
 }
 
 func (p *Snapshot) write(records []byte) error {
-	if int64(len(records)) > maxRecords {
-		return fmt.Errorf("store: a part of %d bytes does not fit into a frame", len(records))
+	frame, err := p.parts.next(p.tag(), records)
+	if err != nil {
+		return err
 	}
-	p.frame = append(append(p.frame[:0], make([]byte, frameHeaderLen)...), records...)
-	putFrameHeader(p.frame, p.tag(), p.frames)
-	if _, err := p.w.WriteAt(p.frame, p.end); err != nil {
+	if _, err := p.w.WriteAt(frame, p.end); err != nil {
 		return fmt.Errorf("store: write %v: %w", p.file, err)
 	}
-	p.frames++
-	p.end += int64(len(p.frame))
+	p.end += int64(len(frame))
 	if p.end-p.synced < snapshotSyncBytes {
 		return nil
 	}

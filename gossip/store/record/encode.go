@@ -114,15 +114,9 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 		e.uint(s.Pinned)
 	}
 	e.end(typeSeats)
-	for _, m := range c.Members {
-		e.str(m.Node)
-		e.uint(m.Epoch)
-	}
+	e.replicaList(c.Members)
 	e.end(typeMembers)
-	for _, m := range c.Former {
-		e.str(m.Node)
-		e.uint(m.Epoch)
-	}
+	e.replicaList(c.Former)
 	e.end(typeFormer)
 	for i := range c.Retired {
 		e.retirement(&c.Retired[i])
@@ -142,10 +136,7 @@ func (e *Encoder) Append(b []byte, c *Changes) []byte {
 	}
 
 	e.uint(uint64(len(e.replicas.list)))
-	for _, r := range e.replicas.list {
-		e.str(r.Node)
-		e.uint(r.Epoch)
-	}
+	e.replicaList(e.replicas.list)
 	for _, s := range e.spaces.list {
 		e.str(s)
 	}
@@ -187,6 +178,14 @@ func (e *Encoder) bytes(b []byte) {
 func (e *Encoder) dot(r clock.Replica, v clock.Version) {
 	e.uint(e.replicas.number(r))
 	e.uint(uint64(v))
+}
+
+// replicaList encodes replicas in full, without the name table.
+func (e *Encoder) replicaList(all []clock.Replica) {
+	for _, r := range all {
+		e.str(r.Node)
+		e.uint(r.Epoch)
+	}
 }
 
 func (e *Encoder) updates(all []*model.Update) {
