@@ -95,7 +95,7 @@ func TestSpaces(t *testing.T) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/debug/gossip/spaces/hits", nil))
 	if w.Code != http.StatusMethodNotAllowed {
-		t.Errorf("POST: %d", w.Code)
+		t.Errorf("POST: got status %d, want 405", w.Code)
 	}
 }
 

@@ -17,10 +17,10 @@ func testPartition(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	shows := func(name, want string) {
+	wantValue := func(name, want string) {
 		t.Helper()
 		if got, _ := maps[name].Get("sky"); got != want {
-			t.Errorf("%s shows %q, want %q", name, got, want)
+			t.Errorf("%s has %q, want %q", name, got, want)
 		}
 	}
 	cluster.Partition([]string{"c"})
@@ -28,11 +28,11 @@ func testPartition(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Agree()
-	shows("b", "blue")
-	shows("c", "")
+	wantValue("b", "blue")
+	wantValue("c", "")
 	cluster.Heal()
 	cluster.Agree()
-	shows("c", "blue")
+	wantValue("c", "blue")
 
 	// A restarted node fetches the state from the others.
 	if err := cluster.Node("b").Close(); err != nil {
@@ -43,7 +43,7 @@ func testPartition(t *testing.T) {
 	if err := cluster.Join("b").Attach("colours", maps["b"]); err != nil {
 		t.Fatal(err)
 	}
-	shows("b", "blue")
+	wantValue("b", "blue")
 }
 
 func TestPartition(t *testing.T) {

@@ -55,7 +55,7 @@ func TestUpdatesOfASourceStayInOrder(t *testing.T) {
 		}
 	}
 	if len(h.updates) != 2 || !slices.Equal(h.updates[0].Deps.All(), []clock.Dot{first}) || h.updates[1].Deps.Len() != 0 {
-		t.Errorf("written: %+v", h.updates)
+		t.Errorf("wrote %+v, want 2 updates, of which only the first depends on the other node's", h.updates)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestCopiesAreRetained(t *testing.T) {
 			Value: []byte(`[["hello"],1,"X"]`),
 		}
 		if got := m.Apply(u); got.Redundant || len(got.Superseded) > 0 {
-			t.Errorf("copy %d: %+v", i, got)
+			t.Errorf("Apply(copy %d) = %+v, want no effect", i, got)
 		}
 		updates = append(updates, u)
 	}
@@ -101,7 +101,7 @@ func TestOrderOfSources(t *testing.T) {
 	got := slices.Clone(sorted)
 	slices.Reverse(got)
 	if slices.SortFunc(got, compareStrings); !slices.Equal(got, sorted) {
-		t.Errorf("%q, want %q", got, sorted)
+		t.Errorf("sorted to %q, want %q", got, sorted)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestWritesAreLaterThanWhatTheyReplace(t *testing.T) {
 	}
 	ahead := float64(m.now().Add(MaxAhead / 2).UnixMilli())
 	for _, key := range []string{"k", "other", "k"} {
-		u, err := newUpdate([]any{"k", "of a peer"}, ahead, "X")
+		u, err := newUpdate([]any{"k", "remote"}, ahead, "X")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,14 +127,14 @@ func TestWritesAreLaterThanWhatTheyReplace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, _ := m.Get(key); got != "own" {
-			t.Errorf("%s is %q", key, got)
+			t.Errorf("Get(%q) = %q, want %q", key, got, "own")
 		}
 	}
 	last := 0.0
 	for _, u := range h.updates {
 		e, _ := m.read(u)
 		if e.source != "X" && e.time <= last {
-			t.Errorf("%s comes after %v", u.Value, last)
+			t.Errorf("local update %s: want a timestamp after %v", u.Value, last)
 		}
 		last = e.time
 	}

@@ -18,8 +18,8 @@ import (
 )
 
 var (
-	histories = flag.Int("histories", 10, "random histories of each kind with peers of the original")
-	seed      = flag.Uint64("seed", 0, "of the first random history")
+	histories = flag.Int("histories", 10, "number of random histories with JavaScript peers, per model")
+	seed      = flag.Uint64("seed", 0, "seed of the first random history")
 )
 
 // A kind describes how nodes and JavaScript peers use one of the models.
@@ -83,7 +83,7 @@ func (w *scenario[M]) toggle(rng *rand.Rand, peer int) {
 func (w *scenario[M]) peerWrite(rng *rand.Rand, peer int, name string, value any) {
 	w.time[peer] += float64(1 + rng.IntN(2))
 	if ok := w.call("update", id(peer), w.change(name, value), w.time[peer]); ok != true {
-		w.t.Fatalf("%s does not take its own write", id(peer))
+		w.t.Fatalf("peer %s rejected its own write", id(peer))
 	}
 }
 
@@ -132,12 +132,12 @@ func (w *scenario[M]) compare(round uint64, events []string) {
 	want := w.state(w.nodes[0])
 	for i, node := range w.nodes {
 		if got := w.state(node); !reflect.DeepEqual(got, want) {
-			w.t.Errorf("history %d: node %s shows\n%v\nnode a\n%v", round, nodeNames[i], got, want)
+			w.t.Errorf("history %d: node %s has\n%v\nbut node a has\n%v", round, nodeNames[i], got, want)
 		}
 	}
 	for i := range w.online {
 		if got := w.call("state", id(i)); !reflect.DeepEqual(got, want) {
-			w.t.Errorf("history %d: peer %s shows\n%v\nnodes\n%v", round, id(i), got, want)
+			w.t.Errorf("history %d: peer %s has\n%v\nbut the nodes have\n%v", round, id(i), got, want)
 		}
 	}
 	if w.t.Failed() {
@@ -172,7 +172,7 @@ func (w *scenario[M]) history(rng *rand.Rand, round uint64, value func(*rand.Ran
 			isolated := rng.IntN(len(nodeNames))
 			others := slices.Delete(slices.Clone(nodeNames), isolated, isolated+1)
 			w.cluster.Partition(nodeNames[isolated:isolated+1], others)
-			events = append(events, fmt.Sprintf("%s is cut off", nodeNames[isolated]))
+			events = append(events, fmt.Sprintf("%s is partitioned", nodeNames[isolated]))
 		case 0, 1:
 			w.toggle(rng, i)
 			events = append(events, fmt.Sprintf("%s online: %v", id(i), w.online[i]))
@@ -323,12 +323,12 @@ func TestRowsAreDeletedEverywhere(t *testing.T) {
 			value = nil
 		}
 		if actor == offline {
-			events = append(events, fmt.Sprintf("%s is away, node a writes %s %v", id(offline), row, value))
+			events = append(events, fmt.Sprintf("%s is offline, node a writes %s %v", id(offline), row, value))
 			if err := w.write(t.Context(), w.nodes[0], row, value); err != nil {
 				t.Fatal(err)
 			}
 		} else {
-			events = append(events, fmt.Sprintf("%s is away, %s writes %s %v", id(offline), id(actor), row, value))
+			events = append(events, fmt.Sprintf("%s is offline, %s writes %s %v", id(offline), id(actor), row, value))
 			w.call("call", id(actor), "set", row, value)
 		}
 		w.settle(rng, round)

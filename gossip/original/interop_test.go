@@ -2,6 +2,7 @@ package original_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -35,10 +36,10 @@ func TestNPMModel(t *testing.T) {
 	cluster.Agree()
 	want := map[string]any{"from <Go> & é€😀": 1.5, "from \u2028\"JS\"\\": map[string]any{"é€😀": nil}}
 	if got := p.call("state", "A"); !reflect.DeepEqual(got, want) {
-		t.Errorf("the peer shows %v", got)
+		t.Errorf("the peer has %v, want %v", got, want)
 	}
 	if got := mapKind.state(&b); !reflect.DeepEqual(got, want) {
-		t.Errorf("the other node shows %v", got)
+		t.Errorf("the other node has %v, want %v", got, want)
 	}
 }
 
@@ -50,7 +51,7 @@ func TestNPMStreamOptions(t *testing.T) {
 	for i, tt := range []struct {
 		theirs string
 		ours   original.SyncConfig
-		goes   [2]bool // whether updates reach the node, and the peer
+		flows  [2]bool // whether updates reach the node, and the peer
 	}{
 		{`{}`, original.SyncConfig{Live: true}, both},
 		{`{}`, original.SyncConfig{}, both},
@@ -80,16 +81,16 @@ func TestNPMStreamOptions(t *testing.T) {
 		id := fmt.Sprint("options-", i)
 		p.call("create", id, "model")
 		p.call("call", id, "set", "peer", 2)
-		p.call("connect", id, port, rawJSON(tt.theirs))
-		if tt.goes[1] {
+		p.call("connect", id, port, json.RawMessage(tt.theirs))
+		if tt.flows[1] {
 			p.call("until", id, "node")
 		}
 		p.call("disconnect", id)
 		err := <-ended
 		_, toNode := m.Get("peer")
 		_, toPeer := p.call("state", id).(map[string]any)["node"]
-		if got := [2]bool{toNode, toPeer}; err != nil || got != tt.goes {
-			t.Errorf("%s and %+v: %v, to the node and to the peer: %v, want %v", tt.theirs, tt.ours, err, got, tt.goes)
+		if got := [2]bool{toNode, toPeer}; err != nil || got != tt.flows {
+			t.Errorf("%s and %+v: %v, to the node and to the peer: %v, want %v", tt.theirs, tt.ours, err, got, tt.flows)
 		}
 	}
 }
@@ -121,24 +122,24 @@ func TestNPMScenarios(t *testing.T) {
 
 	t.Run("headers with metadata", func(t *testing.T) {
 		m := attach(t, new(original.Map[any]))
-		heard := make(chan original.SyncHeader, 1)
+		headers := make(chan original.SyncHeader, 1)
 		port := serve(t, func(c net.Conn) error {
 			return m.Sync(t.Context(), c, original.SyncConfig{Metadata: "B", Header: func(h original.SyncHeader) error {
-				heard <- h
+				headers <- h
 				return nil
 			}})
 		})
 		p.call("create", "meta", "model")
 		p.call("connect", "meta", port, map[string]any{"meta": "A"})
-		if h := <-heard; h.ID != "meta" || string(h.Metadata) != `"A"` {
-			t.Errorf("the peer says %+v", h)
+		if h := <-headers; h.ID != "meta" || string(h.Metadata) != `"A"` {
+			t.Errorf("the node got the header %+v, want ID meta and metadata A", h)
 		}
 		if h := p.call("header", "meta").(map[string]any); h["meta"] != "B" {
-			t.Errorf("the peer hears %v", h)
+			t.Errorf("the peer got the header %v, want metadata B", h)
 		}
 	})
 
-	t.Run("a dump of each is the other's state", func(t *testing.T) {
+	t.Run("dumps in both directions", func(t *testing.T) {
 		m := attach(t, new(original.Events))
 		p.call("create", "dump-1", "events")
 		for _, word := range []string{"one", "two", "three"} {
@@ -155,11 +156,11 @@ func TestNPMScenarios(t *testing.T) {
 		p.call("create", "dump-2", "events")
 		p.call("load", "dump-2", file.String())
 		if a, b := p.call("state", "dump-1"), p.call("state", "dump-2"); !reflect.DeepEqual(a, b) || len(b.([]any)) != 3 {
-			t.Errorf("%v became %v", a, b)
+			t.Errorf("after a round trip: got %v, want the 3 events %v", b, a)
 		}
 	})
 
-	t.Run("a server with two clients, rows that change and go, and a late one", func(t *testing.T) {
+	t.Run("rows with two clients and a late joiner", func(t *testing.T) {
 		m := attach(t, new(original.Doc))
 		port := serve(t, func(c net.Conn) error { return m.Sync(t.Context(), c, live) })
 		for _, id := range []string{"client-1", "client-2", "late"} {
@@ -178,12 +179,12 @@ func TestNPMScenarios(t *testing.T) {
 		want := map[string]any{"abc": map[string]any{"id": "abc", "hello": 7.0, "goodbye": 5.0}}
 		for _, id := range []string{"client-1", "client-2", "late"} {
 			if got := p.call("state", id); !reflect.DeepEqual(got, want) {
-				t.Errorf("%s has %v", id, got)
+				t.Errorf("%s has %v, want %v", id, got, want)
 			}
 		}
 	})
 
-	t.Run("a clone shares what its replica gets", func(t *testing.T) {
+	t.Run("cloned replica", func(t *testing.T) {
 		m := attach(t, new(original.Map[any]))
 		port := serve(t, func(c net.Conn) error { return m.Sync(t.Context(), c, live) })
 		p.call("create", "cloned", "model")
@@ -228,10 +229,10 @@ func TestSignedByPeers(t *testing.T) {
 	p.call("call", "amy", "emit", "hello", "from amy")
 	p.call("until", "bob", "from amy")
 	if got := p.call("state", "bob").([]any); len(got) != 1 {
-		t.Errorf("bob takes %v, want only what amy has signed", got)
+		t.Errorf("bob accepted %v, want only the event that amy signed", got)
 	}
 	cluster.Agree()
 	if n := b.Len(); n != 2 {
-		t.Errorf("a node has %d events, want both: it checks nothing", n)
+		t.Errorf("a node has %d events, want 2, because nodes do not verify signatures", n)
 	}
 }

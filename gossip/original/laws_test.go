@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-var cases = flag.Int("cases", 50, "histories on which the laws of each model are checked")
+var cases = flag.Int("cases", 50, "number of histories on which to check the laws of each model")
 
 // drafts returns a generator of updates as peers send them. It uses few timestamps and sources, so
 // that updates collide. The changes may be invalid.

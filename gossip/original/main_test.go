@@ -38,7 +38,7 @@ func startPeers(t *testing.T) *peers {
 		_, err = os.Stat("testdata/peer/node_modules/scuttlebutt")
 	}
 	if err != nil {
-		t.Skipf("NOT TESTED against the original module, which is not here (%v). Get Node.js, and run: npm ci --ignore-scripts --prefix gossip/original/testdata/peer", err) // CI installs them
+		t.Skipf("NOT TESTED against the npm module, which is not installed (%v). Get Node.js, and run: npm ci --ignore-scripts --prefix gossip/original/testdata/peer", err) // CI installs them
 	}
 	cmd := exec.CommandContext(t.Context(), node, "testdata/peer/peer.js")
 	cmd.Stderr = os.Stderr
@@ -59,8 +59,6 @@ func startPeers(t *testing.T) *peers {
 	})
 	return &peers{t, to, bufio.NewReader(from)}
 }
-
-type rawJSON = json.RawMessage
 
 // call sends a request to peer.js and returns the result.
 func (p *peers) call(request ...any) any {
@@ -108,7 +106,7 @@ func serve(t *testing.T, sync func(net.Conn) error) (port int) {
 			go func() {
 				defer conn.Close()
 				if err := sync(conn); err != nil && t.Context().Err() == nil && !isDisconnect(err) {
-					t.Errorf("%v", err)
+					t.Errorf("Sync: %v", err)
 				}
 			}()
 		}
@@ -173,7 +171,7 @@ func exchange(t *testing.T, m handle, cfg original.SyncConfig, lines ...string) 
 	err := m.Sync(t.Context(), stream{strings.NewReader(strings.Join(lines, "\n")), &out}, cfg)
 	header, rest, _ := strings.Cut(out.String(), "\n")
 	if !strings.HasPrefix(header, `{"id":"a/`) || !strings.Contains(header, `"clock":{`) {
-		t.Errorf("the header is %s", header)
+		t.Errorf("got the header %s, want the ID of node a and a clock", header)
 	}
 	return strings.Split(strings.TrimSpace(rest), "\n"), err
 }
@@ -181,11 +179,17 @@ func exchange(t *testing.T, m handle, cfg original.SyncConfig, lines ...string) 
 // startMap starts a node with a map on an in-memory network.
 func startMap(t *testing.T, network *memnet.Network, name string) *original.Map[string] {
 	t.Helper()
-	endpoint, err := network.Join(name)
+	return startMapWith(t, network, gossip.Config{Name: name})
+}
+
+func startMapWith(t *testing.T, network *memnet.Network, cfg gossip.Config) *original.Map[string] {
+	t.Helper()
+	endpoint, err := network.Join(cfg.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	node, err := gossip.Start(t.Context(), gossip.Config{Name: name, Transport: endpoint})
+	cfg.Transport = endpoint
+	node, err := gossip.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -72,13 +72,13 @@ func TestRecorded(t *testing.T) {
 			end := slices.Index(tt.first, live)
 			got, err := exchange(t, tt.model, original.SyncConfig{}, tt.first[:end]...)
 			if want := tt.second[1:]; err != nil || !reflect.DeepEqual(got, want) {
-				t.Errorf("it answers\n%s, %v\nwant\n%s", strings.Join(got, "\n"), err, strings.Join(want, "\n"))
+				t.Errorf("the node sent\n%s, %v\nwant\n%s", strings.Join(got, "\n"), err, strings.Join(want, "\n"))
 			}
 			if _, err := exchange(t, tt.model, original.SyncConfig{Live: true}, slices.Concat(tt.first[:end], tt.first[end+1:])...); err != nil {
 				t.Error(err)
 			}
 			if got := tt.show(tt.model); !reflect.DeepEqual(got, tt.want) {
-				t.Errorf("it shows\n%v\nwant\n%v", got, tt.want)
+				t.Errorf("the node has\n%v\nwant\n%v", got, tt.want)
 			}
 		})
 	}
@@ -125,14 +125,14 @@ func TestPeerInput(t *testing.T) {
 		m := attach(t, new(original.Map[any]))
 		_, err := exchange(t, m, original.SyncConfig{}, peerHeader, tt.line, syncLine)
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) || m.Len() != tt.keys {
-			t.Errorf("%.80s: %v, want %q; %d keys, want %d", tt.line, err, tt.want, m.Len(), tt.keys)
+			t.Errorf("%.80s: got %v, want %q; %d keys, want %d", tt.line, err, tt.want, m.Len(), tt.keys)
 		}
 	}
 	signed := `[["k",1],10,"X","a signature"]`
 	m := attach(t, new(original.Map[any]))
 	_, _ = exchange(t, m, original.SyncConfig{}, peerHeader, signed, syncLine)
 	if got, err := exchange(t, m, original.SyncConfig{}, peerHeader, syncLine); err != nil || !slices.Equal(got, []string{signed, syncLine}) {
-		t.Errorf("a signed update is passed on as %q, %v", got, err)
+		t.Errorf("a signed update is forwarded as %q, %v; want it unchanged", got, err)
 	}
 	m = attach(t, new(original.Map[any]))
 	var refused []error
@@ -141,10 +141,10 @@ func TestPeerInput(t *testing.T) {
 		return nil
 	}}, peerHeader, `[["a",1],10,"X"]`, future, `[["b",1],10,"Y"]`, syncLine)
 	if err != nil || len(refused) != 1 || m.Len() != 2 {
-		t.Errorf("%v, refused %v, %d keys", err, refused, m.Len())
+		t.Errorf("with Refused: got %v, refusals %v, and %d keys; want nil, 1 refusal, and 2 keys", err, refused, m.Len())
 	}
 	if _, err := exchange(t, m, original.SyncConfig{}, peerHeader, `[["c",1],10,"Z"]`); !errors.Is(err, io.ErrUnexpectedEOF) || m.Len() != 3 {
-		t.Errorf("a peer that ends too early: %v, %d keys", err, m.Len())
+		t.Errorf("a peer that ends too early: got %v and %d keys, want ErrUnexpectedEOF and 3 keys", err, m.Len())
 	}
 }
 
@@ -180,7 +180,7 @@ func TestDump(t *testing.T) {
 		return nil
 	}, InSync: func() { synced++ }})
 	if got, ok := restored.Get("a"); err != nil || !ok || got != "<a>" || restored.Len() != 1 || synced != 1 || len(header.Clock) != 1 {
-		t.Errorf("%v: %q, %v, %d keys, in sync %d times, header %+v", err, got, ok, restored.Len(), synced, header)
+		t.Errorf("got error %v, Get(a) = %q, %v, %d keys, %d calls of InSync, header %+v; want <a>, and 1 key, call, and source", err, got, ok, restored.Len(), synced, header)
 	}
 }
 
@@ -191,13 +191,13 @@ func TestSyncEnds(t *testing.T) {
 	node := gossiptest.Start(t, "a").Node("a")
 	var m original.Map[int]
 	if err := m.Sync(t.Context(), stream{}, original.SyncConfig{}); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("not attached: %v", err)
+		t.Errorf("not attached: got %v, want ErrDetached", err)
 	}
 	if err := node.Attach("document", &m); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Sync(t.Context(), stream{}, original.SyncConfig{ReadOnly: true, WriteOnly: true}); err == nil || !strings.Contains(err.Error(), "SyncConfig.ReadOnly") {
-		t.Errorf("neither half: %v", err)
+		t.Errorf("ReadOnly with WriteOnly: got %v, want an error that names the field", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	for _, tt := range []struct {
@@ -213,7 +213,7 @@ func TestSyncEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := <-ended; !errors.Is(err, tt.want) {
-			t.Errorf("%v, want %v", err, tt.want)
+			t.Errorf("Sync returned %v, want %v", err, tt.want)
 		}
 		ctx = t.Context()
 	}
@@ -234,7 +234,7 @@ func TestSyncMarkerPrecedesEOF(t *testing.T) {
 			got, err := io.ReadAll(theirs)
 			theirs.Close()
 			if err = errors.Join(err, <-ended); err != nil || !strings.HasSuffix(string(got), syncLine+"\n") {
-				t.Fatalf("%+v: the peer gets %s, %v", cfg, got, err)
+				t.Fatalf("%+v: the peer got %s, %v; want the SYNC marker last", cfg, got, err)
 			}
 		}
 	}

@@ -184,7 +184,7 @@ func BenchmarkSync(b *testing.B) {
 			b.Fatal(err)
 		}
 		if err := <-sent; err != nil || empty.Len() != keys {
-			b.Fatalf("%v, %d keys", err, empty.Len())
+			b.Fatalf("got %v and %d keys, want %d keys", err, empty.Len(), keys)
 		}
 	}
 	b.ReportMetric(float64(b.N*keys)/b.Elapsed().Seconds(), "updates/s")

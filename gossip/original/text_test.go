@@ -21,20 +21,7 @@ import (
 func TestNonASCIIText(t *testing.T) {
 	t.Parallel()
 	start := func() *original.Map[string] {
-		endpoint, err := memnet.New(memnet.Config{}).Join("né")
-		if err != nil {
-			t.Fatal(err)
-		}
-		node, err := gossip.Start(t.Context(), gossip.Config{Name: "né", Transport: endpoint, MaxUpdate: 6 << 20})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { node.Close() })
-		m := new(original.Map[string])
-		if err := node.Attach("document", m); err != nil {
-			t.Fatal(err)
-		}
-		return m
+		return startMapWith(t, memnet.New(memnet.Config{}), gossip.Config{Name: "né", MaxUpdate: 6 << 20})
 	}
 	from, to := start(), start()
 	want := map[string]string{"日本語😀": "é\u2028\ufffd", `\u00e9`: `\é\\u00e9`, "large": strings.Repeat("é", original.MaxLine/6+1)}
@@ -74,7 +61,7 @@ func TestNonASCIITextReachesPeer(t *testing.T) {
 	p.call("create", "A", "model")
 	p.call("connect", "A", serve(t, func(c net.Conn) error { return m.Sync(t.Context(), c, original.SyncConfig{Live: true}) }))
 	if got := p.call("state", "A"); !reflect.DeepEqual(got, want) {
-		t.Error("the peer shows damaged text")
+		t.Error("the peer's text differs from the text that the node wrote")
 	}
 }
 

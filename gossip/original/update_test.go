@@ -59,10 +59,10 @@ func FuzzUpdate(f *testing.F) {
 		var time float64
 		var source string
 		if err := json.Unmarshal(u.line, &parts); err != nil {
-			t.Fatalf("%q was taken: %v", line, err)
+			t.Fatalf("%q was accepted, but encoding/json rejects it: %v", line, err)
 		}
 		if json.Unmarshal(parts[1], &time) != nil || json.Unmarshal(parts[2], &source) != nil || string(parts[0]) != string(u.change) || time != u.time || utf8.ValidString(u.source) && source != u.source {
-			t.Errorf("%q is %s, %v, %q", line, u.change, u.time, u.source)
+			t.Errorf("%q: got change %s, time %v, and source %q, which differ from encoding/json", line, u.change, u.time, u.source)
 		}
 	})
 }

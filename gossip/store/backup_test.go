@@ -48,10 +48,10 @@ func TestBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, got := open(t, disk.Crash(), store.Config{}); got != "A B C " {
-		t.Errorf("got %q", got)
+		t.Errorf("restored %q, want %q", got, "A B C ")
 	}
 	if err := restore(disk, backup); !errors.Is(err, store.ErrExists) {
-		t.Errorf("again: got %v, want ErrExists", err)
+		t.Errorf("second Restore: got %v, want ErrExists", err)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestDamagedBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, got := open(t, disk, store.Config{}); got != "FIRST SECOND " {
-		t.Errorf("got %q", got)
+		t.Errorf("restored %q, want %q", got, "FIRST SECOND ")
 	}
 }
 
@@ -88,10 +88,10 @@ func TestRestoreFails(t *testing.T) {
 		after := disk.Crash()
 		again := restore(after, backup)
 		if again != nil && !errors.Is(again, store.ErrExists) || err == nil && again == nil {
-			t.Fatalf("power for %d calls: got %v, then %v", calls, err, again)
+			t.Fatalf("power for %d calls: got %v, then %v; want the retry to return ErrExists, or nil after a failure", calls, err, again)
 		}
 		if _, got := open(t, after, store.Config{}); got != "A B " {
-			t.Errorf("power for %d calls: got %q", calls, got)
+			t.Errorf("power for %d calls: got %q, want %q", calls, got, "A B ")
 		}
 	}
 }
@@ -107,26 +107,26 @@ func TestBadBackup(t *testing.T) {
 		return b
 	}
 	for _, tt := range []struct {
-		what   string
+		name   string
 		backup []byte
 		want   string
 	}{
-		{"nothing", nil, "store: the backup is incomplete: it was cut off after byte 0"},
+		{"empty", nil, "store: the backup is incomplete: it was cut off after byte 0"},
 		{"half a header", backup[:100], "store: the backup is incomplete: it was cut off after byte 100"},
 		{"one part", backup[:part], "store: the backup is incomplete: it was cut off after byte 157"},
 		{"half a part", backup[:part+26], "store: the backup is incomplete: it was cut off after byte 157"},
 		{"no end", backup[:len(backup)-1], "store: the backup is incomplete: it was cut off after byte 187"},
-		{"another header", flipped(60), "store: the backup is damaged at byte 0: the header is missing or corrupt"},
-		{"another tag", flipped(part), "store: the backup is damaged at byte 157: part 1 is corrupt"},
-		{"other records", flipped(part + 24), "store: the backup is damaged at byte 157: part 1 is corrupt"},
-		{"an answer", []byte(`{"error":"this daemon has no -data"}`), "store: this is not a backup"},
+		{"corrupt header", flipped(60), "store: the backup is damaged at byte 0: the header is missing or corrupt"},
+		{"corrupt tag", flipped(part), "store: the backup is damaged at byte 157: part 1 is corrupt"},
+		{"corrupt records", flipped(part + 24), "store: the backup is damaged at byte 157: part 1 is corrupt"},
+		{"HTTP error body", []byte(`{"error":"this daemon has no -data"}`), "store: this is not a backup"},
 	} {
-		for name, err := range map[string]error{
+		for fn, err := range map[string]error{
 			"Restore":    restore(newDisk(), tt.backup),
 			"ReadBackup": store.ReadBackup(bytes.NewReader(tt.backup), func([]byte) error { return nil }),
 		} {
 			if !errors.Is(err, store.ErrDamaged) || err.Error() != tt.want {
-				t.Errorf("%s, %s: got %v, want %s", name, tt.what, err, tt.want)
+				t.Errorf("%s, %s: got %v, want %s", fn, tt.name, err, tt.want)
 			}
 		}
 	}
@@ -135,25 +135,25 @@ func TestBadBackup(t *testing.T) {
 // A failed attempt to create a store leaves no files, and can be retried.
 func TestFailedCreationLeavesNoFiles(t *testing.T) {
 	backup := newBackup(t, "first", "second")
-	empty := func(what string, disk *storetest.Disk, err error) {
+	wantEmpty := func(what string, disk *storetest.Disk, err error) {
 		t.Helper()
 		if names, _ := disk.Names(); err == nil || len(names) > 0 {
-			t.Errorf("%s: error %v, and there are %q", what, err, names)
+			t.Errorf("%s: got error %v and files %q, want an error and no files", what, err, names)
 		}
 	}
 	disk := newDisk()
-	empty("a backup that was cut off", disk, restore(disk, backup[:len(backup)-1]))
+	wantEmpty("a backup that was cut off", disk, restore(disk, backup[:len(backup)-1]))
 	disk.Room = 1100 // enough only for the log
-	empty("no room for the backup", disk, restore(disk, backup))
+	wantEmpty("no room for the backup", disk, restore(disk, backup))
 	_, err := store.Open(disk, store.Config{Rand: rand.Uint64, LogSize: 1050}, func([]byte) error { return nil })
-	empty("no room for a new store", disk, err)
+	wantEmpty("no room for a new store", disk, err)
 	for seed := range int64(100) {
 		disk = storetest.NewDisk(rand.New(rand.NewSource(seed)))
 		disk.FailSync = 0.5
 		if err := restore(disk, backup); err != nil {
 			disk.FailSync = 0
 			if err := restore(disk, backup); err != nil {
-				t.Errorf("seed %d, after syncs failed: %v", seed, err)
+				t.Errorf("seed %d: Restore after failed syncs: %v", seed, err)
 			}
 		}
 	}

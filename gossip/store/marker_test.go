@@ -75,7 +75,7 @@ func TestOnlySnapshotIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, got := open(t, disk, store.Config{}); got != "A " {
-		t.Errorf("restored again: got %q", got)
+		t.Errorf("restored again: got %q, want %q", got, "A ")
 	}
 }
 
@@ -98,7 +98,7 @@ func TestMarkersOfEarlierReleases(t *testing.T) {
 			}
 		}
 		if _, got := open(t, disk, store.Config{LogSize: 1000}); strings.ReplaceAll(got, " ", "") != "ab" {
-			t.Errorf("marker %s: got %q", left, got)
+			t.Errorf("marker %s: got %q, want a and b", left, got)
 		}
 		removeFiles(t, disk, "log-00000002")
 		wantDamaged(t, disk, "log-00000002")

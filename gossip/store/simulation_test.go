@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	seeds     = flag.Int64("seeds", 50, "seeds of the tests with a disk that fails")
-	firstSeed = flag.Int64("first-seed", 1, "the first of them")
+	seeds     = flag.Int64("seeds", 50, "number of seeds for the tests with a faulty disk")
+	firstSeed = flag.Int64("first-seed", 1, "first seed for the tests with a faulty disk")
 )
 
 // Record types of the simulated application, whose state is a map.
@@ -130,14 +130,14 @@ func (w *simulation) reopen(minWrites uint64) error {
 	}
 	n := s[countKey]
 	if n < minWrites || n > uint64(len(w.writes)) {
-		return fmt.Errorf("%d writes are there, want %d to %d", n, minWrites, len(w.writes))
+		return fmt.Errorf("wrong number of writes: recovered %d, want %d to %d", n, minWrites, len(w.writes))
 	}
 	if want := w.stateAfter(n); !maps.Equal(s, want) {
 		return fmt.Errorf("after %d writes: got %v, want %v", n, s, want)
 	}
 	again, same, err := w.open()
 	if err != nil || !bytes.Equal(all, same) {
-		return errors.Join(err, fmt.Errorf("loaded again: %v, the first time %v", again, s))
+		return errors.Join(err, fmt.Errorf("loaded again: got %v, want %v as the first time", again, s))
 	}
 	if n < w.oldWrites {
 		w.old = nil // new writes are about to reuse the numbers of the copy's writes
@@ -306,7 +306,7 @@ func forEachSeed(t *testing.T, want []string, f func(w *simulation) error) {
 	t.Log(seen)
 	for _, what := range want {
 		if seen[what] == 0 && *seeds > 100 && *firstSeed == 1 {
-			t.Errorf("no seed has %q", what)
+			t.Errorf("no seed produced the event %q", what)
 		}
 	}
 }
@@ -321,7 +321,7 @@ func TestCrashes(t *testing.T) {
 
 // Open either detects damage, or loses only the last writes.
 func TestDamage(t *testing.T) {
-	forEachSeed(t, []string{"found", "end is missing", "no harm"}, func(w *simulation) error {
+	forEachSeed(t, []string{"detected", "end is missing", "harmless"}, func(w *simulation) error {
 		if err := w.run(50 + w.Intn(100)); err != nil {
 			return err
 		}
@@ -346,13 +346,13 @@ func (w *simulation) damage() error {
 	err := w.reopen(minWrites)
 	switch {
 	case errors.Is(err, store.ErrDamaged):
-		w.seen["found"]++
+		w.seen["detected"]++
 	case err != nil:
 		return fmt.Errorf("%s: %w", what, err)
 	case uint64(len(w.writes)) < n:
 		w.seen["end is missing"]++
 	default:
-		w.seen["no harm"]++
+		w.seen["harmless"]++
 	}
 	return nil
 }
@@ -365,11 +365,11 @@ func TestFindsMutants(t *testing.T) {
 		mutant
 		want string // part of the expected error
 	}{
-		{"syncs do nothing", mutant{wrap: wrapIn(faultyFiles{sync: skipSync})}, "writes are there, want"},
-		{"failed syncs are repeated", mutant{wrap: wrapIn(faultyFiles{sync: retrySync})}, "writes are there, want"},
-		{"errors do not count", mutant{ignoreErrors: true}, "writes are there, want"},
-		{"a write is two", mutant{splitWrites: true}, "writes: got"},
-		{"no sums", mutant{wrap: wrapIn(faultyFiles{read: store.FixChecksums})}, "writes: got"},
+		{"syncs do nothing", mutant{wrap: wrapIn(faultyFiles{sync: skipSync})}, "wrong number of writes"},
+		{"failed syncs are retried", mutant{wrap: wrapIn(faultyFiles{sync: retrySync})}, "wrong number of writes"},
+		{"errors are ignored", mutant{ignoreErrors: true}, "wrong number of writes"},
+		{"writes are not atomic", mutant{splitWrites: true}, "writes: got"},
+		{"no checksums", mutant{wrap: wrapIn(faultyFiles{read: store.FixChecksums})}, "writes: got"},
 		{"reads differ", mutant{wrap: func(d *storetest.Disk) store.Files { return unstableReads{d} }}, "loaded again"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -387,7 +387,7 @@ func TestFindsMutants(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("%q is not found within %d seeds", tt.want, maxSeeds)
+			t.Errorf("no error contained %q within %d seeds", tt.want, maxSeeds)
 		})
 	}
 }

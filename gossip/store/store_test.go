@@ -61,7 +61,7 @@ func TestFullDisk(t *testing.T) {
 		}
 	}
 	if _, got := open(t, disk.Crash(), store.Config{}); len(strings.ReplaceAll(got, " ", "")) != 2+4*len(big) {
-		t.Errorf("there are %d bytes after a crash: %.20s…", len(got), got)
+		t.Errorf("after a crash: got %d bytes with separators (%.20s…), want %d without", len(got), got, 2+4*len(big))
 	}
 
 	p, err := s.Snapshot()
@@ -69,13 +69,13 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Commit([]byte("e"), true); !errors.Is(err, storetest.ErrFull) {
-		t.Errorf("while the snapshot is written: got %v, want the fault", err)
+		t.Errorf("while the snapshot is written: got %v, want ErrFull", err)
 	}
 	if err := errors.Join(p.Add([]byte("all")), s.Publish(p), p.Clean(), s.Commit([]byte("f"), true)); err != nil {
 		t.Fatal(err)
 	}
 	if _, got := open(t, disk.Crash(), store.Config{}); got != "all e f " {
-		t.Errorf("after a snapshot: got %q", got)
+		t.Errorf("after a snapshot: got %q, want %q", got, "all e f ")
 	}
 }
 
@@ -86,12 +86,10 @@ func TestRecoverySnapshotFails(t *testing.T) {
 		for second := 1; second < 16; second++ {
 			disk := storetest.NewDisk(rand.New(rand.NewSource(int64(first*100 + second))))
 			s, _ := open(t, disk, store.Config{LogSize: 1000})
-			if err := s.Commit([]byte("a"), true); err != nil {
-				t.Fatal(err)
-			}
+			commit(t, s, "a")
 			disk.FailSync = 1
 			if err := s.Commit([]byte("b"), true); !errors.Is(err, storetest.ErrFault) {
-				t.Fatalf("got %v, want the fault", err)
+				t.Fatalf("Commit with a failing sync: got %v, want ErrFault", err)
 			}
 			disk.FailSync = 0
 			for _, calls := range []int{first, second} {
@@ -104,7 +102,7 @@ func TestRecoverySnapshotFails(t *testing.T) {
 			}
 			for range 8 {
 				if _, got := open(t, disk.Crash(), store.Config{LogSize: 1000}); got != "a " && got != "a b " && got != "ab " {
-					t.Errorf("after %d and %d calls: got %q", first, second, got)
+					t.Errorf("after %d and %d calls: got %q, want a, optionally followed by b", first, second, got)
 				}
 			}
 		}
@@ -124,24 +122,22 @@ func TestNewerRelease(t *testing.T) {
 	}
 	cfg := store.Config{Rand: rand.New(rand.NewSource(1)).Uint64}
 	if _, err := store.Open(disk, cfg, load); !errors.Is(err, store.ErrNewer) || !strings.Contains(err.Error(), "v7.8.9") {
-		t.Errorf("an unknown record: got %v", err)
+		t.Errorf("an unknown record: got %v, want ErrNewer that names v7.8.9", err)
 	}
 	if err := store.Type(9).Unknown(); err != nil {
 		t.Errorf("an odd type must be skipped, got %v", err)
 	}
 
-	names, _ := disk.Names()
-	i := slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "snap-") })
-	rewrite(t, disk, names[i], func(b []byte) {
+	rewrite(t, disk, listFiles(disk, "snap-")[0], func(b []byte) {
 		binary.LittleEndian.PutUint32(b[8:], 2) // the format
 		binary.LittleEndian.PutUint32(b[124:], crc32.Checksum(b[:124], crc32.MakeTable(crc32.Castagnoli)))
 	})
 	if _, err := store.Open(disk, cfg, load); !errors.Is(err, store.ErrNewer) || !strings.Contains(err.Error(), "v7.8.9") {
-		t.Errorf("an unknown format: got %v", err)
+		t.Errorf("an unknown format: got %v, want ErrNewer that names v7.8.9", err)
 	}
 }
 
-// rewrite replaces the contents of a file with the result of change.
+// rewrite applies change to the contents of a file.
 func rewrite(t *testing.T, disk *storetest.Disk, name string, change func([]byte)) {
 	t.Helper()
 	in, err := disk.Open(name)
@@ -170,13 +166,13 @@ func FuzzRecord(f *testing.F) {
 		kind, data, rest, err := store.ReadRecord(b)
 		if err != nil {
 			if !errors.Is(err, store.ErrDamaged) {
-				t.Errorf("%x: got %v", b, err)
+				t.Errorf("ReadRecord(%x): got %v, want ErrDamaged", b, err)
 			}
 			return
 		}
 		kind2, data2, rest2, err := store.ReadRecord(append(store.AppendRecord(nil, kind, data), rest...))
 		if err != nil || kind2 != kind || !bytes.Equal(data, data2) || !bytes.Equal(rest, rest2) {
-			t.Errorf("%x: got %d %x %x, again %d %x %x, %v", b, kind, data, rest, kind2, data2, rest2, err)
+			t.Errorf("ReadRecord(%x) = %d %x %x, but after encoding it again %d %x %x, %v", b, kind, data, rest, kind2, data2, rest2, err)
 		}
 	})
 }
@@ -191,25 +187,17 @@ func TestRestartsBoundFileCount(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s.Due() {
-			p, err := s.Snapshot()
-			if err == nil {
-				err = errors.Join(p.Add([]byte("all")), s.Publish(p), p.Clean())
-			}
-			if err != nil || s.Due() {
-				t.Fatalf("snapshot: error %v, another is due: %t", err, s.Due())
+			if err := compact(s, []byte("all")); err != nil || s.Due() {
+				t.Fatalf("snapshot: got %v and Due() = %t, want nil and false", err, s.Due())
 			}
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		names, err := disk.Names()
-		if err != nil {
-			t.Fatal(err)
-		}
-		maxFiles = max(maxFiles, len(names))
+		maxFiles = max(maxFiles, len(listFiles(disk, "")))
 	}
 	if maxFiles > 6 { // a snapshot, 4 logs, and one more file
-		t.Errorf("there were %d files", maxFiles)
+		t.Errorf("got up to %d files, want at most 6", maxFiles)
 	}
 }
 
@@ -252,7 +240,7 @@ func TestCrashLoop(t *testing.T) {
 		}
 		disk.Kill()
 		if _, got := open(t, disk, cfg); strings.ReplaceAll(got, " ", "") != "a"+strings.Repeat(records, 20) {
-			t.Errorf("records %q: got %q", records, got)
+			t.Errorf("records %q: got %q, want a and then 20 of them", records, got)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func TestLockFileIsRemoved(t *testing.T) {
 			settle()
 		}
 		if text, err := os.ReadFile(filepath.Join(dir, "lock")); !bytes.HasPrefix(text, []byte("process ")) {
-			t.Errorf("the lock file has %q, error %v", text, err)
+			t.Errorf("the lock file has %q, error %v, want the process ID", text, err)
 		}
 		wantStored(t, n, dir)
 	})
@@ -104,7 +104,7 @@ func TestDirectoryIsRenamed(t *testing.T) {
 		must(t, other.Close())
 		settle()
 		if err := n.put(t); !errors.Is(err, disk.ErrNotDurable) || !strings.Contains(err.Error(), "another store") {
-			t.Errorf("with another store in its place: got %v", err)
+			t.Errorf("with another store in its place: got %v, want ErrNotDurable that mentions it", err)
 		}
 		again := mustOpen(t, dir, disk.Config{Files: small})
 		if !maps.Equal(again.last, other.last) {
@@ -222,7 +222,7 @@ func TestOpenFilesStayInPlace(t *testing.T) {
 		}
 		settle()
 		if n.Stats().Snapshots == 0 {
-			t.Error("there was no snapshot")
+			t.Error("got no snapshots, want at least 1")
 		}
 		wantStored(t, n, dir)
 		for name := range strict.open.Range {

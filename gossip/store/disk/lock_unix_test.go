@@ -27,7 +27,7 @@ func TestRemoveLock(t *testing.T) {
 					return
 				}
 				if n := holders.Add(1); n != 1 {
-					t.Errorf("%d have the lock", n)
+					t.Errorf("the lock has %d holders, want 1", n)
 				}
 				locked.Add(1)
 				time.Sleep(time.Millisecond) // give the others a chance to contend
@@ -38,6 +38,6 @@ func TestRemoveLock(t *testing.T) {
 	}
 	all.Wait()
 	if locked.Load() == 0 {
-		t.Error("nobody got the lock")
+		t.Error("no goroutine acquired the lock")
 	}
 }

@@ -43,7 +43,7 @@ func fillDisk(dir string) error {
 			err = n.Wait(ctx, p)
 		}
 		if !errors.Is(err, disk.ErrNotDurable) || !errors.Is(err, syscall.ENOSPC) || !errors.Is(n.Err(), syscall.ENOSPC) {
-			return fmt.Errorf("without room: got %w, Err %w", err, n.Err())
+			return fmt.Errorf("on a full disk: got %w and Err() = %w, want ENOSPC", err, n.Err())
 		}
 		for range more {
 			n.write(2)
@@ -53,13 +53,13 @@ func fillDisk(dir string) error {
 		}
 		for err = syscall.ENOSPC; errors.Is(err, syscall.ENOSPC); { // the backlog may fill the disk once more, until a snapshot replaces it
 			if err := log.wait(ctx, "store recovered"); err != nil {
-				return fmt.Errorf("there is room: %w, %w", err, n.Err())
+				return fmt.Errorf("waiting for recovery: %w, %w", err, n.Err())
 			}
 			_, p := n.write(3)
 			err = n.Wait(ctx, p)
 		}
 		if err != nil {
-			return fmt.Errorf("there is room: %w", err)
+			return fmt.Errorf("write after freeing space: %w", err)
 		}
 		if err := n.Close(); err != nil {
 			return err
@@ -90,7 +90,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	err := cmd.Run()
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.ENOSPC) {
-		t.Skip("no namespaces here: ", err) // package store also tests a simulated full disk
+		t.Skip("user namespaces are unavailable: ", err) // package store also tests a simulated full disk
 	}
 	if err != nil {
 		t.Error(err)

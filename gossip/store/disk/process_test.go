@@ -40,14 +40,12 @@ func writeForever(dir string) error {
 }
 
 // child returns a command that runs one of children.
-func child(t *testing.T, what, dir string) *exec.Cmd {
+func child(t *testing.T, name, dir string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cmd := exec.CommandContext(t.Context(), self, dir)
-	cmd.Env = append(os.Environ(), childEnv+"="+what)
+	cmd.Env = append(os.Environ(), childEnv+"="+name)
 	cmd.Stderr = os.Stderr
 	return cmd
 }
@@ -58,12 +56,8 @@ func TestKilled(t *testing.T) {
 	for round := range 8 {
 		cmd := child(t, "write", dir)
 		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		must(t, cmd.Start())
 		durable := map[uint32]uint64{}
 		enough := 500 + rand.Intn(3000)
 		lines := 0
@@ -75,13 +69,11 @@ func TestKilled(t *testing.T) {
 			}
 			durable[w] = number
 			if lines == enough {
-				if err := cmd.Process.Kill(); err != nil {
-					t.Fatal(err)
-				}
+				must(t, cmd.Process.Kill())
 			}
 		}
 		if err := cmd.Wait(); lines < enough {
-			t.Fatalf("round %d: it ended after %d writes: %v", round, lines, err)
+			t.Fatalf("round %d: the child exited after %d writes: %v", round, lines, err)
 		}
 		n, err := openNode(dir, disk.Config{Files: small})
 		if err != nil {
@@ -92,8 +84,6 @@ func TestKilled(t *testing.T) {
 				t.Errorf("round %d: writer %d is at %d, want %d or the one after it", round, w, n.last[w], number)
 			}
 		}
-		if err := n.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Close())
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var writeFormat = flag.String("write-format", "", "write a store into this new folder of testdata")
+var writeFormat = flag.String("write-format", "", "write a store into this new subdirectory of testdata")
 
 // formats maps each store in testdata to its contents. Each was written by the first release with
 // its format, and every later release must open it.

@@ -118,7 +118,7 @@ func TestSize(t *testing.T) {
 		Came: []*model.Update{{Dot: clock.Dot{Replica: self, Version: 200_000}, Time: clock.Timestamp(self.Epoch) << 16, Space: "map", Key: make([]byte, 20), Value: make([]byte, 100)}},
 	}
 	if n := len(new(record.Encoder).Append(nil, c)); n > 120+50 {
-		t.Errorf("a write of 120 bytes takes %d bytes", n)
+		t.Errorf("a write of 120 bytes takes %d bytes, want at most 170", n)
 	}
 	one := c.Came[0]
 	for range 999 {
@@ -129,7 +129,7 @@ func TestSize(t *testing.T) {
 		c.Came = append(c.Came, one)
 	}
 	if n := len(new(record.Encoder).Append(nil, c)); n > 1000*(120+10) {
-		t.Errorf("1,000 writes of 120 bytes take %d bytes", n)
+		t.Errorf("1,000 writes of 120 bytes take %d bytes, want at most 130,000", n)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestSize(t *testing.T) {
 func TestUnknownType(t *testing.T) {
 	b := new(record.Encoder).Append(nil, &record.Changes{Life: &record.Life{Epoch: 1}})
 	if got, err := decode(store.AppendRecord(b, 1001, []byte("news"))); err != nil || len(got) != 1 || got[0].Life.Epoch != 1 {
-		t.Errorf("an odd type: got %v, error %v", got, err)
+		t.Errorf("an odd type: got %v, error %v, want it to be skipped", got, err)
 	}
 	if _, err := decode(store.AppendRecord(b, 1000, []byte("news"))); !errors.Is(err, store.ErrNewer) {
 		t.Errorf("an even type: got %v, want ErrNewer", err)
@@ -153,7 +153,7 @@ func FuzzDecode(f *testing.F) {
 		got, err := decode(b)
 		if err != nil {
 			if !errors.Is(err, store.ErrDamaged) && !errors.Is(err, store.ErrNewer) {
-				t.Errorf("%s: got %v", hex.EncodeToString(b), err)
+				t.Errorf("Decode(%s): got %v, want ErrDamaged or ErrNewer", hex.EncodeToString(b), err)
 			}
 			return
 		}
