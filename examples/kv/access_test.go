@@ -22,8 +22,8 @@ func save(t *testing.T, name, text string) {
 	}
 }
 
-// accessWith opens a new access file with the given contents.
-func accessWith(t *testing.T, text string, cas func() (*x509.CertPool, error)) *access {
+// openPolicy opens a new access file with the given contents.
+func openPolicy(t *testing.T, text string, cas func() (*x509.CertPool, error)) *access {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "access")
 	save(t, name, text)
@@ -43,10 +43,10 @@ func headerRole(a *access, header string) role {
 }
 
 func TestAuthorizationHeader(t *testing.T) {
-	a := accessWith(t, "read token a\nwrite token \"b\"", nil)
+	a := openPolicy(t, "read token a\nwrite token \"b\"", nil)
 	for header, want := range map[string]role{
-		"Bearer a": reader, "bearer a": reader, "BEARER   a": reader, "Bearer b": writer, `Bearer "b"`: writer,
-		"": unknown, "Bearer": unknown, "Bearer ": unknown, "Bearer A": unknown, "Basic a": unknown, "a": unknown,
+		"Bearer a": roleRead, "bearer a": roleRead, "BEARER   a": roleRead, "Bearer b": roleWrite, `Bearer "b"`: roleWrite,
+		"": roleNone, "Bearer": roleNone, "Bearer ": roleNone, "Bearer A": roleNone, "Basic a": roleNone, "a": roleNone,
 	} {
 		if got := headerRole(a, header); got != want {
 			t.Errorf("Authorization: %s has role %d, want %d", header, got, want)
@@ -55,24 +55,24 @@ func TestAuthorizationHeader(t *testing.T) {
 }
 
 // Each change applies to the next request, even if the modification time stays the same.
-func TestAccessIsReadAgain(t *testing.T) {
+func TestReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := accessWith(t, "", nil)
+		a := openPolicy(t, "", nil)
 		for _, tt := range []struct {
 			text string
 			a, b role
 			err  string
 		}{
-			{"", unknown, unknown, ""},
-			{"write token a\nread token b", writer, reader, ""},
-			{"read token a\nwrite token b", reader, writer, ""},
-			{"write token b\nwrit token c", unknown, writer, "line 2"},
-			{"write token a", writer, unknown, ""},
-			{"# write token a", unknown, unknown, ""},
-			{"write token a", writer, unknown, ""},
-			{"write token a\n\x00", unknown, unknown, "line 2"},
-			{"write token a", writer, unknown, ""},
-			{"", unknown, unknown, ""},
+			{"", roleNone, roleNone, ""},
+			{"write token a\nread token b", roleWrite, roleRead, ""},
+			{"read token a\nwrite token b", roleRead, roleWrite, ""},
+			{"write token b\nwrit token c", roleNone, roleWrite, "line 2"},
+			{"write token a", roleWrite, roleNone, ""},
+			{"# write token a", roleNone, roleNone, ""},
+			{"write token a", roleWrite, roleNone, ""},
+			{"write token a\n\x00", roleNone, roleNone, "line 2"},
+			{"write token a", roleWrite, roleNone, ""},
+			{"", roleNone, roleNone, ""},
 		} {
 			save(t, a.name, tt.text)
 			if err := os.Chtimes(a.name, time.Now(), time.Unix(1e9, 0)); err != nil {
@@ -88,7 +88,7 @@ func TestAccessIsReadAgain(t *testing.T) {
 
 func TestAccessFileDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := accessWith(t, "read token a", nil)
+		a := openPolicy(t, "read token a", nil)
 		check := func(want role, wantErr string) {
 			t.Helper()
 			if got, err := headerRole(a, "Bearer a"), a.reload(); got != want || !errorHas(err, wantErr) {
@@ -98,25 +98,25 @@ func TestAccessFileDeleted(t *testing.T) {
 		if err := os.Remove(a.name); err != nil {
 			t.Fatal(err)
 		}
-		check(reader, "the previous rules apply")
+		check(roleRead, "the previous rules apply")
 		time.Sleep(unreadableGrace)
-		check(unknown, "all clients are denied")
+		check(roleNone, "all clients are denied")
 		save(t, a.name, "read token a")
-		check(reader, "")
+		check(roleRead, "")
 	})
 }
 
 // A request that arrives while the file is being rewritten in place is not denied.
 func TestAccessFileRewritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := accessWith(t, "read token a", nil)
+		a := openPolicy(t, "read token a", nil)
 		save(t, a.name, "")
 		got := make(chan role)
 		go func() { got <- headerRole(a, "Bearer a") }()
 		synctest.Wait()
 		save(t, a.name, "write token a")
-		if have := <-got; have != writer {
-			t.Errorf("role %d, want %d", have, writer)
+		if have := <-got; have != roleWrite {
+			t.Errorf("role %d, want %d", have, roleWrite)
 		}
 	})
 }
@@ -125,7 +125,7 @@ func TestAccessFileRewritten(t *testing.T) {
 func TestClientCertificateExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := gossiptest.NewAuthority()
-		a := accessWith(t, "write cert amy\nread token a", func() (*x509.CertPool, error) { return ca.Pool(), nil })
+		a := openPolicy(t, "write cert amy\nread token a", func() (*x509.CertPool, error) { return ca.Pool(), nil })
 		r := httptest.NewRequestWithContext(connContext(t.Context(), new(clientConn)), http.MethodPut, "/v1/kv/k", http.NoBody)
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{ca.Issue(time.Now().Add(time.Minute), "Amy").Leaf}}
 		check := func(want int, connection string) {

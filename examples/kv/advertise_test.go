@@ -10,9 +10,9 @@ func TestAdvertisePort(t *testing.T) {
 	t.Parallel()
 	at := newRelay(t).backend // a free address; nothing goes through the relay
 	_, port, _ := net.SplitHostPort(at)
-	a := launch(t, "a", "-bind", at, "-advertise", ":"+port)
+	a := startDaemon(t, "a", "-bind", at, "-advertise", ":"+port)
 	if a.gossip != at {
 		t.Errorf("bound to %s, advertises %s", at, a.gossip)
 	}
-	together(t, []*proc{a, launch(t, "b", "-join", at)})
+	waitForMembers(t, []*process{a, startDaemon(t, "b", "-join", at)})
 }

@@ -31,7 +31,7 @@ const (
 	maxTTL    = 10 * 365 * 24 * time.Hour
 )
 
-// api is the HTTP API:
+// handler is the HTTP API:
 //
 //	PUT /v1/kv/{key}      204; the body is the value, at most 512 KiB, all of it:
 //	                      400 for Content-Range; 503 with Retry-After when gossip
@@ -80,24 +80,24 @@ const (
 // dot segments are part of it. Any bytes will do, but in the JSON list those that
 // are not UTF-8 show as U+FFFD. Errors are {"error": "…"}; only what is no HTTP
 // request, such as a path with a broken escape, net/http answers by itself.
-type api struct {
-	node    *gossip.Node
-	keys    *model.Map[[]byte]
-	log     *slog.Logger
-	routes  map[string]route // by path; all of them GET
-	ignored ignoredInput
+type handler struct {
+	node   *gossip.Node
+	keys   *model.Map[[]byte]
+	log    *slog.Logger
+	routes map[string]route // by path; all of them GET
+	warner inputWarner
 
-	patience  time.Duration // how long a write may wait for its turn, or to be confirmed
-	seenWait  time.Duration // how long a request may wait for the writes that its tokens name
-	syncWait  time.Duration // how long a request may wait for the daemon to catch up
-	bodies    room          // for values
-	lists     room
-	backups   room
-	clock     seldom // warnings that writes are refused because of it
-	streams   *streams
-	heartbeat time.Duration      // between comments in a stream
-	ending    context.Context    // done when streams are to end …
-	end       context.CancelFunc // … after this
+	writeTimeout  time.Duration // how long a write may wait for its turn, or to be confirmed
+	tokenTimeout  time.Duration // how long a request may wait for the writes that its tokens name
+	syncTimeout   time.Duration // how long a request may wait for the daemon to catch up
+	valueBytes    semaphore     // for values
+	lists         semaphore
+	backups       semaphore
+	clockLog      logLimiter // warnings that writes are refused because of it
+	streams       *streamTable
+	heartbeat     time.Duration      // between comments in a stream
+	shutdown      context.Context    // done when streams are to end …
+	beginShutdown context.CancelFunc // … after this
 }
 
 // route is a handler and the query parameters that it uses.
@@ -106,12 +106,12 @@ type route struct {
 	parameters []string
 }
 
-func newAPI(node *gossip.Node, keys *model.Map[[]byte], registry *prometheus.Registry, log *slog.Logger, heartbeat time.Duration) *api {
-	a := &api{node: node, keys: keys, log: log, patience: writeWait, seenWait: seenWait, syncWait: syncWait, heartbeat: heartbeat}
-	a.bodies.most, a.lists.most, a.backups.most = maxBodies, maxLists, maxBackups
-	a.ignored.log = log
-	a.ending, a.end = context.WithCancel(context.Background())
-	a.streams = newStreams(a.ending, keys, node.Synced)
+func newHandler(node *gossip.Node, keys *model.Map[[]byte], registry *prometheus.Registry, log *slog.Logger, heartbeat time.Duration) *handler {
+	a := &handler{node: node, keys: keys, log: log, writeTimeout: writeWait, tokenTimeout: tokenTimeout, syncTimeout: syncTimeout, heartbeat: heartbeat}
+	a.valueBytes.limit, a.lists.limit, a.backups.limit = maxBytesInFlight, maxLists, maxBackups
+	a.warner.log = log
+	a.shutdown, a.beginShutdown = context.WithCancel(context.Background())
+	a.streams = newStreamTable(a.shutdown, keys, node.Synced)
 	views := http.StripPrefix("/v1", debug.Handler(node))
 	page := debug.Handler(node)
 	a.routes = map[string]route{
@@ -135,13 +135,13 @@ func newAPI(node *gossip.Node, keys *model.Map[[]byte], registry *prometheus.Reg
 
 // ServeHTTP routes by the path as it was sent. http.ServeMux would redirect
 // paths with empty or dot segments, which are good keys.
-func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !a.seen(w, r) {
+func (a *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !a.awaitTokens(w, r) {
 		return
 	}
 	path := r.URL.EscapedPath()
 	if escaped, ok := strings.CutPrefix(path, "/v1/kv/"); ok {
-		a.key(w, r, escaped)
+		a.serveKey(w, r, escaped)
 		return
 	}
 	if escaped, ok := strings.CutPrefix(path, "/v1/members/"); ok {
@@ -158,7 +158,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", "GET, HEAD")
 		fail(w, http.StatusMethodNotAllowed, "method not allowed: use GET")
 	default:
-		a.ignored.checkQuery(r, path, route.parameters...)
+		a.warner.checkQuery(r, path, route.parameters...)
 		route.handler.ServeHTTP(w, r)
 	}
 }
@@ -178,9 +178,9 @@ func withSize(name string, next http.Handler) http.Handler {
 	})
 }
 
-// parameters returns the query, in which each of the named parameters may be once, and none
+// parseQuery returns the query, in which each of the named parameters may be once, and none
 // be longer than a key.
-func parameters(r *http.Request, names ...string) (url.Values, error) {
+func parseQuery(r *http.Request, names ...string) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, fmt.Errorf("invalid query string: %w", err)
@@ -196,8 +196,8 @@ func parameters(r *http.Request, names ...string) (url.Values, error) {
 	return query, nil
 }
 
-// pageLimit returns the largest number of keys that a query asks for, 0 for all.
-func pageLimit(query url.Values) (int, error) {
+// parseLimit returns the largest number of keys that a query asks for, 0 for all.
+func parseLimit(query url.Values) (int, error) {
 	if !query.Has("limit") {
 		return 0, nil
 	}
@@ -208,7 +208,7 @@ func pageLimit(query url.Values) (int, error) {
 	return n, nil
 }
 
-func (a *api) health(w http.ResponseWriter, _ *http.Request) {
+func (a *handler) health(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	io.WriteString(w, "ok")
 }

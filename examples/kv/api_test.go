@@ -27,18 +27,18 @@ import (
 // serveAPI starts a node that is alone, and the API in front of it.
 func serveAPI(t *testing.T) (base string, node *gossip.Node) {
 	t.Helper()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	return base, a.node
 }
 
 // serveWith is serveAPI with changes to what it starts.
-func serveWith(t *testing.T, change func(*api, *http.Server)) (base string, a *api) {
+func serveWith(t *testing.T, change func(*handler, *http.Server)) (base string, a *handler) {
 	t.Helper()
 	return serveNode(t, gossip.Config{Name: "alone"}, change)
 }
 
 // serveNode is serveWith for a node with the given configuration.
-func serveNode(t *testing.T, cfg gossip.Config, change func(*api, *http.Server)) (base string, a *api) {
+func serveNode(t *testing.T, cfg gossip.Config, change func(*handler, *http.Server)) (base string, a *handler) {
 	t.Helper()
 	registry := prometheus.NewRegistry()
 	cfg.Bind, cfg.Metrics = cmp.Or(cfg.Bind, "127.0.0.1:0"), registry
@@ -53,12 +53,12 @@ func serveNode(t *testing.T, cfg gossip.Config, change func(*api, *http.Server))
 	if err := node.Attach(space, keys); err != nil {
 		t.Fatal(err)
 	}
-	a = newAPI(node, keys, registry, slog.New(slog.DiscardHandler), defaultHeartbeat)
+	a = newHandler(node, keys, registry, slog.New(slog.DiscardHandler), defaultHeartbeat)
 	server := httptest.NewUnstartedServer(a)
 	change(a, server.Config)
 	server.Start()
 	t.Cleanup(server.Close)
-	t.Cleanup(a.end) // before that: Close waits for streams
+	t.Cleanup(a.beginShutdown) // before that: Close waits for streams
 	return server.URL, a
 }
 
@@ -182,8 +182,8 @@ func TestErrors(t *testing.T) {
 	for _, tt := range tests {
 		wantError(t, tt.method, base+tt.path, tt.body, tt.want)
 	}
-	_, _, head := call(t, "POST", base+"/v1/kv/a", nil)
-	if got := head.Get("Allow"); got != "GET, HEAD, PUT, DELETE" {
+	_, _, header := call(t, "POST", base+"/v1/kv/a", nil)
+	if got := header.Get("Allow"); got != "GET, HEAD, PUT, DELETE" {
 		t.Errorf("Allow = %q", got)
 	}
 
@@ -230,8 +230,8 @@ func TestThrottledWrites(t *testing.T) {
 	if err := nodes[0].Attach(space, keys); err != nil {
 		t.Fatal(err)
 	}
-	a := newAPI(nodes[0], keys, prometheus.NewRegistry(), slog.New(slog.DiscardHandler), defaultHeartbeat)
-	a.patience = 20 * time.Millisecond
+	a := newHandler(nodes[0], keys, prometheus.NewRegistry(), slog.New(slog.DiscardHandler), defaultHeartbeat)
+	a.writeTimeout = 20 * time.Millisecond
 	server := httptest.NewServer(a)
 	t.Cleanup(server.Close)
 	for deadline := time.Now().Add(gossiptest.Timeout); ; {
@@ -248,7 +248,7 @@ func TestThrottledWrites(t *testing.T) {
 		wantError(t, "GET", server.URL+"/v1/kv/"+key, nil, 404)
 		break
 	}
-	a.patience = gossiptest.Timeout
+	a.writeTimeout = gossiptest.Timeout
 	if code, body, _ := call(t, "PUT", server.URL+"/v1/kv/patient", []byte("v")); code != 204 {
 		t.Errorf("a patient PUT = %d %s", code, body)
 	}
@@ -294,7 +294,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-func TestPages(t *testing.T) {
+func TestPagination(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
 	want := map[string][]byte{}
@@ -333,7 +333,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-func TestViews(t *testing.T) {
+func TestStatusRoutes(t *testing.T) {
 	t.Parallel()
 	base, node := serveAPI(t)
 	call(t, "PUT", base+"/v1/kv/a", []byte("1"))

@@ -16,37 +16,37 @@ const maxBackups = 1
 
 // backup sends the keys of this daemon, for -restore. If that fails, it aborts the response.
 // The backup then lacks its end marker, so kv backup and -restore reject it.
-func (a *api) backup(w http.ResponseWriter, r *http.Request) {
+func (a *handler) backup(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case a.node.Status().Store.Dir == "":
 		fail(w, http.StatusNotFound, "cannot make a backup: this daemon has no -data directory")
 		return
-	case !a.caughtUp(w, r):
+	case !a.awaitCatchUp(w, r):
 		return
-	case !a.backups.take(1):
-		failFor(w, busyRetry, "another backup is in progress")
+	case !a.backups.tryAcquire(1):
+		writeUnavailable(w, busyRetry, "another backup is in progress")
 		return
 	}
-	defer a.backups.give(1)
+	defer a.backups.release(1)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if r.Method == http.MethodHead {
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(a.ending, cancel)()
-	o := newOutlet(ctx, w)
-	defer o.close()
-	if err := a.node.Backup(ctx, pieces{o}); err != nil {
+	defer context.AfterFunc(a.shutdown, cancel)()
+	out := newStreamWriter(ctx, w)
+	defer out.close()
+	if err := a.node.Backup(ctx, chunkWriter{out}); err != nil {
 		a.log.Warn("backup was interrupted", "err", err)
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// pieces writes to an outlet so little at a time that a slow client can take it.
-type pieces struct{ *outlet }
+// chunkWriter writes to an outlet so little at a time that a slow client can take it.
+type chunkWriter struct{ *streamWriter }
 
-func (p pieces) Write(b []byte) (int, error) {
+func (p chunkWriter) Write(b []byte) (int, error) {
 	for piece := range slices.Chunk(b, 64<<10) {
 		if err := p.write(string(piece)); err != nil {
 			return 0, err

@@ -17,14 +17,14 @@ import (
 	"time"
 )
 
-// maxReply is how many bytes an answer may have that is read as a whole.
-const maxReply = 64 << 20
+// maxResponseBytes is how many bytes an answer may have that is read as a whole.
+const maxResponseBytes = 64 << 20
 
 // caller is a command as it was typed, with what it reads and writes.
 type caller struct {
-	node     string // address of its HTTP API, as typed
+	addr     string // address of its HTTP API, as typed
 	tls      tlsFiles
-	patience time.Duration // how long the node may be silent
+	timeout  time.Duration // how long the node may be silent
 	json     bool
 	ttl      string // of a value, as typed; empty: it stays
 	confirm  string // how many nodes must have a write, as typed; empty: nobody asks
@@ -39,14 +39,14 @@ type caller struct {
 
 // execute runs a command whose flags and arguments have been checked.
 func (c *caller) execute(ctx context.Context, cmd command) error {
-	client, scheme, err := c.tls.client(&http.Transport{MaxIdleConnsPerHost: importers, DisableCompression: true})
+	client, scheme, err := c.tls.client(&http.Transport{MaxIdleConnsPerHost: importConcurrency, DisableCompression: true})
 	if err != nil {
 		return err
 	}
 	defer client.CloseIdleConnections()
-	node, _ := parseAddress(c.node, 1) // check has validated it
-	node.host = cmp.Or(node.host, "localhost")
-	c.client, c.base = client, cmp.Or(node.scheme, scheme)+"://"+node.hostPort(defaultHTTPPort)
+	addr, _ := parseAddress(c.addr, 1) // check has validated it
+	addr.host = cmp.Or(addr.host, "localhost")
+	c.client, c.base = client, cmp.Or(addr.scheme, scheme)+"://"+addr.hostPort(defaultHTTPPort)
 	return cmd.run(c, ctx)
 }
 
@@ -59,81 +59,81 @@ type busyError struct {
 func (e *busyError) Error() string { return fmt.Sprintf("%v; try again in %d s", e.err, e.seconds) }
 
 var (
-	errSilent      = errors.New("the node did not respond")
+	errTimeout     = errors.New("the node did not respond")
 	errInterrupted = errors.New("interrupted")
 )
 
-// reply is the answer to a request that has succeeded.
-type reply struct {
-	node     string
-	header   http.Header
-	body     io.Reader
-	patience time.Duration // how long a read may take
-	silence  *time.Timer   // ends the request; it runs while something is awaited
+// response is the answer to a request that has succeeded.
+type response struct {
+	addr    string
+	header  http.Header
+	body    io.Reader
+	timeout time.Duration // how long a read may take
+	timer   *time.Timer   // ends the request; it runs while something is awaited
 }
 
 // Read implements io.Reader, for the body.
-func (r *reply) Read(p []byte) (int, error) {
-	r.silence.Reset(r.patience)
-	defer r.silence.Stop()
+func (r *response) Read(p []byte) (int, error) {
+	r.timer.Reset(r.timeout)
+	defer r.timer.Stop()
 	n, err := r.body.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = fmt.Errorf("%s sent an incomplete response: %w", r.node, err)
+		err = fmt.Errorf("%s sent an incomplete response: %w", r.addr, err)
 	}
 	return n, err
 }
 
-// ask sends a request, whose path is percent-encoded, and passes the answer to use. If that is
+// request sends a request, whose path is percent-encoded, and passes the answer to use. If that is
 // nil, success is all that matters.
-func (c *caller) ask(ctx context.Context, method, path string, body []byte, use func(*reply) error) error {
+func (c *caller) request(ctx context.Context, method, path string, body []byte, handle func(*response) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(c.patience, func() { cancel(errSilent) })
-	defer silence.Stop()
+	timer := time.AfterFunc(c.timeout, func() { cancel(errTimeout) })
+	defer timer.Stop()
 	r, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
-	answer, err := c.client.Do(r)
+	resp, err := c.client.Do(r)
 	if err != nil {
-		return c.unanswered(method, cmp.Or(context.Cause(ctx), err))
+		return c.transportError(method, cmp.Or(context.Cause(ctx), err))
 	}
-	defer answer.Body.Close()
-	silence.Stop()
-	got := &reply{c.node, answer.Header, answer.Body, c.patience, silence}
+	defer resp.Body.Close()
+	timer.Stop()
+	got := &response{c.addr, resp.Header, resp.Body, c.timeout, timer}
 	switch {
-	case answer.StatusCode/100 != 2:
-		err = c.refused(answer, got)
-	case use != nil:
-		err = use(got)
+	case resp.StatusCode/100 != 2:
+		err = c.responseError(resp, got)
+	case handle != nil:
+		err = handle(got)
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return c.unanswered(method, cause)
+		return c.transportError(method, cause)
 	}
 	return err
 }
 
-// unanswered says why there is no answer to a request, and what helps.
-func (c *caller) unanswered(method string, err error) error {
+// transportError says why there is no answer to a request, and what helps.
+func (c *caller) transportError(method string, err error) error {
 	var (
-		sent      *url.Error // it repeats what was asked
+		urlErr    *url.Error // it repeats what was asked
 		op        *net.OpError
 		untrusted x509.UnknownAuthorityError
 	)
-	if errors.As(err, &sent) {
-		err = sent.Err
+	if errors.As(err, &urlErr) {
+		err = urlErr.Err
 	}
 	switch {
 	case errors.As(err, &op) && op.Op == "dial":
-		return fmt.Errorf("no node at %s: %w; start it, or select another with -http or %s", c.node, op.Err, nodeVar)
+		return fmt.Errorf("no node at %s: %w; start it, or select another with -http or %s", c.addr, op.Err, nodeVar)
 	case errors.As(err, &untrusted):
-		return fmt.Errorf("cannot verify %s: %w; pass its CA certificate with -tls-ca or %s", c.node, err, caVar)
+		return fmt.Errorf("cannot verify %s: %w; pass its CA certificate with -tls-ca or %s", c.addr, err, envCA)
 	case errors.Is(err, context.Canceled):
 		err = errInterrupted
-	case errors.Is(err, errSilent):
-		err = fmt.Errorf("%s did not respond for %v: try another node or a longer -timeout", c.node, c.patience)
+	case errors.Is(err, errTimeout):
+		err = fmt.Errorf("%s did not respond for %v: try another node or a longer -timeout", c.addr, c.timeout)
 	default:
-		err = fmt.Errorf("no response from %s: %w; is that the -http address of a kv daemon?", c.node, err)
+		err = fmt.Errorf("no response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
 	}
 	if method != http.MethodGet {
 		err = fmt.Errorf("%w (the write may still have been applied)", err)
@@ -141,24 +141,24 @@ func (c *caller) unanswered(method string, err error) error {
 	return err
 }
 
-// plainRequest is in the answer of a server that expects HTTPS.
-const plainRequest = "HTTP request to an HTTPS server"
+// httpsRequiredText is in the answer of a server that expects HTTPS.
+const httpsRequiredText = "HTTP request to an HTTPS server"
 
-// refused says why a request failed that was answered.
-func (c *caller) refused(answer *http.Response, body io.Reader) error {
+// responseError says why a request failed that was answered.
+func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 	var why struct{ Error string }
 	text, err := io.ReadAll(io.LimitReader(body, 64<<10))
-	if bytes.Contains(text, []byte(plainRequest)) {
-		return fmt.Errorf("%s serves HTTPS: pass its CA certificate with -tls-ca or %s", c.node, caVar)
+	if bytes.Contains(text, []byte(httpsRequiredText)) {
+		return fmt.Errorf("%s serves HTTPS: pass its CA certificate with -tls-ca or %s", c.addr, envCA)
 	}
 	if err != nil || json.Unmarshal(text, &why) != nil || why.Error == "" {
-		return fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.node, answer.Status)
+		return fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.addr, resp.Status)
 	}
-	if answer.StatusCode == http.StatusNotFound && why.Error == errAbsent.Error() {
+	if resp.StatusCode == http.StatusNotFound && why.Error == errAbsent.Error() {
 		return errAbsent
 	}
-	err = fmt.Errorf("%s returned an error: %s", c.node, legible(why.Error))
-	if seconds, _ := strconv.Atoi(answer.Header.Get("Retry-After")); seconds > 0 {
+	err = fmt.Errorf("%s returned an error: %s", c.addr, quoteIfNeeded(why.Error))
+	if seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")); seconds > 0 {
 		return &busyError{err, seconds}
 	}
 	return err
@@ -166,11 +166,11 @@ func (c *caller) refused(answer *http.Response, body io.Reader) error {
 
 // fetch does a GET and returns the whole answer.
 func (c *caller) fetch(ctx context.Context, path string) (body []byte, header http.Header, err error) {
-	err = c.ask(ctx, http.MethodGet, path, nil, func(r *reply) (err error) {
+	err = c.request(ctx, http.MethodGet, path, nil, func(r *response) (err error) {
 		header = r.header
-		body, err = io.ReadAll(io.LimitReader(r, maxReply+1))
-		if len(body) > maxReply {
-			err = fmt.Errorf("the response from %s exceeds %d bytes", c.node, maxReply)
+		body, err = io.ReadAll(io.LimitReader(r, maxResponseBytes+1))
+		if len(body) > maxResponseBytes {
+			err = fmt.Errorf("the response from %s exceeds %d bytes", c.addr, maxResponseBytes)
 		}
 		return err
 	})
@@ -185,12 +185,12 @@ func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]s
 		return err
 	}
 	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.node, err)
+		return fmt.Errorf("cannot decode the response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
 	}
 	if c.json {
 		return c.writeJSON(string(body))
 	}
-	return columns(c.stdout, rows())
+	return writeTable(c.stdout, rows())
 }
 
 // printJSON prints one line.

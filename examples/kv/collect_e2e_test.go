@@ -16,12 +16,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// quick makes daemons collect within seconds.
-const quick = 200 * time.Millisecond
+// reportInterval makes daemons collect within seconds.
+const reportInterval = 200 * time.Millisecond
 
-// blames reports nil while nothing has been collected here, and a reason for that has
+// checkBlocked reports nil while nothing has been collected here, and a reason for that has
 // this text.
-func (p *proc) blames(text string) error {
+func (p *process) checkBlocked(text string) error {
 	s := p.status()
 	blamed := slices.ContainsFunc(s.Collection.Waiting, func(w string) bool { return strings.Contains(w, text) })
 	if !blamed || s.Collection.Collected > 0 || s.Spaces[space].Tombstones == 0 {
@@ -30,8 +30,8 @@ func (p *proc) blames(text string) error {
 	return nil
 }
 
-// collected reports nil once nothing waits here to be collected.
-func (p *proc) collected() error {
+// checkCollected reports nil once nothing waits here to be collected.
+func (p *process) checkCollected() error {
 	s := p.status()
 	if n := s.Spaces[space].Tombstones; n > 0 || s.Collection.Oldest != "" || len(s.Collection.Waiting) > 0 {
 		return fmt.Errorf("%s: %d tombstones, %+v", p.name, n, s.Collection)
@@ -39,8 +39,8 @@ func (p *proc) collected() error {
 	return nil
 }
 
-// unload deletes keys, those of want, at several daemons at once.
-func unload(t *testing.T, procs []*proc, want map[string]string) {
+// deleteKeys deletes keys, those of want, at several daemons at once.
+func deleteKeys(t *testing.T, procs []*process, want map[string]string) {
 	t.Helper()
 	var wg sync.WaitGroup
 	errs := make([]error, len(procs))
@@ -50,7 +50,7 @@ func unload(t *testing.T, procs []*proc, want map[string]string) {
 		wg.Go(func() {
 			for k := i; k < len(keys); k += len(procs) {
 				if code, body, err := p.do("DELETE", "/v1/kv/"+url.PathEscape(keys[k]), nil); err != nil || code != 204 {
-					errs[i] = fmt.Errorf("%s: DELETE %s = %d %s", p.name, keys[k], code, reason(err, body))
+					errs[i] = fmt.Errorf("%s: DELETE %s = %d %s", p.name, keys[k], code, errorOrBody(err, body))
 					return
 				}
 			}
@@ -63,22 +63,22 @@ func unload(t *testing.T, procs []*proc, want map[string]string) {
 	t.Logf("%d keys deleted at %d daemons in %v", len(keys), len(procs), time.Since(begin).Round(time.Millisecond))
 }
 
-// keeps reports nil once a daemon has so many keys.
-func (p *proc) keeps(n int) error {
+// checkKeyCount reports nil once a daemon has so many keys.
+func (p *process) checkKeyCount(n int) error {
 	if keys := p.status().Spaces[space].Keys; keys != n {
 		_, first, err := p.do("GET", "/v1/kv?limit=3", nil)
-		return fmt.Errorf("%s: %d keys, want %d; the first are %s", p.name, keys, n, reason(err, first))
+		return fmt.Errorf("%s: %d keys, want %d; the first are %s", p.name, keys, n, errorOrBody(err, first))
 	}
 	return nil
 }
 
-// silence waits until the daemons have written no report for ten report intervals.
-func silence(t *testing.T, procs []*proc) {
+// waitForNoReports waits until the daemons have written no report for ten report intervals.
+func waitForNoReports(t *testing.T, procs []*process) {
 	t.Helper()
 	reports := -1.0
 	var changed, counted time.Time
 	gossiptest.Eventually(t, "an end of reports", func() error {
-		if time.Since(counted) >= quick { // reading the metrics at every poll is expensive
+		if time.Since(counted) >= reportInterval { // reading the metrics at every poll is expensive
 			counted = time.Now()
 			n := 0.0
 			for _, p := range procs {
@@ -88,7 +88,7 @@ func silence(t *testing.T, procs []*proc) {
 				reports, changed = n, time.Now()
 			}
 		}
-		if quiet := counted.Sub(changed); quiet < 10*quick {
+		if quiet := counted.Sub(changed); quiet < 10*reportInterval {
 			return fmt.Errorf("%v reports, none for %v", reports, max(quiet, 0))
 		}
 		return nil
@@ -103,19 +103,19 @@ func silence(t *testing.T, procs []*proc) {
 func TestDeletedStaysDeleted(t *testing.T) {
 	t.Parallel()
 	each := sized(40, 2000)
-	args := []string{"-report-interval", quick.String(), "-remove-after", "5s"}
-	var procs []*proc
+	args := []string{"-report-interval", reportInterval.String(), "-remove-after", "5s"}
+	var procs []*process
 	var relays []*relay
 	for _, name := range []string{"a", "b", "c", "d", "e"} { // e, too: it writes over connections that others have made
-		p, r := launchBehind(t, name, args...)
+		p, r := startBehindRelay(t, name, args...)
 		procs, relays = append(procs, p), append(relays, r)
 		args = append(args[:4:4], "-join", procs[0].gossip)
 	}
 	four, e := procs[:4], procs[4]
-	together(t, procs)
-	want := load(t, procs, "k/", each)
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
-	if err := onAll(procs, func(p *proc) error { return p.hasAll("", want) }); err != nil {
+	waitForMembers(t, procs)
+	want := putKeys(t, procs, "k/", each)
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
+	if err := checkAll(procs, func(p *process) error { return p.checkKeys("", want) }); err != nil {
 		t.Fatalf("all keys: %v", err)
 	}
 
@@ -124,40 +124,44 @@ func TestDeletedStaysDeleted(t *testing.T) {
 		r.cut()
 	}
 	e.put("unpublished", "of e alone")
-	e.stop()
+	e.suspend()
 	for _, r := range relays {
-		r.mend()
+		r.heal()
 	}
 	stopped := time.Now()
 	const early = "k/a/0"
-	four[0].must("DELETE", "/v1/kv/"+url.PathEscape(early), nil)
-	everywhere(t, "waiting for e", four, func(p *proc) error { return p.blames("e has not reported") })
+	four[0].mustDo("DELETE", "/v1/kv/"+url.PathEscape(early), nil)
+	eventuallyAll(t, "waiting for e", four, func(p *process) error { return p.checkBlocked("e has not reported") })
 	for _, p := range four {
 		// On a slow machine, the tombstone may have been collected by now.
 		shown := p.metric("scuttlebutt_collection_blocked") > 0 && p.metric("scuttlebutt_stable_lag_seconds") > 0
-		if !shown && p.blames("e has not reported") == nil {
+		if !shown && p.checkBlocked("e has not reported") == nil {
 			t.Errorf("%s: the metrics do not say that a tombstone waits", p.name)
 		}
 	}
 	delete(want, early)
-	unload(t, four, want)
+	deleteKeys(t, four, want)
 	last := time.Now()
-	everywhere(t, "no keys", four, func(p *proc) error { return p.keeps(0) })
+	eventuallyAll(t, "no keys", four, func(p *process) error { return p.checkKeyCount(0) })
 	var streams []*sse
 	for _, p := range four {
 		streams = append(streams, openStream(t, "http://"+p.http, "k/", ""))
 	}
-	everywhere(t, "collection without e", four, (*proc).collected)
+	eventuallyAll(t, "collection without e", four, (*process).checkCollected)
 	t.Logf("collected %v after e was stopped, %v after the last delete", time.Since(stopped).Round(time.Millisecond), time.Since(last).Round(time.Millisecond))
 
 	e.resume()
 	begin := time.Now()
-	everywhere(t, "e as it should be", procs, func(p *proc) error { return errors.Join(p.keeps(1), p.has("unpublished", "of e alone")) })
+	eventuallyAll(t, "e as it should be", procs, func(p *process) error {
+		return errors.Join(p.checkKeyCount(1), p.checkValue("unpublished", "of e alone"))
+	})
 	t.Logf("all have what e wrote alone, and nothing else, %v after its return", time.Since(begin).Round(time.Millisecond))
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
-	everywhere(t, "nothing waiting", procs, (*proc).collected)
-	silence(t, procs)
-	if err := onAll(procs, func(p *proc) error { return errors.Join(p.keeps(1), p.has("unpublished", "of e alone"), p.collected()) }); err != nil {
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
+	eventuallyAll(t, "nothing waiting", procs, (*process).checkCollected)
+	waitForNoReports(t, procs)
+	if err := checkAll(procs, func(p *process) error {
+		return errors.Join(p.checkKeyCount(1), p.checkValue("unpublished", "of e alone"), p.checkCollected())
+	}); err != nil {
 		t.Fatalf("the end: %v", err)
 	}
 	four[0].put("k/mark", "1")
@@ -183,66 +187,66 @@ func TestDeletedStaysDeleted(t *testing.T) {
 
 // A daemon that restarts again and again, and writes the same keys each time, leaves
 // nothing behind in the others' vectors.
-func TestRestartsLeaveNothing(t *testing.T) {
+func TestRestartsDoNotGrowVectors(t *testing.T) {
 	t.Parallel()
 	restarts := sized(6, 30)
-	procs := three(t, "-report-interval", quick.String())
+	procs := startThree(t, "-report-interval", reportInterval.String())
 	others, c := procs[:2], procs[2]
 	want := make(map[string]string)
-	overwrite := func(life int) {
+	overwrite := func(run int) {
 		t.Helper()
 		for k := range 10 {
-			key, value := fmt.Sprint("k", k), fmt.Sprint("life ", life)
+			key, value := fmt.Sprint("k", k), fmt.Sprint("life ", run)
 			c.put(key, value)
 			want[key] = value
 		}
-		everywhere(t, fmt.Sprint("what life ", life, " wrote"), others, func(p *proc) error { return p.hasAll("k", want) })
+		eventuallyAll(t, fmt.Sprint("what life ", run, " wrote"), others, func(p *process) error { return p.checkKeys("k", want) })
 	}
 	for _, p := range procs {
 		p.put("of "+p.name, "v")
 	}
 	overwrite(0)
-	everywhere(t, "what each wrote", others, func(p *proc) error {
-		return errors.Join(p.has("of a", "v"), p.has("of b", "v"), p.has("of c", "v"))
+	eventuallyAll(t, "what each wrote", others, func(p *process) error {
+		return errors.Join(p.checkValue("of a", "v"), p.checkValue("of b", "v"), p.checkValue("of c", "v"))
 	})
 	before := len(others[0].status().Vector)
 	begin, longest := time.Now(), 0
-	for life := range restarts {
-		if life%2 == 0 {
+	for run := range restarts {
+		if run%2 == 0 {
 			c.kill()
 		} else if code, _ := c.terminate(syscall.SIGTERM); code != 0 {
-			t.Fatalf("exit %d at the end of life %d", code, life)
+			t.Fatalf("exit %d at the end of life %d", code, run)
 		}
 		c.start()
-		overwrite(life + 1)
+		overwrite(run + 1)
 		longest = max(longest, len(others[0].status().Vector))
 	}
 	t.Logf("%d restarts in %v; at most %d replicas in the vector, %d before", restarts, time.Since(begin).Round(time.Millisecond), longest, before)
-	everywhere(t, "a short vector", others, func(p *proc) error {
+	eventuallyAll(t, "a short vector", others, func(p *process) error {
 		if v := p.status().Vector; len(v) > before+1 {
 			return fmt.Errorf("%s knows %d replicas, %d before: %v", p.name, len(v), before, v)
 		}
 		return nil
 	})
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
-	if err := onAll(procs, func(p *proc) error { return p.hasAll("k", want) }); err != nil {
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
+	if err := checkAll(procs, func(p *process) error { return p.checkKeys("k", want) }); err != nil {
 		t.Fatalf("the keys: %v", err)
 	}
-	silence(t, procs)
+	waitForNoReports(t, procs)
 }
 
 // Without a majority nothing is collected, until those that are lost are retired.
 func TestRetire(t *testing.T) {
 	t.Parallel()
-	args := []string{"-report-interval", quick.String(), "-remove-after", "1s"}
-	var procs []*proc
+	args := []string{"-report-interval", reportInterval.String(), "-remove-after", "1s"}
+	var procs []*process
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		procs = append(procs, launch(t, name, args...))
+		procs = append(procs, startDaemon(t, name, args...))
 		args = append(args[:4:4], "-join", procs[0].gossip)
 	}
-	together(t, procs)
-	want := load(t, procs, "k/", sized(4, 40))
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	waitForMembers(t, procs)
+	want := putKeys(t, procs, "k/", sized(4, 40))
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
 	a, two, lost := procs[0], procs[:2], procs[2:]
 	for _, p := range lost {
 		p.kill()
@@ -250,25 +254,25 @@ func TestRetire(t *testing.T) {
 	retire := func(method, name string, status int) {
 		t.Helper()
 		if code, body, err := a.do(method, "/v1/members/"+url.PathEscape(name)+"/retire", nil); err != nil || code != status {
-			t.Errorf("%s retire of %s = %d %s; want %d", method, name, code, reason(err, body), status)
+			t.Errorf("%s retire of %s = %d %s; want %d", method, name, code, errorOrBody(err, body), status)
 		}
 	}
-	unload(t, two, want)
-	everywhere(t, "no majority", two, func(p *proc) error { return p.blames("2 of 5 known nodes are members: no majority") })
+	deleteKeys(t, two, want)
+	eventuallyAll(t, "no majority", two, func(p *process) error { return p.checkBlocked("2 of 5 known nodes are members: no majority") })
 
 	retire(http.MethodPost, "a", http.StatusConflict)
 	retire(http.MethodPost, "b", http.StatusConflict)
 	retire(http.MethodPost, "nobody", http.StatusNotFound)
 	retire(http.MethodGet, "c", http.StatusMethodNotAllowed)
 	retire(http.MethodPost, "c", http.StatusNoContent)
-	everywhere(t, "one of them", two, func(p *proc) error { return p.blames("2 of 4 known nodes are members: no majority") })
+	eventuallyAll(t, "one of them", two, func(p *process) error { return p.checkBlocked("2 of 4 known nodes are members: no majority") })
 	retire(http.MethodPost, "d", http.StatusNoContent)
 	retire(http.MethodPost, "d", http.StatusNoContent) // again: it is so already
-	everywhere(t, "collection", two, (*proc).collected)
+	eventuallyAll(t, "collection", two, (*process).checkCollected)
 	for _, p := range two {
 		if s := p.status(); s.Collection.Collected < uint64(len(want)) || s.Collection.Retired < 2 || s.Spaces[space].Keys != 0 {
 			t.Errorf("%s: %d keys, %+v", p.name, s.Spaces[space].Keys, s.Collection)
 		}
 	}
-	silence(t, two)
+	waitForNoReports(t, two)
 }

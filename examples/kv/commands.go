@@ -14,9 +14,9 @@ import (
 
 // Exit statuses of commands.
 const (
-	exitFailed = 1 // the node cannot be reached, or the request failed
-	exitUsage  = 2 // the command line is invalid; no node was asked
-	exitAbsent = 3 // there is no such key
+	exitFailed    = 1 // the node cannot be reached, or the request failed
+	exitUsage     = 2 // the command line is invalid; no node was asked
+	exitNoSuchKey = 3 // there is no such key
 )
 
 // defaultPatience is how long a node may be silent. It is longer than writeWait: if a write is refused
@@ -28,10 +28,10 @@ const nodeVar = "KV_HTTP"
 
 // command is a subcommand of kv that uses a running daemon.
 type command struct {
-	name  string
-	args  string // as in the usage line; those in brackets are optional
-	about string
-	run   func(*caller, context.Context) error
+	name    string
+	args    string // as in the usage line; those in brackets are optional
+	summary string
+	run     func(*caller, context.Context) error
 }
 
 // commands are all there are, in the order in which help lists them. Each prints what it was
@@ -48,14 +48,14 @@ var commands = []command{
 	importCommand,
 }
 
-const commandTail = `Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
+const exitStatusHelp = `Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
 2 if the command line is invalid, 3 if there is no such key.
 `
 
-// misuse is an error in the command line.
-type misuse string
+// usageError is an error in the command line.
+type usageError string
 
-func (m misuse) Error() string { return string(m) }
+func (m usageError) Error() string { return string(m) }
 
 // errAbsent says that there is no such key.
 var errAbsent = errors.New("no such key")
@@ -113,12 +113,12 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 		return 0
 	}
 	status, hint := exitFailed, ""
-	var wrong misuse
+	var usageErr usageError
 	switch {
-	case errors.As(err, &wrong):
+	case errors.As(err, &usageErr):
 		status, hint = exitUsage, fmt.Sprintf(" (see kv %s -help)", cmd.name)
 	case errors.Is(err, errAbsent):
-		status = exitAbsent
+		status = exitNoSuchKey
 	}
 	report(stderr, "kv %s: %v%s", cmd.name, err, hint)
 	return status
@@ -131,9 +131,9 @@ func defaultNode() string { return cmp.Or(getenv(nodeVar), defaultHTTP) }
 func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
 	fs.SetOutput(io.Discard) // execute prints the one line that matters
-	fs.StringVar(&c.node, "http", defaultNode(), "`host:port` or URL of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
+	fs.StringVar(&c.addr, "http", defaultNode(), "`host:port` or URL of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
-	durationVar(fs, &c.patience, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
+	durationVar(fs, &c.timeout, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
 	c.tls.set(fs)
 	if cmd.name == "put" {
 		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
@@ -153,9 +153,9 @@ func (c *caller) parse(cmd command, args []string) error {
 			return err
 		} else if err != nil {
 			if strings.HasPrefix(err.Error(), "invalid value") {
-				return misuse(err.Error())
+				return usageError(err.Error())
 			}
-			return misuse(err.Error() + "; put -- before it if it is not a flag")
+			return usageError(err.Error() + "; put -- before it if it is not a flag")
 		}
 		rest := fs.Args()
 		if used := len(args) - len(rest); used > 0 && args[used-1] == "--" {
@@ -169,34 +169,34 @@ func (c *caller) parse(cmd command, args []string) error {
 		args = rest
 	}
 	words := strings.Fields(cmd.args)
-	if least := len(words) - strings.Count(cmd.args, "["); len(c.args) < least || len(c.args) > len(words) {
-		return misuse(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
+	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) {
+		return usageError(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
 	}
 	return c.check()
 }
 
 // check validates the flags that all commands have.
 func (c *caller) check() error {
-	switch node, err := parseAddress(c.node, 1); {
+	switch addr, err := parseAddress(c.addr, 1); {
 	case err != nil:
-		return misuse(fmt.Sprintf("-http or %s: %v", nodeVar, err))
-	case node.scheme == "http" && c.tls.ca != "":
-		return misuse(fmt.Sprintf("-http or %s: an http URL cannot be combined with -tls-ca or %s; use https", nodeVar, caVar))
+		return usageError(fmt.Sprintf("-http or %s: %v", nodeVar, err))
+	case addr.scheme == "http" && c.tls.ca != "":
+		return usageError(fmt.Sprintf("-http or %s: an http URL cannot be combined with -tls-ca or %s; use https", nodeVar, envCA))
 	}
 	if err := c.tls.checkClient(); err != nil {
-		return misuse(fmt.Sprintf("%v; you can also set %s, %s, and %s", err, certVar, keyVar, caVar))
+		return usageError(fmt.Sprintf("%v; you can also set %s, %s, and %s", err, envCert, envKey, envCA))
 	}
-	if c.patience <= 0 {
-		return misuse(fmt.Sprintf("-timeout: want more than 0, got %v", c.patience))
+	if c.timeout <= 0 {
+		return usageError(fmt.Sprintf("-timeout: want more than 0, got %v", c.timeout))
 	}
 	return nil
 }
 
 // usage prints the help for one command.
 func (cmd command) usage(w io.Writer) {
-	fmt.Fprintf(w, "usage: kv %s\n\n%s%s.\n\nflags:\n", strings.TrimSpace(cmd.name+" [flags] "+cmd.args), strings.ToUpper(cmd.about[:1]), cmd.about[1:])
+	fmt.Fprintf(w, "usage: kv %s\n\n%s%s.\n\nflags:\n", strings.TrimSpace(cmd.name+" [flags] "+cmd.args), strings.ToUpper(cmd.summary[:1]), cmd.summary[1:])
 	fs := new(caller).flagSet(cmd)
 	fs.SetOutput(w)
 	fs.PrintDefaults()
-	io.WriteString(w, "\n"+commandTail)
+	io.WriteString(w, "\n"+exitStatusHelp)
 }

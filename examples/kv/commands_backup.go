@@ -29,12 +29,12 @@ func (c *caller) backup(ctx context.Context) error {
 	}
 	switch info, err := os.Lstat(name); {
 	case err == nil && !info.Mode().IsRegular(): // a device or a link would be replaced by a file
-		return misuse(fmt.Sprintf("%s is not a regular file; use - for standard output", name))
+		return usageError(fmt.Sprintf("%s is not a regular file; use - for standard output", name))
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
 	var size int64
-	err := c.ask(ctx, http.MethodGet, "/v1/backup", nil, func(r *reply) error {
+	err := c.request(ctx, http.MethodGet, "/v1/backup", nil, func(r *response) error {
 		return replaceFile(name, func(w io.Writer) (err error) {
 			size, err = copyBackup(w, r)
 			return err
@@ -49,12 +49,12 @@ func (c *caller) backup(ctx context.Context) error {
 // printBackup writes a backup to standard output.
 func (c *caller) printBackup(ctx context.Context) error {
 	if c.json {
-		return misuse("-json: cannot be combined with a backup to standard output")
+		return usageError("-json: cannot be combined with a backup to standard output")
 	}
 	if isTerminal(c.stdout) {
-		return misuse("standard output is a terminal; redirect it, or name a file")
+		return usageError("standard output is a terminal; redirect it, or name a file")
 	}
-	return c.ask(ctx, http.MethodGet, "/v1/backup", nil, func(r *reply) error {
+	return c.request(ctx, http.MethodGet, "/v1/backup", nil, func(r *response) error {
 		_, err := copyBackup(c.stdout, r)
 		return err
 	})
@@ -62,13 +62,13 @@ func (c *caller) printBackup(ctx context.Context) error {
 
 // copyBackup copies a response to w, and fails unless the response is exactly one intact backup.
 // HTTP alone cannot tell: behind an HTTP/1.0 proxy, a truncated response looks complete.
-func copyBackup(w io.Writer, r *reply) (size int64, err error) {
+func copyBackup(w io.Writer, r *response) (size int64, err error) {
 	out := &countingWriter{w: w}
 	in := bufio.NewReaderSize(io.TeeReader(r, out), 64<<10)
 	err = store.ReadBackup(in, func([]byte) error { return nil })
 	if err == nil {
 		if _, err = in.ReadByte(); err == nil {
-			err = fmt.Errorf("%s sent extra data after the end of the backup", r.node)
+			err = fmt.Errorf("%s sent extra data after the end of the backup", r.addr)
 		} else if errors.Is(err, io.EOF) {
 			err = nil
 		}
@@ -77,7 +77,7 @@ func copyBackup(w io.Writer, r *reply) (size int64, err error) {
 	case out.err != nil:
 		return 0, out.err
 	case errors.Is(err, store.ErrDamaged):
-		return 0, fmt.Errorf("%s sent a damaged or incomplete response: %w", r.node, err)
+		return 0, fmt.Errorf("%s sent a damaged or incomplete response: %w", r.addr, err)
 	}
 	return out.n, err
 }

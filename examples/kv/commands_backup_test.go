@@ -24,7 +24,7 @@ func runHere(t *testing.T, args ...string) (stdout, stderr string, code int) {
 // newBackup returns a backup in which the key k has the value "saved", and a file that holds it.
 func newBackup(t *testing.T) (backup []byte, file string) {
 	t.Helper()
-	base, _ := serveNode(t, gossip.Config{Name: "saved", Dir: t.TempDir()}, func(*api, *http.Server) {})
+	base, _ := serveNode(t, gossip.Config{Name: "saved", Dir: t.TempDir()}, func(*handler, *http.Server) {})
 	call(t, "PUT", base+"/v1/kv/k", []byte("saved"))
 	code, backup, _ := call(t, "GET", base+"/v1/backup", nil)
 	file = filepath.Join(t.TempDir(), "backup")
@@ -60,7 +60,7 @@ func TestBackupIsVerified(t *testing.T) {
 			}
 		}
 		var stderr bytes.Buffer
-		if code := run(t.Context(), []string{"backup", "-http", addr, "-"}, full{}, &stderr); code != exitFailed {
+		if code := run(t.Context(), []string{"backup", "-http", addr, "-"}, fullDisk{}, &stderr); code != exitFailed {
 			t.Errorf("%s, to a full disk: exit %d, %q; want 1", name, code, &stderr)
 		}
 		server.Close()

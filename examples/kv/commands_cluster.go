@@ -37,44 +37,44 @@ func statusRows(s debug.Status) [][]string {
 		{"tombstones", strconv.Itoa(keys.Tombstones)},
 		{"hash", keys.Hash},
 	}
-	more := func(name, text string) {
+	addIfSet := func(name, text string) {
 		if text != "" {
 			rows = append(rows, []string{name, text})
 		}
 	}
 	if s.Store != nil {
-		more("data", s.Store.Dir)
-		more("disk fails", s.Store.Error)
+		addIfSet("data", s.Store.Dir)
+		addIfSet("disk fails", s.Store.Error)
 	}
 	if s.Syncing {
-		more("syncing", "still catching up; reads may miss keys written before this node started")
+		addIfSet("syncing", "still catching up; reads may miss keys written before this node started")
 	}
-	more("not joined", strings.Join(s.FailedSeeds, ", "))
-	more("conflict", keys.Conflict)
+	addIfSet("not joined", strings.Join(s.FailedSeeds, ", "))
+	addIfSet("conflict", keys.Conflict)
 	if keys.Tombstones > 0 || keys.Expired > 0 {
-		more("waiting for", strings.Join(s.Collection.WaitingFor, ", "))
-		more("kept for", strings.Join(s.Collection.Waiting, ", "))
+		addIfSet("waiting for", strings.Join(s.Collection.WaitingFor, ", "))
+		addIfSet("kept for", strings.Join(s.Collection.Waiting, ", "))
 	}
 	return rows
 }
 
-// columns writes rows whose cells are aligned.
-func columns(w io.Writer, rows [][]string) error {
+// writeTable writes rows whose cells are aligned.
+func writeTable(w io.Writer, rows [][]string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
 			if i > 0 {
 				fmt.Fprint(t, "\t")
 			}
-			fmt.Fprint(t, legible(cell))
+			fmt.Fprint(t, quoteIfNeeded(cell))
 		}
 		fmt.Fprintln(t)
 	}
 	return t.Flush()
 }
 
-// legible returns text as it is if that is one line that people can read, else quoted as in Go.
-func legible(text string) string {
+// quoteIfNeeded returns text as it is if that is one line that people can read, else quoted as in Go.
+func quoteIfNeeded(text string) string {
 	if text == "" || !printable(text) || text[0] == '"' || strings.TrimSpace(text) != text {
 		return strconv.Quote(text)
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// at returns a command, as a process, that asks the node at addr.
-func at(t *testing.T, addr string, args ...string) *exec.Cmd {
+// kvCommand returns a command, as a process, that asks the node at addr.
+func kvCommand(t *testing.T, addr string, args ...string) *exec.Cmd {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	t.Cleanup(cancel)
@@ -33,9 +33,9 @@ func at(t *testing.T, addr string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// finish runs a command in this process, and returns what it printed and its exit status. It asks
+// run runs a command in this process, and returns what it printed and its exit status. It asks
 // p unless its arguments name another node.
-func (p *proc) finish(stdin string, args ...string) (stdout, stderr string, code int) {
+func (p *process) run(stdin string, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
 	for name, value := range map[string]string{"-http": p.http, "-timeout": gossiptest.Timeout.String()} {
 		if end := slices.Index(args, "--"); !slices.Contains(args, name) || end >= 0 && end < slices.Index(args, name) {
@@ -46,28 +46,28 @@ func (p *proc) finish(stdin string, args ...string) (stdout, stderr string, code
 	return out.String(), errs.String(), code
 }
 
-// prints runs a command that has to succeed, and returns what it printed.
-func (p *proc) prints(args ...string) string {
+// mustRun runs a command that has to succeed, and returns what it printed.
+func (p *process) mustRun(args ...string) string {
 	p.t.Helper()
-	out, errs, code := p.finish("", args...)
+	out, errs, code := p.run("", args...)
 	if code != 0 || errs != "" {
 		p.t.Fatalf("%.80q = %d: %s", args, code, errs)
 	}
 	return out
 }
 
-// decoded is prints for -json.
-func decoded[T any](p *proc, args ...string) (v T) {
+// mustRunJSON is prints for -json.
+func mustRunJSON[T any](p *process, args ...string) (v T) {
 	p.t.Helper()
-	out := p.prints(args...)
+	out := p.mustRun(args...)
 	if err := json.Unmarshal([]byte(out), &v); err != nil || strings.Count(out, "\n") != 1 {
 		p.t.Fatalf("%.80q prints %q: %v", args, out, err)
 	}
 	return v
 }
 
-// nobody returns an address that is taken, and at which nobody listens.
-func nobody(t *testing.T) string {
+// unusedAddr returns an address that is taken, and at which nobody listens.
+func unusedAddr(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -85,18 +85,18 @@ func nobody(t *testing.T) string {
 func TestMembersAndStatus(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a := launch(t, "a", "-data", dir)
-	b := launch(t, "longer", "-join", a.gossip)
-	together(t, []*proc{a, b})
+	a := startDaemon(t, "a", "-data", dir)
+	b := startDaemon(t, "longer", "-join", a.gossip)
+	waitForMembers(t, []*process{a, b})
 
-	lines := strings.Split(b.prints("members"), "\n")
+	lines := strings.Split(b.mustRun("members"), "\n")
 	slices.Sort(lines)
-	padded := func(p *proc) string { return fmt.Sprintf("%-*s", max(len(a.gossip), len(b.gossip)), p.gossip) }
+	padded := func(p *process) string { return fmt.Sprintf("%-*s", max(len(a.gossip), len(b.gossip)), p.gossip) }
 	if want := []string{"", "a       " + padded(a) + "  alive", "longer  " + padded(b) + "  alive"}; !slices.Equal(lines, want) {
 		t.Errorf("members: %q, want %q", lines, want)
 	}
 	want := []view.Member{{Name: "a", Addr: a.gossip, State: "alive"}, {Name: "longer", Addr: b.gossip, State: "alive", Self: true}}
-	got := decoded[[]view.Member](b, "members", "-json")
+	got := mustRunJSON[[]view.Member](b, "members", "-json")
 	slices.SortFunc(got, func(x, y view.Member) int { return strings.Compare(x.Name, y.Name) })
 	if !slices.Equal(got, want) {
 		t.Errorf("members -json: %+v, want %+v", got, want)
@@ -105,21 +105,21 @@ func TestMembersAndStatus(t *testing.T) {
 	a.put("k", "value")
 	s := a.status()
 	text := fmt.Sprintf("node        a\npeers       1\nkeys        1\nbytes       %d\ntombstones  0\nhash        %s\ndata        %s\n", s.Spaces[space].Bytes, s.Spaces[space].Hash, dir)
-	if got := b.prints("status", "-http", a.http); got != text {
+	if got := b.mustRun("status", "-http", a.http); got != text {
 		t.Errorf("status:\n%swant\n%s", got, text)
 	}
-	if got := decoded[view.Status](a, "status", "-json"); got.Name != "a" || !reflect.DeepEqual(got.Spaces, s.Spaces) {
+	if got := mustRunJSON[view.Status](a, "status", "-json"); got.Name != "a" || !reflect.DeepEqual(got.Spaces, s.Spaces) {
 		t.Errorf("status -json: %+v, want %+v", got, s)
 	}
 }
 
 // The status says why a node is alone that should not be.
-func TestStatusOfOneAlone(t *testing.T) {
+func TestStatusShowsFailedSeed(t *testing.T) {
 	t.Parallel()
-	other := launch(t, "a", "-key", strings.Repeat("0f", 16))
-	a := launch(t, "b", "-join", other.gossip)
+	other := startDaemon(t, "a", "-key", strings.Repeat("0f", 16))
+	a := startDaemon(t, "b", "-join", other.gossip)
 	gossiptest.Eventually(t, "its seed was tried", func() error {
-		if out := a.prints("status"); !strings.Contains(out, "\nnot joined  "+other.gossip+": ") || !strings.Contains(out, "\nsyncing  ") {
+		if out := a.mustRun("status"); !strings.Contains(out, "\nnot joined  "+other.gossip+": ") || !strings.Contains(out, "\nsyncing  ") {
 			return fmt.Errorf("it says %s", out)
 		}
 		return nil
@@ -129,20 +129,20 @@ func TestStatusOfOneAlone(t *testing.T) {
 // Keys and values may have any bytes, and get prints exactly what was put.
 func TestAnyKeyAndValue(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	values := []string{"", "hello", "line\n", "\x00\xff\r\n\n", "-json", strings.Repeat("\xfe", maxValue)}
 	for i, key := range []string{"greeting", "a/b", ".", "..", "a//../b/", "%2F%", "?x=1&y#z", "two words", "ключ", "\xff\xfe", "-http", strings.Repeat("%", maxKey)} {
 		value := values[i%len(values)]
-		if out, line, code := a.finish(value, "put", "--", key); code != 0 || out != "" {
+		if out, line, code := a.run(value, "put", "--", key); code != 0 || out != "" {
 			t.Errorf("put %.80q = %d, %q, %s", key, code, out, line)
 		}
-		if got := a.prints("get", "--", key); got != value {
+		if got := a.mustRun("get", "--", key); got != value {
 			t.Errorf("get %.80q = %.80q, want %.80q", key, got, value)
 		}
-		if got := a.must("GET", "/v1/kv/"+escapeAll(key), nil); string(got) != value {
+		if got := a.mustDo("GET", "/v1/kv/"+escapeAll(key), nil); string(got) != value {
 			t.Errorf("the node has %.80q for %.80q, want %.80q", got, key, value)
 		}
-		if out := a.prints("delete", "--", key); out != "" {
+		if out := a.mustRun("delete", "--", key); out != "" {
 			t.Errorf("delete %.80q prints %q", key, out)
 		}
 		if n := a.status().Spaces[space].Keys; n != 0 {
@@ -150,22 +150,22 @@ func TestAnyKeyAndValue(t *testing.T) {
 		}
 	}
 
-	a.prints("put", "temperature", "--", "-5")
-	if got := a.prints("get", "temperature"); got != "-5" {
+	a.mustRun("put", "temperature", "--", "-5")
+	if got := a.mustRun("get", "temperature"); got != "-5" {
 		t.Errorf("get = %q, want -5", got)
 	}
-	if got := decoded[entry](a, "put", "k", "\xff", "-json"); got.Key != "k" || got.Value != nil {
+	if got := mustRunJSON[entryJSON](a, "put", "k", "\xff", "-json"); got.Key != "k" || got.Value != nil {
 		t.Errorf("put -json: %+v", got)
 	}
-	if got := decoded[entry](a, "get", "-json", "k"); got.Key != "k" || string(got.Value) != "\xff" || got.TTL != "" {
+	if got := mustRunJSON[entryJSON](a, "get", "-json", "k"); got.Key != "k" || string(got.Value) != "\xff" || got.TTL != "" {
 		t.Errorf("get -json: %+v", got)
 	}
-	a.prints("put", "-ttl", "1h", "-confirm", "all", "k", "")
-	got := decoded[entry](a, "get", "k", "-json")
+	a.mustRun("put", "-ttl", "1h", "-confirm", "all", "k", "")
+	got := mustRunJSON[entryJSON](a, "get", "k", "-json")
 	if ttl, err := time.ParseDuration(got.TTL); err != nil || ttl <= 0 || ttl > time.Hour || got.Value == nil {
 		t.Errorf("get -json of an empty value that expires: %+v", got)
 	}
-	if got := decoded[entry](a, "delete", "k", "-json", "-confirm", "1"); got.Key != "k" {
+	if got := mustRunJSON[entryJSON](a, "delete", "k", "-json", "-confirm", "1"); got.Key != "k" {
 		t.Errorf("delete -json: %+v", got)
 	}
 }
@@ -181,9 +181,9 @@ func escapeAll(key string) string {
 
 func TestExitStatuses(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-max-keys", "1")
+	a := startDaemon(t, "a", "-max-keys", "1")
 	a.put("full", "")
-	down := nobody(t)
+	down := unusedAddr(t)
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }))
@@ -230,25 +230,25 @@ func TestExitStatuses(t *testing.T) {
 		{[]string{"get", "nothing"}, 3, `no such key at ` + a.http + `: "nothing"`},
 		{[]string{"get", "nothing", "-json"}, 3, "no such key"},
 	} {
-		out, line, code := a.finish("", tt.args...)
+		out, line, code := a.run("", tt.args...)
 		if code != tt.code || !strings.Contains(line, tt.want) || code != 0 && (strings.Count(line, "\n") != 1 || out != "") {
 			t.Errorf("kv %.80q = %d, %q, %q; want %d and a line with %q", tt.args, code, out, line, tt.code, tt.want)
 		}
 	}
-	if _, line, code := a.finish(strings.Repeat("x", maxValue+1), "put", "full"); code != 2 || !strings.Contains(line, "at most 524288 bytes") {
+	if _, line, code := a.run(strings.Repeat("x", maxValue+1), "put", "full"); code != 2 || !strings.Contains(line, "at most 524288 bytes") {
 		t.Errorf("put of a value that is too large = %d: %s", code, line)
 	}
 	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
 		t.Errorf("left of the backups: %v, %v", left, err)
 	}
 
-	absent := at(t, a.http, "get", "nothing") // the process ends as the command does
+	absent := kvCommand(t, a.http, "get", "nothing") // the process ends as the command does
 	if absent.Run(); absent.ProcessState.ExitCode() != 3 {
 		t.Errorf("%q: %v", absent.Args, absent.ProcessState)
 	}
 
-	a.stop()
-	_, line, code := a.finish("", "put", "-timeout", "100ms", "full", "v")
+	a.suspend()
+	_, line, code := a.run("", "put", "-timeout", "100ms", "full", "v")
 	if code != 1 || !strings.Contains(line, "did not respond for 100ms") || !strings.Contains(line, "may still have been applied") {
 		t.Errorf("put at a node that hangs = %d: %s", code, line)
 	}
@@ -257,17 +257,17 @@ func TestExitStatuses(t *testing.T) {
 
 func TestBackupCommand(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-data", t.TempDir())
-	want := load(t, []*proc{a}, "k", 100)
+	a := startDaemon(t, "a", "-data", t.TempDir())
+	want := putKeys(t, []*process{a}, "k", 100)
 	file := filepath.Join(t.TempDir(), "backup")
 	for range 2 { // the second one replaces the first
-		got := decoded[backupJSON](a, "backup", "-json", file)
+		got := mustRunJSON[backupJSON](a, "backup", "-json", file)
 		if info, err := os.Stat(file); err != nil || got.File != file || got.Bytes != info.Size() {
 			t.Errorf("backup -json: %+v; %v, %v", got, info, err)
 		}
 	}
-	b := launch(t, "b", "-cluster", "other", "-data", filepath.Join(t.TempDir(), "new"), "-restore", file)
-	if err := b.hasAll("k", want); err != nil {
+	b := startDaemon(t, "b", "-cluster", "other", "-data", filepath.Join(t.TempDir(), "new"), "-restore", file)
+	if err := b.checkKeys("k", want); err != nil {
 		t.Error(err)
 	}
 
@@ -289,7 +289,7 @@ func TestBackupCommand(t *testing.T) {
 			tt.end(r)
 			panic(http.ErrAbortHandler)
 		}))
-		_, line, code := a.finish("", "backup", "-http", half.Listener.Addr().String(), "-timeout", tt.timeout, file)
+		_, line, code := a.run("", "backup", "-http", half.Listener.Addr().String(), "-timeout", tt.timeout, file)
 		if code != 1 || !strings.Contains(line, tt.want) {
 			t.Errorf("half a backup = %d: %s; want 1 and %q", code, line, tt.want)
 		}
@@ -307,8 +307,8 @@ func TestBackupCommand(t *testing.T) {
 // A put that waits for its value can be interrupted.
 func TestInterruptedPut(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
-	put := at(t, a.http, "put", "k")
+	a := startDaemon(t, "a")
+	put := kvCommand(t, a.http, "put", "k")
 	stdin, err := put.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -326,7 +326,7 @@ func TestInterruptedPut(t *testing.T) {
 	if code := put.ProcessState.ExitCode(); code != 1 || !strings.Contains(line.all(), "interrupted") {
 		t.Errorf("exit status %d: %s", code, line.all())
 	}
-	if err := a.has("k", ""); err != nil {
+	if err := a.checkValue("k", ""); err != nil {
 		t.Error(err)
 	}
 }

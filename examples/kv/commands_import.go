@@ -15,8 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// importers is the number of keys that are written concurrently, so that they share disk syncs.
-const importers = 64
+// importConcurrency is the number of keys that are written concurrently, so that they share disk syncs.
+const importConcurrency = 64
 
 // importCommand is the command that the -import flag also runs.
 var importCommand = command{"import", "FILE", "write every key in a backup to the node, as new writes", (*caller).importBackup}
@@ -58,7 +58,7 @@ func (c *caller) importBackup(ctx context.Context) error {
 	}
 	// Only a node that has caught up lists keys. Any other node could give the imported values
 	// timestamps older than the writes that they should override, or be outside the cluster.
-	if err := c.ask(ctx, http.MethodGet, "/v1/kv?limit=1", nil, nil); err != nil {
+	if err := c.request(ctx, http.MethodGet, "/v1/kv?limit=1", nil, nil); err != nil {
 		return err
 	}
 	count, err := c.importKeys(ctx, keys)
@@ -78,7 +78,7 @@ func (c *caller) importKeys(ctx context.Context, keys *model.Map[[]byte]) (int, 
 	defer cancel(nil)
 	next := make(chan string)
 	var writers sync.WaitGroup
-	for range importers {
+	for range importConcurrency {
 		writers.Go(func() {
 			for key := range next {
 				if err := c.importKey(ctx, keys, key); err != nil {
@@ -114,7 +114,7 @@ func (c *caller) importKey(ctx context.Context, keys *model.Map[[]byte], key str
 		if c.confirm != "" {
 			query.Set("confirm", c.confirm)
 		}
-		err := c.ask(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(key)+"?"+query.Encode(), value, nil)
+		err := c.request(ctx, http.MethodPut, "/v1/kv/"+url.PathEscape(key)+"?"+query.Encode(), value, nil)
 		var busy *busyError
 		if !errors.As(err, &busy) {
 			return err

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// entry is a key with its value, as -json shows them.
-type entry struct {
+// entryJSON is a key with its value, as -json shows them.
+type entryJSON struct {
 	Key   string `json:"key"`
 	Value []byte `json:"value,omitzero"` // of get only
 	TTL   string `json:"ttl,omitempty"`  // how long the value will live, if it expires
@@ -20,7 +20,7 @@ type entry struct {
 // keyPath returns the path of the key that is the first argument.
 func (c *caller) keyPath() (string, error) {
 	if n := len(c.args[0]); n == 0 || n > maxKey {
-		return "", misuse(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", maxKey, n))
+		return "", usageError(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", maxKey, n))
 	}
 	return "/v1/kv/" + url.PathEscape(c.args[0]), nil
 }
@@ -33,11 +33,11 @@ func (c *caller) get(ctx context.Context) error {
 	value, header, err := c.fetch(ctx, path)
 	switch {
 	case errors.Is(err, errAbsent):
-		return fmt.Errorf("%w at %s: %q", err, c.node, c.args[0])
+		return fmt.Errorf("%w at %s: %q", err, c.addr, c.args[0])
 	case err != nil:
 		return err
 	case c.json:
-		return c.printJSON(entry{c.args[0], value, header.Get("X-TTL")})
+		return c.printJSON(entryJSON{c.args[0], value, header.Get("X-TTL")})
 	case isTerminal(c.stdout):
 		value = []byte(escapeText(strings.TrimSuffix(string(value), "\n")) + "\n")
 	}
@@ -53,13 +53,13 @@ func (c *caller) put(ctx context.Context) error {
 	var value []byte
 	if len(c.args) > 1 {
 		value = []byte(c.args[1])
-	} else if value, err = c.input(ctx); err != nil {
+	} else if value, err = c.readStdin(ctx); err != nil {
 		return err
 	}
 	if len(value) > maxValue {
-		return misuse(fmt.Sprintf("a value must be at most %d bytes long", maxValue))
+		return usageError(fmt.Sprintf("a value must be at most %d bytes long", maxValue))
 	}
-	return c.change(ctx, http.MethodPut, path, value)
+	return c.write(ctx, http.MethodPut, path, value)
 }
 
 func (c *caller) delete(ctx context.Context) error {
@@ -67,11 +67,11 @@ func (c *caller) delete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.change(ctx, http.MethodDelete, path, nil)
+	return c.write(ctx, http.MethodDelete, path, nil)
 }
 
-// change does a write. The daemon checks what -ttl and -confirm say.
-func (c *caller) change(ctx context.Context, method, path string, value []byte) error {
+// write does a write. The daemon checks what -ttl and -confirm say.
+func (c *caller) write(ctx context.Context, method, path string, value []byte) error {
 	query := url.Values{}
 	if ttl, err := parseDuration(c.ttl); err == nil {
 		query.Set("ttl", ttl.String()) // older daemons do not accept days
@@ -84,16 +84,16 @@ func (c *caller) change(ctx context.Context, method, path string, value []byte) 
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	err := c.ask(ctx, method, path, value, nil)
+	err := c.request(ctx, method, path, value, nil)
 	if err == nil && c.json {
-		err = c.printJSON(entry{Key: c.args[0]})
+		err = c.printJSON(entryJSON{Key: c.args[0]})
 	}
 	return err
 }
 
-// input reads standard input, or as much of it as shows that it is too long for a value. Nothing
+// readStdin reads standard input, or as much of it as shows that it is too long for a value. Nothing
 // ends a read from a terminal, so one that is interrupted is left behind.
-func (c *caller) input(ctx context.Context) (value []byte, err error) {
+func (c *caller) readStdin(ctx context.Context) (value []byte, err error) {
 	done := make(chan struct{})
 	var all []byte
 	go func() {

@@ -27,7 +27,7 @@ func TestStatusRowsWaitingFor(t *testing.T) {
 }
 
 // Without -http and KV_HTTP commands ask where a daemon serves without -http.
-func TestDefaultNode(t *testing.T) {
+func TestDefaultAddr(t *testing.T) {
 	daemon, err := parseFlags([]string{"-name", "a"})
 	if err != nil {
 		t.Fatal(err)
@@ -35,8 +35,8 @@ func TestDefaultNode(t *testing.T) {
 	for variable, want := range map[string]string{"": daemon.http, "node.example:80": "node.example:80"} {
 		t.Setenv(nodeVar, variable)
 		var c caller
-		if err := c.parse(command{}, nil); err != nil || c.node != want {
-			t.Errorf("%s=%s: %q, %v; want %q", nodeVar, variable, c.node, err, want)
+		if err := c.parse(command{}, nil); err != nil || c.addr != want {
+			t.Errorf("%s=%s: %q, %v; want %q", nodeVar, variable, c.addr, err, want)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestIncompleteTLS(t *testing.T) {
 			{"", "-tls-cert c", "must be set together"},
 			{"", "-tls-key k -tls-ca a", "must be set together"},
 			{"", "-tls-cert c -tls-key k", "also need -tls-ca"},
-			{certVar, "-tls-ca a", certVar},
+			{envCert, "-tls-ca a", envCert},
 		} {
 			t.Run(cmd.name+" "+tt.variable+tt.flags, func(t *testing.T) {
 				if tt.variable != "" {
@@ -75,7 +75,7 @@ func TestFullDisk(t *testing.T) {
 	call(t, "PUT", base+"/v1/kv/k", []byte("v"))
 	for _, args := range []string{"get k", "get k -json", "members", "members -json", "status", "watch", "watch -json"} {
 		var stderr bytes.Buffer
-		if code := runCommand(t.Context(), strings.Fields(args), nil, full{}, &stderr); code != 1 || !strings.Contains(stderr.String(), errFull.Error()) {
+		if code := runCommand(t.Context(), strings.Fields(args), nil, fullDisk{}, &stderr); code != 1 || !strings.Contains(stderr.String(), errFull.Error()) {
 			t.Errorf("kv %s = %d: %s", args, code, stderr.String())
 		}
 	}
@@ -83,12 +83,12 @@ func TestFullDisk(t *testing.T) {
 
 var errFull = errors.New("the disk is full")
 
-// full is a file on a full disk.
-type full struct{}
+// fullDisk is a file on a full disk.
+type fullDisk struct{}
 
-func (full) Write([]byte) (int, error) { return 0, errFull }
+func (fullDisk) Write([]byte) (int, error) { return 0, errFull }
 
-func TestHelpOfCommands(t *testing.T) {
+func TestCommandHelp(t *testing.T) {
 	var all bytes.Buffer
 	usage(&all)
 	for _, cmd := range commands {

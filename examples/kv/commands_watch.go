@@ -23,18 +23,18 @@ func (c *caller) watch(ctx context.Context) error {
 		prefix = c.args[0]
 	}
 	if len(prefix) > maxKey {
-		return misuse(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", maxKey, len(prefix)))
+		return usageError(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", maxKey, len(prefix)))
 	}
-	err := c.ask(ctx, http.MethodGet, "/v1/watch?state-end&prefix="+url.QueryEscape(prefix), nil, c.follow)
+	err := c.request(ctx, http.MethodGet, "/v1/watch?state-end&prefix="+url.QueryEscape(prefix), nil, c.printEvents)
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// follow prints the events of a stream. It returns an error when that ends.
-func (c *caller) follow(r *reply) error {
-	r.patience = math.MaxInt64 // nothing may change for any time
+// printEvents prints the events of a stream. It returns an error when that ends.
+func (c *caller) printEvents(r *response) error {
+	r.timeout = math.MaxInt64 // nothing may change for any time
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLine)
 	var kind string
@@ -54,9 +54,9 @@ func (c *caller) follow(r *reply) error {
 		}
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return fmt.Errorf("%s sent a line longer than %d bytes", c.node, maxLine)
+		return fmt.Errorf("%s sent a line longer than %d bytes", c.addr, maxLine)
 	}
-	return fmt.Errorf("%s closed the watch: retry when the node is back, or watch another node", c.node)
+	return fmt.Errorf("%s closed the watch: retry when the node is back, or watch another node", c.addr)
 }
 
 // eventJSON is a line of a watch with -json.
@@ -68,7 +68,7 @@ type eventJSON struct {
 func (c *caller) printEvent(kind string, data []byte) error {
 	var change changeJSON
 	if err := json.Unmarshal(data, &change); err != nil {
-		return fmt.Errorf("%s sent an event that is not valid JSON: %w", c.node, err)
+		return fmt.Errorf("%s sent an event that is not valid JSON: %w", c.addr, err)
 	}
 	line := ""
 	switch {
@@ -79,9 +79,9 @@ func (c *caller) printEvent(kind string, data []byte) error {
 	case c.json:
 		return c.printJSON(eventJSON{kind, &change})
 	case kind == "set":
-		line = " " + legible(string(change.Value))
+		line = " " + quoteIfNeeded(string(change.Value))
 	}
-	key := legible(change.Key)
+	key := quoteIfNeeded(change.Key)
 	if strings.Contains(change.Key, " ") { // it would not be one word
 		key = strconv.Quote(change.Key)
 	}

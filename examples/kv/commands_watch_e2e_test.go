@@ -10,20 +10,20 @@ import (
 	"testing"
 )
 
-// follower is a watch that runs.
-type follower struct {
+// watchProcess is a watch that runs.
+type watchProcess struct {
 	*exec.Cmd
 	lines  *bufio.Scanner
 	stderr *output
 }
 
-func startWatch(t *testing.T, cmd *exec.Cmd) *follower {
+func startWatch(t *testing.T, cmd *exec.Cmd) *watchProcess {
 	t.Helper()
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &follower{cmd, bufio.NewScanner(stdout), new(output)}
+	w := &watchProcess{cmd, bufio.NewScanner(stdout), new(output)}
 	w.lines.Buffer(nil, maxLine)
 	cmd.Stderr = w.stderr
 	if err := cmd.Start(); err != nil {
@@ -33,7 +33,7 @@ func startWatch(t *testing.T, cmd *exec.Cmd) *follower {
 	return w
 }
 
-func (w *follower) want(t *testing.T, lines ...string) {
+func (w *watchProcess) want(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
 		if !w.lines.Scan() || w.lines.Text() != line {
@@ -42,8 +42,8 @@ func (w *follower) want(t *testing.T, lines ...string) {
 	}
 }
 
-// ends checks that no more lines come, and the exit status.
-func (w *follower) ends(t *testing.T, code int) {
+// wantExit checks that no more lines come, and the exit status.
+func (w *watchProcess) wantExit(t *testing.T, code int) {
 	t.Helper()
 	for w.lines.Scan() {
 		t.Errorf("%q goes on with %q", w.Args[1:], w.lines.Text())
@@ -56,10 +56,10 @@ func (w *follower) ends(t *testing.T, code int) {
 
 func TestWatchCommand(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	a.put("k/1", "old")
 	a.put("other", "v")
-	all, some, events := startWatch(t, at(t, a.http, "watch")), startWatch(t, at(t, a.http, "watch", "k/")), startWatch(t, at(t, a.http, "watch", "k/", "-json"))
+	all, some, events := startWatch(t, kvCommand(t, a.http, "watch")), startWatch(t, kvCommand(t, a.http, "watch", "k/")), startWatch(t, kvCommand(t, a.http, "watch", "k/", "-json"))
 	all.want(t, "set k/1 old", "set other v")
 	some.want(t, "set k/1 old")
 	event := func(kind, key, value string) {
@@ -80,8 +80,8 @@ func TestWatchCommand(t *testing.T) {
 	a.put("k/2", "two words")
 	a.put("k/a b", "two\nlines")
 	a.put("k/3", "")
-	a.must("DELETE", "/v1/kv/k/1", nil)
-	for _, w := range []*follower{all, some} {
+	a.mustDo("DELETE", "/v1/kv/k/1", nil)
+	for _, w := range []*watchProcess{all, some} {
 		w.want(t, "set k/2 two words", `set "k/a b" "two\nlines"`, `set k/3 ""`, "delete k/1")
 	}
 	event("set", "k/2", "two words")
@@ -94,27 +94,27 @@ func TestWatchCommand(t *testing.T) {
 	event("set", "k/"+strings.Repeat("\x01", maxKey-2), largest)
 
 	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM} {
-		w := startWatch(t, at(t, a.http, "watch", "other"))
+		w := startWatch(t, kvCommand(t, a.http, "watch", "other"))
 		w.want(t, "set other v")
 		w.Process.Signal(sig)
-		w.ends(t, 0)
+		w.wantExit(t, 0)
 	}
 	if code, _ := a.terminate(syscall.SIGTERM); code != 0 {
 		t.Errorf("the node's exit status is %d", code)
 	}
-	events.ends(t, 1)
+	events.wantExit(t, 1)
 	if !strings.Contains(events.stderr.all(), a.http+" closed the watch") {
 		t.Errorf("the watch says %s", events.stderr.all())
 	}
 }
 
 // A watch ends, too, when its node is killed.
-func TestWatchOfKilled(t *testing.T) {
+func TestWatchCommandEndsWhenDaemonDies(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	a.put("k", "v")
-	w := startWatch(t, at(t, a.http, "watch"))
+	w := startWatch(t, kvCommand(t, a.http, "watch"))
 	w.want(t, "set k v")
 	a.kill()
-	w.ends(t, 1)
+	w.wantExit(t, 1)
 }

@@ -20,12 +20,12 @@ var (
 // conditions are what a request wants the value of its key to be (RFC 9110, section 13).
 // Those on dates do not apply: a value has no date.
 type conditions struct {
-	match     *tags // nil: there is no If-Match
-	noneMatch *tags // nil: there is no If-None-Match
+	match     *tagSet // nil: there is no If-Match
+	noneMatch *tagSet // nil: there is no If-None-Match
 }
 
-// tags are the entity tags of a condition, or all there may be.
-type tags struct {
+// tagSet are the entity tags of a condition, or all there may be.
+type tagSet struct {
 	any  bool
 	list []entityTag
 }
@@ -35,31 +35,31 @@ type entityTag struct {
 	weak bool
 }
 
-// tagOf returns the entity tag of a value. It depends on nothing else: values that are
+// etagOf returns the entity tag of a value. It depends on nothing else: values that are
 // equal have the same, at all daemons.
-func tagOf(value []byte) string {
+func etagOf(value []byte) string {
 	sum := sha256.Sum256(value)
 	return `"` + hex.EncodeToString(sum[:16]) + `"`
 }
 
-// conditionsOf returns the conditions of a request.
-func conditionsOf(r *http.Request) (c conditions, err error) {
+// parseConditions returns the conditions of a request.
+func parseConditions(r *http.Request) (c conditions, err error) {
 	if c.match, err = parseTags(r.Header, "If-Match"); err == nil {
 		c.noneMatch, err = parseTags(r.Header, "If-None-Match")
 	}
 	return c, err
 }
 
-// given reports whether there are conditions.
-func (c *conditions) given() bool { return c.match != nil || c.noneMatch != nil }
+// present reports whether there are conditions.
+func (c *conditions) present() bool { return c.match != nil || c.noneMatch != nil }
 
 // check returns the status of the answer to a GET of a value, which exists if ok, 200 if
 // all conditions hold. Any other status says that a write must not be done.
 func (c *conditions) check(value []byte, ok bool) int {
 	switch {
-	case c.match != nil && !c.match.has(value, ok, false):
+	case c.match != nil && !c.match.matches(value, ok, false):
 		return http.StatusPreconditionFailed
-	case c.noneMatch != nil && c.noneMatch.has(value, ok, true):
+	case c.noneMatch != nil && c.noneMatch.matches(value, ok, true):
 		return http.StatusNotModified
 	default:
 		return http.StatusOK
@@ -87,13 +87,13 @@ func (c *conditions) write(keys *model.Map[[]byte], key string, f func(unchanged
 	}
 }
 
-// has reports whether a value, which exists if ok, has one of the tags. A weak one is not
+// matches reports whether a value, which exists if ok, has one of the tags. A weak one is not
 // enough for a write that builds on a value.
-func (t *tags) has(value []byte, ok, weak bool) bool {
+func (t *tagSet) matches(value []byte, ok, weak bool) bool {
 	if !ok || t.any {
 		return ok
 	}
-	tag := tagOf(value)
+	tag := etagOf(value)
 	for _, o := range t.list {
 		if o.text == tag && (weak || !o.weak) {
 			return true
@@ -103,16 +103,16 @@ func (t *tags) has(value []byte, ok, weak bool) bool {
 }
 
 // parseTags returns the tags in a header field, nil if the request does not have it.
-func parseTags(h http.Header, field string) (*tags, error) {
+func parseTags(h http.Header, field string) (*tagSet, error) {
 	lines, ok := h[field]
 	if !ok {
 		return nil, nil
 	}
 	all := strings.Trim(strings.Join(lines, ","), ", \t")
 	if all == "*" {
-		return &tags{any: true}, nil
+		return &tagSet{any: true}, nil
 	}
-	t := new(tags)
+	t := new(tagSet)
 	for rest := all; rest != ""; {
 		tag, after, ok := cutTag(rest)
 		if !ok {

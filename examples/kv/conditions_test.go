@@ -32,7 +32,7 @@ func ask(t *testing.T, method, url, body, field string) (int, http.Header) {
 func TestConditions(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
-	one, two := tagOf([]byte("one")), tagOf([]byte("two"))
+	one, two := etagOf([]byte("one")), etagOf([]byte("two"))
 	tests := []struct {
 		method string
 		field  string
@@ -73,7 +73,7 @@ func TestConditions(t *testing.T) {
 	for i, tt := range tests {
 		url := fmt.Sprint(base, "/v1/kv/", i)
 		if tt.there != "" {
-			if _, head := ask(t, "PUT", url, tt.there, ""); head.Get("ETag") != tagOf([]byte(tt.there)) {
+			if _, head := ask(t, "PUT", url, tt.there, ""); head.Get("ETag") != etagOf([]byte(tt.there)) {
 				t.Fatalf("PUT %s: ETag %s", tt.there, head.Get("ETag"))
 			}
 		}
@@ -88,7 +88,7 @@ func TestConditions(t *testing.T) {
 		if want == "" && code == 404 {
 			continue
 		}
-		if string(body) != want || head.Get("ETag") != tagOf(body) {
+		if string(body) != want || head.Get("ETag") != etagOf(body) {
 			t.Errorf("%s %s of %q: it has %d %q with tag %s, want %q", tt.method, tt.field, tt.there, code, body, head.Get("ETag"), want)
 		}
 	}
@@ -96,7 +96,7 @@ func TestConditions(t *testing.T) {
 
 // Clients that read, change and write back under If-Match lose nothing, however many do so
 // at one daemon.
-func TestConditionIsOneStep(t *testing.T) {
+func TestConditionalWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
 	url := base + "/v1/kv/list"

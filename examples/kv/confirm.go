@@ -15,14 +15,14 @@ import (
 const (
 	// tokenHeader is the header with the token of a write, in the answer to it. A later request with this
 	// header, to any daemon, sees that write. It may have several tokens, separated by commas.
-	tokenHeader = "X-Write-Token"
-	maxTokens   = 32
-	seenWait    = 5 * time.Second // how long a request waits for the writes that its tokens name
+	tokenHeader  = "X-Write-Token"
+	maxTokens    = 32
+	tokenTimeout = 5 * time.Second // how long a request waits for the writes that its tokens name
 )
 
-// seen waits until this daemon has the writes that a request names with tokens. If they do not arrive, it
+// awaitTokens waits until this daemon has the writes that a request names with tokens. If they do not arrive, it
 // answers the request with an error, and returns false.
-func (a *api) seen(w http.ResponseWriter, r *http.Request) bool {
+func (a *handler) awaitTokens(w http.ResponseWriter, r *http.Request) bool {
 	var tokens []string
 	for _, line := range r.Header.Values(tokenHeader) {
 		for token := range strings.SplitSeq(line, ",") {
@@ -38,7 +38,7 @@ func (a *api) seen(w http.ResponseWriter, r *http.Request) bool {
 		fail(w, http.StatusBadRequest, fmt.Sprintf("%s: got %d tokens, want at most %d", tokenHeader, len(tokens), maxTokens))
 		return false
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), a.seenWait)
+	ctx, cancel := context.WithTimeout(r.Context(), a.tokenTimeout)
 	defer cancel()
 	switch err := gossip.Await(ctx, a.node, tokens...); {
 	case err == nil:
@@ -50,14 +50,14 @@ func (a *api) seen(w http.ResponseWriter, r *http.Request) bool {
 	case errors.Is(err, gossip.ErrClosed):
 		fail(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	default:
-		failFor(w, writeRetry, "this daemon has not yet received the write identified by "+tokenHeader+"; retry, or omit the header to read its current state")
+		writeUnavailable(w, writeRetry, "this daemon has not yet received the write identified by "+tokenHeader+"; retry, or omit the header to read its current state")
 	}
 	return false
 }
 
-// copiesOf returns how many daemons must have the write before a request is answered. 1 means this one.
-func copiesOf(r *http.Request) (gossip.Copies, error) {
-	query, err := parameters(r, "confirm")
+// parseConfirm returns how many daemons must have the write before a request is answered. 1 means this one.
+func parseConfirm(r *http.Request) (gossip.Copies, error) {
+	query, err := parseQuery(r, "confirm")
 	if err != nil || !query.Has("confirm") {
 		return 1, err
 	}
@@ -77,7 +77,7 @@ func copiesOf(r *http.Request) (gossip.Copies, error) {
 
 // confirm waits until enough daemons have the latest write. If that fails, it answers the request with an
 // error, and returns false.
-func (a *api) confirm(ctx context.Context, w http.ResponseWriter, copies gossip.Copies) bool {
+func (a *handler) confirm(ctx context.Context, w http.ResponseWriter, copies gossip.Copies) bool {
 	w.Header().Set(tokenHeader, gossip.Token(a.node))
 	if copies == 1 {
 		return true

@@ -33,15 +33,15 @@ func callWith(t *testing.T, method, url, token string) (int, string) {
 }
 
 // What a daemon cannot confirm is written all the same; what it has not seen it does not answer for.
-func TestConfirmAlone(t *testing.T) {
+func TestConfirmWithoutPeers(t *testing.T) {
 	t.Parallel()
 	// The write itself must fit into this timeout, which then ends the wait for confirmation.
-	base, a := serveWith(t, func(a *api, _ *http.Server) { a.patience = 5 * time.Second })
+	base, a := serveWith(t, func(a *handler, _ *http.Server) { a.writeTimeout = 5 * time.Second })
 	url := base + "/v1/kv/k"
 	if code, body, _ := call(t, "PUT", url+"?confirm=2", []byte("v")); code != http.StatusGatewayTimeout || !strings.Contains(string(body), "written") {
 		t.Errorf("confirm=2: %d %s", code, body)
 	}
-	a.patience = gossiptest.Timeout
+	a.writeTimeout = gossiptest.Timeout
 	if code, _, _ := call(t, "GET", url, nil); code != http.StatusOK {
 		t.Errorf("GET of what is not confirmed: %d", code)
 	}
@@ -87,9 +87,9 @@ func TestConfirmAlone(t *testing.T) {
 		{"nonsense", http.StatusBadRequest},
 		{strings.Repeat(own+",", maxTokens+1), http.StatusBadRequest},
 	} {
-		a.seenWait = gossiptest.Timeout
+		a.tokenTimeout = gossiptest.Timeout
 		if tt.want == http.StatusServiceUnavailable {
-			a.seenWait = 50 * time.Millisecond
+			a.tokenTimeout = 50 * time.Millisecond
 		}
 		if code, answer := callWith(t, "GET", url, tt.token); code != tt.want {
 			t.Errorf("%s: %s: got %s, want %d", tokenHeader, tt.token, answer, tt.want)
@@ -98,9 +98,9 @@ func TestConfirmAlone(t *testing.T) {
 }
 
 // What was confirmed by all is at all daemons; what was not is there for who shows the token.
-func TestConfirmByDaemons(t *testing.T) {
+func TestConfirmAndTokens(t *testing.T) {
 	t.Parallel()
-	procs := three(t)
+	procs := startThree(t)
 	for i := range 60 {
 		here, there := procs[i%3], procs[(i+1+i%2)%3]
 		path, token := fmt.Sprintf("/v1/kv/k%d", i), ""

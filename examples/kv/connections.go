@@ -34,13 +34,13 @@ func connLimitsFor(files int) connLimits {
 	return connLimits{open: open, served: served, keepAlive: served - served/4}
 }
 
-// connections is a listener that enforces connLimits so that idle connections cannot lock out other
+// limitListener is a listener that enforces connLimits so that idle connections cannot lock out other
 // clients. A connection counts as served only from its first request. Until then, it is the first
 // to be closed when a new one needs room. Connections that are idle after a request cannot fill the
 // limit either, because those beyond connLimits.keepAlive are closed after one response.
 //
 // The server must use connContext as its ConnContext, and wrap its handler with limitConns.
-type connections struct {
+type limitListener struct {
 	net.Listener
 	limits connLimits
 
@@ -63,16 +63,16 @@ const (
 // clientConn is a connection that counts toward the limits until it is closed.
 type clientConn struct {
 	net.Conn
-	owner    *connections
+	owner    *limitListener
 	verifier certVerifier
 
 	// Guarded by owner.mu.
-	state connState
-	place *list.Element // in owner.waiting, while the state is connWaiting
+	state   connState
+	element *list.Element // in owner.waiting, while the state is connWaiting
 }
 
 // Accept implements net.Listener.
-func (l *connections) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -85,10 +85,10 @@ func (l *connections) Accept() (net.Conn, error) {
 }
 
 // add counts a new connection. If there is no room for it, add returns the connection to close.
-func (l *connections) add(c *clientConn) (evicted *clientConn) {
+func (l *limitListener) add(c *clientConn) (evicted *clientConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.place = l.waiting.PushBack(c)
+	c.element = l.waiting.PushBack(c)
 	if l.waiting.Len()+l.served > l.limits.open {
 		evicted = l.waiting.Front().Value.(*clientConn)
 		l.remove(evicted)
@@ -97,10 +97,10 @@ func (l *connections) add(c *clientConn) (evicted *clientConn) {
 }
 
 // remove stops counting a connection. The caller holds l.mu.
-func (l *connections) remove(c *clientConn) {
+func (l *limitListener) remove(c *clientConn) {
 	switch c.state {
 	case connWaiting:
-		l.waiting.Remove(c.place)
+		l.waiting.Remove(c.element)
 	case connOneShot:
 		l.served--
 	case connKeepAlive:
@@ -120,7 +120,7 @@ func (c *clientConn) admit() connState {
 	if c.state != connWaiting || l.served >= l.limits.served {
 		return c.state
 	}
-	l.waiting.Remove(c.place)
+	l.waiting.Remove(c.element)
 	l.served++
 	c.state = connOneShot
 	if l.keepAlive < l.limits.keepAlive {
@@ -157,7 +157,7 @@ func limitConns(next http.Handler) http.Handler {
 			w.Header().Set("Connection", "close")
 		}
 		if state == connWaiting || state == connClosed {
-			refuse(w, r, busyRetry, fmt.Sprintf("too many connections: at most %d at a time", c.owner.limits.served))
+			writeRefusal(w, r, busyRetry, fmt.Sprintf("too many connections: at most %d at a time", c.owner.limits.served))
 			return
 		}
 		next.ServeHTTP(w, r)

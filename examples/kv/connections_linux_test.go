@@ -14,7 +14,7 @@ func TestOpenFileLimit(t *testing.T) {
 	}
 	const files = 128
 	addr := ownHost() + ":0"
-	p := &proc{t: t, name: "a", gossip: addr, http: addr, args: []string{"-data", t.TempDir()}, maxFiles: files}
+	p := &process{t: t, name: "a", gossip: addr, http: addr, args: []string{"-data", t.TempDir()}, maxFiles: files}
 	p.start()
 	openFiles := func() int {
 		entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid))

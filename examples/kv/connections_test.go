@@ -15,15 +15,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// fewConns are the limits of serveFew.
-var fewConns = connLimits{open: 6, served: 3, keepAlive: 2}
+// testLimits are the limits of serveFew.
+var testLimits = connLimits{open: 6, served: 3, keepAlive: 2}
 
-// serveFew serves the API within fewConns.
-func serveFew(t *testing.T) *connections {
+// serveLimited serves the API within fewConns.
+func serveLimited(t *testing.T) *limitListener {
 	t.Helper()
-	_, a := serveWith(t, func(*api, *http.Server) {})
+	_, a := serveWith(t, func(*handler, *http.Server) {})
 	server := httptest.NewUnstartedServer(limitConns(a))
-	l := &connections{Listener: server.Listener, limits: fewConns}
+	l := &limitListener{Listener: server.Listener, limits: testLimits}
 	server.Listener = l
 	server.Config.ConnContext = connContext
 	server.Start()
@@ -77,11 +77,11 @@ func wantClosed(t *testing.T, what string, conn net.Conn) {
 // client disconnects.
 func TestTooManyConnections(t *testing.T) {
 	t.Parallel()
-	addr := serveFew(t).Addr().String()
+	addr := serveLimited(t).Addr().String()
 	first := connect(t, addr)
 	wantServed(t, "the first client", first)
 	var watch net.Conn
-	for range fewConns.served - 1 {
+	for range testLimits.served - 1 {
 		watch = connect(t, addr)
 		fmt.Fprint(watch, "GET /v1/watch HTTP/1.1\r\nHost: kv\r\n\r\n")
 		if line, err := bufio.NewReader(watch).ReadString('\n'); line != "HTTP/1.1 200 OK\r\n" {
@@ -108,23 +108,23 @@ func TestTooManyConnections(t *testing.T) {
 // Connections that are left open, with or without a request, do not lock out old or new clients.
 func TestIdleConnections(t *testing.T) {
 	t.Parallel()
-	addr := serveFew(t).Addr().String()
+	addr := serveLimited(t).Addr().String()
 	first := connect(t, addr)
 	wantServed(t, "the first client", first)
-	for i := 1; i < 3*fewConns.open; i++ {
+	for i := 1; i < 3*testLimits.open; i++ {
 		conn := connect(t, addr)
 		wantServed(t, fmt.Sprint("client ", i), conn)
-		if i >= fewConns.keepAlive {
+		if i >= testLimits.keepAlive {
 			wantClosed(t, "a connection beyond the keep-alive limit", conn)
 		}
 	}
 	var silent []net.Conn
-	for range 3 * fewConns.open {
+	for range 3 * testLimits.open {
 		silent = append(silent, connect(t, addr))
 	}
 	wantServed(t, "a new client", connect(t, addr))
 	wantServed(t, "the first client again", first)
-	room := fewConns.open - fewConns.keepAlive - 1
+	room := testLimits.open - testLimits.keepAlive - 1
 	for _, conn := range silent[:len(silent)-room] {
 		wantClosed(t, "an old connection without a request", conn)
 	}

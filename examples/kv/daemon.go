@@ -18,21 +18,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// drainTimeout is how long requests in flight may take when the daemon shuts down.
-const drainTimeout = 2 * time.Second
+// shutdownTimeout is how long requests in flight may take when the daemon shuts down.
+const shutdownTimeout = 2 * time.Second
 
 // space is the space that holds the keys.
 const space = "kv"
 
 // daemon is a gossip node with an HTTP server in front of it.
 type daemon struct {
-	node   *gossip.Node
-	listen net.Listener
-	server *http.Server
-	log    *slog.Logger
-	keys   *keyFile // nil without -key-file
+	node        *gossip.Node
+	listener    net.Listener
+	server      *http.Server
+	log         *slog.Logger
+	keyReloader *keyReloader // nil without -key-file
 
-	leaveWait time.Duration // limits the handoff; 0 means no limit
+	leaveTimeout time.Duration // limits the handoff; 0 means no limit
 }
 
 // start opens both ports and joins. The HTTP port comes first: a daemon that
@@ -40,28 +40,28 @@ type daemon struct {
 func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	log := slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: o.level}))
 	reload := map[string]func() error{}
-	var secrets *keyFile
+	var reloader *keyReloader
 	if o.keyFile != "" {
 		var err error
 		if o.keys, err = readSecrets(o.keyFile, log); err != nil {
 			return nil, fmt.Errorf("-key-file: %w", err)
 		}
-		secrets = &keyFile{name: o.keyFile, log: log}
-		reload["key-file"] = secrets.reload
+		reloader = &keyReloader{name: o.keyFile, log: log}
+		reload["key-file"] = reloader.reload
 	}
-	warnOpen(o, log)
-	nodes, https, err := o.tls.protect(reload, log)
+	warnIfExposed(o, log)
+	gossipTLS, httpTLS, err := o.tls.protect(reload, log)
 	if err != nil {
 		return nil, err
 	}
-	clients, err := openAccess(o.access, clientCAs(nodes), log)
+	policy, err := openAccess(o.access, clientCAs(gossipTLS), log)
 	if err != nil {
 		return nil, err
 	}
-	if clients != nil {
-		reload["access"] = clients.reload
+	if policy != nil {
+		reload["access"] = policy.reload
 	}
-	listen, err := net.Listen("tcp", o.http)
+	listener, err := net.Listen("tcp", o.http)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
@@ -76,13 +76,13 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		Bind:           o.bind,
 		Advertise:      o.advertise,
 		Join:           o.join,
-		JoinTimeout:    o.joinWait,
+		JoinTimeout:    o.joinTimeout,
 		Keys:           o.keys,
-		TLS:            nodes,
+		TLS:            gossipTLS,
 		Reload:         reload,
 		Flow:           o.flow,
-		RemoveAfter:    o.remove,
-		ReportInterval: o.report,
+		RemoveAfter:    o.removeAfter,
+		ReportInterval: o.reportInterval,
 		Dir:            o.data,
 		Sync:           o.sync,
 		Refill:         o.refill,
@@ -91,13 +91,13 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	}
 	if o.restore != "" {
 		if err := restore(ctx, cfg, o.restore); err != nil {
-			listen.Close()
+			listener.Close()
 			return nil, err
 		}
 	}
 	node, err := gossip.Start(ctx, cfg)
 	if err != nil {
-		listen.Close()
+		listener.Close()
 		if errors.Is(err, gossip.ErrDamaged) {
 			err = fmt.Errorf("%w: start with -refill to set the damaged files aside and fetch the keys from other daemons", err)
 		}
@@ -105,7 +105,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	}
 	keys := new(model.Map[[]byte])
 	if err := node.AttachWith(space, keys, gossip.SpaceConfig{MaxKeys: o.maxKeys, MaxBytes: o.maxBytes}); err != nil {
-		listen.Close()
+		listener.Close()
 		return nil, cmp.Or(err, node.Close())
 	}
 	files := maxOpenFiles()
@@ -113,26 +113,26 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	if limits.served < maxConns {
 		log.Info("the limit on open files restricts client connections", "files", files, "connections", limits.served)
 	}
-	api := newAPI(node, keys, registry, log, o.heartbeat)
+	api := newHandler(node, keys, registry, log, o.heartbeat)
 	d := &daemon{
-		node:      node,
-		listen:    &connections{Listener: listen, limits: limits},
-		log:       log,
-		keys:      secrets,
-		leaveWait: o.leaveWait,
+		node:         node,
+		listener:     &limitListener{Listener: listener, limits: limits},
+		log:          log,
+		keyReloader:  reloader,
+		leaveTimeout: o.leaveTimeout,
 		server: &http.Server{
-			Handler:           drainBodies(guardBrowsers(o.hosts, limitConns(clients.guard(api)))),
-			TLSConfig:         https,
+			Handler:           drainBodies(guardBrowsers(o.hosts, limitConns(policy.guard(api)))),
+			TLSConfig:         httpTLS,
 			ConnContext:       connContext,
-			ReadHeaderTimeout: headerWait,
-			ReadTimeout:       requestWait,
-			WriteTimeout:      answerWait,
-			IdleTimeout:       idleWait,
-			MaxHeaderBytes:    maxHeader,
+			ReadHeaderTimeout: headerTimeout,
+			ReadTimeout:       requestTimeout,
+			WriteTimeout:      responseTimeout,
+			IdleTimeout:       idleTimeout,
+			MaxHeaderBytes:    maxHeaderBytes,
 			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		},
 	}
-	d.server.RegisterOnShutdown(api.end) // streams would keep it from ending
+	d.server.RegisterOnShutdown(api.beginShutdown) // streams would keep it from ending
 	for _, warning := range o.warnings {
 		log.Warn(warning)
 	}
@@ -141,7 +141,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 
 func (d *daemon) gossipAddr() string { return d.node.Status().Addr }
 
-func (d *daemon) httpAddr() string { return d.listen.Addr().String() }
+func (d *daemon) httpAddr() string { return d.listener.Addr().String() }
 
 // serve answers requests until ctx is done, then ends in order: requests under
 // way first, so that Leave hands over what they wrote. An error says why the
@@ -150,10 +150,10 @@ func (d *daemon) serve(ctx context.Context) error {
 	failed := make(chan error, 1)
 	go func() {
 		if d.server.TLSConfig != nil {
-			failed <- d.server.ServeTLS(d.listen, "", "")
+			failed <- d.server.ServeTLS(d.listener, "", "")
 			return
 		}
-		failed <- d.server.Serve(d.listen)
+		failed <- d.server.Serve(d.listener)
 	}()
 	select {
 	case err := <-failed:
@@ -164,7 +164,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 	d.log.Info("leaving", "name", d.node.Status().Self.Node)
 
-	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	drain, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	if err := d.server.Shutdown(drain); err != nil {
 		d.log.Warn("shutdown timed out; in-flight requests were cut off", "err", err)
@@ -180,21 +180,21 @@ func (d *daemon) serve(ctx context.Context) error {
 // deadline, because Leave gives up by itself when the handoff stops making progress.
 func (d *daemon) leave() error {
 	ctx := context.Background()
-	if d.leaveWait > 0 {
+	if d.leaveTimeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d.leaveWait)
+		ctx, cancel = context.WithTimeout(ctx, d.leaveTimeout)
 		defer cancel()
 	}
 	err := d.node.Leave(ctx)
-	if err != nil && !isFailedExit(err) {
+	if err != nil && !mayLoseKeys(err) {
 		d.log.Warn("could not leave the cluster gracefully", "err", err)
 		return nil
 	}
 	return err
 }
 
-// isFailedExit reports whether an error from Leave means that keys may be lost. That includes a
+// mayLoseKeys reports whether an error from Leave means that keys may be lost. That includes a
 // node that had already stopped by itself, and so could not attempt a handoff.
-func isFailedExit(err error) bool {
+func mayLoseKeys(err error) bool {
 	return errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, gossip.ErrNotDurable) || errors.Is(err, gossip.ErrClosed)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-func TestIsFailedExit(t *testing.T) {
+func TestMayLoseKeys(t *testing.T) {
 	for _, tt := range []struct {
 		err  error
 		want bool
@@ -18,7 +18,7 @@ func TestIsFailedExit(t *testing.T) {
 		{fmt.Errorf("%w: %w", gossip.ErrClosed, gossip.ErrNameTaken), true},
 		{fmt.Errorf("leave: %w", context.DeadlineExceeded), false},
 	} {
-		if got := isFailedExit(tt.err); got != tt.want {
+		if got := mayLoseKeys(tt.err); got != tt.want {
 			t.Errorf("isFailedExit(%q) = %t, want %t", tt.err, got, tt.want)
 		}
 	}

@@ -24,14 +24,14 @@ var kills = flag.Int("kills", 2, "how often daemons are killed that keep their k
 func TestKilledWithData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	var procs []*proc
+	var procs []*process
 	args := []string{}
 	for _, name := range []string{"a", "b", "c"} {
-		procs = append(procs, launch(t, name, append(args, "-data", filepath.Join(dir, name))...))
+		procs = append(procs, startDaemon(t, name, append(args, "-data", filepath.Join(dir, name))...))
 		args = []string{"-join", procs[0].gossip}
 	}
 	procs[0].args = append(procs[0].args, "-join", procs[1].gossip)
-	together(t, procs)
+	waitForMembers(t, procs)
 	want := map[string]string{} // by key; "": deleted
 	for round := range *kills {
 		written := make([]map[string]string, len(procs))
@@ -66,7 +66,7 @@ func TestKilledWithData(t *testing.T) {
 		}
 		writers.Wait()
 		for _, p := range victims {
-			<-p.ended
+			<-p.exited
 			p.start()
 		}
 		for _, keys := range written {
@@ -74,11 +74,11 @@ func TestKilledWithData(t *testing.T) {
 				want[key] = value
 			}
 		}
-		everywhere(t, "all has what was acknowledged", procs, func(p *proc) error {
+		eventuallyAll(t, "all has what was acknowledged", procs, func(p *process) error {
 			var errs []error
 			for key, value := range want {
 				if value != "?" {
-					errs = append(errs, p.has(key, value))
+					errs = append(errs, p.checkValue(key, value))
 				}
 			}
 			return errors.Join(errs...)
@@ -90,10 +90,10 @@ func TestKilledWithData(t *testing.T) {
 // with a part of a backup.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-data", t.TempDir())
-	want := load(t, []*proc{a}, "k", sized(50, 500))
+	a := startDaemon(t, "a", "-data", t.TempDir())
+	want := putKeys(t, []*process{a}, "k", sized(50, 500))
 	file := filepath.Join(t.TempDir(), "backup")
-	if err := os.WriteFile(file, a.must("GET", "/v1/backup", nil), 0o600); err != nil {
+	if err := os.WriteFile(file, a.mustDo("GET", "/v1/backup", nil), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "new")
@@ -116,15 +116,15 @@ func TestBackupAndRestore(t *testing.T) {
 	if err := os.WriteFile(file, whole, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := launch(t, "b", args...)
-	if err := b.hasAll("k", want); err != nil {
+	b := startDaemon(t, "b", args...)
+	if err := b.checkKeys("k", want); err != nil {
 		t.Error(err)
 	}
 	b.kill()
 	refused("omit -restore")
-	bare := launch(t, "bare")
+	bare := startDaemon(t, "bare")
 	if code, body, err := bare.do("GET", "/v1/backup", nil); code != 404 || !strings.Contains(string(body), "-data") {
-		t.Errorf("without -data: %d %s", code, reason(err, body))
+		t.Errorf("without -data: %d %s", code, errorOrBody(err, body))
 	}
 }
 
@@ -132,7 +132,7 @@ func TestBackupAndRestore(t *testing.T) {
 func TestRestartWithData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p := launch(t, "a", "-data", dir, "-sync", "interval")
+	p := startDaemon(t, "a", "-data", dir, "-sync", "interval")
 	p.put("k", "v")
 	if s := p.status(); s.Store == nil || s.Store.Dir != dir || s.Store.Error != "" {
 		t.Errorf("status: %+v", s.Store)
@@ -141,7 +141,7 @@ func TestRestartWithData(t *testing.T) {
 		t.Errorf("exit status %d", code)
 	}
 	p.start()
-	if err := p.has("k", "v"); err != nil {
+	if err := p.checkValue("k", "v"); err != nil {
 		t.Error(err)
 	}
 }
@@ -150,10 +150,10 @@ func TestRestartWithData(t *testing.T) {
 func TestRefill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	a := launch(t, "a")
-	b := launch(t, "b", "-join", a.gossip, "-data", dir)
-	want := load(t, []*proc{a}, "k", 100)
-	everywhere(t, "b has the keys", []*proc{b}, func(p *proc) error { return p.hasAll("k", want) })
+	a := startDaemon(t, "a")
+	b := startDaemon(t, "b", "-join", a.gossip, "-data", dir)
+	want := putKeys(t, []*process{a}, "k", 100)
+	eventuallyAll(t, "b has the keys", []*process{b}, func(p *process) error { return p.checkKeys("k", want) })
 	b.kill()
 	files, err := filepath.Glob(filepath.Join(dir, "snap-*"))
 	if err != nil || len(files) == 0 {
@@ -168,27 +168,27 @@ func TestRefill(t *testing.T) {
 	}
 	b.args = append(b.args, "-refill")
 	b.start()
-	everywhere(t, "b has the keys again", []*proc{b}, func(p *proc) error { return p.hasAll("k", want) })
+	eventuallyAll(t, "b has the keys again", []*process{b}, func(p *process) error { return p.checkKeys("k", want) })
 }
 
 // Old values are written anew into a running cluster, which has written over or deleted them.
 func TestImport(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-data", t.TempDir())
-	b := launch(t, "b", "-join", a.gossip)
-	want := load(t, []*proc{a}, "k", sized(50, 300))
+	a := startDaemon(t, "a", "-data", t.TempDir())
+	b := startDaemon(t, "b", "-join", a.gossip)
+	want := putKeys(t, []*process{a}, "k", sized(50, 300))
 	file := filepath.Join(t.TempDir(), "backup")
-	if err := os.WriteFile(file, a.must("GET", "/v1/backup", nil), 0o600); err != nil {
+	if err := os.WriteFile(file, a.mustDo("GET", "/v1/backup", nil), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for key := range want {
-		a.must("DELETE", "/v1/kv/"+url.PathEscape(key), nil)
+		a.mustDo("DELETE", "/v1/kv/"+url.PathEscape(key), nil)
 	}
 	out, err := exec.Command(binary, "-import", file, "-http", b.http).CombinedOutput()
 	if err != nil || string(out) != fmt.Sprintf("imported keys=%d\n", len(want)) {
 		t.Errorf("%v, %s", err, out)
 	}
-	everywhere(t, "the keys are back", []*proc{a, b}, func(p *proc) error { return p.hasAll("k", want) })
+	eventuallyAll(t, "the keys are back", []*process{a, b}, func(p *process) error { return p.checkKeys("k", want) })
 	if err := os.Truncate(file, 1000); err != nil {
 		t.Fatal(err)
 	}

@@ -28,8 +28,8 @@ func drainBodies(next http.Handler) http.Handler {
 			return
 		}
 		rc := http.NewResponseController(w)
-		if rc.SetReadDeadline(time.Now().Add(drainWait)) == nil && rc.Flush() == nil {
-			_, _ = io.CopyN(io.Discard, body, maxDrain) // if any is left, the server closes the connection
+		if rc.SetReadDeadline(time.Now().Add(maxDrainTime)) == nil && rc.Flush() == nil {
+			_, _ = io.CopyN(io.Discard, body, maxDrainBytes) // if any is left, the server closes the connection
 		}
 	})
 }

@@ -98,7 +98,7 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 func TestDrainIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := http.Server{Handler: drainBodies(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			failFor(w, busyRetry, "busy")
+			writeUnavailable(w, busyRetry, "busy")
 		}))}
 		l := &pipeListener{conns: make(chan net.Conn)}
 		go server.Serve(l)
@@ -126,21 +126,21 @@ func TestDrainIsBounded(t *testing.T) {
 		for err := error(nil); err == nil && time.Since(begin) < time.Hour; time.Sleep(time.Second) {
 			_, err = conn.Write([]byte("x"))
 		}
-		if took := time.Since(begin); took < drainWait || took > 2*drainWait {
-			t.Errorf("slow body: the connection closed after %v, want about %v", took, drainWait)
+		if took := time.Since(begin); took < maxDrainTime || took > 2*maxDrainTime {
+			t.Errorf("slow body: the connection closed after %v, want about %v", took, maxDrainTime)
 		}
 
 		conn, r = dial()
 		fmt.Fprintf(conn, head, int64(1<<40), "")
 		readStatus(t, r)
 		sent, chunk := 0, make([]byte, 1<<20)
-		for ; sent < 2*maxDrain; sent += len(chunk) {
+		for ; sent < 2*maxDrainBytes; sent += len(chunk) {
 			if _, err := conn.Write(chunk); err != nil {
 				break
 			}
 		}
-		if sent != maxDrain {
-			t.Errorf("endless body: the server read %d bytes, want %d", sent, maxDrain)
+		if sent != maxDrainBytes {
+			t.Errorf("endless body: the server read %d bytes, want %d", sent, maxDrainBytes)
 		}
 	})
 }

@@ -17,21 +17,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// three starts a cluster and waits until every daemon sees the other two.
-func three(t *testing.T, args ...string) []*proc {
+// startThree starts a cluster and waits until every daemon sees the other two.
+func startThree(t *testing.T, args ...string) []*process {
 	t.Helper()
-	a := launch(t, "a", args...)
-	b := launch(t, "b", append(args, "-join", a.gossip)...)
-	c := launch(t, "c", append(args, "-join", a.gossip+","+b.gossip)...)
+	a := startDaemon(t, "a", args...)
+	b := startDaemon(t, "b", append(args, "-join", a.gossip)...)
+	c := startDaemon(t, "c", append(args, "-join", a.gossip+","+b.gossip)...)
 	a.args = append(args, "-join", b.gossip+","+c.gossip) // should it be restarted
-	procs := []*proc{a, b, c}
-	together(t, procs)
+	procs := []*process{a, b, c}
+	waitForMembers(t, procs)
 	return procs
 }
 
-func together(t *testing.T, procs []*proc) {
+func waitForMembers(t *testing.T, procs []*process) {
 	t.Helper()
-	everywhere(t, "membership", procs, func(p *proc) error {
+	eventuallyAll(t, "membership", procs, func(p *process) error {
 		if n := p.status().Peers; n != len(procs)-1 {
 			return fmt.Errorf("%s sees %d peers", p.name, n)
 		}
@@ -39,8 +39,8 @@ func together(t *testing.T, procs []*proc) {
 	})
 }
 
-// load writes n keys at each daemon, all at once, and returns what was written.
-func load(t *testing.T, procs []*proc, prefix string, n int) map[string]string {
+// putKeys writes n keys at each daemon, all at once, and returns what was written.
+func putKeys(t *testing.T, procs []*process, prefix string, n int) map[string]string {
 	t.Helper()
 	var wg sync.WaitGroup
 	errs := make([]error, len(procs))
@@ -50,7 +50,7 @@ func load(t *testing.T, procs []*proc, prefix string, n int) map[string]string {
 			for k := range n {
 				path := fmt.Sprintf("/v1/kv/%s%s/%d", prefix, p.name, k)
 				if code, body, err := p.do("PUT", path, fmt.Appendf(nil, "value %d of %s", k, p.name)); err != nil || code != 204 {
-					errs[i] = fmt.Errorf("%s: PUT %s = %d %s", p.name, path, code, reason(err, body))
+					errs[i] = fmt.Errorf("%s: PUT %s = %d %s", p.name, path, code, errorOrBody(err, body))
 					return
 				}
 			}
@@ -70,8 +70,8 @@ func load(t *testing.T, procs []*proc, prefix string, n int) map[string]string {
 	return want
 }
 
-// same reports nil once all daemons are clean and have one state hash.
-func same(procs []*proc) error {
+// checkConverged reports nil once all daemons are clean and have one state hash.
+func checkConverged(procs []*process) error {
 	first := procs[0].status()
 	for _, p := range procs {
 		s := p.status()
@@ -84,74 +84,74 @@ func same(procs []*proc) error {
 
 func TestReplication(t *testing.T) {
 	t.Parallel()
-	procs := three(t, "-key", strings.Repeat("5a", 32))
+	procs := startThree(t, "-key", strings.Repeat("5a", 32))
 	procs[0].put("greeting", "hello")
-	everywhere(t, "one PUT", procs, func(p *proc) error { return p.has("greeting", "hello") })
+	eventuallyAll(t, "one PUT", procs, func(p *process) error { return p.checkValue("greeting", "hello") })
 
-	want := load(t, procs, "load/", sized(100, 1000))
-	everywhere(t, "all keys", procs, func(p *proc) error { return p.hasAll("load/", want) })
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	want := putKeys(t, procs, "load/", sized(100, 1000))
+	eventuallyAll(t, "all keys", procs, func(p *process) error { return p.checkKeys("load/", want) })
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
 }
 
-func TestCrashAndReturn(t *testing.T) {
+func TestCrashAndRestart(t *testing.T) {
 	t.Parallel()
-	procs := three(t)
+	procs := startThree(t)
 	a, b, c := procs[0], procs[1], procs[2]
 	c.put("doomed", "deleted while c is down")
-	want := load(t, procs, "before/", sized(20, 100))
+	want := putKeys(t, procs, "before/", sized(20, 100))
 	// What c wrote is safe once it has left c.
-	everywhere(t, "the last writes", procs[:2], func(p *proc) error {
-		if err := p.has("doomed", "deleted while c is down"); err != nil {
+	eventuallyAll(t, "the last writes", procs[:2], func(p *process) error {
+		if err := p.checkValue("doomed", "deleted while c is down"); err != nil {
 			return err
 		}
-		return p.hasAll("before/", want)
+		return p.checkKeys("before/", want)
 	})
 
 	epoch := c.status().Epoch
 	c.kill()
-	a.must("DELETE", "/v1/kv/doomed", nil)
-	down := load(t, []*proc{a, b}, "down/", sized(40, 200))
+	a.mustDo("DELETE", "/v1/kv/doomed", nil)
+	down := putKeys(t, []*process{a, b}, "down/", sized(40, 200))
 	c.args = []string{"-join", a.gossip + "," + b.gossip}
 	begin := time.Now()
 	c.start()
 	gossiptest.Eventually(t, "catching up", func() error {
-		if err := c.hasAll("before/", want); err != nil {
+		if err := c.checkKeys("before/", want); err != nil {
 			return err
 		}
-		if err := c.hasAll("down/", down); err != nil {
+		if err := c.checkKeys("down/", down); err != nil {
 			return err
 		}
-		return c.has("doomed", "")
+		return c.checkValue("doomed", "")
 	})
 	t.Logf("c has everything %v after its restart", time.Since(begin).Round(time.Millisecond))
-	together(t, procs)
+	waitForMembers(t, procs)
 	if now := c.status().Epoch; now <= epoch {
 		t.Errorf("epoch %d after the restart, %d before", now, epoch)
 	}
 	c.put("back", "again")
-	everywhere(t, "a write after the return", procs, func(p *proc) error { return p.has("back", "again") })
-	everywhere(t, "the deleted key", procs, func(p *proc) error { return p.has("doomed", "") })
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	eventuallyAll(t, "a write after the return", procs, func(p *process) error { return p.checkValue("back", "again") })
+	eventuallyAll(t, "the deleted key", procs, func(p *process) error { return p.checkValue("doomed", "") })
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
 }
 
 // A value with a TTL expires at the same time everywhere, even at a daemon that was down when
 // it was written.
-func TestTTLElsewhere(t *testing.T) {
+func TestTTLAcrossDaemons(t *testing.T) {
 	t.Parallel()
-	procs := three(t)
+	procs := startThree(t)
 	a, c := procs[0], procs[2]
 	c.kill()
 	const short, long = 5 * time.Second, time.Hour
 	begin := time.Now()
-	a.must("PUT", "/v1/kv/short?ttl="+short.String(), []byte("v"))
-	a.must("PUT", "/v1/kv/long?ttl="+long.String(), []byte("v"))
+	a.mustDo("PUT", "/v1/kv/short?ttl="+short.String(), []byte("v"))
+	a.mustDo("PUT", "/v1/kv/long?ttl="+long.String(), []byte("v"))
 	written := time.Now()
 	a.put("permanent", "v")
 	c.args = []string{"-join", a.gossip}
 	c.start()
-	lasting := func(p *proc) error { return errors.Join(p.has("long", "v"), p.has("permanent", "v")) }
-	everywhere(t, "the keys that last", procs, lasting)
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	lasting := func(p *process) error { return errors.Join(p.checkValue("long", "v"), p.checkValue("permanent", "v")) }
+	eventuallyAll(t, "the keys that last", procs, lasting)
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
 
 	// The TTL counts from the write, not from its arrival.
 	for _, p := range procs {
@@ -164,7 +164,7 @@ func TestTTLElsewhere(t *testing.T) {
 	}
 	gossiptest.Eventually(t, "the short TTL ends", func() (errs error) {
 		for _, p := range procs {
-			err := p.has("short", "")
+			err := p.checkValue("short", "")
 			if lived := time.Since(begin); err == nil && lived < short-time.Millisecond {
 				t.Fatalf("%s: the key is gone after %v, want %v", p.name, lived, short)
 			}
@@ -172,18 +172,18 @@ func TestTTLElsewhere(t *testing.T) {
 		}
 		return errs
 	})
-	if err := onAll(procs, lasting); err != nil {
+	if err := checkAll(procs, lasting); err != nil {
 		t.Error(err)
 	}
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
 }
 
 // A full daemon refuses what makes it larger, and takes what others write.
-func TestFull(t *testing.T) {
+func TestQuota(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-max-keys", "3", "-max-bytes", "1000")
-	b := launch(t, "b", "-join", a.gossip)
-	together(t, []*proc{a, b})
+	a := startDaemon(t, "a", "-max-keys", "3", "-max-bytes", "1000")
+	b := startDaemon(t, "b", "-join", a.gossip)
+	waitForMembers(t, []*process{a, b})
 	want := func(status int, method, path, body string) string {
 		t.Helper()
 		code, got, err := a.do(method, path, []byte(body))
@@ -205,7 +205,7 @@ func TestFull(t *testing.T) {
 	for i := range 10 {
 		b.put(fmt.Sprint("b", i), "v")
 	}
-	gossiptest.Eventually(t, "what b wrote", func() error { return a.has("b9", "v") })
+	gossiptest.Eventually(t, "what b wrote", func() error { return a.checkValue("b9", "v") })
 	want(507, "PUT", "/v1/kv/k4", "v")
 	if s := a.status().Spaces[space]; s.Keys != 13 || s.MaxKeys != 3 || s.MaxBytes != 1000 || s.Refused != 3 {
 		t.Errorf("status: %+v", s)
@@ -215,16 +215,16 @@ func TestFull(t *testing.T) {
 	}
 	want(204, "DELETE", "/v1/kv/k1", "")
 	want(204, "PUT", "/v1/kv/k4", "v")
-	gossiptest.Eventually(t, "what a wrote", func() error { return b.has("k4", "v") })
+	gossiptest.Eventually(t, "what a wrote", func() error { return b.checkValue("k4", "v") })
 }
 
-func TestWatchElsewhere(t *testing.T) {
+func TestWatchAcrossDaemons(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
-	b := launch(t, "b", "-join", a.gossip)
-	together(t, []*proc{a, b})
+	a := startDaemon(t, "a")
+	b := startDaemon(t, "b", "-join", a.gossip)
+	waitForMembers(t, []*process{a, b})
 	a.put("before", "1")
-	gossiptest.Eventually(t, "a PUT", func() error { return b.has("before", "1") })
+	gossiptest.Eventually(t, "a PUT", func() error { return b.checkValue("before", "1") })
 	base := "http://" + b.http
 	c := openStream(t, base, "", "")
 	c.want("set before=1")
@@ -235,7 +235,7 @@ func TestWatchElsewhere(t *testing.T) {
 		t.Errorf("event %v of %s", e, e.Node)
 	}
 	t.Logf("a PUT at a is an event at b after %v", time.Since(begin).Round(time.Millisecond))
-	a.must("DELETE", "/v1/kv/before", nil)
+	a.mustDo("DELETE", "/v1/kv/before", nil)
 	c.want("delete before=")
 
 	// The client goes away for a while and comes back.
@@ -243,7 +243,7 @@ func TestWatchElsewhere(t *testing.T) {
 	for i := range 200 {
 		a.put(fmt.Sprint("away", i), fmt.Sprint(i))
 	}
-	gossiptest.Eventually(t, "the last PUT", func() error { return b.has("away199", "199") })
+	gossiptest.Eventually(t, "the last PUT", func() error { return b.checkValue("away199", "199") })
 	c = openStream(t, base, "", c.id)
 	for i := range 200 {
 		c.want(fmt.Sprintf("set away%d=%d", i, i))
@@ -254,7 +254,7 @@ func TestWatchElsewhere(t *testing.T) {
 	a.put("down", "3")
 	b.args = []string{"-join", a.gossip}
 	b.start()
-	gossiptest.Eventually(t, "catching up", func() error { return b.has("down", "3") })
+	gossiptest.Eventually(t, "catching up", func() error { return b.checkValue("down", "3") })
 	c = openStream(t, base, "d", c.id)
 	c.want("reset =", "set down=3")
 }
@@ -263,7 +263,7 @@ func TestWatchElsewhere(t *testing.T) {
 // not read.
 func TestSignalEndsStreams(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	idle := openStream(t, "http://"+a.http, "none", "")
 	value := strings.Repeat("x", maxValue)
 	for i := range 40 {
@@ -289,10 +289,10 @@ func TestSignalEndsStreams(t *testing.T) {
 
 func TestSignals(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
-		b := launch(t, "b", "-join", a.gossip)
-		together(t, []*proc{a, b})
+		b := startDaemon(t, "b", "-join", a.gossip)
+		waitForMembers(t, []*process{a, b})
 		key := "written just before " + sig.String()
 		b.put(key, "v")
 		code, took := b.terminate(sig)
@@ -300,7 +300,7 @@ func TestSignals(t *testing.T) {
 			t.Errorf("%v: exit %d", sig, code)
 		}
 		t.Logf("%v: exit %d after %v", sig, code, took.Round(time.Millisecond))
-		gossiptest.Eventually(t, "the write before the signal", func() error { return a.has(key, "v") })
+		gossiptest.Eventually(t, "the write before the signal", func() error { return a.checkValue(key, "v") })
 		gossiptest.Eventually(t, "the goodbye", func() error {
 			if n := a.status().Peers; n != 0 {
 				return fmt.Errorf("a still sees %d peers", n)
@@ -316,7 +316,7 @@ func TestSignals(t *testing.T) {
 	}
 	defer conn.Close()
 	fmt.Fprint(conn, "PUT /v1/kv/slow HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc")
-	a.must("GET", "/healthz", nil)
+	a.mustDo("GET", "/healthz", nil)
 	code, took := a.terminate(syscall.SIGTERM)
 	if code != 0 {
 		t.Errorf("SIGTERM with a request under way: exit %d", code)
@@ -327,8 +327,8 @@ func TestSignals(t *testing.T) {
 // A daemon whose seed has another key ends with an error if it has keys that are gone then.
 func TestSignalLosesKeys(t *testing.T) {
 	t.Parallel()
-	other := launch(t, "a", "-key", strings.Repeat("0f", 16))
-	a := launch(t, "b", "-join", other.gossip)
+	other := startDaemon(t, "a", "-key", strings.Repeat("0f", 16))
+	a := startDaemon(t, "b", "-join", other.gossip)
 	a.put("k", "v")
 	gossiptest.Eventually(t, "its seed was tried", func() error {
 		_, body, err := a.do("GET", "/readyz", nil)
@@ -342,9 +342,9 @@ func TestSignalLosesKeys(t *testing.T) {
 	}
 }
 
-func TestBadStart(t *testing.T) {
+func TestStartupErrors(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	udp, err := net.ListenPacket("udp", ownHost()+":0")
 	if err != nil {
 		t.Fatal(err)

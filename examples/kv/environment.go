@@ -34,7 +34,7 @@ func unquote(s string) string {
 func parseToken(value string) (string, error) {
 	// A shell drops the NUL bytes of UTF-16, which leaves ASCII after the byte order mark.
 	value = strings.TrimPrefix(strings.TrimPrefix(value, "\xff\xfe"), "\xfe\xff")
-	file := textfile.File{Name: tokenVar, Data: []byte(value)}
+	file := textfile.File{Name: envToken, Data: []byte(value)}
 	lines, err := file.Lines()
 	if err != nil {
 		return "", err
@@ -42,7 +42,7 @@ func parseToken(value string) (string, error) {
 	if len(lines) == 0 {
 		token, ok := hashToken(trim(value))
 		if !ok && trim(value) != "" {
-			return "", fmt.Errorf("%s: found only a comment, want a token", tokenVar)
+			return "", fmt.Errorf("%s: found only a comment, want a token", envToken)
 		}
 		return token, nil
 	}

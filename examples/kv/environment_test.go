@@ -24,8 +24,8 @@ func TestParseToken(t *testing.T) {
 
 func TestGetenv(t *testing.T) {
 	for _, value := range []string{"my ca.pem", "\ufeffmy ca.pem\r\n", ` "my ca.pem" `} {
-		t.Setenv(caVar, value)
-		if got := getenv(caVar); got != "my ca.pem" {
+		t.Setenv(envCA, value)
+		if got := getenv(envCA); got != "my ca.pem" {
 			t.Errorf("getenv with %q = %q, want my ca.pem", value, got)
 		}
 	}

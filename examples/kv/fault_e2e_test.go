@@ -18,17 +18,17 @@ import (
 // end all five have every write, including those that the victims had sent.
 func TestFaultsUnderLoad(t *testing.T) {
 	t.Parallel()
-	others, killed, stopped := five(t)
+	others, killed, stopped := startFive(t)
 	procs := append(slices.Clone(others), killed, stopped)
-	want := load(t, procs[3:], "fault/", sized(10, 50))
-	everywhere(t, "what the victims wrote", others, func(p *proc) error { return p.hasAll("fault/", want) })
+	want := putKeys(t, procs[3:], "fault/", sized(10, 50))
+	eventuallyAll(t, "what the victims wrote", others, func(p *process) error { return p.checkKeys("fault/", want) })
 
-	w := keepWriting(others)
-	gossiptest.Eventually(t, "the keys are written twice", func() bool { return w.size() >= 2*len(others)*faultKeys*faultBytes })
+	w := startWriters(others)
+	gossiptest.Eventually(t, "the keys are written twice", func() bool { return w.size() >= 2*len(others)*hotKeys*valueSize })
 	heap, size := w.heap(), w.size()
 	killed.kill()
-	stopped.stop()
-	gossiptest.Eventually(t, "much is written", func() bool { return w.size()-size >= muchWritten })
+	stopped.suspend()
+	gossiptest.Eventually(t, "much is written", func() bool { return w.size()-size >= bytesDuringFault })
 	gossiptest.Eventually(t, "the writes are not held for the victims", func() error {
 		// Each daemon writes a third, and would hold at least that. What is not held is soon small beside it.
 		if written, grown := w.size()-size, w.heap()-heap; grown > float64(written)/6 {
@@ -39,37 +39,37 @@ func TestFaultsUnderLoad(t *testing.T) {
 	for _, writer := range others {
 		key := "during the fault/" + writer.name
 		writer.put(key, "v")
-		everywhere(t, key, others, func(p *proc) error { return p.has(key, "v") })
+		eventuallyAll(t, key, others, func(p *process) error { return p.checkValue(key, "v") })
 	}
 	killed.start()
 	stopped.resume()
 	maps.Copy(want, w.stop(t))
 
-	gossiptest.Eventually(t, "equal state", func() error { return same(procs) })
-	everywhere(t, "all that was written", procs, func(p *proc) error { return p.hasAll("fault/", want) })
-	together(t, procs)
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
+	eventuallyAll(t, "all that was written", procs, func(p *process) error { return p.checkKeys("fault/", want) })
+	waitForMembers(t, procs)
 }
 
-// five starts a cluster of five daemons: three that stay healthy, and two victims.
-func five(t *testing.T) (others []*proc, d, e *proc) {
+// startFive starts a cluster of five daemons: three that stay healthy, and two victims.
+func startFive(t *testing.T) (others []*process, d, e *process) {
 	t.Helper()
-	others = three(t)
-	d = launch(t, "d", "-join", others[0].gossip)
-	e = launch(t, "e", "-join", others[0].gossip)
-	together(t, append(slices.Clone(others), d, e))
+	others = startThree(t)
+	d = startDaemon(t, "d", "-join", others[0].gossip)
+	e = startDaemon(t, "e", "-join", others[0].gossip)
+	waitForMembers(t, append(slices.Clone(others), d, e))
 	return others, d, e
 }
 
 const (
-	faultPace   = 20 * time.Millisecond // between two writes at one daemon
-	faultKeys   = 20                    // that are overwritten again and again
-	faultBytes  = 32 << 10              // of a value
-	muchWritten = 12 << 20              // bytes
+	writeInterval    = 20 * time.Millisecond // between two writes at one daemon
+	hotKeys          = 20                    // that are overwritten again and again
+	valueSize        = 32 << 10              // of a value
+	bytesDuringFault = 12 << 20              // bytes
 )
 
 // writers write to daemons until they are stopped.
 type writers struct {
-	procs []*proc
+	procs []*process
 	done  chan struct{}
 	loops sync.WaitGroup
 
@@ -79,12 +79,12 @@ type writers struct {
 	err     error
 }
 
-// keepWriting writes at each daemon: to the same few keys, and now and then to a new one.
-func keepWriting(procs []*proc) *writers {
+// startWriters writes at each daemon: to the same few keys, and now and then to a new one.
+func startWriters(procs []*process) *writers {
 	w := &writers{procs: procs, done: make(chan struct{}), written: map[string]string{}}
 	for _, p := range procs {
 		w.loops.Go(func() {
-			tick := time.NewTicker(faultPace)
+			tick := time.NewTicker(writeInterval)
 			defer tick.Stop()
 			for i := 0; ; i++ {
 				select {
@@ -92,7 +92,7 @@ func keepWriting(procs []*proc) *writers {
 				case <-w.done:
 					return
 				}
-				key, value := fmt.Sprint("fault/", p.name, "/", i%faultKeys), fmt.Sprint(i, strings.Repeat(".", faultBytes))
+				key, value := fmt.Sprint("fault/", p.name, "/", i%hotKeys), fmt.Sprint(i, strings.Repeat(".", valueSize))
 				if i%5 == 0 {
 					key, value = fmt.Sprint("fault/", p.name, "/once/", i), "v"
 				}
@@ -103,12 +103,12 @@ func keepWriting(procs []*proc) *writers {
 	return w
 }
 
-func (w *writers) put(p *proc, key, value string) {
+func (w *writers) put(p *process, key, value string) {
 	code, body, err := p.do("PUT", "/v1/kv/"+url.PathEscape(key), []byte(value))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil || code != 204 {
-		w.err = fmt.Errorf("%s: PUT %s = %d %s", p.name, key, code, reason(err, body))
+		w.err = fmt.Errorf("%s: PUT %s = %d %s", p.name, key, code, errorOrBody(err, body))
 		return
 	}
 	w.written[key] = value

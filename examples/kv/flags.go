@@ -24,8 +24,8 @@ const maxName = 128
 // defaultHTTP is where a daemon serves, and where commands expect one.
 const defaultHTTP = "127.0.0.1:" + defaultHTTPPort
 
-// defaultJoinWait is how long a daemon waits for its seeds before it serves alone.
-const defaultJoinWait = 5 * time.Second
+// defaultJoinTimeout is how long a daemon waits for its seeds before it serves alone.
+const defaultJoinTimeout = 5 * time.Second
 
 // How long a stream without events may be silent.
 const (
@@ -36,43 +36,43 @@ const (
 
 // How long a failed daemon counts as a member, and how often daemons report.
 const (
-	defaultRemove = 10 * time.Minute
-	minRemove     = time.Second
-	defaultReport = 10 * time.Second
-	minReport     = 100 * time.Millisecond
+	defaultRemoveAfter    = 10 * time.Minute
+	minRemoveAfter        = time.Second
+	defaultReportInterval = 10 * time.Second
+	minReportInterval     = 100 * time.Millisecond
 )
 
 // options are the command line, checked.
 type options struct {
-	name      string
-	bind      string
-	advertise string
-	http      string
-	hosts     []string // allowed in requests, in canonical form; empty allows all
-	join      []string
-	joinWait  time.Duration
-	cluster   string
-	keys      [][]byte // that encrypt gossip; none: plain
-	keyFile   string   // where they are instead
-	tls       tlsFiles
-	access    string // file that says who may use the HTTP API; empty: everybody
-	flow      gossip.FlowControl
-	heartbeat time.Duration
-	remove    time.Duration
-	report    time.Duration
-	maxKeys   int
-	maxBytes  int64
-	data      string
-	restore   string
-	imported  string
-	timeout   time.Duration // for -import
-	json      bool          // for -import
-	leaveWait time.Duration
-	refill    bool
-	sync      gossip.Sync
-	level     slog.Level
-	version   bool     // print it, and nothing else
-	warnings  []string // about flags that are accepted but probably mistaken
+	name           string
+	bind           string
+	advertise      string
+	http           string
+	hosts          []string // allowed in requests, in canonical form; empty allows all
+	join           []string
+	joinTimeout    time.Duration
+	cluster        string
+	keys           [][]byte // that encrypt gossip; none: plain
+	keyFile        string   // where they are instead
+	tls            tlsFiles
+	access         string // file that says who may use the HTTP API; empty: everybody
+	flow           gossip.FlowControl
+	heartbeat      time.Duration
+	removeAfter    time.Duration
+	reportInterval time.Duration
+	maxKeys        int
+	maxBytes       int64
+	data           string
+	restore        string
+	importFile     string
+	timeout        time.Duration // for -import
+	json           bool          // for -import
+	leaveTimeout   time.Duration
+	refill         bool
+	sync           gossip.Sync
+	level          slog.Level
+	version        bool     // print it, and nothing else
+	warnings       []string // about flags that are accepted but probably mistaken
 }
 
 // rawFlags are the flags whose text needs more than the flag package checks.
@@ -81,8 +81,8 @@ type rawFlags struct {
 	key, flow, level, sync string
 }
 
-// syncs are the values of -sync.
-var syncs = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
+// syncModes are the values of -sync.
+var syncModes = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
 
 const usageHead = `kv is a replicated key-value daemon.
 
@@ -167,8 +167,8 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
 	fs.Var(&raw.hosts, "allow-host", "comma-separated host `names` that clients may use for the HTTP API, besides localhost and IP addresses; prevents DNS rebinding; may be repeated (default: allow all names)")
 	fs.Var(&raw.join, "join", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host, and a host alone uses the port of -bind; may be repeated (default: wait to be joined)")
-	durationVar(fs, &o.joinWait, "join-timeout", defaultJoinWait, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
-	durationVar(fs, &o.leaveWait, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
+	durationVar(fs, &o.joinTimeout, "join-timeout", defaultJoinTimeout, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
+	durationVar(fs, &o.leaveTimeout, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
 	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
 	fs.StringVar(&raw.key, "key", "", "gossip encryption `key` in hex or base64: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
@@ -178,13 +178,13 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes; a file without rules denies everyone (default: allow everyone)")
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
 	durationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
-	durationVar(fs, &o.remove, "remove-after", defaultRemove, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
-	durationVar(fs, &o.report, "report-interval", defaultReport, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
+	durationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
+	durationVar(fs, &o.reportInterval, "report-interval", defaultReportInterval, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
 	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
 	fs.Var((*sizeValue)(&o.maxBytes), "max-bytes", "reject local writes once keys and values total this many `bytes`, such as 100MB or 2GiB (0 means no limit)")
 	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
 	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
-	fs.StringVar(&o.imported, "import", "", "same as the import command: write every key in this backup `file` to the running daemon at -http or "+nodeVar+", then exit")
+	fs.StringVar(&o.importFile, "import", "", "same as the import command: write every key in this backup `file` to the running daemon at -http or "+nodeVar+", then exit")
 	durationVar(fs, &o.timeout, "timeout", defaultPatience, "with -import, the maximum `time` to wait for a response")
 	fs.BoolVar(&o.json, "json", false, "with -import, print JSON")
 	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a subdirectory and fetch the keys from the other daemons (default: exit with an error)")
@@ -201,7 +201,7 @@ func usage(w io.Writer) {
 	fs.PrintDefaults()
 	io.WriteString(w, "\ncommands (run kv COMMAND -help for details):\n")
 	for _, cmd := range commands {
-		fmt.Fprintf(w, "  %-18s %s\n", cmd.name+" "+cmd.args, cmd.about)
+		fmt.Fprintf(w, "  %-18s %s\n", cmd.name+" "+cmd.args, cmd.summary)
 	}
 	io.WriteString(w, usageTail)
 }
@@ -224,7 +224,7 @@ func parseFlags(args []string) (options, error) {
 	if o.version {
 		return o, nil
 	}
-	if err := o.fillName(fs); err != nil {
+	if err := o.checkName(fs); err != nil {
 		return o, err
 	}
 	if len(o.cluster) > maxName || o.cluster == "" || !printable(o.cluster) {
@@ -239,17 +239,17 @@ func parseFlags(args []string) (options, error) {
 	if o.heartbeat < minHeartbeat || o.heartbeat > maxHeartbeat {
 		return o, fmt.Errorf("-heartbeat: want %v to %v, got %v", minHeartbeat, maxHeartbeat, o.heartbeat)
 	}
-	if o.joinWait <= 0 {
-		return o, fmt.Errorf("-join-timeout: want more than 0, got %v", o.joinWait)
+	if o.joinTimeout <= 0 {
+		return o, fmt.Errorf("-join-timeout: want more than 0, got %v", o.joinTimeout)
 	}
-	if o.leaveWait < 0 {
-		return o, fmt.Errorf("-leave-timeout: want 0 or more, got %v", o.leaveWait)
+	if o.leaveTimeout < 0 {
+		return o, fmt.Errorf("-leave-timeout: want 0 or more, got %v", o.leaveTimeout)
 	}
-	if o.remove < minRemove {
-		return o, fmt.Errorf("-remove-after: want %v or more, got %v", minRemove, o.remove)
+	if o.removeAfter < minRemoveAfter {
+		return o, fmt.Errorf("-remove-after: want %v or more, got %v", minRemoveAfter, o.removeAfter)
 	}
-	if o.report < minReport {
-		return o, fmt.Errorf("-report-interval: want %v or more, got %v", minReport, o.report)
+	if o.reportInterval < minReportInterval {
+		return o, fmt.Errorf("-report-interval: want %v or more, got %v", minReportInterval, o.reportInterval)
 	}
 	if o.maxKeys < 0 {
 		return o, fmt.Errorf("-max-keys: want 0 or more, got %d", o.maxKeys)
@@ -257,15 +257,15 @@ func parseFlags(args []string) (options, error) {
 	if o.maxBytes < 0 {
 		return o, fmt.Errorf("-max-bytes: want 0 or more, got %d", o.maxBytes)
 	}
-	if err := o.checkRole(fs); err != nil {
+	if err := o.checkMode(fs); err != nil {
 		return o, err
 	}
 	return o, o.parseRaw(raw)
 }
 
-// checkRole checks the flags whose meaning depends on whether the process is a daemon or, with
+// checkMode checks the flags whose meaning depends on whether the process is a daemon or, with
 // -import, a client. A client takes its defaults from the environment, as commands do.
-func (o *options) checkRole(fs *flag.FlagSet) error {
+func (o *options) checkMode(fs *flag.FlagSet) error {
 	if !isSet(fs, "import") {
 		for _, name := range []string{"timeout", "json"} {
 			if isSet(fs, name) {
@@ -274,7 +274,7 @@ func (o *options) checkRole(fs *flag.FlagSet) error {
 		}
 		return cmp.Or(o.tls.check(), o.parseHTTP())
 	}
-	if o.imported == "" {
+	if o.importFile == "" {
 		return errors.New("-import: needs a file name")
 	}
 	if !isSet(fs, "http") {
@@ -286,7 +286,7 @@ func (o *options) checkRole(fs *flag.FlagSet) error {
 
 // importer returns the command line of the import command that -import stands for.
 func (o *options) importer(stdout io.Writer) *caller {
-	return &caller{node: o.http, tls: o.tls, patience: o.timeout, json: o.json, args: []string{o.imported}, stdout: stdout}
+	return &caller{addr: o.http, tls: o.tls, timeout: o.timeout, json: o.json, args: []string{o.importFile}, stdout: stdout}
 }
 
 // isSet reports whether a flag is on the command line.
@@ -306,7 +306,7 @@ func (o *options) parseRaw(raw rawFlags) error {
 		}
 	}
 	var ok bool
-	if o.sync, ok = syncs[raw.sync]; !ok {
+	if o.sync, ok = syncModes[raw.sync]; !ok {
 		return fmt.Errorf("-sync: want always, interval or never, got %q", raw.sync)
 	}
 	if o.sync != gossip.SyncAlways && o.data == "" {
@@ -315,7 +315,7 @@ func (o *options) parseRaw(raw rawFlags) error {
 	if o.restore != "" && o.data == "" {
 		return errors.New("-restore: needs -data")
 	}
-	if o.imported != "" && o.data != "" {
+	if o.importFile != "" && o.data != "" {
 		return errors.New("-import: cannot be combined with -data, because it writes to a running daemon")
 	}
 	if o.refill && o.data == "" {
@@ -344,8 +344,8 @@ func (o *options) parseKey(text string) (err error) {
 	return nil
 }
 
-// fillName takes the host name when no name was given.
-func (o *options) fillName(fs *flag.FlagSet) error {
+// checkName takes the host name when no name was given.
+func (o *options) checkName(fs *flag.FlagSet) error {
 	if !isSet(fs, "name") {
 		host, err := os.Hostname()
 		if err != nil {

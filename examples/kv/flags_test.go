@@ -106,7 +106,7 @@ func TestGoodFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(o.join) != 3 || o.join[1] != "[::1]:7947" || len(o.keys) != 1 || len(o.keys[0]) != 32 || o.level != -4 || o.cluster != "kv" || o.heartbeat != 100*time.Millisecond || o.remove != time.Minute || o.report != 2*time.Second || o.flow != gossip.FlowAIMD || o.maxKeys != 5 || o.maxBytes != 5e9 {
+	if len(o.join) != 3 || o.join[1] != "[::1]:7947" || len(o.keys) != 1 || len(o.keys[0]) != 32 || o.level != -4 || o.cluster != "kv" || o.heartbeat != 100*time.Millisecond || o.removeAfter != time.Minute || o.reportInterval != 2*time.Second || o.flow != gossip.FlowAIMD || o.maxKeys != 5 || o.maxBytes != 5e9 {
 		t.Errorf("options = %+v", o)
 	}
 	host, err := os.Hostname()
@@ -137,7 +137,7 @@ func TestHelp(t *testing.T) {
 
 // -import is a client: it takes from the environment what commands do.
 func TestImportUsesEnvironment(t *testing.T) {
-	t.Setenv(caVar, "ca.pem")
+	t.Setenv(envCA, "ca.pem")
 	o, err := parseFlags([]string{"-import", "backup"})
 	if err != nil || o.tls.ca != "ca.pem" {
 		t.Errorf("-tls-ca is %q, error %v, want ca.pem", o.tls.ca, err)

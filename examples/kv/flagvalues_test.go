@@ -36,7 +36,7 @@ func TestUnitsAndListsInFlags(t *testing.T) {
 	o, err := parseFlags([]string{"-remove-after", "1d", "-join-timeout", "2d", "-leave-timeout", "3d", "-report-interval", "4d",
 		"-max-bytes", "100MB", "-key", strings.Repeat("0f", 16) + " plain,", "-allow-host", "A.example.,b:80", "-allow-host", "https://c"})
 	const day = 24 * time.Hour
-	if err != nil || o.remove != day || o.joinWait != 2*day || o.leaveWait != 3*day || o.report != 4*day || o.maxBytes != 1e8 ||
+	if err != nil || o.removeAfter != day || o.joinTimeout != 2*day || o.leaveTimeout != 3*day || o.reportInterval != 4*day || o.maxBytes != 1e8 ||
 		len(o.keys) != 2 || !slices.Equal(o.hosts, []string{"a.example", "b", "c"}) || len(o.warnings) > 0 {
 		t.Errorf("options = %+v, %v", o, err)
 	}
@@ -71,7 +71,7 @@ func TestFlagWarnings(t *testing.T) {
 	}
 }
 
-func TestCommandsAsTyped(t *testing.T) {
+func TestCommandLineForms(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
 	addr := strings.TrimPrefix(base, "http://")

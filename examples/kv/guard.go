@@ -21,9 +21,9 @@ func (a *access) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		need := reader
+		need := roleRead
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			need = writer
+			need = roleWrite
 		}
 		client := credentialsOf(r)
 		have, certErr := a.roleOf(client, 0)
@@ -39,7 +39,7 @@ func (a *access) guard(next http.Handler) http.Handler {
 				}
 				return have >= need
 			})
-		case have == unknown:
+		case have == roleNone:
 			message := "a token or a client certificate is needed, and it must be listed in the daemon's -access file"
 			if certErr != nil {
 				message = "the client certificate is no longer valid: " + certErr.Error()

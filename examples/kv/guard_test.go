@@ -32,7 +32,7 @@ func TestRevocationCutsOffRequests(t *testing.T) {
 		for _, version := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%s over HTTP%d", tt.name, version), func(t *testing.T) {
 				t.Parallel()
-				a, returned := accessWith(t, "write token a", nil), make(chan struct{})
+				a, returned := openPolicy(t, "write token a", nil), make(chan struct{})
 				server := httptest.NewUnstartedServer(a.guard(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					defer close(returned)
 					rc := http.NewResponseController(w)
@@ -81,7 +81,7 @@ func TestRevocationCutsOffRequests(t *testing.T) {
 // Changes that leave a client enough of a role, and other clients' invalid lines, do not disturb it.
 func TestReloadSparesOtherRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := accessWith(t, "write token a\nread token b", nil)
+		a := openPolicy(t, "write token a\nread token b", nil)
 		r := httptest.NewRequest(http.MethodGet, "/v1/watch", http.NoBody)
 		r.Header.Set("Authorization", "Bearer a")
 		w := httptest.NewRecorder()

@@ -13,21 +13,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-func TestStrangers(t *testing.T) {
+func TestForeignDaemonsCannotJoin(t *testing.T) {
 	t.Parallel()
 	key := []string{"-key", strings.Repeat("0a", 16)}
-	a := launch(t, "a", key...)
-	b := launch(t, "b", append(key, "-join", a.gossip)...)
-	strangers := []*proc{
-		launch(t, "other-cluster", append(key, "-join", a.gossip, "-cluster", "other")...),
-		launch(t, "other-key", "-join", a.gossip, "-key", strings.Repeat("0b", 16)),
-		launch(t, "no-key", "-join", a.gossip),
+	a := startDaemon(t, "a", key...)
+	b := startDaemon(t, "b", append(key, "-join", a.gossip)...)
+	strangers := []*process{
+		startDaemon(t, "other-cluster", append(key, "-join", a.gossip, "-cluster", "other")...),
+		startDaemon(t, "other-key", "-join", a.gossip, "-key", strings.Repeat("0b", 16)),
+		startDaemon(t, "no-key", "-join", a.gossip),
 	}
-	together(t, []*proc{a, b})
+	waitForMembers(t, []*process{a, b})
 	for _, p := range append(strangers, a) {
 		p.put("of "+p.name, "secret")
 	}
-	gossiptest.Eventually(t, "a PUT between equals", func() error { return b.has("of a", "secret") })
+	gossiptest.Eventually(t, "a PUT between equals", func() error { return b.checkValue("of a", "secret") })
 	// Absence has no event to wait for: watch for some rounds.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // pace of looking for what must not happen
 		for _, p := range strangers {
@@ -35,8 +35,8 @@ func TestStrangers(t *testing.T) {
 			if s := p.status(); len(s.Vector) != 1 || s.Peers != 0 || s.Spaces[space].Keys != 1 {
 				t.Fatalf("%s knows of others: %+v", p.name, s)
 			}
-			for _, q := range []*proc{a, b} {
-				if err := q.has("of "+p.name, ""); err != nil {
+			for _, q := range []*process{a, b} {
+				if err := q.checkValue("of "+p.name, ""); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -47,41 +47,41 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-func TestTooLarge(t *testing.T) {
+func TestValueSizeLimit(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
-	b := launch(t, "b", "-join", a.gossip)
+	a := startDaemon(t, "a")
+	b := startDaemon(t, "b", "-join", a.gossip)
 	limit := string(bytes.Repeat([]byte{'x'}, maxValue))
 	if code, body, err := a.do("PUT", "/v1/kv/big", []byte(limit+"x")); err != nil || code != 413 {
 		t.Errorf("a value of %d bytes: %d %q %v, want 413", len(limit)+1, code, body, err)
 	}
 	a.put("big", limit)
 	a.put("small", "next")
-	gossiptest.Eventually(t, "the next PUT", func() error { return b.has("small", "next") })
-	gossiptest.Eventually(t, "a value at the limit", func() error { return b.has("big", limit) })
+	gossiptest.Eventually(t, "the next PUT", func() error { return b.checkValue("small", "next") })
+	gossiptest.Eventually(t, "a value at the limit", func() error { return b.checkValue("big", limit) })
 }
 
-// TestGarbage sends bytes that mean nothing to the gossip ports.
-func TestGarbage(t *testing.T) {
+// TestGarbageOnGossipPort sends bytes that mean nothing to the gossip ports.
+func TestGarbageOnGossipPort(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-log-level", "error")
-	b := launch(t, "b", "-join", a.gossip)
-	together(t, []*proc{a, b})
+	a := startDaemon(t, "a", "-log-level", "error")
+	b := startDaemon(t, "b", "-join", a.gossip)
+	waitForMembers(t, []*process{a, b})
 	b.put("before", "1")
-	gossiptest.Eventually(t, "a PUT", func() error { return a.has("before", "1") })
-	gossiptest.Eventually(t, "equal state", func() error { return same([]*proc{a, b}) })
-	before, counted := a.status(), a.garbage()
+	gossiptest.Eventually(t, "a PUT", func() error { return a.checkValue("before", "1") })
+	gossiptest.Eventually(t, "equal state", func() error { return checkConverged([]*process{a, b}) })
+	before, counted := a.status(), a.garbageCount()
 
 	noise := make([]byte, 1400)
 	for i := range 200 {
 		rand.Read(noise)
-		send(t, "udp", a.gossip, noise[:1+i*7])
+		sendRaw(t, "udp", a.gossip, noise[:1+i*7])
 		if i%10 == 0 {
-			send(t, "tcp", a.gossip, noise[:1+i*7])
+			sendRaw(t, "tcp", a.gossip, noise[:1+i*7])
 		}
 	}
 	gossiptest.Eventually(t, "counting garbage", func() error {
-		if n := a.garbage(); n <= counted {
+		if n := a.garbageCount(); n <= counted {
 			return fmt.Errorf("%v, as before", n)
 		}
 		return nil
@@ -89,12 +89,12 @@ func TestGarbage(t *testing.T) {
 	if after := a.status(); !reflect.DeepEqual(after, before) {
 		t.Errorf("status changed from %+v to %+v", before, after)
 	}
-	t.Logf("counted garbage went from %v to %v", counted, a.garbage())
+	t.Logf("counted garbage went from %v to %v", counted, a.garbageCount())
 	b.put("after", "2")
-	gossiptest.Eventually(t, "a PUT afterwards", func() error { return a.has("after", "2") })
+	gossiptest.Eventually(t, "a PUT afterwards", func() error { return a.checkValue("after", "2") })
 }
 
-func send(t *testing.T, network, addr string, b []byte) {
+func sendRaw(t *testing.T, network, addr string, b []byte) {
 	t.Helper()
 	conn, err := net.DialTimeout(network, addr, gossiptest.Timeout)
 	if err != nil {
@@ -105,8 +105,8 @@ func send(t *testing.T, network, addr string, b []byte) {
 	conn.Write(b) // the other side may hang up on the first byte: fine
 }
 
-// garbage returns how much has arrived that was no message.
-func (p *proc) garbage() float64 {
+// garbageCount returns how much has arrived that was no message.
+func (p *process) garbageCount() float64 {
 	p.t.Helper()
 	return p.metric("scuttlebutt_transport_total{", `counter="reject_`) +
 		p.metric("scuttlebutt_dropped_total{", `reason="malformed"`)

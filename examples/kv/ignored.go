@@ -19,9 +19,9 @@ const (
 	maxWarnings   = 16
 )
 
-// ignoredInput warns about parts of requests that have no effect. Such requests stay accepted,
+// inputWarner warns about parts of requests that have no effect. Such requests stay accepted,
 // because existing clients may send them. It is safe for concurrent use.
-type ignoredInput struct {
+type inputWarner struct {
 	log *slog.Logger
 
 	mu     sync.Mutex
@@ -33,54 +33,54 @@ type ignoredInput struct {
 type warning struct{ message, route, name string }
 
 // checkQuery warns about query parameters that are malformed, repeated, or not among known.
-func (g *ignoredInput) checkQuery(r *http.Request, route string, known ...string) {
+func (iw *inputWarner) checkQuery(r *http.Request, route string, known ...string) {
 	if r.URL.RawQuery == "" {
 		return
 	}
 	route = r.Method + " " + route
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		g.warn(r, warning{"a request has a malformed query string", route, ""})
+		iw.warn(r, warning{"a request has a malformed query string", route, ""})
 	}
 	names := slices.Sorted(maps.Keys(query))
 	for _, name := range names[:min(len(names), maxWarnings)] {
 		switch {
 		case !slices.Contains(known, name):
-			g.warn(r, warning{"ignoring an unknown query parameter", route, name})
+			iw.warn(r, warning{"ignoring an unknown query parameter", route, name})
 		case len(query[name]) > 1:
-			g.warn(r, warning{"a request repeats a query parameter", route, name})
+			iw.warn(r, warning{"a request repeats a query parameter", route, name})
 		}
 	}
 }
 
 // checkEncoding warns about a value that has a Content-Encoding. Decoding it would change the bytes
 // that existing clients read back, and make them depend on the version of the daemon.
-func (g *ignoredInput) checkEncoding(r *http.Request, route string) {
+func (iw *inputWarner) checkEncoding(r *http.Request, route string) {
 	for _, name := range splitList(strings.Join(r.Header.Values("Content-Encoding"), ",")) {
 		if name != "" && !strings.EqualFold(name, "identity") {
-			g.warn(r, warning{"ignoring Content-Encoding: the value is stored as sent, and readers get the encoded bytes", r.Method + " " + route, name})
+			iw.warn(r, warning{"ignoring Content-Encoding: the value is stored as sent, and readers get the encoded bytes", r.Method + " " + route, name})
 			return
 		}
 	}
 }
 
-func (g *ignoredInput) warn(r *http.Request, w warning) {
+func (iw *inputWarner) warn(r *http.Request, w warning) {
 	w.route, w.name = fmt.Sprintf("%.64s", w.route), fmt.Sprintf("%.64s", w.name)
-	if g.admit(w) {
-		g.log.Warn(w.message, "name", w.name, "route", w.route, "client", r.RemoteAddr)
+	if iw.admit(w) {
+		iw.log.Warn(w.message, "name", w.name, "route", w.route, "client", r.RemoteAddr)
 	}
 }
 
 // admit reports whether the rate limit allows w to be logged.
-func (g *ignoredInput) admit(w warning) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if now := time.Now(); now.Sub(g.since) >= warningPeriod {
-		g.since, g.logged = now, map[warning]bool{}
+func (iw *inputWarner) admit(w warning) bool {
+	iw.mu.Lock()
+	defer iw.mu.Unlock()
+	if now := time.Now(); now.Sub(iw.since) >= warningPeriod {
+		iw.since, iw.logged = now, map[warning]bool{}
 	}
-	if g.logged[w] || len(g.logged) >= maxWarnings {
+	if iw.logged[w] || len(iw.logged) >= maxWarnings {
 		return false
 	}
-	g.logged[w] = true
+	iw.logged[w] = true
 	return true
 }

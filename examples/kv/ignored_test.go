@@ -48,7 +48,7 @@ func TestIgnoredInputIsLogged(t *testing.T) {
 func TestWarningsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log logBuffer
-		g := ignoredInput{log: slog.New(slog.NewTextHandler(&log, nil))}
+		g := inputWarner{log: slog.New(slog.NewTextHandler(&log, nil))}
 		for period := range 2 {
 			for i := range 1000 {
 				g.checkQuery(httptest.NewRequest("GET", fmt.Sprintf("/?%d%s", i, strings.Repeat("x", 1000)), nil), "/")

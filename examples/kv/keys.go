@@ -20,8 +20,8 @@ const keyRoute = "/v1/kv/{key}"
 // keyParameters are the query parameters of keyRoute, by method.
 var keyParameters = map[string][]string{http.MethodPut: {"ttl", "confirm"}, http.MethodDelete: {"confirm"}}
 
-func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
-	a.ignored.checkQuery(r, keyRoute, keyParameters[r.Method]...)
+func (a *handler) serveKey(w http.ResponseWriter, r *http.Request, escaped string) {
+	a.warner.checkQuery(r, keyRoute, keyParameters[r.Method]...)
 	key, err := url.PathUnescape(escaped)
 	switch {
 	case err != nil:
@@ -31,28 +31,28 @@ func (a *api) key(w http.ResponseWriter, r *http.Request, escaped string) {
 		fail(w, http.StatusBadRequest, "a key must be 1 to 1024 bytes long, got "+strconv.Itoa(len(key)))
 		return
 	}
-	on, err := conditionsOf(r)
+	conds, err := parseConditions(r)
 	if err != nil {
 		fail(w, http.StatusBadRequest, err.Error())
 		return
 	}
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		a.get(w, r, key, on)
+		a.get(w, r, key, conds)
 	case http.MethodPut:
-		a.put(w, r, key, on)
+		a.put(w, r, key, conds)
 	case http.MethodDelete:
-		a.delete(w, r, key, on)
+		a.delete(w, r, key, conds)
 	default:
 		w.Header().Set("Allow", "GET, HEAD, PUT, DELETE")
 		fail(w, http.StatusMethodNotAllowed, "method not allowed: use GET, PUT, or DELETE")
 	}
 }
 
-func (a *api) get(w http.ResponseWriter, r *http.Request, key string, on conditions) {
+func (a *handler) get(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
 	value, expires, ok := a.keys.GetWithExpiry(key)
 	if !ok {
-		if !a.caughtUp(w, r) {
+		if !a.awaitCatchUp(w, r) {
 			return
 		}
 		value, expires, ok = a.keys.GetWithExpiry(key)
@@ -61,72 +61,72 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, key string, on conditi
 		fail(w, http.StatusNotFound, errAbsent.Error())
 		return
 	}
-	if !a.bodies.take(int64(len(value))) {
-		failFor(w, busyRetry, manyBodies)
+	if !a.valueBytes.tryAcquire(int64(len(value))) {
+		writeUnavailable(w, busyRetry, tooManyBytes)
 		return
 	}
-	defer a.bodies.give(int64(len(value)))
-	h := w.Header()
-	h.Set("ETag", tagOf(value))
-	h.Set("Cache-Control", "no-cache") // it may be kept, but must be asked for again
+	defer a.valueBytes.release(int64(len(value)))
+	header := w.Header()
+	header.Set("ETag", etagOf(value))
+	header.Set("Cache-Control", "no-cache") // it may be kept, but must be asked for again
 	if !expires.IsZero() {
 		left := time.Until(expires) + time.Millisecond - 1 // rounded up
-		h.Set("X-TTL", max(left, minTTL).Truncate(time.Millisecond).String())
+		header.Set("X-TTL", max(left, minTTL).Truncate(time.Millisecond).String())
 	}
-	switch on.check(value, ok) {
+	switch conds.check(value, ok) {
 	case http.StatusNotModified:
 		w.WriteHeader(http.StatusNotModified)
 	case http.StatusPreconditionFailed:
 		fail(w, http.StatusPreconditionFailed, errCondition.Error())
 	default:
-		h.Set("Content-Type", "application/octet-stream")
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Content-Length", strconv.Itoa(len(value)))
+		header.Set("Content-Type", "application/octet-stream")
+		header.Set("X-Content-Type-Options", "nosniff")
+		header.Set("Content-Length", strconv.Itoa(len(value)))
 		w.Write(value)
 	}
 }
 
-func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditions) {
+func (a *handler) put(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
 	if r.Header.Get("Content-Range") != "" {
 		fail(w, http.StatusBadRequest, "Content-Range is not supported: send the whole value")
 		return
 	}
-	a.ignored.checkEncoding(r, keyRoute)
-	ttl, err := ttlOf(r)
+	a.warner.checkEncoding(r, keyRoute)
+	ttl, err := parseTTL(r)
 	if err != nil {
 		fail(w, http.StatusBadRequest, err.Error())
 		return
 	}
 	if r.ContentLength > maxValue { // refused before it is sent, if the client waits for 100 Continue
-		tooLarge(w)
+		writeTooLarge(w)
 		return
 	}
-	if on.given() && !a.caughtUp(w, r) {
+	if conds.present() && !a.awaitCatchUp(w, r) {
 		return
 	}
 	size := r.ContentLength
 	if size < 0 { // unknown
 		size = maxValue
 	}
-	if !a.bodies.take(size) {
-		failFor(w, busyRetry, manyBodies)
+	if !a.valueBytes.tryAcquire(size) {
+		writeUnavailable(w, busyRetry, tooManyBytes)
 		return
 	}
-	defer a.bodies.give(size)
+	defer a.valueBytes.release(size)
 	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue))
-	var over *http.MaxBytesError
+	var tooBig *http.MaxBytesError
 	switch {
-	case errors.As(err, &over):
-		tooLarge(w)
+	case errors.As(err, &tooBig):
+		writeTooLarge(w)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		fail(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestWait.String())
+		fail(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestTimeout.String())
 	case err != nil:
 		fail(w, http.StatusBadRequest, "the body could not be read: "+err.Error())
 	default:
-		a.write(w, r, tagOf(value), func(ctx context.Context) error {
+		a.write(w, r, etagOf(value), func(ctx context.Context) error {
 			switch {
-			case on.given():
-				return on.write(a.keys, key, func(unchanged func([]byte, bool) error) error {
+			case conds.present():
+				return conds.write(a.keys, key, func(unchanged func([]byte, bool) error) error {
 					return a.keys.SetIf(ctx, key, value, ttl, unchanged)
 				})
 			case ttl > 0:
@@ -138,24 +138,24 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, key string, on conditi
 	}
 }
 
-func (a *api) delete(w http.ResponseWriter, r *http.Request, key string, on conditions) {
+func (a *handler) delete(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
 	// Deleting an absent key writes nothing, so the key would appear once the daemon catches up.
-	if _, ok := a.keys.Get(key); (!ok || on.given()) && !a.caughtUp(w, r) {
+	if _, ok := a.keys.Get(key); (!ok || conds.present()) && !a.awaitCatchUp(w, r) {
 		return
 	}
 	a.write(w, r, "", func(ctx context.Context) error {
-		if !on.given() {
+		if !conds.present() {
 			return a.keys.Delete(ctx, key)
 		}
-		return on.write(a.keys, key, func(unchanged func([]byte, bool) error) error {
+		return conds.write(a.keys, key, func(unchanged func([]byte, bool) error) error {
 			return a.keys.DeleteIf(ctx, key, unchanged)
 		})
 	})
 }
 
-// ttlOf returns how long the value of a request is to live, 0 for ever.
-func ttlOf(r *http.Request) (time.Duration, error) {
-	query, err := parameters(r, "ttl")
+// parseTTL returns how long the value of a request is to live, 0 for ever.
+func parseTTL(r *http.Request) (time.Duration, error) {
+	query, err := parseQuery(r, "ttl")
 	if err != nil || !query.Has("ttl") {
 		return 0, err
 	}
@@ -168,13 +168,13 @@ func ttlOf(r *http.Request) (time.Duration, error) {
 
 // write does a write and answers with what came of it; tag is that of the new value, if
 // there is one.
-func (a *api) write(w http.ResponseWriter, r *http.Request, tag string, f func(context.Context) error) {
-	copies, err := copiesOf(r)
+func (a *handler) write(w http.ResponseWriter, r *http.Request, tag string, f func(context.Context) error) {
+	copies, err := parseConfirm(r)
 	if err != nil {
 		fail(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), a.patience)
+	ctx, cancel := context.WithTimeout(r.Context(), a.writeTimeout)
 	defer cancel()
 	switch err := f(ctx); {
 	case err == nil:
@@ -188,22 +188,22 @@ func (a *api) write(w http.ResponseWriter, r *http.Request, tag string, f func(c
 	case errors.Is(err, errCondition):
 		fail(w, http.StatusPreconditionFailed, err.Error())
 	case errors.Is(err, gossip.ErrClock):
-		a.clock.warn(a.log, "rejecting writes because the clock is too far ahead", "err", err)
-		failFor(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
+		a.clockLog.warn(a.log, "rejecting writes because the clock is too far ahead", "err", err)
+		writeUnavailable(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
 	case errors.Is(err, gossip.ErrTooLarge):
 		fail(w, http.StatusRequestEntityTooLarge, "the key and value together exceed the maximum update size")
 	case errors.Is(err, gossip.ErrQuota):
 		fail(w, http.StatusInsufficientStorage, err.Error()+"; delete keys, or raise -max-keys or -max-bytes")
 	case errors.Is(err, gossip.ErrStore):
-		failFor(w, writeRetry, err.Error())
+		writeUnavailable(w, writeRetry, err.Error())
 	case errors.Is(err, gossip.ErrNotDurable):
 		fail(w, http.StatusInternalServerError, "written, but a crash of this daemon may lose it: "+err.Error())
 	case errors.Is(err, gossip.ErrClosed):
 		fail(w, http.StatusServiceUnavailable, "the daemon is shutting down")
 	case errors.Is(err, gossip.ErrJoining):
-		failFor(w, writeRetry, "the daemon is still joining the cluster; retry later")
+		writeUnavailable(w, writeRetry, "the daemon is still joining the cluster; retry later")
 	case errors.Is(err, gossip.ErrThrottled):
-		failFor(w, writeRetry, "the write was throttled because replication cannot keep up; retry later")
+		writeUnavailable(w, writeRetry, "the write was throttled because replication cannot keep up; retry later")
 	case ctx.Err() != nil:
 		fail(w, http.StatusServiceUnavailable, "the request was canceled or timed out")
 	default:
@@ -211,6 +211,6 @@ func (a *api) write(w http.ResponseWriter, r *http.Request, tag string, f func(c
 	}
 }
 
-func tooLarge(w http.ResponseWriter) {
+func writeTooLarge(w http.ResponseWriter) {
 	fail(w, http.StatusRequestEntityTooLarge, "a value must be at most 524288 bytes long")
 }

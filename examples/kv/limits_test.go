@@ -33,11 +33,11 @@ func wantRefusal(t *testing.T, method, url string, body []byte, text string) {
 // Values under way take a bounded amount of memory, and give it back.
 func TestTooManyValues(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	if code, _, _ := call(t, "PUT", base+"/v1/kv/eleven", make([]byte, 11)); code != 204 {
 		t.Fatal(code)
 	}
-	if !a.bodies.take(maxBodies - 10) {
+	if !a.valueBytes.tryAcquire(maxBytesInFlight - 10) {
 		t.Fatal("no room at first")
 	}
 	for range 3 {
@@ -47,20 +47,20 @@ func TestTooManyValues(t *testing.T) {
 		wantRefusal(t, "PUT", base+"/v1/kv/large", make([]byte, 11), "268435456 bytes")
 		wantRefusal(t, "GET", base+"/v1/kv/eleven", nil, "268435456 bytes")
 	}
-	a.bodies.give(maxBodies - 10)
-	if code, _, _ := call(t, "PUT", base+"/v1/kv/large", make([]byte, maxValue)); code != 204 || a.bodies.taken.Load() != 0 {
-		t.Errorf("with room again = %d, %d bytes are left", code, a.bodies.taken.Load())
+	a.valueBytes.release(maxBytesInFlight - 10)
+	if code, _, _ := call(t, "PUT", base+"/v1/kv/large", make([]byte, maxValue)); code != 204 || a.valueBytes.used.Load() != 0 {
+		t.Errorf("with room again = %d, %d bytes are left", code, a.valueBytes.used.Load())
 	}
 }
 
 func TestTooManyLists(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
-	if !a.lists.take(maxLists) {
+	base, a := serveWith(t, func(*handler, *http.Server) {})
+	if !a.lists.tryAcquire(maxLists) {
 		t.Fatal("no room at first")
 	}
 	wantRefusal(t, "GET", base+"/v1/kv", nil, "at most 256")
-	a.lists.give(1)
+	a.lists.release(1)
 	for range 3 {
 		if code, _, _ := call(t, "GET", base+"/v1/kv", nil); code != 200 {
 			t.Errorf("with room for one = %d", code)
@@ -69,7 +69,7 @@ func TestTooManyLists(t *testing.T) {
 }
 
 // A list is sent as it is made: of its values one at a time is in memory.
-func TestListIsNotGathered(t *testing.T) {
+func TestListIsStreamed(t *testing.T) {
 	w := httptest.NewRecorder()
 	n := 0
 	writeList(w, func(yield func(string, []byte) bool) {
@@ -114,7 +114,7 @@ func TestTooLargeRequests(t *testing.T) {
 // A body that does not come in time is refused, and does not hold its memory any longer.
 func TestSlowBody(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(_ *api, s *http.Server) {
+	base, a := serveWith(t, func(_ *handler, s *http.Server) {
 		s.ReadHeaderTimeout, s.ReadTimeout = gossiptest.Timeout, 50*time.Millisecond
 	})
 	conn, err := net.Dial("tcp", strings.TrimPrefix(base, "http://"))
@@ -133,7 +133,7 @@ func TestSlowBody(t *testing.T) {
 		t.Errorf("a slow body = %d %s, %v; want 408 and 30s", resp.StatusCode, body, err)
 	}
 	gossiptest.Eventually(t, "its memory is free", func() error {
-		if n := a.bodies.taken.Load(); n != 0 {
+		if n := a.valueBytes.used.Load(); n != 0 {
 			return fmt.Errorf("%d bytes", n)
 		}
 		return nil
@@ -143,8 +143,8 @@ func TestSlowBody(t *testing.T) {
 // A connection on which no request comes to an end is closed.
 func TestSlowHeader(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
-	deadline := time.Now().Add(requestWait) // any later, and the limit on whole requests would close it
+	a := startDaemon(t, "a")
+	deadline := time.Now().Add(requestTimeout) // any later, and the limit on whole requests would close it
 	conn, err := net.Dial("tcp", a.http)
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestSlowHeader(t *testing.T) {
 // Headers over the limit are refused with a status.
 func TestLargeHeader(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+a.http+"/healthz", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -194,8 +194,8 @@ func BenchmarkList(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		a := newAPI(node, keys, prometheus.NewRegistry(), slog.New(slog.DiscardHandler), defaultHeartbeat)
-		defer a.end()
+		a := newHandler(node, keys, prometheus.NewRegistry(), slog.New(slog.DiscardHandler), defaultHeartbeat)
+		defer a.beginShutdown()
 		for name, query := range map[string]string{"page": fmt.Sprintf("?limit=100&after=key-%08d", n/2), "all": ""} {
 			b.Run(fmt.Sprintf("%s/keys=%d", name, n), func(b *testing.B) {
 				for b.Loop() {

@@ -13,23 +13,23 @@ import (
 // so many in their order, those after the key after. If there are more, the header
 // X-Next-After is the last key that is there, percent-encoded: what after must be
 // for the next page, whose whole path is in the header Link.
-func (a *api) list(w http.ResponseWriter, r *http.Request) {
-	query, err := parameters(r, "prefix", "after", "limit")
+func (a *handler) list(w http.ResponseWriter, r *http.Request) {
+	query, err := parseQuery(r, "prefix", "after", "limit")
 	limit := 0
 	if err == nil {
-		limit, err = pageLimit(query)
+		limit, err = parseLimit(query)
 	}
 	switch {
 	case err != nil:
 		fail(w, http.StatusBadRequest, err.Error())
 		return
-	case !a.caughtUp(w, r):
+	case !a.awaitCatchUp(w, r):
 		return
-	case !a.lists.take(1):
-		failFor(w, busyRetry, manyLists)
+	case !a.lists.tryAcquire(1):
+		writeUnavailable(w, busyRetry, tooManyLists)
 		return
 	}
-	defer a.lists.give(1)
+	defer a.lists.release(1)
 	prefix, after := query.Get("prefix"), query.Get("after")
 	if limit == 0 {
 		writeList(w, func(yield func(string, []byte) bool) {

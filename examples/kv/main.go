@@ -60,7 +60,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, version())
 		return 0
 	}
-	if o.imported != "" {
+	if o.importFile != "" {
 		return runImport(ctx, o, stdout, stderr)
 	}
 	hangups := catchSignals()

@@ -16,8 +16,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// memory returns how many bytes of memory the process has.
-func (p *proc) memory() int {
+// residentBytes returns how many bytes of memory the process has.
+func (p *process) residentBytes() int {
 	p.t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
@@ -31,8 +31,8 @@ func (p *proc) memory() int {
 	return kib << 10
 }
 
-// launchFull starts a daemon that gets n keys from another node.
-func launchFull(t *testing.T, n int) *proc {
+// startWithKeys starts a daemon that gets n keys from another node.
+func startWithKeys(t *testing.T, n int) *process {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
@@ -50,7 +50,7 @@ func launchFull(t *testing.T, n int) *proc {
 			t.Fatal(err)
 		}
 	}
-	p := launch(t, "a", "-join", full.Status().Addr)
+	p := startDaemon(t, "a", "-join", full.Status().Addr)
 	gossiptest.Eventually(t, "the daemon has all keys", func() error {
 		if got := p.status().Spaces[space].Keys; got < n {
 			return fmt.Errorf("%d of %d", got, n)
@@ -60,8 +60,8 @@ func launchFull(t *testing.T, n int) *proc {
 	return p
 }
 
-// visit reads a little of a watch and hangs up.
-func (p *proc) visit() {
+// peekWatch reads a little of a watch and hangs up.
+func (p *process) peekWatch() {
 	p.t.Helper()
 	ctx, cancel := context.WithCancel(p.t.Context())
 	defer cancel()
@@ -81,24 +81,24 @@ func (p *proc) visit() {
 
 // Clients that look at a large state for a moment leave next to nothing behind, although
 // each may come back and go on.
-func TestVisitsLeaveNothing(t *testing.T) {
+func TestAbandonedWatchesFreeMemory(t *testing.T) {
 	if raceEnabled() {
 		t.Skip("the race detector has memory of its own") // several times as much, which it keeps
 	}
-	p := launchFull(t, 200_000)
-	before := p.memory()
+	p := startWithKeys(t, 200_000)
+	before := p.residentBytes()
 	for range 300 {
-		p.visit()
+		p.peekWatch()
 	}
-	most := p.memory()
+	most := p.residentBytes()
 	// An allocator keeps some for each processor: what a quarter leaves for that is less than
 	// 100 KB a visit.
 	gossiptest.Eventually(t, "memory as before, and at most a quarter more", func() error {
 		p.metric("go_goroutines") // makes garbage: a process that does nothing collects none for two minutes
-		if after := p.memory(); after > before+before/4 {
+		if after := p.residentBytes(); after > before+before/4 {
 			return fmt.Errorf("%d bytes, before %d", after, before)
 		}
 		return nil
 	})
-	t.Logf("%d MiB before, %d MiB after 300 visits, %d MiB in the end", before>>20, most>>20, p.memory()>>20)
+	t.Logf("%d MiB before, %d MiB after 300 visits, %d MiB in the end", before>>20, most>>20, p.residentBytes()>>20)
 }

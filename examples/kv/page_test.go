@@ -7,7 +7,7 @@ import (
 )
 
 // The page is at /, with all that it asks for.
-func TestPage(t *testing.T) {
+func TestDebugPage(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
 	if status, body, _ := call(t, http.MethodPut, base+"/v1/kv/k", []byte("blue")); status != http.StatusNoContent {

@@ -80,14 +80,14 @@ func raceEnabled() bool {
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// proc is a running daemon.
-type proc struct {
+// process is a running daemon.
+type process struct {
 	t            *testing.T
 	name         string
 	gossip, http string // addresses, as it printed them
 	cmd          *exec.Cmd
 	stderr       *output
-	ended        chan struct{} // closed once cmd.Wait has returned
+	exited       chan struct{} // closed once cmd.Wait has returned
 	args         []string      // all but the addresses
 	maxFiles     int           // limit on open files; 0 means the test's own
 }
@@ -111,20 +111,20 @@ func ownHost() string {
 	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
 }
 
-// launch starts a daemon on a loopback address of its own and waits until it serves.
-func launch(t *testing.T, name string, args ...string) *proc {
+// startDaemon starts a daemon on a loopback address of its own and waits until it serves.
+func startDaemon(t *testing.T, name string, args ...string) *process {
 	t.Helper()
 	if binary == "" {
 		t.Skip("end-to-end: not with -short") // it starts processes, which takes seconds
 	}
 	addr := ownHost() + ":0"
-	p := &proc{t: t, name: name, gossip: addr, http: addr, args: args}
+	p := &process{t: t, name: name, gossip: addr, http: addr, args: args}
 	p.start()
 	return p
 }
 
 // start runs the daemon under the addresses that it has.
-func (p *proc) start() {
+func (p *process) start() {
 	p.t.Helper()
 	p.cmd = exec.Command(binary, append([]string{"-name", p.name, "-bind", p.gossip, "-http", p.http}, p.args...)...)
 	if p.maxFiles > 0 {
@@ -134,7 +134,7 @@ func (p *proc) start() {
 		// Dozens of daemons share the machine, and their idle threads would spin.
 		p.cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	}
-	p.stderr, p.ended = new(output), make(chan struct{})
+	p.stderr, p.exited = new(output), make(chan struct{})
 	p.cmd.Stderr = p.stderr
 	stdout, err := p.cmd.StdoutPipe()
 	if err != nil {
@@ -143,7 +143,7 @@ func (p *proc) start() {
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
-	cmd, ended := p.cmd, p.ended
+	cmd, ended := p.cmd, p.exited
 	lines := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(stdout).ReadString('\n')
@@ -171,23 +171,23 @@ func (p *proc) start() {
 }
 
 // kill ends the daemon as a crash would.
-func (p *proc) kill() {
+func (p *process) kill() {
 	p.t.Helper()
 	if err := p.cmd.Process.Kill(); err != nil {
 		p.t.Fatal(err)
 	}
-	<-p.ended
+	<-p.exited
 }
 
 // terminate sends a signal and returns the exit status and how long it took.
-func (p *proc) terminate(sig os.Signal) (int, time.Duration) {
+func (p *process) terminate(sig os.Signal) (int, time.Duration) {
 	p.t.Helper()
 	begin := time.Now()
 	if err := p.cmd.Process.Signal(sig); err != nil {
 		p.t.Fatal(err)
 	}
 	select {
-	case <-p.ended:
+	case <-p.exited:
 	case <-time.After(gossiptest.Timeout):
 		p.cmd.Process.Signal(syscall.SIGQUIT) // for the goroutines
 		p.t.Fatalf("%s still runs %v after %v", p.name, gossiptest.Timeout, sig)
@@ -203,7 +203,7 @@ var client = &http.Client{Timeout: gossiptest.Timeout, Transport: &http.Transpor
 // closes an httptest.Server. It does not limit how long a response body lasts, so it suits streams.
 var apiClient = &http.Client{Transport: &http.Transport{ResponseHeaderTimeout: gossiptest.Timeout}}
 
-func (p *proc) do(method, path string, body []byte) (int, []byte, error) {
+func (p *process) do(method, path string, body []byte) (int, []byte, error) {
 	req, err := http.NewRequest(method, "http://"+p.http+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, nil, err
@@ -217,23 +217,23 @@ func (p *proc) do(method, path string, body []byte) (int, []byte, error) {
 	return resp.StatusCode, got, err
 }
 
-// must does a request that has to succeed.
-func (p *proc) must(method, path string, body []byte) []byte {
+// mustDo does a request that has to succeed.
+func (p *process) mustDo(method, path string, body []byte) []byte {
 	p.t.Helper()
 	code, got, err := p.do(method, path, body)
 	if err != nil || code/100 != 2 {
-		p.t.Fatalf("%s at %s: %s %s = %d %.200q", p.name, p.http, method, path, code, reason(err, got))
+		p.t.Fatalf("%s at %s: %s %s = %d %.200q", p.name, p.http, method, path, code, errorOrBody(err, got))
 	}
 	return got
 }
 
-func (p *proc) put(key, value string) {
+func (p *process) put(key, value string) {
 	p.t.Helper()
-	p.must("PUT", "/v1/kv/"+url.PathEscape(key), []byte(value))
+	p.mustDo("PUT", "/v1/kv/"+url.PathEscape(key), []byte(value))
 }
 
-// has reports nil once key has the value here; an empty value means no such key.
-func (p *proc) has(key, value string) error {
+// checkValue reports nil once key has the value here; an empty value means no such key.
+func (p *process) checkValue(key, value string) error {
 	code, got, err := p.do("GET", "/v1/kv/"+url.PathEscape(key), nil)
 	switch {
 	case err != nil:
@@ -245,11 +245,11 @@ func (p *proc) has(key, value string) error {
 	}
 }
 
-// hasAll reports nil once the keys with prefix are exactly want.
-func (p *proc) hasAll(prefix string, want map[string]string) error {
+// checkKeys reports nil once the keys with prefix are exactly want.
+func (p *process) checkKeys(prefix string, want map[string]string) error {
 	code, body, err := p.do("GET", "/v1/kv?prefix="+url.QueryEscape(prefix), nil)
 	if err != nil || code != 200 {
-		return fmt.Errorf("%s: list = %d %s", p.name, code, reason(err, body))
+		return fmt.Errorf("%s: list = %d %s", p.name, code, errorOrBody(err, body))
 	}
 	var got map[string][]byte
 	if err := json.Unmarshal(body, &got); err != nil {
@@ -266,10 +266,10 @@ func (p *proc) hasAll(prefix string, want map[string]string) error {
 	return nil
 }
 
-func (p *proc) status() view.Status {
+func (p *process) status() view.Status {
 	p.t.Helper()
 	var s view.Status
-	if err := json.Unmarshal(p.must("GET", "/v1/status", nil), &s); err != nil {
+	if err := json.Unmarshal(p.mustDo("GET", "/v1/status", nil), &s); err != nil {
 		p.t.Fatal(err)
 	}
 	return s
@@ -277,11 +277,11 @@ func (p *proc) status() view.Status {
 
 // metric returns the sum over all series of a metric whose name and labels
 // contain what is given.
-func (p *proc) metric(parts ...string) float64 {
+func (p *process) metric(parts ...string) float64 {
 	p.t.Helper()
 	sum := 0.0
 series:
-	for line := range strings.Lines(string(p.must("GET", "/metrics", nil))) {
+	for line := range strings.Lines(string(p.mustDo("GET", "/metrics", nil))) {
 		name, value, ok := strings.Cut(strings.TrimSpace(line), "} ")
 		if !ok {
 			name, value, ok = strings.Cut(strings.TrimSpace(line), " ")
@@ -301,8 +301,8 @@ series:
 	return sum
 }
 
-// onAll calls f for each daemon and returns the first error.
-func onAll(procs []*proc, f func(*proc) error) error {
+// checkAll calls f for each daemon and returns the first error.
+func checkAll(procs []*process, f func(*process) error) error {
 	for _, p := range procs {
 		if err := f(p); err != nil {
 			return err
@@ -311,14 +311,14 @@ func onAll(procs []*proc, f func(*proc) error) error {
 	return nil
 }
 
-// everywhere waits until f returns nil for every daemon.
-func everywhere(t *testing.T, what string, procs []*proc, f func(*proc) error) {
+// eventuallyAll waits until f returns nil for every daemon.
+func eventuallyAll(t *testing.T, what string, procs []*process, f func(*process) error) {
 	t.Helper()
-	gossiptest.Eventually(t, what, func() error { return onAll(procs, f) })
+	gossiptest.Eventually(t, what, func() error { return checkAll(procs, f) })
 }
 
-// reason says why a request failed.
-func reason(err error, body []byte) string {
+// errorOrBody says why a request failed.
+func errorOrBody(err error, body []byte) string {
 	if err != nil {
 		return err.Error()
 	}

@@ -19,21 +19,21 @@ import (
 // A daemon that says that it is ready answers for all keys that there are.
 func TestReady(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
-	a.must("GET", "/readyz", nil) // there is nobody to wait for
-	want := load(t, []*proc{a}, "", sized(200, 5000))
-	b := launch(t, "b", "-join", a.gossip)
+	a := startDaemon(t, "a")
+	a.mustDo("GET", "/readyz", nil) // there is nobody to wait for
+	want := putKeys(t, []*process{a}, "", sized(200, 5000))
+	b := startDaemon(t, "b", "-join", a.gossip)
 	gossiptest.Eventually(t, "ready", func() error {
 		code, body, err := b.do("GET", "/readyz", nil)
 		if err != nil || code != 200 && code != 503 {
-			t.Fatalf("GET /readyz = %d %s", code, reason(err, body))
+			t.Fatalf("GET /readyz = %d %s", code, errorOrBody(err, body))
 		}
 		if code == 503 {
 			return fmt.Errorf("%s", body)
 		}
 		return nil
 	})
-	if err := b.hasAll("", want); err != nil {
+	if err := b.checkKeys("", want); err != nil {
 		t.Error(err)
 	}
 }
@@ -46,8 +46,8 @@ func TestNotReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	p := launch(t, "p", "-join", silent.Addr().String(), "-join-timeout", "1h")
-	p.must("GET", "/healthz", nil)
+	p := startDaemon(t, "p", "-join", silent.Addr().String(), "-join-timeout", "1h")
+	p.mustDo("GET", "/healthz", nil)
 	wantError(t, "GET", "http://"+p.http+"/readyz", nil, 503)
 }
 
@@ -56,17 +56,17 @@ func TestNotReady(t *testing.T) {
 func serveBehind(t *testing.T, wait time.Duration) (base string, catchUp func()) {
 	t.Helper()
 	cfg := gossip.Config{Name: "seed", Bind: ownHost() + ":0", Dir: t.TempDir()}
-	base, seed := serveNode(t, cfg, func(*api, *http.Server) {})
+	base, seed := serveNode(t, cfg, func(*handler, *http.Server) {})
 	call(t, "PUT", base+"/v1/kv/k", []byte("v"))
 	cfg.Bind = seed.node.Status().Addr
 	if err := seed.node.Close(); err != nil {
 		t.Fatal(err)
 	}
 	behind := gossip.Config{Name: "behind", Join: []string{cfg.Bind}, JoinTimeout: time.Hour, Dir: t.TempDir()}
-	base, a := serveNode(t, behind, func(a *api, _ *http.Server) { a.syncWait = wait })
+	base, a := serveNode(t, behind, func(a *handler, _ *http.Server) { a.syncTimeout = wait })
 	return base, func() {
 		cfg.Join = []string{a.node.Status().Addr}
-		serveNode(t, cfg, func(*api, *http.Server) {})
+		serveNode(t, cfg, func(*handler, *http.Server) {})
 	}
 }
 
@@ -87,8 +87,8 @@ var needAllKeys = []struct {
 	{"DELETE", "/v1/kv/absent", "", "", 204},
 }
 
-// askAll sends the requests in needAllKeys concurrently, and passes each result to check.
-func askAll(t *testing.T, base string, check func(request string, want, got int, body string)) {
+// requestAll sends the requests in needAllKeys concurrently, and passes each result to check.
+func requestAll(t *testing.T, base string, check func(request string, want, got int, body string)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, tt := range needAllKeys {
@@ -108,7 +108,7 @@ func askAll(t *testing.T, base string, check func(request string, want, got int,
 			}
 			defer resp.Body.Close()
 			body, err := io.ReadAll(resp.Body)
-			check(tt.method+" "+tt.path+" "+tt.header, tt.status, resp.StatusCode, reason(err, body))
+			check(tt.method+" "+tt.path+" "+tt.header, tt.status, resp.StatusCode, errorOrBody(err, body))
 		})
 	}
 }
@@ -122,7 +122,7 @@ func TestNotCaughtUp(t *testing.T) {
 		_, body, _ := call(t, "GET", base+"/readyz", nil)
 		return strings.Contains(string(body), cause)
 	})
-	askAll(t, base, func(request string, _, got int, body string) {
+	requestAll(t, base, func(request string, _, got int, body string) {
 		if got != 503 || !strings.Contains(body, cause) {
 			t.Errorf("%s = %d %.80q, want 503 and the cause", request, got, body)
 		}
@@ -153,7 +153,7 @@ func TestWaitsToCatchUp(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		askAll(t, base, func(request string, want, got int, body string) {
+		requestAll(t, base, func(request string, want, got int, body string) {
 			if got != want || body == "{}\n" {
 				t.Errorf("%s = %d %.80q, want %d and all keys", request, got, body, want)
 			}

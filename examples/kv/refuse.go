@@ -23,21 +23,21 @@ func fail(w http.ResponseWriter, status int, message string) {
 	answer(w, status, map[string]string{"error": message})
 }
 
-// failFor is fail for a reason that will pass: it says after how long to try again.
-func failFor(w http.ResponseWriter, retry time.Duration, message string) {
+// writeUnavailable is fail for a reason that will pass: it says after how long to try again.
+func writeUnavailable(w http.ResponseWriter, retry time.Duration, message string) {
 	w.Header().Set("Retry-After", strconv.Itoa(int(retry.Seconds())))
 	fail(w, http.StatusServiceUnavailable, message)
 }
 
-// refuse is failFor for what may be a watch. A browser's EventSource gives up for good at any
+// writeRefusal is failFor for what may be a watch. A browser's EventSource gives up for good at any
 // status but 200, and comes back by itself when a stream ends: so who asks for a stream of
 // events, as it does, gets one that says in the event refused why it ends.
-func refuse(w http.ResponseWriter, r *http.Request, retry time.Duration, message string) {
+func writeRefusal(w http.ResponseWriter, r *http.Request, retry time.Duration, message string) {
 	if !wantsEvents(r) {
-		failFor(w, retry, message)
+		writeUnavailable(w, retry, message)
 		return
 	}
-	streamHeader(w)
+	writeStreamHeader(w)
 	data, err := json.Marshal(map[string]string{"error": message})
 	if err != nil {
 		panic(err) // strings have an encoding
@@ -58,17 +58,17 @@ func wantsEvents(r *http.Request) bool {
 	return false
 }
 
-// seldom logs what may happen often: once a second at most. The zero value is ready.
-type seldom struct {
+// logLimiter logs what may happen often: once a second at most. The zero value is ready.
+type logLimiter struct {
 	mu   sync.Mutex
 	last time.Time
 }
 
-func (s *seldom) warn(log *slog.Logger, message string, args ...any) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now := time.Now(); s.last.IsZero() || now.Sub(s.last) >= time.Second {
-		s.last = now
+func (l *logLimiter) warn(log *slog.Logger, message string, args ...any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now := time.Now(); l.last.IsZero() || now.Sub(l.last) >= time.Second {
+		l.last = now
 		log.Warn(message, args...)
 	}
 }

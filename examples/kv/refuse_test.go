@@ -74,9 +74,9 @@ func (s *eventSource) connect(t *testing.T, until string) bool {
 // other clients get a status that says why.
 func TestRefusedWatch(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	call(t, "PUT", base+"/v1/kv/k", []byte("v"))
-	var seats []*seat
+	var seats []*cursor
 	for range maxStreams {
 		at, err := a.streams.create(model.WatchConfig{}, func() {})
 		if err != nil {
@@ -89,14 +89,14 @@ func TestRefusedWatch(t *testing.T) {
 		t.Fatalf("a refused EventSource has %+v, want to come back after 10 s", s)
 	}
 	code, body, head := call(t, "GET", base+"/v1/watch", nil)
-	if code != 503 || head.Get("Retry-After") != "10" || !bytes.Contains(body, []byte(errManyStreams.Error())) {
+	if code != 503 || head.Get("Retry-After") != "10" || !bytes.Contains(body, []byte(errTooManyStreams.Error())) {
 		t.Errorf("a refused program gets %d %s, Retry-After %q", code, body, head.Get("Retry-After"))
 	}
-	a.streams.leave(seats[0])
+	a.streams.release(seats[0])
 	if !s.connect(t, "set") || s.retry != "2000" || s.id == "" {
 		t.Errorf("with room for it the EventSource has %+v", s)
 	}
-	a.end()
+	a.beginShutdown()
 	if !s.connect(t, "") || s.retry != "10000" {
 		t.Errorf("at a daemon that is ending the EventSource has %+v", s)
 	}
@@ -106,25 +106,25 @@ func TestRefusedWatch(t *testing.T) {
 	}
 }
 
-// ahead is a node whose clock is too far ahead for writes.
-type ahead struct{ model.Host }
+// skewedHost is a node whose clock is too far ahead for writes.
+type skewedHost struct{ model.Host }
 
-func (ahead) RLock() int  { return 0 }
-func (ahead) RUnlock(int) {}
-func (ahead) Write(context.Context, bool, func(*model.Tx) error) error {
+func (skewedHost) RLock() int  { return 0 }
+func (skewedHost) RUnlock(int) {}
+func (skewedHost) Write(context.Context, bool, func(*model.Tx) error) error {
 	return gossip.ErrClock
 }
 
 // Writes that the daemon's clock forbids are refused for now, and logged, but not each.
 func TestClockError(t *testing.T) {
 	keys := new(model.Map[[]byte])
-	if err := keys.Bind(ahead{}); err != nil {
+	if err := keys.Bind(skewedHost{}); err != nil {
 		t.Fatal(err)
 	}
 	var logged output
 	_, node := serveAPI(t)
-	a := newAPI(node, keys, prometheus.NewRegistry(), slog.New(slog.NewTextHandler(&logged, nil)), defaultHeartbeat)
-	t.Cleanup(a.end)
+	a := newHandler(node, keys, prometheus.NewRegistry(), slog.New(slog.NewTextHandler(&logged, nil)), defaultHeartbeat)
+	t.Cleanup(a.beginShutdown)
 	server := httptest.NewServer(a)
 	t.Cleanup(server.Close)
 	begin := time.Now()

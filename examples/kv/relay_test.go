@@ -19,22 +19,22 @@ type relay struct {
 	udp     net.PacketConn
 	backend string // where the daemon listens
 	mu      sync.Mutex
-	path    *path         // nil while cut
-	last    string        // who sends the last datagram to be dropped
+	path    *relayPath    // nil while cut
+	marker  string        // who sends the last datagram to be dropped
 	dropped chan struct{} // closed once it is; nil while that is not asked
 }
 
-// path is what goes through until the next cut.
-type path struct {
+// relayPath is what goes through until the next cut.
+type relayPath struct {
 	cut  bool
 	open map[net.Conn]bool // TCP, both sides
 }
 
-// launchBehind starts a daemon that others reach through a relay.
-func launchBehind(t *testing.T, name string, args ...string) (*proc, *relay) {
+// startBehindRelay starts a daemon that others reach through a relay.
+func startBehindRelay(t *testing.T, name string, args ...string) (*process, *relay) {
 	t.Helper()
 	r := newRelay(t)
-	return launch(t, name, append(args, "-bind", r.backend, "-advertise", r.tcp.Addr().String())...), r
+	return startDaemon(t, name, append(args, "-bind", r.backend, "-advertise", r.tcp.Addr().String())...), r
 }
 
 // newRelay listens on a loopback address of its own. The daemon gets the same port on another one.
@@ -84,8 +84,8 @@ func (r *relay) cut() {
 	r.path.cut, r.path = true, nil
 }
 
-// mend ends a cut, once all that was sent meanwhile is dropped.
-func (r *relay) mend() {
+// heal ends a cut, once all that was sent meanwhile is dropped.
+func (r *relay) heal() {
 	r.t.Helper()
 	udp, err := net.Dial("udp", r.udp.LocalAddr().String())
 	if err != nil {
@@ -94,7 +94,7 @@ func (r *relay) mend() {
 	defer udp.Close()
 	dropped := make(chan struct{})
 	r.mu.Lock()
-	r.last, r.dropped = udp.LocalAddr().String(), dropped
+	r.marker, r.dropped = udp.LocalAddr().String(), dropped
 	r.mu.Unlock()
 	gossiptest.Eventually(r.t, "the relay drops the last datagram", func() bool {
 		udp.Write([]byte("last")) // is lost if there is no room
@@ -117,7 +117,7 @@ func (r *relay) mend() {
 func (r *relay) pass() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.path = &path{open: map[net.Conn]bool{}}
+	r.path = &relayPath{open: map[net.Conn]bool{}}
 }
 
 // forward is the datagrams' way.
@@ -128,7 +128,7 @@ func (r *relay) forward(out net.Conn) {
 			return
 		}
 		r.mu.Lock()
-		cut, last := r.path == nil, r.last == from.String()
+		cut, last := r.path == nil, r.marker == from.String()
 		if last && r.dropped != nil {
 			close(r.dropped)
 			r.dropped = nil
@@ -153,12 +153,12 @@ func (r *relay) accept() {
 			in.Close()
 			continue
 		}
-		go r.connect(p, in)
+		go r.proxy(p, in)
 	}
 }
 
-// connect is one connection.
-func (r *relay) connect(p *path, in net.Conn) {
+// proxy is one connection.
+func (r *relay) proxy(p *relayPath, in net.Conn) {
 	defer in.Close()
 	out, err := net.Dial("tcp", r.backend)
 	if err != nil {

@@ -7,30 +7,30 @@ import (
 )
 
 const (
-	releaseAfter = 200 * time.Millisecond
-	releaseShare = 20
+	minReleaseDelay    = 200 * time.Millisecond
+	releaseDelayFactor = 20
 )
 
-// release gives memory back when watches are gone. What they sent is garbage, which Go
+// memoryReleaser gives memory back when watches are gone. What they sent is garbage, which Go
 // would else let grow to the size of all that the daemon holds before it looks for it. The
 // zero value is ready.
-type release struct {
-	mu      sync.Mutex
-	pending bool
-	took    time.Duration // the last time
+type memoryReleaser struct {
+	mu           sync.Mutex
+	pending      bool
+	lastDuration time.Duration // the last time
 }
 
-// soon gives memory back a little later.
-func (r *release) soon() {
+// schedule gives memory back a little later.
+func (r *memoryReleaser) schedule() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.pending {
 		r.pending = true
-		time.AfterFunc(max(releaseAfter, releaseShare*r.took), r.now)
+		time.AfterFunc(max(minReleaseDelay, releaseDelayFactor*r.lastDuration), r.run)
 	}
 }
 
-func (r *release) now() {
+func (r *memoryReleaser) run() {
 	r.mu.Lock()
 	r.pending = false // whoever goes from here on may come too late for this time
 	r.mu.Unlock()
@@ -38,5 +38,5 @@ func (r *release) now() {
 	debug.FreeOSMemory()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.took = time.Since(begin)
+	r.lastDuration = time.Since(begin)
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// keyFile is the file of -key-file. Unlike other files, it is reloaded only on SIGHUP: half of a key
+// keyReloader is the file of -key-file. Unlike other files, it is reloaded only on SIGHUP: half of a key
 // can be a valid key, so only the operator knows when the file is complete.
-type keyFile struct {
+type keyReloader struct {
 	name    string
 	log     *slog.Logger
 	pending atomic.Pointer[gossip.Node] // the node that awaits new keys, if any
@@ -21,7 +21,7 @@ type keyFile struct {
 
 // reload gives the keys in the file to the pending node. If the file is invalid, the node keeps its
 // keys, and reload returns the same error until the next SIGHUP.
-func (f *keyFile) reload() error {
+func (f *keyReloader) reload() error {
 	node := f.pending.Swap(nil)
 	if node == nil {
 		return f.err
@@ -47,8 +47,8 @@ func (d *daemon) reloadOn(ctx context.Context, hangups <-chan os.Signal) {
 			return
 		case <-hangups:
 		}
-		if d.keys != nil {
-			d.keys.pending.Store(d.node)
+		if d.keyReloader != nil {
+			d.keyReloader.pending.Store(d.node)
 		}
 		if err := d.node.Reload(ctx); err != nil {
 			d.log.Error("received SIGHUP, but could not reload all files", "err", err)

@@ -25,14 +25,14 @@ func TestFailedReloadIsVisible(t *testing.T) {
 		t.Run(source, func(t *testing.T) {
 			t.Parallel()
 			ca, dir := gossiptest.NewAuthority(), t.TempDir()
-			files, access, keys := certify(t, ca, "a"), filepath.Join(dir, "access"), filepath.Join(dir, "key")
+			files, access, keys := issueCert(t, ca, "a"), filepath.Join(dir, "access"), filepath.Join(dir, "key")
 			save(t, access, "read token t\n")
 			save(t, keys, oldKey+"\n")
 			args := []string{"-tls-cert", files.Cert, "-tls-key", files.Key, "-access", access, "-key-file", keys, "-http", certifiedHTTP}
 			if source == "tls" {
 				args = append(args, "-tls-ca", files.CA)
 			}
-			p := launch(t, "a", args...)
+			p := startDaemon(t, "a", args...)
 			fetch := func(path string) string {
 				s, err := dialSession(p.http, &tls.Config{RootCAs: ca.Pool()}, "t")
 				if err != nil {
@@ -63,13 +63,13 @@ func TestFailedReloadIsVisible(t *testing.T) {
 					t.Errorf("the metrics lack %q", want)
 				}
 			}
-			good := contents(t, file)
-			p.rekey(file, good+"-----BEGIN CERTIFICATE-----\n", "could not reload all files")
+			good := readFile(t, file)
+			p.rewriteAndReload(file, good+"-----BEGIN CERTIFICATE-----\n", "could not reload all files")
 			check(1)
 			if !strings.Contains(p.stderr.all(), file+": line ") {
 				t.Error("the log does not name the file and the line")
 			}
-			p.rekey(file, good, "and reloaded all files")
+			p.rewriteAndReload(file, good, "and reloaded all files")
 			check(0)
 		})
 	}
@@ -86,7 +86,7 @@ func TestDaemonSurvivesSignals(t *testing.T) {
 	if err := syscall.Mkfifo(access, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := at(t, "", "-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-access", access)
+	cmd := kvCommand(t, "", "-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-access", access)
 	cmd.Stderr = brokenPipe(t)
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
@@ -106,8 +106,8 @@ func TestDaemonSurvivesSignals(t *testing.T) {
 
 	line, _ := bufio.NewReader(stdout).ReadString('\n')
 	if _, addr, ok := strings.Cut(strings.TrimSpace(line), "http="); ok {
-		put := at(t, addr, "put", "k", "v", "-timeout", gossiptest.Timeout.String())
-		put.Env = append(put.Env, tokenVar+"=t\r\n")
+		put := kvCommand(t, addr, "put", "k", "v", "-timeout", gossiptest.Timeout.String())
+		put.Env = append(put.Env, envToken+"=t\r\n")
 		if out, err := put.CombinedOutput(); err != nil {
 			t.Errorf("put: %v: %s", err, out)
 		}
@@ -121,7 +121,7 @@ func TestDaemonSurvivesSignals(t *testing.T) {
 func TestCommandEndsQuietlyOnClosedPipe(t *testing.T) {
 	t.Parallel()
 	var stderr bytes.Buffer
-	cmd := at(t, launch(t, "a").http, "members", "-timeout", gossiptest.Timeout.String())
+	cmd := kvCommand(t, startDaemon(t, "a").http, "members", "-timeout", gossiptest.Timeout.String())
 	cmd.Stdout, cmd.Stderr = brokenPipe(t), &stderr
 	if err := cmd.Run(); !errorHas(err, "signal: broken pipe") || stderr.Len() > 0 {
 		t.Errorf("ended with %v and wrote %q, want SIGPIPE and nothing", err, &stderr)

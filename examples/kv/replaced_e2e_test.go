@@ -16,19 +16,19 @@ const suspension = 6 * time.Second
 func TestReplacedWhileSuspended(t *testing.T) {
 	t.Parallel()
 	ca, dir := gossiptest.NewAuthority(), t.TempDir()
-	begin := func(name string, more ...string) *proc {
+	begin := func(name string, more ...string) *process {
 		t.Helper()
 		f, err := ca.Write(dir, name, ca.Issue(time.Now().Add(time.Hour), name))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return launch(t, name, append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-http", certifiedHTTP}, more...)...)
+		return startDaemon(t, name, append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-http", certifiedHTTP}, more...)...)
 	}
-	run := func(p *proc, args ...string) string {
-		out, errs, _ := p.finish("", append(args, "-tls-ca", filepath.Join(dir, "ca.pem"))...)
+	run := func(p *process, args ...string) string {
+		out, errs, _ := p.run("", append(args, "-tls-ca", filepath.Join(dir, "ca.pem"))...)
 		return out + errs
 	}
-	gets := func(p *proc, key string) {
+	gets := func(p *process, key string) {
 		t.Helper()
 		gossiptest.Eventually(t, p.name+" has "+key, func() error {
 			if run(p, "get", key) != "v" {
@@ -41,7 +41,7 @@ func TestReplacedWhileSuspended(t *testing.T) {
 	old := begin("x", "-join", a.gossip)
 	run(old, "put", "old", "v")
 	gets(a, "old")
-	old.stop()
+	old.suspend()
 	over := time.After(suspension)
 	again := begin("x", "-join", a.gossip)
 	gets(again, "old")
@@ -50,11 +50,11 @@ func TestReplacedWhileSuspended(t *testing.T) {
 	<-over
 	old.resume()
 	select {
-	case <-old.ended:
+	case <-old.exited:
 		if code := old.cmd.ProcessState.ExitCode(); code != 1 {
 			t.Errorf("it ends with status %d, want 1", code)
 		}
-	case <-again.ended:
+	case <-again.exited:
 		t.Fatal("the new one ends")
 	case <-time.After(gossiptest.Timeout):
 		t.Fatal("the old one goes on")

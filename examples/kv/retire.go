@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-func (a *api) retire(w http.ResponseWriter, r *http.Request, escaped string) {
-	a.ignored.checkQuery(r, "/v1/members/{name}/retire")
+func (a *handler) retire(w http.ResponseWriter, r *http.Request, escaped string) {
+	a.warner.checkQuery(r, "/v1/members/{name}/retire")
 	name, err := url.PathUnescape(escaped)
 	switch {
 	case r.Method != http.MethodPost:

@@ -18,7 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-func contents(t *testing.T, name string) string {
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(name)
 	if err != nil {
@@ -27,8 +27,8 @@ func contents(t *testing.T, name string) string {
 	return string(b)
 }
 
-// certify writes the files for a new certificate to a new directory.
-func certify(t *testing.T, ca *gossiptest.Authority, name string) gossip.TLSFiles {
+// issueCert writes the files for a new certificate to a new directory.
+func issueCert(t *testing.T, ca *gossiptest.Authority, name string) gossip.TLSFiles {
 	t.Helper()
 	files, err := ca.Write(t.TempDir(), name, ca.Issue(time.Now().Add(time.Hour), name))
 	if err != nil {
@@ -76,11 +76,11 @@ func TestRevokedClientsLoseAccess(t *testing.T) {
 		t.Run(removed, func(t *testing.T) {
 			t.Parallel()
 			own, other := gossiptest.NewAuthority(), gossiptest.NewAuthority()
-			files, access := certify(t, own, "a"), filepath.Join(t.TempDir(), "access")
-			ownPEM := contents(t, files.CA)
-			save(t, files.CA, ownPEM+contents(t, certify(t, other, "b").CA))
+			files, access := issueCert(t, own, "a"), filepath.Join(t.TempDir(), "access")
+			ownPEM := readFile(t, files.CA)
+			save(t, files.CA, ownPEM+readFile(t, issueCert(t, other, "b").CA))
 			save(t, access, "read token t\nread cert amy\n")
-			p := launch(t, "a", "-tls-cert", files.Cert, "-tls-key", files.Key, "-tls-ca", files.CA, "-access", access, "-http", certifiedHTTP)
+			p := startDaemon(t, "a", "-tls-cert", files.Cert, "-tls-key", files.Key, "-tls-ca", files.CA, "-access", access, "-http", certifiedHTTP)
 
 			config, token := &tls.Config{RootCAs: own.Pool(), ClientSessionCache: tls.NewLRUClientSessionCache(1)}, "t"
 			if removed != "token" {
@@ -135,18 +135,18 @@ func TestRevokedClientsLoseAccess(t *testing.T) {
 func TestPEMFilesAsSaved(t *testing.T) {
 	t.Parallel()
 	ca := gossiptest.NewAuthority()
-	server, amy, access := certify(t, ca, "a"), certify(t, ca, "amy"), filepath.Join(t.TempDir(), "access")
-	der, _ := pem.Decode([]byte(contents(t, amy.CA)))
+	server, amy, access := issueCert(t, ca, "a"), issueCert(t, ca, "amy"), filepath.Join(t.TempDir(), "access")
+	der, _ := pem.Decode([]byte(readFile(t, amy.CA)))
 	for _, f := range []gossip.TLSFiles{server, amy} {
-		save(t, f.Cert, asUTF16(strings.ReplaceAll(contents(t, f.Cert), "\n", "\r\n")))
-		save(t, f.Key, "\ufeff# key\n  "+strings.ReplaceAll(contents(t, f.Key), "\n", "\n  "))
-		save(t, f.CA, contents(t, certify(t, gossiptest.NewAuthority(), "b").CA)+"\ufeff"+contents(t, f.CA))
+		save(t, f.Cert, asUTF16(strings.ReplaceAll(readFile(t, f.Cert), "\n", "\r\n")))
+		save(t, f.Key, "\ufeff# key\n  "+strings.ReplaceAll(readFile(t, f.Key), "\n", "\n  "))
+		save(t, f.CA, readFile(t, issueCert(t, gossiptest.NewAuthority(), "b").CA)+"\ufeff"+readFile(t, f.CA))
 	}
 	save(t, access, "read cert amy\n")
-	p := launch(t, "a", "-tls-cert", server.Cert, "-tls-key", server.Key, "-tls-ca", server.CA, "-access", access, "-http", certifiedHTTP)
+	p := startDaemon(t, "a", "-tls-cert", server.Cert, "-tls-key", server.Key, "-tls-ca", server.CA, "-access", access, "-http", certifiedHTTP)
 	members := func() ([]byte, error) {
-		cmd := at(t, p.http, "members")
-		cmd.Env = append(cmd.Env, caVar+"="+amy.CA+"\r", certVar+`="`+amy.Cert+`"`, keyVar+"= "+amy.Key)
+		cmd := kvCommand(t, p.http, "members")
+		cmd.Env = append(cmd.Env, envCA+"="+amy.CA+"\r", envCert+`="`+amy.Cert+`"`, envKey+"= "+amy.Key)
 		return cmd.CombinedOutput()
 	}
 	if out, err := members(); err != nil {

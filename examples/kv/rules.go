@@ -12,12 +12,12 @@ import (
 type role int
 
 const (
-	unknown role = iota
-	reader
-	writer
+	roleNone role = iota
+	roleRead
+	roleWrite
 )
 
-var roles = map[string]role{"read": reader, "write": writer}
+var roles = map[string]role{"read": roleRead, "write": roleWrite}
 
 // rules are the parsed contents of an access file. They are never modified after parsing.
 type rules map[subject]role
@@ -33,15 +33,15 @@ func parseRules(file textfile.File, hasCAs bool) (rules, error) {
 	var errs []error
 	parsed, lineOf := rules{}, map[subject]int{}
 	for _, line := range lines {
-		who, granted, err := parseRule(line, hasCAs)
+		client, granted, err := parseRule(line, hasCAs)
 		if err != nil {
 			errs = append(errs, file.Errorf(line.Number, "%w", err))
 			continue
 		}
-		if granted < parsed[who] { // either a demotion or a redundant rule
-			errs = append(errs, file.Errorf(line.Number, "this client gets the read role here, but the write role on line %d; remove one of the lines", lineOf[who]))
+		if granted < parsed[client] { // either a demotion or a redundant rule
+			errs = append(errs, file.Errorf(line.Number, "this client gets the read role here, but the write role on line %d; remove one of the lines", lineOf[client]))
 		}
-		parsed[who], lineOf[who] = granted, line.Number
+		parsed[client], lineOf[client] = granted, line.Number
 	}
 	switch len(errs) {
 	case 0:
@@ -59,12 +59,12 @@ func parseRule(line textfile.Line, hasCAs bool) (subject, role, error) {
 		words = append(words, token)
 	}
 	if len(words) != 3 {
-		return subject{}, unknown, fmt.Errorf("want ROLE token TOKEN or ROLE cert NAME, got %d words; a token has no spaces, and a comment starts with #", len(words))
+		return subject{}, roleNone, fmt.Errorf("want ROLE token TOKEN or ROLE cert NAME, got %d words; a token has no spaces, and a comment starts with #", len(words))
 	}
 	granted, kind, value := roles[strings.ToLower(words[0])], strings.ToLower(words[1]), unquote(words[2])
 	var err error
 	switch {
-	case granted == unknown:
+	case granted == roleNone:
 		err = errors.New("the first word must be the role: read or write")
 	case value == "":
 		err = errors.New("the token or name is empty")
@@ -77,7 +77,7 @@ func parseRule(line textfile.Line, hasCAs bool) (subject, role, error) {
 	default:
 		return nameSubject(value), granted, nil
 	}
-	return subject{}, unknown, err
+	return subject{}, roleNone, err
 }
 
 // hashToken returns the token in text that looks like a comment. Generated tokens can start with #,

@@ -19,7 +19,7 @@ func asUTF16(text string) string {
 }
 
 func TestParseRules(t *testing.T) {
-	writes := func(token string) rules { return rules{tokenSubject(token): writer} }
+	writes := func(token string) rules { return rules{tokenSubject(token): roleWrite} }
 	for _, tt := range []struct {
 		text string
 		want rules
@@ -41,9 +41,9 @@ func TestParseRules(t *testing.T) {
 		{"write token #s3cret # deploys", writes("#s3cret"), ""},
 		{"write token s3cret\nwrite token s3cret", writes("s3cret"), ""},
 		{"read token s3cret\nwrite token s3cret", writes("s3cret"), ""},
-		{"read cert Web.Example\nwrite cert spiffe://x/A", rules{{name: "web.example"}: reader, {name: "spiffe://x/A"}: writer}, ""},
+		{"read cert Web.Example\nwrite cert spiffe://x/A", rules{{name: "web.example"}: roleRead, {name: "spiffe://x/A"}: roleWrite}, ""},
 
-		{"write token s3cret\nread token s3cret", rules{tokenSubject("s3cret"): reader}, "f: line 2: this client gets the read role here, but the write role on line 1"},
+		{"write token s3cret\nread token s3cret", rules{tokenSubject("s3cret"): roleRead}, "f: line 2: this client gets the read role here, but the write role on line 1"},
 		{"\nwrit token x\nwrite token s3cret", writes("s3cret"), "f: line 2: the first word"},
 		{"write s3cret token", nil, "f: line 1: the second word"},
 		{"s3cret\ns3cret", nil, "the first of 2 invalid lines"},

@@ -28,7 +28,7 @@ const (
 func parseSecrets(texts []string) ([][]byte, error) {
 	var keys [][]byte
 	for i, text := range texts {
-		key, err := parseSecret(trim(text))
+		key, err := parseKey(trim(text))
 		if err != nil && len(texts) > 1 {
 			err = fmt.Errorf("key %d: %w", i+1, err)
 		}
@@ -40,8 +40,8 @@ func parseSecrets(texts []string) ([][]byte, error) {
 	return keys, nil
 }
 
-// parseSecret parses one key, which is nil for the word plain.
-func parseSecret(text string) ([]byte, error) {
+// parseKey parses one key, which is nil for the word plain.
+func parseKey(text string) ([]byte, error) {
 	text = unquote(text)
 	switch {
 	case strings.EqualFold(text, plain):
@@ -51,7 +51,7 @@ func parseSecret(text string) ([]byte, error) {
 	case strings.ContainsFunc(text, unicode.IsSpace):
 		return nil, errors.New("found white space; separate keys with commas")
 	}
-	key, form, err := decodeSecret(text)
+	key, form, err := decodeKey(text)
 	if err != nil {
 		return nil, err
 	}
@@ -63,10 +63,10 @@ func parseSecret(text string) ([]byte, error) {
 
 func isKeySize(n int) bool { return n == 16 || n == 24 || n == 32 }
 
-// decodeSecret decodes hex or base64, and says which it was. Hex digits are also valid in base64,
+// decodeKey decodes hex or base64, and says which it was. Hex digits are also valid in base64,
 // so text that consists of them, or nearly does, is never decoded as unpadded base64. Otherwise, a
 // typo in a hex key could yield a different, valid key.
-func decodeSecret(text string) (key []byte, form string, err error) {
+func decodeKey(text string) (key []byte, form string, err error) {
 	digits := text
 	if strings.HasPrefix(text, "0x") || strings.HasPrefix(text, "0X") {
 		digits = text[2:]
@@ -121,7 +121,7 @@ func parseKeyFile(file textfile.File, log *slog.Logger) ([][]byte, error) {
 	var keys [][]byte
 	for _, line := range lines {
 		for text := range strings.FieldsSeq(strings.ReplaceAll(line.Text, ",", " ")) {
-			key, err := parseSecret(text)
+			key, err := parseKey(text)
 			if err != nil {
 				return nil, file.Errorf(line.Number, "key %d: %w", len(keys)+1, err)
 			}

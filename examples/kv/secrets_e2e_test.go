@@ -21,8 +21,8 @@ var (
 	newKey = strings.Repeat("2b", 32)
 )
 
-// rekey changes a daemon's key file, and waits until it has logged something of it.
-func (p *proc) rekey(file, keys, logs string) {
+// rewriteAndReload changes a daemon's key file, and waits until it has logged something of it.
+func (p *process) rewriteAndReload(file, keys, logs string) {
 	p.t.Helper()
 	if err := os.WriteFile(file, []byte(keys), 0o600); err != nil {
 		p.t.Fatal(err)
@@ -39,9 +39,9 @@ func (p *proc) rekey(file, keys, logs string) {
 	})
 }
 
-// busy writes at each daemon and reads at the next one, until ctx is done. It returns what
+// writeAndRead writes at each daemon and reads at the next one, until ctx is done. It returns what
 // was written.
-func busy(ctx context.Context, procs []*proc) (map[string]string, error) {
+func writeAndRead(ctx context.Context, procs []*process) (map[string]string, error) {
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex
@@ -59,7 +59,7 @@ func busy(ctx context.Context, procs []*proc) (map[string]string, error) {
 				}
 				mu.Lock()
 				if all[key] = value; err != nil || code/100 != 2 {
-					errs = fmt.Errorf("%s and %s: %d %s", p.name, next.name, code, reason(err, body))
+					errs = fmt.Errorf("%s and %s: %d %s", p.name, next.name, code, errorOrBody(err, body))
 				}
 				mu.Unlock()
 				time.Sleep(10 * time.Millisecond) // pace of the clients: the test is not about load
@@ -71,22 +71,22 @@ func busy(ctx context.Context, procs []*proc) (map[string]string, error) {
 }
 
 // A cluster gets a key, another one, and none again, while clients write and read.
-func TestKeysRoll(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	var procs []*proc
+	var procs []*process
 	var files, join []string
 	for _, name := range []string{"a", "b", "c"} {
 		file := filepath.Join(dir, name)
 		if err := os.WriteFile(file, []byte(plain+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		procs = append(procs, launch(t, name, append(join, "-key-file", file)...))
+		procs = append(procs, startDaemon(t, name, append(join, "-key-file", file)...))
 		files, join = append(files, file), []string{"-join", procs[0].gossip}
 	}
-	together(t, procs)
+	waitForMembers(t, procs)
 	procs[0].put("first", "value")
-	everywhere(t, "the first value", procs, func(p *proc) error { return p.has("first", "value") })
+	eventuallyAll(t, "the first value", procs, func(p *process) error { return p.checkValue("first", "value") })
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -96,21 +96,21 @@ func TestKeysRoll(t *testing.T) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		all, err := busy(ctx, procs)
+		all, err := writeAndRead(ctx, procs)
 		done <- result{all, err}
 	}()
 	for _, change := range [][2]string{{plain, oldKey}, {oldKey, newKey}, {newKey, plain}} {
 		from, to := change[0], change[1]
 		for step, keys := range []string{from + "," + to, to + "\n" + from + "\n", to} {
 			for i, p := range procs {
-				p.rekey(files[i], keys, fmt.Sprintf("keys=%d encrypts=%t", strings.Count(keys, from)+1, (step == 0 && from != plain) || (step > 0 && to != plain)))
+				p.rewriteAndReload(files[i], keys, fmt.Sprintf("keys=%d encrypts=%t", strings.Count(keys, from)+1, (step == 0 && from != plain) || (step > 0 && to != plain)))
 			}
 			key := fmt.Sprintf("step/%.4s/%d", to, step)
 			procs[step].put(key, "arrives")
-			everywhere(t, key, procs, func(p *proc) error { return p.has(key, "arrives") })
+			eventuallyAll(t, key, procs, func(p *process) error { return p.checkValue(key, "arrives") })
 		}
-		newcomer := launch(t, "with-"+to[:4], "-key", to, "-join", procs[0].gossip)
-		gossiptest.Eventually(t, "a daemon with the new key alone gets all", func() error { return newcomer.has("first", "value") })
+		newcomer := startDaemon(t, "with-"+to[:4], "-key", to, "-join", procs[0].gossip)
+		gossiptest.Eventually(t, "a daemon with the new key alone gets all", func() error { return newcomer.checkValue("first", "value") })
 		newcomer.terminate(syscall.SIGTERM)
 	}
 	stop()
@@ -118,7 +118,7 @@ func TestKeysRoll(t *testing.T) {
 	if wrote.err != nil {
 		t.Error(wrote.err)
 	}
-	everywhere(t, "all that was written", procs, func(p *proc) error { return p.hasAll("busy/", wrote.all) })
+	eventuallyAll(t, "all that was written", procs, func(p *process) error { return p.checkKeys("busy/", wrote.all) })
 	t.Logf("%d writes while the key changed three times", len(wrote.all))
 }
 
@@ -130,7 +130,7 @@ func TestKeyFileRefused(t *testing.T) {
 	if err := os.WriteFile(file, []byte(oldKey), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a := launch(t, "a", "-key-file", file)
+	a := startDaemon(t, "a", "-key-file", file)
 	for _, tt := range []struct{ keys, logs string }{
 		{"", "no key"},
 		{"secret", "not hexadecimal"},
@@ -138,11 +138,11 @@ func TestKeyFileRefused(t *testing.T) {
 		{newKey + "," + newKey, "key 2 is there twice"},
 		{strings.Repeat(" ", maxKeyFile+1), "more than 65536 bytes"},
 	} {
-		a.rekey(file, tt.keys, tt.logs)
+		a.rewriteAndReload(file, tt.keys, tt.logs)
 	}
 	if logs := a.stderr.all(); strings.Contains(logs, "secret") || strings.Contains(logs, "2b2b") {
 		t.Errorf("the log shows keys:\n%s", logs)
 	}
-	b := launch(t, "b", "-key", oldKey, "-join", a.gossip)
-	together(t, []*proc{a, b})
+	b := startDaemon(t, "b", "-key", oldKey, "-join", a.gossip)
+	waitForMembers(t, []*process{a, b})
 }

@@ -16,14 +16,14 @@ import (
 // A killed and a suspended daemon do not delay replication among the other three. This test
 // measures real processes in real time, so it is not parallel.
 func TestStalenessDuringFaults(t *testing.T) {
-	others, killed, stopped := five(t)
-	w := keepWriting(others)
+	others, killed, stopped := startFive(t)
+	w := startWriters(others)
 	defer w.stop(t)
-	before := w.measure(t, time.Second)
+	before := w.p99Staleness(t, time.Second)
 	killed.kill()
-	stopped.stop()
+	stopped.suspend()
 	time.Sleep(time.Second) // the claim begins after the others have had time to notice
-	during := w.measure(t, 2*time.Second)
+	during := w.p99Staleness(t, 2*time.Second)
 	// The limit allows for a busy machine. A daemon that waits for a victim takes seconds,
 	// until a timeout fires or the membership changes.
 	if most := max(1, 10*before); during > most {
@@ -31,9 +31,9 @@ func TestStalenessDuringFaults(t *testing.T) {
 	}
 }
 
-// measure returns below what 99 % of the ages of updates were, in seconds, that came in a
+// p99Staleness returns below what 99 % of the ages of updates were, in seconds, that came in a
 // while.
-func (w *writers) measure(t *testing.T, d time.Duration) float64 {
+func (w *writers) p99Staleness(t *testing.T, d time.Duration) float64 {
 	t.Helper()
 	from := w.staleness()
 	time.Sleep(d) // what is measured is this while
@@ -54,7 +54,7 @@ func (w *writers) measure(t *testing.T, d time.Duration) float64 {
 func (w *writers) staleness() map[float64]float64 {
 	all := map[float64]float64{}
 	for _, p := range w.procs {
-		for line := range bytes.Lines(p.must("GET", "/metrics", nil)) {
+		for line := range bytes.Lines(p.mustDo("GET", "/metrics", nil)) {
 			var le, n float64
 			name, rest, ok := strings.Cut(string(line), `le="`)
 			if !ok || !strings.HasPrefix(name, "scuttlebutt_staleness_seconds_bucket") {

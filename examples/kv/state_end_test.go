@@ -13,7 +13,7 @@ import (
 // A client that asks is told where the state ends, also when there is none.
 func TestWatchStateEnd(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	a.put("k", "v")
 	for query, want := range map[string]string{
 		"?prefix=k&state-end": "set, state-end", "?prefix=none&state-end=1": "state-end", "?prefix=k": "set, set",

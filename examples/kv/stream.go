@@ -18,23 +18,23 @@ import (
 
 // Limits of streams.
 const (
-	maxStreams   = 256             // at one time, those included that wait for their client
-	maxWaiting   = 128             // of them, for their clients
-	resumeWithin = 2 * time.Minute // how long a stream waits for its client to come back
-	maxUnsent    = 16              // events that are made before the client takes them
-	maxSent      = 256             // events that are kept for a client that missed them
-	maxHeld      = 256 << 10       // bytes of either kind; one event may always be there
+	maxStreams       = 256             // at one time, those included that wait for their client
+	maxDetached      = 128             // of them, for their clients
+	resumeWindow     = 2 * time.Minute // how long a stream waits for its client to come back
+	maxUnsent        = 16              // events that are made before the client takes them
+	maxSent          = 256             // events that are kept for a client that missed them
+	maxBufferedBytes = 256 << 10       // bytes of either kind; one event may always be there
 )
 
-var errManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStreams)
+var errTooManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStreams)
 
-// streams are the event streams of this daemon. A stream is one client's watch. It
+// streamTable are the event streams of this daemon. A stream is one client's watch. It
 // outlives the connection for a while, so that the client can go on where it was:
 // the id of an event is the stream's token and the event's number.
-type streams struct {
+type streamTable struct {
 	keys   *model.Map[[]byte]
 	ctx    context.Context             // done when all streams end
-	used   release                     // memory
+	memory memoryReleaser              // memory
 	synced func(context.Context) error // waits until the daemon has caught up
 
 	mu   sync.Mutex
@@ -44,45 +44,45 @@ type streams struct {
 // stream is one client's watch. A goroutine makes events of its changes, up to
 // maxUnsent ahead; beyond that the watch gathers changes by key.
 type stream struct {
-	token  string
-	shows  model.WatchConfig
-	cancel context.CancelFunc
-	more   chan struct{} // capacity 1: there are events
-	room   chan struct{} // capacity 1: events were taken
+	token     string
+	config    model.WatchConfig
+	cancel    context.CancelFunc
+	hasEvents chan struct{} // capacity 1: there are events
+	hasRoom   chan struct{} // capacity 1: events were taken
 
 	// Guarded by streams.mu.
-	detach func()      // ends the connection that has the stream; nil: none has it
-	parked time.Time   // since when none has it
-	expire *time.Timer // nil until it was parked once
+	detach     func()      // ends the connection that has the stream; nil: none has it
+	detachedAt time.Time   // since when none has it
+	expiry     *time.Timer // nil until it was parked once
 
-	mu     sync.Mutex // guards what follows; taken after streams.mu
-	turn   int        // counts the connections that have had the stream
-	events []event    // the last ones made; sent ones first
-	bytes  [2]int     // of events, unsent and sent
-	unsent int        // how many of events were not sent
-	last   uint64     // number of the last event, from 1
-	ended  bool       // no more events
+	mu         sync.Mutex // guards what follows; taken after streams.mu
+	generation int        // counts the connections that have had the stream
+	events     []event    // the last ones made; sent ones first
+	bytes      [2]int     // of events, unsent and sent
+	unsent     int        // how many of events were not sent
+	last       uint64     // number of the last event, from 1
+	ended      bool       // no more events
 }
 
 // event is the text of an event but for its id. Most streams show the same, above all those
 // of clients that look at the state and go: what is equal is in memory once.
 type event = unique.Handle[string]
 
-func newStreams(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) *streams {
-	return &streams{keys: keys, synced: synced, ctx: ctx, open: make(map[string]*stream)}
+func newStreamTable(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) *streamTable {
+	return &streamTable{keys: keys, synced: synced, ctx: ctx, open: make(map[string]*stream)}
 }
 
-// seat is a connection's hold on a stream, until another connection takes it.
-type seat struct {
+// cursor is a connection's hold on a stream, until another connection takes it.
+type cursor struct {
 	*stream
-	turn int
-	n    uint64 // the client has the events up to here
+	generation int
+	pos        uint64 // the client has the events up to here
 }
 
 // resume gives a connection the stream to which an event id belongs, from after
 // that event on; nil when the id says nothing here (any more). The connection
 // that had the stream until now is ended.
-func (s *streams) resume(id string, shows model.WatchConfig, detach func()) *seat {
+func (s *streamTable) resume(id string, config model.WatchConfig, detach func()) *cursor {
 	token, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
@@ -91,111 +91,111 @@ func (s *streams) resume(id string, shows model.WatchConfig, detach func()) *sea
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.open[token]
-	if st == nil || st.shows != shows {
+	if st == nil || st.config != config {
 		return nil
 	}
-	turn, ok := st.take(n)
+	generation, ok := st.takeOver(n)
 	if !ok {
 		return nil
 	}
 	if st.detach != nil {
 		st.detach()
 	} else {
-		st.expire.Stop()
+		st.expiry.Stop()
 	}
 	st.detach = detach
-	return &seat{st, turn, n}
+	return &cursor{st, generation, n}
 }
 
 // create begins a stream with the state. When there are too many, one that waits
 // for its client makes room.
-func (s *streams) create(shows model.WatchConfig, detach func()) (*seat, error) {
+func (s *streamTable) create(config model.WatchConfig, detach func()) (*cursor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.open) >= maxStreams {
-		oldest, _ := s.waiting()
+		oldest, _ := s.oldestDetached()
 		if oldest == nil {
-			return nil, errManyStreams
+			return nil, errTooManyStreams
 		}
 		s.remove(oldest)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	st := &stream{
-		token: rand.Text(), shows: shows, cancel: cancel, detach: detach,
-		more: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		token: rand.Text(), config: config, cancel: cancel, detach: detach,
+		hasEvents: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1),
 	}
 	s.open[st.token] = st
-	go st.gather(ctx, s.keys, s.synced)
-	return &seat{stream: st}, nil
+	go st.produce(ctx, s.keys, s.synced)
+	return &cursor{stream: st}, nil
 }
 
-// leave says that a connection has ended. Its stream waits for the client, unless
+// release says that a connection has ended. Its stream waits for the client, unless
 // another connection has it or there is nothing to wait for.
-func (s *streams) leave(at *seat) {
-	s.used.soon()
+func (s *streamTable) release(cur *cursor) {
+	s.memory.schedule()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := at.stream
+	st := cur.stream
 	st.mu.Lock()
-	mine, ended := st.turn == at.turn, st.ended
+	current, ended := st.generation == cur.generation, st.ended
 	st.mu.Unlock()
 	switch {
-	case !mine:
+	case !current:
 		return
 	case ended:
 		s.remove(st)
 		return
 	}
-	st.detach, st.parked = nil, time.Now()
-	st.expire = time.AfterFunc(resumeWithin, func() {
+	st.detach, st.detachedAt = nil, time.Now()
+	st.expiry = time.AfterFunc(resumeWindow, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if st.detach == nil && time.Since(st.parked) >= resumeWithin {
+		if st.detach == nil && time.Since(st.detachedAt) >= resumeWindow {
 			s.remove(st)
 		}
 	})
-	if oldest, n := s.waiting(); n > maxWaiting {
+	if oldest, n := s.oldestDetached(); n > maxDetached {
 		s.remove(oldest)
 	}
 }
 
-// waiting returns the stream that has waited longest for its client, nil if none waits, and
+// oldestDetached returns the stream that has waited longest for its client, nil if none waits, and
 // how many do.
-func (s *streams) waiting() (oldest *stream, n int) {
+func (s *streamTable) oldestDetached() (oldest *stream, n int) {
 	for _, st := range s.open {
 		if st.detach != nil {
 			continue
 		}
-		if n++; oldest == nil || st.parked.Before(oldest.parked) {
+		if n++; oldest == nil || st.detachedAt.Before(oldest.detachedAt) {
 			oldest = st
 		}
 	}
 	return oldest, n
 }
 
-func (s *streams) remove(st *stream) {
+func (s *streamTable) remove(st *stream) {
 	st.cancel()
-	if st.expire != nil {
-		st.expire.Stop()
+	if st.expiry != nil {
+		st.expiry.Stop()
 	}
 	if s.open[st.token] == st {
 		delete(s.open, st.token)
 	}
 }
 
-// gather converts changes to events until ctx is done or the node is closed. A stream with a
+// produce converts changes to events until ctx is done or the node is closed. A stream with a
 // state-end event starts only once synced returns, so that the state before the event is complete.
-func (st *stream) gather(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
+func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
 	defer st.end()
-	if st.shows.StateEnd && synced(ctx) != nil {
+	if st.config.StateEnd && synced(ctx) != nil {
 		return
 	}
 	var text bytes.Buffer
 	data := json.NewEncoder(&text)
-	for c := range keys.Watch(ctx, st.shows) {
-		for e := render(&text, data, c); !st.put(e); {
+	for c := range keys.Watch(ctx, st.config) {
+		for e := encodeEvent(&text, data, c); !st.add(e); {
 			select {
-			case <-st.room:
+			case <-st.hasRoom:
 			case <-ctx.Done():
 				return
 			}
@@ -203,57 +203,57 @@ func (st *stream) gather(ctx context.Context, keys *model.Map[[]byte], synced fu
 	}
 }
 
-// put adds an event, unless the client has too many to take already.
-func (st *stream) put(e event) bool {
+// add adds an event, unless the client has too many to take already.
+func (st *stream) add(e event) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	size := len(e.Value())
-	if st.unsent >= maxUnsent || st.unsent > 0 && st.bytes[0]+size > maxHeld {
+	if st.unsent >= maxUnsent || st.unsent > 0 && st.bytes[0]+size > maxBufferedBytes {
 		return false
 	}
 	st.last++
 	st.events = append(st.events, e)
 	st.bytes[0] += size
 	st.unsent++
-	wakeUp(st.more)
+	notify(st.hasEvents)
 	return true
 }
 
-// take gives the stream to another connection, if it can go on after event n.
-func (st *stream) take(n uint64) (turn int, ok bool) {
+// takeOver gives the stream to another connection, if it can go on after event n.
+func (st *stream) takeOver(n uint64) (generation int, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.ended || n > st.last || n < st.last-uint64(len(st.events)) {
 		return 0, false
 	}
-	st.turn++
-	return st.turn, true
+	st.generation++
+	return st.generation, true
 }
 
 // next appends to text the events after those that the client has, in pieces, and says
 // whether others may come. They count as sent: a client that did not get them comes back.
-func (at *seat) next(text []string) (all []string, more bool) {
-	st := at.stream
+func (cur *cursor) next(text []string) (all []string, more bool) {
+	st := cur.stream
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.turn != at.turn {
-		wakeUp(st.more) // it was for the other connection
+	if st.generation != cur.generation {
+		notify(st.hasEvents) // it was for the other connection
 		return text, false
 	}
 	dropped := st.last - uint64(len(st.events))
-	for _, e := range st.events[at.n-dropped:] {
-		at.n++
-		text = append(text, "id: ", st.token, "-", strconv.FormatUint(at.n, 10), "\n", e.Value())
+	for _, e := range st.events[cur.pos-dropped:] {
+		cur.pos++
+		text = append(text, "id: ", st.token, "-", strconv.FormatUint(cur.pos, 10), "\n", e.Value())
 	}
 	st.bytes[1] += st.bytes[0]
 	st.bytes[0], st.unsent = 0, 0
 	drop := 0
-	for len(st.events)-drop > maxSent || st.bytes[1] > maxHeld && len(st.events)-drop > 1 {
+	for len(st.events)-drop > maxSent || st.bytes[1] > maxBufferedBytes && len(st.events)-drop > 1 {
 		st.bytes[1] -= len(st.events[drop].Value())
 		drop++
 	}
 	st.events = slices.Delete(st.events, 0, drop)
-	wakeUp(st.room)
+	notify(st.hasRoom)
 	return text, !st.ended
 }
 
@@ -261,11 +261,11 @@ func (st *stream) end() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.ended = true
-	wakeUp(st.more)
+	notify(st.hasEvents)
 }
 
-// wakeUp wakes the one who waits for a channel of capacity 1, now or when he does.
-func wakeUp(c chan struct{}) {
+// notify wakes the one who waits for a channel of capacity 1, now or when he does.
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -280,8 +280,8 @@ type changeJSON struct {
 	Time  string `json:"time,omitempty"` // when; not if it expired, or a repair did it
 }
 
-// render returns the event for a change. It uses the buffer, into which data encodes.
-func render(text *bytes.Buffer, data *json.Encoder, c model.MapChange[[]byte]) event {
+// encodeEvent returns the event for a change. It uses the buffer, into which data encodes.
+func encodeEvent(text *bytes.Buffer, data *json.Encoder, c model.MapChange[[]byte]) event {
 	if c.StateEnd {
 		return unique.Make("event: state-end\ndata: {}\n\n")
 	}

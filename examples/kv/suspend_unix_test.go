@@ -4,8 +4,8 @@ package main
 
 import "syscall"
 
-// stop holds a daemon up, until resume; it returns when nothing of it runs any more.
-func (p *proc) stop() {
+// suspend holds a daemon up, until resume; it returns when nothing of it runs any more.
+func (p *process) suspend() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		p.t.Fatal(err)
@@ -20,7 +20,7 @@ func (p *proc) stop() {
 	}
 }
 
-func (p *proc) resume() {
+func (p *process) resume() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		p.t.Fatal(err)

@@ -39,11 +39,11 @@ func openTerminal(t *testing.T) (screen, program *os.File) {
 // On a terminal the prompt has a line of its own after a value.
 func TestGetOnTerminal(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a")
+	a := startDaemon(t, "a")
 	screen, program := openTerminal(t)
 	for value, want := range map[string]string{"v": "v\r\n", "line\n": "line\r\n"} {
 		a.put("k", value)
-		get := at(t, a.http, "get", "k")
+		get := kvCommand(t, a.http, "get", "k")
 		get.Stdout = program
 		if err := get.Run(); err != nil {
 			t.Fatal(err)

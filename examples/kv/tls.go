@@ -45,7 +45,7 @@ func (f tlsFiles) checkPair() error {
 
 // protect returns the configurations for gossip and HTTPS, each nil if it is not to use TLS. It adds
 // the files to the sources in reload.
-func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (nodes, server *tls.Config, err error) {
+func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (gossipTLS, httpTLS *tls.Config, err error) {
 	if f.cert == "" {
 		return nil, nil, nil
 	}
@@ -53,7 +53,7 @@ func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (nod
 	if err != nil {
 		return nil, nil, err
 	}
-	server = &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	httpTLS = &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, err := certs.GetConfigForClient(hello)
 		if err != nil || f.ca == "" {
 			return c, err
@@ -64,19 +64,19 @@ func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (nod
 	}}
 	if f.ca == "" {
 		reload["tls"] = func() error { return gossip.ReloadTLS(certs) }
-		return nil, server, nil
+		return nil, httpTLS, nil
 	}
-	return certs, server, nil // the node reloads its own configuration
+	return certs, httpTLS, nil // the node reloads its own configuration
 }
 
 // clientCAs returns a function that reports the current CAs of the configuration for gossip, which
 // also issue client certificates. It returns nil if there is no such configuration.
-func clientCAs(nodes *tls.Config) func() (*x509.CertPool, error) {
-	if nodes == nil {
+func clientCAs(gossipTLS *tls.Config) func() (*x509.CertPool, error) {
+	if gossipTLS == nil {
 		return nil
 	}
 	return func() (*x509.CertPool, error) {
-		c, err := nodes.GetConfigForClient(new(tls.ClientHelloInfo))
+		c, err := gossipTLS.GetConfigForClient(new(tls.ClientHelloInfo))
 		if err != nil {
 			return nil, err
 		}
@@ -84,13 +84,13 @@ func clientCAs(nodes *tls.Config) func() (*x509.CertPool, error) {
 	}
 }
 
-// warnOpen warns of ports that others than this host can reach, and that nothing protects.
-func warnOpen(o options, log *slog.Logger) {
-	if !isLocal(o.bind) && len(o.keys) == 0 && o.tls.ca == "" {
+// warnIfExposed warns of ports that others than this host can reach, and that nothing protects.
+func warnIfExposed(o options, log *slog.Logger) {
+	if !isLoopback(o.bind) && len(o.keys) == 0 && o.tls.ca == "" {
 		log.Warn("anyone who can reach -bind can join, read, and write: set -key-file, or set -tls-cert, -tls-key, and -tls-ca", "bind", o.bind)
 	}
 	switch {
-	case isLocal(o.http):
+	case isLoopback(o.http):
 	case o.access == "":
 		log.Warn("anyone who can reach -http can read and write: set -access, -tls-cert, and -tls-key", "http", o.http)
 	case o.tls.cert == "":
@@ -98,8 +98,8 @@ func warnOpen(o options, log *slog.Logger) {
 	}
 }
 
-// isLocal reports whether only this host can reach an address to listen on.
-func isLocal(addr string) bool {
+// isLoopback reports whether only this host can reach an address to listen on.
+func isLoopback(addr string) bool {
 	host, _, _ := net.SplitHostPort(addr) // parseFlags has looked
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && ip.IsLoopback()
@@ -108,32 +108,32 @@ func isLocal(addr string) bool {
 // The environment variables of commands for flags that are the same each time, and for the token,
 // which other users of the host could read in a flag.
 const (
-	tokenVar = "KV_TOKEN"
-	caVar    = "KV_TLS_CA"
-	certVar  = "KV_TLS_CERT"
-	keyVar   = "KV_TLS_KEY"
+	envToken = "KV_TOKEN"
+	envCA    = "KV_TLS_CA"
+	envCert  = "KV_TLS_CERT"
+	envKey   = "KV_TLS_KEY"
 )
 
 // set adds the flags of a command.
 func (f *tlsFiles) set(fs *flag.FlagSet) {
-	fs.StringVar(&f.ca, "tls-ca", getenv(caVar), "use HTTPS and trust the CAs in this `file`; "+caVar+" sets the default")
-	fs.StringVar(&f.cert, "tls-cert", getenv(certVar), "`file` with a client certificate to present, in addition to any token in "+tokenVar+"; "+certVar+" sets the default")
-	fs.StringVar(&f.key, "tls-key", getenv(keyVar), "`file` with the private key for -tls-cert; "+keyVar+" sets the default")
+	fs.StringVar(&f.ca, "tls-ca", getenv(envCA), "use HTTPS and trust the CAs in this `file`; "+envCA+" sets the default")
+	fs.StringVar(&f.cert, "tls-cert", getenv(envCert), "`file` with a client certificate to present, in addition to any token in "+envToken+"; "+envCert+" sets the default")
+	fs.StringVar(&f.key, "tls-key", getenv(envKey), "`file` with the private key for -tls-cert; "+envKey+" sets the default")
 }
 
 // fill takes from the environment what flags do not say, as the flags of commands do.
 func (f *tlsFiles) fill() {
-	f.ca = cmp.Or(f.ca, getenv(caVar))
-	f.cert, f.key = cmp.Or(f.cert, getenv(certVar)), cmp.Or(f.key, getenv(keyVar))
+	f.ca = cmp.Or(f.ca, getenv(envCA))
+	f.cert, f.key = cmp.Or(f.cert, getenv(envCert)), cmp.Or(f.key, getenv(envKey))
 }
 
 // client returns what sends requests to a daemon, and how its addresses begin.
 func (f tlsFiles) client(t *http.Transport) (c *http.Client, scheme string, err error) {
-	token, err := parseToken(os.Getenv(tokenVar))
+	token, err := parseToken(os.Getenv(envToken))
 	if err != nil {
 		return nil, "", err
 	}
-	c = &http.Client{Transport: authorized{t, token}}
+	c = &http.Client{Transport: bearerTransport{t, token}}
 	if f.ca == "" {
 		return c, "http", nil
 	}
@@ -171,14 +171,14 @@ func readKeyPair(certName, keyName string) (tls.Certificate, error) {
 	return textfile.KeyPair(cert, key)
 }
 
-// authorized sends a token with each request, if there is one.
-type authorized struct {
+// bearerTransport sends a token with each request, if there is one.
+type bearerTransport struct {
 	*http.Transport
 	token string
 }
 
 // RoundTrip implements http.RoundTripper.
-func (a authorized) RoundTrip(r *http.Request) (*http.Response, error) {
+func (a bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if a.token != "" {
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+a.token)

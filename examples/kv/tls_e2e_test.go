@@ -19,7 +19,7 @@ const certifiedHTTP = "127.0.0.1:0"
 
 // Daemons with certificates replicate, serve HTTPS, and let clients do what their token or
 // certificate allows. The file that says so can change.
-func TestProtected(t *testing.T) {
+func TestTLSAndAccess(t *testing.T) {
 	t.Parallel()
 	ca, dir := gossiptest.NewAuthority(), t.TempDir()
 	files := func(name string) gossip.TLSFiles {
@@ -41,16 +41,16 @@ func TestProtected(t *testing.T) {
 		f := files(name)
 		return append([]string{"-tls-cert", f.Cert, "-tls-key", f.Key, "-tls-ca", f.CA, "-access", access, "-http", certifiedHTTP}, more...)
 	}
-	a := launch(t, "a", flags("a")...)
-	b := launch(t, "b", flags("b", "-join", a.gossip)...)
-	trust := caVar + "=" + filepath.Join(dir, "ca.pem")
+	a := startDaemon(t, "a", flags("a")...)
+	b := startDaemon(t, "b", flags("b", "-join", a.gossip)...)
+	trust := envCA + "=" + filepath.Join(dir, "ca.pem")
 	show := func(name string) []string {
 		f := files(name)
-		return []string{trust, certVar + "=" + f.Cert, keyVar + "=" + f.Key}
+		return []string{trust, envCert + "=" + f.Cert, envKey + "=" + f.Key}
 	}
-	run := func(p *proc, env []string, args ...string) string {
+	run := func(p *process, env []string, args ...string) string {
 		t.Helper()
-		cmd := at(t, p.http, args...)
+		cmd := kvCommand(t, p.http, args...)
 		cmd.Env = append(cmd.Env, env...)
 		out, _ := cmd.CombinedOutput() // it says what is wrong
 		return string(out)
@@ -60,10 +60,10 @@ func TestProtected(t *testing.T) {
 		args string
 		want string
 	}{
-		{[]string{trust, tokenVar + "=change"}, "put k v1", ""},
-		{[]string{trust, tokenVar + "=look"}, "get k", "v1"},
-		{[]string{trust, tokenVar + "=look"}, "put k v2", "this client has read-only access"},
-		{[]string{trust, tokenVar + "=guess"}, "get k", "a token or a client certificate is needed"},
+		{[]string{trust, envToken + "=change"}, "put k v1", ""},
+		{[]string{trust, envToken + "=look"}, "get k", "v1"},
+		{[]string{trust, envToken + "=look"}, "put k v2", "this client has read-only access"},
+		{[]string{trust, envToken + "=guess"}, "get k", "a token or a client certificate is needed"},
 		{[]string{trust}, "get k", "a token or a client certificate is needed"},
 		{show("deployer"), "put k v3", ""},
 		{show("anybody"), "get k", "v3"},
@@ -76,14 +76,14 @@ func TestProtected(t *testing.T) {
 		}
 	}
 	gossiptest.Eventually(t, "b has it, too", func() error {
-		if got := run(b, []string{trust, tokenVar + "=look"}, "get", "k"); got != "v3" {
+		if got := run(b, []string{trust, envToken + "=look"}, "get", "k"); got != "v3" {
 			return errAbsent
 		}
 		return nil
 	})
 	allow("read token another\n")
 	gossiptest.Eventually(t, "the old token is of no use", func() error {
-		if got := run(a, []string{trust, tokenVar + "=look"}, "get", "k"); !strings.Contains(got, "is needed") {
+		if got := run(a, []string{trust, envToken + "=look"}, "get", "k"); !strings.Contains(got, "is needed") {
 			return errAbsent
 		}
 		return nil
@@ -91,7 +91,7 @@ func TestProtected(t *testing.T) {
 }
 
 // A daemon that could not accept the certificates in its -access file does not start.
-func TestAccessNeedsAuthority(t *testing.T) {
+func TestCertRuleNeedsCA(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "access")
 	if err := os.WriteFile(file, []byte("read token look\nwrite cert deployer\n"), 0o600); err != nil {
@@ -106,7 +106,7 @@ func TestAccessNeedsAuthority(t *testing.T) {
 	}
 }
 
-func TestWarnOpen(t *testing.T) {
+func TestWarnIfExposed(t *testing.T) {
 	certs := tlsFiles{"c", "k", "ca"}
 	for _, tt := range []struct {
 		o    options
@@ -119,7 +119,7 @@ func TestWarnOpen(t *testing.T) {
 		{options{bind: ":1", http: ":1", tls: certs, access: "f"}, nil},
 	} {
 		var log bytes.Buffer
-		warnOpen(tt.o, slog.New(slog.NewTextHandler(&log, nil)))
+		warnIfExposed(tt.o, slog.New(slog.NewTextHandler(&log, nil)))
 		if got := strings.Count(log.String(), "\n"); got != len(tt.want) {
 			t.Errorf("%+v: %d warnings, want %d: %s", tt.o, got, len(tt.want), &log)
 		}

@@ -11,12 +11,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// slowClient is how long a client may leave what is sent to it unread before its
+// streamWriteTimeout is how long a client may leave what is sent to it unread before its
 // connection is cut off.
-const slowClient = 30 * time.Second
+const streamWriteTimeout = 30 * time.Second
 
-// comeBack is after how long a browser tries again when it has lost the connection.
-const comeBack = 2 * time.Second
+// reconnectDelay is after how long a browser tries again when it has lost the connection.
+const reconnectDelay = 2 * time.Second
 
 // watch answers with server-sent events, first the state, then what changes:
 //
@@ -36,64 +36,64 @@ const comeBack = 2 * time.Second
 // daemon lives. The last 128 streams whose clients have gone wait for them. When there are
 // too many watches, or the daemon is ending, it is 503, or a stream that ends at once for
 // who asks for text/event-stream: see refuse.
-func (a *api) watch(w http.ResponseWriter, r *http.Request) {
-	query, err := parameters(r, "prefix")
+func (a *handler) watch(w http.ResponseWriter, r *http.Request) {
+	query, err := parseQuery(r, "prefix")
 	if err != nil {
 		fail(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	shows := model.WatchConfig{Prefix: query.Get("prefix"), State: true, StateEnd: query.Has("state-end")}
+	config := model.WatchConfig{Prefix: query.Get("prefix"), State: true, StateEnd: query.Has("state-end")}
 	ctx, cancel := context.WithCancel(r.Context()) // also when the client has come back on another connection
 	defer cancel()
-	defer context.AfterFunc(a.ending, cancel)()
-	if a.ending.Err() != nil {
-		refuse(w, r, watchRetry, "the daemon is shutting down")
+	defer context.AfterFunc(a.shutdown, cancel)()
+	if a.shutdown.Err() != nil {
+		writeRefusal(w, r, watchRetry, "the daemon is shutting down")
 		return
 	}
 	if r.Method == http.MethodHead {
-		streamHeader(w)
+		writeStreamHeader(w)
 		return
 	}
 	id := r.Header.Get("Last-Event-ID")
-	at := a.streams.resume(id, shows, cancel)
-	resumed := at != nil
+	cur := a.streams.resume(id, config, cancel)
+	resumed := cur != nil
 	if !resumed {
-		if at, err = a.streams.create(shows, cancel); err != nil {
-			refuse(w, r, watchRetry, err.Error())
+		if cur, err = a.streams.create(config, cancel); err != nil {
+			writeRefusal(w, r, watchRetry, err.Error())
 			return
 		}
 	}
-	defer a.streams.leave(at)
-	streamHeader(w)
-	o := newOutlet(ctx, w)
-	defer o.close()
-	begin := fmt.Sprintf("retry: %d\n", comeBack.Milliseconds()) // in the place of refuse's
+	defer a.streams.release(cur)
+	writeStreamHeader(w)
+	out := newStreamWriter(ctx, w)
+	defer out.close()
+	preamble := fmt.Sprintf("retry: %d\n", reconnectDelay.Milliseconds()) // in the place of refuse's
 	if id != "" && !resumed {
-		begin += "event: reset\ndata: {}\n\n"
+		preamble += "event: reset\ndata: {}\n\n"
 	} else {
-		begin += ":\n\n"
+		preamble += ":\n\n"
 	}
-	if o.write(begin) == nil {
-		a.follow(ctx, o, at)
+	if out.write(preamble) == nil {
+		a.sendEvents(ctx, out, cur)
 	}
 }
 
-// follow writes the events of a stream until it ends, ctx is done or the client
+// sendEvents writes the events of a stream until it ends, ctx is done or the client
 // does not take them.
-func (a *api) follow(ctx context.Context, o *outlet, at *seat) {
-	beat := time.NewTicker(a.heartbeat)
-	defer beat.Stop()
+func (a *handler) sendEvents(ctx context.Context, out *streamWriter, cur *cursor) {
+	heartbeat := time.NewTicker(a.heartbeat)
+	defer heartbeat.Stop()
 	var text []string
 	for {
 		var more bool
-		text, more = at.next(text[:0])
-		if len(text) > 0 && o.write(text...) != nil || !more {
+		text, more = cur.next(text[:0])
+		if len(text) > 0 && out.write(text...) != nil || !more {
 			return
 		}
 		select {
-		case <-at.more:
-		case <-beat.C:
-			if o.write(":\n\n") != nil {
+		case <-cur.hasEvents:
+		case <-heartbeat.C:
+			if out.write(":\n\n") != nil {
 				return
 			}
 		case <-ctx.Done():
@@ -102,7 +102,7 @@ func (a *api) follow(ctx context.Context, o *outlet, at *seat) {
 	}
 }
 
-func streamHeader(w http.ResponseWriter) {
+func writeStreamHeader(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
@@ -110,45 +110,45 @@ func streamHeader(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusOK)
 }
 
-// outlet writes to a client that may be slow. The server's timeouts are for
+// streamWriter writes to a client that may be slow. The server's timeouts are for
 // requests that end.
-type outlet struct {
-	ctx  context.Context
-	w    http.ResponseWriter
-	rc   *http.ResponseController
-	stop func() bool
-	cut  chan struct{} // closed once the end of ctx has cut off a write
+type streamWriter struct {
+	ctx         context.Context
+	w           http.ResponseWriter
+	rc          *http.ResponseController
+	stop        func() bool
+	interrupted chan struct{} // closed once the end of ctx has cut off a write
 }
 
-func newOutlet(ctx context.Context, w http.ResponseWriter) *outlet {
-	o := &outlet{ctx: ctx, w: w, rc: http.NewResponseController(w), cut: make(chan struct{})}
-	_ = o.rc.SetReadDeadline(time.Time{}) // a writer without deadlines does not time out either
-	o.stop = context.AfterFunc(ctx, func() {
-		defer close(o.cut)
-		_ = o.rc.SetWriteDeadline(time.Now().Add(drainTimeout / 4))
+func newStreamWriter(ctx context.Context, w http.ResponseWriter) *streamWriter {
+	s := &streamWriter{ctx: ctx, w: w, rc: http.NewResponseController(w), interrupted: make(chan struct{})}
+	_ = s.rc.SetReadDeadline(time.Time{}) // a writer without deadlines does not time out either
+	s.stop = context.AfterFunc(ctx, func() {
+		defer close(s.interrupted)
+		_ = s.rc.SetWriteDeadline(time.Now().Add(shutdownTimeout / 4))
 	})
-	return o
+	return s
 }
 
 // write sends text at once. An error says that the stream is over.
-func (o *outlet) write(text ...string) error {
-	if err := o.rc.SetWriteDeadline(time.Now().Add(slowClient)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+func (s *streamWriter) write(text ...string) error {
+	if err := s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	if err := o.ctx.Err(); err != nil { // the deadline may have undone the cut
+	if err := s.ctx.Err(); err != nil { // the deadline may have undone the cut
 		return err
 	}
 	for _, piece := range text {
-		if _, err := io.WriteString(o.w, piece); err != nil {
+		if _, err := io.WriteString(s.w, piece); err != nil {
 			return err
 		}
 	}
-	return o.rc.Flush()
+	return s.rc.Flush()
 }
 
 // close waits until nothing uses the response any more.
-func (o *outlet) close() {
-	if !o.stop() {
-		<-o.cut
+func (s *streamWriter) close() {
+	if !s.stop() {
+		<-s.interrupted
 	}
 }

@@ -150,7 +150,7 @@ func (c *sse) silent(base, mark string) {
 
 func TestWatch(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	put := func(key, value string) { call(t, "PUT", base+"/v1/kv/"+key, []byte(value)) }
 	put("a1", "one")
 	put("a2", "")
@@ -191,7 +191,7 @@ func TestWatch(t *testing.T) {
 }
 
 // count reports nil when there are so many streams, and so many of them wait.
-func (s *streams) count(open, parked int) error {
+func (s *streamTable) count(open, parked int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
@@ -228,7 +228,7 @@ func TestWatchUnknownID(t *testing.T) {
 }
 
 // Beyond what is kept of a stream there is only a new one.
-func TestWatchForgets(t *testing.T) {
+func TestWatchResetsAfterOldID(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
 	c := openStream(t, base, "", "")
@@ -246,7 +246,7 @@ func TestWatchForgets(t *testing.T) {
 // and is shown the latest when it reads again.
 func TestWatchSlowClient(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	c := openStream(t, base, "", "")
 	call(t, "PUT", base+"/v1/kv/first", nil)
 	c.want("set first=")
@@ -279,7 +279,7 @@ func TestWatchSlowClient(t *testing.T) {
 // The server's timeouts are for requests that end.
 func TestWatchOutlivesTimeouts(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(a *api, s *http.Server) {
+	base, a := serveWith(t, func(a *handler, s *http.Server) {
 		s.ReadHeaderTimeout = gossiptest.Timeout
 		s.ReadTimeout, s.WriteTimeout, s.IdleTimeout = 200*time.Millisecond, 200*time.Millisecond, 200*time.Millisecond
 		a.heartbeat = 100 * time.Millisecond
@@ -295,7 +295,7 @@ func TestWatchOutlivesTimeouts(t *testing.T) {
 // What -heartbeat says is what streams do.
 func TestHeartbeatFlag(t *testing.T) {
 	t.Parallel()
-	a := launch(t, "a", "-heartbeat", "100ms")
+	a := startDaemon(t, "a", "-heartbeat", "100ms")
 	begin := time.Now()
 	openStream(t, "http://"+a.http, "", "").heartbeats()
 	if took := time.Since(begin); took < 900*time.Millisecond { // the first one comes at once
@@ -303,9 +303,9 @@ func TestHeartbeatFlag(t *testing.T) {
 	}
 }
 
-func TestWatchEnds(t *testing.T) {
+func TestWatchEndsWhenNodeCloses(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	c, d := openStream(t, base, "", ""), openStream(t, base, "", "")
 	call(t, "PUT", base+"/v1/kv/last", []byte("v"))
 	if err := a.node.Close(); err != nil {
@@ -318,7 +318,7 @@ func TestWatchEnds(t *testing.T) {
 		}
 	}
 	gossiptest.Eventually(t, "streams are gone", func() error { return a.streams.count(0, 0) })
-	a.end()
+	a.beginShutdown()
 	wantError(t, "GET", base+"/v1/watch", nil, 503)
 	if code, body, head := call(t, "HEAD", base+"/v1/watch", nil); code != 503 || len(body) > 0 || head.Get("Content-Type") == "" {
 		t.Errorf("HEAD = %d %q", code, body)
@@ -327,7 +327,7 @@ func TestWatchEnds(t *testing.T) {
 
 func TestTooManyStreams(t *testing.T) {
 	t.Parallel()
-	base, a := serveWith(t, func(*api, *http.Server) {})
+	base, a := serveWith(t, func(*handler, *http.Server) {})
 	detach := func() {}
 	for range maxStreams {
 		if _, err := a.streams.create(model.WatchConfig{}, detach); err != nil {
@@ -336,7 +336,7 @@ func TestTooManyStreams(t *testing.T) {
 	}
 	wantError(t, "GET", base+"/v1/watch", nil, 503)
 	for _, st := range a.streams.open {
-		a.streams.leave(&seat{stream: st})
+		a.streams.release(&cursor{stream: st})
 		break
 	}
 	c := openStream(t, base, "", "") // in the place of the one that waits
@@ -348,9 +348,9 @@ func TestTooManyStreams(t *testing.T) {
 	all := slices.Collect(maps.Values(a.streams.open))
 	a.streams.mu.Unlock()
 	for _, st := range all {
-		a.streams.leave(&seat{stream: st})
+		a.streams.release(&cursor{stream: st})
 	}
-	if err := a.streams.count(maxWaiting, maxWaiting); err != nil {
+	if err := a.streams.count(maxDetached, maxDetached); err != nil {
 		t.Errorf("when all have gone: %v", err)
 	}
 }
