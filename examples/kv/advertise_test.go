@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestAdvertisePort: with a port alone others reach a daemon at the host that it is bound to.
+// With only a port in -advertise, a daemon advertises the host of -bind.
 func TestAdvertisePort(t *testing.T) {
 	t.Parallel()
 	at := newRelay(t).backend // a free address; nothing goes through the relay

@@ -21,83 +21,35 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Limits of the API.
+// Limits on requests.
 const (
-	maxKey    = 1 << 10          // bytes of a key, percent-decoded
-	maxValue  = 512 << 10        // bytes of a value
-	writeWait = 10 * time.Second // for a write that has to wait for its turn
-	maxPage   = 10_000           // keys of a page
+	maxKey    = 1 << 10          // bytes, after percent-decoding
+	maxValue  = 512 << 10        // bytes
+	writeWait = 10 * time.Second // for a write to pass flow control and be confirmed
+	maxPage   = 10_000           // keys per page of a listing
 	minTTL    = time.Millisecond
 	maxTTL    = 10 * 365 * 24 * time.Hour
 )
 
-// handler is the HTTP API:
-//
-//	PUT /v1/kv/{key}      204; the body is the value, at most 512 KiB, all of it:
-//	                      400 for Content-Range; 503 with Retry-After when gossip
-//	                      could not carry it within 10 s, or this daemon's clock is
-//	                      far ahead of the others', or the disk of -data fails;
-//	                      500 when it failed just then: the value is written, but a
-//	                      crash of this daemon may lose it; 507 when the daemon is full
-//	                      (-max-keys, -max-bytes).
-//	                      ?ttl=30s: it expires so long after the write, from 1ms to
-//	                      3650d, as a Go duration that may also have days
-//	                      ?confirm=majority, all, or a number: the answer comes when that
-//	                      many daemons have the value, those with -data on disk. 504 after
-//	                      10 s: the value is written, but not confirmed
-//	GET /v1/kv/{key}      200 with the value, and how long it will live in X-TTL if it
-//	                      expires; 404
-//	DELETE /v1/kv/{key}   204, also for an unknown key; 503, and ?confirm, like PUT
-//	GET /v1/kv?prefix=P   {"key": "value in base64", …}; &limit=N&after=K for pages
-//	GET /v1/watch?prefix=P  server-sent events, see watch
-//	GET /                 a page that shows what the cluster does, and explains why a
-//	                      daemon does not show a key; see package gossip/debug
-//	GET /v1/members       [{"name", "addr", "state", "self"}, …]
-//	POST /v1/members/{name}/retire  204: a failed node is declared lost for good;
-//	                      404 if nothing is known of it, 409 if it is alive
-//	GET /v1/status        this node's view of itself and the data
-//	GET /v1/backup        all keys of a daemon with -data, for -restore; 404 without,
-//	                      503 while another one is sent
-//	GET /healthz          ok
-//	GET /readyz           ok once this daemon has the keys that the others had when it
-//	                      started; 503 until then
-//	GET /metrics          Prometheus
-//
-// Until /readyz is ok, a request whose answer depends on having all keys waits for up to 8 s and
-// then fails with 503. These are listings, backups, conditional writes, and a GET or DELETE of a
-// key that the daemon does not have.
-//
-// The answer to a PUT or DELETE has a token in the header X-Write-Token. A later request with this
-// header, to any daemon of the cluster, sees that write. The header may have several tokens, separated
-// by commas. If a write does not arrive within 5 s, the answer is 503; if it never will, 412.
-//
-// GET and PUT of a key say in ETag which value it has. With If-Match or If-None-Match all
-// three do what they are asked for only if that is so: else it is 412, or 304 for a GET.
-// For a write this daemon decides by what it knows, in one step with the write: of writes
-// that two daemons accept at the same time the later one wins.
-//
-// A key is everything after /v1/kv/, percent-decoded once: slashes, empty and
-// dot segments are part of it. Any bytes will do, but in the JSON list those that
-// are not UTF-8 show as U+FFFD. Errors are {"error": "…"}; only what is no HTTP
-// request, such as a path with a broken escape, net/http answers by itself.
+// handler routes and serves the requests of the API.
 type handler struct {
 	node   *gossip.Node
 	keys   *model.Map[[]byte]
 	log    *slog.Logger
-	routes map[string]route // by path; all of them GET
+	routes map[string]route // the GET routes, by path
 	warner inputWarner
 
-	writeTimeout  time.Duration // how long a write may wait for its turn, or to be confirmed
-	tokenTimeout  time.Duration // how long a request may wait for the writes that its tokens name
-	syncTimeout   time.Duration // how long a request may wait for the daemon to catch up
-	valueBytes    semaphore     // for values
+	writeTimeout  time.Duration // limits the wait for flow control and confirmation
+	tokenTimeout  time.Duration // limits the wait for the writes that a request's tokens identify
+	syncTimeout   time.Duration // limits the wait for the daemon to catch up
+	valueBytes    semaphore     // bytes of values in requests and responses
 	lists         semaphore
 	backups       semaphore
-	clockLog      logLimiter // warnings that writes are refused because of it
+	clockLog      logLimiter // for writes that are rejected because of the clock
 	streams       *streamTable
-	heartbeat     time.Duration      // between comments in a stream
-	shutdown      context.Context    // done when streams are to end …
-	beginShutdown context.CancelFunc // … after this
+	heartbeat     time.Duration      // interval between keep-alive comments in a watch
+	shutdown      context.Context    // done once shutdown begins, which ends watches and backups
+	beginShutdown context.CancelFunc // cancels shutdown
 }
 
 // route is a handler and the query parameters that it uses.
@@ -133,8 +85,8 @@ func newHandler(node *gossip.Node, keys *model.Map[[]byte], registry *prometheus
 	return a
 }
 
-// ServeHTTP routes by the path as it was sent. http.ServeMux would redirect
-// paths with empty or dot segments, which are good keys.
+// ServeHTTP routes by the path as it was sent. An http.ServeMux would redirect paths with empty or
+// dot segments, which are valid keys.
 func (a *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !a.awaitTokens(w, r) {
 		return
@@ -178,8 +130,8 @@ func withSize(name string, next http.Handler) http.Handler {
 	})
 }
 
-// parseQuery returns the query, in which each of the named parameters may be once, and none
-// be longer than a key.
+// parseQuery returns the query parameters of r. It fails if one of the named parameters is repeated
+// or longer than a key.
 func parseQuery(r *http.Request, names ...string) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -196,7 +148,7 @@ func parseQuery(r *http.Request, names ...string) (url.Values, error) {
 	return query, nil
 }
 
-// parseLimit returns the largest number of keys that a query asks for, 0 for all.
+// parseLimit returns the page size that a query asks for, or 0 if it asks for all keys.
 func parseLimit(query url.Values) (int, error) {
 	if !query.Has("limit") {
 		return 0, nil

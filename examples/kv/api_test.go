@@ -24,14 +24,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// serveAPI starts a node that is alone, and the API in front of it.
+// serveAPI starts a node without peers and serves its handler.
 func serveAPI(t *testing.T) (base string, node *gossip.Node) {
 	t.Helper()
 	base, a := serveWith(t, func(*handler, *http.Server) {})
 	return base, a.node
 }
 
-// serveWith is serveAPI with changes to what it starts.
+// serveWith is like serveAPI, but calls change before the server starts.
 func serveWith(t *testing.T, change func(*handler, *http.Server)) (base string, a *handler) {
 	t.Helper()
 	return serveNode(t, gossip.Config{Name: "alone"}, change)
@@ -58,11 +58,11 @@ func serveNode(t *testing.T, cfg gossip.Config, change func(*handler, *http.Serv
 	change(a, server.Config)
 	server.Start()
 	t.Cleanup(server.Close)
-	t.Cleanup(a.beginShutdown) // before that: Close waits for streams
+	t.Cleanup(a.beginShutdown) // runs first, because Close waits for watches
 	return server.URL, a
 }
 
-// call sends a request as it stands and returns status and body.
+// call sends a request with the given header names and values, and returns the response.
 func call(t *testing.T, method, url string, body []byte) (int, []byte, http.Header) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(body))
@@ -187,7 +187,7 @@ func TestErrors(t *testing.T) {
 		t.Errorf("Allow = %q", got)
 	}
 
-	// A value of unknown length is cut off at the limit too.
+	// The limit also applies to a value of unknown length.
 	req, err := http.NewRequestWithContext(t.Context(), "PUT", base+"/v1/kv/large", io.LimitReader(zeros{}, maxValue+1))
 	if err != nil {
 		t.Fatal(err)
@@ -207,8 +207,7 @@ func TestErrors(t *testing.T) {
 	wantError(t, "PUT", base+"/v1/kv/late", []byte("v"), 503)
 }
 
-// A write that gossip cannot carry waits, and when that takes too long the client is
-// told when to come back. Nothing of it is left.
+// A write that is throttled for too long fails with Retry-After, and has no effect.
 func TestThrottledWrites(t *testing.T) {
 	t.Parallel()
 	var nodes []*gossip.Node
@@ -240,7 +239,7 @@ func TestThrottledWrites(t *testing.T) {
 		// On a busy machine the short timeout can end before the write reaches the throttle.
 		early := code == 503 && bytes.Contains(body, []byte("the request was canceled or timed out"))
 		if (code == 204 || early) && time.Now().Before(deadline) {
-			continue // until the nodes have met, and the burst is over
+			continue // until the nodes are connected and the burst is used up
 		}
 		if code != 503 || head.Get("Retry-After") != "1" || !bytes.Contains(body, []byte("error")) {
 			t.Fatalf("PUT = %d %s, Retry-After %q; want 503, after 1 s", code, body, head.Get("Retry-After"))
@@ -254,7 +253,7 @@ func TestThrottledWrites(t *testing.T) {
 	}
 }
 
-// wantError checks that a request fails as documented.
+// wantError checks that a request fails with the given status and an error in JSON.
 func wantError(t *testing.T, method, url string, body []byte, status int) {
 	t.Helper()
 	code, got, head := call(t, method, url, body)
@@ -311,7 +310,7 @@ func TestPagination(t *testing.T) {
 			if err := json.Unmarshal(body, &page); err != nil || code != 200 || len(page) > limit {
 				t.Fatalf("GET %s = %d %.80q", path, code, body)
 			}
-			for _, value := range page { // JSON cannot show every key
+			for _, value := range page { // keys that are not UTF-8 do not survive JSON, so check the values
 				if !bytes.Equal(want[string(value)], value) {
 					t.Errorf("GET %s has %q", path, value)
 				}
@@ -371,7 +370,7 @@ func TestStatusRoutes(t *testing.T) {
 	}
 }
 
-// A value with a TTL says what is left of it, and is gone then.
+// A GET reports the remaining TTL, and the value disappears when it expires.
 func TestTTL(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// maxBackups is how many backups are sent at a time: changes wait in memory for each.
+// maxBackups limits concurrent backups, because the node queues changes in memory for each one.
 const maxBackups = 1
 
 // backup sends the keys of this daemon, for -restore. If that fails, it aborts the response.
@@ -43,7 +43,7 @@ func (a *handler) backup(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// chunkWriter writes to an outlet so little at a time that a slow client can take it.
+// chunkWriter splits large writes, so that a slow client gets a new write deadline for each chunk.
 type chunkWriter struct{ *streamWriter }
 
 func (p chunkWriter) Write(b []byte) (int, error) {
@@ -55,7 +55,7 @@ func (p chunkWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// restore puts a backup where the node of cfg finds it.
+// restore initializes cfg.Dir from the named backup file.
 func restore(ctx context.Context, cfg gossip.Config, name string) error {
 	from, err := os.Open(name)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// logBuffer collects a log while a test reads it.
+// logBuffer collects output. It is safe for concurrent use.
 type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -22,7 +22,7 @@ func (b *logBuffer) Write(p []byte) (int, error) {
 	return b.text.Write(p)
 }
 
-// take returns the text logged since the previous call.
+// take returns the collected text and clears the buffer.
 func (b *logBuffer) take() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

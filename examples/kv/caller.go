@@ -17,24 +17,25 @@ import (
 	"time"
 )
 
-// maxResponseBytes is how many bytes an answer may have that is read as a whole.
+// maxResponseBytes limits a response that is read into memory.
 const maxResponseBytes = 64 << 20
 
-// caller is a command as it was typed, with what it reads and writes.
+// caller runs one command against a daemon. It holds the command's flags, arguments, and standard
+// streams.
 type caller struct {
-	addr     string // address of its HTTP API, as typed
+	addr     string // of the daemon's HTTP API, as given
 	tls      tlsFiles
-	timeout  time.Duration // how long the node may be silent
+	timeout  time.Duration // limits each wait for data from the daemon
 	json     bool
-	ttl      string // of a value, as typed; empty: it stays
-	confirm  string // how many nodes must have a write, as typed; empty: nobody asks
+	ttl      string // as given; empty if the value does not expire
+	confirm  string // as given; empty if the write needs no confirmation
 	args     []string
 	warnings []string // about flags that are accepted but probably mistaken
 	stdin    io.Reader
 	stdout   io.Writer
 
 	client *http.Client // set by execute
-	base   string       // URL of the node's API
+	base   string       // URL of the API; set by execute
 }
 
 // execute runs a command whose flags and arguments have been checked.
@@ -63,16 +64,16 @@ var (
 	errInterrupted = errors.New("interrupted")
 )
 
-// response is the answer to a request that has succeeded.
+// response is an HTTP response whose reads time out.
 type response struct {
 	addr    string
 	header  http.Header
 	body    io.Reader
-	timeout time.Duration // how long a read may take
-	timer   *time.Timer   // ends the request; it runs while something is awaited
+	timeout time.Duration // for each read
+	timer   *time.Timer   // cancels the request; runs only while the client waits for the daemon
 }
 
-// Read implements io.Reader, for the body.
+// Read reads from the body.
 func (r *response) Read(p []byte) (int, error) {
 	r.timer.Reset(r.timeout)
 	defer r.timer.Stop()
@@ -83,8 +84,8 @@ func (r *response) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// request sends a request, whose path is percent-encoded, and passes the answer to use. If that is
-// nil, success is all that matters.
+// request sends a request and passes a successful response to handle, which may be nil. The path
+// must be percent-encoded.
 func (c *caller) request(ctx context.Context, method, path string, body []byte, handle func(*response) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -113,10 +114,10 @@ func (c *caller) request(ctx context.Context, method, path string, body []byte, 
 	return err
 }
 
-// transportError says why there is no answer to a request, and what helps.
+// transportError explains why a request got no response, and suggests a remedy.
 func (c *caller) transportError(method string, err error) error {
 	var (
-		urlErr    *url.Error // it repeats what was asked
+		urlErr    *url.Error // unwrapped, because it repeats the request
 		op        *net.OpError
 		untrusted x509.UnknownAuthorityError
 	)
@@ -141,10 +142,10 @@ func (c *caller) transportError(method string, err error) error {
 	return err
 }
 
-// httpsRequiredText is in the answer of a server that expects HTTPS.
+// httpsRequiredText is part of the response of an HTTPS server to a plain HTTP request.
 const httpsRequiredText = "HTTP request to an HTTPS server"
 
-// responseError says why a request failed that was answered.
+// responseError returns the error for a response whose status is not 2xx.
 func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 	var why struct{ Error string }
 	text, err := io.ReadAll(io.LimitReader(body, 64<<10))
@@ -164,7 +165,7 @@ func (c *caller) responseError(resp *http.Response, body io.Reader) error {
 	return err
 }
 
-// fetch does a GET and returns the whole answer.
+// fetch sends a GET request and returns the whole response.
 func (c *caller) fetch(ctx context.Context, path string) (body []byte, header http.Header, err error) {
 	err = c.request(ctx, http.MethodGet, path, nil, func(r *response) (err error) {
 		header = r.header
@@ -177,8 +178,8 @@ func (c *caller) fetch(ctx context.Context, path string) (body []byte, header ht
 	return body, header, err
 }
 
-// show prints a GET's answer as it is with -json, else v, which it is decoded into, as lines of
-// columns.
+// show fetches path and decodes the response into v. It then prints the response unchanged with
+// -json, and otherwise the result of rows as a table.
 func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]string) error {
 	body, _, err := c.fetch(ctx, path)
 	if err != nil {
@@ -193,7 +194,7 @@ func (c *caller) show(ctx context.Context, path string, v any, rows func() [][]s
 	return writeTable(c.stdout, rows())
 }
 
-// printJSON prints one line.
+// printJSON prints v as one line of JSON.
 func (c *caller) printJSON(v any) error {
 	var line strings.Builder
 	e := json.NewEncoder(&line)

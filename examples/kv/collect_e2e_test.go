@@ -16,11 +16,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// reportInterval makes daemons collect within seconds.
+// reportInterval is short enough for daemons to collect tombstones within seconds.
 const reportInterval = 200 * time.Millisecond
 
-// checkBlocked reports nil while nothing has been collected here, and a reason for that has
-// this text.
+// checkBlocked returns nil if the daemon has tombstones, has collected none, and gives a reason
+// that contains text.
 func (p *process) checkBlocked(text string) error {
 	s := p.status()
 	blamed := slices.ContainsFunc(s.Collection.Waiting, func(w string) bool { return strings.Contains(w, text) })
@@ -30,7 +30,7 @@ func (p *process) checkBlocked(text string) error {
 	return nil
 }
 
-// checkCollected reports nil once nothing waits here to be collected.
+// checkCollected returns nil if the daemon has nothing left to collect.
 func (p *process) checkCollected() error {
 	s := p.status()
 	if n := s.Spaces[space].Tombstones; n > 0 || s.Collection.Oldest != "" || len(s.Collection.Waiting) > 0 {
@@ -39,7 +39,7 @@ func (p *process) checkCollected() error {
 	return nil
 }
 
-// deleteKeys deletes keys, those of want, at several daemons at once.
+// deleteKeys deletes the keys of want, spread concurrently over the daemons.
 func deleteKeys(t *testing.T, procs []*process, want map[string]string) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -63,7 +63,7 @@ func deleteKeys(t *testing.T, procs []*process, want map[string]string) {
 	t.Logf("%d keys deleted at %d daemons in %v", len(keys), len(procs), time.Since(begin).Round(time.Millisecond))
 }
 
-// checkKeyCount reports nil once a daemon has so many keys.
+// checkKeyCount returns nil if the daemon has n keys.
 func (p *process) checkKeyCount(n int) error {
 	if keys := p.status().Spaces[space].Keys; keys != n {
 		_, first, err := p.do("GET", "/v1/kv?limit=3", nil)
@@ -72,7 +72,7 @@ func (p *process) checkKeyCount(n int) error {
 	return nil
 }
 
-// waitForNoReports waits until the daemons have written no report for ten report intervals.
+// waitForNoReports waits until the daemons have sent no report for ten report intervals.
 func waitForNoReports(t *testing.T, procs []*process) {
 	t.Helper()
 	reports := -1.0
@@ -98,15 +98,15 @@ func waitForNoReports(t *testing.T, procs []*process) {
 	}
 }
 
-// What was deleted while a daemon was away, and collected since, does not come back with
-// it; and what it alone had written does not go.
+// Keys that were deleted and collected while a daemon was away do not return with it, and its own
+// unreplicated write survives.
 func TestDeletedStaysDeleted(t *testing.T) {
 	t.Parallel()
 	each := sized(40, 2000)
 	args := []string{"-report-interval", reportInterval.String(), "-remove-after", "5s"}
 	var procs []*process
 	var relays []*relay
-	for _, name := range []string{"a", "b", "c", "d", "e"} { // e, too: it writes over connections that others have made
+	for _, name := range []string{"a", "b", "c", "d", "e"} { // e needs a relay too, because it also sends over connections that others opened
 		p, r := startBehindRelay(t, name, args...)
 		procs, relays = append(procs, p), append(relays, r)
 		args = append(args[:4:4], "-join", procs[0].gossip)
@@ -119,7 +119,7 @@ func TestDeletedStaysDeleted(t *testing.T) {
 		t.Fatalf("all keys: %v", err)
 	}
 
-	// What e writes now cannot leave it: not even that there is something.
+	// Cut all relays, so that no other daemon learns of e's next write.
 	for _, r := range relays {
 		r.cut()
 	}
@@ -165,7 +165,7 @@ func TestDeletedStaysDeleted(t *testing.T) {
 		t.Fatalf("the end: %v", err)
 	}
 	four[0].put("k/mark", "1")
-	for _, c := range streams { // nothing came back meanwhile, not even for a moment
+	for _, c := range streams { // no deleted key reappeared, even briefly
 		c.want("set k/mark=1")
 	}
 
@@ -185,8 +185,8 @@ func TestDeletedStaysDeleted(t *testing.T) {
 	}
 }
 
-// A daemon that restarts again and again, and writes the same keys each time, leaves
-// nothing behind in the others' vectors.
+// A daemon that restarts repeatedly and rewrites the same keys does not make the others' version
+// vectors grow.
 func TestRestartsDoNotGrowVectors(t *testing.T) {
 	t.Parallel()
 	restarts := sized(6, 30)
@@ -235,7 +235,7 @@ func TestRestartsDoNotGrowVectors(t *testing.T) {
 	waitForNoReports(t, procs)
 }
 
-// Without a majority nothing is collected, until those that are lost are retired.
+// Without a majority, nothing is collected until the lost daemons are retired.
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	args := []string{"-report-interval", reportInterval.String(), "-remove-after", "1s"}
@@ -267,7 +267,7 @@ func TestRetire(t *testing.T) {
 	retire(http.MethodPost, "c", http.StatusNoContent)
 	eventuallyAll(t, "one of them", two, func(p *process) error { return p.checkBlocked("2 of 4 known nodes are members: no majority") })
 	retire(http.MethodPost, "d", http.StatusNoContent)
-	retire(http.MethodPost, "d", http.StatusNoContent) // again: it is so already
+	retire(http.MethodPost, "d", http.StatusNoContent) // retiring is idempotent
 	eventuallyAll(t, "collection", two, (*process).checkCollected)
 	for _, p := range two {
 		if s := p.status(); s.Collection.Collected < uint64(len(want)) || s.Collection.Retired < 2 || s.Spaces[space].Keys != 0 {

@@ -14,16 +14,16 @@ import (
 
 // Exit statuses of commands.
 const (
-	exitFailed    = 1 // the node cannot be reached, or the request failed
-	exitUsage     = 2 // the command line is invalid; no node was asked
-	exitNoSuchKey = 3 // there is no such key
+	exitFailed    = 1 // the daemon is unreachable, or the request failed
+	exitUsage     = 2 // the command line is invalid; no request was sent
+	exitNoSuchKey = 3 // the key does not exist
 )
 
-// defaultPatience is how long a node may be silent. It is longer than writeWait: if a write is refused
-// after that time, the node still gets to say why.
+// defaultPatience is the default of -timeout. It is longer than api.WriteTimeout, so that a daemon
+// that rejects a write after that time can still report the cause.
 const defaultPatience = writeWait + 5*time.Second
 
-// nodeVar is the environment variable with the node's address, used without -http.
+// nodeVar is the environment variable that sets the default of -http.
 const nodeVar = "KV_HTTP"
 
 // command is a subcommand of kv that uses a running daemon.
@@ -34,8 +34,8 @@ type command struct {
 	run     func(*caller, context.Context) error
 }
 
-// commands are all there are, in the order in which help lists them. Each prints what it was
-// asked for and nothing else; with -json that is one JSON value, or one a line for watch.
+// commands lists the commands in the order of the help text. Each prints only its result. With
+// -json, that is one JSON value, or for watch one per line.
 var commands = []command{
 	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
 	{"status", "", "show the status of the node and its data", (*caller).status},
@@ -57,7 +57,8 @@ type usageError string
 
 func (m usageError) Error() string { return string(m) }
 
-// errAbsent says that there is no such key.
+// errAbsent reports that a key does not exist. Its text is the error message of the 404 response,
+// which lets a client tell a missing key from a missing route.
 var errAbsent = errors.New("no such key")
 
 // commandFirst reports whether args are the command line of a command rather than a daemon. If so,
@@ -83,7 +84,7 @@ func commandFirst(args []string) ([]string, bool) {
 	return nil, false
 }
 
-// runCommand runs the command that args begin with; it returns the exit status.
+// runCommand runs the command named by args[0], and returns the exit status.
 func runCommand(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	var names []string
 	for _, cmd := range commands {
@@ -127,10 +128,10 @@ func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr
 // defaultNode returns the address that a command uses without -http.
 func defaultNode() string { return cmp.Or(getenv(nodeVar), defaultHTTP) }
 
-// flagSet returns the flags of a command. Most are those of all commands.
+// flagSet returns the flags of a command.
 func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // execute prints the one line that matters
+	fs.SetOutput(io.Discard) // command.execute prints errors itself
 	fs.StringVar(&c.addr, "http", defaultNode(), "`host:port` or URL of the node's HTTP API; the environment variable "+nodeVar+" sets the default")
 	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
 	durationVar(fs, &c.timeout, "timeout", defaultPatience, "maximum `time` to wait for data from the node; does not apply once a watch has started")
@@ -144,7 +145,7 @@ func (c *caller) flagSet(cmd command) *flag.FlagSet {
 	return fs
 }
 
-// parse reads what follows the name of a command. Flags may be anywhere before --.
+// parse parses the arguments after the name of a command. Flags may appear anywhere before --.
 func (c *caller) parse(cmd command, args []string) error {
 	fs := c.flagSet(cmd)
 	auditFlags(fs, &c.warnings)

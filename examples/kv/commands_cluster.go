@@ -26,7 +26,8 @@ func (c *caller) status(ctx context.Context) error {
 	return c.show(ctx, "/v1/status", &s, func() [][]string { return statusRows(s) })
 }
 
-// statusRows returns what there is to say of every node, and then what may be wrong with this one.
+// statusRows returns the rows that every daemon has, followed by those that apply only to this one,
+// such as problems.
 func statusRows(s debug.Status) [][]string {
 	keys := s.Spaces[space]
 	rows := [][]string{
@@ -58,7 +59,7 @@ func statusRows(s debug.Status) [][]string {
 	return rows
 }
 
-// writeTable writes rows whose cells are aligned.
+// writeTable writes rows with aligned columns.
 func writeTable(w io.Writer, rows [][]string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
@@ -73,7 +74,8 @@ func writeTable(w io.Writer, rows [][]string) error {
 	return t.Flush()
 }
 
-// quoteIfNeeded returns text as it is if that is one line that people can read, else quoted as in Go.
+// quoteIfNeeded returns text unchanged if it is one unambiguous, printable line, and otherwise as a
+// quoted Go string.
 func quoteIfNeeded(text string) string {
 	if text == "" || !printable(text) || text[0] == '"' || strings.TrimSpace(text) != text {
 		return strconv.Quote(text)

@@ -23,7 +23,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// kvCommand returns a command, as a process, that asks the node at addr.
+// kvCommand returns a process that runs kv with KV_HTTP set to addr.
 func kvCommand(t *testing.T, addr string, args ...string) *exec.Cmd {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
@@ -33,8 +33,8 @@ func kvCommand(t *testing.T, addr string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run runs a command in this process, and returns what it printed and its exit status. It asks
-// p unless its arguments name another node.
+// run runs a command in this process, and returns its output and exit status. The command uses p
+// unless args has -http.
 func (p *process) run(stdin string, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
 	for name, value := range map[string]string{"-http": p.http, "-timeout": gossiptest.Timeout.String()} {
@@ -46,7 +46,7 @@ func (p *process) run(stdin string, args ...string) (stdout, stderr string, code
 	return out.String(), errs.String(), code
 }
 
-// mustRun runs a command that has to succeed, and returns what it printed.
+// mustRun runs a command that must succeed, and returns its output.
 func (p *process) mustRun(args ...string) string {
 	p.t.Helper()
 	out, errs, code := p.run("", args...)
@@ -56,7 +56,7 @@ func (p *process) mustRun(args ...string) string {
 	return out
 }
 
-// mustRunJSON is prints for -json.
+// mustRunJSON is like mustRun, but decodes the output as one line of JSON.
 func mustRunJSON[T any](p *process, args ...string) (v T) {
 	p.t.Helper()
 	out := p.mustRun(args...)
@@ -66,7 +66,7 @@ func mustRunJSON[T any](p *process, args ...string) (v T) {
 	return v
 }
 
-// unusedAddr returns an address that is taken, and at which nobody listens.
+// unusedAddr returns an address that refuses connections and that no other test can bind.
 func unusedAddr(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -113,7 +113,7 @@ func TestMembersAndStatus(t *testing.T) {
 	}
 }
 
-// The status says why a node is alone that should not be.
+// The status explains why a daemon could not join its seed.
 func TestStatusShowsFailedSeed(t *testing.T) {
 	t.Parallel()
 	other := startDaemon(t, "a", "-key", strings.Repeat("0f", 16))
@@ -170,7 +170,8 @@ func TestAnyKeyAndValue(t *testing.T) {
 	}
 }
 
-// escapeAll percent-encodes each byte, which is another way than that of the commands.
+// escapeAll percent-encodes every byte, so that the test does not depend on how commands encode
+// keys.
 func escapeAll(key string) string {
 	escaped := ""
 	for _, b := range []byte(key) {
@@ -242,7 +243,7 @@ func TestExitStatuses(t *testing.T) {
 		t.Errorf("left of the backups: %v, %v", left, err)
 	}
 
-	absent := kvCommand(t, a.http, "get", "nothing") // the process ends as the command does
+	absent := kvCommand(t, a.http, "get", "nothing") // a real process exits with the command's status
 	if absent.Run(); absent.ProcessState.ExitCode() != 3 {
 		t.Errorf("%q: %v", absent.Args, absent.ProcessState)
 	}
@@ -271,7 +272,7 @@ func TestBackupCommand(t *testing.T) {
 		t.Error(err)
 	}
 
-	// Half a backup leaves the old file, and no other.
+	// A truncated backup leaves the previous file, and no temporary file.
 	before, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -318,7 +319,7 @@ func TestInterruptedPut(t *testing.T) {
 	if err := put.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := io.WriteString(stdin, strings.Repeat("x", 1<<17)); err != nil { // more than a pipe holds: it is being read
+	if _, err := io.WriteString(stdin, strings.Repeat("x", 1<<17)); err != nil { // more than a pipe buffers, so put must be reading
 		t.Fatal(err)
 	}
 	put.Process.Signal(syscall.SIGINT)

@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
 )
 
-// explain asks why a daemon shows a key, or does not: the one that is asked, or another one.
+// explain prints why a daemon does or does not show a key.
 func (c *caller) explain(ctx context.Context) error {
 	if _, err := c.keyPath(); err != nil {
 		return err

@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// entryJSON is a key with its value, as -json shows them.
+// entryJSON is what get, put, and delete print with -json.
 type entryJSON struct {
 	Key   string `json:"key"`
-	Value []byte `json:"value,omitzero"` // of get only
-	TTL   string `json:"ttl,omitempty"`  // how long the value will live, if it expires
+	Value []byte `json:"value,omitzero"` // only for get
+	TTL   string `json:"ttl,omitempty"`  // remaining time, if the value expires
 }
 
-// keyPath returns the path of the key that is the first argument.
+// keyPath returns the URL path of the key in the first argument.
 func (c *caller) keyPath() (string, error) {
 	if n := len(c.args[0]); n == 0 || n > maxKey {
 		return "", usageError(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", maxKey, n))
@@ -70,7 +70,7 @@ func (c *caller) delete(ctx context.Context) error {
 	return c.write(ctx, http.MethodDelete, path, nil)
 }
 
-// write does a write. The daemon checks what -ttl and -confirm say.
+// write sends a PUT or DELETE. The daemon validates -ttl and -confirm.
 func (c *caller) write(ctx context.Context, method, path string, value []byte) error {
 	query := url.Values{}
 	if ttl, err := parseDuration(c.ttl); err == nil {
@@ -91,8 +91,8 @@ func (c *caller) write(ctx context.Context, method, path string, value []byte) e
 	return err
 }
 
-// readStdin reads standard input, or as much of it as shows that it is too long for a value. Nothing
-// ends a read from a terminal, so one that is interrupted is left behind.
+// readStdin reads standard input, up to one byte more than a value may have. A read from a terminal
+// cannot be canceled, so it is abandoned when ctx is done.
 func (c *caller) readStdin(ctx context.Context) (value []byte, err error) {
 	done := make(chan struct{})
 	var all []byte

@@ -26,7 +26,7 @@ func TestStatusRowsWaitingFor(t *testing.T) {
 	}
 }
 
-// Without -http and KV_HTTP commands ask where a daemon serves without -http.
+// Without -http, a command uses KV_HTTP, or else the default address of a daemon.
 func TestDefaultAddr(t *testing.T) {
 	daemon, err := parseFlags([]string{"-name", "a"})
 	if err != nil {
@@ -41,11 +41,11 @@ func TestDefaultAddr(t *testing.T) {
 	}
 }
 
-// A command whose flags or variables for TLS are not complete asks no daemon.
+// A command with incomplete TLS flags or variables is a usage error.
 func TestIncompleteTLS(t *testing.T) {
 	base, _ := serveAPI(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // a watch would have no end
+	cancel() // a watch would otherwise never end
 	for _, cmd := range commands {
 		args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(cmd.args))
 		for _, tt := range []struct{ variable, flags, want string }{
@@ -68,7 +68,7 @@ func TestIncompleteTLS(t *testing.T) {
 	}
 }
 
-// What cannot be written is an error, and not taken for done.
+// A command fails if it cannot write its output.
 func TestFullDisk(t *testing.T) {
 	base, _ := serveAPI(t)
 	t.Setenv(nodeVar, strings.TrimPrefix(base, "http://"))
@@ -83,7 +83,7 @@ func TestFullDisk(t *testing.T) {
 
 var errFull = errors.New("the disk is full")
 
-// fullDisk is a file on a full disk.
+// fullDisk is a writer that always fails.
 type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, errFull }

@@ -13,10 +13,10 @@ import (
 	"strings"
 )
 
-// maxLine is how many bytes a line of a watch may have: it holds a value in base64.
+// maxLine limits a line of an event stream, which may hold a value in base64.
 const maxLine = 2 * maxValue
 
-// watch prints events until it is interrupted, which is how it should end.
+// watch prints events until it is interrupted, which counts as success.
 func (c *caller) watch(ctx context.Context) error {
 	prefix := ""
 	if len(c.args) > 0 {
@@ -32,9 +32,10 @@ func (c *caller) watch(ctx context.Context) error {
 	return err
 }
 
-// printEvents prints the events of a stream. It returns an error when that ends.
+// printEvents prints the events of a stream. It always returns an error, even at the end of the
+// stream.
 func (c *caller) printEvents(r *response) error {
-	r.timeout = math.MaxInt64 // nothing may change for any time
+	r.timeout = math.MaxInt64 // there may be no changes for a long time
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLine)
 	var kind string
@@ -59,9 +60,9 @@ func (c *caller) printEvents(r *response) error {
 	return fmt.Errorf("%s closed the watch: retry when the node is back, or watch another node", c.addr)
 }
 
-// eventJSON is a line of a watch with -json.
+// eventJSON is what watch prints for each event with -json.
 type eventJSON struct {
-	Event string `json:"event"` // set, delete, or state-end once, after the keys that there were
+	Event string `json:"event"` // set, delete, or state-end
 	*changeJSON
 }
 
@@ -82,7 +83,7 @@ func (c *caller) printEvent(kind string, data []byte) error {
 		line = " " + quoteIfNeeded(string(change.Value))
 	}
 	key := quoteIfNeeded(change.Key)
-	if strings.Contains(change.Key, " ") { // it would not be one word
+	if strings.Contains(change.Key, " ") { // keep the key a single field
 		key = strconv.Quote(change.Key)
 	}
 	_, err := fmt.Fprintln(c.stdout, kind+" "+key+line)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// watchProcess is a watch that runs.
+// watchProcess is a running kv watch.
 type watchProcess struct {
 	*exec.Cmd
 	lines  *bufio.Scanner
@@ -42,7 +42,7 @@ func (w *watchProcess) want(t *testing.T, lines ...string) {
 	}
 }
 
-// wantExit checks that no more lines come, and the exit status.
+// wantExit checks that the process prints no more lines and exits with code.
 func (w *watchProcess) wantExit(t *testing.T, code int) {
 	t.Helper()
 	for w.lines.Scan() {
@@ -108,7 +108,6 @@ func TestWatchCommand(t *testing.T) {
 	}
 }
 
-// A watch ends, too, when its node is killed.
 func TestWatchCommandEndsWhenDaemonDies(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")

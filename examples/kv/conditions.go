@@ -17,14 +17,14 @@ var (
 	errChanged   = errors.New("the value was changed concurrently")
 )
 
-// conditions are what a request wants the value of its key to be (RFC 9110, section 13).
-// Those on dates do not apply: a value has no date.
+// conditions are the preconditions of a request (RFC 9110, section 13). Conditions on dates are
+// ignored, because values have no modification date.
 type conditions struct {
-	match     *tagSet // nil: there is no If-Match
-	noneMatch *tagSet // nil: there is no If-None-Match
+	match     *tagSet // If-Match; nil if absent
+	noneMatch *tagSet // If-None-Match; nil if absent
 }
 
-// tagSet are the entity tags of a condition, or all there may be.
+// tagSet is the value of a condition: either * or a list of entity tags.
 type tagSet struct {
 	any  bool
 	list []entityTag
@@ -35,14 +35,13 @@ type entityTag struct {
 	weak bool
 }
 
-// etagOf returns the entity tag of a value. It depends on nothing else: values that are
-// equal have the same, at all daemons.
+// etagOf returns the entity tag of a value. It depends only on the value, so it is the same on all
+// daemons.
 func etagOf(value []byte) string {
 	sum := sha256.Sum256(value)
 	return `"` + hex.EncodeToString(sum[:16]) + `"`
 }
 
-// parseConditions returns the conditions of a request.
 func parseConditions(r *http.Request) (c conditions, err error) {
 	if c.match, err = parseTags(r.Header, "If-Match"); err == nil {
 		c.noneMatch, err = parseTags(r.Header, "If-None-Match")
@@ -50,11 +49,11 @@ func parseConditions(r *http.Request) (c conditions, err error) {
 	return c, err
 }
 
-// present reports whether there are conditions.
+// present reports whether the request has any condition.
 func (c *conditions) present() bool { return c.match != nil || c.noneMatch != nil }
 
-// check returns the status of the answer to a GET of a value, which exists if ok, 200 if
-// all conditions hold. Any other status says that a write must not be done.
+// check evaluates the conditions for a value, which exists if ok is true, and returns the status
+// for a GET. A write may proceed only if that is 200.
 func (c *conditions) check(value []byte, ok bool) int {
 	switch {
 	case c.match != nil && !c.match.matches(value, ok, false):
@@ -66,9 +65,9 @@ func (c *conditions) check(value []byte, ok bool) int {
 	}
 }
 
-// write does a write to a key if the conditions hold: f has to do it, unless the function
-// that it is given finds something wrong. The node waits for that function, so it does not
-// compute tags.
+// write calls f to write a key if the conditions hold, and retries if the value changes in the
+// meantime. f must make its write conditional on unchanged. The node is locked while unchanged
+// runs, so it only compares bytes, and hashing happens beforehand.
 func (c *conditions) write(keys *model.Map[[]byte], key string, f func(unchanged func([]byte, bool) error) error) error {
 	for {
 		value, exists := keys.Get(key)
@@ -87,8 +86,8 @@ func (c *conditions) write(keys *model.Map[[]byte], key string, f func(unchanged
 	}
 }
 
-// matches reports whether a value, which exists if ok, has one of the tags. A weak one is not
-// enough for a write that builds on a value.
+// matches reports whether a value, which exists if ok is true, has a tag in the set. Weak tags
+// count only if weak is true.
 func (t *tagSet) matches(value []byte, ok, weak bool) bool {
 	if !ok || t.any {
 		return ok
@@ -102,7 +101,7 @@ func (t *tagSet) matches(value []byte, ok, weak bool) bool {
 	return false
 }
 
-// parseTags returns the tags in a header field, nil if the request does not have it.
+// parseTags parses a header field. It returns nil if the field is absent.
 func parseTags(h http.Header, field string) (*tagSet, error) {
 	lines, ok := h[field]
 	if !ok {
@@ -127,7 +126,7 @@ func parseTags(h http.Header, field string) (*tagSet, error) {
 	return t, nil
 }
 
-// cutTag cuts the first entity tag off a list, which goes on with a comma if at all.
+// cutTag splits the first entity tag off a comma-separated list.
 func cutTag(s string) (tag entityTag, rest string, ok bool) {
 	s, tag.weak = strings.CutPrefix(s, "W/")
 	if !strings.HasPrefix(s, `"`) {

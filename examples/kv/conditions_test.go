@@ -27,8 +27,7 @@ func ask(t *testing.T, method, url, body, field string) (int, http.Header) {
 	return resp.StatusCode, resp.Header
 }
 
-// A request with a condition does what it is asked for if the condition holds, and
-// nothing if not.
+// A conditional request takes effect only if its condition holds.
 func TestConditions(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
@@ -36,7 +35,7 @@ func TestConditions(t *testing.T) {
 	tests := []struct {
 		method string
 		field  string
-		there  string // what the key has; empty: nothing
+		there  string // the key's value beforehand; empty if absent
 		want   int
 	}{
 		{"PUT", "If-None-Match: *", "", 204},
@@ -57,7 +56,7 @@ func TestConditions(t *testing.T) {
 		{"PUT", "If-None-Match: *, " + one, "", 400},
 		{"PUT", "Content-Range: bytes 0-2/3", "one", 400},
 		{"PUT", "Content-Range: bytes 0-2/3", "", 400},
-		{"PUT", "If-Unmodified-Since: Mon, 01 Jan 2001 00:00:00 GMT", "one", 204}, // there are no dates
+		{"PUT", "If-Unmodified-Since: Mon, 01 Jan 2001 00:00:00 GMT", "one", 204}, // dates are ignored
 		{"DELETE", "If-Match: " + one, "one", 204},
 		{"DELETE", "If-Match: " + one, "two", 412},
 		{"DELETE", "If-Match: *", "", 412},
@@ -68,7 +67,7 @@ func TestConditions(t *testing.T) {
 		{"GET", "If-Match: " + one, "two", 412},
 		{"GET", "If-Match: " + one, "", 404},
 		{"HEAD", "If-None-Match: " + one, "one", 304},
-		{"GET", "Range: bytes=0-0", "one", 200}, // the whole value is an answer, too
+		{"GET", "Range: bytes=0-0", "one", 200}, // ranges are ignored
 	}
 	for i, tt := range tests {
 		url := fmt.Sprint(base, "/v1/kv/", i)
@@ -94,8 +93,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// Clients that read, change and write back under If-Match lose nothing, however many do so
-// at one daemon.
+// Concurrent read-modify-write cycles with If-Match on one daemon lose no update.
 func TestConditionalWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)

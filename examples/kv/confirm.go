@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// tokenHeader is the header with the token of a write, in the answer to it. A later request with this
-	// header, to any daemon, sees that write. It may have several tokens, separated by commas.
+	// tokenHeader carries the token of a write in the response to it. A later request with this
+	// header sees that write on any daemon. It may list several tokens, separated by commas.
 	tokenHeader  = "X-Write-Token"
 	maxTokens    = 32
-	tokenTimeout = 5 * time.Second // how long a request waits for the writes that its tokens name
+	tokenTimeout = 5 * time.Second // for the writes that tokens identify to arrive
 )
 
-// awaitTokens waits until this daemon has the writes that a request names with tokens. If they do not arrive, it
-// answers the request with an error, and returns false.
+// awaitTokens waits until this daemon has the writes that the request's tokens identify. If it
+// cannot, it responds with an error and returns false.
 func (a *handler) awaitTokens(w http.ResponseWriter, r *http.Request) bool {
 	var tokens []string
 	for _, line := range r.Header.Values(tokenHeader) {
@@ -55,7 +55,8 @@ func (a *handler) awaitTokens(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-// parseConfirm returns how many daemons must have the write before a request is answered. 1 means this one.
+// parseConfirm returns the number of daemons that must have a write before the response is sent.
+// The default of 1 means only this daemon.
 func parseConfirm(r *http.Request) (gossip.Copies, error) {
 	query, err := parseQuery(r, "confirm")
 	if err != nil || !query.Has("confirm") {
@@ -75,8 +76,8 @@ func parseConfirm(r *http.Request) (gossip.Copies, error) {
 	}
 }
 
-// confirm waits until enough daemons have the latest write. If that fails, it answers the request with an
-// error, and returns false.
+// confirm sets the write token and waits until enough daemons have the latest write. If that fails,
+// it responds with an error and returns false.
 func (a *handler) confirm(ctx context.Context, w http.ResponseWriter, copies gossip.Copies) bool {
 	w.Header().Set(tokenHeader, gossip.Token(a.node))
 	if copies == 1 {

@@ -32,7 +32,8 @@ func callWith(t *testing.T, method, url, token string) (int, string) {
 	return resp.StatusCode, body.String()
 }
 
-// What a daemon cannot confirm is written all the same; what it has not seen it does not answer for.
+// A write that cannot be confirmed still takes effect, and a request with the token of an unknown
+// write fails.
 func TestConfirmWithoutPeers(t *testing.T) {
 	t.Parallel()
 	// The write itself must fit into this timeout, which then ends the wait for confirmation.
@@ -58,7 +59,7 @@ func TestConfirmWithoutPeers(t *testing.T) {
 		t.Errorf("DELETE: %d, %v", code, header)
 	}
 
-	// A node that it will never meet, and one of another cluster.
+	// Get tokens from a node that never joins, and from a node of another cluster.
 	tokens := map[string]string{}
 	for _, cluster := range []string{"", "other"} {
 		n, err := gossip.Start(t.Context(), gossip.Config{Name: "stranger", Bind: "127.0.0.1:0", Cluster: cluster})
@@ -97,7 +98,8 @@ func TestConfirmWithoutPeers(t *testing.T) {
 	}
 }
 
-// What was confirmed by all is at all daemons; what was not is there for who shows the token.
+// A write that all daemons confirmed is visible everywhere. Any other write is visible with its
+// token.
 func TestConfirmAndTokens(t *testing.T) {
 	t.Parallel()
 	procs := startThree(t)

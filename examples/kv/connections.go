@@ -12,7 +12,7 @@ import (
 
 const (
 	maxConns = 10_000 // connections that are served, if the process may open enough files
-	maxSpare = 256    // further connections that are open, to be read and refused
+	maxSpare = 256    // additional connections that are accepted only to be refused
 
 	// reservedFiles is the number of file descriptors that client connections may not use.
 	// Gossip uses up to 512 links and 512 membership connections, and the store a few files.

@@ -15,10 +15,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// testLimits are the limits of serveFew.
 var testLimits = connLimits{open: 6, served: 3, keepAlive: 2}
 
-// serveLimited serves the API within fewConns.
+// serveLimited serves the API within testLimits.
 func serveLimited(t *testing.T) *limitListener {
 	t.Helper()
 	_, a := serveWith(t, func(*handler, *http.Server) {})
@@ -43,7 +42,7 @@ func connect(t *testing.T, addr string) net.Conn {
 	return conn
 }
 
-// get sends a request over a connection and returns the status and the header of the answer.
+// get sends a GET request over conn, and returns the status and header of the response.
 func get(t *testing.T, conn net.Conn, path, accept string) (int, http.Header, error) {
 	t.Helper()
 	_ = conn.SetDeadline(time.Now().Add(gossiptest.Timeout))

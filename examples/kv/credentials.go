@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// credentials are what a request presents to identify its sender.
+// credentials identify the sender of a request.
 type credentials struct {
-	token    subject             // zero if there is none
-	chain    []*x509.Certificate // leaf first; empty if there is none
+	token    subject             // zero without a token
+	chain    []*x509.Certificate // leaf first; empty without a certificate
 	verifier *certVerifier       // of the request's connection
 }
 

@@ -18,10 +18,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// shutdownTimeout is how long requests in flight may take when the daemon shuts down.
+// shutdownTimeout is the time that requests in flight get to finish when the daemon shuts down.
 const shutdownTimeout = 2 * time.Second
 
-// space is the space that holds the keys.
+// space is the name of the gossip space that holds the keys.
 const space = "kv"
 
 // daemon is a gossip node with an HTTP server in front of it.
@@ -35,8 +35,8 @@ type daemon struct {
 	leaveTimeout time.Duration // limits the handoff; 0 means no limit
 }
 
-// start opens both ports and joins. The HTTP port comes first: a daemon that
-// cannot serve does not bother the cluster.
+// start opens both ports and joins the cluster. It opens the HTTP port first, so that a daemon that
+// cannot serve never joins.
 func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	log := slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: o.level}))
 	reload := map[string]func() error{}
@@ -132,7 +132,7 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		},
 	}
-	d.server.RegisterOnShutdown(api.beginShutdown) // streams would keep it from ending
+	d.server.RegisterOnShutdown(api.beginShutdown) // open watches would block Shutdown
 	for _, warning := range o.warnings {
 		log.Warn(warning)
 	}
@@ -143,9 +143,8 @@ func (d *daemon) gossipAddr() string { return d.node.Status().Addr }
 
 func (d *daemon) httpAddr() string { return d.listener.Addr().String() }
 
-// serve answers requests until ctx is done, then ends in order: requests under
-// way first, so that Leave hands over what they wrote. An error says why the
-// daemon cannot go on.
+// serve serves requests until ctx is done or the daemon fails. It stops the server before it leaves
+// the cluster, so that the handoff includes the writes of requests in flight.
 func (d *daemon) serve(ctx context.Context) error {
 	failed := make(chan error, 1)
 	go func() {
@@ -158,7 +157,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	select {
 	case err := <-failed:
 		return errors.Join(fmt.Errorf("http: %w", err), d.leave())
-	case <-d.node.Done(): // by itself: it turned out that its name is taken, say
+	case <-d.node.Done(): // the node stopped itself, for example because its name is taken
 		return cmp.Or(d.node.Err(), d.server.Close())
 	case <-ctx.Done():
 	}
@@ -168,7 +167,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	defer cancel()
 	if err := d.server.Shutdown(drain); err != nil {
 		d.log.Warn("shutdown timed out; in-flight requests were cut off", "err", err)
-		_ = d.server.Close() // closes the listener again
+		_ = d.server.Close()
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
 		d.log.Warn("HTTP server stopped unexpectedly", "err", err)

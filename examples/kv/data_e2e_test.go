@@ -19,8 +19,8 @@ import (
 
 var kills = flag.Int("kills", 2, "how often daemons are killed that keep their keys")
 
-// Daemons with -data are killed, one or all at once, while clients write. Whatever was answered
-// with 204 is there afterwards, on all of them, and what was deleted is not.
+// Daemons with -data are killed, one or all at once, while clients write. Afterward, every daemon
+// reflects each PUT and DELETE that was acknowledged.
 func TestKilledWithData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -32,13 +32,13 @@ func TestKilledWithData(t *testing.T) {
 	}
 	procs[0].args = append(procs[0].args, "-join", procs[1].gossip)
 	waitForMembers(t, procs)
-	want := map[string]string{} // by key; "": deleted
+	want := map[string]string{} // an empty value means deleted
 	for round := range *kills {
 		written := make([]map[string]string, len(procs))
 		var writers sync.WaitGroup
 		for i, p := range procs {
 			written[i] = map[string]string{}
-			writers.Go(func() { // until it is killed, or enough was written
+			writers.Go(func() { // stops early if the daemon is killed
 				for n := range 400 {
 					key, value := fmt.Sprintf("%s/%d", p.name, rand.IntN(50)), fmt.Sprintf("%d.%d", round, n)
 					method, code := "PUT", 0
@@ -47,14 +47,14 @@ func TestKilledWithData(t *testing.T) {
 					}
 					code, _, err := p.do(method, "/v1/kv/"+url.PathEscape(key), []byte(value))
 					if err != nil || code != 204 {
-						written[i][key] = "?" // it may be written or not
+						written[i][key] = "?" // the outcome is unknown
 						return
 					}
 					written[i][key] = value
 				}
 			})
 		}
-		time.Sleep(time.Duration(50+rand.IntN(200)) * time.Millisecond) // any moment will do
+		time.Sleep(time.Duration(50+rand.IntN(200)) * time.Millisecond) // the kill may come at any time
 		victims := procs[round%3 : round%3+1]
 		if round%2 == 1 {
 			victims = procs
@@ -86,8 +86,8 @@ func TestKilledWithData(t *testing.T) {
 	}
 }
 
-// Another daemon, in another cluster, begins with the backup of one that runs. It does so once, and not
-// with a part of a backup.
+// A daemon of another cluster starts from a backup. It rejects a truncated backup, and a second
+// restore.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a", "-data", t.TempDir())
@@ -128,7 +128,7 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 }
 
-// A daemon that ends in order has its keys when it starts again, and says where they are.
+// After a graceful shutdown, a daemon restarts with its keys. Its status shows the directory.
 func TestRestartWithData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -146,7 +146,7 @@ func TestRestartWithData(t *testing.T) {
 	}
 }
 
-// A daemon whose files are damaged says so, and with -refill gets its keys from the others.
+// A daemon with damaged files reports them, and with -refill fetches its keys from the others.
 func TestRefill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -171,7 +171,7 @@ func TestRefill(t *testing.T) {
 	eventuallyAll(t, "b has the keys again", []*process{b}, func(p *process) error { return p.checkKeys("k", want) })
 }
 
-// Old values are written anew into a running cluster, which has written over or deleted them.
+// An import brings back keys that were deleted after the backup.
 func TestImport(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a", "-data", t.TempDir())

@@ -23,7 +23,7 @@ func startThree(t *testing.T, args ...string) []*process {
 	a := startDaemon(t, "a", args...)
 	b := startDaemon(t, "b", append(args, "-join", a.gossip)...)
 	c := startDaemon(t, "c", append(args, "-join", a.gossip+","+b.gossip)...)
-	a.args = append(args, "-join", b.gossip+","+c.gossip) // should it be restarted
+	a.args = append(args, "-join", b.gossip+","+c.gossip) // for restarts
 	procs := []*process{a, b, c}
 	waitForMembers(t, procs)
 	return procs
@@ -39,7 +39,7 @@ func waitForMembers(t *testing.T, procs []*process) {
 	})
 }
 
-// putKeys writes n keys at each daemon, all at once, and returns what was written.
+// putKeys writes n keys to each daemon concurrently, and returns the keys and values.
 func putKeys(t *testing.T, procs []*process, prefix string, n int) map[string]string {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -70,7 +70,8 @@ func putKeys(t *testing.T, procs []*process, prefix string, n int) map[string]st
 	return want
 }
 
-// checkConverged reports nil once all daemons are clean and have one state hash.
+// checkConverged returns nil if all daemons are clean and have the same state hash and version
+// vector.
 func checkConverged(procs []*process) error {
 	first := procs[0].status()
 	for _, p := range procs {
@@ -99,7 +100,7 @@ func TestCrashAndRestart(t *testing.T) {
 	a, b, c := procs[0], procs[1], procs[2]
 	c.put("doomed", "deleted while c is down")
 	want := putKeys(t, procs, "before/", sized(20, 100))
-	// What c wrote is safe once it has left c.
+	// The writes of c survive its crash once another daemon has them.
 	eventuallyAll(t, "the last writes", procs[:2], func(p *process) error {
 		if err := p.checkValue("doomed", "deleted while c is down"); err != nil {
 			return err
@@ -178,7 +179,7 @@ func TestTTLAcrossDaemons(t *testing.T) {
 	gossiptest.Eventually(t, "equal state", func() error { return checkConverged(procs) })
 }
 
-// A full daemon refuses what makes it larger, and takes what others write.
+// A full daemon rejects local writes that would add data, but accepts writes from other daemons.
 func TestQuota(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a", "-max-keys", "3", "-max-bytes", "1000")
@@ -238,7 +239,7 @@ func TestWatchAcrossDaemons(t *testing.T) {
 	a.mustDo("DELETE", "/v1/kv/before", nil)
 	c.want("delete before=")
 
-	// The client goes away for a while and comes back.
+	// The client disconnects and resumes later.
 	c.cancel()
 	for i := range 200 {
 		a.put(fmt.Sprint("away", i), fmt.Sprint(i))
@@ -249,7 +250,7 @@ func TestWatchAcrossDaemons(t *testing.T) {
 		c.want(fmt.Sprintf("set away%d=%d", i, i))
 	}
 
-	// The daemon has restarted: it knows the data, but not the stream.
+	// After a restart, the daemon has the keys but not the stream.
 	b.kill()
 	a.put("down", "3")
 	b.args = []string{"-join", a.gossip}
@@ -259,8 +260,7 @@ func TestWatchAcrossDaemons(t *testing.T) {
 	c.want("reset =", "set down=3")
 }
 
-// Open streams do not keep a daemon from ending, not even when their clients do
-// not read.
+// Open watches do not block shutdown, even if their clients do not read.
 func TestSignalEndsStreams(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
@@ -275,7 +275,7 @@ func TestSignalEndsStreams(t *testing.T) {
 	}
 	defer stuck.Close()
 	fmt.Fprint(stuck, "GET /v1/watch HTTP/1.1\r\nHost: a\r\n\r\n")
-	if _, err := stuck.Read(make([]byte, 100)); err != nil { // and no more
+	if _, err := stuck.Read(make([]byte, 100)); err != nil { // the only read
 		t.Fatal(err)
 	}
 	a.put("while stuck", "v")
@@ -309,7 +309,7 @@ func TestSignals(t *testing.T) {
 		})
 	}
 
-	// A request that never ends delays the end, but does not prevent it.
+	// A request that never finishes delays the shutdown, but does not prevent it.
 	conn, err := net.Dial("tcp", a.http)
 	if err != nil {
 		t.Fatal(err)
@@ -324,7 +324,7 @@ func TestSignals(t *testing.T) {
 	t.Logf("SIGTERM with a request under way: exit %d after %v", code, took.Round(time.Millisecond))
 }
 
-// A daemon whose seed has another key ends with an error if it has keys that are gone then.
+// A daemon that could not join exits with an error, because its keys are lost.
 func TestSignalLosesKeys(t *testing.T) {
 	t.Parallel()
 	other := startDaemon(t, "a", "-key", strings.Repeat("0f", 16))

@@ -30,7 +30,8 @@ func TestFaultsUnderLoad(t *testing.T) {
 	stopped.suspend()
 	gossiptest.Eventually(t, "much is written", func() bool { return w.size()-size >= bytesDuringFault })
 	gossiptest.Eventually(t, "the writes are not held for the victims", func() error {
-		// Each daemon writes a third, and would hold at least that. What is not held is soon small beside it.
+		// Each daemon writes a third of the bytes, so a leak would hold at least that much. Other
+		// growth soon becomes small in comparison.
 		if written, grown := w.size()-size, w.heap()-heap; grown > float64(written)/6 {
 			return fmt.Errorf("%d bytes were written, and a heap grew by %.0f", written, grown)
 		}
@@ -61,10 +62,10 @@ func startFive(t *testing.T) (others []*process, d, e *process) {
 }
 
 const (
-	writeInterval    = 20 * time.Millisecond // between two writes at one daemon
-	hotKeys          = 20                    // that are overwritten again and again
-	valueSize        = 32 << 10              // of a value
-	bytesDuringFault = 12 << 20              // bytes
+	writeInterval    = 20 * time.Millisecond // at each daemon
+	hotKeys          = 20                    // per daemon, overwritten repeatedly
+	valueSize        = 32 << 10              // bytes
+	bytesDuringFault = 12 << 20
 )
 
 // writers write to daemons until they are stopped.
@@ -79,7 +80,8 @@ type writers struct {
 	err     error
 }
 
-// startWriters writes at each daemon: to the same few keys, and now and then to a new one.
+// startWriters starts writing to each daemon. Most writes overwrite a few keys, and every fifth
+// creates a key.
 func startWriters(procs []*process) *writers {
 	w := &writers{procs: procs, done: make(chan struct{}), written: map[string]string{}}
 	for _, p := range procs {
@@ -121,7 +123,7 @@ func (w *writers) size() int {
 	return w.bytes
 }
 
-// stop ends writing and returns what was written.
+// stop stops the writers, and returns the last value of each key.
 func (w *writers) stop(t *testing.T) map[string]string {
 	t.Helper()
 	close(w.done)
@@ -132,8 +134,8 @@ func (w *writers) stop(t *testing.T) map[string]string {
 	return w.written
 }
 
-// heap returns the largest heap of a daemon, as its last garbage collection left it: by
-// default the next one begins at twice that.
+// heap returns the largest live heap of any daemon. By default, the next garbage collection starts
+// at twice that size.
 func (w *writers) heap() float64 {
 	most := 0.0
 	for _, p := range w.procs {

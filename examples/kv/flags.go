@@ -18,23 +18,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// maxName is how many bytes a node name or cluster name may have.
+// maxName is the maximum length in bytes of a node name or cluster name.
 const maxName = 128
 
-// defaultHTTP is where a daemon serves, and where commands expect one.
+// defaultHTTP is the default address of the API, for both daemons and commands.
 const defaultHTTP = "127.0.0.1:" + defaultHTTPPort
 
 // defaultJoinTimeout is how long a daemon waits for its seeds before it serves alone.
 const defaultJoinTimeout = 5 * time.Second
 
-// How long a stream without events may be silent.
+// The default and range of -heartbeat.
 const (
 	defaultHeartbeat = 15 * time.Second
 	minHeartbeat     = 100 * time.Millisecond
 	maxHeartbeat     = time.Hour
 )
 
-// How long a failed daemon counts as a member, and how often daemons report.
+// The defaults and minimums of -remove-after and -report-interval.
 const (
 	defaultRemoveAfter    = 10 * time.Minute
 	minRemoveAfter        = time.Second
@@ -42,7 +42,7 @@ const (
 	minReportInterval     = 100 * time.Millisecond
 )
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
 	name           string
 	bind           string
@@ -52,10 +52,10 @@ type options struct {
 	join           []string
 	joinTimeout    time.Duration
 	cluster        string
-	keys           [][]byte // that encrypt gossip; none: plain
-	keyFile        string   // where they are instead
+	keys           [][]byte // gossip encryption keys; empty means no encryption
+	keyFile        string   // alternative source of keys
 	tls            tlsFiles
-	access         string // file that says who may use the HTTP API; empty: everybody
+	access         string // name of the access file; empty allows everyone
 	flow           gossip.FlowControl
 	heartbeat      time.Duration
 	removeAfter    time.Duration
@@ -71,17 +71,16 @@ type options struct {
 	refill         bool
 	sync           gossip.Sync
 	level          slog.Level
-	version        bool     // print it, and nothing else
+	version        bool     // print the version and exit
 	warnings       []string // about flags that are accepted but probably mistaken
 }
 
-// rawFlags are the flags whose text needs more than the flag package checks.
+// rawFlags holds the flags that are converted after the flag package has parsed them.
 type rawFlags struct {
 	join, hosts            listValue
 	key, flow, level, sync string
 }
 
-// syncModes are the values of -sync.
 var syncModes = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
 
 const usageHead = `kv is a replicated key-value daemon.
@@ -160,7 +159,7 @@ limits, with the status of a request that exceeds them:
 
 func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // run prints the one line that matters
+	fs.SetOutput(io.Discard) // run prints errors itself
 	fs.StringVar(&o.name, "name", "", "stable node `name`, unique in the cluster (default: the host name)")
 	fs.StringVar(&o.bind, "bind", "127.0.0.1:"+defaultGossipPort, "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
@@ -206,8 +205,8 @@ func usage(w io.Writer) {
 	io.WriteString(w, usageTail)
 }
 
-// parseFlags reads the command line. Its errors name the flag; flag.ErrHelp
-// means that help was asked for.
+// parseFlags parses and validates the daemon's command line. An error names the flag, or is
+// flag.ErrHelp.
 func parseFlags(args []string) (options, error) {
 	var (
 		o   options
@@ -284,7 +283,7 @@ func (o *options) checkMode(fs *flag.FlagSet) error {
 	return o.importer(nil).check()
 }
 
-// importer returns the command line of the import command that -import stands for.
+// importer returns the command that -import stands for.
 func (o *options) importer(stdout io.Writer) *caller {
 	return &caller{addr: o.http, tls: o.tls, timeout: o.timeout, json: o.json, args: []string{o.importFile}, stdout: stdout}
 }
@@ -295,7 +294,7 @@ func isSet(fs *flag.FlagSet, name string) (set bool) {
 	return set
 }
 
-// parseRaw reads the flags that are more than a string.
+// parseRaw converts the raw flags, and checks the flags that depend on -data.
 func (o *options) parseRaw(raw rawFlags) error {
 	if err := o.parseKey(raw.key); err != nil {
 		return err
@@ -344,7 +343,7 @@ func (o *options) parseKey(text string) (err error) {
 	return nil
 }
 
-// checkName takes the host name when no name was given.
+// checkName validates -name, which defaults to the host name.
 func (o *options) checkName(fs *flag.FlagSet) error {
 	if !isSet(fs, "name") {
 		host, err := os.Hostname()

@@ -13,7 +13,7 @@ import (
 func TestBadFlags(t *testing.T) {
 	tests := []struct {
 		args []string
-		want string // part of the line
+		want string // part of the error
 	}{
 		{[]string{"-nonsense"}, "nonsense"},
 		{[]string{"-name"}, "name"},
@@ -111,7 +111,7 @@ func TestGoodFlags(t *testing.T) {
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		t.Skip("no host name: ", err) // the default name is the host name: there is none to test
+		t.Skip("no host name: ", err) // there is no default name to test
 	}
 	if o, err := parseFlags(nil); err != nil || o.name != host || o.heartbeat != 15*time.Second || o.flow != gossip.FlowQuota {
 		t.Errorf("default name and heartbeat = %q, %v, %v; want %q, 15 s", o.name, o.heartbeat, err, host)
@@ -135,7 +135,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// -import is a client: it takes from the environment what commands do.
+// The -import flag reads the same environment variables as commands.
 func TestImportUsesEnvironment(t *testing.T) {
 	t.Setenv(envCA, "ca.pem")
 	o, err := parseFlags([]string{"-import", "backup"})

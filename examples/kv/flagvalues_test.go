@@ -78,7 +78,7 @@ func TestCommandLineForms(t *testing.T) {
 	for _, tt := range []struct {
 		args           string
 		code           int
-		stdout, stderr string // the latter is a part
+		stdout, stderr string // stderr is a substring
 	}{
 		{"-http ADDR -ttl 1d -timeout 1d put get v", 0, "", ""},
 		{"--http=http://ADDR/ get get", 0, "v", ""},

@@ -78,7 +78,8 @@ func TestRevocationCutsOffRequests(t *testing.T) {
 	}
 }
 
-// Changes that leave a client enough of a role, and other clients' invalid lines, do not disturb it.
+// A request continues if its client keeps a sufficient role, even if another client's line is
+// invalid.
 func TestReloadSparesOtherRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := openPolicy(t, "write token a\nread token b", nil)

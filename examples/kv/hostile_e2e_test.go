@@ -28,10 +28,10 @@ func TestForeignDaemonsCannotJoin(t *testing.T) {
 		p.put("of "+p.name, "secret")
 	}
 	gossiptest.Eventually(t, "a PUT between equals", func() error { return b.checkValue("of a", "secret") })
-	// Absence has no event to wait for: watch for some rounds.
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // pace of looking for what must not happen
+	// There is no event to wait for, so check for several gossip rounds that nothing leaks.
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		for _, p := range strangers {
-			// A stranger never catches up, so it cannot answer a GET of a key that it lacks.
+			// A foreign daemon never catches up, so it cannot answer a GET of a key that it lacks.
 			if s := p.status(); len(s.Vector) != 1 || s.Peers != 0 || s.Spaces[space].Keys != 1 {
 				t.Fatalf("%s knows of others: %+v", p.name, s)
 			}
@@ -61,7 +61,7 @@ func TestValueSizeLimit(t *testing.T) {
 	gossiptest.Eventually(t, "a value at the limit", func() error { return b.checkValue("big", limit) })
 }
 
-// TestGarbageOnGossipPort sends bytes that mean nothing to the gossip ports.
+// Random bytes on the gossip port are counted, and have no other effect.
 func TestGarbageOnGossipPort(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a", "-log-level", "error")
@@ -102,10 +102,10 @@ func sendRaw(t *testing.T, network, addr string, b []byte) {
 	}
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(gossiptest.Timeout))
-	conn.Write(b) // the other side may hang up on the first byte: fine
+	conn.Write(b) // the daemon may disconnect after the first byte
 }
 
-// garbageCount returns how much has arrived that was no message.
+// garbageCount returns the number of invalid packets and connections that the daemon has rejected.
 func (p *process) garbageCount() float64 {
 	p.t.Helper()
 	return p.metric("scuttlebutt_transport_total{", `counter="reject_`) +

@@ -68,7 +68,7 @@ func (a *handler) get(w http.ResponseWriter, r *http.Request, key string, conds 
 	defer a.valueBytes.release(int64(len(value)))
 	header := w.Header()
 	header.Set("ETag", etagOf(value))
-	header.Set("Cache-Control", "no-cache") // it may be kept, but must be asked for again
+	header.Set("Cache-Control", "no-cache") // a cache must revalidate it
 	if !expires.IsZero() {
 		left := time.Until(expires) + time.Millisecond - 1 // rounded up
 		header.Set("X-TTL", max(left, minTTL).Truncate(time.Millisecond).String())
@@ -97,7 +97,7 @@ func (a *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 		fail(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	if r.ContentLength > maxValue { // refused before it is sent, if the client waits for 100 Continue
+	if r.ContentLength > maxValue { // a client that waits for 100 Continue never sends the body
 		writeTooLarge(w)
 		return
 	}
@@ -105,7 +105,7 @@ func (a *handler) put(w http.ResponseWriter, r *http.Request, key string, conds 
 		return
 	}
 	size := r.ContentLength
-	if size < 0 { // unknown
+	if size < 0 { // the length is unknown, so reserve the maximum
 		size = maxValue
 	}
 	if !a.valueBytes.tryAcquire(size) {
@@ -153,7 +153,7 @@ func (a *handler) delete(w http.ResponseWriter, r *http.Request, key string, con
 	})
 }
 
-// parseTTL returns how long the value of a request is to live, 0 for ever.
+// parseTTL returns the TTL of a request, or 0 if it has none.
 func parseTTL(r *http.Request) (time.Duration, error) {
 	query, err := parseQuery(r, "ttl")
 	if err != nil || !query.Has("ttl") {
@@ -166,8 +166,8 @@ func parseTTL(r *http.Request) (time.Duration, error) {
 	return ttl, nil
 }
 
-// write does a write and answers with what came of it; tag is that of the new value, if
-// there is one.
+// write calls f to perform a write, and responds with the outcome. tag is the entity tag of the new
+// value, or empty for a delete.
 func (a *handler) write(w http.ResponseWriter, r *http.Request, tag string, f func(context.Context) error) {
 	copies, err := parseConfirm(r)
 	if err != nil {

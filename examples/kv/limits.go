@@ -6,36 +6,37 @@ import (
 	"time"
 )
 
-// Limits of what clients may take of the daemon at a time.
+// Limits on the resources that clients can hold.
 const (
-	maxBytesInFlight = 256 << 20 // bytes of values that are being received, written or sent
-	maxLists         = 256       // lists of keys that are being sent
+	maxBytesInFlight = 256 << 20 // of values that are being received, written, or sent
+	maxLists         = 256       // concurrent key listings
 
-	maxHeaderBytes  = 64 << 10 // bytes of a request without its body
+	maxHeaderBytes  = 64 << 10 // of a request without its body
 	headerTimeout   = 5 * time.Second
 	requestTimeout  = 30 * time.Second
-	responseTimeout = time.Minute // from the end of the header on; watches have none
+	responseTimeout = time.Minute // counted from the end of the request header; not for watches or backups
 	idleTimeout     = 2 * time.Minute
 
-	maxDrainBytes = 64 << 20         // bytes of a refused request's body that are read and discarded
-	maxDrainTime  = 10 * time.Second // how long that may take
+	maxDrainBytes = 64 << 20         // of a refused request's body that are read and discarded
+	maxDrainTime  = 10 * time.Second // for doing so
 
-	busyRetry = time.Second // after how long who was refused may try again
+	busyRetry = time.Second
 )
 
-// What those are told for whom there is no room.
+// The error messages for exceeding those limits.
 var (
 	tooManyBytes = fmt.Sprintf("too much data in flight: values may total at most %d bytes at a time", maxBytesInFlight)
 	tooManyLists = fmt.Sprintf("too many key listings: at most %d at a time", maxLists)
 )
 
-// semaphore is for what many clients take at a time, in bytes or pieces.
+// semaphore is a weighted semaphore that fails instead of blocking.
 type semaphore struct {
 	limit int64
 	used  atomic.Int64
 }
 
-// tryAcquire says whether there is room for n more; then they must be given back.
+// tryAcquire reports whether n more units fit within the limit. If so, the caller must release
+// them.
 func (s *semaphore) tryAcquire(n int64) bool {
 	if s.used.Add(n) <= s.limit {
 		return true

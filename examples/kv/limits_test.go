@@ -21,7 +21,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// wantRefusal checks that a request is refused for now, with an error that has the text.
+// wantRefusal checks that a request fails with 503, Retry-After, and an error that contains text.
 func wantRefusal(t *testing.T, method, url string, body []byte, text string) {
 	t.Helper()
 	code, got, head := call(t, method, url, body)
@@ -30,7 +30,7 @@ func wantRefusal(t *testing.T, method, url string, body []byte, text string) {
 	}
 }
 
-// Values under way take a bounded amount of memory, and give it back.
+// The bytes of values in flight are limited, and released after each request.
 func TestTooManyValues(t *testing.T) {
 	t.Parallel()
 	base, a := serveWith(t, func(*handler, *http.Server) {})
@@ -68,7 +68,7 @@ func TestTooManyLists(t *testing.T) {
 	}
 }
 
-// A list is sent as it is made: of its values one at a time is in memory.
+// A listing sends each value before it reads the next.
 func TestListIsStreamed(t *testing.T) {
 	w := httptest.NewRecorder()
 	n := 0
@@ -86,7 +86,7 @@ func TestListIsStreamed(t *testing.T) {
 	}
 }
 
-// Parts of a request that are too large get a status and a text that names the limit.
+// The error for an oversized part of a request names the limit.
 func TestTooLargeRequests(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
@@ -111,7 +111,7 @@ func TestTooLargeRequests(t *testing.T) {
 	}
 }
 
-// A body that does not come in time is refused, and does not hold its memory any longer.
+// A body that arrives too slowly is refused, and its reservation is released.
 func TestSlowBody(t *testing.T) {
 	t.Parallel()
 	base, a := serveWith(t, func(_ *handler, s *http.Server) {
@@ -140,11 +140,11 @@ func TestSlowBody(t *testing.T) {
 	})
 }
 
-// A connection on which no request comes to an end is closed.
+// A connection whose request header never ends is closed.
 func TestSlowHeader(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
-	deadline := time.Now().Add(requestTimeout) // any later, and the limit on whole requests would close it
+	deadline := time.Now().Add(requestTimeout) // after this, requestTimeout would close it anyway
 	conn, err := net.Dial("tcp", a.http)
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +157,6 @@ func TestSlowHeader(t *testing.T) {
 	}
 }
 
-// Headers over the limit are refused with a status.
 func TestLargeHeader(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
@@ -176,8 +175,8 @@ func TestLargeHeader(t *testing.T) {
 	}
 }
 
-// BenchmarkList gets a page of 100 keys out of the middle, whose cost does not depend on how
-// many keys there are, and all keys, whose cost grows as they do.
+// BenchmarkList fetches a page of 100 keys, whose cost should not depend on the number of keys, and
+// all keys, whose cost should be linear.
 func BenchmarkList(b *testing.B) {
 	for _, n := range []int{10_000, 100_000} {
 		node, err := gossip.Start(b.Context(), gossip.Config{Name: "alone", Bind: "127.0.0.1:0"})

@@ -9,10 +9,9 @@ import (
 	"net/url"
 )
 
-// list answers with the keys that begin with prefix: all of them, or, with limit,
-// so many in their order, those after the key after. If there are more, the header
-// X-Next-After is the last key that is there, percent-encoded: what after must be
-// for the next page, whose whole path is in the header Link.
+// list responds with the keys that begin with the prefix parameter and sort after the after
+// parameter. With limit, it returns one page. If more keys follow, the X-Next-After header has the
+// percent-encoded value of after for the next page, and the Link header has that page's path.
 func (a *handler) list(w http.ResponseWriter, r *http.Request) {
 	query, err := parseQuery(r, "prefix", "after", "limit")
 	limit := 0
@@ -34,14 +33,14 @@ func (a *handler) list(w http.ResponseWriter, r *http.Request) {
 	if limit == 0 {
 		writeList(w, func(yield func(string, []byte) bool) {
 			for key, value := range a.keys.Prefix(prefix) {
-				if key > after && !yield(key, value) { // no key is empty
+				if key > after && !yield(key, value) { // keys are never empty, so all of them pass without after
 					return
 				}
 			}
 		})
 		return
 	}
-	var page []string // without values, which may be large
+	var page []string // only keys, because values may be large
 	for key := range a.keys.From(prefix, after) {
 		if key <= after {
 			continue
@@ -57,15 +56,14 @@ func (a *handler) list(w http.ResponseWriter, r *http.Request) {
 	}
 	writeList(w, func(yield func(string, []byte) bool) {
 		for _, key := range page {
-			if value, ok := a.keys.Get(key); ok && !yield(key, value) { // or it was deleted just now
+			if value, ok := a.keys.Get(key); ok && !yield(key, value) { // it may have been deleted since
 				return
 			}
 		}
 	})
 }
 
-// writeList answers with keys and values as they come: a long list is nowhere in memory as
-// a whole.
+// writeList streams entries as a JSON object, so that a long listing is never in memory as a whole.
 func writeList(w http.ResponseWriter, entries iter.Seq2[string, []byte]) {
 	w.Header().Set("Content-Type", "application/json")
 	var text bytes.Buffer
@@ -74,14 +72,14 @@ func writeList(w http.ResponseWriter, entries iter.Seq2[string, []byte]) {
 	text.WriteByte('{')
 	for key, value := range entries {
 		if err := keys.Encode(key); err != nil {
-			panic(err) // strings have an encoding
+			panic(err) // encoding a string cannot fail
 		}
-		text.Truncate(text.Len() - 1) // the end of the line
+		text.Truncate(text.Len() - 1) // remove the encoder's newline
 		text.WriteString(`:"`)
 		text.Write(base64.StdEncoding.AppendEncode(text.AvailableBuffer(), value))
 		text.WriteByte('"')
 		if _, err := w.Write(text.Bytes()); err != nil {
-			return // the client has gone
+			return // the client disconnected
 		}
 		text.Reset()
 		text.WriteByte(',')
@@ -90,5 +88,5 @@ func writeList(w http.ResponseWriter, entries iter.Seq2[string, []byte]) {
 		text.Reset()
 	}
 	text.WriteString("}\n")
-	_, _ = w.Write(text.Bytes()) // all that can fail is the client
+	_, _ = w.Write(text.Bytes()) // fails only if the client disconnected
 }

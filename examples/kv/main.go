@@ -35,14 +35,14 @@ import (
 )
 
 func main() {
-	// The first signal ends the daemon in order; after that signals have their
-	// usual effect again, so that a second one ends it at once.
+	// The first signal starts a graceful shutdown and restores the default handlers, so a second
+	// signal ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is the whole command; it returns the exit status.
+// run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if args, ok := commandFirst(args); ok {
 		return runCommand(ctx, args, os.Stdin, stdout, stderr)
@@ -66,7 +66,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	hangups := catchSignals()
 	d, err := start(ctx, o, stderr)
 	switch {
-	case ctx.Err() != nil && err != nil: // told to end before it had begun
+	case ctx.Err() != nil && err != nil: // interrupted during startup
 		return 0
 	case err != nil:
 		fmt.Fprintf(stderr, "kv: %v\n", err)

@@ -16,12 +16,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// residentBytes returns how many bytes of memory the process has.
+// residentBytes returns the resident set size of the process.
 func (p *process) residentBytes() int {
 	p.t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
-		p.t.Skip("no /proc here: ", err) // the only way to ask another process
+		p.t.Skip("no /proc here: ", err)
 	}
 	var kib int
 	_, after, _ := strings.Cut(string(status), "VmRSS:")
@@ -60,7 +60,7 @@ func startWithKeys(t *testing.T, n int) *process {
 	return p
 }
 
-// peekWatch reads a little of a watch and hangs up.
+// peekWatch reads the beginning of a watch and disconnects.
 func (p *process) peekWatch() {
 	p.t.Helper()
 	ctx, cancel := context.WithCancel(p.t.Context())
@@ -79,11 +79,11 @@ func (p *process) peekWatch() {
 	}
 }
 
-// Clients that look at a large state for a moment leave next to nothing behind, although
-// each may come back and go on.
+// Clients that start to watch many keys and disconnect leave almost no memory in use, although each
+// of them can resume.
 func TestAbandonedWatchesFreeMemory(t *testing.T) {
 	if raceEnabled() {
-		t.Skip("the race detector has memory of its own") // several times as much, which it keeps
+		t.Skip("the race detector has memory of its own")
 	}
 	p := startWithKeys(t, 200_000)
 	before := p.residentBytes()
@@ -91,10 +91,10 @@ func TestAbandonedWatchesFreeMemory(t *testing.T) {
 		p.peekWatch()
 	}
 	most := p.residentBytes()
-	// An allocator keeps some for each processor: what a quarter leaves for that is less than
-	// 100 KB a visit.
+	// The allocator keeps some memory per processor. Allowing a quarter more still means less than
+	// 100 KB per watch.
 	gossiptest.Eventually(t, "memory as before, and at most a quarter more", func() error {
-		p.metric("go_goroutines") // makes garbage: a process that does nothing collects none for two minutes
+		p.metric("go_goroutines") // allocates, because an idle process collects garbage only every two minutes
 		if after := p.residentBytes(); after > before+before/4 {
 			return fmt.Errorf("%d bytes, before %d", after, before)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The page is at /, with all that it asks for.
+// The daemon serves the debug page and all routes that the page uses.
 func TestDebugPage(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)

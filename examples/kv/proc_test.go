@@ -73,22 +73,21 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// raceEnabled reports whether this test runs under the race detector; then the
-// daemons do too.
+// raceEnabled reports whether the tests run under the race detector. If so, the daemons do too.
 func raceEnabled() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// process is a running daemon.
+// process is a daemon that runs as a child process.
 type process struct {
 	t            *testing.T
 	name         string
-	gossip, http string // addresses, as it printed them
+	gossip, http string // addresses that the daemon printed
 	cmd          *exec.Cmd
 	stderr       *output
 	exited       chan struct{} // closed once cmd.Wait has returned
-	args         []string      // all but the addresses
+	args         []string      // flags other than the name and addresses
 	maxFiles     int           // limit on open files; 0 means the test's own
 }
 
@@ -123,7 +122,7 @@ func startDaemon(t *testing.T, name string, args ...string) *process {
 	return p
 }
 
-// start runs the daemon under the addresses that it has.
+// start starts the daemon, or restarts it on the same addresses, and waits until it serves.
 func (p *process) start() {
 	p.t.Helper()
 	p.cmd = exec.Command(binary, append([]string{"-name", p.name, "-bind", p.gossip, "-http", p.http}, p.args...)...)
@@ -179,7 +178,8 @@ func (p *process) kill() {
 	<-p.exited
 }
 
-// terminate sends a signal and returns the exit status and how long it took.
+// terminate sends a signal, waits for the daemon to exit, and returns its exit status and the time
+// taken.
 func (p *process) terminate(sig os.Signal) (int, time.Duration) {
 	p.t.Helper()
 	begin := time.Now()
@@ -189,14 +189,14 @@ func (p *process) terminate(sig os.Signal) (int, time.Duration) {
 	select {
 	case <-p.exited:
 	case <-time.After(gossiptest.Timeout):
-		p.cmd.Process.Signal(syscall.SIGQUIT) // for the goroutines
+		p.cmd.Process.Signal(syscall.SIGQUIT) // dump the goroutines
 		p.t.Fatalf("%s still runs %v after %v", p.name, gossiptest.Timeout, sig)
 	}
 	return p.cmd.ProcessState.ExitCode(), time.Since(begin)
 }
 
-// client gives up: a daemon that hangs is a failure, not a hanging test. It asks for nothing
-// compressed: compressors take 0.8 MB each, and a daemon may keep one for each processor.
+// client times out, so that a hung daemon fails the test. It disables compression, because each
+// compressor takes 0.8 MB and a daemon may keep one per processor.
 var client = &http.Client{Timeout: gossiptest.Timeout, Transport: &http.Transport{DisableCompression: true}}
 
 // apiClient replaces http.DefaultClient, whose connections are closed whenever a parallel test
@@ -217,7 +217,7 @@ func (p *process) do(method, path string, body []byte) (int, []byte, error) {
 	return resp.StatusCode, got, err
 }
 
-// mustDo does a request that has to succeed.
+// mustDo sends a request that must succeed, and returns the body of the response.
 func (p *process) mustDo(method, path string, body []byte) []byte {
 	p.t.Helper()
 	code, got, err := p.do(method, path, body)
@@ -232,7 +232,7 @@ func (p *process) put(key, value string) {
 	p.mustDo("PUT", "/v1/kv/"+url.PathEscape(key), []byte(value))
 }
 
-// checkValue reports nil once key has the value here; an empty value means no such key.
+// checkValue returns nil if key has the value. An empty value means that the key must be absent.
 func (p *process) checkValue(key, value string) error {
 	code, got, err := p.do("GET", "/v1/kv/"+url.PathEscape(key), nil)
 	switch {
@@ -245,7 +245,7 @@ func (p *process) checkValue(key, value string) error {
 	}
 }
 
-// checkKeys reports nil once the keys with prefix are exactly want.
+// checkKeys returns nil if the keys that begin with prefix, and their values, are exactly want.
 func (p *process) checkKeys(prefix string, want map[string]string) error {
 	code, body, err := p.do("GET", "/v1/kv?prefix="+url.QueryEscape(prefix), nil)
 	if err != nil || code != 200 {
@@ -275,8 +275,7 @@ func (p *process) status() view.Status {
 	return s
 }
 
-// metric returns the sum over all series of a metric whose name and labels
-// contain what is given.
+// metric returns the sum of all series whose name and labels contain all of parts.
 func (p *process) metric(parts ...string) float64 {
 	p.t.Helper()
 	sum := 0.0
@@ -317,7 +316,7 @@ func eventuallyAll(t *testing.T, what string, procs []*process, f func(*process)
 	gossiptest.Eventually(t, what, func() error { return checkAll(procs, f) })
 }
 
-// errorOrBody says why a request failed.
+// errorOrBody describes a failed request.
 func errorOrBody(err error, body []byte) string {
 	if err != nil {
 		return err.Error()

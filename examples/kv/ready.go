@@ -23,9 +23,9 @@ func (a *handler) ready(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// awaitCatchUp waits briefly until this daemon has caught up with the cluster. If it has not by then,
-// caughtUp answers the request with an error and returns false. A handler must call it before any
-// response that depends on having all keys, which includes concluding that a key is absent.
+// awaitCatchUp waits briefly until this daemon has caught up with the cluster. If it has not by
+// then, it responds with an error and returns false. A handler must call it before any response
+// that depends on having all keys, which includes concluding that a key is absent.
 func (a *handler) awaitCatchUp(w http.ResponseWriter, r *http.Request) bool {
 	return a.awaitSynced(w, r, a.syncTimeout)
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// A daemon that says that it is ready answers for all keys that there are.
+// A daemon that reports ready has all keys.
 func TestReady(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")
-	a.mustDo("GET", "/readyz", nil) // there is nobody to wait for
+	a.mustDo("GET", "/readyz", nil) // without -join, it is ready immediately
 	want := putKeys(t, []*process{a}, "", sized(200, 5000))
 	b := startDaemon(t, "b", "-join", a.gossip)
 	gossiptest.Eventually(t, "ready", func() error {
@@ -38,10 +38,10 @@ func TestReady(t *testing.T) {
 	}
 }
 
-// A daemon that has found nobody yet is alive, but not ready.
+// A daemon that has not reached a seed is healthy, but not ready.
 func TestNotReady(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // answers nothing
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // never responds
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,27 +11,28 @@ import (
 	"time"
 )
 
-// After how long clients may try again what was refused.
+// Values of the Retry-After header.
 const (
-	writeRetry = time.Second      // a write that did not get its turn
-	clockRetry = 10 * time.Second // one that the daemon's clock does not allow: somebody must set it
-	watchRetry = 10 * time.Second // a watch that there is no room for
+	writeRetry = time.Second      // for a write that was throttled or has not arrived
+	clockRetry = 10 * time.Second // for a wrong clock, which an operator must correct
+	watchRetry = 10 * time.Second // for too many watches
 )
 
-// fail answers with an error.
+// fail responds with an error message in JSON. It sets Content-Length, so that the client has the
+// complete response while the server is still draining the request.
 func fail(w http.ResponseWriter, status int, message string) {
 	answer(w, status, map[string]string{"error": message})
 }
 
-// writeUnavailable is fail for a reason that will pass: it says after how long to try again.
+// writeUnavailable responds with status 503 and a Retry-After header.
 func writeUnavailable(w http.ResponseWriter, retry time.Duration, message string) {
 	w.Header().Set("Retry-After", strconv.Itoa(int(retry.Seconds())))
 	fail(w, http.StatusServiceUnavailable, message)
 }
 
-// writeRefusal is failFor for what may be a watch. A browser's EventSource gives up for good at any
-// status but 200, and comes back by itself when a stream ends: so who asks for a stream of
-// events, as it does, gets one that says in the event refused why it ends.
+// writeRefusal is writeUnavailable for a request that may be a watch. A browser's EventSource gives
+// up permanently on any status but 200, but reconnects when a stream ends. So a client that accepts
+// event streams gets a stream that has only a "refused" event with the message.
 func writeRefusal(w http.ResponseWriter, r *http.Request, retry time.Duration, message string) {
 	if !wantsEvents(r) {
 		writeUnavailable(w, retry, message)
@@ -40,12 +41,12 @@ func writeRefusal(w http.ResponseWriter, r *http.Request, retry time.Duration, m
 	writeStreamHeader(w)
 	data, err := json.Marshal(map[string]string{"error": message})
 	if err != nil {
-		panic(err) // strings have an encoding
+		panic(err) // encoding a string cannot fail
 	}
 	fmt.Fprintf(w, "retry: %d\nevent: refused\ndata: %s\n\n", retry.Milliseconds(), data)
 }
 
-// wantsEvents reports whether a request names event streams as what it accepts.
+// wantsEvents reports whether the Accept header of r lists text/event-stream.
 func wantsEvents(r *http.Request) bool {
 	for _, line := range r.Header.Values("Accept") {
 		for kind := range strings.SplitSeq(line, ",") {
@@ -58,7 +59,7 @@ func wantsEvents(r *http.Request) bool {
 	return false
 }
 
-// logLimiter logs what may happen often: once a second at most. The zero value is ready.
+// logLimiter logs at most one warning per second. The zero value is ready to use.
 type logLimiter struct {
 	mu   sync.Mutex
 	last time.Time

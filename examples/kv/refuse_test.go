@@ -19,18 +19,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// eventSource is what matters of a browser's EventSource: it fails for good at any status
-// but 200 and any type but that of events, and comes back when a stream has ended, after as
-// long as the daemon last said, with the last id that it got.
+// eventSource models a browser's EventSource. It gives up on any status but 200 and any other
+// content type. When a stream ends, it reconnects after the last retry delay, with the last event
+// ID.
 type eventSource struct {
 	url   string
 	retry string
 	id    string
-	kinds []string // of the events that it got
+	kinds []string // of the events received
 }
 
-// connect connects once, until the stream ends or an event of a kind comes; false says
-// that a browser would never come back.
+// connect reads one response, until it ends or has an event of the kind until. It returns false if
+// a browser would give up.
 func (s *eventSource) connect(t *testing.T, until string) bool {
 	t.Helper()
 	req := httptest.NewRequestWithContext(t.Context(), "GET", s.url, nil)
@@ -70,8 +70,8 @@ func (s *eventSource) connect(t *testing.T, until string) bool {
 	}
 }
 
-// A browser whose watch is refused comes back by itself, and gets it when there is room;
-// other clients get a status that says why.
+// A browser whose watch is refused reconnects, and succeeds once there is room. Other clients get
+// an error status.
 func TestRefusedWatch(t *testing.T) {
 	t.Parallel()
 	base, a := serveWith(t, func(*handler, *http.Server) {})
@@ -106,7 +106,7 @@ func TestRefusedWatch(t *testing.T) {
 	}
 }
 
-// skewedHost is a node whose clock is too far ahead for writes.
+// skewedHost is a node whose clock is too far ahead to write.
 type skewedHost struct{ model.Host }
 
 func (skewedHost) RLock() int  { return 0 }
@@ -115,7 +115,7 @@ func (skewedHost) Write(context.Context, bool, func(*model.Tx) error) error {
 	return gossip.ErrClock
 }
 
-// Writes that the daemon's clock forbids are refused for now, and logged, but not each.
+// Writes that fail because of the clock get status 503, and a rate-limited warning.
 func TestClockError(t *testing.T) {
 	keys := new(model.Map[[]byte])
 	if err := keys.Bind(skewedHost{}); err != nil {

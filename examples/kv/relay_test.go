@@ -9,10 +9,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// relay is the way to a daemon: all that others send to its gossip port goes through
-// here, until it is cut. It keeps its sockets while it is cut, and drops what arrives: a
-// port given back may be gone, be it only because a process that another test has just
-// started holds a copy of the socket until it executes its own program.
+// relay forwards TCP and UDP to a daemon's gossip port, and can be cut. While it is cut, it keeps
+// its sockets and drops what arrives. A closed port may be impossible to reopen, if only because a
+// process that another test has just forked holds the socket until its exec.
 type relay struct {
 	t       *testing.T
 	tcp     net.Listener
@@ -20,17 +19,17 @@ type relay struct {
 	backend string // where the daemon listens
 	mu      sync.Mutex
 	path    *relayPath    // nil while cut
-	marker  string        // who sends the last datagram to be dropped
-	dropped chan struct{} // closed once it is; nil while that is not asked
+	marker  string        // source address of heal's marker datagrams
+	dropped chan struct{} // closed when a marker arrives; nil unless heal is waiting
 }
 
-// relayPath is what goes through until the next cut.
+// relayPath holds the connections that the next cut closes.
 type relayPath struct {
 	cut  bool
 	open map[net.Conn]bool // TCP, both sides
 }
 
-// startBehindRelay starts a daemon that others reach through a relay.
+// startBehindRelay starts a daemon that other daemons reach through a relay.
 func startBehindRelay(t *testing.T, name string, args ...string) (*process, *relay) {
 	t.Helper()
 	r := newRelay(t)
@@ -71,7 +70,7 @@ func newRelay(t *testing.T) *relay {
 	return r
 }
 
-// cut drops what is under way, and all that is sent from now on.
+// cut closes all connections, and drops all traffic until heal is called.
 func (r *relay) cut() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,7 +83,8 @@ func (r *relay) cut() {
 	r.path.cut, r.path = true, nil
 }
 
-// heal ends a cut, once all that was sent meanwhile is dropped.
+// heal ends a cut. It first sends a marker over UDP and TCP, to make sure that all traffic that was
+// queued during the cut has been dropped.
 func (r *relay) heal() {
 	r.t.Helper()
 	udp, err := net.Dial("udp", r.udp.LocalAddr().String())
@@ -97,7 +97,7 @@ func (r *relay) heal() {
 	r.marker, r.dropped = udp.LocalAddr().String(), dropped
 	r.mu.Unlock()
 	gossiptest.Eventually(r.t, "the relay drops the last datagram", func() bool {
-		udp.Write([]byte("last")) // is lost if there is no room
+		udp.Write([]byte("last")) // lost if the socket buffer is full
 		select {
 		case <-dropped:
 			return true
@@ -110,7 +110,7 @@ func (r *relay) heal() {
 		r.t.Fatal(err)
 	}
 	defer tcp.Close()
-	io.Copy(io.Discard, tcp) // until it is closed, as those before
+	io.Copy(io.Discard, tcp) // the relay closes it after all earlier connections
 	r.pass()
 }
 
@@ -120,7 +120,7 @@ func (r *relay) pass() {
 	r.path = &relayPath{open: map[net.Conn]bool{}}
 }
 
-// forward is the datagrams' way.
+// forward forwards datagrams.
 func (r *relay) forward(out net.Conn) {
 	for b := make([]byte, 1<<16); ; {
 		n, from, err := r.udp.ReadFrom(b)
@@ -135,7 +135,7 @@ func (r *relay) forward(out net.Conn) {
 		}
 		r.mu.Unlock()
 		if !cut && !last {
-			out.Write(b[:n]) // refused while the daemon does not listen: lost
+			out.Write(b[:n]) // fails while the daemon is down, which loses the datagram
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (r *relay) accept() {
 	}
 }
 
-// proxy is one connection.
+// proxy forwards one connection.
 func (r *relay) proxy(p *relayPath, in net.Conn) {
 	defer in.Close()
 	out, err := net.Dial("tcp", r.backend)

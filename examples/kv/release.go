@@ -11,16 +11,17 @@ const (
 	releaseDelayFactor = 20
 )
 
-// memoryReleaser gives memory back when watches are gone. What they sent is garbage, which Go
-// would else let grow to the size of all that the daemon holds before it looks for it. The
-// zero value is ready.
+// memoryReleaser returns memory to the operating system after watches end. Their events are
+// garbage, which the runtime would otherwise let grow to the size of the live heap before
+// collecting it. The zero value is ready to use.
 type memoryReleaser struct {
 	mu           sync.Mutex
 	pending      bool
-	lastDuration time.Duration // the last time
+	lastDuration time.Duration // of the previous run
 }
 
-// schedule gives memory back a little later.
+// schedule arranges for a run, unless one is pending. The delay is a multiple of the previous run's
+// duration, which bounds the share of processor time that runs take.
 func (r *memoryReleaser) schedule() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -32,7 +33,7 @@ func (r *memoryReleaser) schedule() {
 
 func (r *memoryReleaser) run() {
 	r.mu.Lock()
-	r.pending = false // whoever goes from here on may come too late for this time
+	r.pending = false // this run may miss the garbage of a watch that ends from now on
 	r.mu.Unlock()
 	begin := time.Now()
 	debug.FreeOSMemory()

@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// keyReloader is the file of -key-file. Unlike other files, it is reloaded only on SIGHUP: half of a key
+// keyReloader reloads -key-file. Unlike other files, it is reloaded only on SIGHUP: half of a key
 // can be a valid key, so only the operator knows when the file is complete.
 type keyReloader struct {
 	name    string

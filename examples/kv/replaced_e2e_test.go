@@ -8,11 +8,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// suspension is for how long a daemon is held up. From 3 seconds on, another one can take its name for good.
+// suspension is how long the daemon is suspended. After 3 seconds, another daemon can take over its
+// name.
 const suspension = 6 * time.Second
 
-// A daemon is suspended, and another one gets its name, with a certificate of its own. That one works, and the
-// first one ends when it wakes up.
+// While a daemon is suspended, another one with its own certificate takes over the name. The new
+// daemon works, and the old one exits when it resumes.
 func TestReplacedWhileSuspended(t *testing.T) {
 	t.Parallel()
 	ca, dir := gossiptest.NewAuthority(), t.TempDir()

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	plain      = "plain"  // in the place of a key: no encryption
+	plain      = "plain"  // stands for no encryption in a list of keys
 	maxKeyFile = 64 << 10 // bytes
 
 	hexDigits = "0123456789abcdefABCDEF"
@@ -24,7 +24,7 @@ const (
 	xxdWidth  = 60 // xxd -p wraps its output after this many digits
 )
 
-// parseSecrets parses the gossip keys of -key. Errors never show any part of a key.
+// parseSecrets parses a list of keys. Errors never show any part of a key.
 func parseSecrets(texts []string) ([][]byte, error) {
 	var keys [][]byte
 	for i, text := range texts {
@@ -63,9 +63,9 @@ func parseKey(text string) ([]byte, error) {
 
 func isKeySize(n int) bool { return n == 16 || n == 24 || n == 32 }
 
-// decodeKey decodes hex or base64, and says which it was. Hex digits are also valid in base64,
-// so text that consists of them, or nearly does, is never decoded as unpadded base64. Otherwise, a
-// typo in a hex key could yield a different, valid key.
+// decodeKey decodes hex or base64, and returns the name of the encoding. Hex digits are also valid
+// in base64, so text that consists of them, or nearly does, is never decoded as unpadded base64.
+// Otherwise, a typo in a hex key could yield a different, valid key.
 func decodeKey(text string) (key []byte, form string, err error) {
 	digits := text
 	if strings.HasPrefix(text, "0x") || strings.HasPrefix(text, "0X") {

@@ -15,13 +15,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// Keys of the tests.
 var (
 	oldKey = strings.Repeat("1a", 16)
 	newKey = strings.Repeat("2b", 32)
 )
 
-// rewriteAndReload changes a daemon's key file, and waits until it has logged something of it.
+// rewriteAndReload replaces the contents of a file, sends SIGHUP, and waits for a new log line that
+// contains logs.
 func (p *process) rewriteAndReload(file, keys, logs string) {
 	p.t.Helper()
 	if err := os.WriteFile(file, []byte(keys), 0o600); err != nil {
@@ -39,8 +39,8 @@ func (p *process) rewriteAndReload(file, keys, logs string) {
 	})
 }
 
-// writeAndRead writes at each daemon and reads at the next one, until ctx is done. It returns what
-// was written.
+// writeAndRead writes to each daemon and reads from the next one until ctx is done. It returns the
+// keys and values written.
 func writeAndRead(ctx context.Context, procs []*process) (map[string]string, error) {
 	var (
 		wg   sync.WaitGroup
@@ -62,7 +62,7 @@ func writeAndRead(ctx context.Context, procs []*process) (map[string]string, err
 					errs = fmt.Errorf("%s and %s: %d %s", p.name, next.name, code, errorOrBody(err, body))
 				}
 				mu.Unlock()
-				time.Sleep(10 * time.Millisecond) // pace of the clients: the test is not about load
+				time.Sleep(10 * time.Millisecond) // the test is not about load
 			}
 		})
 	}
@@ -70,7 +70,8 @@ func writeAndRead(ctx context.Context, procs []*process) (map[string]string, err
 	return all, errs
 }
 
-// A cluster gets a key, another one, and none again, while clients write and read.
+// Encryption is turned on, the key is rotated, and encryption is turned off, while clients write
+// and read.
 func TestKeyRotation(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -122,7 +123,7 @@ func TestKeyRotation(t *testing.T) {
 	t.Logf("%d writes while the key changed three times", len(wrote.all))
 }
 
-// A file that is refused changes nothing, and the log says why without showing it.
+// An invalid key file changes nothing, and the log gives the cause without showing a key.
 func TestKeyFileRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// catchSignals keeps SIGHUP and SIGPIPE from ending the process, for the rest of its life. It
-// returns a channel that receives SIGHUP, and holds one until the daemon is ready to reload.
+// catchSignals keeps SIGHUP and SIGPIPE from ending the process. It returns a channel that receives
+// SIGHUP, and buffers one until the daemon is ready to reload.
 //
 // Only a daemon calls it. A command should end quietly when its terminal or its pipe is closed.
 func catchSignals() <-chan os.Signal {

@@ -22,7 +22,7 @@ func TestStalenessDuringFaults(t *testing.T) {
 	before := w.p99Staleness(t, time.Second)
 	killed.kill()
 	stopped.suspend()
-	time.Sleep(time.Second) // the claim begins after the others have had time to notice
+	time.Sleep(time.Second) // give the others time to notice
 	during := w.p99Staleness(t, 2*time.Second)
 	// The limit allows for a busy machine. A daemon that waits for a victim takes seconds,
 	// until a timeout fires or the membership changes.
@@ -31,12 +31,12 @@ func TestStalenessDuringFaults(t *testing.T) {
 	}
 }
 
-// p99Staleness returns below what 99 % of the ages of updates were, in seconds, that came in a
-// while.
+// p99Staleness returns an upper bound, in seconds, on the 99th percentile of the age of the updates
+// that arrive during the next d.
 func (w *writers) p99Staleness(t *testing.T, d time.Duration) float64 {
 	t.Helper()
 	from := w.staleness()
-	time.Sleep(d) // what is measured is this while
+	time.Sleep(d)
 	to := w.staleness()
 	count := to[math.Inf(1)] - from[math.Inf(1)]
 	if count == 0 {
@@ -50,7 +50,8 @@ func (w *writers) p99Staleness(t *testing.T, d time.Duration) float64 {
 	return math.Inf(1)
 }
 
-// staleness returns how many updates were at most how old when they came, in seconds.
+// staleness returns the sum of the daemons' staleness histograms, as cumulative counts by upper
+// bound in seconds.
 func (w *writers) staleness() map[float64]float64 {
 	all := map[float64]float64{}
 	for _, p := range w.procs {

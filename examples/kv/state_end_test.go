@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// A client that asks is told where the state ends, also when there is none.
+// A watch has a state-end event only on request, and even if there are no keys.
 func TestWatchStateEnd(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")

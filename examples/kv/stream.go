@@ -16,72 +16,71 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Limits of streams.
+// Limits on event streams.
 const (
-	maxStreams       = 256             // at one time, those included that wait for their client
-	maxDetached      = 128             // of them, for their clients
-	resumeWindow     = 2 * time.Minute // how long a stream waits for its client to come back
-	maxUnsent        = 16              // events that are made before the client takes them
-	maxSent          = 256             // events that are kept for a client that missed them
-	maxBufferedBytes = 256 << 10       // bytes of either kind; one event may always be there
+	maxStreams       = 256             // attached and detached
+	maxDetached      = 128             // streams that wait for their client to reconnect
+	resumeWindow     = 2 * time.Minute // how long a detached stream is kept
+	maxUnsent        = 16              // events that are encoded ahead of the client
+	maxSent          = 256             // sent events that are kept for resuming
+	maxBufferedBytes = 256 << 10       // for unsent and sent events each; a single event may exceed it
 )
 
 var errTooManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStreams)
 
-// streamTable are the event streams of this daemon. A stream is one client's watch. It
-// outlives the connection for a while, so that the client can go on where it was:
-// the id of an event is the stream's token and the event's number.
+// streamTable holds the daemon's event streams. A stream outlives its connection for a while, so
+// that the client can resume it. An event's ID is the stream's token and the event's number.
 type streamTable struct {
 	keys   *model.Map[[]byte]
-	ctx    context.Context             // done when all streams end
-	memory memoryReleaser              // memory
+	ctx    context.Context // ends all streams
+	memory memoryReleaser
 	synced func(context.Context) error // waits until the daemon has caught up
 
 	mu   sync.Mutex
 	open map[string]*stream // by token
 }
 
-// stream is one client's watch. A goroutine makes events of its changes, up to
-// maxUnsent ahead; beyond that the watch gathers changes by key.
+// stream is one client's watch. A goroutine encodes changes as events, up to maxUnsent ahead of the
+// client. Beyond that, the map's watch coalesces changes by key.
 type stream struct {
 	token     string
 	config    model.WatchConfig
 	cancel    context.CancelFunc
-	hasEvents chan struct{} // capacity 1: there are events
-	hasRoom   chan struct{} // capacity 1: events were taken
+	hasEvents chan struct{} // capacity 1; signaled when an event is added or the stream ends
+	hasRoom   chan struct{} // capacity 1; signaled when events are sent
 
-	// Guarded by streams.mu.
-	detach     func()      // ends the connection that has the stream; nil: none has it
-	detachedAt time.Time   // since when none has it
-	expiry     *time.Timer // nil until it was parked once
+	// Guarded by streamTable.mu.
+	detach     func() // ends the attached connection; nil while detached
+	detachedAt time.Time
+	expiry     *time.Timer // nil until the stream is first detached
 
-	mu         sync.Mutex // guards what follows; taken after streams.mu
-	generation int        // counts the connections that have had the stream
-	events     []event    // the last ones made; sent ones first
-	bytes      [2]int     // of events, unsent and sent
-	unsent     int        // how many of events were not sent
-	last       uint64     // number of the last event, from 1
-	ended      bool       // no more events
+	mu         sync.Mutex // guards the following; acquired after streamTable.mu
+	generation int        // incremented when another connection takes over
+	events     []event    // the latest events, oldest first
+	bytes      [2]int
+	unsent     int    // number of events at the end of events that were not sent
+	last       uint64 // number of the latest event, counting from 1
+	ended      bool   // no more events will be added
 }
 
-// event is the text of an event but for its id. Most streams show the same, above all those
-// of clients that look at the state and go: what is equal is in memory once.
+// event is the text of an event without its ID. It is interned because most streams have the same
+// events, especially those whose clients read the current keys and disconnect.
 type event = unique.Handle[string]
 
 func newStreamTable(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) *streamTable {
 	return &streamTable{keys: keys, synced: synced, ctx: ctx, open: make(map[string]*stream)}
 }
 
-// cursor is a connection's hold on a stream, until another connection takes it.
+// cursor is a connection's position in a stream. It is valid until another connection takes over.
 type cursor struct {
 	*stream
 	generation int
-	pos        uint64 // the client has the events up to here
+	pos        uint64 // number of the last event that the client has
 }
 
-// resume gives a connection the stream to which an event id belongs, from after
-// that event on; nil when the id says nothing here (any more). The connection
-// that had the stream until now is ended.
+// resume attaches a connection to the stream that has the given event ID, and ends the stream's
+// previous connection. It returns a cursor after that event, or nil if the ID is unknown or too
+// old.
 func (s *streamTable) resume(id string, config model.WatchConfig, detach func()) *cursor {
 	token, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
@@ -107,8 +106,7 @@ func (s *streamTable) resume(id string, config model.WatchConfig, detach func())
 	return &cursor{st, generation, n}
 }
 
-// create begins a stream with the state. When there are too many, one that waits
-// for its client makes room.
+// create starts a new stream. If the table is full, it evicts the oldest detached stream.
 func (s *streamTable) create(config model.WatchConfig, detach func()) (*cursor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,8 +127,8 @@ func (s *streamTable) create(config model.WatchConfig, detach func()) (*cursor, 
 	return &cursor{stream: st}, nil
 }
 
-// release says that a connection has ended. Its stream waits for the client, unless
-// another connection has it or there is nothing to wait for.
+// release detaches a connection that has ended. Its stream is kept for resumeWindow, unless the
+// stream has ended or another connection has taken it over.
 func (s *streamTable) release(cur *cursor) {
 	s.memory.schedule()
 	s.mu.Lock()
@@ -159,8 +157,8 @@ func (s *streamTable) release(cur *cursor) {
 	}
 }
 
-// oldestDetached returns the stream that has waited longest for its client, nil if none waits, and
-// how many do.
+// oldestDetached returns the stream that has been detached longest, or nil, and the number of
+// detached streams. The caller holds s.mu.
 func (s *streamTable) oldestDetached() (oldest *stream, n int) {
 	for _, st := range s.open {
 		if st.detach != nil {
@@ -203,7 +201,7 @@ func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced f
 	}
 }
 
-// add adds an event, unless the client has too many to take already.
+// add appends an event. It returns false if there are too many unsent events.
 func (st *stream) add(e event) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -219,7 +217,8 @@ func (st *stream) add(e event) bool {
 	return true
 }
 
-// takeOver gives the stream to another connection, if it can go on after event n.
+// takeOver invalidates the stream's current cursor, provided that the stream can resume after event
+// n.
 func (st *stream) takeOver(n uint64) (generation int, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -230,14 +229,14 @@ func (st *stream) takeOver(n uint64) (generation int, ok bool) {
 	return st.generation, true
 }
 
-// next appends to text the events after those that the client has, in pieces, and says
-// whether others may come. They count as sent: a client that did not get them comes back.
+// next appends the events after the cursor to text, in pieces, and reports whether more may follow.
+// The events then count as sent; a client that does not receive them can resume.
 func (cur *cursor) next(text []string) (all []string, more bool) {
 	st := cur.stream
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.generation != cur.generation {
-		notify(st.hasEvents) // it was for the other connection
+		notify(st.hasEvents) // pass on the signal, which was meant for the new connection
 		return text, false
 	}
 	dropped := st.last - uint64(len(st.events))
@@ -264,7 +263,7 @@ func (st *stream) end() {
 	notify(st.hasEvents)
 }
 
-// notify wakes the one who waits for a channel of capacity 1, now or when he does.
+// notify signals a channel of capacity 1 without blocking.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -272,30 +271,31 @@ func notify(c chan struct{}) {
 	}
 }
 
-// changeJSON is the data of an event.
+// changeJSON is the data of a set or delete event in a watch. Node and Time are empty if the change
+// is due to an expiry or a repair.
 type changeJSON struct {
 	Key   string `json:"key"`
-	Value []byte `json:"value,omitzero"` // not for delete
-	Node  string `json:"node,omitempty"` // where it was written, and
-	Time  string `json:"time,omitempty"` // when; not if it expired, or a repair did it
+	Value []byte `json:"value,omitzero"` // absent for a delete
+	Node  string `json:"node,omitempty"` // name of the daemon that made the write
+	Time  string `json:"time,omitempty"` // time of the write, in RFC 3339
 }
 
-// encodeEvent returns the event for a change. It uses the buffer, into which data encodes.
+// encodeEvent returns the event for a change. It overwrites text, to which data must write.
 func encodeEvent(text *bytes.Buffer, data *json.Encoder, c model.MapChange[[]byte]) event {
 	if c.StateEnd {
 		return unique.Make("event: state-end\ndata: {}\n\n")
 	}
 	kind, j := "delete", changeJSON{Key: c.Key, Node: c.Replica.Node}
 	if !c.Deleted {
-		kind, j.Value = "set", c.Value // never nil: the codec copies
+		kind, j.Value = "set", c.Value // never nil, because the codec copies
 	}
 	if c.Time != 0 {
 		j.Time = c.Time.Time().UTC().Format("2006-01-02T15:04:05.000Z07:00")
 	}
 	text.Reset()
 	text.WriteString("event: " + kind + "\ndata: ")
-	if err := data.Encode(&j); err != nil { // it ends the line
-		panic(err) // strings and bytes have an encoding
+	if err := data.Encode(&j); err != nil { // it adds a newline
+		panic(err) // encoding strings and bytes cannot fail
 	}
 	text.WriteByte('\n')
 	return unique.Make(text.String())

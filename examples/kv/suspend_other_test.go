@@ -2,7 +2,7 @@
 
 package main
 
-// suspend skips the test: this system cannot suspend a process.
-func (p *process) suspend() { p.t.Skip("a process cannot be suspended here") } // it needs signals that only Unix has
+// suspend skips the test, because only Unix can suspend a process.
+func (p *process) suspend() { p.t.Skip("a process cannot be suspended here") }
 
 func (p *process) resume() {}

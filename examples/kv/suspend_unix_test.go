@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// suspend holds a daemon up, until resume; it returns when nothing of it runs any more.
+// suspend stops the daemon with SIGSTOP, and waits until it has stopped.
 func (p *process) suspend() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {

@@ -13,8 +13,8 @@ import (
 	"unsafe"
 )
 
-// openTerminal returns both ends of a new terminal: what a program writes to the second can be
-// read from the first.
+// openTerminal returns both ends of a new pseudoterminal. Output written to program can be read
+// from screen.
 func openTerminal(t *testing.T) (screen, program *os.File) {
 	t.Helper()
 	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
@@ -36,7 +36,7 @@ func openTerminal(t *testing.T) (screen, program *os.File) {
 	return screen, program
 }
 
-// On a terminal the prompt has a line of its own after a value.
+// On a terminal, get ends its output with exactly one newline.
 func TestGetOnTerminal(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a")

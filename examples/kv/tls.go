@@ -17,10 +17,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
 )
 
-// tlsFiles are the flags -tls-cert, -tls-key and -tls-ca, of daemons and of commands.
+// tlsFiles holds the flags -tls-cert, -tls-key, and -tls-ca.
 type tlsFiles struct{ cert, key, ca string }
 
-// check reports which flag of a daemon is missing.
+// check returns an error if a daemon lacks one of the flags that it needs.
 func (f tlsFiles) check() error {
 	if f.ca != "" && f.cert == "" && f.key == "" {
 		return errors.New("-tls-ca: needs -tls-cert and -tls-key")
@@ -28,7 +28,7 @@ func (f tlsFiles) check() error {
 	return f.checkPair()
 }
 
-// checkClient reports which flag of a client is missing.
+// checkClient returns an error if a command lacks one of the flags that it needs.
 func (f tlsFiles) checkClient() error {
 	if f.ca == "" && f.cert != "" && f.key != "" {
 		return errors.New("-tls-cert and -tls-key: also need -tls-ca")
@@ -43,8 +43,8 @@ func (f tlsFiles) checkPair() error {
 	return nil
 }
 
-// protect returns the configurations for gossip and HTTPS, each nil if it is not to use TLS. It adds
-// the files to the sources in reload.
+// protect returns the TLS configurations for gossip and HTTP. Each is nil if it does not use TLS.
+// If the node will not reload the files itself, they are added to reload.
 func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (gossipTLS, httpTLS *tls.Config, err error) {
 	if f.cert == "" {
 		return nil, nil, nil
@@ -59,7 +59,7 @@ func (f tlsFiles) protect(reload map[string]func() error, log *slog.Logger) (gos
 			return c, err
 		}
 		c = c.Clone()
-		c.ClientAuth = tls.VerifyClientCertIfGiven // others may have a token
+		c.ClientAuth = tls.VerifyClientCertIfGiven // a client may use a token instead
 		return c, nil
 	}}
 	if f.ca == "" {
@@ -84,7 +84,7 @@ func clientCAs(gossipTLS *tls.Config) func() (*x509.CertPool, error) {
 	}
 }
 
-// warnIfExposed warns of ports that others than this host can reach, and that nothing protects.
+// warnIfExposed warns about unprotected ports that other hosts can reach.
 func warnIfExposed(o options, log *slog.Logger) {
 	if !isLoopback(o.bind) && len(o.keys) == 0 && o.tls.ca == "" {
 		log.Warn("anyone who can reach -bind can join, read, and write: set -key-file, or set -tls-cert, -tls-key, and -tls-ca", "bind", o.bind)
@@ -98,15 +98,14 @@ func warnIfExposed(o options, log *slog.Logger) {
 	}
 }
 
-// isLoopback reports whether only this host can reach an address to listen on.
+// isLoopback reports whether only this host can reach a listener at addr.
 func isLoopback(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr) // parseFlags has looked
+	host, _, _ := net.SplitHostPort(addr) // parseFlags has validated it
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && ip.IsLoopback()
 }
 
-// The environment variables of commands for flags that are the same each time, and for the token,
-// which other users of the host could read in a flag.
+// Environment variables. The token has no flag, because other users of the host can see flags.
 const (
 	envToken = "KV_TOKEN"
 	envCA    = "KV_TLS_CA"
@@ -114,20 +113,20 @@ const (
 	envKey   = "KV_TLS_KEY"
 )
 
-// set adds the flags of a command.
 func (f *tlsFiles) set(fs *flag.FlagSet) {
 	fs.StringVar(&f.ca, "tls-ca", getenv(envCA), "use HTTPS and trust the CAs in this `file`; "+envCA+" sets the default")
 	fs.StringVar(&f.cert, "tls-cert", getenv(envCert), "`file` with a client certificate to present, in addition to any token in "+envToken+"; "+envCert+" sets the default")
 	fs.StringVar(&f.key, "tls-key", getenv(envKey), "`file` with the private key for -tls-cert; "+envKey+" sets the default")
 }
 
-// fill takes from the environment what flags do not say, as the flags of commands do.
+// fill returns f with each empty field set from the environment, as for the flags of commands.
 func (f *tlsFiles) fill() {
 	f.ca = cmp.Or(f.ca, getenv(envCA))
 	f.cert, f.key = cmp.Or(f.cert, getenv(envCert)), cmp.Or(f.key, getenv(envKey))
 }
 
-// client returns what sends requests to a daemon, and how its addresses begin.
+// client returns an HTTP client with the configured token and certificates, and the default URL
+// scheme.
 func (f tlsFiles) client(t *http.Transport) (c *http.Client, scheme string, err error) {
 	token, err := parseToken(os.Getenv(envToken))
 	if err != nil {
@@ -171,7 +170,7 @@ func readKeyPair(certName, keyName string) (tls.Certificate, error) {
 	return textfile.KeyPair(cert, key)
 }
 
-// bearerTransport sends a token with each request, if there is one.
+// bearerTransport adds the bearer token, if any, to each request.
 type bearerTransport struct {
 	*http.Transport
 	token string

@@ -17,8 +17,7 @@ import (
 // certifiedHTTP is the -http of a daemon that serves HTTPS: test certificates are valid for this host.
 const certifiedHTTP = "127.0.0.1:0"
 
-// Daemons with certificates replicate, serve HTTPS, and let clients do what their token or
-// certificate allows. The file that says so can change.
+// Daemons with certificates replicate, serve HTTPS, and enforce an -access file that changes.
 func TestTLSAndAccess(t *testing.T) {
 	t.Parallel()
 	ca, dir := gossiptest.NewAuthority(), t.TempDir()
@@ -52,7 +51,7 @@ func TestTLSAndAccess(t *testing.T) {
 		t.Helper()
 		cmd := kvCommand(t, p.http, args...)
 		cmd.Env = append(cmd.Env, env...)
-		out, _ := cmd.CombinedOutput() // it says what is wrong
+		out, _ := cmd.CombinedOutput() // the output includes any error
 		return string(out)
 	}
 	for _, tt := range []struct {
@@ -90,14 +89,14 @@ func TestTLSAndAccess(t *testing.T) {
 	})
 }
 
-// A daemon that could not accept the certificates in its -access file does not start.
+// A daemon does not start if its -access file has a cert rule but there is no -tls-ca.
 func TestCertRuleNeedsCA(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "access")
 	if err := os.WriteFile(file, []byte("read token look\nwrite cert deployer\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout) // for a daemon that starts
+	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout) // in case it does start
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	code := run(ctx, []string{"-name", "a", "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-access", file}, &stdout, &stderr)

@@ -6,8 +6,8 @@ import (
 	"runtime/debug"
 )
 
-// version says what this program was built from: the version of its module, which has the
-// revision where git knows it, and that of Go.
+// version returns the versions of the module and of Go. The former includes the git revision, if
+// known.
 func version() string {
 	built := "(unknown)"
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {

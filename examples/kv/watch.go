@@ -11,31 +11,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// streamWriteTimeout is how long a client may leave what is sent to it unread before its
-// connection is cut off.
+// streamWriteTimeout is how long a write to a watch or backup may block before the connection is
+// closed.
 const streamWriteTimeout = 30 * time.Second
 
-// reconnectDelay is after how long a browser tries again when it has lost the connection.
+// reconnectDelay is how long a browser waits before it reconnects a watch.
 const reconnectDelay = 2 * time.Second
 
-// watch answers with server-sent events, first the state, then what changes:
+// watch responds with server-sent events: first the current keys, and then each change.
 //
 //	id: 6JMFZMQHLPBW4XHBNDTMXLYUVO-17
-//	event: set                       or delete, without value; without node and time
-//	                                 when the value has expired
+//	event: set
 //	data: {"key":"k","value":"base64","node":"a","time":"2026-01-02T15:04:05.678Z"}
 //
-// With state-end in the query an event of that name, with the data {}, follows the state,
-// also when that is empty. Such a stream has only comments until the daemon has caught up.
+// The event is set or delete, and its data is an api.Change. With the state-end parameter, an event
+// of that name follows the current keys, even if there are none. Such a stream has only comments
+// until the daemon has caught up.
 //
-// A client that falls behind is shown only the latest value of each key. One that
-// comes back within two minutes, with the last id that it got in Last-Event-ID, goes
-// on after that event. If the id says nothing to this daemon (any more), the first
-// event is reset, with the data {}: the client must forget what it knows, and the
-// state follows. A comment every 15 seconds, or what -heartbeat says, shows that the
-// daemon lives. The last 128 streams whose clients have gone wait for them. When there are
-// too many watches, or the daemon is ending, it is 503, or a stream that ends at once for
-// who asks for text/event-stream: see refuse.
+// A client that falls behind gets only the latest value of each key. A client that reconnects
+// within resumeWindow and sends Last-Event-ID continues after that event. If the ID is unknown, the
+// first event is reset: the client must discard its keys, and the current ones follow.
 func (a *handler) watch(w http.ResponseWriter, r *http.Request) {
 	query, err := parseQuery(r, "prefix")
 	if err != nil {
@@ -43,7 +38,7 @@ func (a *handler) watch(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	config := model.WatchConfig{Prefix: query.Get("prefix"), State: true, StateEnd: query.Has("state-end")}
-	ctx, cancel := context.WithCancel(r.Context()) // also when the client has come back on another connection
+	ctx, cancel := context.WithCancel(r.Context()) // also canceled when the client resumes on another connection
 	defer cancel()
 	defer context.AfterFunc(a.shutdown, cancel)()
 	if a.shutdown.Err() != nil {
@@ -67,7 +62,7 @@ func (a *handler) watch(w http.ResponseWriter, r *http.Request) {
 	writeStreamHeader(w)
 	out := newStreamWriter(ctx, w)
 	defer out.close()
-	preamble := fmt.Sprintf("retry: %d\n", reconnectDelay.Milliseconds()) // in the place of refuse's
+	preamble := fmt.Sprintf("retry: %d\n", reconnectDelay.Milliseconds()) // overrides the delay of an earlier refusal
 	if id != "" && !resumed {
 		preamble += "event: reset\ndata: {}\n\n"
 	} else {
@@ -78,8 +73,7 @@ func (a *handler) watch(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// sendEvents writes the events of a stream until it ends, ctx is done or the client
-// does not take them.
+// sendEvents writes events and heartbeats until the stream ends, ctx is done, or a write fails.
 func (a *handler) sendEvents(ctx context.Context, out *streamWriter, cur *cursor) {
 	heartbeat := time.NewTicker(a.heartbeat)
 	defer heartbeat.Stop()
@@ -106,23 +100,23 @@ func writeStreamHeader(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no") // for proxies that would wait for more
+	h.Set("X-Accel-Buffering", "no") // keep proxies from buffering events
 	w.WriteHeader(http.StatusOK)
 }
 
-// streamWriter writes to a client that may be slow. The server's timeouts are for
-// requests that end.
+// streamWriter writes a long-running response. It replaces the server's timeouts with a deadline
+// for each write, and interrupts a blocked write soon after ctx is done.
 type streamWriter struct {
 	ctx         context.Context
 	w           http.ResponseWriter
 	rc          *http.ResponseController
 	stop        func() bool
-	interrupted chan struct{} // closed once the end of ctx has cut off a write
+	interrupted chan struct{} // closed once the deadline was shortened because ctx is done
 }
 
 func newStreamWriter(ctx context.Context, w http.ResponseWriter) *streamWriter {
 	s := &streamWriter{ctx: ctx, w: w, rc: http.NewResponseController(w), interrupted: make(chan struct{})}
-	_ = s.rc.SetReadDeadline(time.Time{}) // a writer without deadlines does not time out either
+	_ = s.rc.SetReadDeadline(time.Time{}) // fails only if w has no deadlines
 	s.stop = context.AfterFunc(ctx, func() {
 		defer close(s.interrupted)
 		_ = s.rc.SetWriteDeadline(time.Now().Add(shutdownTimeout / 4))
@@ -130,12 +124,12 @@ func newStreamWriter(ctx context.Context, w http.ResponseWriter) *streamWriter {
 	return s
 }
 
-// write sends text at once. An error says that the stream is over.
+// write writes and flushes text. After an error, the response cannot continue.
 func (s *streamWriter) write(text ...string) error {
 	if err := s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	if err := s.ctx.Err(); err != nil { // the deadline may have undone the cut
+	if err := s.ctx.Err(); err != nil { // the new deadline may have replaced the shortened one
 		return err
 	}
 	for _, piece := range text {
@@ -146,7 +140,7 @@ func (s *streamWriter) write(text ...string) error {
 	return s.rc.Flush()
 }
 
-// close waits until nothing uses the response any more.
+// close waits until no goroutine uses the ResponseWriter.
 func (s *streamWriter) close() {
 	if !s.stop() {
 		<-s.interrupted

@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// sse is a client of an event stream.
+// sse is a client of a watch.
 type sse struct {
 	t      *testing.T
 	cancel context.CancelFunc
@@ -33,8 +33,7 @@ type sseEvent struct {
 
 func (e sseEvent) String() string { return fmt.Sprintf("%s %s=%s", e.kind, e.Key, e.Value) }
 
-// openStream connects to a daemon's stream, with an id to go on after if it is
-// not empty.
+// openStream starts a watch. If id is not empty, the watch resumes after that event.
 func openStream(t *testing.T, base, prefix, id string) *sse {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -77,7 +76,7 @@ func (c *sse) line(deadline <-chan time.Time) (string, bool) {
 	}
 }
 
-// ends reads the rest of the stream.
+// ends reads until the stream ends.
 func (c *sse) ends() {
 	c.t.Helper()
 	deadline := time.After(gossiptest.Timeout)
@@ -140,8 +139,7 @@ func (c *sse) want(events ...string) {
 	}
 }
 
-// silent checks that the stream says nothing that matters until the write of a
-// mark shows up.
+// silent writes the key mark, and checks that this is the next event.
 func (c *sse) silent(base, mark string) {
 	c.t.Helper()
 	call(c.t, "PUT", base+"/v1/kv/"+mark, []byte("mark"))
@@ -174,13 +172,13 @@ func TestWatch(t *testing.T) {
 	c.cancel()
 	gossiptest.Eventually(t, "the stream waits for its client", func() error { return a.streams.count(1, 1) })
 
-	// The client comes back, twice at once: the first of them is let go.
+	// The client resumes twice, and the second connection replaces the first.
 	put("a2", "z")
 	put("a2", "")
 	c = openStream(t, base, "a", c.id)
 	d := openStream(t, base, "a", e.id)
 	d.want("delete a1=", "set a2=y")
-	if e := d.next(); e.String() == "set a2=z" { // or both were one event
+	if e := d.next(); e.String() == "set a2=z" { // the two writes may have been coalesced
 		d.want("set a2=")
 	}
 	c.ends()
@@ -190,7 +188,7 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// count reports nil when there are so many streams, and so many of them wait.
+// count returns nil if the table has the given numbers of streams and of detached streams.
 func (s *streamTable) count(open, parked int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,13 +219,13 @@ func TestWatchUnknownID(t *testing.T) {
 		d.want("reset =", "set k=v")
 		d.cancel()
 	}
-	c.silent(base, "mark") // it still has its stream
-	// From the beginning, as the stream was then.
+	c.silent(base, "mark") // the first client still has its stream
+	// Event 0 replays the stream from its beginning.
 	c = openStream(t, base, "", token+"-0")
 	c.want("set k=v", "set mark=mark")
 }
 
-// Beyond what is kept of a stream there is only a new one.
+// Resuming after an event that is no longer kept starts a new stream.
 func TestWatchResetsAfterOldID(t *testing.T) {
 	t.Parallel()
 	base, _ := serveAPI(t)
@@ -242,15 +240,15 @@ func TestWatchResetsAfterOldID(t *testing.T) {
 	d.want("reset =", fmt.Sprint("set k=", maxSent+1))
 }
 
-// A client that does not read holds up nothing, costs no more than there are keys,
-// and is shown the latest when it reads again.
+// A client that does not read blocks no writer, and then gets the latest values in a number of
+// events that is proportional to the number of keys.
 func TestWatchSlowClient(t *testing.T) {
 	t.Parallel()
 	base, a := serveWith(t, func(*handler, *http.Server) {})
 	c := openStream(t, base, "", "")
 	call(t, "PUT", base+"/v1/kv/first", nil)
 	c.want("set first=")
-	// The stream stands still, as it would behind a full socket.
+	// A detached stream stalls, as it would behind a full socket.
 	c.cancel()
 	gossiptest.Eventually(t, "the stream waits", func() error { return a.streams.count(1, 1) })
 	const rounds, keys = 30, 20
@@ -276,7 +274,7 @@ func TestWatchSlowClient(t *testing.T) {
 	}
 }
 
-// The server's timeouts are for requests that end.
+// The server's timeouts do not apply to a watch.
 func TestWatchOutlivesTimeouts(t *testing.T) {
 	t.Parallel()
 	base, a := serveWith(t, func(a *handler, s *http.Server) {
@@ -292,13 +290,12 @@ func TestWatchOutlivesTimeouts(t *testing.T) {
 	c.want("set k=v")
 }
 
-// What -heartbeat says is what streams do.
 func TestHeartbeatFlag(t *testing.T) {
 	t.Parallel()
 	a := startDaemon(t, "a", "-heartbeat", "100ms")
 	begin := time.Now()
 	openStream(t, "http://"+a.http, "", "").heartbeats()
-	if took := time.Since(begin); took < 900*time.Millisecond { // the first one comes at once
+	if took := time.Since(begin); took < 900*time.Millisecond { // the first one is sent immediately
 		t.Errorf("ten heartbeats within %v, want one every 100 ms", took)
 	}
 }
@@ -339,7 +336,7 @@ func TestTooManyStreams(t *testing.T) {
 		a.streams.release(&cursor{stream: st})
 		break
 	}
-	c := openStream(t, base, "", "") // in the place of the one that waits
+	c := openStream(t, base, "", "") // evicts the detached stream
 	c.silent(base, "k")
 	if err := a.streams.count(maxStreams, 0); err != nil {
 		t.Error(err)
