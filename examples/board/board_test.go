@@ -23,19 +23,19 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// begin runs the command with three nodes, and returns their addresses. The function ends it, and
+// startBoard runs the command with three nodes, and returns their addresses. The function ends it, and
 // returns its exit status.
-func begin(t *testing.T) (pages []string, end func() int) {
+func startBoard(t *testing.T) (pages []string, stop func() int) {
 	t.Helper()
-	folder := t.TempDir()
-	if err := os.WriteFile(filepath.Join(folder, "bundle.js"), nil, 0o600); err != nil {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "bundle.js"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	out, stdout := io.Pipe()
 	status := make(chan int, 1)
 	go func() {
-		status <- run(ctx, []string{"-page", folder, "-http", "127.0.0.1:0,127.0.0.1:0,[::1]:0"}, stdout, os.Stderr)
+		status <- run(ctx, []string{"-page", dir, "-http", "127.0.0.1:0,127.0.0.1:0,[::1]:0"}, stdout, os.Stderr)
 		stdout.Close()
 	}()
 	lines := bufio.NewScanner(out)
@@ -50,8 +50,8 @@ func begin(t *testing.T) (pages []string, end func() int) {
 }
 
 // A page speaks the original's protocol over a WebSocket: what it sends to one node is at another.
-func TestPagesMeet(t *testing.T) {
-	pages, end := begin(t)
+func TestReplication(t *testing.T) {
+	pages, stop := startBoard(t)
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
 	dial := func(page, id string) (*websocket.Conn, *bufio.Reader) {
@@ -76,7 +76,7 @@ func TestPagesMeet(t *testing.T) {
 		}
 		line = strings.TrimSpace(next)
 	}
-	if code := end(); code != 0 {
+	if code := stop(); code != 0 {
 		t.Errorf("exit %d", code)
 	}
 	if _, err := io.Copy(io.Discard, lines); ctx.Err() != nil {
@@ -85,19 +85,19 @@ func TestPagesMeet(t *testing.T) {
 	_, _ = a.CloseNow(), b.CloseNow()
 }
 
-func TestForeignPages(t *testing.T) {
-	pages, end := begin(t)
-	defer end()
-	_, answer, err := websocket.Dial(t.Context(), pages[0]+"/sync", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://example.org"}}}) //nolint:bodyclose // Dial does that
-	if err == nil || answer == nil || answer.StatusCode != http.StatusForbidden {
+func TestForeignOrigin(t *testing.T) {
+	pages, stop := startBoard(t)
+	defer stop()
+	_, resp, err := websocket.Dial(t.Context(), pages[0]+"/sync", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://example.org"}}}) //nolint:bodyclose // Dial does that
+	if err == nil || resp == nil || resp.StatusCode != http.StatusForbidden {
 		t.Errorf("a page of another host: %v", err)
 	}
 }
 
 func TestBadFlags(t *testing.T) {
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for _, tt := range []struct{ args, want string }{
-		{"-page " + folder, "npm ci"},
+		{"-page " + dir, "npm ci"},
 		{"-http 0.0.0.0:8080", "not a loopback address"},
 		{"-http 127.0.0.1", "not a loopback address"},
 		{"more", `unexpected argument "more"`},
@@ -110,8 +110,8 @@ func TestBadFlags(t *testing.T) {
 }
 
 func TestCacheControl(t *testing.T) {
-	pages, end := begin(t)
-	defer end()
+	pages, stop := startBoard(t)
+	defer stop()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	for _, path := range []string{"/bundle.js", "/nodes"} {
 		resp, err := client.Get(pages[0] + path)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestFlagsAsTyped(t *testing.T) {
+func TestFlagWarnings(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "bundle.js"), nil, 0o600); err != nil {
 		t.Fatal(err)

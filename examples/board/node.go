@@ -23,10 +23,10 @@ import (
 // node is one of those that serve the page.
 type node struct {
 	*gossip.Node
-	list   original.Doc           // of items, as rows
-	sites  model.Presence[string] // where each node's page is
-	listen net.Listener
-	server http.Server
+	list     original.Doc           // of items, as rows
+	sites    model.Presence[string] // where each node's page is
+	listener net.Listener
+	server   http.Server
 }
 
 // serve starts a node for each address, says where their pages are, and ends them when ctx is done.
@@ -48,8 +48,8 @@ func serve(ctx context.Context, addrs []string, page string, stdout io.Writer) e
 			return err
 		}
 		nodes = append(nodes, n)
-		go func() { failed <- n.server.Serve(n.listen) }()
-		fmt.Fprintf(stdout, "%s http://%s\n", n.Status().Self.Node, n.listen.Addr())
+		go func() { failed <- n.server.Serve(n.listener) }()
+		fmt.Fprintf(stdout, "%s http://%s\n", n.Status().Self.Node, n.listener.Addr())
 	}
 	select {
 	case err := <-failed:
@@ -62,18 +62,18 @@ func serve(ctx context.Context, addrs []string, page string, stdout io.Writer) e
 // start starts a node whose page is at an address. Its server does not run yet.
 func start(ctx context.Context, name, addr, page string, join []string) (n *node, err error) {
 	n = &node{}
-	if n.listen, err = net.Listen("tcp", addr); err != nil {
+	if n.listener, err = net.Listen("tcp", addr); err != nil {
 		return nil, err
 	}
 	if n.Node, err = gossip.Start(ctx, gossip.Config{Name: name, Cluster: "board", Bind: "127.0.0.1:0", Join: join}); err != nil {
-		return nil, errors.Join(err, n.listen.Close())
+		return nil, errors.Join(err, n.listener.Close())
 	}
 	err = cmp.Or(n.Attach("list", &n.list), n.Attach("sites", &n.sites))
 	if err == nil {
-		err = n.sites.Set(ctx, "http://"+n.listen.Addr().String())
+		err = n.sites.Set(ctx, "http://"+n.listener.Addr().String())
 	}
 	if err != nil {
-		return nil, errors.Join(err, n.listen.Close(), n.Close())
+		return nil, errors.Join(err, n.listener.Close(), n.Close())
 	}
 	routes := http.NewServeMux()
 	routes.Handle("GET /", http.FileServer(http.Dir(page)))
@@ -94,7 +94,7 @@ func noCache(next http.Handler) http.Handler {
 // close ends a node at once. Pages go to another one.
 func (n *node) close() {
 	_ = n.server.Close() // the connections of pages are not its any more: they end with the node
-	_ = n.listen.Close()
+	_ = n.listener.Close()
 	_ = n.Close()
 }
 

@@ -8,8 +8,8 @@ import (
 // maxEvents is how many events a board keeps.
 const maxEvents = 8
 
-// down stands for the staleness of a node that does not run.
-const down time.Duration = -1
+// downSecond stands for the staleness of a node that does not run.
+const downSecond time.Duration = -1
 
 // board is what there is to see of a run at one time.
 type board struct {
@@ -27,7 +27,7 @@ type row struct {
 	state       string // up, down, side A, side B
 	up          bool
 	keys        int
-	lacks       uint64 // writes that others have
+	missing     uint64 // writes that others have
 	in, out     float64
 	kBIn, kBOut float64
 	p50, p99    string        // age of updates as they arrived
@@ -35,7 +35,7 @@ type row struct {
 	clean       bool
 	seen        int             // members that it takes for alive, itself included
 	running     int             // nodes that run: what seen is to be
-	past        []time.Duration // behind, second by second
+	history     []time.Duration // behind, second by second
 }
 
 // event is something that happened to the cluster.
@@ -49,13 +49,13 @@ func (e event) String() string { return fmt.Sprintf("%4.0fs  %s", e.at.Seconds()
 // view shows a run while it goes on. One goroutine uses it.
 type view interface {
 	begin(b *board)
-	event(b *board)       // there is a new one
-	show(b *board)        // what is shown last stays
-	every() time.Duration // how often show is to be called
+	event(b *board)          // there is a new one
+	show(b *board)           // what is shown last stays
+	interval() time.Duration // how often show is to be called
 }
 
-// seconds writes a duration given in seconds short enough for a table.
-func seconds(s float64) string {
+// formatSeconds writes a duration given in seconds short enough for a table.
+func formatSeconds(s float64) string {
 	d := time.Duration(s * float64(time.Second))
 	switch {
 	case d >= 10*time.Second:

@@ -25,8 +25,8 @@ type conditions struct {
 	side                 map[string]string // where each address is; nil: everybody reaches everybody
 }
 
-// cuts reports whether nothing gets from one address to another.
-func (c *conditions) cuts(from, to string) bool { return c.side[from] != c.side[to] }
+// blocks reports whether nothing gets from one address to another.
+func (c *conditions) blocks(from, to string) bool { return c.side[from] != c.side[to] }
 
 // loses reports whether a packet or a connection with a chance from 0 to 1 is
 // lost.
@@ -39,39 +39,39 @@ func (c *conditions) loses(ch transport.Channel, chance float64) bool {
 
 // String says it for people.
 func (c *conditions) String() string {
-	var what []string
+	var parts []string
 	if c.side != nil {
-		what = append(what, "partitioned")
+		parts = append(parts, "partitioned")
 	}
 	if c.packets > 0 || c.connections > 0 {
-		what = append(what, fmt.Sprintf("%.0f %% of packets and %.0f %% of connections are lost", c.packets*100, c.connections*100))
+		parts = append(parts, fmt.Sprintf("%.0f %% of packets and %.0f %% of connections are lost", c.packets*100, c.connections*100))
 	}
-	if what == nil {
+	if parts == nil {
 		return "no faults"
 	}
-	return strings.Join(what, ", ")
+	return strings.Join(parts, ", ")
 }
 
 // faults is the network between the nodes of one process: all their transports
 // share it. What it does it does to data and membership alike. Its methods are
 // safe for concurrent use.
 type faults struct {
-	now       atomic.Pointer[conditions]
-	lost, cut atomic.Uint64 // packets and connections
+	current       atomic.Pointer[conditions]
+	lost, blocked atomic.Uint64 // packets and connections
 }
 
 func newFaults() *faults {
 	f := new(faults)
-	f.now.Store(new(conditions))
+	f.current.Store(new(conditions))
 	return f
 }
 
 // drops decides about one packet or connection, as swim.Config.Cut does.
 func (f *faults) drops(from, to string, ch transport.Channel) bool {
-	now := f.now.Load()
+	now := f.current.Load()
 	switch {
-	case now.cuts(from, to):
-		f.cut.Add(1)
+	case now.blocks(from, to):
+		f.blocked.Add(1)
 		return true
 	case now.loses(ch, rand.Float64()):
 		f.lost.Add(1)

@@ -24,10 +24,10 @@ func TestConditions(t *testing.T) {
 		if got := tt.c.String(); got != tt.said || lost != tt.lost {
 			t.Errorf("%q, datagram and stream lost: %v; want %q, %v", got, lost, tt.said, tt.lost)
 		}
-		if got := tt.c.cuts("n2", "n3"); got != tt.cut || tt.c.cuts("n3", "n2") != tt.cut {
+		if got := tt.c.blocks("n2", "n3"); got != tt.cut || tt.c.blocks("n3", "n2") != tt.cut {
 			t.Errorf("%v: n2 cut from n3: %t", &tt.c, got)
 		}
-		if tt.c.cuts("n1", "n2") || tt.c.cuts("n3", "n5") {
+		if tt.c.blocks("n1", "n2") || tt.c.blocks("n3", "n5") {
 			t.Errorf("%v cuts within a side", &tt.c)
 		}
 	}

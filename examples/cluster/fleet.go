@@ -23,13 +23,13 @@ const (
 
 // member is one node of the fleet, running or not.
 type member struct {
-	name    string
-	addr    string // once it has run
-	node    *gossip.Node
-	keys    *model.Map[string]
-	metrics *prometheus.Registry
-	faults  *faults // between this node and others; nil: none
-	was     sample  // what it had counted when its row was filled in last
+	name       string
+	addr       string // once it has run
+	node       *gossip.Node
+	keys       *model.Map[string]
+	metrics    *prometheus.Registry
+	faults     *faults // between this node and others; nil: none
+	lastSample sample  // what it had counted when its row was filled in last
 }
 
 // up reports whether the node runs.
@@ -51,10 +51,10 @@ func (f fleet) running() int {
 
 // startFleet starts n nodes on free ports of the loopback interface. With faults
 // they are between all of them.
-func startFleet(ctx context.Context, n int, between *faults) (fleet, error) {
+func startFleet(ctx context.Context, n int, network *faults) (fleet, error) {
 	var f fleet
 	for i := range n {
-		m := &member{name: fmt.Sprintf("n%d", i+1), addr: freeAddr(), faults: between}
+		m := &member{name: fmt.Sprintf("n%d", i+1), addr: freeAddr(), faults: network}
 		f = append(f, m)
 		if err := f.start(ctx, m); err != nil {
 			return nil, cmp.Or(err, f.close())
@@ -105,7 +105,7 @@ func (f fleet) start(ctx context.Context, m *member) error {
 	if err := node.Attach(space, keys); err != nil {
 		return cmp.Or(err, node.Close())
 	}
-	m.node, m.keys, m.metrics, m.was = node, keys, registry, sample{}
+	m.node, m.keys, m.metrics, m.lastSample = node, keys, registry, sample{}
 	m.addr = node.Status().Addr
 	return nil
 }

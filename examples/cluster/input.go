@@ -15,9 +15,9 @@ const maxLine = 512 << 10
 // entry is one line of input.
 type entry struct{ key, value string }
 
-// findUpwards returns the path of the nearest file of a name, in the working
+// findInParents returns the path of the nearest file of a name, in the working
 // directory or one above it.
-func findUpwards(name string) (string, error) {
+func findInParents(name string) (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err

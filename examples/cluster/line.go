@@ -27,7 +27,7 @@ type span struct {
 type line []span
 
 // text returns a line in one style.
-func text(s string, look style) line { return line{{s, look}} }
+func text(s string, st style) line { return line{{s, st}} }
 
 // crop returns what fits into a number of columns.
 func (l line) crop(cols int) line {
@@ -45,10 +45,10 @@ func (l line) crop(cols int) line {
 }
 
 // render returns the line as a terminal wants it.
-func (l line) render(colour bool) string {
+func (l line) render(color bool) string {
 	var b strings.Builder
 	for _, s := range l {
-		if s.style == normal || !colour {
+		if s.style == normal || !color {
 			b.WriteString(s.text)
 			continue
 		}

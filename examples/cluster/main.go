@@ -38,8 +38,8 @@ const maxNodes = 100
 
 // How long the writing takes by default.
 const (
-	defaultLast = 10 * time.Second
-	chaosLast   = 20 * time.Second
+	defaultDuration = 10 * time.Second
+	chaosDuration   = 20 * time.Second
 )
 
 const help = `cluster runs several nodes in one process, writes a file to them, and checks that they converge.
@@ -61,12 +61,12 @@ key go to the same node, or to a substitute while that node is down.
 
 // options are the command line, checked.
 type options struct {
-	nodes int
-	input string
-	last  time.Duration // how long the writing takes, unless a rate alone is given
-	rate  float64       // writes per second; 0: what fits the time
-	cycle bool          // write the input over and over for as long as last says
-	chaos bool
+	nodes    int
+	input    string
+	duration time.Duration // how long the writing takes, unless a rate alone is given
+	rate     float64       // writes per second; 0: what fits the time
+	cycle    bool          // write the input over and over for as long as last says
+	chaos    bool
 }
 
 func main() {
@@ -90,13 +90,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "cluster: %v\n", err)
 		return 2
 	}
-	var between *faults
+	var network *faults
 	if o.chaos {
-		between = newFaults()
+		network = newFaults()
 	}
-	f, err := startFleet(ctx, o.nodes, between)
+	f, err := startFleet(ctx, o.nodes, network)
 	if err == nil {
-		err = cmp.Or(newShow(f, newPlan(lines, o), between, stdout).play(ctx), f.close())
+		err = cmp.Or(newDemo(f, newPlan(lines, o), network, stdout).run(ctx), f.close())
 	}
 	switch {
 	case err == nil:
@@ -118,7 +118,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	fs.IntVar(&o.nodes, "n", 5, "number of `nodes`")
 	fs.StringVar(&o.input, "input", "", "`file` whose lines are written (default: the nearest go.sum in this directory or a parent)")
 	fs.Func("for", "`duration` for which to keep writing, such as 30s or 2d (default 10s, or 20s with -chaos)", func(text string) (err error) {
-		o.last, err = parseDuration(text)
+		o.duration, err = parseDuration(text)
 		return err
 	})
 	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second; the input is written once, or repeatedly with new values if -for or -chaos is set")
@@ -138,21 +138,21 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	case o.nodes < 2 || o.nodes > maxNodes:
 		return o, fmt.Errorf("-n: %d nodes, want 2 to %d", o.nodes, maxNodes)
-	case o.last < 0 || o.last == 0 && set["for"]:
-		return o, fmt.Errorf("-for: %v, want more than 0", o.last)
+	case o.duration < 0 || o.duration == 0 && set["for"]:
+		return o, fmt.Errorf("-for: %v, want more than 0", o.duration)
 	case o.rate != 0 && !(o.rate >= 0.01 && o.rate <= 1e6):
 		return o, fmt.Errorf("-rate: %v, want 0.01 to 1,000,000 writes per second", o.rate)
 	}
 	warnAboutFlags(fs, args, stderr)
 	o.cycle = o.rate > 0 && (set["for"] || o.chaos)
-	if o.last == 0 {
-		o.last = defaultLast
+	if o.duration == 0 {
+		o.duration = defaultDuration
 		if o.chaos {
-			o.last = chaosLast
+			o.duration = chaosDuration
 		}
 	}
 	if o.input == "" {
-		o.input, err = findUpwards("go.sum")
+		o.input, err = findInParents("go.sum")
 	}
 	return o, err
 }

@@ -8,20 +8,20 @@ import (
 // plan is what is written when: the lines of the input in order, once, or over
 // and over with new values.
 type plan struct {
-	lines []entry
-	every time.Duration // between writes
-	total int           // writes
-	limit time.Duration // 0: until all writes are done
+	lines    []entry
+	interval time.Duration // between writes
+	total    int           // writes
+	limit    time.Duration // 0: until all writes are done
 }
 
 func newPlan(lines []entry, o options) plan {
-	p := plan{lines: lines, total: len(lines), every: o.last / time.Duration(len(lines))}
+	p := plan{lines: lines, total: len(lines), interval: o.duration / time.Duration(len(lines))}
 	if o.rate > 0 {
-		p.every = time.Duration(float64(time.Second) / o.rate)
+		p.interval = time.Duration(float64(time.Second) / o.rate)
 	}
 	if o.cycle {
-		p.limit = o.last
-		p.total = max(1, int(o.last.Seconds()*o.rate))
+		p.limit = o.duration
+		p.total = max(1, int(o.duration.Seconds()*o.rate))
 	}
 	return p
 }
@@ -42,13 +42,13 @@ func (p plan) reached(part float64, i int, elapsed time.Duration) bool {
 	return i >= int(part*float64(p.total)) || p.limit > 0 && elapsed.Seconds() >= part*p.limit.Seconds()
 }
 
-// over reports whether the run ends though writes are left: the machine is too
+// expired reports whether the run ends though writes are left: the machine is too
 // slow for so many.
-func (p plan) over(elapsed time.Duration) bool { return p.limit > 0 && elapsed >= p.limit }
+func (p plan) expired(elapsed time.Duration) bool { return p.limit > 0 && elapsed >= p.limit }
 
 // String describes the plan.
 func (p plan) String() string {
 	keys := min(len(p.lines), p.total)
-	last := time.Duration(p.total) * p.every
-	return fmt.Sprintf("%d keys, a write every %v for %v", keys, p.every.Round(time.Microsecond), last.Round(time.Millisecond))
+	last := time.Duration(p.total) * p.interval
+	return fmt.Sprintf("%d keys, a write every %v for %v", keys, p.interval.Round(time.Microsecond), last.Round(time.Millisecond))
 }

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// pollEvery is how often the example looks whether something has come true.
-const pollEvery = time.Millisecond
+// pollInterval is how often the example looks whether something has come true.
+const pollInterval = time.Millisecond
 
-// errLate is returned by poll when the time is up.
-var errLate = errors.New("timed out")
+// errTimeout is returned by poll when the time is up.
+var errTimeout = errors.New("timed out")
 
 // poll waits until done returns true.
-func poll(ctx context.Context, within time.Duration, done func() bool) error {
-	deadline := time.Now().Add(within)
+func poll(ctx context.Context, timeout time.Duration, done func() bool) error {
+	deadline := time.Now().Add(timeout)
 	for !done() {
 		if time.Now().After(deadline) {
-			return errLate
+			return errTimeout
 		}
-		if err := sleep(ctx, pollEvery); err != nil {
+		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}

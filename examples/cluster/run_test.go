@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-func write(t *testing.T, text string) string {
+func writeInput(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "input")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -31,9 +31,9 @@ func TestRun(t *testing.T) {
 		want string // the last line
 	}{
 		{"go.sum", []string{"-n", "3", "-for", "2s"}, `^converged: 3 nodes, [1-9]\d+ keys, \d+ ms after the last write$`},
-		{"a file", []string{"-n", "2", "-rate", "1000", "-input", write(t, "a b c d\n\nlonely\na x\n a  b\tlater \n")},
+		{"a file", []string{"-n", "2", "-rate", "1000", "-input", writeInput(t, "a b c d\n\nlonely\na x\n a  b\tlater \n")},
 			`^converged: 2 nodes, 3 keys, \d+ ms after the last write$`},
-		{"over and over", []string{"-n", "3", "-rate", "700", "-for", "3s", "-input", write(t, "a b c d\n\nlonely\na x\n")},
+		{"over and over", []string{"-n", "3", "-rate", "700", "-for", "3s", "-input", writeInput(t, "a b c d\n\nlonely\na x\n")},
 			`^converged: 3 nodes, 3 keys, \d+ ms after the last write$`},
 		// The run plans three writes. On a busy machine its time may be up before the last.
 		{"not all of it", []string{"-n", "2", "-rate", "1", "-for", "3s"},
@@ -130,7 +130,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 func TestBadFlags(t *testing.T) {
 	for _, args := range [][]string{
 		{"-nonsense"}, {"more"}, {"-n", "1"}, {"-n", "1000"}, {"-n", "x"}, {"-for", "0s"}, {"-for", "-1s"}, {"-for", "10"},
-		{"-rate", "-1"}, {"-chaos=x"}, {"-rate", "NaN"}, {"-input", "no such file"}, {"-input", write(t, "\n \n")}, {"-input", t.TempDir()},
+		{"-rate", "-1"}, {"-chaos=x"}, {"-rate", "NaN"}, {"-input", "no such file"}, {"-input", writeInput(t, "\n \n")}, {"-input", t.TempDir()},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(t.Context(), args, &stdout, &stderr)

@@ -80,9 +80,9 @@ func (h histogram) quantile(q float64) string {
 	for i, n := range h.counts {
 		if n >= rank {
 			if math.IsInf(h.bounds[i], 1) {
-				return ">" + seconds(lower)
+				return ">" + formatSeconds(lower)
 			}
-			return seconds(lower + (h.bounds[i]-lower)*(rank-below)/(n-below))
+			return formatSeconds(lower + (h.bounds[i]-lower)*(rank-below)/(n-below))
 		}
 		lower, below = h.bounds[i], n
 	}

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/term"
 )
 
-// frameEvery is how often a terminal is drawn.
-const frameEvery = 250 * time.Millisecond
+// frameInterval is how often a terminal is drawn.
+const frameInterval = 250 * time.Millisecond
 
 // What a terminal is told. The cursor stays visible, on the line below the frame:
 // however the program ends there is nothing to restore.
@@ -46,7 +46,7 @@ var _ view = (*screen)(nil)
 // screen draws a run on a terminal, each frame over the one before.
 type screen struct {
 	t          terminal
-	colour     bool
+	color      bool
 	cols, rows int
 	drawn      int // lines above the cursor
 }
@@ -54,14 +54,14 @@ type screen struct {
 // newView returns what shows a run on w.
 func newView(w io.Writer) view {
 	if t, ok := w.(terminal); ok {
-		return &screen{t: t, colour: os.Getenv("NO_COLOR") == ""}
+		return &screen{t: t, color: os.Getenv("NO_COLOR") == ""}
 	}
-	return &plain{w: w}
+	return &plainView{w: w}
 }
 
 func (s *screen) begin(b *board) { s.show(b) }
 
-func (s *screen) every() time.Duration { return frameEvery }
+func (s *screen) interval() time.Duration { return frameInterval }
 
 func (s *screen) show(b *board) {
 	cols, rows, err := s.t.size()
@@ -79,7 +79,7 @@ func (s *screen) show(b *board) {
 	}
 	lines := frame(b, cols, rows)
 	for _, l := range lines {
-		out.WriteString(l.render(s.colour) + clearLine + "\n")
+		out.WriteString(l.render(s.color) + clearLine + "\n")
 	}
 	out.WriteString(clearBelow)
 	s.cols, s.rows, s.drawn = cols, rows, len(lines)

@@ -12,20 +12,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// glass is a terminal in memory, endlessly high below: it does what it is told as
+// fakeTerminal is a terminal in memory, endlessly high below: it does what it is told as
 // a real one does, but for colours, and knows nothing else.
-type glass struct {
+type fakeTerminal struct {
 	t          *testing.T
 	cols, rows int
 	lines      [][]rune
 	x, y       int
 	ups        int // how often the cursor went up
 	clears     int
-	frames     func(n int) // called before the n-th write
+	onWrite    func(n int) // called before the n-th write
 	writes     int
 }
 
-func (g *glass) size() (cols, rows int, err error) {
+func (g *fakeTerminal) size() (cols, rows int, err error) {
 	if g.cols < 0 {
 		return 0, 0, errors.New("no size")
 	}
@@ -34,14 +34,14 @@ func (g *glass) size() (cols, rows int, err error) {
 
 var escape = regexp.MustCompile(`^\x1b\[(\d*)([A-Za-z])`)
 
-func (g *glass) Write(p []byte) (int, error) {
-	if g.writes++; g.frames != nil {
-		g.frames(g.writes)
+func (g *fakeTerminal) Write(p []byte) (int, error) {
+	if g.writes++; g.onWrite != nil {
+		g.onWrite(g.writes)
 	}
 	for s := string(p); s != ""; {
 		if m := escape.FindStringSubmatch(s); m != nil {
 			n, _ := strconv.Atoi(m[1])
-			g.obey(m[2], n)
+			g.execute(m[2], n)
 			s = s[len(m[0]):]
 			continue
 		}
@@ -53,7 +53,7 @@ func (g *glass) Write(p []byte) (int, error) {
 		case '\r':
 			g.x = 0
 		default:
-			g.at(g.y)
+			g.grow(g.y)
 			for len(g.lines[g.y]) <= g.x {
 				g.lines[g.y] = append(g.lines[g.y], ' ')
 			}
@@ -64,15 +64,15 @@ func (g *glass) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// at makes sure that a line is there.
-func (g *glass) at(y int) {
+// grow makes sure that a line is there.
+func (g *fakeTerminal) grow(y int) {
 	for len(g.lines) <= y {
 		g.lines = append(g.lines, nil)
 	}
 }
 
-func (g *glass) obey(command string, n int) {
-	g.at(g.y)
+func (g *fakeTerminal) execute(command string, n int) {
+	g.grow(g.y)
 	switch command {
 	case "A":
 		g.ups++
@@ -97,7 +97,7 @@ func (g *glass) obey(command string, n int) {
 	}
 }
 
-func (g *glass) String() string {
+func (g *fakeTerminal) String() string {
 	var s strings.Builder
 	for _, l := range g.lines {
 		s.WriteString(string(l) + "\n")
@@ -106,25 +106,25 @@ func (g *glass) String() string {
 }
 
 func TestScreen(t *testing.T) {
-	g := &glass{t: t, cols: 120, rows: 40}
-	s := &screen{t: g, colour: true}
-	b := aBoard()
+	g := &fakeTerminal{t: t, cols: 120, rows: 40}
+	s := &screen{t: g, color: true}
+	b := sampleBoard()
 	s.begin(b)
 	s.show(b)
 	b.events = b.events[:1] // fewer lines than before
 	s.show(b)
-	if got, want := g.String(), drawn(b, 120, 40, false); got != want || g.ups != 2 || g.clears != 0 {
+	if got, want := g.String(), renderFrame(b, 120, 40, false); got != want || g.ups != 2 || g.clears != 0 {
 		t.Errorf("up %d times, cleared %d times, it shows\n%swant 2, 0 and\n%s", g.ups, g.clears, got, want)
 	}
 	g.cols, g.rows = 60, 10
 	s.show(b)
 	s.show(b)
-	if got, want := g.String(), drawn(b, 60, 10, false); got != want || g.ups != 3 || g.clears != 1 {
+	if got, want := g.String(), renderFrame(b, 60, 10, false); got != want || g.ups != 3 || g.clears != 1 {
 		t.Errorf("another size: up %d times, cleared %d times, it shows\n%swant 3, 1 and\n%s", g.ups, g.clears, got, want)
 	}
 	g.cols = -1
 	s.show(b)
-	if got, want := g.String(), drawn(b, 80, 24, false); got != want {
+	if got, want := g.String(), renderFrame(b, 80, 24, false); got != want {
 		t.Errorf("no size: it shows\n%swant\n%s", got, want)
 	}
 }
@@ -134,8 +134,8 @@ func TestRunOnTerminal(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	g := &glass{t: t, cols: 130, rows: 40}
-	g.frames = func(n int) {
+	g := &fakeTerminal{t: t, cols: 130, rows: 40}
+	g.onWrite = func(n int) {
 		if n == 4 {
 			g.cols, g.rows = 120, 30
 		}
@@ -174,8 +174,8 @@ $`
 func TestInterruptedOnTerminal(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	g := &glass{t: t, cols: 80, rows: 24}
-	g.frames = func(n int) {
+	g := &fakeTerminal{t: t, cols: 80, rows: 24}
+	g.onWrite = func(n int) {
 		if n == 3 {
 			cancel()
 		}
@@ -192,7 +192,7 @@ func TestInterruptedOnTerminal(t *testing.T) {
 func TestNoColor(t *testing.T) {
 	for value, want := range map[string]bool{"": true, "1": false} {
 		t.Setenv("NO_COLOR", value)
-		if got := newView(&glass{t: t}).(*screen).colour; got != want {
+		if got := newView(&fakeTerminal{t: t}).(*screen).color; got != want {
 			t.Errorf("NO_COLOR=%q: colour %t", value, got)
 		}
 	}

@@ -20,7 +20,7 @@ const downMark = '·'
 
 // mark returns the mark of a value.
 func mark(d time.Duration) rune {
-	if d == down {
+	if d == downSecond {
 		return downMark
 	}
 	i := 0
@@ -31,14 +31,14 @@ func mark(d time.Duration) rune {
 }
 
 // spark draws the newest values, one mark each, the newest on the right.
-func spark(past []time.Duration, width int) string {
+func spark(history []time.Duration, width int) string {
 	var s strings.Builder
-	for i := len(past) - width; i < len(past); i++ {
+	for i := len(history) - width; i < len(history); i++ {
 		if i < 0 {
 			s.WriteByte(' ')
 			continue
 		}
-		s.WriteRune(mark(past[i]))
+		s.WriteRune(mark(history[i]))
 	}
 	return s.String()
 }

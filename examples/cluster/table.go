@@ -16,7 +16,7 @@ const keepEvents = 3
 
 // column is a column of the table.
 type column struct {
-	head  string
+	title string
 	width int // with the space in front
 	drop  int // 0: always there; of the others the lowest goes first when it is tight
 	cell  func(*row) string
@@ -26,14 +26,14 @@ type column struct {
 // columns are all columns between the state and the graph.
 var columns = []column{
 	{"keys", 7, 0, func(r *row) string { return strconv.Itoa(r.keys) }, nil},
-	{"lacks", 7, 0, func(r *row) string { return strconv.FormatUint(r.lacks, 10) }, nil},
-	{"in/s", 6, 6, func(r *row) string { return number(r.in) }, nil},
-	{"out/s", 6, 5, func(r *row) string { return number(r.out) }, nil},
-	{"kB in", 7, 3, func(r *row) string { return kilo(r.kBIn) }, nil},
-	{"kB out", 7, 2, func(r *row) string { return kilo(r.kBOut) }, nil},
+	{"lacks", 7, 0, func(r *row) string { return strconv.FormatUint(r.missing, 10) }, nil},
+	{"in/s", 6, 6, func(r *row) string { return formatInt(r.in) }, nil},
+	{"out/s", 6, 5, func(r *row) string { return formatInt(r.out) }, nil},
+	{"kB in", 7, 3, func(r *row) string { return formatKB(r.kBIn) }, nil},
+	{"kB out", 7, 2, func(r *row) string { return formatKB(r.kBOut) }, nil},
 	{"p50", 8, 4, func(r *row) string { return r.p50 }, nil},
 	{"p99", 8, 7, func(r *row) string { return r.p99 }, nil},
-	{"behind", 8, 0, func(r *row) string { return seconds(r.behind.Seconds()) }, nil},
+	{"behind", 8, 0, func(r *row) string { return formatSeconds(r.behind.Seconds()) }, nil},
 	{"clean", 6, 8, func(r *row) string {
 		if r.clean {
 			return "clean"
@@ -43,12 +43,12 @@ var columns = []column{
 	{"seen", 5, 0, func(r *row) string { return strconv.Itoa(r.seen) }, func(r *row) bool { return r.seen != r.running }},
 }
 
-func number(f float64) string { return strconv.FormatFloat(f, 'f', 0, 64) }
+func formatInt(f float64) string { return strconv.FormatFloat(f, 'f', 0, 64) }
 
-// kilo has a decimal where there is room for it.
-func kilo(f float64) string {
+// formatKB has a decimal where there is room for it.
+func formatKB(f float64) string {
 	if f >= 999.95 {
-		return number(f)
+		return formatInt(f)
 	}
 	return strconv.FormatFloat(f, 'f', 1, 64)
 }
@@ -59,26 +59,26 @@ type table struct {
 	spark   int // width of the graph
 }
 
-// head is in front of all columns, and a space more behind them.
-const head = "node  state "
+// rowHeader is in front of all columns, and a space more behind them.
+const rowHeader = "node  state "
 
 // newTable leaves columns out until the graph fits, too.
 func newTable(cols int) table {
 	t := table{columns: columns}
-	for least := 1; ; least++ {
-		t.spark = cols - len(head) - 2
-		tight := false
+	for level := 1; ; level++ {
+		t.spark = cols - len(rowHeader) - 2
+		droppable := false
 		for _, c := range t.columns {
 			t.spark -= c.width
-			tight = tight || c.drop > 0
+			droppable = droppable || c.drop > 0
 		}
-		if t.spark >= minSpark || !tight {
+		if t.spark >= minSpark || !droppable {
 			t.spark = min(max(t.spark, minSpark), maxSpark)
 			return t
 		}
 		var kept []column
 		for _, c := range t.columns {
-			if c.drop != least {
+			if c.drop != level {
 				kept = append(kept, c)
 			}
 		}
@@ -86,38 +86,38 @@ func newTable(cols int) table {
 	}
 }
 
-// head returns the line above all rows.
-func (t table) head() line {
-	s := head
+// header returns the line above all rows.
+func (t table) header() line {
+	s := rowHeader
 	for _, c := range t.columns {
-		s += fmt.Sprintf("%*s", c.width, c.head)
+		s += fmt.Sprintf("%*s", c.width, c.title)
 	}
 	return text(fmt.Sprintf("%s  last %d s", s, t.spark), bold)
 }
 
 // line draws a row.
 func (t table) line(r *row) line {
-	look := normal
+	st := normal
 	switch {
 	case !r.up:
-		look = faint
+		st = faint
 	case r.state == "side A":
-		look = cyan
+		st = cyan
 	case r.state == "side B":
-		look = yellow
+		st = yellow
 	}
-	l := line{{fmt.Sprintf("%-*s", len(head), fmt.Sprintf("%-4s  %s", r.name, r.state)), look}}
+	l := line{{fmt.Sprintf("%-*s", len(rowHeader), fmt.Sprintf("%-4s  %s", r.name, r.state)), st}}
 	for _, c := range t.columns {
-		s, cellLook := "", normal
+		s, cellStyle := "", normal
 		if r.up {
 			s = c.cell(r)
 		}
 		if r.up && c.bad != nil && c.bad(r) {
-			cellLook = red
+			cellStyle = red
 		}
-		l = append(l, span{fmt.Sprintf("%*s", c.width, s), cellLook})
+		l = append(l, span{fmt.Sprintf("%*s", c.width, s), cellStyle})
 	}
-	return append(l, span{"  " + spark(r.past, t.spark), look})
+	return append(l, span{"  " + spark(r.history, t.spark), st})
 }
 
 // frame draws a board for a screen of a size. It never fills the last column, nor
@@ -130,7 +130,7 @@ func frame(b *board, cols, rows int) []line {
 	if b.faults != "" {
 		top = append(top, text("        network: "+b.faults, normal))
 	}
-	top = append(top, nil, t.head())
+	top = append(top, nil, t.header())
 	var nodes, events []line
 	for i := range b.rows {
 		nodes = append(nodes, t.line(&b.rows[i]))

@@ -5,8 +5,8 @@ import "fmt"
 // maxDifferences is how many differing keys are printed per node.
 const maxDifferences = 5
 
-// state returns what a node says of the space and whether it is clean.
-func state(m *member) (keys int, hash [16]byte, clean bool) {
+// nodeState returns what a node says of the space and whether it is clean.
+func nodeState(m *member) (keys int, hash [16]byte, clean bool) {
 	s := m.node.Status()
 	for _, sp := range s.Spaces {
 		if sp.Space == space {
@@ -16,12 +16,12 @@ func state(m *member) (keys int, hash [16]byte, clean bool) {
 	return m.keys.Len(), hash, s.Clean
 }
 
-// equal reports whether all nodes run, are clean, and hold the same n keys by
+// converged reports whether all nodes run, are clean, and hold the same n keys by
 // their state hashes.
-func equal(f fleet, n int) bool {
-	_, want, _ := state(f[0])
+func converged(f fleet, n int) bool {
+	_, want, _ := nodeState(f[0])
 	for _, m := range f {
-		if keys, hash, clean := state(m); keys != n || hash != want || !clean {
+		if keys, hash, clean := nodeState(m); keys != n || hash != want || !clean {
 			return false
 		}
 	}
@@ -33,7 +33,7 @@ func equal(f fleet, n int) bool {
 // cut short.
 func differences(f fleet, l *ledger) []string {
 	var diffs []string
-	_, first, _ := state(f[0])
+	_, first, _ := nodeState(f[0])
 	for _, m := range f {
 		n := 0
 		differ := func(format string, args ...any) {
@@ -56,7 +56,7 @@ func differences(f fleet, l *ledger) []string {
 		if n > maxDifferences {
 			diffs = append(diffs, fmt.Sprintf("%s: and %d more", m.name, n-maxDifferences))
 		}
-		_, hash, clean := state(m)
+		_, hash, clean := nodeState(m)
 		if hash != first {
 			diffs = append(diffs, fmt.Sprintf("%s: state hash %x, %s has %x", m.name, hash, f[0].name, first))
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestFlagsAsTyped(t *testing.T) {
+func TestFlagWarnings(t *testing.T) {
 	var stderr bytes.Buffer
 	cfg, _, err := parseFlags([]string{"-join", "", "-join", "a:1, b:2,", "-join", "c:3 d", "-name", "x", "-name", "y"}, io.Discard, &stderr)
 	if want := []string{"a:1", "b:2", "c:3", "d"}; err != nil || !slices.Equal(cfg.Join, want) || cfg.Name != "y" {

@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	s, err := start(ctx, cfg, http)
 	if err == nil {
-		fmt.Fprintf(stdout, "serving name=%s gossip=%s http=%s\n", cfg.Name, s.node.Status().Addr, s.listen.Addr())
+		fmt.Fprintf(stdout, "serving name=%s gossip=%s http=%s\n", cfg.Name, s.node.Status().Addr, s.listener.Addr())
 		err = s.serve(ctx)
 	}
 	if err != nil && ctx.Err() == nil {

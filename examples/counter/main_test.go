@@ -24,17 +24,17 @@ func TestMain(m *testing.M) {
 // process is a run of the command.
 type process struct {
 	gossip, http string
-	end          context.CancelFunc
+	cancel       context.CancelFunc
 	status       chan int
 	stderr       bytes.Buffer
 }
 
-// begin runs a server and waits until it serves.
-func begin(t *testing.T, name string, join ...string) *process {
+// startProcess runs a server and waits until it serves.
+func startProcess(t *testing.T, name string, join ...string) *process {
 	t.Helper()
 	p := &process{status: make(chan int, 1)}
 	ctx, cancel := context.WithCancel(t.Context())
-	p.end = cancel
+	p.cancel = cancel
 	out, in := io.Pipe()
 	go func() {
 		args := []string{"-name", name, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0", "-join", strings.Join(join, ",")}
@@ -51,7 +51,7 @@ func begin(t *testing.T, name string, join ...string) *process {
 }
 
 func (p *process) stop(t *testing.T) {
-	if p.end(); p.status == nil {
+	if p.cancel(); p.status == nil {
 		return
 	}
 	if status := <-p.status; status != 0 {
@@ -60,8 +60,8 @@ func (p *process) stop(t *testing.T) {
 	p.status = nil
 }
 
-// ask makes a request and returns the answer.
-func (p *process) ask(t *testing.T, method, path string) (int, string) {
+// request makes a request and returns the answer.
+func (p *process) request(t *testing.T, method, path string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+p.http+path, nil)
 	if err != nil {
@@ -80,11 +80,11 @@ func (p *process) ask(t *testing.T, method, path string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-// lists waits until a server lists all this.
-func (p *process) lists(t *testing.T, want string) {
+// waitForList waits until a server lists all this.
+func (p *process) waitForList(t *testing.T, want string) {
 	t.Helper()
 	gossiptest.Eventually(t, "the list of visits", func() error {
-		if _, got := p.ask(t, http.MethodGet, "/"); got != want {
+		if _, got := p.request(t, http.MethodGet, "/"); got != want {
 			return fmt.Errorf("it lists\n%s\nwant\n%s", got, want)
 		}
 		return nil
@@ -92,34 +92,34 @@ func (p *process) lists(t *testing.T, want string) {
 }
 
 // Each server counts, all show one total, also after one has ended and begun again.
-func TestOneTotal(t *testing.T) {
-	a := begin(t, "a")
-	b := begin(t, "b", a.gossip)
+func TestSharedTotal(t *testing.T) {
+	a := startProcess(t, "a")
+	b := startProcess(t, "b", a.gossip)
 	for i, p := range []*process{a, b, a, b, b} {
-		if status, answer := p.ask(t, http.MethodGet, "/home?from=test"); status != http.StatusOK || !strings.HasPrefix(answer, "/home: ") {
-			t.Fatalf("visit %d: %d %q", i, status, answer)
+		if status, body := p.request(t, http.MethodGet, "/home?from=test"); status != http.StatusOK || !strings.HasPrefix(body, "/home: ") {
+			t.Fatalf("visit %d: %d %q", i, status, body)
 		}
 	}
-	b.ask(t, http.MethodGet, "/a%20b")
-	b.ask(t, http.MethodGet, "/favicon.ico")
+	b.request(t, http.MethodGet, "/a%20b")
+	b.request(t, http.MethodGet, "/favicon.ico")
 	const want = "1 /a%20b\n5 /home\n6 in total, servers: 2\n"
-	a.lists(t, want)
-	b.lists(t, want)
+	a.waitForList(t, want)
+	b.waitForList(t, want)
 
 	b.stop(t)
-	a.lists(t, strings.Replace(want, "servers: 2", "servers: 1", 1))
-	b = begin(t, "b", a.gossip)
-	b.lists(t, want)
-	b.ask(t, http.MethodGet, "/home")
-	a.lists(t, "1 /a%20b\n6 /home\n7 in total, servers: 2\n")
-	if status, answer := a.ask(t, http.MethodDelete, "/home"); status != http.StatusNoContent {
-		t.Errorf("DELETE: %d %q", status, answer)
+	a.waitForList(t, strings.Replace(want, "servers: 2", "servers: 1", 1))
+	b = startProcess(t, "b", a.gossip)
+	b.waitForList(t, want)
+	b.request(t, http.MethodGet, "/home")
+	a.waitForList(t, "1 /a%20b\n6 /home\n7 in total, servers: 2\n")
+	if status, body := a.request(t, http.MethodDelete, "/home"); status != http.StatusNoContent {
+		t.Errorf("DELETE: %d %q", status, body)
 	}
-	b.lists(t, "1 /a%20b\n0 /home\n1 in total, servers: 2\n")
+	b.waitForList(t, "1 /a%20b\n0 /home\n1 in total, servers: 2\n")
 }
 
-func TestRefuses(t *testing.T) {
-	p := begin(t, "a")
+func TestBadRequests(t *testing.T) {
+	p := startProcess(t, "a")
 	for _, tt := range []struct {
 		method, path string
 		want         int
@@ -127,11 +127,11 @@ func TestRefuses(t *testing.T) {
 		{http.MethodGet, "/" + strings.Repeat("x", 2000), http.StatusRequestURITooLong},
 		{http.MethodPost, "/home", http.StatusMethodNotAllowed},
 	} {
-		if status, answer := p.ask(t, tt.method, tt.path); status != tt.want {
-			t.Errorf("%s %.20s: %d %q, want %d", tt.method, tt.path, status, answer, tt.want)
+		if status, body := p.request(t, tt.method, tt.path); status != tt.want {
+			t.Errorf("%s %.20s: %d %q, want %d", tt.method, tt.path, status, body, tt.want)
 		}
 	}
-	p.lists(t, "0 in total, servers: 1\n")
+	p.waitForList(t, "0 in total, servers: 1\n")
 }
 
 func TestFlags(t *testing.T) {
@@ -158,7 +158,7 @@ func TestFlags(t *testing.T) {
 
 // A web page of another origin can count a visit, as an embedded image does, but cannot reset a count.
 func TestCrossOriginReset(t *testing.T) {
-	a := begin(t, "a")
+	a := startProcess(t, "a")
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	for method, want := range map[string]int{http.MethodGet: http.StatusOK, http.MethodDelete: http.StatusForbidden} {
 		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+a.http+"/home", nil)

@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	startTimeout = 10 * time.Second // one attempt to join
-	endTimeout   = 3 * time.Second  // requests under way, then handing over what was counted
-	writeTimeout = 2 * time.Second  // a visitor waits for his turn to be counted
+	startTimeout    = 10 * time.Second // one attempt to join
+	shutdownTimeout = 3 * time.Second  // requests under way, then handing over what was counted
+	writeTimeout    = 2 * time.Second  // a visitor waits for his turn to be counted
 
-	maxPage  = 1024   // bytes of a page's path
-	maxPages = 10_000 // a page that exists nowhere takes memory everywhere
+	maxPathLen = 1024   // bytes of a page's path
+	maxPages   = 10_000 // a page that exists nowhere takes memory everywhere
 )
 
 // server is a gossip node with an HTTP server in front of it.
 type server struct {
-	node   *gossip.Node
-	hits   model.Counter
-	listen net.Listener
-	http   http.Server
+	node     *gossip.Node
+	hits     model.Counter
+	listener net.Listener
+	http     http.Server
 }
 
 func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error) {
-	listen, err := net.Listen("tcp", addr)
+	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	s := &server{listen: listen}
+	s := &server{listener: listener}
 	if s.node, err = gossip.Start(ctx, cfg); err != nil {
-		listen.Close()
+		listener.Close()
 		return nil, err
 	}
 	if err := s.node.Attach("hits", &s.hits); err != nil {
-		listen.Close()
+		listener.Close()
 		return nil, cmp.Or(err, s.node.Close())
 	}
 	mux := http.NewServeMux()
@@ -68,7 +68,7 @@ func noStore(next http.Handler) http.Handler {
 // and handed over.
 func (s *server) serve(ctx context.Context) error {
 	failed := make(chan error, 1)
-	go func() { failed <- s.http.Serve(s.listen) }()
+	go func() { failed <- s.http.Serve(s.listener) }()
 	select {
 	case err := <-failed:
 		return cmp.Or(fmt.Errorf("http: %w", err), s.node.Close())
@@ -76,24 +76,24 @@ func (s *server) serve(ctx context.Context) error {
 		return cmp.Or(s.node.Err(), s.http.Close(), <-failed)
 	case <-ctx.Done():
 	}
-	end, cancel := context.WithTimeout(context.Background(), endTimeout)
+	shutdown, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
-	err := s.http.Shutdown(end)
+	err := s.http.Shutdown(shutdown)
 	if err != nil {
 		_ = s.http.Close() // the error is known
 	}
 	if served := <-failed; !errors.Is(served, http.ErrServerClosed) {
 		err = cmp.Or(err, served)
 	}
-	return cmp.Or(s.node.Leave(end), err)
+	return cmp.Or(s.node.Leave(shutdown), err)
 }
 
 // visit counts a visit and says how many there were.
 func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 	page := r.URL.Path
 	switch {
-	case len(page) > maxPage:
-		http.Error(w, fmt.Sprintf("the path is %d bytes long, want at most %d", len(page), maxPage), http.StatusRequestURITooLong)
+	case len(page) > maxPathLen:
+		http.Error(w, fmt.Sprintf("the path is %d bytes long, want at most %d", len(page), maxPathLen), http.StatusRequestURITooLong)
 		return
 	case s.hits.Value(page) == 0 && s.hits.Len() >= maxPages:
 		http.Error(w, fmt.Sprintf("cannot add a page: the limit of %d pages has been reached", maxPages), http.StatusInsufficientStorage)
@@ -101,7 +101,7 @@ func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
 	defer cancel()
-	if !s.written(w, s.hits.Add(ctx, page, 1)) {
+	if !s.checkWrite(w, s.hits.Add(ctx, page, 1)) {
 		return
 	}
 	fmt.Fprintf(w, "%s: %d visits\n", escape(page), s.hits.Value(page))
@@ -111,7 +111,7 @@ func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 func (s *server) reset(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
 	defer cancel()
-	if s.written(w, s.hits.Reset(ctx, r.URL.Path)) {
+	if s.checkWrite(w, s.hits.Reset(ctx, r.URL.Path)) {
 		w.WriteHeader(http.StatusNoContent)
 	}
 }
@@ -126,8 +126,8 @@ func (s *server) list(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintf(w, "%d in total, servers: %d\n", total, s.node.Status().Peers+1)
 }
 
-// written reports whether a write went well, and answers if it did not.
-func (s *server) written(w http.ResponseWriter, err error) bool {
+// checkWrite reports whether a write went well, and answers if it did not.
+func (s *server) checkWrite(w http.ResponseWriter, err error) bool {
 	switch {
 	case err == nil:
 		return true

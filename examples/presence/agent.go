@@ -18,7 +18,7 @@ const (
 
 	startTimeout = 10 * time.Second // one attempt to join
 	leaveTimeout = 3 * time.Second
-	busyEvery    = time.Second // how often a node says how busy it is
+	loadInterval = time.Second // how often a node says how busy it is
 )
 
 // service is what a node says of itself.
@@ -30,10 +30,10 @@ type service struct {
 
 // agent is a node, and what it knows of all services.
 type agent struct {
-	node     *gossip.Node
-	services model.Presence[service]
-	busy     sync.WaitGroup // says how busy it is
-	idle     context.CancelFunc
+	node         *gossip.Node
+	services     model.Presence[service]
+	reporter     sync.WaitGroup // says how busy it is
+	stopReporter context.CancelFunc
 }
 
 // startAgent starts a node that says of itself what it is, from then on.
@@ -52,15 +52,15 @@ func startAgent(ctx context.Context, cfg gossip.Config, role string) (*agent, er
 	if err := a.services.Set(ctx, me); err != nil {
 		return nil, errors.Join(err, a.node.Close())
 	}
-	work, idle := context.WithCancel(context.Background())
-	a.idle = idle
-	a.busy.Go(func() { a.work(work, me) })
+	reportCtx, stop := context.WithCancel(context.Background())
+	a.stopReporter = stop
+	a.reporter.Go(func() { a.reportLoad(reportCtx, me) })
 	return a, nil
 }
 
-// work says how busy the node is, for as long as it runs.
-func (a *agent) work(ctx context.Context, me service) {
-	ticker := time.NewTicker(busyEvery)
+// reportLoad says how busy the node is, for as long as it runs.
+func (a *agent) reportLoad(ctx context.Context, me service) {
+	ticker := time.NewTicker(loadInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -77,8 +77,8 @@ func (a *agent) work(ctx context.Context, me service) {
 
 // leave ends the node in order.
 func (a *agent) leave() error {
-	a.idle()
-	a.busy.Wait()
+	a.stopReporter()
+	a.reporter.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	return a.node.Leave(ctx)
@@ -86,8 +86,8 @@ func (a *agent) leave() error {
 
 // crash ends the node without a word.
 func (a *agent) crash() error {
-	a.idle()
-	a.busy.Wait()
+	a.stopReporter()
+	a.reporter.Wait()
 	return a.node.Close()
 }
 
@@ -100,14 +100,14 @@ func (a *agent) watch(ctx context.Context, v view) {
 	defer cancel()
 	drawing.Go(func() { v.draw(ctx, b) })
 	for c := range a.services.Watch(ctx, model.WatchConfig{State: true}) {
-		if e, ok := b.change(time.Now(), c); ok {
+		if e, ok := b.apply(time.Now(), c); ok {
 			v.event(e)
 		}
 	}
 }
 
-// one is one node of a cluster.
-func one(ctx context.Context, o options, v view) error {
+// runNode is one node of a cluster.
+func runNode(ctx context.Context, o options, v view) error {
 	a, err := startAgent(ctx, o.config, o.role)
 	if err != nil {
 		return err
@@ -115,8 +115,8 @@ func one(ctx context.Context, o options, v view) error {
 	v.begin(a.node.Status().Addr)
 	a.watch(ctx, v)
 	if ctx.Err() == nil { // by itself: it turned out that its name is taken, say
-		a.idle()
-		a.busy.Wait()
+		a.stopReporter()
+		a.reporter.Wait()
 		return cmp.Or(a.node.Err(), a.node.Close())
 	}
 	return a.leave()

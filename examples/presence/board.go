@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	keepGone   = 15 * time.Second // how long who has gone is listed
-	keepEvents = 5
-	maxWord    = 16 // columns of a name or a role
+	keepGone     = 15 * time.Second // how long who has gone is listed
+	keepEvents   = 5
+	maxNameWidth = 16 // columns of a name or a role
 )
 
 // board is what a node sees, and saw not long ago.
@@ -46,9 +46,9 @@ func newBoard(self string, now time.Time) *board {
 	return &board{self: self, begin: now, rows: map[string]row{}}
 }
 
-// change notes a change, and returns an event if that is one to speak of: somebody
+// apply notes a change, and returns an event if that is one to speak of: somebody
 // came, went, or took another role.
-func (b *board) change(now time.Time, c model.PresenceChange[service]) (event, bool) {
+func (b *board) apply(now time.Time, c model.PresenceChange[service]) (event, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.rows[c.Node]
@@ -57,9 +57,9 @@ func (b *board) change(now time.Time, c model.PresenceChange[service]) (event, b
 	switch {
 	case c.Gone:
 		r.gone = now
-		text = fmt.Sprintf("%s (%s) is gone", word(c.Node), word(r.Role))
+		text = fmt.Sprintf("%s (%s) is gone", sanitize(c.Node), sanitize(r.Role))
 	case !c.Existed || c.Old.Role != c.Value.Role || !c.Old.Since.Equal(c.Value.Since):
-		text = fmt.Sprintf("%s joined as %s", word(c.Node), word(c.Value.Role))
+		text = fmt.Sprintf("%s joined as %s", sanitize(c.Node), sanitize(c.Value.Role))
 		fallthrough
 	default:
 		r.service, r.gone = c.Value, time.Time{}
@@ -88,34 +88,34 @@ func (b *board) list(now time.Time) ([]row, []event) {
 // frame draws the board, in so many lines at most and one column less than there are.
 func (b *board) frame(now time.Time, cols, lines int) []string {
 	rows, events := b.list(now)
-	there := 0
-	free := map[string]row{} // of each role the least busy
+	alive := 0
+	leastBusy := map[string]row{} // of each role the least busy
 	var order []string
 	var table []string
 	for _, r := range rows {
 		if !r.gone.IsZero() {
-			table = append(table, faint+fmt.Sprintf("%-*s  %-*s  gone for %.0f s", maxWord, word(r.name), maxWord, word(r.Role), now.Sub(r.gone).Seconds()))
+			table = append(table, faint+fmt.Sprintf("%-*s  %-*s  gone for %.0f s", maxNameWidth, sanitize(r.name), maxNameWidth, sanitize(r.Role), now.Sub(r.gone).Seconds()))
 			continue
 		}
-		there++
-		if best, ok := free[r.Role]; !ok {
+		alive++
+		if best, ok := leastBusy[r.Role]; !ok {
 			order = append(order, r.Role)
-			free[r.Role] = r
+			leastBusy[r.Role] = r
 		} else if r.Load < best.Load {
-			free[r.Role] = r
+			leastBusy[r.Role] = r
 		}
 		load := min(max(r.Load, 0), 100)
 		bar := strings.Repeat("#", load/10) + strings.Repeat(".", 10-load/10)
-		table = append(table, fmt.Sprintf("%-*s  %-*s  %s %3d %%  %s", maxWord, word(r.name), maxWord, word(r.Role), bar, load, now.Sub(r.Since).Truncate(time.Second)))
+		table = append(table, fmt.Sprintf("%-*s  %-*s  %s %3d %%  %s", maxNameWidth, sanitize(r.name), maxNameWidth, sanitize(r.Role), bar, load, now.Sub(r.Since).Truncate(time.Second)))
 	}
 	all := []string{
-		bold + fmt.Sprintf("%d services, as seen by %s", there, word(b.self)), "",
-		bold + fmt.Sprintf("%-*s  %-*s  %-16s  up", maxWord, "node", maxWord, "role", "load"),
+		bold + fmt.Sprintf("%d services, as seen by %s", alive, sanitize(b.self)), "",
+		bold + fmt.Sprintf("%-*s  %-*s  %-16s  up", maxNameWidth, "node", maxNameWidth, "role", "load"),
 	}
 	all = append(append(all, table...), "")
 	best := "least busy:"
 	for _, role := range order {
-		best += fmt.Sprintf("  %s %s", word(role), word(free[role].name))
+		best += fmt.Sprintf("  %s %s", sanitize(role), sanitize(leastBusy[role].name))
 	}
 	all = append(all, best, "")
 	for _, e := range events {
@@ -130,16 +130,16 @@ func (b *board) frame(now time.Time, cols, lines int) []string {
 	return all
 }
 
-// word makes what another node says of itself fit for a terminal.
-func word(s string) string {
+// sanitize makes what another node says of itself fit for a terminal.
+func sanitize(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) && r < 0x300 { // one column wide
 			return r
 		}
 		return '?'
 	}, s)
-	if r := []rune(s); len(r) > maxWord {
-		return string(r[:maxWord-1]) + "~"
+	if r := []rune(s); len(r) > maxNameWidth {
+		return string(r[:maxNameWidth-1]) + "~"
 	}
 	return s
 }

@@ -45,10 +45,10 @@ const maxNodes = 50
 
 // options are the command line, checked.
 type options struct {
-	config gossip.Config // without a name: a cluster in this process
-	role   string
-	nodes  int
-	last   time.Duration // 0: until interrupted
+	config   gossip.Config // without a name: a cluster in this process
+	role     string
+	nodes    int
+	duration time.Duration // 0: until interrupted
 }
 
 func main() {
@@ -68,16 +68,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "presence: %v\n", err)
 		return 2
 	}
-	if o.last > 0 {
+	if o.duration > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.last)
+		ctx, cancel = context.WithTimeout(ctx, o.duration)
 		defer cancel()
 	}
-	play := one
+	runMode := runNode
 	if o.config.Name == "" {
-		play = several
+		runMode = runCluster
 	}
-	if err := play(ctx, o, newView(stdout)); err != nil && ctx.Err() == nil {
+	if err := runMode(ctx, o, newView(stdout)); err != nil && ctx.Err() == nil {
 		fmt.Fprintf(stderr, "presence: %v\n", err)
 		return 1
 	}
@@ -98,13 +98,13 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	})
 	fs.IntVar(&o.nodes, "n", 6, "number of `nodes` to start when -name is not set")
 	fs.Func("for", "`duration` of the run, such as 30s or 2d (default: until interrupted)", func(text string) (err error) {
-		o.last, err = parseDuration(text)
+		o.duration, err = parseDuration(text)
 		return err
 	})
 	err := fs.Parse(args)
 	set := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
-	alone := set["role"] || set["bind"] || set["join"]
+	nodeFlags := set["role"] || set["bind"] || set["join"]
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		io.WriteString(stdout, help)
@@ -115,9 +115,9 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 		return o, err
 	case fs.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", fs.Arg(0))
-	case o.last < 0:
-		return o, fmt.Errorf("-for: %v, want more than 0", o.last)
-	case o.config.Name == "" && alone:
+	case o.duration < 0:
+		return o, fmt.Errorf("-for: %v, want more than 0", o.duration)
+	case o.config.Name == "" && nodeFlags:
 		return o, errors.New("-role, -bind, and -join need -name")
 	case o.config.Name != "" && set["n"]:
 		return o, errors.New("-n: cannot be combined with -name, which runs a single node")

@@ -26,16 +26,16 @@ func TestMain(m *testing.M) {
 // process is a run of the command.
 type process struct {
 	lines  *bufio.Reader
-	end    context.CancelFunc
+	cancel context.CancelFunc
 	status chan int
 	stderr bytes.Buffer
 }
 
-func begin(t *testing.T, args ...string) *process {
+func startProcess(t *testing.T, args ...string) *process {
 	t.Helper()
 	p := &process{status: make(chan int, 1)}
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout) // ends a read that would hang
-	p.end = cancel
+	p.cancel = cancel
 	out, in := io.Pipe()
 	p.lines = bufio.NewReader(out)
 	go func() {
@@ -48,7 +48,7 @@ func begin(t *testing.T, args ...string) *process {
 
 // stop ends the run, and reads what it still prints.
 func (p *process) stop(t *testing.T) {
-	if p.end(); p.status == nil {
+	if p.cancel(); p.status == nil {
 		return
 	}
 	go io.Copy(io.Discard, p.lines)
@@ -58,8 +58,8 @@ func (p *process) stop(t *testing.T) {
 	p.status = nil
 }
 
-// reads reads lines until one ends with this, and returns it.
-func (p *process) reads(t *testing.T, what string) string {
+// readUntil reads lines until one ends with this, and returns it.
+func (p *process) readUntil(t *testing.T, what string) string {
 	t.Helper()
 	var all []string
 	for {
@@ -75,26 +75,26 @@ func (p *process) reads(t *testing.T, what string) string {
 
 // Nodes see each other come, and go.
 func TestTwoNodes(t *testing.T) {
-	a := begin(t, "-name", "a", "-role", "web", "-bind", "127.0.0.1:0")
-	addr := strings.TrimPrefix(a.reads(t, "gossip="), "gossip=")
-	a.reads(t, "a joined as web")
-	b := begin(t, "-name", "b", "-role", "db", "-bind", "127.0.0.1:0", "-join", addr)
-	a.reads(t, "b joined as db")
-	b.reads(t, "a joined as web")
+	a := startProcess(t, "-name", "a", "-role", "web", "-bind", "127.0.0.1:0")
+	addr := strings.TrimPrefix(a.readUntil(t, "gossip="), "gossip=")
+	a.readUntil(t, "a joined as web")
+	b := startProcess(t, "-name", "b", "-role", "db", "-bind", "127.0.0.1:0", "-join", addr)
+	a.readUntil(t, "b joined as db")
+	b.readUntil(t, "a joined as web")
 	b.stop(t)
-	a.reads(t, "b (db) is gone")
+	a.readUntil(t, "b (db) is gone")
 }
 
 // Without a name there is a cluster.
-func TestSeveral(t *testing.T) {
-	p := begin(t, "-n", "3", "-for", "1m")
-	came := map[string]bool{}
-	for len(came) < 3 {
-		fields := strings.Fields(p.reads(t, " joined as "))
-		came[strings.Join(fields[1:], " ")] = true
+func TestCluster(t *testing.T) {
+	p := startProcess(t, "-n", "3", "-for", "1m")
+	joined := map[string]bool{}
+	for len(joined) < 3 {
+		fields := strings.Fields(p.readUntil(t, " joined as "))
+		joined[strings.Join(fields[1:], " ")] = true
 	}
-	if !came["n1 joined as web"] || !came["n2 joined as web"] || !came["n3 joined as db"] {
-		t.Errorf("came: %v", came)
+	if !joined["n1 joined as web"] || !joined["n2 joined as web"] || !joined["n3 joined as db"] {
+		t.Errorf("came: %v", joined)
 	}
 }
 
@@ -129,20 +129,20 @@ func change(node string, s service) model.PresenceChange[service] {
 func TestBoard(t *testing.T) {
 	now := time.Unix(1000, 0)
 	b := newBoard("a", now)
-	says := func(c model.PresenceChange[service], want string) {
+	apply := func(c model.PresenceChange[service], want string) {
 		t.Helper()
-		if e, ok := b.change(now, c); ok != (want != "") || ok && e.text != want {
+		if e, ok := b.apply(now, c); ok != (want != "") || ok && e.text != want {
 			t.Errorf("%v: %q, %t, want %q", c, e.text, ok, want)
 		}
 	}
 	web := service{"web", 40, now.Add(-time.Minute)}
-	says(change("a", web), "a joined as web")
-	says(change("b", service{"web", 20, now}), "b joined as web")
-	says(change("c\x1b[2J", service{"db", 1000, now}), "c?[2J joined as db")
+	apply(change("a", web), "a joined as web")
+	apply(change("b", service{"web", 20, now}), "b joined as web")
+	apply(change("c\x1b[2J", service{"db", 1000, now}), "c?[2J joined as db")
 	busier := change("a", service{"web", 50, web.Since})
 	busier.Old, busier.Existed = web, true
-	says(busier, "")
-	says(model.PresenceChange[service]{Node: "b", Gone: true, Existed: true}, "b (web) is gone")
+	apply(busier, "")
+	apply(model.PresenceChange[service]{Node: "b", Gone: true, Existed: true}, "b (web) is gone")
 	now = now.Add(3 * time.Second)
 	const want = `2 services, as seen by a
 
@@ -167,7 +167,7 @@ least busy:  db c?[2J  web a
 		t.Errorf("got\n%s\nwant\n%s", got.String(), want)
 	}
 	for _, l := range b.frame(now.Add(time.Minute), 20, 4) {
-		if _, text := split(l); len(text) > 19 {
+		if _, text := splitStyle(l); len(text) > 19 {
 			t.Errorf("%q does not fit", text)
 		}
 	}
@@ -179,23 +179,23 @@ least busy:  db c?[2J  web a
 	}
 }
 
-// window is a terminal of one size, whose output ends up in a channel.
-type window struct{ frames chan string }
+// fakeTerminal is a terminal of one size, whose output ends up in a channel.
+type fakeTerminal struct{ frames chan string }
 
-func (w window) size() (int, int, error) { return 60, 10, nil }
+func (w fakeTerminal) size() (int, int, error) { return 60, 10, nil }
 
-func (w window) Write(b []byte) (int, error) {
+func (w fakeTerminal) Write(b []byte) (int, error) {
 	w.frames <- string(b)
 	return len(b), nil
 }
 
 // On a terminal each frame is drawn over the one before.
 func TestScreen(t *testing.T) {
-	w := window{make(chan string)}
+	w := fakeTerminal{make(chan string)}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	b := newBoard("a", time.Now())
-	b.change(time.Now(), change("a", service{"web", 5, time.Now()}))
+	b.apply(time.Now(), change("a", service{"web", 5, time.Now()}))
 	go func() {
 		newView(w).draw(ctx, b)
 		close(done)

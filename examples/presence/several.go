@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	changeEvery = 4 * time.Second // how often a node goes, or one comes back
-	mostAway    = 2               // nodes that are away at a time
+	churnInterval = 4 * time.Second // how often a node goes, or one comes back
+	maxDown       = 2               // nodes that are away at a time
 )
 
 // roles are those of the nodes of a cluster in one process, over and over.
@@ -25,8 +25,8 @@ type fleet struct {
 	addrs  []string
 }
 
-// several starts nodes and shows what the first one sees.
-func several(ctx context.Context, o options, v view) error {
+// runCluster starts nodes and shows what the first one sees.
+func runCluster(ctx context.Context, o options, v view) error {
 	f := &fleet{agents: make([]*agent, o.nodes), addrs: make([]string, o.nodes)}
 	for i := range f.agents {
 		if err := f.start(ctx, i); err != nil {
@@ -37,11 +37,11 @@ func several(ctx context.Context, o options, v view) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	failed := make(chan error, 1)
-	var changing sync.WaitGroup
-	changing.Go(func() { failed <- f.change(ctx, cancel) })
+	var churning sync.WaitGroup
+	churning.Go(func() { failed <- f.churn(ctx, cancel) })
 	f.agents[0].watch(ctx, v)
 	cancel()
-	changing.Wait()
+	churning.Wait()
 	return errors.Join(<-failed, f.close())
 }
 
@@ -59,27 +59,27 @@ func (f *fleet) start(ctx context.Context, i int) error {
 	return nil
 }
 
-// change lets nodes leave, crash and come back until ctx is done. If one cannot, it
+// churn lets nodes leave, crash and come back until ctx is done. If one cannot, it
 // says so and ends everything.
-func (f *fleet) change(ctx context.Context, end context.CancelFunc) error {
-	var away []int
+func (f *fleet) churn(ctx context.Context, end context.CancelFunc) error {
+	var down []int
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(changeEvery):
+		case <-time.After(churnInterval):
 		}
 		var err error
 		i := 1 + rand.IntN(len(f.agents)-1)
 		switch a := f.agents[i]; {
-		case len(away) == mostAway || a == nil:
-			i, away = away[0], away[1:]
+		case len(down) == maxDown || a == nil:
+			i, down = down[0], down[1:]
 			err = f.start(ctx, i)
 		case rand.IntN(2) == 0:
-			f.agents[i], away = nil, append(away, i)
+			f.agents[i], down = nil, append(down, i)
 			err = a.leave()
 		default:
-			f.agents[i], away = nil, append(away, i)
+			f.agents[i], down = nil, append(down, i)
 			err = a.crash()
 		}
 		if err != nil && ctx.Err() == nil {

@@ -41,17 +41,17 @@ func onTerminal(f *os.File) io.Writer {
 // newView returns what shows things on w.
 func newView(w io.Writer) view {
 	if t, ok := w.(terminal); ok {
-		return &screen{t: t, colour: os.Getenv("NO_COLOR") == ""}
+		return &screen{t: t, color: os.Getenv("NO_COLOR") == ""}
 	}
-	return plain{w}
+	return plainView{w}
 }
 
-// plain prints a line for each event.
-type plain struct{ w io.Writer }
+// plainView prints a line for each event.
+type plainView struct{ w io.Writer }
 
-func (p plain) begin(addr string)            { fmt.Fprintf(p.w, "gossip=%s\n", addr) }
-func (p plain) event(e event)                { fmt.Fprintln(p.w, e) }
-func (p plain) draw(context.Context, *board) {}
+func (p plainView) begin(addr string)            { fmt.Fprintf(p.w, "gossip=%s\n", addr) }
+func (p plainView) event(e event)                { fmt.Fprintln(p.w, e) }
+func (p plainView) draw(context.Context, *board) {}
 
 // A line may begin with how it looks.
 const (
@@ -60,22 +60,22 @@ const (
 	reset = "\x1b[0m"
 )
 
-const frameEvery = 250 * time.Millisecond
+const frameInterval = 250 * time.Millisecond
 
 // screen draws a board over and over in the same place. The cursor stays below it, so
 // however the program ends there is nothing to restore.
 type screen struct {
-	t      terminal
-	colour bool
+	t     terminal
+	color bool
 }
 
 func (s *screen) begin(string) {}
 func (s *screen) event(event)  {}
 
 func (s *screen) draw(ctx context.Context, b *board) {
-	ticker := time.NewTicker(frameEvery)
+	ticker := time.NewTicker(frameInterval)
 	defer ticker.Stop()
-	drawn, was := 0, [2]int{}
+	drawn, lastSize := 0, [2]int{}
 	for {
 		cols, rows, err := s.t.size()
 		if err != nil || cols <= 0 || rows <= 0 {
@@ -84,10 +84,10 @@ func (s *screen) draw(ctx context.Context, b *board) {
 		var out bytes.Buffer // one write for each frame: it does not flicker
 		switch size := [2]int{cols, rows}; {
 		case drawn == 0:
-			was = size
-		case was != size: // terminals differ in what they do with the old lines
+			lastSize = size
+		case lastSize != size: // terminals differ in what they do with the old lines
 			out.WriteString("\x1b[H\x1b[2J")
-			was = size
+			lastSize = size
 		default:
 			fmt.Fprintf(&out, "\r\x1b[%dA", drawn)
 		}
@@ -108,15 +108,15 @@ func (s *screen) draw(ctx context.Context, b *board) {
 
 // render returns a line as the terminal wants it.
 func (s *screen) render(line string) string {
-	look, text := split(line)
-	if look == "" || !s.colour {
+	style, text := splitStyle(line)
+	if style == "" || !s.color {
 		return strings.TrimRight(text, " ")
 	}
-	return look + strings.TrimRight(text, " ") + reset
+	return style + strings.TrimRight(text, " ") + reset
 }
 
-// split returns how a line looks, and its text.
-func split(line string) (look, text string) {
+// splitStyle returns how a line looks, and its text.
+func splitStyle(line string) (style, text string) {
 	for _, l := range []string{bold, faint} {
 		if t, ok := strings.CutPrefix(line, l); ok {
 			return l, t
@@ -127,9 +127,9 @@ func split(line string) (look, text string) {
 
 // crop returns what fits into a number of columns.
 func crop(line string, cols int) string {
-	look, text := split(line)
+	style, text := splitStyle(line)
 	if r := []rune(text); len(r) > cols {
 		text = string(r[:max(cols, 0)])
 	}
-	return look + text
+	return style + text
 }
