@@ -19,12 +19,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// page/test.js has the pages themselves, in a browser.
+// These tests cover the server. page/test.js tests the page itself in a browser.
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// startBoard runs the command with three nodes, and returns their addresses. The function ends it, and
-// returns its exit status.
+// startBoard runs the command with three nodes and returns their URLs. Calling stop ends the
+// command and returns its exit status.
 func startBoard(t *testing.T) (pages []string, stop func() int) {
 	t.Helper()
 	dir := t.TempDir()
@@ -41,7 +41,7 @@ func startBoard(t *testing.T) (pages []string, stop func() int) {
 	lines := bufio.NewScanner(out)
 	for len(pages) < 3 {
 		if !lines.Scan() {
-			t.Fatalf("it ended: %d", <-status)
+			t.Fatalf("the command exited with status %d before it printed three URLs", <-status)
 		}
 		_, page, _ := strings.Cut(lines.Text(), " ")
 		pages = append(pages, page)
@@ -49,7 +49,7 @@ func startBoard(t *testing.T) (pages []string, stop func() int) {
 	return pages, func() int { cancel(); return <-status }
 }
 
-// A page speaks the original's protocol over a WebSocket: what it sends to one node is at another.
+// An update that one page sends over its WebSocket reaches a page on another node.
 func TestReplication(t *testing.T) {
 	pages, stop := startBoard(t)
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
@@ -77,10 +77,10 @@ func TestReplication(t *testing.T) {
 		line = strings.TrimSpace(next)
 	}
 	if code := stop(); code != 0 {
-		t.Errorf("exit %d", code)
+		t.Errorf("exit status %d, want 0", code)
 	}
 	if _, err := io.Copy(io.Discard, lines); ctx.Err() != nil {
-		t.Errorf("the other page was not told that its node ended: %v", err)
+		t.Errorf("the WebSocket stayed open after its node stopped: %v", err)
 	}
 	_, _ = a.CloseNow(), b.CloseNow()
 }
@@ -90,7 +90,7 @@ func TestForeignOrigin(t *testing.T) {
 	defer stop()
 	_, resp, err := websocket.Dial(t.Context(), pages[0]+"/sync", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"http://example.org"}}}) //nolint:bodyclose // Dial does that
 	if err == nil || resp == nil || resp.StatusCode != http.StatusForbidden {
-		t.Errorf("a page of another host: %v", err)
+		t.Errorf("Dial from another origin: %v, want status 403", err)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestBadFlags(t *testing.T) {
 	} {
 		var stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(tt.args), io.Discard, &stderr); code != 2 || !strings.Contains(stderr.String(), tt.want) {
-			t.Errorf("%s: exit %d, %s", tt.args, code, &stderr)
+			t.Errorf("board %s = %d, %q; want 2 and %q", tt.args, code, &stderr, tt.want)
 		}
 	}
 }

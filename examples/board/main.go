@@ -42,11 +42,11 @@ usage: board [flags]
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends it at once
+	context.AfterFunc(ctx, stop) // a second signal ends the process immediately
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is the whole command; it returns the exit status.
+// run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	addrs, page, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+// parseFlags parses the command line. It prints help to stdout and warnings to stderr.
 func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page string, err error) {
 	var list string
 	fs := flag.NewFlagSet("board", flag.ContinueOnError)

@@ -20,16 +20,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// node is one of those that serve the page.
+// node is a gossip node that serves the page.
 type node struct {
 	*gossip.Node
-	list     original.Doc           // of items, as rows
-	sites    model.Presence[string] // where each node's page is
+	list     original.Doc           // the shared list, with one row per item
+	sites    model.Presence[string] // the URL of each node
 	listener net.Listener
 	server   http.Server
 }
 
-// serve starts a node for each address, says where their pages are, and ends them when ctx is done.
+// serve starts a node for each address, prints their URLs, and runs them until ctx is done.
 func serve(ctx context.Context, addrs []string, page string, stdout io.Writer) error {
 	var nodes []*node
 	defer func() {
@@ -59,7 +59,7 @@ func serve(ctx context.Context, addrs []string, page string, stdout io.Writer) e
 	}
 }
 
-// start starts a node whose page is at an address. Its server does not run yet.
+// start starts a node and listens on addr. The caller must run the HTTP server.
 func start(ctx context.Context, name, addr, page string, join []string) (n *node, err error) {
 	n = &node{}
 	if n.listener, err = net.Listen("tcp", addr); err != nil {
@@ -91,26 +91,27 @@ func noCache(next http.Handler) http.Handler {
 	})
 }
 
-// close ends a node at once. Pages go to another one.
+// close stops the node immediately. Its pages reconnect to another node.
 func (n *node) close() {
-	_ = n.server.Close() // the connections of pages are not its any more: they end with the node
+	_ = n.server.Close() // this leaves WebSockets open; sync closes them when the node is done
 	_ = n.listener.Close()
 	_ = n.Close()
 }
 
 func (n *node) showNodes(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(slices.Sorted(maps.Values(maps.Collect(n.sites.All())))) // a page that has gone needs no answer
+	_ = json.NewEncoder(w).Encode(slices.Sorted(maps.Values(maps.Collect(n.sites.All())))) // fails only if the client disconnected
 }
 
-// sync lets a page take part, until one of the two ends.
+// sync replicates the list with a page over a WebSocket, until the page disconnects or the node
+// stops.
 func (n *node) sync(w http.ResponseWriter, r *http.Request) {
 	host, _, _ := net.SplitHostPort(r.Host)
-	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{OriginPatterns: []string{host + ":*"}}) // pages of all nodes
+	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{OriginPatterns: []string{host + ":*"}}) // allow pages served by the other nodes
 	if err != nil {
-		return // it has answered
+		return // Accept has sent the error
 	}
-	defer func() { _ = c.CloseNow() }() // the page may have gone
+	defer func() { _ = c.CloseNow() }() // it may be closed already
 	c.SetReadLimit(original.MaxLine)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -123,6 +124,6 @@ func (n *node) sync(w http.ResponseWriter, r *http.Request) {
 	}()
 	conn := websocket.NetConn(ctx, c, websocket.MessageBinary)
 	if err := n.list.Sync(ctx, conn, original.SyncConfig{Live: true}); err != nil {
-		_ = c.Close(websocket.StatusPolicyViolation, err.Error()[:min(len(err.Error()), 120)]) // the page may have gone
+		_ = c.Close(websocket.StatusPolicyViolation, err.Error()[:min(len(err.Error()), 120)]) // the page may have disconnected
 	}
 }

@@ -8,34 +8,33 @@ import (
 // maxEvents is how many events a board keeps.
 const maxEvents = 8
 
-// downSecond stands for the staleness of a node that does not run.
+// downSecond is the entry in a node's history for a second in which it was down.
 const downSecond time.Duration = -1
 
-// board is what there is to see of a run at one time.
+// board is the state that a view displays.
 type board struct {
-	at     time.Duration // since the begin
+	at     time.Duration // since the start of the run
 	title  string
-	faults string // what the network is like; empty: as it is
+	faults string // the current network conditions; empty without -chaos
 	rows   []row
 	events []event // the newest maxEvents
 }
 
-// row is what is shown of one node. A node that does not run has a name, a state
-// and a past.
+// row describes one node. While the node is down, only name, state, and history are valid.
 type row struct {
 	name        string
-	state       string // up, down, side A, side B
+	state       string // "up", "down", "side A", or "side B"
 	up          bool
 	keys        int
-	missing     uint64 // writes that others have
+	missing     uint64 // writes that the node has not received
 	in, out     float64
 	kBIn, kBOut float64
-	p50, p99    string        // age of updates as they arrived
-	behind      time.Duration // age of the oldest write that it lacks: the worst in the last second
+	p50, p99    string        // age of updates on arrival
+	behind      time.Duration // peak age of the oldest missing write in the last second
 	clean       bool
-	seen        int             // members that it takes for alive, itself included
-	running     int             // nodes that run: what seen is to be
-	history     []time.Duration // behind, second by second
+	seen        int             // members that the node considers alive, including itself
+	running     int             // nodes that are running, which seen should equal
+	history     []time.Duration // behind, for each second
 }
 
 // event is something that happened to the cluster.
@@ -46,15 +45,15 @@ type event struct {
 
 func (e event) String() string { return fmt.Sprintf("%4.0fs  %s", e.at.Seconds(), e.text) }
 
-// view shows a run while it goes on. One goroutine uses it.
+// view displays a run. It is not safe for concurrent use.
 type view interface {
 	begin(b *board)
-	event(b *board)          // there is a new one
-	show(b *board)           // what is shown last stays
-	interval() time.Duration // how often show is to be called
+	event(b *board)          // called after an event is added
+	show(b *board)           // the last output stays visible
+	interval() time.Duration // between calls of show
 }
 
-// formatSeconds writes a duration given in seconds short enough for a table.
+// formatSeconds formats a number of seconds compactly, for a table.
 func formatSeconds(s float64) string {
 	d := time.Duration(s * float64(time.Second))
 	switch {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// minPartitionShown is how long the lists of members show the partition at least: for a row
-// of each node.
+// minPartitionShown is how long a partition lasts after the nodes have detected it. That is enough
+// for every view to print one row per node.
 const minPartitionShown = 1200 * time.Millisecond
 
-// sides splits a fleet in two, by address: two fifths are A, the rest is B.
+// sides assigns two fifths of the nodes to side A, and the rest to side B. The keys are addresses.
 func sides(f fleet) map[string]string {
 	side := make(map[string]string, len(f))
 	for i, m := range f {
@@ -23,7 +23,8 @@ func sides(f fleet) map[string]string {
 	return side
 }
 
-// seeOnlyOwnSide reports whether all nodes that run take just their own side for alive.
+// seeOnlyOwnSide reports whether every running node sees as many members as its side has. If side
+// is nil, all nodes are on one side.
 func (f fleet) seeOnlyOwnSide(side map[string]string) bool {
 	size := make(map[string]int)
 	for _, m := range f {
@@ -39,35 +40,35 @@ func (f fleet) seeOnlyOwnSide(side map[string]string) bool {
 	return true
 }
 
-// lossOn is the step that makes the network lose packets and connections.
-func (s *demo) lossOn(c conditions) func(context.Context) error {
+// lossOn returns the step that starts dropping packets and connections.
+func (d *demo) lossOn(c conditions) func(context.Context) error {
 	return func(context.Context) error {
-		s.faults.current.Store(&c)
-		s.logEvent("loss on: %v", &c)
+		d.faults.current.Store(&c)
+		d.logEvent("loss on: %v", &c)
 		return nil
 	}
 }
 
 // lossOff is the step that ends all faults.
-func (s *demo) lossOff(context.Context) error {
-	s.faults.current.Store(new(conditions))
-	s.logEvent("loss off: %d packets and connections were lost", s.faults.lost.Load())
+func (d *demo) lossOff(context.Context) error {
+	d.faults.current.Store(new(conditions))
+	d.logEvent("loss off: %d packets and connections were lost", d.faults.lost.Load())
 	return nil
 }
 
-// partition is the step that cuts the network in two.
-func (s *demo) partition(c conditions) func(context.Context) error {
+// partition returns the step that splits the network in two.
+func (d *demo) partition(c conditions) func(context.Context) error {
 	return func(context.Context) error {
-		s.faults.current.Store(&c)
+		d.faults.current.Store(&c)
 		names := make(map[string][]string)
-		for _, m := range s.fleet {
+		for _, m := range d.fleet {
 			names[c.side[m.addr]] = append(names[c.side[m.addr]], m.name)
 		}
-		s.logEvent("partition: A is %s, B is %s", strings.Join(names["A"], " "), strings.Join(names["B"], " "))
-		s.monitor.expect(time.Now(), "each side has marked the other as failed", "the partition", func() bool {
-			apart := s.fleet.seeOnlyOwnSide(c.side)
+		d.logEvent("partition: A is %s, B is %s", strings.Join(names["A"], " "), strings.Join(names["B"], " "))
+		d.monitor.expect(time.Now(), "each side has marked the other as failed", "the partition", func() bool {
+			apart := d.fleet.seeOnlyOwnSide(c.side)
 			if apart {
-				s.detected = time.Now()
+				d.detected = time.Now()
 			}
 			return apart
 		})
@@ -75,24 +76,24 @@ func (s *demo) partition(c conditions) func(context.Context) error {
 	}
 }
 
-// heal is the step that ends the partition. A short run stands still here until
-// membership has noticed that there is one, and the rows have shown it.
-func (s *demo) heal(c conditions) func(context.Context) error {
+// heal returns the step that ends the partition. In a short run, it pauses the plan until the nodes
+// have detected the partition and the view has shown that.
+func (d *demo) heal(c conditions) func(context.Context) error {
 	return func(ctx context.Context) error {
 		begin := time.Now()
 		err := poll(ctx, convergeTimeout, func() bool {
-			s.monitor.tick(time.Now())
-			return !s.detected.IsZero() && time.Since(s.detected) >= minPartitionShown
+			d.monitor.tick(time.Now())
+			return !d.detected.IsZero() && time.Since(d.detected) >= minPartitionShown
 		})
 		if err != nil {
 			return fmt.Errorf("the nodes did not detect the partition: %w", err)
 		}
-		s.begin = s.begin.Add(time.Since(begin))
-		s.faults.current.Store(&c)
+		d.begin = d.begin.Add(time.Since(begin))
+		d.faults.current.Store(&c)
 		now := time.Now()
-		s.monitor.addEvent(now, fmt.Sprintf("healed: the partition blocked %d packets and connections", s.faults.blocked.Load()))
-		s.monitor.expectWrites(now, "the partition healed")
-		s.monitor.expect(now, "all nodes see each other again", "the partition healed", func() bool { return s.fleet.seeOnlyOwnSide(nil) })
+		d.monitor.addEvent(now, fmt.Sprintf("healed: the partition blocked %d packets and connections", d.faults.blocked.Load()))
+		d.monitor.expectWrites(now, "the partition healed")
+		d.monitor.expect(now, "all nodes see each other again", "the partition healed", func() bool { return d.fleet.seeOnlyOwnSide(nil) })
 		return nil
 	}
 }

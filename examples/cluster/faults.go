@@ -12,24 +12,22 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
 
-// What -chaos does to the network.
+// The loss rates of -chaos.
 const (
 	packetLoss     = 0.20
 	connectionLoss = 0.05
 )
 
-// conditions are what the network is like for a while. The zero value is a
-// network without faults.
+// conditions describe the faults of the network. The zero value has none.
 type conditions struct {
-	packets, connections float64           // shares that are lost
-	side                 map[string]string // where each address is; nil: everybody reaches everybody
+	packets, connections float64           // fractions that are lost
+	side                 map[string]string // side of the partition, by address; nil without a partition
 }
 
-// blocks reports whether nothing gets from one address to another.
+// blocks reports whether the partition separates two addresses.
 func (c *conditions) blocks(from, to string) bool { return c.side[from] != c.side[to] }
 
-// loses reports whether a packet or a connection with a chance from 0 to 1 is
-// lost.
+// loses reports whether a packet or connection is lost, given a random number in [0, 1).
 func (c *conditions) loses(ch transport.Channel, chance float64) bool {
 	if ch == transport.Datagram {
 		return chance < c.packets
@@ -37,7 +35,6 @@ func (c *conditions) loses(ch transport.Channel, chance float64) bool {
 	return chance < c.connections
 }
 
-// String says it for people.
 func (c *conditions) String() string {
 	var parts []string
 	if c.side != nil {
@@ -52,12 +49,11 @@ func (c *conditions) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// faults is the network between the nodes of one process: all their transports
-// share it. What it does it does to data and membership alike. Its methods are
-// safe for concurrent use.
+// faults injects network faults into both replication and membership traffic. All transports in the
+// process share it. It is safe for concurrent use.
 type faults struct {
 	current       atomic.Pointer[conditions]
-	lost, blocked atomic.Uint64 // packets and connections
+	lost, blocked atomic.Uint64 // counts of packets and connections
 }
 
 func newFaults() *faults {
@@ -66,7 +62,7 @@ func newFaults() *faults {
 	return f
 }
 
-// drops decides about one packet or connection, as swim.Config.Cut does.
+// drops reports whether to drop a packet or connection. It implements swim.Config.Cut.
 func (f *faults) drops(from, to string, ch transport.Channel) bool {
 	now := f.current.Load()
 	switch {
@@ -80,9 +76,9 @@ func (f *faults) drops(from, to string, ch transport.Channel) bool {
 	return false
 }
 
-// listen opens a node's sockets behind the faults and joins the others.
-// Membership hurries: a failure shows within seconds and so does a return, as there
-// is less than half a minute to watch.
+// listen starts a transport that is subject to the faults, and joins the other nodes. A run lasts
+// less than half a minute, so the intervals are short enough to detect failures and recoveries
+// within seconds.
 func (f *faults) listen(ctx context.Context, m *member, join []string) (transport.Transport, error) {
 	return swim.Start(ctx, swim.Config{
 		Name: m.name, Cluster: cluster, Bind: m.addr, Join: join, Cut: f.drops,

@@ -17,28 +17,28 @@ import (
 )
 
 const (
-	cluster = "example" // its id
+	cluster = "example" // Config.Cluster
 	space   = "input"   // holds the input
 )
 
-// member is one node of the fleet, running or not.
+// member is one node of the fleet, which may be down.
 type member struct {
 	name       string
-	addr       string // once it has run
+	addr       string // has port 0 until the first start
 	node       *gossip.Node
 	keys       *model.Map[string]
 	metrics    *prometheus.Registry
-	faults     *faults // between this node and others; nil: none
-	lastSample sample  // what it had counted when its row was filled in last
+	faults     *faults // nil without -chaos
+	lastSample sample  // the counters at the end of the previous second
 }
 
-// up reports whether the node runs.
+// up reports whether the node is running.
 func (m *member) up() bool { return m.node != nil }
 
-// fleet is all nodes, in one process.
+// fleet is a cluster in one process.
 type fleet []*member
 
-// running returns how many nodes run.
+// running returns the number of running nodes.
 func (f fleet) running() int {
 	n := 0
 	for _, m := range f {
@@ -49,8 +49,8 @@ func (f fleet) running() int {
 	return n
 }
 
-// startFleet starts n nodes on free ports of the loopback interface. With faults
-// they are between all of them.
+// startFleet starts n nodes on free loopback ports. If network is not nil, it applies to all of
+// them.
 func startFleet(ctx context.Context, n int, network *faults) (fleet, error) {
 	var f fleet
 	for i := range n {
@@ -75,7 +75,7 @@ func freeAddr() string {
 	return addr
 }
 
-// start starts a node, for the first time or again, and joins those that run.
+// start starts or restarts a node, which joins the running nodes.
 func (f fleet) start(ctx context.Context, m *member) error {
 	var join []string
 	for _, o := range f {
@@ -110,8 +110,8 @@ func (f fleet) start(ctx context.Context, m *member) error {
 	return nil
 }
 
-// crash stops a node without a goodbye, as soon as its own writes have reached
-// another one: everything is in memory, so what nobody else has got would be lost.
+// crash stops a node without notifying the cluster. It first waits until the node's writes have
+// reached another node, because they would otherwise be lost.
 func (f fleet) crash(ctx context.Context, m *member) error {
 	self := m.node.Status()
 	last := clock.Dot{Replica: self.Self, Version: self.Vector.Version(self.Self)}

@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// maxLine is how many bytes a line of input may have: well below what one
-// update may carry.
+// maxLine is the maximum length of an input line in bytes. It is well below the limit on an update.
 const maxLine = 512 << 10
 
 // entry is one line of input.
 type entry struct{ key, value string }
 
-// findInParents returns the path of the nearest file of a name, in the working
-// directory or one above it.
+// findInParents returns the path of the nearest file with the given name, in the working directory
+// or one of its parents.
 func findInParents(name string) (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -35,9 +34,8 @@ func findInParents(name string) (string, error) {
 	}
 }
 
-// readInput returns the lines of a file in order. Of several lines with one key
-// only the last is kept: written at different nodes in the same millisecond,
-// they would be concurrent, and any of them may win.
+// readInput returns the entries of a file in order. It keeps only the last value of each key,
+// because writes at different nodes in the same millisecond are concurrent, and either may win.
 func readInput(path string) ([]entry, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -69,8 +67,8 @@ func readInput(path string) ([]entry, error) {
 	return entries, nil
 }
 
-// parseLine splits a line into its key, the first two fields, and its value,
-// the rest. Blank lines have neither.
+// parseLine returns the first two fields of a line as the key, and the rest as the value. It
+// returns false for a blank line.
 func parseLine(line string) (entry, bool) {
 	first, rest := cutField(line)
 	second, rest := cutField(rest)

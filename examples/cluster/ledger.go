@@ -6,28 +6,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// maxTimes is how many writes of one replica the ledger knows the time of. A
-// node that lacks an older one counts as lacking the oldest of these.
+// maxTimes limits the number of write times that the ledger keeps per replica. Older writes count
+// as having the oldest time that is kept.
 const maxTimes = 1 << 16
 
-// ledger is what was written, by whom and when: what the nodes are measured by.
-// One goroutine uses it.
+// ledger records all writes. It is the reference against which the nodes are measured and checked.
+// It is not safe for concurrent use.
 type ledger struct {
 	keys     []string               // in the order of their first write
 	values   map[string]writeRecord // the last write of each key
 	replicas map[clock.Replica]*writeTimes
 }
 
-// writeRecord is a write.
+// writeRecord describes one write.
 type writeRecord struct {
 	value string
 	by    *member
 	at    time.Time
 }
 
-// writeTimes is when a replica made its writes.
+// writeTimes holds the times of one replica's writes, in version order.
 type writeTimes struct {
-	first clock.Version // made at times[0]
+	first clock.Version // the version of times[0]
 	times []time.Time
 }
 
@@ -35,7 +35,7 @@ func newLedger() *ledger {
 	return &ledger{values: make(map[string]writeRecord), replicas: make(map[clock.Replica]*writeTimes)}
 }
 
-// add enters a write whose dot is the newest of its replica.
+// add records a write. Its dot must be the newest of its replica.
 func (l *ledger) add(key string, w writeRecord, dot clock.Dot) {
 	if _, ok := l.values[key]; !ok {
 		l.keys = append(l.keys, key)
@@ -58,8 +58,8 @@ func (l *ledger) add(key string, w writeRecord, dot clock.Dot) {
 // head returns the newest version.
 func (c *writeTimes) head() clock.Version { return c.first + clock.Version(len(c.times)) - 1 }
 
-// lag returns how many writes lack where v is known, and how old the oldest of
-// them is.
+// lag returns the number of writes that a node with version vector v is missing, and the age of the
+// oldest one.
 func (l *ledger) lag(now time.Time, v clock.Vector) (missing uint64, behind time.Duration) {
 	for r, c := range l.replicas {
 		known := v.Version(r)
@@ -73,7 +73,7 @@ func (l *ledger) lag(now time.Time, v clock.Vector) (missing uint64, behind time
 	return missing, behind
 }
 
-// heads returns the newest write of every replica.
+// heads returns the version vector that covers all writes.
 func (l *ledger) heads() clock.Vector {
 	var v clock.Vector
 	for r, c := range l.replicas {

@@ -15,7 +15,7 @@ func TestLedger(t *testing.T) {
 	l.add("x", writeRecord{value: "1", at: at(1)}, clock.Dot{Replica: a, Version: 1})
 	l.add("y", writeRecord{value: "2", at: at(2)}, clock.Dot{Replica: b, Version: 1})
 	l.add("x", writeRecord{value: "3", at: at(3)}, clock.Dot{Replica: a, Version: 2})
-	l.add("z", writeRecord{value: "4", at: at(5)}, clock.Dot{Replica: a, Version: 4}) // 3 was a copy of something
+	l.add("z", writeRecord{value: "4", at: at(5)}, clock.Dot{Replica: a, Version: 4}) // skips version 3
 	if got := l.values["x"].value; len(l.keys) != 3 || got != "3" {
 		t.Errorf("%d keys, x is %q; want 3 and 3", len(l.keys), got)
 	}
@@ -34,10 +34,10 @@ func TestLedger(t *testing.T) {
 		v := clock.NewVector([]clock.Entry{{Replica: a, Version: tt.a}, {Replica: b, Version: tt.b}})
 		missing, behind := l.lag(at(10), v)
 		if missing != tt.lacks || behind != tt.behind {
-			t.Errorf("knowing %v: lacks %d, behind %v; want %d, %v", v, missing, behind, tt.lacks, tt.behind)
+			t.Errorf("lag(%v) = missing %d, behind %v; want %d, %v", v, missing, behind, tt.lacks, tt.behind)
 		}
 		if got := covers(v, l.heads()); got != (tt.lacks == 0) {
-			t.Errorf("%v covers %v: %t", v, l.heads(), got)
+			t.Errorf("covers(%v, %v) = %t, want %t", v, l.heads(), got, !got)
 		}
 	}
 }
@@ -51,14 +51,14 @@ func TestLedgerIsBounded(t *testing.T) {
 		l.add("x", writeRecord{at: start.Add(time.Duration(i) * time.Second)}, clock.Dot{Replica: a, Version: clock.Version(i + 1)})
 	}
 	if n := len(l.replicas[a].times); n > maxTimes {
-		t.Errorf("%d times, at most %d", n, maxTimes)
+		t.Errorf("the ledger keeps %d times, want at most %d", n, maxTimes)
 	}
 	now := start.Add(writes * time.Second)
 	if missing, behind := l.lag(now, clock.Vector{}); missing != writes || behind < time.Second*maxTimes/4 {
-		t.Errorf("lacks %d, behind %v", missing, behind)
+		t.Errorf("lag of an empty vector = %d, %v; want %d and at least %v", missing, behind, writes, time.Second*maxTimes/4)
 	}
 	v := clock.NewVector([]clock.Entry{{Replica: a, Version: writes - 1}})
 	if missing, behind := l.lag(now, v); missing != 1 || behind != time.Second {
-		t.Errorf("lacks %d, behind %v; want 1 and 1 s", missing, behind)
+		t.Errorf("lag without the last write = %d, %v; want 1 and 1 s", missing, behind)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// style is how a piece of text looks: the terminal's code for it.
+// style is an ANSI code for a color or weight of text.
 type style string
 
 const (
@@ -29,7 +29,7 @@ type line []span
 // text returns a line in one style.
 func text(s string, st style) line { return line{{s, st}} }
 
-// crop returns what fits into a number of columns.
+// crop truncates the line to cols columns.
 func (l line) crop(cols int) line {
 	var out line
 	for _, s := range l {
@@ -44,7 +44,7 @@ func (l line) crop(cols int) line {
 	return out
 }
 
-// render returns the line as a terminal wants it.
+// render returns the text of the line, with ANSI escapes if color is true.
 func (l line) render(color bool) string {
 	var b strings.Builder
 	for _, s := range l {

@@ -33,10 +33,10 @@ import (
 	"time"
 )
 
-// maxNodes is how many nodes one process may reasonably run.
+// maxNodes is the largest value of -n.
 const maxNodes = 100
 
-// How long the writing takes by default.
+// The defaults of -for.
 const (
 	defaultDuration = 10 * time.Second
 	chaosDuration   = 20 * time.Second
@@ -59,13 +59,13 @@ key go to the same node, or to a substitute while that node is down.
 
 `
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
 	nodes    int
 	input    string
-	duration time.Duration // how long the writing takes, unless a rate alone is given
-	rate     float64       // writes per second; 0: what fits the time
-	cycle    bool          // write the input over and over for as long as last says
+	duration time.Duration // of the writing; ignored if only -rate is set
+	rate     float64       // writes per second; 0 spreads the input over the duration
+	cycle    bool          // repeat the input until the duration has passed
 	chaos    bool
 }
 
@@ -76,7 +76,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], onTerminal(os.Stdout), os.Stderr))
 }
 
-// run is the whole command; it returns the exit status.
+// run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	o, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -110,7 +110,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 }
 
-// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+// parseFlags parses the command line. It prints help to stdout and warnings to stderr.
 func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("cluster", flag.ContinueOnError)

@@ -13,6 +13,6 @@ func TestMain(m *testing.M) {
 	flag.Set("test.parallel", "16")
 	os.Unsetenv("NO_COLOR")
 	goleak.VerifyTestMain(m,
-		// A probe under way when memberlist stops ends by its own time-out.
+		// A probe that is in flight when memberlist stops ends after its own timeout.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }

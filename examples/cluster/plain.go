@@ -8,7 +8,7 @@ import (
 
 var _ view = (*plainView)(nil)
 
-// plainView writes a line per node and second, for files and pipes.
+// plainView prints one line per node every second. It suits files and pipes.
 type plainView struct{ w io.Writer }
 
 func (p *plainView) begin(b *board) {

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// plan is what is written when: the lines of the input in order, once, or over
-// and over with new values.
+// plan is the schedule of writes: the lines of the input in order, either once or repeatedly with
+// new values.
 type plan struct {
 	lines    []entry
 	interval time.Duration // between writes
-	total    int           // writes
-	limit    time.Duration // 0: until all writes are done
+	total    int           // number of writes
+	limit    time.Duration // ends the run early; 0 means no limit
 }
 
 func newPlan(lines []entry, o options) plan {
@@ -26,8 +26,8 @@ func newPlan(lines []entry, o options) plan {
 	return p
 }
 
-// entry returns the i-th write and the number of its key. From the second time
-// through the input on each value says which time it is.
+// entry returns write i and the index of its key. After the first pass through the input, the value
+// includes the number of the pass.
 func (p plan) entry(i int) (key int, e entry) {
 	key = i % len(p.lines)
 	e = p.lines[key]
@@ -37,16 +37,16 @@ func (p plan) entry(i int) (key int, e entry) {
 	return key, e
 }
 
-// reached reports whether a part of the run is over before the i-th write.
+// reached reports whether the given fraction of the run has passed before write i, by either count
+// or time.
 func (p plan) reached(part float64, i int, elapsed time.Duration) bool {
 	return i >= int(part*float64(p.total)) || p.limit > 0 && elapsed.Seconds() >= part*p.limit.Seconds()
 }
 
-// expired reports whether the run ends though writes are left: the machine is too
-// slow for so many.
+// expired reports whether the time limit has passed. On a slow machine, that happens before all
+// writes are done.
 func (p plan) expired(elapsed time.Duration) bool { return p.limit > 0 && elapsed >= p.limit }
 
-// String describes the plan.
 func (p plan) String() string {
 	keys := min(len(p.lines), p.total)
 	last := time.Duration(p.total) * p.interval

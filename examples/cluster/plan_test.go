@@ -12,7 +12,7 @@ func TestPlan(t *testing.T) {
 		o     options
 		every time.Duration
 		total int
-		said  string
+		text  string
 	}{
 		{"-for", options{duration: 10 * time.Second}, 2500 * time.Millisecond, 4, "4 keys, a write every 2.5s for 10s"},
 		{"-rate", options{duration: 10 * time.Second, rate: 100}, 10 * time.Millisecond, 4, "4 keys, a write every 10ms for 40ms"},
@@ -20,8 +20,8 @@ func TestPlan(t *testing.T) {
 		{"both, few", options{duration: time.Second, rate: 2, cycle: true}, 500 * time.Millisecond, 2, "2 keys, a write every 500ms for 1s"},
 	} {
 		p := newPlan(lines, tt.o)
-		if p.interval != tt.every || p.total != tt.total || p.String() != tt.said {
-			t.Errorf("%s: %d writes every %v, %q; want %d every %v, %q", tt.name, p.total, p.interval, p, tt.total, tt.every, tt.said)
+		if p.interval != tt.every || p.total != tt.total || p.String() != tt.text {
+			t.Errorf("%s: %d writes every %v, %q; want %d every %v, %q", tt.name, p.total, p.interval, p, tt.total, tt.every, tt.text)
 		}
 	}
 	p := newPlan(lines, options{duration: 10 * time.Second, rate: 100, cycle: true})
@@ -34,15 +34,15 @@ func TestPlan(t *testing.T) {
 		i       int
 		elapsed time.Duration
 		half    bool
-		over    bool
+		expired bool
 	}{
 		{499, 4 * time.Second, false, false},
 		{500, 4 * time.Second, true, false},
 		{100, 5 * time.Second, true, false}, // a slow machine
 		{100, 10 * time.Second, true, true},
 	} {
-		if half, over := p.reached(0.5, tt.i, tt.elapsed), p.expired(tt.elapsed); half != tt.half || over != tt.over {
-			t.Errorf("write %d at %v: half %t, over %t; want %t, %t", tt.i, tt.elapsed, half, over, tt.half, tt.over)
+		if half, expired := p.reached(0.5, tt.i, tt.elapsed), p.expired(tt.elapsed); half != tt.half || expired != tt.expired {
+			t.Errorf("write %d at %v: half %t, expired %t; want %t, %t", tt.i, tt.elapsed, half, expired, tt.half, tt.expired)
 		}
 	}
 }

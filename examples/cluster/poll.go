@@ -6,13 +6,11 @@ import (
 	"time"
 )
 
-// pollInterval is how often the example looks whether something has come true.
 const pollInterval = time.Millisecond
 
-// errTimeout is returned by poll when the time is up.
 var errTimeout = errors.New("timed out")
 
-// poll waits until done returns true.
+// poll waits until done returns true, the timeout passes, or ctx is done.
 func poll(ctx context.Context, timeout time.Duration, done func() bool) error {
 	deadline := time.Now().Add(timeout)
 	for !done() {
@@ -26,7 +24,7 @@ func poll(ctx context.Context, timeout time.Duration, done func() bool) error {
 	return nil
 }
 
-// sleep waits for a time, or until ctx is done.
+// sleep waits for d, or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -33,10 +33,10 @@ func TestRun(t *testing.T) {
 		{"go.sum", []string{"-n", "3", "-for", "2s"}, `^converged: 3 nodes, [1-9]\d+ keys, \d+ ms after the last write$`},
 		{"a file", []string{"-n", "2", "-rate", "1000", "-input", writeInput(t, "a b c d\n\nlonely\na x\n a  b\tlater \n")},
 			`^converged: 2 nodes, 3 keys, \d+ ms after the last write$`},
-		{"over and over", []string{"-n", "3", "-rate", "700", "-for", "3s", "-input", writeInput(t, "a b c d\n\nlonely\na x\n")},
+		{"repeated input", []string{"-n", "3", "-rate", "700", "-for", "3s", "-input", writeInput(t, "a b c d\n\nlonely\na x\n")},
 			`^converged: 3 nodes, 3 keys, \d+ ms after the last write$`},
 		// The run plans three writes. On a busy machine its time may be up before the last.
-		{"not all of it", []string{"-n", "2", "-rate", "1", "-for", "3s"},
+		{"part of the input", []string{"-n", "2", "-rate", "1", "-for", "3s"},
 			`^converged: 2 nodes, [1-3] keys, \d+ ms after the last write$`},
 	}
 	for _, tt := range tests {
@@ -59,7 +59,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestChaos runs everything that can happen, and looks whether it shows.
+// The output of -chaos reports every fault and every recovery.
 func TestChaos(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
@@ -80,11 +80,10 @@ func TestChaos(t *testing.T) {
 		"all nodes have caught up, \\d+ ms after the restart of n5",
 	} {
 		if !regexp.MustCompile(what).Match(stdout.Bytes()) {
-			t.Errorf("nothing says %q:\n%s", what, &stdout)
+			t.Errorf("the output does not match %q:\n%s", what, &stdout)
 		}
 	}
-	// The later rows of the partition: each side lacks what the other one writes, and
-	// sees itself only.
+	// Late in the partition, each side is missing the other's writes and sees only its own members.
 	behind := make(map[string]time.Duration)
 	seen := map[string]int{"A": 5, "B": 5}
 	for row := range strings.Lines(stdout.String()) {
@@ -102,7 +101,7 @@ func TestChaos(t *testing.T) {
 		t.Errorf("behind by %v in a partition of 2 s, want more than 1 s on both sides:\n%s", behind, &stdout)
 	}
 	if seen["A"] > 2 || seen["B"] > 3 {
-		t.Errorf("each side sees so many members: %v, want 2 on side A and 3 on side B:\n%s", seen, &stdout)
+		t.Errorf("members seen = %v, want 2 on side A and 3 on side B:\n%s", seen, &stdout)
 	}
 	t.Logf("\n%s", &stdout)
 }
@@ -110,7 +109,7 @@ func TestChaos(t *testing.T) {
 func TestInterrupted(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	// The interrupt comes with the header, when everything runs.
+	// Interrupt the run when it prints the header, at which point all nodes are running.
 	stdout := writerFunc(func(p []byte) (int, error) {
 		if bytes.Contains(p, []byte("keys")) {
 			cancel()
@@ -119,7 +118,7 @@ func TestInterrupted(t *testing.T) {
 	})
 	var stderr bytes.Buffer
 	if code := run(ctx, []string{"-n", "2", "-for", "1h"}, stdout, &stderr); code != 130 || stderr.String() != "cluster: interrupted\n" {
-		t.Errorf("interrupted: %d %q", code, stderr.String())
+		t.Errorf("interrupted run = %d, %q; want 130 and one line", code, stderr.String())
 	}
 }
 
@@ -140,6 +139,6 @@ func TestBadFlags(t *testing.T) {
 	}
 	var stdout, stderr bytes.Buffer
 	if code := run(t.Context(), []string{"-help"}, &stdout, &stderr); code != 0 || !strings.Contains(stdout.String(), "-rate") {
-		t.Errorf("cluster -help = %d %q %q", code, &stdout, &stderr)
+		t.Errorf("cluster -help = %d, %q, %q; want 0 and the flags", code, &stdout, &stderr)
 	}
 }

@@ -4,28 +4,26 @@ import (
 	"math"
 )
 
-// Metrics of package gossip that a row shows.
+// The metrics of package gossip that the table shows.
 const (
-	metricTransport = "scuttlebutt_transport_total" // by counter; bytes as the sockets carry them
+	metricTransport = "scuttlebutt_transport_total" // includes the bytes that the sockets carry
 	metricStaleness = "scuttlebutt_staleness_seconds"
 )
 
-// sample is what a node has counted up to now.
+// sample is a reading of a node's counters.
 type sample struct {
-	in, out           float64 // updates: applied that others wrote, sent
+	in, out           float64 // updates applied from other nodes, and updates sent
 	bytesIn, bytesOut float64
 	stale             histogram
 }
 
-// histogram is what a Prometheus histogram has counted: how many values were
-// at most each bound.
+// histogram is a Prometheus histogram: counts[i] values were at most bounds[i].
 type histogram struct {
 	bounds []float64
 	counts []float64
 }
 
-// takeSample reads a node's counters: updates from its status, the rest from
-// its registry.
+// takeSample reads a node's counters from its status and its metrics.
 func takeSample(m *member) sample {
 	stats := m.node.Status().Stats
 	s := sample{in: float64(stats.UpdatesApplied), out: float64(stats.UpdatesSent)}
@@ -59,7 +57,7 @@ func takeSample(m *member) sample {
 	return s
 }
 
-// minus returns what was counted after o.
+// minus returns the values that were counted since the earlier reading o.
 func (h histogram) minus(o histogram) histogram {
 	d := histogram{bounds: h.bounds, counts: make([]float64, len(h.counts))}
 	copy(d.counts, h.counts)
@@ -69,8 +67,8 @@ func (h histogram) minus(o histogram) histogram {
 	return d
 }
 
-// quantile estimates the q-quantile as Prometheus does: linear within the
-// bucket. The values are seconds.
+// quantile estimates and formats the q-quantile of a histogram of seconds. Like Prometheus, it
+// interpolates linearly within a bucket.
 func (h histogram) quantile(q float64) string {
 	if len(h.counts) == 0 || h.counts[len(h.counts)-1] == 0 {
 		return "-"

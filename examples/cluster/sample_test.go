@@ -10,6 +10,6 @@ func TestQuantile(t *testing.T) {
 		}
 	}
 	if got := h.minus(h).quantile(0.5); got != "-" {
-		t.Errorf("quantile of nothing = %s", got)
+		t.Errorf("quantile of an empty histogram = %s, want -", got)
 	}
 }

@@ -10,11 +10,10 @@ import (
 	"golang.org/x/term"
 )
 
-// frameInterval is how often a terminal is drawn.
 const frameInterval = 250 * time.Millisecond
 
-// What a terminal is told. The cursor stays visible, on the line below the frame:
-// however the program ends there is nothing to restore.
+// ANSI escape sequences. The cursor stays visible on the line below the frame, so there is nothing
+// to restore when the program ends.
 const (
 	cursorUp    = "\x1b[%dA" // by a number of lines
 	clearScreen = "\x1b[H\x1b[2J"
@@ -22,7 +21,7 @@ const (
 	clearBelow  = "\x1b[J"
 )
 
-// terminal is a writer that shows what is written on a screen.
+// terminal is a writer that draws on a screen.
 type terminal interface {
 	io.Writer
 	size() (cols, rows int, err error)
@@ -43,7 +42,7 @@ func onTerminal(f *os.File) io.Writer {
 
 var _ view = (*screen)(nil)
 
-// screen draws a run on a terminal, each frame over the one before.
+// screen is the view for a terminal. It draws each frame over the previous one.
 type screen struct {
 	t          terminal
 	color      bool
@@ -51,7 +50,7 @@ type screen struct {
 	drawn      int // lines above the cursor
 }
 
-// newView returns what shows a run on w.
+// newView returns a view that suits w.
 func newView(w io.Writer) view {
 	if t, ok := w.(terminal); ok {
 		return &screen{t: t, color: os.Getenv("NO_COLOR") == ""}
@@ -68,11 +67,11 @@ func (s *screen) show(b *board) {
 	if err != nil || cols <= 0 || rows <= 0 {
 		cols, rows = 80, 24
 	}
-	var out bytes.Buffer // one write for each frame: it does not flicker
+	var out bytes.Buffer // a single write per frame avoids flicker
 	switch {
 	case s.drawn == 0:
 	case cols != s.cols || rows != s.rows:
-		// Terminals differ in what they do with the old lines.
+		// Terminals differ in how they reflow old lines after a resize.
 		out.WriteString(clearScreen)
 	default:
 		fmt.Fprintf(&out, "\r"+cursorUp, s.drawn)
@@ -83,7 +82,7 @@ func (s *screen) show(b *board) {
 	}
 	out.WriteString(clearBelow)
 	s.cols, s.rows, s.drawn = cols, rows, len(lines)
-	_, _ = s.t.Write(out.Bytes()) // who closed the terminal has seen enough
+	_, _ = s.t.Write(out.Bytes()) // fails only if the terminal is closed
 }
 
-func (s *screen) event(*board) {} // the next frame has it
+func (s *screen) event(*board) {} // the next frame shows it

@@ -12,36 +12,36 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// fakeTerminal is a terminal in memory, endlessly high below: it does what it is told as
-// a real one does, but for colours, and knows nothing else.
+// fakeTerminal emulates a terminal that never scrolls. It implements the escape sequences that
+// screen uses, and ignores colors.
 type fakeTerminal struct {
 	t          *testing.T
 	cols, rows int
 	lines      [][]rune
 	x, y       int
-	ups        int // how often the cursor went up
+	ups        int // number of times that the cursor moved up
 	clears     int
-	onWrite    func(n int) // called before the n-th write
+	onWrite    func(n int) // called before write n, counting from 1
 	writes     int
 }
 
-func (g *fakeTerminal) size() (cols, rows int, err error) {
-	if g.cols < 0 {
+func (ft *fakeTerminal) size() (cols, rows int, err error) {
+	if ft.cols < 0 {
 		return 0, 0, errors.New("no size")
 	}
-	return g.cols, g.rows, nil
+	return ft.cols, ft.rows, nil
 }
 
 var escape = regexp.MustCompile(`^\x1b\[(\d*)([A-Za-z])`)
 
-func (g *fakeTerminal) Write(p []byte) (int, error) {
-	if g.writes++; g.onWrite != nil {
-		g.onWrite(g.writes)
+func (ft *fakeTerminal) Write(p []byte) (int, error) {
+	if ft.writes++; ft.onWrite != nil {
+		ft.onWrite(ft.writes)
 	}
 	for s := string(p); s != ""; {
 		if m := escape.FindStringSubmatch(s); m != nil {
 			n, _ := strconv.Atoi(m[1])
-			g.execute(m[2], n)
+			ft.execute(m[2], n)
 			s = s[len(m[0]):]
 			continue
 		}
@@ -49,106 +49,106 @@ func (g *fakeTerminal) Write(p []byte) (int, error) {
 		s = s[len(string(r)):]
 		switch r {
 		case '\n':
-			g.y, g.x = g.y+1, 0
+			ft.y, ft.x = ft.y+1, 0
 		case '\r':
-			g.x = 0
+			ft.x = 0
 		default:
-			g.grow(g.y)
-			for len(g.lines[g.y]) <= g.x {
-				g.lines[g.y] = append(g.lines[g.y], ' ')
+			ft.grow(ft.y)
+			for len(ft.lines[ft.y]) <= ft.x {
+				ft.lines[ft.y] = append(ft.lines[ft.y], ' ')
 			}
-			g.lines[g.y][g.x] = r
-			g.x++
+			ft.lines[ft.y][ft.x] = r
+			ft.x++
 		}
 	}
 	return len(p), nil
 }
 
-// grow makes sure that a line is there.
-func (g *fakeTerminal) grow(y int) {
-	for len(g.lines) <= y {
-		g.lines = append(g.lines, nil)
+// grow adds lines until line y exists.
+func (ft *fakeTerminal) grow(y int) {
+	for len(ft.lines) <= y {
+		ft.lines = append(ft.lines, nil)
 	}
 }
 
-func (g *fakeTerminal) execute(command string, n int) {
-	g.grow(g.y)
+func (ft *fakeTerminal) execute(command string, n int) {
+	ft.grow(ft.y)
 	switch command {
 	case "A":
-		g.ups++
-		if g.y -= n; g.y < 0 || n > g.rows-1 && g.cols > 0 {
-			g.t.Errorf("up by %d of %d rows", n, g.rows)
-			g.y = max(g.y, 0)
+		ft.ups++
+		if ft.y -= n; ft.y < 0 || n > ft.rows-1 && ft.cols > 0 {
+			ft.t.Errorf("the cursor moved up by %d lines, off a screen of %d rows", n, ft.rows)
+			ft.y = max(ft.y, 0)
 		}
 	case "K":
-		g.lines[g.y] = g.lines[g.y][:min(g.x, len(g.lines[g.y]))]
+		ft.lines[ft.y] = ft.lines[ft.y][:min(ft.x, len(ft.lines[ft.y]))]
 	case "J":
 		if n == 2 {
-			g.clears++
-			g.lines = nil
+			ft.clears++
+			ft.lines = nil
 			return
 		}
-		g.lines = g.lines[:g.y]
+		ft.lines = ft.lines[:ft.y]
 	case "H":
-		g.x, g.y = 0, 0
+		ft.x, ft.y = 0, 0
 	case "m":
 	default:
-		g.t.Errorf("unknown command %q", command)
+		ft.t.Errorf("unknown command %q", command)
 	}
 }
 
-func (g *fakeTerminal) String() string {
+func (ft *fakeTerminal) String() string {
 	var s strings.Builder
-	for _, l := range g.lines {
+	for _, l := range ft.lines {
 		s.WriteString(string(l) + "\n")
 	}
 	return s.String()
 }
 
 func TestScreen(t *testing.T) {
-	g := &fakeTerminal{t: t, cols: 120, rows: 40}
-	s := &screen{t: g, color: true}
+	ft := &fakeTerminal{t: t, cols: 120, rows: 40}
+	s := &screen{t: ft, color: true}
 	b := sampleBoard()
 	s.begin(b)
 	s.show(b)
 	b.events = b.events[:1] // fewer lines than before
 	s.show(b)
-	if got, want := g.String(), renderFrame(b, 120, 40, false); got != want || g.ups != 2 || g.clears != 0 {
-		t.Errorf("up %d times, cleared %d times, it shows\n%swant 2, 0 and\n%s", g.ups, g.clears, got, want)
+	if got, want := ft.String(), renderFrame(b, 120, 40, false); got != want || ft.ups != 2 || ft.clears != 0 {
+		t.Errorf("up %d times, cleared %d times, it shows\n%swant 2, 0 and\n%s", ft.ups, ft.clears, got, want)
 	}
-	g.cols, g.rows = 60, 10
+	ft.cols, ft.rows = 60, 10
 	s.show(b)
 	s.show(b)
-	if got, want := g.String(), renderFrame(b, 60, 10, false); got != want || g.ups != 3 || g.clears != 1 {
-		t.Errorf("another size: up %d times, cleared %d times, it shows\n%swant 3, 1 and\n%s", g.ups, g.clears, got, want)
+	if got, want := ft.String(), renderFrame(b, 60, 10, false); got != want || ft.ups != 3 || ft.clears != 1 {
+		t.Errorf("another size: up %d times, cleared %d times, it shows\n%swant 3, 1 and\n%s", ft.ups, ft.clears, got, want)
 	}
-	g.cols = -1
+	ft.cols = -1
 	s.show(b)
-	if got, want := g.String(), renderFrame(b, 80, 24, false); got != want {
+	if got, want := ft.String(), renderFrame(b, 80, 24, false); got != want {
 		t.Errorf("no size: it shows\n%swant\n%s", got, want)
 	}
 }
 
-// TestRunOnTerminal has the whole command draw, and the window change meanwhile.
+// The whole command draws on a terminal that is resized during the run.
 func TestRunOnTerminal(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()
-	g := &fakeTerminal{t: t, cols: 130, rows: 40}
-	g.onWrite = func(n int) {
+	ft := &fakeTerminal{t: t, cols: 130, rows: 40}
+	ft.onWrite = func(n int) {
 		if n == 4 {
-			g.cols, g.rows = 120, 30
+			ft.cols, ft.rows = 120, 30
 		}
 	}
 	var stderr bytes.Buffer
-	code := run(ctx, []string{"-n", "3", "-for", "3s"}, g, &stderr)
+	code := run(ctx, []string{"-n", "3", "-for", "3s"}, ft, &stderr)
 	if code != 0 || stderr.Len() > 0 {
-		t.Fatalf("%d %q", code, stderr.String())
+		t.Fatalf("run = %d, %q; want 0 and no error", code, stderr.String())
 	}
-	if g.ups < 6 || g.clears != 1 {
-		t.Errorf("the cursor went up %d times, want 4 times a second; cleared %d times, want once", g.ups, g.clears)
+	if ft.ups < 6 || ft.clears != 1 {
+		t.Errorf("the cursor went up %d times, want 4 times a second; cleared %d times, want once", ft.ups, ft.clears)
 	}
-	// What is left is one whole frame, and the verdict below it.
+	// One complete frame remains, with the result below it.
 	want := `^ *\d+\.\ds  3 nodes, \d+ keys, a write every \S+ for 3s
 
 node  state    keys  lacks .* behind clean seen  last \d+ s
@@ -165,27 +165,27 @@ in, .*
  +\d+s  all nodes have caught up, \d+ ms after the restart of n3
 converged: 3 nodes, \d+ keys, \d+ ms after the last write
 $`
-	if !regexp.MustCompile(want).MatchString(g.String()) {
-		t.Errorf("the screen shows\n%swant\n%s", g, want)
+	if !regexp.MustCompile(want).MatchString(ft.String()) {
+		t.Errorf("the screen shows\n%swant\n%s", ft, want)
 	}
 }
 
-// TestInterruptedOnTerminal looks whether a whole frame is left behind.
+// An interrupted run leaves one complete frame.
 func TestInterruptedOnTerminal(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	g := &fakeTerminal{t: t, cols: 80, rows: 24}
-	g.onWrite = func(n int) {
+	ft := &fakeTerminal{t: t, cols: 80, rows: 24}
+	ft.onWrite = func(n int) {
 		if n == 3 {
 			cancel()
 		}
 	}
 	var stderr bytes.Buffer
-	if code := run(ctx, []string{"-n", "2", "-for", "1h"}, g, &stderr); code != 130 {
-		t.Errorf("interrupted: %d %q", code, stderr.String())
+	if code := run(ctx, []string{"-n", "2", "-for", "1h"}, ft, &stderr); code != 130 {
+		t.Errorf("interrupted run = %d, %q; want 130", code, stderr.String())
 	}
-	if got := g.String(); strings.Count(got, "node  state") != 1 || !strings.Contains(got, "\nn2    up ") || g.x != 0 || g.y != len(g.lines) {
-		t.Errorf("the cursor is in column %d of line %d, the screen shows\n%s", g.x, g.y, got)
+	if got := ft.String(); strings.Count(got, "node  state") != 1 || !strings.Contains(got, "\nn2    up ") || ft.x != 0 || ft.y != len(ft.lines) {
+		t.Errorf("the cursor is in column %d of line %d, want it below one complete frame; the screen shows\n%s", ft.x, ft.y, got)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestNoColor(t *testing.T) {
 	for value, want := range map[string]bool{"": true, "1": false} {
 		t.Setenv("NO_COLOR", value)
 		if got := newView(&fakeTerminal{t: t}).(*screen).color; got != want {
-			t.Errorf("NO_COLOR=%q: colour %t", value, got)
+			t.Errorf("NO_COLOR=%q: color = %t, want %t", value, got, want)
 		}
 	}
 }

@@ -10,80 +10,80 @@ import (
 )
 
 const (
-	// convergeTimeout is how long the nodes may take to become equal after the last write.
+	// convergeTimeout limits each wait for the nodes to agree on their members or data.
 	convergeTimeout = 30 * time.Second
-	// maxSleep is the longest that the writer waits before it looks what else is due.
+	// maxSleep is the longest time that the writer sleeps before it checks for other work.
 	maxSleep = 5 * time.Millisecond
-	// minWriteGap is how long after a key was written at one node it is written at another
-	// one: by then the clocks agree which write is the later one.
+	// minWriteGap is the minimum time between writes of one key at different nodes. After that
+	// time, their timestamps show which one is later.
 	minWriteGap = 2 * time.Millisecond
 )
 
-// demo is one run: the writes, the faults, the verdict.
+// demo performs one run: it writes the input, injects faults, and checks the result.
 type demo struct {
 	fleet   fleet
 	plan    plan
-	faults  *faults // nil: none
+	faults  *faults // nil without -chaos
 	ledger  *ledger
 	monitor *monitor
 	script  []step
 	out     io.Writer
 
-	begin     time.Time // of the plan; later than it was when the run stood still
+	begin     time.Time // origin of the plan's schedule; moves forward by the length of a pause
 	lastWrite time.Time // when the last write returned
-	detected  time.Time // when membership had noticed the partition
+	detected  time.Time // when all nodes had detected the partition
 }
 
-// step is something that happens in a run.
+// step is a scheduled fault or recovery.
 type step struct {
-	at float64 // the part of the run that is over by then
+	at float64 // when it is due, as a fraction of the run
 	do func(context.Context) error
 }
 
 func newDemo(f fleet, p plan, network *faults, out io.Writer) *demo {
 	l := newLedger()
-	s := &demo{fleet: f, plan: p, faults: network, ledger: l, out: out, monitor: newMonitor(f, l, network, newView(out))}
+	d := &demo{fleet: f, plan: p, faults: network, ledger: l, out: out, monitor: newMonitor(f, l, network, newView(out))}
 	victim := f[len(f)-1]
-	crash := func(ctx context.Context) error { return s.crash(ctx, victim) }
-	restart := func(ctx context.Context) error { return s.restart(ctx, victim) }
+	crash := func(ctx context.Context) error { return d.crash(ctx, victim) }
+	restart := func(ctx context.Context) error { return d.restart(ctx, victim) }
 	if network == nil {
-		s.script = []step{{1. / 2, crash}, {3. / 4, restart}}
-		return s
+		d.script = []step{{1. / 2, crash}, {3. / 4, restart}}
+		return d
 	}
 	side := sides(f)
 	loss := conditions{packets: packetLoss, connections: connectionLoss}
 	both := loss
 	both.side = side
-	s.script = []step{
-		{0.08, s.lossOn(loss)},
-		{0.20, s.partition(both)},
-		{0.20 + 1./3, s.heal(loss)},
+	d.script = []step{
+		{0.08, d.lossOn(loss)},
+		{0.20, d.partition(both)},
+		{0.20 + 1./3, d.heal(loss)},
 		{0.66, crash},
 		{0.80, restart},
-		{0.92, s.lossOff},
+		{0.92, d.lossOff},
 	}
-	return s
+	return d
 }
 
-// run does the run. An error says what went wrong or differs.
-func (s *demo) run(ctx context.Context) error {
-	if err := s.waitForMembers(ctx); err != nil {
+// run performs the demo. It returns an error if a step fails or the nodes do not converge.
+func (d *demo) run(ctx context.Context) error {
+	if err := d.waitForMembers(ctx); err != nil {
 		return err
 	}
-	s.begin = time.Now()
-	s.monitor.start(s.begin, fmt.Sprintf("%d nodes, %v", len(s.fleet), s.plan))
-	defer func() { s.monitor.close(time.Now()) }()
-	if err := s.write(ctx); err != nil {
+	d.begin = time.Now()
+	d.monitor.start(d.begin, fmt.Sprintf("%d nodes, %v", len(d.fleet), d.plan))
+	defer func() { d.monitor.close(time.Now()) }()
+	if err := d.write(ctx); err != nil {
 		return err
 	}
-	return s.waitForConvergence(ctx)
+	return d.waitForConvergence(ctx)
 }
 
 // waitForMembers waits until every node sees all others.
-func (s *demo) waitForMembers(ctx context.Context) error {
+func (d *demo) waitForMembers(ctx context.Context) error {
 	err := poll(ctx, convergeTimeout, func() bool {
-		for _, m := range s.fleet {
-			if m.node.Status().Peers != len(s.fleet)-1 {
+		for _, m := range d.fleet {
+			if m.node.Status().Peers != len(d.fleet)-1 {
 				return false
 			}
 		}
@@ -95,27 +95,27 @@ func (s *demo) waitForMembers(ctx context.Context) error {
 	return nil
 }
 
-// write does each write when it is due, and the steps of the script in between.
-func (s *demo) write(ctx context.Context) error {
-	for i := 0; i < s.plan.total; {
+// write performs each write and each step of the script when it is due.
+func (d *demo) write(ctx context.Context) error {
+	for i := 0; i < d.plan.total; {
 		now := time.Now()
-		s.monitor.tick(now)
-		for len(s.script) > 0 && s.plan.reached(s.script[0].at, i, now.Sub(s.begin)) {
-			if err := s.script[0].do(ctx); err != nil {
+		d.monitor.tick(now)
+		for len(d.script) > 0 && d.plan.reached(d.script[0].at, i, now.Sub(d.begin)) {
+			if err := d.script[0].do(ctx); err != nil {
 				return err
 			}
-			s.script = s.script[1:]
+			d.script = d.script[1:]
 		}
-		if s.plan.expired(now.Sub(s.begin)) {
+		if d.plan.expired(now.Sub(d.begin)) {
 			return nil
 		}
-		if wait := time.Until(s.begin.Add(time.Duration(i) * s.plan.interval)); wait > 0 {
+		if wait := time.Until(d.begin.Add(time.Duration(i) * d.plan.interval)); wait > 0 {
 			if err := sleep(ctx, min(wait, maxSleep)); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := s.set(ctx, i); err != nil {
+		if err := d.set(ctx, i); err != nil {
 			return err
 		}
 		i++
@@ -123,16 +123,16 @@ func (s *demo) write(ctx context.Context) error {
 	return nil
 }
 
-// set does the i-th write. A key has a node where it is written, and the next one
-// stands in for that while it does not run.
-func (s *demo) set(ctx context.Context, i int) error {
-	home, e := s.plan.entry(i)
-	m := s.fleet[home%len(s.fleet)]
+// set performs write i. Each key has a home node, for which the next running node substitutes while
+// it is down.
+func (d *demo) set(ctx context.Context, i int) error {
+	home, e := d.plan.entry(i)
+	m := d.fleet[home%len(d.fleet)]
 	for !m.up() {
 		home++
-		m = s.fleet[home%len(s.fleet)]
+		m = d.fleet[home%len(d.fleet)]
 	}
-	if before, ok := s.ledger.values[e.key]; ok && before.by != m {
+	if before, ok := d.ledger.values[e.key]; ok && before.by != m {
 		if err := sleep(ctx, time.Until(before.at.Add(minWriteGap))); err != nil {
 			return err
 		}
@@ -141,59 +141,59 @@ func (s *demo) set(ctx context.Context, i int) error {
 	if err := m.keys.Set(ctx, e.key, e.value); err != nil {
 		return fmt.Errorf("%s: write %q: %w", m.name, e.key, err)
 	}
-	s.lastWrite = time.Now()
+	d.lastWrite = time.Now()
 	status := m.node.Status()
-	s.ledger.add(e.key, w, clock.Dot{Replica: status.Self, Version: status.Vector.Version(status.Self)})
+	d.ledger.add(e.key, w, clock.Dot{Replica: status.Self, Version: status.Vector.Version(status.Self)})
 	return nil
 }
 
-// logEvent enters an event.
-func (s *demo) logEvent(format string, args ...any) {
-	s.monitor.addEvent(time.Now(), fmt.Sprintf(format, args...))
+func (d *demo) logEvent(format string, args ...any) {
+	d.monitor.addEvent(time.Now(), fmt.Sprintf(format, args...))
 }
 
-func (s *demo) crash(ctx context.Context, m *member) error {
-	if err := s.fleet.crash(ctx, m); err != nil {
+func (d *demo) crash(ctx context.Context, m *member) error {
+	if err := d.fleet.crash(ctx, m); err != nil {
 		return err
 	}
-	s.logEvent("%s crashes", m.name)
+	d.logEvent("%s crashes", m.name)
 	return nil
 }
 
-func (s *demo) restart(ctx context.Context, m *member) error {
-	if err := s.fleet.start(ctx, m); err != nil {
+func (d *demo) restart(ctx context.Context, m *member) error {
+	if err := d.fleet.start(ctx, m); err != nil {
 		return fmt.Errorf("%s: restart failed: %w", m.name, err)
 	}
-	s.logEvent("%s is back with no data", m.name)
-	s.monitor.expectWrites(time.Now(), "the restart of "+m.name)
+	d.logEvent("%s is back with no data", m.name)
+	d.monitor.expectWrites(time.Now(), "the restart of "+m.name)
 	return nil
 }
 
-// waitForConvergence waits until all nodes are equal, and says so or what differs.
-func (s *demo) waitForConvergence(ctx context.Context) error {
-	keys := len(s.ledger.keys)
+// waitForConvergence waits until all nodes hold the same data, and prints the result or the
+// differences.
+func (d *demo) waitForConvergence(ctx context.Context) error {
+	keys := len(d.ledger.keys)
 	err := poll(ctx, convergeTimeout, func() bool {
-		s.monitor.tick(time.Now())
-		return converged(s.fleet, keys)
+		d.monitor.tick(time.Now())
+		return converged(d.fleet, keys)
 	})
-	took := time.Since(s.lastWrite)
+	took := time.Since(d.lastWrite)
 	if err == nil {
 		// Membership may heal later than the data. Wait to report that, too; it is not part of the verdict.
 		_ = poll(ctx, convergeTimeout, func() bool {
-			s.monitor.tick(time.Now())
-			return len(s.monitor.goals) == 0
+			d.monitor.tick(time.Now())
+			return len(d.monitor.goals) == 0
 		})
 	}
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
-	s.monitor.close(time.Now())
-	if diffs := differences(s.fleet, s.ledger); len(diffs) > 0 || err != nil {
-		for _, d := range diffs {
-			fmt.Fprintln(s.out, d)
+	d.monitor.close(time.Now())
+	if diffs := differences(d.fleet, d.ledger); len(diffs) > 0 || err != nil {
+		for _, diff := range diffs {
+			fmt.Fprintln(d.out, diff)
 		}
 		return fmt.Errorf("not converged %v after the last write", took.Round(time.Millisecond))
 	}
-	fmt.Fprintf(s.out, "converged: %d nodes, %d keys, %d ms after the last write\n", len(s.fleet), keys, took.Milliseconds())
+	fmt.Fprintf(d.out, "converged: %d nodes, %d keys, %d ms after the last write\n", len(d.fleet), keys, took.Milliseconds())
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// The marks of a graph of staleness, and the largest value of each but the last:
-// a logarithmic scale.
+// marks are the bars of a staleness graph. markBounds has the upper bound of each bar but the last,
+// on a logarithmic scale.
 const marks = "▁▂▃▄▅▆▇█"
 
 var markBounds = []time.Duration{
@@ -15,10 +15,10 @@ var markBounds = []time.Duration{
 	time.Second, 3 * time.Second, 10 * time.Second,
 }
 
-// downMark stands for a second in which the node did not run.
+// downMark stands for a second in which the node was down.
 const downMark = '·'
 
-// mark returns the mark of a value.
+// mark returns the bar for a staleness.
 func mark(d time.Duration) rune {
 	if d == downSecond {
 		return downMark
@@ -30,7 +30,7 @@ func mark(d time.Duration) rune {
 	return []rune(marks)[i]
 }
 
-// spark draws the newest values, one mark each, the newest on the right.
+// spark draws a sparkline of the latest values, with the newest on the right.
 func spark(history []time.Duration, width int) string {
 	var s strings.Builder
 	for i := len(history) - width; i < len(history); i++ {
@@ -43,7 +43,6 @@ func spark(history []time.Duration, width int) string {
 	return s.String()
 }
 
-// sparkLegend says what the marks mean.
 func sparkLegend() string {
 	var s strings.Builder
 	for i, bound := range markBounds {

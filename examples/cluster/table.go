@@ -5,22 +5,22 @@ import (
 	"strconv"
 )
 
-// Widths of graphs, a column for each second.
+// The range of a graph's width, at one column per second.
 const (
 	minSpark = 12
 	maxSpark = 30
 )
 
-// keepEvents is how many events are shown though nodes do not fit.
+// keepEvents is the number of events that stay visible even if some nodes do not fit.
 const keepEvents = 3
 
 // column is a column of the table.
 type column struct {
 	title string
-	width int // with the space in front
-	drop  int // 0: always there; of the others the lowest goes first when it is tight
+	width int // including the padding on the left
+	drop  int // the order in which columns are dropped on a narrow screen; 0 means never
 	cell  func(*row) string
-	bad   func(*row) bool // what it shows is not as it should be; nil: never
+	bad   func(*row) bool // reports whether to highlight the cell; may be nil
 }
 
 // columns are all columns between the state and the graph.
@@ -45,7 +45,7 @@ var columns = []column{
 
 func formatInt(f float64) string { return strconv.FormatFloat(f, 'f', 0, 64) }
 
-// formatKB has a decimal where there is room for it.
+// formatKB formats kilobytes, with a decimal if there is room for it.
 func formatKB(f float64) string {
 	if f >= 999.95 {
 		return formatInt(f)
@@ -53,16 +53,16 @@ func formatKB(f float64) string {
 	return strconv.FormatFloat(f, 'f', 1, 64)
 }
 
-// table is the columns that fit a screen.
+// table is the layout for one screen width.
 type table struct {
 	columns []column
 	spark   int // width of the graph
 }
 
-// rowHeader is in front of all columns, and a space more behind them.
+// rowHeader is the header of the first two columns, which are always shown.
 const rowHeader = "node  state "
 
-// newTable leaves columns out until the graph fits, too.
+// newTable drops columns until the graph fits too.
 func newTable(cols int) table {
 	t := table{columns: columns}
 	for level := 1; ; level++ {
@@ -86,7 +86,6 @@ func newTable(cols int) table {
 	}
 }
 
-// header returns the line above all rows.
 func (t table) header() line {
 	s := rowHeader
 	for _, c := range t.columns {
@@ -120,9 +119,9 @@ func (t table) line(r *row) line {
 	return append(l, span{"  " + spark(r.history, t.spark), st})
 }
 
-// frame draws a board for a screen of a size. It never fills the last column, nor
-// the last row, where the cursor stays: so nothing wraps or scrolls away. What does
-// not fit is left out: older events first, then the legend, then nodes.
+// frame renders a board for a screen of the given size. It leaves the last column and the last row
+// empty, so that nothing wraps or scrolls. If space is short, it omits older events first, then the
+// legend, and then nodes.
 func frame(b *board, cols, rows int) []line {
 	cols, rows = max(cols-1, 1), max(rows-1, 1)
 	t := newTable(cols)

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-var update = flag.Bool("update", false, "write the golden frames anew")
+var update = flag.Bool("update", false, "rewrite the golden frames")
 
 func TestSpark(t *testing.T) {
 	ms := func(n ...int) (past []time.Duration) {
@@ -43,12 +43,12 @@ func TestSpark(t *testing.T) {
 func TestFormatSeconds(t *testing.T) {
 	for s, want := range map[float64]string{0: "0s", 0.00234: "2.3ms", 0.0987654: "98.8ms", 0.2345: "235ms", 3.14159: "3.14s", 59.96: "1m0s", 161.27: "2m41.3s"} {
 		if got := formatSeconds(s); got != want {
-			t.Errorf("seconds(%v) = %s, want %s", s, got, want)
+			t.Errorf("formatSeconds(%v) = %s, want %s", s, got, want)
 		}
 	}
 }
 
-// sampleBoard is a partition of four nodes, one of which is down.
+// sampleBoard returns a board of four nodes during a partition, one of which is down.
 func sampleBoard() *board {
 	past := func(seconds ...float64) (d []time.Duration) {
 		for _, s := range seconds {
@@ -87,7 +87,7 @@ func TestFrame(t *testing.T) {
 		colour     bool
 	}{
 		{"wide", 120, 40, false},
-		{"colour", 120, 40, true},
+		{"color", 120, 40, true},
 		{"default", 80, 24, false},
 		{"narrow", 40, 24, false},
 		{"low", 80, 9, false},
@@ -109,19 +109,18 @@ func TestFrame(t *testing.T) {
 	}
 }
 
-// TestFrameFits draws on all small screens: no line may reach the last column, nor
-// any the last row.
+// On screens of any size, a frame never reaches the last column or the last row.
 func TestFrameFits(t *testing.T) {
 	t.Parallel()
 	for cols := 1; cols < 140; cols++ {
 		for rows := 1; rows < 25; rows++ {
 			lines := frame(sampleBoard(), cols, rows)
 			if len(lines) > max(rows-1, 1) {
-				t.Fatalf("%d×%d: %d lines", cols, rows, len(lines))
+				t.Fatalf("%d×%d: %d lines, want the last row empty", cols, rows, len(lines))
 			}
 			for _, l := range lines {
 				if n := utf8.RuneCountInString(l.render(false)); n > max(cols-1, 1) {
-					t.Fatalf("%d×%d: %d columns: %q", cols, rows, n, l.render(false))
+					t.Fatalf("%d×%d: %d columns, want the last one empty: %q", cols, rows, n, l.render(false))
 				}
 			}
 		}

@@ -5,7 +5,7 @@ import "fmt"
 // maxDifferences is how many differing keys are printed per node.
 const maxDifferences = 5
 
-// nodeState returns what a node says of the space and whether it is clean.
+// nodeState returns a node's number of keys, its state hash, and whether it is clean.
 func nodeState(m *member) (keys int, hash [16]byte, clean bool) {
 	s := m.node.Status()
 	for _, sp := range s.Spaces {
@@ -16,8 +16,8 @@ func nodeState(m *member) (keys int, hash [16]byte, clean bool) {
 	return m.keys.Len(), hash, s.Clean
 }
 
-// converged reports whether all nodes run, are clean, and hold the same n keys by
-// their state hashes.
+// converged reports whether all nodes are clean, have n keys, and have the same state hash. All
+// nodes must be running.
 func converged(f fleet, n int) bool {
 	_, want, _ := nodeState(f[0])
 	for _, m := range f {
@@ -28,9 +28,8 @@ func converged(f fleet, n int) bool {
 	return true
 }
 
-// differences compares every node, key by key, with the last write of each key,
-// and its state hash with the first node's. It returns a line for each difference,
-// cut short.
+// differences compares each node's keys with the ledger, and its state hash with the first node's.
+// It returns one line per difference, but at most maxDifferences per node for keys.
 func differences(f fleet, l *ledger) []string {
 	var diffs []string
 	_, first, _ := nodeState(f[0])

@@ -9,114 +9,115 @@ import (
 )
 
 const (
-	// refreshInterval is how often a small fleet is looked at; larger ones less often.
+	// refreshInterval is how often the board of a small fleet is refreshed. It is longer for large
+	// ones.
 	refreshInterval = 20 * time.Millisecond
-	// maxHistory is how many seconds of a node's past are kept.
+	// maxHistory is the number of seconds in a node's history.
 	maxHistory = 60
-	// minRateInterval is the shortest time that says something of a rate.
+	// minRateInterval is the shortest interval over which a rate is meaningful.
 	minRateInterval = 100 * time.Millisecond
 )
 
-// monitor looks at all nodes and keeps a board of what it sees. One goroutine uses
-// it.
+// monitor samples all nodes, keeps the board up to date, and passes it to the view. It is not safe
+// for concurrent use.
 type monitor struct {
 	fleet  fleet
 	ledger *ledger
-	faults *faults // nil: none
+	faults *faults // nil without -chaos
 	view   view
 	board  board
 
 	begin                              time.Time
-	sampledAt                          time.Time // when rates were last taken
-	nextRefresh, nextSecond, nextFrame time.Time // what is due next
+	sampledAt                          time.Time // when the rates were last computed
+	nextRefresh, nextSecond, nextFrame time.Time
 	worst                              []time.Duration
 	goals                              []goal
 	closed                             bool
 }
 
-// goal is something that the nodes are to reach.
+// goal is a condition that the nodes should reach after an event.
 type goal struct {
-	result, cause string // what they have reached then, and what happened at at
+	result, cause string // descriptions of the condition and the event
 	at            time.Time
 	met           func() bool
 }
 
 func newMonitor(f fleet, l *ledger, network *faults, v view) *monitor {
-	w := &monitor{fleet: f, ledger: l, faults: network, view: v, worst: make([]time.Duration, len(f))}
+	mon := &monitor{fleet: f, ledger: l, faults: network, view: v, worst: make([]time.Duration, len(f))}
 	for _, m := range f {
-		w.board.rows = append(w.board.rows, row{name: m.name, p50: "-", p99: "-"})
+		mon.board.rows = append(mon.board.rows, row{name: m.name, p50: "-", p99: "-"})
 	}
-	return w
+	return mon
 }
 
-// start begins the run.
-func (w *monitor) start(now time.Time, title string) {
-	w.begin, w.sampledAt, w.board.title = now, now, title
-	w.nextRefresh, w.nextSecond, w.nextFrame = now, now.Add(time.Second), now.Add(w.view.interval())
-	w.tick(now)
-	w.view.begin(&w.board)
+// start sets the start time and shows the initial board.
+func (mon *monitor) start(now time.Time, title string) {
+	mon.begin, mon.sampledAt, mon.board.title = now, now, title
+	mon.nextRefresh, mon.nextSecond, mon.nextFrame = now, now.Add(time.Second), now.Add(mon.view.interval())
+	mon.tick(now)
+	mon.view.begin(&mon.board)
 }
 
-// tick does what is due: it looks at the nodes, closes a second, shows.
-func (w *monitor) tick(now time.Time) {
-	if !now.Before(w.nextRefresh) {
-		w.refresh(now)
-		w.nextRefresh = now.Add(refreshInterval * time.Duration(max(1, len(w.fleet)/10)))
+// tick does the periodic work that is due. The caller must call it frequently.
+func (mon *monitor) tick(now time.Time) {
+	if !now.Before(mon.nextRefresh) {
+		mon.refresh(now)
+		mon.nextRefresh = now.Add(refreshInterval * time.Duration(max(1, len(mon.fleet)/10)))
 	}
-	if !now.Before(w.nextSecond) {
-		w.endSecond(now)
-		w.nextSecond = nextDeadline(w.nextSecond, now, time.Second)
+	if !now.Before(mon.nextSecond) {
+		mon.endSecond(now)
+		mon.nextSecond = nextDeadline(mon.nextSecond, now, time.Second)
 	}
-	if !now.Before(w.nextFrame) {
-		w.view.show(&w.board)
-		w.nextFrame = nextDeadline(w.nextFrame, now, w.view.interval())
+	if !now.Before(mon.nextFrame) {
+		mon.view.show(&mon.board)
+		mon.nextFrame = nextDeadline(mon.nextFrame, now, mon.view.interval())
 	}
 }
 
-// nextDeadline returns the first of the times due, due+every, … that is after now.
+// nextDeadline returns the first time after now that is due plus a multiple of every.
 func nextDeadline(due, now time.Time, every time.Duration) time.Time {
 	return due.Add(now.Sub(due).Truncate(every) + every)
 }
 
-// refresh fills in what a look at the nodes shows.
-func (w *monitor) refresh(now time.Time) {
-	b := &w.board
-	b.at = now.Sub(w.begin)
+// refresh updates the board from each node's status, and reports the goals that were met.
+func (mon *monitor) refresh(now time.Time) {
+	b := &mon.board
+	b.at = now.Sub(mon.begin)
 	var sides map[string]string
-	if w.faults != nil {
-		c := w.faults.current.Load()
+	if mon.faults != nil {
+		c := mon.faults.current.Load()
 		sides, b.faults = c.side, c.String()
 	}
-	running := w.fleet.running()
-	for i, m := range w.fleet {
+	running := mon.fleet.running()
+	for i, m := range mon.fleet {
 		r := &b.rows[i]
 		if r.up = m.up(); !r.up {
-			r.state, w.worst[i] = "down", 0
+			r.state, mon.worst[i] = "down", 0
 			continue
 		}
 		status := m.node.Status()
-		missing, behind := w.ledger.lag(now, status.Vector)
-		w.worst[i] = max(w.worst[i], behind)
+		missing, behind := mon.ledger.lag(now, status.Vector)
+		mon.worst[i] = max(mon.worst[i], behind)
 		r.state, r.keys, r.missing, r.clean, r.seen = "up", m.keys.Len(), missing, status.Clean, status.Peers+1
 		r.running = running
 		if side, ok := sides[m.addr]; ok {
 			r.state = "side " + side
 		}
-		r.behind = w.worst[i]
+		r.behind = mon.worst[i]
 		if n := len(r.history); n > 0 {
 			r.behind = max(r.behind, r.history[n-1])
 		}
 	}
-	w.goals = slices.DeleteFunc(w.goals, func(g goal) bool {
+	mon.goals = slices.DeleteFunc(mon.goals, func(g goal) bool {
 		if !g.met() {
 			return false
 		}
-		w.addEvent(now, fmt.Sprintf("%s, %d ms after %s", g.result, now.Sub(g.at).Milliseconds(), g.cause))
+		mon.addEvent(now, fmt.Sprintf("%s, %d ms after %s", g.result, now.Sub(g.at).Milliseconds(), g.cause))
 		return true
 	})
 }
 
-// covers reports whether v knows all that heads does.
+// covers reports whether v includes every version in heads.
 func covers(v, heads clock.Vector) bool {
 	for r, version := range heads.All() {
 		if v.Version(r) < version {
@@ -126,19 +127,19 @@ func covers(v, heads clock.Vector) bool {
 	return true
 }
 
-// endSecond closes a second: rates, and one more value of each past.
-func (w *monitor) endSecond(now time.Time) {
-	elapsed := now.Sub(w.sampledAt)
+// endSecond updates each node's rates and appends to its history.
+func (mon *monitor) endSecond(now time.Time) {
+	elapsed := now.Sub(mon.sampledAt)
 	if elapsed < minRateInterval {
 		return
 	}
-	w.sampledAt = now
-	for i, m := range w.fleet {
-		r := &w.board.rows[i]
+	mon.sampledAt = now
+	for i, m := range mon.fleet {
+		r := &mon.board.rows[i]
 		behind := downSecond
 		if m.up() {
-			behind = w.worst[i]
-			r.behind, w.worst[i] = behind, 0
+			behind = mon.worst[i]
+			r.behind, mon.worst[i] = behind, 0
 			counted := takeSample(m)
 			r.setRates(m.lastSample, counted, elapsed)
 			m.lastSample = counted
@@ -149,7 +150,7 @@ func (w *monitor) endSecond(now time.Time) {
 	}
 }
 
-// setRates fills in what was counted from one sample to the next.
+// setRates computes the rates and quantiles between two samples.
 func (r *row) setRates(from, to sample, elapsed time.Duration) {
 	per := 1 / elapsed.Seconds()
 	r.in, r.out = (to.in-from.in)*per, (to.out-from.out)*per
@@ -158,28 +159,26 @@ func (r *row) setRates(from, to sample, elapsed time.Duration) {
 	r.p50, r.p99 = stale.quantile(0.5), stale.quantile(0.99)
 }
 
-// addEvent enters an event.
-func (w *monitor) addEvent(now time.Time, text string) {
-	b := &w.board
-	b.at = now.Sub(w.begin)
+func (mon *monitor) addEvent(now time.Time, text string) {
+	b := &mon.board
+	b.at = now.Sub(mon.begin)
 	if b.events = append(b.events, event{b.at, text}); len(b.events) > maxEvents {
 		b.events = slices.Delete(b.events, 0, 1)
 	}
-	w.nextRefresh = now // the rows may be different now
-	w.view.event(b)
+	mon.nextRefresh = now // the event may have changed the rows
+	mon.view.event(b)
 }
 
-// expect notes later how long it took from now, when something has happened, until
-// something else is so.
-func (w *monitor) expect(now time.Time, result, cause string, met func() bool) {
-	w.goals = append(w.goals, goal{result, cause, now, met})
+// expect adds a goal. Once met returns true, an event reports how long after the cause that was.
+func (mon *monitor) expect(now time.Time, result, cause string, met func() bool) {
+	mon.goals = append(mon.goals, goal{result, cause, now, met})
 }
 
-// expectWrites expects that all nodes that run know what is written by now.
-func (w *monitor) expectWrites(now time.Time, cause string) {
-	heads := w.ledger.heads()
-	w.expect(now, "all nodes have caught up", cause, func() bool {
-		for _, m := range w.fleet {
+// expectWrites adds the goal that all running nodes have the writes made so far.
+func (mon *monitor) expectWrites(now time.Time, cause string) {
+	heads := mon.ledger.heads()
+	mon.expect(now, "all nodes have caught up", cause, func() bool {
+		for _, m := range mon.fleet {
 			if m.up() && !covers(m.node.Status().Vector, heads) {
 				return false
 			}
@@ -188,13 +187,13 @@ func (w *monitor) expectWrites(now time.Time, cause string) {
 	})
 }
 
-// close shows the end of the run, once.
-func (w *monitor) close(now time.Time) {
-	if w.closed || w.begin.IsZero() {
+// close shows the final board. Only the first call has an effect.
+func (mon *monitor) close(now time.Time) {
+	if mon.closed || mon.begin.IsZero() {
 		return
 	}
-	w.closed = true
-	w.refresh(now)
-	w.endSecond(now)
-	w.view.show(&w.board)
+	mon.closed = true
+	mon.refresh(now)
+	mon.endSecond(now)
+	mon.view.show(&mon.board)
 }

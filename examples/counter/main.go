@@ -45,13 +45,13 @@ The API has no access control.
 `
 
 func main() {
-	// The first signal ends the server in order, a second one at once.
+	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is the whole command; it returns the exit status.
+// run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cfg, http, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -73,7 +73,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+// parseFlags parses the command line. It prints help to stdout and warnings to stderr.
 func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, http string, err error) {
 	fs := flag.NewFlagSet("counter", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)

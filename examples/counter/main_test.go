@@ -17,11 +17,11 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
-		// A probe under way when memberlist stops ends by its own time-out.
+		// A probe that is in flight when memberlist stops ends after its own timeout.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// process is a run of the command.
+// process is a run of the command in the test's process.
 type process struct {
 	gossip, http string
 	cancel       context.CancelFunc
@@ -29,7 +29,7 @@ type process struct {
 	stderr       bytes.Buffer
 }
 
-// startProcess runs a server and waits until it serves.
+// startProcess starts a server and waits until it serves.
 func startProcess(t *testing.T, name string, join ...string) *process {
 	t.Helper()
 	p := &process{status: make(chan int, 1)}
@@ -44,7 +44,7 @@ func startProcess(t *testing.T, name string, join ...string) *process {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if _, scan := fmt.Sscanf(line, "serving name="+name+" gossip=%s http=%s\n", &p.gossip, &p.http); err != nil || scan != nil {
 		cancel()
-		t.Fatalf("%q, %v, %v: %s", line, err, scan, &p.stderr)
+		t.Fatalf("first line = %q, %v, %v; want the addresses; stderr: %s", line, err, scan, &p.stderr)
 	}
 	t.Cleanup(func() { p.stop(t) })
 	return p
@@ -55,12 +55,12 @@ func (p *process) stop(t *testing.T) {
 		return
 	}
 	if status := <-p.status; status != 0 {
-		t.Errorf("exit status %d: %s", status, &p.stderr)
+		t.Errorf("exit status %d, want 0; stderr: %s", status, &p.stderr)
 	}
 	p.status = nil
 }
 
-// request makes a request and returns the answer.
+// request sends a request and returns the status and body of the response.
 func (p *process) request(t *testing.T, method, path string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+p.http+path, nil)
@@ -80,24 +80,24 @@ func (p *process) request(t *testing.T, method, path string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-// waitForList waits until a server lists all this.
+// waitForList waits until the server's list of pages is want.
 func (p *process) waitForList(t *testing.T, want string) {
 	t.Helper()
 	gossiptest.Eventually(t, "the list of visits", func() error {
 		if _, got := p.request(t, http.MethodGet, "/"); got != want {
-			return fmt.Errorf("it lists\n%s\nwant\n%s", got, want)
+			return fmt.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 		return nil
 	})
 }
 
-// Each server counts, all show one total, also after one has ended and begun again.
+// All servers show the same totals, even after one of them restarts.
 func TestSharedTotal(t *testing.T) {
 	a := startProcess(t, "a")
 	b := startProcess(t, "b", a.gossip)
 	for i, p := range []*process{a, b, a, b, b} {
 		if status, body := p.request(t, http.MethodGet, "/home?from=test"); status != http.StatusOK || !strings.HasPrefix(body, "/home: ") {
-			t.Fatalf("visit %d: %d %q", i, status, body)
+			t.Fatalf("visit %d = %d %q, want 200 and the count of /home", i, status, body)
 		}
 	}
 	b.request(t, http.MethodGet, "/a%20b")
@@ -113,7 +113,7 @@ func TestSharedTotal(t *testing.T) {
 	b.request(t, http.MethodGet, "/home")
 	a.waitForList(t, "1 /a%20b\n6 /home\n7 in total, servers: 2\n")
 	if status, body := a.request(t, http.MethodDelete, "/home"); status != http.StatusNoContent {
-		t.Errorf("DELETE: %d %q", status, body)
+		t.Errorf("DELETE = %d %q, want 204", status, body)
 	}
 	b.waitForList(t, "1 /a%20b\n0 /home\n1 in total, servers: 2\n")
 }
@@ -138,7 +138,7 @@ func TestFlags(t *testing.T) {
 	for _, tt := range []struct {
 		args   string
 		status int
-		says   string
+		output string
 	}{
 		{"-help", 0, "usage: counter"},
 		{"", 2, "-name"},
@@ -150,8 +150,8 @@ func TestFlags(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		status := run(t.Context(), strings.Fields(tt.args), &out, &out)
-		if status != tt.status || !strings.Contains(out.String(), tt.says) {
-			t.Errorf("%q: status %d, %q, want %d and %q", tt.args, status, &out, tt.status, tt.says)
+		if status != tt.status || !strings.Contains(out.String(), tt.output) {
+			t.Errorf("%q: status %d, %q, want %d and %q", tt.args, status, &out, tt.status, tt.output)
 		}
 	}
 }

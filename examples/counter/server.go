@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	startTimeout    = 10 * time.Second // one attempt to join
-	shutdownTimeout = 3 * time.Second  // requests under way, then handing over what was counted
-	writeTimeout    = 2 * time.Second  // a visitor waits for his turn to be counted
+	startTimeout    = 10 * time.Second // for one attempt to join
+	shutdownTimeout = 3 * time.Second  // for requests in flight and the handoff together
+	writeTimeout    = 2 * time.Second  // for a write that is throttled
 
-	maxPathLen = 1024   // bytes of a page's path
-	maxPages   = 10_000 // a page that exists nowhere takes memory everywhere
+	maxPathLen = 1024   // bytes
+	maxPages   = 10_000 // a visit to any path adds a page, which takes memory on every server
 )
 
 // server is a gossip node with an HTTP server in front of it.
@@ -51,7 +51,7 @@ func start(ctx context.Context, cfg gossip.Config, addr string) (*server, error)
 	mux.HandleFunc("GET /{$}", s.list)
 	mux.HandleFunc("GET /{page...}", s.visit)
 	mux.HandleFunc("DELETE /{page...}", s.reset)
-	mux.HandleFunc("GET /favicon.ico", http.NotFound) // browsers ask for it by themselves
+	mux.HandleFunc("GET /favicon.ico", http.NotFound) // browsers request it automatically
 	s.http = http.Server{Handler: noStore(http.NewCrossOriginProtection().Handler(mux)), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10}
 	return s, nil
 }
@@ -64,15 +64,15 @@ func noStore(next http.Handler) http.Handler {
 	})
 }
 
-// serve answers until ctx is done, then ends in order: visits under way are counted,
-// and handed over.
+// serve serves requests until ctx is done or the server fails. It lets requests in flight finish
+// before it leaves the cluster, so that the handoff includes their visits.
 func (s *server) serve(ctx context.Context) error {
 	failed := make(chan error, 1)
 	go func() { failed <- s.http.Serve(s.listener) }()
 	select {
 	case err := <-failed:
 		return cmp.Or(fmt.Errorf("http: %w", err), s.node.Close())
-	case <-s.node.Done(): // by itself: it turned out that its name is taken, say
+	case <-s.node.Done(): // the node stopped itself, for example because its name is taken
 		return cmp.Or(s.node.Err(), s.http.Close(), <-failed)
 	case <-ctx.Done():
 	}
@@ -80,7 +80,7 @@ func (s *server) serve(ctx context.Context) error {
 	defer cancel()
 	err := s.http.Shutdown(shutdown)
 	if err != nil {
-		_ = s.http.Close() // the error is known
+		_ = s.http.Close() // the error of Shutdown is reported instead
 	}
 	if served := <-failed; !errors.Is(served, http.ErrServerClosed) {
 		err = cmp.Or(err, served)
@@ -88,7 +88,7 @@ func (s *server) serve(ctx context.Context) error {
 	return cmp.Or(s.node.Leave(shutdown), err)
 }
 
-// visit counts a visit and says how many there were.
+// visit counts a visit and responds with the page's total.
 func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 	page := r.URL.Path
 	switch {
@@ -107,7 +107,7 @@ func (s *server) visit(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%s: %d visits\n", escape(page), s.hits.Value(page))
 }
 
-// reset starts a page again at 0.
+// reset sets a page's count to 0.
 func (s *server) reset(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), writeTimeout)
 	defer cancel()
@@ -116,7 +116,7 @@ func (s *server) reset(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// list lists all pages.
+// list responds with the count of every page, and the total.
 func (s *server) list(w http.ResponseWriter, _ *http.Request) {
 	var total int64
 	for page, n := range s.hits.All() {
@@ -126,7 +126,7 @@ func (s *server) list(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintf(w, "%d in total, servers: %d\n", total, s.node.Status().Peers+1)
 }
 
-// checkWrite reports whether a write went well, and answers if it did not.
+// checkWrite reports whether a write succeeded. If not, it responds with the error.
 func (s *server) checkWrite(w http.ResponseWriter, err error) bool {
 	switch {
 	case err == nil:
@@ -140,5 +140,5 @@ func (s *server) checkWrite(w http.ResponseWriter, err error) bool {
 	return false
 }
 
-// escape returns a page as it stands in a URL: on one line, whatever is in it.
+// escape percent-encodes a path, so that it prints as one line.
 func escape(page string) string { return (&url.URL{Path: page}).EscapedPath() }

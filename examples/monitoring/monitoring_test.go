@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The files ask for metrics that a node has.
+// Every metric in the dashboard and the alerts is one that a node exports.
 func TestMetricsExist(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewPedanticRegistry()
@@ -51,17 +51,17 @@ func TestMetricsExist(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		asked := regexp.MustCompile(`scuttlebutt_[a-z_]+`).FindAllString(string(b), -1)
-		for _, metric := range asked {
+		used := regexp.MustCompile(`scuttlebutt_[a-z_]+`).FindAllString(string(b), -1)
+		for _, metric := range used {
 			if !has[strings.TrimSuffix(metric, "_bucket")] {
 				t.Errorf("%s: there is no metric %s", name, metric)
 			}
 		}
-		if len(asked) < 10 {
-			t.Errorf("%s asks for %d metrics", name, len(asked))
+		if len(used) < 10 {
+			t.Errorf("%s uses %d metrics, want at least 10", name, len(used))
 		}
 		if strings.HasSuffix(name, ".json") && !json.Valid(b) {
-			t.Errorf("%s is no JSON", name)
+			t.Errorf("%s is not valid JSON", name)
 		}
 	}
 }

@@ -13,30 +13,30 @@ import (
 )
 
 const (
-	cluster = "presence" // its id
+	cluster = "presence" // Config.Cluster
 	space   = "services"
 
-	startTimeout = 10 * time.Second // one attempt to join
+	startTimeout = 10 * time.Second // for one attempt to join
 	leaveTimeout = 3 * time.Second
-	loadInterval = time.Second // how often a node says how busy it is
+	loadInterval = time.Second // between reports of a node's load
 )
 
-// service is what a node says of itself.
+// service is the entry that a node publishes about itself.
 type service struct {
 	Role  string
 	Load  int // percent
 	Since time.Time
 }
 
-// agent is a node, and what it knows of all services.
+// agent is a node and its replica of the list of services.
 type agent struct {
 	node         *gossip.Node
 	services     model.Presence[service]
-	reporter     sync.WaitGroup // says how busy it is
+	reporter     sync.WaitGroup // the goroutine that runs reportLoad
 	stopReporter context.CancelFunc
 }
 
-// startAgent starts a node that says of itself what it is, from then on.
+// startAgent starts a node that publishes its role and keeps its load up to date.
 func startAgent(ctx context.Context, cfg gossip.Config, role string) (*agent, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -58,7 +58,7 @@ func startAgent(ctx context.Context, cfg gossip.Config, role string) (*agent, er
 	return a, nil
 }
 
-// reportLoad says how busy the node is, for as long as it runs.
+// reportLoad publishes a new random load periodically, until ctx is done or the node stops.
 func (a *agent) reportLoad(ctx context.Context, me service) {
 	ticker := time.NewTicker(loadInterval)
 	defer ticker.Stop()
@@ -70,12 +70,12 @@ func (a *agent) reportLoad(ctx context.Context, me service) {
 			return
 		case <-ticker.C:
 			me.Load = min(max(me.Load+rand.IntN(21)-10, 0), 100)
-			_ = a.services.Set(ctx, me) // the node is closing, or says it a second later
+			_ = a.services.Set(ctx, me) // unless the node is closing, the next tick retries
 		}
 	}
 }
 
-// leave ends the node in order.
+// leave leaves the cluster gracefully.
 func (a *agent) leave() error {
 	a.stopReporter()
 	a.reporter.Wait()
@@ -84,14 +84,14 @@ func (a *agent) leave() error {
 	return a.node.Leave(ctx)
 }
 
-// crash ends the node without a word.
+// crash stops the node without notifying the cluster.
 func (a *agent) crash() error {
 	a.stopReporter()
 	a.reporter.Wait()
 	return a.node.Close()
 }
 
-// watch shows what the node sees until ctx is done or the node ends.
+// watch displays the node's list of services until ctx is done or the node stops.
 func (a *agent) watch(ctx context.Context, v view) {
 	b := newBoard(a.node.Status().Self.Node, time.Now())
 	var drawing sync.WaitGroup
@@ -106,7 +106,7 @@ func (a *agent) watch(ctx context.Context, v view) {
 	}
 }
 
-// runNode is one node of a cluster.
+// runNode runs a single node and displays its view.
 func runNode(ctx context.Context, o options, v view) error {
 	a, err := startAgent(ctx, o.config, o.role)
 	if err != nil {
@@ -114,7 +114,7 @@ func runNode(ctx context.Context, o options, v view) error {
 	}
 	v.begin(a.node.Status().Addr)
 	a.watch(ctx, v)
-	if ctx.Err() == nil { // by itself: it turned out that its name is taken, say
+	if ctx.Err() == nil { // the node stopped itself, for example because its name is taken
 		a.stopReporter()
 		a.reporter.Wait()
 		return cmp.Or(a.node.Err(), a.node.Close())

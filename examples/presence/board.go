@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	keepGone     = 15 * time.Second // how long who has gone is listed
+	keepGone     = 15 * time.Second // how long a departed service stays listed
 	keepEvents   = 5
-	maxNameWidth = 16 // columns of a name or a role
+	maxNameWidth = 16 // in columns, for a name or a role
 )
 
-// board is what a node sees, and saw not long ago.
+// board holds the services that a node sees, and recent events. It is safe for concurrent use.
 type board struct {
 	self  string
 	begin time.Time
@@ -32,11 +32,11 @@ type board struct {
 type row struct {
 	name string
 	service
-	gone time.Time // zero: it is there
+	gone time.Time // zero while the service is present
 }
 
 type event struct {
-	at   time.Duration // since the beginning
+	at   time.Duration // since the board was created
 	text string
 }
 
@@ -46,8 +46,8 @@ func newBoard(self string, now time.Time) *board {
 	return &board{self: self, begin: now, rows: map[string]row{}}
 }
 
-// apply notes a change, and returns an event if that is one to speak of: somebody
-// came, went, or took another role.
+// apply records a change. It returns an event if a service joined, left, restarted, or changed its
+// role, but not if only its load changed.
 func (b *board) apply(now time.Time, c model.PresenceChange[service]) (event, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -74,7 +74,8 @@ func (b *board) apply(now time.Time, c model.PresenceChange[service]) (event, bo
 	return e, true
 }
 
-// list returns all rows by role and name, and forgets who has gone long ago.
+// list drops services that left more than keepGone ago. It returns the other rows, sorted by role
+// and name, and the recent events.
 func (b *board) list(now time.Time) ([]row, []event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,11 +86,12 @@ func (b *board) list(now time.Time) ([]row, []event) {
 	return all, slices.Clone(b.events)
 }
 
-// frame draws the board, in so many lines at most and one column less than there are.
+// frame renders the board as at most the given number of lines. They leave the last column empty,
+// so that they never wrap.
 func (b *board) frame(now time.Time, cols, lines int) []string {
 	rows, events := b.list(now)
 	alive := 0
-	leastBusy := map[string]row{} // of each role the least busy
+	leastBusy := map[string]row{} // by role
 	var order []string
 	var table []string
 	for _, r := range rows {
@@ -130,7 +132,7 @@ func (b *board) frame(now time.Time, cols, lines int) []string {
 	return all
 }
 
-// sanitize makes what another node says of itself fit for a terminal.
+// sanitize makes text from another node safe to print on a terminal, and truncates it.
 func sanitize(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) && r < 0x300 { // one column wide

@@ -40,25 +40,25 @@ process, some of which leave, crash, and restart.
 
 `
 
-// maxNodes is how many nodes one process may reasonably run.
+// maxNodes is the largest value of -n.
 const maxNodes = 50
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
-	config   gossip.Config // without a name: a cluster in this process
+	config   gossip.Config // has no Name if a whole cluster runs in this process
 	role     string
 	nodes    int
-	duration time.Duration // 0: until interrupted
+	duration time.Duration // 0 means until interrupted
 }
 
 func main() {
-	// The first signal ends the node in order, a second one at once.
+	// The first signal starts a graceful shutdown, and a second one ends the process immediately.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	os.Exit(run(ctx, os.Args[1:], onTerminal(os.Stdout), os.Stderr))
 }
 
-// run is the whole command; it returns the exit status.
+// run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	o, err := parseFlags(args, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -84,7 +84,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags reads the command line; help goes to stdout, and warnings to stderr.
+// parseFlags parses the command line. It prints help to stdout and warnings to stderr.
 func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("presence", flag.ContinueOnError)

@@ -19,11 +19,11 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
-		// A probe under way when memberlist stops ends by its own time-out.
+		// A probe that is in flight when memberlist stops ends after its own timeout.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// process is a run of the command.
+// process is a run of the command in the test's process.
 type process struct {
 	lines  *bufio.Reader
 	cancel context.CancelFunc
@@ -46,26 +46,26 @@ func startProcess(t *testing.T, args ...string) *process {
 	return p
 }
 
-// stop ends the run, and reads what it still prints.
+// stop ends the run and discards its remaining output.
 func (p *process) stop(t *testing.T) {
 	if p.cancel(); p.status == nil {
 		return
 	}
 	go io.Copy(io.Discard, p.lines)
 	if status := <-p.status; status != 0 {
-		t.Errorf("exit status %d: %s", status, &p.stderr)
+		t.Errorf("exit status %d, want 0; stderr: %s", status, &p.stderr)
 	}
 	p.status = nil
 }
 
-// readUntil reads lines until one ends with this, and returns it.
+// readUntil returns the next line of output that contains what.
 func (p *process) readUntil(t *testing.T, what string) string {
 	t.Helper()
 	var all []string
 	for {
 		line, err := p.lines.ReadString('\n')
 		if all = append(all, line); err != nil {
-			t.Fatalf("%q does not come, but %q: %v: %s", what, all, err, &p.stderr)
+			t.Fatalf("want a line with %q, got %q, %v; stderr: %s", what, all, err, &p.stderr)
 		}
 		if strings.Contains(line, what) {
 			return strings.TrimSpace(line)
@@ -73,7 +73,7 @@ func (p *process) readUntil(t *testing.T, what string) string {
 	}
 }
 
-// Nodes see each other come, and go.
+// Nodes see each other join and leave.
 func TestTwoNodes(t *testing.T) {
 	a := startProcess(t, "-name", "a", "-role", "web", "-bind", "127.0.0.1:0")
 	addr := strings.TrimPrefix(a.readUntil(t, "gossip="), "gossip=")
@@ -85,7 +85,7 @@ func TestTwoNodes(t *testing.T) {
 	a.readUntil(t, "b (db) is gone")
 }
 
-// Without a name there is a cluster.
+// Without -name, the command runs a whole cluster.
 func TestCluster(t *testing.T) {
 	p := startProcess(t, "-n", "3", "-for", "1m")
 	joined := map[string]bool{}
@@ -94,7 +94,7 @@ func TestCluster(t *testing.T) {
 		joined[strings.Join(fields[1:], " ")] = true
 	}
 	if !joined["n1 joined as web"] || !joined["n2 joined as web"] || !joined["n3 joined as db"] {
-		t.Errorf("came: %v", joined)
+		t.Errorf("got events %v, want n1 and n2 as web, and n3 as db", joined)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestFlags(t *testing.T) {
 	for _, tt := range []struct {
 		args   string
 		status int
-		says   string
+		output string
 	}{
 		{"-help", 0, "usage: presence"},
 		{"a", 2, `"a"`},
@@ -116,8 +116,8 @@ func TestFlags(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		status := run(t.Context(), strings.Fields(tt.args), &out, &out)
-		if status != tt.status || !strings.Contains(out.String(), tt.says) {
-			t.Errorf("%q: status %d, %q, want %d and %q", tt.args, status, &out, tt.status, tt.says)
+		if status != tt.status || !strings.Contains(out.String(), tt.output) {
+			t.Errorf("%q: status %d, %q, want %d and %q", tt.args, status, &out, tt.status, tt.output)
 		}
 	}
 }
@@ -158,28 +158,28 @@ least busy:  db c?[2J  web a
    0.0s  c?[2J joined as db
    0.0s  b (web) is gone
 `
-	plainly := &screen{}
+	noColor := &screen{}
 	var got strings.Builder
 	for _, l := range b.frame(now, 80, 24) {
-		fmt.Fprintln(&got, plainly.render(l))
+		fmt.Fprintln(&got, noColor.render(l))
 	}
 	if got.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", got.String(), want)
 	}
 	for _, l := range b.frame(now.Add(time.Minute), 20, 4) {
 		if _, text := splitStyle(l); len(text) > 19 {
-			t.Errorf("%q does not fit", text)
+			t.Errorf("line %q has more than 19 columns", text)
 		}
 	}
 	if n := len(b.frame(now, 20, 4)); n != 4 {
 		t.Errorf("%d lines, want 4", n)
 	}
 	if rows, _ := b.list(now); len(rows) != 2 {
-		t.Errorf("%d rows, want that who has gone long ago is forgotten", len(rows))
+		t.Errorf("%d rows, want 2, without the service that left long ago", len(rows))
 	}
 }
 
-// fakeTerminal is a terminal of one size, whose output ends up in a channel.
+// fakeTerminal is a terminal of a fixed size that sends each write to a channel.
 type fakeTerminal struct{ frames chan string }
 
 func (w fakeTerminal) size() (int, int, error) { return 60, 10, nil }
@@ -210,7 +210,7 @@ func TestScreen(t *testing.T) {
 		}
 	}
 	if !strings.Contains(first, "1 services, as seen by a") || strings.HasPrefix(first, "\r") {
-		t.Errorf("first frame %q", first)
+		t.Errorf("first frame %q, want the title and no cursor movement", first)
 	}
 	if n := strings.Count(first, "\n"); !strings.HasPrefix(second, fmt.Sprintf("\r\x1b[%dA", n)) {
 		t.Errorf("second frame %q, want it to begin %d lines up", second, n)

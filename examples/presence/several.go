@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	churnInterval = 4 * time.Second // how often a node goes, or one comes back
-	maxDown       = 2               // nodes that are away at a time
+	churnInterval = 4 * time.Second // between one node stopping or restarting and the next
+	maxDown       = 2               // nodes that are down at a time
 )
 
-// roles are those of the nodes of a cluster in one process, over and over.
+// roles are assigned to the nodes of a fleet in rotation.
 var roles = []string{"web", "web", "db", "cache"}
 
-// fleet is a cluster in one process. The first node stays.
+// fleet is a cluster in one process. Its first node never stops.
 type fleet struct {
-	agents []*agent // nil: it is away
+	agents []*agent // nil while a node is down
 	addrs  []string
 }
 
-// runCluster starts nodes and shows what the first one sees.
+// runCluster runs a fleet and displays the view of its first node.
 func runCluster(ctx context.Context, o options, v view) error {
 	f := &fleet{agents: make([]*agent, o.nodes), addrs: make([]string, o.nodes)}
 	for i := range f.agents {
@@ -45,7 +45,7 @@ func runCluster(ctx context.Context, o options, v view) error {
 	return errors.Join(<-failed, f.close())
 }
 
-// start starts a node, for the first time or again.
+// start starts or restarts node i.
 func (f *fleet) start(ctx context.Context, i int) error {
 	cfg := gossip.Config{Name: fmt.Sprintf("n%d", i+1), Cluster: cluster, Bind: "127.0.0.1:0"}
 	if i > 0 {
@@ -59,8 +59,8 @@ func (f *fleet) start(ctx context.Context, i int) error {
 	return nil
 }
 
-// churn lets nodes leave, crash and come back until ctx is done. If one cannot, it
-// says so and ends everything.
+// churn makes random nodes leave, crash, and restart until ctx is done. If that fails, it calls end
+// and returns the error.
 func (f *fleet) churn(ctx context.Context, end context.CancelFunc) error {
 	var down []int
 	for {

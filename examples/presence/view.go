@@ -12,14 +12,14 @@ import (
 	"golang.org/x/term"
 )
 
-// view shows what goes on.
+// view displays a board and its events.
 type view interface {
-	begin(addr string)                  // the node runs
-	event(e event)                      // somebody came or went
-	draw(ctx context.Context, b *board) // until ctx is done
+	begin(addr string)                  // called once the node is running
+	event(e event)                      // called when a service joins or leaves
+	draw(ctx context.Context, b *board) // runs until ctx is done
 }
 
-// terminal is a writer that shows what is written on a screen.
+// terminal is a writer that draws on a screen.
 type terminal interface {
 	io.Writer
 	size() (cols, rows int, err error)
@@ -38,7 +38,7 @@ func onTerminal(f *os.File) io.Writer {
 	return tty{f}
 }
 
-// newView returns what shows things on w.
+// newView returns a view that suits w.
 func newView(w io.Writer) view {
 	if t, ok := w.(terminal); ok {
 		return &screen{t: t, color: os.Getenv("NO_COLOR") == ""}
@@ -53,7 +53,7 @@ func (p plainView) begin(addr string)            { fmt.Fprintf(p.w, "gossip=%s\n
 func (p plainView) event(e event)                { fmt.Fprintln(p.w, e) }
 func (p plainView) draw(context.Context, *board) {}
 
-// A line may begin with how it looks.
+// The ANSI styles. A line may begin with bold or faint.
 const (
 	bold  = "\x1b[1m"
 	faint = "\x1b[2m"
@@ -62,8 +62,8 @@ const (
 
 const frameInterval = 250 * time.Millisecond
 
-// screen draws a board over and over in the same place. The cursor stays below it, so
-// however the program ends there is nothing to restore.
+// screen redraws a board in place. The cursor stays below it, so there is nothing to restore when
+// the program ends.
 type screen struct {
 	t     terminal
 	color bool
@@ -81,11 +81,11 @@ func (s *screen) draw(ctx context.Context, b *board) {
 		if err != nil || cols <= 0 || rows <= 0 {
 			cols, rows = 80, 24
 		}
-		var out bytes.Buffer // one write for each frame: it does not flicker
+		var out bytes.Buffer // a single write per frame avoids flicker
 		switch size := [2]int{cols, rows}; {
 		case drawn == 0:
 			lastSize = size
-		case lastSize != size: // terminals differ in what they do with the old lines
+		case lastSize != size: // terminals differ in how they reflow old lines after a resize
 			out.WriteString("\x1b[H\x1b[2J")
 			lastSize = size
 		default:
@@ -96,7 +96,7 @@ func (s *screen) draw(ctx context.Context, b *board) {
 			out.WriteString(s.render(l) + "\x1b[K\n")
 		}
 		out.WriteString("\x1b[J")
-		_, _ = s.t.Write(out.Bytes()) // who closed the terminal has seen enough
+		_, _ = s.t.Write(out.Bytes()) // fails only if the terminal is closed
 		drawn = len(lines)
 		select {
 		case <-ctx.Done():
@@ -106,7 +106,7 @@ func (s *screen) draw(ctx context.Context, b *board) {
 	}
 }
 
-// render returns a line as the terminal wants it.
+// render completes the style of a line, or removes it if color is off.
 func (s *screen) render(line string) string {
 	style, text := splitStyle(line)
 	if style == "" || !s.color {
@@ -115,7 +115,7 @@ func (s *screen) render(line string) string {
 	return style + strings.TrimRight(text, " ") + reset
 }
 
-// splitStyle returns how a line looks, and its text.
+// splitStyle splits a line into its style and its text.
 func splitStyle(line string) (style, text string) {
 	for _, l := range []string{bold, faint} {
 		if t, ok := strings.CutPrefix(line, l); ok {
@@ -125,7 +125,7 @@ func splitStyle(line string) (style, text string) {
 	return "", line
 }
 
-// crop returns what fits into a number of columns.
+// crop truncates a line to cols columns.
 func crop(line string, cols int) string {
 	style, text := splitStyle(line)
 	if r := []rune(text); len(r) > cols {
