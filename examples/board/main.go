@@ -1,5 +1,5 @@
-// Command board serves a shared list to web browsers from three nodes. Any number of people can edit
-// the list at once, online or offline. Each page keeps its own replica using the npm module
+// Command board serves a shared list to web browsers from three nodes. Any number of people can
+// edit the list at once, online or offline. Each page keeps its own replica using the npm module
 // scuttlebutt, from which this library descends.
 //
 //	npm ci --prefix examples/board/page    # install the module and build the page
@@ -32,6 +32,8 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 )
 
 const help = `board serves a shared list to web browsers from three nodes.
@@ -81,8 +83,8 @@ func parseFlags(args []string, stdout, stderr io.Writer) (addrs []string, page s
 	case fs.NArg() > 0:
 		return nil, "", fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	}
-	warnAboutFlags(fs, args, stderr)
-	if addrs = splitList(list); len(addrs) == 0 {
+	cmdline.Warn(fs, args, stderr)
+	if addrs = cmdline.SplitList(list); len(addrs) == 0 {
 		return nil, "", errors.New("-http: needs at least one address")
 	}
 	for _, a := range addrs {

@@ -31,6 +31,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 )
 
 // maxNodes is the largest value of -n.
@@ -118,7 +120,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	fs.IntVar(&o.nodes, "n", 5, "number of `nodes`")
 	fs.StringVar(&o.input, "input", "", "`file` whose lines are written (default: the nearest go.sum in this directory or a parent)")
 	fs.Func("for", "`duration` for which to keep writing, such as 30s or 2d (default 10s, or 20s with -chaos)", func(text string) (err error) {
-		o.duration, err = parseDuration(text)
+		o.duration, err = cmdline.ParseDuration(text)
 		return err
 	})
 	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second; the input is written once, or repeatedly with new values if -for or -chaos is set")
@@ -143,7 +145,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	case o.rate != 0 && !(o.rate >= 0.01 && o.rate <= 1e6):
 		return o, fmt.Errorf("-rate: %v, want 0.01 to 1,000,000 writes per second", o.rate)
 	}
-	warnAboutFlags(fs, args, stderr)
+	cmdline.Warn(fs, args, stderr)
 	o.cycle = o.rate > 0 && (set["for"] || o.chaos)
 	if o.duration == 0 {
 		o.duration = defaultDuration

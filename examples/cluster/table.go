@@ -3,6 +3,9 @@ package main
 import (
 	"fmt"
 	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
 )
 
 // The range of a graph's width, at one column per second.
@@ -162,4 +165,104 @@ func frame(b *board, cols, rows int) []line {
 		all[i] = l.crop(cols)
 	}
 	return all
+}
+
+// style is an ANSI code for a color or weight of text.
+type style string
+
+const (
+	normal style = ""
+	bold   style = "1"
+	faint  style = "2"
+	red    style = "31"
+	yellow style = "33"
+	cyan   style = "36"
+)
+
+// span is a piece of text in one style.
+type span struct {
+	text  string
+	style style
+}
+
+// line is one row of a screen. All characters in it are one column wide.
+type line []span
+
+// text returns a line in one style.
+func text(s string, st style) line { return line{{s, st}} }
+
+// crop truncates the line to cols columns.
+func (l line) crop(cols int) line {
+	var out line
+	for _, s := range l {
+		n := utf8.RuneCountInString(s.text)
+		if n > cols {
+			s.text = string([]rune(s.text)[:cols])
+			return append(out, s)
+		}
+		out = append(out, s)
+		cols -= n
+	}
+	return out
+}
+
+// render returns the text of the line, with ANSI escapes if color is true.
+func (l line) render(color bool) string {
+	var b strings.Builder
+	for _, s := range l {
+		if s.style == normal || !color {
+			b.WriteString(s.text)
+			continue
+		}
+		b.WriteString("\x1b[" + string(s.style) + "m" + s.text + "\x1b[0m")
+	}
+	return strings.TrimRight(b.String(), " ")
+}
+
+// marks are the bars of a staleness graph. markBounds has the upper bound of each bar but the last,
+// on a logarithmic scale.
+const marks = "▁▂▃▄▅▆▇█"
+
+var markBounds = []time.Duration{
+	10 * time.Millisecond, 30 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond,
+	time.Second, 3 * time.Second, 10 * time.Second,
+}
+
+// downMark stands for a second in which the node was down.
+const downMark = '·'
+
+// mark returns the bar for a staleness.
+func mark(d time.Duration) rune {
+	if d == downSecond {
+		return downMark
+	}
+	i := 0
+	for i < len(markBounds) && d > markBounds[i] {
+		i++
+	}
+	return []rune(marks)[i]
+}
+
+// spark draws a sparkline of the latest values, with the newest on the right.
+func spark(history []time.Duration, width int) string {
+	var s strings.Builder
+	for i := len(history) - width; i < len(history); i++ {
+		if i < 0 {
+			s.WriteByte(' ')
+			continue
+		}
+		s.WriteRune(mark(history[i]))
+	}
+	return s.String()
+}
+
+func sparkLegend() string {
+	var s strings.Builder
+	for i, bound := range markBounds {
+		s.WriteRune([]rune(marks)[i])
+		s.WriteString(" ≤" + bound.String() + "  ")
+	}
+	last, _ := utf8.DecodeLastRuneInString(marks)
+	s.WriteString(string(last) + " more  " + string(downMark) + " down")
+	return s.String()
 }

@@ -29,6 +29,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -80,7 +81,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, htt
 	fs.StringVar(&cfg.Name, "name", "", "stable server `name`, unique in the cluster (required)")
 	fs.StringVar(&cfg.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.Func("join", "comma-separated gossip `addresses` of servers to join; may be repeated", func(list string) error {
-		cfg.Join = append(cfg.Join, splitList(list)...)
+		cfg.Join = append(cfg.Join, cmdline.SplitList(list)...)
 		return nil
 	})
 	fs.StringVar(&http, "http", "127.0.0.1:8080", "`host:port` to listen on for HTTP; port 0 picks a free port")
@@ -98,6 +99,6 @@ func parseFlags(args []string, stdout, stderr io.Writer) (cfg gossip.Config, htt
 		return cfg, http, errors.New("-name is required")
 	}
 	cfg.Cluster = "counter"
-	warnAboutFlags(fs, args, stderr)
+	cmdline.Warn(fs, args, stderr, "join")
 	return cfg, http, cfg.Validate()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -156,7 +157,8 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// A web page of another origin can count a visit, as an embedded image does, but cannot reset a count.
+// A web page of another origin can count a visit, as an embedded image does, but cannot reset a
+// count.
 func TestCrossOriginReset(t *testing.T) {
 	a := startProcess(t, "a")
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -174,5 +176,16 @@ func TestCrossOriginReset(t *testing.T) {
 		if cache := resp.Header.Get("Cache-Control"); resp.StatusCode != want || cache != "no-store" {
 			t.Errorf("%s = %d, Cache-Control %q; want %d and no-store", method, resp.StatusCode, cache, want)
 		}
+	}
+}
+
+func TestFlagWarnings(t *testing.T) {
+	var stderr bytes.Buffer
+	cfg, _, err := parseFlags([]string{"-join", "", "-join", "a:1, b:2,", "-join", "c:3 d", "-name", "x", "-name", "y"}, io.Discard, &stderr)
+	if want := []string{"a:1", "b:2", "c:3", "d"}; err != nil || !slices.Equal(cfg.Join, want) || cfg.Name != "y" {
+		t.Errorf("got seeds %q, name %q, %v; want %q and y", cfg.Join, cfg.Name, err, want)
+	}
+	if want := "counter: warning: -join has an empty value\ncounter: warning: -name is given more than once; only the last value is used\n"; stderr.String() != want {
+		t.Errorf("warnings = %q, want %q", &stderr, want)
 	}
 }

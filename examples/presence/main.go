@@ -5,8 +5,8 @@
 //	go run ./examples/presence -name a -role web
 //	go run ./examples/presence -name b -role db -bind 127.0.0.1:7947 -join 127.0.0.1:7946
 //
-// Each node publishes its own entry, and no other node can change it. A node that fails is marked as
-// gone as soon as the others detect the failure, and is listed again when it returns. The load
+// Each node publishes its own entry, and no other node can change it. A node that fails is marked
+// as gone as soon as the others detect the failure, and is listed again when it returns. The load
 // figures are random.
 //
 // Without -name, presence starts -n nodes and shows the first node's view while the others leave,
@@ -28,6 +28,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/internal/cmdline"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
@@ -93,12 +94,12 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.role, "role", "web", "the `role` that this node announces; any word")
 	fs.StringVar(&o.config.Bind, "bind", "127.0.0.1:7946", "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.Func("join", "comma-separated gossip `addresses` of nodes to join; may be repeated", func(list string) error {
-		o.config.Join = append(o.config.Join, splitList(list)...)
+		o.config.Join = append(o.config.Join, cmdline.SplitList(list)...)
 		return nil
 	})
 	fs.IntVar(&o.nodes, "n", 6, "number of `nodes` to start when -name is not set")
 	fs.Func("for", "`duration` of the run, such as 30s or 2d (default: until interrupted)", func(text string) (err error) {
-		o.duration, err = parseDuration(text)
+		o.duration, err = cmdline.ParseDuration(text)
 		return err
 	})
 	err := fs.Parse(args)
@@ -124,7 +125,7 @@ func parseFlags(args []string, stdout, stderr io.Writer) (options, error) {
 	case o.nodes < 2 || o.nodes > maxNodes:
 		return o, fmt.Errorf("-n: %d nodes, want 2 to %d", o.nodes, maxNodes)
 	}
-	warnAboutFlags(fs, args, stderr)
+	cmdline.Warn(fs, args, stderr, "join")
 	if o.config.Name == "" {
 		return o, nil
 	}

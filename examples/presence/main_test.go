@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -214,5 +215,16 @@ func TestScreen(t *testing.T) {
 	}
 	if n := strings.Count(first, "\n"); !strings.HasPrefix(second, fmt.Sprintf("\r\x1b[%dA", n)) {
 		t.Errorf("second frame %q, want it to begin %d lines up", second, n)
+	}
+}
+
+func TestFlagWarnings(t *testing.T) {
+	var stderr bytes.Buffer
+	o, err := parseFlags([]string{"-join", "", "-join", "a:1, b:2,", "-join", "c:3 d", "-name", "x", "-name", "y", "-for", "1d12h"}, io.Discard, &stderr)
+	if want := []string{"a:1", "b:2", "c:3", "d"}; err != nil || !slices.Equal(o.config.Join, want) || o.duration != 36*time.Hour {
+		t.Errorf("got seeds %q, duration %v, %v; want %q and 36h", o.config.Join, o.duration, err, want)
+	}
+	if want := "presence: warning: -join has an empty value\npresence: warning: -name is given more than once; only the last value is used\n"; stderr.String() != want {
+		t.Errorf("warnings = %q, want %q", &stderr, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -122,5 +123,20 @@ func TestCacheControl(t *testing.T) {
 		if got := resp.Header.Get("Cache-Control"); got != "no-cache" {
 			t.Errorf("GET %s: Cache-Control = %q, want no-cache", path, got)
 		}
+	}
+}
+
+func TestFlagWarnings(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "bundle.js"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var stderr bytes.Buffer
+	addrs, _, err := parseFlags([]string{"-page", "other", "-page", dir, "-http", "127.0.0.1:1, 127.0.0.1:2 [::1]:3,"}, io.Discard, &stderr)
+	if want := []string{"127.0.0.1:1", "127.0.0.1:2", "[::1]:3"}; err != nil || !slices.Equal(addrs, want) {
+		t.Errorf("got %q, %v; want %q", addrs, err, want)
+	}
+	if want := "board: warning: -page is given more than once; only the last value is used\n"; stderr.String() != want {
+		t.Errorf("warnings = %q, want %q", &stderr, want)
 	}
 }

@@ -1,0 +1,62 @@
+// Package cmdline has the command-line helpers that the small example programs share.
+package cmdline
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Warn prints a warning for each flag in args that is empty or, unless it is repeatable, overrides
+// an earlier value. fs must already have parsed args without an error.
+func Warn(fs *flag.FlagSet, args []string, stderr io.Writer, repeatable ...string) {
+	again := flag.NewFlagSet("", flag.ContinueOnError)
+	fs.VisitAll(func(f *flag.Flag) {
+		seen := false
+		check := func(value string) error {
+			if seen && !slices.Contains(repeatable, f.Name) {
+				fmt.Fprintf(stderr, "%s: warning: -%s is given more than once; only the last value is used\n", fs.Name(), f.Name)
+			}
+			if seen = true; strings.TrimSpace(value) == "" {
+				fmt.Fprintf(stderr, "%s: warning: -%s has an empty value\n", fs.Name(), f.Name)
+			}
+			return nil
+		}
+		if _, ok := f.Value.(interface{ IsBoolFlag() bool }); ok {
+			again.BoolFunc(f.Name, "", check)
+		} else {
+			again.Func(f.Name, "", check)
+		}
+	})
+	_ = again.Parse(args) // cannot fail, because fs accepted args
+}
+
+// ParseDuration is time.ParseDuration with the additional unit d, which is 24 hours.
+func ParseDuration(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(regexp.MustCompile(`[0-9.]+d`).ReplaceAllStringFunc(text, func(days string) string {
+		n, err := strconv.ParseFloat(strings.TrimSuffix(days, "d"), 64)
+		if err != nil {
+			return days // time.ParseDuration rejects it
+		}
+		return strconv.FormatFloat(24*n, 'f', -1, 64) + "h"
+	}))
+	if err != nil {
+		return 0, errors.New("want a duration with a unit, such as 30s, 10m, 12h, or 7d")
+	}
+	return d, nil
+}
+
+// SplitList splits text at commas and white space, and ignores them at either end. Two commas in a
+// row yield an empty item for the caller to reject.
+func SplitList(text string) []string {
+	if text = strings.Trim(text, ", \t\r\n"); text == "" {
+		return nil
+	}
+	return regexp.MustCompile(`\s*,\s*|\s+`).Split(text, -1)
+}
