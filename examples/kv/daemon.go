@@ -3,32 +3,36 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
+	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/access"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyring"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/server"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// shutdownTimeout is the time that requests in flight get to finish when the daemon shuts down.
-const shutdownTimeout = 2 * time.Second
-
-// space is the name of the gossip space that holds the keys.
-const space = "kv"
 
 // daemon is a gossip node with an HTTP server in front of it.
 type daemon struct {
 	node        *gossip.Node
 	listener    net.Listener
-	server      *http.Server
+	server      *server.Server
 	log         *slog.Logger
 	keyReloader *keyReloader // nil without -key-file
 
@@ -43,23 +47,23 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 	var reloader *keyReloader
 	if o.keyFile != "" {
 		var err error
-		if o.keys, err = readSecrets(o.keyFile, log); err != nil {
+		if o.keys, err = keyring.ReadFile(o.keyFile, log); err != nil {
 			return nil, fmt.Errorf("-key-file: %w", err)
 		}
 		reloader = &keyReloader{name: o.keyFile, log: log}
 		reload["key-file"] = reloader.reload
 	}
 	warnIfExposed(o, log)
-	gossipTLS, httpTLS, err := o.tls.protect(reload, log)
+	gossipTLS, httpTLS, err := loadTLS(o.tls, reload, log)
 	if err != nil {
 		return nil, err
 	}
-	policy, err := openAccess(o.access, clientCAs(gossipTLS), log)
+	policy, err := access.Open(o.access, clientCAs(gossipTLS), log)
 	if err != nil {
 		return nil, err
 	}
 	if policy != nil {
-		reload["access"] = policy.reload
+		reload["access"] = policy.Reload
 	}
 	listener, err := net.Listen("tcp", o.http)
 	if err != nil {
@@ -104,56 +108,25 @@ func start(ctx context.Context, o options, logs io.Writer) (*daemon, error) {
 		return nil, err
 	}
 	keys := new(model.Map[[]byte])
-	if err := node.AttachWith(space, keys, gossip.SpaceConfig{MaxKeys: o.maxKeys, MaxBytes: o.maxBytes}); err != nil {
+	if err := node.AttachWith(api.Space, keys, gossip.SpaceConfig{MaxKeys: o.maxKeys, MaxBytes: o.maxBytes}); err != nil {
 		listener.Close()
 		return nil, cmp.Or(err, node.Close())
 	}
-	files := maxOpenFiles()
-	limits := connLimitsFor(files)
-	if limits.served < maxConns {
-		log.Info("the limit on open files restricts client connections", "files", files, "connections", limits.served)
-	}
-	api := newHandler(node, keys, registry, log, o.heartbeat)
-	d := &daemon{
-		node:         node,
-		listener:     &limitListener{Listener: listener, limits: limits},
-		log:          log,
-		keyReloader:  reloader,
-		leaveTimeout: o.leaveTimeout,
-		server: &http.Server{
-			Handler:           drainBodies(guardBrowsers(o.hosts, limitConns(policy.guard(api)))),
-			TLSConfig:         httpTLS,
-			ConnContext:       connContext,
-			ReadHeaderTimeout: headerTimeout,
-			ReadTimeout:       requestTimeout,
-			WriteTimeout:      responseTimeout,
-			IdleTimeout:       idleTimeout,
-			MaxHeaderBytes:    maxHeaderBytes,
-			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-		},
-	}
-	d.server.RegisterOnShutdown(api.beginShutdown) // open watches would block Shutdown
+	srv := server.New(server.Config{
+		Node: node, Keys: keys, Metrics: registry, Log: log, Heartbeat: o.heartbeat,
+		Hosts: o.hosts, Access: policy, TLS: httpTLS,
+	})
 	for _, warning := range o.warnings {
 		log.Warn(warning)
 	}
-	return d, nil
+	return &daemon{node: node, listener: listener, server: srv, log: log, keyReloader: reloader, leaveTimeout: o.leaveTimeout}, nil
 }
-
-func (d *daemon) gossipAddr() string { return d.node.Status().Addr }
-
-func (d *daemon) httpAddr() string { return d.listener.Addr().String() }
 
 // serve serves requests until ctx is done or the daemon fails. It stops the server before it leaves
 // the cluster, so that the handoff includes the writes of requests in flight.
 func (d *daemon) serve(ctx context.Context) error {
 	failed := make(chan error, 1)
-	go func() {
-		if d.server.TLSConfig != nil {
-			failed <- d.server.ServeTLS(d.listener, "", "")
-			return
-		}
-		failed <- d.server.Serve(d.listener)
-	}()
+	go func() { failed <- d.server.Serve(d.listener) }()
 	select {
 	case err := <-failed:
 		return errors.Join(fmt.Errorf("http: %w", err), d.leave())
@@ -162,12 +135,8 @@ func (d *daemon) serve(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	d.log.Info("leaving", "name", d.node.Status().Self.Node)
-
-	drain, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
-	defer cancel()
-	if err := d.server.Shutdown(drain); err != nil {
+	if err := d.server.Shutdown(); err != nil {
 		d.log.Warn("shutdown timed out; in-flight requests were cut off", "err", err)
-		_ = d.server.Close()
 	}
 	if err := <-failed; !errors.Is(err, http.ErrServerClosed) {
 		d.log.Warn("HTTP server stopped unexpectedly", "err", err)
@@ -196,4 +165,131 @@ func (d *daemon) leave() error {
 // node that had already stopped by itself, and so could not attempt a handoff.
 func mayLoseKeys(err error) bool {
 	return errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, gossip.ErrNotDurable) || errors.Is(err, gossip.ErrClosed)
+}
+
+// restore initializes cfg.Dir from the named backup file.
+func restore(ctx context.Context, cfg gossip.Config, name string) error {
+	from, err := os.Open(name)
+	if err != nil {
+		return fmt.Errorf("-restore: %w", err)
+	}
+	defer from.Close()
+	err = gossip.Restore(ctx, cfg, from)
+	if errors.Is(err, gossip.ErrExists) {
+		return fmt.Errorf("-restore: %s already contains data: omit -restore to keep using it, or set -data to an empty directory", cfg.Dir)
+	}
+	if err != nil {
+		return fmt.Errorf("-restore: %w", err)
+	}
+	return nil
+}
+
+// loadTLS returns the TLS configurations for gossip and HTTP. Each is nil if it does not use TLS.
+// If the node will not reload the files itself, they are added to reload.
+func loadTLS(f flagutil.TLSFiles, reload map[string]func() error, log *slog.Logger) (gossipTLS, httpTLS *tls.Config, err error) {
+	if f.Cert == "" {
+		return nil, nil, nil
+	}
+	certs, err := gossip.TLSFiles{Cert: f.Cert, Key: f.Key, CA: f.CA, Logger: log}.Config()
+	if err != nil {
+		return nil, nil, err
+	}
+	httpTLS = &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, err := certs.GetConfigForClient(hello)
+		if err != nil || f.CA == "" {
+			return c, err
+		}
+		c = c.Clone()
+		c.ClientAuth = tls.VerifyClientCertIfGiven // a client may use a token instead
+		return c, nil
+	}}
+	if f.CA == "" {
+		reload["tls"] = func() error { return gossip.ReloadTLS(certs) }
+		return nil, httpTLS, nil
+	}
+	return certs, httpTLS, nil // the node reloads its own configuration
+}
+
+// clientCAs returns a function that reports the current CAs of the configuration for gossip, which
+// also issue client certificates. It returns nil if there is no such configuration.
+func clientCAs(gossipTLS *tls.Config) func() (*x509.CertPool, error) {
+	if gossipTLS == nil {
+		return nil
+	}
+	return func() (*x509.CertPool, error) {
+		c, err := gossipTLS.GetConfigForClient(new(tls.ClientHelloInfo))
+		if err != nil {
+			return nil, err
+		}
+		return c.ClientCAs, nil
+	}
+}
+
+// warnIfExposed warns about unprotected ports that other hosts can reach.
+func warnIfExposed(o options, log *slog.Logger) {
+	if !isLoopback(o.bind) && len(o.keys) == 0 && o.tls.CA == "" {
+		log.Warn("anyone who can reach -bind can join, read, and write: set -key-file, or set -tls-cert, -tls-key, and -tls-ca", "bind", o.bind)
+	}
+	switch {
+	case isLoopback(o.http):
+	case o.access == "":
+		log.Warn("anyone who can reach -http can read and write: set -access, -tls-cert, and -tls-key", "http", o.http)
+	case o.tls.Cert == "":
+		log.Warn("tokens and values are sent unencrypted to -http: set -tls-cert and -tls-key", "http", o.http)
+	}
+}
+
+// isLoopback reports whether only this host can reach a listener at addr.
+func isLoopback(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // parseFlags has validated it
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}
+
+// keyReloader reloads -key-file. Unlike other files, it is reloaded only on SIGHUP: half of a key
+// can be a valid key, so only the operator knows when the file is complete.
+type keyReloader struct {
+	name    string
+	log     *slog.Logger
+	pending atomic.Pointer[gossip.Node] // the node that awaits new keys, if any
+	err     error                       // result of the last read; used only by reload
+}
+
+// reload gives the keys in the file to the pending node. If the file is invalid, the node keeps its
+// keys, and reload returns the same error until the next SIGHUP.
+func (f *keyReloader) reload() error {
+	node := f.pending.Swap(nil)
+	if node == nil {
+		return f.err
+	}
+	keys, err := keyring.ReadFile(f.name, f.log)
+	if err == nil {
+		err = node.SetKeys(keys...)
+	}
+	if err != nil {
+		f.err = fmt.Errorf("%w; keeping the previous keys", err)
+		return f.err
+	}
+	f.err = nil
+	f.log.Info("reloaded the key file", "keys", len(keys), "encrypts", len(keys[0]) > 0)
+	return nil
+}
+
+// reloadOn reloads all files for each signal, until ctx is done.
+func (d *daemon) reloadOn(ctx context.Context, hangups <-chan os.Signal) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-hangups:
+		}
+		if d.keyReloader != nil {
+			d.keyReloader.pending.Store(d.node)
+		}
+		if err := d.node.Reload(ctx); err != nil {
+			d.log.Error("received SIGHUP, but could not reload all files", "err", err)
+		} else {
+			d.log.Info("received SIGHUP and reloaded all files")
+		}
+	}
 }

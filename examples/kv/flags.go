@@ -12,17 +12,20 @@ import (
 	"os"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/keyring"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
+// defaultGossipPort is the port of a gossip address that has none.
+const defaultGossipPort = "7946"
+
 // maxName is the maximum length in bytes of a node name or cluster name.
 const maxName = 128
-
-// defaultHTTP is the default address of the API, for both daemons and commands.
-const defaultHTTP = "127.0.0.1:" + defaultHTTPPort
 
 // defaultJoinTimeout is how long a daemon waits for its seeds before it serves alone.
 const defaultJoinTimeout = 5 * time.Second
@@ -54,7 +57,7 @@ type options struct {
 	cluster        string
 	keys           [][]byte // gossip encryption keys; empty means no encryption
 	keyFile        string   // alternative source of keys
-	tls            tlsFiles
+	tls            flagutil.TLSFiles
 	access         string // name of the access file; empty allows everyone
 	flow           gossip.FlowControl
 	heartbeat      time.Duration
@@ -77,85 +80,11 @@ type options struct {
 
 // rawFlags holds the flags that are converted after the flag package has parsed them.
 type rawFlags struct {
-	join, hosts            listValue
+	join, hosts            flagutil.List
 	key, flow, level, sync string
 }
 
 var syncModes = map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever}
-
-const usageHead = `kv is a replicated key-value daemon.
-
-usage: kv [flags]                       run a daemon
-       kv COMMAND [flags] [arguments]   send a command to a running daemon
-
-Every daemon in a cluster holds all keys in memory and accepts writes, which
-gossip replicates to the others. With -data, a daemon also stores the keys on
-disk, so they survive a restart. Without -data, killing a daemon loses the writes
-that have not reached another daemon yet. By default, anyone who can reach the
-HTTP port can read and write all keys. Use -access to restrict that.
-
-Flags may also come before COMMAND. Times take the units ms, s, m, h, and d. A
-repeated -join or -allow-host adds to the list; for any other flag, the last value
-is used, with a warning.
-
-`
-
-const usageTail = `
-routes:
-  PUT, GET, DELETE /v1/kv/{key}   write, read, or delete a key (1 to 1,024 bytes,
-                                  percent-encoded). A throttled write waits for up to
-                                  10 s, then fails with 503 and Retry-After. Other
-                                  errors: 507 if the daemon is full (-max-keys,
-                                  -max-bytes), 503 while the disk is failing, 500 if the
-                                  disk fails during the write, 400 for a PUT with
-                                  Content-Range
-  PUT /v1/kv/{key}?ttl=30s        expire the value on all daemons after this time (1ms to
-                                  3650d). GET returns the remaining time in X-TTL
-  PUT, DELETE ...?confirm=N       respond once N daemons have the write. N is a number,
-                                  majority, or all. After 10 s, 504 means that the write
-                                  was applied but not confirmed
-  conditional requests            GET and PUT return an ETag. If If-Match or
-                                  If-None-Match (a tag or *) fails, the status is 412, or
-                                  304 for a GET with If-None-Match. A daemon checks only
-                                  its own state, so two can accept conflicting writes
-  X-Write-Token                   header in the response to a write. Send it with a later
-                                  request, to any daemon, to see that write
-  GET /v1/kv?prefix=P             list keys as {"key": "value in base64", ...}. Add
-                                  &limit=N (1 to 10000) to get one page, and pass the
-                                  X-Next-After header as &after= to get the next
-  GET /v1/watch?prefix=P          stream server-sent events: the current keys, then each
-                                  change. &state-end adds a "state-end" event between the
-                                  two. A client that reconnects with Last-Event-ID within
-                                  2 minutes resumes; otherwise it gets a "reset" event
-                                  and all keys again. A keep-alive comment is sent every
-                                  -heartbeat. Beyond 256 watches, the response is 503;
-                                  clients that accept text/event-stream get a "refused"
-                                  event instead, so that EventSource reconnects
-  POST /v1/members/{name}/retire  declare a failed daemon permanently lost. It no longer
-                                  counts toward the majority needed to collect
-                                  tombstones, and no daemon waits for its writes
-  GET /readyz                     503 until the daemon has the keys that the others had
-                                  when it started, then 200. Also 200 without -join, or
-                                  if no -join address responds for -join-timeout. Until
-                                  then, listings, backups, conditional writes, and a GET
-                                  or DELETE of an unknown key wait for up to 8 s and then
-                                  fail with 503, and a watch with &state-end waits
-  GET /v1/backup                  download a backup for -restore or -import (needs -data)
-  GET /                           a web page that shows the whole cluster
-  GET /v1/members, /v1/status, /healthz, /metrics
-
-An unknown query parameter or a Content-Encoding is ignored, with a warning in the
-log. A write from a web page of another origin is refused with 403.
-
-limits, with the status of a request that exceeds them:
-  400  1 KiB per key, 10,000 keys per page
-  413  512 KiB per value
-  431  64 KiB of request headers
-  408  30 s to send a request
-  503  at any one time: 10,000 connections (fewer under a low limit on open files),
-       256 MiB of values in requests and responses, 256 key listings, 256 watches.
-       Retry-After says when to try again
-`
 
 func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
@@ -163,46 +92,34 @@ func flagSet(o *options, raw *rawFlags) *flag.FlagSet {
 	fs.StringVar(&o.name, "name", "", "stable node `name`, unique in the cluster (default: the host name)")
 	fs.StringVar(&o.bind, "bind", "127.0.0.1:"+defaultGossipPort, "`host:port` to listen on for gossip, over UDP and TCP; port 0 picks a free port")
 	fs.StringVar(&o.advertise, "advertise", "", "`host:port` that other nodes use to reach this one; :port uses the host of -bind (default: -bind)")
-	fs.StringVar(&o.http, "http", defaultHTTP, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
+	fs.StringVar(&o.http, "http", api.DefaultAddr, "`host:port` or URL to listen on for the HTTP API; port 0 picks a free port")
 	fs.Var(&raw.hosts, "allow-host", "comma-separated host `names` that clients may use for the HTTP API, besides localhost and IP addresses; prevents DNS rebinding; may be repeated (default: allow all names)")
 	fs.Var(&raw.join, "join", "comma-separated gossip `addresses` (host:port) of nodes to join; :port means this host, and a host alone uses the port of -bind; may be repeated (default: wait to be joined)")
-	durationVar(fs, &o.joinTimeout, "join-timeout", defaultJoinTimeout, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
-	durationVar(fs, &o.leaveTimeout, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
+	flagutil.DurationVar(fs, &o.joinTimeout, "join-timeout", defaultJoinTimeout, "`time` to wait for a -join address to respond; after that, the daemon reports ready and serves alone, although it may lack keys")
+	flagutil.DurationVar(fs, &o.leaveTimeout, "leave-timeout", 0, "maximum `time` to spend handing off keys after SIGINT or SIGTERM (default: as long as the handoff makes progress)")
 	fs.StringVar(&o.cluster, "cluster", "kv", "cluster `name`; nodes with different cluster names never exchange data")
 	fs.StringVar(&raw.key, "key", "", "gossip encryption `key` in hex or base64: 16, 24, or 32 bytes, the same on all nodes. In a comma-separated list, the first key encrypts and all keys decrypt. The word plain means no encryption (default: plain)")
 	fs.StringVar(&o.keyFile, "key-file", "", "`file` with the keys, as for -key; reloaded on SIGHUP, so keys can be rotated without a restart")
-	fs.StringVar(&o.tls.cert, "tls-cert", "", "serve the API over HTTPS with the PEM certificate in this `file`; its subjectAltName must have the host name or IP address that clients use; reloaded when it changes")
-	fs.StringVar(&o.tls.key, "tls-key", "", "`file` with the private key for -tls-cert")
-	fs.StringVar(&o.tls.ca, "tls-ca", "", "use TLS for gossip, and verify nodes and client certificates against the CAs in this `file`; the subjectAltName of -tls-cert must then include -name as a DNS name")
+	fs.StringVar(&o.tls.Cert, "tls-cert", "", "serve the API over HTTPS with the PEM certificate in this `file`; its subjectAltName must have the host name or IP address that clients use; reloaded when it changes")
+	fs.StringVar(&o.tls.Key, "tls-key", "", "`file` with the private key for -tls-cert")
+	fs.StringVar(&o.tls.CA, "tls-ca", "", "use TLS for gossip, and verify nodes and client certificates against the CAs in this `file`; the subjectAltName of -tls-cert must then include -name as a DNS name")
 	fs.StringVar(&o.access, "access", "", "`file` that lists the clients allowed to use the HTTP API, in lines such as \"read token TOKEN\" or, with -tls-ca, \"write cert NAME\"; reloaded when it changes; a file without rules denies everyone (default: allow everyone)")
 	fs.StringVar(&raw.flow, "flow", "quota", "flow control `mode` that throttles writers when gossip cannot keep up: quota, aimd (from the paper), or off; must be the same on all nodes")
-	durationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
-	durationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
-	durationVar(fs, &o.reportInterval, "report-interval", defaultReportInterval, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
+	flagutil.DurationVar(fs, &o.heartbeat, "heartbeat", defaultHeartbeat, "`interval` between keep-alive comments on /v1/watch, from 100ms to 1h")
+	flagutil.DurationVar(fs, &o.removeAfter, "remove-after", defaultRemoveAfter, "`time` for which a failed daemon remains a member, so that tombstones are kept for it; at least 1s")
+	flagutil.DurationVar(fs, &o.reportInterval, "report-interval", defaultReportInterval, "minimum `interval` between reports to other daemons while tombstones await collection, which takes about three reports; at least 100ms")
 	fs.IntVar(&o.maxKeys, "max-keys", 0, "reject local writes of new keys once the daemon holds this many `keys`; writes from other daemons are always accepted (0 means no limit)")
-	fs.Var((*sizeValue)(&o.maxBytes), "max-bytes", "reject local writes once keys and values total this many `bytes`, such as 100MB or 2GiB (0 means no limit)")
+	fs.Var((*flagutil.Size)(&o.maxBytes), "max-bytes", "reject local writes once keys and values total this many `bytes`, such as 100MB or 2GiB (0 means no limit)")
 	fs.StringVar(&o.data, "data", "", "`directory` in which to store the keys; each daemon needs its own (default: keep keys in memory only)")
 	fs.StringVar(&o.restore, "restore", "", "initialize -data, which must be new or empty, from this backup `file` of any daemon; use it for the first start only")
-	fs.StringVar(&o.importFile, "import", "", "same as the import command: write every key in this backup `file` to the running daemon at -http or "+nodeVar+", then exit")
-	durationVar(fs, &o.timeout, "timeout", defaultPatience, "with -import, the maximum `time` to wait for a response")
+	fs.StringVar(&o.importFile, "import", "", "same as the import command: write every key in this backup `file` to the running daemon at -http or "+cli.EnvHTTP+", then exit")
+	flagutil.DurationVar(fs, &o.timeout, "timeout", cli.DefaultTimeout, "with -import, the maximum `time` to wait for a response")
 	fs.BoolVar(&o.json, "json", false, "with -import, print JSON")
 	fs.BoolVar(&o.refill, "refill", false, "if files in -data are damaged, move them to a subdirectory and fetch the keys from the other daemons (default: exit with an error)")
 	fs.StringVar(&raw.sync, "sync", "always", "`when` to sync -data to disk: always (before responding to a write), interval (every second), or never (left to the operating system)")
 	fs.BoolVar(&o.version, "version", false, "print the version and exit")
 	fs.StringVar(&raw.level, "log-level", "info", "minimum log `level`: debug, info, warn, or error")
 	return fs
-}
-
-func usage(w io.Writer) {
-	fs := flagSet(new(options), new(rawFlags))
-	io.WriteString(w, usageHead+"flags:\n")
-	fs.SetOutput(w)
-	fs.PrintDefaults()
-	io.WriteString(w, "\ncommands (run kv COMMAND -help for details):\n")
-	for _, cmd := range commands {
-		fmt.Fprintf(w, "  %-18s %s\n", cmd.name+" "+cmd.args, cmd.summary)
-	}
-	io.WriteString(w, usageTail)
 }
 
 // parseFlags parses and validates the daemon's command line. An error names the flag, or is
@@ -213,7 +130,7 @@ func parseFlags(args []string) (options, error) {
 		raw rawFlags
 	)
 	fs := flagSet(&o, &raw)
-	auditFlags(fs, &o.warnings)
+	flagutil.Audit(fs, &o.warnings)
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
@@ -226,7 +143,7 @@ func parseFlags(args []string) (options, error) {
 	if err := o.checkName(fs); err != nil {
 		return o, err
 	}
-	if len(o.cluster) > maxName || o.cluster == "" || !printable(o.cluster) {
+	if len(o.cluster) > maxName || o.cluster == "" || !parse.IsPrintable(o.cluster) {
 		return o, fmt.Errorf("-cluster: want 1 to %d printable bytes, got %q", maxName, o.cluster)
 	}
 	if err := o.parseGossipAddrs(raw.join); err != nil {
@@ -271,21 +188,21 @@ func (o *options) checkMode(fs *flag.FlagSet) error {
 				return fmt.Errorf("-%s: needs -import or a command", name)
 			}
 		}
-		return cmp.Or(o.tls.check(), o.parseHTTP())
+		return cmp.Or(o.tls.CheckDaemon(), o.parseHTTP())
 	}
 	if o.importFile == "" {
 		return errors.New("-import: needs a file name")
 	}
 	if !isSet(fs, "http") {
-		o.http = defaultNode()
+		o.http = cli.DefaultAddr()
 	}
-	o.tls.fill()
-	return o.importer(nil).check()
+	o.tls = cli.TLSDefaults(o.tls)
+	return o.importCommand().Check()
 }
 
-// importer returns the command that -import stands for.
-func (o *options) importer(stdout io.Writer) *caller {
-	return &caller{addr: o.http, tls: o.tls, timeout: o.timeout, json: o.json, args: []string{o.importFile}, stdout: stdout}
+// importCommand returns the command that -import stands for.
+func (o *options) importCommand() cli.Import {
+	return cli.Import{File: o.importFile, Addr: o.http, TLS: o.tls, Timeout: o.timeout, JSON: o.json, Warnings: o.warnings}
 }
 
 // isSet reports whether a flag is on the command line.
@@ -333,11 +250,11 @@ func (o *options) parseKey(text string) (err error) {
 	case o.keyFile != "":
 		return errors.New("-key: cannot be combined with -key-file")
 	}
-	texts := splitList(text)
+	texts := parse.List(text)
 	if len(texts) == 0 {
-		return fmt.Errorf("-key: has only separators; to disable encryption, use %q", plain)
+		return fmt.Errorf("-key: has only separators; to disable encryption, use %q", keyring.Plain)
 	}
-	if o.keys, err = parseSecrets(texts); err != nil {
+	if o.keys, err = keyring.Parse(texts); err != nil {
 		return fmt.Errorf("-key: %w", err)
 	}
 	return nil
@@ -357,21 +274,17 @@ func (o *options) checkName(fs *flag.FlagSet) error {
 		return errors.New("-name: must not be empty")
 	case len(o.name) > maxName:
 		return fmt.Errorf("-name: got %d bytes, want at most %d", len(o.name), maxName)
-	case !printable(o.name) || strings.ContainsRune(o.name, ' '):
+	case !parse.IsPrintable(o.name) || strings.ContainsRune(o.name, ' '):
 		return fmt.Errorf("-name: %q has a space or an unprintable character", o.name)
 	}
 	return nil
 }
 
-func printable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
-}
-
 // parseListener parses an address to listen on. It needs a port unless its host is an IP address or
 // localhost, because any other single word is more likely a mistake than an interface.
-func parseListener(text string) (address, error) {
-	a, err := parseAddress(text, 0)
-	if err == nil && a.scheme == "" && a.port == "" && a.host != "localhost" && !isIP(a.host) {
+func parseListener(text string) (parse.Address, error) {
+	a, err := parse.Addr(text, 0)
+	if err == nil && a.Scheme == "" && a.Port == "" && a.Host != "localhost" && !parse.IsIP(a.Host) {
 		err = fmt.Errorf("%q is not host:port", text)
 	}
 	return a, err
@@ -383,12 +296,12 @@ func (o *options) parseHTTP() error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("-http: %w", err)
-	case a.scheme == "https" && o.tls.cert == "":
+	case a.Scheme == "https" && o.tls.Cert == "":
 		return errors.New("-http: an https URL needs -tls-cert and -tls-key")
-	case a.scheme == "http" && o.tls.cert != "":
+	case a.Scheme == "http" && o.tls.Cert != "":
 		return errors.New("-http: an http URL cannot be combined with -tls-cert, which serves HTTPS")
 	}
-	o.http = a.hostPort(defaultHTTPPort)
+	o.http = a.HostPort(api.DefaultPort)
 	return nil
 }
 
@@ -399,25 +312,25 @@ func (o *options) parseGossipAddrs(seeds []string) error {
 		return fmt.Errorf("-bind: %w", err)
 	}
 	o.bind = o.gossipAddr("bind", bind, defaultGossipPort)
-	port := cmp.Or(bind.port, defaultGossipPort)
+	port := cmp.Or(bind.Port, defaultGossipPort)
 	if o.advertise != "" {
-		a, err := parseAddress(o.advertise, 1)
+		a, err := parse.Addr(o.advertise, 1)
 		if err != nil {
 			return fmt.Errorf("-advertise: %w", err)
 		}
-		if ip, err := netip.ParseAddr(a.host); err == nil && ip.IsUnspecified() {
+		if ip, err := netip.ParseAddr(a.Host); err == nil && ip.IsUnspecified() {
 			return fmt.Errorf("-advertise: %q: other nodes cannot reach an unspecified address; use a specific IP address or host name", o.advertise)
 		}
 		o.advertise = o.gossipAddr("advertise", a, port)
 	}
 	for _, seed := range seeds {
-		a, err := parseAddress(seed, 1)
+		a, err := parse.Addr(seed, 1)
 		switch {
 		case err != nil:
 			return fmt.Errorf("-join: %w", err)
-		case a.port == "" && port == "0":
+		case a.Port == "" && port == "0":
 			return fmt.Errorf("-join: %q needs a port, because -bind picks a free one", seed)
-		case a.port == "" && port != defaultGossipPort:
+		case a.Port == "" && port != defaultGossipPort:
 			o.warnings = append(o.warnings, fmt.Sprintf("-join %s has no port; using %s, as -bind does", seed, port))
 		}
 		o.join = append(o.join, o.gossipAddr("join", a, port))
@@ -427,22 +340,23 @@ func (o *options) parseGossipAddrs(seeds []string) error {
 
 // gossipAddr returns the address in a gossip flag as host:port. A URL gets a warning, because it is
 // likely to name the HTTP port.
-func (o *options) gossipAddr(name string, a address, defaultPort string) string {
-	addr := net.JoinHostPort(a.host, cmp.Or(a.port, defaultPort))
-	if a.scheme != "" {
+func (o *options) gossipAddr(name string, a parse.Address, defaultPort string) string {
+	addr := net.JoinHostPort(a.Host, cmp.Or(a.Port, defaultPort))
+	if a.Scheme != "" {
 		o.warnings = append(o.warnings, fmt.Sprintf("-%s is a URL, but gossip does not use HTTP; using %s as a gossip address", name, addr))
 	}
 	return addr
 }
 
-// parseHosts reads -allow-host. It ignores schemes and ports, which DNS rebinding does not depend on.
+// parseHosts reads -allow-host. It ignores schemes and ports, which DNS rebinding does not depend
+// on.
 func (o *options) parseHosts(hosts []string) error {
 	for _, text := range hosts {
-		a, err := parseAddress(text, 0)
-		if err != nil || a.host == "" || a.host[0] == '.' {
+		a, err := parse.Addr(text, 0)
+		if err != nil || a.Host == "" || a.Host[0] == '.' {
 			return fmt.Errorf("-allow-host: want a host name without wildcards, got %q", text)
 		}
-		o.hosts = append(o.hosts, canonicalHost(a.host))
+		o.hosts = append(o.hosts, parse.CanonicalHost(a.Host))
 	}
 	return nil
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +20,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-nonsense"}, "nonsense"},
 		{[]string{"-name"}, "name"},
 		{[]string{"more"}, `"more"`},
+		{[]string{"-version", "more"}, `"more"`},
 		{[]string{"-name", ""}, "-name"},
 		{[]string{"-name", "two words"}, "-name"},
 		{[]string{"-name", "line\nbreak"}, "-name"},
@@ -106,8 +109,10 @@ func TestGoodFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(o.join) != 3 || o.join[1] != "[::1]:7947" || len(o.keys) != 1 || len(o.keys[0]) != 32 || o.level != -4 || o.cluster != "kv" || o.heartbeat != 100*time.Millisecond || o.removeAfter != time.Minute || o.reportInterval != 2*time.Second || o.flow != gossip.FlowAIMD || o.maxKeys != 5 || o.maxBytes != 5e9 {
-		t.Errorf("options = %+v", o)
+	if len(o.join) != 3 || o.join[1] != "[::1]:7947" || len(o.keys) != 1 || len(o.keys[0]) != 32 || o.level != -4 || o.cluster != "kv" ||
+		o.heartbeat != 100*time.Millisecond || o.removeAfter != time.Minute || o.reportInterval != 2*time.Second ||
+		o.flow != gossip.FlowAIMD || o.maxKeys != 5 || o.maxBytes != 5e9 {
+		t.Errorf("options = %+v, which do not match the flags", o)
 	}
 	host, err := os.Hostname()
 	if err != nil {
@@ -118,31 +123,74 @@ func TestGoodFlags(t *testing.T) {
 	}
 }
 
-func TestHelp(t *testing.T) {
-	var stdout, stderr bytes.Buffer
-	if code := run(t.Context(), []string{"-help"}, &stdout, &stderr); code != 0 || stderr.Len() > 0 {
-		t.Errorf("kv -help = %d, stderr %q", code, stderr.String())
+// The -import flag reads the same environment variables as commands.
+func TestImportUsesEnvironment(t *testing.T) {
+	t.Setenv("KV_TLS_CA", "ca.pem")
+	o, err := parseFlags([]string{"-import", "backup"})
+	if err != nil || o.tls.CA != "ca.pem" {
+		t.Errorf("-tls-ca is %q, error %v, want ca.pem", o.tls.CA, err)
 	}
-	for _, flag := range []string{"name", "bind", "http", "join", "join-timeout", "cluster", "key", "key-file", "advertise", "flow", "heartbeat", "remove-after", "report-interval", "max-keys", "max-bytes", "log-level", "version"} {
-		if !strings.Contains(stdout.String(), "\n  -"+flag+" ") && !strings.Contains(stdout.String(), "\n  -"+flag+"\n") {
-			t.Errorf("help does not list -%s", flag)
-		}
+	if o, err = parseFlags([]string{"-import", "backup", "-tls-ca", "other.pem"}); err != nil || o.tls.CA != "other.pem" {
+		t.Errorf("-tls-ca is %q, error %v, want other.pem", o.tls.CA, err)
 	}
-	for text, want := range map[string]bool{"no access control": false, "Use -access to restrict that": true, "subjectAltName must have the host": true} {
-		if strings.Contains(stdout.String(), text) != want {
-			t.Errorf("help has %q: %t, want %t", text, !want, want)
+}
+
+func TestAddressFlags(t *testing.T) {
+	for _, tt := range []struct {
+		args []string
+		want string // bind, advertise, http, and join
+	}{
+		{[]string{"-join", "a:1", "-join", "b:2,c:3"}, "127.0.0.1:7946  127.0.0.1:8080 [a:1 b:2 c:3]"},
+		{[]string{"-join", "a:1 b:2\nc:3, :4,"}, "127.0.0.1:7946  127.0.0.1:8080 [a:1 b:2 c:3 :4]"},
+		{[]string{"-join", "a:1", "-join", " "}, "127.0.0.1:7946  127.0.0.1:8080 [a:1]"},
+		{[]string{"-join", "a,::1,[::2],http://b:2/,http://c"}, "127.0.0.1:7946  127.0.0.1:8080 [a:7946 [::1]:7946 [::2]:7946 b:2 c:7946]"},
+		{[]string{"-bind", ":9", "-advertise", "a", "-join", "b"}, ":9 a:9 127.0.0.1:8080 [b:9]"},
+		{[]string{"-bind", "::1", "-http", "localhost"}, "[::1]:7946  localhost:8080 []"},
+		{[]string{"-http", "HTTP://[::1]:9/"}, "127.0.0.1:7946  [::1]:9 []"},
+		{[]string{"-http", "https://a", "-tls-cert", "c", "-tls-key", "k"}, "127.0.0.1:7946  a:443 []"},
+	} {
+		o, err := parseFlags(tt.args)
+		if got := fmt.Sprintf("%s %s %s %v", o.bind, o.advertise, o.http, o.join); err != nil || got != tt.want {
+			t.Errorf("kv %q: got %q, %v; want %q", tt.args, got, err, tt.want)
 		}
 	}
 }
 
-// The -import flag reads the same environment variables as commands.
-func TestImportUsesEnvironment(t *testing.T) {
-	t.Setenv(envCA, "ca.pem")
-	o, err := parseFlags([]string{"-import", "backup"})
-	if err != nil || o.tls.ca != "ca.pem" {
-		t.Errorf("-tls-ca is %q, error %v, want ca.pem", o.tls.ca, err)
+func TestUnitsAndListsInFlags(t *testing.T) {
+	o, err := parseFlags([]string{"-remove-after", "1d", "-join-timeout", "2d", "-leave-timeout", "3d", "-report-interval", "4d",
+		"-max-bytes", "100MB", "-key", strings.Repeat("0f", 16) + " plain,", "-allow-host", "A.example.,b:80", "-allow-host", "https://c"})
+	const day = 24 * time.Hour
+	if err != nil || o.removeAfter != day || o.joinTimeout != 2*day || o.leaveTimeout != 3*day || o.reportInterval != 4*day || o.maxBytes != 1e8 ||
+		len(o.keys) != 2 || !slices.Equal(o.hosts, []string{"a.example", "b", "c"}) || len(o.warnings) > 0 {
+		t.Errorf("options = %+v, %v; want the values of the flags, and no warnings", o, err)
 	}
-	if o, err = parseFlags([]string{"-import", "backup", "-tls-ca", "other.pem"}); err != nil || o.tls.ca != "other.pem" {
-		t.Errorf("-tls-ca is %q, error %v, want what the flag says", o.tls.ca, err)
+}
+
+func TestFlagWarnings(t *testing.T) {
+	secret := strings.Repeat("0f", 16)
+	type test struct {
+		args []string
+		want string // part of the only warning; empty for none
+	}
+	tests := []test{
+		{[]string{"-join", "a:1", "-join", "b:1", "-data", "d", "-refill"}, ""},
+		{[]string{"-data", "d", "-data", "d"}, ""},
+		{[]string{"-data", "d", "--data=e"}, "-data is given more than once"},
+		{[]string{"-key", secret, "-key", "plain"}, "-key is given more than once"},
+		{[]string{"-max-keys", "1", "-max-keys", "2"}, "-max-keys is given more than once"},
+		{[]string{"-data", "d", "-refill", "-refill=false"}, "-refill is given more than once"},
+		{[]string{"-data", " "}, "-data has an empty value"},
+		{[]string{"-join", "http://a:8080"}, "gossip does not use HTTP"},
+		{[]string{"-join", "a", "-bind", ":7947"}, "using 7947"},
+	}
+	for name := range strings.FieldsSeq("-key -key-file -access -data -join -advertise -restore -tls-cert -tls-key -tls-ca -allow-host") {
+		tests = append(tests, test{[]string{name, ""}, name + " has an empty value"})
+	}
+	for _, tt := range tests {
+		o, err := parseFlags(tt.args)
+		got := strings.Join(o.warnings, "\n")
+		if err != nil || len(o.warnings) != min(len(tt.want), 1) || !strings.Contains(got, tt.want) || strings.Contains(got, secret) {
+			t.Errorf("kv %q warns %q, %v; want %q", tt.args, got, err, tt.want)
+		}
 	}
 }

@@ -1,6 +1,6 @@
 // Command kv is a replicated key-value daemon with an HTTP API. Every daemon in a cluster holds all
-// keys in memory and accepts writes, which gossip replicates to the others. If two daemons write the
-// same key concurrently, the later write wins everywhere.
+// keys in memory and accepts writes, which gossip replicates to the others. If two daemons write
+// the same key concurrently, the later write wins everywhere.
 //
 //	kv -name a
 //	kv -name b -bind 127.0.0.1:7947 -http 127.0.0.1:8081 -join 127.0.0.1:7946
@@ -31,7 +31,14 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
 	"syscall"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
 )
 
 func main() {
@@ -45,7 +52,7 @@ func main() {
 // run runs the program and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if args, ok := commandFirst(args); ok {
-		return runCommand(ctx, args, os.Stdin, stdout, stderr)
+		return cli.Run(ctx, args, os.Stdin, stdout, stderr)
 	}
 	o, err := parseFlags(args)
 	if errors.Is(err, flag.ErrHelp) {
@@ -61,7 +68,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	}
 	if o.importFile != "" {
-		return runImport(ctx, o, stdout, stderr)
+		return o.importCommand().Run(ctx, stdout, stderr)
 	}
 	hangups := catchSignals()
 	d, err := start(ctx, o, stderr)
@@ -72,11 +79,54 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "kv: %v\n", err)
 		return 1
 	}
-	fmt.Fprintf(stdout, "serving name=%s gossip=%s http=%s\n", o.name, d.gossipAddr(), d.httpAddr())
+	fmt.Fprintf(stdout, "serving name=%s gossip=%s http=%s\n", o.name, d.node.Status().Addr, d.listener.Addr())
 	go d.reloadOn(ctx, hangups)
 	if err := d.serve(ctx); err != nil {
 		fmt.Fprintf(stderr, "kv: %v\n", err)
 		return 1
 	}
 	return 0
+}
+
+// commandFirst reports whether args are the command line of a command rather than a daemon. If so,
+// it returns them with the name of the command in front of any flags that preceded it.
+func commandFirst(args []string) ([]string, bool) {
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		return args, true
+	}
+	daemon := flagSet(new(options), new(rawFlags)) // it includes the boolean flags of commands
+	for i := 0; i < len(args); i++ {
+		name, isFlag := strings.CutPrefix(args[i], "-")
+		if !isFlag {
+			return slices.Concat(args[i:i+1], args[:i], args[i+1:]), cli.IsCommand(name)
+		}
+		name = strings.TrimPrefix(name, "-")
+		f := daemon.Lookup(name)
+		alone := name == "" || name == "h" || name == "help" || strings.Contains(name, "=") || f != nil && flagutil.IsBool(f.Value)
+		if !alone {
+			i++ // skip the flag's value
+		}
+	}
+	return nil, false
+}
+
+// catchSignals keeps SIGHUP and SIGPIPE from ending the process. It returns a channel that receives
+// SIGHUP, and buffers one until the daemon is ready to reload.
+//
+// Only a daemon calls it. A command should end quietly when its terminal or its pipe is closed.
+func catchSignals() <-chan os.Signal {
+	signal.Ignore(syscall.SIGPIPE) // the reader of the log may exit
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	return hangups
+}
+
+// version returns the versions of the module and of Go. The former includes the git revision, if
+// known.
+func version() string {
+	built := "(unknown)"
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		built = info.Main.Version
+	}
+	return fmt.Sprintf("kv %s %s %s/%s", built, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

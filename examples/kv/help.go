@@ -1,0 +1,91 @@
+package main
+
+import (
+	"io"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
+)
+
+const usageHead = `kv is a replicated key-value daemon.
+
+usage: kv [flags]                       run a daemon
+       kv COMMAND [flags] [arguments]   send a command to a running daemon
+
+Every daemon in a cluster holds all keys in memory and accepts writes, which
+gossip replicates to the others. With -data, a daemon also stores the keys on
+disk, so they survive a restart. Without -data, killing a daemon loses the writes
+that have not reached another daemon yet. By default, anyone who can reach the
+HTTP port can read and write all keys. Use -access to restrict that.
+
+Flags may also come before COMMAND. Times take the units ms, s, m, h, and d. A
+repeated -join or -allow-host adds to the list; for any other flag, the last value
+is used, with a warning.
+
+`
+
+const usageTail = `
+routes:
+  PUT, GET, DELETE /v1/kv/{key}   write, read, or delete a key (1 to 1,024 bytes,
+                                  percent-encoded). A throttled write waits for up to
+                                  10 s, then fails with 503 and Retry-After. Other
+                                  errors: 507 if the daemon is full (-max-keys,
+                                  -max-bytes), 503 while the disk is failing, 500 if the
+                                  disk fails during the write, 400 for a PUT with
+                                  Content-Range
+  PUT /v1/kv/{key}?ttl=30s        expire the value on all daemons after this time (1ms to
+                                  3650d). GET returns the remaining time in X-TTL
+  PUT, DELETE ...?confirm=N       respond once N daemons have the write. N is a number,
+                                  majority, or all. After 10 s, 504 means that the write
+                                  was applied but not confirmed
+  conditional requests            GET and PUT return an ETag. If If-Match or
+                                  If-None-Match (a tag or *) fails, the status is 412, or
+                                  304 for a GET with If-None-Match. A daemon checks only
+                                  its own state, so two can accept conflicting writes
+  X-Write-Token                   header in the response to a write. Send it with a later
+                                  request, to any daemon, to see that write
+  GET /v1/kv?prefix=P             list keys as {"key": "value in base64", ...}. Add
+                                  &limit=N (1 to 10000) to get one page, and pass the
+                                  X-Next-After header as &after= to get the next
+  GET /v1/watch?prefix=P          stream server-sent events: the current keys, then each
+                                  change. &state-end adds a "state-end" event between the
+                                  two. A client that reconnects with Last-Event-ID within
+                                  2 minutes resumes; otherwise it gets a "reset" event
+                                  and all keys again. A keep-alive comment is sent every
+                                  -heartbeat. Beyond 256 watches, the response is 503;
+                                  clients that accept text/event-stream get a "refused"
+                                  event instead, so that EventSource reconnects
+  POST /v1/members/{name}/retire  declare a failed daemon permanently lost. It no longer
+                                  counts toward the majority needed to collect
+                                  tombstones, and no daemon waits for its writes
+  GET /readyz                     503 until the daemon has the keys that the others had
+                                  when it started, then 200. Also 200 without -join, or
+                                  if no -join address responds for -join-timeout. Until
+                                  then, listings, backups, conditional writes, and a GET
+                                  or DELETE of an unknown key wait for up to 8 s and then
+                                  fail with 503, and a watch with &state-end waits
+  GET /v1/backup                  download a backup for -restore or -import (needs -data)
+  GET /                           a web page that shows the whole cluster
+  GET /v1/members, /v1/status, /healthz, /metrics
+
+An unknown query parameter or a Content-Encoding is ignored, with a warning in the
+log. A write from a web page of another origin is refused with 403.
+
+limits, with the status of a request that exceeds them:
+  400  1 KiB per key, 10,000 keys per page
+  413  512 KiB per value
+  431  64 KiB of request headers
+  408  30 s to send a request
+  503  at any one time: 10,000 connections (fewer under a low limit on open files),
+       256 MiB of values in requests and responses, 256 key listings, 256 watches.
+       Retry-After says when to try again
+`
+
+func usage(w io.Writer) {
+	fs := flagSet(new(options), new(rawFlags))
+	io.WriteString(w, usageHead+"flags:\n")
+	fs.SetOutput(w)
+	fs.PrintDefaults()
+	io.WriteString(w, "\ncommands (run kv COMMAND -help for details):\n")
+	cli.PrintCommands(w)
+	io.WriteString(w, usageTail)
+}

@@ -1,0 +1,67 @@
+// Package api defines the limits, names, and JSON types that the kv daemon shares with its clients.
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+// Limits on requests.
+const (
+	MaxKey       = 1 << 10          // bytes, after percent-decoding
+	MaxValue     = 512 << 10        // bytes
+	WriteTimeout = 10 * time.Second // for a write to pass flow control and be confirmed
+	MaxPage      = 10_000           // keys per page of a listing
+	MinTTL       = time.Millisecond
+	MaxTTL       = 10 * 365 * 24 * time.Hour
+)
+
+// The default address of the API, for both daemons and commands.
+const (
+	DefaultPort = "8080"
+	DefaultAddr = "127.0.0.1:" + DefaultPort
+)
+
+// TokenHeader carries the token of a write in the response to it. A later request with this header
+// sees that write on any daemon. It may list several tokens, separated by commas.
+const TokenHeader = "X-Write-Token"
+
+// Space is the name of the gossip space that holds the keys.
+const Space = "kv"
+
+// ErrNoSuchKey reports that a key does not exist. Its text is the error message of the 404
+// response, which lets a client tell a missing key from a missing route.
+var ErrNoSuchKey = errors.New("no such key")
+
+// Change is the data of a set or delete event in a watch. Node and Time are empty if the change
+// is due to an expiry or a repair.
+type Change struct {
+	Key   string `json:"key"`
+	Value []byte `json:"value,omitzero"` // absent for a delete
+	Node  string `json:"node,omitempty"` // name of the daemon that made the write
+	Time  string `json:"time,omitempty"` // time of the write, in RFC 3339
+}
+
+// Error is the body of an error response.
+type Error struct {
+	Message string `json:"error"`
+}
+
+// WriteError responds with an error message in JSON. It sets Content-Length, so that the client has
+// the complete response while the server is still draining the request.
+func WriteError(w http.ResponseWriter, status int, message string) {
+	var body bytes.Buffer
+	e := json.NewEncoder(&body)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(Error{message}); err != nil {
+		panic(err) // encoding a string cannot fail
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
+	w.WriteHeader(status)
+	w.Write(body.Bytes())
+}

@@ -1,0 +1,195 @@
+// Package cli implements the commands of kv, which are clients of a running daemon.
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+)
+
+// Exit statuses of commands.
+const (
+	exitFailed    = 1 // the daemon is unreachable, or the request failed
+	exitUsage     = 2 // the command line is invalid; no request was sent
+	exitNoSuchKey = 3 // the key does not exist
+)
+
+// DefaultTimeout is the default of -timeout. It is longer than api.WriteTimeout, so that a daemon
+// that rejects a write after that time can still report the cause.
+const DefaultTimeout = api.WriteTimeout + 5*time.Second
+
+// EnvHTTP is the environment variable that sets the default of -http.
+const EnvHTTP = "KV_HTTP"
+
+// DefaultAddr returns the address that a command uses without -http.
+func DefaultAddr() string { return cmp.Or(getenv(EnvHTTP), api.DefaultAddr) }
+
+// command is a subcommand of kv that uses a running daemon.
+type command struct {
+	name    string
+	args    string // as in the usage line; those in brackets are optional
+	summary string
+	run     func(*caller, context.Context) error
+}
+
+// commands lists the commands in the order of the help text. Each prints only its result. With
+// -json, that is one JSON value, or for watch one per line.
+var commands = []command{
+	{"members", "", "list each cluster member's name, gossip address, and state", (*caller).members},
+	{"status", "", "show the status of the node and its data", (*caller).status},
+	{"get", "KEY", "print the raw value of a key; on a terminal, escape control characters and add a newline", (*caller).get},
+	{"put", "KEY [VALUE]", "write a value; without VALUE, read it from standard input", (*caller).put},
+	{"delete", "KEY", "delete a key, if it exists", (*caller).delete},
+	{"watch", "[PREFIX]", "print the keys that begin with PREFIX, then each change, one per line", (*caller).watch},
+	{"explain", "KEY [NODE]", "explain why NODE does or does not show a key (default: the node at -http)", (*caller).explain},
+	{"backup", "FILE", "verify and save a backup (- for standard output); the node must run with -data", (*caller).backup},
+	importCommand,
+}
+
+const exitStatusHelp = `Exit status: 0 for success, 1 if the node cannot be reached or the request failed,
+2 if the command line is invalid, 3 if there is no such key.
+`
+
+// usageError is an error in the command line.
+type usageError string
+
+func (e usageError) Error() string { return string(e) }
+
+// IsCommand reports whether name is the name of a command.
+func IsCommand(name string) bool {
+	return slices.ContainsFunc(commands, func(cmd command) bool { return cmd.name == name })
+}
+
+// PrintCommands prints one line of help for each command.
+func PrintCommands(w io.Writer) {
+	for _, cmd := range commands {
+		fmt.Fprintf(w, "  %-18s %s\n", cmd.name+" "+cmd.args, cmd.summary)
+	}
+}
+
+// Run runs the command named by args[0], and returns the exit status.
+func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	var names []string
+	for _, cmd := range commands {
+		if cmd.name == args[0] {
+			return cmd.execute(ctx, args[1:], &caller{stdin: stdin, stdout: stdout}, stderr)
+		}
+		names = append(names, cmd.name)
+	}
+	fmt.Fprintf(stderr, "kv: unknown command %q: want one of %s (see kv -help)\n", args[0], strings.Join(names, ", "))
+	return exitUsage
+}
+
+// execute parses the arguments, runs the command and reports its error.
+func (cmd command) execute(ctx context.Context, args []string, c *caller, stderr io.Writer) int {
+	err := c.parse(cmd, args)
+	if errors.Is(err, flag.ErrHelp) {
+		cmd.usage(c.stdout)
+		return 0
+	}
+	if err == nil {
+		for _, warning := range c.warnings {
+			report(stderr, "kv %s: warning: %s", cmd.name, warning)
+		}
+		err = c.execute(ctx, cmd)
+	}
+	if err == nil {
+		return 0
+	}
+	status, hint := exitFailed, ""
+	var usageErr usageError
+	switch {
+	case errors.As(err, &usageErr):
+		status, hint = exitUsage, fmt.Sprintf(" (see kv %s -help)", cmd.name)
+	case errors.Is(err, api.ErrNoSuchKey):
+		status = exitNoSuchKey
+	}
+	report(stderr, "kv %s: %v%s", cmd.name, err, hint)
+	return status
+}
+
+// usage prints the help for one command.
+func (cmd command) usage(w io.Writer) {
+	fmt.Fprintf(w, "usage: kv %s\n\n%s%s.\n\nflags:\n", strings.TrimSpace(cmd.name+" [flags] "+cmd.args), strings.ToUpper(cmd.summary[:1]), cmd.summary[1:])
+	fs := new(caller).flagSet(cmd)
+	fs.SetOutput(w)
+	fs.PrintDefaults()
+	io.WriteString(w, "\n"+exitStatusHelp)
+}
+
+// flagSet returns the flags of a command.
+func (c *caller) flagSet(cmd command) *flag.FlagSet {
+	fs := flag.NewFlagSet("kv", flag.ContinueOnError)
+	fs.SetOutput(io.Discard) // command.execute prints errors itself
+	fs.StringVar(&c.addr, "http", DefaultAddr(), "`host:port` or URL of the node's HTTP API; the environment variable "+EnvHTTP+" sets the default")
+	fs.BoolVar(&c.json, "json", false, "print JSON, with values in base64")
+	flagutil.DurationVar(fs, &c.timeout, "timeout", DefaultTimeout, "maximum `time` to wait for data from the node; does not apply once a watch has started")
+	fs.StringVar(&c.tls.CA, "tls-ca", getenv(envCA), "use HTTPS and trust the CAs in this `file`; "+envCA+" sets the default")
+	fs.StringVar(&c.tls.Cert, "tls-cert", getenv(envCert), "`file` with a client certificate to present, in addition to any token in "+envToken+"; "+envCert+" sets the default")
+	fs.StringVar(&c.tls.Key, "tls-key", getenv(envKey), "`file` with the private key for -tls-cert; "+envKey+" sets the default")
+	if cmd.name == "put" {
+		fs.StringVar(&c.ttl, "ttl", "", "`time` after which the value expires, such as 30s or 7d")
+	}
+	if cmd.name == "put" || cmd.name == "delete" || cmd.name == "import" {
+		fs.StringVar(&c.confirm, "confirm", "", "wait until this many `nodes` have the write: a number, majority, or all")
+	}
+	return fs
+}
+
+// parse parses the arguments after the name of a command. Flags may appear anywhere before --.
+func (c *caller) parse(cmd command, args []string) error {
+	fs := c.flagSet(cmd)
+	flagutil.Audit(fs, &c.warnings)
+	for len(args) > 0 {
+		if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
+			return err
+		} else if err != nil {
+			if strings.HasPrefix(err.Error(), "invalid value") {
+				return usageError(err.Error())
+			}
+			return usageError(err.Error() + "; put -- before it if it is not a flag")
+		}
+		rest := fs.Args()
+		if used := len(args) - len(rest); used > 0 && args[used-1] == "--" {
+			c.args = append(c.args, rest...)
+			break
+		}
+		if len(rest) > 0 {
+			c.args = append(c.args, rest[0])
+			rest = rest[1:]
+		}
+		args = rest
+	}
+	words := strings.Fields(cmd.args)
+	if required := len(words) - strings.Count(cmd.args, "["); len(c.args) < required || len(c.args) > len(words) {
+		return usageError(fmt.Sprintf("want %s, got %d arguments", cmp.Or(cmd.args, "none"), len(c.args)))
+	}
+	return c.check()
+}
+
+// check validates the flags that all commands have.
+func (c *caller) check() error {
+	switch addr, err := parse.Addr(c.addr, 1); {
+	case err != nil:
+		return usageError(fmt.Sprintf("-http or %s: %v", EnvHTTP, err))
+	case addr.Scheme == "http" && c.tls.CA != "":
+		return usageError(fmt.Sprintf("-http or %s: an http URL cannot be combined with -tls-ca or %s; use https", EnvHTTP, envCA))
+	}
+	if err := c.tls.CheckClient(); err != nil {
+		return usageError(fmt.Sprintf("%v; you can also set %s, %s, and %s", err, envCert, envKey, envCA))
+	}
+	if c.timeout <= 0 {
+		return usageError(fmt.Sprintf("-timeout: want more than 0, got %v", c.timeout))
+	}
+	return nil
+}

@@ -1,0 +1,239 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/server"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+)
+
+// serve serves the API of a new node, and returns its URL.
+func serve(t *testing.T) string {
+	t.Helper()
+	node, keys := kvtest.StartNode(t, gossip.Config{Name: "alone"})
+	s := server.New(server.Config{Node: node, Keys: keys, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Heartbeat: time.Hour})
+	l := kvtest.Listen(t)
+	go s.Serve(l)
+	t.Cleanup(func() { s.Shutdown() })
+	return "http://" + l.Addr().String()
+}
+
+// runCommand runs a command, and returns its output and exit status.
+func runCommand(t *testing.T, args ...string) (stdout, stderr string, code int) {
+	var out, errs bytes.Buffer
+	code = Run(t.Context(), args, nil, &out, &errs)
+	return out.String(), errs.String(), code
+}
+
+// The status names the nodes that collection waits for, if there is anything to collect.
+func TestStatusRowsWaitingFor(t *testing.T) {
+	for keys, want := range map[debug.Space]bool{{Keys: 1}: false, {Tombstones: 1}: true, {Expired: 1}: true} {
+		rows := statusRows(debug.Status{
+			Spaces:     map[string]debug.Space{api.Space: keys},
+			Collection: debug.Collection{Waiting: []string{"no majority"}, WaitingFor: []string{"b", "c"}},
+		})
+		for _, row := range [][]string{{"waiting for", "b, c"}, {"kept for", "no majority"}} {
+			if got := slices.ContainsFunc(rows, func(r []string) bool { return slices.Equal(r, row) }); got != want {
+				t.Errorf("%+v: has row %q = %v, want %v; rows: %q", keys, row, got, want, rows)
+			}
+		}
+	}
+}
+
+// Without -http, a command uses KV_HTTP, or else the default address of a daemon.
+func TestDefaultAddr(t *testing.T) {
+	for variable, want := range map[string]string{"": "127.0.0.1:8080", "node.example:80": "node.example:80"} {
+		t.Setenv(EnvHTTP, variable)
+		var c caller
+		if err := c.parse(command{}, nil); err != nil || c.addr != want {
+			t.Errorf("%s=%s: %q, %v; want %q", EnvHTTP, variable, c.addr, err, want)
+		}
+	}
+}
+
+// A command with incomplete TLS flags or variables is a usage error.
+func TestIncompleteTLS(t *testing.T) {
+	base := serve(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // a watch would otherwise never end
+	for _, cmd := range commands {
+		args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(cmd.args))
+		for _, tt := range []struct{ variable, flags, want string }{
+			{"", "-tls-cert c", "must be set together"},
+			{"", "-tls-key k -tls-ca a", "must be set together"},
+			{"", "-tls-cert c -tls-key k", "also need -tls-ca"},
+			{envCert, "-tls-ca a", envCert},
+		} {
+			t.Run(cmd.name+" "+tt.variable+tt.flags, func(t *testing.T) {
+				if tt.variable != "" {
+					t.Setenv(tt.variable, "c")
+				}
+				var stdout, stderr bytes.Buffer
+				code := Run(ctx, slices.Concat([]string{cmd.name, "-http", strings.TrimPrefix(base, "http://")}, strings.Fields(tt.flags), args), nil, &stdout, &stderr)
+				if code != exitUsage || !strings.Contains(stderr.String(), tt.want) {
+					t.Errorf("got exit %d, %q; want 2 and %q", code, &stderr, tt.want)
+				}
+			})
+		}
+	}
+}
+
+// A command fails if it cannot write its output.
+func TestFullDisk(t *testing.T) {
+	base := serve(t)
+	t.Setenv(EnvHTTP, strings.TrimPrefix(base, "http://"))
+	kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("v"))
+	for _, args := range []string{"get k", "get k -json", "members", "members -json", "status", "watch", "watch -json"} {
+		var stderr bytes.Buffer
+		if code := Run(t.Context(), strings.Fields(args), nil, fullDisk{}, &stderr); code != 1 || !strings.Contains(stderr.String(), errFull.Error()) {
+			t.Errorf("kv %s = %d, %q; want 1 and %q", args, code, &stderr, errFull)
+		}
+	}
+}
+
+var errFull = errors.New("the disk is full")
+
+// fullDisk is a writer that always fails.
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) { return 0, errFull }
+
+func TestCommandHelp(t *testing.T) {
+	var all bytes.Buffer
+	all.WriteString("\n")
+	PrintCommands(&all)
+	for _, cmd := range commands {
+		if !strings.Contains(all.String(), "\n  "+cmd.name+" ") {
+			t.Errorf("kv -help does not list %s", cmd.name)
+		}
+		var stdout, stderr bytes.Buffer
+		code := Run(t.Context(), []string{cmd.name, "-help"}, nil, &stdout, &stderr)
+		if code != 0 || !strings.HasPrefix(stdout.String(), "usage: kv "+cmd.name+" [flags]") || stderr.Len() > 0 {
+			t.Errorf("kv %s -help = %d, %q, %q; want 0 and the usage", cmd.name, code, stdout.String(), stderr.String())
+		}
+	}
+}
+
+// A command sends a TTL in a form that daemons without support for days accept.
+func TestTTLForOlderDaemons(t *testing.T) {
+	t.Parallel()
+	old := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if ttl, err := time.ParseDuration(r.URL.Query().Get("ttl")); err != nil || ttl != 48*time.Hour {
+			t.Errorf("ttl = %v, %v; want 48h", ttl, err)
+		}
+	}))
+	defer old.Close()
+	if _, stderr, code := runCommand(t, "put", "-http", old.URL, "-ttl", "2d", "k", "v"); code != 0 {
+		t.Errorf("kv put = %d, %q; want 0", code, stderr)
+	}
+}
+
+// A response that is valid HTTP but not an intact backup fails, and the previous file stays.
+func TestBackupIsVerified(t *testing.T) {
+	t.Parallel()
+	good, file := kvtest.NewBackup(t)
+	corrupt := bytes.ReplaceAll(good, []byte("saved"), []byte("SAVED"))
+	for name, body := range map[string][]byte{
+		"intact":     good,
+		"empty":      nil,
+		"half":       good[:len(good)/2],
+		"last byte":  good[:len(good)-1],
+		"corrupt":    corrupt,
+		"extra data": append(slices.Clone(good), 0),
+		"login page": []byte("<html>Please log in.</html>"),
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(body) }))
+		addr := server.Listener.Addr().String()
+		for _, target := range []string{file, "-"} {
+			stdout, stderr, code := runCommand(t, "backup", "-http", addr, target)
+			switch {
+			case name != "intact" && (code != exitFailed || !strings.Contains(stderr, addr+" sent ")):
+				t.Errorf("%s, to %s: exit %d, %q; want 1 and the cause", name, target, code, stderr)
+			case name == "intact" && (code != 0 || target == "-" && stdout != string(good)):
+				t.Errorf("%s, to %s: exit %d, %q, %d bytes printed; want success", name, target, code, stderr, len(stdout))
+			}
+		}
+		var stderr bytes.Buffer
+		if code := Run(t.Context(), []string{"backup", "-http", addr, "-"}, nil, fullDisk{}, &stderr); code != exitFailed {
+			t.Errorf("%s, to a full disk: exit %d, %q; want 1", name, code, &stderr)
+		}
+		server.Close()
+		if got, err := os.ReadFile(file); err != nil || !bytes.Equal(got, good) {
+			t.Fatalf("%s: the file has %d bytes, %v; want the previous %d", name, len(got), err, len(good))
+		}
+		if all, err := os.ReadDir(filepath.Dir(file)); err != nil || len(all) != 1 {
+			t.Fatalf("%s: the directory has %v, %v; want only the backup", name, all, err)
+		}
+	}
+}
+
+func TestParseToken(t *testing.T) {
+	for _, tt := range []struct{ value, want, err string }{
+		{"", "", ""},
+		{"s3cret", "s3cret", ""},
+		{"\ufeff s3cret\r\n", "s3cret", ""},
+		{"\xff\xfes3cret\r", "s3cret", ""},
+		{`"s3cret"`, "s3cret", ""},
+		{"# deploys\n\ns3cret # since May\n", "s3cret", ""},
+		{"#s3cret\n", "#s3cret", ""},
+		{"s3cret#1", "s3cret#1", ""},
+		{"# s3cret", "", "KV_TOKEN: found only a comment"},
+		{"s3cret\ns3cret", "", "KV_TOKEN: line 2: found a second token"},
+		{"Bearer s3cret", "", "KV_TOKEN: line 1: found a space"},
+	} {
+		if got, err := parseToken(tt.value); got != tt.want || !kvtest.ErrorHas(err, tt.err) || kvtest.ErrorHas(err, "s3cret") {
+			t.Errorf("parseToken(%q) = %q, %v; want %q, %q", tt.value, got, err, tt.want, tt.err)
+		}
+	}
+}
+
+func TestGetenv(t *testing.T) {
+	for _, value := range []string{"my ca.pem", "\ufeffmy ca.pem\r\n", ` "my ca.pem" `} {
+		t.Setenv(envCA, value)
+		if got := getenv(envCA); got != "my ca.pem" {
+			t.Errorf("getenv with %q = %q, want my ca.pem", value, got)
+		}
+	}
+}
+
+func TestEscapeText(t *testing.T) {
+	const harmless = "a \"b\" \\ ключ\tשלום 👩\u200d💻 \ufffd\n"
+	for text, want := range map[string]string{
+		harmless:                               harmless,
+		"\x1b[31m\x00\a\b\r\x7f":               `\x1b[31m\x00\a\b\r\x7f`,
+		"\u009b\u0085":                         `\u009b\u0085`,
+		"\x9b\xff\xe2\x80":                     `\x9b\xff\xe2\x80`,
+		"\u202e\u2066\u200f\u061c\u2028\u2029": `\u202e\u2066\u200f\u061c\u2028\u2029`,
+	} {
+		if got := escapeText(text); got != want {
+			t.Errorf("escapeText(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestEscapeJSONKeepsTheValue(t *testing.T) {
+	const want = "\x7f\u009b\u202e\\ ключ"
+	text, _ := json.Marshal(want)
+	escaped := escapeJSON(string(text) + "\r\n")
+	var got string
+	if err := json.Unmarshal([]byte(escaped), &got); err != nil || got != want || strings.ContainsFunc(escaped, isControl) {
+		t.Errorf("escapeJSON(%q) = %q, which decodes to %q, %v; want the same value without control characters", text, escaped, got, err)
+	}
+}

@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"unicode"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/textfile"
+)
+
+// The environment variables for credentials. The token has no flag, because other users of the host
+// can see flags.
+const (
+	envToken = "KV_TOKEN"
+	envCA    = "KV_TLS_CA"
+	envCert  = "KV_TLS_CERT"
+	envKey   = "KV_TLS_KEY"
+)
+
+// getenv returns an environment variable without the byte order mark, white space, and quotes that
+// surround it when it was set from a file.
+func getenv(name string) string { return parse.Unquote(parse.Trim(os.Getenv(name))) }
+
+// TLSDefaults returns f with each empty field set from the environment, as for the flags of
+// commands.
+func TLSDefaults(f flagutil.TLSFiles) flagutil.TLSFiles {
+	f.CA = cmp.Or(f.CA, getenv(envCA))
+	f.Cert, f.Key = cmp.Or(f.Cert, getenv(envCert)), cmp.Or(f.Key, getenv(envKey))
+	return f
+}
+
+// parseToken returns the token in the value of KV_TOKEN, or "" if there is none. The value may be
+// the whole contents of a token file, with comments. Errors never show the token.
+func parseToken(value string) (string, error) {
+	// A shell drops the NUL bytes of UTF-16, which leaves ASCII after the byte order mark.
+	value = strings.TrimPrefix(strings.TrimPrefix(value, "\xff\xfe"), "\xfe\xff")
+	file := textfile.File{Name: envToken, Data: []byte(value)}
+	lines, err := file.Lines()
+	if err != nil {
+		return "", err
+	}
+	if len(lines) == 0 {
+		token, ok := parse.HashToken(parse.Trim(value))
+		if !ok && parse.Trim(value) != "" {
+			return "", fmt.Errorf("%s: found only a comment, want a token", envToken)
+		}
+		return token, nil
+	}
+	switch first := lines[0]; {
+	case len(lines) > 1:
+		return "", file.Errorf(lines[1].Number, "found a second token, want only one")
+	case strings.ContainsFunc(first.Text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }):
+		return "", file.Errorf(first.Number, "found a space or a control character; want only the token, without a role or the word Bearer")
+	default:
+		return parse.Unquote(first.Text), nil
+	}
+}
+
+// newHTTPClient returns an HTTP client with the configured token and certificates, and the default
+// URL scheme.
+func newHTTPClient(f flagutil.TLSFiles) (c *http.Client, scheme string, err error) {
+	token, err := parseToken(os.Getenv(envToken))
+	if err != nil {
+		return nil, "", err
+	}
+	t := &http.Transport{MaxIdleConnsPerHost: importConcurrency, DisableCompression: true}
+	c = &http.Client{Transport: bearerTransport{t, token}}
+	if f.CA == "" {
+		return c, "http", nil
+	}
+	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13}
+	if t.TLSClientConfig.RootCAs, err = readCAs(f.CA); err != nil {
+		return nil, "", fmt.Errorf("-tls-ca: %w", err)
+	}
+	if f.Cert != "" {
+		pair, err := readKeyPair(f.Cert, f.Key)
+		if err != nil {
+			return nil, "", fmt.Errorf("-tls-cert and -tls-key: %w", err)
+		}
+		t.TLSClientConfig.Certificates = []tls.Certificate{pair}
+	}
+	return c, "https", nil
+}
+
+func readCAs(name string) (*x509.CertPool, error) {
+	file, err := textfile.Read(name)
+	if err != nil {
+		return nil, err
+	}
+	return file.CertPool()
+}
+
+func readKeyPair(certName, keyName string) (tls.Certificate, error) {
+	cert, err := textfile.Read(certName)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyName)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return textfile.KeyPair(cert, key)
+}
+
+// bearerTransport adds the bearer token, if any, to each request.
+type bearerTransport struct {
+	*http.Transport
+	token string
+}
+
+// RoundTrip implements http.RoundTripper.
+func (a bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if a.token != "" {
+		r = r.Clone(r.Context())
+		r.Header.Set("Authorization", "Bearer "+a.token)
+	}
+	return a.Transport.RoundTrip(r)
+}

@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+)
+
+// entryJSON is what get, put, and delete print with -json.
+type entryJSON struct {
+	Key   string `json:"key"`
+	Value []byte `json:"value,omitzero"` // only for get
+	TTL   string `json:"ttl,omitempty"`  // remaining time, if the value expires
+}
+
+// keyPath returns the URL path of the key in the first argument.
+func (c *caller) keyPath() (string, error) {
+	if n := len(c.args[0]); n == 0 || n > api.MaxKey {
+		return "", usageError(fmt.Sprintf("a key must be 1 to %d bytes long, got %d", api.MaxKey, n))
+	}
+	return "/v1/kv/" + url.PathEscape(c.args[0]), nil
+}
+
+func (c *caller) get(ctx context.Context) error {
+	path, err := c.keyPath()
+	if err != nil {
+		return err
+	}
+	value, header, err := c.fetch(ctx, path)
+	switch {
+	case errors.Is(err, api.ErrNoSuchKey):
+		return fmt.Errorf("%w at %s: %q", err, c.addr, c.args[0])
+	case err != nil:
+		return err
+	case c.json:
+		return c.printJSON(entryJSON{c.args[0], value, header.Get("X-TTL")})
+	case isTerminal(c.stdout):
+		value = []byte(escapeText(strings.TrimSuffix(string(value), "\n")) + "\n")
+	}
+	_, err = c.stdout.Write(value)
+	return err
+}
+
+func (c *caller) put(ctx context.Context) error {
+	path, err := c.keyPath()
+	if err != nil {
+		return err
+	}
+	var value []byte
+	if len(c.args) > 1 {
+		value = []byte(c.args[1])
+	} else if value, err = c.readStdin(ctx); err != nil {
+		return err
+	}
+	if len(value) > api.MaxValue {
+		return usageError(fmt.Sprintf("a value must be at most %d bytes long", api.MaxValue))
+	}
+	return c.write(ctx, http.MethodPut, path, value)
+}
+
+func (c *caller) delete(ctx context.Context) error {
+	path, err := c.keyPath()
+	if err != nil {
+		return err
+	}
+	return c.write(ctx, http.MethodDelete, path, nil)
+}
+
+// write sends a PUT or DELETE. The daemon validates -ttl and -confirm.
+func (c *caller) write(ctx context.Context, method, path string, value []byte) error {
+	query := url.Values{}
+	if ttl, err := parse.Duration(c.ttl); err == nil {
+		query.Set("ttl", ttl.String()) // older daemons do not accept days
+	} else if c.ttl != "" {
+		query.Set("ttl", c.ttl)
+	}
+	if c.confirm != "" {
+		query.Set("confirm", c.confirm)
+	}
+	if len(query) > 0 {
+		path += "?" + query.Encode()
+	}
+	err := c.request(ctx, method, path, value, nil)
+	if err == nil && c.json {
+		err = c.printJSON(entryJSON{Key: c.args[0]})
+	}
+	return err
+}
+
+// readStdin reads standard input, up to one byte more than a value may have. A read from a terminal
+// cannot be canceled, so it is abandoned when ctx is done.
+func (c *caller) readStdin(ctx context.Context) (value []byte, err error) {
+	done := make(chan struct{})
+	var all []byte
+	go func() {
+		defer close(done)
+		all, err = io.ReadAll(io.LimitReader(c.stdin, api.MaxValue+1))
+	}()
+	select {
+	case <-done:
+		return all, err
+	case <-ctx.Done():
+		return nil, errInterrupted
+	}
+}
+
+// maxLine limits a line of an event stream, which may hold a value in base64.
+const maxLine = 2 * api.MaxValue
+
+// watch prints events until it is interrupted, which counts as success.
+func (c *caller) watch(ctx context.Context) error {
+	prefix := ""
+	if len(c.args) > 0 {
+		prefix = c.args[0]
+	}
+	if len(prefix) > api.MaxKey {
+		return usageError(fmt.Sprintf("a prefix must be at most %d bytes long, got %d", api.MaxKey, len(prefix)))
+	}
+	err := c.request(ctx, http.MethodGet, "/v1/watch?state-end&prefix="+url.QueryEscape(prefix), nil, c.printEvents)
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// printEvents prints the events of a stream. It always returns an error, even at the end of the
+// stream.
+func (c *caller) printEvents(r *response) error {
+	r.timeout = math.MaxInt64 // there may be no changes for a long time
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, maxLine)
+	var kind string
+	var data []byte
+	for lines.Scan() {
+		field, text, _ := strings.Cut(lines.Text(), ": ")
+		switch {
+		case field == "event":
+			kind = text
+		case field == "data":
+			data = []byte(text)
+		case field == "" && data != nil: // an empty line ends an event
+			if err := c.printEvent(kind, data); err != nil {
+				return err
+			}
+			data = nil
+		}
+	}
+	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+		return fmt.Errorf("%s sent a line longer than %d bytes", c.addr, maxLine)
+	}
+	return fmt.Errorf("%s closed the watch: retry when the node is back, or watch another node", c.addr)
+}
+
+// eventJSON is what watch prints for each event with -json.
+type eventJSON struct {
+	Event string `json:"event"` // set, delete, or state-end
+	*api.Change
+}
+
+func (c *caller) printEvent(kind string, data []byte) error {
+	var change api.Change
+	if err := json.Unmarshal(data, &change); err != nil {
+		return fmt.Errorf("%s sent an event that is not valid JSON: %w", c.addr, err)
+	}
+	line := ""
+	switch {
+	case c.json && kind == "state-end":
+		return c.printJSON(eventJSON{Event: kind})
+	case kind != "set" && kind != "delete":
+		return nil
+	case c.json:
+		return c.printJSON(eventJSON{kind, &change})
+	case kind == "set":
+		line = " " + quoteIfNeeded(string(change.Value))
+	}
+	key := quoteIfNeeded(change.Key)
+	if strings.Contains(change.Key, " ") { // keep the key a single field
+		key = strconv.Quote(change.Key)
+	}
+	_, err := fmt.Fprintln(c.stdout, kind+" "+key+line)
+	return err
+}

@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/flagutil"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+)
+
+// maxResponseBytes limits a response that is read into memory.
+const maxResponseBytes = 64 << 20
+
+// caller runs one command against a daemon. It holds the command's flags, arguments, and standard
+// streams.
+type caller struct {
+	addr     string // of the daemon's HTTP API, as given
+	tls      flagutil.TLSFiles
+	timeout  time.Duration // limits each wait for data from the daemon
+	json     bool
+	ttl      string // as given; empty if the value does not expire
+	confirm  string // as given; empty if the write needs no confirmation
+	args     []string
+	warnings []string // about flags that are accepted but probably mistaken
+	stdin    io.Reader
+	stdout   io.Writer
+
+	client *http.Client // set by execute
+	base   string       // URL of the API; set by execute
+}
+
+// execute runs a command whose flags and arguments have been checked.
+func (c *caller) execute(ctx context.Context, cmd command) error {
+	client, scheme, err := newHTTPClient(c.tls)
+	if err != nil {
+		return err
+	}
+	defer client.CloseIdleConnections()
+	addr, _ := parse.Addr(c.addr, 1) // check has validated it
+	addr.Host = cmp.Or(addr.Host, "localhost")
+	c.client, c.base = client, cmp.Or(addr.Scheme, scheme)+"://"+addr.HostPort(api.DefaultPort)
+	return cmd.run(c, ctx)
+}
+
+// busyError is a refusal that the node expects to be temporary.
+type busyError struct {
+	err     error
+	seconds int // after which to retry
+}
+
+func (e *busyError) Error() string { return fmt.Sprintf("%v; try again in %d s", e.err, e.seconds) }
+
+var (
+	errTimeout     = errors.New("the node did not respond")
+	errInterrupted = errors.New("interrupted")
+)
+
+// response is an HTTP response whose reads time out.
+type response struct {
+	addr    string
+	header  http.Header
+	body    io.Reader
+	timeout time.Duration // for each read
+	timer   *time.Timer   // cancels the request; runs only while the client waits for the daemon
+}
+
+// Read reads from the body.
+func (r *response) Read(p []byte) (int, error) {
+	r.timer.Reset(r.timeout)
+	defer r.timer.Stop()
+	n, err := r.body.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%s sent an incomplete response: %w", r.addr, err)
+	}
+	return n, err
+}
+
+// request sends a request and passes a successful response to handle, which may be nil. The path
+// must be percent-encoded.
+func (c *caller) request(ctx context.Context, method, path string, body []byte, handle func(*response) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(c.timeout, func() { cancel(errTimeout) })
+	defer timer.Stop()
+	r, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	resp, err := c.client.Do(r)
+	if err != nil {
+		return c.transportError(method, cmp.Or(context.Cause(ctx), err))
+	}
+	defer resp.Body.Close()
+	timer.Stop()
+	got := &response{c.addr, resp.Header, resp.Body, c.timeout, timer}
+	switch {
+	case resp.StatusCode/100 != 2:
+		err = c.responseError(resp, got)
+	case handle != nil:
+		err = handle(got)
+	}
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		return c.transportError(method, cause)
+	}
+	return err
+}
+
+// transportError explains why a request got no response, and suggests a remedy.
+func (c *caller) transportError(method string, err error) error {
+	var (
+		urlErr    *url.Error // unwrapped, because it repeats the request
+		op        *net.OpError
+		untrusted x509.UnknownAuthorityError
+	)
+	if errors.As(err, &urlErr) {
+		err = urlErr.Err
+	}
+	switch {
+	case errors.As(err, &op) && op.Op == "dial":
+		return fmt.Errorf("no node at %s: %w; start it, or select another with -http or %s", c.addr, op.Err, EnvHTTP)
+	case errors.As(err, &untrusted):
+		return fmt.Errorf("cannot verify %s: %w; pass its CA certificate with -tls-ca or %s", c.addr, err, envCA)
+	case errors.Is(err, context.Canceled):
+		err = errInterrupted
+	case errors.Is(err, errTimeout):
+		err = fmt.Errorf("%s did not respond for %v: try another node or a longer -timeout", c.addr, c.timeout)
+	default:
+		err = fmt.Errorf("no response from %s: %w; is that the -http address of a kv daemon?", c.addr, err)
+	}
+	if method != http.MethodGet {
+		err = fmt.Errorf("%w (the write may still have been applied)", err)
+	}
+	return err
+}
+
+// httpsRequiredText is part of the response of an HTTPS server to a plain HTTP request.
+const httpsRequiredText = "HTTP request to an HTTPS server"
+
+// responseError returns the error for a response whose status is not 2xx.
+func (c *caller) responseError(resp *http.Response, body io.Reader) error {
+	var apiErr api.Error
+	text, err := io.ReadAll(io.LimitReader(body, 64<<10))
+	if bytes.Contains(text, []byte(httpsRequiredText)) {
+		return fmt.Errorf("%s serves HTTPS: pass its CA certificate with -tls-ca or %s", c.addr, envCA)
+	}
+	if err != nil || json.Unmarshal(text, &apiErr) != nil || apiErr.Message == "" {
+		return fmt.Errorf("%s returned %q in an unexpected format; is that the -http address of a kv daemon?", c.addr, resp.Status)
+	}
+	if resp.StatusCode == http.StatusNotFound && apiErr.Message == api.ErrNoSuchKey.Error() {
+		return api.ErrNoSuchKey
+	}
+	err = fmt.Errorf("%s returned an error: %s", c.addr, quoteIfNeeded(apiErr.Message))
+	if seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")); seconds > 0 {
+		return &busyError{err, seconds}
+	}
+	return err
+}
+
+// fetch sends a GET request and returns the whole response.
+func (c *caller) fetch(ctx context.Context, path string) (body []byte, header http.Header, err error) {
+	err = c.request(ctx, http.MethodGet, path, nil, func(r *response) (err error) {
+		header = r.header
+		body, err = io.ReadAll(io.LimitReader(r, maxResponseBytes+1))
+		if len(body) > maxResponseBytes {
+			err = fmt.Errorf("the response from %s exceeds %d bytes", c.addr, maxResponseBytes)
+		}
+		return err
+	})
+	return body, header, err
+}

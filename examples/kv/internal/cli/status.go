@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/debug"
+)
+
+func (c *caller) members(ctx context.Context) error {
+	var list []debug.Member
+	return c.show(ctx, "/v1/members", &list, func() (rows [][]string) {
+		for _, m := range list {
+			rows = append(rows, []string{m.Name, m.Addr, m.State})
+		}
+		return rows
+	})
+}
+
+func (c *caller) status(ctx context.Context) error {
+	var s debug.Status
+	return c.show(ctx, "/v1/status", &s, func() [][]string { return statusRows(s) })
+}
+
+// statusRows returns the rows that every daemon has, followed by those that apply only to this one,
+// such as problems.
+func statusRows(s debug.Status) [][]string {
+	keys := s.Spaces[api.Space]
+	rows := [][]string{
+		{"node", s.Name},
+		{"peers", strconv.Itoa(s.Peers)},
+		{"keys", strconv.Itoa(keys.Keys)},
+		{"bytes", strconv.FormatInt(keys.Bytes, 10)},
+		{"tombstones", strconv.Itoa(keys.Tombstones)},
+		{"hash", keys.Hash},
+	}
+	addIfSet := func(name, text string) {
+		if text != "" {
+			rows = append(rows, []string{name, text})
+		}
+	}
+	if s.Store != nil {
+		addIfSet("data", s.Store.Dir)
+		addIfSet("disk fails", s.Store.Error)
+	}
+	if s.Syncing {
+		addIfSet("syncing", "still catching up; reads may miss keys written before this node started")
+	}
+	addIfSet("not joined", strings.Join(s.FailedSeeds, ", "))
+	addIfSet("conflict", keys.Conflict)
+	if keys.Tombstones > 0 || keys.Expired > 0 {
+		addIfSet("waiting for", strings.Join(s.Collection.WaitingFor, ", "))
+		addIfSet("kept for", strings.Join(s.Collection.Waiting, ", "))
+	}
+	return rows
+}
+
+// explain prints why a daemon does or does not show a key.
+func (c *caller) explain(ctx context.Context) error {
+	if _, err := c.keyPath(); err != nil {
+		return err
+	}
+	query := url.Values{"space": {api.Space}, "key": {c.args[0]}}
+	if len(c.args) > 1 {
+		query.Set("node", c.args[1])
+	}
+	var e debug.Explanation
+	return c.show(ctx, "/explain?"+query.Encode(), &e, func() [][]string { return [][]string{{e.Text}} })
+}

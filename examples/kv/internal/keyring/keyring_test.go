@@ -1,0 +1,74 @@
+package keyring
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+)
+
+func TestKeyEncodings(t *testing.T) {
+	for i := range 300 {
+		sum := sha256.Sum256([]byte(strconv.Itoa(i)))
+		key := sum[:16+8*(i%3)]
+		digits := hex.EncodeToString(key)
+		for _, text := range []string{
+			digits, strings.ToUpper(digits), "0x" + digits, `"` + digits + `"`, "\ufeff" + digits + "\r\n",
+			base64.StdEncoding.EncodeToString(key), base64.RawStdEncoding.EncodeToString(key),
+			base64.URLEncoding.EncodeToString(key), base64.RawURLEncoding.EncodeToString(key),
+		} {
+			if got, err := Parse([]string{text}); err != nil || !bytes.Equal(got[0], key) {
+				t.Errorf("Parse(%q) = %x, %v; want %x", text, got, err, key)
+			}
+		}
+	}
+}
+
+func TestKeyFileForms(t *testing.T) {
+	sum := sha256.Sum256(nil)
+	key, digits := sum[:], hex.EncodeToString(sum[:])
+	one, halves := [][]byte{key}, [][]byte{key[:16], key[16:]}
+	for _, tt := range []struct {
+		text      string
+		want      [][]byte
+		err, logs string
+	}{
+		{text: digits + ",\r\n", want: one},
+		{text: "\ufeff# since May\n\n  '" + digits + "' # current\n", want: one},
+		{text: kvtest.UTF16(base64.StdEncoding.EncodeToString(key) + "\r\n"), want: one},
+		{text: digits[:60] + "\n" + digits[60:] + "\n", want: one},
+		{text: "plain " + digits, want: [][]byte{nil, key}},
+		{text: digits[:32] + ",\n" + digits[32:], want: halves},
+		{text: digits[:32] + "\n" + digits[32:], want: halves, logs: "two 16-byte keys"},
+
+		{text: "# " + digits, err: "key: the file has no key"},
+		{text: string(key), err: "raw binary key"},
+		{text: digits[:48] + "\n" + digits[48:], err: "key: line 2: key 2: 8 bytes in hex"},
+		{text: digits + "\n\n0x" + digits, err: "key: line 3: key 2 is there twice"},
+		{text: base64.StdEncoding.EncodeToString(key[:20]), err: "20 bytes in base64"},
+		{text: "KEY=" + digits, err: "key: line 1: key 1: not hexadecimal"},
+		// Each of these is also valid base64 for a key.
+		{text: digits[:31] + "O", err: "correct the typo"},
+		{text: digits[:42] + "0", err: "43 hex digits"},
+		{text: "0x" + digits[:30], err: "15 bytes in hex"},
+	} {
+		name := filepath.Join(t.TempDir(), "key")
+		kvtest.WriteFile(t, name, tt.text)
+		var log bytes.Buffer
+		got, err := ReadFile(name, slog.New(slog.NewTextHandler(&log, nil)))
+		if !slices.EqualFunc(got, tt.want, bytes.Equal) || !kvtest.ErrorHas(err, tt.err) || kvtest.ErrorHas(err, digits[:8]) {
+			t.Errorf("%q: got %x, %v; want %x, %q", tt.text, got, err, tt.want, tt.err)
+		}
+		if (log.Len() == 0) != (tt.logs == "") || !strings.Contains(log.String(), tt.logs) {
+			t.Errorf("%q: logged %q, want %q", tt.text, &log, tt.logs)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+)
+
+// maxBackups limits concurrent backups, because the node queues changes in memory for each one.
+const maxBackups = 1
+
+// backup sends the keys of this daemon, for -restore. If that fails, it aborts the response.
+// The backup then lacks its end marker, so kv backup and -restore reject it.
+func (h *handler) backup(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case h.node.Status().Store.Dir == "":
+		api.WriteError(w, http.StatusNotFound, "cannot make a backup: this daemon has no -data directory")
+		return
+	case !h.awaitCatchUp(w, r):
+		return
+	case !h.backups.tryAcquire(1):
+		writeUnavailable(w, busyRetry, "another backup is in progress")
+		return
+	}
+	defer h.backups.release(1)
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if r.Method == http.MethodHead {
+		return
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	defer context.AfterFunc(h.shutdown, cancel)()
+	out := newStreamWriter(ctx, w)
+	defer out.close()
+	if err := h.node.Backup(ctx, chunkWriter{out}); err != nil {
+		h.log.Warn("backup was interrupted", "err", err)
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// chunkWriter splits large writes, so that a slow client gets a new write deadline for each chunk.
+type chunkWriter struct{ out *streamWriter }
+
+func (w chunkWriter) Write(b []byte) (int, error) {
+	for chunk := range slices.Chunk(b, 64<<10) {
+		if err := w.out.write(string(chunk)); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
+}

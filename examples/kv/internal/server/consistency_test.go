@@ -1,0 +1,202 @@
+package server
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/kvtest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+)
+
+// serveBehind serves the API of a node whose only seed is down. Calling catchUp starts that seed,
+// which has the key k.
+func serveBehind(t *testing.T, wait time.Duration) (base string, catchUp func()) {
+	t.Helper()
+	cfg := gossip.Config{Name: "seed", Bind: kvtest.LoopbackHost() + ":0", Dir: t.TempDir()}
+	base, seed := serveConfig(t, newConfig(t, cfg))
+	kvtest.Do(t, "PUT", base+"/v1/kv/k", []byte("v"))
+	cfg.Bind = seed.node.Status().Addr
+	if err := seed.node.Close(); err != nil {
+		t.Fatal(err)
+	}
+	behind := gossip.Config{Name: "behind", Join: []string{cfg.Bind}, JoinTimeout: time.Hour, Dir: t.TempDir()}
+	base, h := serveConfig(t, newConfig(t, behind), func(s *Server) { s.handler.syncTimeout = wait })
+	return base, func() {
+		cfg.Join = []string{h.node.Status().Addr}
+		kvtest.StartNode(t, cfg)
+	}
+}
+
+// needAllKeys are requests about the key k that a daemon can answer only once it has caught up,
+// with the status that they get then. None of them changes the key.
+var needAllKeys = []struct {
+	method, path, header, value string
+	status                      int
+}{
+	{"GET", "/v1/kv/k", "", "", 200},
+	{"GET", "/v1/kv/absent", "", "", 404},
+	{"GET", "/v1/kv", "", "", 200},
+	{"GET", "/v1/kv?limit=1", "", "", 200},
+	{"GET", "/v1/backup", "", "", 200},
+	{"PUT", "/v1/kv/k", "If-None-Match", "*", 412},
+	{"PUT", "/v1/kv/absent", "If-Match", "*", 412},
+	{"DELETE", "/v1/kv/k", "If-None-Match", "*", 412},
+	{"DELETE", "/v1/kv/absent", "", "", 204},
+}
+
+// requestAll sends the requests in needAllKeys concurrently, and passes each result to check.
+func requestAll(t *testing.T, base string, check func(request string, want, got int, body string)) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, tt := range needAllKeys {
+		wg.Go(func() {
+			req, err := http.NewRequestWithContext(t.Context(), tt.method, base+tt.path, nil)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			if tt.header != "" {
+				req.Header.Set(tt.header, tt.value)
+			}
+			resp, err := kvtest.Client.Do(req)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer resp.Body.Close()
+			body, err := io.ReadAll(resp.Body)
+			if err != nil {
+				t.Error(err)
+			}
+			check(tt.method+" "+tt.path+" "+tt.header, tt.status, resp.StatusCode, string(body))
+		})
+	}
+}
+
+// A daemon that has not caught up refuses whatever depends on having all keys, and serves the rest.
+func TestNotCaughtUp(t *testing.T) {
+	t.Parallel()
+	base, _ := serveBehind(t, time.Millisecond)
+	const cause = "has not found the others"
+	gossiptest.Eventually(t, "the seed was tried", func() bool {
+		_, body, _ := kvtest.Do(t, "GET", base+"/readyz", nil)
+		return strings.Contains(string(body), cause)
+	})
+	requestAll(t, base, func(request string, _, got int, body string) {
+		if got != 503 || !strings.Contains(body, cause) {
+			t.Errorf("%s = %d %.80q, want 503 and the cause", request, got, body)
+		}
+	})
+	_, file := kvtest.NewBackup(t)
+	for _, cmd := range []string{"import", "backup"} {
+		var stderr bytes.Buffer
+		if code := cli.Run(t.Context(), []string{cmd, file, "-http", base}, nil, io.Discard, &stderr); code != 1 || !strings.Contains(stderr.String(), cause) {
+			t.Errorf("kv %s: exit %d, %q; want 1 and the cause", cmd, code, &stderr)
+		}
+	}
+	for _, method := range []string{"PUT", "GET", "DELETE"} {
+		if code, body, _ := kvtest.Do(t, method, base+"/v1/kv/own", nil); code/100 != 2 {
+			t.Errorf("%s of the daemon's own key = %d %s, want success", method, code, body)
+		}
+	}
+}
+
+// Requests that arrive before the daemon has caught up are answered from the complete state.
+func TestWaitsToCatchUp(t *testing.T) {
+	t.Parallel()
+	base, catchUp := serveBehind(t, gossiptest.Timeout)
+	watch := kvtest.Dial(t, base)
+	fmt.Fprint(watch, "GET /v1/watch?state-end HTTP/1.0\r\n\r\n")
+	lines := bufio.NewScanner(watch)
+	if !lines.Scan() || !strings.HasSuffix(lines.Text(), "200 OK") {
+		t.Fatalf("watch: got %q, %v; want 200", lines.Text(), lines.Err())
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		requestAll(t, base, func(request string, want, got int, body string) {
+			if got != want || body == "{}\n" {
+				t.Errorf("%s = %d %.80q, want %d and all keys", request, got, body, want)
+			}
+		})
+	})
+	catchUp()
+	var events []string
+	for !slices.Contains(events, "state-end") && lines.Scan() {
+		if kind, ok := strings.CutPrefix(lines.Text(), "event: "); ok {
+			events = append(events, kind)
+		}
+	}
+	if want := []string{"set", "state-end"}; !slices.Equal(events, want) {
+		t.Errorf("the watch sent %q, want %q", events, want)
+	}
+}
+
+// A write that cannot be confirmed still takes effect, and a request with the token of an unknown
+// write fails.
+func TestConfirmWithoutPeers(t *testing.T) {
+	t.Parallel()
+	// The write itself must fit into this timeout, which then ends the wait for confirmation.
+	base, h := serve(t, func(s *Server) { s.handler.writeTimeout = 5 * time.Second })
+	url := base + "/v1/kv/k"
+	if code, body, _ := kvtest.Do(t, "PUT", url+"?confirm=2", []byte("v")); code != http.StatusGatewayTimeout || !strings.Contains(string(body), "written") {
+		t.Errorf("PUT with confirm=2 = %d %s, want 504 and that it was written", code, body)
+	}
+	h.writeTimeout = gossiptest.Timeout
+	if code, _, _ := kvtest.Do(t, "GET", url, nil); code != http.StatusOK {
+		t.Errorf("GET of the unconfirmed write = %d, want 200", code)
+	}
+	for _, confirm := range []string{"0", "-1", "most", "", "2&confirm=3"} {
+		if code, body, _ := kvtest.Do(t, "PUT", base+"/v1/kv/other?confirm="+confirm, nil); code != http.StatusBadRequest {
+			t.Errorf("PUT with confirm=%s = %d %s, want 400", confirm, code, body)
+		}
+	}
+	if h.keys.Len() != 1 {
+		t.Errorf("%d keys, want 1: a refused write took effect", h.keys.Len())
+	}
+	code, _, header := kvtest.Do(t, "DELETE", url+"?confirm=all", nil)
+	if code != http.StatusNoContent || header.Get(api.TokenHeader) == "" {
+		t.Errorf("DELETE with confirm=all = %d, %v; want 204 and a token", code, header)
+	}
+
+	// Get tokens from a node that never joins, and from a node of another cluster.
+	tokens := map[string]string{}
+	for _, cluster := range []string{"", "other"} {
+		n, keys := kvtest.StartNode(t, gossip.Config{Name: "foreign", Cluster: cluster})
+		if err := keys.Set(t.Context(), "k", []byte("v")); err != nil {
+			t.Fatal(err)
+		}
+		tokens[cluster] = gossip.Token(n)
+	}
+	own := header.Get(api.TokenHeader)
+	for _, tt := range []struct {
+		token string
+		want  int
+	}{
+		{own, http.StatusNotFound}, // the key was deleted
+		{own + " , " + own, http.StatusNotFound},
+		{own + "," + tokens[""], http.StatusServiceUnavailable},
+		{tokens["other"], http.StatusBadRequest},
+		{"nonsense", http.StatusBadRequest},
+		{strings.Repeat(own+",", maxTokens+1), http.StatusBadRequest},
+	} {
+		h.tokenTimeout = gossiptest.Timeout
+		if tt.want == http.StatusServiceUnavailable {
+			h.tokenTimeout = 50 * time.Millisecond
+		}
+		if code, body, _ := kvtest.Do(t, "GET", url, nil, api.TokenHeader, tt.token); code != tt.want {
+			t.Errorf("%s: %s: got %d %s, want %d", api.TokenHeader, tt.token, code, body, tt.want)
+		}
+	}
+}

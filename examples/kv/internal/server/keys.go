@@ -1,0 +1,307 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/parse"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+)
+
+// keyRoute names the route of keys in warnings.
+const keyRoute = "/v1/kv/{key}"
+
+// keyParameters are the query parameters of keyRoute, by method.
+var keyParameters = map[string][]string{http.MethodPut: {"ttl", "confirm"}, http.MethodDelete: {"confirm"}}
+
+// serveKey serves GET, PUT, and DELETE for one key. The key is the rest of the path after /v1/kv/,
+// percent-decoded once, so it may have any bytes, including slashes and dot segments.
+func (h *handler) serveKey(w http.ResponseWriter, r *http.Request, escaped string) {
+	h.warner.checkQuery(r, keyRoute, keyParameters[r.Method]...)
+	key, err := url.PathUnescape(escaped)
+	switch {
+	case err != nil:
+		api.WriteError(w, http.StatusBadRequest, "the key is not percent-encoded correctly")
+		return
+	case key == "" || len(key) > api.MaxKey:
+		api.WriteError(w, http.StatusBadRequest, "a key must be 1 to 1024 bytes long, got "+strconv.Itoa(len(key)))
+		return
+	}
+	conds, err := parseConditions(r)
+	if err != nil {
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	switch r.Method {
+	case http.MethodGet, http.MethodHead:
+		h.get(w, r, key, conds)
+	case http.MethodPut:
+		h.put(w, r, key, conds)
+	case http.MethodDelete:
+		h.delete(w, r, key, conds)
+	default:
+		w.Header().Set("Allow", "GET, HEAD, PUT, DELETE")
+		api.WriteError(w, http.StatusMethodNotAllowed, "method not allowed: use GET, PUT, or DELETE")
+	}
+}
+
+func (h *handler) get(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
+	value, expires, ok := h.keys.GetWithExpiry(key)
+	if !ok {
+		if !h.awaitCatchUp(w, r) {
+			return
+		}
+		value, expires, ok = h.keys.GetWithExpiry(key)
+	}
+	if !ok {
+		api.WriteError(w, http.StatusNotFound, api.ErrNoSuchKey.Error())
+		return
+	}
+	if !h.valueBytes.tryAcquire(int64(len(value))) {
+		writeUnavailable(w, busyRetry, tooManyBytes)
+		return
+	}
+	defer h.valueBytes.release(int64(len(value)))
+	header := w.Header()
+	header.Set("ETag", etagOf(value))
+	header.Set("Cache-Control", "no-cache") // a cache must revalidate it
+	if !expires.IsZero() {
+		left := time.Until(expires) + time.Millisecond - 1 // rounded up
+		header.Set("X-TTL", max(left, api.MinTTL).Truncate(time.Millisecond).String())
+	}
+	switch conds.check(value, ok) {
+	case http.StatusNotModified:
+		w.WriteHeader(http.StatusNotModified)
+	case http.StatusPreconditionFailed:
+		api.WriteError(w, http.StatusPreconditionFailed, errCondition.Error())
+	default:
+		header.Set("Content-Type", "application/octet-stream")
+		header.Set("X-Content-Type-Options", "nosniff")
+		header.Set("Content-Length", strconv.Itoa(len(value)))
+		w.Write(value)
+	}
+}
+
+func (h *handler) put(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
+	if r.Header.Get("Content-Range") != "" {
+		api.WriteError(w, http.StatusBadRequest, "Content-Range is not supported: send the whole value")
+		return
+	}
+	h.warner.checkEncoding(r, keyRoute)
+	ttl, err := parseTTL(r)
+	if err != nil {
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	if r.ContentLength > api.MaxValue { // a client that waits for 100 Continue never sends the body
+		writeTooLarge(w)
+		return
+	}
+	if conds.present() && !h.awaitCatchUp(w, r) {
+		return
+	}
+	size := r.ContentLength
+	if size < 0 { // the length is unknown, so reserve the maximum
+		size = api.MaxValue
+	}
+	if !h.valueBytes.tryAcquire(size) {
+		writeUnavailable(w, busyRetry, tooManyBytes)
+		return
+	}
+	defer h.valueBytes.release(size)
+	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxValue))
+	var tooBig *http.MaxBytesError
+	switch {
+	case errors.As(err, &tooBig):
+		writeTooLarge(w)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		api.WriteError(w, http.StatusRequestTimeout, "timed out reading the body: a request may take at most "+requestTimeout.String())
+	case err != nil:
+		api.WriteError(w, http.StatusBadRequest, "the body could not be read: "+err.Error())
+	default:
+		h.write(w, r, etagOf(value), func(ctx context.Context) error {
+			switch {
+			case conds.present():
+				return conds.write(h.keys, key, func(unchanged func([]byte, bool) error) error {
+					return h.keys.SetIf(ctx, key, value, ttl, unchanged)
+				})
+			case ttl > 0:
+				return h.keys.SetTTL(ctx, key, value, ttl)
+			default:
+				return h.keys.Set(ctx, key, value)
+			}
+		})
+	}
+}
+
+func (h *handler) delete(w http.ResponseWriter, r *http.Request, key string, conds conditions) {
+	// Deleting an absent key writes nothing, so the key would appear once the daemon catches up.
+	if _, ok := h.keys.Get(key); (!ok || conds.present()) && !h.awaitCatchUp(w, r) {
+		return
+	}
+	h.write(w, r, "", func(ctx context.Context) error {
+		if !conds.present() {
+			return h.keys.Delete(ctx, key)
+		}
+		return conds.write(h.keys, key, func(unchanged func([]byte, bool) error) error {
+			return h.keys.DeleteIf(ctx, key, unchanged)
+		})
+	})
+}
+
+// parseTTL returns the TTL of a request, or 0 if it has none.
+func parseTTL(r *http.Request) (time.Duration, error) {
+	query, err := parseQuery(r, "ttl")
+	if err != nil || !query.Has("ttl") {
+		return 0, err
+	}
+	ttl, err := parse.Duration(query.Get("ttl"))
+	if err != nil || ttl < api.MinTTL || ttl > api.MaxTTL {
+		return 0, fmt.Errorf("ttl: want a duration from %v to %v, such as 30s or 7d, got %q", api.MinTTL, api.MaxTTL, query.Get("ttl"))
+	}
+	return ttl, nil
+}
+
+// write calls f to perform a write, and responds with the outcome. tag is the entity tag of the new
+// value, or empty for a delete.
+func (h *handler) write(w http.ResponseWriter, r *http.Request, tag string, f func(context.Context) error) {
+	copies, err := parseConfirm(r)
+	if err != nil {
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), h.writeTimeout)
+	defer cancel()
+	switch err := f(ctx); {
+	case err == nil:
+		if !h.confirm(ctx, w, copies) {
+			return
+		}
+		if tag != "" {
+			w.Header().Set("ETag", tag)
+		}
+		w.WriteHeader(http.StatusNoContent)
+	case errors.Is(err, errCondition):
+		api.WriteError(w, http.StatusPreconditionFailed, err.Error())
+	case errors.Is(err, gossip.ErrClock):
+		h.clockLog.warn(h.log, "rejecting writes because the clock is too far ahead", "err", err)
+		writeUnavailable(w, clockRetry, "this daemon's clock is far ahead of most other daemons; correct its system time")
+	case errors.Is(err, gossip.ErrTooLarge):
+		api.WriteError(w, http.StatusRequestEntityTooLarge, "the key and value together exceed the maximum update size")
+	case errors.Is(err, gossip.ErrQuota):
+		api.WriteError(w, http.StatusInsufficientStorage, err.Error()+"; delete keys, or raise -max-keys or -max-bytes")
+	case errors.Is(err, gossip.ErrStore):
+		writeUnavailable(w, writeRetry, err.Error())
+	case errors.Is(err, gossip.ErrNotDurable):
+		api.WriteError(w, http.StatusInternalServerError, "written, but a crash of this daemon may lose it: "+err.Error())
+	case errors.Is(err, gossip.ErrClosed):
+		api.WriteError(w, http.StatusServiceUnavailable, "the daemon is shutting down")
+	case errors.Is(err, gossip.ErrJoining):
+		writeUnavailable(w, writeRetry, "the daemon is still joining the cluster; retry later")
+	case errors.Is(err, gossip.ErrThrottled):
+		writeUnavailable(w, writeRetry, "the write was throttled because replication cannot keep up; retry later")
+	case ctx.Err() != nil:
+		api.WriteError(w, http.StatusServiceUnavailable, "the request was canceled or timed out")
+	default:
+		api.WriteError(w, http.StatusInternalServerError, err.Error())
+	}
+}
+
+func writeTooLarge(w http.ResponseWriter) {
+	api.WriteError(w, http.StatusRequestEntityTooLarge, "a value must be at most 524288 bytes long")
+}
+
+// list responds with the keys that begin with the prefix parameter and sort after the after
+// parameter. With limit, it returns one page. If more keys follow, the X-Next-After header has the
+// percent-encoded value of after for the next page, and the Link header has that page's path.
+func (h *handler) list(w http.ResponseWriter, r *http.Request) {
+	query, err := parseQuery(r, "prefix", "after", "limit")
+	limit := 0
+	if err == nil {
+		limit, err = parseLimit(query)
+	}
+	switch {
+	case err != nil:
+		api.WriteError(w, http.StatusBadRequest, err.Error())
+		return
+	case !h.awaitCatchUp(w, r):
+		return
+	case !h.lists.tryAcquire(1):
+		writeUnavailable(w, busyRetry, tooManyLists)
+		return
+	}
+	defer h.lists.release(1)
+	prefix, after := query.Get("prefix"), query.Get("after")
+	if limit == 0 {
+		writeList(w, func(yield func(string, []byte) bool) {
+			for key, value := range h.keys.Prefix(prefix) {
+				if key > after && !yield(key, value) { // keys are never empty, so all of them pass without after
+					return
+				}
+			}
+		})
+		return
+	}
+	var page []string // only keys, because values may be large
+	for key := range h.keys.From(prefix, after) {
+		if key <= after {
+			continue
+		}
+		if len(page) == limit {
+			last := page[limit-1]
+			query.Set("after", last)
+			w.Header().Set("X-Next-After", url.QueryEscape(last))
+			w.Header().Set("Link", "</v1/kv?"+query.Encode()+`>; rel="next"`)
+			break
+		}
+		page = append(page, key)
+	}
+	writeList(w, func(yield func(string, []byte) bool) {
+		for _, key := range page {
+			if value, ok := h.keys.Get(key); ok && !yield(key, value) { // it may have been deleted since
+				return
+			}
+		}
+	})
+}
+
+// writeList streams entries as a JSON object, so that a long listing is never in memory as a whole.
+// Bytes of a key that are not valid UTF-8 become U+FFFD.
+func writeList(w http.ResponseWriter, entries iter.Seq2[string, []byte]) {
+	w.Header().Set("Content-Type", "application/json")
+	var text bytes.Buffer
+	keys := json.NewEncoder(&text)
+	keys.SetEscapeHTML(false)
+	text.WriteByte('{')
+	for key, value := range entries {
+		if err := keys.Encode(key); err != nil {
+			panic(err) // encoding a string cannot fail
+		}
+		text.Truncate(text.Len() - 1) // remove the encoder's newline
+		text.WriteString(`:"`)
+		text.Write(base64.StdEncoding.AppendEncode(text.AvailableBuffer(), value))
+		text.WriteByte('"')
+		if _, err := w.Write(text.Bytes()); err != nil {
+			return // the client disconnected
+		}
+		text.Reset()
+		text.WriteByte(',')
+	}
+	if text.Bytes()[0] == ',' {
+		text.Reset()
+	}
+	text.WriteString("}\n")
+	_, _ = w.Write(text.Bytes()) // fails only if the client disconnected
+}

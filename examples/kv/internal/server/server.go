@@ -1,0 +1,146 @@
+// Package server implements the HTTP API of the kv daemon. Run kv -help for the list of routes.
+//
+// A request passes through drainBodies, guardBrowsers, limitConns, and the access policy before
+// handler.ServeHTTP routes it. Errors are sent as an api.Error, except that net/http itself rejects
+// requests that it cannot parse.
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/access"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// shutdownTimeout is the time that requests in flight get to finish when the daemon shuts down.
+const shutdownTimeout = 2 * time.Second
+
+// Limits on the resources that clients can hold.
+const (
+	maxBytesInFlight = 256 << 20 // of values that are being received, written, or sent
+	maxLists         = 256       // concurrent key listings
+
+	maxHeaderBytes  = 64 << 10 // of a request without its body
+	headerTimeout   = 5 * time.Second
+	requestTimeout  = 30 * time.Second
+	responseTimeout = time.Minute // counted from the end of the request header; not for watches or backups
+	idleTimeout     = 2 * time.Minute
+
+	maxDrainBytes = 64 << 20         // of a refused request's body that are read and discarded
+	maxDrainTime  = 10 * time.Second // for doing so
+)
+
+// Config configures a Server. The first five fields are required.
+type Config struct {
+	Node      *gossip.Node
+	Keys      *model.Map[[]byte]  // attached to Node as api.Space
+	Metrics   prometheus.Gatherer // served at /metrics
+	Log       *slog.Logger
+	Heartbeat time.Duration // interval between keep-alive comments in a watch
+
+	Hosts  []string       // canonical host names that requests may use; empty allows all
+	Access *access.Policy // nil allows everyone
+	TLS    *tls.Config    // nil serves plain HTTP
+}
+
+// Server serves the HTTP API of one node.
+type Server struct {
+	http    *http.Server
+	handler *handler
+	limits  connLimits
+}
+
+// New returns a server that is ready to Serve.
+func New(cfg Config) *Server {
+	files := maxOpenFiles()
+	s := &Server{handler: newHandler(cfg), limits: connLimitsFor(files)}
+	if s.limits.served < maxConns {
+		cfg.Log.Info("the limit on open files restricts client connections", "files", files, "connections", s.limits.served)
+	}
+	s.http = &http.Server{
+		Handler:           drainBodies(guardBrowsers(cfg.Hosts, limitConns(cfg.Access.Guard(s.handler)))),
+		TLSConfig:         cfg.TLS,
+		ConnContext:       connContext,
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       requestTimeout,
+		WriteTimeout:      responseTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
+	}
+	s.http.RegisterOnShutdown(s.handler.beginShutdown) // open watches would block Shutdown
+	return s
+}
+
+// Serve accepts connections on l. After Shutdown or Close, it returns http.ErrServerClosed.
+func (s *Server) Serve(l net.Listener) error {
+	l = &limitListener{Listener: l, limits: s.limits}
+	if s.http.TLSConfig != nil {
+		return s.http.ServeTLS(l, "", "")
+	}
+	return s.http.Serve(l)
+}
+
+// Shutdown ends all watches and backups, and waits briefly for other requests to finish. If they do
+// not, it closes their connections and returns an error.
+func (s *Server) Shutdown() error {
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	defer cancel()
+	err := s.http.Shutdown(ctx)
+	if err != nil {
+		_ = s.http.Close() // Shutdown has already closed the listener
+	}
+	return err
+}
+
+// Close closes the listener and all connections immediately.
+func (s *Server) Close() error { return s.http.Close() }
+
+// drainBodies discards the part of a request body that next did not read. Closing a connection with
+// unread data resets it, so a client that sends its whole request before it reads would otherwise
+// never see why the request was refused.
+//
+// The response goes out first, so that other clients can stop sending. Draining ends after
+// maxDrainBytes or maxDrainTime, and holds nothing but the connection.
+func drainBodies(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength == 0 || r.ProtoMajor != 1 { // HTTP/2 ends a stream without a TCP reset
+			next.ServeHTTP(w, r)
+			return
+		}
+		// The server inspects the body of the original request to decide whether to keep the
+		// connection, so only a copy gets the wrapper.
+		body := &trackedBody{ReadCloser: r.Body}
+		tracked := *r
+		tracked.Body = body
+		next.ServeHTTP(w, &tracked)
+		if body.ended {
+			return
+		}
+		rc := http.NewResponseController(w)
+		if rc.SetReadDeadline(time.Now().Add(maxDrainTime)) == nil && rc.Flush() == nil {
+			_, _ = io.CopyN(io.Discard, body, maxDrainBytes) // if any is left, the server closes the connection
+		}
+	})
+}
+
+// trackedBody is a request body that records whether reading has ended, at EOF or with an error.
+type trackedBody struct {
+	io.ReadCloser
+	ended bool
+}
+
+func (b *trackedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.ended = b.ended || err != nil
+	return n, err
+}

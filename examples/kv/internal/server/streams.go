@@ -1,0 +1,334 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/examples/kv/internal/api"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Limits on event streams.
+const (
+	maxStreams       = 256             // attached and detached
+	maxDetached      = 128             // streams that wait for their client to reconnect
+	resumeWindow     = 2 * time.Minute // how long a detached stream is kept
+	maxUnsent        = 16              // events that are encoded ahead of the client
+	maxSent          = 256             // sent events that are kept for resuming
+	maxBufferedBytes = 256 << 10       // for unsent and sent events each; a single event may exceed it
+)
+
+var errTooManyStreams = fmt.Errorf("too many watches: at most %d at a time", maxStreams)
+
+// streamTable holds the daemon's event streams. A stream outlives its connection for a while, so
+// that the client can resume it. An event's ID is the stream's token and the event's number.
+type streamTable struct {
+	keys   *model.Map[[]byte]
+	ctx    context.Context // ends all streams
+	memory memoryReleaser
+	synced func(context.Context) error // waits until the daemon has caught up
+
+	mu   sync.Mutex
+	open map[string]*stream // by token
+}
+
+// stream is one client's watch. A goroutine encodes changes as events, up to maxUnsent ahead of the
+// client. Beyond that, the map's watch coalesces changes by key.
+type stream struct {
+	token     string
+	config    model.WatchConfig
+	cancel    context.CancelFunc
+	hasEvents chan struct{} // capacity 1; signaled when an event is added or the stream ends
+	hasRoom   chan struct{} // capacity 1; signaled when events are sent
+
+	// Guarded by streamTable.mu.
+	detach     func() // ends the attached connection; nil while detached
+	detachedAt time.Time
+	expiry     *time.Timer // nil until the stream is first detached
+
+	mu          sync.Mutex // guards the following; acquired after streamTable.mu
+	generation  int        // incremented when another connection takes over
+	events      []event    // the latest events, oldest first
+	unsent      int        // number of events at the end of events that were not sent
+	unsentBytes int
+	sentBytes   int
+	last        uint64 // number of the latest event, counting from 1
+	ended       bool   // no more events will be added
+}
+
+// event is the text of an event without its ID. It is interned because most streams have the same
+// events, especially those whose clients read the current keys and disconnect.
+type event = unique.Handle[string]
+
+func newStreamTable(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) *streamTable {
+	return &streamTable{keys: keys, synced: synced, ctx: ctx, open: make(map[string]*stream)}
+}
+
+// cursor is a connection's position in a stream. It is valid until another connection takes over.
+type cursor struct {
+	stream     *stream
+	generation int
+	pos        uint64 // number of the last event that the client has
+}
+
+// resume attaches a connection to the stream that has the given event ID, and ends the stream's
+// previous connection. It returns a cursor after that event, or nil if the ID is unknown or too
+// old.
+func (s *streamTable) resume(id string, config model.WatchConfig, detach func()) *cursor {
+	token, number, _ := strings.Cut(id, "-")
+	n, err := strconv.ParseUint(number, 10, 64)
+	if err != nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st := s.open[token]
+	if st == nil || st.config != config {
+		return nil
+	}
+	generation, ok := st.takeOver(n)
+	if !ok {
+		return nil
+	}
+	if st.detach != nil {
+		st.detach()
+	} else {
+		st.expiry.Stop()
+	}
+	st.detach = detach
+	return &cursor{st, generation, n}
+}
+
+// create starts a new stream. If the table is full, it evicts the oldest detached stream.
+func (s *streamTable) create(config model.WatchConfig, detach func()) (*cursor, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.open) >= maxStreams {
+		oldest, _ := s.oldestDetached()
+		if oldest == nil {
+			return nil, errTooManyStreams
+		}
+		s.remove(oldest)
+	}
+	ctx, cancel := context.WithCancel(s.ctx)
+	st := &stream{
+		token: rand.Text(), config: config, cancel: cancel, detach: detach,
+		hasEvents: make(chan struct{}, 1), hasRoom: make(chan struct{}, 1),
+	}
+	s.open[st.token] = st
+	go st.produce(ctx, s.keys, s.synced)
+	return &cursor{stream: st}, nil
+}
+
+// release detaches a connection that has ended. Its stream is kept for resumeWindow, unless the
+// stream has ended or another connection has taken it over.
+func (s *streamTable) release(cur *cursor) {
+	s.memory.schedule()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st := cur.stream
+	st.mu.Lock()
+	current, ended := st.generation == cur.generation, st.ended
+	st.mu.Unlock()
+	switch {
+	case !current:
+		return
+	case ended:
+		s.remove(st)
+		return
+	}
+	st.detach, st.detachedAt = nil, time.Now()
+	st.expiry = time.AfterFunc(resumeWindow, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if st.detach == nil && time.Since(st.detachedAt) >= resumeWindow {
+			s.remove(st)
+		}
+	})
+	if oldest, n := s.oldestDetached(); n > maxDetached {
+		s.remove(oldest)
+	}
+}
+
+// oldestDetached returns the stream that has been detached longest, or nil, and the number of
+// detached streams. The caller holds s.mu.
+func (s *streamTable) oldestDetached() (oldest *stream, n int) {
+	for _, st := range s.open {
+		if st.detach != nil {
+			continue
+		}
+		if n++; oldest == nil || st.detachedAt.Before(oldest.detachedAt) {
+			oldest = st
+		}
+	}
+	return oldest, n
+}
+
+// remove ends a stream and drops it from the table. The caller holds s.mu.
+func (s *streamTable) remove(st *stream) {
+	st.cancel()
+	if st.expiry != nil {
+		st.expiry.Stop()
+	}
+	if s.open[st.token] == st {
+		delete(s.open, st.token)
+	}
+}
+
+// produce converts changes to events until ctx is done or the node is closed. A stream with a
+// state-end event starts only once synced returns, so that the state before the event is complete.
+func (st *stream) produce(ctx context.Context, keys *model.Map[[]byte], synced func(context.Context) error) {
+	defer st.end()
+	if st.config.StateEnd && synced(ctx) != nil {
+		return
+	}
+	var text bytes.Buffer
+	data := json.NewEncoder(&text)
+	for c := range keys.Watch(ctx, st.config) {
+		for e := encodeEvent(&text, data, c); !st.add(e); {
+			select {
+			case <-st.hasRoom:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// add appends an event. It returns false if there are too many unsent events.
+func (st *stream) add(e event) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	size := len(e.Value())
+	if st.unsent >= maxUnsent || st.unsent > 0 && st.unsentBytes+size > maxBufferedBytes {
+		return false
+	}
+	st.last++
+	st.events = append(st.events, e)
+	st.unsentBytes += size
+	st.unsent++
+	notify(st.hasEvents)
+	return true
+}
+
+// takeOver invalidates the stream's current cursor, provided that the stream can resume after event
+// n.
+func (st *stream) takeOver(n uint64) (generation int, ok bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.ended || n > st.last || n < st.last-uint64(len(st.events)) {
+		return 0, false
+	}
+	st.generation++
+	return st.generation, true
+}
+
+// next appends the events after the cursor to text, in pieces, and reports whether more may follow.
+// The events then count as sent; a client that does not receive them can resume.
+func (cur *cursor) next(text []string) (all []string, more bool) {
+	st := cur.stream
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.generation != cur.generation {
+		notify(st.hasEvents) // pass on the signal, which was meant for the new connection
+		return text, false
+	}
+	dropped := st.last - uint64(len(st.events))
+	for _, e := range st.events[cur.pos-dropped:] {
+		cur.pos++
+		text = append(text, "id: ", st.token, "-", strconv.FormatUint(cur.pos, 10), "\n", e.Value())
+	}
+	st.sentBytes += st.unsentBytes
+	st.unsentBytes, st.unsent = 0, 0
+	drop := 0
+	for len(st.events)-drop > maxSent || st.sentBytes > maxBufferedBytes && len(st.events)-drop > 1 {
+		st.sentBytes -= len(st.events[drop].Value())
+		drop++
+	}
+	st.events = slices.Delete(st.events, 0, drop)
+	notify(st.hasRoom)
+	return text, !st.ended
+}
+
+func (st *stream) end() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.ended = true
+	notify(st.hasEvents)
+}
+
+// notify signals a channel of capacity 1 without blocking.
+func notify(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// encodeEvent returns the event for a change. It overwrites text, to which data must write.
+func encodeEvent(text *bytes.Buffer, data *json.Encoder, c model.MapChange[[]byte]) event {
+	if c.StateEnd {
+		return unique.Make("event: state-end\ndata: {}\n\n")
+	}
+	kind, j := "delete", api.Change{Key: c.Key, Node: c.Replica.Node}
+	if !c.Deleted {
+		kind, j.Value = "set", c.Value // never nil, because the codec copies
+	}
+	if c.Time != 0 {
+		j.Time = c.Time.Time().UTC().Format("2006-01-02T15:04:05.000Z07:00")
+	}
+	text.Reset()
+	text.WriteString("event: " + kind + "\ndata: ")
+	if err := data.Encode(&j); err != nil { // it adds a newline
+		panic(err) // encoding strings and bytes cannot fail
+	}
+	text.WriteByte('\n')
+	return unique.Make(text.String())
+}
+
+// The delay of memoryReleaser.schedule.
+const (
+	minReleaseDelay    = 200 * time.Millisecond
+	releaseDelayFactor = 20
+)
+
+// memoryReleaser returns memory to the operating system after watches end. Their events are
+// garbage, which the runtime would otherwise let grow to the size of the live heap before
+// collecting it. The zero value is ready to use.
+type memoryReleaser struct {
+	mu           sync.Mutex
+	pending      bool
+	lastDuration time.Duration // of the previous run
+}
+
+// schedule arranges for a run, unless one is pending. The delay is a multiple of the previous run's
+// duration, which bounds the share of processor time that runs take.
+func (r *memoryReleaser) schedule() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.pending {
+		r.pending = true
+		time.AfterFunc(max(minReleaseDelay, releaseDelayFactor*r.lastDuration), r.run)
+	}
+}
+
+func (r *memoryReleaser) run() {
+	r.mu.Lock()
+	r.pending = false // this run may miss the garbage of a watch that ends from now on
+	r.mu.Unlock()
+	begin := time.Now()
+	debug.FreeOSMemory()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastDuration = time.Since(begin)
+}
