@@ -11,14 +11,13 @@ import (
 	"strings"
 )
 
-// Why an address cannot be used.
 var (
 	errNoHost    = errors.New("other nodes cannot connect to a wildcard or multicast address; use the address of one host")
 	errLinkLocal = errors.New("link-local IPv6 addresses cannot be used because membership messages carry no zone; use a global, fd00::/8, or IPv4 address")
 )
 
-// checkAddresses reports the first of Bind, Advertise and Join that can never be used,
-// by its name, and why. It looks up no names.
+// Check validates the Bind, Advertise, and Join fields of a configuration, without resolving names.
+// It returns the name of the first invalid field and the reason.
 func (c Config) checkAddresses() (field string, err error) {
 	for _, f := range []struct {
 		name, addr string
@@ -46,8 +45,8 @@ func (c Config) checkAddresses() (field string, err error) {
 	return "", nil
 }
 
-// checkAddress reports what is wrong with a host:port, or a host, that may have an IP
-// address for check.
+// checkAddress validates a host or host:port. If the host is an IP address, it must also pass
+// check.
 func checkAddress(hostport string, check func(netip.Addr) error) error {
 	host, _, err := split(hostport)
 	if err != nil {
@@ -61,7 +60,7 @@ func checkAddress(hostport string, check func(netip.Addr) error) error {
 	return nil
 }
 
-// checkReachable reports why others cannot reach a node at an address.
+// checkReachable returns an error if other nodes cannot connect to ip.
 func checkReachable(ip netip.Addr) error {
 	if ip.IsUnspecified() || ip.IsMulticast() {
 		return errNoHost
@@ -69,7 +68,7 @@ func checkReachable(ip netip.Addr) error {
 	return checkZone(ip)
 }
 
-// checkZone refuses the addresses that need a zone; link-local ones of IPv4 do not.
+// checkZone rejects addresses that need a zone. Link-local IPv4 addresses do not.
 func checkZone(ip netip.Addr) error {
 	if ip.Is6() && ip.IsLinkLocalUnicast() {
 		return errLinkLocal
@@ -77,9 +76,8 @@ func checkZone(ip netip.Addr) error {
 	return nil
 }
 
-// split takes a host:port apart, or a host alone, and reports what can be neither. An
-// IPv6 address alone may have brackets, and there may be space around. The port is 0 when
-// there is none.
+// split parses a host or host:port, ignoring surrounding space. An IPv6 address without a port may
+// have brackets. The port is 0 if there is none.
 func split(hostport string) (host string, port uint16, err error) {
 	hostport = strings.TrimSpace(hostport)
 	host, number := portOf(hostport, "")
@@ -103,8 +101,8 @@ func split(hostport string) (host string, port uint16, err error) {
 	return host, port, nil
 }
 
-// lookup returns all addresses of a host; those of this one's loopback interface for
-// none. They have no zones.
+// lookup returns all addresses of a host, without zones. An empty host stands for the loopback
+// addresses.
 func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	if host == "" {
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
@@ -116,7 +114,7 @@ func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	return ips, err
 }
 
-// resolveSeed returns the addresses of a seed that can be dialled.
+// ResolveSeed returns the addresses of a seed that can be dialed.
 func resolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error) {
 	host, port, err := split(seed)
 	if err != nil {
@@ -138,17 +136,18 @@ func resolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.
 	return list, nil
 }
 
-// resolveOne returns the address to bind to: the unspecified one for no host.
+// Resolve returns one address for a host:port. If the host is empty, the IP address is the zero
+// value.
 func resolveOne(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	host, port, err := split(hostport)
 	if err != nil || host == "" {
-		return netip.AddrPortFrom(netip.Addr{}, port), err // both families, where there are two
+		return netip.AddrPortFrom(netip.Addr{}, port), err // listens on both IPv4 and IPv6
 	}
 	ips, err := lookup(ctx, host)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
-	for _, ip := range ips { // a name of both families: prefer the one that others have too
+	for _, ip := range ips { // prefer IPv4, which other nodes are more likely to have
 		if ip.Is4() {
 			return netip.AddrPortFrom(ip, port), nil
 		}
@@ -156,8 +155,8 @@ func resolveOne(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(ips[0], port), nil
 }
 
-// advertised returns the address that others use for a socket bound to bound: what
-// advertise has no host or port for is bound's.
+// Advertised returns the address at which other nodes reach a socket. If advertise lacks a host or
+// a port, it is taken from bound.
 func advertised(ctx context.Context, advertise string, bound netip.AddrPort) (netip.AddrPort, error) {
 	a, err := resolveOne(ctx, advertise)
 	if err != nil {
@@ -178,8 +177,8 @@ func advertised(ctx context.Context, advertise string, bound netip.AddrPort) (ne
 	return netip.AddrPortFrom(ip, port), nil
 }
 
-// routeAddr returns this host's address on the default route, else any that is
-// not loopback. Connecting a UDP socket sends nothing.
+// routeAddr returns this host's address on the default route, or else any global unicast address.
+// Connecting a UDP socket sends nothing.
 func routeAddr() (netip.Addr, error) {
 	if c, err := net.Dial("udp4", "192.0.2.1:9"); err == nil {
 		defer c.Close()

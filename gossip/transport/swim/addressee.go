@@ -10,40 +10,25 @@ import (
 	"strings"
 )
 
-// An address may pass from one process to another, be it of a cluster with the same id, key and
-// names that has nothing to do with this one. So what goes to a member says which process it
-// is for, and no other one listens. Only a seed is spoken to whoever it is, for that is what
-// seeds are for; and members of releases that know no such marks.
-//
-//	packet   label, sealed: mark, the message's CRC-32 xor id, message
-//	stream   label, mark, id, sealed message
-//	id       the last 4 bytes of the receiver's incarnation
-//
-// So packets are no longer than with the checksum that memberlist gives them.
-//
-// Answers to probes have no mark: who has just asked for them is there, and it may be a process
-// that has taken its name and address over, of which the others do not know yet.
-
 const (
-	addressedMark = 'T' // no kind of memberlist's
+	addressedMark = 'T' // not one of memberlist's message types
 	idBytes       = 4
-	markBytes     = 1 + idBytes // as many as memberlist's checksum takes
+	markBytes     = 1 + idBytes // the same size as memberlist's checksum
 )
 
 var errNotForUs = errors.New("the message is corrupt, or meant for a process that previously had this address")
 
-// A node's metadata is its incarnation, one byte more that says what it understands, and, if there
-// is another one, Config.Format.
+// version is the byte that follows the incarnation.
 const metaVersion = 1
 
-// metaBytes is how long what newMeta returns is. With certificates a packet key follows.
+// baseSize is the length of the metadata without a packet key.
 const metaBytes = incarnationBytes + 2
 
 func newMeta(incarnation []byte, format uint8) []byte {
 	return append(bytes.Clone(incarnation), metaVersion, format)
 }
 
-// formatOf returns the Config.Format in a node's metadata.
+// Format returns the Config.Format in a node's metadata.
 func formatOf(meta []byte) uint8 {
 	if len(meta) <= incarnationBytes+1 {
 		return 0
@@ -51,8 +36,8 @@ func formatOf(meta []byte) uint8 {
 	return meta[incarnationBytes+1]
 }
 
-// processOf returns the incarnation in a node's metadata; nil: it is of a release that knows
-// nothing of marks, of beats or of standing.
+// Incarnation returns the incarnation in a node's metadata. It returns nil for nodes of a release
+// that does not support recipient marks, heartbeats, or standings.
 func processOf(meta []byte) []byte {
 	if len(meta) <= incarnationBytes {
 		return nil
@@ -60,10 +45,10 @@ func processOf(meta []byte) []byte {
 	return meta[:incarnationBytes]
 }
 
-// idOf returns what marks have of a process.
+// idOf returns the part of an incarnation that marks contain.
 func idOf(process []byte) []byte { return process[incarnationBytes-idBytes:] }
 
-// streamMark returns what is in front of a message to a process on a connection; nothing for
+// streamMark returns the mark that precedes a stream message to an incarnation, or nil if that is
 // nil.
 func streamMark(process []byte) []byte {
 	if process == nil {
@@ -72,7 +57,8 @@ func streamMark(process []byte) []byte {
 	return append([]byte{addressedMark}, idOf(process)...)
 }
 
-// markPacket returns a packet's message as it is sent to a process. nil: to whoever is there.
+// MarkPacket addresses a packet's message to an incarnation. If that is nil, any process accepts
+// the message.
 func markPacket(msg, process []byte) []byte {
 	if process == nil {
 		return msg
@@ -85,8 +71,8 @@ func markPacket(msg, process []byte) []byte {
 	return append(b, msg...)
 }
 
-// unmarkPacket takes the mark off a packet's message, if it has one, and reports whether it is
-// for this process.
+// UnmarkPacket removes the mark from a packet's message, if it has one. It returns
+// [ErrWrongRecipient] if the mark is for another incarnation.
 func unmarkPacket(msg, process []byte) ([]byte, error) {
 	if len(msg) <= markBytes || msg[0] != addressedMark {
 		return msg, nil
@@ -98,26 +84,26 @@ func unmarkPacket(msg, process []byte) ([]byte, error) {
 	return msg, nil
 }
 
-// sumFor returns a checksum that is right for one process.
+// markedChecksum returns a checksum of msg that is valid only for one incarnation.
 func sumFor(msg, process []byte) uint32 {
 	return crc32.ChecksumIEEE(msg) ^ binary.BigEndian.Uint32(idOf(process))
 }
 
-// isAnswer reports whether a packet that memberlist sends answers a probe. Other messages may
-// follow that.
+// IsProbeReply reports whether an outgoing packet starts with the reply to a probe. Other messages
+// may be piggybacked on it.
 func isAnswer(msg []byte) bool {
 	msg = firstPart(msg)
 	return msg[0] == kindAck || msg[0] == kindNack
 }
 
-// isQuestion reports whether a packet that memberlist sends wants an answer.
+// expectsReply reports whether an outgoing packet is a probe or a query.
 func isQuestion(msg []byte) bool {
 	tag := msg[len(msg)-1]
 	msg = firstPart(msg)
 	return msg[0] == kindPing || msg[0] == kindIndirectPing || msg[0] == kindUser && (tag == questionTag || tag == standingTag)
 }
 
-// firstPart returns a packet's message from its first part on.
+// firstPart strips the checksum and the compound header from a packet's message.
 func firstPart(msg []byte) []byte {
 	if len(msg) > 5 && msg[0] == kindChecksum {
 		msg = msg[5:]
@@ -128,17 +114,17 @@ func firstPart(msg []byte) []byte {
 	return msg
 }
 
-// contact is where to look for somebody: a process, or whoever is there.
+// A Contact is an address, and optionally the process that is expected there.
 type contact struct {
 	addr    netip.AddrPort
-	process []byte // nil: anybody
+	process []byte // nil means any process
 }
 
-// processName begins what memberlist takes for the name of a node: it hands that back when it
-// connects. No node has such a name.
+// memberlist passes the name of the destination to its transport. These prefixes, which no real
+// node name has, let a name carry a hex-encoded value instead.
 const processName = "\x00process "
 
-// String returns the contact as memberlist takes it.
+// JoinTarget returns c in the form that Memberlist.Join takes.
 func (c contact) String() string {
 	if c.process == nil {
 		return c.addr.String()

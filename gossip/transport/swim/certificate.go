@@ -15,14 +15,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// uses are what a node's certificate must be good for: the node dials others, and is dialled.
+// usages lists the key usages that a node's certificate needs, because a node both dials and
+// accepts connections.
 var uses = []struct {
 	use  x509.ExtKeyUsage
 	whom string
 }{{x509.ExtKeyUsageServerAuth, "servers"}, {x509.ExtKeyUsageClientAuth, "clients"}}
 
-// checkTLS reports why a node of a name can never use what the program has given. What time may
-// mend, or another certificate from the same place, is for ownCertificate.
+// Check returns an error if the named node can never use a TLS configuration. Problems that time or
+// a renewed certificate can fix are left to [Monitor].
 func checkTLS(given *tls.Config, node string) error {
 	if err := secure.Check(given, node); err != nil {
 		return err
@@ -38,7 +39,8 @@ func checkTLS(given *tls.Config, node string) error {
 	return checkUses(leaf)
 }
 
-// areVerified reports whether certificates are verified, and not left to functions of the program.
+// verifiesChains reports whether c verifies certificates itself, rather than leaving that to
+// callbacks.
 func areVerified(c *tls.Config) bool { return c.ClientAuth == tls.RequireAndVerifyClientCert }
 
 func checkUses(leaf *x509.Certificate) error {
@@ -53,30 +55,31 @@ func checkUses(leaf *x509.Certificate) error {
 	return nil
 }
 
-// ownCertificate logs why others refuse this node's certificate, which they do not tell it.
+// A Monitor logs why peers will reject this node's certificate, because they do not report the
+// reason to it. It is safe for concurrent use.
 type ownCertificate struct {
 	node string
 	log  *logqueue.Queue
 
 	mu sync.Mutex
-	// Each certificate has a reminder of its own. Handshakes run at the same time: one with the certificate
-	// that was just replaced may come between two with the new one.
+	// Each certificate has its own reminder. Handshakes are concurrent, so one with a replaced
+	// certificate can come between two with the new one.
 	refused map[string]*reminder
 }
 
-// refusedMost is how many refused certificates are remembered. Beyond it, all are forgotten.
+// maxRejected is the number of rejected certificates at which a Monitor forgets them all.
 const refusedMost = 16
 
-// newOwnCertificate returns one that has looked at the certificate that a node starts with.
+// NewMonitor returns a Monitor that has inspected the certificate with which the named node starts.
 func newOwnCertificate(ctx context.Context, cfg Config, log *logqueue.Queue) *ownCertificate {
 	o := &ownCertificate{node: cfg.Name, log: log, refused: map[string]*reminder{}}
-	if c, err := secure.Config(ctx, cfg.TLS, secure.Acceptor, nil); err == nil { // else each connection says so
+	if c, err := secure.Config(ctx, cfg.TLS, secure.Acceptor, nil); err == nil { // otherwise each connection reports the error
 		o.look(c)
 	}
 	return o
 }
 
-// look looks at the certificate in the settings of a connection.
+// Inspect checks the certificate in the TLS configuration of a connection.
 func (o *ownCertificate) look(c *tls.Config) {
 	if !areVerified(c) {
 		return
@@ -90,7 +93,7 @@ func (o *ownCertificate) look(c *tls.Config) {
 	}
 }
 
-// isDue reports whether it is time to log that a certificate is refused.
+// isDue reports whether it is time to log the rejection of a certificate.
 func (o *ownCertificate) isDue(der string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -103,7 +106,7 @@ func (o *ownCertificate) isDue(der string) bool {
 	return o.refused[der].isDue(time.Now())
 }
 
-// flaw returns why others refuse a node's certificate, if they trust the same authorities.
+// verifyOwn returns the reason that peers with the same CAs reject this node's certificate, or nil.
 func flaw(c *tls.Config, node string, now time.Time) error {
 	var chain []*x509.Certificate
 	for _, der := range c.Certificates[0].Certificate {

@@ -7,26 +7,26 @@ import (
 	"sync"
 )
 
-// conn is a TCP connection that is known to its sockets and counts bytes.
+// conn is a TCP connection that counts its bytes and is tracked in a connTable.
 type conn struct {
 	net.Conn
 	s      *sockets
-	seq    uint64 // order of arrival of those that are not links yet; 0 for outgoing ones; guarded by s.mu
-	held   int    // bytes read for a message of membership; guarded by s.mu
-	peeked []byte // read, but not by its user
+	seq    uint64 // arrival order; 0 for outgoing connections and links; guarded by table.mu
+	held   int    // bytes reserved for an incoming membership message; guarded by table.mu
+	peeked []byte // read by peek, and not yet by Read
 	once   sync.Once
-	done   func() // called when closed by its user; may be nil
+	done   func() // called by Close; may be nil
 	now    nowWrite
 }
 
-// track makes raw one of s's connections. done, if any, marks it as incoming: when
-// there are too many of those the oldest is cut off. It is a silent one almost
-// surely, as others live for milliseconds, or become links.
+// track adds raw to the table. A non-nil done marks the connection as incoming. If there are too
+// many of those, track closes the oldest. That one is almost certainly idle, because the others
+// last only milliseconds or become links.
 func (s *sockets) track(raw net.Conn, done func()) *conn {
 	c := &conn{Conn: raw, s: s, done: done}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ctx.Err() != nil { // too late for Shutdown to see it
+	if s.ctx.Err() != nil { // too late for closeAll to see it
 		_ = raw.Close()
 	}
 	if done != nil {
@@ -38,7 +38,7 @@ func (s *sockets) track(raw net.Conn, done func()) *conn {
 	return c
 }
 
-// evict makes room for one incoming connection. s.mu is held.
+// evict makes room for one incoming connection. The caller holds t.mu.
 func (s *sockets) evict() {
 	incoming := 0
 	var oldest *conn
@@ -58,7 +58,7 @@ func (s *sockets) evict() {
 	}
 }
 
-// peek returns the first byte without taking it. Nobody may have read before.
+// peek returns the first byte without consuming it. It must be called before any read.
 func (c *conn) peek() (byte, error) {
 	var b [1]byte
 	if _, err := io.ReadFull(c.Conn, b[:]); err != nil {
@@ -69,7 +69,7 @@ func (c *conn) peek() (byte, error) {
 	return b[0], nil
 }
 
-// keep takes an incoming connection out of those that make room for others.
+// pin exempts an incoming connection from eviction.
 func (c *conn) keep() {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
@@ -87,7 +87,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// CloseWrite tells the other side that nothing more will come.
+// CloseWrite shuts down the writing side of the connection.
 func (c *conn) CloseWrite() error {
 	if tcp, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return tcp.CloseWrite()

@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 )
 
-// counter is an index into counters.
+// A Counter identifies one of the counters.
 type counter int
 
 const (
@@ -65,8 +65,8 @@ var counterNames = [numCounters]string{
 	joinsFailed:       "joins_failed",
 }
 
-// counters counts what happened since Start, and logs what was refused. It holds on to
-// nothing else of the transport: memberlist's goroutines may keep it for a while after Close.
+// Counters counts events, and logs rejected traffic. It is safe for concurrent use. It refers to
+// nothing else in the transport, because memberlist's goroutines may keep it after Close.
 type counters struct {
 	n   [numCounters]atomic.Uint64
 	log *logqueue.Queue
@@ -77,13 +77,13 @@ func newCounters(log *logqueue.Queue) *counters { return &counters{log: log} }
 func (c *counters) add(i counter, n int) { c.n[i].Add(uint64(n)) }
 func (c *counters) inc(i counter)        { c.n[i].Add(1) }
 
-// refuse counts something that was refused, and logs it as a warning, but only one line a
-// second for each counter. It never waits and may be called under any lock.
+// Reject increments a counter and logs a warning, at most once a second for each counter. It never
+// blocks and may be called under any lock.
 func (c *counters) refuse(i counter, msg string, args ...any) {
 	c.refuseAt(slog.LevelWarn, i, msg, args...)
 }
 
-// refuseAt is refuse at another level.
+// RejectAt is like Reject, but logs at the given level.
 func (c *counters) refuseAt(level slog.Level, i counter, msg string, args ...any) {
 	c.inc(i)
 	c.log.Limited(counterNames[i], level, msg, append(args, "counter", counterNames[i])...)

@@ -12,15 +12,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// reach is how memberlist reaches a transport. A probe under way, and timers of memberlist's,
-// end some time after Close: by then they reach nothing, and keep nothing in memory.
+// delegate adapts memberlist's callbacks to the components of a Transport. Most of them run under
+// memberlist's lock, so they must not block or call memberlist.
+//
+// memberlist's probes and timers can outlive Close. After detach, their callbacks do nothing and no
+// longer keep the Transport in memory.
 type reach struct {
 	mu    sync.Mutex
-	to    *Transport     // nil: Close has ended it
-	calls sync.WaitGroup // under way
+	to    *Transport     // nil after detach
+	calls sync.WaitGroup // running callbacks
 }
 
-// do calls f with the transport, unless that is closed.
+// do calls f with the transport, unless the delegate is detached.
 func (r *reach) do(f func(t *Transport)) {
 	r.mu.Lock()
 	t := r.to
@@ -34,7 +37,7 @@ func (r *reach) do(f func(t *Transport)) {
 	f(t)
 }
 
-// end waits for the calls under way. There are none from then on.
+// detach waits for running callbacks, and disables all later ones.
 func (r *reach) end() {
 	r.mu.Lock()
 	r.to = nil
@@ -42,14 +45,14 @@ func (r *reach) end() {
 	r.calls.Wait()
 }
 
-// cut is Config.Cut. What a closed transport sends is lost.
+// cut calls Config.Cut. After detach, it blocks all traffic.
 func (r *reach) cut(from, to string, ch transport.Channel) bool {
 	lost := true
 	r.do(func(t *Transport) { lost = t.cfg.Cut(from, to, ch) })
 	return lost
 }
 
-// suspect notes that a probe found a node silent.
+// suspect records that a node did not answer a probe.
 func (r *reach) suspect(name string) { r.do(func(t *Transport) { t.roster.suspect(name) }) }
 
 // processNamed returns the process that a name of memberlist's stands for, nil if none is known.
@@ -83,13 +86,13 @@ var (
 	_ memberlist.PingDelegate     = delegate{}
 )
 
-// NodeMeta tells which process this is, and nothing of the application.
+// NodeMeta implements memberlist.Delegate.
 func (d delegate) NodeMeta(int) (meta []byte) {
 	d.do(func(t *Transport) { meta = append(bytes.Clone(t.meta), t.socks.packetKeys.told()...) })
 	return meta
 }
 
-// The application's state travels in no message of memberlist's own.
+// No application state travels in memberlist's own messages.
 func (d delegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (d delegate) LocalState(bool) []byte          { return nil }
 func (d delegate) MergeRemoteState([]byte, bool)   {}
@@ -99,12 +102,12 @@ func (d delegate) NotifyMerge(n []*memberlist.Node) error {
 	return nil
 }
 
-// NotifyMsg takes what came in a packet.
+// NotifyMsg is called with the payload of each user message.
 func (d delegate) NotifyMsg(b []byte) { d.do(func(t *Transport) { t.takePacket(b) }) }
 
-// takePacket takes a message of any kind that came in a packet.
+// handlePayload dispatches a user message by its tag.
 func (t *Transport) takePacket(b []byte) {
-	tag := byte(0) // nobody's
+	tag := byte(0) // not a valid tag
 	body := b
 	if len(b) > 0 {
 		body, tag = b[:len(b)-1], b[len(b)-1]
@@ -125,8 +128,7 @@ func (t *Transport) takePacket(b []byte) {
 	}
 }
 
-// takeDatagram queues a datagram, or drops it when there is no room: it might have been
-// lost, too.
+// handleDatagram queues a datagram. If there is no room, it drops it, as the network might have.
 func (t *Transport) takeDatagram(msg []byte) {
 	if !t.inbox.put(transport.Packet{Channel: transport.Datagram, Bytes: bytes.Clone(msg)}) {
 		t.count.refuse(dropReceiveFull, "swim: the receive queue is full: dropping datagrams")
@@ -139,10 +141,10 @@ func (t *Transport) takeDatagram(msg []byte) {
 // NotifyJoin implements memberlist.EventDelegate.
 func (d delegate) NotifyJoin(n *memberlist.Node) { d.do(func(t *Transport) { t.roster.join(n) }) }
 
-// NotifyUpdate comes when a node restarted before anybody missed it.
+// NotifyUpdate is called when a node restarted before its failure was detected.
 func (d delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 
-// NotifyLeave comes for nodes that failed and for nodes that left.
+// NotifyLeave is called both for nodes that failed and for nodes that left.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
 	d.do(func(t *Transport) {
 		s := transport.Failed
@@ -164,29 +166,29 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	})
 }
 
-// NotifyAlive comes with every word of a node being alive, even an old one. memberlist logs
-// the error: that is counted.
+// NotifyAlive is called for every alive message, even an outdated one. memberlist logs the error,
+// and the log adapter counts it.
 func (d delegate) NotifyAlive(n *memberlist.Node) (err error) {
 	d.do(func(t *Transport) {
 		if err = t.roster.admit(n); err == nil {
 			t.roster.trust(n.Name)
 		} else {
-			t.socks.repeated.stale.Store(true) // there may be room the next time
+			t.socks.repeated.stale.Store(true) // there may be room next time
 		}
 	})
 	return err
 }
 
-// NotifyPingComplete comes when a node has answered a probe.
+// NotifyPingComplete is called when a node has answered a probe.
 func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
 	d.do(func(t *Transport) { t.roster.trust(n.Name) })
 }
 
-// NotifyConflict comes when a name is claimed at two addresses. memberlist logs it, too:
-// that is counted.
+// NotifyConflict is called when a name is claimed at two addresses. memberlist also logs the
+// conflict, and the log adapter counts it.
 func (d delegate) NotifyConflict(_, other *memberlist.Node) {
 	d.do(func(t *Transport) {
-		t.socks.repeated.stale.Store(true) // one of the two will give way
+		t.socks.repeated.stale.Store(true) // one of the two will yield
 		if other.Name != t.cfg.Name || bytes.HasPrefix(other.Meta, t.meta) {
 			return
 		}
@@ -198,11 +200,12 @@ func (d delegate) NotifyConflict(_, other *memberlist.Node) {
 	})
 }
 
-// hasLeft reads the state that memberlist has for a node. It tells delegates only
-// that a node is gone, not which way, and has no other way to ask. The caller is
-// inside NotifyLeave, so memberlist's lock is held and reading is safe. Should the
-// fields be different in another version, every node counts as failed: safe, as
-// that only makes others wait for its return. TestLeftIsSeen notices.
+// HasLeft reports whether memberlist has the named node as left rather than failed. memberlist
+// tells delegates only that a node is gone, so HasLeft reads its unexported state. It must be
+// called from NotifyLeave, where memberlist's lock is held.
+//
+// If the fields differ in another version, every node counts as failed. That is safe, because it
+// only makes other nodes wait for its return.
 func hasLeft(m *memberlist.Memberlist, name string) bool {
 	nodes := reflect.ValueOf(m).Elem().FieldByName("nodeMap")
 	if nodes.Kind() != reflect.Map || nodes.Type().Key().Kind() != reflect.String {

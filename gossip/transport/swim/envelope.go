@@ -9,37 +9,36 @@ import (
 	"sync/atomic"
 )
 
-// An envelope is what all that membership sends travels in: the cluster's name, the
-// label, and with a key a seal. The format is memberlist's own, so that its tools and
-// other releases of it understand it:
+// An Envelope wraps membership messages in a label with the cluster name, and encrypts them. It is
+// safe for concurrent use. The format is memberlist's own, so that plain memberlist nodes
+// understand it:
 //
-//	packet   label, sealed message
-//	stream   label (only from who connected), 10, length of the rest in 4 bytes, sealed message
-//	         (in front of either message may be a mark, see addressee.go)
-//	label    244, length of Config.Cluster in one byte, Config.Cluster
-//	sealed   1, nonce of 12 bytes, what AES-GCM made of the message, tag of 16 bytes
+//	packet     label, encrypted message
+//	stream     label (from the dialer only), 10, length of the rest (4 bytes), encrypted message
+//	label      244, length of the cluster name (1 byte), cluster name
+//	encrypted  1, nonce (12 bytes), AES-GCM ciphertext, tag (16 bytes)
 //
-// Without a key the message stands there as it is, without length. The seal covers the
-// cluster's name, and on a stream the 5 bytes before it. There may be several keys: the first
-// seals, and any opens.
+// Either message may be preceded by a recipient mark; see [MarkPacket]. Without a key, the message
+// is sent as it is, with no length. Encryption also authenticates the cluster name and, on a
+// stream, the 5 header bytes. The first key encrypts, and every key decrypts.
 //
-// Between nodes with certificates a stream is in TLS, where it needs no seal, and packets are sealed
-// with other keys: see session.go.
+// Between nodes with certificates, streams use TLS instead, and packets use session keys; see
+// [Envelope.SealSession].
 //
-// memberlist could do this itself. Its decoder, though, also takes an older format, told
-// apart by a byte that no seal covers, and fails on what comes out if that byte was changed.
-// So it gets messages only that have been opened and checked here.
+// memberlist could do all this itself. But its decoder also accepts an older format, selected by an
+// unauthenticated byte, and fails on the result if that byte was changed. It therefore gets only
+// messages that were decrypted and validated here.
 type envelope struct {
 	label   []byte
 	cluster []byte
-	seals   atomic.Pointer[[]cipher.AEAD] // nil among them: plain
+	seals   atomic.Pointer[[]cipher.AEAD] // a nil element means no encryption
 }
 
 const (
 	labelMark    = 244
 	sealedStream = 10
 	sealFormat   = 1
-	sealBytes    = 1 + 12 + 16 // that a seal adds
+	sealBytes    = 1 + 12 + 16 // added by encryption
 )
 
 func newEnvelope(cluster string, keys [][]byte) (*envelope, error) {
@@ -48,7 +47,7 @@ func newEnvelope(cluster string, keys [][]byte) (*envelope, error) {
 	return e, e.setKeys(keys)
 }
 
-// setKeys replaces all keys; an empty one stands for no encryption.
+// SetKeys replaces all keys. An empty key stands for no encryption.
 func (e *envelope) setKeys(keys [][]byte) error {
 	var seals []cipher.AEAD
 	for _, key := range keys {
@@ -70,16 +69,18 @@ func (e *envelope) setKeys(keys [][]byte) error {
 	return nil
 }
 
-// overhead is how many bytes an envelope adds to a packet, at most: keys may come later.
+// overhead returns the most bytes that an envelope adds to a packet. It always includes encryption,
+// because keys can be set later.
 func (e *envelope) overhead() int { return len(e.label) + sealBytes }
 
-// hasKeys reports whether there are keys, or messages need none.
+// HasKeys reports whether the list of keys is not empty. If it is, only peers with certificates are
+// accepted.
 func (e *envelope) hasKeys() bool { return len(*e.seals.Load()) > 0 }
 
-// packet returns msg as it is sent in a packet.
+// Seal returns the packet for msg, encrypted with the first key.
 func (e *envelope) packet(msg []byte) []byte { return e.seal(msg, (*e.seals.Load())[0]) }
 
-// seal returns msg as it is sent in a packet, sealed with a key of another kind.
+// SealWith returns the packet for msg, encrypted with aead unless that is nil.
 func (e *envelope) seal(msg []byte, seal cipher.AEAD) []byte {
 	b := make([]byte, 0, e.overhead()+len(msg))
 	b = append(b, e.label...)
@@ -89,8 +90,8 @@ func (e *envelope) seal(msg []byte, seal cipher.AEAD) []byte {
 	return seal.Seal(append(b, sealFormat), nil, msg, e.cluster)
 }
 
-// openPacket returns the message in a packet, a copy. It may be sealed with one of more, too: then
-// that is the key.
+// Open returns a copy of the message in a packet. It tries the envelope's keys, and then the
+// published packet keys in more. If one of the latter fits, Open returns it as key.
 func (e *envelope) openPacket(b []byte, more ...packetKey) (msg, key []byte, err error) {
 	b, ok := bytes.CutPrefix(b, e.label)
 	if !ok {
@@ -109,17 +110,17 @@ func (e *envelope) openPacket(b []byte, more ...packetKey) (msg, key []byte, err
 	}
 	switch {
 	case len(more) > 0 && !e.hasKeys():
-		return nil, nil, errNotForUs // most likely for a process that was here
+		return nil, nil, errNotForUs // probably meant for a previous process at this address
 	case e.isPlain():
 		return bytes.Clone(b), nil, nil
 	}
 	return nil, nil, err
 }
 
-// isPlain reports whether messages without a seal are taken.
+// allowsPlain reports whether unencrypted messages are accepted.
 func (e *envelope) isPlain() bool { return slices.Contains(*e.seals.Load(), nil) }
 
-// open returns a copy of what was sealed with one of some keys.
+// decrypt decrypts b with the first key that fits, into a new slice.
 func (e *envelope) open(b, covered []byte, seals []cipher.AEAD) ([]byte, error) {
 	if len(b) <= sealBytes || b[0] != sealFormat {
 		return nil, errKey
@@ -135,8 +136,8 @@ func (e *envelope) open(b, covered []byte, seals []cipher.AEAD) ([]byte, error) 
 	return nil, errKey
 }
 
-// stream returns msg as it is sent on a connection, dialled: by who connected, and then with
-// a mark; inTLS: it needs no seal.
+// SealStream encodes msg for a connection. The dialer adds the label, and a mark if the recipient's
+// incarnation is not nil. Inside TLS, the message is not encrypted again.
 func (e *envelope) stream(msg []byte, dialled, inTLS bool, mark []byte) []byte {
 	b := make([]byte, 0, len(e.label)+5+sealBytes+len(msg))
 	if dialled {
@@ -151,7 +152,7 @@ func (e *envelope) stream(msg []byte, dialled, inTLS bool, mark []byte) []byte {
 	return seal.Seal(b, nil, msg, append(head, e.cluster...))
 }
 
-// openStream takes a sealed message from a connection.
+// openStream reads and decrypts a message from a connection.
 func (e *envelope) openStream(in *intake) ([]byte, error) {
 	head, err := in.take(5)
 	if err != nil {
@@ -169,9 +170,9 @@ func (e *envelope) openStream(in *intake) ([]byte, error) {
 	return e.open(b, covered, *e.seals.Load())
 }
 
-// openLabel takes the label from a connection.
+// readLabel reads and checks the label at the start of a connection.
 func (e *envelope) openLabel(in *intake) error {
-	for _, n := range []int{2, len(e.cluster)} { // who has a shorter name may say nothing more
+	for _, n := range []int{2, len(e.cluster)} { // the length first, because a peer with a shorter name may send no more
 		b, err := in.take(n)
 		if err != nil {
 			return err

@@ -14,7 +14,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// Why something that came in is refused.
 var (
 	errLabel       = errors.New("the sender's cluster name does not match this node's")
 	errKey         = errors.New("not encrypted with this cluster's key")
@@ -22,14 +21,14 @@ var (
 	errMalformed   = errors.New("malformed message")
 )
 
-// refuse counts and logs what is refused, and why.
+// reject counts and logs rejected traffic.
 func (s *sockets) refuse(from net.Addr, err error) {
 	reason, level := rejectMalformed, slog.LevelWarn
 	var broken *net.OpError
 	switch {
 	case s.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
-		return // cut off by this node
-	case errors.Is(err, errNotForUs), errors.Is(err, errNoSession): // its sender will find out
+		return // closed by this node
+	case errors.Is(err, errNotForUs), errors.Is(err, errNoSession): // the sender will find out by itself
 		reason, level = rejectLabel, slog.LevelDebug
 	case errors.Is(err, errLabel):
 		reason = rejectLabel
@@ -42,23 +41,23 @@ func (s *sockets) refuse(from net.Addr, err error) {
 	case errors.Is(err, errIntake):
 		reason = evictedConns
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
-		level = slog.LevelDebug // cut off: the other side has stopped, most likely
+		level = slog.LevelDebug // the peer has probably stopped
 	}
 	s.count.refuseAt(level, reason, "swim: refused incoming traffic", "from", from, "err", err)
 }
 
-// exchange is a connection as memberlist uses it: each side says one message. memberlist
-// reads that of the other side when all of it has come, was opened and was checked.
+// exchange is a membership connection, on which each side sends one message. memberlist can read
+// the peer's message only after all of it has arrived and has been decrypted and validated.
 type exchange struct {
 	*conn
 	dialled bool
-	limit   time.Time // no deadline is earlier
-	tls     *tls.Conn // around conn; nil: there is none
+	limit   time.Time // SetDeadline ignores earlier times
+	tls     *tls.Conn // wraps conn; may be nil
 	mark    []byte    // says whom it is for; nil: whoever is there
-	target  contact   // what was dialed
-	session *session  // waits for the peer's introduction; nil: none does
+	target  contact   // the contact that was dialed
+	session *session  // waits for the peer's introduction; may be nil
 	heard   bool
-	msg     []byte // what is left to read
+	msg     []byte // the unread part of the peer's message
 }
 
 // Read implements net.Conn.
@@ -88,7 +87,7 @@ func (x *exchange) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// hear reads what the other side says.
+// receive reads the peer's message into x.msg.
 func (x *exchange) hear() error {
 	x.heard = true
 	in := &intake{c: x.conn, from: x.conn}
@@ -101,7 +100,7 @@ func (x *exchange) hear() error {
 		msg, err = x.receive(in)
 	}
 	if err != nil {
-		if x.tls == nil || len(in.b) > 0 || !isCutOff(err) { // else it was given up after the handshake
+		if x.tls == nil || len(in.b) > 0 || !isCutOff(err) { // otherwise the peer only wanted a session, or gave up
 			x.s.refuse(x.RemoteAddr(), err)
 		}
 		return fmt.Errorf("swim: from %s: %w", x.RemoteAddr(), err)

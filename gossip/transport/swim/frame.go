@@ -1,15 +1,14 @@
 package swim
 
-// memberlist hands a message over without saying what it is. So each payload ends in a
-// byte that tells.
+// memberlist's user messages have no type of their own, so each payload ends in one of these tags.
 const (
 	datagramTag = 'd'
-	questionTag = 'q' // of this package's own; see question.go
-	standingTag = 's' // the same, by who understands a longer answer
+	questionTag = 'q' // asks a process for its incarnation
+	standingTag = 's' // asks for its standing as well
 	answerTag   = 'a'
 )
 
-// frameDatagram returns msg as a payload of its own.
+// frameDatagram returns a tagged copy of msg.
 func frameDatagram(msg []byte) []byte {
 	b := make([]byte, len(msg)+1)
 	b[copy(b, msg)] = datagramTag

@@ -6,25 +6,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// inbox is the receive queue: bounded in messages and bytes.
+// An Inbox is a queue of packets with limits on their number and total size. It is safe for
+// concurrent use.
 type inbox struct {
 	maxBytes int
 
-	moving sync.Once // run was started
+	moving sync.Once // starts run
 	runs   sync.WaitGroup
 	out    chan transport.Packet
 	stop   chan struct{}
 
 	mu     sync.Mutex
-	ring   []transport.Packet // oldest at head
+	ring   []transport.Packet // the oldest packet is at head
 	head   int
 	n      int
-	bytes  int // of what is in ring
+	bytes  int // total size of the packets in ring
 	closed bool
-	news   sync.Cond // ring is not empty any more, or the inbox is closed
+	news   sync.Cond // also signaled by Close
 
-	room    sync.Cond // there may be room, or the inbox is closed
-	waiting int       // who waits for that
+	room    sync.Cond // also signaled by Close
+	waiting int       // goroutines waiting for notFull
 }
 
 func newInbox(maxMessages, maxBytes int) *inbox {
@@ -38,7 +39,7 @@ func newInbox(maxMessages, maxBytes int) *inbox {
 	return b
 }
 
-// put queues a packet, or reports false when there is no room for it.
+// TryPut queues p and reports whether there was room for it.
 func (b *inbox) put(p transport.Packet) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,8 +50,8 @@ func (b *inbox) put(p transport.Packet) bool {
 	return true
 }
 
-// await queues a packet as soon as there is room for it, and some to spare: who waits
-// must not keep out who does not. False: the inbox was closed.
+// Put blocks until p fits into three quarters of the inbox, and queues it. The last quarter is
+// reserved for TryPut, whose callers cannot wait. Put returns false if the inbox is closed.
 func (b *inbox) await(p transport.Packet) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,13 +67,13 @@ func (b *inbox) await(p transport.Packet) bool {
 	return true
 }
 
-// full reports whether p does not fit into so much room; the first one always does. mu
-// is held.
+// full reports whether p would exceed the given limits. An empty inbox accepts a packet of any
+// size. The caller holds b.mu.
 func (b *inbox) full(p transport.Packet, packets, bytes int) bool {
 	return b.n >= packets || b.bytes > 0 && b.bytes+len(p.Bytes) > bytes
 }
 
-// add queues p. mu is held.
+// add queues p. The caller holds b.mu.
 func (b *inbox) add(p transport.Packet) {
 	b.ring[(b.head+b.n)%len(b.ring)] = p
 	b.n++
@@ -82,7 +83,8 @@ func (b *inbox) add(p transport.Packet) {
 	}
 }
 
-// next waits for a packet and takes the oldest out; false: the inbox was closed.
+// Next blocks until it can remove and return the oldest packet. It returns false if the inbox is
+// closed.
 func (b *inbox) next() (transport.Packet, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,18 +100,18 @@ func (b *inbox) next() (transport.Packet, bool) {
 	b.n--
 	b.bytes -= len(p.Bytes)
 	if b.waiting > 0 {
-		b.room.Broadcast() // the one that waits for longest may need more room than there is
+		b.room.Broadcast() // the longest waiter may need more room than there is
 	}
 	return p, true
 }
 
-// receive returns a channel to which all packets go from now on; close closes it.
+// Receive returns a channel that gets all packets from now on. Close closes it.
 func (b *inbox) receive() <-chan transport.Packet {
 	b.moving.Do(func() { b.runs.Go(b.run) })
 	return b.out
 }
 
-// run moves packets to out until close.
+// run moves packets to b.out until Close.
 func (b *inbox) run() {
 	defer close(b.out)
 	for {
@@ -125,7 +127,7 @@ func (b *inbox) run() {
 	}
 }
 
-// close drops what waits, and waits for run.
+// Close discards the queued packets, and releases all blocked callers.
 func (b *inbox) close() {
 	b.mu.Lock()
 	if !b.closed {

@@ -10,18 +10,14 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// An incarnation names a process: when it started, and 8 random bytes, in an
-// order that bytes.Compare understands. It travels as memberlist's node metadata,
-// so that of two processes with one name both know which came later.
-
-// claim is word of somebody having our name at another address.
+// A claim is a report that a process at another address has this node's name.
 type claim struct {
 	addr        string
 	incarnation []byte
-	failed      bool // peers have already found that process silent
+	failed      bool // peers have already declared that process failed
 }
 
-const claimQuestions = 3 // before a process counts as gone
+const claimQuestions = 3 // unanswered queries after which a process counts as gone
 
 func newIncarnation(now time.Time) []byte {
 	b := make([]byte, 16)
@@ -30,20 +26,20 @@ func newIncarnation(now time.Time) []byte {
 	return b
 }
 
-// startOf returns the time at which a process started, by its own clock.
+// StartTime returns the time at which a process started, by its own clock.
 func startOf(incarnation []byte) time.Time {
 	return time.Unix(0, int64(binary.BigEndian.Uint64(incarnation)))
 }
 
-// judge looks into a claim and reports whether this node must give up its name. It
-// never does for one that does not answer: a record of our own former life at another
-// address, or a recorded packet that says so, names another process too.
+// mustYield investigates a claim, and reports whether this node must give up its name. It never
+// yields to a process that does not answer, because a claim can also stem from this node's previous
+// incarnation or from a replayed packet.
 func (t *Transport) judge(c claim) bool {
 	addr, err := netip.ParseAddrPort(c.addr)
 	if err != nil || t.socks.isOwn(addr) {
 		return false
 	}
-	t.unlisted.Store(true)        // whoever believes the claim does not believe us
+	t.unlisted.Store(true)        // peers that believe the claim do not list this process
 	t.socks.sessions.retire(addr) // they may belong to an earlier process at that address
 	tag := byte(questionTag)
 	if processOf(c.incarnation) != nil {
@@ -81,7 +77,8 @@ func (t *Transport) letKnow(addr string) {
 	_ = t.dial(addr)
 }
 
-// watchClaims judges the claims that come after Start.
+// watch investigates the claims that arrive after Start. It returns true when this node must give
+// up its name, and false when the transport stops.
 func (t *Transport) watchClaims() {
 	for {
 		select {

@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	firstRead  = 512             // bytes that a connection may take before it has said anything
-	maxMessage = maxList + 2<<10 // bytes of one message and its envelope
+	firstRead  = 512             // size of a connection's first buffer
+	maxMessage = maxList + 2<<10 // one message and its envelope
 	maxIntake  = 4 * maxMessage  // bytes that all connections together may take
 )
 
 var errIntake = errors.New("incoming membership messages exceed their memory limit, and this connection uses the most")
 
-// intake is what has been read from a connection for one message. It takes memory as bytes
-// arrive, whatever length the message says that it has.
+// A Reader buffers one incoming message of a connection. It allocates memory as bytes arrive,
+// regardless of the length that the message claims.
 type intake struct {
 	c    *conn
 	from io.Reader // c, or TLS around it
 	b    []byte
-	pos  int // what is before it was taken
+	pos  int // bytes consumed
 }
 
 var _ byteReader = (*intake)(nil)
 
-// take returns the next n bytes, good until the next call.
+// next returns the next n bytes. They are valid until the next call.
 func (in *intake) take(n int) ([]byte, error) {
 	for len(in.b)-in.pos < n {
 		if err := in.fill(); err != nil {
@@ -39,7 +39,7 @@ func (in *intake) take(n int) ([]byte, error) {
 	return in.b[in.pos-n : in.pos], nil
 }
 
-// fill reads what there is, at least one byte.
+// fill reads at least one more byte.
 func (in *intake) fill() error {
 	if len(in.b) == cap(in.b) {
 		room := min(max(firstRead, len(in.b)), maxMessage-len(in.b))
@@ -88,8 +88,9 @@ func (in *intake) UnreadByte() error {
 	return nil
 }
 
-// hold notes that an incoming message takes n bytes more. When all of them take too much
-// the connection that takes most is closed: lists of members are short, and read at once.
+// reserve accounts for n more bytes of an incoming message. If the total exceeds maxBuffered, the
+// connection that holds the most is closed. That is safe because real member lists are short and
+// arrive quickly.
 func (s *sockets) hold(c *conn, n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +114,7 @@ func (s *sockets) hold(c *conn, n int) error {
 	return nil
 }
 
-// letGo gives back what a connection held. s.mu is held.
+// release returns the bytes that c has reserved. The caller holds t.mu.
 func (s *sockets) letGo(c *conn) {
 	s.held -= c.held
 	c.held = 0

@@ -10,10 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// checkKeys returns what Config.Key and Config.Keys stand for, or why nothing can be
-// encrypted with them; nothing if there are only certificates. It does what package stream does
-// for each connection: that would only log or count that the Go runtime refuses it, and nodes would
-// never meet.
+// checkKeys validates Config.Key and Config.Keys, and returns them as one list. The list is empty
+// if there are only certificates. It also sets up each cipher, as package stream does for each
+// connection. If the Go runtime forbids that, stream would only log it, and nodes would never
+// connect.
 func checkKeys(key []byte, keys [][]byte, certificates *tls.Config) ([][]byte, error) {
 	if certificates != nil && len(key)+len(keys) == 0 {
 		return nil, nil

@@ -8,10 +8,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// tellPeers is how many peers a node tells that it leaves; they tell the others.
+// leavePeers is how many peers a leaving node informs directly. They tell the others.
 const tellPeers = 3
 
-// flush waits until what was queued for live peers is sent.
+// flush waits until the messages queued for live peers are written.
 func (t *Transport) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.LeaveTimeout)
 	defer cancel()
@@ -21,18 +21,18 @@ func (t *Transport) flush(ctx context.Context) {
 	})
 }
 
-// leave tells the others that this node leaves: memberlist by packets to whoever
-// comes first, this node by an exchange of member lists with a few, who confirm it
-// by their answer. It ends when they have, or when nobody is left who could be told:
-// nodes that leave together do not wait for each other.
+// leave announces that this node is leaving. memberlist gossips that by UDP. In addition, leave
+// exchanges member lists with a few peers, whose replies acknowledge the announcement. It returns
+// when they have replied or no peer is left to try, so nodes that leave together do not wait for
+// each other.
 func (t *Transport) leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.LeaveTimeout)
 	defer cancel()
 	if ctx.Err() != nil {
 		return
 	}
-	// It marks this node as left and queues the packets. Its error is that it was not
-	// given the time to see them sent: to nodes that may be gone.
+	// Leave marks this node as left and queues the gossip. Its error only says that it did not wait
+	// for the packets to be sent, possibly to nodes that are gone.
 	_ = t.list.Load().Leave(time.Nanosecond)
 	targets := shuffled(t.roster.present())
 	next := make(chan contact, len(targets))
@@ -40,7 +40,7 @@ func (t *Transport) leave(ctx context.Context) {
 		next <- a
 	}
 	close(next)
-	told := make(chan struct{}, tellPeers) // one for each peer that was
+	told := make(chan struct{}, tellPeers) // one element for each acknowledgment
 	over := make(chan struct{})
 	var wg sync.WaitGroup
 	for range tellPeers {
@@ -50,7 +50,7 @@ func (t *Transport) leave(ctx context.Context) {
 			}
 		})
 	}
-	t.wg.Go(func() { // exchanges under way end when the sockets are closed
+	t.wg.Go(func() { // exchanges in flight end when the sockets are closed
 		wg.Wait()
 		close(over)
 	})
@@ -59,7 +59,7 @@ func (t *Transport) leave(ctx context.Context) {
 		return
 	case <-ctx.Done():
 		return
-	case <-told: // others may not answer at all
+	case <-told: // the others may never answer
 	}
 	rest := time.NewTimer(t.cfg.ProbeTimeout)
 	defer rest.Stop()
@@ -70,8 +70,8 @@ func (t *Transport) leave(ctx context.Context) {
 	}
 }
 
-// tell exchanges member lists with one of the targets, and reports whether it did. One that
-// leaves, too, does not count: it might tell nobody.
+// announceLeave exchanges member lists with targets until one succeeds, and reports whether one
+// did. A peer that is also leaving does not count, because it might not pass the news on.
 func (t *Transport) tell(ctx context.Context, targets <-chan contact) bool {
 	for a := range targets {
 		if ctx.Err() != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-var _ stream.NowWriter = (*conn)(nil) // else every message costs a goroutine
+var _ stream.NowWriter = (*conn)(nil) // otherwise every message costs a goroutine
 
 // maxStream is the largest value of Config.MaxStream. A node accepts messages of this size whatever
 // its own setting, because a sender cannot know that setting and would repeat the message forever.
 const maxStream = 16 << 20
 
-// newLinks returns what carries stream messages: connections that stay, on the port of
-// membership, to peers that membership knows.
+// newLinks returns the persistent connections that carry stream messages. They share memberlist's
+// port, and find their peers in the roster.
 func (t *Transport) newLinks() (*stream.Links, error) {
 	return stream.New(stream.Config{
 		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expect,
@@ -26,7 +26,7 @@ func (t *Transport) newLinks() (*stream.Links, error) {
 	})
 }
 
-// dialLink connects to where membership says that a peer is.
+// dialLink connects to the address that the roster has for a peer.
 func (t *Transport) dialLink(ctx context.Context, name string) (net.Conn, error) {
 	p, ok := t.roster.find(name)
 	if !ok {
@@ -39,8 +39,8 @@ func (t *Transport) dialLink(ctx context.Context, name string) (net.Conn, error)
 	return c, nil
 }
 
-// deliver queues a message that came over a link, as soon as there is room: meanwhile
-// its sender waits.
+// deliver queues a message that arrived over a link. It blocks while the inbox is full, which makes
+// the sender wait.
 func (t *Transport) deliver(msg []byte) {
 	size := len(msg)
 	if size > t.cfg.MaxStream {
@@ -55,7 +55,7 @@ func (t *Transport) deliver(msg []byte) {
 	}
 }
 
-// expect returns the process that membership has under a name.
+// expectedInstance returns the incarnation that the roster has for a name.
 func (t *Transport) expect(name string) (process [16]byte, ok bool) {
 	p := t.roster.process(name)
 	if p == nil {
@@ -64,9 +64,9 @@ func (t *Transport) expect(name string) (process [16]byte, ok bool) {
 	return [16]byte(p), true
 }
 
-// isElsewhere reports whether the connection to a peer leads to another process than the one that
-// membership knows under its name: one that has taken its place, and of which nobody was told yet.
-// Datagrams would go to an address where that one is not.
+// isReplaced reports whether the link to p leads to a different process than the roster lists. Such
+// a process has taken p's place, but memberlist has not heard of it yet, so datagrams would go to
+// the wrong address.
 func (t *Transport) isElsewhere(p peer) bool {
 	listed := processOf(p.node.Meta)
 	there, ok := t.links.Instance(p.node.Name)
@@ -78,7 +78,7 @@ func (t *Transport) isMember(name string) bool {
 	return ok && p.state <= transport.Suspect
 }
 
-// isCut reports whether tests keep what goes to a peer from arriving.
+// isCut reports whether Config.Cut blocks the link to a peer.
 func (t *Transport) isCut(name string) bool {
 	if !t.socks.diverts() {
 		return false

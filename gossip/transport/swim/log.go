@@ -5,31 +5,32 @@ import (
 	"strings"
 )
 
-// logAdapter is memberlist's log. It passes lines on, counts what memberlist
-// refuses and reports nowhere else, and learns which node a probe found silent.
-// memberlist may hold its lock when it writes: nothing here calls it, or waits.
+// A LogAdapter is the writer for memberlist's log. It forwards the lines, and extracts what
+// memberlist reports nowhere else: rejected traffic, and nodes that did not answer a probe.
+// memberlist may hold its lock while it logs, so the adapter must not block or call it.
 type logAdapter struct {
 	count   *counters
 	suspect func(name string)
 }
 
-// none is the counter of what is not refused.
+// none is the counter of lines that are not counted.
 const none = numCounters
 
-// source is where the error in a line comes from, which may change what the line means.
+// source is the kind of connection that caused the error in a line. It can change the line's
+// meaning.
 type source int
 
 const (
-	noError  source = iota
-	accepted        // a connection that was accepted
-	dialled         // one that this node made
+	noError source = iota
+	accepted
+	dialled
 )
 
-// phrases are how the lines begin that others can cause, and what each counts as. There is
-// at most one a second of each kind: whoever can send us packets must not be able to fill
-// the log. The first match holds. Nothing is wrong with this node when others restart, move,
-// leave or fail, nor when it does so itself; who can be reached is what the list of members
-// says. What membership never says is refused before memberlist sees it: see shape.go.
+// phrases classifies, by prefix, the lines that other hosts can cause. The first match applies.
+// Each kind is logged at most once a second, so that incoming packets cannot fill the log. Levels
+// are low where nothing is wrong with this node, such as when a node restarts, moves, leaves, or
+// fails; the member list shows that. Messages that nodes never send are rejected before memberlist
+// sees them.
 var phrases = []struct {
 	head   string
 	reason counter
@@ -40,31 +41,31 @@ var phrases = []struct {
 	{"Failed to decode", rejectMalformed, slog.LevelWarn, accepted},
 	{"failed to receive", rejectMalformed, slog.LevelWarn, accepted},
 	{"Failed to read remote state", rejectMalformed, slog.LevelWarn, accepted},
-	{"Failed push/pull merge", rejectMalformed, slog.LevelWarn, noError},        // another version of the protocol
-	{"Got ping for unexpected node", rejectMalformed, slog.LevelDebug, noError}, // one that had this address
+	{"Failed push/pull merge", rejectMalformed, slog.LevelWarn, noError},        // another protocol version
+	{"Got ping for unexpected node", rejectMalformed, slog.LevelDebug, noError}, // meant for a previous owner of this address
 	{"handler queue full", rejectOverload, slog.LevelWarn, noError},
 	{"Too many pending push/pull", rejectOverload, slog.LevelWarn, noError},
-	{"ignoring alive message", rejectMember, slog.LevelWarn, noError}, // NotifyAlive's error, or no version
+	{"ignoring alive message", rejectMember, slog.LevelWarn, noError}, // Roster.Admit's error, or no version
 	{"Ignoring an alive message", rejectMember, slog.LevelWarn, noError},
-	{"Conflicting address for", nameConflicts, slog.LevelDebug, noError}, // NotifyConflict has it looked into
+	{"Conflicting address for", nameConflicts, slog.LevelDebug, noError}, // NotifyConflict starts the resolution
 
 	{"Push/Pull with", rejectMalformed, slog.LevelWarn, dialled},
 	{"failed to join", rejectMalformed, slog.LevelWarn, dialled},
 	{"Failed fallback TCP ping", rejectMalformed, slog.LevelWarn, dialled},
 
-	{"Was able to connect to", none, slog.LevelWarn, noError}, // a member that no packet reaches, or a slow one
+	{"Was able to connect to", none, slog.LevelWarn, noError}, // a slow member, or one that UDP does not reach
 	{"Stream connection", none, slog.LevelDebug, noError},
-	{"Err: Could not set the deadline", none, slog.LevelDebug, noError}, // it was closed just then
+	{"Err: Could not set the deadline", none, slog.LevelDebug, noError}, // the connection was just closed
 	{"Failed to push local state", none, slog.LevelDebug, accepted},
 	{"Failed to send", none, slog.LevelDebug, accepted},
 	{"Failed to forward ack", none, slog.LevelDebug, noError},
-	{"Failed to parse address", none, slog.LevelDebug, noError}, // at which somebody wants an answer
+	{"Failed to parse address", none, slog.LevelDebug, noError}, // the reply address of a probe
 	{"Updating address for left or failed node", none, slog.LevelInfo, noError},
 	{"Refuting a suspect message", none, slog.LevelInfo, noError},
-	{"Refuting a", none, slog.LevelDebug, noError}, // what this node's former life said
+	{"Refuting a", none, slog.LevelDebug, noError}, // about this node's previous incarnation
 }
 
-// Write takes one line, "[LEVEL] memberlist: words".
+// Write handles one line of the form "[LEVEL] memberlist: text".
 func (l *logAdapter) Write(b []byte) (int, error) {
 	line := strings.TrimSpace(string(b))
 	level := slog.LevelInfo
@@ -93,25 +94,25 @@ func (l *logAdapter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// judge returns what a line counts as, and its level, given its error.
+// classify adjusts a line's counter and level according to the error that it contains.
 func judge(line string, reason counter, level slog.Level, from source) (counter, slog.Level) {
 	has := func(words string) bool { return strings.Contains(line, words) }
 	switch {
 	case from == noError:
 		return reason, level
 	case has("swim: "):
-		return none, slog.LevelDebug // exchange has refused the answer, and counted it
+		return none, slog.LevelDebug // swim rejected the reply, and has already counted it
 	case from == dialled && (has("remote error: ") || has(" tcp") || has("EOF")):
-		return none, slog.LevelDebug // there was no answer, or the other side refused
+		return none, slog.LevelDebug // there was no reply, or the peer refused
 	case has("i/o timeout"):
 		return rejectStalled, slog.LevelWarn
 	case has(" tcp"):
-		return reason, slog.LevelDebug // cut off, rather
+		return reason, slog.LevelDebug // more likely a broken connection
 	}
 	return reason, level
 }
 
-// suspected returns the node that memberlist's own probe found silent.
+// suspected returns the name of the node if the line reports a failed probe by this node.
 func suspected(line string) (string, bool) {
 	name, ok := strings.CutPrefix(line, "Suspect ")
 	if !ok {

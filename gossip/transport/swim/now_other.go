@@ -4,5 +4,5 @@ package swim
 
 type nowWrite struct{}
 
-// WriteNow implements stream.NowWriter: it writes nothing.
+// WriteNow implements stream.NowWriter. On this system it never writes anything.
 func (c *conn) WriteNow([]byte) (int, error) { return 0, nil }

@@ -9,16 +9,17 @@ import (
 	"syscall"
 )
 
-// nowWrite is a write that does not wait. It is kept, as otherwise each would be garbage.
+// nonblockingWrite is the state of a WriteNow call. A conn reuses it to avoid an allocation per
+// write.
 type nowWrite struct {
 	raw  syscall.RawConn
-	call func(fd uintptr) bool // does it
+	call func(fd uintptr) bool // the write method, bound once
 	b    []byte
 	n    int
 	err  error
 }
 
-// WriteNow implements stream.NowWriter. Like Write it is called by one goroutine at a time.
+// WriteNow implements stream.NowWriter. Like Write, it is called by one goroutine at a time.
 func (c *conn) WriteNow(b []byte) (int, error) {
 	w := &c.now
 	if w.raw == nil && !w.init(c.Conn) {
@@ -34,7 +35,7 @@ func (c *conn) WriteNow(b []byte) (int, error) {
 	return w.n, err
 }
 
-// init prepares writes to a connection; false: of these it has none.
+// init prepares to write to c, and reports whether c supports nonblocking writes.
 func (w *nowWrite) init(c net.Conn) bool {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -48,8 +49,8 @@ func (w *nowWrite) init(c net.Conn) bool {
 	return true
 }
 
-// write is called with the connection's descriptor, of which the runtime sees to it that
-// nothing waits for it. It never wants to be called again.
+// write writes to the descriptor, which the runtime has made nonblocking. It always returns true,
+// so that the runtime does not wait and call it again.
 func (w *nowWrite) write(fd uintptr) bool {
 	switch n, err := syscall.Write(int(fd), w.b); {
 	case err == nil:

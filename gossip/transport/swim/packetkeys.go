@@ -12,20 +12,22 @@ import (
 	"time"
 )
 
-// packetKeys encrypt the packets exchanged with nodes of release 81a32fe, which have certificates but
-// no sessions. Each node generates a key and publishes it in its metadata. A former member can know
-// these keys, so they are accepted only while such a node is a verified peer; see
-// sessions.admitsLegacy.
+// PacketKeys encrypt the packets exchanged with nodes of release 81a32fe, which have certificates
+// but no sessions. Each node generates a key and publishes it in its metadata. A former member can
+// know these keys, so they are accepted only while such a node is a verified peer; see
+// [Sessions.AdmitsLegacy].
 //
-// A message is sealed with the key of who is to get it. An answer, though, may be for a process of
-// which this one has not heard: it is sealed with the answering node's own key, which who asks has. Of
-// two, that is the one with which the question was sealed.
+// A message is encrypted with its receiver's key. A reply, however, may go to a process that this
+// node has not heard of. It is encrypted with the replying node's own key, namely the one that the
+// request used.
+//
+// PacketKeys is safe for concurrent use.
 type packetKeys struct {
 	mu    sync.Mutex
-	own   []packetKey                 // the latest first, and the one before: not all have heard of a new one yet
-	late  map[netip.AddrPort]struct{} // who has sealed with the one before, last
-	asked [8]packetKey                // with which questions were sealed last
-	next  int                         // of asked
+	own   []packetKey                 // the current key, then the previous one, which some peers may still use
+	late  map[netip.AddrPort]struct{} // peers that last used the previous key
+	asked [8]packetKey                // the peers' keys that recent requests used
+	next  int                         // index into requested
 }
 
 type packetKey struct {
@@ -35,23 +37,23 @@ type packetKey struct {
 
 const (
 	packetKeyBytes = 32
-	packetKeyLife  = time.Hour // of the latest; it opens packets for as long again
-	lateMost       = 10_000    // addresses: a member may invent them
+	packetKeyLife  = time.Hour // PacketKeyLifetime is how long a key is current. It is then accepted for as long again.
+	lateMost       = 10_000    // bounds PacketKeys.outdated, because a member can invent addresses
 )
 
 func newPacketKey(b []byte) packetKey {
 	block, err := aes.NewCipher(b)
 	if err != nil {
-		panic(err) // its length is wrong
+		panic(err) // the key has the wrong length
 	}
 	seal, err := cipher.NewGCMWithRandomNonce(block)
 	if err != nil {
-		panic(err) // it is a block of 16 bytes
+		panic(err) // the block size is not 16 bytes
 	}
 	return packetKey{b, seal}
 }
 
-// renew draws a new key.
+// Rotate generates a new key.
 func (k *packetKeys) renew() {
 	b := make([]byte, packetKeyBytes)
 	_, _ = rand.Read(b) // never fails
@@ -61,7 +63,7 @@ func (k *packetKeys) renew() {
 	k.late = map[netip.AddrPort]struct{}{}
 }
 
-// told returns what the metadata says of this node's key; nothing without certificates.
+// Current returns the key to publish. It returns nil if k is nil.
 func (k *packetKeys) told() []byte {
 	if k == nil {
 		return nil
@@ -71,7 +73,7 @@ func (k *packetKeys) told() []byte {
 	return k.own[0].bytes
 }
 
-// heard notes with which key somebody has sealed a packet.
+// RecordUse records which key a peer used for a packet.
 func (k *packetKeys) heard(from netip.AddrPort, key []byte) {
 	if k == nil {
 		return
@@ -86,7 +88,7 @@ func (k *packetKeys) heard(from netip.AddrPort, key []byte) {
 	}
 }
 
-// forAnswer returns what answers to an address are sealed with.
+// ForReply returns the cipher for replies to an address.
 func (k *packetKeys) forAnswer(to netip.AddrPort) cipher.AEAD {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,7 +98,8 @@ func (k *packetKeys) forAnswer(to netip.AddrPort) cipher.AEAD {
 	return k.own[0].seal
 }
 
-// forMessage returns what a message is sealed with for a node of a key.
+// ForMessage returns the cipher for a message to a peer with the given key. If the message expects
+// a reply, that key is accepted for incoming packets for a while.
 func (k *packetKeys) forMessage(theirs []byte, question bool) cipher.AEAD {
 	key := newPacketKey(theirs)
 	if !question {
@@ -114,7 +117,8 @@ func (k *packetKeys) forMessage(theirs []byte, question bool) cipher.AEAD {
 	return key.seal
 }
 
-// list returns all with which a packet for this node may be sealed.
+// Accepted returns all keys with which an incoming packet may be encrypted. It returns nil if k is
+// nil.
 func (k *packetKeys) list() []packetKey {
 	if k == nil {
 		return nil
@@ -132,7 +136,7 @@ func (k *packetKeys) list() []packetKey {
 	return list
 }
 
-// packetKeyOf returns the key in a node's metadata, nil if it has none.
+// PacketKey returns the packet key in a node's metadata, or nil.
 func packetKeyOf(meta []byte) []byte {
 	if len(meta) < metaBytes+packetKeyBytes {
 		return nil
@@ -156,7 +160,7 @@ func (t *Transport) packetKeyNamed(name string) []byte {
 	return t.roster.packetKey(name)
 }
 
-// renewPacketKey gives this node a new packet key now and then.
+// rotatePacketKey periodically publishes a new packet key.
 func (t *Transport) renewPacketKey() {
 	due := t.cfg.renewals
 	if due == nil {
@@ -168,7 +172,7 @@ func (t *Transport) renewPacketKey() {
 		select {
 		case <-due:
 			t.socks.packetKeys.renew()
-			_ = t.list.Load().UpdateNode(time.Nanosecond) // its error is that it was not given time to wait
+			_ = t.list.Load().UpdateNode(time.Nanosecond) // the error only says that it did not wait for the broadcast
 		case <-t.ctx.Done():
 			return
 		}

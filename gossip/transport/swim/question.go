@@ -10,34 +10,31 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A question asks whoever is at an address for its incarnation, if it has our
-// name. memberlist's own probes would not do: their numbers begin at 1 in every
-// process, so an answer that was recorded once serves for ever, and a node must
-// not give up its name on the word of a recording. The nonce is drawn anew for
-// each question and comes back in the answer.
-//
-//	question  nonce, incarnation and length of name of who asks, its name, its address
-//	answer    nonce, incarnation of who answers, and its standing if that was asked
-
 const (
 	nonceBytes       = 16
 	incarnationBytes = 16
 )
 
-// question is one that waits for its answer.
+// A query asks the process at an address for its incarnation, if it has this node's name.
+// memberlist's probes cannot be used for that: their sequence numbers start at 1 in every process,
+// so a recorded reply could be replayed to make a node give up its name. Each query has a random
+// nonce, which the reply repeats.
+//
+//	query  nonce, the sender's incarnation, length of its name, its name, its address
+//	reply  nonce, the replier's incarnation, and the flags of its standing if they were requested
 type question struct {
 	nonce  []byte
-	answer chan standing // holds what came back
+	answer chan standing // capacity 1
 }
 
-// reply is an answer on its way.
+// reply is the reply to a query, waiting to be sent.
 type reply struct {
 	to      string
 	payload []byte
 }
 
-// ask returns the standing of the process of our name at addr, and whether one answers in
-// time. Its packet key is nil if it has none. One question is open at a time.
+// query returns the standing of the process at addr, and whether one with this node's name replied
+// in time. The key is its packet key, or nil. Calls must not be concurrent.
 func (t *Transport) ask(addr netip.AddrPort, key []byte, tag byte) (there standing, ok bool) {
 	q := &question{nonce: make([]byte, nonceBytes), answer: make(chan standing, 1)}
 	_, _ = rand.Read(q.nonce) // never fails
@@ -64,8 +61,8 @@ func (t *Transport) ask(addr netip.AddrPort, key []byte, tag byte) (there standi
 	return standing{}, false
 }
 
-// asked answers a question of another process of our name. It reports whether b
-// is a question.
+// handleQuery replies to a query from another process with this node's name. It reports whether b
+// is well-formed.
 func (t *Transport) asked(b []byte, tag byte) bool {
 	const head = nonceBytes + incarnationBytes + 1
 	if len(b) < head || len(b) < head+int(b[head-1]) {
@@ -86,13 +83,13 @@ func (t *Transport) asked(b []byte, tag byte) bool {
 	payload := append(append(bytes.Clone(nonce), mine...), answerTag)
 	select {
 	case t.replies <- reply{addr.String(), payload}:
-	default: // it will ask again
+	default: // the sender will ask again
 	}
 	return true
 }
 
-// answered takes the answer to the open question; late ones and recordings are
-// ignored. It reports whether b is an answer.
+// handleReply accepts the reply to the pending query, and ignores late and replayed ones. It
+// reports whether b is well-formed.
 func (t *Transport) answered(b []byte) bool {
 	if len(b) < nonceBytes {
 		return false
@@ -107,7 +104,7 @@ func (t *Transport) answered(b []byte) bool {
 	}
 	select {
 	case q.answer <- there:
-	default: // repeated
+	default: // a duplicate
 	}
 	return true
 }

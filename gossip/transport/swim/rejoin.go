@@ -10,15 +10,16 @@ import (
 
 const (
 	parallelDials = 8
-	slowDial      = 250 * time.Millisecond // what takes longer does not hold others up
+	slowDial      = 250 * time.Millisecond // a slower dial no longer delays others
 	redials       = 2                      // addresses per RedialInterval
-	// seedAnswers is how many nodes that start at once ask their seed a second time, about. All
-	// have joined by it, so it knows them; but it has to answer each with a list of all.
+	// maxSeedResyncs is about how many of the nodes that start together contact their seed again.
+	// The seed knows them all, but has to send the whole list to each one.
 	seedAnswers = 100
 )
 
-// firstJoin makes one attempt to join and waits until a seed has answered, all
-// have failed, or time is up; the rest of the attempt then goes on alone.
+// first makes the first attempt to join. It returns when a seed has answered and either this node
+// has a peer or hasConflict reports true, when all seeds have failed, or when time is up. The rest
+// of the attempt continues in the background.
 func (t *Transport) firstJoin(ctx context.Context) error {
 	if len(t.cfg.Join) == 0 {
 		return nil
@@ -32,7 +33,7 @@ func (t *Transport) firstJoin(ctx context.Context) error {
 		t.seek(func() {
 			select {
 			case answered <- struct{}{}:
-			default: // the last one was not seen yet
+			default: // a signal is already pending
 			}
 		})
 	})
@@ -56,12 +57,12 @@ func (t *Transport) firstJoin(ctx context.Context) error {
 	return nil
 }
 
-// rejoin keeps trying seeds while this node is alone, or listed at an address
-// that is not its own; otherwise it dials, now and then, seeds and failed members
-// that are not in the cluster, so that the sides of a long partition meet again.
-// One that has just found the others exchanges lists with one of them a few times,
-// after pauses that double: what is told by packets alone misses somebody when many
-// start at once.
+// run keeps this node in the cluster until the transport stops. While the node is alone, or listed
+// at an address that is not its own, it retries with backoff. Otherwise it occasionally dials
+// missing seeds and failed members, so that the sides of a long partition find each other.
+//
+// A node that has just joined also exchanges member lists with a peer a few times, with backoff,
+// because gossip alone misses some nodes when many start at once.
 func (t *Transport) rejoin() {
 	pause, lonely := t.cfg.JoinInterval, true
 	timer := time.NewTimer(0)
@@ -77,7 +78,7 @@ func (t *Transport) rejoin() {
 		switch {
 		case t.roster.isAlone():
 			longest = t.cfg.JoinMax
-		case lonely: // others look for it where it is not, and soon find that address dead
+		case lonely: // peers probe the old address, and soon declare it failed
 			longest = 2 * t.cfg.JoinInterval
 		}
 		young := !lonely && pause < longest
@@ -94,8 +95,8 @@ func (t *Transport) rejoin() {
 	}
 }
 
-// redial makes one attempt to reach whom this node misses, and one that it has if
-// that may know of more.
+// redial makes one attempt to reach missing seeds and failed members. If this node joined recently,
+// it also contacts a live peer, which may know of more members.
 func (t *Transport) redial(young bool) {
 	failed := shuffled(t.roster.failed())
 	present, _ := t.roster.counts()
@@ -131,9 +132,9 @@ func (t *Transport) redial(young bool) {
 	t.dialAll(targets, nil)
 }
 
-// dialAll exchanges member lists with all targets, calls ended, if it is not nil, for each
-// that has answered or failed, and returns when all have. It begins with a few, and goes on
-// when one of these has ended or is slow.
+// pushPullAll exchanges member lists with all targets, and returns when all have answered or
+// failed. It calls done, if not nil, with each result. It limits concurrency, but slow dials do not
+// count toward the limit.
 func (t *Transport) dialAll(targets []contact, ended func(c contact, err error)) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, parallelDials)
@@ -149,8 +150,8 @@ func (t *Transport) dialAll(targets []contact, ended func(c contact, err error))
 			}
 			gone := t.listedGone.Load()
 			err := t.dial(c.String())
-			// A peer that had us as failed or left, or that we had so, answers with a list that
-			// we refute, or refutes ours: the second exchange carries that.
+			// If either side listed the other as failed or left, the first exchange provokes a
+			// refutation, and a second one delivers it.
 			if err == nil && (t.listedGone.Load() != gone || !t.roster.isPresent(c.addr)) {
 				_ = t.dial(c.String())
 			}
@@ -162,7 +163,7 @@ func (t *Transport) dialAll(targets []contact, ended func(c contact, err error))
 	wg.Wait()
 }
 
-// dial exchanges member lists with whoever is at addr.
+// pushPull exchanges member lists with the node at addr.
 func (t *Transport) dial(addr string) error {
 	_, err := t.list.Load().Join([]string{addr})
 	if err != nil {
@@ -172,13 +173,13 @@ func (t *Transport) dial(addr string) error {
 	return err
 }
 
-// jitter spreads d over half of it to one and a half, so that nodes that started
-// together do not dial together.
+// jitter returns a random duration between 0.5 and 1.5 times d, so that nodes that started together
+// do not dial together.
 func jitter(d time.Duration) time.Duration {
 	return d/2 + time.Duration(rand.Int64N(int64(d)+1))
 }
 
-// some returns at most n contacts, at random.
+// sample returns up to n random contacts. It reorders a.
 func some(a []contact, n int) []contact { return shuffled(a)[:min(len(a), n)] }
 
 func shuffled(a []contact) []contact {

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// renameContacts is how many of the members that a process knew it looks for under another name.
+// renameContacts is how many of its former peers a renamed transport contacts.
 const renameContacts = 4
 
 var errNotReplaced = errors.New("swim: cannot rename: no newer process has taken over this node's name")
@@ -27,13 +27,14 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	cfg := t.cfg                                                  // nobody changes it any more
-	cfg.Name, cfg.Key, cfg.Join, cfg.Logger = name, nil, nil, nil // Keys has them all; what logs is closed
+	cfg := t.cfg                                                  // no longer modified
+	cfg.Name, cfg.Key, cfg.Join, cfg.Logger = name, nil, nil, nil // Keys includes Key, and the log queue is closed
 	again, err := Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	// Seeds might lead to another cluster, and so might addresses: these are processes.
+	// Contact specific incarnations, because seeds and bare addresses might lead to another
+	// cluster.
 	known := shuffled(t.roster.present())
 	if len(known) == 0 {
 		known = shuffled(t.roster.failed())

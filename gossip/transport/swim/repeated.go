@@ -8,38 +8,38 @@ import (
 	"time"
 )
 
-// Every node that hears of a change of membership passes it on to as many others as it takes to
-// reach all. So each hears of it some twenty times, and membership needs it once: a repetition says
-// nothing new while the state stays that it led to. To find that out membership would decode it;
-// here a hash of it is looked up.
-
 const (
-	// repeatedFor is for how long repetitions are left out. Membership may have dropped what it was
-	// given, or have forgotten the node since.
+	// dedupWindow is how long duplicates are dropped. After that, memberlist may have discarded the
+	// message or forgotten the node.
 	repeatedFor = 5 * time.Second
-	// repeatedSlots is how many messages are remembered; one that falls on the slot of another
-	// takes its place.
+	// dedupSlots is the number of messages that are remembered. A message replaces any other one in
+	// its slot.
 	repeatedSlots = 2048
 )
 
-// repeated is which changes of membership have come lately. One goroutine uses it.
+// A Dedup drops repeated announcements of membership changes. Every node that hears of a change
+// gossips it on, so each node receives it about twenty times but needs it only once. Looking up a
+// hash is much cheaper than having memberlist decode each copy.
+//
+// Only Invalidate is safe for concurrent use.
 type repeated struct {
 	seed  maphash.Seed
-	since time.Time // when it last was emptied
+	since time.Time // when seen was last cleared
 	heard [repeatedSlots]uint64
-	stale atomic.Bool // set by anybody: what has come may say something new now
+	stale atomic.Bool // set by Invalidate
 }
 
 func newRepeated() *repeated { return &repeated{seed: maphash.MakeSeed()} }
 
-// strip returns the message of a packet without what has come lately, nil if nothing is left.
+// Strip returns a packet's message without the parts that were seen recently, or nil if nothing is
+// left.
 func (r *repeated) strip(now time.Time, msg []byte) []byte {
 	if r.stale.Swap(false) || now.Sub(r.since) >= repeatedFor {
 		r.heard, r.since = [repeatedSlots]uint64{}, now
 	}
 	parts, ok := partsOf(msg)
 	if !ok {
-		return msg // it will be refused
+		return msg // CheckPacket rejects it
 	}
 	n := len(parts)
 	switch parts = slices.DeleteFunc(parts, r.has); len(parts) {
@@ -53,7 +53,7 @@ func (r *repeated) strip(now time.Time, msg []byte) []byte {
 	return compound(parts)
 }
 
-// note notes what a packet's message says, once that was found to be well-formed.
+// Add remembers the parts of a message that has passed CheckPacket.
 func (r *repeated) note(msg []byte) {
 	parts, _ := partsOf(msg)
 	for _, part := range parts {
@@ -77,13 +77,13 @@ func (r *repeated) slot(part []byte) (*uint64, uint64) {
 	return &r.heard[hash%repeatedSlots], hash
 }
 
-// tellsChange reports whether a message tells of a change of membership.
+// isChange reports whether a message announces a membership change.
 func tellsChange(part []byte) bool {
 	return len(part) > 0 && (part[0] == kindAlive || part[0] == kindSuspect || part[0] == kindDead)
 }
 
-// partsOf returns the messages in one, itself if it is a single one. They share its bytes. It
-// reports whether all of them are there.
+// splitCompound returns the parts of a compound message, or else the message itself. The parts
+// share its memory. It returns false if the message is truncated.
 func partsOf(msg []byte) (parts [][]byte, ok bool) {
 	if len(msg) == 0 || msg[0] != kindCompound {
 		return [][]byte{msg}, true
@@ -102,7 +102,7 @@ func partsOf(msg []byte) (parts [][]byte, ok bool) {
 	return parts, true
 }
 
-// compound returns one message of several, at most 255.
+// compound combines up to 255 messages into one.
 func compound(parts [][]byte) []byte {
 	msg := []byte{kindCompound, byte(len(parts))}
 	for _, part := range parts {

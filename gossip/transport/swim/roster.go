@@ -15,42 +15,42 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-const maxName = 128 // bytes of a node's name
+const maxName = 128 // MaxName is the maximum length of a node's name, in bytes.
 
 var (
 	errBadMember = errors.New("invalid member name or address")
 	errTooMany   = errors.New("too many members")
 )
 
-// roster is the list of members. memberlist's events feed it, called under
-// memberlist's lock; so nothing here calls memberlist.
+// A Roster is a node's member list. It is safe for concurrent use. memberlist's events update it
+// while memberlist holds its lock, so it must never call memberlist.
 type roster struct {
 	max         int
 	removeAfter time.Duration
-	suspectFor  func(nodes int) time.Duration // the longest that memberlist suspects a node
+	suspectFor  func(nodes int) time.Duration // how long memberlist suspects a node at most
 
 	mu       sync.Mutex
 	self     transport.Member
 	peers    map[string]*peer
-	count    [transport.Left + 1]int  // of those, by state
-	gone     list.List                // of those, *peer: who failed or left, the first one in front
-	suspects list.List                // … and who is suspected
-	at       map[netip.AddrPort]int32 // how many at each address are alive or suspect
-	trackers []*tracker               // that have been read, and not stopped
-	shared   tracker                  // of Transport.Changes
-	list     []transport.Member       // sorted; nil: to be made
+	count    [transport.Left + 1]int  // peers by state
+	gone     list.List                // of *Peer: failed or left, oldest first
+	suspects list.List                // of *Peer: suspect, oldest first
+	at       map[netip.AddrPort]int32 // number of alive or suspect peers at each address
+	trackers []*tracker               // those that have been read and not stopped
+	shared   tracker                  // used by Changes
+	list     []transport.Member       // sorted cache; nil after a change
 	changed  chan struct{}            // closed at the next change
 	closed   bool
 }
 
-// peer is another node.
+// A Peer is another node.
 type peer struct {
-	node  memberlist.Node // a copy: memberlist changes its own under its lock
+	node  memberlist.Node // a copy, because memberlist modifies its own
 	addr  netip.AddrPort
-	text  string // addr
+	text  string // Addr as a string
 	state transport.State
-	since time.Time     // when it got that state
-	place *list.Element // in roster.gone or roster.suspects; nil: it is alive
+	since time.Time     // when State last changed
+	place *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
 }
 
 func newRoster(cfg Config, self transport.Member) *roster {
@@ -72,20 +72,20 @@ func newRoster(cfg Config, self transport.Member) *roster {
 	return r
 }
 
-// admit says whether memberlist may take a node in, or keep it.
+// Admit returns an error if memberlist must not add or keep n.
 func (r *roster) admit(n *memberlist.Node) error {
 	if n.Name == "" || len(n.Name) > maxName || n.Port == 0 || len(n.Addr) != 4 && len(n.Addr) != 16 {
 		return errBadMember
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n.Name == r.self.Name || r.peers[n.Name] != nil || len(r.peers) < r.max || r.gone.Len() > 0 { // join forgets one of these
+	if n.Name == r.self.Name || r.peers[n.Name] != nil || len(r.peers) < r.max || r.gone.Len() > 0 { // Join evicts a gone peer
 		return nil
 	}
 	return errTooMany
 }
 
-// join notes that a node is alive, perhaps at a new address.
+// Join records that a node is alive, possibly at a new address.
 func (r *roster) join(n *memberlist.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +111,7 @@ func (r *roster) join(n *memberlist.Node) {
 	r.enter(p, transport.Alive)
 }
 
-// forget drops a member that failed or left.
+// forget removes a peer that has failed or left.
 func (r *roster) forget(p *peer) {
 	r.leave(p)
 	r.noteForgotten(p.node.Name)
@@ -119,14 +119,14 @@ func (r *roster) forget(p *peer) {
 	r.touch()
 }
 
-// move gives a member a state in place of the one that it has.
+// move changes the state of a peer.
 func (r *roster) move(p *peer, s transport.State) {
 	r.note(p.node.Name)
 	r.leave(p)
 	r.enter(p, s)
 }
 
-// enter adds a member to those of a state.
+// index gives p a state, and adds it to the counts and lists of that state.
 func (r *roster) enter(p *peer, s transport.State) {
 	p.state, p.since = s, time.Now()
 	r.count[s]++
@@ -139,7 +139,7 @@ func (r *roster) enter(p *peer, s transport.State) {
 	r.touch()
 }
 
-// queue returns the list of the members in a state other than Alive.
+// queue returns the list of the peers in a state other than Alive.
 func (r *roster) queue(s transport.State) *list.List {
 	if s == transport.Suspect {
 		return &r.suspects
@@ -147,7 +147,7 @@ func (r *roster) queue(s transport.State) *list.List {
 	return &r.gone
 }
 
-// leave takes a member out of those of its state.
+// unindex removes p from the counts and lists of its state.
 func (r *roster) leave(p *peer) {
 	r.count[p.state]--
 	if p.state <= transport.Suspect {
@@ -161,7 +161,7 @@ func (r *roster) leave(p *peer) {
 	}
 }
 
-// set gives a known node a state.
+// Set changes the state of a node. It ignores unknown names.
 func (r *roster) set(name string, s transport.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -170,7 +170,7 @@ func (r *roster) set(name string, s transport.State) {
 	}
 }
 
-// suspect marks a node that is believed alive, trust takes the mark away.
+// Suspect marks an alive node as suspect.
 func (r *roster) suspect(name string) { r.swap(name, transport.Alive, transport.Suspect) }
 func (r *roster) trust(name string)   { r.swap(name, transport.Suspect, transport.Alive) }
 
@@ -182,8 +182,8 @@ func (r *roster) swap(name string, from, to transport.State) {
 	}
 }
 
-// sweep forgets members that failed or left long ago, and ends suspicions that
-// memberlist must have ended, one way or the other, without telling.
+// Sweep forgets the peers that failed or left long ago. It also clears suspicions that memberlist
+// must have resolved by now, because memberlist does not report all of them.
 func (r *roster) sweep(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -196,7 +196,7 @@ func (r *roster) sweep(now time.Time) {
 	}
 }
 
-// members returns the list and the channel that its next change closes.
+// Members returns all members, sorted by name, and a channel that is closed at the next change.
 func (r *roster) members() ([]transport.Member, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -207,7 +207,7 @@ func (r *roster) members() ([]transport.Member, <-chan struct{}) {
 	return slices.Clone(r.list), r.changed
 }
 
-// all returns the members in any order. r.mu is held.
+// all returns the members in no particular order. The caller holds r.mu.
 func (r *roster) all() []transport.Member {
 	if r.closed {
 		return nil
@@ -223,7 +223,7 @@ func (p *peer) member() transport.Member {
 	return transport.Member{Name: p.node.Name, Addr: p.text, State: p.state, Format: formatOf(p.node.Meta)}
 }
 
-// find returns a copy of a peer that a message can be sent to.
+// Find returns a copy of the named peer, unless it is unknown or has left.
 func (r *roster) find(name string) (peer, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -234,7 +234,7 @@ func (r *roster) find(name string) (peer, bool) {
 	return *p, true
 }
 
-// process returns the process that has a name, in any state; nil: it is not known.
+// Incarnation returns the incarnation of the named peer, in any state, or nil if it is unknown.
 func (r *roster) process(name string) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -244,7 +244,7 @@ func (r *roster) process(name string) []byte {
 	return nil
 }
 
-// packetKey returns the key of who has a name, nil if there is none.
+// PacketKey returns the published packet key of the named peer, or nil.
 func (r *roster) packetKey(name string) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -254,27 +254,27 @@ func (r *roster) packetKey(name string) []byte {
 	return nil
 }
 
-// isPresent reports whether a member at an address is alive or suspect.
+// IsLive reports whether a peer at the address is alive or suspect.
 func (r *roster) isPresent(a netip.AddrPort) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.at[a] > 0
 }
 
-// counts returns how many members are alive or suspect, and how many have failed.
+// Counts returns the number of peers that are alive or suspect, and the number that have failed.
 func (r *roster) counts() (present, failed int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.count[transport.Alive] + r.count[transport.Suspect], r.count[transport.Failed]
 }
 
-// isAlone reports whether no other member is alive or suspect.
+// IsAlone reports whether no peer is alive or suspect.
 func (r *roster) isAlone() bool {
 	present, _ := r.counts()
 	return present == 0
 }
 
-// present returns where the members are that are alive or suspect.
+// Live returns the peers that are alive or suspect.
 func (r *roster) present() (all []contact) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -286,7 +286,7 @@ func (r *roster) present() (all []contact) {
 	return all
 }
 
-// failed returns where the members were that have failed.
+// Failed returns the peers that have failed.
 func (r *roster) failed() (all []contact) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -298,7 +298,8 @@ func (r *roster) failed() (all []contact) {
 	return all
 }
 
-// close empties the list for good and wakes all who wait.
+// Close makes the member list empty for good, and wakes all watchers. Live and Failed still return
+// the last known peers.
 func (r *roster) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -310,7 +311,7 @@ func (r *roster) close() {
 	r.touch()
 }
 
-// touch announces a change. r.mu is held.
+// notify announces a change. The caller holds r.mu.
 func (r *roster) touch() {
 	r.list = nil
 	close(r.changed)

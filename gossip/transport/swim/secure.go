@@ -16,11 +16,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// tlsFirst is the first byte of a connection that begins with TLS.
+// tlsFirst is the first byte of a TLS connection.
 const tlsFirst = 22
 
-// secure runs TLS on a membership connection, within the connection's deadline, and begins a
-// session.
+// handshake runs TLS on the connection, within its deadline, and begins a session.
 func (x *exchange) secure(given *tls.Config) error {
 	role := secure.Acceptor
 	if x.dialled {
@@ -47,13 +46,13 @@ func (x *exchange) secure(given *tls.Config) error {
 	return x.beginSession(secure.NewPeer(given, role, c))
 }
 
-// isCutOff reports whether the other side has closed a connection without a word.
+// isHangup reports whether err means that the peer closed the connection.
 func isCutOff(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// dialSecure connects with TLS, if this node has certificates. With keys, too, it may be that the
-// other side has only those: then it closes the connection.
+// dialSecure connects, using TLS if this node has a certificate. A peer that has only keys hangs up
+// on TLS, so a node that also has keys then connects again without it.
 func (s *sockets) dialSecure(connect func() (*exchange, error)) (*exchange, error) {
 	x, err := connect()
 	if err != nil || s.tls == nil {
@@ -67,16 +66,16 @@ func (s *sockets) dialSecure(connect func() (*exchange, error)) (*exchange, erro
 	if isCutOff(err) && s.envelope.hasKeys() {
 		return connect()
 	}
-	if errors.Is(err, errCertificate) { // else there was no answer, or none in time
+	if errors.Is(err, errCertificate) { // otherwise the peer did not answer in time
 		s.refuse(x.RemoteAddr(), err)
 	}
 	return nil, fmt.Errorf("swim: %w", err)
 }
 
-// sendPacket encrypts a message of memberlist's and sends it. If the receiver has a certificate, the
+// sendPacket encrypts a memberlist message and sends it. If the receiver has a certificate, the
 // message waits for a session, and is lost if none can be established.
 func (s *sockets) sendPacket(msg []byte, to memberlist.Address) error {
-	var process []byte // nil: whichever process has the address
+	var process []byte // nil means any process at the address
 	answer := to.Name == "" || isAnswer(msg)
 	if !answer {
 		process = s.processNamed(to.Name)

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	lookupTimeout = time.Minute // for the addresses of a name: resolvers have time-outs of their own
+	lookupTimeout = time.Minute // resolvers have shorter timeouts of their own
 	firstReminder = 10 * time.Second
 	lastReminder  = 10 * time.Minute
 )
@@ -30,9 +30,9 @@ type seeds struct {
 	missed   []transport.SeedFailure // like failures, but kept after the node has found others
 }
 
-// search is one for the addresses of a seed.
+// A lookup is the DNS resolution of one seed.
 type search struct {
-	done  chan struct{} // closed when there is what follows
+	done  chan struct{} // closed when addrs and err are set
 	addrs []netip.AddrPort
 	err   error
 }
@@ -60,8 +60,9 @@ func (t *Transport) MissesSeeds() bool {
 	})
 }
 
-// resolve returns the addresses of a seed but for this node's own. ctx bounds the waiting
-// only: who asks next gets what comes too late. Otherwise they are looked up anew.
+// resolve returns the addresses of a seed, except this node's own. The context bounds only the
+// wait: a result that arrives too late goes to the next caller. Otherwise every call does a new
+// lookup.
 func (t *Transport) resolve(ctx context.Context, seed string) ([]netip.AddrPort, error) {
 	t.seeds.mu.Lock()
 	found := t.seeds.searches[seed]
@@ -84,7 +85,7 @@ func (t *Transport) resolve(ctx context.Context, seed string) ([]netip.AddrPort,
 	return slices.Clone(found.addrs), found.err
 }
 
-// seedContacts returns where all seeds are that can be resolved in time.
+// contacts returns the addresses of all seeds that resolve in time.
 func (t *Transport) seedContacts() []contact {
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.JoinTimeout)
 	defer cancel()
@@ -122,8 +123,8 @@ func (t *Transport) lookUp(found *search, seed string) {
 	close(found.done)
 }
 
-// seek tries all seeds at the same time, calls answered for each node that answers, and
-// returns when all have answered or failed. If that leaves this node alone it says why.
+// trySeeds contacts all seeds concurrently, and returns when all have answered or failed. It calls
+// answered, if not nil, for each node that answers.
 func (t *Transport) seek(answered func()) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.JoinTimeout)
 	defer cancel()
@@ -168,8 +169,8 @@ func (t *Transport) seek(answered func()) {
 	}
 }
 
-// noteFailures notes how an attempt ended, and logs it if this node is alone for that, now
-// and then. It has tried addresses, or there are no seeds but this node itself.
+// recordAttempt records the outcome of an attempt to join. If this node is still alone, it logs
+// why, with backoff. The tried argument reports whether there was any address to try.
 func (t *Transport) noteFailures(failures []transport.SeedFailure, tried bool) {
 	slices.SortFunc(failures, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
 	alone := t.roster.isAlone()
@@ -191,7 +192,7 @@ func (t *Transport) noteFailures(failures []transport.SeedFailure, tried bool) {
 	}
 }
 
-// noteCompany notes that this node is not alone.
+// recordJoined records that this node has live peers.
 func (t *Transport) noteCompany() {
 	t.seeds.mu.Lock()
 	defer t.seeds.mu.Unlock()
@@ -199,13 +200,14 @@ func (t *Transport) noteCompany() {
 	t.seeds.reminder.restart(time.Now())
 }
 
-// reminder says when to log again what goes on: at once, and then after pauses that double.
+// A Reminder decides when to log a persistent condition: immediately, and then with exponential
+// backoff. The zero value is ready to use.
 type reminder struct {
 	next  time.Time
 	pause time.Duration
 }
 
-// isDue reports whether to log now.
+// IsDue reports whether to log now.
 func (r *reminder) isDue(now time.Time) bool {
 	if now.Before(r.next) {
 		return false
@@ -215,7 +217,8 @@ func (r *reminder) isDue(now time.Time) bool {
 	return true
 }
 
-// restart begins anew, after the first pause: others may just be restarting.
+// Reset restarts the backoff. The next message is not due immediately, because the condition may be
+// brief, as when peers restart.
 func (r *reminder) restart(now time.Time) { *r = reminder{next: now.Add(firstReminder)} }
 
 func whyUnresolved(err error) string {
@@ -226,16 +229,16 @@ func whyUnresolved(err error) string {
 	return err.Error()
 }
 
-// whyNotJoined says in a few words why an exchange of member lists failed. memberlist has only
-// text for that. Who refuses it closes the connection without a word: then a handshake of links
-// tells whether key and cluster are the same; foreign: a node is there, and one of them is not.
+// explainFailure returns a short reason why a push/pull with a seed failed. A node that rejects it
+// just closes the connection, so a link handshake then finds out whether the keys and cluster names
+// match. The foreign result reports that a node answered, but that they do not.
 func (t *Transport) whyNotJoined(ctx context.Context, a netip.AddrPort, err error) (cause string, foreign bool) {
 	text := strings.TrimSpace(err.Error())
 	_, dial, isDial := strings.Cut(text, "dial tcp")
 	_, remote, isRemote := strings.Cut(text, "remote error: ")
 	switch {
 	case isDial:
-		_, why, _ := strings.Cut(dial, ": ") // behind the address
+		_, why, _ := strings.Cut(dial, ": ") // skip the address
 		return strings.TrimPrefix(why, "connect: "), false
 	case isRemote && !strings.HasPrefix(remote, "tls: "):
 		return "refused: " + remote, false

@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// A session holds the keys with which two processes that have certificates encrypt their packets.
+// A Session holds the keys with which two processes that have certificates encrypt their packets.
 // Every membership connection establishes one. Both ends export the keys from the TLS handshake, so
 // no key is ever sent, and each packet can be traced to the certificate of its sender.
 //
@@ -25,10 +25,9 @@ import (
 // so a session costs no extra round trip.
 //
 //	introduction  hash of the cluster name (8 bytes), session ID (4), incarnation (16), IP (16), port (2)
-//	packet        label, sessionFormat, the receiver's session ID, nonce (12), ciphertext, tag (16)
 //
-// A peer of release 81a32fe does not negotiate sessionProtocol. Its session is a legacy one, which
-// has no keys and records only that its certificate is valid. See packetKeys.
+// A peer of release 81a32fe does not negotiate [Protocol]. Its session is a legacy one, which has
+// no keys and records only that its certificate is valid. See [PacketKeys].
 type session struct {
 	peer    *secure.Peer
 	started time.Time
@@ -39,13 +38,13 @@ type session struct {
 	contact  contact // the peer's advertised address and its process
 	remoteID uint32  // in outgoing packets
 
-	// Guarded by sessions.mu.
+	// Guarded by Sessions.mu.
 	expires time.Time // the end of the lease; no packet passes afterward
 	retired bool      // not used for sending
 }
 
 const (
-	sessionProtocol = "scuttlebutt/1" // negotiated with ALPN
+	sessionProtocol = "scuttlebutt/1"
 	sessionExporter = "EXPORTER-scuttlebutt packet keys 1"
 	sessionFormat   = 2 // in place of sealFormat
 	sessionIDBytes  = 4
@@ -82,12 +81,14 @@ func (t *sessions) open(e *envelope, packet []byte) ([]byte, bool) {
 	return msg, err == nil
 }
 
-// beginSession derives the keys of a session after the TLS handshake. A dialer also introduces itself.
+// Begin derives the keys of a session after the TLS handshake on c. A dialer also introduces itself
+// to target. Unless the returned session is nil, the caller must pass it to Finish before it reads
+// from c.
 func (x *exchange) beginSession(peer *secure.Peer) error {
 	s := &session{peer: peer, started: time.Now(), contact: x.target}
 	state := x.tls.ConnectionState()
 	if state.NegotiatedProtocol != sessionProtocol {
-		if x.dialled { // an incoming connection does not tell the peer's address
+		if x.dialled { // an incoming connection does not reveal the peer's address
 			x.s.sessions.establish(s)
 		}
 		return nil
@@ -107,8 +108,8 @@ func (x *exchange) beginSession(peer *secure.Peer) error {
 	return nil
 }
 
-// finishSession reads the peer's introduction, if one is due, and establishes the session. An
-// acceptor also introduces itself.
+// Finish reads the peer's introduction and establishes the session. An acceptor also introduces
+// itself.
 func (x *exchange) finishSession() error {
 	s := x.session
 	if s == nil {

@@ -25,8 +25,9 @@ const (
 	maxUnsolicited = 8
 )
 
-// sessions is the table of a node's sessions. It enforces one rule: a packet is sent or accepted
-// only while the peer's certificate has been verified within secure.Lease.
+// Sessions is the table of a node's sessions. It enforces one rule: a packet is sent or accepted
+// only while the peer's certificate has been verified within secure.Lease. It is safe for
+// concurrent use.
 type sessions struct {
 	ctx        context.Context
 	count      *counters
@@ -39,9 +40,9 @@ type sessions struct {
 	dials      sync.WaitGroup
 
 	mu      sync.Mutex
-	byID    map[uint32]*session           // all that can open packets
-	byAddr  map[netip.AddrPort][]*session // those that are verified periodically, oldest first
-	legacy  map[*session]struct{}         // the legacy ones among those
+	byID    map[uint32]*session           // all sessions that can decrypt packets
+	byAddr  map[netip.AddrPort][]*session // sessions that are verified periodically, oldest first
+	legacy  map[*session]struct{}         // the legacy sessions in byAddr
 	dialing map[netip.AddrPort][]waiter   // has an entry for each running handshake
 	waiting int                           // waiters in dialing
 }
@@ -126,7 +127,7 @@ func (t *sessions) usable(to contact) *session {
 	return nil
 }
 
-// with calls send with the session for a contact. If there is none yet, it returns nil without
+// With calls send with the session for a contact. If there is none yet, it returns nil without
 // blocking, and send is called after a successful handshake or not at all.
 func (t *sessions) with(to contact, send func(*session) error) error {
 	t.mu.Lock()
@@ -288,8 +289,8 @@ func (t *sessions) sweep() (list []*session) {
 	return list
 }
 
-// settle extends or ends a session after a verification. The peer may have renewed its certificate
-// and does not know that the session has ended, so a handshake follows.
+// applyResult extends or ends a session after a verification. The peer may have renewed its
+// certificate and does not know that the session has ended, so a handshake follows.
 func (t *sessions) settle(s *session, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

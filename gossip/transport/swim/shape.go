@@ -9,8 +9,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// Kinds of memberlist's messages, their first byte. Those that membership here never
-// sends are missing, compressed ones above all: no node lets them in.
+// memberlist's message types, which are the first byte of a message. Types that nodes never send,
+// such as compressed messages, are omitted here and rejected.
 const (
 	kindPing         = 0
 	kindIndirectPing = 1
@@ -18,34 +18,33 @@ const (
 	kindSuspect      = 3
 	kindAlive        = 4
 	kindDead         = 5
-	kindList         = 6 // of members, over connections
-	kindCompound     = 7 // several of the others
-	kindUser         = 8 // ours: datagrams and questions
+	kindList         = 6 // a member list, over TCP
+	kindCompound     = 7 // several other messages
+	kindUser         = 8 // datagrams, queries, and their replies
 	kindNack         = 11
-	kindChecksum     = 12 // 4 bytes, before the others
-	kindError        = 13 // an answer over connections
+	kindChecksum     = 12 // a CRC-32, followed by another message
+	kindError        = 13 // a reply over TCP
 )
 
 const (
-	maxFields     = 16        // of a message
+	maxFields     = 16        // per message
 	maxFieldName  = 32        // bytes
-	maxFieldBytes = 1024      // of a value: a name, an address, metadata, words of an error
-	maxList       = 20 << 20  // bytes of a list of members, as memberlist has it
-	listedNodes   = 4         // a list may have so many nodes for each of Config.MaxMembers
-	leastListed   = 4 * 10000 // and at least so many, however few this node remembers
+	maxFieldBytes = 1024      // a name, an address, metadata, or an error text
+	maxList       = 20 << 20  // memberlist's own limit for a member list
+	listedNodes   = 4         // nodes in a list for each of Config.MaxMembers
+	leastListed   = 4 * 10000 // nodes in a list that every node accepts
 )
 
-// byteReader is what a message is read from.
 type byteReader interface {
 	io.Reader
 	io.ByteScanner
 }
 
-// checkPacket reports what is wrong with the message in a packet. datagram is the size of
-// the largest datagram.
+// CheckPacket validates the message in a packet. User messages may hold datagrams of up to
+// maxDatagram bytes.
 func checkPacket(b []byte, datagram int) error {
 	if len(b) > 5 && b[0] == kindChecksum {
-		b = b[5:] // memberlist compares it
+		b = b[5:] // memberlist verifies it
 	}
 	parts, ok := partsOf(b)
 	if !ok {
@@ -65,7 +64,7 @@ func checkPart(b []byte, datagram int) error {
 	}
 	switch b[0] {
 	case kindUser:
-		if n := len(b) - 2; n > datagram { // the kind, and the byte that says what it is
+		if n := len(b) - 2; n > datagram { // without the type and swim's tag
 			return fmt.Errorf("%w: datagram of %d bytes exceeds the limit of %d", errMalformed, n, datagram)
 		}
 		return nil
@@ -82,8 +81,8 @@ func checkPart(b []byte, datagram int) error {
 	return fmt.Errorf("%w: type %d is not allowed in a packet", errMalformed, b[0])
 }
 
-// checkStream reads a message that came over a connection, up to its end, and reports what
-// is wrong with it. A list has at most so many nodes.
+// checkStream reads one message to its end and validates it. It must be of one of the given types,
+// and a member list may have at most maxNodes entries.
 func checkStream(r byteReader, nodes int, kinds ...byte) error {
 	kind, err := r.ReadByte()
 	if err != nil {
@@ -111,8 +110,9 @@ func checkStream(r byteReader, nodes int, kinds ...byte) error {
 	return nil
 }
 
-// checkFields reads a message's fields: few, small and flat, whatever their names are, so
-// that later releases of memberlist may have more of them. It fills in the numbers asked for.
+// checkFields reads a MessagePack map and checks that its fields are few, small, and flat. It
+// accepts any names, so that later versions of memberlist can add fields. It stores the values of
+// the integer fields named in numbers.
 func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 	n, err := d.DecodeMapLen()
 	if err != nil {
@@ -134,7 +134,7 @@ func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 			_, err = readBytes(d, value[:])
 		case c == msgpcode.Nil || c == msgpcode.True || c == msgpcode.False:
 			err = d.Skip()
-		default: // anything else is no number
+		default: // DecodeInt64 rejects everything but integers
 			var v int64
 			if v, err = d.DecodeInt64(); numbers[string(name[:size])] != nil {
 				*numbers[string(name[:size])] = v
@@ -147,7 +147,7 @@ func checkFields(d *msgpack.Decoder, numbers map[string]*int64) error {
 	return nil
 }
 
-// readBytes reads a string, or bytes, into b, and returns how many they are.
+// readBytes reads a string or byte slice into b, and returns its length.
 func readBytes(d *msgpack.Decoder, b []byte) (int, error) {
 	n, err := d.DecodeBytesLen()
 	if err != nil {

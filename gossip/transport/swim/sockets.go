@@ -21,10 +21,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// sockets is what memberlist sends and receives through: one UDP and one TCP
-// socket on one port. Unlike memberlist's own it bounds incoming connections,
-// gives every connection a deadline, counts bytes, and stops with all it started. It also
-// seals and opens what memberlist says, and lets in only what other nodes send.
+// sockets is memberlist's transport: one UDP and one TCP socket on the same port. Unlike
+// memberlist's own, it limits incoming connections, gives every connection a deadline, counts
+// bytes, and waits for its goroutines on shutdown. It also encrypts and decrypts memberlist's
+// messages, and validates them before memberlist sees them.
+//
+// memberlist's timers keep it alive for a while after Close, so it must not refer to the Transport
+// or to the user's callbacks.
 type sockets struct {
 	count    *counters
 	envelope *envelope
@@ -66,7 +69,6 @@ type sockets struct {
 	held  int                // bytes read for messages of membership, by all of them
 }
 
-// packetConn is the part of *net.UDPConn that sockets uses.
 type packetConn interface {
 	ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error)
 	WriteToUDPAddrPort(b []byte, addr netip.AddrPort) (int, error)
@@ -76,12 +78,12 @@ type packetConn interface {
 var _ memberlist.NodeAwareTransport = (*sockets)(nil)
 
 const (
-	maxPacket    = 65536 // bytes of a UDP packet
-	leastLargest = 1400  // bytes of a datagram that every node takes
+	maxPacket    = 65536 // size of the largest UDP packet
+	leastLargest = 1400  // every node accepts datagrams of this size
 	sentPacket   = 1400  // bytes of a packet that membership sends, envelope included
 	packetRoom   = 7     // bytes that memberlist does not count: a checksum, or a mark, and one length
 	udpRecvBytes = 2 << 20
-	bindAttempts = 10 // to find a port free for both protocols
+	bindAttempts = 10 // to find a port that is free for both protocols
 	readPause    = 5 * time.Millisecond
 )
 
@@ -144,8 +146,8 @@ func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) 
 	return s, nil
 }
 
-// run begins to read. Connections that are links go to serve, all others and
-// packets to memberlist.
+// run starts reading. It passes link connections to serve, and all other connections and packets to
+// memberlist.
 func (s *sockets) run(serve func(net.Conn)) {
 	if s.sessions != nil {
 		s.wg.Go(s.sessions.run)
@@ -155,7 +157,7 @@ func (s *sockets) run(serve func(net.Conn)) {
 }
 
 func listenBoth(bind netip.AddrPort) (net.Listener, packetConn, error) {
-	network := "" // both families
+	network := "" // both IPv4 and IPv6
 	if bind.Addr().Is4() {
 		network = "4"
 	}
@@ -174,7 +176,7 @@ func listenBoth(bind netip.AddrPort) (net.Listener, packetConn, error) {
 	return tcp, udp, nil
 }
 
-// readPackets passes UDP packets to memberlist, each in bytes of its own.
+// readPackets passes valid UDP packets to memberlist, each in its own buffer.
 func (s *sockets) readPackets() {
 	buf := make([]byte, maxPacket)
 	for {
@@ -211,7 +213,6 @@ func (s *sockets) readPackets() {
 	}
 }
 
-// accept takes incoming connections.
 func (s *sockets) accept(serve func(net.Conn)) {
 	for {
 		raw, err := s.tcp.Accept()
@@ -221,7 +222,7 @@ func (s *sockets) accept(serve func(net.Conn)) {
 			}
 			return
 		}
-		if err != nil { // out of file descriptors, say
+		if err != nil { // for example, out of file descriptors
 			s.pause()
 			continue
 		}
@@ -231,9 +232,9 @@ func (s *sockets) accept(serve func(net.Conn)) {
 	}
 }
 
-// sort passes an incoming connection on to whoever its first byte is for. One that
-// is closed without a word came from a node that stopped just then, or from somebody
-// who looked whether anybody listens.
+// dispatch passes an incoming connection to serve or to memberlist, depending on its first byte. A
+// connection that is closed before any data is not counted: it comes from a health check or from a
+// node that is stopping.
 func (s *sockets) sort(c *conn, serve func(net.Conn)) {
 	_ = c.SetDeadline(time.Now().Add(s.patience))
 	first, err := c.peek()
@@ -250,7 +251,7 @@ func (s *sockets) sort(c *conn, serve func(net.Conn)) {
 		x := &exchange{conn: c}
 		if first == tlsFirst && s.tls != nil {
 			if err := x.secure(s.tls); err != nil {
-				if !isCutOff(err) { // a probe that takes too long is given up
+				if !isCutOff(err) { // the peer abandons a probe that takes too long
 					s.refuse(c.RemoteAddr(), err)
 				}
 				_ = c.Close()
@@ -269,7 +270,7 @@ func (s *sockets) sort(c *conn, serve func(net.Conn)) {
 	}
 }
 
-// pause keeps a loop whose call fails again and again from spinning.
+// backOff keeps a loop from spinning when its call fails repeatedly.
 func (s *sockets) pause() {
 	select {
 	case <-time.After(readPause):
@@ -299,7 +300,7 @@ func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, err
 	return time.Now(), err
 }
 
-// write sends a finished packet.
+// write sends an encoded packet.
 func (s *sockets) write(packet []byte, addr string) error {
 	if addr = s.routed(addr, transport.Datagram); addr == "" {
 		return nil
@@ -318,9 +319,9 @@ func (s *sockets) DialTimeout(addr string, limit time.Duration) (net.Conn, error
 	return s.DialAddressTimeout(memberlist.Address{Addr: addr}, limit)
 }
 
-// DialAddressTimeout implements memberlist.NodeAwareTransport. The time limit holds for the whole
-// life of the connection, as memberlist sets none when it writes messages; connecting
-// alone has the shorter Config.DialTimeout. A probe may have more time.
+// DialAddressTimeout implements memberlist.NodeAwareTransport. The timeout covers the whole
+// lifetime of the connection, because memberlist sets no deadline when it writes. Connecting alone
+// is limited by the shorter Config.DialTimeout. A probe may get more time; see minProbeTimeout.
 func (s *sockets) DialAddressTimeout(a memberlist.Address, limit time.Duration) (net.Conn, error) {
 	deadline := time.Now().Add(max(limit, s.probeLimit()))
 	ctx, cancel := context.WithDeadline(s.ctx, deadline)
@@ -353,8 +354,7 @@ func (s *sockets) dial(ctx context.Context, addr string) (*conn, error) {
 	return s.track(raw, nil), nil
 }
 
-// Shutdown implements memberlist.Transport: it closes all sockets and waits until
-// nobody reads from them.
+// Shutdown implements memberlist.Transport. It closes all sockets and waits for their readers.
 func (s *sockets) Shutdown() error {
 	s.mu.Lock()
 	s.cancel()
@@ -385,7 +385,7 @@ func (s *sockets) routed(addr string, ch transport.Channel) string {
 	return addr
 }
 
-// isOwn reports whether an address leads back to this process.
+// IsOwn reports whether a leads to the socket that is bound to bound and advertised as advertised.
 func (s *sockets) isOwn(a netip.AddrPort) bool {
 	bound := s.tcp.Addr().(*net.TCPAddr).AddrPort()
 	if a == s.addr || a == netip.AddrPortFrom(bound.Addr().Unmap(), bound.Port()) {

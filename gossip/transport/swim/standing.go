@@ -30,7 +30,7 @@ func (s standing) replaces(earlier standing) bool {
 }
 
 const (
-	// longStop is how long a process must be suspended to count as away. Peers give up on it
+	// maxStall is how long a process must be suspended to count as away. Peers give up on it
 	// sooner, but a busy machine can stall a process for that long.
 	longStop = 3 * time.Second
 	// clockMargin is how long before the start of a later process an absence still counts. The two
@@ -38,10 +38,10 @@ const (
 	clockMargin = time.Minute
 )
 
-// attendance tracks the facts behind this process's standing. It brings them up to date on every
-// query, because a name conflict can come up right after Start returns or the process resumes.
+// standingTracker tracks the facts behind this process's standing. It brings them up to date on
+// every call, because a name conflict can come up right after Start returns or the process resumes.
 type attendance struct {
-	counts func() (present, failed int) // of the peers
+	counts func() (present, failed int) // of peers
 
 	mu          sync.Mutex
 	seen        time.Time // when the process was last known to run
@@ -108,7 +108,7 @@ func (a *attendance) markReady() {
 	a.serving = true
 }
 
-// noteSilent records that another process with this name did not answer. This process becomes the
+// recordSilent records that another process with this name did not answer. This process becomes the
 // other's successor only if that happens during Start. Otherwise it did not start in the other's
 // place.
 func (a *attendance) noteSilent(incarnation []byte) {
@@ -150,7 +150,7 @@ func (a *attendance) yieldTo(now time.Time, incarnation []byte, other standing) 
 	return a.yielded
 }
 
-// Standing in an answer.
+// The flags that encode a standing in a reply.
 const (
 	isSettled   = 1 << 0
 	isReturned  = 1 << 1
@@ -175,7 +175,7 @@ func (s standing) encode() []byte {
 	return append(bytes.Clone(s.incarnation), flags)
 }
 
-// decodeStanding reads an answer. Without flags it comes from a release that knows none.
+// decodeStanding parses a reply. Replies from a release without standings have no flags.
 func decodeStanding(b []byte) (s standing, ok bool) {
 	if len(b) != incarnationBytes && len(b) != incarnationBytes+1 {
 		return standing{}, false

@@ -32,11 +32,11 @@ func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) {
 	return all, next
 }
 
-// tracker collects who has changed. A member that comes and goes between two calls leaves nothing behind, so
-// a tracker that nobody reads holds the names of two lists at most.
+// tracker collects the names of changed members. A member that comes and goes between two calls
+// leaves no entry, so a tracker that is never read holds at most two lists' worth of names.
 type tracker struct {
 	roster *roster
-	moved  map[string]bool // whether each was listed at the last call; nil: there was none. Guarded by roster.mu
+	moved  map[string]bool // whether each was listed at the last call; nil before the first; guarded by roster.mu
 }
 
 // Changes implements transport.Tracker.
@@ -67,7 +67,8 @@ func (t *tracker) Stop() {
 	r.trackers = slices.DeleteFunc(r.trackers, func(o *tracker) bool { return o == t })
 }
 
-// note tells the trackers that a member is about to come or to change. r.mu is held.
+// markChanged tells the trackers that a member is about to be added or changed. The caller holds
+// r.mu.
 func (r *roster) note(name string) {
 	for _, t := range r.trackers {
 		if _, ok := t.moved[name]; !ok {
@@ -76,7 +77,7 @@ func (r *roster) note(name string) {
 	}
 }
 
-// noteForgotten tells them that a member is about to be forgotten. r.mu is held.
+// markForgotten tells the trackers that a member is about to be removed. The caller holds r.mu.
 func (r *roster) noteForgotten(name string) {
 	r.note(name)
 	for _, t := range r.trackers {

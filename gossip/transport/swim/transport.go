@@ -36,17 +36,17 @@ var (
 // are safe for concurrent use.
 type Transport struct {
 	cfg         Config
-	log         *slog.Logger // of lines
+	log         *slog.Logger // writes to logs
 	lines       *logqueue.Queue
-	incarnation []byte // names this process; see incarnation.go
-	meta        []byte // what the others are told: that, and more
+	incarnation []byte // identifies this process
+	meta        []byte // this node's metadata, without the packet key
 	attendance  attendance
 	count       *counters
 	socks       *sockets
 	inbox       *inbox
 	roster      *roster
 	links       *stream.Links
-	free        func(msg []byte)                      // of links
+	free        func(msg []byte)                      // links.Free, bound once to avoid an allocation per message
 	reach       *reach                                // of memberlist
 	list        atomic.Pointer[memberlist.Memberlist] // nil only inside Start
 	datagrams   chan datagram
@@ -60,14 +60,14 @@ type Transport struct {
 	question    atomic.Pointer[question] // that waits for an answer, nil when none does
 	replies     chan reply               // to the questions of others
 
-	ctx     context.Context // done when Close begins
+	ctx     context.Context // canceled when Close begins
 	cancel  context.CancelFunc
-	stopped chan struct{}  // closed when nothing may be sent any more
+	stopped chan struct{}  // closed when nothing more may be sent
 	wg      sync.WaitGroup // every goroutine but those of socks, inbox, links and memberlist
-	done    chan struct{}  // closed when all has stopped
+	done    chan struct{}  // closed when everything has stopped
 
 	mu      sync.Mutex
-	closing bool // Send refuses
+	closing bool // Send returns ErrClosed
 	err     error
 }
 
@@ -83,7 +83,7 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	}
 	cfg = cfg.withDefaults()
 	cfg.Join = slices.Clone(cfg.Join)
-	cfg.Keys, _ = checkKeys(cfg.Key, cfg.Keys, cfg.TLS) // a copy; Validate has looked
+	cfg.Keys, _ = checkKeys(cfg.Key, cfg.Keys, cfg.TLS) // makes a copy; Validate has checked the keys
 	t := &Transport{
 		cfg:         cfg,
 		lines:       logqueue.New(cfg.Logger),
@@ -98,7 +98,7 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	}
 	t.meta = newMeta(t.incarnation, cfg.Format)
 	t.log, t.count = t.lines.Logger(), newCounters(t.lines)
-	t.cfg.Logger = t.log // of the links, too: nothing calls the handler but lines
+	t.cfg.Logger = t.log // only the queue may call the user's handler
 	t.reach = &reach{to: t}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if err := t.start(ctx); err != nil {
@@ -110,7 +110,7 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// start does what Start does once there is a Transport.
+// start creates the components and joins the cluster.
 func (t *Transport) start(ctx context.Context) error {
 	var err error
 	if t.links, err = t.newLinks(); err != nil {
@@ -158,7 +158,7 @@ func (t *Transport) memberlistConfig() *memberlist.Config {
 	adapter := &logAdapter{count: t.count, suspect: t.reach.suspect}
 	c := memberlist.DefaultLANConfig()
 	c.Name = t.cfg.Name
-	c.Transport = t.socks // which adds the cluster's name and encryption
+	c.Transport = t.socks // adds the cluster name and encryption
 	c.UDPBufferSize = sentPacket - t.socks.envelope.overhead() - packetRoom
 	c.BindPort = int(t.socks.addr.Port())
 	c.Logger = log.New(adapter, "", 0)
@@ -168,12 +168,11 @@ func (t *Transport) memberlistConfig() *memberlist.Config {
 	c.ProbeTimeout = t.cfg.ProbeTimeout
 	c.SuspicionMult = t.cfg.SuspicionMult
 	c.GossipInterval = t.cfg.GossipInterval
-	c.RetransmitMult = 8 // with 4, one of 8 nodes misses a change now and then
+	c.RetransmitMult = 8 // with 4, one node of 8 occasionally misses a change
 	c.PushPullInterval = t.cfg.PushPullInterval
 	c.GossipToTheDeadTime = t.cfg.GossipToTheDead
-	// A failed node may come back at another address at once, but for the time in
-	// which its failure spreads: those who still believe the old one would accuse
-	// the new one.
+	// A failed node may return at another address as soon as the news of its failure has spread.
+	// Before that, nodes that still believe in the old process would accuse the new one.
 	c.DeadNodeReclaimTime = t.cfg.ProbeInterval
 	d := delegate{t.reach}
 	c.Delegate, c.Events, c.Alive, c.Conflict, c.Merge, c.Ping = d, d, d, d, d, d
@@ -266,13 +265,13 @@ func (t *Transport) Close(ctx context.Context) error {
 	return nil
 }
 
-// fail stops the transport for a reason of its own, which Err returns.
+// fail stops the transport because of an error, which Err then returns.
 func (t *Transport) fail(err error) {
 	t.log.Info("swim: stopping", "err", err)
-	go t.stop(doneContext(), err) // its end is t.done, which Close waits for
+	go t.stop(doneContext(), err) // Close waits for it through t.done
 }
 
-// stop stops everything, once, and waits for that.
+// stop stops everything and waits for it. Only the first call has an effect.
 func (t *Transport) stop(ctx context.Context, reason error) {
 	t.mu.Lock()
 	first := !t.closing
@@ -290,12 +289,12 @@ func (t *Transport) stop(ctx context.Context, reason error) {
 		t.leave(ctx)
 	}
 	close(t.stopped)
-	t.inbox.close() // nobody waits for room in it any more
+	t.inbox.close() // releases the links that wait for room
 	t.links.Close()
-	_ = t.list.Load().Shutdown() // closes all connections: nothing below waits for the network
+	_ = t.list.Load().Shutdown() // closes all connections, so nothing below waits for the network
 	t.wg.Wait()
 	t.reach.end()
-	for len(t.datagrams) > 0 { // nobody sends or receives any more
+	for len(t.datagrams) > 0 {
 		<-t.datagrams
 	}
 	t.roster.close()
@@ -303,7 +302,7 @@ func (t *Transport) stop(ctx context.Context, reason error) {
 	close(t.done)
 }
 
-// sweep keeps the list of members tidy.
+// sweep periodically expires old members and checks whether the process was suspended.
 func (t *Transport) sweep() {
 	tick := time.NewTicker(min(time.Second, max(t.cfg.RemoveAfter/4, time.Millisecond)))
 	defer tick.Stop()
@@ -320,7 +319,7 @@ func (t *Transport) sweep() {
 	}
 }
 
-// doneContext returns a context that is done: stopping with it is abrupt.
+// doneContext returns a canceled context, with which stop skips the graceful steps.
 func doneContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
