@@ -80,7 +80,7 @@ func checkZone(ip netip.Addr) error {
 // have brackets. The port is 0 if there is none.
 func split(hostport string) (host string, port uint16, err error) {
 	hostport = strings.TrimSpace(hostport)
-	host, number := portOf(hostport, "")
+	host, number := splitPort(hostport, "")
 	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
 		host = host[1 : len(host)-1]
 	}
@@ -101,9 +101,9 @@ func split(hostport string) (host string, port uint16, err error) {
 	return host, port, nil
 }
 
-// lookup returns all addresses of a host, without zones. An empty host stands for the loopback
+// lookupHost returns all addresses of a host, without zones. An empty host stands for the loopback
 // addresses.
-func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
+func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	if host == "" {
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
 	}
@@ -120,7 +120,7 @@ func resolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.
 	if err != nil {
 		return nil, err
 	}
-	ips, err := lookup(ctx, host)
+	ips, err := lookupHost(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func resolveOne(ctx context.Context, hostport string) (netip.AddrPort, error) {
 	if err != nil || host == "" {
 		return netip.AddrPortFrom(netip.Addr{}, port), err // listens on both IPv4 and IPv6
 	}
-	ips, err := lookup(ctx, host)
+	ips, err := lookupHost(ctx, host)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}

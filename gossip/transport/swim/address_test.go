@@ -134,13 +134,13 @@ type nameServer struct {
 	asked  sync.WaitGroup // connections that wait for an answer
 }
 
-// question is a connection to a name server, until it is closed.
-type question struct {
+// query is a connection to a name server, until it is closed.
+type query struct {
 	*net.UDPConn
 	end func()
 }
 
-func (q question) Close() error {
+func (q query) Close() error {
 	defer q.end()
 	return q.UDPConn.Close()
 }
@@ -156,7 +156,7 @@ func (s *nameServer) dial(context.Context, string, string) (net.Conn, error) {
 		return nil, err
 	}
 	s.asked.Add(1)
-	return question{conn, sync.OnceFunc(s.asked.Done)}, nil
+	return query{conn, sync.OnceFunc(s.asked.Done)}, nil
 }
 
 // close ends the server when all that was asked is answered: a look-up would wait for seconds.

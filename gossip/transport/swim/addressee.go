@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	addressedMark = 'T' // not one of memberlist's message types
-	idBytes       = 4
-	markBytes     = 1 + idBytes // the same size as memberlist's checksum
+	markType  = 'T' // not one of memberlist's message types
+	idBytes   = 4
+	markBytes = 1 + idBytes // the same size as memberlist's checksum
 )
 
 var errNotForUs = errors.New("the message is corrupt, or meant for a process that previously had this address")
@@ -46,69 +46,69 @@ func processOf(meta []byte) []byte {
 }
 
 // idOf returns the part of an incarnation that marks contain.
-func idOf(process []byte) []byte { return process[incarnationBytes-idBytes:] }
+func idOf(incarnation []byte) []byte { return incarnation[incarnationBytes-idBytes:] }
 
 // streamMark returns the mark that precedes a stream message to an incarnation, or nil if that is
 // nil.
-func streamMark(process []byte) []byte {
-	if process == nil {
+func streamMark(incarnation []byte) []byte {
+	if incarnation == nil {
 		return nil
 	}
-	return append([]byte{addressedMark}, idOf(process)...)
+	return append([]byte{markType}, idOf(incarnation)...)
 }
 
 // MarkPacket addresses a packet's message to an incarnation. If that is nil, any process accepts
 // the message.
-func markPacket(msg, process []byte) []byte {
-	if process == nil {
+func markPacket(msg, incarnation []byte) []byte {
+	if incarnation == nil {
 		return msg
 	}
-	if len(msg) > markBytes && msg[0] == kindChecksum {
+	if len(msg) > markBytes && msg[0] == typeChecksum {
 		msg = msg[markBytes:]
 	}
 	b := make([]byte, 0, markBytes+len(msg))
-	b = binary.BigEndian.AppendUint32(append(b, addressedMark), sumFor(msg, process))
+	b = binary.BigEndian.AppendUint32(append(b, markType), markedChecksum(msg, incarnation))
 	return append(b, msg...)
 }
 
 // UnmarkPacket removes the mark from a packet's message, if it has one. It returns
 // [ErrWrongRecipient] if the mark is for another incarnation.
-func unmarkPacket(msg, process []byte) ([]byte, error) {
-	if len(msg) <= markBytes || msg[0] != addressedMark {
+func unmarkPacket(msg, incarnation []byte) ([]byte, error) {
+	if len(msg) <= markBytes || msg[0] != markType {
 		return msg, nil
 	}
 	sum, msg := binary.BigEndian.Uint32(msg[1:]), msg[markBytes:]
-	if sum != sumFor(msg, process) {
+	if sum != markedChecksum(msg, incarnation) {
 		return nil, errNotForUs
 	}
 	return msg, nil
 }
 
 // markedChecksum returns a checksum of msg that is valid only for one incarnation.
-func sumFor(msg, process []byte) uint32 {
-	return crc32.ChecksumIEEE(msg) ^ binary.BigEndian.Uint32(idOf(process))
+func markedChecksum(msg, incarnation []byte) uint32 {
+	return crc32.ChecksumIEEE(msg) ^ binary.BigEndian.Uint32(idOf(incarnation))
 }
 
 // IsProbeReply reports whether an outgoing packet starts with the reply to a probe. Other messages
 // may be piggybacked on it.
 func isAnswer(msg []byte) bool {
 	msg = firstPart(msg)
-	return msg[0] == kindAck || msg[0] == kindNack
+	return msg[0] == typeAck || msg[0] == typeNack
 }
 
 // expectsReply reports whether an outgoing packet is a probe or a query.
-func isQuestion(msg []byte) bool {
+func expectsReply(msg []byte) bool {
 	tag := msg[len(msg)-1]
 	msg = firstPart(msg)
-	return msg[0] == kindPing || msg[0] == kindIndirectPing || msg[0] == kindUser && (tag == questionTag || tag == standingTag)
+	return msg[0] == typePing || msg[0] == typeIndirectPing || msg[0] == typeUser && (tag == queryTag || tag == standingTag)
 }
 
 // firstPart strips the checksum and the compound header from a packet's message.
 func firstPart(msg []byte) []byte {
-	if len(msg) > 5 && msg[0] == kindChecksum {
+	if len(msg) > 5 && msg[0] == typeChecksum {
 		msg = msg[5:]
 	}
-	if len(msg) > 2 && msg[0] == kindCompound && len(msg) > 2+2*int(msg[1]) {
+	if len(msg) > 2 && msg[0] == typeCompound && len(msg) > 2+2*int(msg[1]) {
 		msg = msg[2+2*int(msg[1]):]
 	}
 	return msg
@@ -122,24 +122,24 @@ type contact struct {
 
 // memberlist passes the name of the destination to its transport. These prefixes, which no real
 // node name has, let a name carry a hex-encoded value instead.
-const processName = "\x00process "
+const incarnationPrefix = "\x00process "
 
 // JoinTarget returns c in the form that Memberlist.Join takes.
 func (c contact) String() string {
 	if c.process == nil {
 		return c.addr.String()
 	}
-	return processName + hex.EncodeToString(c.process) + "/" + c.addr.String()
+	return incarnationPrefix + hex.EncodeToString(c.process) + "/" + c.addr.String()
 }
 
 // processNamed returns the process that a name of memberlist's stands for.
 func (t *Transport) processNamed(name string) []byte {
-	if digits, ok := strings.CutPrefix(name, processName); ok {
-		process, err := hex.DecodeString(digits)
-		if err != nil || len(process) != incarnationBytes {
+	if digits, ok := strings.CutPrefix(name, incarnationPrefix); ok {
+		incarnation, err := hex.DecodeString(digits)
+		if err != nil || len(incarnation) != incarnationBytes {
 			return nil
 		}
-		return process
+		return incarnation
 	}
 	return t.roster.process(name)
 }

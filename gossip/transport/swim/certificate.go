@@ -17,7 +17,7 @@ import (
 
 // usages lists the key usages that a node's certificate needs, because a node both dials and
 // accepts connections.
-var uses = []struct {
+var usages = []struct {
 	use  x509.ExtKeyUsage
 	whom string
 }{{x509.ExtKeyUsageServerAuth, "servers"}, {x509.ExtKeyUsageClientAuth, "clients"}}
@@ -29,25 +29,25 @@ func checkTLS(given *tls.Config, node string) error {
 		return err
 	}
 	c, err := secure.Config(context.Background(), given, secure.Acceptor, nil)
-	if err != nil || !areVerified(c) {
+	if err != nil || !verifiesChains(c) {
 		return err
 	}
 	leaf, err := x509.ParseCertificate(c.Certificates[0].Certificate[0])
 	if err != nil {
 		return err
 	}
-	return checkUses(leaf)
+	return checkUsages(leaf)
 }
 
 // verifiesChains reports whether c verifies certificates itself, rather than leaving that to
 // callbacks.
-func areVerified(c *tls.Config) bool { return c.ClientAuth == tls.RequireAndVerifyClientCert }
+func verifiesChains(c *tls.Config) bool { return c.ClientAuth == tls.RequireAndVerifyClientCert }
 
-func checkUses(leaf *x509.Certificate) error {
+func checkUsages(leaf *x509.Certificate) error {
 	if len(leaf.ExtKeyUsage)+len(leaf.UnknownExtKeyUsage) == 0 || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny) {
 		return nil
 	}
-	for _, u := range uses {
+	for _, u := range usages {
 		if !slices.Contains(leaf.ExtKeyUsage, u.use) {
 			return fmt.Errorf("the certificate is not valid for %s: its extended key usage must include both serverAuth and clientAuth", u.whom)
 		}
@@ -64,15 +64,15 @@ type ownCertificate struct {
 	mu sync.Mutex
 	// Each certificate has its own reminder. Handshakes are concurrent, so one with a replaced
 	// certificate can come between two with the new one.
-	refused map[string]*reminder
+	rejected map[string]*reminder
 }
 
 // maxRejected is the number of rejected certificates at which a Monitor forgets them all.
-const refusedMost = 16
+const maxRejected = 16
 
 // NewMonitor returns a Monitor that has inspected the certificate with which the named node starts.
 func newOwnCertificate(ctx context.Context, cfg Config, log *logqueue.Queue) *ownCertificate {
-	o := &ownCertificate{node: cfg.Name, log: log, refused: map[string]*reminder{}}
+	o := &ownCertificate{node: cfg.Name, log: log, rejected: map[string]*reminder{}}
 	if c, err := secure.Config(ctx, cfg.TLS, secure.Acceptor, nil); err == nil { // otherwise each connection reports the error
 		o.look(c)
 	}
@@ -81,14 +81,14 @@ func newOwnCertificate(ctx context.Context, cfg Config, log *logqueue.Queue) *ow
 
 // Inspect checks the certificate in the TLS configuration of a connection.
 func (o *ownCertificate) look(c *tls.Config) {
-	if !areVerified(c) {
+	if !verifiesChains(c) {
 		return
 	}
 	now := time.Now()
 	if c.Time != nil {
 		now = c.Time()
 	}
-	if err := flaw(c, o.node, now); err != nil && o.isDue(string(c.Certificates[0].Certificate[0])) {
+	if err := verifyOwn(c, o.node, now); err != nil && o.isDue(string(c.Certificates[0].Certificate[0])) {
 		o.log.Log(slog.LevelWarn, "swim: other nodes refuse this node's certificate", "err", err)
 	}
 }
@@ -97,17 +97,17 @@ func (o *ownCertificate) look(c *tls.Config) {
 func (o *ownCertificate) isDue(der string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.refused[der] == nil {
-		if len(o.refused) == refusedMost {
-			clear(o.refused)
+	if o.rejected[der] == nil {
+		if len(o.rejected) == maxRejected {
+			clear(o.rejected)
 		}
-		o.refused[der] = new(reminder)
+		o.rejected[der] = new(reminder)
 	}
-	return o.refused[der].isDue(time.Now())
+	return o.rejected[der].isDue(time.Now())
 }
 
 // verifyOwn returns the reason that peers with the same CAs reject this node's certificate, or nil.
-func flaw(c *tls.Config, node string, now time.Time) error {
+func verifyOwn(c *tls.Config, node string, now time.Time) error {
 	var chain []*x509.Certificate
 	for _, der := range c.Certificates[0].Certificate {
 		cert, err := x509.ParseCertificate(der)
@@ -116,9 +116,9 @@ func flaw(c *tls.Config, node string, now time.Time) error {
 		}
 		chain = append(chain, cert)
 	}
-	leaf, between := chain[0], x509.NewCertPool()
+	leaf, intermediates := chain[0], x509.NewCertPool()
 	for _, cert := range chain[1:] {
-		between.AddCert(cert)
+		intermediates.AddCert(cert)
 	}
 	switch {
 	case now.After(leaf.NotAfter):
@@ -126,11 +126,11 @@ func flaw(c *tls.Config, node string, now time.Time) error {
 	case now.Before(leaf.NotBefore):
 		return fmt.Errorf("the certificate is not valid before %s, and this node's clock says %s", leaf.NotBefore.Format(time.RFC3339), now.Format(time.RFC3339))
 	}
-	if err := cmp.Or(secure.CheckName(leaf, node), checkUses(leaf)); err != nil {
+	if err := cmp.Or(secure.CheckName(leaf, node), checkUsages(leaf)); err != nil {
 		return err
 	}
-	for _, u := range uses {
-		if _, err := leaf.Verify(x509.VerifyOptions{Roots: c.RootCAs, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{u.use}}); err != nil {
+	for _, u := range usages {
+		if _, err := leaf.Verify(x509.VerifyOptions{Roots: c.RootCAs, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{u.use}}); err != nil {
 			return fmt.Errorf("verification against the CAs that this node trusts failed: %w", err)
 		}
 	}

@@ -10,13 +10,13 @@ import (
 // conn is a TCP connection that counts its bytes and is tracked in a connTable.
 type conn struct {
 	net.Conn
-	s      *sockets
-	seq    uint64 // arrival order; 0 for outgoing connections and links; guarded by table.mu
-	held   int    // bytes reserved for an incoming membership message; guarded by table.mu
-	peeked []byte // read by peek, and not yet by Read
-	once   sync.Once
-	done   func() // called by Close; may be nil
-	now    nowWrite
+	s           *sockets
+	seq         uint64 // arrival order; 0 for outgoing connections and links; guarded by table.mu
+	buffered    int    // bytes reserved for an incoming membership message; guarded by table.mu
+	peeked      []byte // read by peek, and not yet by Read
+	once        sync.Once
+	done        func() // called by Close; may be nil
+	nonblocking nonblockingWrite
 }
 
 // track adds raw to the table. A non-nil done marks the connection as incoming. If there are too
@@ -70,7 +70,7 @@ func (c *conn) peek() (byte, error) {
 }
 
 // pin exempts an incoming connection from eviction.
-func (c *conn) keep() {
+func (c *conn) pin() {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	c.seq = 0
@@ -109,7 +109,7 @@ func (c *conn) Close() error {
 		err = c.Conn.Close()
 		c.s.mu.Lock()
 		delete(c.s.conns, c)
-		c.s.letGo(c)
+		c.s.release(c)
 		c.s.mu.Unlock()
 		if c.done != nil {
 			c.done()

@@ -56,9 +56,9 @@ func (r *reach) cut(from, to string, ch transport.Channel) bool {
 func (r *reach) suspect(name string) { r.do(func(t *Transport) { t.roster.suspect(name) }) }
 
 // processNamed returns the process that a name of memberlist's stands for, nil if none is known.
-func (r *reach) processNamed(name string) (process []byte) {
-	r.do(func(t *Transport) { process = t.processNamed(name) })
-	return process
+func (r *reach) processNamed(name string) (incarnation []byte) {
+	r.do(func(t *Transport) { incarnation = t.processNamed(name) })
+	return incarnation
 }
 
 // packetKeyNamed returns the packet key of who has a name of memberlist's, nil if there is none.
@@ -69,7 +69,7 @@ func (r *reach) packetKeyNamed(name string) (key []byte) {
 
 // probeLimit returns how long a probe over a connection may take.
 func (r *reach) probeLimit() (d time.Duration) {
-	r.do(func(t *Transport) { d = t.probeLimit() })
+	r.do(func(t *Transport) { d = t.minProbeTimeout() })
 	return d
 }
 
@@ -103,10 +103,10 @@ func (d delegate) NotifyMerge(n []*memberlist.Node) error {
 }
 
 // NotifyMsg is called with the payload of each user message.
-func (d delegate) NotifyMsg(b []byte) { d.do(func(t *Transport) { t.takePacket(b) }) }
+func (d delegate) NotifyMsg(b []byte) { d.do(func(t *Transport) { t.handlePayload(b) }) }
 
 // handlePayload dispatches a user message by its tag.
-func (t *Transport) takePacket(b []byte) {
+func (t *Transport) handlePayload(b []byte) {
 	tag := byte(0) // not a valid tag
 	body := b
 	if len(b) > 0 {
@@ -114,12 +114,12 @@ func (t *Transport) takePacket(b []byte) {
 	}
 	ok := true
 	switch tag {
-	case questionTag, standingTag:
-		ok = t.asked(body, tag)
-	case answerTag:
-		ok = t.answered(body)
+	case queryTag, standingTag:
+		ok = t.handleQuery(body, tag)
+	case replyTag:
+		ok = t.handleReply(body)
 	case datagramTag:
-		t.takeDatagram(body)
+		t.handleDatagram(body)
 	default:
 		ok = false
 	}
@@ -129,7 +129,7 @@ func (t *Transport) takePacket(b []byte) {
 }
 
 // handleDatagram queues a datagram. If there is no room, it drops it, as the network might have.
-func (t *Transport) takeDatagram(msg []byte) {
+func (t *Transport) handleDatagram(msg []byte) {
 	if !t.inbox.put(transport.Packet{Channel: transport.Datagram, Bytes: bytes.Clone(msg)}) {
 		t.count.refuse(dropReceiveFull, "swim: the receive queue is full: dropping datagrams")
 		return
@@ -152,7 +152,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 			s = transport.Left
 		}
 		t.roster.set(n.Name, s)
-		t.socks.repeated.stale.Store(true) // its address may be taken over now
+		t.socks.dedup.stale.Store(true) // its address may be taken over now
 		t.links.Drop(n.Name)
 		if ip, ok := netip.AddrFromSlice(n.Addr); ok {
 			t.socks.sessions.dropLegacy(netip.AddrPortFrom(ip.Unmap(), n.Port))
@@ -173,7 +173,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) (err error) {
 		if err = t.roster.admit(n); err == nil {
 			t.roster.trust(n.Name)
 		} else {
-			t.socks.repeated.stale.Store(true) // there may be room next time
+			t.socks.dedup.stale.Store(true) // there may be room next time
 		}
 	})
 	return err
@@ -188,7 +188,7 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []by
 // conflict, and the log adapter counts it.
 func (d delegate) NotifyConflict(_, other *memberlist.Node) {
 	d.do(func(t *Transport) {
-		t.socks.repeated.stale.Store(true) // one of the two will yield
+		t.socks.dedup.stale.Store(true) // one of the two will yield
 		if other.Name != t.cfg.Name || bytes.HasPrefix(other.Meta, t.meta) {
 			return
 		}

@@ -22,7 +22,7 @@ var (
 )
 
 // reject counts and logs rejected traffic.
-func (s *sockets) refuse(from net.Addr, err error) {
+func (s *sockets) reject(from net.Addr, err error) {
 	reason, level := rejectMalformed, slog.LevelWarn
 	var broken *net.OpError
 	switch {
@@ -38,7 +38,7 @@ func (s *sockets) refuse(from net.Addr, err error) {
 		reason = rejectKey
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		reason = rejectStalled
-	case errors.Is(err, errIntake):
+	case errors.Is(err, errBuffered):
 		reason = evictedConns
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
 		level = slog.LevelDebug // the peer has probably stopped
@@ -50,19 +50,19 @@ func (s *sockets) refuse(from net.Addr, err error) {
 // the peer's message only after all of it has arrived and has been decrypted and validated.
 type exchange struct {
 	*conn
-	dialled bool
-	limit   time.Time // SetDeadline ignores earlier times
-	tls     *tls.Conn // wraps conn; may be nil
-	mark    []byte    // says whom it is for; nil: whoever is there
-	target  contact   // the contact that was dialed
-	session *session  // waits for the peer's introduction; may be nil
-	heard   bool
-	msg     []byte // the unread part of the peer's message
+	dialed      bool
+	minDeadline time.Time // SetDeadline ignores earlier times
+	tls         *tls.Conn // wraps conn; may be nil
+	mark        []byte    // says whom it is for; nil: whoever is there
+	target      contact   // the contact that was dialed
+	session     *session  // waits for the peer's introduction; may be nil
+	received    bool
+	msg         []byte // the unread part of the peer's message
 }
 
 // Read implements net.Conn.
 func (x *exchange) Read(b []byte) (int, error) {
-	if !x.heard {
+	if !x.received {
 		if err := x.hear(); err != nil {
 			return 0, err
 		}
@@ -81,7 +81,7 @@ func (x *exchange) Write(b []byte) (int, error) {
 	if x.tls != nil {
 		to = x.tls
 	}
-	if _, err := to.Write(x.s.envelope.stream(b, x.dialled, x.tls != nil, x.mark)); err != nil {
+	if _, err := to.Write(x.s.envelope.stream(b, x.dialed, x.tls != nil, x.mark)); err != nil {
 		return 0, err
 	}
 	return len(b), nil
@@ -89,7 +89,7 @@ func (x *exchange) Write(b []byte) (int, error) {
 
 // receive reads the peer's message into x.msg.
 func (x *exchange) hear() error {
-	x.heard = true
+	x.received = true
 	in := &intake{c: x.conn, from: x.conn}
 	if x.tls != nil {
 		in.from = x.tls
@@ -97,11 +97,11 @@ func (x *exchange) hear() error {
 	var msg []byte
 	err := x.finishSession()
 	if err == nil {
-		msg, err = x.receive(in)
+		msg, err = x.readMessage(in)
 	}
 	if err != nil {
-		if x.tls == nil || len(in.b) > 0 || !isCutOff(err) { // otherwise the peer only wanted a session, or gave up
-			x.s.refuse(x.RemoteAddr(), err)
+		if x.tls == nil || len(in.b) > 0 || !isHangup(err) { // otherwise the peer only wanted a session, or gave up
+			x.s.reject(x.RemoteAddr(), err)
 		}
 		return fmt.Errorf("swim: from %s: %w", x.RemoteAddr(), err)
 	}
@@ -109,17 +109,17 @@ func (x *exchange) hear() error {
 	return nil
 }
 
-func (x *exchange) receive(in *intake) ([]byte, error) {
-	kinds := []byte{kindList, kindPing}
-	if x.dialled {
-		kinds = []byte{kindList, kindAck, kindError}
-	} else if err := x.s.envelope.openLabel(in); err != nil {
+func (x *exchange) readMessage(in *intake) ([]byte, error) {
+	kinds := []byte{typePushPull, typePing}
+	if x.dialed {
+		kinds = []byte{typePushPull, typeAck, typeError}
+	} else if err := x.s.envelope.readLabel(in); err != nil {
 		return nil, err
 	}
 	kind, err := in.ReadByte()
-	if err == nil && kind == addressedMark && !x.dialled {
-		var process []byte
-		if process, err = in.take(idBytes); err == nil && !bytes.HasSuffix(x.s.process, process) {
+	if err == nil && kind == markType && !x.dialed {
+		var incarnation []byte
+		if incarnation, err = in.next(idBytes); err == nil && !bytes.HasSuffix(x.s.incarnation, incarnation) {
 			return nil, errNotForUs
 		}
 		if err == nil {
@@ -130,14 +130,14 @@ func (x *exchange) receive(in *intake) ([]byte, error) {
 		return nil, err
 	}
 	_ = in.UnreadByte()
-	if x.tls != nil || kind != sealedStream && x.s.envelope.isPlain() {
+	if x.tls != nil || kind != encryptedType && x.s.envelope.allowsPlain() {
 		begin := in.pos
-		err := checkStream(in, x.s.listed, kinds...)
+		err := checkStream(in, x.s.maxNodes, kinds...)
 		return in.b[begin:in.pos], err
 	}
 	msg, err := x.s.envelope.openStream(in)
 	if err != nil {
 		return nil, err
 	}
-	return msg, checkStream(bytes.NewReader(msg), x.s.listed, kinds...)
+	return msg, checkStream(bytes.NewReader(msg), x.s.maxNodes, kinds...)
 }

@@ -41,7 +41,7 @@ func (t *Transport) Drop(f func(addr string) bool) {
 }
 
 // LookAtOwn has t look at its certificate, as a handshake with these settings does.
-func (t *Transport) LookAtOwn(c *tls.Config) { t.socks.own.look(c) }
+func (t *Transport) LookAtOwn(c *tls.Config) { t.socks.monitor.look(c) }
 
 // Unlisted reports whether t knows that its name is listed at another address.
 func (t *Transport) Unlisted() bool { return t.unlisted.Load() }
@@ -54,12 +54,12 @@ func (t *Transport) Known() int {
 }
 
 // Ask makes t exchange lists of members with whoever is at addr.
-func (t *Transport) Ask(addr string) error { return t.dial(addr) }
+func (t *Transport) Ask(addr string) error { return t.pushPull(addr) }
 
 // Kinds of messages.
 const (
-	KindPing, KindIndirectPing, KindAck, KindSuspect, KindAlive, KindDead = kindPing, kindIndirectPing, kindAck, kindSuspect, kindAlive, kindDead
-	KindList, KindCompound, KindUser, KindNack                            = kindList, kindCompound, kindUser, kindNack
+	KindPing, KindIndirectPing, KindAck, KindSuspect, KindAlive, KindDead = typePing, typeIndirectPing, typeAck, typeSuspect, typeAlive, typeDead
+	KindList, KindCompound, KindUser, KindNack                            = typePushPull, typeCompound, typeUser, typeNack
 	KindLink                                                              = stream.First
 )
 
@@ -69,13 +69,13 @@ func (t *Transport) PacketKind(packet []byte) (byte, error) {
 	if err != nil {
 		return 0, err
 	}
-	if msg[0] == addressedMark {
+	if msg[0] == markType {
 		msg = msg[markBytes:]
 	}
-	if msg[0] == kindChecksum {
+	if msg[0] == typeChecksum {
 		msg = msg[5:]
 	}
-	return msg[0], checkPacket(msg, t.socks.datagram)
+	return msg[0], checkPacket(msg, t.socks.maxDatagram)
 }
 
 // StreamKind returns what kind of message who connected said, or was answered.
@@ -92,8 +92,8 @@ func (t *Transport) StreamKind(said []byte, answer bool) (byte, error) {
 		_, _ = far.Write(said)
 		_ = far.Close()
 	}()
-	x := &exchange{conn: &conn{Conn: near, s: t.socks}, dialled: answer}
-	msg, err := x.receive(&intake{c: x.conn, from: x.conn})
+	x := &exchange{conn: &conn{Conn: near, s: t.socks}, dialed: answer}
+	msg, err := x.readMessage(&intake{c: x.conn, from: x.conn})
 	if err != nil {
 		return 0, err
 	}
@@ -104,7 +104,7 @@ func (t *Transport) StreamKind(said []byte, answer bool) (byte, error) {
 func (t *Transport) Held() int {
 	t.socks.mu.Lock()
 	defer t.socks.mu.Unlock()
-	return t.socks.held
+	return t.socks.buffered
 }
 
 // Returned and Settled are what t says of itself to others of its name.
@@ -113,7 +113,7 @@ func (t *Transport) Settled() bool  { return t.standingNow().settled }
 
 // standingNow returns t's standing toward a process that starts now.
 func (t *Transport) standingNow() standing {
-	return t.attendance.standing(time.Now(), t.incarnation, newIncarnation(time.Now()))
+	return t.standings.standing(time.Now(), t.incarnation, newIncarnation(time.Now()))
 }
 
 // RenewPacketKeys makes the packet key of a node change at each tick, in place of every hour.
@@ -126,7 +126,7 @@ func (c *Config) Legacy() { c.legacy = true }
 // their session's key, and one with the member's published packet key.
 func (t *Transport) Forge(name string, msg []byte) [][]byte {
 	p, _ := t.roster.find(name)
-	msg = append([]byte{kindUser}, frameDatagram(msg)...)
+	msg = append([]byte{typeUser}, frameDatagram(msg)...)
 	s := t.socks
 	s.sessions.mu.Lock()
 	defer s.sessions.mu.Unlock()

@@ -3,9 +3,9 @@ package swim
 // memberlist's user messages have no type of their own, so each payload ends in one of these tags.
 const (
 	datagramTag = 'd'
-	questionTag = 'q' // asks a process for its incarnation
+	queryTag    = 'q' // asks a process for its incarnation
 	standingTag = 's' // asks for its standing as well
-	answerTag   = 'a'
+	replyTag    = 'a'
 )
 
 // frameDatagram returns a tagged copy of msg.

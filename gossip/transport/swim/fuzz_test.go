@@ -32,19 +32,19 @@ func samples() [][]byte {
 	vsn, addr := []byte{1, 5, 2, 0, 0, 0}, []byte{127, 0, 0, 1}
 	alive := map[string]any{"Incarnation": 1, "Node": "b", "Addr": addr, "Port": 1, "Meta": make([]byte, 16), "Vsn": vsn}
 	member := map[string]any{"Name": "b", "Addr": addr, "Port": 1, "Meta": make([]byte, 16), "Incarnation": 1, "State": 0, "Vsn": vsn}
-	ping := message(kindPing, map[string]any{"SeqNo": 1, "Node": "a"})
+	ping := message(typePing, map[string]any{"SeqNo": 1, "Node": "a"})
 	return [][]byte{
 		ping,
-		message(kindIndirectPing, map[string]any{"SeqNo": 1, "Target": addr, "Port": 1, "Node": "b", "Nack": true}),
-		message(kindAck, map[string]any{"SeqNo": 1, "Payload": nil}),
-		message(kindNack, map[string]any{"SeqNo": 1}),
-		message(kindSuspect, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
-		message(kindDead, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
-		message(kindAlive, alive),
-		append([]byte{kindUser}, "datagram d"...),
-		append([]byte{kindCompound, 2, 0, byte(len(ping)), 0, 2}, append(bytes.Clone(ping), kindUser, datagramTag)...),
-		message(kindList, map[string]any{"Nodes": 1, "UserStateLen": 0, "Join": true}, member),
-		message(kindError, map[string]any{"Error": "no"}),
+		message(typeIndirectPing, map[string]any{"SeqNo": 1, "Target": addr, "Port": 1, "Node": "b", "Nack": true}),
+		message(typeAck, map[string]any{"SeqNo": 1, "Payload": nil}),
+		message(typeNack, map[string]any{"SeqNo": 1}),
+		message(typeSuspect, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
+		message(typeDead, map[string]any{"Incarnation": 1, "Node": "b", "From": "c"}),
+		message(typeAlive, alive),
+		append([]byte{typeUser}, "datagram d"...),
+		append([]byte{typeCompound, 2, 0, byte(len(ping)), 0, 2}, append(bytes.Clone(ping), typeUser, datagramTag)...),
+		message(typePushPull, map[string]any{"Nodes": 1, "UserStateLen": 0, "Join": true}, member),
+		message(typeError, map[string]any{"Error": "no"}),
 	}
 }
 
@@ -68,7 +68,7 @@ func fuzzed(f *testing.F) *Transport {
 func FuzzPacket(f *testing.F) {
 	t := fuzzed(f)
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		if checkPacket(b, t.socks.datagram) == nil {
+		if checkPacket(b, t.socks.maxDatagram) == nil {
 			t.socks.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
 		}
 	})
@@ -78,22 +78,22 @@ func FuzzPacket(f *testing.F) {
 func FuzzConnection(f *testing.F) {
 	t := fuzzed(f)
 	f.Fuzz(func(ft *testing.T, b []byte) {
-		for _, dialled := range []bool{false, true} {
+		for _, dialed := range []bool{false, true} {
 			near, far := net.Pipe()
 			go func() {
-				if !dialled {
+				if !dialed {
 					_, _ = far.Write(t.socks.envelope.label)
 				}
 				_, _ = far.Write(b)
 				_, _ = io.Copy(io.Discard, far)
 			}()
 			_ = near.SetDeadline(time.Now().Add(10 * time.Millisecond)) // what is cut off
-			x := &exchange{conn: &conn{Conn: near, s: t.socks}, dialled: dialled}
-			msg, err := x.receive(&intake{c: x.conn, from: x.conn})
+			x := &exchange{conn: &conn{Conn: near, s: t.socks}, dialed: dialed}
+			msg, err := x.readMessage(&intake{c: x.conn, from: x.conn})
 			if err == nil && len(msg) > len(b) {
 				ft.Errorf("%d bytes were made of %d", len(msg), len(b))
 			}
-			if x.msg, x.heard = msg, true; err == nil && !dialled {
+			if x.msg, x.received = msg, true; err == nil && !dialed {
 				t.socks.streams <- x // memberlist closes it
 				continue
 			}

@@ -11,20 +11,20 @@ import (
 type inbox struct {
 	maxBytes int
 
-	moving sync.Once // starts run
-	runs   sync.WaitGroup
-	out    chan transport.Packet
-	stop   chan struct{}
+	startOnce sync.Once // starts run
+	wg        sync.WaitGroup
+	out       chan transport.Packet
+	stop      chan struct{}
 
-	mu     sync.Mutex
-	ring   []transport.Packet // the oldest packet is at head
-	head   int
-	n      int
-	bytes  int // total size of the packets in ring
-	closed bool
-	news   sync.Cond // also signaled by Close
+	mu       sync.Mutex
+	ring     []transport.Packet // the oldest packet is at head
+	head     int
+	n        int
+	bytes    int // total size of the packets in ring
+	closed   bool
+	notEmpty sync.Cond // also signaled by Close
 
-	room    sync.Cond // also signaled by Close
+	notFull sync.Cond // also signaled by Close
 	waiting int       // goroutines waiting for notFull
 }
 
@@ -35,7 +35,7 @@ func newInbox(maxMessages, maxBytes int) *inbox {
 		stop:     make(chan struct{}),
 		ring:     make([]transport.Packet, maxMessages),
 	}
-	b.room.L, b.news.L = &b.mu, &b.mu
+	b.notFull.L, b.notEmpty.L = &b.mu, &b.mu
 	return b
 }
 
@@ -57,7 +57,7 @@ func (b *inbox) await(p transport.Packet) bool {
 	defer b.mu.Unlock()
 	for !b.closed && b.full(p, max(1, len(b.ring)*3/4), b.maxBytes*3/4) {
 		b.waiting++
-		b.room.Wait()
+		b.notFull.Wait()
 		b.waiting--
 	}
 	if b.closed {
@@ -79,7 +79,7 @@ func (b *inbox) add(p transport.Packet) {
 	b.n++
 	b.bytes += len(p.Bytes)
 	if b.n == 1 {
-		b.news.Signal()
+		b.notEmpty.Signal()
 	}
 }
 
@@ -89,7 +89,7 @@ func (b *inbox) next() (transport.Packet, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.n == 0 && !b.closed {
-		b.news.Wait()
+		b.notEmpty.Wait()
 	}
 	if b.closed {
 		return transport.Packet{}, false
@@ -100,14 +100,14 @@ func (b *inbox) next() (transport.Packet, bool) {
 	b.n--
 	b.bytes -= len(p.Bytes)
 	if b.waiting > 0 {
-		b.room.Broadcast() // the longest waiter may need more room than there is
+		b.notFull.Broadcast() // the longest waiter may need more room than there is
 	}
 	return p, true
 }
 
 // Receive returns a channel that gets all packets from now on. Close closes it.
 func (b *inbox) receive() <-chan transport.Packet {
-	b.moving.Do(func() { b.runs.Go(b.run) })
+	b.startOnce.Do(func() { b.wg.Go(b.run) })
 	return b.out
 }
 
@@ -132,10 +132,10 @@ func (b *inbox) close() {
 	b.mu.Lock()
 	if !b.closed {
 		b.closed, b.ring = true, nil
-		b.room.Broadcast()
-		b.news.Broadcast()
+		b.notFull.Broadcast()
+		b.notEmpty.Broadcast()
 		close(b.stop)
 	}
 	b.mu.Unlock()
-	b.runs.Wait()
+	b.wg.Wait()
 }

@@ -17,7 +17,7 @@ type claim struct {
 	failed      bool // peers have already declared that process failed
 }
 
-const claimQuestions = 3 // unanswered queries after which a process counts as gone
+const maxQueries = 3 // unanswered queries after which a process counts as gone
 
 func newIncarnation(now time.Time) []byte {
 	b := make([]byte, 16)
@@ -34,39 +34,39 @@ func startOf(incarnation []byte) time.Time {
 // mustYield investigates a claim, and reports whether this node must give up its name. It never
 // yields to a process that does not answer, because a claim can also stem from this node's previous
 // incarnation or from a replayed packet.
-func (t *Transport) judge(c claim) bool {
+func (t *Transport) mustYield(c claim) bool {
 	addr, err := netip.ParseAddrPort(c.addr)
 	if err != nil || t.socks.isOwn(addr) {
 		return false
 	}
 	t.unlisted.Store(true)        // peers that believe the claim do not list this process
 	t.socks.sessions.retire(addr) // they may belong to an earlier process at that address
-	tag := byte(questionTag)
+	tag := byte(queryTag)
 	if processOf(c.incarnation) != nil {
 		tag = standingTag
 	}
-	questions := claimQuestions
+	queries := maxQueries
 	if c.failed {
-		questions = 1
+		queries = 1
 	}
-	for range questions {
+	for range queries {
 		if t.ctx.Err() != nil {
 			return false
 		}
-		there, ok := t.ask(addr, packetKeyOf(c.incarnation), tag)
+		other, ok := t.query(addr, packetKeyOf(c.incarnation), tag)
 		if !ok {
 			continue
 		}
-		if t.attendance.yieldTo(time.Now(), t.incarnation, there) {
-			if bytes.Compare(t.incarnation, there.incarnation) < 0 {
-				t.replacement.Store(&contact{addr, there.incarnation})
+		if t.standings.yieldTo(time.Now(), t.incarnation, other) {
+			if bytes.Compare(t.incarnation, other.incarnation) < 0 {
+				t.replacement.Store(&contact{addr, other.incarnation})
 			}
 			return true
 		}
 		t.letKnow(c.addr)
 		return false
 	}
-	t.attendance.noteSilent(processOf(c.incarnation))
+	t.standings.recordSilent(processOf(c.incarnation))
 	t.log.Info("swim: this node's name is listed at an address that does not answer", "addr", c.addr)
 	return false
 }
@@ -74,7 +74,7 @@ func (t *Transport) judge(c claim) bool {
 // letKnow makes another process of our name, which must give it up, find out about this one.
 func (t *Transport) letKnow(addr string) {
 	t.log.Info("swim: another process has this node's name", "addr", addr)
-	_ = t.dial(addr)
+	_ = t.pushPull(addr)
 }
 
 // watch investigates the claims that arrive after Start. It returns true when this node must give
@@ -83,7 +83,7 @@ func (t *Transport) watchClaims() {
 	for {
 		select {
 		case c := <-t.claims:
-			if t.judge(c) {
+			if t.mustYield(c) {
 				t.fail(ErrNameTaken)
 				return
 			}
@@ -102,7 +102,7 @@ func (t *Transport) checkListed(nodes []*memberlist.Node) {
 		}
 		own := bytes.HasPrefix(n.Meta, t.meta)
 		// memberlist reports a conflict only with a process that is listed as alive.
-		if failed := n.State == memberlist.StateDead; !own && (failed || n.State == memberlist.StateSuspect) && t.attendance.isStarting() {
+		if failed := n.State == memberlist.StateDead; !own && (failed || n.State == memberlist.StateSuspect) && t.standings.isStarting() {
 			select {
 			case t.claims <- claim{addr: n.Address(), incarnation: bytes.Clone(n.Meta), failed: failed}:
 			default: // another claim is waiting

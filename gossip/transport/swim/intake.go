@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	firstRead  = 512             // size of a connection's first buffer
-	maxMessage = maxList + 2<<10 // one message and its envelope
-	maxIntake  = 4 * maxMessage  // bytes that all connections together may take
+	initialBuffer = 512             // size of a connection's first buffer
+	maxMessage    = maxList + 2<<10 // one message and its envelope
+	maxBuffered   = 4 * maxMessage  // bytes that all connections together may take
 )
 
-var errIntake = errors.New("incoming membership messages exceed their memory limit, and this connection uses the most")
+var errBuffered = errors.New("incoming membership messages exceed their memory limit, and this connection uses the most")
 
 // A Reader buffers one incoming message of a connection. It allocates memory as bytes arrive,
 // regardless of the length that the message claims.
@@ -26,7 +26,7 @@ type intake struct {
 var _ byteReader = (*intake)(nil)
 
 // next returns the next n bytes. They are valid until the next call.
-func (in *intake) take(n int) ([]byte, error) {
+func (in *intake) next(n int) ([]byte, error) {
 	for len(in.b)-in.pos < n {
 		if err := in.fill(); err != nil {
 			if errors.Is(err, io.EOF) && len(in.b) > in.pos {
@@ -42,11 +42,11 @@ func (in *intake) take(n int) ([]byte, error) {
 // fill reads at least one more byte.
 func (in *intake) fill() error {
 	if len(in.b) == cap(in.b) {
-		room := min(max(firstRead, len(in.b)), maxMessage-len(in.b))
+		room := min(max(initialBuffer, len(in.b)), maxMessage-len(in.b))
 		if room <= 0 {
 			return fmt.Errorf("%w: longer than %d bytes", errMalformed, maxMessage)
 		}
-		if err := in.c.s.hold(in.c, room); err != nil {
+		if err := in.c.s.reserve(in.c, room); err != nil {
 			return err
 		}
 		b := make([]byte, len(in.b), len(in.b)+room)
@@ -75,7 +75,7 @@ func (in *intake) Read(b []byte) (int, error) {
 
 // ReadByte implements io.ByteReader.
 func (in *intake) ReadByte() (byte, error) {
-	b, err := in.take(1)
+	b, err := in.next(1)
 	if err != nil {
 		return 0, err
 	}
@@ -91,31 +91,31 @@ func (in *intake) UnreadByte() error {
 // reserve accounts for n more bytes of an incoming message. If the total exceeds maxBuffered, the
 // connection that holds the most is closed. That is safe because real member lists are short and
 // arrive quickly.
-func (s *sockets) hold(c *conn, n int) error {
+func (s *sockets) reserve(c *conn, n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.held += n
-	s.held += n
-	if s.held <= maxIntake {
+	c.buffered += n
+	s.buffered += n
+	if s.buffered <= maxBuffered {
 		return nil
 	}
-	most := c
+	largest := c
 	for other := range s.conns {
-		if other.held > most.held {
-			most = other
+		if other.buffered > largest.buffered {
+			largest = other
 		}
 	}
-	s.letGo(most)
-	if most == c {
-		return errIntake
+	s.release(largest)
+	if largest == c {
+		return errBuffered
 	}
-	s.count.refuse(evictedConns, "swim: refused incoming traffic", "from", most.RemoteAddr(), "err", errIntake)
-	_ = most.Conn.Close()
+	s.count.refuse(evictedConns, "swim: refused incoming traffic", "from", largest.RemoteAddr(), "err", errBuffered)
+	_ = largest.Conn.Close()
 	return nil
 }
 
 // release returns the bytes that c has reserved. The caller holds t.mu.
-func (s *sockets) letGo(c *conn) {
-	s.held -= c.held
-	c.held = 0
+func (s *sockets) release(c *conn) {
+	s.buffered -= c.buffered
+	c.buffered = 0
 }

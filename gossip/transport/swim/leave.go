@@ -9,7 +9,7 @@ import (
 )
 
 // leavePeers is how many peers a leaving node informs directly. They tell the others.
-const tellPeers = 3
+const leavePeers = 3
 
 // flush waits until the messages queued for live peers are written.
 func (t *Transport) flush(ctx context.Context) {
@@ -40,39 +40,39 @@ func (t *Transport) leave(ctx context.Context) {
 		next <- a
 	}
 	close(next)
-	told := make(chan struct{}, tellPeers) // one element for each acknowledgment
-	over := make(chan struct{})
+	acked := make(chan struct{}, leavePeers) // one element for each acknowledgment
+	finished := make(chan struct{})
 	var wg sync.WaitGroup
-	for range tellPeers {
+	for range leavePeers {
 		wg.Go(func() {
-			if t.tell(ctx, next) {
-				told <- struct{}{}
+			if t.announceLeave(ctx, next) {
+				acked <- struct{}{}
 			}
 		})
 	}
 	t.wg.Go(func() { // exchanges in flight end when the sockets are closed
 		wg.Wait()
-		close(over)
+		close(finished)
 	})
 	select {
-	case <-over:
+	case <-finished:
 		return
 	case <-ctx.Done():
 		return
-	case <-told: // the others may never answer
+	case <-acked: // the others may never answer
 	}
-	rest := time.NewTimer(t.cfg.ProbeTimeout)
-	defer rest.Stop()
+	grace := time.NewTimer(t.cfg.ProbeTimeout)
+	defer grace.Stop()
 	select {
-	case <-over:
+	case <-finished:
 	case <-ctx.Done():
-	case <-rest.C:
+	case <-grace.C:
 	}
 }
 
 // announceLeave exchanges member lists with targets until one succeeds, and reports whether one
 // did. A peer that is also leaving does not count, because it might not pass the news on.
-func (t *Transport) tell(ctx context.Context, targets <-chan contact) bool {
+func (t *Transport) announceLeave(ctx context.Context, targets <-chan contact) bool {
 	for a := range targets {
 		if ctx.Err() != nil {
 			return false

@@ -19,7 +19,7 @@ const maxStream = 16 << 20
 // port, and find their peers in the roster.
 func (t *Transport) newLinks() (*stream.Links, error) {
 	return stream.New(stream.Config{
-		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expect,
+		Name: t.cfg.Name, Cluster: t.cfg.Cluster, Keys: t.cfg.Keys, TLS: t.cfg.TLS, Instance: [16]byte(t.incarnation), Expect: t.expectedInstance,
 		Dial: t.dialLink, Deliver: t.deliver, IsMember: t.isMember, IsCut: t.isCut,
 		MaxMessage: maxStream, CompressAbove: t.cfg.CompressAbove, SendQueue: t.cfg.SendQueue, SendBytes: t.cfg.SendBytes,
 		MaxLinks: t.cfg.MaxLinks, Timeout: t.cfg.TCPTimeout, Logger: t.cfg.Logger,
@@ -56,10 +56,10 @@ func (t *Transport) deliver(msg []byte) {
 }
 
 // expectedInstance returns the incarnation that the roster has for a name.
-func (t *Transport) expect(name string) (process [16]byte, ok bool) {
+func (t *Transport) expectedInstance(name string) (incarnation [16]byte, ok bool) {
 	p := t.roster.process(name)
 	if p == nil {
-		return process, false
+		return incarnation, false
 	}
 	return [16]byte(p), true
 }
@@ -67,10 +67,10 @@ func (t *Transport) expect(name string) (process [16]byte, ok bool) {
 // isReplaced reports whether the link to p leads to a different process than the roster lists. Such
 // a process has taken p's place, but memberlist has not heard of it yet, so datagrams would go to
 // the wrong address.
-func (t *Transport) isElsewhere(p peer) bool {
+func (t *Transport) isReplaced(p peer) bool {
 	listed := processOf(p.node.Meta)
-	there, ok := t.links.Instance(p.node.Name)
-	return ok && listed != nil && there != [16]byte(listed)
+	connected, ok := t.links.Instance(p.node.Name)
+	return ok && listed != nil && connected != [16]byte(listed)
 }
 
 func (t *Transport) isMember(name string) bool {

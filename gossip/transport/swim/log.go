@@ -23,7 +23,7 @@ type source int
 const (
 	noError source = iota
 	accepted
-	dialled
+	dialed
 )
 
 // phrases classifies, by prefix, the lines that other hosts can cause. The first match applies.
@@ -49,9 +49,9 @@ var phrases = []struct {
 	{"Ignoring an alive message", rejectMember, slog.LevelWarn, noError},
 	{"Conflicting address for", nameConflicts, slog.LevelDebug, noError}, // NotifyConflict starts the resolution
 
-	{"Push/Pull with", rejectMalformed, slog.LevelWarn, dialled},
-	{"failed to join", rejectMalformed, slog.LevelWarn, dialled},
-	{"Failed fallback TCP ping", rejectMalformed, slog.LevelWarn, dialled},
+	{"Push/Pull with", rejectMalformed, slog.LevelWarn, dialed},
+	{"failed to join", rejectMalformed, slog.LevelWarn, dialed},
+	{"Failed fallback TCP ping", rejectMalformed, slog.LevelWarn, dialed},
 
 	{"Was able to connect to", none, slog.LevelWarn, noError}, // a slow member, or one that UDP does not reach
 	{"Stream connection", none, slog.LevelDebug, noError},
@@ -82,7 +82,7 @@ func (l *logAdapter) Write(b []byte) (int, error) {
 		if !strings.HasPrefix(line, p.head) {
 			continue
 		}
-		reason, level := judge(line, p.reason, p.level, p.source)
+		reason, level := classify(line, p.reason, p.level, p.source)
 		if reason == none {
 			l.count.log.Limited(p.head, level, "swim: "+line)
 		} else {
@@ -95,14 +95,14 @@ func (l *logAdapter) Write(b []byte) (int, error) {
 }
 
 // classify adjusts a line's counter and level according to the error that it contains.
-func judge(line string, reason counter, level slog.Level, from source) (counter, slog.Level) {
+func classify(line string, reason counter, level slog.Level, from source) (counter, slog.Level) {
 	has := func(words string) bool { return strings.Contains(line, words) }
 	switch {
 	case from == noError:
 		return reason, level
 	case has("swim: "):
 		return none, slog.LevelDebug // swim rejected the reply, and has already counted it
-	case from == dialled && (has("remote error: ") || has(" tcp") || has("EOF")):
+	case from == dialed && (has("remote error: ") || has(" tcp") || has("EOF")):
 		return none, slog.LevelDebug // there was no reply, or the peer refused
 	case has("i/o timeout"):
 		return rejectStalled, slog.LevelWarn

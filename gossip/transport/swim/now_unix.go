@@ -11,7 +11,7 @@ import (
 
 // nonblockingWrite is the state of a WriteNow call. A conn reuses it to avoid an allocation per
 // write.
-type nowWrite struct {
+type nonblockingWrite struct {
 	raw  syscall.RawConn
 	call func(fd uintptr) bool // the write method, bound once
 	b    []byte
@@ -21,7 +21,7 @@ type nowWrite struct {
 
 // WriteNow implements stream.NowWriter. Like Write, it is called by one goroutine at a time.
 func (c *conn) WriteNow(b []byte) (int, error) {
-	w := &c.now
+	w := &c.nonblocking
 	if w.raw == nil && !w.init(c.Conn) {
 		return 0, nil
 	}
@@ -36,7 +36,7 @@ func (c *conn) WriteNow(b []byte) (int, error) {
 }
 
 // init prepares to write to c, and reports whether c supports nonblocking writes.
-func (w *nowWrite) init(c net.Conn) bool {
+func (w *nonblockingWrite) init(c net.Conn) bool {
 	s, ok := c.(syscall.Conn)
 	if !ok {
 		return false
@@ -51,7 +51,7 @@ func (w *nowWrite) init(c net.Conn) bool {
 
 // write writes to the descriptor, which the runtime has made nonblocking. It always returns true,
 // so that the runtime does not wait and call it again.
-func (w *nowWrite) write(fd uintptr) bool {
+func (w *nonblockingWrite) write(fd uintptr) bool {
 	switch n, err := syscall.Write(int(fd), w.b); {
 	case err == nil:
 		w.n = n

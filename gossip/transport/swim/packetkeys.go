@@ -23,11 +23,11 @@ import (
 //
 // PacketKeys is safe for concurrent use.
 type packetKeys struct {
-	mu    sync.Mutex
-	own   []packetKey                 // the current key, then the previous one, which some peers may still use
-	late  map[netip.AddrPort]struct{} // peers that last used the previous key
-	asked [8]packetKey                // the peers' keys that recent requests used
-	next  int                         // index into requested
+	mu        sync.Mutex
+	own       []packetKey                 // the current key, then the previous one, which some peers may still use
+	outdated  map[netip.AddrPort]struct{} // peers that last used the previous key
+	requested [8]packetKey                // the peers' keys that recent requests used
+	next      int                         // index into requested
 }
 
 type packetKey struct {
@@ -38,7 +38,7 @@ type packetKey struct {
 const (
 	packetKeyBytes = 32
 	packetKeyLife  = time.Hour // PacketKeyLifetime is how long a key is current. It is then accepted for as long again.
-	lateMost       = 10_000    // bounds PacketKeys.outdated, because a member can invent addresses
+	maxOutdated    = 10_000    // bounds PacketKeys.outdated, because a member can invent addresses
 )
 
 func newPacketKey(b []byte) packetKey {
@@ -46,11 +46,11 @@ func newPacketKey(b []byte) packetKey {
 	if err != nil {
 		panic(err) // the key has the wrong length
 	}
-	seal, err := cipher.NewGCMWithRandomNonce(block)
+	aead, err := cipher.NewGCMWithRandomNonce(block)
 	if err != nil {
 		panic(err) // the block size is not 16 bytes
 	}
-	return packetKey{b, seal}
+	return packetKey{b, aead}
 }
 
 // Rotate generates a new key.
@@ -60,7 +60,7 @@ func (k *packetKeys) renew() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.own = append([]packetKey{newPacketKey(b)}, k.own[:min(1, len(k.own))]...)
-	k.late = map[netip.AddrPort]struct{}{}
+	k.outdated = map[netip.AddrPort]struct{}{}
 }
 
 // Current returns the key to publish. It returns nil if k is nil.
@@ -82,9 +82,9 @@ func (k *packetKeys) heard(from netip.AddrPort, key []byte) {
 	defer k.mu.Unlock()
 	switch {
 	case bytes.Equal(key, k.own[0].bytes):
-		delete(k.late, from)
-	case len(k.own) > 1 && bytes.Equal(key, k.own[1].bytes) && len(k.late) < lateMost:
-		k.late[from] = struct{}{}
+		delete(k.outdated, from)
+	case len(k.own) > 1 && bytes.Equal(key, k.own[1].bytes) && len(k.outdated) < maxOutdated:
+		k.outdated[from] = struct{}{}
 	}
 }
 
@@ -92,7 +92,7 @@ func (k *packetKeys) heard(from netip.AddrPort, key []byte) {
 func (k *packetKeys) forAnswer(to netip.AddrPort) cipher.AEAD {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if _, ok := k.late[to]; ok {
+	if _, ok := k.outdated[to]; ok {
 		return k.own[1].seal
 	}
 	return k.own[0].seal
@@ -100,20 +100,20 @@ func (k *packetKeys) forAnswer(to netip.AddrPort) cipher.AEAD {
 
 // ForMessage returns the cipher for a message to a peer with the given key. If the message expects
 // a reply, that key is accepted for incoming packets for a while.
-func (k *packetKeys) forMessage(theirs []byte, question bool) cipher.AEAD {
+func (k *packetKeys) forMessage(theirs []byte, expectsReply bool) cipher.AEAD {
 	key := newPacketKey(theirs)
-	if !question {
+	if !expectsReply {
 		return key.seal
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, old := range k.asked {
+	for _, old := range k.requested {
 		if string(old.bytes) == string(theirs) {
 			return key.seal
 		}
 	}
-	k.asked[k.next] = key
-	k.next = (k.next + 1) % len(k.asked)
+	k.requested[k.next] = key
+	k.next = (k.next + 1) % len(k.requested)
 	return key.seal
 }
 
@@ -126,7 +126,7 @@ func (k *packetKeys) list() []packetKey {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var list []packetKey
-	for _, keys := range [][]packetKey{k.own, k.asked[:]} {
+	for _, keys := range [][]packetKey{k.own, k.requested[:]} {
 		for _, key := range keys {
 			if key.seal != nil {
 				list = append(list, key)
@@ -144,13 +144,13 @@ func packetKeyOf(meta []byte) []byte {
 	return meta[metaBytes:][:packetKeyBytes]
 }
 
-// keyName begins what stands for the name of somebody whose key is known, but who is no member:
+// keyPrefix begins what stands for the name of somebody whose key is known, but who is no member:
 // another process of this node's name.
-const keyName = "\x00key "
+const keyPrefix = "\x00key "
 
 // packetKeyNamed returns the key of who has a name of memberlist's, nil if there is none.
 func (t *Transport) packetKeyNamed(name string) []byte {
-	if digits, ok := strings.CutPrefix(name, keyName); ok {
+	if digits, ok := strings.CutPrefix(name, keyPrefix); ok {
 		key, err := hex.DecodeString(digits)
 		if err != nil || len(key) != packetKeyBytes {
 			return nil
@@ -161,7 +161,7 @@ func (t *Transport) packetKeyNamed(name string) []byte {
 }
 
 // rotatePacketKey periodically publishes a new packet key.
-func (t *Transport) renewPacketKey() {
+func (t *Transport) rotatePacketKey() {
 	due := t.cfg.renewals
 	if due == nil {
 		ticker := time.NewTicker(packetKeyLife)

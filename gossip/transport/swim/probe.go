@@ -17,7 +17,7 @@ func probeLimit(nodes int, interval time.Duration) time.Duration {
 // machine they answer late, and each false failure makes work for all others, which then answer
 // later still. The timeout therefore grows with the cluster. This does not delay detecting a
 // crashed process, because its host refuses the connection immediately.
-func (t *Transport) probeLimit() time.Duration {
+func (t *Transport) minProbeTimeout() time.Duration {
 	others, _ := t.roster.counts()
 	return min(probeLimit(others+1, t.cfg.ProbeInterval), t.cfg.TCPTimeout)
 }
@@ -25,8 +25,8 @@ func (t *Transport) probeLimit() time.Duration {
 // SetDeadline implements net.Conn. It ignores memberlist's deadline for a probe if that is too
 // early.
 func (x *exchange) SetDeadline(end time.Time) error {
-	if end.Before(x.limit) {
-		end = x.limit
+	if end.Before(x.minDeadline) {
+		end = x.minDeadline
 	}
 	return x.conn.SetDeadline(end)
 }

@@ -22,9 +22,9 @@ const (
 //
 //	query  nonce, the sender's incarnation, length of its name, its name, its address
 //	reply  nonce, the replier's incarnation, and the flags of its standing if they were requested
-type question struct {
-	nonce  []byte
-	answer chan standing // capacity 1
+type query struct {
+	nonce []byte
+	reply chan standing // capacity 1
 }
 
 // reply is the reply to a query, waiting to be sent.
@@ -35,17 +35,17 @@ type reply struct {
 
 // query returns the standing of the process at addr, and whether one with this node's name replied
 // in time. The key is its packet key, or nil. Calls must not be concurrent.
-func (t *Transport) ask(addr netip.AddrPort, key []byte, tag byte) (there standing, ok bool) {
-	q := &question{nonce: make([]byte, nonceBytes), answer: make(chan standing, 1)}
+func (t *Transport) query(addr netip.AddrPort, key []byte, tag byte) (other standing, ok bool) {
+	q := &query{nonce: make([]byte, nonceBytes), reply: make(chan standing, 1)}
 	_, _ = rand.Read(q.nonce) // never fails
-	t.question.Store(q)
-	defer t.question.Store(nil)
+	t.pending.Store(q)
+	defer t.pending.Store(nil)
 	msg := append(bytes.Clone(q.nonce), t.incarnation...)
 	msg = append(msg, byte(len(t.cfg.Name)))
 	msg = append(append(msg, t.cfg.Name...), t.Addr()...)
 	to := memberlist.Address{Addr: addr.String(), Name: t.cfg.Name}
 	if key != nil {
-		to.Name = keyName + hex.EncodeToString(key)
+		to.Name = keyPrefix + hex.EncodeToString(key)
 	}
 	if err := t.list.Load().SendToAddress(to, append(msg, tag)); err != nil {
 		return standing{}, false
@@ -53,8 +53,8 @@ func (t *Transport) ask(addr netip.AddrPort, key []byte, tag byte) (there standi
 	timeout := time.NewTimer(t.cfg.ProbeTimeout)
 	defer timeout.Stop()
 	select {
-	case there := <-q.answer:
-		return there, true
+	case other := <-q.reply:
+		return other, true
 	case <-timeout.C:
 	case <-t.ctx.Done():
 	}
@@ -63,7 +63,7 @@ func (t *Transport) ask(addr netip.AddrPort, key []byte, tag byte) (there standi
 
 // handleQuery replies to a query from another process with this node's name. It reports whether b
 // is well-formed.
-func (t *Transport) asked(b []byte, tag byte) bool {
+func (t *Transport) handleQuery(b []byte, tag byte) bool {
 	const head = nonceBytes + incarnationBytes + 1
 	if len(b) < head || len(b) < head+int(b[head-1]) {
 		return false
@@ -76,11 +76,11 @@ func (t *Transport) asked(b []byte, tag byte) bool {
 	if string(name) != t.cfg.Name || bytes.Equal(theirs, t.incarnation) {
 		return true
 	}
-	mine := t.attendance.standing(time.Now(), t.incarnation, theirs).encode()
-	if tag == questionTag {
+	mine := t.standings.standing(time.Now(), t.incarnation, theirs).encode()
+	if tag == queryTag {
 		mine = t.incarnation
 	}
-	payload := append(append(bytes.Clone(nonce), mine...), answerTag)
+	payload := append(append(bytes.Clone(nonce), mine...), replyTag)
 	select {
 	case t.replies <- reply{addr.String(), payload}:
 	default: // the sender will ask again
@@ -90,20 +90,20 @@ func (t *Transport) asked(b []byte, tag byte) bool {
 
 // handleReply accepts the reply to the pending query, and ignores late and replayed ones. It
 // reports whether b is well-formed.
-func (t *Transport) answered(b []byte) bool {
+func (t *Transport) handleReply(b []byte) bool {
 	if len(b) < nonceBytes {
 		return false
 	}
-	there, ok := decodeStanding(b[nonceBytes:])
+	other, ok := decodeStanding(b[nonceBytes:])
 	if !ok {
 		return false
 	}
-	q := t.question.Load()
+	q := t.pending.Load()
 	if q == nil || !bytes.Equal(q.nonce, b[:nonceBytes]) {
 		return true
 	}
 	select {
-	case q.answer <- there:
+	case q.reply <- other:
 	default: // a duplicate
 	}
 	return true

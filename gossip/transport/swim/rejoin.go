@@ -14,7 +14,7 @@ const (
 	redials       = 2                      // addresses per RedialInterval
 	// maxSeedResyncs is about how many of the nodes that start together contact their seed again.
 	// The seed knows them all, but has to send the whole list to each one.
-	seedAnswers = 100
+	maxSeedResyncs = 100
 )
 
 // first makes the first attempt to join. It returns when a seed has answered and either this node
@@ -30,7 +30,7 @@ func (t *Transport) firstJoin(ctx context.Context) error {
 	finished := make(chan struct{})
 	t.wg.Go(func() {
 		defer close(finished)
-		t.seek(func() {
+		t.trySeeds(func() {
 			select {
 			case answered <- struct{}{}:
 			default: // a signal is already pending
@@ -49,7 +49,7 @@ func (t *Transport) firstJoin(ctx context.Context) error {
 	}
 	select {
 	case c := <-t.claims:
-		if t.judge(c) {
+		if t.mustYield(c) {
 			return ErrNameTaken
 		}
 	default:
@@ -64,26 +64,26 @@ func (t *Transport) firstJoin(ctx context.Context) error {
 // A node that has just joined also exchanges member lists with a peer a few times, with backoff,
 // because gossip alone misses some nodes when many start at once.
 func (t *Transport) rejoin() {
-	pause, lonely := t.cfg.JoinInterval, true
+	backoff, isolated := t.cfg.JoinInterval, true
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	<-timer.C
 	for {
-		was := lonely
-		lonely = t.roster.isAlone() || t.unlisted.Load()
-		if lonely != was {
-			pause = t.cfg.JoinInterval
+		was := isolated
+		isolated = t.roster.isAlone() || t.unlisted.Load()
+		if isolated != was {
+			backoff = t.cfg.JoinInterval
 		}
-		longest := t.cfg.RedialInterval
+		maxBackoff := t.cfg.RedialInterval
 		switch {
 		case t.roster.isAlone():
-			longest = t.cfg.JoinMax
-		case lonely: // peers probe the old address, and soon declare it failed
-			longest = 2 * t.cfg.JoinInterval
+			maxBackoff = t.cfg.JoinMax
+		case isolated: // peers probe the old address, and soon declare it failed
+			maxBackoff = 2 * t.cfg.JoinInterval
 		}
-		young := !lonely && pause < longest
-		timer.Reset(jitter(min(pause, longest)))
-		pause = min(2*pause, longest)
+		recent := !isolated && backoff < maxBackoff
+		timer.Reset(jitter(min(backoff, maxBackoff)))
+		backoff = min(2*backoff, maxBackoff)
 		select {
 		case <-timer.C:
 		case <-t.alone:
@@ -91,72 +91,72 @@ func (t *Transport) rejoin() {
 		case <-t.ctx.Done():
 			return
 		}
-		t.redial(young)
+		t.redial(recent)
 	}
 }
 
 // redial makes one attempt to reach missing seeds and failed members. If this node joined recently,
 // it also contacts a live peer, which may know of more members.
-func (t *Transport) redial(young bool) {
+func (t *Transport) redial(recent bool) {
 	failed := shuffled(t.roster.failed())
-	present, _ := t.roster.counts()
-	if present == 0 {
+	live, _ := t.roster.counts()
+	if live == 0 {
 		var wg sync.WaitGroup
-		wg.Go(func() { t.dialAll(failed[:min(len(failed), redials)], nil) })
-		t.seek(nil)
+		wg.Go(func() { t.pushPullAll(failed[:min(len(failed), redials)], nil) })
+		t.trySeeds(nil)
 		wg.Wait()
 		return
 	}
-	t.noteCompany()
+	t.recordJoined()
 	if t.unlisted.Load() {
-		t.dialAll(some(t.roster.present(), redials), nil)
+		t.pushPullAll(sample(t.roster.present(), redials), nil)
 	}
 	var informed []contact
 	missing := failed
-	for _, c := range t.seedContacts() {
+	for _, c := range t.contacts() {
 		switch {
 		case !t.roster.isPresent(c.addr):
 			missing = append(missing, c)
-		case rand.IntN(present) < seedAnswers:
+		case rand.IntN(live) < maxSeedResyncs:
 			informed = []contact{c}
 		}
 	}
 	missing = slices.DeleteFunc(missing, func(c contact) bool { return t.roster.isPresent(c.addr) })
-	targets := some(missing, redials)
-	if young {
+	targets := sample(missing, redials)
+	if recent {
 		if informed == nil {
 			informed = t.roster.present()
 		}
-		targets = append(targets, some(informed, 1)...)
+		targets = append(targets, sample(informed, 1)...)
 	}
-	t.dialAll(targets, nil)
+	t.pushPullAll(targets, nil)
 }
 
 // pushPullAll exchanges member lists with all targets, and returns when all have answered or
 // failed. It calls done, if not nil, with each result. It limits concurrency, but slow dials do not
 // count toward the limit.
-func (t *Transport) dialAll(targets []contact, ended func(c contact, err error)) {
+func (t *Transport) pushPullAll(targets []contact, done func(c contact, err error)) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, parallelDials)
 	for _, c := range targets {
 		slots <- struct{}{}
-		free := sync.OnceFunc(func() { <-slots })
-		slow := time.AfterFunc(slowDial, free)
+		release := sync.OnceFunc(func() { <-slots })
+		slow := time.AfterFunc(slowDial, release)
 		wg.Go(func() {
-			defer free()
+			defer release()
 			defer slow.Stop()
 			if t.ctx.Err() != nil {
 				return
 			}
 			gone := t.listedGone.Load()
-			err := t.dial(c.String())
+			err := t.pushPull(c.String())
 			// If either side listed the other as failed or left, the first exchange provokes a
 			// refutation, and a second one delivers it.
 			if err == nil && (t.listedGone.Load() != gone || !t.roster.isPresent(c.addr)) {
-				_ = t.dial(c.String())
+				_ = t.pushPull(c.String())
 			}
-			if ended != nil {
-				ended(c, err)
+			if done != nil {
+				done(c, err)
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func (t *Transport) dialAll(targets []contact, ended func(c contact, err error))
 }
 
 // pushPull exchanges member lists with the node at addr.
-func (t *Transport) dial(addr string) error {
+func (t *Transport) pushPull(addr string) error {
 	_, err := t.list.Load().Join([]string{addr})
 	if err != nil {
 		t.count.inc(joinsFailed)
@@ -180,7 +180,7 @@ func jitter(d time.Duration) time.Duration {
 }
 
 // sample returns up to n random contacts. It reorders a.
-func some(a []contact, n int) []contact { return shuffled(a)[:min(len(a), n)] }
+func sample(a []contact, n int) []contact { return shuffled(a)[:min(len(a), n)] }
 
 func shuffled(a []contact) []contact {
 	rand.Shuffle(len(a), func(i, j int) { a[i], a[j] = a[j], a[i] })

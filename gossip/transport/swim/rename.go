@@ -29,7 +29,7 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 	}
 	cfg := t.cfg                                                  // no longer modified
 	cfg.Name, cfg.Key, cfg.Join, cfg.Logger = name, nil, nil, nil // Keys includes Key, and the log queue is closed
-	again, err := Start(ctx, cfg)
+	renamed, err := Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -41,20 +41,20 @@ func (t *Transport) Rename(ctx context.Context, name string) (transport.Transpor
 	}
 	known = append(known[:min(len(known), renameContacts)], *replacement) // it may be the only node
 	found := make(chan struct{})
-	over := sync.OnceFunc(func() { close(found) })
-	again.wg.Go(func() {
-		defer over()
-		again.dialAll(known, func(_ contact, err error) {
+	finish := sync.OnceFunc(func() { close(found) })
+	renamed.wg.Go(func() {
+		defer finish()
+		renamed.pushPullAll(known, func(_ contact, err error) {
 			if err == nil {
-				over()
+				finish()
 			}
 		})
 	})
 	select {
 	case <-found:
-		return again, nil
+		return renamed, nil
 	case <-ctx.Done():
-		_ = again.Close(ctx)
+		_ = renamed.Close(ctx)
 		return nil, ctx.Err()
 	}
 }

@@ -11,10 +11,10 @@ import (
 const (
 	// dedupWindow is how long duplicates are dropped. After that, memberlist may have discarded the
 	// message or forgotten the node.
-	repeatedFor = 5 * time.Second
+	dedupWindow = 5 * time.Second
 	// dedupSlots is the number of messages that are remembered. A message replaces any other one in
 	// its slot.
-	repeatedSlots = 2048
+	dedupSlots = 2048
 )
 
 // A Dedup drops repeated announcements of membership changes. Every node that hears of a change
@@ -25,7 +25,7 @@ const (
 type repeated struct {
 	seed  maphash.Seed
 	since time.Time // when seen was last cleared
-	heard [repeatedSlots]uint64
+	seen  [dedupSlots]uint64
 	stale atomic.Bool // set by Invalidate
 }
 
@@ -34,10 +34,10 @@ func newRepeated() *repeated { return &repeated{seed: maphash.MakeSeed()} }
 // Strip returns a packet's message without the parts that were seen recently, or nil if nothing is
 // left.
 func (r *repeated) strip(now time.Time, msg []byte) []byte {
-	if r.stale.Swap(false) || now.Sub(r.since) >= repeatedFor {
-		r.heard, r.since = [repeatedSlots]uint64{}, now
+	if r.stale.Swap(false) || now.Sub(r.since) >= dedupWindow {
+		r.seen, r.since = [dedupSlots]uint64{}, now
 	}
-	parts, ok := partsOf(msg)
+	parts, ok := splitCompound(msg)
 	if !ok {
 		return msg // CheckPacket rejects it
 	}
@@ -55,9 +55,9 @@ func (r *repeated) strip(now time.Time, msg []byte) []byte {
 
 // Add remembers the parts of a message that has passed CheckPacket.
 func (r *repeated) note(msg []byte) {
-	parts, _ := partsOf(msg)
+	parts, _ := splitCompound(msg)
 	for _, part := range parts {
-		if tellsChange(part) {
+		if isChange(part) {
 			slot, hash := r.slot(part)
 			*slot = hash
 		}
@@ -65,7 +65,7 @@ func (r *repeated) note(msg []byte) {
 }
 
 func (r *repeated) has(part []byte) bool {
-	if !tellsChange(part) {
+	if !isChange(part) {
 		return false
 	}
 	slot, hash := r.slot(part)
@@ -74,18 +74,18 @@ func (r *repeated) has(part []byte) bool {
 
 func (r *repeated) slot(part []byte) (*uint64, uint64) {
 	hash := maphash.Bytes(r.seed, part)
-	return &r.heard[hash%repeatedSlots], hash
+	return &r.seen[hash%dedupSlots], hash
 }
 
 // isChange reports whether a message announces a membership change.
-func tellsChange(part []byte) bool {
-	return len(part) > 0 && (part[0] == kindAlive || part[0] == kindSuspect || part[0] == kindDead)
+func isChange(part []byte) bool {
+	return len(part) > 0 && (part[0] == typeAlive || part[0] == typeSuspect || part[0] == typeDead)
 }
 
 // splitCompound returns the parts of a compound message, or else the message itself. The parts
 // share its memory. It returns false if the message is truncated.
-func partsOf(msg []byte) (parts [][]byte, ok bool) {
-	if len(msg) == 0 || msg[0] != kindCompound {
+func splitCompound(msg []byte) (parts [][]byte, ok bool) {
+	if len(msg) == 0 || msg[0] != typeCompound {
 		return [][]byte{msg}, true
 	}
 	if len(msg) < 2 || len(msg) < 2+2*int(msg[1]) {
@@ -104,7 +104,7 @@ func partsOf(msg []byte) (parts [][]byte, ok bool) {
 
 // compound combines up to 255 messages into one.
 func compound(parts [][]byte) []byte {
-	msg := []byte{kindCompound, byte(len(parts))}
+	msg := []byte{typeCompound, byte(len(parts))}
 	for _, part := range parts {
 		msg = binary.BigEndian.AppendUint16(msg, uint16(len(part)))
 	}

@@ -10,8 +10,8 @@ import (
 // something new. All else is let in always.
 func TestRepeated(t *testing.T) {
 	t.Parallel()
-	alive, dead := []byte{kindAlive, 1}, []byte{kindDead, 1}
-	user, ping := []byte{kindUser, 1}, []byte{kindPing, 1}
+	alive, dead := []byte{typeAlive, 1}, []byte{typeDead, 1}
+	user, ping := []byte{typeUser, 1}, []byte{typePing, 1}
 	now := time.Unix(1000, 0)
 	r := newRepeated()
 	for i, tt := range []struct {
@@ -28,7 +28,7 @@ func TestRepeated(t *testing.T) {
 		{says: [][]byte{alive}},
 		{says: [][]byte{alive}, stale: true, want: alive},
 		{says: [][]byte{alive}},
-		{says: [][]byte{alive}, after: repeatedFor, want: alive},
+		{says: [][]byte{alive}, after: dedupWindow, want: alive},
 	} {
 		now = now.Add(tt.after)
 		if tt.stale {
@@ -49,7 +49,7 @@ func TestRepeated(t *testing.T) {
 // What is cut off is left to whoever refuses it.
 func TestRepeatedIsCutOff(t *testing.T) {
 	t.Parallel()
-	r, whole := newRepeated(), compound([][]byte{{kindAlive, 1}, {kindDead, 2}})
+	r, whole := newRepeated(), compound([][]byte{{typeAlive, 1}, {typeDead, 2}})
 	r.note(whole)
 	for n := 1; n < len(whole); n++ {
 		if got := r.strip(time.Time{}, whole[:n]); !bytes.Equal(got, whole[:n]) {

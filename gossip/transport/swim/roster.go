@@ -25,9 +25,9 @@ var (
 // A Roster is a node's member list. It is safe for concurrent use. memberlist's events update it
 // while memberlist holds its lock, so it must never call memberlist.
 type roster struct {
-	max         int
-	removeAfter time.Duration
-	suspectFor  func(nodes int) time.Duration // how long memberlist suspects a node at most
+	max          int
+	removeAfter  time.Duration
+	maxSuspicion func(nodes int) time.Duration // how long memberlist suspects a node at most
 
 	mu       sync.Mutex
 	self     transport.Member
@@ -35,7 +35,7 @@ type roster struct {
 	count    [transport.Left + 1]int  // peers by state
 	gone     list.List                // of *Peer: failed or left, oldest first
 	suspects list.List                // of *Peer: suspect, oldest first
-	at       map[netip.AddrPort]int32 // number of alive or suspect peers at each address
+	liveAt   map[netip.AddrPort]int32 // number of alive or suspect peers at each address
 	trackers []*tracker               // those that have been read and not stopped
 	shared   tracker                  // used by Changes
 	list     []transport.Member       // sorted cache; nil after a change
@@ -45,19 +45,19 @@ type roster struct {
 
 // A Peer is another node.
 type peer struct {
-	node  memberlist.Node // a copy, because memberlist modifies its own
-	addr  netip.AddrPort
-	text  string // Addr as a string
-	state transport.State
-	since time.Time     // when State last changed
-	place *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
+	node     memberlist.Node // a copy, because memberlist modifies its own
+	addr     netip.AddrPort
+	addrText string // Addr as a string
+	state    transport.State
+	since    time.Time     // when State last changed
+	elem     *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
 }
 
 func newRoster(cfg Config, self transport.Member) *roster {
 	r := &roster{
 		max:         cfg.MaxMembers,
 		removeAfter: cfg.RemoveAfter,
-		suspectFor: func(nodes int) time.Duration {
+		maxSuspicion: func(nodes int) time.Duration {
 			lan := memberlist.DefaultLANConfig()
 			scale := math.Max(1, math.Log10(math.Max(1, float64(nodes))))
 			longest := scale * float64(cfg.SuspicionMult*lan.SuspicionMaxTimeoutMult)
@@ -65,7 +65,7 @@ func newRoster(cfg Config, self transport.Member) *roster {
 		},
 		self:    self,
 		peers:   map[string]*peer{},
-		at:      map[netip.AddrPort]int32{},
+		liveAt:  map[netip.AddrPort]int32{},
 		changed: make(chan struct{}),
 	}
 	r.shared.roster = r
@@ -92,7 +92,7 @@ func (r *roster) join(n *memberlist.Node) {
 	if n.Name == r.self.Name {
 		return
 	}
-	r.note(n.Name)
+	r.markChanged(n.Name)
 	p := r.peers[n.Name]
 	if p == nil {
 		if oldest := r.gone.Front(); len(r.peers) >= r.max && oldest != nil {
@@ -101,42 +101,42 @@ func (r *roster) join(n *memberlist.Node) {
 		p = &peer{}
 		r.peers[n.Name] = p
 	} else {
-		r.leave(p)
+		r.unindex(p)
 	}
 	ip, _ := netip.AddrFromSlice(n.Addr)
 	if addr := netip.AddrPortFrom(ip.Unmap(), n.Port); addr != p.addr {
-		p.addr, p.text = addr, addr.String()
+		p.addr, p.addrText = addr, addr.String()
 	}
 	p.node = *n
-	r.enter(p, transport.Alive)
+	r.index(p, transport.Alive)
 }
 
 // forget removes a peer that has failed or left.
 func (r *roster) forget(p *peer) {
-	r.leave(p)
-	r.noteForgotten(p.node.Name)
+	r.unindex(p)
+	r.markForgotten(p.node.Name)
 	delete(r.peers, p.node.Name)
-	r.touch()
+	r.notify()
 }
 
 // move changes the state of a peer.
 func (r *roster) move(p *peer, s transport.State) {
-	r.note(p.node.Name)
-	r.leave(p)
-	r.enter(p, s)
+	r.markChanged(p.node.Name)
+	r.unindex(p)
+	r.index(p, s)
 }
 
 // index gives p a state, and adds it to the counts and lists of that state.
-func (r *roster) enter(p *peer, s transport.State) {
+func (r *roster) index(p *peer, s transport.State) {
 	p.state, p.since = s, time.Now()
 	r.count[s]++
 	if s <= transport.Suspect {
-		r.at[p.addr]++
+		r.liveAt[p.addr]++
 	}
 	if s != transport.Alive {
-		p.place = r.queue(s).PushBack(p)
+		p.elem = r.queue(s).PushBack(p)
 	}
-	r.touch()
+	r.notify()
 }
 
 // queue returns the list of the peers in a state other than Alive.
@@ -148,16 +148,16 @@ func (r *roster) queue(s transport.State) *list.List {
 }
 
 // unindex removes p from the counts and lists of its state.
-func (r *roster) leave(p *peer) {
+func (r *roster) unindex(p *peer) {
 	r.count[p.state]--
 	if p.state <= transport.Suspect {
-		if r.at[p.addr]--; r.at[p.addr] == 0 {
-			delete(r.at, p.addr)
+		if r.liveAt[p.addr]--; r.liveAt[p.addr] == 0 {
+			delete(r.liveAt, p.addr)
 		}
 	}
-	if p.place != nil {
-		r.queue(p.state).Remove(p.place)
-		p.place = nil
+	if p.elem != nil {
+		r.queue(p.state).Remove(p.elem)
+		p.elem = nil
 	}
 }
 
@@ -190,7 +190,7 @@ func (r *roster) sweep(now time.Time) {
 	for e := r.gone.Front(); e != nil && now.Sub(e.Value.(*peer).since) >= r.removeAfter; e = r.gone.Front() {
 		r.forget(e.Value.(*peer))
 	}
-	longest := r.suspectFor(len(r.peers) + 1)
+	longest := r.maxSuspicion(len(r.peers) + 1)
 	for e := r.suspects.Front(); e != nil && now.Sub(e.Value.(*peer).since) > longest; e = r.suspects.Front() {
 		r.move(e.Value.(*peer), transport.Alive)
 	}
@@ -220,7 +220,7 @@ func (r *roster) all() []transport.Member {
 }
 
 func (p *peer) member() transport.Member {
-	return transport.Member{Name: p.node.Name, Addr: p.text, State: p.state, Format: formatOf(p.node.Meta)}
+	return transport.Member{Name: p.node.Name, Addr: p.addrText, State: p.state, Format: formatOf(p.node.Meta)}
 }
 
 // Find returns a copy of the named peer, unless it is unknown or has left.
@@ -258,11 +258,11 @@ func (r *roster) packetKey(name string) []byte {
 func (r *roster) isPresent(a netip.AddrPort) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.at[a] > 0
+	return r.liveAt[a] > 0
 }
 
 // Counts returns the number of peers that are alive or suspect, and the number that have failed.
-func (r *roster) counts() (present, failed int) {
+func (r *roster) counts() (live, failed int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.count[transport.Alive] + r.count[transport.Suspect], r.count[transport.Failed]
@@ -270,8 +270,8 @@ func (r *roster) counts() (present, failed int) {
 
 // IsAlone reports whether no peer is alive or suspect.
 func (r *roster) isAlone() bool {
-	present, _ := r.counts()
-	return present == 0
+	live, _ := r.counts()
+	return live == 0
 }
 
 // Live returns the peers that are alive or suspect.
@@ -303,16 +303,16 @@ func (r *roster) failed() (all []contact) {
 func (r *roster) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.noteForgotten(r.self.Name)
+	r.markForgotten(r.self.Name)
 	for name := range r.peers {
-		r.noteForgotten(name)
+		r.markForgotten(name)
 	}
 	r.closed = true
-	r.touch()
+	r.notify()
 }
 
 // notify announces a change. The caller holds r.mu.
-func (r *roster) touch() {
+func (r *roster) notify() {
 	r.list = nil
 	close(r.changed)
 	r.changed = make(chan struct{})

@@ -46,16 +46,16 @@ func TestChangesAddUp(t *testing.T) {
 			}
 		}
 		all, _ := r.members()
-		want, present := map[string]transport.Member{}, map[string]bool{}
+		want, live := map[string]transport.Member{}, map[string]bool{}
 		for _, m := range slices.DeleteFunc(all, func(m transport.Member) bool { return m.Self }) {
-			want[m.Name], present[m.Addr] = m, present[m.Addr] || m.State <= transport.Suspect
+			want[m.Name], live[m.Addr] = m, live[m.Addr] || m.State <= transport.Suspect
 		}
 		if again, _ := (&Transport{roster: r}).Changes(); !maps.Equal(seen, want) || len(again) > 0 {
 			t.Fatalf("step %d: the changes come to %v, want %v; then there are %v", step, seen, want, again)
 		}
 		for port := range ports {
-			if a := fmt.Sprint("127.0.0.1:", port); !r.closed && r.isPresent(netip.MustParseAddrPort(a)) != present[a] {
-				t.Fatalf("step %d: somebody is present at %s: want %t of %v", step, a, present[a], want)
+			if a := fmt.Sprint("127.0.0.1:", port); !r.closed && r.isPresent(netip.MustParseAddrPort(a)) != live[a] {
+				t.Fatalf("step %d: somebody is present at %s: want %t of %v", step, a, live[a], want)
 			}
 		}
 	}
@@ -88,8 +88,8 @@ func TestTrackers(t *testing.T) {
 		join(fmt.Sprint(i + 1))
 		expect(fast, fmt.Sprintf("[%d] [%d]", i+1, i))
 	}
-	if fast.Stop(); len(slow.moved) != 2 || len(r.trackers) != 1 {
-		t.Errorf("%d names and %d trackers are kept, want 2 and 1", len(slow.moved), len(r.trackers))
+	if fast.Stop(); len(slow.changed) != 2 || len(r.trackers) != 1 {
+		t.Errorf("%d names and %d trackers are kept, want 2 and 1", len(slow.changed), len(r.trackers))
 	}
 	expect(slow, "[100] [0]")
 	r.close()

@@ -20,24 +20,24 @@ import (
 const tlsFirst = 22
 
 // handshake runs TLS on the connection, within its deadline, and begins a session.
-func (x *exchange) secure(given *tls.Config) error {
+func (x *exchange) handshake(given *tls.Config) error {
 	role := secure.Acceptor
-	if x.dialled {
+	if x.dialed {
 		role = secure.Dialer
 	}
-	ctx, cancel := context.WithTimeout(x.s.ctx, x.s.patience)
+	ctx, cancel := context.WithTimeout(x.s.ctx, x.s.timeout)
 	defer cancel()
 	cfg, err := secure.Config(ctx, given, role, x.conn)
 	if err != nil {
 		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", errCertificate, err)
 	}
-	x.s.own.look(cfg)
+	x.s.monitor.look(cfg)
 	if !x.s.legacy {
 		cfg.NextProtos = []string{sessionProtocol}
 	}
 	c, err := secure.Handshake(x.conn, cfg, role)
 	if err != nil {
-		if isCutOff(err) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
+		if isHangup(err) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
 			return err
 		}
 		return fmt.Errorf("%w: %w", errCertificate, err)
@@ -47,7 +47,7 @@ func (x *exchange) secure(given *tls.Config) error {
 }
 
 // isHangup reports whether err means that the peer closed the connection.
-func isCutOff(err error) bool {
+func isHangup(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
@@ -58,16 +58,16 @@ func (s *sockets) dialSecure(connect func() (*exchange, error)) (*exchange, erro
 	if err != nil || s.tls == nil {
 		return x, err
 	}
-	err = x.secure(s.tls)
+	err = x.handshake(s.tls)
 	if err == nil {
 		return x, nil
 	}
 	_ = x.Close()
-	if isCutOff(err) && s.envelope.hasKeys() {
+	if isHangup(err) && s.envelope.hasKeys() {
 		return connect()
 	}
 	if errors.Is(err, errCertificate) { // otherwise the peer did not answer in time
-		s.refuse(x.RemoteAddr(), err)
+		s.reject(x.RemoteAddr(), err)
 	}
 	return nil, fmt.Errorf("swim: %w", err)
 }
@@ -75,32 +75,32 @@ func (s *sockets) dialSecure(connect func() (*exchange, error)) (*exchange, erro
 // sendPacket encrypts a memberlist message and sends it. If the receiver has a certificate, the
 // message waits for a session, and is lost if none can be established.
 func (s *sockets) sendPacket(msg []byte, to memberlist.Address) error {
-	var process []byte // nil means any process at the address
-	answer := to.Name == "" || isAnswer(msg)
-	if !answer {
-		process = s.processNamed(to.Name)
+	var incarnation []byte // nil means any process at the address
+	isReply := to.Name == "" || isAnswer(msg)
+	if !isReply {
+		incarnation = s.processNamed(to.Name)
 	}
 	if s.sessions == nil {
-		return s.write(s.envelope.packet(markPacket(msg, process)), to.Addr)
+		return s.write(s.envelope.packet(markPacket(msg, incarnation)), to.Addr)
 	}
 	theirs := s.packetKeyNamed(to.Name)
 	if theirs == nil && s.envelope.hasKeys() {
-		return s.write(s.envelope.packet(markPacket(msg, process)), to.Addr)
+		return s.write(s.envelope.packet(markPacket(msg, incarnation)), to.Addr)
 	}
 	addr, err := netip.ParseAddrPort(to.Addr)
 	if err != nil {
 		return err
 	}
-	return s.sessions.with(contact{addr, process}, func(via *session) error {
+	return s.sessions.with(contact{addr, incarnation}, func(via *session) error {
 		switch {
 		case !via.isLegacy():
 			return s.write(via.seal(s.envelope, msg), to.Addr)
-		case answer:
+		case isReply:
 			return s.write(s.envelope.seal(msg, s.packetKeys.forAnswer(addr)), to.Addr)
 		case theirs == nil:
 			return nil // lost; memberlist would not suspect the peer after an error
 		}
-		return s.write(s.envelope.seal(markPacket(msg, process), s.packetKeys.forMessage(theirs, isQuestion(msg))), to.Addr)
+		return s.write(s.envelope.seal(markPacket(msg, incarnation), s.packetKeys.forMessage(theirs, expectsReply(msg))), to.Addr)
 	})
 }
 
@@ -121,7 +121,7 @@ func (s *sockets) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
 		}
 		s.packetKeys.heard(from, key)
 	}
-	return unmarkPacket(msg, s.process)
+	return unmarkPacket(msg, s.incarnation)
 }
 
 var _ net.Conn = (*exchange)(nil)

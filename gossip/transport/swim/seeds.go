@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	lookupTimeout = time.Minute // resolvers have shorter timeouts of their own
-	firstReminder = 10 * time.Second
-	lastReminder  = 10 * time.Minute
+	lookupTimeout      = time.Minute // resolvers have shorter timeouts of their own
+	minBackoff         = 10 * time.Second
+	maxReminderBackoff = 10 * time.Minute
 )
 
 // seeds is what is known of Config.Join.
 type seeds struct {
 	mu       sync.Mutex
-	searches map[string]*search      // by seed: under way, or not used yet
+	lookups  map[string]*lookup      // by seed: under way, or not used yet
 	failures []transport.SeedFailure // of the last attempt
 	reminder reminder
 	tried    bool                    // an attempt has ended
@@ -31,7 +31,7 @@ type seeds struct {
 }
 
 // A lookup is the DNS resolution of one seed.
-type search struct {
+type lookup struct {
 	done  chan struct{} // closed when addrs and err are set
 	addrs []netip.AddrPort
 	err   error
@@ -65,28 +65,28 @@ func (t *Transport) MissesSeeds() bool {
 // lookup.
 func (t *Transport) resolve(ctx context.Context, seed string) ([]netip.AddrPort, error) {
 	t.seeds.mu.Lock()
-	found := t.seeds.searches[seed]
-	if found == nil {
-		found = &search{done: make(chan struct{})}
-		t.seeds.searches[seed] = found
-		t.wg.Go(func() { t.lookUp(found, seed) })
+	l := t.seeds.lookups[seed]
+	if l == nil {
+		l = &lookup{done: make(chan struct{})}
+		t.seeds.lookups[seed] = l
+		t.wg.Go(func() { t.runLookup(l, seed) })
 	}
 	t.seeds.mu.Unlock()
 	select {
-	case <-found.done:
+	case <-l.done:
 	case <-ctx.Done():
 		return nil, errUnresolved
 	}
 	t.seeds.mu.Lock()
 	defer t.seeds.mu.Unlock()
-	if t.seeds.searches[seed] == found {
-		delete(t.seeds.searches, seed)
+	if t.seeds.lookups[seed] == l {
+		delete(t.seeds.lookups, seed)
 	}
-	return slices.Clone(found.addrs), found.err
+	return slices.Clone(l.addrs), l.err
 }
 
 // contacts returns the addresses of all seeds that resolve in time.
-func (t *Transport) seedContacts() []contact {
+func (t *Transport) contacts() []contact {
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.JoinTimeout)
 	defer cancel()
 	found := make([][]netip.AddrPort, len(t.cfg.Join))
@@ -97,10 +97,10 @@ func (t *Transport) seedContacts() []contact {
 	wg.Wait()
 	list := slices.Concat(found...)
 	slices.SortFunc(list, netip.AddrPort.Compare)
-	return anybodyAt(slices.Compact(list))
+	return contactsAt(slices.Compact(list))
 }
 
-func anybodyAt(addrs []netip.AddrPort) []contact {
+func contactsAt(addrs []netip.AddrPort) []contact {
 	list := make([]contact, len(addrs))
 	for i, a := range addrs {
 		list[i].addr = a
@@ -110,22 +110,22 @@ func anybodyAt(addrs []netip.AddrPort) []contact {
 
 var errUnresolved = errors.New("the name is still being resolved")
 
-func (t *Transport) lookUp(found *search, seed string) {
+func (t *Transport) runLookup(l *lookup, seed string) {
 	ctx, cancel := context.WithTimeout(t.ctx, lookupTimeout)
 	defer cancel()
 	port := t.socks.tcp.Addr().(*net.TCPAddr).AddrPort().Port()
-	found.addrs, found.err = resolveSeed(ctx, seed, port)
-	found.addrs = slices.DeleteFunc(found.addrs, t.socks.isOwn)
-	if found.err != nil {
+	l.addrs, l.err = resolveSeed(ctx, seed, port)
+	l.addrs = slices.DeleteFunc(l.addrs, t.socks.isOwn)
+	if l.err != nil {
 		t.count.inc(joinsFailed)
-		t.log.Debug("swim: cannot resolve seed", "seed", seed, "err", found.err)
+		t.log.Debug("swim: cannot resolve seed", "seed", seed, "err", l.err)
 	}
-	close(found.done)
+	close(l.done)
 }
 
 // trySeeds contacts all seeds concurrently, and returns when all have answered or failed. It calls
 // answered, if not nil, for each node that answers.
-func (t *Transport) seek(answered func()) {
+func (t *Transport) trySeeds(answered func()) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.JoinTimeout)
 	defer cancel()
 	var (
@@ -143,7 +143,7 @@ func (t *Transport) seek(answered func()) {
 		wg.Go(func() {
 			addrs, err := t.resolve(ctx, seed)
 			if err != nil {
-				fail(transport.SeedFailure{Seed: seed, Cause: whyUnresolved(err)})
+				fail(transport.SeedFailure{Seed: seed, Cause: explainLookup(err)})
 				return
 			}
 			mu.Lock()
@@ -153,9 +153,9 @@ func (t *Transport) seek(answered func()) {
 				return again
 			})
 			mu.Unlock()
-			t.dialAll(shuffled(anybodyAt(addrs)), func(c contact, err error) {
+			t.pushPullAll(shuffled(contactsAt(addrs)), func(c contact, err error) {
 				if err != nil {
-					cause, foreign := t.whyNotJoined(ctx, c.addr, err)
+					cause, foreign := t.explainFailure(ctx, c.addr, err)
 					fail(transport.SeedFailure{Seed: seed, Addr: c.addr.String(), Cause: cause, Foreign: foreign})
 				} else if answered != nil {
 					answered()
@@ -165,13 +165,13 @@ func (t *Transport) seek(answered func()) {
 	}
 	wg.Wait()
 	if t.ctx.Err() == nil {
-		t.noteFailures(failures, len(tried) > 0)
+		t.recordAttempt(failures, len(tried) > 0)
 	}
 }
 
 // recordAttempt records the outcome of an attempt to join. If this node is still alone, it logs
 // why, with backoff. The tried argument reports whether there was any address to try.
-func (t *Transport) noteFailures(failures []transport.SeedFailure, tried bool) {
+func (t *Transport) recordAttempt(failures []transport.SeedFailure, tried bool) {
 	slices.SortFunc(failures, func(a, b transport.SeedFailure) int { return strings.Compare(a.String(), b.String()) })
 	alone := t.roster.isAlone()
 	t.seeds.mu.Lock()
@@ -193,7 +193,7 @@ func (t *Transport) noteFailures(failures []transport.SeedFailure, tried bool) {
 }
 
 // recordJoined records that this node has live peers.
-func (t *Transport) noteCompany() {
+func (t *Transport) recordJoined() {
 	t.seeds.mu.Lock()
 	defer t.seeds.mu.Unlock()
 	t.seeds.failures = nil
@@ -203,8 +203,8 @@ func (t *Transport) noteCompany() {
 // A Reminder decides when to log a persistent condition: immediately, and then with exponential
 // backoff. The zero value is ready to use.
 type reminder struct {
-	next  time.Time
-	pause time.Duration
+	next    time.Time
+	backoff time.Duration
 }
 
 // IsDue reports whether to log now.
@@ -212,16 +212,16 @@ func (r *reminder) isDue(now time.Time) bool {
 	if now.Before(r.next) {
 		return false
 	}
-	r.pause = min(max(2*r.pause, firstReminder), lastReminder)
-	r.next = now.Add(r.pause)
+	r.backoff = min(max(2*r.backoff, minBackoff), maxReminderBackoff)
+	r.next = now.Add(r.backoff)
 	return true
 }
 
 // Reset restarts the backoff. The next message is not due immediately, because the condition may be
 // brief, as when peers restart.
-func (r *reminder) restart(now time.Time) { *r = reminder{next: now.Add(firstReminder)} }
+func (r *reminder) restart(now time.Time) { *r = reminder{next: now.Add(minBackoff)} }
 
-func whyUnresolved(err error) string {
+func explainLookup(err error) string {
 	var dns *net.DNSError
 	if errors.As(err, &dns) {
 		return "the name does not resolve: " + dns.Err
@@ -232,7 +232,7 @@ func whyUnresolved(err error) string {
 // explainFailure returns a short reason why a push/pull with a seed failed. A node that rejects it
 // just closes the connection, so a link handshake then finds out whether the keys and cluster names
 // match. The foreign result reports that a node answered, but that they do not.
-func (t *Transport) whyNotJoined(ctx context.Context, a netip.AddrPort, err error) (cause string, foreign bool) {
+func (t *Transport) explainFailure(ctx context.Context, a netip.AddrPort, err error) (cause string, foreign bool) {
 	text := strings.TrimSpace(err.Error())
 	_, dial, isDial := strings.Cut(text, "dial tcp")
 	_, remote, isRemote := strings.Cut(text, "remote error: ")

@@ -59,7 +59,7 @@ func (s *session) isLegacy() bool { return s.in == nil }
 
 // seal returns the packet for a message. It omits memberlist's checksum to make room for the ID.
 func (s *session) seal(e *envelope, msg []byte) []byte {
-	if len(msg) > markBytes && msg[0] == kindChecksum {
+	if len(msg) > markBytes && msg[0] == typeChecksum {
 		msg = msg[markBytes:]
 	}
 	b := make([]byte, 0, e.overhead()+sessionIDBytes+len(msg))
@@ -70,7 +70,7 @@ func (s *session) seal(e *envelope, msg []byte) []byte {
 // open returns the message in a packet, and reports whether the packet belongs to a current session.
 func (t *sessions) open(e *envelope, packet []byte) ([]byte, bool) {
 	b, ok := bytes.CutPrefix(packet, e.label)
-	if !ok || len(b) <= sealBytes+sessionIDBytes || b[0] != sessionFormat {
+	if !ok || len(b) <= encryptionBytes+sessionIDBytes || b[0] != sessionFormat {
 		return nil, false
 	}
 	s := t.find(binary.BigEndian.Uint32(b[1:]))
@@ -88,7 +88,7 @@ func (x *exchange) beginSession(peer *secure.Peer) error {
 	s := &session{peer: peer, started: time.Now(), contact: x.target}
 	state := x.tls.ConnectionState()
 	if state.NegotiatedProtocol != sessionProtocol {
-		if x.dialled { // an incoming connection does not reveal the peer's address
+		if x.dialed { // an incoming connection does not reveal the peer's address
 			x.s.sessions.establish(s)
 		}
 		return nil
@@ -99,7 +99,7 @@ func (x *exchange) beginSession(peer *secure.Peer) error {
 	}
 	s.in, s.out = newPacketKey(keys[:packetKeyBytes]).seal, newPacketKey(keys[packetKeyBytes:]).seal
 	x.session = s
-	if !x.dialled {
+	if !x.dialed {
 		return nil
 	}
 	s.in, s.out = s.out, s.in
@@ -127,7 +127,7 @@ func (x *exchange) finishSession() error {
 	s.remoteID, b = binary.BigEndian.Uint32(b), b[sessionIDBytes:]
 	s.contact.process, b = b[:incarnationBytes], b[incarnationBytes:]
 	s.contact.addr = netip.AddrPortFrom(netip.AddrFrom16([16]byte(b)).Unmap(), binary.BigEndian.Uint16(b[16:]))
-	if x.dialled {
+	if x.dialed {
 		x.s.sessions.establish(s)
 		return nil
 	}
@@ -138,7 +138,7 @@ func (x *exchange) finishSession() error {
 
 func (x *exchange) introduce(s *session) error {
 	ip := x.s.addr.Addr().As16()
-	b := slices.Concat(clusterHash(x.s.envelope), binary.BigEndian.AppendUint32(nil, s.id), x.s.process, ip[:])
+	b := slices.Concat(clusterHash(x.s.envelope), binary.BigEndian.AppendUint32(nil, s.id), x.s.incarnation, ip[:])
 	_, err := x.tls.Write(binary.BigEndian.AppendUint16(b, x.s.addr.Port()))
 	return err
 }
@@ -150,20 +150,20 @@ func clusterHash(e *envelope) []byte {
 
 // dialSession opens a membership connection only to establish a session.
 func (s *sockets) dialSession(ctx context.Context, to contact) error {
-	deadline := time.Now().Add(s.patience)
+	deadline := time.Now().Add(s.timeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	c, err := s.dial(ctx, to.addr.String())
 	if err != nil {
 		return err
 	}
-	x := &exchange{conn: c, dialled: true, target: to}
+	x := &exchange{conn: c, dialed: true, target: to}
 	defer func() { _ = x.Close() }() // nothing remains to be read
-	if err = cmp.Or(c.SetDeadline(deadline), x.secure(s.tls)); err == nil {
+	if err = cmp.Or(c.SetDeadline(deadline), x.handshake(s.tls)); err == nil {
 		err = x.finishSession()
 	}
 	if errors.Is(err, errCertificate) || secure.IsAlert(err, secure.RemoteAlert) {
-		s.refuse(c.RemoteAddr(), err)
+		s.reject(c.RemoteAddr(), err)
 	}
 	if err != nil {
 		return fmt.Errorf("swim: session with %s: %w", to.addr, err)

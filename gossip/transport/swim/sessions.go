@@ -259,7 +259,7 @@ func (t *sessions) run() {
 		case <-ticker.C:
 			for _, s := range t.sweep() {
 				if t.ctx.Err() == nil {
-					t.settle(s, s.peer.Verify(t.ctx))
+					t.applyResult(s, s.peer.Verify(t.ctx))
 				}
 			}
 		case <-t.ctx.Done():
@@ -291,7 +291,7 @@ func (t *sessions) sweep() (list []*session) {
 
 // applyResult extends or ends a session after a verification. The peer may have renewed its
 // certificate and does not know that the session has ended, so a handshake follows.
-func (t *sessions) settle(s *session, err error) {
+func (t *sessions) applyResult(s *session, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil {

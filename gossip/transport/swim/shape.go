@@ -12,27 +12,27 @@ import (
 // memberlist's message types, which are the first byte of a message. Types that nodes never send,
 // such as compressed messages, are omitted here and rejected.
 const (
-	kindPing         = 0
-	kindIndirectPing = 1
-	kindAck          = 2
-	kindSuspect      = 3
-	kindAlive        = 4
-	kindDead         = 5
-	kindList         = 6 // a member list, over TCP
-	kindCompound     = 7 // several other messages
-	kindUser         = 8 // datagrams, queries, and their replies
-	kindNack         = 11
-	kindChecksum     = 12 // a CRC-32, followed by another message
-	kindError        = 13 // a reply over TCP
+	typePing         = 0
+	typeIndirectPing = 1
+	typeAck          = 2
+	typeSuspect      = 3
+	typeAlive        = 4
+	typeDead         = 5
+	typePushPull     = 6 // a member list, over TCP
+	typeCompound     = 7 // several other messages
+	typeUser         = 8 // datagrams, queries, and their replies
+	typeNack         = 11
+	typeChecksum     = 12 // a CRC-32, followed by another message
+	typeError        = 13 // a reply over TCP
 )
 
 const (
-	maxFields     = 16        // per message
-	maxFieldName  = 32        // bytes
-	maxFieldBytes = 1024      // a name, an address, metadata, or an error text
-	maxList       = 20 << 20  // memberlist's own limit for a member list
-	listedNodes   = 4         // nodes in a list for each of Config.MaxMembers
-	leastListed   = 4 * 10000 // nodes in a list that every node accepts
+	maxFields          = 16        // per message
+	maxFieldName       = 32        // bytes
+	maxFieldBytes      = 1024      // a name, an address, metadata, or an error text
+	maxList            = 20 << 20  // memberlist's own limit for a member list
+	listNodesPerMember = 4         // nodes in a list for each of Config.MaxMembers
+	minListNodes       = 4 * 10000 // nodes in a list that every node accepts
 )
 
 type byteReader interface {
@@ -42,33 +42,33 @@ type byteReader interface {
 
 // CheckPacket validates the message in a packet. User messages may hold datagrams of up to
 // maxDatagram bytes.
-func checkPacket(b []byte, datagram int) error {
-	if len(b) > 5 && b[0] == kindChecksum {
+func checkPacket(b []byte, maxDatagram int) error {
+	if len(b) > 5 && b[0] == typeChecksum {
 		b = b[5:] // memberlist verifies it
 	}
-	parts, ok := partsOf(b)
+	parts, ok := splitCompound(b)
 	if !ok {
 		return fmt.Errorf("%w: truncated compound message", errMalformed)
 	}
 	for _, part := range parts {
-		if err := checkPart(part, datagram); err != nil {
+		if err := checkPart(part, maxDatagram); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkPart(b []byte, datagram int) error {
+func checkPart(b []byte, maxDatagram int) error {
 	if len(b) == 0 {
 		return fmt.Errorf("%w: empty", errMalformed)
 	}
 	switch b[0] {
-	case kindUser:
-		if n := len(b) - 2; n > datagram { // without the type and swim's tag
-			return fmt.Errorf("%w: datagram of %d bytes exceeds the limit of %d", errMalformed, n, datagram)
+	case typeUser:
+		if n := len(b) - 2; n > maxDatagram { // without the type and swim's tag
+			return fmt.Errorf("%w: datagram of %d bytes exceeds the limit of %d", errMalformed, n, maxDatagram)
 		}
 		return nil
-	case kindPing, kindIndirectPing, kindAck, kindSuspect, kindAlive, kindDead, kindNack:
+	case typePing, typeIndirectPing, typeAck, typeSuspect, typeAlive, typeDead, typeNack:
 		r := bytes.NewReader(b[1:])
 		if err := checkFields(msgpack.NewDecoder(r), nil); err != nil {
 			return err
@@ -83,24 +83,24 @@ func checkPart(b []byte, datagram int) error {
 
 // checkStream reads one message to its end and validates it. It must be of one of the given types,
 // and a member list may have at most maxNodes entries.
-func checkStream(r byteReader, nodes int, kinds ...byte) error {
+func checkStream(r byteReader, maxNodes int, types ...byte) error {
 	kind, err := r.ReadByte()
 	if err != nil {
 		return err
 	}
-	if !bytes.Contains(kinds, []byte{kind}) {
+	if !bytes.Contains(types, []byte{kind}) {
 		return fmt.Errorf("%w: type %d is not allowed on this connection", errMalformed, kind)
 	}
 	d := msgpack.NewDecoder(r)
-	if kind != kindList {
+	if kind != typePushPull {
 		return checkFields(d, nil)
 	}
 	var n, state int64
 	if err := checkFields(d, map[string]*int64{"Nodes": &n, "UserStateLen": &state}); err != nil {
 		return err
 	}
-	if n < 0 || n > int64(nodes) || state != 0 {
-		return fmt.Errorf("%w: member list has %d members and %d bytes of user state; the limits are %d and 0", errMalformed, n, state, nodes)
+	if n < 0 || n > int64(maxNodes) || state != 0 {
+		return fmt.Errorf("%w: member list has %d members and %d bytes of user state; the limits are %d and 0", errMalformed, n, state, maxNodes)
 	}
 	for range n {
 		if err := checkFields(d, nil); err != nil {

@@ -29,25 +29,25 @@ import (
 // memberlist's timers keep it alive for a while after Close, so it must not refer to the Transport
 // or to the user's callbacks.
 type sockets struct {
-	count    *counters
-	envelope *envelope
-	datagram int // bytes of the largest datagram
-	listed   int // members in the longest list
-	tcp      net.Listener
-	udp      packetConn
-	connect  func(ctx context.Context, addr string) (net.Conn, error)
-	addr     netip.AddrPort // what others use
-	patience time.Duration  // for the first byte of an incoming connection
-	maxConns int
-	cut      func(from, to string, ch transport.Channel) bool // Config.Cut
+	count       *counters
+	envelope    *envelope
+	maxDatagram int // bytes of the largest datagram
+	maxNodes    int // members in the longest list
+	tcp         net.Listener
+	udp         packetConn
+	connect     func(ctx context.Context, addr string) (net.Conn, error)
+	addr        netip.AddrPort // what others use
+	timeout     time.Duration  // for the first byte of an incoming connection
+	maxConns    int
+	cut         func(from, to string, ch transport.Channel) bool // Config.Cut
 
-	repeated     *repeated
-	process      []byte                   // this one's incarnation
+	dedup        *repeated
+	incarnation  []byte                   // this one's incarnation
 	processNamed func(name string) []byte // that of a member; nil: not known
 	probeLimit   func() time.Duration     // that a probe over a connection has at least
 
 	tls            *tls.Config              // nil: there are no certificates, and no packetKeys
-	own            *ownCertificate          // there
+	monitor        *ownCertificate          // there
 	sessions       *sessions                // nil without certificates
 	legacy         bool                     // Config.legacy
 	packetKeys     *packetKeys              // of this process
@@ -63,10 +63,10 @@ type sockets struct {
 	streams chan net.Conn
 	wg      sync.WaitGroup // the two readers, and incoming connections until their users are done with them
 
-	mu    sync.Mutex
-	conns map[*conn]struct{} // all that are open
-	seq   uint64             // of incoming connections
-	held  int                // bytes read for messages of membership, by all of them
+	mu       sync.Mutex
+	conns    map[*conn]struct{} // all that are open
+	seq      uint64             // of incoming connections
+	buffered int                // bytes read for messages of membership, by all of them
 }
 
 type packetConn interface {
@@ -78,13 +78,13 @@ type packetConn interface {
 var _ memberlist.NodeAwareTransport = (*sockets)(nil)
 
 const (
-	maxPacket    = 65536 // size of the largest UDP packet
-	leastLargest = 1400  // every node accepts datagrams of this size
-	sentPacket   = 1400  // bytes of a packet that membership sends, envelope included
-	packetRoom   = 7     // bytes that memberlist does not count: a checksum, or a mark, and one length
-	udpRecvBytes = 2 << 20
-	bindAttempts = 10 // to find a port that is free for both protocols
-	readPause    = 5 * time.Millisecond
+	maxPacket      = 65536 // size of the largest UDP packet
+	minMaxDatagram = 1400  // every node accepts datagrams of this size
+	sentPacket     = 1400  // bytes of a packet that membership sends, envelope included
+	packetRoom     = 7     // bytes that memberlist does not count: a checksum, or a mark, and one length
+	udpRecvBytes   = 2 << 20
+	bindAttempts   = 10 // to find a port that is free for both protocols
+	readBackoff    = 5 * time.Millisecond
 )
 
 // listen opens the sockets.
@@ -98,23 +98,23 @@ func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) 
 		return nil, fmt.Errorf("swim: Keys: %w", err)
 	}
 	s := &sockets{
-		tls:      cfg.TLS,
-		legacy:   cfg.legacy,
-		count:    count,
-		envelope: envelope,
-		datagram: max(cfg.MaxDatagram, leastLargest),
-		listed:   max(listedNodes*cfg.MaxMembers, leastListed),
-		connect:  cfg.dial,
-		patience: cfg.TCPTimeout,
-		maxConns: cfg.MaxConns,
-		cut:      cfg.Cut,
-		packets:  make(chan *memberlist.Packet),
-		streams:  make(chan net.Conn),
-		conns:    map[*conn]struct{}{},
-		repeated: newRepeated(),
+		tls:         cfg.TLS,
+		legacy:      cfg.legacy,
+		count:       count,
+		envelope:    envelope,
+		maxDatagram: max(cfg.MaxDatagram, minMaxDatagram),
+		maxNodes:    max(listNodesPerMember*cfg.MaxMembers, minListNodes),
+		connect:     cfg.dial,
+		timeout:     cfg.TCPTimeout,
+		maxConns:    cfg.MaxConns,
+		cut:         cfg.Cut,
+		packets:     make(chan *memberlist.Packet),
+		streams:     make(chan net.Conn),
+		conns:       map[*conn]struct{}{},
+		dedup:       newRepeated(),
 	}
 	if s.tls != nil {
-		s.own = newOwnCertificate(ctx, cfg, count.log)
+		s.monitor = newOwnCertificate(ctx, cfg, count.log)
 		s.packetKeys = &packetKeys{}
 		s.packetKeys.renew()
 	}
@@ -186,7 +186,7 @@ func (s *sockets) readPackets() {
 			return
 		}
 		if err != nil {
-			s.pause()
+			s.backOff()
 			continue
 		}
 		s.count.add(udpBytesIn, n)
@@ -194,16 +194,16 @@ func (s *sockets) readPackets() {
 		sender := net.UDPAddrFromAddrPort(from)
 		msg, err := s.openPacket(buf[:n], from)
 		if err == nil {
-			if msg = s.repeated.strip(now, msg); msg == nil {
+			if msg = s.dedup.strip(now, msg); msg == nil {
 				continue
 			}
-			err = checkPacket(msg, s.datagram)
+			err = checkPacket(msg, s.maxDatagram)
 		}
 		if err != nil {
-			s.refuse(sender, err)
+			s.reject(sender, err)
 			continue
 		}
-		s.repeated.note(msg)
+		s.dedup.note(msg)
 		p := &memberlist.Packet{Buf: msg, From: sender, Timestamp: now}
 		select {
 		case s.packets <- p:
@@ -223,20 +223,20 @@ func (s *sockets) accept(serve func(net.Conn)) {
 			return
 		}
 		if err != nil { // for example, out of file descriptors
-			s.pause()
+			s.backOff()
 			continue
 		}
 		s.wg.Add(1)
 		c := s.track(raw, s.wg.Done)
-		s.wg.Go(func() { s.sort(c, serve) })
+		s.wg.Go(func() { s.dispatch(c, serve) })
 	}
 }
 
 // dispatch passes an incoming connection to serve or to memberlist, depending on its first byte. A
 // connection that is closed before any data is not counted: it comes from a health check or from a
 // node that is stopping.
-func (s *sockets) sort(c *conn, serve func(net.Conn)) {
-	_ = c.SetDeadline(time.Now().Add(s.patience))
+func (s *sockets) dispatch(c *conn, serve func(net.Conn)) {
+	_ = c.SetDeadline(time.Now().Add(s.timeout))
 	first, err := c.peek()
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -245,14 +245,14 @@ func (s *sockets) sort(c *conn, serve func(net.Conn)) {
 	case err != nil:
 		_ = c.Close()
 	case first == stream.First:
-		c.keep()
+		c.pin()
 		serve(c)
 	default:
 		x := &exchange{conn: c}
 		if first == tlsFirst && s.tls != nil {
-			if err := x.secure(s.tls); err != nil {
-				if !isCutOff(err) { // the peer abandons a probe that takes too long
-					s.refuse(c.RemoteAddr(), err)
+			if err := x.handshake(s.tls); err != nil {
+				if !isHangup(err) { // the peer abandons a probe that takes too long
+					s.reject(c.RemoteAddr(), err)
 				}
 				_ = c.Close()
 				return
@@ -271,9 +271,9 @@ func (s *sockets) sort(c *conn, serve func(net.Conn)) {
 }
 
 // backOff keeps a loop from spinning when its call fails repeatedly.
-func (s *sockets) pause() {
+func (s *sockets) backOff() {
 	select {
-	case <-time.After(readPause):
+	case <-time.After(readBackoff):
 	case <-s.ctx.Done():
 	}
 }
@@ -333,7 +333,7 @@ func (s *sockets) DialAddressTimeout(a memberlist.Address, limit time.Duration) 
 		if err != nil {
 			return nil, err
 		}
-		return &exchange{conn: c, dialled: true, limit: deadline, target: to}, c.SetDeadline(deadline)
+		return &exchange{conn: c, dialed: true, minDeadline: deadline, target: to}, c.SetDeadline(deadline)
 	})
 	if err != nil {
 		return nil, err
@@ -409,7 +409,7 @@ func (s *sockets) isOwn(a netip.AddrPort) bool {
 	return false
 }
 
-func portOf(hostport, otherwise string) (host, port string) {
+func splitPort(hostport, otherwise string) (host, port string) {
 	host, port, err := net.SplitHostPort(hostport)
 	if err != nil {
 		return hostport, otherwise

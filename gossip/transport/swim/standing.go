@@ -32,7 +32,7 @@ func (s standing) replaces(earlier standing) bool {
 const (
 	// maxStall is how long a process must be suspended to count as away. Peers give up on it
 	// sooner, but a busy machine can stall a process for that long.
-	longStop = 3 * time.Second
+	maxStall = 3 * time.Second
 	// clockMargin is how long before the start of a later process an absence still counts. The two
 	// times come from different clocks.
 	clockMargin = time.Minute
@@ -40,8 +40,8 @@ const (
 
 // standingTracker tracks the facts behind this process's standing. It brings them up to date on
 // every call, because a name conflict can come up right after Start returns or the process resumes.
-type attendance struct {
-	counts func() (present, failed int) // of peers
+type standingTracker struct {
+	counts func() (live, failed int) // of peers
 
 	mu          sync.Mutex
 	seen        time.Time // when the process was last known to run
@@ -55,20 +55,20 @@ type attendance struct {
 }
 
 // update records that the process is running at the given time. The caller holds a.mu.
-func (a *attendance) update(now time.Time) {
+func (a *standingTracker) update(now time.Time) {
 	now = now.Round(0) // use the wall clock, because the monotonic one stops while a machine sleeps
-	if !a.seen.IsZero() && now.Sub(a.seen) > longStop {
+	if !a.seen.IsZero() && now.Sub(a.seen) > maxStall {
 		a.away, a.suspended = now, true
 	}
 	a.seen = now
 
-	present, failed := a.counts()
-	a.serving = a.serving || present > 0
-	if a.minority > 0 || failed > 0 && failed >= present {
+	live, failed := a.counts()
+	a.serving = a.serving || live > 0
+	if a.minority > 0 || failed > 0 && failed >= live {
 		a.away = now
 	}
 	// A partition can outlast the memory of the failed peers. It ends only when a peer joins.
-	if side := present + 1; failed >= side {
+	if side := live + 1; failed >= side {
 		a.minority = side
 	} else if side > a.minority {
 		a.minority = 0
@@ -77,7 +77,7 @@ func (a *attendance) update(now time.Time) {
 
 // tick must be called at least once a second. It reports whether the process was suspended since
 // the previous call.
-func (a *attendance) tick(now time.Time) (suspended bool) {
+func (a *standingTracker) tick(now time.Time) (suspended bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.update(now)
@@ -87,7 +87,7 @@ func (a *attendance) tick(now time.Time) (suspended bool) {
 
 // start records that Start is about to return successfully. Until then the process is not settled,
 // so a duplicate is refused even if the earlier process was away a moment ago.
-func (a *attendance) start(now time.Time) {
+func (a *standingTracker) start(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.update(now)
@@ -95,14 +95,14 @@ func (a *attendance) start(now time.Time) {
 }
 
 // isStarting reports whether Start has not yet accepted the name.
-func (a *attendance) isStarting() bool {
+func (a *standingTracker) isStarting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !a.started
 }
 
 // markReady records that the process serves clients, even if it has no peers.
-func (a *attendance) markReady() {
+func (a *standingTracker) markReady() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.serving = true
@@ -111,7 +111,7 @@ func (a *attendance) markReady() {
 // recordSilent records that another process with this name did not answer. This process becomes the
 // other's successor only if that happens during Start. Otherwise it did not start in the other's
 // place.
-func (a *attendance) noteSilent(incarnation []byte) {
+func (a *standingTracker) recordSilent(incarnation []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.started {
@@ -120,13 +120,13 @@ func (a *attendance) noteSilent(incarnation []byte) {
 }
 
 // standing returns the standing of this process toward another one, given both incarnations.
-func (a *attendance) standing(now time.Time, own, other []byte) standing {
+func (a *standingTracker) standing(now time.Time, own, other []byte) standing {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.standingLocked(now, own, other)
 }
 
-func (a *attendance) standingLocked(now time.Time, own, other []byte) standing {
+func (a *standingTracker) standingLocked(now time.Time, own, other []byte) standing {
 	a.update(now)
 	since := startOf(other)
 	if since.After(a.seen) { // the other clock is ahead
@@ -143,7 +143,7 @@ func (a *attendance) standingLocked(now time.Time, own, other []byte) standing {
 
 // yieldTo decides whether this process gives up its name to the other one. A process that has
 // yielded never becomes settled, which could make the other one yield as well.
-func (a *attendance) yieldTo(now time.Time, incarnation []byte, other standing) bool {
+func (a *standingTracker) yieldTo(now time.Time, incarnation []byte, other standing) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.yielded = a.yielded || a.standingLocked(now, incarnation, other.incarnation).yieldsTo(other)
@@ -152,25 +152,25 @@ func (a *attendance) yieldTo(now time.Time, incarnation []byte, other standing) 
 
 // The flags that encode a standing in a reply.
 const (
-	isSettled   = 1 << 0
-	isReturned  = 1 << 1
-	isSuccessor = 1 << 2
-	isDeferring = 1 << 3
+	flagSettled   = 1 << 0
+	flagReturned  = 1 << 1
+	flagSuccessor = 1 << 2
+	flagDefers    = 1 << 3
 )
 
 func (s standing) encode() []byte {
 	flags := byte(0)
 	if s.settled {
-		flags |= isSettled
+		flags |= flagSettled
 	}
 	if s.returned {
-		flags |= isReturned
+		flags |= flagReturned
 	}
 	if s.successor {
-		flags |= isSuccessor
+		flags |= flagSuccessor
 	}
 	if s.defers {
-		flags |= isDeferring
+		flags |= flagDefers
 	}
 	return append(bytes.Clone(s.incarnation), flags)
 }
@@ -183,8 +183,8 @@ func decodeStanding(b []byte) (s standing, ok bool) {
 	s.incarnation = bytes.Clone(b[:incarnationBytes])
 	if len(b) > incarnationBytes {
 		flags := b[incarnationBytes]
-		s.settled, s.returned = flags&isSettled != 0, flags&isReturned != 0
-		s.successor, s.defers = flags&isSuccessor != 0, flags&isDeferring != 0
+		s.settled, s.returned = flags&flagSettled != 0, flags&flagReturned != 0
+		s.successor, s.defers = flags&flagSuccessor != 0, flags&flagDefers != 0
 	}
 	return s, true
 }

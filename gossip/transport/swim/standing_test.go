@@ -30,56 +30,56 @@ func TestStanding(t *testing.T) {
 	}
 }
 
-// attendee is an attendance with a clock and peers that a test controls.
-type attendee struct {
-	attendance
+// testTracker is an attendance with a clock and peers that a test controls.
+type testTracker struct {
+	standingTracker
 	now             time.Time
 	present, failed int
 }
 
-// newAttendee returns the attendance of a process whose Start has just returned.
-func newAttendee(present int) *attendee {
-	a := &attendee{now: time.Now(), present: present}
+// newTestTracker returns the attendance of a process whose Start has just returned.
+func newTestTracker(live int) *testTracker {
+	a := &testTracker{now: time.Now(), present: live}
 	a.counts = func() (int, int) { return a.present, a.failed }
 	a.start(a.now)
 	return a
 }
 
 // run lets the process run for a while with the given peers.
-func (a *attendee) run(d time.Duration, present, failed int) {
-	a.present, a.failed = present, failed
+func (a *testTracker) run(d time.Duration, live, failed int) {
+	a.present, a.failed = live, failed
 	for range d / time.Second {
 		a.pause(time.Second)
 		a.tick(a.now)
 	}
 }
 
-func (a *attendee) pause(d time.Duration) { a.now = a.now.Add(d) }
+func (a *testTracker) pause(d time.Duration) { a.now = a.now.Add(d) }
 
 func TestAttendance(t *testing.T) {
 	const second, long = time.Second, 2 * clockMargin
 	for _, tt := range []struct {
 		name              string
 		peers             int // when Start returns
-		then              func(a *attendee)
+		then              func(a *testTracker)
 		settled, returned bool
 	}{
-		{"just started", 3, func(*attendee) {}, true, false},
-		{"alone", 0, func(a *attendee) { a.run(long, 0, 0) }, false, false},
-		{"ready alone", 0, func(a *attendee) { a.markReady() }, true, false},
-		{"joined since the last tick", 0, func(a *attendee) { a.present = 1 }, true, false},
-		{"busy", 3, func(a *attendee) { a.pause(longStop) }, true, false},
-		{"suspended before the first tick", 3, func(a *attendee) { a.pause(longStop + second) }, true, true},
-		{"suspended for long", 3, func(a *attendee) { a.pause(long); a.run(second, 3, 0) }, true, true},
-		{"suspended long ago", 3, func(a *attendee) { a.pause(long); a.run(long, 3, 0) }, true, false},
-		{"one of three fails", 3, func(a *attendee) { a.run(second, 2, 1) }, true, false},
-		{"cut off since the last tick", 3, func(a *attendee) { a.present, a.failed = 1, 2 }, true, true},
-		{"just reconnected", 3, func(a *attendee) { a.run(second, 1, 2); a.run(second, 3, 0) }, true, true},
-		{"reconnected long ago", 3, func(a *attendee) { a.run(second, 1, 2); a.run(long, 3, 0) }, true, false},
-		{"cut off until it forgot its peers", 3, func(a *attendee) { a.run(second, 0, 3); a.run(long, 0, 0); a.run(second, 3, 0) }, true, true},
-		{"in a majority that forgot a peer", 2, func(a *attendee) { a.run(second, 1, 1); a.run(long, 1, 0) }, true, false},
+		{"just started", 3, func(*testTracker) {}, true, false},
+		{"alone", 0, func(a *testTracker) { a.run(long, 0, 0) }, false, false},
+		{"ready alone", 0, func(a *testTracker) { a.markReady() }, true, false},
+		{"joined since the last tick", 0, func(a *testTracker) { a.present = 1 }, true, false},
+		{"busy", 3, func(a *testTracker) { a.pause(maxStall) }, true, false},
+		{"suspended before the first tick", 3, func(a *testTracker) { a.pause(maxStall + second) }, true, true},
+		{"suspended for long", 3, func(a *testTracker) { a.pause(long); a.run(second, 3, 0) }, true, true},
+		{"suspended long ago", 3, func(a *testTracker) { a.pause(long); a.run(long, 3, 0) }, true, false},
+		{"one of three fails", 3, func(a *testTracker) { a.run(second, 2, 1) }, true, false},
+		{"cut off since the last tick", 3, func(a *testTracker) { a.present, a.failed = 1, 2 }, true, true},
+		{"just reconnected", 3, func(a *testTracker) { a.run(second, 1, 2); a.run(second, 3, 0) }, true, true},
+		{"reconnected long ago", 3, func(a *testTracker) { a.run(second, 1, 2); a.run(long, 3, 0) }, true, false},
+		{"cut off until it forgot its peers", 3, func(a *testTracker) { a.run(second, 0, 3); a.run(long, 0, 0); a.run(second, 3, 0) }, true, true},
+		{"in a majority that forgot a peer", 2, func(a *testTracker) { a.run(second, 1, 1); a.run(long, 1, 0) }, true, false},
 	} {
-		a := newAttendee(tt.peers)
+		a := newTestTracker(tt.peers)
 		tt.then(a)
 		if s := a.standing(a.now, nil, newIncarnation(a.now)); s.settled != tt.settled || s.returned != tt.returned {
 			t.Errorf("%s: got %+v, want settled %t and returned %t", tt.name, s, tt.settled, tt.returned)
@@ -89,7 +89,7 @@ func TestAttendance(t *testing.T) {
 
 // An absence counts toward a process that started during it, however late the two meet.
 func TestAbsenceDoesNotExpire(t *testing.T) {
-	a := newAttendee(1)
+	a := newTestTracker(1)
 	a.pause(time.Hour)
 	replacement := newIncarnation(a.now.Add(-time.Minute))
 	a.run(time.Hour, 1, 0)
@@ -100,8 +100,8 @@ func TestAbsenceDoesNotExpire(t *testing.T) {
 
 // The tick reports a suspension once, even if a request for the standing noticed it first.
 func TestTickReportsSuspension(t *testing.T) {
-	a := newAttendee(1)
-	a.pause(longStop + time.Second)
+	a := newTestTracker(1)
+	a.pause(maxStall + time.Second)
 	a.standing(a.now, nil, newIncarnation(a.now))
 	if first, second := a.tick(a.now), a.tick(a.now); !first || second {
 		t.Errorf("ticks reported %t and %t, want true and false", first, second)
@@ -112,7 +112,7 @@ func TestTickReportsSuspension(t *testing.T) {
 func TestYieldIsFinal(t *testing.T) {
 	earlier := standing{incarnation: bytes.Repeat([]byte{1}, incarnationBytes), returned: true}
 	later := bytes.Repeat([]byte{2}, incarnationBytes)
-	a := newAttendee(0)
+	a := newTestTracker(0)
 	if !a.yieldTo(a.now, later, earlier) {
 		t.Fatal("the later process keeps the name without any peer")
 	}

@@ -35,8 +35,8 @@ func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) {
 // tracker collects the names of changed members. A member that comes and goes between two calls
 // leaves no entry, so a tracker that is never read holds at most two lists' worth of names.
 type tracker struct {
-	roster *roster
-	moved  map[string]bool // whether each was listed at the last call; nil before the first; guarded by roster.mu
+	roster  *roster
+	changed map[string]bool // whether each was listed at the last call; nil before the first; guarded by roster.mu
 }
 
 // Changes implements transport.Tracker.
@@ -44,18 +44,18 @@ func (t *tracker) Changes() (c transport.Changes, next <-chan struct{}) {
 	r := t.roster
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t.moved == nil {
+	if t.changed == nil {
 		r.trackers = append(r.trackers, t)
 		c.Members = r.all()
 	}
-	for name, wasListed := range t.moved {
+	for name, wasListed := range t.changed {
 		if p := r.peers[name]; p != nil && !r.closed {
 			c.Members = append(c.Members, p.member())
 		} else if wasListed {
 			c.Forgotten = append(c.Forgotten, name)
 		}
 	}
-	t.moved = map[string]bool{}
+	t.changed = map[string]bool{}
 	return c, r.changed
 }
 
@@ -69,20 +69,20 @@ func (t *tracker) Stop() {
 
 // markChanged tells the trackers that a member is about to be added or changed. The caller holds
 // r.mu.
-func (r *roster) note(name string) {
+func (r *roster) markChanged(name string) {
 	for _, t := range r.trackers {
-		if _, ok := t.moved[name]; !ok {
-			t.moved[name] = !r.closed && (r.peers[name] != nil || name == r.self.Name)
+		if _, ok := t.changed[name]; !ok {
+			t.changed[name] = !r.closed && (r.peers[name] != nil || name == r.self.Name)
 		}
 	}
 }
 
 // markForgotten tells the trackers that a member is about to be removed. The caller holds r.mu.
-func (r *roster) noteForgotten(name string) {
-	r.note(name)
+func (r *roster) markForgotten(name string) {
+	r.markChanged(name)
 	for _, t := range r.trackers {
-		if !t.moved[name] {
-			delete(t.moved, name)
+		if !t.changed[name] {
+			delete(t.changed, name)
 		}
 	}
 }

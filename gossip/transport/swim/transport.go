@@ -37,10 +37,10 @@ var (
 type Transport struct {
 	cfg         Config
 	log         *slog.Logger // writes to logs
-	lines       *logqueue.Queue
+	logs        *logqueue.Queue
 	incarnation []byte // identifies this process
 	meta        []byte // this node's metadata, without the packet key
-	attendance  attendance
+	standings   standingTracker
 	count       *counters
 	socks       *sockets
 	inbox       *inbox
@@ -55,10 +55,10 @@ type Transport struct {
 	alone       chan struct{} // has one when the last other member has gone
 	oversized   sync.Once     // logs the first incoming message that exceeds MaxStream
 	unlisted    atomic.Bool
-	replacement atomic.Pointer[contact]  // the later process that took this one's name, if any
-	listedGone  atomic.Int64             // how often a peer had this node as failed or left when they exchanged lists
-	question    atomic.Pointer[question] // that waits for an answer, nil when none does
-	replies     chan reply               // to the questions of others
+	replacement atomic.Pointer[contact] // the later process that took this one's name, if any
+	listedGone  atomic.Int64            // how often a peer had this node as failed or left when they exchanged lists
+	pending     atomic.Pointer[query]   // that waits for an answer, nil when none does
+	replies     chan reply              // to the questions of others
 
 	ctx     context.Context // canceled when Close begins
 	cancel  context.CancelFunc
@@ -86,25 +86,25 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	cfg.Keys, _ = checkKeys(cfg.Key, cfg.Keys, cfg.TLS) // makes a copy; Validate has checked the keys
 	t := &Transport{
 		cfg:         cfg,
-		lines:       logqueue.New(cfg.Logger),
+		logs:        logqueue.New(cfg.Logger),
 		incarnation: newIncarnation(time.Now()),
 		datagrams:   make(chan datagram, cfg.DatagramQueue),
 		claims:      make(chan claim, 1),
 		alone:       make(chan struct{}, 1),
 		replies:     make(chan reply, 1),
-		seeds:       seeds{searches: map[string]*search{}},
+		seeds:       seeds{lookups: map[string]*lookup{}},
 		stopped:     make(chan struct{}),
 		done:        make(chan struct{}),
 	}
 	t.meta = newMeta(t.incarnation, cfg.Format)
-	t.log, t.count = t.lines.Logger(), newCounters(t.lines)
+	t.log, t.count = t.logs.Logger(), newCounters(t.logs)
 	t.cfg.Logger = t.log // only the queue may call the user's handler
 	t.reach = &reach{to: t}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if err := t.start(ctx); err != nil {
 		t.cancel()
 		t.reach.end()
-		t.lines.Close()
+		t.logs.Close()
 		return nil, err
 	}
 	return t, nil
@@ -125,10 +125,10 @@ func (t *Transport) start(ctx context.Context) error {
 		t.links.Close()
 		return err
 	}
-	t.socks.process, t.socks.processNamed, t.socks.packetKeyNamed = t.incarnation, t.reach.processNamed, t.reach.packetKeyNamed
+	t.socks.incarnation, t.socks.processNamed, t.socks.packetKeyNamed = t.incarnation, t.reach.processNamed, t.reach.packetKeyNamed
 	t.socks.probeLimit = t.reach.probeLimit
 	t.roster = newRoster(t.cfg, transport.Member{Name: t.cfg.Name, Addr: t.socks.addr.String(), State: transport.Alive, Self: true})
-	t.attendance.counts = t.roster.counts
+	t.standings.counts = t.roster.counts
 	t.inbox = newInbox(t.cfg.ReceiveQueue, t.cfg.ReceiveBytes)
 	t.socks.run(t.links.Serve)
 	list, err := memberlist.Create(t.memberlistConfig())
@@ -145,11 +145,11 @@ func (t *Transport) start(ctx context.Context) error {
 		t.stop(doneContext(), err)
 		return err
 	}
-	t.attendance.start(time.Now())
+	t.standings.start(time.Now())
 	t.wg.Go(t.rejoin)
 	t.wg.Go(t.watchClaims)
 	if t.cfg.TLS != nil {
-		t.wg.Go(t.renewPacketKey)
+		t.wg.Go(t.rotatePacketKey)
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (t *Transport) Addr() string { return t.socks.addr.String() }
 // that has left, or this node itself.
 func (t *Transport) Send(to string, ch transport.Channel, msg []byte) error {
 	return t.send(to, ch, len(msg), func(p peer) error {
-		if ch == transport.Datagram && !t.isElsewhere(p) {
+		if ch == transport.Datagram && !t.isReplaced(p) {
 			return t.queueDatagram(p, msg)
 		}
 		return t.links.Send(to, msg)
@@ -239,7 +239,7 @@ func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.r
 
 // MarkReady records that the node serves clients, so that it counts as a replacement in a name
 // conflict even if it has never had a peer. It implements [transport.ReadyMarker].
-func (t *Transport) MarkReady() { t.attendance.markReady() }
+func (t *Transport) MarkReady() { t.standings.markReady() }
 
 // Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
 // stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
@@ -298,7 +298,7 @@ func (t *Transport) stop(ctx context.Context, reason error) {
 		<-t.datagrams
 	}
 	t.roster.close()
-	t.lines.Close()
+	t.logs.Close()
 	close(t.done)
 }
 
@@ -310,7 +310,7 @@ func (t *Transport) sweep() {
 		select {
 		case now := <-tick.C:
 			t.roster.sweep(now)
-			if t.attendance.tick(time.Now()) { // after a suspension, now is the time of a missed tick
+			if t.standings.tick(time.Now()) { // after a suspension, now is the time of a missed tick
 				t.unlisted.Store(true) // others may have found this node failed
 			}
 		case <-t.ctx.Done():
