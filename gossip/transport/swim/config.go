@@ -2,18 +2,19 @@ package swim
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/addr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // Config configures a [Transport]. Name is required, and other fields use their defaults when zero.
@@ -193,13 +194,7 @@ type Config struct {
 	// running calls, and none are made afterward.
 	Cut func(from, to string, ch transport.Channel) bool
 
-	renewals <-chan time.Time // when the packet key changes, in tests; nil: every packetKeyLife
-	legacy   bool             // in tests: offers no session keys, like release 81a32fe
-
-	// Tests set these to supply sockets that are already open, or an in-memory network.
-	// If nil, the operating system's sockets are used.
-	listen func(bind netip.AddrPort) (net.Listener, packetConn, error)
-	dial   func(ctx context.Context, addr string) (net.Conn, error)
+	hooks testhook.Hooks
 }
 
 const defaultBind = "127.0.0.1:7946"
@@ -210,8 +205,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.Name == "":
 		return errors.New("swim: Name is required")
-	case len(c.Name) > maxName:
-		return fmt.Errorf("swim: Name is %d bytes long, must be at most %d", len(c.Name), maxName)
+	case len(c.Name) > roster.MaxName:
+		return fmt.Errorf("swim: Name is %d bytes long, must be at most %d", len(c.Name), roster.MaxName)
 	case len(c.Cluster) > memberlist.LabelMaxSize:
 		return fmt.Errorf("swim: Cluster is %d bytes long, must be at most %d", len(c.Cluster), memberlist.LabelMaxSize)
 	case c.MaxDatagram > 60_000:
@@ -257,11 +252,11 @@ func (c Config) CheckNetwork() (field string, err error) {
 		return "Key", err
 	}
 	if c.TLS != nil {
-		if err := checkTLS(c.TLS, c.Name); err != nil {
+		if err := certs.Check(c.TLS, c.Name); err != nil {
 			return "TLS", err
 		}
 	}
-	return c.withDefaults().checkAddresses()
+	return addr.Check(cmp.Or(c.Bind, defaultBind), c.Advertise, c.Join)
 }
 
 func (c Config) withDefaults() Config {

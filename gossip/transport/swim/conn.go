@@ -3,14 +3,19 @@ package swim
 import (
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"sync"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
 )
 
 // conn is a TCP connection that counts its bytes and is tracked in a connTable.
 type conn struct {
 	net.Conn
-	s           *sockets
+	table       *connTable
 	seq         uint64 // arrival order; 0 for outgoing connections and links; guarded by table.mu
 	buffered    int    // bytes reserved for an incoming membership message; guarded by table.mu
 	peeked      []byte // read by peek, and not yet by Read
@@ -19,60 +24,21 @@ type conn struct {
 	nonblocking nonblockingWrite
 }
 
-// track adds raw to the table. A non-nil done marks the connection as incoming. If there are too
-// many of those, track closes the oldest. That one is almost certainly idle, because the others
-// last only milliseconds or become links.
-func (s *sockets) track(raw net.Conn, done func()) *conn {
-	c := &conn{Conn: raw, s: s, done: done}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ctx.Err() != nil { // too late for closeAll to see it
-		_ = raw.Close()
-	}
-	if done != nil {
-		s.seq++
-		c.seq = s.seq
-		s.evict()
-	}
-	s.conns[c] = struct{}{}
-	return c
-}
-
-// evict makes room for one incoming connection. The caller holds t.mu.
-func (s *sockets) evict() {
-	incoming := 0
-	var oldest *conn
-	for c := range s.conns {
-		if c.seq == 0 {
-			continue
-		}
-		incoming++
-		if oldest == nil || c.seq < oldest.seq {
-			oldest = c
-		}
-	}
-	if incoming >= s.maxConns {
-		s.count.refuse(evictedConns, "swim: too many incoming connections: closing the oldest", "from", oldest.RemoteAddr())
-		_ = oldest.Conn.Close()
-		delete(s.conns, oldest)
-	}
-}
-
 // peek returns the first byte without consuming it. It must be called before any read.
 func (c *conn) peek() (byte, error) {
 	var b [1]byte
 	if _, err := io.ReadFull(c.Conn, b[:]); err != nil {
 		return 0, err
 	}
-	c.s.count.add(tcpBytesIn, 1)
+	c.table.count.Add(stats.TCPBytesIn, 1)
 	c.peeked = b[:]
 	return b[0], nil
 }
 
 // pin exempts an incoming connection from eviction.
 func (c *conn) pin() {
-	c.s.mu.Lock()
-	defer c.s.mu.Unlock()
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
 	c.seq = 0
 }
 
@@ -83,7 +49,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	n, err := c.Conn.Read(b)
-	c.s.count.add(tcpBytesIn, n)
+	c.table.count.Add(stats.TCPBytesIn, n)
 	return n, err
 }
 
@@ -98,7 +64,7 @@ func (c *conn) CloseWrite() error {
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.s.count.add(tcpBytesOut, n)
+	c.table.count.Add(stats.TCPBytesOut, n)
 	return n, err
 }
 
@@ -107,13 +73,116 @@ func (c *conn) Close() error {
 	var err error
 	c.once.Do(func() {
 		err = c.Conn.Close()
-		c.s.mu.Lock()
-		delete(c.s.conns, c)
-		c.s.release(c)
-		c.s.mu.Unlock()
+		c.table.mu.Lock()
+		delete(c.table.open, c)
+		c.table.release(c)
+		c.table.mu.Unlock()
 		if c.done != nil {
 			c.done()
 		}
 	})
 	return err
+}
+
+// reserve accounts for n more bytes of an incoming message on c.
+func (c *conn) reserve(n int) error { return c.table.reserve(c, n) }
+
+// maxBuffered limits the bytes that all connections together hold for incoming membership messages.
+const maxBuffered = 4 * mlwire.MaxMessage
+
+var errBuffered = errors.New("incoming membership messages exceed their memory limit, and this connection uses the most")
+
+// connTable tracks all open TCP connections. It limits the number of incoming ones, and the memory
+// that their messages use.
+type connTable struct {
+	maxConns int // incoming connections other than links
+	count    *stats.Counters
+
+	mu       sync.Mutex
+	open     map[*conn]struct{}
+	seq      uint64 // of the latest incoming connection
+	buffered int    // sum over all connections
+	closed   bool
+}
+
+// track adds raw to the table. A non-nil done marks the connection as incoming. If there are too
+// many of those, track closes the oldest. That one is almost certainly idle, because the others
+// last only milliseconds or become links.
+func (t *connTable) track(raw net.Conn, done func()) *conn {
+	c := &conn{Conn: raw, table: t, done: done}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed { // too late for closeAll to see it
+		_ = raw.Close()
+	}
+	if done != nil {
+		t.seq++
+		c.seq = t.seq
+		t.evict()
+	}
+	t.open[c] = struct{}{}
+	return c
+}
+
+// evict makes room for one incoming connection. The caller holds t.mu.
+func (t *connTable) evict() {
+	incoming := 0
+	var oldest *conn
+	for c := range t.open {
+		if c.seq == 0 {
+			continue
+		}
+		incoming++
+		if oldest == nil || c.seq < oldest.seq {
+			oldest = c
+		}
+	}
+	if incoming >= t.maxConns {
+		t.count.Reject(stats.EvictedConns, "swim: too many incoming connections: closing the oldest", "from", oldest.RemoteAddr())
+		_ = oldest.Conn.Close()
+		delete(t.open, oldest)
+	}
+}
+
+// reserve accounts for n more bytes of an incoming message. If the total exceeds maxBuffered, the
+// connection that holds the most is closed. That is safe because real member lists are short and
+// arrive quickly.
+func (t *connTable) reserve(c *conn, n int) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c.buffered += n
+	t.buffered += n
+	if t.buffered <= maxBuffered {
+		return nil
+	}
+	largest := c
+	for other := range t.open {
+		if other.buffered > largest.buffered {
+			largest = other
+		}
+	}
+	t.release(largest)
+	if largest == c {
+		return errBuffered
+	}
+	t.count.Reject(stats.EvictedConns, "swim: refused incoming traffic", "from", largest.RemoteAddr(), "err", errBuffered)
+	_ = largest.Conn.Close()
+	return nil
+}
+
+// release returns the bytes that c has reserved. The caller holds t.mu.
+func (t *connTable) release(c *conn) {
+	t.buffered -= c.buffered
+	c.buffered = 0
+}
+
+// closeAll closes all connections, including those that are tracked later.
+func (t *connTable) closeAll() {
+	t.mu.Lock()
+	t.closed = true
+	open := slices.Collect(maps.Keys(t.open))
+	t.mu.Unlock()
+	for _, c := range open {
+		_ = c.Conn.Close() // its user gets an error, and calls c.Close
+	}
 }

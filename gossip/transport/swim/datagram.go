@@ -1,46 +1,119 @@
 package swim
 
 import (
+	"bytes"
 	"fmt"
 	"log/slog"
 
 	"github.com/hashicorp/memberlist"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
 )
+
+// memberlist's user messages have no type of their own, so each payload ends in one of these tags.
+const (
+	datagramTag = 'd'
+	queryTag    = 'q' // asks a process for its incarnation
+	standingTag = 's' // asks for its standing as well
+	replyTag    = 'a'
+)
+
+// frameDatagram returns a tagged copy of msg.
+func frameDatagram(msg []byte) []byte {
+	b := make([]byte, len(msg)+1)
+	b[copy(b, msg)] = datagramTag
+	return b
+}
+
+// expectsReply reports whether an outgoing packet is a probe or a query.
+func expectsReply(msg []byte) bool {
+	tag := msg[len(msg)-1]
+	return mlwire.IsProbe(msg) || mlwire.IsUser(msg) && (tag == queryTag || tag == standingTag)
+}
+
+// outbox sends datagrams and replies to queries from its own goroutine, so that encryption and a
+// full socket buffer delay neither Send nor memberlist.
+type outbox struct {
+	list      *listRef
+	count     *stats.Counters
+	datagrams chan datagram
+	replies   chan reply
+}
 
 type datagram struct {
 	node memberlist.Node
 	msg  []byte
 }
 
-// queueDatagram passes msg to the goroutine that writes datagrams.
-func (t *Transport) queueDatagram(p peer, msg []byte) error {
+// queue queues a datagram without blocking.
+func (o *outbox) queue(p roster.Peer, msg []byte) error {
 	select {
-	case t.datagrams <- datagram{p.node, msg}:
+	case o.datagrams <- datagram{p.Node, msg}:
 		return nil
 	default:
-		t.count.inc(dropSendFull)
-		return fmt.Errorf("datagram to %s: %w", p.node.Name, transport.ErrQueueFull)
+		o.count.Inc(stats.DropSendFull)
+		return fmt.Errorf("datagram to %s: %w", p.Node.Name, transport.ErrQueueFull)
 	}
 }
 
-// writeDatagrams sends datagrams, and replies to questions, until Close: encryption
-// and the socket's buffer must not hold up who calls Send or memberlist.
-func (t *Transport) writeDatagrams() {
+// run sends the queued messages until stop is closed.
+func (o *outbox) run(stop <-chan struct{}) {
 	for {
 		select {
-		case d := <-t.datagrams:
-			if err := t.list.Load().SendBestEffort(&d.node, frameDatagram(d.msg)); err != nil {
-				t.count.refuseAt(slog.LevelDebug, dropSendFailed, "swim: a datagram could not be sent", "peer", d.node.Name, "err", err)
+		case d := <-o.datagrams:
+			if err := o.list.Load().SendBestEffort(&d.node, frameDatagram(d.msg)); err != nil {
+				o.count.RejectAt(slog.LevelDebug, stats.DropSendFailed, "swim: a datagram could not be sent", "peer", d.node.Name, "err", err)
 				continue
 			}
-			t.count.inc(datagramsOut)
-			t.count.add(datagramBytesOut, len(d.msg))
-		case r := <-t.replies:
-			_ = t.list.Load().SendToAddress(memberlist.Address{Addr: r.to}, r.payload)
-		case <-t.stopped:
+			o.count.Inc(stats.DatagramsOut)
+			o.count.Add(stats.DatagramBytesOut, len(d.msg))
+		case r := <-o.replies:
+			_ = o.list.Load().SendToAddress(memberlist.Address{Addr: r.to}, r.payload)
+		case <-stop:
 			return
 		}
 	}
+}
+
+// discard drops the queued datagrams. No other goroutine may be using the outbox.
+func (o *outbox) discard() {
+	for len(o.datagrams) > 0 {
+		<-o.datagrams
+	}
+}
+
+// handlePayload dispatches a user message by its tag.
+func (t *Transport) handlePayload(b []byte) {
+	tag := byte(0) // not a valid tag
+	body := b
+	if len(b) > 0 {
+		body, tag = b[:len(b)-1], b[len(b)-1]
+	}
+	ok := true
+	switch tag {
+	case queryTag, standingTag:
+		ok = t.conflicts.handleQuery(body, tag)
+	case replyTag:
+		ok = t.conflicts.handleReply(body)
+	case datagramTag:
+		t.handleDatagram(body)
+	default:
+		ok = false
+	}
+	if !ok {
+		t.count.Reject(stats.RejectMalformed, "swim: dropped a message of unknown type", "bytes", len(b))
+	}
+}
+
+// handleDatagram queues a datagram. If there is no room, it drops it, as the network might have.
+func (t *Transport) handleDatagram(msg []byte) {
+	if !t.inbox.TryPut(transport.Packet{Channel: transport.Datagram, Bytes: bytes.Clone(msg)}) {
+		t.count.Reject(stats.DropReceiveFull, "swim: the receive queue is full: dropping datagrams")
+		return
+	}
+	t.count.Inc(stats.DatagramsIn)
+	t.count.Add(stats.DatagramBytesIn, len(msg))
 }

@@ -1,61 +1,35 @@
 package swim
 
 import (
-	"bytes"
+	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
-var (
-	errLabel       = errors.New("the sender's cluster name does not match this node's")
-	errKey         = errors.New("not encrypted with this cluster's key")
-	errCertificate = errors.New("the certificate is refused")
-	errMalformed   = errors.New("malformed message")
-)
-
-// reject counts and logs rejected traffic.
-func (s *sockets) reject(from net.Addr, err error) {
-	reason, level := rejectMalformed, slog.LevelWarn
-	var broken *net.OpError
-	switch {
-	case s.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
-		return // closed by this node
-	case errors.Is(err, errNotForUs), errors.Is(err, errNoSession): // the sender will find out by itself
-		reason, level = rejectLabel, slog.LevelDebug
-	case errors.Is(err, errLabel):
-		reason = rejectLabel
-	case errors.Is(err, errCertificate), secure.IsAlert(err, secure.RemoteAlert):
-		reason = rejectCertificate
-	case errors.Is(err, errKey), secure.IsAlert(err, secure.LocalAlert):
-		reason = rejectKey
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		reason = rejectStalled
-	case errors.Is(err, errBuffered):
-		reason = evictedConns
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
-		level = slog.LevelDebug // the peer has probably stopped
-	}
-	s.count.refuseAt(level, reason, "swim: refused incoming traffic", "from", from, "err", err)
-}
+var errCertificate = errors.New("the certificate is refused")
 
 // exchange is a membership connection, on which each side sends one message. memberlist can read
 // the peer's message only after all of it has arrived and has been decrypted and validated.
 type exchange struct {
 	*conn
+	s           *sockets
 	dialed      bool
-	minDeadline time.Time // SetDeadline ignores earlier times
-	tls         *tls.Conn // wraps conn; may be nil
-	mark        []byte    // says whom it is for; nil: whoever is there
-	target      contact   // the contact that was dialed
-	session     *session  // waits for the peer's introduction; may be nil
+	minDeadline time.Time      // SetDeadline ignores earlier times
+	tls         *tls.Conn      // wraps conn; may be nil
+	target      meta.Contact   // the contact that was dialed
+	session     *certs.Session // waits for the peer's introduction; may be nil
 	received    bool
 	msg         []byte // the unread part of the peer's message
 }
@@ -63,7 +37,7 @@ type exchange struct {
 // Read implements net.Conn.
 func (x *exchange) Read(b []byte) (int, error) {
 	if !x.received {
-		if err := x.hear(); err != nil {
+		if err := x.receive(); err != nil {
 			return 0, err
 		}
 	}
@@ -81,26 +55,26 @@ func (x *exchange) Write(b []byte) (int, error) {
 	if x.tls != nil {
 		to = x.tls
 	}
-	if _, err := to.Write(x.s.envelope.stream(b, x.dialed, x.tls != nil, x.mark)); err != nil {
+	if _, err := to.Write(x.s.envelope.SealStream(b, x.dialed, x.tls != nil, x.target.Incarnation)); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // receive reads the peer's message into x.msg.
-func (x *exchange) hear() error {
+func (x *exchange) receive() error {
 	x.received = true
-	in := &intake{c: x.conn, from: x.conn}
+	in := &mlwire.Reader{From: x.conn, Reserve: x.reserve}
 	if x.tls != nil {
-		in.from = x.tls
+		in.From = x.tls
 	}
 	var msg []byte
 	err := x.finishSession()
 	if err == nil {
-		msg, err = x.readMessage(in)
+		msg, err = x.s.envelope.ReadStream(in, x.dialed, x.tls != nil, x.s.incarnation, x.s.maxMembers)
 	}
 	if err != nil {
-		if x.tls == nil || len(in.b) > 0 || !isHangup(err) { // otherwise the peer only wanted a session, or gave up
+		if x.tls == nil || in.Started() || !isHangup(err) { // otherwise the peer only wanted a session, or gave up
 			x.s.reject(x.RemoteAddr(), err)
 		}
 		return fmt.Errorf("swim: from %s: %w", x.RemoteAddr(), err)
@@ -109,35 +83,101 @@ func (x *exchange) hear() error {
 	return nil
 }
 
-func (x *exchange) readMessage(in *intake) ([]byte, error) {
-	kinds := []byte{typePushPull, typePing}
+// SetDeadline implements net.Conn. It ignores memberlist's deadline for a probe if that is too
+// early.
+func (x *exchange) SetDeadline(end time.Time) error {
+	if end.Before(x.minDeadline) {
+		end = x.minDeadline
+	}
+	return x.conn.SetDeadline(end)
+}
+
+// tlsFirst is the first byte of a TLS connection.
+const tlsFirst = 22
+
+// handshake runs TLS on the connection, within its deadline, and begins a session.
+func (x *exchange) handshake() error {
+	role := secure.Acceptor
 	if x.dialed {
-		kinds = []byte{typePushPull, typeAck, typeError}
-	} else if err := x.s.envelope.readLabel(in); err != nil {
-		return nil, err
+		role = secure.Dialer
 	}
-	kind, err := in.ReadByte()
-	if err == nil && kind == markType && !x.dialed {
-		var incarnation []byte
-		if incarnation, err = in.next(idBytes); err == nil && !bytes.HasSuffix(x.s.incarnation, incarnation) {
-			return nil, errNotForUs
+	ctx, cancel := context.WithTimeout(x.s.ctx, x.s.timeout)
+	defer cancel()
+	cfg, err := secure.Config(ctx, x.s.tls, role, x.conn)
+	if err != nil {
+		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", errCertificate, err)
+	}
+	x.s.monitor.Inspect(cfg)
+	if !x.s.legacy {
+		cfg.NextProtos = []string{certs.Protocol}
+	}
+	c, err := secure.Handshake(x.conn, cfg, role)
+	if err != nil {
+		if isHangup(err) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
+			return err
 		}
-		if err == nil {
-			kind, err = in.ReadByte()
-		}
+		return fmt.Errorf("%w: %w", errCertificate, err)
+	}
+	x.tls = c
+	x.session, err = x.s.sessions.Begin(c, secure.NewPeer(x.s.tls, role, c), x.dialed, x.target)
+	return err
+}
+
+// finishSession establishes the session that handshake began, if there is one.
+func (x *exchange) finishSession() error {
+	s := x.session
+	if s == nil {
+		return nil
+	}
+	x.session = nil
+	return x.s.sessions.Finish(x.tls, s, x.dialed)
+}
+
+// isHangup reports whether err means that the peer closed the connection.
+func isHangup(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+// dialSecure connects, using TLS if this node has a certificate. A peer that has only keys hangs up
+// on TLS, so a node that also has keys then connects again without it.
+func (s *sockets) dialSecure(connect func() (*exchange, error)) (*exchange, error) {
+	x, err := connect()
+	if err != nil || s.tls == nil {
+		return x, err
+	}
+	err = x.handshake()
+	if err == nil {
+		return x, nil
+	}
+	_ = x.Close()
+	if isHangup(err) && s.envelope.HasKeys() {
+		return connect()
+	}
+	if errors.Is(err, errCertificate) { // otherwise the peer did not answer in time
+		s.reject(x.RemoteAddr(), err)
+	}
+	return nil, fmt.Errorf("swim: %w", err)
+}
+
+// dialSession opens a membership connection only to establish a session.
+func (s *sockets) dialSession(ctx context.Context, to meta.Contact) error {
+	deadline := time.Now().Add(s.timeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	c, err := s.dial(ctx, to.Addr.String())
+	if err != nil {
+		return err
+	}
+	x := &exchange{s: s, conn: c, dialed: true, target: to}
+	defer func() { _ = x.Close() }() // nothing remains to be read
+	if err = cmp.Or(c.SetDeadline(deadline), x.handshake()); err == nil {
+		err = x.finishSession()
+	}
+	if errors.Is(err, errCertificate) || secure.IsAlert(err, secure.RemoteAlert) {
+		s.reject(c.RemoteAddr(), err)
 	}
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("swim: session with %s: %w", to.Addr, err)
 	}
-	_ = in.UnreadByte()
-	if x.tls != nil || kind != encryptedType && x.s.envelope.allowsPlain() {
-		begin := in.pos
-		err := checkStream(in, x.s.maxNodes, kinds...)
-		return in.b[begin:in.pos], err
-	}
-	msg, err := x.s.envelope.openStream(in)
-	if err != nil {
-		return nil, err
-	}
-	return msg, checkStream(bytes.NewReader(msg), x.s.maxNodes, kinds...)
+	return nil
 }

@@ -12,11 +12,18 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
 )
 
-// message returns a message of memberlist's.
-func message(kind byte, parts ...map[string]any) []byte {
-	b := []byte{kind}
+// The message types of memberlist.
+const (
+	typePing, typeIndirectPing, typeAck, typeSuspect, typeAlive, typeDead = 0, 1, 2, 3, 4, 5
+	typePushPull, typeCompound, typeUser, typeNack, typeError             = 6, 7, 8, 11, 13
+)
+
+// message encodes a memberlist message.
+func message(typ byte, parts ...map[string]any) []byte {
+	b := []byte{typ}
 	for _, p := range parts {
 		part, err := msgpack.Marshal(p)
 		if err != nil {
@@ -27,7 +34,7 @@ func message(kind byte, parts ...map[string]any) []byte {
 	return b
 }
 
-// samples are messages as nodes send them.
+// samples returns one valid message of each type.
 func samples() [][]byte {
 	vsn, addr := []byte{1, 5, 2, 0, 0, 0}, []byte{127, 0, 0, 1}
 	alive := map[string]any{"Incarnation": 1, "Node": "b", "Addr": addr, "Port": 1, "Meta": make([]byte, 16), "Vsn": vsn}
@@ -48,8 +55,8 @@ func samples() [][]byte {
 	}
 }
 
-// fuzzed starts a node without a key, and without a network that leads anywhere.
-func fuzzed(f *testing.F) *Transport {
+// startFuzzTarget starts a node that has no key and whose outgoing traffic is blocked.
+func startFuzzTarget(f *testing.F) *Transport {
 	t, err := Start(context.Background(), Config{
 		Name: "a", Bind: "127.0.0.1:0", ProbeInterval: time.Hour, MaxMembers: 10,
 		Cut: func(string, string, transport.Channel) bool { return true },
@@ -64,36 +71,36 @@ func fuzzed(f *testing.F) *Transport {
 	return t
 }
 
-// Whatever comes in a packet without a key ends neither the node nor its work.
+// FuzzPacket checks that no packet crashes or blocks a node without a key.
 func FuzzPacket(f *testing.F) {
-	t := fuzzed(f)
+	t := startFuzzTarget(f)
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		if checkPacket(b, t.socks.maxDatagram) == nil {
+		if mlwire.CheckPacket(b, t.socks.maxDatagram) == nil {
 			t.socks.packets <- &memberlist.Packet{Buf: b, From: net.UDPAddrFromAddrPort(t.socks.addr), Timestamp: time.Now()}
 		}
 	})
 }
 
-// The same for what comes over a connection, to this node or as an answer to it.
+// FuzzConnection checks the same for incoming connections, and for replies on outgoing ones.
 func FuzzConnection(f *testing.F) {
-	t := fuzzed(f)
+	t := startFuzzTarget(f)
 	f.Fuzz(func(ft *testing.T, b []byte) {
 		for _, dialed := range []bool{false, true} {
 			near, far := net.Pipe()
 			go func() {
 				if !dialed {
-					_, _ = far.Write(t.socks.envelope.label)
+					_, _ = far.Write([]byte("\xf4\x0bscuttlebutt"))
 				}
 				_, _ = far.Write(b)
 				_, _ = io.Copy(io.Discard, far)
 			}()
-			_ = near.SetDeadline(time.Now().Add(10 * time.Millisecond)) // what is cut off
-			x := &exchange{conn: &conn{Conn: near, s: t.socks}, dialed: dialed}
-			msg, err := x.readMessage(&intake{c: x.conn, from: x.conn})
-			if err == nil && len(msg) > len(b) {
-				ft.Errorf("%d bytes were made of %d", len(msg), len(b))
+			_ = near.SetDeadline(time.Now().Add(10 * time.Millisecond)) // ends the wait for a truncated message
+			x := &exchange{s: t.socks, conn: &conn{Conn: near, table: &t.socks.conns}, dialed: dialed}
+			err := x.receive()
+			if err == nil && len(x.msg) > len(b) {
+				ft.Errorf("read a message of %d bytes from %d bytes of input", len(x.msg), len(b))
 			}
-			if x.msg, x.received = msg, true; err == nil && !dialed {
+			if err == nil && !dialed {
 				t.socks.streams <- x // memberlist closes it
 				continue
 			}

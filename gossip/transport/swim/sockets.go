@@ -5,20 +5,28 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"math"
 	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/addr"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
 )
 
 // sockets is memberlist's transport: one UDP and one TCP socket on the same port. Unlike
@@ -27,52 +35,38 @@ import (
 // messages, and validates them before memberlist sees them.
 //
 // memberlist's timers keep it alive for a while after Close, so it must not refer to the Transport
-// or to the user's callbacks.
+// or to Config.Cut.
 type sockets struct {
-	count       *counters
-	envelope    *envelope
-	maxDatagram int // bytes of the largest datagram
-	maxNodes    int // members in the longest list
 	tcp         net.Listener
-	udp         packetConn
+	udp         testhook.PacketConn
 	connect     func(ctx context.Context, addr string) (net.Conn, error)
-	addr        netip.AddrPort // what others use
-	timeout     time.Duration  // for the first byte of an incoming connection
-	maxConns    int
-	cut         func(from, to string, ch transport.Channel) bool // Config.Cut
+	cut         func(from, to string, ch transport.Channel) bool // may be nil
+	conns       connTable
+	addr        netip.AddrPort // the advertised address
+	incarnation []byte
 
-	dedup        *repeated
-	incarnation  []byte                   // this one's incarnation
-	processNamed func(name string) []byte // that of a member; nil: not known
-	probeLimit   func() time.Duration     // that a probe over a connection has at least
+	maxDatagram   int // of incoming datagrams, in bytes
+	maxMembers    int
+	timeout       time.Duration // Config.TCPTimeout
+	probeInterval time.Duration
+	legacy        bool // see testhook.Hooks
 
-	tls            *tls.Config              // nil: there are no certificates, and no packetKeys
-	monitor        *ownCertificate          // there
-	sessions       *sessions                // nil without certificates
-	legacy         bool                     // Config.legacy
-	packetKeys     *packetKeys              // of this process
-	packetKeyNamed func(name string) []byte // of a member; nil: none
+	count    *stats.Counters
+	roster   *roster.Roster // set by run
+	envelope *mlwire.Envelope
+	dedup    *mlwire.Dedup
 
-	// route, when set, says where an address leads, "" for nowhere: tests record and
-	// cut with it.
-	route atomic.Pointer[func(addr string) string]
+	// These are nil if the node has no certificate.
+	tls        *tls.Config
+	monitor    *certs.Monitor
+	sessions   *certs.Sessions
+	packetKeys *certs.PacketKeys
 
-	ctx     context.Context // done when shut down
+	ctx     context.Context // canceled by Shutdown
 	cancel  context.CancelFunc
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	wg      sync.WaitGroup // the two readers, and incoming connections until their users are done with them
-
-	mu       sync.Mutex
-	conns    map[*conn]struct{} // all that are open
-	seq      uint64             // of incoming connections
-	buffered int                // bytes read for messages of membership, by all of them
-}
-
-type packetConn interface {
-	ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error)
-	WriteToUDPAddrPort(b []byte, addr netip.AddrPort) (int, error)
-	Close() error
+	wg      sync.WaitGroup // goroutines, and incoming connections until they are closed
 }
 
 var _ memberlist.NodeAwareTransport = (*sockets)(nil)
@@ -80,100 +74,82 @@ var _ memberlist.NodeAwareTransport = (*sockets)(nil)
 const (
 	maxPacket      = 65536 // size of the largest UDP packet
 	minMaxDatagram = 1400  // every node accepts datagrams of this size
-	sentPacket     = 1400  // bytes of a packet that membership sends, envelope included
-	packetRoom     = 7     // bytes that memberlist does not count: a checksum, or a mark, and one length
-	udpRecvBytes   = 2 << 20
-	bindAttempts   = 10 // to find a port that is free for both protocols
+	bindAttempts   = 10    // to find a port that is free for both protocols
 	readBackoff    = 5 * time.Millisecond
 )
 
-// listen opens the sockets.
-func listen(ctx context.Context, cfg Config, count *counters) (*sockets, error) {
-	bind, err := resolveOne(ctx, cfg.Bind)
+// listen opens the sockets. The cut function replaces cfg.Cut.
+func listen(ctx context.Context, cfg Config, incarnation []byte, cut func(from, to string, ch transport.Channel) bool, count *stats.Counters) (*sockets, error) {
+	bind, err := addr.Resolve(ctx, cfg.Bind)
 	if err != nil {
 		return nil, fmt.Errorf("swim: Bind: %w", err)
 	}
-	envelope, err := newEnvelope(cfg.Cluster, cfg.Keys)
+	envelope, err := mlwire.NewEnvelope(cfg.Cluster, cfg.Keys)
 	if err != nil {
 		return nil, fmt.Errorf("swim: Keys: %w", err)
 	}
 	s := &sockets{
-		tls:         cfg.TLS,
-		legacy:      cfg.legacy,
-		count:       count,
-		envelope:    envelope,
-		maxDatagram: max(cfg.MaxDatagram, minMaxDatagram),
-		maxNodes:    max(listNodesPerMember*cfg.MaxMembers, minListNodes),
-		connect:     cfg.dial,
-		timeout:     cfg.TCPTimeout,
-		maxConns:    cfg.MaxConns,
-		cut:         cfg.Cut,
-		packets:     make(chan *memberlist.Packet),
-		streams:     make(chan net.Conn),
-		conns:       map[*conn]struct{}{},
-		dedup:       newRepeated(),
+		connect:       cfg.hooks.Dial,
+		cut:           cut,
+		conns:         connTable{maxConns: cfg.MaxConns, count: count, open: map[*conn]struct{}{}},
+		incarnation:   incarnation,
+		maxDatagram:   max(cfg.MaxDatagram, minMaxDatagram),
+		maxMembers:    cfg.MaxMembers,
+		timeout:       cfg.TCPTimeout,
+		probeInterval: cfg.ProbeInterval,
+		count:         count,
+		envelope:      envelope,
+		dedup:         mlwire.NewDedup(),
+		tls:           cfg.TLS,
+		legacy:        cfg.hooks.Legacy,
+		packets:       make(chan *memberlist.Packet),
+		streams:       make(chan net.Conn),
 	}
 	if s.tls != nil {
-		s.monitor = newOwnCertificate(ctx, cfg, count.log)
-		s.packetKeys = &packetKeys{}
-		s.packetKeys.renew()
+		s.monitor = certs.NewMonitor(ctx, cfg.TLS, cfg.Name, count.Log)
+		s.packetKeys = &certs.PacketKeys{}
+		s.packetKeys.Rotate()
 	}
 	if s.connect == nil {
 		d := net.Dialer{Timeout: cfg.DialTimeout}
 		s.connect = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	}
-	open := cfg.listen
+	open := cfg.hooks.Listen
 	if open == nil {
-		open = listenBoth
+		open = func(bind netip.AddrPort) (net.Listener, testhook.PacketConn, error) { return addr.Listen(bind) }
 	}
 	for attempt := 1; ; attempt++ {
 		if s.tcp, s.udp, err = open(bind); err == nil {
 			break
 		}
 		if bind.Port() != 0 || attempt == bindAttempts {
-			return nil, fmt.Errorf("swim: %w", err) // it says "listen", and where
+			return nil, fmt.Errorf("swim: %w", err) // err names the operation and the address
 		}
 	}
-	if s.addr, err = advertised(ctx, cfg.Advertise, s.tcp.Addr().(*net.TCPAddr).AddrPort()); err != nil {
+	if s.addr, err = addr.Advertised(ctx, cfg.Advertise, s.bound()); err != nil {
 		_ = s.tcp.Close()
 		_ = s.udp.Close()
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if s.tls != nil {
-		s.sessions = newSessions(s.ctx, cfg, count, s.dialSession)
+		s.sessions = certs.NewSessions(s.ctx, certs.Config{
+			Cluster: cfg.Cluster, Self: meta.Contact{Addr: s.addr, Incarnation: incarnation}, Dial: s.dialSession,
+			MaxDials: cfg.MaxConns, MaxWaiting: cfg.DatagramQueue, TCPTimeout: cfg.TCPTimeout, ProbeTimeout: cfg.ProbeTimeout,
+		}, count)
 	}
 	return s, nil
 }
 
 // run starts reading. It passes link connections to serve, and all other connections and packets to
 // memberlist.
-func (s *sockets) run(serve func(net.Conn)) {
+func (s *sockets) run(peers *roster.Roster, serve func(net.Conn)) {
+	s.roster = peers
 	if s.sessions != nil {
-		s.wg.Go(s.sessions.run)
+		s.wg.Go(s.sessions.Run)
 	}
 	s.wg.Go(s.readPackets)
 	s.wg.Go(func() { s.accept(serve) })
-}
-
-func listenBoth(bind netip.AddrPort) (net.Listener, packetConn, error) {
-	network := "" // both IPv4 and IPv6
-	if bind.Addr().Is4() {
-		network = "4"
-	}
-	tcp, err := net.ListenTCP("tcp"+network, net.TCPAddrFromAddrPort(bind))
-	if err != nil {
-		return nil, nil, err
-	}
-	port := tcp.Addr().(*net.TCPAddr).AddrPort().Port()
-	udp, err := net.ListenUDP("udp"+network, net.UDPAddrFromAddrPort(netip.AddrPortFrom(bind.Addr(), port)))
-	if err != nil {
-		_ = tcp.Close()
-		return nil, nil, err
-	}
-	for size := udpRecvBytes; size > 0 && udp.SetReadBuffer(size) != nil; size /= 2 {
-	}
-	return tcp, udp, nil
 }
 
 // readPackets passes valid UDP packets to memberlist, each in its own buffer.
@@ -189,21 +165,21 @@ func (s *sockets) readPackets() {
 			s.backOff()
 			continue
 		}
-		s.count.add(udpBytesIn, n)
+		s.count.Add(stats.UDPBytesIn, n)
 		from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 		sender := net.UDPAddrFromAddrPort(from)
 		msg, err := s.openPacket(buf[:n], from)
 		if err == nil {
-			if msg = s.dedup.strip(now, msg); msg == nil {
+			if msg = s.dedup.Strip(now, msg); msg == nil {
 				continue
 			}
-			err = checkPacket(msg, s.maxDatagram)
+			err = mlwire.CheckPacket(msg, s.maxDatagram)
 		}
 		if err != nil {
 			s.reject(sender, err)
 			continue
 		}
-		s.dedup.note(msg)
+		s.dedup.Add(msg)
 		p := &memberlist.Packet{Buf: msg, From: sender, Timestamp: now}
 		select {
 		case s.packets <- p:
@@ -227,7 +203,7 @@ func (s *sockets) accept(serve func(net.Conn)) {
 			continue
 		}
 		s.wg.Add(1)
-		c := s.track(raw, s.wg.Done)
+		c := s.conns.track(raw, s.wg.Done)
 		s.wg.Go(func() { s.dispatch(c, serve) })
 	}
 }
@@ -240,7 +216,7 @@ func (s *sockets) dispatch(c *conn, serve func(net.Conn)) {
 	first, err := c.peek()
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.count.refuseAt(slog.LevelDebug, rejectStalled, "swim: closed an incoming connection that sent no data", "from", c.RemoteAddr())
+		s.count.RejectAt(slog.LevelDebug, stats.RejectStalled, "swim: closed an incoming connection that sent no data", "from", c.RemoteAddr())
 		_ = c.Close()
 	case err != nil:
 		_ = c.Close()
@@ -248,9 +224,9 @@ func (s *sockets) dispatch(c *conn, serve func(net.Conn)) {
 		c.pin()
 		serve(c)
 	default:
-		x := &exchange{conn: c}
+		x := &exchange{s: s, conn: c}
 		if first == tlsFirst && s.tls != nil {
-			if err := x.handshake(s.tls); err != nil {
+			if err := x.handshake(); err != nil {
 				if !isHangup(err) { // the peer abandons a probe that takes too long
 					s.reject(c.RemoteAddr(), err)
 				}
@@ -258,7 +234,7 @@ func (s *sockets) dispatch(c *conn, serve func(net.Conn)) {
 				return
 			}
 		}
-		if x.hear() != nil {
+		if x.receive() != nil {
 			_ = c.Close()
 			return
 		}
@@ -302,7 +278,7 @@ func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, err
 
 // write sends an encoded packet.
 func (s *sockets) write(packet []byte, addr string) error {
-	if addr = s.routed(addr, transport.Datagram); addr == "" {
+	if s.isCut(addr, transport.Datagram) {
 		return nil
 	}
 	to, err := netip.ParseAddrPort(addr)
@@ -310,112 +286,171 @@ func (s *sockets) write(packet []byte, addr string) error {
 		return err
 	}
 	n, err := s.udp.WriteToUDPAddrPort(packet, to)
-	s.count.add(udpBytesOut, n)
+	s.count.Add(stats.UDPBytesOut, n)
 	return err
 }
 
 // DialTimeout implements memberlist.Transport.
-func (s *sockets) DialTimeout(addr string, limit time.Duration) (net.Conn, error) {
-	return s.DialAddressTimeout(memberlist.Address{Addr: addr}, limit)
+func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return s.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport. The timeout covers the whole
 // lifetime of the connection, because memberlist sets no deadline when it writes. Connecting alone
 // is limited by the shorter Config.DialTimeout. A probe may get more time; see minProbeTimeout.
-func (s *sockets) DialAddressTimeout(a memberlist.Address, limit time.Duration) (net.Conn, error) {
-	deadline := time.Now().Add(max(limit, s.probeLimit()))
+func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	deadline := time.Now().Add(max(timeout, s.minProbeTimeout()))
 	ctx, cancel := context.WithDeadline(s.ctx, deadline)
 	defer cancel()
 	addr, _ := netip.ParseAddrPort(a.Addr) // memberlist has resolved it
-	to := contact{addr, s.processNamed(a.Name)}
+	to := meta.Contact{Addr: addr, Incarnation: s.incarnationOf(a.Name)}
 	x, err := s.dialSecure(func() (*exchange, error) {
 		c, err := s.dial(ctx, a.Addr)
 		if err != nil {
 			return nil, err
 		}
-		return &exchange{conn: c, dialed: true, minDeadline: deadline, target: to}, c.SetDeadline(deadline)
+		return &exchange{s: s, conn: c, dialed: true, minDeadline: deadline, target: to}, c.SetDeadline(deadline)
 	})
 	if err != nil {
 		return nil, err
 	}
-	x.mark = streamMark(to.process)
 	return x, nil
 }
 
 // dial connects within Config.DialTimeout.
 func (s *sockets) dial(ctx context.Context, addr string) (*conn, error) {
-	if addr = s.routed(addr, transport.Stream); addr == "" {
+	if s.isCut(addr, transport.Stream) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.EHOSTUNREACH}
 	}
 	raw, err := s.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return s.track(raw, nil), nil
+	return s.conns.track(raw, nil), nil
 }
 
 // Shutdown implements memberlist.Transport. It closes all sockets and waits for their readers.
 func (s *sockets) Shutdown() error {
-	s.mu.Lock()
 	s.cancel()
-	open := make([]*conn, 0, len(s.conns))
-	for c := range s.conns {
-		open = append(open, c)
-	}
-	s.mu.Unlock()
 	err := errors.Join(s.tcp.Close(), s.udp.Close())
-	for _, c := range open {
-		_ = c.Conn.Close() // who uses it gets an error and closes it
-	}
+	s.conns.closeAll()
 	s.wg.Wait()
 	return err
 }
 
-// diverts reports whether something that is sent may go elsewhere, or nowhere.
-func (s *sockets) diverts() bool { return s.cut != nil || s.route.Load() != nil }
-
-// routed returns where what goes to an address is to be sent, "" for nowhere.
-func (s *sockets) routed(addr string, ch transport.Channel) string {
-	if s.cut != nil && s.cut(s.addr.String(), addr, ch) {
-		return ""
-	}
-	if f := s.route.Load(); f != nil {
-		return (*f)(addr)
-	}
-	return addr
+// minProbeTimeout returns how long a TCP probe may take at least.
+//
+// A member that misses a UDP probe is probed over TCP. memberlist allows only Config.ProbeInterval
+// for that, which can keep a large cluster busy with false alarms: when many nodes start on one
+// machine they answer late, and each false failure makes work for all others, which then answer
+// later still. The timeout therefore grows with the cluster. This does not delay detecting a
+// crashed process, because its host refuses the connection immediately.
+func (s *sockets) minProbeTimeout() time.Duration {
+	live, _ := s.roster.Counts()
+	scale := max(1, math.Log10(float64(live+1)))
+	return min(time.Duration(scale*scale*float64(s.probeInterval)), s.timeout)
 }
 
-// IsOwn reports whether a leads to the socket that is bound to bound and advertised as advertised.
-func (s *sockets) isOwn(a netip.AddrPort) bool {
-	bound := s.tcp.Addr().(*net.TCPAddr).AddrPort()
-	if a == s.addr || a == netip.AddrPortFrom(bound.Addr().Unmap(), bound.Port()) {
-		return true
+// isCut reports whether Config.Cut blocks traffic to an address.
+func (s *sockets) isCut(to string, ch transport.Channel) bool {
+	return s.cut != nil && s.cut(s.addr.String(), to, ch)
+}
+
+// bound returns the address that the sockets listen on.
+func (s *sockets) bound() netip.AddrPort { return s.tcp.Addr().(*net.TCPAddr).AddrPort() }
+
+// isOwn reports whether an address leads back to this process.
+func (s *sockets) isOwn(a netip.AddrPort) bool { return addr.IsOwn(a, s.bound(), s.addr) }
+
+// incarnationOf returns the incarnation for a name that memberlist passes, or nil if it is unknown.
+func (s *sockets) incarnationOf(name string) []byte {
+	if incarnation := mlwire.IncarnationInName(name); incarnation != nil {
+		return incarnation
 	}
-	if a.Port() != bound.Port() || !bound.Addr().IsUnspecified() {
-		return false
+	return s.roster.Incarnation(name)
+}
+
+// packetKeyOf returns the packet key for a name that memberlist passes, or nil if there is none.
+func (s *sockets) packetKeyOf(name string) []byte {
+	if key := mlwire.KeyInName(name); key != nil {
+		return key
 	}
-	if a.Addr().IsLoopback() || a.Addr().IsUnspecified() {
-		return true
+	return s.roster.PacketKey(name)
+}
+
+// sendPacket encrypts a memberlist message and sends it. If the receiver has a certificate, the
+// message waits for a session, and is lost if none can be established.
+func (s *sockets) sendPacket(msg []byte, to memberlist.Address) error {
+	var incarnation []byte // nil means any process at the address
+	isReply := to.Name == "" || mlwire.IsProbeReply(msg)
+	if !isReply {
+		incarnation = s.incarnationOf(to.Name)
 	}
-	ifs, err := net.InterfaceAddrs()
+	if s.sessions == nil {
+		return s.write(s.envelope.Seal(mlwire.MarkPacket(msg, incarnation)), to.Addr)
+	}
+	theirs := s.packetKeyOf(to.Name)
+	if theirs == nil && s.envelope.HasKeys() {
+		return s.write(s.envelope.Seal(mlwire.MarkPacket(msg, incarnation)), to.Addr)
+	}
+	addr, err := netip.ParseAddrPort(to.Addr)
 	if err != nil {
-		return false
+		return err
 	}
-	for _, i := range ifs {
-		if p, err := netip.ParsePrefix(i.String()); err == nil && p.Addr().Unmap() == a.Addr() {
-			return true
+	return s.sessions.With(meta.Contact{Addr: addr, Incarnation: incarnation}, func(via *certs.Session) error {
+		switch {
+		case !via.IsLegacy():
+			return s.write(via.Seal(s.envelope, msg), to.Addr)
+		case isReply:
+			return s.write(s.envelope.SealWith(msg, s.packetKeys.ForReply(addr)), to.Addr)
+		case theirs == nil:
+			return nil // lost; memberlist would not suspect the peer after an error
+		}
+		return s.write(s.envelope.SealWith(mlwire.MarkPacket(msg, incarnation), s.packetKeys.ForMessage(theirs, expectsReply(msg))), to.Addr)
+	})
+}
+
+// openPacket returns a copy of the message in a packet.
+func (s *sockets) openPacket(b []byte, from netip.AddrPort) ([]byte, error) {
+	if s.sessions != nil {
+		if msg, ok := s.envelope.OpenSession(b, s.sessions.Cipher); ok {
+			return msg, nil
 		}
 	}
-	return false
+	msg, key, err := s.envelope.Open(b, s.packetKeys.Accepted()...)
+	if err != nil {
+		return nil, err
+	}
+	if key != nil {
+		if !s.sessions.AdmitsLegacy(from) {
+			return nil, mlwire.ErrNoSession
+		}
+		s.packetKeys.RecordUse(from, key)
+	}
+	return mlwire.UnmarkPacket(msg, s.incarnation)
 }
 
-func splitPort(hostport, otherwise string) (host, port string) {
-	host, port, err := net.SplitHostPort(hostport)
-	if err != nil {
-		return hostport, otherwise
+// reject counts and logs rejected traffic.
+func (s *sockets) reject(from net.Addr, err error) {
+	reason, level := stats.RejectMalformed, slog.LevelWarn
+	var broken *net.OpError
+	switch {
+	case s.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
+		return // closed by this node
+	case errors.Is(err, mlwire.ErrWrongRecipient), errors.Is(err, mlwire.ErrNoSession): // the sender will find out by itself
+		reason, level = stats.RejectLabel, slog.LevelDebug
+	case errors.Is(err, mlwire.ErrLabel):
+		reason = stats.RejectLabel
+	case errors.Is(err, errCertificate), secure.IsAlert(err, secure.RemoteAlert):
+		reason = stats.RejectCertificate
+	case errors.Is(err, mlwire.ErrKey), secure.IsAlert(err, secure.LocalAlert):
+		reason = stats.RejectKey
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		reason = stats.RejectStalled
+	case errors.Is(err, errBuffered):
+		reason = stats.EvictedConns
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
+		level = slog.LevelDebug // the peer has probably stopped
 	}
-	if n, err := strconv.Atoi(port); err == nil && n == 0 {
-		port = otherwise
-	}
-	return host, port
+	s.count.RejectAt(level, reason, "swim: refused incoming traffic", "from", from, "err", err)
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"sync"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 )
 
 // standing is what a process reports about itself to another process with the same name.
@@ -54,100 +56,100 @@ type standingTracker struct {
 	predecessor []byte    // incarnation that had the name and did not answer during Start, if any
 }
 
-// update records that the process is running at the given time. The caller holds a.mu.
-func (a *standingTracker) update(now time.Time) {
+// update records that the process is running at the given time. The caller holds t.mu.
+func (t *standingTracker) update(now time.Time) {
 	now = now.Round(0) // use the wall clock, because the monotonic one stops while a machine sleeps
-	if !a.seen.IsZero() && now.Sub(a.seen) > maxStall {
-		a.away, a.suspended = now, true
+	if !t.seen.IsZero() && now.Sub(t.seen) > maxStall {
+		t.away, t.suspended = now, true
 	}
-	a.seen = now
+	t.seen = now
 
-	live, failed := a.counts()
-	a.serving = a.serving || live > 0
-	if a.minority > 0 || failed > 0 && failed >= live {
-		a.away = now
+	live, failed := t.counts()
+	t.serving = t.serving || live > 0
+	if t.minority > 0 || failed > 0 && failed >= live {
+		t.away = now
 	}
 	// A partition can outlast the memory of the failed peers. It ends only when a peer joins.
 	if side := live + 1; failed >= side {
-		a.minority = side
-	} else if side > a.minority {
-		a.minority = 0
+		t.minority = side
+	} else if side > t.minority {
+		t.minority = 0
 	}
 }
 
 // tick must be called at least once a second. It reports whether the process was suspended since
 // the previous call.
-func (a *standingTracker) tick(now time.Time) (suspended bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.update(now)
-	suspended, a.suspended = a.suspended, false
+func (t *standingTracker) tick(now time.Time) (suspended bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.update(now)
+	suspended, t.suspended = t.suspended, false
 	return suspended
 }
 
 // start records that Start is about to return successfully. Until then the process is not settled,
 // so a duplicate is refused even if the earlier process was away a moment ago.
-func (a *standingTracker) start(now time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.update(now)
-	a.started = true
+func (t *standingTracker) start(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.update(now)
+	t.started = true
 }
 
 // isStarting reports whether Start has not yet accepted the name.
-func (a *standingTracker) isStarting() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return !a.started
+func (t *standingTracker) isStarting() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.started
 }
 
 // markReady records that the process serves clients, even if it has no peers.
-func (a *standingTracker) markReady() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.serving = true
+func (t *standingTracker) markReady() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.serving = true
 }
 
 // recordSilent records that another process with this name did not answer. This process becomes the
 // other's successor only if that happens during Start. Otherwise it did not start in the other's
 // place.
-func (a *standingTracker) recordSilent(incarnation []byte) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !a.started {
-		a.predecessor = incarnation
+func (t *standingTracker) recordSilent(incarnation []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.started {
+		t.predecessor = incarnation
 	}
 }
 
 // standing returns the standing of this process toward another one, given both incarnations.
-func (a *standingTracker) standing(now time.Time, own, other []byte) standing {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.standingLocked(now, own, other)
+func (t *standingTracker) standing(now time.Time, own, other []byte) standing {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.standingLocked(now, own, other)
 }
 
-func (a *standingTracker) standingLocked(now time.Time, own, other []byte) standing {
-	a.update(now)
-	since := startOf(other)
-	if since.After(a.seen) { // the other clock is ahead
-		since = a.seen
+func (t *standingTracker) standingLocked(now time.Time, own, other []byte) standing {
+	t.update(now)
+	since := meta.StartTime(other)
+	if since.After(t.seen) { // the other clock is ahead
+		since = t.seen
 	}
 	return standing{
 		incarnation: own,
-		settled:     a.started && a.serving && !a.yielded,
-		returned:    !a.away.IsZero() && since.Sub(a.away) < clockMargin,
-		successor:   bytes.Equal(a.predecessor, other),
+		settled:     t.started && t.serving && !t.yielded,
+		returned:    !t.away.IsZero() && since.Sub(t.away) < clockMargin,
+		successor:   bytes.Equal(t.predecessor, other),
 		defers:      true,
 	}
 }
 
 // yieldTo decides whether this process gives up its name to the other one. A process that has
 // yielded never becomes settled, which could make the other one yield as well.
-func (a *standingTracker) yieldTo(now time.Time, incarnation []byte, other standing) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.yielded = a.yielded || a.standingLocked(now, incarnation, other.incarnation).yieldsTo(other)
-	return a.yielded
+func (t *standingTracker) yieldTo(now time.Time, incarnation []byte, other standing) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.yielded = t.yielded || t.standingLocked(now, incarnation, other.incarnation).yieldsTo(other)
+	return t.yielded
 }
 
 // The flags that encode a standing in a reply.
@@ -177,12 +179,12 @@ func (s standing) encode() []byte {
 
 // decodeStanding parses a reply. Replies from a release without standings have no flags.
 func decodeStanding(b []byte) (s standing, ok bool) {
-	if len(b) != incarnationBytes && len(b) != incarnationBytes+1 {
+	if len(b) != meta.IncarnationSize && len(b) != meta.IncarnationSize+1 {
 		return standing{}, false
 	}
-	s.incarnation = bytes.Clone(b[:incarnationBytes])
-	if len(b) > incarnationBytes {
-		flags := b[incarnationBytes]
+	s.incarnation = bytes.Clone(b[:meta.IncarnationSize])
+	if len(b) > meta.IncarnationSize {
+		flags := b[meta.IncarnationSize]
 		s.settled, s.returned = flags&flagSettled != 0, flags&flagReturned != 0
 		s.successor, s.defers = flags&flagSuccessor != 0, flags&flagDefers != 0
 	}

@@ -5,19 +5,21 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
 )
 
-// Of two processes of one name exactly one yields, whatever they can say for themselves; and
-// their answers say it whole.
+// For every combination of standings, exactly one of two processes with the same name yields.
+// Standings survive encoding.
 func TestStanding(t *testing.T) {
-	earlier, later := bytes.Repeat([]byte{1}, incarnationBytes), bytes.Repeat([]byte{2}, incarnationBytes)
+	earlier, later := bytes.Repeat([]byte{1}, meta.IncarnationSize), bytes.Repeat([]byte{2}, meta.IncarnationSize)
 	with := func(incarnation []byte, flags int) standing {
 		return standing{incarnation, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0}
 	}
 	for flags := range 256 {
 		a, b := with(earlier, flags), with(later, flags>>4)
 		if a.yieldsTo(b) == b.yieldsTo(a) {
-			t.Errorf("%+v and %+v: both yield, or none: %v", a, b, a.yieldsTo(b))
+			t.Errorf("%+v and %+v: yieldsTo = %v at both ends, want exactly one to yield", a, b, a.yieldsTo(b))
 		}
 		// An earlier release sets neither of the last two flags, and ignores them in an answer.
 		released := !a.successor && !a.defers || !b.successor && !b.defers
@@ -25,7 +27,7 @@ func TestStanding(t *testing.T) {
 			t.Errorf("the earlier %+v yields to %+v: %v, want %v", a, b, !replaced, replaced)
 		}
 		if got, ok := decodeStanding(a.encode()); !ok || !reflect.DeepEqual(got, a) {
-			t.Errorf("%+v is read as %+v, %v", a, got, ok)
+			t.Errorf("%+v was decoded as %+v, %v", a, got, ok)
 		}
 	}
 }
@@ -56,7 +58,7 @@ func (a *testTracker) run(d time.Duration, live, failed int) {
 
 func (a *testTracker) pause(d time.Duration) { a.now = a.now.Add(d) }
 
-func TestAttendance(t *testing.T) {
+func TestStandingTracker(t *testing.T) {
 	const second, long = time.Second, 2 * clockMargin
 	for _, tt := range []struct {
 		name              string
@@ -81,7 +83,7 @@ func TestAttendance(t *testing.T) {
 	} {
 		a := newTestTracker(tt.peers)
 		tt.then(a)
-		if s := a.standing(a.now, nil, newIncarnation(a.now)); s.settled != tt.settled || s.returned != tt.returned {
+		if s := a.standing(a.now, nil, meta.NewIncarnation(a.now)); s.settled != tt.settled || s.returned != tt.returned {
 			t.Errorf("%s: got %+v, want settled %t and returned %t", tt.name, s, tt.settled, tt.returned)
 		}
 	}
@@ -91,7 +93,7 @@ func TestAttendance(t *testing.T) {
 func TestAbsenceDoesNotExpire(t *testing.T) {
 	a := newTestTracker(1)
 	a.pause(time.Hour)
-	replacement := newIncarnation(a.now.Add(-time.Minute))
+	replacement := meta.NewIncarnation(a.now.Add(-time.Minute))
 	a.run(time.Hour, 1, 0)
 	if s := a.standing(a.now, nil, replacement); !s.returned {
 		t.Errorf("got %+v, want returned", s)
@@ -102,7 +104,7 @@ func TestAbsenceDoesNotExpire(t *testing.T) {
 func TestTickReportsSuspension(t *testing.T) {
 	a := newTestTracker(1)
 	a.pause(maxStall + time.Second)
-	a.standing(a.now, nil, newIncarnation(a.now))
+	a.standing(a.now, nil, meta.NewIncarnation(a.now))
 	if first, second := a.tick(a.now), a.tick(a.now); !first || second {
 		t.Errorf("ticks reported %t and %t, want true and false", first, second)
 	}
@@ -110,8 +112,8 @@ func TestTickReportsSuspension(t *testing.T) {
 
 // A process that has yielded does not make the other one yield as well by finding a peer.
 func TestYieldIsFinal(t *testing.T) {
-	earlier := standing{incarnation: bytes.Repeat([]byte{1}, incarnationBytes), returned: true}
-	later := bytes.Repeat([]byte{2}, incarnationBytes)
+	earlier := standing{incarnation: bytes.Repeat([]byte{1}, meta.IncarnationSize), returned: true}
+	later := bytes.Repeat([]byte{2}, meta.IncarnationSize)
 	a := newTestTracker(0)
 	if !a.yieldTo(a.now, later, earlier) {
 		t.Fatal("the later process keeps the name without any peer")

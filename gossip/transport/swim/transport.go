@@ -16,6 +16,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/inbox"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
 )
 
 // ErrNameTaken means that another live process has this node's name. That process either started
@@ -36,40 +41,38 @@ var (
 // are safe for concurrent use.
 type Transport struct {
 	cfg         Config
-	log         *slog.Logger // writes to logs
-	logs        *logqueue.Queue
 	incarnation []byte // identifies this process
 	meta        []byte // this node's metadata, without the packet key
-	standings   standingTracker
-	count       *counters
-	socks       *sockets
-	inbox       *inbox
-	roster      *roster
-	links       *stream.Links
-	free        func(msg []byte)                      // links.Free, bound once to avoid an allocation per message
-	reach       *reach                                // of memberlist
-	list        atomic.Pointer[memberlist.Memberlist] // nil only inside Start
-	datagrams   chan datagram
-	seeds       seeds
-	claims      chan claim    // of our name by others, to be looked into
-	alone       chan struct{} // has one when the last other member has gone
-	oversized   sync.Once     // logs the first incoming message that exceeds MaxStream
-	unlisted    atomic.Bool
-	replacement atomic.Pointer[contact] // the later process that took this one's name, if any
-	listedGone  atomic.Int64            // how often a peer had this node as failed or left when they exchanged lists
-	pending     atomic.Pointer[query]   // that waits for an answer, nil when none does
-	replies     chan reply              // to the questions of others
+	logs        *logqueue.Queue
+	log         *slog.Logger // writes to logs
+	count       *stats.Counters
+
+	list      listRef
+	delegate  *delegate
+	socks     *sockets
+	roster    *roster.Roster
+	joiner    *joiner
+	conflicts *conflicts
+	inbox     *inbox.Inbox
+	outbox    *outbox
+	links     *stream.Links
+	free      func(msg []byte) // links.Free, bound once to avoid an allocation per message
+	oversized sync.Once        // logs the first incoming message that exceeds MaxStream
 
 	ctx     context.Context // canceled when Close begins
 	cancel  context.CancelFunc
 	stopped chan struct{}  // closed when nothing more may be sent
-	wg      sync.WaitGroup // every goroutine but those of socks, inbox, links and memberlist
+	wg      sync.WaitGroup // the goroutines that start launches
 	done    chan struct{}  // closed when everything has stopped
 
 	mu      sync.Mutex
 	closing bool // Send returns ErrClosed
 	err     error
 }
+
+// listRef holds the memberlist, which is created last because it calls all other components. It is
+// nil only during Start.
+type listRef = atomic.Pointer[memberlist.Memberlist]
 
 // Start opens the sockets and makes one attempt to join the cluster, bounded by ctx and
 // Config.JoinTimeout. It is not an error if no seed answers: the transport starts alone and keeps
@@ -87,23 +90,18 @@ func Start(ctx context.Context, cfg Config) (*Transport, error) {
 	t := &Transport{
 		cfg:         cfg,
 		logs:        logqueue.New(cfg.Logger),
-		incarnation: newIncarnation(time.Now()),
-		datagrams:   make(chan datagram, cfg.DatagramQueue),
-		claims:      make(chan claim, 1),
-		alone:       make(chan struct{}, 1),
-		replies:     make(chan reply, 1),
-		seeds:       seeds{lookups: map[string]*lookup{}},
+		incarnation: meta.NewIncarnation(time.Now()),
 		stopped:     make(chan struct{}),
 		done:        make(chan struct{}),
 	}
-	t.meta = newMeta(t.incarnation, cfg.Format)
-	t.log, t.count = t.logs.Logger(), newCounters(t.logs)
+	t.meta = meta.Encode(t.incarnation, cfg.Format)
+	t.log, t.count = t.logs.Logger(), stats.New(t.logs)
 	t.cfg.Logger = t.log // only the queue may call the user's handler
-	t.reach = &reach{to: t}
+	t.delegate = &delegate{to: t}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if err := t.start(ctx); err != nil {
 		t.cancel()
-		t.reach.end()
+		t.delegate.detach()
 		t.logs.Close()
 		return nil, err
 	}
@@ -117,49 +115,79 @@ func (t *Transport) start(ctx context.Context) error {
 		return fmt.Errorf("swim: %w", err)
 	}
 	t.free = t.links.Free
-	cfg := t.cfg // memberlist holds on to the sockets, and they to Cut
-	if cfg.Cut != nil {
-		cfg.Cut = t.reach.cut
+	var cut func(from, to string, ch transport.Channel) bool
+	if t.cfg.Cut != nil {
+		cut = t.delegate.cut // the sockets outlive Close, and must then neither call nor retain Config.Cut
 	}
-	if t.socks, err = listen(ctx, cfg, t.count); err != nil {
+	if t.socks, err = listen(ctx, t.cfg, t.incarnation, cut, t.count); err != nil {
 		t.links.Close()
 		return err
 	}
-	t.socks.incarnation, t.socks.processNamed, t.socks.packetKeyNamed = t.incarnation, t.reach.processNamed, t.reach.packetKeyNamed
-	t.socks.probeLimit = t.reach.probeLimit
-	t.roster = newRoster(t.cfg, transport.Member{Name: t.cfg.Name, Addr: t.socks.addr.String(), State: transport.Alive, Self: true})
-	t.standings.counts = t.roster.counts
-	t.inbox = newInbox(t.cfg.ReceiveQueue, t.cfg.ReceiveBytes)
-	t.socks.run(t.links.Serve)
+	t.newComponents()
+	t.socks.run(t.roster, t.links.Serve)
 	list, err := memberlist.Create(t.memberlistConfig())
 	if err != nil {
-		t.inbox.close()
+		t.inbox.Close()
 		t.links.Close()
 		_ = t.socks.Shutdown()
 		return fmt.Errorf("swim: %w", err)
 	}
 	t.list.Store(list)
-	t.wg.Go(t.writeDatagrams)
+	t.wg.Go(func() { t.outbox.run(t.stopped) })
 	t.wg.Go(t.sweep)
-	if err := t.firstJoin(ctx); err != nil {
-		t.stop(doneContext(), err)
-		return err
+	if len(t.cfg.Join) > 0 {
+		t.joiner.first(ctx, t.conflicts.hasClaim)
+		if t.conflicts.checkWaiting() {
+			t.stop(doneContext(), ErrNameTaken)
+			return ErrNameTaken
+		}
 	}
-	t.standings.start(time.Now())
-	t.wg.Go(t.rejoin)
-	t.wg.Go(t.watchClaims)
+	t.conflicts.standings.start(time.Now())
+	t.wg.Go(t.joiner.run)
+	t.wg.Go(func() {
+		if t.conflicts.watch() {
+			t.fail(ErrNameTaken)
+		}
+	})
 	if t.cfg.TLS != nil {
 		t.wg.Go(t.rotatePacketKey)
 	}
 	return nil
 }
 
+// newComponents creates the components that need the advertised address.
+func (t *Transport) newComponents() {
+	cfg := &t.cfg
+	self := transport.Member{Name: cfg.Name, Addr: t.Addr(), State: transport.Alive, Self: true}
+	mult, interval := cfg.SuspicionMult, cfg.ProbeInterval // the roster outlives Close, and must not retain t
+	t.roster = roster.New(self, cfg.MaxMembers, cfg.RemoveAfter, func(nodes int) time.Duration {
+		return mlwire.MaxSuspicion(nodes, mult, interval)
+	})
+	t.inbox = inbox.New(cfg.ReceiveQueue, cfg.ReceiveBytes)
+	t.outbox = &outbox{list: &t.list, count: t.count, datagrams: make(chan datagram, cfg.DatagramQueue), replies: make(chan reply, 1)}
+	t.joiner = &joiner{
+		ctx: t.ctx, list: &t.list, roster: t.roster, count: t.count, log: t.log, dial: t.socks.dial, checkLink: t.links.Check,
+		timeout: cfg.JoinTimeout, minBackoff: cfg.JoinInterval, maxBackoff: cfg.JoinMax, redialInterval: cfg.RedialInterval,
+		alone: make(chan struct{}, 1),
+		seeds: &seeds{
+			ctx: t.ctx, names: cfg.Join, port: t.socks.bound().Port(), isOwn: t.socks.isOwn,
+			roster: t.roster, count: t.count, log: t.log, lookups: map[string]*lookup{},
+		},
+	}
+	t.conflicts = &conflicts{
+		ctx: t.ctx, name: cfg.Name, self: meta.Contact{Addr: t.socks.addr, Incarnation: t.incarnation},
+		timeout: cfg.ProbeTimeout, log: t.log, list: &t.list, replies: t.outbox.replies,
+		sessions: t.socks.sessions, isOwn: t.socks.isOwn, markUnlisted: t.joiner.markUnlisted, pushPull: t.joiner.pushPull,
+		standings: standingTracker{counts: t.roster.Counts}, claims: make(chan claim, 1),
+	}
+}
+
 func (t *Transport) memberlistConfig() *memberlist.Config {
-	adapter := &logAdapter{count: t.count, suspect: t.reach.suspect}
+	adapter := &mlwire.LogAdapter{Counters: t.count, Suspect: t.delegate.suspect}
 	c := memberlist.DefaultLANConfig()
 	c.Name = t.cfg.Name
 	c.Transport = t.socks // adds the cluster name and encryption
-	c.UDPBufferSize = sentPacket - t.socks.envelope.overhead() - packetRoom
+	c.UDPBufferSize = t.socks.envelope.UDPBufferSize()
 	c.BindPort = int(t.socks.addr.Port())
 	c.Logger = log.New(adapter, "", 0)
 	c.EnableCompression = false
@@ -174,7 +202,7 @@ func (t *Transport) memberlistConfig() *memberlist.Config {
 	// A failed node may return at another address as soon as the news of its failure has spread.
 	// Before that, nodes that still believe in the old process would accuse the new one.
 	c.DeadNodeReclaimTime = t.cfg.ProbeInterval
-	d := delegate{t.reach}
+	d := t.delegate
 	c.Delegate, c.Events, c.Alive, c.Conflict, c.Merge, c.Ping = d, d, d, d, d, d
 	return c
 }
@@ -186,9 +214,9 @@ func (t *Transport) Addr() string { return t.socks.addr.String() }
 // accepts messages to failed nodes. It returns [transport.ErrNoPeer] for an unknown node, a node
 // that has left, or this node itself.
 func (t *Transport) Send(to string, ch transport.Channel, msg []byte) error {
-	return t.send(to, ch, len(msg), func(p peer) error {
+	return t.send(to, ch, len(msg), func(p roster.Peer) error {
 		if ch == transport.Datagram && !t.isReplaced(p) {
-			return t.queueDatagram(p, msg)
+			return t.outbox.queue(p, msg)
 		}
 		return t.links.Send(to, msg)
 	})
@@ -197,10 +225,10 @@ func (t *Transport) Send(to string, ch transport.Channel, msg []byte) error {
 // SendFunc queues a stream message that encode produces when it is about to be written. It
 // implements [transport.FuncSender].
 func (t *Transport) SendFunc(to string, size int, encode func(b []byte) []byte) error {
-	return t.send(to, transport.Stream, size, func(peer) error { return t.links.SendFunc(to, size, encode) })
+	return t.send(to, transport.Stream, size, func(roster.Peer) error { return t.links.SendFunc(to, size, encode) })
 }
 
-func (t *Transport) send(to string, ch transport.Channel, size int, queue func(p peer) error) error {
+func (t *Transport) send(to string, ch transport.Channel, size int, queue func(p roster.Peer) error) error {
 	limit := t.cfg.MaxDatagram
 	if ch == transport.Stream {
 		limit = t.cfg.MaxStream
@@ -214,9 +242,9 @@ func (t *Transport) send(to string, ch transport.Channel, size int, queue func(p
 	if closing {
 		return transport.ErrClosed
 	}
-	p, ok := t.roster.find(to)
+	p, ok := t.roster.Find(to)
 	if !ok {
-		t.count.inc(dropNoPeer)
+		t.count.Inc(stats.DropNoPeer)
 		return fmt.Errorf("swim: %s to %q: %w", ch, to, transport.ErrNoPeer)
 	}
 	if err := queue(p); err != nil {
@@ -227,19 +255,19 @@ func (t *Transport) send(to string, ch transport.Channel, size int, queue func(p
 
 // Receive returns the channel of incoming messages, which is closed when the transport stops. Use
 // either Receive or [Transport.Next], not both.
-func (t *Transport) Receive() <-chan transport.Packet { return t.inbox.receive() }
+func (t *Transport) Receive() <-chan transport.Packet { return t.inbox.Receive() }
 
 // Next blocks until a message arrives and returns it. It returns false once the transport has
 // stopped. It implements [transport.Source].
-func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.next() }
+func (t *Transport) Next() (transport.Packet, bool) { return t.inbox.Next() }
 
 // Members returns all known nodes, including this one, sorted by name, and a channel that is closed
 // when the list next changes. After Close, the list is empty and never changes.
-func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.members() }
+func (t *Transport) Members() ([]transport.Member, <-chan struct{}) { return t.roster.Members() }
 
 // MarkReady records that the node serves clients, so that it counts as a replacement in a name
 // conflict even if it has never had a peer. It implements [transport.ReadyMarker].
-func (t *Transport) MarkReady() { t.standings.markReady() }
+func (t *Transport) MarkReady() { t.conflicts.standings.markReady() }
 
 // Err returns nil while the transport is running. It returns [ErrNameTaken] if the transport
 // stopped because of a name conflict, and [transport.ErrClosed] if Close stopped it.
@@ -247,6 +275,78 @@ func (t *Transport) Err() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.err
+}
+
+// Counters returns the current value of every counter, by name. Counters never decrease. See
+// gossip/docs/networking.md for their meanings.
+func (t *Transport) Counters() map[string]uint64 {
+	m := t.count.Values()
+	for name, v := range t.links.Counters() {
+		m[name] += v
+	}
+	return m
+}
+
+// NewTracker returns a tracker for the list that [Transport.Members] returns. The tracker is safe
+// for concurrent use, and the caller must stop it.
+//
+// A gossip.Node uses such a tracker automatically for a *Transport, but not for a type that embeds
+// one, because the wrapper might list different members. A wrapper that lists the same members can
+// implement [transport.Trackable] by returning this tracker.
+func NewTracker(t *Transport) transport.Tracker { return t.roster.NewTracker() }
+
+// Changes returns the other members that have changed since the previous call, sorted by name, and
+// a channel that is closed at the next change. The first call returns all other members. A member
+// that is no longer listed is reported as Left. The caller owns the slice.
+//
+// Deprecated: Changes supports only one caller. Use [NewTracker] instead.
+func (t *Transport) Changes() ([]transport.Member, <-chan struct{}) { return t.roster.Changes() }
+
+// FailedSeeds returns the reason that each seed failed in the latest attempt to join. The result is
+// empty while the node has live peers. It implements [transport.Seeker].
+func (t *Transport) FailedSeeds() []transport.SeedFailure { return t.joiner.seeds.failed() }
+
+// MissesSeeds reports whether some seed has not answered and is not a live member. That is also so
+// while the first attempt to join is in progress.
+func (t *Transport) MissesSeeds() bool { return t.joiner.seeds.anyMissing() }
+
+// renameContacts is how many of its former peers a renamed transport contacts.
+const renameContacts = 4
+
+var errNotReplaced = errors.New("swim: cannot rename: no newer process has taken over this node's name")
+
+// Rename starts a new transport with the same settings and the given name, as described by
+// [transport.Renamer]. It waits for t to stop, then contacts the process that replaced t and up to
+// four members that t knew. The new transport has no seeds and no logger. Rename returns an error
+// unless a newer process has taken over t's name.
+func (t *Transport) Rename(ctx context.Context, name string) (transport.Transport, error) {
+	replacement := t.conflicts.replacement.Load()
+	if replacement == nil {
+		return nil, errNotReplaced
+	}
+	select {
+	case <-t.done: // the port is free
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	cfg := t.cfg                                                  // no longer modified
+	cfg.Name, cfg.Key, cfg.Join, cfg.Logger = name, nil, nil, nil // Keys includes Key, and the log queue is closed
+	renamed, err := Start(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	// Contact specific incarnations, because seeds and bare addresses might lead to another
+	// cluster.
+	known := shuffled(t.roster.Live())
+	if len(known) == 0 {
+		known = shuffled(t.roster.Failed())
+	}
+	known = append(known[:min(len(known), renameContacts)], *replacement) // it may be the only node
+	if err := renamed.joiner.joinAny(ctx, known); err != nil {
+		_ = renamed.Close(ctx)
+		return nil, err
+	}
+	return renamed, nil
 }
 
 // Close leaves the cluster and stops the transport. It first waits until the stream messages queued
@@ -286,18 +386,19 @@ func (t *Transport) stop(ctx context.Context, reason error) {
 	t.cancel()
 	if ctx.Err() == nil {
 		t.flush(ctx)
-		t.leave(ctx)
+		leaveCtx, cancel := context.WithTimeout(ctx, t.cfg.LeaveTimeout)
+		t.joiner.leave(leaveCtx, t.cfg.ProbeTimeout)
+		cancel()
 	}
 	close(t.stopped)
-	t.inbox.close() // releases the links that wait for room
+	t.inbox.Close() // releases the links that wait for room
 	t.links.Close()
 	_ = t.list.Load().Shutdown() // closes all connections, so nothing below waits for the network
 	t.wg.Wait()
-	t.reach.end()
-	for len(t.datagrams) > 0 {
-		<-t.datagrams
-	}
-	t.roster.close()
+	t.joiner.wait()
+	t.delegate.detach()
+	t.outbox.discard()
+	t.roster.Close()
 	t.logs.Close()
 	close(t.done)
 }
@@ -309,9 +410,9 @@ func (t *Transport) sweep() {
 	for {
 		select {
 		case now := <-tick.C:
-			t.roster.sweep(now)
-			if t.standings.tick(time.Now()) { // after a suspension, now is the time of a missed tick
-				t.unlisted.Store(true) // others may have found this node failed
+			t.roster.Sweep(now)
+			if t.conflicts.standings.tick(time.Now()) { // after a suspension, now is the time of a missed tick
+				t.joiner.markUnlisted() // others may have found this node failed
 			}
 		case <-t.ctx.Done():
 			return

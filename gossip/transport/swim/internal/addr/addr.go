@@ -1,0 +1,252 @@
+// Package addr validates and resolves the addresses in a transport's configuration, and binds its port.
+package addr
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+var (
+	errNoHost    = errors.New("other nodes cannot connect to a wildcard or multicast address; use the address of one host")
+	errLinkLocal = errors.New("link-local IPv6 addresses cannot be used because membership messages carry no zone; use a global, fd00::/8, or IPv4 address")
+)
+
+// Check validates the Bind, Advertise, and Join fields of a configuration, without resolving names.
+// It returns the name of the first invalid field and the reason.
+func Check(bind, advertise string, join []string) (field string, err error) {
+	for _, f := range []struct {
+		name, addr string
+		check      func(netip.Addr) error
+	}{
+		{"Bind", bind, checkZone},
+		{"Advertise", cmp.Or(advertise, ":0"), checkReachable},
+	} {
+		_, _, err := net.SplitHostPort(f.addr)
+		if err == nil {
+			err = checkAddress(f.addr, f.check)
+		}
+		if err != nil {
+			return f.name, err
+		}
+	}
+	for _, seed := range join {
+		if err := checkAddress(seed, checkZone); err != nil {
+			return "Join", err
+		}
+		if host, port, _ := split(seed); host == "" && port == 0 {
+			return "Join", fmt.Errorf("%q is an empty address", seed)
+		}
+	}
+	return "", nil
+}
+
+// checkAddress validates a host or host:port. If the host is an IP address, it must also pass
+// check.
+func checkAddress(hostport string, check func(netip.Addr) error) error {
+	host, _, err := split(hostport)
+	if err != nil {
+		return err
+	}
+	if ip, err := netip.ParseAddr(host); err == nil {
+		if err := check(ip.Unmap()); err != nil {
+			return fmt.Errorf("%q: %w", hostport, err)
+		}
+	}
+	return nil
+}
+
+// checkReachable returns an error if other nodes cannot connect to ip.
+func checkReachable(ip netip.Addr) error {
+	if ip.IsUnspecified() || ip.IsMulticast() {
+		return errNoHost
+	}
+	return checkZone(ip)
+}
+
+// checkZone rejects addresses that need a zone. Link-local IPv4 addresses do not.
+func checkZone(ip netip.Addr) error {
+	if ip.Is6() && ip.IsLinkLocalUnicast() {
+		return errLinkLocal
+	}
+	return nil
+}
+
+// split parses a host or host:port, ignoring surrounding space. An IPv6 address without a port may
+// have brackets. The port is 0 if there is none.
+func split(hostport string) (host string, port uint16, err error) {
+	hostport = strings.TrimSpace(hostport)
+	host, number, err := net.SplitHostPort(hostport)
+	if err != nil {
+		host = hostport
+	} else if n, err := strconv.Atoi(number); err == nil && n == 0 {
+		number = ""
+	}
+	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
+		host = host[1 : len(host)-1]
+	}
+	if number != "" {
+		n, err := strconv.ParseUint(number, 10, 16)
+		if err != nil {
+			return "", 0, fmt.Errorf("%q: the port must be a number from 0 to 65535", hostport)
+		}
+		port = uint16(n)
+	}
+	if _, err := netip.ParseAddr(host); err == nil {
+		return host, port, nil
+	}
+	looksLikeIPv4 := strings.Count(host, ".") == 3 && strings.Trim(host, "0123456789.") == ""
+	if looksLikeIPv4 || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/\@:%,[]`, r) }) {
+		return "", 0, fmt.Errorf("%q: %q is neither an IP address nor a host name", hostport, host)
+	}
+	return host, port, nil
+}
+
+// lookupHost returns all addresses of a host, without zones. An empty host stands for the loopback
+// addresses.
+func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
+	if host == "" {
+		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
+	}
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	for i, ip := range ips {
+		ips[i] = ip.Unmap()
+	}
+	return ips, err
+}
+
+// ResolveSeed returns the addresses of a seed that can be dialed.
+func ResolveSeed(ctx context.Context, seed string, defaultPort uint16) ([]netip.AddrPort, error) {
+	host, port, err := split(seed)
+	if err != nil {
+		return nil, err
+	}
+	ips, err := lookupHost(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	var list []netip.AddrPort
+	for _, ip := range ips {
+		if checkZone(ip) == nil {
+			list = append(list, netip.AddrPortFrom(ip, cmp.Or(port, defaultPort)))
+		}
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("%v: %w", ips, errLinkLocal)
+	}
+	return list, nil
+}
+
+// Resolve returns one address for a host:port. If the host is empty, the IP address is the zero
+// value.
+func Resolve(ctx context.Context, hostport string) (netip.AddrPort, error) {
+	host, port, err := split(hostport)
+	if err != nil || host == "" {
+		return netip.AddrPortFrom(netip.Addr{}, port), err // listens on both IPv4 and IPv6
+	}
+	ips, err := lookupHost(ctx, host)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	for _, ip := range ips { // prefer IPv4, which other nodes are more likely to have
+		if ip.Is4() {
+			return netip.AddrPortFrom(ip, port), nil
+		}
+	}
+	return netip.AddrPortFrom(ips[0], port), nil
+}
+
+// Advertised returns the address at which other nodes reach a socket. If advertise lacks a host or
+// a port, it is taken from bound.
+func Advertised(ctx context.Context, advertise string, bound netip.AddrPort) (netip.AddrPort, error) {
+	a, err := Resolve(ctx, advertise)
+	if err != nil {
+		return a, fmt.Errorf("swim: Advertise: %w", err)
+	}
+	ip, port := a.Addr(), cmp.Or(a.Port(), bound.Port())
+	if !ip.IsValid() {
+		ip = bound.Addr().Unmap()
+		if ip.IsUnspecified() {
+			if ip, err = routeAddr(); err != nil {
+				return a, fmt.Errorf("swim: cannot choose an address to advertise, so Advertise must be set: %w", err)
+			}
+		}
+	}
+	if err := checkReachable(ip); err != nil {
+		return a, fmt.Errorf("swim: Advertise: %s: %w", ip, err)
+	}
+	return netip.AddrPortFrom(ip, port), nil
+}
+
+// routeAddr returns this host's address on the default route, or else any global unicast address.
+// Connecting a UDP socket sends nothing.
+func routeAddr() (netip.Addr, error) {
+	if c, err := net.Dial("udp4", "192.0.2.1:9"); err == nil {
+		defer c.Close()
+		if a := c.LocalAddr().(*net.UDPAddr).AddrPort().Addr(); !a.IsLoopback() {
+			return a.Unmap(), nil
+		}
+	}
+	ifs, err := net.InterfaceAddrs()
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	for _, i := range ifs {
+		if p, err := netip.ParsePrefix(i.String()); err == nil {
+			if a := p.Addr().Unmap(); a.IsGlobalUnicast() {
+				return a, nil
+			}
+		}
+	}
+	return netip.Addr{}, errors.New("this host has no routable address")
+}
+
+// Listen opens a TCP and a UDP socket with the same port number.
+func Listen(bind netip.AddrPort) (*net.TCPListener, *net.UDPConn, error) {
+	network := "" // both IPv4 and IPv6
+	if bind.Addr().Is4() {
+		network = "4"
+	}
+	tcp, err := net.ListenTCP("tcp"+network, net.TCPAddrFromAddrPort(bind))
+	if err != nil {
+		return nil, nil, err
+	}
+	port := tcp.Addr().(*net.TCPAddr).AddrPort().Port()
+	udp, err := net.ListenUDP("udp"+network, net.UDPAddrFromAddrPort(netip.AddrPortFrom(bind.Addr(), port)))
+	if err != nil {
+		_ = tcp.Close()
+		return nil, nil, err
+	}
+	// Use the largest receive buffer that the system allows, up to 2 MiB.
+	for size := 2 << 20; size > 0 && udp.SetReadBuffer(size) != nil; size /= 2 {
+	}
+	return tcp, udp, nil
+}
+
+// IsOwn reports whether a leads to the socket that is bound to bound and advertised as advertised.
+func IsOwn(a, bound, advertised netip.AddrPort) bool {
+	if a == advertised || a == netip.AddrPortFrom(bound.Addr().Unmap(), bound.Port()) {
+		return true
+	}
+	if a.Port() != bound.Port() || !bound.Addr().IsUnspecified() {
+		return false
+	}
+	if a.Addr().IsLoopback() || a.Addr().IsUnspecified() {
+		return true
+	}
+	ifs, err := net.InterfaceAddrs()
+	if err != nil {
+		return false
+	}
+	for _, i := range ifs {
+		if p, err := netip.ParsePrefix(i.String()); err == nil && p.Addr().Unmap() == a.Addr() {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,86 @@
+package mlwire
+
+import (
+	"hash/maphash"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// dedupWindow is how long duplicates are dropped. After that, memberlist may have discarded the
+	// message or forgotten the node.
+	dedupWindow = 5 * time.Second
+	// dedupSlots is the number of messages that are remembered. A message replaces any other one in
+	// its slot.
+	dedupSlots = 2048
+)
+
+// A Dedup drops repeated announcements of membership changes. Every node that hears of a change
+// gossips it on, so each node receives it about twenty times but needs it only once. Looking up a
+// hash is much cheaper than having memberlist decode each copy.
+//
+// Only Invalidate is safe for concurrent use.
+type Dedup struct {
+	seed  maphash.Seed
+	since time.Time // when seen was last cleared
+	seen  [dedupSlots]uint64
+	stale atomic.Bool // set by Invalidate
+}
+
+// NewDedup returns a Dedup that has seen no messages.
+func NewDedup() *Dedup { return &Dedup{seed: maphash.MakeSeed()} }
+
+// Invalidate makes the Dedup forget all messages, because a repetition may now have an effect.
+func (d *Dedup) Invalidate() { d.stale.Store(true) }
+
+// Strip returns a packet's message without the parts that were seen recently, or nil if nothing is
+// left.
+func (d *Dedup) Strip(now time.Time, msg []byte) []byte {
+	if d.stale.Swap(false) || now.Sub(d.since) >= dedupWindow {
+		d.seen, d.since = [dedupSlots]uint64{}, now
+	}
+	parts, ok := splitCompound(msg)
+	if !ok {
+		return msg // CheckPacket rejects it
+	}
+	n := len(parts)
+	switch parts = slices.DeleteFunc(parts, d.has); len(parts) {
+	case n:
+		return msg
+	case 0:
+		return nil
+	case 1:
+		return parts[0]
+	}
+	return compound(parts)
+}
+
+// Add remembers the parts of a message that has passed CheckPacket.
+func (d *Dedup) Add(msg []byte) {
+	parts, _ := splitCompound(msg)
+	for _, part := range parts {
+		if isChange(part) {
+			slot, hash := d.slot(part)
+			*slot = hash
+		}
+	}
+}
+
+func (d *Dedup) has(part []byte) bool {
+	if !isChange(part) {
+		return false
+	}
+	slot, hash := d.slot(part)
+	return *slot == hash
+}
+
+func (d *Dedup) slot(part []byte) (*uint64, uint64) {
+	hash := maphash.Bytes(d.seed, part)
+	return &d.seen[hash%dedupSlots], hash
+}
+
+// isChange reports whether a message announces a membership change.
+func isChange(part []byte) bool {
+	return len(part) > 0 && (part[0] == typeAlive || part[0] == typeSuspect || part[0] == typeDead)
+}

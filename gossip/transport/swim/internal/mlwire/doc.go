@@ -1,0 +1,22 @@
+// Package mlwire holds everything that depends on the internals of hashicorp/memberlist: its message
+// types, its framing and encryption, the text of its log lines and errors, and its unexported state.
+// Package swim uses it to decrypt and validate every message before memberlist sees it.
+//
+// # Upgrading memberlist
+//
+// This package was written against v0.7.0. With a new version, compare its source with these files:
+//
+//   - message.go: the message type numbers, the checksum and compound headers, the Nodes and
+//     UserStateLen fields of a push/pull header, and the size limit of a member list. Messages must
+//     still be flat MessagePack maps, and a message type that memberlist now sends must be allowed.
+//   - envelope.go: the label header, encryption version 1 and its authenticated data, and the bytes
+//     that memberlist adds to a packet beyond UDPBufferSize. No new message type may equal markType.
+//   - reader.go: each side of a connection must still write one message, in one call to Write.
+//   - log.go: the wording of log lines, especially the one about a failed probe, and of Join's errors.
+//   - node.go: the nodeMap and State fields, the suspicion timeout, and the "name/address" syntax of
+//     Join, whose name must reach the transport unchanged.
+//
+// Then run the tests of swim and all packages below it. TestPhrases compares the log lines with
+// memberlist's source, TestPlainMemberlist checks the wire format against an unmodified node, and
+// TestLeftIsSeen checks [HasLeft].
+package mlwire

@@ -1,0 +1,77 @@
+package mlwire
+
+import (
+	"encoding/hex"
+	"math"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+)
+
+// memberlist passes the name of the destination to its transport. These prefixes, which no real
+// node name has, let a name carry a hex-encoded value instead.
+const (
+	incarnationPrefix = "\x00process "
+	keyPrefix         = "\x00key "
+)
+
+// JoinTarget returns c in the form that Memberlist.Join takes.
+func JoinTarget(c meta.Contact) string {
+	if c.Incarnation == nil {
+		return c.Addr.String()
+	}
+	return incarnationPrefix + hex.EncodeToString(c.Incarnation) + "/" + c.Addr.String()
+}
+
+// IncarnationInName returns the incarnation that [JoinTarget] encoded in a name, or nil.
+func IncarnationInName(name string) []byte {
+	return decodeName(name, incarnationPrefix, meta.IncarnationSize)
+}
+
+// KeyName returns a name for a process that is not a member, but whose packet key is known.
+func KeyName(key []byte) string { return keyPrefix + hex.EncodeToString(key) }
+
+// KeyInName returns the packet key that [KeyName] encoded in a name, or nil.
+func KeyInName(name string) []byte { return decodeName(name, keyPrefix, meta.PacketKeySize) }
+
+func decodeName(name, prefix string, size int) []byte {
+	digits, ok := strings.CutPrefix(name, prefix)
+	if !ok {
+		return nil
+	}
+	b, err := hex.DecodeString(digits)
+	if err != nil || len(b) != size {
+		return nil
+	}
+	return b
+}
+
+// MaxSuspicion returns how long memberlist suspects a node at most, in a cluster of the given size.
+func MaxSuspicion(nodes, suspicionMult int, probeInterval time.Duration) time.Duration {
+	scale := max(1, math.Log10(float64(max(1, nodes))))
+	intervals := scale * float64(suspicionMult*memberlist.DefaultLANConfig().SuspicionMaxTimeoutMult)
+	return time.Duration(intervals * float64(probeInterval))
+}
+
+// HasLeft reports whether memberlist has the named node as left rather than failed. memberlist
+// tells delegates only that a node is gone, so HasLeft reads its unexported state. It must be
+// called from NotifyLeave, where memberlist's lock is held.
+//
+// If the fields differ in another version, every node counts as failed. That is safe, because it
+// only makes other nodes wait for its return.
+func HasLeft(m *memberlist.Memberlist, name string) bool {
+	nodes := reflect.ValueOf(m).Elem().FieldByName("nodeMap")
+	if nodes.Kind() != reflect.Map || nodes.Type().Key().Kind() != reflect.String {
+		return false
+	}
+	node := nodes.MapIndex(reflect.ValueOf(name))
+	if node.Kind() != reflect.Pointer || node.Elem().Kind() != reflect.Struct {
+		return false
+	}
+	state := node.Elem().FieldByName("State")
+	return state.IsValid() && state.CanInt() && state.Int() == int64(memberlist.StateLeft)
+}

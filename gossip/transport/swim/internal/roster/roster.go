@@ -1,0 +1,322 @@
+// Package roster keeps a node's member list. Unlike memberlist, it distinguishes suspect, failed, and
+// departed members, remembers them for a configured time, and reports changes incrementally.
+package roster
+
+import (
+	"container/list"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+)
+
+const MaxName = 128 // MaxName is the maximum length of a node's name, in bytes.
+
+var (
+	errBadMember = errors.New("invalid member name or address")
+	errTooMany   = errors.New("too many members")
+)
+
+// A Roster is a node's member list. It is safe for concurrent use. memberlist's events update it
+// while memberlist holds its lock, so it must never call memberlist.
+type Roster struct {
+	max          int
+	removeAfter  time.Duration
+	maxSuspicion func(nodes int) time.Duration
+
+	mu       sync.Mutex
+	self     transport.Member
+	peers    map[string]*Peer
+	count    [transport.Left + 1]int  // peers by state
+	gone     list.List                // of *Peer: failed or left, oldest first
+	suspects list.List                // of *Peer: suspect, oldest first
+	liveAt   map[netip.AddrPort]int32 // number of alive or suspect peers at each address
+	trackers []*tracker               // those that have been read and not stopped
+	shared   tracker                  // used by Changes
+	list     []transport.Member       // sorted cache; nil after a change
+	changed  chan struct{}            // closed at the next change
+	closed   bool
+}
+
+// A Peer is another node.
+type Peer struct {
+	Node     memberlist.Node // a copy, because memberlist modifies its own
+	Addr     netip.AddrPort
+	addrText string // Addr as a string
+	State    transport.State
+	since    time.Time     // when State last changed
+	elem     *list.Element // in Roster.gone or Roster.suspects; nil while the peer is alive
+}
+
+// New returns a roster that lists only self. It holds up to maxPeers peers, and forgets them
+// removeAfter after they fail or leave. The maxSuspicion function returns how long memberlist
+// suspects a node at most, in a cluster of the given size.
+func New(self transport.Member, maxPeers int, removeAfter time.Duration, maxSuspicion func(nodes int) time.Duration) *Roster {
+	r := &Roster{
+		max:          maxPeers,
+		removeAfter:  removeAfter,
+		maxSuspicion: maxSuspicion,
+		self:         self,
+		peers:        map[string]*Peer{},
+		liveAt:       map[netip.AddrPort]int32{},
+		changed:      make(chan struct{}),
+	}
+	r.shared.roster = r
+	return r
+}
+
+// Admit returns an error if memberlist must not add or keep n.
+func (r *Roster) Admit(n *memberlist.Node) error {
+	if n.Name == "" || len(n.Name) > MaxName || n.Port == 0 || len(n.Addr) != 4 && len(n.Addr) != 16 {
+		return errBadMember
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n.Name == r.self.Name || r.peers[n.Name] != nil || len(r.peers) < r.max || r.gone.Len() > 0 { // Join evicts a gone peer
+		return nil
+	}
+	return errTooMany
+}
+
+// Join records that a node is alive, possibly at a new address.
+func (r *Roster) Join(n *memberlist.Node) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n.Name == r.self.Name {
+		return
+	}
+	r.markChanged(n.Name)
+	p := r.peers[n.Name]
+	if p == nil {
+		if oldest := r.gone.Front(); len(r.peers) >= r.max && oldest != nil {
+			r.forget(oldest.Value.(*Peer))
+		}
+		p = &Peer{}
+		r.peers[n.Name] = p
+	} else {
+		r.unindex(p)
+	}
+	ip, _ := netip.AddrFromSlice(n.Addr)
+	if addr := netip.AddrPortFrom(ip.Unmap(), n.Port); addr != p.Addr {
+		p.Addr, p.addrText = addr, addr.String()
+	}
+	p.Node = *n
+	r.index(p, transport.Alive)
+}
+
+// forget removes a peer that has failed or left.
+func (r *Roster) forget(p *Peer) {
+	r.unindex(p)
+	r.markForgotten(p.Node.Name)
+	delete(r.peers, p.Node.Name)
+	r.notify()
+}
+
+// move changes the state of a peer.
+func (r *Roster) move(p *Peer, s transport.State) {
+	r.markChanged(p.Node.Name)
+	r.unindex(p)
+	r.index(p, s)
+}
+
+// index gives p a state, and adds it to the counts and lists of that state.
+func (r *Roster) index(p *Peer, s transport.State) {
+	p.State, p.since = s, time.Now()
+	r.count[s]++
+	if s <= transport.Suspect {
+		r.liveAt[p.Addr]++
+	}
+	if s != transport.Alive {
+		p.elem = r.queue(s).PushBack(p)
+	}
+	r.notify()
+}
+
+// queue returns the list of the peers in a state other than Alive.
+func (r *Roster) queue(s transport.State) *list.List {
+	if s == transport.Suspect {
+		return &r.suspects
+	}
+	return &r.gone
+}
+
+// unindex removes p from the counts and lists of its state.
+func (r *Roster) unindex(p *Peer) {
+	r.count[p.State]--
+	if p.State <= transport.Suspect {
+		if r.liveAt[p.Addr]--; r.liveAt[p.Addr] == 0 {
+			delete(r.liveAt, p.Addr)
+		}
+	}
+	if p.elem != nil {
+		r.queue(p.State).Remove(p.elem)
+		p.elem = nil
+	}
+}
+
+// Set changes the state of a node. It ignores unknown names.
+func (r *Roster) Set(name string, s transport.State) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[name]; p != nil && p.State != s {
+		r.move(p, s)
+	}
+}
+
+// Suspect marks an alive node as suspect.
+func (r *Roster) Suspect(name string) { r.swap(name, transport.Alive, transport.Suspect) }
+
+// Trust marks a suspect node as alive.
+func (r *Roster) Trust(name string) { r.swap(name, transport.Suspect, transport.Alive) }
+
+// swap changes the state of a node only if it is from.
+func (r *Roster) swap(name string, from, to transport.State) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[name]; p != nil && p.State == from {
+		r.move(p, to)
+	}
+}
+
+// Sweep forgets the peers that failed or left long ago. It also clears suspicions that memberlist
+// must have resolved by now, because memberlist does not report all of them.
+func (r *Roster) Sweep(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for e := r.gone.Front(); e != nil && now.Sub(e.Value.(*Peer).since) >= r.removeAfter; e = r.gone.Front() {
+		r.forget(e.Value.(*Peer))
+	}
+	longest := r.maxSuspicion(len(r.peers) + 1)
+	for e := r.suspects.Front(); e != nil && now.Sub(e.Value.(*Peer).since) > longest; e = r.suspects.Front() {
+		r.move(e.Value.(*Peer), transport.Alive)
+	}
+}
+
+// Members returns all members, sorted by name, and a channel that is closed at the next change.
+func (r *Roster) Members() ([]transport.Member, <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.list == nil {
+		r.list = r.all()
+		slices.SortFunc(r.list, func(a, b transport.Member) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return slices.Clone(r.list), r.changed
+}
+
+// all returns the members in no particular order. The caller holds r.mu.
+func (r *Roster) all() []transport.Member {
+	if r.closed {
+		return nil
+	}
+	all := append(make([]transport.Member, 0, len(r.peers)+1), r.self)
+	for _, p := range r.peers {
+		all = append(all, p.member())
+	}
+	return all
+}
+
+func (p *Peer) member() transport.Member {
+	return transport.Member{Name: p.Node.Name, Addr: p.addrText, State: p.State, Format: meta.Format(p.Node.Meta)}
+}
+
+// Find returns a copy of the named peer, unless it is unknown or has left.
+func (r *Roster) Find(name string) (Peer, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peers[name]
+	if p == nil || p.State == transport.Left {
+		return Peer{}, false
+	}
+	return *p, true
+}
+
+// Incarnation returns the incarnation of the named peer, in any state, or nil if it is unknown.
+func (r *Roster) Incarnation(name string) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[name]; p != nil {
+		return meta.Incarnation(p.Node.Meta)
+	}
+	return nil
+}
+
+// PacketKey returns the published packet key of the named peer, or nil.
+func (r *Roster) PacketKey(name string) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[name]; p != nil {
+		return meta.PacketKey(p.Node.Meta)
+	}
+	return nil
+}
+
+// IsLive reports whether a peer at the address is alive or suspect.
+func (r *Roster) IsLive(a netip.AddrPort) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.liveAt[a] > 0
+}
+
+// Counts returns the number of peers that are alive or suspect, and the number that have failed.
+func (r *Roster) Counts() (live, failed int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.count[transport.Alive] + r.count[transport.Suspect], r.count[transport.Failed]
+}
+
+// IsAlone reports whether no peer is alive or suspect.
+func (r *Roster) IsAlone() bool {
+	live, _ := r.Counts()
+	return live == 0
+}
+
+// Live returns the peers that are alive or suspect.
+func (r *Roster) Live() (all []meta.Contact) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.peers {
+		if p.State <= transport.Suspect {
+			all = append(all, meta.Contact{Addr: p.Addr, Incarnation: meta.Incarnation(p.Node.Meta)})
+		}
+	}
+	return all
+}
+
+// Failed returns the peers that have failed.
+func (r *Roster) Failed() (all []meta.Contact) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for e := r.gone.Front(); e != nil; e = e.Next() {
+		if p := e.Value.(*Peer); p.State == transport.Failed {
+			all = append(all, meta.Contact{Addr: p.Addr, Incarnation: meta.Incarnation(p.Node.Meta)})
+		}
+	}
+	return all
+}
+
+// Close makes the member list empty for good, and wakes all watchers. Live and Failed still return
+// the last known peers.
+func (r *Roster) Close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.markForgotten(r.self.Name)
+	for name := range r.peers {
+		r.markForgotten(name)
+	}
+	r.closed = true
+	r.notify()
+}
+
+// notify announces a change. The caller holds r.mu.
+func (r *Roster) notify() {
+	r.list = nil
+	close(r.changed)
+	r.changed = make(chan struct{})
+}

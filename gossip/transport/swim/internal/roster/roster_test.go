@@ -1,0 +1,102 @@
+package roster
+
+import (
+	"fmt"
+	"maps"
+	"math/rand"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+func newRoster(removeAfter time.Duration) *Roster {
+	return New(transport.Member{Name: "self", Self: true}, 8, removeAfter, func(int) time.Duration { return 6 * time.Second })
+}
+
+// After any sequence of events, the reported changes add up to the member list, and IsLive agrees
+// with it.
+func TestChangesAddUp(t *testing.T) {
+	t.Parallel()
+	r := newRoster(time.Minute)
+	rng, seen := rand.New(rand.NewSource(1)), map[string]transport.Member{}
+	const steps, ports = 2000, 6
+	for step := range steps {
+		for range rng.Intn(4) {
+			switch name := fmt.Sprint(rng.Intn(12)); rng.Intn(9) {
+			case 0:
+				r.Sweep(time.Now().Add(time.Hour))
+				if r.count[transport.Alive] != len(r.peers) {
+					t.Fatalf("step %d: an hour later members are in the states %v, want all alive", step, r.count)
+				}
+			case 1, 2, 3:
+				r.Join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: uint16(rng.Intn(ports))})
+			default:
+				r.Set(name, transport.State(rng.Intn(len(r.count))))
+			}
+		}
+		if step == steps-1 {
+			r.Close()
+		}
+		changes, _ := r.Changes()
+		for _, m := range changes {
+			if seen[m.Name] = m; m.Addr == "" && m.State == transport.Left {
+				delete(seen, m.Name)
+			}
+		}
+		all, _ := r.Members()
+		want, live := map[string]transport.Member{}, map[string]bool{}
+		for _, m := range slices.DeleteFunc(all, func(m transport.Member) bool { return m.Self }) {
+			want[m.Name], live[m.Addr] = m, live[m.Addr] || m.State <= transport.Suspect
+		}
+		if again, _ := r.Changes(); !maps.Equal(seen, want) || len(again) > 0 {
+			t.Fatalf("step %d: the changes add up to %v, want %v; a second call returned %v, want none", step, seen, want, again)
+		}
+		for port := range ports {
+			if a := fmt.Sprint("127.0.0.1:", port); !r.closed && r.IsLive(netip.MustParseAddrPort(a)) != live[a] {
+				t.Fatalf("step %d: IsLive(%s) is wrong, want %t for members %v", step, a, live[a], want)
+			}
+		}
+	}
+}
+
+// Each tracker has its own changes. One that is not read keeps nothing of members that came and
+// went.
+func TestTrackers(t *testing.T) {
+	t.Parallel()
+	r := newRoster(0)
+	join := func(name string) { r.Join(&memberlist.Node{Name: name, Addr: net.IP{127, 0, 0, 1}, Port: 1}) }
+	expect := func(of *tracker, want string) {
+		t.Helper()
+		c, _ := of.Changes()
+		var names []string
+		for _, m := range c.Members {
+			names = append(names, m.Name)
+		}
+		slices.Sort(c.Forgotten)
+		if got := fmt.Sprint(names, c.Forgotten); got != want {
+			t.Fatalf("changed and forgotten: %s, want %s", got, want)
+		}
+	}
+	fast, slow := &tracker{roster: r}, &tracker{roster: r}
+	join("0")
+	expect(fast, "[self 0] []")
+	expect(slow, "[self 0] []")
+	for i := range 100 {
+		r.Set(fmt.Sprint(i), transport.Left)
+		r.Sweep(time.Now())
+		join(fmt.Sprint(i + 1))
+		expect(fast, fmt.Sprintf("[%d] [%d]", i+1, i))
+	}
+	if fast.Stop(); len(slow.changed) != 2 || len(r.trackers) != 1 {
+		t.Errorf("%d names and %d trackers are kept, want 2 and 1", len(slow.changed), len(r.trackers))
+	}
+	expect(slow, "[100] [0]")
+	r.Close()
+	expect(slow, "[] [100 self]")
+}

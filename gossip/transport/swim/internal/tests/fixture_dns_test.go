@@ -1,0 +1,140 @@
+package tests
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// dnsDialer connects to a name server.
+type dnsDialer func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// currentDNS is the name server that this process uses. If it is nil, lookups fail.
+var currentDNS atomic.Pointer[dnsDialer]
+
+func useDNS(dial dnsDialer) {
+	if dial == nil {
+		currentDNS.Store(nil)
+	} else {
+		currentDNS.Store(&dial)
+	}
+}
+
+// routeLookups lets tests choose the name server. Lookups outlast their tests and read
+// net.DefaultResolver, so that is set only once, before all tests.
+func routeLookups() {
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if dial := currentDNS.Load(); dial != nil {
+			return (*dial)(ctx, network, addr)
+		}
+		return nil, errors.New("the test has no name server")
+	}}
+}
+
+// nameServer answers every DNS query with the same address.
+type nameServer struct {
+	conn net.PacketConn
+	ip   atomic.Pointer[netip.Addr]
+
+	mu     sync.Mutex
+	closed bool
+	open   sync.WaitGroup // open dnsConns
+}
+
+// dnsConn is a connection to a nameServer that reports when it is closed.
+type dnsConn struct {
+	*net.UDPConn
+	done func()
+}
+
+func (c dnsConn) Close() error {
+	defer c.done()
+	return c.UDPConn.Close()
+}
+
+func (s *nameServer) dial(context.Context, string, string) (net.Conn, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, net.ErrClosed
+	}
+	conn, err := net.DialUDP("udp", nil, s.conn.LocalAddr().(*net.UDPAddr))
+	if err != nil {
+		return nil, err
+	}
+	s.open.Add(1)
+	return dnsConn{conn, sync.OnceFunc(s.open.Done)}, nil
+}
+
+// close stops the server once all queries are answered. An unanswered lookup would wait for
+// seconds.
+func (s *nameServer) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.open.Wait()
+	s.conn.Close()
+}
+
+func (s *nameServer) set(ip netip.Addr) { s.ip.Store(&ip) }
+
+// serveNames starts a name server on loopback, which this process uses until the test ends.
+func serveNames(t *testing.T, ip netip.Addr) *nameServer {
+	t.Helper()
+	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &nameServer{conn: conn}
+	s.set(ip)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.serve()
+	}()
+	useDNS(s.dial)
+	t.Cleanup(func() {
+		useDNS(nil)
+		s.close()
+		<-done
+	})
+	return s
+}
+
+func (s *nameServer) serve() {
+	const header = 12
+	buf := make([]byte, 512)
+	for {
+		n, from, err := s.conn.ReadFrom(buf)
+		if err != nil {
+			return
+		}
+		end := header
+		for end < n && buf[end] != 0 {
+			end += 1 + int(buf[end])
+		}
+		if end += 5; end > n { // the end of the name, the type, and the class
+			continue
+		}
+		answer := append([]byte(nil), buf[:end]...)
+		answer[2], answer[3] = 0x84, 0                   // an authoritative response
+		copy(answer[4:], []byte{0, 1, 0, 0, 0, 0, 0, 0}) // one question and no records
+		kind := uint16(1)
+		ip := *s.ip.Load()
+		if ip.Is6() {
+			kind = 28
+		}
+		if binary.BigEndian.Uint16(answer[end-4:]) == kind {
+			answer[7] = 1                                        // one answer
+			answer = append(answer, 0xc0, header, 0, byte(kind)) // a pointer to the name in the question
+			answer = append(answer, 0, 1, 0, 0, 0, 0, 0, byte(ip.BitLen()/8))
+			answer = append(answer, ip.AsSlice()...)
+		}
+		_, _ = s.conn.WriteTo(answer, from)
+	}
+}

@@ -1,0 +1,400 @@
+package swim
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/mlwire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/stats"
+)
+
+const (
+	parallelDials = 8
+	slowDial      = 250 * time.Millisecond // a slower dial no longer delays others
+	redials       = 2                      // addresses per RedialInterval
+	// maxSeedResyncs is about how many of the nodes that start together contact their seed again.
+	// The seed knows them all, but has to send the whole list to each one.
+	maxSeedResyncs = 100
+)
+
+// joiner joins the cluster, rejoins it after failures and partitions, and leaves it. It does all of
+// that by push/pull, memberlist's exchange of full member lists.
+type joiner struct {
+	ctx    context.Context // canceled when the transport stops
+	list   *listRef
+	roster *roster.Roster
+	seeds  *seeds
+	count  *stats.Counters
+	log    *slog.Logger
+
+	// These find out why a seed hung up; see explainFailure.
+	dial      func(ctx context.Context, addr string) (*conn, error)
+	checkLink func(net.Conn) error
+
+	timeout        time.Duration // Config.JoinTimeout
+	minBackoff     time.Duration // Config.JoinInterval
+	maxBackoff     time.Duration // Config.JoinMax
+	redialInterval time.Duration
+
+	wg         sync.WaitGroup
+	alone      chan struct{} // signals that the last live peer is gone
+	unlisted   atomic.Bool   // peers may list this node as failed, or its name at another address
+	listedGone atomic.Int64  // how often a peer's list had this node as failed or left
+}
+
+// first makes the first attempt to join. It returns when a seed has answered and either this node
+// has a peer or hasConflict reports true, when all seeds have failed, or when time is up. The rest
+// of the attempt continues in the background.
+func (j *joiner) first(ctx context.Context, hasConflict func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, j.timeout)
+	defer cancel()
+	answered := make(chan struct{}, 1)
+	finished := make(chan struct{})
+	j.wg.Go(func() {
+		defer close(finished)
+		j.trySeeds(func() {
+			select {
+			case answered <- struct{}{}:
+			default: // a signal is already pending
+			}
+		})
+	})
+	for waiting := true; waiting; {
+		select {
+		case <-answered:
+			waiting = j.roster.IsAlone() && !hasConflict()
+		case <-finished:
+			waiting = false
+		case <-ctx.Done():
+			waiting = false
+		}
+	}
+}
+
+// trySeeds contacts all seeds concurrently, and returns when all have answered or failed. It calls
+// answered, if not nil, for each node that answers.
+func (j *joiner) trySeeds(answered func()) {
+	ctx, cancel := context.WithTimeout(j.ctx, j.timeout)
+	defer cancel()
+	var (
+		wg       sync.WaitGroup
+		mu       sync.Mutex
+		tried    = map[netip.AddrPort]bool{}
+		failures []transport.SeedFailure
+	)
+	fail := func(f transport.SeedFailure) {
+		mu.Lock()
+		defer mu.Unlock()
+		failures = append(failures, f)
+	}
+	for _, seed := range j.seeds.names {
+		wg.Go(func() {
+			addrs, err := j.seeds.resolve(ctx, seed)
+			if err != nil {
+				fail(transport.SeedFailure{Seed: seed, Cause: explainLookup(err)})
+				return
+			}
+			mu.Lock()
+			addrs = slices.DeleteFunc(addrs, func(a netip.AddrPort) bool {
+				again := tried[a]
+				tried[a] = true
+				return again
+			})
+			mu.Unlock()
+			j.pushPullAll(shuffled(contactsAt(addrs)), func(c meta.Contact, err error) {
+				if err != nil {
+					cause, foreign := j.explainFailure(ctx, c.Addr, err)
+					fail(transport.SeedFailure{Seed: seed, Addr: c.Addr.String(), Cause: cause, Foreign: foreign})
+				} else if answered != nil {
+					answered()
+				}
+			})
+		})
+	}
+	wg.Wait()
+	if j.ctx.Err() == nil {
+		j.seeds.recordAttempt(failures, len(tried) > 0)
+	}
+}
+
+// explainFailure returns a short reason why a push/pull with a seed failed. A node that rejects it
+// just closes the connection, so a link handshake then finds out whether the keys and cluster names
+// match. The foreign result reports that a node answered, but that they do not.
+func (j *joiner) explainFailure(ctx context.Context, a netip.AddrPort, err error) (cause string, foreign bool) {
+	if cause, ok := mlwire.ExplainJoin(err); ok {
+		return cause, false
+	}
+	c, err := j.dial(ctx, a.String())
+	if err == nil {
+		err = j.checkLink(c)
+	}
+	switch {
+	case err == nil:
+		return "the seed has the same key and cluster name but closed the connection; it may be shutting down", false
+	case errors.Is(err, stream.ErrKey):
+		return "the seed uses another key, or only one of the two nodes has a key", true
+	case errors.Is(err, stream.ErrCertificate):
+		return err.Error(), true
+	case errors.Is(err, stream.ErrCluster):
+		return "the seed is a member " + err.Error(), true
+	}
+	return "the seed does not appear to be a scuttlebutt node: " + err.Error(), false
+}
+
+// run keeps this node in the cluster until the transport stops. While the node is alone, or listed
+// at an address that is not its own, it retries with backoff. Otherwise it occasionally dials
+// missing seeds and failed members, so that the sides of a long partition find each other.
+//
+// A node that has just joined also exchanges member lists with a peer a few times, with backoff,
+// because gossip alone misses some nodes when many start at once.
+func (j *joiner) run() {
+	backoff, isolated := j.minBackoff, true
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	<-timer.C
+	for {
+		wasIsolated := isolated
+		isolated = j.roster.IsAlone() || j.unlisted.Load()
+		if isolated != wasIsolated {
+			backoff = j.minBackoff
+		}
+		limit := j.redialInterval
+		switch {
+		case j.roster.IsAlone():
+			limit = j.maxBackoff
+		case isolated: // peers probe the old address, and soon declare it failed
+			limit = 2 * j.minBackoff
+		}
+		recent := !isolated && backoff < limit
+		timer.Reset(jitter(min(backoff, limit)))
+		backoff = min(2*backoff, limit)
+		select {
+		case <-timer.C:
+		case <-j.alone:
+			continue
+		case <-j.ctx.Done():
+			return
+		}
+		j.redial(recent)
+	}
+}
+
+// redial makes one attempt to reach missing seeds and failed members. If this node joined recently,
+// it also contacts a live peer, which may know of more members.
+func (j *joiner) redial(recent bool) {
+	failed := shuffled(j.roster.Failed())
+	live, _ := j.roster.Counts()
+	if live == 0 {
+		var wg sync.WaitGroup
+		wg.Go(func() { j.pushPullAll(failed[:min(len(failed), redials)], nil) })
+		j.trySeeds(nil)
+		wg.Wait()
+		return
+	}
+	j.seeds.recordJoined()
+	if j.unlisted.Load() {
+		j.pushPullAll(sample(j.roster.Live(), redials), nil)
+	}
+	var informed []meta.Contact
+	missing := failed
+	for _, c := range j.seeds.contacts(j.timeout) {
+		switch {
+		case !j.roster.IsLive(c.Addr):
+			missing = append(missing, c)
+		case rand.IntN(live) < maxSeedResyncs:
+			informed = []meta.Contact{c}
+		}
+	}
+	missing = slices.DeleteFunc(missing, func(c meta.Contact) bool { return j.roster.IsLive(c.Addr) })
+	targets := sample(missing, redials)
+	if recent {
+		if informed == nil {
+			informed = j.roster.Live()
+		}
+		targets = append(targets, sample(informed, 1)...)
+	}
+	j.pushPullAll(targets, nil)
+}
+
+// pushPullAll exchanges member lists with all targets, and returns when all have answered or
+// failed. It calls done, if not nil, with each result. It limits concurrency, but slow dials do not
+// count toward the limit.
+func (j *joiner) pushPullAll(targets []meta.Contact, done func(c meta.Contact, err error)) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, parallelDials)
+	for _, c := range targets {
+		slots <- struct{}{}
+		release := sync.OnceFunc(func() { <-slots })
+		slow := time.AfterFunc(slowDial, release)
+		wg.Go(func() {
+			defer release()
+			defer slow.Stop()
+			if j.ctx.Err() != nil {
+				return
+			}
+			gone := j.listedGone.Load()
+			err := j.pushPull(mlwire.JoinTarget(c))
+			// If either side listed the other as failed or left, the first exchange provokes a
+			// refutation, and a second one delivers it.
+			if err == nil && (j.listedGone.Load() != gone || !j.roster.IsLive(c.Addr)) {
+				_ = j.pushPull(mlwire.JoinTarget(c))
+			}
+			if done != nil {
+				done(c, err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// pushPull exchanges member lists with the node at addr.
+func (j *joiner) pushPull(addr string) error {
+	_, err := j.list.Load().Join([]string{addr})
+	if err != nil {
+		j.count.Inc(stats.JoinsFailed)
+		j.log.Debug("swim: join failed", "addr", addr, "err", err)
+	}
+	return err
+}
+
+// joinAny contacts all targets, and waits until one has answered, all have failed, or ctx is done.
+func (j *joiner) joinAny(ctx context.Context, targets []meta.Contact) error {
+	finished := make(chan struct{})
+	finish := sync.OnceFunc(func() { close(finished) })
+	j.wg.Go(func() {
+		defer finish()
+		j.pushPullAll(targets, func(_ meta.Contact, err error) {
+			if err == nil {
+				finish()
+			}
+		})
+	})
+	select {
+	case <-finished:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// peerGone starts rejoining immediately if the last live peer has just failed or left.
+func (j *joiner) peerGone() {
+	if j.roster.IsAlone() {
+		select {
+		case j.alone <- struct{}{}:
+		default: // a signal is already pending
+		}
+	}
+}
+
+// markUnlisted records that peers may not list this process as alive.
+func (j *joiner) markUnlisted() { j.unlisted.Store(true) }
+
+// observeSelf records the state that a peer's member list has for this node's name. The own
+// argument reports whether that entry describes this process.
+func (j *joiner) observeSelf(state memberlist.NodeStateType, own bool) {
+	switch {
+	case state == memberlist.StateDead || state == memberlist.StateLeft:
+		j.listedGone.Add(1)
+	case state == memberlist.StateAlive && own:
+		j.unlisted.Store(false)
+	}
+}
+
+// leavePeers is how many peers a leaving node informs directly. They tell the others.
+const leavePeers = 3
+
+// leave announces that this node is leaving. memberlist gossips that by UDP. In addition, leave
+// exchanges member lists with a few peers, whose replies acknowledge the announcement. It returns
+// when they have replied or no peer is left to try, so nodes that leave together do not wait for
+// each other. Once one peer has replied, the others have only the grace period left.
+func (j *joiner) leave(ctx context.Context, grace time.Duration) {
+	if ctx.Err() != nil {
+		return
+	}
+	// Leave marks this node as left and queues the gossip. Its error only says that it did not wait
+	// for the packets to be sent, possibly to nodes that are gone.
+	_ = j.list.Load().Leave(time.Nanosecond)
+	targets := shuffled(j.roster.Live())
+	next := make(chan meta.Contact, len(targets))
+	for _, a := range targets {
+		next <- a
+	}
+	close(next)
+	acked := make(chan struct{}, leavePeers) // one element for each acknowledgment
+	finished := make(chan struct{})
+	var wg sync.WaitGroup
+	for range leavePeers {
+		wg.Go(func() {
+			if j.announceLeave(ctx, next) {
+				acked <- struct{}{}
+			}
+		})
+	}
+	j.wg.Go(func() { // exchanges in flight end when the sockets are closed
+		wg.Wait()
+		close(finished)
+	})
+	select {
+	case <-finished:
+		return
+	case <-ctx.Done():
+		return
+	case <-acked: // the others may never answer
+	}
+	timer := time.NewTimer(grace)
+	defer timer.Stop()
+	select {
+	case <-finished:
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
+
+// announceLeave exchanges member lists with targets until one succeeds, and reports whether one
+// did. A peer that is also leaving does not count, because it might not pass the news on.
+func (j *joiner) announceLeave(ctx context.Context, targets <-chan meta.Contact) bool {
+	for a := range targets {
+		if ctx.Err() != nil {
+			return false
+		}
+		if _, err := j.list.Load().Join([]string{mlwire.JoinTarget(a)}); err == nil && j.roster.IsLive(a.Addr) {
+			return true
+		}
+	}
+	return false
+}
+
+// wait waits for the goroutines of the joiner and its seeds. The sockets must be closed.
+func (j *joiner) wait() {
+	j.wg.Wait()
+	j.seeds.wg.Wait()
+}
+
+// jitter returns a random duration between 0.5 and 1.5 times d, so that nodes that started together
+// do not dial together.
+func jitter(d time.Duration) time.Duration {
+	return d/2 + time.Duration(rand.Int64N(int64(d)+1))
+}
+
+// sample returns up to n random contacts. It reorders a.
+func sample(a []meta.Contact, n int) []meta.Contact { return shuffled(a)[:min(len(a), n)] }
+
+func shuffled(a []meta.Contact) []meta.Contact {
+	rand.Shuffle(len(a), func(i, j int) { a[i], a[j] = a[j], a[i] })
+	return a
+}

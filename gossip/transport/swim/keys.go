@@ -1,0 +1,79 @@
+package swim
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/tls"
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/certs"
+)
+
+// checkKeys validates Config.Key and Config.Keys, and returns them as one list. The list is empty
+// if there are only certificates. It also sets up each cipher, as package stream does for each
+// connection. If the Go runtime forbids that, stream would only log it, and nodes would never
+// connect.
+func checkKeys(key []byte, keys [][]byte, certificates *tls.Config) ([][]byte, error) {
+	if certificates != nil && len(key)+len(keys) == 0 {
+		return nil, nil
+	}
+	list, err := stream.Keys(key, keys)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range list {
+		if len(k) == 0 {
+			continue
+		}
+		block, err := aes.NewCipher(k)
+		if err == nil {
+			_, err = cipher.NewGCM(block)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("this process cannot encrypt with the key: %w", err)
+		}
+	}
+	return list, nil
+}
+
+// SetKeys replaces Config.Key and Config.Keys, as described by [transport.Keyed]. An empty list
+// disables encryption, unless Config.TLS is set, in which case peers must have certificates from
+// then on. It returns an error if a key is invalid, and [transport.ErrClosed] after Close.
+func (t *Transport) SetKeys(keys [][]byte) error {
+	list, err := checkKeys(nil, keys, t.cfg.TLS)
+	if err != nil {
+		return fmt.Errorf("swim: keys: %w", err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closing {
+		return transport.ErrClosed
+	}
+	if err := t.socks.envelope.SetKeys(list); err != nil {
+		return fmt.Errorf("swim: keys: %w", err)
+	}
+	t.cfg.Keys = list // for Rename
+	return t.links.SetKeys(list)
+}
+
+// rotatePacketKey periodically publishes a new packet key.
+func (t *Transport) rotatePacketKey() {
+	due := t.cfg.hooks.KeyRotations
+	if due == nil {
+		ticker := time.NewTicker(certs.PacketKeyLifetime)
+		defer ticker.Stop()
+		due = ticker.C
+	}
+	for {
+		select {
+		case <-due:
+			t.socks.packetKeys.Rotate()
+			_ = t.list.Load().UpdateNode(time.Nanosecond) // the error only says that it did not wait for the broadcast
+		case <-t.ctx.Done():
+			return
+		}
+	}
+}

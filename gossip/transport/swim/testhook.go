@@ -1,0 +1,35 @@
+package swim
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/meta"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim/internal/testhook"
+)
+
+func init() {
+	testhook.HooksOf = func(cfg any) *testhook.Hooks { return &cfg.(*Config).hooks }
+	testhook.PartsOf = func(transport any) testhook.Parts { return transport.(*Transport).parts() }
+}
+
+func (t *Transport) parts() testhook.Parts {
+	return testhook.Parts{
+		Incarnation: t.incarnation,
+		Memberlist:  t.list.Load(),
+		Roster:      t.roster,
+		Envelope:    t.socks.envelope,
+		Sessions:    t.socks.sessions,
+		PacketKeys:  t.socks.packetKeys,
+		PushPull:    t.joiner.pushPull,
+		Unlisted:    t.joiner.unlisted.Load,
+		Buffered: func() int {
+			t.socks.conns.mu.Lock()
+			defer t.socks.conns.mu.Unlock()
+			return t.socks.conns.buffered
+		},
+		Standing: func() (settled, returned bool) {
+			s := t.conflicts.standings.standing(time.Now(), t.incarnation, meta.NewIncarnation(time.Now()))
+			return s.settled, s.returned
+		},
+	}
+}
