@@ -13,7 +13,7 @@ import (
 // learn which configuration a ClientHelloInfo belongs to. This file reaches those unexported fields
 // through reflection. TestCallbackArguments fails if a Go release renames them.
 
-// schemes are the signatures that nodes can check.
+// schemes are the signature schemes that nodes support.
 var schemes = []tls.SignatureScheme{
 	tls.ECDSAWithP256AndSHA256, tls.ECDSAWithP384AndSHA384, tls.ECDSAWithP521AndSHA512, tls.Ed25519,
 	tls.PSSWithSHA256, tls.PSSWithSHA384, tls.PSSWithSHA512,

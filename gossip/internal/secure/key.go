@@ -15,15 +15,16 @@ import (
 // ErrKey means that the other end does not have the key.
 var ErrKey = errors.New("it has another key")
 
-// keyUse keeps what is derived here apart from whatever else a key is used for.
+// keyLabel separates the keys derived here from other uses of the cluster key. It is part of the
+// wire format.
 const keyUse = "scuttlebutt: certificate of who has this key"
 
-// KeyConfig returns what one end of a connection needs where both must have a key, and nothing
-// else says who they are. The acceptor chooses the first of its keys. The dialler takes any of
-// its own, and used tells it which that is.
+// KeyConfig returns the TLS configuration for one end of a connection that is authenticated only by
+// a shared key. The acceptor uses its first key. The dialer accepts any of its keys. The key in use
+// is stored in *used.
 //
-// Each key stands for a certificate that only those who have the key can make, as its private
-// key is derived from it. Both ends show that one.
+// Each key stands for a certificate whose private key is derived from it, so only holders of the
+// key can present that certificate. Both ends do.
 func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 	if role == Acceptor {
 		keys = keys[:1]
@@ -37,7 +38,7 @@ func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 	}
 	*used = keys[0]
 	shown := certs[0]
-	c := &tls.Config{InsecureSkipVerify: true} // VerifyPeerCertificate does it
+	c := &tls.Config{InsecureSkipVerify: true} // VerifyPeerCertificate checks the key instead
 	harden(c, certs[0])
 	c.ClientAuth = tls.RequireAnyClientCert
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return shown, nil }

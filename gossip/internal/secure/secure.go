@@ -1,5 +1,5 @@
-// Package secure has the settings of TLS 1.3 for connections between nodes. Both ends prove
-// who they are: with a certificate, or by knowing the cluster's key.
+// Package secure configures TLS 1.3 for connections between nodes. Both ends authenticate, either
+// with a certificate or with the cluster's key.
 package secure
 
 import (
@@ -14,10 +14,10 @@ import (
 	"strings"
 )
 
-// Role is an end of a connection.
+// Role says which end of a connection a node is.
 type Role int
 
-// The two ends.
+// The roles.
 const (
 	Dialer Role = iota
 	Acceptor
@@ -57,7 +57,7 @@ func Config(ctx context.Context, given *tls.Config, role Role, raw net.Conn) (*t
 	return c, nil
 }
 
-// Handshake runs TLS on a connection, whose deadline bounds it.
+// Handshake runs a TLS handshake on c, bounded by c's deadline.
 func Handshake(c net.Conn, cfg *tls.Config, role Role) (*tls.Conn, error) {
 	t := tls.Server(c, cfg)
 	if role == Dialer {
@@ -66,14 +66,14 @@ func Handshake(c net.Conn, cfg *tls.Config, role Role) (*tls.Conn, error) {
 	return t, t.HandshakeContext(context.Background())
 }
 
-// harden sets what is the same however the ends prove who they are.
+// harden applies the settings that are common to certificates and keys.
 func harden(c *tls.Config, own *tls.Certificate) {
 	c.MinVersion, c.MaxVersion = tls.VersionTLS13, tls.VersionTLS13
 	c.ClientAuth = tls.RequireAndVerifyClientCert
 	c.Certificates = []tls.Certificate{*own}
 	c.GetCertificate, c.GetConfigForClient = nil, nil
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
-	c.NextProtos, c.ServerName = nil, "" // whoever listens would see them
+	c.NextProtos, c.ServerName = nil, "" // an eavesdropper would see them
 	c.SessionTicketsDisabled, c.ClientSessionCache = true, nil
 	c.DynamicRecordSizingDisabled = true
 }
@@ -124,20 +124,20 @@ func certificate(given *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificat
 	return &given.Certificates[0], nil
 }
 
-// IsAlert reports whether TLS has refused what came: here, "local error", or on the other side,
-// "remote error".
+// IsAlert reports whether err is a TLS failure that was detected at the given end, which is
+// [LocalAlert] or [RemoteAlert].
 func IsAlert(err error, where string) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == where || where == LocalAlert && errors.As(err, new(tls.RecordHeaderError))
 }
 
-// Where TLS has refused something.
+// The ends at which TLS can detect a failure.
 const (
 	LocalAlert  = "local error"
 	RemoteAlert = "remote error"
 )
 
-// Check reports why a node of a name cannot use what the program has given.
+// Check returns an error if the named node cannot use a TLS configuration.
 func Check(given *tls.Config, node string) error {
 	c, err := Config(context.Background(), given, Acceptor, nil)
 	if err != nil {
@@ -150,11 +150,11 @@ func Check(given *tls.Config, node string) error {
 	return CheckName(leaf, node)
 }
 
-// replaced ends the name of a node that hands over what it has to the one that took its place.
+// replacedSuffix ends the name under which a replaced node hands off its writes.
 const replaced = " (replaced)"
 
-// CheckName reports whether a certificate is for a node: it must have its name as a DNS name,
-// where *. stands for any first part, or as a URI.
+// CheckName returns an error unless a certificate is valid for a node. It must have the node's name
+// as a DNS name, possibly through a wildcard, or as a URI.
 func CheckName(cert *x509.Certificate, node string) error {
 	node = strings.TrimSuffix(node, replaced)
 	if slices.Contains(cert.DNSNames, node) || cert.VerifyHostname(node) == nil {

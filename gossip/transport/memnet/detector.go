@@ -6,14 +6,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// view is what one node believes of another.
+// view is one node's belief about another.
 type view struct {
 	state transport.State
-	since time.Time // when it was cut off, or left; zero while it can be reached
+	since time.Time // when it became unreachable or left; zero while it is reachable
 }
 
-// observe makes every node look at the named ones (nil: at all) now, and again
-// when a state may change for being cut off long enough. n.mu is held.
+// scheduleRefresh calls refreshAll now, and again at each time when an unreachable node can change
+// state. The caller holds n.mu.
 func (n *Network) observe(names []string) {
 	n.lookAll(names)
 	detect, forget := n.cfg.DetectAfter, n.cfg.RemoveAfter
@@ -22,7 +22,8 @@ func (n *Network) observe(names []string) {
 	}
 }
 
-// lookAll makes every node look at the named ones (nil: at all). n.mu is held.
+// refreshAll updates every node's views of the named nodes, or of all nodes if names is nil. The
+// caller holds n.mu.
 func (n *Network) lookAll(names []string) {
 	now := time.Now()
 	for _, e := range n.nodes {
@@ -40,7 +41,7 @@ func (n *Network) lookAll(names []string) {
 	}
 }
 
-// look brings e's view of a name up to date. n.mu is held.
+// refresh updates e's view of a node. The caller holds e.net.mu.
 func (e *Endpoint) look(name string, now time.Time) {
 	if name == e.name {
 		return
@@ -77,7 +78,7 @@ func (e *Endpoint) look(name string, now time.Time) {
 	}
 }
 
-// hearLeave makes e know that a name left. n.mu is held.
+// markLeft records in e's view that a node has left. The caller holds e.net.mu.
 func (e *Endpoint) hearLeave(name string, now time.Time) {
 	if _, ok := e.views[name]; ok {
 		e.views[name] = view{state: transport.Left, since: now}
@@ -85,14 +86,13 @@ func (e *Endpoint) hearLeave(name string, now time.Time) {
 	}
 }
 
-// forget takes a name off e's list. n.mu is held.
+// forget removes a node from e's member list. The caller holds e.net.mu.
 func (e *Endpoint) forget(name string) {
 	delete(e.views, name)
 	e.touch()
 }
 
-// touch tells those who wait that the list of members is no longer the newest.
-// n.mu is held.
+// notifyMembers signals that e's member list has changed. The caller holds e.net.mu.
 func (e *Endpoint) touch() {
 	close(e.changed)
 	e.changed = make(chan struct{})

@@ -21,9 +21,9 @@ type Endpoint struct {
 	queue chan transport.Packet // written and closed under net.mu
 
 	// The rest is guarded by net.mu.
-	wanted  map[string]bool // to whom it wants connections
+	wanted  map[string]bool // the peers requested with Link
 	relinks chan struct{}   // capacity 1; see Changed
-	views   map[string]view // of every other node known
+	views   map[string]view // of all other known nodes
 	changed chan struct{}   // closed when views change
 	dropped uint64
 	closed  bool
@@ -104,7 +104,7 @@ func (e *Endpoint) Close(ctx context.Context) error {
 	return nil
 }
 
-// stop takes e off the network; the last one takes all timers with it.
+// stop removes e from the network. Stopping the last endpoint also stops all timers.
 func (e *Endpoint) stop(leave bool) {
 	n := e.net
 	n.mu.Lock()

@@ -9,17 +9,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// lane is one direction between two nodes on one channel: it has a generator of
-// its own, so that what other goroutines send elsewhere changes nothing here.
+// lane is one channel in one direction between two nodes. Each lane has its own random generator,
+// so that other traffic does not affect its faults.
 type lane struct {
 	from, to string
 	ch       transport.Channel
 }
 
-// wire is the two directions of a link, which have faults of their own.
+// direction is an ordered pair of nodes, which can have its own faults.
 type wire struct{ from, to string }
 
-// fate is what happens to one message.
+// outcome is the set of faults that one message suffers.
 type fate struct {
 	lost      bool
 	twice     bool
@@ -43,8 +43,8 @@ func (l lane) rng(seed int64) *rand.Rand {
 	return rand.New(rand.NewPCG(binary.BigEndian.Uint64(sum), binary.BigEndian.Uint64(sum[8:])))
 }
 
-// draw decides one message's fate. It always draws four times: the same message
-// of a link meets the same numbers whatever the faults are at that time.
+// draw decides the outcome of one message. It always draws four numbers, so that a lane's nth
+// message gets the same numbers whatever faults applied before.
 func (f Faults) draw(r *rand.Rand, ch transport.Channel) fate {
 	loss, dup, first, second := r.Float64(), r.Float64(), r.Float64(), r.Float64()
 	spared := ch == transport.Stream && !f.Streams

@@ -31,7 +31,7 @@ func join(t *testing.T, n *memnet.Network, names ...string) []*memnet.Endpoint {
 	return list
 }
 
-// drain returns what waits in e's queue, by first byte.
+// drain empties e's queue, and returns the first byte of each message.
 func drain(e *memnet.Endpoint) []byte {
 	var got []byte
 	for {
@@ -62,7 +62,7 @@ func TestSameSeedSameFate(t *testing.T) {
 		n := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{Loss: 0.4, Duplicate: 0.3}})
 		es := join(t, n, "a", "b", "c")
 		for i := range 200 {
-			if chatter { // other links must not matter
+			if chatter { // traffic on other lanes must not matter
 				_ = es[2].Send("b", transport.Stream, []byte{255})
 				_ = es[1].Send("a", transport.Datagram, []byte{255})
 			}
@@ -146,7 +146,7 @@ func TestLatePacketMeetsRestartedNode(t *testing.T) {
 	})
 }
 
-// TestDetector walks through the states that a sees b in.
+// TestDetector checks the sequence of states in which a lists b.
 func TestDetector(t *testing.T) {
 	type step struct {
 		wait time.Duration
@@ -168,7 +168,7 @@ func TestDetector(t *testing.T) {
 			{0, "partition", "alive"},
 			{900 * time.Millisecond, "heal", "alive"},
 			{0, "partition", "alive"},
-			{200 * time.Millisecond, "", "alive"}, // the first cut does not count on
+			{200 * time.Millisecond, "", "alive"}, // the first partition no longer counts
 			{300 * time.Millisecond, "", "suspect"},
 		}},
 		{"crash and restart", []step{
@@ -238,7 +238,7 @@ func TestPartitionCutsWhatIsUnderWay(t *testing.T) {
 		es := join(t, n, "a", "b", "c")
 		_ = es[0].Send("b", transport.Stream, []byte{1})
 		_ = es[2].Send("b", transport.Stream, []byte{2})
-		n.Partition([]string{"a"}) // b and c are together on the other side
+		n.Partition([]string{"a"}) // b and c form the other side
 		_ = es[0].Send("b", transport.Stream, []byte{3})
 		time.Sleep(2 * time.Second) // virtual time
 		synctest.Wait()

@@ -19,17 +19,17 @@ type Network struct {
 	cfg Config
 
 	mu     sync.Mutex
-	idle   *sync.Cond           // signalled when firing falls to zero
-	nodes  map[string]*Endpoint // who is on the network; all of them are open
-	group  map[string]int       // side of the partition; who is not in it is on side 0
-	faults Faults               // of links that are not in links
-	links  map[wire]Faults      // of single links
-	rngs   map[lane]*rand.Rand  // made at first use, kept for ever: a restart does not rewind
-	pairs  map[pair]uint64      // connections that are there, and the life of each
-	lives  uint64               // connections that there were
-	lines  map[lane][]underway  // what goes over connections, first in front
-	timers map[*alarm]struct{}  // what will happen later
-	firing int                  // alarms that could not be stopped and have not returned
+	idle   *sync.Cond           // signaled when firing decreases
+	nodes  map[string]*Endpoint // the open endpoints
+	group  map[string]int       // each node's side of the partition; the default is 0
+	faults Faults               // the default faults
+	links  map[wire]Faults      // set by SetLink
+	rngs   map[lane]*rand.Rand  // created on first use, and kept across restarts
+	pairs  map[pair]uint64      // the ID of each open link
+	lives  uint64               // the latest link ID
+	lines  map[lane][]underway  // messages in flight on links, oldest first
+	timers map[*alarm]struct{}  // pending timers
+	firing int                  // timers that could not be stopped and have not returned yet
 	tap    func(from, to string, ch transport.Channel, msg []byte)
 	count  Counters
 }
@@ -180,10 +180,10 @@ func (n *Network) Counters() Counters {
 	return n.count
 }
 
-// connected reports whether no partition is between two names. n.mu is held.
+// connected reports whether two nodes are on the same side of the partition. The caller holds n.mu.
 func (n *Network) connected(a, b string) bool { return n.group[a] == n.group[b] }
 
-// send gives a message its fate and delivers it or sees to it. n.mu is held.
+// send applies the faults to a message, and delivers or schedules it. The caller holds n.mu.
 func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 	n.count.Sent++
 	n.count.SentBytes += uint64(len(msg))
@@ -223,7 +223,7 @@ func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 	}
 }
 
-// deliverAfter hands a copy of msg over now, or later. n.mu is held.
+// deliverAfter delivers a copy of msg after d. The caller holds n.mu.
 func (n *Network) deliverAfter(d time.Duration, l lane, msg []byte) {
 	p := transport.Packet{Channel: l.ch, Bytes: append([]byte(nil), msg...)}
 	if d == 0 {
@@ -233,7 +233,7 @@ func (n *Network) deliverAfter(d time.Duration, l lane, msg []byte) {
 	n.after(d, func() { n.deliver(l, p) })
 }
 
-// deliver puts p into the queue of whoever has the name now. n.mu is held.
+// deliver queues p at the endpoint that currently has the destination name. The caller holds n.mu.
 func (n *Network) deliver(l lane, p transport.Packet) {
 	e := n.nodes[l.to]
 	if e == nil || !n.connected(l.from, l.to) {

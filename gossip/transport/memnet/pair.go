@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// pair is two nodes, the smaller name first.
+// pair is an unordered pair of nodes, stored with the smaller name first.
 type pair [2]string
 
 func pairOf(a, b string) pair {
@@ -18,10 +18,10 @@ func pairOf(a, b string) pair {
 	return pair{a, b}
 }
 
-// underway is a message that goes over a connection.
+// linkMessage is a message in flight on a link.
 type underway struct {
 	packet transport.Packet
-	life   uint64 // of the connection
+	life   uint64
 	at     time.Time
 }
 
@@ -58,7 +58,8 @@ func (e *Endpoint) Links(buf []transport.Link) []transport.Link {
 // always returns the same channel, which has capacity 1.
 func (e *Endpoint) Changed() <-chan struct{} { return e.relinks }
 
-// relink makes and ends connections of a node as it must be now. n.mu is held.
+// updateLinks opens and closes a node's links to match the requests and the partition. The caller
+// holds n.mu.
 func (n *Network) relink(name string) {
 	e := n.nodes[name]
 	for _, other := range n.nodes {
@@ -78,8 +79,7 @@ func (n *Network) relink(name string) {
 	}
 }
 
-// snap breaks a connection, if there is one; another takes its place at once. n.mu is
-// held.
+// breakLink replaces the link between two nodes, if there is one. The caller holds n.mu.
 func (n *Network) snap(a, b string) {
 	p := pairOf(a, b)
 	if n.pairs[p] == 0 {
@@ -90,20 +90,20 @@ func (n *Network) snap(a, b string) {
 	n.tellRelink(p)
 }
 
-// tellRelink tells both ends of a pair that their connection is another. n.mu is held.
+// notifyLinks tells both ends of a pair that their link has changed. The caller holds n.mu.
 func (n *Network) tellRelink(p pair) {
 	for _, name := range p {
 		if e := n.nodes[name]; e != nil {
 			select {
 			case e.relinks <- struct{}{}:
-			default: // it has not seen the last one yet
+			default: // a signal is already pending
 			}
 		}
 	}
 }
 
-// queue lets a message go over the connection of a lane: it overtakes none, and is lost
-// when that breaks. n.mu is held.
+// sendOnLink sends a message over a link. It cannot overtake earlier ones, and is lost if the link
+// breaks first. The caller holds n.mu.
 func (n *Network) queue(d time.Duration, l lane, msg []byte) {
 	now := time.Now()
 	u := underway{transport.Packet{Channel: l.ch, Bytes: append([]byte(nil), msg...)}, n.pairs[pairOf(l.from, l.to)], now.Add(d)}

@@ -9,8 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// What Tap saw, lost messages included, can be injected again, over any
-// partition.
+// Tap sees every accepted message, including lost ones, and Inject delivers across a partition.
 func TestTapAndInject(t *testing.T) {
 	n := memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 1}})
 	nodes := join(t, n, "a", "b")

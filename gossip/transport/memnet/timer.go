@@ -2,19 +2,17 @@ package memnet
 
 import "time"
 
-// alarm is something that will happen later. It is in Network.timers until it
-// happens or is stopped.
+// pendingTimer is an entry in Network.timers, which stays there until it fires or is stopped.
 type alarm struct{ timer *time.Timer }
 
-// after runs f under n.mu in d, unless the network falls empty before. n.mu is
-// held.
+// after runs f under n.mu after d, unless the last endpoint closes first. The caller holds n.mu.
 func (n *Network) after(d time.Duration, f func()) {
 	a := &alarm{}
 	n.timers[a] = struct{}{}
 	a.timer = time.AfterFunc(d, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if _, ok := n.timers[a]; !ok { // stopped while it waited for the lock
+		if _, ok := n.timers[a]; !ok { // stopped while waiting for the lock
 			n.firing--
 			n.idle.Broadcast()
 			return
@@ -24,8 +22,8 @@ func (n *Network) after(d time.Duration, f func()) {
 	})
 }
 
-// stopAll stops every alarm and waits for those that run already. n.mu is held,
-// and released while waiting.
+// stopTimers stops all timers, and waits for those that have already fired. The caller holds n.mu,
+// which is released while waiting.
 func (n *Network) stopAll() {
 	for a := range n.timers {
 		if !a.timer.Stop() {

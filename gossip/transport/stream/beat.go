@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// A beat is a frame without a message. Each end of a connection sends one when it has written
-// nothing for a while: so silence means that nothing gets through any more, though neither end
-// was told. A beat says, too, whether its sender wants the connection to be kept; one is sent
-// at once when that changes.
+// A heartbeat is a frame without a message. Each end sends one when it has written nothing for a
+// while, so silence means that the connection is dead even if neither end got an error. A heartbeat
+// also says whether its sender wants to keep the connection, and is sent immediately when that
+// changes.
 //
-// Releases that know no beats would take them for messages. So who knows them says so, by the
-// last bytes of its nonce, and gets them only from those that it has told.
+// Releases without heartbeats would mistake them for messages. A node therefore announces support
+// in the last bytes of its nonce, and sends heartbeats only to peers that have done so.
 
 const (
-	beatFlag  = 1 << 30 // in the length of a frame
+	beatFlag  = 1 << 30 // in a frame's length
 	beatsMark = "\x00beats 1"
 
-	// All of this is in ticks, of which a Config.Timeout has so many.
+	// The following are in ticks. Config.Timeout is timeoutTicks ticks long.
 	timeoutTicks = 10
-	restTicks    = 3 // without a write, after which a beat is due
-	idleTicks    = 5 // without a message, after which a connection is closed that neither end wants
+	restTicks    = 3 // without a write, until a heartbeat is due
+	idleTicks    = 5 // without a message, until an unwanted connection is closed
 )
 
-// busy is what a count of ticks is set to for as long as it must not come to an end.
+// paused is a value for a tick count that keeps it from expiring.
 const busy = -1 << 30
 
-// knowsBeats reports whether a nonce was drawn by a node that knows them.
+// supportsHeartbeats reports whether the sender of a nonce supports heartbeats.
 func (n nonce) knowsBeats() bool { return string(n[nonceBytes-len(beatsMark):]) == beatsMark }
 
-// appendBeat adds a beat to what is to be written.
+// appendHeartbeat adds a heartbeat to the write buffer.
 func (c *conn) appendBeat(wanted bool) {
 	body := []byte{0}
 	if wanted {
@@ -40,14 +40,14 @@ func (c *conn) appendBeat(wanted bool) {
 	c.buf = c.seals.append(c.buf, c.buf[at:], body)
 }
 
-// interrupt ends reading at once.
+// interrupt makes reads fail immediately.
 func (c *conn) interrupt() {
 	now := time.Now()
-	c.finish.Store(now.UnixNano()) // readBody looks at it after each of its own deadlines
+	c.finish.Store(now.UnixNano()) // keeps readBody from extending the deadline
 	_ = c.SetReadDeadline(now)
 }
 
-// hearBeat notes whether a peer wants a connection.
+// handleHeartbeat records whether the peer wants to keep a connection.
 func (l *Links) hearBeat(c *conn, wanted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,8 @@ func (l *Links) hearBeat(c *conn, wanted bool) {
 	}
 }
 
-// beat has a beat written, with what is written next or alone. l.mu is held.
+// sendHeartbeat schedules a heartbeat, which is written alone or with the next messages. The caller
+// holds l.mu.
 func (l *Links) beat(k *link) {
 	if k.conn == nil || !k.conn.beats {
 		return
@@ -69,7 +70,7 @@ func (l *Links) beat(k *link) {
 	}
 }
 
-// watch looks after all connections until Close.
+// runTicker calls tick periodically until Close.
 func (l *Links) watch() {
 	ticker := time.NewTicker(l.cfg.Timeout / timeoutTicks)
 	defer ticker.Stop()
@@ -98,7 +99,7 @@ func (l *Links) tick() {
 		idle := min(k.idleFor, int(c.idleFor.Add(1)))
 		switch {
 		case c.beats && c.silentFor.Add(1) > timeoutTicks:
-			c.interrupt() // its reader does the rest
+			c.interrupt() // its reader cleans up
 		case !k.kept && !c.wanted && !k.writing && idle >= idleTicks:
 			l.finish(k)
 			l.forget(k)

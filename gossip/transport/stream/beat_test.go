@@ -18,22 +18,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// firewall is a network in memory that can stop to forward what it has let through, and
-// tells nobody.
+// firewall is an in-memory network that can silently stop forwarding established connections.
 type firewall struct {
 	links map[string]*stream.Links
 	wg    sync.WaitGroup
 
 	mu     sync.Mutex
 	open   []net.Conn    // the firewall's own ends
-	closed chan struct{} // of the connections that are open now: nothing is forwarded any more
+	closed chan struct{} // closing it stops the forwarding of the current connections
 }
 
 func newFirewall() *firewall {
 	return &firewall{links: map[string]*stream.Links{}, closed: make(chan struct{})}
 }
 
-// dial is Config.Dial of all nodes.
+// dial is the Config.Dial of all nodes.
 func (f *firewall) dial(_ context.Context, peer string) (net.Conn, error) {
 	to := f.links[peer]
 	if to == nil {
@@ -51,7 +50,7 @@ func (f *firewall) dial(_ context.Context, peer string) (net.Conn, error) {
 	return near, nil
 }
 
-// forward carries bytes, and the end of them, until closed is: then it swallows all.
+// forward copies bytes and EOF until closed is closed, and discards everything afterward.
 func forward(from, to net.Conn, closed chan struct{}) {
 	buf := make([]byte, 2<<10)
 	for {
@@ -72,7 +71,7 @@ func forward(from, to net.Conn, closed chan struct{}) {
 	}
 }
 
-// drop has all that is open now lead nowhere.
+// drop silently stops forwarding all current connections.
 func (f *firewall) drop() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -80,7 +79,6 @@ func (f *firewall) drop() {
 	f.closed = make(chan struct{})
 }
 
-// start starts a node, whose messages deliver gets.
 func (f *firewall) start(t *testing.T, name string, deliver func(msg []byte)) *stream.Links {
 	t.Helper()
 	l, err := stream.New(stream.Config{Name: name, Dial: f.dial, Deliver: deliver})
@@ -102,8 +100,8 @@ func (f *firewall) stop() {
 	f.wg.Wait()
 }
 
-// A connection of which nothing gets through any more, without a word to its ends, is replaced
-// within 15 seconds, whoever writes.
+// A connection that silently stops working is replaced within 15 seconds, whichever ends are
+// writing.
 func TestSilentlyDropped(t *testing.T) {
 	t.Parallel()
 	for _, writers := range []string{"", "a", "b", "ab"} {
@@ -117,7 +115,7 @@ func TestSilentlyDropped(t *testing.T) {
 				}
 				f.links["a"].Keep([]string{"b"})
 				f.links["b"].Keep([]string{"a"})
-				time.Sleep(time.Minute) // idle connections stay
+				time.Sleep(time.Minute) // idle connections stay open
 				before := f.links["a"].Links(nil)
 				if len(before) != 1 || f.links["a"].Counters()["links_broken"] > 0 {
 					t.Fatalf("after a minute links are %+v, counters %v", before, f.links["a"].Counters())
@@ -127,7 +125,7 @@ func TestSilentlyDropped(t *testing.T) {
 					for _, w := range writers {
 						_ = f.links[string(w)].Send(map[rune]string{'a': "b", 'b': "a"}[w], []byte("lost"))
 					}
-					time.Sleep(100 * time.Millisecond) // the bubble's time: it takes none
+					time.Sleep(100 * time.Millisecond) // virtual time
 				}
 				if after := f.links["a"].Links(nil); len(after) != 1 || after[0].Life == before[0].Life {
 					t.Errorf("15 s later links are %+v, were %+v", after, before)
@@ -150,7 +148,7 @@ func TestSilentlyDropped(t *testing.T) {
 	}
 }
 
-// A peer that is slow to take a message is not taken for dead, nor is the one that waits.
+// While a peer is slow to deliver a message, neither end considers the connection dead.
 func TestSlowIsNotDead(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -160,14 +158,14 @@ func TestSlowIsNotDead(t *testing.T) {
 		a := f.start(t, "a", func([]byte) {})
 		f.start(t, "b", func([]byte) { <-gate })
 		a.Keep([]string{"b"})
-		time.Sleep(time.Second) // the bubble's time: it takes none
+		time.Sleep(time.Second) // virtual time
 		before := a.Links(nil)
 		if err := a.Send("b", []byte("takes its time")); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(9 * time.Second) // less than Config.Timeout, after which who takes nothing is cut off
+		time.Sleep(9 * time.Second) // less than Config.Timeout, after which a peer that does not read is disconnected
 		close(gate)
-		time.Sleep(time.Minute) // the bubble's time: it takes none
+		time.Sleep(time.Minute)
 		if after := a.Links(nil); !slices.Equal(before, after) {
 			t.Errorf("links are %+v, were %+v", after, before)
 		}
@@ -176,8 +174,8 @@ func TestSlowIsNotDead(t *testing.T) {
 
 var strayNodes = flag.Int("stray-nodes", 60, "number of nodes in TestStrayConnections")
 
-// Of many nodes each keeps some links, and sends a message to somebody at random every few
-// seconds. That opens connections: they are no links, and do not stay.
+// Each of many nodes keeps a few links, and sends to a random peer every few seconds. The
+// connections for those messages are not reported as links, and are closed when idle.
 func TestStrayConnections(t *testing.T) {
 	t.Parallel()
 	const kept, minutes = 5, 1
@@ -211,7 +209,7 @@ func TestStrayConnections(t *testing.T) {
 					}
 				}
 			}
-			time.Sleep(4 * time.Second) // the bubble's time: it takes none
+			time.Sleep(4 * time.Second) // virtual time
 		}
 		for i := range nodes {
 			l := f.links[name(i)]
@@ -223,7 +221,7 @@ func TestStrayConnections(t *testing.T) {
 				t.Errorf("%s has %d connections, and %d links", name(i), all, len(links))
 			}
 		}
-		time.Sleep(20 * time.Second) // the bubble's time: it takes none
+		time.Sleep(20 * time.Second) // virtual time
 		for i := range nodes {
 			if all, _ := f.links[name(i)].Open(); all != len(want[i]) {
 				t.Errorf("%s has %d connections at rest, want %d", name(i), all, len(want[i]))

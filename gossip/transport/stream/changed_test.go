@@ -11,8 +11,8 @@ import (
 
 var changedBytes = flag.Int("changed-bytes", 50, "TestChangedBytes changes at most this many bytes in each direction")
 
-// With a key, a changed byte of a handshake, or of the first message after it, has no
-// effect but a count, whichever side said it: nothing arrives but what was sent.
+// With a key or certificates, changing a byte of the handshake or the first message, in either
+// direction, never delivers a changed message.
 func TestChangedBytes(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes[1:] {
@@ -30,7 +30,7 @@ func changeBytes(t *testing.T, w *town, mode func(*stream.Config)) {
 		c := n.Counters()
 		return c["reject_key"] + c["reject_certificate"] + c["reject_label"] + c["reject_malformed"] + c["reject_stalled"] + c["links_broken"]
 	}
-	// try has a new node say hello to b, and change what goes through between them.
+	// try starts a node that sends "hello" to b through a relay that applies change.
 	try := func(answer bool, change func(p []byte, from int)) (a *node, middle *relay) {
 		middle = w.newRelay(b.addr)
 		if change != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// handler calls a function for each line of any level.
+// handler is a slog.Handler that calls a function for every record.
 type handler func(line string)
 
 func (handler) Enabled(context.Context, slog.Level) bool { return true }
@@ -29,13 +29,12 @@ func (h handler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// Close waits for calls of Dial, Deliver and encode functions under way; afterwards nothing is
-// called or logged.
+// Close waits for running calls of Dial, Deliver, and encode, and makes no more afterward.
 func TestCloseWaits(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name string
-		// block has a call under way that says so, and ends when it is let go.
+		// block starts a callback that calls begun, and returns once release is closed.
 		block func(w *town, begun func(), let <-chan struct{}) *node
 	}{
 		{"Dial", func(w *town, begun func(), let <-chan struct{}) *node {
@@ -84,12 +83,12 @@ func TestCloseWaits(t *testing.T) {
 			}
 			close(let)
 			<-closed
-			over.Store(true) // who is still there is found at the end (TestMain)
+			over.Store(true) // TestMain detects goroutines that remain
 		})
 	}
 }
 
-// What waits to be written is not held after Close, whoever holds the links.
+// Queued messages are freed after Close, even while the Links is still referenced.
 func TestCloseFrees(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -114,13 +113,13 @@ func TestCloseFrees(t *testing.T) {
 			return false
 		}
 	})
-	if n := len(a.Links.Links(nil)); n != 0 { // it is there, and has no links
+	if n := len(a.Links.Links(nil)); n != 0 { // also keeps a alive
 		t.Errorf("%d links after Close", n)
 	}
 }
 
-// Refusals are logged once a second for each counter, by its name; a handler may call the
-// links that log.
+// Rejections are logged at most once a second for each counter, with its name. The log handler may
+// call the Links.
 func TestRefusalsAreLimited(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -150,13 +149,13 @@ func TestRefusalsAreLimited(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			_, _ = c.Write(append([]byte{stream.First, 9}, make([]byte, 100)...)) // of no version that there is
-			if i == 0 {                                                           // others may take its place before it is read
+			_, _ = c.Write(append([]byte{stream.First, 9}, make([]byte, 100)...)) // an unknown version
+			if i == 0 {                                                           // later connections could evict it before it is read
 				testutil.Eventually(t, "one is read", func() bool { return a.Load().Counters()["reject_malformed"] > 0 })
 			}
 		}
 		for range 10 {
-			c, err := w.connect(t.Context(), a.Load().addr) // says nothing
+			c, err := w.connect(t.Context(), a.Load().addr) // sends nothing
 			if err != nil {
 				t.Fatal(err)
 			}

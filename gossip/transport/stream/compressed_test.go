@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// counting counts what is written to a connection.
+// countingConn counts the bytes written to a connection.
 type counting struct {
 	net.Conn
 	wrote *atomic.Int64
@@ -22,8 +22,8 @@ func (c counting) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// One end compresses and the other does not: large messages arrive as they were, in order
-// with small ones, and take less on the way.
+// When only one end compresses, large messages arrive intact and in order with small ones, and take
+// fewer bytes on the wire.
 func TestCompressed(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
@@ -53,7 +53,7 @@ func TestCompressed(t *testing.T) {
 				t.Errorf("%d bytes were written for messages of %d", n, 2*len(large)+len(made))
 			}
 			size := uint64(2*len(large) + len(made) + 2*len("small"))
-			testutil.Eventually(t, "a counts its messages as they were", func() bool { // it does when they are written: b may have them before
+			testutil.Eventually(t, "a counts its messages as they were", func() bool { // b may receive them before a counts them
 				return a.Counters()["stream_bytes_out"] == size
 			})
 		})

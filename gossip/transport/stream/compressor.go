@@ -8,22 +8,21 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// compressor makes large messages smaller, and reads what others have made so. All
-// connections of a node share it. Its zero value writes nothing, and reads everything.
+// compressor compresses large messages and decompresses those of peers. All connections of a node
+// share it. The zero value only decompresses.
 type compressor struct {
-	above  int // bytes of a message that is left as it is; 0: all are
+	above  int // messages up to this size are not compressed; 0 disables compression
 	writer *zstd.Encoder
 
-	once   sync.Once // of what follows: most nodes never need it
+	once   sync.Once // creates decoder, which most nodes never need
 	reader *zstd.Decoder
 }
 
 const (
-	// compressedFlag in the length of a frame says that its message is compressed.
+	// compressedFlag in a frame's length marks a compressed message.
 	compressedFlag = 1 << 31
 	sizeBytes      = 4
-	// windowBytes is how far back what is compressed may refer: more than one message has
-	// in most clusters.
+	// windowBytes is the zstd window size. In most clusters it exceeds the size of a message.
 	windowBytes = 1 << 20
 )
 
@@ -40,11 +39,10 @@ func newCompressor(above int) (*compressor, error) {
 	return c, nil
 }
 
-// writes reports whether it compresses anything.
+// enabled reports whether c compresses outgoing messages.
 func (c *compressor) writes() bool { return c != nil && c.above > 0 }
 
-// compress appends msg to b, compressed; false if that would not make it smaller, or it is
-// small.
+// compress appends the compressed msg to b. It returns false if msg is small or does not shrink.
 func (c *compressor) compress(b, msg []byte) ([]byte, bool) {
 	if !c.writes() || len(msg) <= c.above {
 		return b, false
@@ -54,8 +52,8 @@ func (c *compressor) compress(b, msg []byte) ([]byte, bool) {
 	return b, len(b) < len(msg)
 }
 
-// expand returns the message of at most limit bytes that compress made a frame's body of.
-// It never takes more memory than the limit and a block of zstd's, whatever body is.
+// expand decompresses the body of a frame into a message of at most limit bytes. Whatever the
+// input, it allocates no more than the limit plus one zstd block.
 func (c *compressor) expand(body []byte, limit int, s *spares) ([]byte, error) {
 	if len(body) < sizeBytes {
 		return nil, errMalformed
@@ -65,7 +63,7 @@ func (c *compressor) expand(body []byte, limit int, s *spares) ([]byte, error) {
 		return nil, errMalformed
 	}
 	c.once.Do(func() {
-		c.reader, _ = zstd.NewReader(nil, // only options that are out of range are errors
+		c.reader, _ = zstd.NewReader(nil, // fails only for invalid options
 			zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxMemory(maxMessage), zstd.WithDecoderMaxWindow(maxMessage))
 	})
 	room := s.take(int(size))

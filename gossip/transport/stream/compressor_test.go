@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
 
-// noise is what cannot be compressed.
+// noise returns n incompressible bytes.
 func noise(n int) []byte {
 	b := make([]byte, n)
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -62,8 +62,7 @@ func TestCompressor(t *testing.T) {
 	}
 }
 
-// What claims to be longer than it may, or is, or is nonsense, is refused, and takes no
-// more memory than the limit, whatever is in it.
+// Oversized and invalid input is rejected, and never allocates much more than the limit.
 func TestExpandHostile(t *testing.T) {
 	t.Parallel()
 	testutil.Subprocess(t, expandHostile)
@@ -81,7 +80,7 @@ func expandHostile(t *testing.T) {
 	}
 	zeros := func(n int) []byte { return writer.EncodeAll(make([]byte, n), nil) }
 	bomb := zeros(16 << 20)
-	var stream bytes.Buffer // one that does not say how long it is
+	var stream bytes.Buffer // a zstd stream without a content size
 	w, err := zstd.NewWriter(&stream)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +92,7 @@ func expandHostile(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := new(compressor)
-	if _, err := c.expand(said(100, zeros(100)), limit, nil); err != nil { // and the reader is there
+	if _, err := c.expand(said(100, zeros(100)), limit, nil); err != nil { // also creates the decoder
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
@@ -127,7 +126,7 @@ func expandHostile(t *testing.T) {
 	}
 }
 
-// A frame says that it is compressed only once the two ends know each other.
+// Compressed frames are not allowed during the handshake.
 func TestCompressedHello(t *testing.T) {
 	c := silent(t, nil).greet(newSaying([]byte{0x80, 0, 0, 1, 7}), false).conn
 	if msg, err := c.readFrame(100); !errors.Is(err, errMalformed) {
@@ -135,7 +134,7 @@ func TestCompressedHello(t *testing.T) {
 	}
 }
 
-// FuzzExpand expands anything: the result is within the limit, and what it says.
+// FuzzExpand checks that a decompressed message is within the limit and has the declared size.
 func FuzzExpand(f *testing.F) {
 	c, err := newCompressor(1)
 	if err != nil {

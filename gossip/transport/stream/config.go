@@ -110,9 +110,9 @@ type Config struct {
 	// traffic causes at most one record per second for each counter.
 	Logger *slog.Logger
 
-	// For tests:
-	old bool   // knows no TLS, as earlier releases do
-	lie string // says that this is its name
+	// For tests.
+	old bool   // do not support TLS, like earlier releases
+	lie string // the name to claim in handshakes
 }
 
 // NowWriter is implemented by connections that support nonblocking writes. On such a connection,
@@ -190,7 +190,7 @@ var (
 	ErrCertificate = errors.New("the certificate is refused")
 )
 
-// Why else a connection was refused or given up.
+// Other reasons for rejecting or closing a connection.
 var (
 	errMalformed = errors.New("malformed data")
 	errStranger  = errors.New("the handshake names an unexpected node or process")

@@ -12,57 +12,56 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// conn is a connection whose ends are known to each other. One goroutine reads, one
-// at a time writes.
+// conn is a connection to a peer. One goroutine reads from it, and one at a time writes to it.
 type conn struct {
 	net.Conn
 	peer     string
 	dialed   bool     // by this node
 	instance instance // of the peer
 	timeout  time.Duration
-	now      NowWriter // Conn, after the handshake; nil: it is none
+	now      NowWriter // Conn, if it supports that; set after the handshake
 
 	in     *bufio.Reader
-	head   [headBytes]byte // of the frame that is read
-	spares *spares         // for what is read; nil: none
-	press  *compressor     // nil during the handshake: nothing is compressed
-	tunnel *tunnel         // what all goes through; nil: there is none
-	key    []byte          // that both ends have shown; empty: there is none
-	opens  *seal           // of what comes in; nil: plain
-	seals  *seal           // of what goes out
-	buf    []byte          // is written next
-	raw    []byte          // scratch: a message that may be compressed …
-	small  []byte          // … and is
+	head   [headBytes]byte // of the frame being read
+	spares *spares         // for incoming messages; may be nil
+	press  *compressor     // nil during the handshake, which is not compressed
+	tunnel *tunnel         // nil without TLS
+	key    []byte          // the shared key that both ends proved, if any
+	opens  *seal           // nil without pre-TLS encryption
+	seals  *seal           // likewise
+	buf    []byte          // the write buffer
+	raw    []byte          // scratch space for a message before compression
+	small  []byte          // and after it
 	wrote  uint64          // bytes
-	finish atomic.Int64    // reading ends then, unix nanoseconds; 0: never
+	finish atomic.Int64    // when reading must end, in Unix nanoseconds; 0 means never
 
 	certified bool         // both ends present certificates
 	identity  *secure.Peer // the peer's certificates, once the handshake has verified them
-	unguard   func()       // ends guard; set by attach
+	unguard   func()       // stops guard; set by attach
 
-	beats     bool              // both ends know them
-	hearBeat  func(wanted bool) // is called for each; nil: there must be none
-	silentFor atomic.Int32      // ticks since something came; see tick
-	idleFor   atomic.Int32      // ticks since a message came
+	beats     bool              // both ends support heartbeats
+	hearBeat  func(wanted bool) // if nil, a heartbeat is an error
+	silentFor atomic.Int32      // ticks since any data arrived; see tick
+	idleFor   atomic.Int32      // ticks since a message arrived
 
 	// Guarded by Links.mu.
-	wanted  bool // by the peer: it keeps this connection
-	retired bool // no more is to be written
-	over    bool // nobody reads any more
+	wanted  bool // the peer wants to keep this connection
+	retired bool // nothing more may be written
+	over    bool // the reader has exited
 }
 
 const (
 	headBytes  = 4
 	readBuffer = 32 << 10
-	// pieceBytes is what must be read, or written, within the timeout.
+	// chunkBytes is how much must be read or written within each timeout.
 	pieceBytes = 64 << 10
-	// trustBytes is the size of a message up to which its length alone gets it memory.
+	// maxPrealloc is the most memory that is allocated for a message based on its length alone.
 	trustBytes = 256 << 10
-	// keepBytes is how large a buffer may be that a connection keeps between writes.
+	// maxRetained is the largest buffer that a connection keeps between writes.
 	keepBytes = 512 << 10
 )
 
-// appendFrame adds a message to what is to be written.
+// appendFrame adds a message to the write buffer.
 func (c *conn) appendFrame(msg []byte) {
 	flag := uint32(0)
 	small, ok := c.press.compress(c.small[:0], msg)
@@ -74,7 +73,7 @@ func (c *conn) appendFrame(msg []byte) {
 	c.buf = c.seals.append(c.buf, c.buf[at:], msg)
 }
 
-// seal puts what was added through the tunnel, if there is one.
+// encryptTLS replaces the write buffer with its TLS records, if the connection uses TLS.
 func (c *conn) seal() (err error) {
 	if c.tunnel != nil {
 		c.buf, err = c.tunnel.seal(c.buf)
@@ -82,7 +81,7 @@ func (c *conn) seal() (err error) {
 	return err
 }
 
-// flush writes what was added.
+// flush writes the write buffer.
 func (c *conn) flush() error {
 	if err := c.seal(); err != nil {
 		return err
@@ -90,7 +89,7 @@ func (c *conn) flush() error {
 	return c.flushSealed()
 }
 
-// flushSealed writes what is ready for the wire.
+// flushEncrypted writes the write buffer, which encryptTLS has already processed.
 func (c *conn) flushSealed() error {
 	b := c.buf
 	c.buf = keep(c.buf)
@@ -105,12 +104,12 @@ func (c *conn) flushSealed() error {
 		}
 		b = b[n:]
 	}
-	_ = c.SetWriteDeadline(time.Time{}) // writeNow has none; it fails if the connection is closed
+	_ = c.SetWriteDeadline(time.Time{}) // writeNow sets no deadline; this fails only if the connection is closed
 	return nil
 }
 
-// writeNow writes a message as far as the connection takes it at once. flushSealed writes what
-// is left.
+// writeNow writes as much of a message as it can without blocking. If it reports that some is left,
+// the caller must call flushEncrypted.
 func (c *conn) writeNow(msg []byte) (left bool, err error) {
 	c.appendFrame(msg)
 	if err := c.seal(); err != nil {
@@ -122,7 +121,7 @@ func (c *conn) writeNow(msg []byte) (left bool, err error) {
 	return err == nil && len(c.buf) > 0, err
 }
 
-// keep returns an empty buffer with the memory of b, if that is not too much to keep.
+// reuse returns b emptied, or nil if it is too large to keep.
 func keep(b []byte) []byte {
 	if cap(b) > keepBytes {
 		return nil
@@ -130,7 +129,8 @@ func keep(b []byte) []byte {
 	return b[:0]
 }
 
-// appendEncoded is appendFrame for a message that encode appends, and returns its length.
+// appendEncoded is like appendFrame for a message that encode produces. It returns the message's
+// length.
 func (c *conn) appendEncoded(encode func(b []byte) []byte) (size int) {
 	if c.press.writes() {
 		raw := encode(c.raw)
@@ -144,13 +144,13 @@ func (c *conn) appendEncoded(encode func(b []byte) []byte) (size int) {
 	size = len(msg)
 	binary.BigEndian.PutUint32(head, uint32(size+c.seals.overhead()))
 	if c.seals != nil {
-		b = c.seals.append(b[:at+headBytes], head, msg) // in its place
+		b = c.seals.append(b[:at+headBytes], head, msg) // encrypts in place
 	}
 	c.buf = b
 	return size
 }
 
-// writeAll writes messages in one go, and returns their length.
+// writeAll writes messages together, and returns their total length.
 func (c *conn) writeAll(msgs []outgoing) (size int, err error) {
 	for _, m := range msgs {
 		if m.encode == nil {
@@ -163,13 +163,13 @@ func (c *conn) writeAll(msgs []outgoing) (size int, err error) {
 	return size, c.flush()
 }
 
-// worn reports whether it is time for another connection with other keys.
+// needsRekey reports whether the connection has encrypted so much that it must be replaced.
 func (c *conn) worn(limit uint64) bool {
 	return (c.seals != nil || c.tunnel != nil) && c.wrote > limit
 }
 
-// readFrame returns the next message, of at most limit bytes. io.EOF means that the
-// other side has said all. A frame that has begun must get on: see pieceBytes.
+// readFrame returns the next message, which may have at most limit bytes. It returns io.EOF if the
+// peer has finished writing. Once a frame has started, it must make progress; see chunkBytes.
 func (c *conn) readFrame(limit int) (msg []byte, err error) {
 	for beat := true; beat && err == nil; {
 		msg, beat, err = c.readAny(limit)
@@ -177,7 +177,7 @@ func (c *conn) readFrame(limit int) (msg []byte, err error) {
 	return msg, err
 }
 
-// readAny reads the next frame. If it is a beat it has been heard, and there is no message.
+// readAny reads the next frame. If that is a heartbeat, it handles it and returns no message.
 func (c *conn) readAny(limit int) (msg []byte, beat bool, err error) {
 	head := c.head[:]
 	if _, err := io.ReadFull(c.in, head); err != nil {
@@ -216,7 +216,7 @@ func (c *conn) readAny(limit int) (msg []byte, beat bool, err error) {
 	return nil, true, nil
 }
 
-// readBody reads n bytes, into memory that grows as they come.
+// readBody reads n bytes into a buffer that grows as they arrive.
 func (c *conn) readBody(n int) ([]byte, error) {
 	b := c.spares.take(min(n, trustBytes))
 	if n <= c.in.Buffered() {
@@ -244,8 +244,7 @@ func (c *conn) readBody(n int) ([]byte, error) {
 	return b, c.SetReadDeadline(c.deadline(time.Time{}))
 }
 
-// deadline is when reading must end: at t, zero for never, or when the connection is
-// to be finished.
+// deadline returns the earlier of t and c.readEnd. The zero time means never.
 func (c *conn) deadline(t time.Time) time.Time {
 	if at := c.finish.Load(); at != 0 && (t.IsZero() || at < t.UnixNano()) {
 		return time.Unix(0, at)
@@ -253,19 +252,19 @@ func (c *conn) deadline(t time.Time) time.Time {
 	return t
 }
 
-// retire says that no more will be written, and ends reading after a while: until then
-// the other side may say what it still has to. No write may be under way.
+// retire shuts down the writing side, and gives the peer one timeout to send its remaining
+// messages. No write may be in progress.
 func (c *conn) retire() {
 	at := time.Now().Add(c.timeout)
 	c.finish.Store(at.UnixNano())
-	_ = c.SetReadDeadline(at) // readBody looks at finish after each of its own
+	_ = c.SetReadDeadline(at) // readEnd keeps readBody from extending it
 	half, ok := c.Conn.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
 		_ = c.Close()
 	}
 }
 
-// noEOF is err, but for an end in the middle.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

@@ -51,7 +51,7 @@ var counterNames = [numCounters]string{
 	rejectStalled:     "reject_stalled",
 }
 
-// counters counts what happened since New. The zero value is ready.
+// counters counts events since New.
 type counters [numCounters]atomic.Uint64
 
 func (c *counters) add(i counter, n int) { c[i].Add(uint64(n)) }
@@ -67,12 +67,12 @@ func (l *Links) Counters() map[string]uint64 {
 	return m
 }
 
-// ended is the counter of connections that were not refused, but only ended.
+// notCounted stands for a connection that just ended, rather than being rejected.
 const ended = numCounters
 
-// reasonOf says why what came in was refused, and at which level that is logged. A node of
-// another cluster, or with another key, is set up wrongly; the rest may come of nodes that
-// stop, or move, just then.
+// classify returns the counter and log level for a connection's error. A wrong cluster name, key,
+// or certificate is a misconfiguration. The other errors can also come from nodes that are stopping
+// or moving.
 func reasonOf(err error) (counter, slog.Level) {
 	switch {
 	case errors.Is(err, ErrCluster):
@@ -89,7 +89,7 @@ func reasonOf(err error) (counter, slog.Level) {
 	return ended, slog.LevelDebug
 }
 
-// reject counts and logs why a connection was refused or broke.
+// reportError counts and logs why a connection was rejected or broke.
 func (l *Links) reject(err error, msg string, args ...any) {
 	reason, level := reasonOf(err)
 	args = append(args, "err", err)
@@ -100,8 +100,8 @@ func (l *Links) reject(err error, msg string, args ...any) {
 	l.refused(reason, level, msg, args...)
 }
 
-// refused counts something that was refused, and logs it, but only one line a second for each
-// counter. It may be called under any lock.
+// reject increments a counter and logs a record, at most once a second for each counter. It may be
+// called under any lock.
 func (l *Links) refused(reason counter, level slog.Level, msg string, args ...any) {
 	l.count.inc(reason)
 	l.lines.Limited(counterNames[reason], level, msg, append(args, "counter", counterNames[reason])...)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// dial makes one attempt to connect, when the pause since the last is over.
+// dial makes one attempt to connect, after the backoff from the previous one.
 func (l *Links) dial(k *link) {
 	err := l.attempt(k)
 	l.mu.Lock()
@@ -40,7 +40,7 @@ func (l *Links) attempt(k *link) error {
 		return l.ctx.Err()
 	}
 	l.mu.Lock()
-	connected := k.conn != nil // by the peer, meanwhile
+	connected := k.conn != nil // the peer may have dialed in the meantime
 	l.mu.Unlock()
 	if connected {
 		return nil

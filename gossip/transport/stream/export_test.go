@@ -1,17 +1,16 @@
 package stream
 
-// SetWearOut makes sealed connections give way to new ones after so many bytes.
+// SetRekeyAfter makes encrypted connections be replaced after the given number of bytes.
 func (l *Links) SetWearOut(bytes uint64) { l.wearOut = bytes }
 
-// Open returns how many connections there are, and how many of them are incoming ones
-// whose handshake is under way.
+// Open returns the number of connections, and how many of them are in an incoming handshake.
 func (l *Links) Open() (all, pending int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.conns), l.pending
 }
 
-// AtRest reports whether nothing is written or dialled.
+// IsIdle reports whether no link is writing or dialing.
 func (l *Links) AtRest() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -23,7 +22,8 @@ func (l *Links) AtRest() bool {
 	return true
 }
 
-// DialedBy returns who has dialled the connection to a peer, "" if there is none.
+// DialedBy returns the name of the node that dialed the connection to a peer, or "" if there is
+// none.
 func (l *Links) DialedBy(peer string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -37,8 +37,8 @@ func (l *Links) DialedBy(peer string) string {
 	return peer
 }
 
-// ForgetTLS makes a node like those of releases that know no TLS.
+// DisableTLS makes a node behave like a release without TLS.
 func (c *Config) ForgetTLS() { c.old = true }
 
-// Lie makes a node say that it has another name.
+// ClaimName makes a node claim another name in handshakes.
 func (c *Config) Lie(name string) { c.lie = name }

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// saying is a connection whose other end has said b and closed.
+// scriptedConn is a connection whose peer has sent some bytes and closed it.
 type saying struct {
-	net.Conn // nil: nothing else is called
+	net.Conn // nil; no other methods are called
 	in       *bytes.Reader
 }
 
@@ -39,8 +39,8 @@ func silent(t testing.TB, key []byte) *Links {
 	return l
 }
 
-// FuzzAccept has a stranger say anything, with and without a key: nobody who does not
-// repeat the nonce is let in, nothing panics.
+// FuzzAccept checks, with and without a key, that a handshake never panics, and never accepts a
+// peer that does not echo the nonce.
 func FuzzAccept(f *testing.F) {
 	plain, sealed := silent(f, nil), silent(f, make([]byte, 16))
 	preface := append([]byte{First, version, plainMode}, make([]byte, nonceBytes)...)
@@ -60,7 +60,8 @@ func FuzzAccept(f *testing.F) {
 	})
 }
 
-// FuzzFrames reads frames out of anything: they are parts of it, within the limit.
+// FuzzFrames checks that every frame read from arbitrary input is a part of it, and within the
+// limit.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 1, 7, 0, 0, 0, 0})
 	f.Add([]byte{255, 255, 255, 255, 1})
@@ -92,7 +93,7 @@ func TestHello(t *testing.T) {
 		if !ok || got != h || len(b) > helloBytes {
 			return false
 		}
-		for cut := range b { // whatever is missing, or too much
+		for cut := range b { // truncated and extended hellos are invalid
 			if _, ok := decodeHello(b[:cut]); ok {
 				return false
 			}
@@ -105,7 +106,7 @@ func TestHello(t *testing.T) {
 	}
 }
 
-// A frame is opened once, in its place, in its direction, with its length.
+// A frame can be decrypted only once, in order, in its own direction, and with its own length.
 func TestSeal(t *testing.T) {
 	key := []byte("0123456789abcdef")
 	dialer, acceptor := newNonce(&Config{}), newNonce(&Config{})

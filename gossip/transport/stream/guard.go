@@ -15,7 +15,7 @@ const drainTimeout = 10 * time.Second
 // guard verifies the peer's credentials periodically until ctx is done, and ends the connection if
 // they fail. The connection is drained first, so a peer that has new credentials loses no messages.
 func (l *Links) guard(ctx context.Context, c *conn) {
-	lease := time.AfterFunc(secure.Lease, func() { _ = c.Close() }) // the reader does the rest
+	lease := time.AfterFunc(secure.Lease, func() { _ = c.Close() }) // the reader cleans up
 	defer lease.Stop()
 	ticker := time.NewTicker(min(secure.RecheckInterval, l.cfg.Timeout/4))
 	defer ticker.Stop()

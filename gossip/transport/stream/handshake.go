@@ -27,15 +27,15 @@ const (
 	certifiedMode = 2
 	prefaceBytes  = 3 + nonceBytes
 	nonceBytes    = 32
-	helloBytes    = 1 << 10 // more than any hello has
+	helloBytes    = 1 << 10 // more than any hello needs
 )
 
 type (
 	nonce    [nonceBytes]byte
-	instance [16]byte // names a life of a node
+	instance [16]byte // identifies an incarnation of a node
 )
 
-// newNonce returns a nonce that says what its sender understands.
+// newNonce returns a random nonce whose last bytes announce the features that this node supports.
 func newNonce(c *Config) (n nonce) {
 	_, _ = rand.Read(n[:]) // never fails
 	copy(n[nonceBytes-len(beatsMark):], beatsMark)
@@ -50,7 +50,8 @@ func newNonce(c *Config) (n nonce) {
 	return n
 }
 
-// Marks of those who understand TLS, of the same length, in front of beatsMark.
+// Marks that announce TLS support, without and with a certificate. They have the same length, and
+// precede heartbeatMark.
 const (
 	tlsMark       = "\x00tls 1k"
 	certifiedMark = "\x00tls 1c"
@@ -60,12 +61,12 @@ func (n nonce) has(mark string) bool {
 	return string(n[nonceBytes-len(beatsMark)-len(mark):nonceBytes-len(beatsMark)]) == mark
 }
 
-// bothKnowTLS reports whether both ends of a connection understand it.
+// bothSupportTLS reports whether both ends support TLS.
 func (g *greeting) bothKnowTLS() bool {
 	return !g.cfg.old && (g.theirs.has(tlsMark) || g.theirs.has(certifiedMark))
 }
 
-// hello is what each side says of itself.
+// hello is the message with which each end identifies itself.
 type hello struct {
 	cluster, from, to string
 	instance          instance
@@ -95,7 +96,7 @@ func decodeHello(b []byte) (h hello, ok bool) {
 	return h, true
 }
 
-// greeting is what both sides of a handshake have in common.
+// handshake is the state of one end during a handshake.
 type greeting struct {
 	ctx          context.Context // of Links
 	cfg          *Config
@@ -105,10 +106,11 @@ type greeting struct {
 	conn         *conn
 }
 
-// none is the mode of a node that can use neither the other's mode nor its own.
+// noMode means that the two ends have no mode in common.
 const none = 0xFF
 
-// first is the mode in which this node likes to talk to those who may know no other.
+// preferredMode returns the mode that this node proposes, chosen so that peers that support only
+// one mode can accept it.
 func (g *greeting) first() byte {
 	if len(g.keys) == 0 {
 		return certifiedMode
@@ -116,7 +118,7 @@ func (g *greeting) first() byte {
 	return modeOf(g.keys[0])
 }
 
-// choose returns the mode in which to answer a dialler.
+// chooseMode returns the mode in which to answer a dialer.
 func (g *greeting) choose(theirs byte) byte {
 	switch {
 	case g.cfg.TLS != nil && (theirs == certifiedMode || g.theirs.has(certifiedMark)):
@@ -137,7 +139,7 @@ func (l *Links) greet(raw net.Conn, dialed bool) *greeting {
 	return &greeting{ctx: l.ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
 }
 
-// dialHandshake is the dialler's side: who answers must be peer.
+// dialHandshake runs the dialer's side of a handshake. The other end must be peer.
 func (l *Links) dialHandshake(raw net.Conn, peer string) (*conn, error) {
 	g := l.greet(raw, true)
 	sealed, err := g.ask()
@@ -146,9 +148,9 @@ func (l *Links) dialHandshake(raw net.Conn, peer string) (*conn, error) {
 	}
 	h, err := g.openHello(sealed)
 	if err == nil && !l.isExpected(peer, h) {
-		return nil, errStranger // without a word: it must not take this node for one of its own
+		return nil, errStranger // send no hello, so that it cannot mistake this node for its own peer
 	}
-	g.sendHello(peer) // in any case: then both find out what is wrong
+	g.sendHello(peer) // even after an error, so that both ends learn the cause
 	if err := g.conn.flush(); err != nil {
 		return nil, err
 	}
@@ -161,7 +163,7 @@ func (l *Links) dialHandshake(raw net.Conn, peer string) (*conn, error) {
 	return g.done(h)
 }
 
-// isExpected reports whether who says hello may be the peer that was dialled.
+// isExpected reports whether a hello can come from the peer that was dialed.
 func (l *Links) isExpected(peer string, h hello) bool {
 	if l.cfg.Expect == nil {
 		return true
@@ -185,7 +187,8 @@ func (l *Links) Check(raw net.Conn) error {
 	return err
 }
 
-// ask returns the acceptor's hello, as it was sealed.
+// requestHello exchanges prefaces, sets up TLS if both ends support it, and returns the acceptor's
+// hello. Without TLS, the hello may still be encrypted.
 func (g *greeting) ask() ([]byte, error) {
 	g.sendPreface(g.first())
 	if err := g.conn.flush(); err != nil {
@@ -208,13 +211,13 @@ func (g *greeting) ask() ([]byte, error) {
 		return nil, err
 	}
 	sealed, err := g.conn.readFrame(helloBytes)
-	if secure.IsAlert(err, secure.RemoteAlert) { // the acceptor looks at the dialler's certificate last
+	if secure.IsAlert(err, secure.RemoteAlert) { // the acceptor checks the dialer's certificate last
 		err = refusal(g.reason(), err)
 	}
 	return sealed, cutOff(err)
 }
 
-// acceptHandshake is the other side.
+// acceptHandshake runs the acceptor's side of a handshake.
 func (l *Links) acceptHandshake(raw net.Conn) (*conn, error) {
 	g := l.greet(raw, false)
 	mode, err := g.readPreface()
@@ -222,7 +225,7 @@ func (l *Links) acceptHandshake(raw net.Conn) (*conn, error) {
 		return nil, err
 	}
 	chosen := g.choose(mode)
-	if chosen == none { // the dialler may learn what is wrong
+	if chosen == none { // reply anyway, so that the dialer learns the cause
 		g.sendPreface(g.first())
 		_ = g.conn.flush()
 		return nil, g.mismatch(mode)
@@ -247,7 +250,7 @@ func (l *Links) acceptHandshake(raw net.Conn) (*conn, error) {
 	return g.done(h)
 }
 
-// protect has all that follows protected as the acceptor has chosen.
+// protect sets up the acceptor's encryption for the chosen mode.
 func (g *greeting) protect(mode byte) error {
 	keys := g.keys.of(mode)
 	if mode == certifiedMode || mode == sealedMode && g.bothKnowTLS() {
@@ -264,7 +267,7 @@ func (g *greeting) protect(mode byte) error {
 	return g.derive(keys[0], g.theirs, g.mine, fromAcceptor, fromDialer)
 }
 
-// mismatch says why two nodes cannot talk, of which the other one proposes a mode.
+// mismatch returns the error for a peer that proposes an unusable mode.
 func (g *greeting) mismatch(theirs byte) error {
 	switch {
 	case theirs == certifiedMode:
@@ -291,7 +294,7 @@ func (g *greeting) readPreface() (mode byte, err error) {
 	return b[2], nil
 }
 
-// derive makes the seals, from a key and nonces that both sides have.
+// deriveCiphers derives the ciphers for both directions from a key and the two nonces.
 func (g *greeting) derive(key []byte, dialer, acceptor nonce, out, in string) (err error) {
 	if g.conn.seals, err = newSeal(key, dialer, acceptor, out); err != nil {
 		return err
@@ -305,8 +308,8 @@ func (g *greeting) sendHello(to string) {
 	g.conn.appendFrame(hello{g.cfg.Cluster, cmp.Or(g.cfg.lie, g.cfg.Name), to, g.self, g.theirs}.encode())
 }
 
-// openHello opens the acceptor's hello. The acceptor has chosen the key: it is the one that
-// does.
+// openHello decrypts and checks the acceptor's hello. The acceptor chose the key, so it tries each
+// one.
 func (g *greeting) openHello(sealed []byte) (hello, error) {
 	if g.conn.tunnel != nil {
 		return g.checkHello(sealed)
@@ -330,7 +333,8 @@ func (g *greeting) readHello() (hello, error) {
 	return g.checkHello(b)
 }
 
-// cutOff is err, but for an end in the middle: a length that was changed looks like that.
+// truncatedAsMalformed converts io.ErrUnexpectedEOF to errMalformed, because a corrupted length
+// looks like a truncated frame.
 func cutOff(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return errMalformed
@@ -353,7 +357,7 @@ func (g *greeting) checkHello(b []byte) (hello, error) {
 	return h, nil
 }
 
-// done returns the connection, without a deadline.
+// finish returns the established connection, with its deadline cleared.
 func (g *greeting) done(h hello) (*conn, error) {
 	g.conn.peer, g.conn.instance, g.conn.beats = h.from, h.instance, g.theirs.knowsBeats()
 	g.conn.finish.Store(0)

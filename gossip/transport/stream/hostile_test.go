@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// Nodes that do not belong together refuse each other, and both count why.
+// Nodes with different keys or cluster names reject each other, and both count the reason.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	const key1, key2 = "0123456789abcdef", "fedcba9876543210"
@@ -45,13 +45,13 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// counted is how many incoming connections a node has refused.
+// rejections returns the number of connections that a node has rejected.
 func counted(n *node) uint64 {
 	c := n.Counters()
 	return c["reject_key"] + c["reject_certificate"] + c["reject_label"] + c["reject_malformed"]
 }
 
-// Somebody else at a peer's address is not taken for the peer, nor is this node itself.
+// Another node at a peer's address is not mistaken for the peer, and neither is the dialer itself.
 func TestSomebodyElse(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
@@ -76,14 +76,13 @@ func TestSomebodyElse(t *testing.T) {
 	}
 }
 
-// relay leads connections from one address to another and records, or changes, what the
-// dialler and the other side say.
+// relay forwards connections to an address, and records or changes the traffic in both directions.
 type relay struct {
 	addr string
 
 	mu          sync.Mutex
 	there, back bytes.Buffer
-	change      func(answer bool, b []byte, at int) // of what one side says, from byte at on; may be nil
+	change      func(answer bool, b []byte, at int) // modifies b, which starts at offset at; may be nil
 }
 
 func (w *town) newRelay(to string) *relay {
@@ -110,7 +109,7 @@ func (w *town) newRelay(to string) *relay {
 	})
 	w.t.Cleanup(func() {
 		_ = l.Close()
-		wg.Wait() // nodes are closed by now: cleanups run last in, first out
+		wg.Wait() // cleanups run in reverse order, so the nodes are already closed
 	})
 	return r
 }
@@ -140,8 +139,8 @@ func (r *relay) recorded() (there, back []byte) {
 	return bytes.Clone(r.there.Bytes()), bytes.Clone(r.back.Bytes())
 }
 
-// What was recorded of a connection has no effect when it is sent again, to either side,
-// with or without a key; and with one the recording tells nothing.
+// Replaying a recorded connection to either end has no effect, with or without encryption. With
+// encryption, the recording also reveals nothing.
 func TestReplay(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
@@ -179,7 +178,8 @@ func TestReplay(t *testing.T) {
 			b.send("node-a", "still over the first connection")
 			a.expect("still over the first connection")
 
-			// To the other side: whoever answers with the recording is not node-b.
+			// In the other direction, a server that replays the recording is not accepted as
+			// node-b.
 			fake := w.newRelay(echo(t, back))
 			a.Drop("node-b")
 			w.lead("node-b", fake.addr)
@@ -190,7 +190,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// echo listens and answers whatever comes with b. It returns where.
+// serveBytes starts a server that sends b on every connection, and returns its address.
 func echo(t *testing.T, b []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -219,8 +219,8 @@ func echo(t *testing.T, b []byte) string {
 	return l.Addr().String()
 }
 
-// With a key, whatever is changed on the way, nothing arrives but what was sent, once and
-// in order. Some may be missing: what was written to a connection that broke.
+// With a key, whatever is changed in transit, only messages that were sent arrive, once and in
+// order. Those written to a connection that broke may be missing.
 func TestTampered(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -262,7 +262,7 @@ func TestTampered(t *testing.T) {
 	})
 }
 
-// Connections that say nothing, or too little, are bounded, and others are served
+// Connections that stall in the handshake are limited in number and time, and others are served
 // meanwhile.
 func TestSilentConnections(t *testing.T) {
 	t.Parallel()
@@ -275,7 +275,7 @@ func TestSilentConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			_, _ = c.Write([]byte{stream.First, 1, 0}[:i%4]) // stops anywhere in its first words
+			_, _ = c.Write([]byte{stream.First, 1, 0}[:i%4]) // stops at various points of the preface
 			open = append(open, c)
 		}
 		testutil.Eventually(t, "all but 8 are closed", func() bool {
@@ -299,8 +299,7 @@ func TestSilentConnections(t *testing.T) {
 	})
 }
 
-// A peer that begins a message and does not get on with it is cut off, and its length
-// alone takes no memory.
+// A peer that starts a message and then stalls is disconnected.
 func TestStalledMessage(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -314,7 +313,7 @@ func TestStalledMessage(t *testing.T) {
 	})
 }
 
-// Frames too large, and hellos that are none, end a connection and are counted.
+// Oversized frames and invalid hellos end a connection, and are counted.
 func TestMalformed(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -329,7 +328,7 @@ func TestMalformed(t *testing.T) {
 	}
 	before := b.Counters()["reject_malformed"]
 	for i, first := range [][]byte{
-		append(preface(), binary.BigEndian.AppendUint32(nil, 2000)...), // a hello may have 1 KiB
+		append(preface(), binary.BigEndian.AppendUint32(nil, 2000)...), // a hello has at most 1 KiB
 		append(preface(), frame(nil)...),
 		append(preface(), frame([]byte{200, 1, 2})...),
 		append(preface(), frame(bytes.Repeat([]byte{1}, 60))...),
@@ -356,8 +355,8 @@ func frame(msg []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(msg))), msg...)
 }
 
-// shakeHands dials without a key, by hand: the bytes are those that the package
-// documentation states. The connection ends with the test.
+// rawHandshake dials and runs an unencrypted handshake byte by byte, as the manual specifies it.
+// The connection is closed when the test ends.
 func (w *town) shakeHands(addr, cluster, from, to string) net.Conn {
 	t := w.t
 	t.Helper()

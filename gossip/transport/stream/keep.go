@@ -30,7 +30,7 @@ func (l *Links) Keep(peers []string) {
 	}
 }
 
-// keep notes whether there is always to be a connection, and tells the peer. l.mu is held.
+// setKept records whether a link must stay connected, and tells the peer. The caller holds l.mu.
 func (l *Links) keep(k *link, kept bool) {
 	if k.kept != kept {
 		k.kept = kept
@@ -75,16 +75,15 @@ func (l *Links) Unreached() []string {
 // channel, which has capacity 1.
 func (l *Links) Changed() <-chan struct{} { return l.changed }
 
-// tellChange fills the channel of Changed. l.mu is held.
+// notifyChanged signals the channel of Changed. The caller holds l.mu.
 func (l *Links) tellChange() {
 	select {
 	case l.changed <- struct{}{}:
-	default: // the last one was not seen yet
+	default: // a signal is already pending
 	}
 }
 
-// unlink leaves a link without a connection; what should always have one gets another.
-// l.mu is held.
+// detach removes a link's connection, and redials if the link is kept. The caller holds l.mu.
 func (l *Links) unlink(k *link) {
 	k.conn, k.told = nil, false
 	l.tellChange()
@@ -93,7 +92,8 @@ func (l *Links) unlink(k *link) {
 	}
 }
 
-// redial dials a peer to which there is no connection. l.mu is held.
+// redial starts dialing a peer, unless it is connected or already being dialed. The caller holds
+// l.mu.
 func (l *Links) redial(k *link) {
 	if k.conn == nil && !k.dialing && !l.closed {
 		k.dialing = true

@@ -12,8 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// linked waits, by notification alone, until a node has, or has not, a connection to a
-// peer, and returns it.
+// awaitLink waits, without polling, until ok accepts the node's link to a peer, and returns it. If
+// there is no link, ok gets the zero value.
 func (n *node) linked(peer string, ok func(transport.Link) bool) transport.Link {
 	n.t.Helper()
 	for deadline := time.After(testutil.Timeout); ; {
@@ -36,8 +36,8 @@ func (n *node) linked(peer string, ok func(transport.Link) bool) transport.Link 
 
 func up(l transport.Link) bool { return l.Life > 0 }
 
-// A connection that is to be kept is there without a message, at both ends, and again when
-// it broke or the peer was away; until it is not to be kept any more.
+// A kept link is opened without any message, is visible at both ends, and is reopened after it
+// breaks or the peer restarts, until Keep no longer names it.
 func TestKeep(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -63,8 +63,8 @@ func TestKeep(t *testing.T) {
 	a.linked("b", func(l transport.Link) bool { return !up(l) })
 }
 
-// A connection is busy while messages wait behind the one that is written, and says so
-// when it is not any more.
+// A link is busy while messages are queued behind the one being written, and signals when it has
+// drained.
 func TestBusy(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -83,7 +83,7 @@ func TestBusy(t *testing.T) {
 			for _, l := range a.Links.Links(nil) {
 				found = found || busy(l)
 			}
-			synctest.Wait() // the writer gets as far as it can
+			synctest.Wait() // lets the writer run until it blocks
 		}
 		close(gate)
 		a.linked("b", func(l transport.Link) bool { return up(l) && !l.Busy })

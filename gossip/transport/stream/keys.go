@@ -8,17 +8,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// keyList are the keys that a node has: the first seals what it begins, any opens what
-// others sealed. An empty one stands for no encryption. Only a node with a certificate may have
-// none.
+// keyList holds a node's keys. The node proposes the first, and accepts any of them. An empty key
+// stands for no encryption. The list is empty only if the node has a certificate.
 type keyList [][]byte
 
-// keysOf returns the keys that a node has at first.
+// keysOf returns the keys of a valid configuration.
 func keysOf(c Config) keyList {
 	if c.TLS != nil && len(c.Key)+len(c.Keys) == 0 {
 		return nil
 	}
-	list, _ := Keys(c.Key, c.Keys) // Validate has looked
+	list, _ := Keys(c.Key, c.Keys)
 	return list
 }
 
@@ -56,7 +55,7 @@ func (l keyList) has(key []byte) bool {
 	return false
 }
 
-// of returns the keys that can be used in a mode.
+// forMode returns the keys that can be used in a mode.
 func (l keyList) of(mode byte) (list keyList) {
 	for _, k := range l {
 		if modeOf(k) == mode {
@@ -96,13 +95,13 @@ func (l *Links) SetKeys(keys [][]byte) error {
 	return nil
 }
 
-// finish has a link's connection give way to a new one: what is being written, or comes from
-// the other side, still arrives. l.mu is held.
+// retireConn takes a link's connection out of use. A write in progress and the peer's remaining
+// messages still arrive. The caller holds l.mu.
 func (l *Links) finish(k *link) {
 	c := k.conn
 	c.retired = true
 	l.unlink(k)
-	if k.busy != c { // else its writer does it
+	if k.busy != c { // otherwise its writer retires it
 		l.wg.Go(c.retire)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// The key of a cluster changes one node at a time, from none to one, to another, and back,
-// while messages go both ways. None is lost, and a key that was taken away opens nothing.
+// The cluster key is rotated one node at a time while messages flow in both directions. No message
+// is lost, and a node with an unknown key is always rejected.
 func TestSetKeys(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -27,9 +27,9 @@ func TestSetKeys(t *testing.T) {
 	}
 	talk()
 	for _, keys := range [][][]byte{
-		{nil, one}, {one, nil}, {one}, // from none to one
-		{one, two}, {two, one}, {two}, // to another
-		{two, nil}, {nil, two}, {nil}, // and back
+		{nil, one}, {one, nil}, {one}, // from no key to one
+		{one, two}, {two, one}, {two}, // to another key
+		{two, nil}, {nil, two}, {nil}, // and back to none
 	} {
 		for _, n := range []*node{a, b} {
 			if err := n.SetKeys(keys); err != nil {

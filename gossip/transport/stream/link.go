@@ -8,49 +8,51 @@ import (
 	"time"
 )
 
-// link is what is kept for one peer. All of it is guarded by Links.mu.
+// link is the state for one peer. All fields are guarded by Links.mu.
 type link struct {
 	peer  string
-	queue []outgoing // waits to be written, oldest first
-	bytes int        // of queue
+	queue []outgoing // messages to write, oldest first
+	bytes int        // total size of queue
 	used  time.Time
 
-	conn *conn  // the one that is written to; nil: none
-	life uint64 // names conn
-	kept bool   // there should always be one
-	told bool   // Links has said that it is busy
-	beat bool   // one is to be written
+	conn *conn  // the connection to write to; may be nil
+	life uint64 // identifies conn; see transport.Link.Life
+	kept bool   // requested with Keep
+	told bool   // Links has reported the link as busy
+	beat bool   // a heartbeat is due
 
 	idleFor   int // ticks since a message was written
-	restedFor int // ticks since anything was written
+	restedFor int // ticks since any frame was written
 
-	writing bool          // somebody writes, as something waits
-	busy    *conn         // the connection that it writes to at this moment …
-	batch   []outgoing    // … and what; only the writer changes it
-	idle    chan struct{} // closed when the writer ends; nil: nobody waits for that
+	writing bool          // a writer is running
+	busy    *conn         // the connection of the write in progress
+	batch   []outgoing    // the messages of that write; only the writer modifies it
+	idle    chan struct{} // closed when the writer exits; nil unless Flush is waiting
 
 	dialing bool
-	failed  uint64        // dials so far
-	pause   time.Duration // after the last one that failed
-	retry   time.Time     // no dialling before
-	news    chan struct{} // capacity 1: for the writer, conn or failed has changed
+	failed  uint64        // number of failed dials
+	pause   time.Duration // after the last failed dial
+	retry   time.Time     // earliest time of the next dial
+	news    chan struct{} // capacity 1; tells the writer that conn or failed has changed
 }
 
-// outgoing is a message that is to be written.
+// outgoing is a queued message.
 type outgoing struct {
 	msg    []byte
-	size   int                   // at most
-	encode func(b []byte) []byte // appends it; nil: it is msg
+	size   int                   // an upper bound
+	encode func(b []byte) []byte // if not nil, produces the message instead of msg
 }
 
-// writeBytes is the size at which what is written in one go takes no further message.
+// maxBatchBytes limits the size of the messages that are written together, unless there is only
+// one.
 const writeBytes = 256 << 10
 
-// nowBytes is the size up to which a message is written by who sends it. To hand it to a
-// goroutine, and to have that run, costs a good part of what it takes to write it.
+// maxDirectBytes is the largest message that Send writes itself. For small messages, handing over
+// to a goroutine costs a large part of what the write does.
 const nowBytes = 4 << 10
 
-// link returns what is kept for a peer, nil when there is no room. l.mu is held.
+// link returns the link to a peer, creating it if necessary. It returns nil if there is no room.
+// The caller holds l.mu.
 func (l *Links) link(peer string) *link {
 	k := l.links[peer]
 	if k == nil && (len(l.links) < l.cfg.MaxLinks || l.evictLink()) {
@@ -60,10 +62,11 @@ func (l *Links) link(peer string) *link {
 	return k
 }
 
-// evictLink ends a link that is not in use, if there is one. l.mu is held.
+// evictLink removes an idle link, and reports whether there was one. It prefers non-members, and
+// then the least recently used. The caller holds l.mu.
 func (l *Links) evictLink() bool {
 	var victim *link
-	known := false // whether victim is a member
+	known := false
 	for _, k := range l.links {
 		if k.writing || k.dialing || k.kept {
 			continue
@@ -86,7 +89,7 @@ func (l *Links) evictLink() bool {
 	return true
 }
 
-// writeTo is a link's writer: it lives while something waits.
+// runWriter writes a link's messages and heartbeats until none are left.
 func (l *Links) writeTo(k *link) {
 	for {
 		if !l.connect(k) {
@@ -96,18 +99,18 @@ func (l *Links) writeTo(k *link) {
 		switch {
 		case over:
 			return
-		case k.busy == nil: // the connection broke just now
+		case k.busy == nil: // the connection just broke
 		case l.isCut(k):
 			l.wrote(k, size, errCut)
 		default:
-			size, err := k.busy.writeAll(k.batch) // nobody else changes busy
+			size, err := k.busy.writeAll(k.batch) // only the writer modifies k.active
 			l.wrote(k, size, err)
 		}
 	}
 }
 
-// writeNow writes the one message that waits, as far as it goes at once; a writer does what
-// is left. l.mu is held, but not meanwhile.
+// writeNow writes the only queued message without blocking, and starts a writer for anything that
+// is left. The caller holds l.mu, which writeNow releases during the write.
 func (l *Links) writeNow(k *link) {
 	l.wg.Add(1)
 	defer l.wg.Done()
@@ -128,7 +131,7 @@ func (l *Links) writeNow(k *link) {
 	}
 }
 
-// writeRest writes the rest of what writeNow began, and goes on as a link's writer.
+// writeRest finishes the write that writeNow began, and continues as the link's writer.
 func (l *Links) writeRest(k *link, size int) {
 	l.wrote(k, size, k.busy.flushSealed())
 	l.writeTo(k)
@@ -138,8 +141,8 @@ var errCut = errors.New("connection cut by Config.IsCut")
 
 func (l *Links) isCut(k *link) bool { return l.cfg.IsCut != nil && l.cfg.IsCut(k.peer) }
 
-// connect waits until there is a connection for what waits, dialling if need be; false:
-// the peer cannot be reached.
+// connect waits until there is a connection for the queued messages, dialing if necessary. It
+// returns false if the peer cannot be reached.
 func (l *Links) connect(k *link) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,8 +161,7 @@ func (l *Links) connect(k *link) bool {
 	return true
 }
 
-// take makes the oldest messages k.batch, to be written to k.busy; none if there is no
-// connection. The writer is over when nothing waits.
+// nextBatch calls beginWrite if there is a connection. It reports done if the writer must exit.
 func (l *Links) take(k *link) (size int, over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -172,7 +174,8 @@ func (l *Links) take(k *link) (size int, over bool) {
 	return l.begin(k), false
 }
 
-// isOver ends writing when nothing waits. l.mu is held.
+// stopIfIdle marks the writer as finished if there is nothing to write, and reports whether it did.
+// The caller holds l.mu.
 func (l *Links) isOver(k *link) bool {
 	if (len(k.queue) > 0 || k.beat && k.conn != nil) && !l.closed {
 		return false
@@ -186,8 +189,8 @@ func (l *Links) isOver(k *link) bool {
 	return true
 }
 
-// begin makes the oldest messages, of so many bytes, k.batch, to be written to k.busy. l.mu
-// is held.
+// beginWrite moves the oldest messages to k.batch, sets k.active, and returns the batch's size. The
+// caller holds l.mu.
 func (l *Links) begin(k *link) (size int) {
 	n := 0
 	for ; n < len(k.queue) && (n == 0 || size+k.queue[n].size <= writeBytes); n++ {
@@ -212,14 +215,15 @@ func (l *Links) begin(k *link) (size int) {
 	return size
 }
 
-// wrote notes how a write to k.busy ended, and does what had to wait for its end.
+// endWrite records the result of a write to k.active, and closes or retires the connection if that
+// had to wait for the write.
 func (l *Links) wrote(k *link, size int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.note(k, size, err)
 }
 
-// note does what wrote does. l.mu is held.
+// endWriteLocked is like endWrite, but the caller holds l.mu.
 func (l *Links) note(k *link, size int, err error) {
 	c, messages := k.busy, len(k.batch)
 	clear(k.batch)
@@ -231,7 +235,7 @@ func (l *Links) note(k *link, size int, err error) {
 		if k.conn == c {
 			l.unlink(k)
 		}
-		l.shut(c) // its reader ends
+		l.shut(c) // stops its reader
 		return
 	}
 	l.count.add(streamsOut, messages)
@@ -248,14 +252,14 @@ func (l *Links) note(k *link, size int, err error) {
 	}
 }
 
-// dropped counts and logs messages that could not be written.
+// countDropped counts and logs messages that could not be written.
 func (l *Links) dropped(k *link, messages int) {
 	l.count.add(dropSendFailed, messages)
 	name := counterNames[dropSendFailed]
 	l.lines.Limited(name, slog.LevelDebug, "stream: dropped messages that could not be sent", "peer", k.peer, "messages", messages, "counter", name)
 }
 
-// abandon drops what waits for a peer that cannot be reached.
+// dropQueue drops the messages for a peer that cannot be reached.
 func (l *Links) abandon(k *link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -265,23 +269,23 @@ func (l *Links) abandon(k *link) {
 	k.queue, k.bytes = nil, 0
 }
 
-// forget forgets a link of which there is nothing to remember. l.mu is held.
+// forget removes a link if it has no state worth keeping. The caller holds l.mu.
 func (l *Links) forget(k *link) {
 	if k.conn == nil && !k.writing && !k.dialing && !k.kept && k.pause == 0 && l.links[k.peer] == k {
 		delete(l.links, k.peer)
 	}
 }
 
-// tell wakes the writer. l.mu is held.
+// wakeWriter wakes the link's writer. The caller holds Links.mu.
 func (k *link) tell() {
 	select {
 	case k.news <- struct{}{}:
-	default: // it has not seen the last yet
+	default: // a signal is already pending
 	}
 }
 
-// attach makes c its peer's connection, or finishes it if the one that is there is to
-// stay. It is read until it ends in any case.
+// attach makes c its peer's connection, or retires it if the existing connection takes precedence.
+// In either case, c is read until it ends.
 func (l *Links) attach(c *conn) {
 	c.press, c.spares = l.press, &l.spares
 	c.now, _ = c.Conn.(NowWriter)
@@ -289,7 +293,7 @@ func (l *Links) attach(c *conn) {
 	if c.beats {
 		c.hearBeat = func(wanted bool) { l.hearBeat(c, wanted) }
 	} else {
-		c.wanted = !c.dialed // who does not say so may well have dialled to keep it
+		c.wanted = !c.dialed // a peer without heartbeats may have dialed in order to keep it
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -309,7 +313,7 @@ func (l *Links) attach(c *conn) {
 		return
 	}
 	old, now := k.conn, time.Now()
-	// Should it break at once, again and again, dialling is not a loop without a pause.
+	// The delay prevents a tight dial loop if connections keep breaking immediately.
 	k.used, k.pause, k.retry = now, 0, now.Add(l.cfg.RetryMin)
 	if old == nil || c.replaces(old, l.cfg.Name) {
 		l.lives++
@@ -323,7 +327,7 @@ func (l *Links) attach(c *conn) {
 		if loser != nil && loser != k.conn {
 			l.count.inc(linksDuplicate)
 			loser.retired = true
-			if k.busy != loser { // else its writer does it
+			if k.busy != loser { // otherwise its writer retires it
 				l.wg.Go(loser.retire)
 			}
 		}
@@ -335,22 +339,22 @@ func (l *Links) attach(c *conn) {
 	l.wg.Go(func() { l.read(c) })
 }
 
-// replaces reports whether c is to be used instead of old, a connection to the same
-// peer: both ends come to the same answer.
+// replaces reports whether c takes precedence over old, a connection to the same peer. Both ends
+// reach the same result.
 func (c *conn) replaces(old *conn, self string) bool {
 	if c.dialed == old.dialed || c.instance != old.instance {
-		return true // the dialler has given the older one up, or the peer is another process
+		return true // the dialer has abandoned the old one, or the peer is a new process
 	}
 	return c.dialed == (self < c.peer)
 }
 
-// read delivers what comes over a connection until it ends.
+// read delivers a connection's messages until it ends.
 func (l *Links) read(c *conn) {
 	var err error
 	for err == nil {
 		var msg []byte
 		if msg, err = c.readFrame(l.cfg.MaxMessage); err == nil {
-			c.silentFor.Store(busy) // nothing is read meanwhile
+			c.silentFor.Store(busy) // nothing is read during Deliver
 			l.cfg.Deliver(msg)
 			c.silentFor.Store(0)
 			c.idleFor.Store(0)
@@ -368,13 +372,13 @@ func (l *Links) read(c *conn) {
 		l.forget(k)
 	}
 	if k != nil && k.busy == c && errors.Is(err, io.EOF) {
-		c.retired, c.over = true, true // who has said all still reads: let the write come to its end
+		c.retired, c.over = true, true // the peer is still reading, so let the write finish
 		return
 	}
 	l.shut(c)
 }
 
-// shut closes a connection and forgets it. l.mu is held.
+// closeConn closes a connection and stops tracking it. The caller holds l.mu.
 func (l *Links) shut(c *conn) {
 	_ = c.Close()
 	delete(l.conns, c.Conn)

@@ -19,12 +19,12 @@ type Links struct {
 	cfg      Config
 	instance instance
 	count    counters
-	lines    *logqueue.Queue // what is logged
-	wearOut  uint64          // bytes in one direction under one key; tests make it small
+	lines    *logqueue.Queue
+	wearOut  uint64 // bytes written before a connection is replaced; tests lower it
 
-	ctx    context.Context // done when Close begins
+	ctx    context.Context // canceled when Close begins
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // every goroutine
+	wg     sync.WaitGroup // all goroutines
 
 	press  *compressor
 	spares spares
@@ -32,10 +32,10 @@ type Links struct {
 	mu      sync.Mutex
 	keys    keyList
 	links   map[string]*link
-	conns   map[net.Conn]uint64 // all that are open; the value orders those whose handshake is under way, 0: it is over
-	pending int                 // how many are not 0
+	conns   map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise
+	pending int                 // number of nonzero values in conns
 	arrived uint64
-	lives   uint64 // connections that were used so far
+	lives   uint64 // the latest link.connID
 	closed  bool
 
 	changed chan struct{} // capacity 1; see Changed
@@ -155,7 +155,7 @@ func (l *Links) Drop(peer string) {
 	defer l.mu.Unlock()
 	if k := l.links[peer]; k != nil && k.conn != nil {
 		k.conn.retired = true
-		l.shut(k.conn) // its reader ends
+		l.shut(k.conn) // stops its reader
 		l.unlink(k)
 	}
 }
@@ -195,17 +195,17 @@ func (l *Links) Close() {
 	l.closed = true
 	l.cancel()
 	for raw := range l.conns {
-		_ = raw.Close() // who uses it gets an error
+		_ = raw.Close() // its user gets an error
 	}
 	l.mu.Unlock()
 	l.wg.Wait()
 	l.lines.Close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.links, l.conns = nil, nil // with the messages that waited
+	l.links, l.conns = nil, nil // releases the queued messages
 }
 
-// track notes an outgoing connection; false: it is too late, and it was closed.
+// track registers an outgoing connection. If l is closed, it closes raw and returns false.
 func (l *Links) track(raw net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -217,7 +217,7 @@ func (l *Links) track(raw net.Conn) bool {
 	return true
 }
 
-// greeted notes that the handshake of an incoming connection is over.
+// endPending records that the handshake of an incoming connection has ended.
 func (l *Links) greeted(raw net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -227,7 +227,7 @@ func (l *Links) greeted(raw net.Conn) {
 	}
 }
 
-// end closes a connection and forgets it.
+// untrack closes a connection and stops tracking it.
 func (l *Links) end(raw net.Conn) {
 	_ = raw.Close()
 	l.mu.Lock()
@@ -235,8 +235,7 @@ func (l *Links) end(raw net.Conn) {
 	delete(l.conns, raw)
 }
 
-// evictPending closes the oldest connection that has not shown who it is. l.mu is
-// held.
+// evictPending closes the oldest connection that is still in the handshake. The caller holds l.mu.
 func (l *Links) evictPending() {
 	var oldest net.Conn
 	for raw, at := range l.conns {
@@ -253,7 +252,7 @@ func (l *Links) evictPending() {
 	_ = oldest.Close()
 }
 
-// refuse ends a connection whose handshake failed.
+// failHandshake reports a failed handshake and closes its connection.
 func (l *Links) refuse(raw net.Conn, err error) {
 	if l.ctx.Err() == nil {
 		l.reject(err, "stream: connection refused", "addr", raw.RemoteAddr())

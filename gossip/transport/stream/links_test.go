@@ -23,7 +23,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// One connection carries messages of all sizes both ways, whole and in order.
+// One connection carries messages of all sizes in both directions, intact and in order.
 func TestDelivery(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
@@ -50,8 +50,8 @@ func TestDelivery(t *testing.T) {
 	}
 }
 
-// Both dial at once, again and again: no message is lost or comes twice, and one
-// connection stays, that of the smaller name.
+// When both ends dial at once, no message is lost or duplicated, and only the connection dialed by
+// the smaller name remains.
 func TestBothDial(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
@@ -127,7 +127,7 @@ func TestBothDial(t *testing.T) {
 	}
 }
 
-// What breaks is dialled again by whoever has something to say.
+// After a connection breaks, the next message opens a new one.
 func TestReconnect(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -145,14 +145,14 @@ func TestReconnect(t *testing.T) {
 	}
 }
 
-// A process that took the name of one that died replaces its connection, even where the
-// other one's would be preferred, and though nobody has noticed yet that it is dead.
+// A restarted peer's connection replaces that of its predecessor, even if the old one would take
+// precedence and still seems alive.
 func TestRestartedPeer(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
 	a := w.start("a", nil)
 	b := w.start("b", nil)
-	a.send("b", "first life") // dialled by a: preferred
+	a.send("b", "first life") // dialed by a, so it takes precedence
 	b.expect("first life")
 	second := w.start("b", nil)
 	second.send("a", "second life")
@@ -163,8 +163,7 @@ func TestRestartedPeer(t *testing.T) {
 	b.nothing()
 }
 
-// Failed dials get rarer, messages do not pile up, and the peer is reached when it is
-// there again.
+// Failed dials back off, messages do not pile up, and the peer is reached once it returns.
 func TestBackOff(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -224,8 +223,8 @@ func TestBackOff(t *testing.T) {
 	})
 }
 
-// Sending never waits: for a peer that reads nothing the queue fills up and then refuses,
-// others do not notice, and the peer is cut off.
+// Send never blocks. If a peer does not read, its queue fills up and it is disconnected, and other
+// peers are unaffected.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -249,8 +248,8 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// One link too many ends another one: a stranger's if there is one, else that to which
-// nothing was sent for longest.
+// At MaxLinks, a new link evicts that of a non-member if there is one, and otherwise the least
+// recently used.
 func TestMaxLinks(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -266,7 +265,7 @@ func TestMaxLinks(t *testing.T) {
 	link := func(name string) {
 		t.Helper()
 		a.reach(peers[name], "hello")
-		testutil.Eventually(t, "all links are at rest", a.AtRest) // only those can be ended
+		testutil.Eventually(t, "all links are at rest", a.AtRest) // only idle links can be evicted
 	}
 	gone := func(name string) {
 		t.Helper()
@@ -279,10 +278,10 @@ func TestMaxLinks(t *testing.T) {
 	link("d")
 	gone("b")
 	testutil.Eventually(t, "the stranger has noticed", func() bool { n, _ := peers["stranger"].Open(); return n == 0 })
-	peers["stranger"].send("a", "let me in") // takes the place of whom a sent nothing to for longest
+	peers["stranger"].send("a", "let me in") // evicts the least recently used link
 	a.expect("let me in")
 	gone("c")
-	link("b") // and loses it to a member
+	link("b") // evicts the non-member
 	gone("stranger")
 	if a.DialedBy("d") == "" {
 		t.Error("d lost its link to b, though there was a stranger's")
@@ -292,7 +291,7 @@ func TestMaxLinks(t *testing.T) {
 	}
 }
 
-// Keys wear out: then another connection takes over, and nothing is lost.
+// A connection that reaches its key's byte limit is replaced without losing messages.
 func TestNewKeys(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -310,7 +309,7 @@ func TestNewKeys(t *testing.T) {
 	testutil.Eventually(t, "old connections are gone", func() bool { na, _ := a.Open(); nb, _ := b.Open(); return na <= 1 && nb <= 1 })
 }
 
-// Close is safe at any time, and all is refused after it.
+// Close is safe at any time, and sends and connections are rejected afterward.
 func TestClose(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -342,7 +341,7 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// Flush waits until all is written, and no longer than it may.
+// Flush waits until all messages are written, or until its context is done.
 func TestFlush(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -371,7 +370,7 @@ func TestFlush(t *testing.T) {
 	})
 }
 
-// A cut breaks the link, and what was written meanwhile does not arrive.
+// IsCut breaks the link, and the message being written is lost.
 func TestCut(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -388,7 +387,7 @@ func TestCut(t *testing.T) {
 	b.expect("after")
 }
 
-// TLS fits in front of it.
+// Links work over connections that the caller has wrapped in TLS.
 func TestOverTLS(t *testing.T) {
 	t.Parallel()
 	_, private, err := ed25519.GenerateKey(nil)

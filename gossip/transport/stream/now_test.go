@@ -13,16 +13,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// eager is a connection that takes at most so many bytes without waiting, and an error
-// after a number of such writes.
+// nowConn is a NowWriter that accepts a limited number of bytes per call, and can fail.
 type eager struct {
 	net.Conn
 	most   int
-	breaks int64  // 0: never
-	during func() // called in each such write; may be nil
+	breaks int64  // the call that fails; 0 means none
+	during func() // called in each WriteNow; may be nil
 
 	writes   atomic.Int64
-	deadline atomic.Value // time.Time that was set last
+	deadline atomic.Value // the latest write deadline
 }
 
 func (c *eager) WriteNow(b []byte) (int, error) {
@@ -43,7 +42,7 @@ func (c *eager) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-// eagerly makes what a node dials eager.
+// dialNow returns a Config.Dial that opens nowConns, and sends them to made.
 func (w *town) eagerly(made chan<- *eager, most int, breaks int64) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, peer string) (net.Conn, error) {
 		raw, err := w.dial(ctx, peer)
@@ -56,8 +55,8 @@ func (w *town) eagerly(made chan<- *eager, most int, breaks int64) func(context.
 	}
 }
 
-// Messages keep their order, and arrive once, whatever part of them the connection takes
-// without waiting. What it takes at once is gone when Send returns.
+// Messages arrive once and in order, however much of each WriteNow accepts. A message that it
+// accepts whole has been written when Send returns.
 func TestWriteNow(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
@@ -98,7 +97,7 @@ func TestWriteNow(t *testing.T) {
 	}
 }
 
-// What is sent while somebody writes goes next, whether his message goes at once or not.
+// Messages that are sent during a WriteNow come next, whether or not that write completes.
 func TestSendDuringWriteNow(t *testing.T) {
 	t.Parallel()
 	for _, most := range []int{0, 3, 1 << 20} {
@@ -119,7 +118,7 @@ func TestSendDuringWriteNow(t *testing.T) {
 	}
 }
 
-// A connection that breaks in such a write is replaced, and what was written is given up.
+// If WriteNow fails, its message is dropped and the connection is replaced.
 func TestWriteNowFails(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -132,7 +131,7 @@ func TestWriteNowFails(t *testing.T) {
 	if n := a.Counters()["drop_send_failed"]; n != 1 {
 		t.Errorf("%d messages were given up, want 1", n)
 	}
-	b.expect("first", "second") // what comes over two connections has no order
+	b.expect("first", "second") // wait first, because two connections are not ordered
 	a.send("b", "third")
 	b.expect("third")
 	if len(made) != 2 {

@@ -9,24 +9,26 @@ import (
 	"fmt"
 )
 
-// sealBytes is how many bytes go in one direction under one key.
+// rekeyBytes is how many bytes are encrypted with one key in one direction.
 const sealBytes = 64 << 30
 
-// seal protects the frames of one direction of a connection. It is used by one
-// goroutine at a time. Each frame has a nonce of its own, its number; so a seal must
-// never be made twice from the same key and nonces.
+// frameCipher encrypts the frames in one direction of a connection with a peer that does not
+// support TLS. A nil frameCipher does not encrypt. It is not safe for concurrent use.
+//
+// A frame's nonce is its sequence number, so no two ciphers may be derived from the same key,
+// handshake nonces, and direction.
 type seal struct {
 	aead  cipher.AEAD
-	count uint64 // of frames so far
+	count uint64 // frames so far
 }
 
-// The directions of a connection.
+// The HKDF labels of the two directions. They are part of the wire format.
 const (
 	fromDialer   = "scuttlebutt stream 1: from the dialler"
 	fromAcceptor = "scuttlebutt stream 1: from the acceptor"
 )
 
-// newSeal returns the seal of a direction; nil without a key.
+// newFrameCipher returns the cipher for one direction, or nil if the key is empty.
 func newSeal(key []byte, dialer, acceptor nonce, direction string) (*seal, error) {
 	if len(key) == 0 {
 		return nil, nil
@@ -47,7 +49,7 @@ func newSeal(key []byte, dialer, acceptor nonce, direction string) (*seal, error
 	return &seal{aead: aead}, nil
 }
 
-// overhead is how much longer a sealed frame is.
+// overhead returns the number of bytes that encryption adds to a frame.
 func (s *seal) overhead() int {
 	if s == nil {
 		return 0
@@ -55,7 +57,7 @@ func (s *seal) overhead() int {
 	return s.aead.Overhead()
 }
 
-// append adds msg, sealed, to b; head is authenticated with it.
+// seal appends the encrypted msg to b, and authenticates head with it.
 func (s *seal) append(b, head, msg []byte) []byte {
 	if s == nil {
 		return append(b, msg...)
@@ -64,7 +66,7 @@ func (s *seal) append(b, head, msg []byte) []byte {
 	return s.aead.Seal(b, n[:], msg, head)
 }
 
-// open returns what was sealed into body, which it overwrites.
+// open decrypts body in place.
 func (s *seal) open(head, body []byte) ([]byte, error) {
 	if s == nil {
 		return body, nil
@@ -77,7 +79,7 @@ func (s *seal) open(head, body []byte) ([]byte, error) {
 	return msg, nil
 }
 
-// next is the nonce of the next frame.
+// nextNonce returns the nonce of the next frame.
 func (s *seal) next() [12]byte {
 	var n [12]byte
 	binary.BigEndian.PutUint64(n[4:], s.count)

@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// Messages that are made when they are written arrive as all others do, in order with
-// them. What is given back is used again, and no message shows it.
+// Messages from SendFunc arrive in order with those from Send. Reusing freed buffers corrupts no
+// message.
 func TestSendFunc(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {

@@ -2,18 +2,18 @@ package stream
 
 import "sync"
 
-// spares are buffers of messages that were given back. The zero value has none.
+// bufferPool reuses the buffers of delivered messages. The zero value is ready to use.
 type spares struct{ small, large sync.Pool }
 
-// A message takes a spare buffer if it is small: of those there are many, live messages
-// most of all; or of spareBytes to trustBytes: catching up makes many of these. They would
-// be most of the garbage.
+// Two sizes of messages are pooled, because they would otherwise cause most of the garbage: those
+// up to smallBytes, mostly live updates, and those from minLargeBytes to maxPrealloc, mostly
+// catch-up.
 const (
 	smallBytes = 2 << 10
 	spareBytes = 16 << 10
 )
 
-// take returns a buffer of n bytes, whatever is in it.
+// get returns a buffer of n bytes with arbitrary contents. A nil pool always allocates.
 func (s *spares) take(n int) []byte {
 	switch {
 	case s == nil:
@@ -30,13 +30,13 @@ func (s *spares) take(n int) []byte {
 	return make([]byte, n)
 }
 
-// put takes a buffer back.
+// put returns a buffer to the pool.
 func (s *spares) put(b []byte) {
 	switch {
 	case cap(b) == smallBytes:
 		s.small.Put((*[smallBytes]byte)(b[:smallBytes]))
 	case cap(b) >= spareBytes && cap(b) <= trustBytes:
-		large := b // else b would be on the heap, whatever its size
+		large := b // keeps b from escaping to the heap in the other cases
 		s.large.Put(&large)
 	}
 }

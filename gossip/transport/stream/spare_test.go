@@ -2,8 +2,8 @@ package stream
 
 import "testing"
 
-// A buffer has the size asked for, whether it was given back before or not, and a part of one
-// is not taken back.
+// A buffer has the requested size, whether or not it is reused. A subslice of a buffer is not
+// pooled.
 func TestSpares(t *testing.T) {
 	var s spares
 	for _, n := range []int{0, 1, smallBytes, smallBytes + 1, spareBytes - 1, spareBytes, trustBytes, 2 * trustBytes} {

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// modes are what everything must work in.
+// modes are the security configurations in which tests run.
 var modes = []struct {
 	name string
 	set  func(*stream.Config)
@@ -34,16 +34,16 @@ var modes = []struct {
 
 var authority = gossiptest.NewAuthority()
 
-// town is where nodes find each other.
+// testNet lets nodes dial each other by name.
 type town struct {
 	t  *testing.T
-	nw *testenv.Network // nil: real sockets
+	nw *testenv.Network // nil for real sockets
 
 	mu   sync.Mutex
-	addr map[string]string // by name; what leads there
+	addr map[string]string // by node name
 }
 
-// node is Links with a port.
+// node is a Links with a listener.
 type node struct {
 	*stream.Links
 	t    *testing.T
@@ -54,8 +54,8 @@ type node struct {
 
 func newTown(t *testing.T) *town { return &town{t: t, addr: map[string]string{}} }
 
-// virtual runs f in virtual time, in a town with an in-memory network. Tests belong there if they
-// measure time, or if they need some timeouts to fire and others not to.
+// virtual runs f in virtual time, on an in-memory network. Tests belong there if they measure time,
+// or if they need some timeouts to fire and others not to.
 func virtual(t *testing.T, f func(t *testing.T, w *town)) {
 	t.Helper()
 	testenv.Virtual(t, func(t *testing.T, nw *testenv.Network) {
@@ -81,7 +81,6 @@ func (w *town) listen() net.Listener {
 	return l
 }
 
-// connect connects to an address.
 func (w *town) connect(ctx context.Context, addr string) (net.Conn, error) {
 	if w.nw != nil {
 		return w.nw.Dial(ctx, addr)
@@ -89,14 +88,14 @@ func (w *town) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
-// lead makes dials to a name go to an address.
+// route makes dials to a name go to an address.
 func (w *town) lead(name, addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.addr[name] = addr
 }
 
-// dial is Config.Dial for all nodes of the town.
+// dial is the Config.Dial of all nodes.
 func (w *town) dial(ctx context.Context, peer string) (net.Conn, error) {
 	w.mu.Lock()
 	addr, ok := w.addr[peer]
@@ -107,7 +106,8 @@ func (w *town) dial(ctx context.Context, peer string) (net.Conn, error) {
 	return w.connect(ctx, addr)
 }
 
-// start starts a node, which ends with the test. set may change its configuration.
+// start starts a node that is closed when the test ends. If set is not nil, it adjusts the
+// configuration.
 func (w *town) start(name string, set func(*stream.Config)) *node {
 	w.t.Helper()
 	n := &node{t: w.t, name: name, got: make(chan string, 1000)}
@@ -143,7 +143,7 @@ func (w *town) start(name string, set func(*stream.Config)) *node {
 	return n
 }
 
-// send sends messages, which must be taken.
+// send sends messages, which Send must accept.
 func (n *node) send(peer string, msgs ...string) {
 	n.t.Helper()
 	for _, m := range msgs {
@@ -153,7 +153,7 @@ func (n *node) send(peer string, msgs ...string) {
 	}
 }
 
-// expect waits for messages, in this order and with nothing between.
+// expect waits for exactly these messages, in order.
 func (n *node) expect(msgs ...string) {
 	n.t.Helper()
 	for _, want := range msgs {
@@ -168,7 +168,7 @@ func (n *node) expect(msgs ...string) {
 	}
 }
 
-// nothing fails when a message has come.
+// expectNothing fails the test if a message has arrived.
 func (n *node) nothing() {
 	n.t.Helper()
 	select {
@@ -178,7 +178,7 @@ func (n *node) nothing() {
 	}
 }
 
-// reach sends until a message arrives.
+// reach resends a message until it arrives.
 func (n *node) reach(to *node, msg string) {
 	n.t.Helper()
 	for deadline := time.After(testutil.Timeout); ; {

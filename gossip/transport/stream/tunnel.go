@@ -15,20 +15,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/secure"
 )
 
-// A tunnel is TLS on a connection. What it makes of frames is gathered first, and then written
-// as frames are that need no TLS: at once, as far as there is room.
+// A tunnel is TLS on top of a connection. It collects the records in a buffer instead of writing
+// them, so that they can be written like any other frames, including without blocking.
 type tunnel struct {
 	*tls.Conn
 	wire *wire
 }
 
-// wire is the connection as TLS sees it.
+// recordConn is the connection underneath TLS.
 type wire struct {
 	net.Conn
-	in io.Reader // of Conn
+	in io.Reader // reads from Conn
 
-	mu     sync.Mutex // who reads may have to say something, too
-	gather bool       // else it is written: during the handshake
+	mu     sync.Mutex // the reading side of TLS may also write
+	gather bool       // collect writes in out; false during the handshake
 	out    []byte
 }
 
@@ -46,7 +46,7 @@ func (w *wire) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// seal returns what frames are on the wire, and keeps their memory for the next.
+// encrypt returns the TLS records for frames, whose memory it reuses in the next call.
 func (t *tunnel) seal(frames []byte) ([]byte, error) {
 	_, err := t.Conn.Write(frames)
 	t.wire.mu.Lock()
@@ -56,7 +56,7 @@ func (t *tunnel) seal(frames []byte) ([]byte, error) {
 	return sealed, err
 }
 
-// dig runs a TLS handshake on a connection. All that follows goes through the tunnel.
+// startTLS runs a TLS handshake. All later traffic goes through the tunnel.
 func (c *conn) dig(cfg *tls.Config, role secure.Role) error {
 	w := &wire{Conn: c.Conn, in: c.in}
 	_ = c.SetWriteDeadline(time.Now().Add(c.timeout))
@@ -71,7 +71,7 @@ func (c *conn) dig(cfg *tls.Config, role secure.Role) error {
 	return nil
 }
 
-// digCertified has both ends show their certificates.
+// startCertificateTLS starts TLS in which both ends present their certificates.
 func (g *greeting) digCertified(role secure.Role) error {
 	ctx, cancel := context.WithTimeout(g.ctx, g.cfg.Timeout)
 	defer cancel()
@@ -87,7 +87,7 @@ func (g *greeting) digCertified(role secure.Role) error {
 	return nil
 }
 
-// digKeyed has both ends show that they have a key.
+// startKeyTLS starts TLS in which both ends prove that they have a key.
 func (g *greeting) digKeyed(keys keyList, role secure.Role) error {
 	cfg, err := secure.KeyConfig(keys, role, &g.conn.key)
 	if err != nil {
@@ -96,7 +96,7 @@ func (g *greeting) digKeyed(keys keyList, role secure.Role) error {
 	return refusal(g.reason(), g.conn.dig(cfg, role))
 }
 
-// reason is what it comes from when TLS refuses the other side.
+// authError returns the sentinel error for a TLS authentication failure.
 func (g *greeting) reason() error {
 	if g.conn.certified {
 		return ErrCertificate
@@ -104,8 +104,7 @@ func (g *greeting) reason() error {
 	return ErrKey
 }
 
-// refusal is err, from a TLS handshake, with what it comes from: reason, unless the connection
-// just ended.
+// wrapTLSError wraps an error of a TLS handshake in reason, unless it is only a network failure.
 func refusal(reason, err error) error {
 	switch {
 	case err == nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
@@ -118,7 +117,8 @@ func refusal(reason, err error) error {
 	return fmt.Errorf("%w: %w", reason, err)
 }
 
-// checkCertificate reports whether the other side may have the name that it gives.
+// checkCertificate returns an error if the peer's certificate is not valid for the name that it
+// claims.
 func (c *conn) checkCertificate(name string) error {
 	leaf := c.tunnel.ConnectionState().PeerCertificates[0]
 	if err := secure.CheckName(leaf, name); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
 )
 
-// A certificate that one side refuses is of no use: no message gets through, whoever dials, and
-// both sides count why.
+// If either end rejects the other's certificate, no message arrives, whichever end dials, and both
+// count the reason.
 func TestRefusedCertificates(t *testing.T) {
 	t.Parallel()
 	yesterday := func() time.Time { return time.Now().Add(-24 * time.Hour) }
@@ -25,7 +25,7 @@ func TestRefusedCertificates(t *testing.T) {
 		},
 		"from the future": func() *tls.Config {
 			c := authority.Config("a")
-			c.Time = yesterday // finds b's not good yet
+			c.Time = yesterday // b's certificate is not valid yet
 			return c
 		},
 		"none": func() *tls.Config { return nil },
@@ -47,12 +47,13 @@ func TestRefusedCertificates(t *testing.T) {
 	}
 }
 
-// Who has a good certificate cannot take another one's name by it.
+// A node with a valid certificate cannot use another node's name.
 func TestCertificateOfAnotherName(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
 	b := w.start("b", modes[3].set)
-	// It says that it is a, and has c's certificate. New refuses that, so it has to be a liar.
+	// The node claims to be a, but has c's certificate. New would reject that, so the name changes
+	// only in the handshake.
 	liar := w.start("c", func(c *stream.Config) { modes[3].set(c); c.Lie("a") })
 	liar.send("b", "from a, surely")
 	testutil.Eventually(t, "b counts it", func() bool { return b.Counters()["reject_certificate"] > 0 })
@@ -63,8 +64,8 @@ func TestCertificateOfAnotherName(t *testing.T) {
 	liar.nothing()
 }
 
-// A connection ends when the peer's certificate expires, and another one takes its place if the
-// peer has a new certificate. Nothing is lost to that.
+// A connection ends when the peer's certificate expires, and is replaced without losing messages if
+// the peer has a new one.
 func TestCertificateExpires(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T, w *town) {
@@ -94,8 +95,8 @@ func TestCertificateExpires(t *testing.T) {
 	})
 }
 
-// Nodes with a key, with certificates or with both work together as long as each two have
-// something in common, and a cluster changes from one to the other node by node.
+// Two nodes connect if they share a key or both have certificates, so a cluster can migrate one
+// node at a time.
 func TestFromKeyToCertificates(t *testing.T) {
 	t.Parallel()
 	w := newTown(t)
@@ -114,7 +115,7 @@ func TestFromKeyToCertificates(t *testing.T) {
 	}
 	a, b := w.start("a", both), w.start("b", both)
 	for _, n := range []*node{a, b} {
-		if err := n.SetKeys(nil); err != nil { // the key is gone, and the connections stay
+		if err := n.SetKeys(nil); err != nil { // removing the key does not affect the connection
 			t.Fatal(err)
 		}
 		a.send("b", "a word")

@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// testLinks is for transports that are a transport.Linker.
+// testLinks checks the transport only if it is a transport.Linker.
 func testLinks(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b")
 	a, ok := n["a"].(transport.Linker)
@@ -48,8 +48,7 @@ func testLinks(t *testing.T, s *suite) {
 	deliver(t, a, b, "b", transport.Stream, []byte("without a wish for a link"))
 }
 
-// awaitLink waits, by notification alone, until there is a link to a peer, and returns
-// its life.
+// awaitLink waits, without polling, until there is a link to a peer, and returns its Life.
 func awaitLink(t *testing.T, tr transport.Linker, peer string) (life uint64) {
 	t.Helper()
 	awaitLinks(t, tr, "a link to "+peer, func(links []transport.Link) bool {

@@ -73,7 +73,7 @@ func testLimits(t *testing.T, s *suite) {
 
 func testUnknownPeer(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b")
-	for _, to := range []string{"nobody", "", "a"} { // a node is no peer of itself
+	for _, to := range []string{"nobody", "", "a"} { // a node is not its own peer
 		for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {
 			if err := n["a"].Send(to, ch, []byte("x")); !errors.Is(err, transport.ErrNoPeer) {
 				t.Errorf("a: Send(%q, %s) = %v, want %v", to, ch, err, transport.ErrNoPeer)
@@ -99,8 +99,7 @@ func testOwnership(t *testing.T, s *suite) {
 	}
 }
 
-// testBoundedQueue floods b, which does not read: no Send may wait, and c must
-// not notice.
+// testBoundedQueue floods b, which does not read. Send must not block, and c must be unaffected.
 func testBoundedQueue(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b", "c")
 	for _, ch := range []transport.Channel{transport.Datagram, transport.Stream} {
@@ -126,8 +125,8 @@ func testBoundedQueue(t *testing.T, s *suite) {
 	}
 }
 
-// testConcurrentSends sends no more than fits into c's queue, on both channels
-// together: no stream message may be missing.
+// testConcurrentSends sends no more on both channels together than fits into c's queue, so every
+// stream message must arrive.
 func testConcurrentSends(t *testing.T, s *suite) {
 	const senders, each = 8, 6
 	n := s.start(t, "a", "b", "c")
@@ -201,7 +200,7 @@ func testFailure(t *testing.T, s *suite) {
 	}
 	for _, other := range []string{"a", "b"} {
 		await(t, n[other], other, "c", transport.Failed)
-		for range 10 { // accepted or refused, but never waiting
+		for range 10 { // may fail, but must not block
 			_ = n[other].Send("c", transport.Stream, []byte("x"))
 			_ = n[other].Send("c", transport.Datagram, []byte("x"))
 		}
@@ -234,7 +233,7 @@ func testClose(t *testing.T, s *suite) {
 	if err := n["a"].Send("b", transport.Datagram, []byte("x")); !errors.Is(err, transport.ErrClosed) {
 		t.Errorf("Send after Close = %v, want %v", err, transport.ErrClosed)
 	}
-	for range n["a"].Receive() { // ends
+	for range n["a"].Receive() { // must end
 	}
 	select {
 	case <-changed:
@@ -262,6 +261,6 @@ func testCloseWhileSending(t *testing.T, s *suite) {
 		wg.Go(func() { _ = n["a"].Close(done()) })
 	}
 	wg.Wait()
-	for range n["a"].Receive() { // ends
+	for range n["a"].Receive() { // must end
 	}
 }

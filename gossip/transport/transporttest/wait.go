@@ -11,12 +11,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// again is the time after which what may be lost is sent again.
+// resendInterval is the time after which a message that may have been lost is sent again.
 const again = 50 * time.Millisecond
 
 type suite struct{ Cluster }
 
-// open starts a node and closes it, abruptly, at the end of the test.
+// open starts a node, and crashes it when the test ends.
 func (s *suite) open(t *testing.T, name string) transport.Transport {
 	t.Helper()
 	tr := s.Start(t, name)
@@ -24,7 +24,7 @@ func (s *suite) open(t *testing.T, name string) transport.Transport {
 	return tr
 }
 
-// start starts nodes and waits until each sees all alive.
+// start starts nodes, and waits until each lists all of them as alive.
 func (s *suite) start(t *testing.T, names ...string) map[string]transport.Transport {
 	t.Helper()
 	nodes := map[string]transport.Transport{}
@@ -39,7 +39,7 @@ func (s *suite) start(t *testing.T, names ...string) map[string]transport.Transp
 	return nodes
 }
 
-// await waits, by notification alone, until tr sees a member in a state.
+// await waits, without polling, until tr lists a member in the given state.
 func await(t *testing.T, tr transport.Transport, self, name string, want transport.State) {
 	t.Helper()
 	deadline := time.After(testutil.Timeout)
@@ -58,8 +58,8 @@ func await(t *testing.T, tr transport.Transport, self, name string, want transpo
 	}
 }
 
-// deliver sends msg and returns its packet; others on the way are skipped. A
-// datagram is repeated until it arrives, a stream message is sent once.
+// deliver sends msg and returns its packet, skipping any others. A datagram is resent until it
+// arrives, and a stream message is sent once.
 func deliver(t *testing.T, from, to transport.Transport, name string, ch transport.Channel, msg []byte) transport.Packet {
 	t.Helper()
 	if ch == transport.Datagram {
@@ -120,14 +120,14 @@ func receive(t *testing.T, tr transport.Transport) transport.Packet {
 	panic("unreachable")
 }
 
-// done returns a context that is done: closing with it is a crash.
+// canceled returns a canceled context, with which Close simulates a crash.
 func done() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// pattern returns n bytes that are not all alike.
+// pattern returns n bytes of varied content.
 func pattern(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
