@@ -17,7 +17,7 @@ var ErrKey = errors.New("it has another key")
 
 // keyLabel separates the keys derived here from other uses of the cluster key. It is part of the
 // wire format.
-const keyUse = "scuttlebutt: certificate of who has this key"
+const keyLabel = "scuttlebutt: certificate of who has this key"
 
 // KeyConfig returns the TLS configuration for one end of a connection that is authenticated only by
 // a shared key. The acceptor uses its first key. The dialer accepts any of its keys. The key in use
@@ -37,11 +37,11 @@ func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 		}
 	}
 	*used = keys[0]
-	shown := certs[0]
+	presented := certs[0]
 	c := &tls.Config{InsecureSkipVerify: true} // VerifyPeerCertificate checks the key instead
 	harden(c, certs[0])
 	c.ClientAuth = tls.RequireAnyClientCert
-	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return shown, nil }
+	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return presented, nil }
 	c.VerifyPeerCertificate = func(raw [][]byte, _ [][]*x509.Certificate) error {
 		theirs, err := x509.ParseCertificate(raw[0])
 		if err != nil {
@@ -49,7 +49,7 @@ func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 		}
 		for i, cert := range certs {
 			if cert.PrivateKey.(ed25519.PrivateKey).Public().(ed25519.PublicKey).Equal(theirs.PublicKey) {
-				*used, shown = keys[i], cert
+				*used, presented = keys[i], cert
 				return nil
 			}
 		}
@@ -59,7 +59,7 @@ func KeyConfig(keys [][]byte, role Role, used *[]byte) (*tls.Config, error) {
 }
 
 func certificateOf(key []byte) (*tls.Certificate, error) {
-	seed, err := hkdf.Key(sha256.New, key, nil, keyUse, ed25519.SeedSize)
+	seed, err := hkdf.Key(sha256.New, key, nil, keyLabel, ed25519.SeedSize)
 	if err != nil {
 		return nil, fmt.Errorf("derive a certificate: %w", err)
 	}

@@ -46,7 +46,7 @@ func (p *Peer) Verify(ctx context.Context) error {
 	// Checking signatures is the expensive part. A pool can only grow, so chains from the same pool
 	// stay good until they expire.
 	roots := rootsFor(c, p.role)
-	if roots != p.roots || !areCurrent(p.state.VerifiedChains, now(c)) {
+	if roots != p.roots || !validAt(p.state.VerifiedChains, now(c)) {
 		p.roots = roots
 		if p.state.VerifiedChains, err = verifyChains(c, p.role, p.state.PeerCertificates); err != nil {
 			return err
@@ -55,8 +55,8 @@ func (p *Peer) Verify(ctx context.Context) error {
 	return runCallbacks(c, p.state)
 }
 
-// areCurrent reports whether there are chains, and all of their certificates are valid at t.
-func areCurrent(chains [][]*x509.Certificate, t time.Time) bool {
+// validAt reports whether there are chains, and all of their certificates are valid at t.
+func validAt(chains [][]*x509.Certificate, t time.Time) bool {
 	return len(chains) > 0 && !slices.ContainsFunc(slices.Concat(chains...), func(cert *x509.Certificate) bool {
 		return t.Before(cert.NotBefore) || t.After(cert.NotAfter)
 	})

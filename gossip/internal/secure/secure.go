@@ -151,12 +151,12 @@ func Check(given *tls.Config, node string) error {
 }
 
 // replacedSuffix ends the name under which a replaced node hands off its writes.
-const replaced = " (replaced)"
+const replacedSuffix = " (replaced)"
 
 // CheckName returns an error unless a certificate is valid for a node. It must have the node's name
 // as a DNS name, possibly through a wildcard, or as a URI.
 func CheckName(cert *x509.Certificate, node string) error {
-	node = strings.TrimSuffix(node, replaced)
+	node = strings.TrimSuffix(node, replacedSuffix)
 	if slices.Contains(cert.DNSNames, node) || cert.VerifyHostname(node) == nil {
 		return nil
 	}

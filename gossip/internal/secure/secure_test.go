@@ -23,7 +23,7 @@ var roles = map[string]secure.Role{"dialer": secure.Dialer, "acceptor": secure.A
 
 // issue returns a certificate with the given lifetime, followed by the parent's chain. It is
 // self-signed if parent is nil.
-func issue(t *testing.T, name string, life time.Duration, parent *tls.Certificate) *tls.Certificate {
+func issue(t *testing.T, name string, lifetime time.Duration, parent *tls.Certificate) *tls.Certificate {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -31,7 +31,7 @@ func issue(t *testing.T, name string, life time.Duration, parent *tls.Certificat
 	}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
-		IsCA: true, BasicConstraintsValid: true, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(life),
+		IsCA: true, BasicConstraintsValid: true, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(lifetime),
 	}
 	if parent == nil {
 		parent = &tls.Certificate{Leaf: template, PrivateKey: private}
@@ -48,11 +48,11 @@ func issue(t *testing.T, name string, life time.Duration, parent *tls.Certificat
 }
 
 // chained returns a configuration whose leaf, intermediate, and root have the given lifetimes.
-func chained(t *testing.T, lives [3]time.Duration) *tls.Config {
+func chained(t *testing.T, lifetimes [3]time.Duration) *tls.Config {
 	t.Helper()
-	root := issue(t, "root", lives[2], nil)
+	root := issue(t, "root", lifetimes[2], nil)
 	c := &tls.Config{RootCAs: x509.NewCertPool()}
-	c.Certificates = []tls.Certificate{*issue(t, "leaf", lives[0], issue(t, "intermediate", lives[1], root))}
+	c.Certificates = []tls.Certificate{*issue(t, "leaf", lifetimes[0], issue(t, "intermediate", lifetimes[1], root))}
 	c.RootCAs.AddCert(root.Leaf)
 	return c
 }

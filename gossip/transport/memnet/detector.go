@@ -14,35 +14,35 @@ type view struct {
 
 // scheduleRefresh calls refreshAll now, and again at each time when an unreachable node can change
 // state. The caller holds n.mu.
-func (n *Network) observe(names []string) {
-	n.lookAll(names)
+func (n *Network) scheduleRefresh(names []string) {
+	n.refreshAll(names)
 	detect, forget := n.cfg.DetectAfter, n.cfg.RemoveAfter
 	for _, d := range []time.Duration{detect / 2, detect, forget, detect + forget} {
-		n.after(d, func() { n.lookAll(names) })
+		n.after(d, func() { n.refreshAll(names) })
 	}
 }
 
 // refreshAll updates every node's views of the named nodes, or of all nodes if names is nil. The
 // caller holds n.mu.
-func (n *Network) lookAll(names []string) {
+func (n *Network) refreshAll(names []string) {
 	now := time.Now()
 	for _, e := range n.nodes {
 		if names == nil {
 			for name := range e.views {
-				e.look(name, now)
+				e.refresh(name, now)
 			}
 			for name := range n.nodes {
-				e.look(name, now)
+				e.refresh(name, now)
 			}
 		}
 		for _, name := range names {
-			e.look(name, now)
+			e.refresh(name, now)
 		}
 	}
 }
 
 // refresh updates e's view of a node. The caller holds e.net.mu.
-func (e *Endpoint) look(name string, now time.Time) {
+func (e *Endpoint) refresh(name string, now time.Time) {
 	if name == e.name {
 		return
 	}
@@ -74,26 +74,26 @@ func (e *Endpoint) look(name string, now time.Time) {
 	}
 	e.views[name] = v
 	if !known || v.state != old.state {
-		e.touch()
+		e.notifyMembers()
 	}
 }
 
 // markLeft records in e's view that a node has left. The caller holds e.net.mu.
-func (e *Endpoint) hearLeave(name string, now time.Time) {
+func (e *Endpoint) markLeft(name string, now time.Time) {
 	if _, ok := e.views[name]; ok {
 		e.views[name] = view{state: transport.Left, since: now}
-		e.touch()
+		e.notifyMembers()
 	}
 }
 
 // forget removes a node from e's member list. The caller holds e.net.mu.
 func (e *Endpoint) forget(name string) {
 	delete(e.views, name)
-	e.touch()
+	e.notifyMembers()
 }
 
 // notifyMembers signals that e's member list has changed. The caller holds e.net.mu.
-func (e *Endpoint) touch() {
+func (e *Endpoint) notifyMembers() {
 	close(e.changed)
 	e.changed = make(chan struct{})
 }

@@ -21,22 +21,22 @@ type Endpoint struct {
 	queue chan transport.Packet // written and closed under net.mu
 
 	// The rest is guarded by net.mu.
-	wanted  map[string]bool // the peers requested with Link
-	relinks chan struct{}   // capacity 1; see Changed
-	views   map[string]view // of all other known nodes
-	changed chan struct{}   // closed when views change
-	dropped uint64
-	closed  bool
+	wanted       map[string]bool // the peers requested with Link
+	linksChanged chan struct{}   // capacity 1; see Changed
+	views        map[string]view // of all other known nodes
+	changed      chan struct{}   // closed when views change
+	dropped      uint64
+	closed       bool
 }
 
 func newEndpoint(n *Network, name string) *Endpoint {
 	return &Endpoint{
-		net:     n,
-		name:    name,
-		queue:   make(chan transport.Packet, n.cfg.Queue),
-		relinks: make(chan struct{}, 1),
-		views:   map[string]view{},
-		changed: make(chan struct{}),
+		net:          n,
+		name:         name,
+		queue:        make(chan transport.Packet, n.cfg.Queue),
+		linksChanged: make(chan struct{}, 1),
+		views:        map[string]view{},
+		changed:      make(chan struct{}),
 	}
 }
 
@@ -114,21 +114,21 @@ func (e *Endpoint) stop(leave bool) {
 	}
 	e.closed = true
 	delete(n.nodes, e.name)
-	n.relink(e.name)
+	n.updateLinks(e.name)
 	close(e.queue)
-	e.touch()
+	e.notifyMembers()
 	now := time.Now()
 	if leave {
 		for _, other := range n.nodes {
 			if n.connected(e.name, other.name) {
-				other.hearLeave(e.name, now)
+				other.markLeft(e.name, now)
 			}
 		}
 	}
-	n.observe([]string{e.name})
+	n.scheduleRefresh([]string{e.name})
 	if len(n.nodes) == 0 {
-		clear(n.lines)
-		n.stopAll()
+		clear(n.inFlight)
+		n.stopTimers()
 	}
 }
 

@@ -17,14 +17,14 @@ type lane struct {
 }
 
 // direction is an ordered pair of nodes, which can have its own faults.
-type wire struct{ from, to string }
+type direction struct{ from, to string }
 
 // outcome is the set of faults that one message suffers.
-type fate struct {
-	lost      bool
-	twice     bool
-	delay     time.Duration
-	delayCopy time.Duration
+type outcome struct {
+	lost       bool
+	duplicated bool
+	delay      time.Duration
+	delayCopy  time.Duration
 }
 
 // rng returns a new generator for l. Names are length-prefixed in the hash, so
@@ -45,14 +45,14 @@ func (l lane) rng(seed int64) *rand.Rand {
 
 // draw decides the outcome of one message. It always draws four numbers, so that a lane's nth
 // message gets the same numbers whatever faults applied before.
-func (f Faults) draw(r *rand.Rand, ch transport.Channel) fate {
+func (f Faults) draw(r *rand.Rand, ch transport.Channel) outcome {
 	loss, dup, first, second := r.Float64(), r.Float64(), r.Float64(), r.Float64()
-	spared := ch == transport.Stream && !f.Streams
+	exempt := ch == transport.Stream && !f.Streams
 	spread := float64(max(0, f.MaxDelay-f.MinDelay))
-	return fate{
-		lost:      !spared && loss < f.Loss,
-		twice:     !spared && dup < f.Duplicate,
-		delay:     f.MinDelay + time.Duration(first*spread),
-		delayCopy: f.MinDelay + time.Duration(second*spread),
+	return outcome{
+		lost:       !exempt && loss < f.Loss,
+		duplicated: !exempt && dup < f.Duplicate,
+		delay:      f.MinDelay + time.Duration(first*spread),
+		delayCopy:  f.MinDelay + time.Duration(second*spread),
 	}
 }

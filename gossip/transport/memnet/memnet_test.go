@@ -57,7 +57,7 @@ func state(e *memnet.Endpoint, name string) string {
 	return "unknown"
 }
 
-func TestSameSeedSameFate(t *testing.T) {
+func TestSameSeedSameFaults(t *testing.T) {
 	run := func(seed int64, chatter bool) []byte {
 		n := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{Loss: 0.4, Duplicate: 0.3}})
 		es := join(t, n, "a", "b", "c")
@@ -78,14 +78,14 @@ func TestSameSeedSameFate(t *testing.T) {
 		t.Errorf("seed 7 gave\n%v, then\n%v", first, again)
 	}
 	if other := run(8, false); slices.Equal(first, other) {
-		t.Errorf("seeds 7 and 8 gave the same fate")
+		t.Errorf("seeds 7 and 8 gave the same faults")
 	}
 	if len(first) < 100 || len(first) > 210 {
 		t.Errorf("of 200 messages at 40 %% loss and 30 %% copies %d arrived, want about 156", len(first))
 	}
 }
 
-func TestStreamsAreSpared(t *testing.T) {
+func TestLossSkipsStreams(t *testing.T) {
 	n := memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 1}})
 	es := join(t, n, "a", "b")
 	send := func(ch transport.Channel) int {
@@ -121,7 +121,7 @@ func TestDelayReorders(t *testing.T) {
 		}
 		time.Sleep(10*time.Millisecond - 1) // virtual time
 		if got := drain(es[1]); len(got) != 0 {
-			t.Fatalf("before MinDelay: %v", got)
+			t.Fatalf("before MinDelay: got %v, want nothing", got)
 		}
 		time.Sleep(20*time.Millisecond + 2) // virtual time
 		synctest.Wait()
@@ -132,7 +132,7 @@ func TestDelayReorders(t *testing.T) {
 	})
 }
 
-func TestLatePacketMeetsRestartedNode(t *testing.T) {
+func TestDelayedPacketReachesRestartedNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Second}})
 		es := join(t, n, "a", "b")
@@ -186,7 +186,7 @@ func TestDetector(t *testing.T) {
 			{time.Minute - time.Second, "", "left"},
 			{time.Second, "", "unknown"},
 		}},
-		{"leave unheard", []step{
+		{"leave during a partition", []step{
 			{0, "partition", "alive"},
 			{0, "leave", "alive"},
 			{time.Second, "", "failed"},
@@ -232,7 +232,7 @@ func TestDetector(t *testing.T) {
 	}
 }
 
-func TestPartitionCutsWhatIsUnderWay(t *testing.T) {
+func TestPartitionDropsMessagesInFlight(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Second}})
 		es := join(t, n, "a", "b", "c")
@@ -262,7 +262,7 @@ func TestQueueIsBounded(t *testing.T) {
 	}
 }
 
-func TestCopies(t *testing.T) {
+func TestDuplicatesShareNoMemory(t *testing.T) {
 	n := memnet.New(memnet.Config{Faults: memnet.Faults{Duplicate: 1}})
 	es := join(t, n, "a", "b")
 	_ = es[0].Send("b", transport.Datagram, []byte{1})
@@ -275,10 +275,10 @@ func TestCopies(t *testing.T) {
 
 func TestValidate(t *testing.T) {
 	if err := (memnet.Config{}).Validate(); err != nil {
-		t.Errorf("zero Config: %v", err)
+		t.Errorf("Validate of the zero Config = %v, want nil", err)
 	}
 	if err := (memnet.Config{Faults: memnet.Faults{Loss: 1.1}}).Validate(); err == nil {
-		t.Errorf("loss 1.1 is accepted")
+		t.Errorf("Validate accepted a Loss of 1.1")
 	}
 }
 

@@ -18,20 +18,20 @@ var ErrNameTaken = errors.New("memnet: name is taken")
 type Network struct {
 	cfg Config
 
-	mu     sync.Mutex
-	idle   *sync.Cond           // signaled when firing decreases
-	nodes  map[string]*Endpoint // the open endpoints
-	group  map[string]int       // each node's side of the partition; the default is 0
-	faults Faults               // the default faults
-	links  map[wire]Faults      // set by SetLink
-	rngs   map[lane]*rand.Rand  // created on first use, and kept across restarts
-	pairs  map[pair]uint64      // the ID of each open link
-	lives  uint64               // the latest link ID
-	lines  map[lane][]underway  // messages in flight on links, oldest first
-	timers map[*alarm]struct{}  // pending timers
-	firing int                  // timers that could not be stopped and have not returned yet
-	tap    func(from, to string, ch transport.Channel, msg []byte)
-	count  Counters
+	mu         sync.Mutex
+	idle       *sync.Cond                 // signaled when firing decreases
+	nodes      map[string]*Endpoint       // the open endpoints
+	group      map[string]int             // each node's side of the partition; the default is 0
+	faults     Faults                     // the default faults
+	overrides  map[direction]Faults       // set by SetLink
+	rngs       map[lane]*rand.Rand        // created on first use, and kept across restarts
+	linkIDs    map[pair]uint64            // the ID of each open link
+	lastLinkID uint64                     // the latest link ID
+	inFlight   map[lane][]linkMessage     // messages in flight on links, oldest first
+	timers     map[*pendingTimer]struct{} // pending timers
+	firing     int                        // timers that could not be stopped and have not returned yet
+	tap        func(from, to string, ch transport.Channel, msg []byte)
+	count      Counters
 }
 
 // Counters holds a network's message totals since it was created.
@@ -59,15 +59,15 @@ func New(cfg Config) *Network {
 		panic(err)
 	}
 	n := &Network{
-		cfg:    cfg.withDefaults(),
-		nodes:  map[string]*Endpoint{},
-		group:  map[string]int{},
-		faults: cfg.Faults,
-		links:  map[wire]Faults{},
-		rngs:   map[lane]*rand.Rand{},
-		pairs:  map[pair]uint64{},
-		lines:  map[lane][]underway{},
-		timers: map[*alarm]struct{}{},
+		cfg:       cfg.withDefaults(),
+		nodes:     map[string]*Endpoint{},
+		group:     map[string]int{},
+		faults:    cfg.Faults,
+		overrides: map[direction]Faults{},
+		rngs:      map[lane]*rand.Rand{},
+		linkIDs:   map[pair]uint64{},
+		inFlight:  map[lane][]linkMessage{},
+		timers:    map[*pendingTimer]struct{}{},
 	}
 	n.idle = sync.NewCond(&n.mu)
 	return n
@@ -88,10 +88,10 @@ func (n *Network) Join(name string) (*Endpoint, error) {
 	n.nodes[name] = e
 	now := time.Now()
 	for other := range n.nodes {
-		e.look(other, now)
+		e.refresh(other, now)
 	}
-	n.lookAll([]string{name})
-	n.relink(name)
+	n.refreshAll([]string{name})
+	n.updateLinks(name)
 	return e, nil
 }
 
@@ -114,14 +114,14 @@ func (n *Network) SetLink(from, to string, f Faults) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links[wire{from, to}] = f
+	n.overrides[direction{from, to}] = f
 }
 
 // ResetLink removes the override that [Network.SetLink] set for one direction.
 func (n *Network) ResetLink(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.links, wire{from, to})
+	delete(n.overrides, direction{from, to})
 }
 
 // Partition splits the network into groups of named nodes that cannot reach each other. Nodes that
@@ -136,9 +136,9 @@ func (n *Network) Partition(groups ...[]string) {
 			n.group[name] = i + 1
 		}
 	}
-	n.observe(nil)
+	n.scheduleRefresh(nil)
 	for name := range n.nodes {
-		n.relink(name)
+		n.updateLinks(name)
 	}
 }
 
@@ -190,7 +190,7 @@ func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 	if n.tap != nil {
 		n.tap(from, to, ch, msg)
 	}
-	f, ok := n.links[wire{from, to}]
+	f, ok := n.overrides[direction{from, to}]
 	if !ok {
 		f = n.faults
 	}
@@ -208,16 +208,16 @@ func (n *Network) send(from, to string, ch transport.Channel, msg []byte) {
 	if d.lost {
 		n.count.Lost++
 		if ch == transport.Stream {
-			n.snap(from, to)
+			n.breakLink(from, to)
 		}
 		return
 	}
-	if ch == transport.Stream && n.pairs[pairOf(from, to)] > 0 {
-		n.queue(d.delay, l, msg)
+	if ch == transport.Stream && n.linkIDs[pairOf(from, to)] > 0 {
+		n.sendOnLink(d.delay, l, msg)
 		return
 	}
 	n.deliverAfter(d.delay, l, msg)
-	if d.twice {
+	if d.duplicated {
 		n.count.Duplicated++
 		n.deliverAfter(d.delayCopy, l, msg)
 	}

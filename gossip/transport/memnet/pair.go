@@ -19,9 +19,9 @@ func pairOf(a, b string) pair {
 }
 
 // linkMessage is a message in flight on a link.
-type underway struct {
+type linkMessage struct {
 	packet transport.Packet
-	life   uint64
+	linkID uint64
 	at     time.Time
 }
 
@@ -35,7 +35,7 @@ func (e *Endpoint) Link(peers []string) {
 	for _, name := range peers {
 		e.wanted[name] = true
 	}
-	n.relink(e.name)
+	n.updateLinks(e.name)
 }
 
 // Links appends this endpoint's links to buf, sorted by peer name, and returns the result. A link
@@ -46,8 +46,8 @@ func (e *Endpoint) Links(buf []transport.Link) []transport.Link {
 	defer n.mu.Unlock()
 	from := len(buf)
 	for name := range n.nodes {
-		if life := n.pairs[pairOf(e.name, name)]; life > 0 {
-			buf = append(buf, transport.Link{Peer: name, Life: life})
+		if id := n.linkIDs[pairOf(e.name, name)]; id > 0 {
+			buf = append(buf, transport.Link{Peer: name, Life: id})
 		}
 	}
 	slices.SortFunc(buf[from:], func(a, b transport.Link) int { return strings.Compare(a.Peer, b.Peer) })
@@ -56,46 +56,46 @@ func (e *Endpoint) Links(buf []transport.Link) []transport.Link {
 
 // Changed returns a channel that signals when a link has opened, closed, or been replaced. It
 // always returns the same channel, which has capacity 1.
-func (e *Endpoint) Changed() <-chan struct{} { return e.relinks }
+func (e *Endpoint) Changed() <-chan struct{} { return e.linksChanged }
 
 // updateLinks opens and closes a node's links to match the requests and the partition. The caller
 // holds n.mu.
-func (n *Network) relink(name string) {
+func (n *Network) updateLinks(name string) {
 	e := n.nodes[name]
 	for _, other := range n.nodes {
 		if other.name == name {
 			continue
 		}
 		p := pairOf(name, other.name)
-		should := e != nil && n.connected(name, other.name) && (e.wanted[other.name] || other.wanted[name])
-		if should == (n.pairs[p] > 0) {
+		want := e != nil && n.connected(name, other.name) && (e.wanted[other.name] || other.wanted[name])
+		if want == (n.linkIDs[p] > 0) {
 			continue
 		}
-		if delete(n.pairs, p); should {
-			n.lives++
-			n.pairs[p] = n.lives
+		if delete(n.linkIDs, p); want {
+			n.lastLinkID++
+			n.linkIDs[p] = n.lastLinkID
 		}
-		n.tellRelink(p)
+		n.notifyLinks(p)
 	}
 }
 
 // breakLink replaces the link between two nodes, if there is one. The caller holds n.mu.
-func (n *Network) snap(a, b string) {
+func (n *Network) breakLink(a, b string) {
 	p := pairOf(a, b)
-	if n.pairs[p] == 0 {
+	if n.linkIDs[p] == 0 {
 		return
 	}
-	n.lives++
-	n.pairs[p] = n.lives
-	n.tellRelink(p)
+	n.lastLinkID++
+	n.linkIDs[p] = n.lastLinkID
+	n.notifyLinks(p)
 }
 
 // notifyLinks tells both ends of a pair that their link has changed. The caller holds n.mu.
-func (n *Network) tellRelink(p pair) {
+func (n *Network) notifyLinks(p pair) {
 	for _, name := range p {
 		if e := n.nodes[name]; e != nil {
 			select {
-			case e.relinks <- struct{}{}:
+			case e.linksChanged <- struct{}{}:
 			default: // a signal is already pending
 			}
 		}
@@ -104,27 +104,27 @@ func (n *Network) tellRelink(p pair) {
 
 // sendOnLink sends a message over a link. It cannot overtake earlier ones, and is lost if the link
 // breaks first. The caller holds n.mu.
-func (n *Network) queue(d time.Duration, l lane, msg []byte) {
+func (n *Network) sendOnLink(d time.Duration, l lane, msg []byte) {
 	now := time.Now()
-	u := underway{transport.Packet{Channel: l.ch, Bytes: append([]byte(nil), msg...)}, n.pairs[pairOf(l.from, l.to)], now.Add(d)}
-	line := n.lines[l]
-	if d == 0 && len(line) == 0 {
-		n.deliver(l, u.packet)
+	m := linkMessage{transport.Packet{Channel: l.ch, Bytes: append([]byte(nil), msg...)}, n.linkIDs[pairOf(l.from, l.to)], now.Add(d)}
+	queue := n.inFlight[l]
+	if d == 0 && len(queue) == 0 {
+		n.deliver(l, m.packet)
 		return
 	}
-	if len(line) > 0 && line[len(line)-1].at.After(u.at) {
-		u.at = line[len(line)-1].at
+	if len(queue) > 0 && queue[len(queue)-1].at.After(m.at) {
+		m.at = queue[len(queue)-1].at
 	}
-	n.lines[l] = append(line, u)
-	n.after(u.at.Sub(now), func() {
-		u := n.lines[l][0]
-		if n.lines[l] = n.lines[l][1:]; len(n.lines[l]) == 0 {
-			delete(n.lines, l)
+	n.inFlight[l] = append(queue, m)
+	n.after(m.at.Sub(now), func() {
+		m := n.inFlight[l][0]
+		if n.inFlight[l] = n.inFlight[l][1:]; len(n.inFlight[l]) == 0 {
+			delete(n.inFlight, l)
 		}
-		if u.life != n.pairs[pairOf(l.from, l.to)] {
+		if m.linkID != n.linkIDs[pairOf(l.from, l.to)] {
 			n.count.Cut++
 			return
 		}
-		n.deliver(l, u.packet)
+		n.deliver(l, m.packet)
 	})
 }

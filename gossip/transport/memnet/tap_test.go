@@ -14,17 +14,17 @@ func TestTapAndInject(t *testing.T) {
 	n := memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 1}})
 	nodes := join(t, n, "a", "b")
 	a, b := nodes[0], nodes[1]
-	var heard []string
+	var tapped []string
 	n.Tap(func(from, to string, ch transport.Channel, msg []byte) {
-		heard = append(heard, fmt.Sprintf("%s>%s %v %s", from, to, ch, msg))
+		tapped = append(tapped, fmt.Sprintf("%s>%s %v %s", from, to, ch, msg))
 	})
 	_ = a.Send("b", transport.Datagram, []byte("x"))
 	_ = b.Send("a", transport.Stream, []byte("y"))
 	_ = a.Send("nobody", transport.Datagram, []byte("z"))
 	n.Tap(nil)
 	_ = a.Send("b", transport.Datagram, []byte("later"))
-	if want := []string{"a>b datagram x", "b>a stream y"}; !slices.Equal(heard, want) {
-		t.Errorf("heard %q, want %q", heard, want)
+	if want := []string{"a>b datagram x", "b>a stream y"}; !slices.Equal(tapped, want) {
+		t.Errorf("tapped %q, want %q", tapped, want)
 	}
 
 	n.Partition([]string{"a"}, []string{"b"})

@@ -3,11 +3,11 @@ package memnet
 import "time"
 
 // pendingTimer is an entry in Network.timers, which stays there until it fires or is stopped.
-type alarm struct{ timer *time.Timer }
+type pendingTimer struct{ timer *time.Timer }
 
 // after runs f under n.mu after d, unless the last endpoint closes first. The caller holds n.mu.
 func (n *Network) after(d time.Duration, f func()) {
-	a := &alarm{}
+	a := &pendingTimer{}
 	n.timers[a] = struct{}{}
 	a.timer = time.AfterFunc(d, func() {
 		n.mu.Lock()
@@ -24,7 +24,7 @@ func (n *Network) after(d time.Duration, f func()) {
 
 // stopTimers stops all timers, and waits for those that have already fired. The caller holds n.mu,
 // which is released while waiting.
-func (n *Network) stopAll() {
+func (n *Network) stopTimers() {
 	for a := range n.timers {
 		if !a.timer.Stop() {
 			n.firing++

@@ -14,64 +14,66 @@ import (
 // in the last bytes of its nonce, and sends heartbeats only to peers that have done so.
 
 const (
-	beatFlag  = 1 << 30 // in a frame's length
-	beatsMark = "\x00beats 1"
+	heartbeatFlag = 1 << 30 // in a frame's length
+	heartbeatMark = "\x00beats 1"
 
 	// The following are in ticks. Config.Timeout is timeoutTicks ticks long.
-	timeoutTicks = 10
-	restTicks    = 3 // without a write, until a heartbeat is due
-	idleTicks    = 5 // without a message, until an unwanted connection is closed
+	timeoutTicks   = 10
+	heartbeatTicks = 3 // without a write, until a heartbeat is due
+	idleTicks      = 5 // without a message, until an unwanted connection is closed
 )
 
 // paused is a value for a tick count that keeps it from expiring.
-const busy = -1 << 30
+const paused = -1 << 30
 
 // supportsHeartbeats reports whether the sender of a nonce supports heartbeats.
-func (n nonce) knowsBeats() bool { return string(n[nonceBytes-len(beatsMark):]) == beatsMark }
+func (n nonce) supportsHeartbeats() bool {
+	return string(n[nonceBytes-len(heartbeatMark):]) == heartbeatMark
+}
 
 // appendHeartbeat adds a heartbeat to the write buffer.
-func (c *conn) appendBeat(wanted bool) {
+func (c *conn) appendHeartbeat(wanted bool) {
 	body := []byte{0}
 	if wanted {
 		body[0] = 1
 	}
 	at := len(c.buf)
-	c.buf = binary.BigEndian.AppendUint32(c.buf, beatFlag|uint32(len(body)+c.seals.overhead()))
-	c.buf = c.seals.append(c.buf, c.buf[at:], body)
+	c.buf = binary.BigEndian.AppendUint32(c.buf, heartbeatFlag|uint32(len(body)+c.writeCipher.overhead()))
+	c.buf = c.writeCipher.seal(c.buf, c.buf[at:], body)
 }
 
 // interrupt makes reads fail immediately.
 func (c *conn) interrupt() {
 	now := time.Now()
-	c.finish.Store(now.UnixNano()) // keeps readBody from extending the deadline
+	c.readEnd.Store(now.UnixNano()) // keeps readBody from extending the deadline
 	_ = c.SetReadDeadline(now)
 }
 
 // handleHeartbeat records whether the peer wants to keep a connection.
-func (l *Links) hearBeat(c *conn, wanted bool) {
+func (l *Links) handleHeartbeat(c *conn, wanted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.wanted != wanted {
 		c.wanted = wanted
-		l.tellChange()
+		l.notifyChanged()
 	}
 }
 
 // sendHeartbeat schedules a heartbeat, which is written alone or with the next messages. The caller
 // holds l.mu.
-func (l *Links) beat(k *link) {
-	if k.conn == nil || !k.conn.beats {
+func (l *Links) sendHeartbeat(k *link) {
+	if k.conn == nil || !k.conn.heartbeats {
 		return
 	}
-	k.beat = true
+	k.heartbeatDue = true
 	if !k.writing && !l.closed {
 		k.writing = true
-		l.wg.Go(func() { l.writeTo(k) })
+		l.wg.Go(func() { l.runWriter(k) })
 	}
 }
 
 // runTicker calls tick periodically until Close.
-func (l *Links) watch() {
+func (l *Links) runTicker() {
 	ticker := time.NewTicker(l.cfg.Timeout / timeoutTicks)
 	defer ticker.Stop()
 	for {
@@ -95,16 +97,16 @@ func (l *Links) tick() {
 			continue
 		}
 		k.idleFor++
-		k.restedFor++
+		k.quietFor++
 		idle := min(k.idleFor, int(c.idleFor.Add(1)))
 		switch {
-		case c.beats && c.silentFor.Add(1) > timeoutTicks:
+		case c.heartbeats && c.silentFor.Add(1) > timeoutTicks:
 			c.interrupt() // its reader cleans up
 		case !k.kept && !c.wanted && !k.writing && idle >= idleTicks:
-			l.finish(k)
+			l.retireConn(k)
 			l.forget(k)
-		case k.restedFor >= restTicks:
-			l.beat(k)
+		case k.quietFor >= heartbeatTicks:
+			l.sendHeartbeat(k)
 		}
 	}
 }

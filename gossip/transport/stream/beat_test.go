@@ -36,7 +36,7 @@ func newFirewall() *firewall {
 func (f *firewall) dial(_ context.Context, peer string) (net.Conn, error) {
 	to := f.links[peer]
 	if to == nil {
-		return nil, errors.New("nobody has that name")
+		return nil, errors.New("unknown peer")
 	}
 	near, left := net.Pipe()
 	right, far := net.Pipe()
@@ -118,7 +118,7 @@ func TestSilentlyDropped(t *testing.T) {
 				time.Sleep(time.Minute) // idle connections stay open
 				before := f.links["a"].Links(nil)
 				if len(before) != 1 || f.links["a"].Counters()["links_broken"] > 0 {
-					t.Fatalf("after a minute links are %+v, counters %v", before, f.links["a"].Counters())
+					t.Fatalf("after an idle minute: links %+v, counters %v; want one unbroken link", before, f.links["a"].Counters())
 				}
 				f.drop()
 				for range 150 {
@@ -128,7 +128,7 @@ func TestSilentlyDropped(t *testing.T) {
 					time.Sleep(100 * time.Millisecond) // virtual time
 				}
 				if after := f.links["a"].Links(nil); len(after) != 1 || after[0].Life == before[0].Life {
-					t.Errorf("15 s later links are %+v, were %+v", after, before)
+					t.Errorf("15 s after the drop: links %+v, want a replacement of %+v", after, before)
 				}
 				for from, to := range map[string]string{"a": "b", "b": "a"} {
 					if err := f.links[from].Send(to, []byte("new")); err != nil {
@@ -140,7 +140,7 @@ func TestSilentlyDropped(t *testing.T) {
 						last = <-got[to]
 					}
 					if last != "new" {
-						t.Errorf("%s got %q last, want what was sent last", to, last)
+						t.Errorf("%s last received %q, want %q", to, last, "new")
 					}
 				}
 			})
@@ -167,7 +167,7 @@ func TestSlowIsNotDead(t *testing.T) {
 		close(gate)
 		time.Sleep(time.Minute)
 		if after := a.Links(nil); !slices.Equal(before, after) {
-			t.Errorf("links are %+v, were %+v", after, before)
+			t.Errorf("links = %+v, want them unchanged at %+v", after, before)
 		}
 	})
 }
@@ -218,13 +218,13 @@ func TestStrayConnections(t *testing.T) {
 				t.Fatalf("%s has %d links, want the %d that it or the other end keeps", name(i), len(links), len(want[i]))
 			}
 			if all, _ := l.Open(); all > len(links)+15 {
-				t.Errorf("%s has %d connections, and %d links", name(i), all, len(links))
+				t.Errorf("%s has %d connections for %d links, want at most 15 more", name(i), all, len(links))
 			}
 		}
 		time.Sleep(20 * time.Second) // virtual time
 		for i := range nodes {
 			if all, _ := f.links[name(i)].Open(); all != len(want[i]) {
-				t.Errorf("%s has %d connections at rest, want %d", name(i), all, len(want[i]))
+				t.Errorf("%s has %d connections when idle, want %d", name(i), all, len(want[i]))
 			}
 		}
 	})

@@ -18,12 +18,12 @@ func TestChangedBytes(t *testing.T) {
 	for _, mode := range modes[1:] {
 		t.Run(mode.name, func(t *testing.T) {
 			t.Parallel()
-			virtual(t, func(t *testing.T, w *town) { changeBytes(t, w, mode.set) })
+			virtual(t, func(t *testing.T, w *testNet) { changeBytes(t, w, mode.set) })
 		})
 	}
 }
 
-func changeBytes(t *testing.T, w *town, mode func(*stream.Config)) {
+func changeBytes(t *testing.T, w *testNet, mode func(*stream.Config)) {
 	keyed := func(c *stream.Config) { mode(c); c.Timeout = 100 * time.Millisecond }
 	b := w.start("b", keyed)
 	counts := func(n *node) uint64 {
@@ -31,16 +31,16 @@ func changeBytes(t *testing.T, w *town, mode func(*stream.Config)) {
 		return c["reject_key"] + c["reject_certificate"] + c["reject_label"] + c["reject_malformed"] + c["reject_stalled"] + c["links_broken"]
 	}
 	// try starts a node that sends "hello" to b through a relay that applies change.
-	try := func(answer bool, change func(p []byte, from int)) (a *node, middle *relay) {
+	try := func(isReply bool, change func(p []byte, from int)) (a *node, middle *relay) {
 		middle = w.newRelay(b.addr)
 		if change != nil {
 			middle.change = func(said bool, p []byte, from int) {
-				if said == answer {
+				if said == isReply {
 					change(p, from)
 				}
 			}
 		}
-		w.lead("b", middle.addr)
+		w.route("b", middle.addr)
 		a = w.start("a", keyed)
 		a.send("b", "hello")
 		return a, middle
@@ -49,24 +49,24 @@ func changeBytes(t *testing.T, w *town, mode func(*stream.Config)) {
 	b.expect("hello")
 	there, back := middle.recorded()
 	a.Close()
-	for answer, said := range map[bool][]byte{false: there, true: back} {
+	for isReply, said := range map[bool][]byte{false: there, true: back} {
 		for at := 0; at < len(said); at += 1 + len(said) / *changedBytes { // certificates are long
 			before := counts(b)
-			a, _ := try(answer, func(p []byte, from int) {
+			a, _ := try(isReply, func(p []byte, from int) {
 				if i := at - from; i >= 0 && i < len(p) {
 					p[i] ^= 1
 				}
 			})
-			testutil.Eventually(t, "it was counted, or TLS ignores it, or the connection is closed before a record is complete", func() bool {
+			testutil.Eventually(t, "the change is counted or ignored, or the connection closes", func() bool {
 				open, _ := b.Open()
 				return counts(a)+counts(b) > before || len(b.got) > 0 || a.Counters()["streams_out"] > 0 && open == 0
 			})
 			a.Close()
-			testutil.Eventually(t, "b is done with it", func() bool { n, _ := b.Open(); return n == 0 })
-			a.nothing()
+			testutil.Eventually(t, "b closes the connection", func() bool { n, _ := b.Open(); return n == 0 })
+			a.expectNothing()
 			for len(b.got) > 0 {
 				if got := <-b.got; got != "hello" {
-					t.Errorf("answer %v, byte %d changed: got %q", answer, at, got)
+					t.Errorf("reply %v, byte %d changed: got %q, want hello or nothing", isReply, at, got)
 				}
 			}
 		}

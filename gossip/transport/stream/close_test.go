@@ -35,29 +35,29 @@ func TestCloseWaits(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		// block starts a callback that calls begun, and returns once release is closed.
-		block func(w *town, begun func(), let <-chan struct{}) *node
+		block func(w *testNet, begun func(), release <-chan struct{}) *node
 	}{
-		{"Dial", func(w *town, begun func(), let <-chan struct{}) *node {
+		{"Dial", func(w *testNet, begun func(), release <-chan struct{}) *node {
 			a := w.start("a", func(c *stream.Config) {
 				c.Dial = func(context.Context, string) (net.Conn, error) {
 					begun()
-					<-let
+					<-release
 					return nil, errors.New("no")
 				}
 			})
 			a.send("b", "x")
 			return a
 		}},
-		{"Deliver", func(w *town, begun func(), let <-chan struct{}) *node {
-			a := w.start("a", func(c *stream.Config) { c.Deliver = func([]byte) { begun(); <-let } })
+		{"Deliver", func(w *testNet, begun func(), release <-chan struct{}) *node {
+			a := w.start("a", func(c *stream.Config) { c.Deliver = func([]byte) { begun(); <-release } })
 			w.start("b", nil).send("a", "x", "y")
 			return a
 		}},
-		{"encode", func(w *town, begun func(), let <-chan struct{}) *node {
+		{"encode", func(w *testNet, begun func(), release <-chan struct{}) *node {
 			a := w.start("a", nil)
 			w.start("b", nil)
 			for range 2 {
-				if err := a.SendFunc("b", 1, func(b []byte) []byte { begun(); <-let; return append(b, 1) }); err != nil {
+				if err := a.SendFunc("b", 1, func(b []byte) []byte { begun(); <-release; return append(b, 1) }); err != nil {
 					w.t.Error(err)
 				}
 			}
@@ -65,25 +65,25 @@ func TestCloseWaits(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			var over atomic.Bool
-			first, let, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})
+			var isClosed atomic.Bool
+			first, release, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})
 			begun := sync.OnceFunc(func() { close(first) })
-			a := tt.block(newTown(t), func() {
-				if begun(); over.Load() {
-					t.Error("called after Close")
+			a := tt.block(newTestNet(t), func() {
+				if begun(); isClosed.Load() {
+					t.Error("a callback ran after Close")
 				}
-			}, let)
+			}, release)
 			<-first
 			go func() { a.Close(); close(closed) }()
 			testutil.Eventually(t, "Close has begun", func() bool { return errors.Is(a.Send("b", nil), transport.ErrClosed) })
 			select {
 			case <-closed:
-				t.Error("Close has not waited")
+				t.Error("Close returned while a callback was running")
 			default:
 			}
-			close(let)
+			close(release)
 			<-closed
-			over.Store(true) // TestMain detects goroutines that remain
+			isClosed.Store(true) // TestMain detects goroutines that remain
 		})
 	}
 }
@@ -91,7 +91,7 @@ func TestCloseWaits(t *testing.T) {
 // Queued messages are freed after Close, even while the Links is still referenced.
 func TestCloseFrees(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	a := w.start("a", func(c *stream.Config) {
 		c.Dial = func(ctx context.Context, _ string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
 	})
@@ -104,7 +104,7 @@ func TestCloseFrees(t *testing.T) {
 		}
 	}()
 	a.Close()
-	testutil.Eventually(t, "what the function knows is freed", func() bool {
+	testutil.Eventually(t, "the encode function is freed", func() bool {
 		runtime.GC()
 		select {
 		case <-freed:
@@ -114,15 +114,15 @@ func TestCloseFrees(t *testing.T) {
 		}
 	})
 	if n := len(a.Links.Links(nil)); n != 0 { // also keeps a alive
-		t.Errorf("%d links after Close", n)
+		t.Errorf("got %d links after Close, want none", n)
 	}
 }
 
 // Rejections are logged at most once a second for each counter, with its name. The log handler may
 // call the Links.
-func TestRefusalsAreLimited(t *testing.T) {
+func TestRejectionLogsAreLimited(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		var mu sync.Mutex
 		lines := map[string]int{} // by counter
 		var a atomic.Pointer[node]
@@ -151,7 +151,7 @@ func TestRefusalsAreLimited(t *testing.T) {
 			defer c.Close()
 			_, _ = c.Write(append([]byte{stream.First, 9}, make([]byte, 100)...)) // an unknown version
 			if i == 0 {                                                           // later connections could evict it before it is read
-				testutil.Eventually(t, "one is read", func() bool { return a.Load().Counters()["reject_malformed"] > 0 })
+				testutil.Eventually(t, "the first connection is rejected", func() bool { return a.Load().Counters()["reject_malformed"] > 0 })
 			}
 		}
 		for range 10 {
@@ -161,7 +161,7 @@ func TestRefusalsAreLimited(t *testing.T) {
 			}
 			defer c.Close()
 		}
-		testutil.Eventually(t, "all are refused", func() bool {
+		testutil.Eventually(t, "all connections are rejected", func() bool {
 			c := a.Load().Counters()
 			return c["reject_malformed"]+c["evicted_connections"] >= 58
 		})

@@ -12,12 +12,12 @@ import (
 )
 
 // countingConn counts the bytes written to a connection.
-type counting struct {
+type countingConn struct {
 	net.Conn
 	wrote *atomic.Int64
 }
 
-func (c counting) Write(b []byte) (int, error) {
+func (c countingConn) Write(b []byte) (int, error) {
 	c.wrote.Add(int64(len(b)))
 	return c.Conn.Write(b)
 }
@@ -28,14 +28,14 @@ func TestCompressed(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			var wrote atomic.Int64
 			a := w.start("a", func(c *stream.Config) {
 				mode.set(c)
 				c.CompressAbove = 1000
 				c.Dial = func(ctx context.Context, peer string) (net.Conn, error) {
 					conn, err := w.dial(ctx, peer)
-					return counting{conn, &wrote}, err
+					return countingConn{conn, &wrote}, err
 				}
 			})
 			b := w.start("b", mode.set)
@@ -50,10 +50,10 @@ func TestCompressed(t *testing.T) {
 			b.send("a", large)
 			a.expect(large)
 			if n := wrote.Load(); n > int64(len(large))/4 {
-				t.Errorf("%d bytes were written for messages of %d", n, 2*len(large)+len(made))
+				t.Errorf("wrote %d bytes for messages of %d, want far fewer", n, 2*len(large)+len(made))
 			}
 			size := uint64(2*len(large) + len(made) + 2*len("small"))
-			testutil.Eventually(t, "a counts its messages as they were", func() bool { // b may receive them before a counts them
+			testutil.Eventually(t, "a counts the uncompressed size", func() bool { // b may receive them before a counts them
 				return a.Counters()["stream_bytes_out"] == size
 			})
 		})

@@ -11,11 +11,11 @@ import (
 // compressor compresses large messages and decompresses those of peers. All connections of a node
 // share it. The zero value only decompresses.
 type compressor struct {
-	above  int // messages up to this size are not compressed; 0 disables compression
-	writer *zstd.Encoder
+	above   int // messages up to this size are not compressed; 0 disables compression
+	encoder *zstd.Encoder
 
-	once   sync.Once // creates decoder, which most nodes never need
-	reader *zstd.Decoder
+	once    sync.Once // creates decoder, which most nodes never need
+	decoder *zstd.Decoder
 }
 
 const (
@@ -32,7 +32,7 @@ func newCompressor(above int) (*compressor, error) {
 		return c, nil
 	}
 	var err error
-	c.writer, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes), zstd.WithEncoderCRC(false))
+	c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes), zstd.WithEncoderCRC(false))
 	if err != nil {
 		return nil, fmt.Errorf("stream: %w", err)
 	}
@@ -40,21 +40,21 @@ func newCompressor(above int) (*compressor, error) {
 }
 
 // enabled reports whether c compresses outgoing messages.
-func (c *compressor) writes() bool { return c != nil && c.above > 0 }
+func (c *compressor) enabled() bool { return c != nil && c.above > 0 }
 
 // compress appends the compressed msg to b. It returns false if msg is small or does not shrink.
 func (c *compressor) compress(b, msg []byte) ([]byte, bool) {
-	if !c.writes() || len(msg) <= c.above {
+	if !c.enabled() || len(msg) <= c.above {
 		return b, false
 	}
 	b = binary.BigEndian.AppendUint32(b, uint32(len(msg)))
-	b = c.writer.EncodeAll(msg, b)
+	b = c.encoder.EncodeAll(msg, b)
 	return b, len(b) < len(msg)
 }
 
 // expand decompresses the body of a frame into a message of at most limit bytes. Whatever the
 // input, it allocates no more than the limit plus one zstd block.
-func (c *compressor) expand(body []byte, limit int, s *spares) ([]byte, error) {
+func (c *compressor) expand(body []byte, limit int, s *bufferPool) ([]byte, error) {
 	if len(body) < sizeBytes {
 		return nil, errMalformed
 	}
@@ -63,11 +63,11 @@ func (c *compressor) expand(body []byte, limit int, s *spares) ([]byte, error) {
 		return nil, errMalformed
 	}
 	c.once.Do(func() {
-		c.reader, _ = zstd.NewReader(nil, // fails only for invalid options
+		c.decoder, _ = zstd.NewReader(nil, // fails only for invalid options
 			zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxMemory(maxMessage), zstd.WithDecoderMaxWindow(maxMessage))
 	})
-	room := s.take(int(size))
-	msg, err := c.reader.DecodeAll(body[sizeBytes:], room[:0:size])
+	room := s.get(int(size))
+	msg, err := c.decoder.DecodeAll(body[sizeBytes:], room[:0:size])
 	if err != nil || int64(len(msg)) != size {
 		return nil, errMalformed
 	}

@@ -47,14 +47,14 @@ func TestCompressor(t *testing.T) {
 			continue
 		}
 		if !bytes.HasPrefix(b, before) || len(b) > len(tt.msg)/10 {
-			t.Errorf("%s: %d bytes made of %d, %q in front", tt.name, len(b), len(tt.msg), b[:len(before)])
+			t.Errorf("%s: got %d bytes from %d with prefix %q, want a tenth and the original prefix", tt.name, len(b), len(tt.msg), b[:len(before)])
 		}
 		got, err := new(compressor).expand(b[len(before):], len(tt.msg), nil)
 		if err != nil || !bytes.Equal(got, tt.msg) {
-			t.Errorf("%s: expanded to %d bytes, %v", tt.name, len(got), err)
+			t.Errorf("%s: expand = %d bytes, %v; want the original", tt.name, len(got), err)
 		}
 		if _, err := new(compressor).expand(b[len(before):], len(tt.msg)-1, nil); err == nil {
-			t.Errorf("%s: expanded over the limit", tt.name)
+			t.Errorf("%s: expand beyond the limit succeeded", tt.name)
 		}
 	}
 	if b, ok := new(compressor).compress(nil, make([]byte, 1<<20)); ok || len(b) > 0 {
@@ -75,7 +75,7 @@ func expandHostile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer writer.Close()
-	said := func(size uint32, b ...[]byte) []byte {
+	sized := func(size uint32, b ...[]byte) []byte {
 		return append(binary.BigEndian.AppendUint32(nil, size), bytes.Join(b, nil)...)
 	}
 	zeros := func(n int) []byte { return writer.EncodeAll(make([]byte, n), nil) }
@@ -92,45 +92,45 @@ func expandHostile(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := new(compressor)
-	if _, err := c.expand(said(100, zeros(100)), limit, nil); err != nil { // also creates the decoder
+	if _, err := c.expand(sized(100, zeros(100)), limit, nil); err != nil { // also creates the decoder
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
 		name string
 		body []byte
 	}{
-		{"nothing", nil},
+		{"empty", nil},
 		{"no size", []byte{0, 0, 1}},
-		{"nothing more", said(100)},
-		{"no zstd", said(100, []byte("no zstd"))},
-		{"too large, and says so", said(16<<20, bomb)},
-		{"the largest size", said(1<<32-1, bomb)},
-		{"too large, and hides it", said(100, bomb)},
-		{"too large, as a stream", said(limit, stream.Bytes())},
-		{"many in a row", said(100, zeros(60), zeros(60))},
-		{"many large ones in a row", said(limit, bytes.Repeat(zeros(limit), 1000))},
-		{"less than it says", said(100, zeros(99))},
-		{"cut off", said(limit, zeros(limit)[:10])},
-		{"something behind it", said(100, zeros(100), []byte("more"))},
+		{"only a size", sized(100)},
+		{"no zstd", sized(100, []byte("no zstd"))},
+		{"too large", sized(16<<20, bomb)},
+		{"the largest size", sized(1<<32-1, bomb)},
+		{"too large with a small size", sized(100, bomb)},
+		{"too large, as a stream", sized(limit, stream.Bytes())},
+		{"many in a row", sized(100, zeros(60), zeros(60))},
+		{"many large ones in a row", sized(limit, bytes.Repeat(zeros(limit), 1000))},
+		{"shorter than its size", sized(100, zeros(99))},
+		{"truncated", sized(limit, zeros(limit)[:10])},
+		{"trailing data", sized(100, zeros(100), []byte("more"))},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		b, err := c.expand(tt.body, limit, nil)
 		runtime.ReadMemStats(&after)
 		if !errors.Is(err, errMalformed) {
-			t.Errorf("%s: %d bytes, %v", tt.name, len(b), err)
+			t.Errorf("%s: expand = %d bytes, %v; want errMalformed", tt.name, len(b), err)
 		}
 		if used := after.TotalAlloc - before.TotalAlloc; used > limit+1<<20 {
-			t.Errorf("%s: took %d bytes of memory", tt.name, used)
+			t.Errorf("%s: allocated %d bytes, want at most 1 MiB over the limit", tt.name, used)
 		}
 	}
 }
 
 // Compressed frames are not allowed during the handshake.
 func TestCompressedHello(t *testing.T) {
-	c := silent(t, nil).greet(newSaying([]byte{0x80, 0, 0, 1, 7}), false).conn
+	c := newIsolatedLinks(t, nil).newHandshake(newScriptedConn([]byte{0x80, 0, 0, 1, 7}), false).conn
 	if msg, err := c.readFrame(100); !errors.Is(err, errMalformed) {
-		t.Errorf("%q, %v", msg, err)
+		t.Errorf("readFrame = %q, %v; want errMalformed", msg, err)
 	}
 }
 
@@ -149,7 +149,7 @@ func FuzzExpand(f *testing.F) {
 		switch msg, err := c.expand(b, limit, nil); {
 		case err != nil:
 		case len(msg) > limit || uint32(len(msg)) != binary.BigEndian.Uint32(b):
-			t.Errorf("%d bytes of %x", len(msg), b)
+			t.Errorf("expand(%x) returned %d bytes, want the declared size within the limit", b, len(msg))
 		}
 	})
 }

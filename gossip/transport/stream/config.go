@@ -111,8 +111,8 @@ type Config struct {
 	Logger *slog.Logger
 
 	// For tests.
-	old bool   // do not support TLS, like earlier releases
-	lie string // the name to claim in handshakes
+	noTLS       bool   // do not support TLS, like earlier releases
+	claimedName string // the name to claim in handshakes
 }
 
 // NowWriter is implemented by connections that support nonblocking writes. On such a connection,
@@ -193,7 +193,7 @@ var (
 // Other reasons for rejecting or closing a connection.
 var (
 	errMalformed = errors.New("malformed data")
-	errStranger  = errors.New("the handshake names an unexpected node or process")
-	errRecorded  = errors.New("the handshake does not echo this node's nonce and may be a replay")
+	errWrongPeer = errors.New("the handshake names an unexpected node or process")
+	errReplay    = errors.New("the handshake does not echo this node's nonce and may be a replay")
 	errSelf      = errors.New("the peer uses this node's name")
 )

@@ -15,87 +15,87 @@ import (
 // conn is a connection to a peer. One goroutine reads from it, and one at a time writes to it.
 type conn struct {
 	net.Conn
-	peer     string
-	dialed   bool     // by this node
-	instance instance // of the peer
-	timeout  time.Duration
-	now      NowWriter // Conn, if it supports that; set after the handshake
+	peer      string
+	dialed    bool     // by this node
+	instance  instance // of the peer
+	timeout   time.Duration
+	nowWriter NowWriter // Conn, if it supports that; set after the handshake
 
-	in     *bufio.Reader
-	head   [headBytes]byte // of the frame being read
-	spares *spares         // for incoming messages; may be nil
-	press  *compressor     // nil during the handshake, which is not compressed
-	tunnel *tunnel         // nil without TLS
-	key    []byte          // the shared key that both ends proved, if any
-	opens  *seal           // nil without pre-TLS encryption
-	seals  *seal           // likewise
-	buf    []byte          // the write buffer
-	raw    []byte          // scratch space for a message before compression
-	small  []byte          // and after it
-	wrote  uint64          // bytes
-	finish atomic.Int64    // when reading must end, in Unix nanoseconds; 0 means never
+	in          *bufio.Reader
+	head        [headBytes]byte // of the frame being read
+	pool        *bufferPool     // for incoming messages; may be nil
+	compressor  *compressor     // nil during the handshake, which is not compressed
+	tunnel      *tunnel         // nil without TLS
+	key         []byte          // the shared key that both ends proved, if any
+	readCipher  *frameCipher    // nil without pre-TLS encryption
+	writeCipher *frameCipher    // likewise
+	buf         []byte          // the write buffer
+	plain       []byte          // scratch space for a message before compression
+	compressed  []byte          // and after it
+	written     uint64          // bytes
+	readEnd     atomic.Int64    // when reading must end, in Unix nanoseconds; 0 means never
 
 	certified bool         // both ends present certificates
 	identity  *secure.Peer // the peer's certificates, once the handshake has verified them
-	unguard   func()       // stops guard; set by attach
+	stopGuard func()       // stops guard; set by attach
 
-	beats     bool              // both ends support heartbeats
-	hearBeat  func(wanted bool) // if nil, a heartbeat is an error
-	silentFor atomic.Int32      // ticks since any data arrived; see tick
-	idleFor   atomic.Int32      // ticks since a message arrived
+	heartbeats  bool              // both ends support heartbeats
+	onHeartbeat func(wanted bool) // if nil, a heartbeat is an error
+	silentFor   atomic.Int32      // ticks since any data arrived; see tick
+	idleFor     atomic.Int32      // ticks since a message arrived
 
 	// Guarded by Links.mu.
-	wanted  bool // the peer wants to keep this connection
-	retired bool // nothing more may be written
-	over    bool // the reader has exited
+	wanted     bool // the peer wants to keep this connection
+	retired    bool // nothing more may be written
+	readerDone bool // the reader has exited
 }
 
 const (
 	headBytes  = 4
 	readBuffer = 32 << 10
 	// chunkBytes is how much must be read or written within each timeout.
-	pieceBytes = 64 << 10
+	chunkBytes = 64 << 10
 	// maxPrealloc is the most memory that is allocated for a message based on its length alone.
-	trustBytes = 256 << 10
+	maxPrealloc = 256 << 10
 	// maxRetained is the largest buffer that a connection keeps between writes.
-	keepBytes = 512 << 10
+	maxRetained = 512 << 10
 )
 
 // appendFrame adds a message to the write buffer.
 func (c *conn) appendFrame(msg []byte) {
 	flag := uint32(0)
-	small, ok := c.press.compress(c.small[:0], msg)
-	if c.small = keep(small); ok {
-		msg, flag = small, compressedFlag
+	compressed, ok := c.compressor.compress(c.compressed[:0], msg)
+	if c.compressed = reuse(compressed); ok {
+		msg, flag = compressed, compressedFlag
 	}
 	at := len(c.buf)
-	c.buf = binary.BigEndian.AppendUint32(c.buf, flag|uint32(len(msg)+c.seals.overhead()))
-	c.buf = c.seals.append(c.buf, c.buf[at:], msg)
+	c.buf = binary.BigEndian.AppendUint32(c.buf, flag|uint32(len(msg)+c.writeCipher.overhead()))
+	c.buf = c.writeCipher.seal(c.buf, c.buf[at:], msg)
 }
 
 // encryptTLS replaces the write buffer with its TLS records, if the connection uses TLS.
-func (c *conn) seal() (err error) {
+func (c *conn) encryptTLS() (err error) {
 	if c.tunnel != nil {
-		c.buf, err = c.tunnel.seal(c.buf)
+		c.buf, err = c.tunnel.encrypt(c.buf)
 	}
 	return err
 }
 
 // flush writes the write buffer.
 func (c *conn) flush() error {
-	if err := c.seal(); err != nil {
+	if err := c.encryptTLS(); err != nil {
 		return err
 	}
-	return c.flushSealed()
+	return c.flushEncrypted()
 }
 
 // flushEncrypted writes the write buffer, which encryptTLS has already processed.
-func (c *conn) flushSealed() error {
+func (c *conn) flushEncrypted() error {
 	b := c.buf
-	c.buf = keep(c.buf)
-	c.wrote += uint64(len(b))
+	c.buf = reuse(c.buf)
+	c.written += uint64(len(b))
 	for len(b) > 0 {
-		n := min(len(b), pieceBytes)
+		n := min(len(b), chunkBytes)
 		if err := c.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
 			return err
 		}
@@ -112,18 +112,18 @@ func (c *conn) flushSealed() error {
 // the caller must call flushEncrypted.
 func (c *conn) writeNow(msg []byte) (left bool, err error) {
 	c.appendFrame(msg)
-	if err := c.seal(); err != nil {
+	if err := c.encryptTLS(); err != nil {
 		return false, err
 	}
-	n, err := c.now.WriteNow(c.buf)
-	c.wrote += uint64(n)
+	n, err := c.nowWriter.WriteNow(c.buf)
+	c.written += uint64(n)
 	c.buf = c.buf[:copy(c.buf, c.buf[n:])]
 	return err == nil && len(c.buf) > 0, err
 }
 
 // reuse returns b emptied, or nil if it is too large to keep.
-func keep(b []byte) []byte {
-	if cap(b) > keepBytes {
+func reuse(b []byte) []byte {
+	if cap(b) > maxRetained {
 		return nil
 	}
 	return b[:0]
@@ -132,19 +132,19 @@ func keep(b []byte) []byte {
 // appendEncoded is like appendFrame for a message that encode produces. It returns the message's
 // length.
 func (c *conn) appendEncoded(encode func(b []byte) []byte) (size int) {
-	if c.press.writes() {
-		raw := encode(c.raw)
+	if c.compressor.enabled() {
+		raw := encode(c.plain)
 		c.appendFrame(raw)
-		c.raw = keep(raw)
+		c.plain = reuse(raw)
 		return len(raw)
 	}
 	at := len(c.buf)
 	b := encode(append(c.buf, make([]byte, headBytes)...))
 	head, msg := b[at:at+headBytes], b[at+headBytes:]
 	size = len(msg)
-	binary.BigEndian.PutUint32(head, uint32(size+c.seals.overhead()))
-	if c.seals != nil {
-		b = c.seals.append(b[:at+headBytes], head, msg) // encrypts in place
+	binary.BigEndian.PutUint32(head, uint32(size+c.writeCipher.overhead()))
+	if c.writeCipher != nil {
+		b = c.writeCipher.seal(b[:at+headBytes], head, msg) // encrypts in place
 	}
 	c.buf = b
 	return size
@@ -164,61 +164,61 @@ func (c *conn) writeAll(msgs []outgoing) (size int, err error) {
 }
 
 // needsRekey reports whether the connection has encrypted so much that it must be replaced.
-func (c *conn) worn(limit uint64) bool {
-	return (c.seals != nil || c.tunnel != nil) && c.wrote > limit
+func (c *conn) needsRekey(limit uint64) bool {
+	return (c.writeCipher != nil || c.tunnel != nil) && c.written > limit
 }
 
 // readFrame returns the next message, which may have at most limit bytes. It returns io.EOF if the
 // peer has finished writing. Once a frame has started, it must make progress; see chunkBytes.
 func (c *conn) readFrame(limit int) (msg []byte, err error) {
-	for beat := true; beat && err == nil; {
-		msg, beat, err = c.readAny(limit)
+	for heartbeat := true; heartbeat && err == nil; {
+		msg, heartbeat, err = c.readAny(limit)
 	}
 	return msg, err
 }
 
 // readAny reads the next frame. If that is a heartbeat, it handles it and returns no message.
-func (c *conn) readAny(limit int) (msg []byte, beat bool, err error) {
+func (c *conn) readAny(limit int) (msg []byte, heartbeat bool, err error) {
 	head := c.head[:]
 	if _, err := io.ReadFull(c.in, head); err != nil {
 		return nil, false, err
 	}
 	c.silentFor.Store(0)
 	length := binary.BigEndian.Uint32(head)
-	n, compressed := int64(length&^(compressedFlag|beatFlag)), length&compressedFlag != 0
-	beat = length&beatFlag != 0
-	if compressed && c.press == nil || beat && (compressed || c.hearBeat == nil) {
+	n, compressed := int64(length&^(compressedFlag|heartbeatFlag)), length&compressedFlag != 0
+	heartbeat = length&heartbeatFlag != 0
+	if compressed && c.compressor == nil || heartbeat && (compressed || c.onHeartbeat == nil) {
 		return nil, false, errMalformed
 	}
-	if n < int64(c.opens.overhead()) || n > int64(limit+c.opens.overhead()) {
+	if n < int64(c.readCipher.overhead()) || n > int64(limit+c.readCipher.overhead()) {
 		return nil, false, errMalformed
 	}
-	if !beat {
-		c.idleFor.Store(busy)
+	if !heartbeat {
+		c.idleFor.Store(paused)
 	}
 	body, err := c.readBody(int(n))
 	if err != nil {
 		return nil, false, noEOF(err)
 	}
-	msg, err = c.opens.open(head, body)
+	msg, err = c.readCipher.open(head, body)
 	switch {
-	case err != nil || !compressed && !beat:
+	case err != nil || !compressed && !heartbeat:
 		return msg, false, err
 	case compressed:
-		large, err := c.press.expand(msg, limit, c.spares)
-		c.spares.put(msg)
-		return large, false, err
+		expanded, err := c.compressor.expand(msg, limit, c.pool)
+		c.pool.put(msg)
+		return expanded, false, err
 	case len(msg) != 1:
 		return nil, false, errMalformed
 	}
-	c.hearBeat(msg[0] != 0)
-	c.spares.put(msg)
+	c.onHeartbeat(msg[0] != 0)
+	c.pool.put(msg)
 	return nil, true, nil
 }
 
 // readBody reads n bytes into a buffer that grows as they arrive.
 func (c *conn) readBody(n int) ([]byte, error) {
-	b := c.spares.take(min(n, trustBytes))
+	b := c.pool.get(min(n, maxPrealloc))
 	if n <= c.in.Buffered() {
 		_, err := io.ReadFull(c.in, b)
 		return b, err
@@ -228,7 +228,7 @@ func (c *conn) readBody(n int) ([]byte, error) {
 			if err := c.SetReadDeadline(c.deadline(time.Now().Add(c.timeout))); err != nil {
 				return nil, err
 			}
-			m, err := io.ReadFull(c.in, b[done:min(len(b), done+pieceBytes)])
+			m, err := io.ReadFull(c.in, b[done:min(len(b), done+chunkBytes)])
 			if done += m; err != nil {
 				return nil, err
 			}
@@ -246,7 +246,7 @@ func (c *conn) readBody(n int) ([]byte, error) {
 
 // deadline returns the earlier of t and c.readEnd. The zero time means never.
 func (c *conn) deadline(t time.Time) time.Time {
-	if at := c.finish.Load(); at != 0 && (t.IsZero() || at < t.UnixNano()) {
+	if at := c.readEnd.Load(); at != 0 && (t.IsZero() || at < t.UnixNano()) {
 		return time.Unix(0, at)
 	}
 	return t
@@ -256,7 +256,7 @@ func (c *conn) deadline(t time.Time) time.Time {
 // messages. No write may be in progress.
 func (c *conn) retire() {
 	at := time.Now().Add(c.timeout)
-	c.finish.Store(at.UnixNano())
+	c.readEnd.Store(at.UnixNano())
 	_ = c.SetReadDeadline(at) // readEnd keeps readBody from extending it
 	half, ok := c.Conn.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {

@@ -68,12 +68,12 @@ func (l *Links) Counters() map[string]uint64 {
 }
 
 // notCounted stands for a connection that just ended, rather than being rejected.
-const ended = numCounters
+const notCounted = numCounters
 
 // classify returns the counter and log level for a connection's error. A wrong cluster name, key,
 // or certificate is a misconfiguration. The other errors can also come from nodes that are stopping
 // or moving.
-func reasonOf(err error) (counter, slog.Level) {
+func classify(err error) (counter, slog.Level) {
 	switch {
 	case errors.Is(err, ErrCluster):
 		return rejectLabel, slog.LevelWarn
@@ -81,28 +81,28 @@ func reasonOf(err error) (counter, slog.Level) {
 		return rejectCertificate, slog.LevelWarn
 	case errors.Is(err, ErrKey), secure.IsAlert(err, secure.LocalAlert):
 		return rejectKey, slog.LevelWarn
-	case errors.Is(err, errMalformed), errors.Is(err, errStranger), errors.Is(err, errRecorded), errors.Is(err, errSelf):
+	case errors.Is(err, errMalformed), errors.Is(err, errWrongPeer), errors.Is(err, errReplay), errors.Is(err, errSelf):
 		return rejectMalformed, slog.LevelDebug
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return rejectStalled, slog.LevelDebug
 	}
-	return ended, slog.LevelDebug
+	return notCounted, slog.LevelDebug
 }
 
 // reportError counts and logs why a connection was rejected or broke.
-func (l *Links) reject(err error, msg string, args ...any) {
-	reason, level := reasonOf(err)
+func (l *Links) reportError(err error, msg string, args ...any) {
+	reason, level := classify(err)
 	args = append(args, "err", err)
-	if reason == ended {
-		l.lines.Limited("ended", level, msg, args...)
+	if reason == notCounted {
+		l.logs.Limited("ended", level, msg, args...)
 		return
 	}
-	l.refused(reason, level, msg, args...)
+	l.reject(reason, level, msg, args...)
 }
 
 // reject increments a counter and logs a record, at most once a second for each counter. It may be
 // called under any lock.
-func (l *Links) refused(reason counter, level slog.Level, msg string, args ...any) {
+func (l *Links) reject(reason counter, level slog.Level, msg string, args ...any) {
 	l.count.inc(reason)
-	l.lines.Limited(counterNames[reason], level, msg, append(args, "counter", counterNames[reason])...)
+	l.logs.Limited(counterNames[reason], level, msg, append(args, "counter", counterNames[reason])...)
 }

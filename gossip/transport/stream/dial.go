@@ -14,14 +14,14 @@ func (l *Links) dial(k *link) {
 	k.dialing = false
 	if err != nil {
 		k.failed++
-		k.pause = min(max(2*k.pause, l.cfg.RetryMin), l.cfg.RetryMax)
-		k.retry = time.Now().Add(k.pause/2 + rand.N(k.pause+1))
+		k.backoff = min(max(2*k.backoff, l.cfg.RetryMin), l.cfg.RetryMax)
+		k.retry = time.Now().Add(k.backoff/2 + rand.N(k.backoff+1))
 		if l.ctx.Err() == nil {
 			l.count.inc(dialsFailed)
-			l.lines.Log(slog.LevelDebug, "stream: dial failed", "peer", k.peer, "err", err)
+			l.logs.Log(slog.LevelDebug, "stream: dial failed", "peer", k.peer, "err", err)
 		}
 	}
-	k.tell()
+	k.wakeWriter()
 	if k.kept {
 		l.redial(k)
 	}
@@ -32,10 +32,10 @@ func (l *Links) attempt(k *link) error {
 	l.mu.Lock()
 	wait := time.Until(k.retry)
 	l.mu.Unlock()
-	pause := time.NewTimer(max(wait, 0))
-	defer pause.Stop()
+	timer := time.NewTimer(max(wait, 0))
+	defer timer.Stop()
 	select {
-	case <-pause.C:
+	case <-timer.C:
 	case <-l.ctx.Done():
 		return l.ctx.Err()
 	}
@@ -54,7 +54,7 @@ func (l *Links) attempt(k *link) error {
 	}
 	c, err := l.dialHandshake(raw, k.peer)
 	if err != nil {
-		l.refuse(raw, err)
+		l.failHandshake(raw, err)
 		return err
 	}
 	l.count.inc(linksDialed)

@@ -1,7 +1,7 @@
 package stream
 
 // SetRekeyAfter makes encrypted connections be replaced after the given number of bytes.
-func (l *Links) SetWearOut(bytes uint64) { l.wearOut = bytes }
+func (l *Links) SetRekeyAfter(bytes uint64) { l.rekeyAfter = bytes }
 
 // Open returns the number of connections, and how many of them are in an incoming handshake.
 func (l *Links) Open() (all, pending int) {
@@ -11,7 +11,7 @@ func (l *Links) Open() (all, pending int) {
 }
 
 // IsIdle reports whether no link is writing or dialing.
-func (l *Links) AtRest() bool {
+func (l *Links) IsIdle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.links {
@@ -38,7 +38,7 @@ func (l *Links) DialedBy(peer string) string {
 }
 
 // DisableTLS makes a node behave like a release without TLS.
-func (c *Config) ForgetTLS() { c.old = true }
+func (c *Config) DisableTLS() { c.noTLS = true }
 
 // ClaimName makes a node claim another name in handshakes.
-func (c *Config) Lie(name string) { c.lie = name }
+func (c *Config) ClaimName(name string) { c.claimedName = name }

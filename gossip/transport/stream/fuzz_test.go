@@ -12,22 +12,22 @@ import (
 )
 
 // scriptedConn is a connection whose peer has sent some bytes and closed it.
-type saying struct {
+type scriptedConn struct {
 	net.Conn // nil; no other methods are called
 	in       *bytes.Reader
 }
 
-func newSaying(b []byte) *saying { return &saying{in: bytes.NewReader(b)} }
+func newScriptedConn(b []byte) *scriptedConn { return &scriptedConn{in: bytes.NewReader(b)} }
 
-func (s *saying) Read(b []byte) (int, error)       { return s.in.Read(b) }
-func (s *saying) Write(b []byte) (int, error)      { return len(b), nil }
-func (s *saying) Close() error                     { return nil }
-func (s *saying) SetDeadline(time.Time) error      { return nil }
-func (s *saying) SetReadDeadline(time.Time) error  { return nil }
-func (s *saying) SetWriteDeadline(time.Time) error { return nil }
-func (s *saying) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (s *scriptedConn) Read(b []byte) (int, error)       { return s.in.Read(b) }
+func (s *scriptedConn) Write(b []byte) (int, error)      { return len(b), nil }
+func (s *scriptedConn) Close() error                     { return nil }
+func (s *scriptedConn) SetDeadline(time.Time) error      { return nil }
+func (s *scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (s *scriptedConn) SetWriteDeadline(time.Time) error { return nil }
+func (s *scriptedConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 
-func silent(t testing.TB, key []byte) *Links {
+func newIsolatedLinks(t testing.TB, key []byte) *Links {
 	l, err := New(Config{
 		Name: "b", Cluster: "c", Key: key, MaxMessage: 1 << 16, Deliver: func([]byte) {},
 		Dial: func(context.Context, string) (net.Conn, error) { return nil, io.EOF },
@@ -42,19 +42,19 @@ func silent(t testing.TB, key []byte) *Links {
 // FuzzAccept checks, with and without a key, that a handshake never panics, and never accepts a
 // peer that does not echo the nonce.
 func FuzzAccept(f *testing.F) {
-	plain, sealed := silent(f, nil), silent(f, make([]byte, 16))
+	plain, sealed := newIsolatedLinks(f, nil), newIsolatedLinks(f, make([]byte, 16))
 	preface := append([]byte{First, version, plainMode}, make([]byte, nonceBytes)...)
 	f.Add([]byte{})
 	f.Add(preface)
 	f.Add(append(preface, 0, 0, 0, 3, 1, 'c', 0))
-	f.Add(append(append([]byte{First, version, sealedMode}, make([]byte, nonceBytes)...), 0, 0, 0, 16, 1, 2, 3))
+	f.Add(append(append([]byte{First, version, keyMode}, make([]byte, nonceBytes)...), 0, 0, 0, 16, 1, 2, 3))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, l := range []*Links{plain, sealed} {
-			if c, err := l.acceptHandshake(newSaying(b)); err == nil {
-				t.Errorf("let in as %q", c.peer)
+			if c, err := l.acceptHandshake(newScriptedConn(b)); err == nil {
+				t.Errorf("acceptHandshake accepted the input as peer %q", c.peer)
 			}
-			if c, err := l.dialHandshake(newSaying(b), "a"); err == nil {
-				t.Errorf("taken for %q", c.peer)
+			if c, err := l.dialHandshake(newScriptedConn(b), "a"); err == nil {
+				t.Errorf("dialHandshake accepted the input as peer %q", c.peer)
 			}
 		}
 	})
@@ -66,20 +66,20 @@ func FuzzFrames(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 1, 7, 0, 0, 0, 0})
 	f.Add([]byte{255, 255, 255, 255, 1})
 	f.Add([]byte{0, 0, 1})
-	l := silent(f, nil)
+	l := newIsolatedLinks(f, nil)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		c := l.greet(newSaying(b), false).conn
+		c := l.newHandshake(newScriptedConn(b), false).conn
 		total := 0
 		for {
 			msg, err := c.readFrame(100)
 			if err != nil {
 				if errors.Is(err, io.EOF) && total != len(b) {
-					t.Errorf("%d of %d bytes read, and the end looks like one", total, len(b))
+					t.Errorf("got io.EOF after %d of %d bytes, want io.ErrUnexpectedEOF", total, len(b))
 				}
 				return
 			}
 			if total += headBytes + len(msg); len(msg) > 100 || !bytes.HasSuffix(b[:total], msg) {
-				t.Fatalf("%q is no frame of %q", msg, b)
+				t.Fatalf("read %q, which is not a frame of %q", msg, b)
 			}
 		}
 	})
@@ -90,7 +90,7 @@ func TestHello(t *testing.T) {
 		h := hello{cluster[:min(len(cluster), maxCluster)], "x" + from[:min(len(from), maxName-1)], to[:min(len(to), maxName)], i, n}
 		b := h.encode()
 		got, ok := decodeHello(b)
-		if !ok || got != h || len(b) > helloBytes {
+		if !ok || got != h || len(b) > maxHello {
 			return false
 		}
 		for cut := range b { // truncated and extended hellos are invalid
@@ -107,36 +107,36 @@ func TestHello(t *testing.T) {
 }
 
 // A frame can be decrypted only once, in order, in its own direction, and with its own length.
-func TestSeal(t *testing.T) {
+func TestFrameCipher(t *testing.T) {
 	key := []byte("0123456789abcdef")
 	dialer, acceptor := newNonce(&Config{}), newNonce(&Config{})
-	make := func(key []byte, dialer, acceptor nonce, direction string) *seal {
-		s, err := newSeal(key, dialer, acceptor, direction)
+	newCipher := func(key []byte, dialer, acceptor nonce, direction string) *frameCipher {
+		s, err := newFrameCipher(key, dialer, acceptor, direction)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return s
 	}
 	head := []byte{0, 0, 0, 19}
-	out := make(key, dialer, acceptor, fromDialer)
-	first, second := out.append(nil, head, []byte("abc")), out.append(nil, head, []byte("abc"))
+	out := newCipher(key, dialer, acceptor, fromDialer)
+	first, second := out.seal(nil, head, []byte("abc")), out.seal(nil, head, []byte("abc"))
 	if bytes.Equal(first, second) {
-		t.Error("two frames are sealed alike")
+		t.Error("two equal messages have the same ciphertext")
 	}
 	for _, tt := range []struct {
 		name   string
-		opens  *seal
+		opens  *frameCipher
 		frames [][]byte
 		head   []byte
 		want   []bool
 	}{
-		{"in order", make(key, dialer, acceptor, fromDialer), [][]byte{first, second}, head, []bool{true, true}},
-		{"the second first", make(key, dialer, acceptor, fromDialer), [][]byte{second}, head, []bool{false}},
-		{"twice", make(key, dialer, acceptor, fromDialer), [][]byte{first, first}, head, []bool{true, false}},
-		{"another length", make(key, dialer, acceptor, fromDialer), [][]byte{first}, []byte{0, 0, 0, 20}, []bool{false}},
-		{"sent back", make(key, dialer, acceptor, fromAcceptor), [][]byte{first}, head, []bool{false}},
-		{"another connection", make(key, dialer, newNonce(&Config{}), fromDialer), [][]byte{first}, head, []bool{false}},
-		{"another key", make([]byte("0123456789abcdeg"), dialer, acceptor, fromDialer), [][]byte{first}, head, []bool{false}},
+		{"in order", newCipher(key, dialer, acceptor, fromDialer), [][]byte{first, second}, head, []bool{true, true}},
+		{"the second first", newCipher(key, dialer, acceptor, fromDialer), [][]byte{second}, head, []bool{false}},
+		{"twice", newCipher(key, dialer, acceptor, fromDialer), [][]byte{first, first}, head, []bool{true, false}},
+		{"another length", newCipher(key, dialer, acceptor, fromDialer), [][]byte{first}, []byte{0, 0, 0, 20}, []bool{false}},
+		{"sent back", newCipher(key, dialer, acceptor, fromAcceptor), [][]byte{first}, head, []bool{false}},
+		{"another connection", newCipher(key, dialer, newNonce(&Config{}), fromDialer), [][]byte{first}, head, []bool{false}},
+		{"another key", newCipher([]byte("0123456789abcdeg"), dialer, acceptor, fromDialer), [][]byte{first}, head, []bool{false}},
 	} {
 		for i, f := range tt.frames {
 			msg, err := tt.opens.open(tt.head, bytes.Clone(f))

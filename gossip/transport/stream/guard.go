@@ -57,8 +57,8 @@ func (l *Links) revoke(c *conn, reason error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if k := l.links[c.peer]; k != nil && k.conn == c && !l.closed {
-		l.lines.Limited("revoked", slog.LevelInfo, "stream: closing a link whose credentials are no longer valid", "peer", c.peer, "err", reason)
-		l.finish(k)
+		l.logs.Limited("revoked", slog.LevelInfo, "stream: closing a link whose credentials are no longer valid", "peer", c.peer, "err", reason)
+		l.retireConn(k)
 		l.forget(k)
 	}
 }

@@ -19,7 +19,7 @@ func TestRevocationEndsLink(t *testing.T) {
 		for _, dialer := range []string{"a", "b"} {
 			t.Run(how+", dialed by "+dialer, func(t *testing.T) {
 				t.Parallel()
-				virtual(t, func(t *testing.T, w *town) {
+				virtual(t, func(t *testing.T, w *testNet) {
 					var revoked atomic.Bool
 					release := make(chan struct{})
 					defer close(release)
@@ -30,7 +30,7 @@ func TestRevocationEndsLink(t *testing.T) {
 							return
 						}
 						name := c.Name
-						c.TLS = authority.Config(name)
+						c.TLS = testCA.Config(name)
 						c.TLS.VerifyConnection = func(tls.ConnectionState) error {
 							if name == "b" || !revoked.Load() {
 								return nil
@@ -72,7 +72,7 @@ func TestRevocationEndsLink(t *testing.T) {
 					b.send("a", "after")
 					time.Sleep(time.Second)
 					synctest.Wait()
-					a.nothing()
+					a.expectNothing()
 				})
 			})
 		}

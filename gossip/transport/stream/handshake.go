@@ -21,13 +21,13 @@ import (
 const First byte = 0xB5
 
 const (
-	version       = 1
-	plainMode     = 0
-	sealedMode    = 1
-	certifiedMode = 2
-	prefaceBytes  = 3 + nonceBytes
-	nonceBytes    = 32
-	helloBytes    = 1 << 10 // more than any hello needs
+	version         = 1
+	plainMode       = 0
+	keyMode         = 1
+	certificateMode = 2
+	prefaceBytes    = 3 + nonceBytes
+	nonceBytes      = 32
+	maxHello        = 1 << 10 // more than any hello needs
 )
 
 type (
@@ -38,32 +38,32 @@ type (
 // newNonce returns a random nonce whose last bytes announce the features that this node supports.
 func newNonce(c *Config) (n nonce) {
 	_, _ = rand.Read(n[:]) // never fails
-	copy(n[nonceBytes-len(beatsMark):], beatsMark)
+	copy(n[nonceBytes-len(heartbeatMark):], heartbeatMark)
 	mark := tlsMark
 	switch {
-	case c.old:
+	case c.noTLS:
 		return n
 	case c.TLS != nil:
-		mark = certifiedMark
+		mark = certificateMark
 	}
-	copy(n[nonceBytes-len(beatsMark)-len(mark):], mark)
+	copy(n[nonceBytes-len(heartbeatMark)-len(mark):], mark)
 	return n
 }
 
 // Marks that announce TLS support, without and with a certificate. They have the same length, and
 // precede heartbeatMark.
 const (
-	tlsMark       = "\x00tls 1k"
-	certifiedMark = "\x00tls 1c"
+	tlsMark         = "\x00tls 1k"
+	certificateMark = "\x00tls 1c"
 )
 
 func (n nonce) has(mark string) bool {
-	return string(n[nonceBytes-len(beatsMark)-len(mark):nonceBytes-len(beatsMark)]) == mark
+	return string(n[nonceBytes-len(heartbeatMark)-len(mark):nonceBytes-len(heartbeatMark)]) == mark
 }
 
 // bothSupportTLS reports whether both ends support TLS.
-func (g *greeting) bothKnowTLS() bool {
-	return !g.cfg.old && (g.theirs.has(tlsMark) || g.theirs.has(certifiedMark))
+func (hs *handshake) bothSupportTLS() bool {
+	return !hs.cfg.noTLS && (hs.theirs.has(tlsMark) || hs.theirs.has(certificateMark))
 }
 
 // hello is the message with which each end identifies itself.
@@ -97,7 +97,7 @@ func decodeHello(b []byte) (h hello, ok bool) {
 }
 
 // handshake is the state of one end during a handshake.
-type greeting struct {
+type handshake struct {
 	ctx          context.Context // of Links
 	cfg          *Config
 	keys         keyList
@@ -107,60 +107,60 @@ type greeting struct {
 }
 
 // noMode means that the two ends have no mode in common.
-const none = 0xFF
+const noMode = 0xFF
 
 // preferredMode returns the mode that this node proposes, chosen so that peers that support only
 // one mode can accept it.
-func (g *greeting) first() byte {
-	if len(g.keys) == 0 {
-		return certifiedMode
+func (hs *handshake) preferredMode() byte {
+	if len(hs.keys) == 0 {
+		return certificateMode
 	}
-	return modeOf(g.keys[0])
+	return modeOf(hs.keys[0])
 }
 
 // chooseMode returns the mode in which to answer a dialer.
-func (g *greeting) choose(theirs byte) byte {
+func (hs *handshake) chooseMode(theirs byte) byte {
 	switch {
-	case g.cfg.TLS != nil && (theirs == certifiedMode || g.theirs.has(certifiedMark)):
-		return certifiedMode
-	case len(g.keys.of(theirs)) > 0:
+	case hs.cfg.TLS != nil && (theirs == certificateMode || hs.theirs.has(certificateMark)):
+		return certificateMode
+	case len(hs.keys.forMode(theirs)) > 0:
 		return theirs
 	}
-	return none
+	return noMode
 }
 
-func (l *Links) greet(raw net.Conn, dialed bool) *greeting {
+func (l *Links) newHandshake(raw net.Conn, dialed bool) *handshake {
 	c := &conn{Conn: raw, dialed: dialed, timeout: l.cfg.Timeout, in: bufio.NewReaderSize(raw, readBuffer)}
 	limit := time.Now().Add(l.cfg.Timeout)
-	c.finish.Store(limit.UnixNano())
+	c.readEnd.Store(limit.UnixNano())
 	_ = raw.SetDeadline(limit)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &greeting{ctx: l.ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
+	return &handshake{ctx: l.ctx, cfg: &l.cfg, keys: l.keys, self: l.instance, mine: newNonce(&l.cfg), conn: c}
 }
 
 // dialHandshake runs the dialer's side of a handshake. The other end must be peer.
 func (l *Links) dialHandshake(raw net.Conn, peer string) (*conn, error) {
-	g := l.greet(raw, true)
-	sealed, err := g.ask()
+	hs := l.newHandshake(raw, true)
+	sealed, err := hs.requestHello()
 	if err != nil {
 		return nil, err
 	}
-	h, err := g.openHello(sealed)
+	h, err := hs.openHello(sealed)
 	if err == nil && !l.isExpected(peer, h) {
-		return nil, errStranger // send no hello, so that it cannot mistake this node for its own peer
+		return nil, errWrongPeer // send no hello, so that it cannot mistake this node for its own peer
 	}
-	g.sendHello(peer) // even after an error, so that both ends learn the cause
-	if err := g.conn.flush(); err != nil {
+	hs.sendHello(peer) // even after an error, so that both ends learn the cause
+	if err := hs.conn.flush(); err != nil {
 		return nil, err
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case h.from != peer || h.to != "":
-		return nil, errStranger
+		return nil, errWrongPeer
 	}
-	return g.done(h)
+	return hs.finish(h)
 }
 
 // isExpected reports whether a hello can come from the peer that was dialed.
@@ -178,188 +178,188 @@ func (l *Links) isExpected(peer string, h hello) bool {
 // describes a network or protocol failure.
 func (l *Links) Check(raw net.Conn) error {
 	defer raw.Close()
-	g := l.greet(raw, true)
-	sealed, err := g.ask()
+	hs := l.newHandshake(raw, true)
+	sealed, err := hs.requestHello()
 	if err != nil {
 		return err
 	}
-	_, err = g.openHello(sealed)
+	_, err = hs.openHello(sealed)
 	return err
 }
 
 // requestHello exchanges prefaces, sets up TLS if both ends support it, and returns the acceptor's
 // hello. Without TLS, the hello may still be encrypted.
-func (g *greeting) ask() ([]byte, error) {
-	g.sendPreface(g.first())
-	if err := g.conn.flush(); err != nil {
+func (hs *handshake) requestHello() ([]byte, error) {
+	hs.sendPreface(hs.preferredMode())
+	if err := hs.conn.flush(); err != nil {
 		return nil, err
 	}
-	mode, err := g.readPreface()
+	mode, err := hs.readPreface()
 	if err != nil {
 		return nil, err
 	}
-	g.keys = g.keys.of(mode)
+	hs.keys = hs.keys.forMode(mode)
 	switch {
-	case mode == certifiedMode && g.cfg.TLS != nil:
-		err = g.digCertified(secure.Dialer)
-	case len(g.keys) == 0:
-		err = g.mismatch(mode)
-	case mode == sealedMode && g.bothKnowTLS():
-		err = g.digKeyed(g.keys, secure.Dialer)
+	case mode == certificateMode && hs.cfg.TLS != nil:
+		err = hs.startCertificateTLS(secure.Dialer)
+	case len(hs.keys) == 0:
+		err = hs.mismatch(mode)
+	case mode == keyMode && hs.bothSupportTLS():
+		err = hs.startKeyTLS(hs.keys, secure.Dialer)
 	}
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := g.conn.readFrame(helloBytes)
+	sealed, err := hs.conn.readFrame(maxHello)
 	if secure.IsAlert(err, secure.RemoteAlert) { // the acceptor checks the dialer's certificate last
-		err = refusal(g.reason(), err)
+		err = wrapTLSError(hs.authError(), err)
 	}
-	return sealed, cutOff(err)
+	return sealed, truncatedAsMalformed(err)
 }
 
 // acceptHandshake runs the acceptor's side of a handshake.
 func (l *Links) acceptHandshake(raw net.Conn) (*conn, error) {
-	g := l.greet(raw, false)
-	mode, err := g.readPreface()
+	hs := l.newHandshake(raw, false)
+	mode, err := hs.readPreface()
 	if err != nil {
 		return nil, err
 	}
-	chosen := g.choose(mode)
-	if chosen == none { // reply anyway, so that the dialer learns the cause
-		g.sendPreface(g.first())
-		_ = g.conn.flush()
-		return nil, g.mismatch(mode)
+	chosen := hs.chooseMode(mode)
+	if chosen == noMode { // reply anyway, so that the dialer learns the cause
+		hs.sendPreface(hs.preferredMode())
+		_ = hs.conn.flush()
+		return nil, hs.mismatch(mode)
 	}
-	g.sendPreface(chosen)
-	if err := g.protect(chosen); err != nil {
+	hs.sendPreface(chosen)
+	if err := hs.protect(chosen); err != nil {
 		return nil, err
 	}
-	g.sendHello("")
-	if err := g.conn.flush(); err != nil {
+	hs.sendHello("")
+	if err := hs.conn.flush(); err != nil {
 		return nil, err
 	}
-	h, err := g.readHello()
+	h, err := hs.readHello()
 	switch {
 	case err != nil:
 		return nil, err
 	case h.to != l.cfg.Name:
-		return nil, errStranger
+		return nil, errWrongPeer
 	case h.from == l.cfg.Name:
 		return nil, errSelf
 	}
-	return g.done(h)
+	return hs.finish(h)
 }
 
 // protect sets up the acceptor's encryption for the chosen mode.
-func (g *greeting) protect(mode byte) error {
-	keys := g.keys.of(mode)
-	if mode == certifiedMode || mode == sealedMode && g.bothKnowTLS() {
-		if err := g.conn.flush(); err != nil {
+func (hs *handshake) protect(mode byte) error {
+	keys := hs.keys.forMode(mode)
+	if mode == certificateMode || mode == keyMode && hs.bothSupportTLS() {
+		if err := hs.conn.flush(); err != nil {
 			return err
 		}
 	}
 	switch {
-	case mode == certifiedMode:
-		return g.digCertified(secure.Acceptor)
-	case mode == sealedMode && g.bothKnowTLS():
-		return g.digKeyed(keys, secure.Acceptor)
+	case mode == certificateMode:
+		return hs.startCertificateTLS(secure.Acceptor)
+	case mode == keyMode && hs.bothSupportTLS():
+		return hs.startKeyTLS(keys, secure.Acceptor)
 	}
-	return g.derive(keys[0], g.theirs, g.mine, fromAcceptor, fromDialer)
+	return hs.deriveCiphers(keys[0], hs.theirs, hs.mine, fromAcceptor, fromDialer)
 }
 
 // mismatch returns the error for a peer that proposes an unusable mode.
-func (g *greeting) mismatch(theirs byte) error {
+func (hs *handshake) mismatch(theirs byte) error {
 	switch {
-	case theirs == certifiedMode:
+	case theirs == certificateMode:
 		return fmt.Errorf("%w: the peer requires a certificate, and this node has none", ErrCertificate)
-	case len(g.keys) == 0 && g.cfg.TLS != nil:
+	case len(hs.keys) == 0 && hs.cfg.TLS != nil:
 		return fmt.Errorf("%w: the peer has no certificate", ErrCertificate)
 	}
 	return ErrKey
 }
 
-func (g *greeting) sendPreface(mode byte) {
-	g.conn.buf = append(append(g.conn.buf, First, version, mode), g.mine[:]...)
+func (hs *handshake) sendPreface(mode byte) {
+	hs.conn.buf = append(append(hs.conn.buf, First, version, mode), hs.mine[:]...)
 }
 
-func (g *greeting) readPreface() (mode byte, err error) {
+func (hs *handshake) readPreface() (mode byte, err error) {
 	var b [prefaceBytes]byte
-	if _, err := io.ReadFull(g.conn.in, b[:]); err != nil {
+	if _, err := io.ReadFull(hs.conn.in, b[:]); err != nil {
 		return 0, err
 	}
-	if b[0] != First || b[1] != version || b[2] > certifiedMode {
+	if b[0] != First || b[1] != version || b[2] > certificateMode {
 		return 0, errMalformed
 	}
-	g.theirs = nonce(b[3:])
+	hs.theirs = nonce(b[3:])
 	return b[2], nil
 }
 
 // deriveCiphers derives the ciphers for both directions from a key and the two nonces.
-func (g *greeting) derive(key []byte, dialer, acceptor nonce, out, in string) (err error) {
-	if g.conn.seals, err = newSeal(key, dialer, acceptor, out); err != nil {
+func (hs *handshake) deriveCiphers(key []byte, dialer, acceptor nonce, out, in string) (err error) {
+	if hs.conn.writeCipher, err = newFrameCipher(key, dialer, acceptor, out); err != nil {
 		return err
 	}
-	g.conn.key = key
-	g.conn.opens, err = newSeal(key, dialer, acceptor, in)
+	hs.conn.key = key
+	hs.conn.readCipher, err = newFrameCipher(key, dialer, acceptor, in)
 	return err
 }
 
-func (g *greeting) sendHello(to string) {
-	g.conn.appendFrame(hello{g.cfg.Cluster, cmp.Or(g.cfg.lie, g.cfg.Name), to, g.self, g.theirs}.encode())
+func (hs *handshake) sendHello(to string) {
+	hs.conn.appendFrame(hello{hs.cfg.Cluster, cmp.Or(hs.cfg.claimedName, hs.cfg.Name), to, hs.self, hs.theirs}.encode())
 }
 
 // openHello decrypts and checks the acceptor's hello. The acceptor chose the key, so it tries each
 // one.
-func (g *greeting) openHello(sealed []byte) (hello, error) {
-	if g.conn.tunnel != nil {
-		return g.checkHello(sealed)
+func (hs *handshake) openHello(sealed []byte) (hello, error) {
+	if hs.conn.tunnel != nil {
+		return hs.checkHello(sealed)
 	}
-	for _, key := range g.keys {
-		if err := g.derive(key, g.mine, g.theirs, fromDialer, fromAcceptor); err != nil {
+	for _, key := range hs.keys {
+		if err := hs.deriveCiphers(key, hs.mine, hs.theirs, fromDialer, fromAcceptor); err != nil {
 			return hello{}, err
 		}
-		if b, err := g.conn.opens.open(g.conn.head[:], bytes.Clone(sealed)); err == nil {
-			return g.checkHello(b)
+		if b, err := hs.conn.readCipher.open(hs.conn.head[:], bytes.Clone(sealed)); err == nil {
+			return hs.checkHello(b)
 		}
 	}
 	return hello{}, ErrKey
 }
 
-func (g *greeting) readHello() (hello, error) {
-	b, err := g.conn.readFrame(helloBytes)
+func (hs *handshake) readHello() (hello, error) {
+	b, err := hs.conn.readFrame(maxHello)
 	if err != nil {
-		return hello{}, cutOff(err)
+		return hello{}, truncatedAsMalformed(err)
 	}
-	return g.checkHello(b)
+	return hs.checkHello(b)
 }
 
 // truncatedAsMalformed converts io.ErrUnexpectedEOF to errMalformed, because a corrupted length
 // looks like a truncated frame.
-func cutOff(err error) error {
+func truncatedAsMalformed(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return errMalformed
 	}
 	return err
 }
 
-func (g *greeting) checkHello(b []byte) (hello, error) {
+func (hs *handshake) checkHello(b []byte) (hello, error) {
 	h, ok := decodeHello(b)
 	switch {
 	case !ok:
 		return hello{}, errMalformed
-	case h.cluster != g.cfg.Cluster:
+	case h.cluster != hs.cfg.Cluster:
 		return hello{}, fmt.Errorf("%w: %q", ErrCluster, h.cluster)
-	case subtle.ConstantTimeCompare(h.echo[:], g.mine[:]) != 1:
-		return hello{}, errRecorded
-	case g.conn.certified:
-		return h, g.conn.checkCertificate(h.from)
+	case subtle.ConstantTimeCompare(h.echo[:], hs.mine[:]) != 1:
+		return hello{}, errReplay
+	case hs.conn.certified:
+		return h, hs.conn.checkCertificate(h.from)
 	}
 	return h, nil
 }
 
 // finish returns the established connection, with its deadline cleared.
-func (g *greeting) done(h hello) (*conn, error) {
-	g.conn.peer, g.conn.instance, g.conn.beats = h.from, h.instance, g.theirs.knowsBeats()
-	g.conn.finish.Store(0)
-	return g.conn, g.conn.SetDeadline(time.Time{})
+func (hs *handshake) finish(h hello) (*conn, error) {
+	hs.conn.peer, hs.conn.instance, hs.conn.heartbeats = h.from, h.instance, hs.theirs.supportsHeartbeats()
+	hs.conn.readEnd.Store(0)
+	return hs.conn, hs.conn.SetDeadline(time.Time{})
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // Nodes with different keys or cluster names reject each other, and both count the reason.
-func TestStrangers(t *testing.T) {
+func TestMismatchedNodes(t *testing.T) {
 	t.Parallel()
 	const key1, key2 = "0123456789abcdef", "fedcba9876543210"
 	for _, tt := range []struct {
@@ -34,44 +34,44 @@ func TestStrangers(t *testing.T) {
 		{"other cluster, same key", "x", "y", key1, key1, "reject_label"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			a := w.start("a", func(c *stream.Config) { c.Cluster, c.Key = tt.cluster1, []byte(tt.key1) })
 			b := w.start("b", func(c *stream.Config) { c.Cluster, c.Key = tt.cluster2, []byte(tt.key2) })
 			a.send("b", "secret")
-			testutil.Eventually(t, "both count it", func() bool { return a.Counters()[tt.counter] > 0 && b.Counters()[tt.counter] > 0 })
+			testutil.Eventually(t, "both nodes count the rejection", func() bool { return a.Counters()[tt.counter] > 0 && b.Counters()[tt.counter] > 0 })
 			testutil.Eventually(t, "the message is dropped", func() bool { return a.Counters()["drop_send_failed"] == 1 })
-			b.nothing()
+			b.expectNothing()
 		})
 	}
 }
 
 // rejections returns the number of connections that a node has rejected.
-func counted(n *node) uint64 {
+func rejections(n *node) uint64 {
 	c := n.Counters()
 	return c["reject_key"] + c["reject_certificate"] + c["reject_label"] + c["reject_malformed"]
 }
 
 // Another node at a peer's address is not mistaken for the peer, and neither is the dialer itself.
-func TestSomebodyElse(t *testing.T) {
+func TestWrongNodeAtAddress(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			keyed := mode.set
 			a, c := w.start("a", keyed), w.start("c", keyed)
 			for _, addr := range []string{c.addr, a.addr} {
-				w.lead("b", addr)
+				w.route("b", addr)
 				before := a.Counters()["drop_send_failed"]
 				a.send("b", "for b only")
-				testutil.Eventually(t, "it is dropped", func() bool { return a.Counters()["drop_send_failed"] > before })
+				testutil.Eventually(t, "the message is dropped", func() bool { return a.Counters()["drop_send_failed"] > before })
 			}
-			c.nothing()
-			a.nothing()
+			c.expectNothing()
+			a.expectNothing()
 			twin := w.start("a", keyed)
-			w.lead("a", a.addr)
+			w.route("a", a.addr)
 			twin.send("a", "from a to a")
 			testutil.Eventually(t, "a refuses its own name", func() bool { return a.Counters()["reject_malformed"] > 0 })
-			a.nothing()
+			a.expectNothing()
 		})
 	}
 }
@@ -80,12 +80,12 @@ func TestSomebodyElse(t *testing.T) {
 type relay struct {
 	addr string
 
-	mu          sync.Mutex
-	there, back bytes.Buffer
-	change      func(answer bool, b []byte, at int) // modifies b, which starts at offset at; may be nil
+	mu            sync.Mutex
+	sent, replied bytes.Buffer
+	change        func(isReply bool, b []byte, at int) // modifies b, which starts at offset at; may be nil
 }
 
-func (w *town) newRelay(to string) *relay {
+func (w *testNet) newRelay(to string) *relay {
 	w.t.Helper()
 	l := w.listen()
 	r := &relay{addr: l.Addr().String()}
@@ -103,8 +103,8 @@ func (w *town) newRelay(to string) *relay {
 			}
 			limit := time.Now().Add(testutil.Timeout)
 			_, _ = c.SetDeadline(limit), far.SetDeadline(limit)
-			wg.Go(func() { r.carry(far, c, &r.there, false) })
-			wg.Go(func() { r.carry(c, far, &r.back, true) })
+			wg.Go(func() { r.forward(far, c, &r.sent, false) })
+			wg.Go(func() { r.forward(c, far, &r.replied, true) })
 		}
 	})
 	w.t.Cleanup(func() {
@@ -114,15 +114,15 @@ func (w *town) newRelay(to string) *relay {
 	return r
 }
 
-func (r *relay) carry(to, from net.Conn, tape *bytes.Buffer, answer bool) {
+func (r *relay) forward(to, from net.Conn, rec *bytes.Buffer, isReply bool) {
 	buf := make([]byte, 4096)
 	for at := 0; ; {
 		n, err := from.Read(buf)
 		r.mu.Lock()
 		if n > 0 && r.change != nil {
-			r.change(answer, buf[:n], at)
+			r.change(isReply, buf[:n], at)
 		}
-		tape.Write(buf[:n])
+		rec.Write(buf[:n])
 		r.mu.Unlock()
 		at += n
 		if _, werr := to.Write(buf[:n]); err != nil || werr != nil {
@@ -136,7 +136,7 @@ func (r *relay) carry(to, from net.Conn, tape *bytes.Buffer, answer bool) {
 func (r *relay) recorded() (there, back []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return bytes.Clone(r.there.Bytes()), bytes.Clone(r.back.Bytes())
+	return bytes.Clone(r.sent.Bytes()), bytes.Clone(r.replied.Bytes())
 }
 
 // Replaying a recorded connection to either end has no effect, with or without encryption. With
@@ -145,24 +145,24 @@ func TestReplay(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			b := w.start("node-b", mode.set)
-			tape := w.newRelay(b.addr)
-			w.lead("node-b", tape.addr)
+			rec := w.newRelay(b.addr)
+			w.route("node-b", rec.addr)
 			a := w.start("node-a", mode.set)
 			a.send("node-b", "first words", "second words")
 			b.expect("first words", "second words")
 			b.send("node-a", "an answer")
 			a.expect("an answer")
-			there, back := tape.recorded()
-			for _, secret := range []string{"words", "answer", "node-a", "node-b", "town"} {
-				told := bytes.Contains(append(there, back...), []byte(secret))
-				if sealed := mode.name != "plain"; told == sealed {
-					t.Errorf("the recording tells %q: %v, want %v", secret, told, !sealed)
+			there, back := rec.recorded()
+			for _, secret := range []string{"words", "answer", "node-a", "node-b", "cluster"} {
+				revealed := bytes.Contains(append(there, back...), []byte(secret))
+				if sealed := mode.name != "plain"; revealed == sealed {
+					t.Errorf("the recording tells %q: %v, want %v", secret, revealed, !sealed)
 				}
 			}
 
-			before := counted(b)
+			before := rejections(b)
 			for i := range 3 {
 				c, err := net.Dial("tcp", b.addr)
 				if err != nil {
@@ -172,26 +172,26 @@ func TestReplay(t *testing.T) {
 				_, _ = c.Write(there)
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
-				testutil.Eventually(t, "b has refused it", func() bool { return counted(b) == before+uint64(i)+1 })
+				testutil.Eventually(t, "b rejects the replay", func() bool { return rejections(b) == before+uint64(i)+1 })
 			}
-			b.nothing()
+			b.expectNothing()
 			b.send("node-a", "still over the first connection")
 			a.expect("still over the first connection")
 
 			// In the other direction, a server that replays the recording is not accepted as
 			// node-b.
-			fake := w.newRelay(echo(t, back))
+			fake := w.newRelay(serveBytes(t, back))
 			a.Drop("node-b")
-			w.lead("node-b", fake.addr)
+			w.route("node-b", fake.addr)
 			a.send("node-b", "who is there?")
-			testutil.Eventually(t, "a has dropped it", func() bool { return a.Counters()["drop_send_failed"] == 1 })
-			a.nothing()
+			testutil.Eventually(t, "a drops the message", func() bool { return a.Counters()["drop_send_failed"] == 1 })
+			a.expectNothing()
 		})
 	}
 }
 
 // serveBytes starts a server that sends b on every connection, and returns its address.
-func echo(t *testing.T, b []byte) string {
+func serveBytes(t *testing.T, b []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -223,7 +223,7 @@ func echo(t *testing.T, b []byte) string {
 // order. Those written to a connection that broke may be missing.
 func TestTampered(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		keyed := func(c *stream.Config) { modes[1].set(c); c.Timeout = 100 * time.Millisecond }
 		b := w.start("b", keyed)
 		r := rand.New(rand.NewPCG(1, 2))
@@ -232,21 +232,21 @@ func TestTampered(t *testing.T) {
 		for range 80 {
 			at, mask := r.IntN(900), byte(1<<r.IntN(8))
 			middle := w.newRelay(b.addr)
-			middle.change = func(answer bool, p []byte, from int) {
-				if i := at - from; !answer && i >= 0 && i < len(p) {
+			middle.change = func(isReply bool, p []byte, from int) {
+				if i := at - from; !isReply && i >= 0 && i < len(p) {
 					p[i] ^= mask
 					hits++
 				}
 			}
-			w.lead("b", middle.addr)
+			w.route("b", middle.addr)
 			a := w.start("a", keyed)
 			a.send("b", msgs...)
-			testutil.Eventually(t, "all is written or given up", func() bool {
+			testutil.Eventually(t, "all messages are written or dropped", func() bool {
 				c := a.Counters()
 				return c["streams_out"]+c["drop_send_failed"] == uint64(len(msgs))
 			})
 			a.Close()
-			testutil.Eventually(t, "b is done with it", func() bool { n, _ := b.Open(); return n == 0 })
+			testutil.Eventually(t, "b closes the connection", func() bool { n, _ := b.Open(); return n == 0 })
 			for rest := msgs; len(b.got) > 0; {
 				got := <-b.got
 				i := slices.Index(rest, got)
@@ -257,7 +257,7 @@ func TestTampered(t *testing.T) {
 			}
 		}
 		if hits < 40 {
-			t.Errorf("only %d of 80 changed something", hits)
+			t.Errorf("%d of 80 runs changed a byte, want at least 40", hits)
 		}
 	})
 }
@@ -266,7 +266,7 @@ func TestTampered(t *testing.T) {
 // meanwhile.
 func TestSilentConnections(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		b := w.start("b", func(c *stream.Config) { c.MaxPending, c.Timeout = 8, 300*time.Millisecond })
 		var open []net.Conn
 		for i := range 40 {
@@ -281,7 +281,7 @@ func TestSilentConnections(t *testing.T) {
 		testutil.Eventually(t, "all but 8 are closed", func() bool {
 			_, pending := b.Open()
 			if pending > 8 {
-				t.Fatalf("%d connections pending, at most 8", pending)
+				t.Fatalf("%d connections are pending, want at most 8", pending)
 			}
 			return b.Counters()["evicted_connections"] >= 32
 		})
@@ -294,7 +294,7 @@ func TestSilentConnections(t *testing.T) {
 			}
 		}
 		if n := b.Counters()["reject_stalled"]; n == 0 {
-			t.Error("none ran into its deadline")
+			t.Error("reject_stalled = 0, want more")
 		}
 	})
 }
@@ -302,29 +302,29 @@ func TestSilentConnections(t *testing.T) {
 // A peer that starts a message and then stalls is disconnected.
 func TestStalledMessage(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		b := w.start("b", func(c *stream.Config) { c.Timeout = 200 * time.Millisecond })
-		c := w.shakeHands(b.addr, "town", "mallory", "b")
+		c := w.rawHandshake(b.addr, "cluster", "mallory", "b")
 		_, _ = c.Write(frame([]byte("whole")))
 		b.expect("whole")
 		_, _ = c.Write(append(binary.BigEndian.AppendUint32(nil, 4<<20), "and not one byte more"...))
-		testutil.Eventually(t, "it is cut off", func() bool { return b.Counters()["reject_stalled"] == 1 })
-		b.nothing()
+		testutil.Eventually(t, "the connection is closed", func() bool { return b.Counters()["reject_stalled"] == 1 })
+		b.expectNothing()
 	})
 }
 
 // Oversized frames and invalid hellos end a connection, and are counted.
 func TestMalformed(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	b := w.start("b", nil)
-	for i, say := range []func(c net.Conn){
+	for i, write := range []func(c net.Conn){
 		func(c net.Conn) { _, _ = c.Write(binary.BigEndian.AppendUint32(nil, 4<<20+1)) },
 		func(c net.Conn) { _, _ = c.Write(binary.BigEndian.AppendUint32(nil, 1<<32-1)) },
 	} {
-		c := w.shakeHands(b.addr, "town", "mallory", "b")
-		say(c)
-		testutil.Eventually(t, "it is refused", func() bool { return b.Counters()["reject_malformed"] == uint64(i+1) })
+		c := w.rawHandshake(b.addr, "cluster", "mallory", "b")
+		write(c)
+		testutil.Eventually(t, "the connection is rejected", func() bool { return b.Counters()["reject_malformed"] == uint64(i+1) })
 	}
 	before := b.Counters()["reject_malformed"]
 	for i, first := range [][]byte{
@@ -342,9 +342,9 @@ func TestMalformed(t *testing.T) {
 		}
 		defer c.Close()
 		_, _ = c.Write(first)
-		testutil.Eventually(t, "it is refused", func() bool { return b.Counters()["reject_malformed"] == before+uint64(i)+1 })
+		testutil.Eventually(t, "the connection is rejected", func() bool { return b.Counters()["reject_malformed"] == before+uint64(i)+1 })
 	}
-	b.nothing()
+	b.expectNothing()
 }
 
 func preface() []byte {
@@ -357,7 +357,7 @@ func frame(msg []byte) []byte {
 
 // rawHandshake dials and runs an unencrypted handshake byte by byte, as the manual specifies it.
 // The connection is closed when the test ends.
-func (w *town) shakeHands(addr, cluster, from, to string) net.Conn {
+func (w *testNet) rawHandshake(addr, cluster, from, to string) net.Conn {
 	t := w.t
 	t.Helper()
 	c, err := w.connect(t.Context(), addr)

@@ -18,24 +18,24 @@ func (l *Links) Keep(peers []string) {
 	}
 	for name, k := range l.links {
 		if !slices.Contains(peers, name) {
-			l.keep(k, false)
+			l.setKept(k, false)
 			l.forget(k)
 		}
 	}
 	for _, name := range peers {
 		if k := l.link(name); k != nil {
-			l.keep(k, true)
+			l.setKept(k, true)
 			l.redial(k)
 		}
 	}
 }
 
 // setKept records whether a link must stay connected, and tells the peer. The caller holds l.mu.
-func (l *Links) keep(k *link, kept bool) {
+func (l *Links) setKept(k *link, kept bool) {
 	if k.kept != kept {
 		k.kept = kept
-		l.beat(k)
-		l.tellChange()
+		l.sendHeartbeat(k)
+		l.notifyChanged()
 	}
 }
 
@@ -47,8 +47,8 @@ func (l *Links) Links(buf []transport.Link) []transport.Link {
 	from := len(buf)
 	for name, k := range l.links {
 		if k.conn != nil && (k.kept || k.conn.wanted) {
-			k.told = len(k.queue) > 0
-			buf = append(buf, transport.Link{Peer: name, Life: k.life, Busy: k.told})
+			k.reportedBusy = len(k.queue) > 0
+			buf = append(buf, transport.Link{Peer: name, Life: k.connID, Busy: k.reportedBusy})
 		}
 	}
 	slices.SortFunc(buf[from:], func(a, b transport.Link) int { return strings.Compare(a.Peer, b.Peer) })
@@ -62,7 +62,7 @@ func (l *Links) Unreached() []string {
 	defer l.mu.Unlock()
 	var names []string
 	for name, k := range l.links {
-		if k.kept && k.conn == nil && k.pause > 0 {
+		if k.kept && k.conn == nil && k.backoff > 0 {
 			names = append(names, name)
 		}
 	}
@@ -76,7 +76,7 @@ func (l *Links) Unreached() []string {
 func (l *Links) Changed() <-chan struct{} { return l.changed }
 
 // notifyChanged signals the channel of Changed. The caller holds l.mu.
-func (l *Links) tellChange() {
+func (l *Links) notifyChanged() {
 	select {
 	case l.changed <- struct{}{}:
 	default: // a signal is already pending
@@ -84,9 +84,9 @@ func (l *Links) tellChange() {
 }
 
 // detach removes a link's connection, and redials if the link is kept. The caller holds l.mu.
-func (l *Links) unlink(k *link) {
-	k.conn, k.told = nil, false
-	l.tellChange()
+func (l *Links) detach(k *link) {
+	k.conn, k.reportedBusy = nil, false
+	l.notifyChanged()
 	if k.kept {
 		l.redial(k)
 	}

@@ -14,7 +14,7 @@ import (
 
 // awaitLink waits, without polling, until ok accepts the node's link to a peer, and returns it. If
 // there is no link, ok gets the zero value.
-func (n *node) linked(peer string, ok func(transport.Link) bool) transport.Link {
+func (n *node) awaitLink(peer string, ok func(transport.Link) bool) transport.Link {
 	n.t.Helper()
 	for deadline := time.After(testutil.Timeout); ; {
 		var l transport.Link
@@ -29,7 +29,7 @@ func (n *node) linked(peer string, ok func(transport.Link) bool) transport.Link 
 		select {
 		case <-n.Changed():
 		case <-deadline:
-			n.t.Fatalf("%s has %+v to %s; counters %v", n.name, l, peer, n.Counters())
+			n.t.Fatalf("timed out: %s has link %+v to %s; counters %v", n.name, l, peer, n.Counters())
 		}
 	}
 }
@@ -40,43 +40,43 @@ func up(l transport.Link) bool { return l.Life > 0 }
 // breaks or the peer restarts, until Keep no longer names it.
 func TestKeep(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b := w.start("a", nil), w.start("b", nil)
-	a.Keep([]string{"b", "nobody"})
-	ours, theirs := a.linked("b", up).Life, b.linked("a", up).Life
-	testutil.Eventually(t, "only nobody is out of reach", func() bool { return slices.Equal(a.Unreached(), []string{"nobody"}) })
+	a.Keep([]string{"b", "missing"})
+	ours, theirs := a.awaitLink("b", up).Life, b.awaitLink("a", up).Life
+	testutil.Eventually(t, "only the missing peer is unreached", func() bool { return slices.Equal(a.Unreached(), []string{"missing"}) })
 	for range 3 {
 		b.Drop("a")
-		ours = a.linked("b", func(l transport.Link) bool { return up(l) && l.Life != ours }).Life
-		theirs = b.linked("a", func(l transport.Link) bool { return up(l) && l.Life != theirs }).Life
+		ours = a.awaitLink("b", func(l transport.Link) bool { return up(l) && l.Life != ours }).Life
+		theirs = b.awaitLink("a", func(l transport.Link) bool { return up(l) && l.Life != theirs }).Life
 	}
 	b.Close()
-	a.linked("b", func(l transport.Link) bool { return !up(l) })
-	w.start("b", nil).linked("a", up)
-	a.linked("b", up)
+	a.awaitLink("b", func(l transport.Link) bool { return !up(l) })
+	w.start("b", nil).awaitLink("a", up)
+	a.awaitLink("b", up)
 	a.Keep(nil)
 	if names := a.Unreached(); names != nil {
-		t.Errorf("%v are out of reach, but nobody is wanted", names)
+		t.Errorf("Unreached() after Keep(nil) = %v, want none", names)
 	}
 	a.Drop("b")
-	testutil.Eventually(t, "nothing is dialled", a.AtRest)
-	a.linked("b", func(l transport.Link) bool { return !up(l) })
+	testutil.Eventually(t, "all dials have ended", a.IsIdle)
+	a.awaitLink("b", func(l transport.Link) bool { return !up(l) })
 }
 
 // A link is busy while messages are queued behind the one being written, and signals when it has
 // drained.
 func TestBusy(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		gate := make(chan struct{})
 		a := w.start("a", nil)
 		w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { <-gate } })
 		a.Keep([]string{"b"})
-		a.linked("b", up)
+		a.awaitLink("b", up)
 		busy := func(l transport.Link) bool { return up(l) && l.Busy }
 		for found := false; !found; {
 			if err := a.Send("b", make([]byte, 1<<20)); errors.Is(err, transport.ErrQueueFull) {
-				t.Fatal("it is full, and was never busy")
+				t.Fatal("the queue filled up without the link being busy")
 			} else if err != nil {
 				t.Fatal(err)
 			}
@@ -86,6 +86,6 @@ func TestBusy(t *testing.T) {
 			synctest.Wait() // lets the writer run until it blocks
 		}
 		close(gate)
-		a.linked("b", func(l transport.Link) bool { return up(l) && !l.Busy })
+		a.awaitLink("b", func(l transport.Link) bool { return up(l) && !l.Busy })
 	})
 }

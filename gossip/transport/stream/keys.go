@@ -56,7 +56,7 @@ func (l keyList) has(key []byte) bool {
 }
 
 // forMode returns the keys that can be used in a mode.
-func (l keyList) of(mode byte) (list keyList) {
+func (l keyList) forMode(mode byte) (list keyList) {
 	for _, k := range l {
 		if modeOf(k) == mode {
 			list = append(list, k)
@@ -67,7 +67,7 @@ func (l keyList) of(mode byte) (list keyList) {
 
 func modeOf(key []byte) byte {
 	if len(key) > 0 {
-		return sealedMode
+		return keyMode
 	}
 	return plainMode
 }
@@ -89,7 +89,7 @@ func (l *Links) SetKeys(keys [][]byte) error {
 	l.keys = list
 	for _, k := range l.links {
 		if c := k.conn; c != nil && !c.certified && !list[:min(1, len(list))].has(c.key) {
-			l.finish(k)
+			l.retireConn(k)
 		}
 	}
 	return nil
@@ -97,11 +97,11 @@ func (l *Links) SetKeys(keys [][]byte) error {
 
 // retireConn takes a link's connection out of use. A write in progress and the peer's remaining
 // messages still arrive. The caller holds l.mu.
-func (l *Links) finish(k *link) {
+func (l *Links) retireConn(k *link) {
 	c := k.conn
 	c.retired = true
-	l.unlink(k)
-	if k.busy != c { // otherwise its writer retires it
+	l.detach(k)
+	if k.active != c { // otherwise its writer retires it
 		l.wg.Go(c.retire)
 	}
 }

@@ -13,19 +13,19 @@ import (
 // is lost, and a node with an unknown key is always rejected.
 func TestSetKeys(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	one, two := []byte("0123456789abcdef"), []byte("fedcba9876543210")
 	a, b := w.start("a", nil), w.start("b", nil)
-	said := 0
-	talk := func() {
+	round := 0
+	exchange := func() {
 		t.Helper()
-		said++
-		a.send("b", fmt.Sprint("from a ", said))
-		b.expect(fmt.Sprint("from a ", said))
-		b.send("a", fmt.Sprint("from b ", said))
-		a.expect(fmt.Sprint("from b ", said))
+		round++
+		a.send("b", fmt.Sprint("from a ", round))
+		b.expect(fmt.Sprint("from a ", round))
+		b.send("a", fmt.Sprint("from b ", round))
+		a.expect(fmt.Sprint("from b ", round))
 	}
-	talk()
+	exchange()
 	for _, keys := range [][][]byte{
 		{nil, one}, {one, nil}, {one}, // from no key to one
 		{one, two}, {two, one}, {two}, // to another key
@@ -35,14 +35,14 @@ func TestSetKeys(t *testing.T) {
 			if err := n.SetKeys(keys); err != nil {
 				t.Fatal(err)
 			}
-			talk()
+			exchange()
 		}
-		stranger := w.start("stranger", func(c *stream.Config) { c.Key = []byte("a key of nobody's")[:16] })
+		stranger := w.start("stranger", func(c *stream.Config) { c.Key = []byte("an unrelated key.")[:16] })
 		stranger.send("a", "not for you")
-		testutil.Eventually(t, "it is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
+		testutil.Eventually(t, "the message is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
 		stranger.Close()
 	}
-	a.nothing()
+	a.expectNothing()
 	for _, n := range []*node{a, b} {
 		if c := n.Counters(); c["drop_send_failed"]+c["links_broken"] > 0 {
 			t.Errorf("%s: %v, want nothing lost", n.name, c)

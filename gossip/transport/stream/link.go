@@ -10,30 +10,30 @@ import (
 
 // link is the state for one peer. All fields are guarded by Links.mu.
 type link struct {
-	peer  string
-	queue []outgoing // messages to write, oldest first
-	bytes int        // total size of queue
-	used  time.Time
+	peer     string
+	queue    []outgoing // messages to write, oldest first
+	bytes    int        // total size of queue
+	lastUsed time.Time
 
-	conn *conn  // the connection to write to; may be nil
-	life uint64 // identifies conn; see transport.Link.Life
-	kept bool   // requested with Keep
-	told bool   // Links has reported the link as busy
-	beat bool   // a heartbeat is due
+	conn         *conn  // the connection to write to; may be nil
+	connID       uint64 // identifies conn; see transport.Link.Life
+	kept         bool   // requested with Keep
+	reportedBusy bool   // Links has reported the link as busy
+	heartbeatDue bool   // a heartbeat is due
 
-	idleFor   int // ticks since a message was written
-	restedFor int // ticks since any frame was written
+	idleFor  int // ticks since a message was written
+	quietFor int // ticks since any frame was written
 
 	writing bool          // a writer is running
-	busy    *conn         // the connection of the write in progress
+	active  *conn         // the connection of the write in progress
 	batch   []outgoing    // the messages of that write; only the writer modifies it
 	idle    chan struct{} // closed when the writer exits; nil unless Flush is waiting
 
 	dialing bool
 	failed  uint64        // number of failed dials
-	pause   time.Duration // after the last failed dial
+	backoff time.Duration // after the last failed dial
 	retry   time.Time     // earliest time of the next dial
-	news    chan struct{} // capacity 1; tells the writer that conn or failed has changed
+	wake    chan struct{} // capacity 1; tells the writer that conn or failed has changed
 }
 
 // outgoing is a queued message.
@@ -45,18 +45,18 @@ type outgoing struct {
 
 // maxBatchBytes limits the size of the messages that are written together, unless there is only
 // one.
-const writeBytes = 256 << 10
+const maxBatchBytes = 256 << 10
 
 // maxDirectBytes is the largest message that Send writes itself. For small messages, handing over
 // to a goroutine costs a large part of what the write does.
-const nowBytes = 4 << 10
+const maxDirectBytes = 4 << 10
 
 // link returns the link to a peer, creating it if necessary. It returns nil if there is no room.
 // The caller holds l.mu.
 func (l *Links) link(peer string) *link {
 	k := l.links[peer]
 	if k == nil && (len(l.links) < l.cfg.MaxLinks || l.evictLink()) {
-		k = &link{peer: peer, news: make(chan struct{}, 1)}
+		k = &link{peer: peer, wake: make(chan struct{}, 1)}
 		l.links[peer] = k
 	}
 	return k
@@ -66,14 +66,14 @@ func (l *Links) link(peer string) *link {
 // then the least recently used. The caller holds l.mu.
 func (l *Links) evictLink() bool {
 	var victim *link
-	known := false
+	victimIsMember := false
 	for _, k := range l.links {
 		if k.writing || k.dialing || k.kept {
 			continue
 		}
 		member := l.cfg.IsMember == nil || l.cfg.IsMember(k.peer)
-		if victim == nil || known && !member || known == member && k.used.Before(victim.used) {
-			victim, known = k, member
+		if victim == nil || victimIsMember && !member || victimIsMember == member && k.lastUsed.Before(victim.lastUsed) {
+			victim, victimIsMember = k, member
 		}
 	}
 	if victim == nil {
@@ -83,28 +83,28 @@ func (l *Links) evictLink() bool {
 	if c := victim.conn; c != nil {
 		l.count.inc(linksEvicted)
 		c.retired = true
-		l.unlink(victim)
+		l.detach(victim)
 		l.wg.Go(c.retire)
 	}
 	return true
 }
 
 // runWriter writes a link's messages and heartbeats until none are left.
-func (l *Links) writeTo(k *link) {
+func (l *Links) runWriter(k *link) {
 	for {
 		if !l.connect(k) {
-			l.abandon(k)
+			l.dropQueue(k)
 		}
-		size, over := l.take(k)
+		size, done := l.nextBatch(k)
 		switch {
-		case over:
+		case done:
 			return
-		case k.busy == nil: // the connection just broke
+		case k.active == nil: // the connection just broke
 		case l.isCut(k):
-			l.wrote(k, size, errCut)
+			l.endWrite(k, size, errCut)
 		default:
-			size, err := k.busy.writeAll(k.batch) // only the writer modifies k.active
-			l.wrote(k, size, err)
+			size, err := k.active.writeAll(k.batch) // only the writer modifies k.active
+			l.endWrite(k, size, err)
 		}
 	}
 }
@@ -114,27 +114,27 @@ func (l *Links) writeTo(k *link) {
 func (l *Links) writeNow(k *link) {
 	l.wg.Add(1)
 	defer l.wg.Done()
-	size := l.begin(k)
+	size := l.beginWrite(k)
 	l.mu.Unlock()
 	left, err := false, errCut
 	if !l.isCut(k) {
-		left, err = k.busy.writeNow(k.batch[0].msg)
+		left, err = k.active.writeNow(k.batch[0].msg)
 	}
 	l.mu.Lock()
 	if left {
 		l.wg.Go(func() { l.writeRest(k, size) })
 		return
 	}
-	l.note(k, size, err)
-	if !l.isOver(k) {
-		l.wg.Go(func() { l.writeTo(k) })
+	l.endWriteLocked(k, size, err)
+	if !l.stopIfIdle(k) {
+		l.wg.Go(func() { l.runWriter(k) })
 	}
 }
 
 // writeRest finishes the write that writeNow began, and continues as the link's writer.
 func (l *Links) writeRest(k *link, size int) {
-	l.wrote(k, size, k.busy.flushSealed())
-	l.writeTo(k)
+	l.endWrite(k, size, k.active.flushEncrypted())
+	l.runWriter(k)
 }
 
 var errCut = errors.New("connection cut by Config.IsCut")
@@ -153,7 +153,7 @@ func (l *Links) connect(k *link) bool {
 		l.redial(k)
 		l.mu.Unlock()
 		select {
-		case <-k.news:
+		case <-k.wake:
 		case <-l.ctx.Done():
 		}
 		l.mu.Lock()
@@ -162,22 +162,22 @@ func (l *Links) connect(k *link) bool {
 }
 
 // nextBatch calls beginWrite if there is a connection. It reports done if the writer must exit.
-func (l *Links) take(k *link) (size int, over bool) {
+func (l *Links) nextBatch(k *link) (size int, done bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.isOver(k):
+	case l.stopIfIdle(k):
 		return 0, true
 	case k.conn == nil:
 		return 0, false
 	}
-	return l.begin(k), false
+	return l.beginWrite(k), false
 }
 
 // stopIfIdle marks the writer as finished if there is nothing to write, and reports whether it did.
 // The caller holds l.mu.
-func (l *Links) isOver(k *link) bool {
-	if (len(k.queue) > 0 || k.beat && k.conn != nil) && !l.closed {
+func (l *Links) stopIfIdle(k *link) bool {
+	if (len(k.queue) > 0 || k.heartbeatDue && k.conn != nil) && !l.closed {
 		return false
 	}
 	k.writing = false
@@ -191,95 +191,95 @@ func (l *Links) isOver(k *link) bool {
 
 // beginWrite moves the oldest messages to k.batch, sets k.active, and returns the batch's size. The
 // caller holds l.mu.
-func (l *Links) begin(k *link) (size int) {
+func (l *Links) beginWrite(k *link) (size int) {
 	n := 0
-	for ; n < len(k.queue) && (n == 0 || size+k.queue[n].size <= writeBytes); n++ {
+	for ; n < len(k.queue) && (n == 0 || size+k.queue[n].size <= maxBatchBytes); n++ {
 		size += k.queue[n].size
 	}
 	k.batch = append(k.batch, k.queue[:n]...)
 	k.queue = append(k.queue[:0], k.queue[n:]...)
 	clear(k.queue[len(k.queue) : len(k.queue)+n])
 	k.bytes -= size
-	k.busy = k.conn
+	k.active = k.conn
 	if n > 0 {
 		k.idleFor = 0
 	}
-	if k.restedFor = 0; k.beat {
-		k.beat = false
-		k.conn.appendBeat(k.kept)
+	if k.quietFor = 0; k.heartbeatDue {
+		k.heartbeatDue = false
+		k.conn.appendHeartbeat(k.kept)
 	}
-	if k.told && len(k.queue) == 0 {
-		k.told = false
-		l.tellChange()
+	if k.reportedBusy && len(k.queue) == 0 {
+		k.reportedBusy = false
+		l.notifyChanged()
 	}
 	return size
 }
 
 // endWrite records the result of a write to k.active, and closes or retires the connection if that
 // had to wait for the write.
-func (l *Links) wrote(k *link, size int, err error) {
+func (l *Links) endWrite(k *link, size int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.note(k, size, err)
+	l.endWriteLocked(k, size, err)
 }
 
 // endWriteLocked is like endWrite, but the caller holds l.mu.
-func (l *Links) note(k *link, size int, err error) {
-	c, messages := k.busy, len(k.batch)
+func (l *Links) endWriteLocked(k *link, size int, err error) {
+	c, messages := k.active, len(k.batch)
 	clear(k.batch)
-	k.busy, k.batch = nil, k.batch[:0]
+	k.active, k.batch = nil, k.batch[:0]
 	if err != nil {
 		if messages > 0 {
-			l.dropped(k, messages)
+			l.countDropped(k, messages)
 		}
 		if k.conn == c {
-			l.unlink(k)
+			l.detach(k)
 		}
-		l.shut(c) // stops its reader
+		l.closeConn(c) // stops its reader
 		return
 	}
 	l.count.add(streamsOut, messages)
 	l.count.add(streamBytesOut, size)
-	if k.conn == c && c.worn(l.wearOut) {
+	if k.conn == c && c.needsRekey(l.rekeyAfter) {
 		c.retired = true
-		l.unlink(k)
+		l.detach(k)
 	}
 	switch {
-	case c.over:
-		l.shut(c)
+	case c.readerDone:
+		l.closeConn(c)
 	case c.retired:
 		l.wg.Go(c.retire)
 	}
 }
 
 // countDropped counts and logs messages that could not be written.
-func (l *Links) dropped(k *link, messages int) {
+func (l *Links) countDropped(k *link, messages int) {
 	l.count.add(dropSendFailed, messages)
 	name := counterNames[dropSendFailed]
-	l.lines.Limited(name, slog.LevelDebug, "stream: dropped messages that could not be sent", "peer", k.peer, "messages", messages, "counter", name)
+	l.logs.Limited(name, slog.LevelDebug, "stream: dropped messages that could not be sent", "peer", k.peer, "messages", messages, "counter", name)
 }
 
 // dropQueue drops the messages for a peer that cannot be reached.
-func (l *Links) abandon(k *link) {
+func (l *Links) dropQueue(k *link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.closed && len(k.queue) > 0 {
-		l.dropped(k, len(k.queue))
+		l.countDropped(k, len(k.queue))
 	}
 	k.queue, k.bytes = nil, 0
 }
 
 // forget removes a link if it has no state worth keeping. The caller holds l.mu.
 func (l *Links) forget(k *link) {
-	if k.conn == nil && !k.writing && !k.dialing && !k.kept && k.pause == 0 && l.links[k.peer] == k {
+	if k.conn == nil && !k.writing && !k.dialing && !k.kept && k.backoff == 0 && l.links[k.peer] == k {
 		delete(l.links, k.peer)
 	}
 }
 
 // wakeWriter wakes the link's writer. The caller holds Links.mu.
-func (k *link) tell() {
+func (k *link) wakeWriter() {
 	select {
-	case k.news <- struct{}{}:
+	case k.wake <- struct{}{}:
 	default: // a signal is already pending
 	}
 }
@@ -287,54 +287,54 @@ func (k *link) tell() {
 // attach makes c its peer's connection, or retires it if the existing connection takes precedence.
 // In either case, c is read until it ends.
 func (l *Links) attach(c *conn) {
-	c.press, c.spares = l.press, &l.spares
-	c.now, _ = c.Conn.(NowWriter)
+	c.compressor, c.pool = l.compressor, &l.pool
+	c.nowWriter, _ = c.Conn.(NowWriter)
 	c.idleFor.Store(0) // the handshake is over
-	if c.beats {
-		c.hearBeat = func(wanted bool) { l.hearBeat(c, wanted) }
+	if c.heartbeats {
+		c.onHeartbeat = func(wanted bool) { l.handleHeartbeat(c, wanted) }
 	} else {
 		c.wanted = !c.dialed // a peer without heartbeats may have dialed in order to keep it
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		l.shut(c)
+		l.closeConn(c)
 		return
 	}
 	if !c.certified && !l.keys.has(c.key) {
-		l.refused(rejectKey, slog.LevelWarn, "stream: connection refused: its key was removed during the handshake", "peer", c.peer)
-		l.shut(c)
+		l.reject(rejectKey, slog.LevelWarn, "stream: connection refused: its key was removed during the handshake", "peer", c.peer)
+		l.closeConn(c)
 		return
 	}
 	k := l.link(c.peer)
 	if k == nil {
-		l.refused(linksEvicted, slog.LevelWarn, "stream: connection refused: Config.MaxLinks is reached and no link is idle", "peer", c.peer)
-		l.shut(c)
+		l.reject(linksEvicted, slog.LevelWarn, "stream: connection refused: Config.MaxLinks is reached and no link is idle", "peer", c.peer)
+		l.closeConn(c)
 		return
 	}
 	old, now := k.conn, time.Now()
 	// The delay prevents a tight dial loop if connections keep breaking immediately.
-	k.used, k.pause, k.retry = now, 0, now.Add(l.cfg.RetryMin)
+	k.lastUsed, k.backoff, k.retry = now, 0, now.Add(l.cfg.RetryMin)
 	if old == nil || c.replaces(old, l.cfg.Name) {
-		l.lives++
-		k.conn, k.life, k.idleFor = c, l.lives, 0
-		l.tellChange()
-		if k.beat = false; k.kept {
-			l.beat(k)
+		l.lastConnID++
+		k.conn, k.connID, k.idleFor = c, l.lastConnID, 0
+		l.notifyChanged()
+		if k.heartbeatDue = false; k.kept {
+			l.sendHeartbeat(k)
 		}
 	}
 	for _, loser := range []*conn{old, c} {
 		if loser != nil && loser != k.conn {
 			l.count.inc(linksDuplicate)
 			loser.retired = true
-			if k.busy != loser { // otherwise its writer retires it
+			if k.active != loser { // otherwise its writer retires it
 				l.wg.Go(loser.retire)
 			}
 		}
 	}
-	k.tell()
+	k.wakeWriter()
 	ctx, cancel := context.WithCancel(l.ctx)
-	c.unguard = cancel
+	c.stopGuard = cancel
 	l.wg.Go(func() { l.guard(ctx, c) })
 	l.wg.Go(func() { l.read(c) })
 }
@@ -354,7 +354,7 @@ func (l *Links) read(c *conn) {
 	for err == nil {
 		var msg []byte
 		if msg, err = c.readFrame(l.cfg.MaxMessage); err == nil {
-			c.silentFor.Store(busy) // nothing is read during Deliver
+			c.silentFor.Store(paused) // nothing is read during Deliver
 			l.cfg.Deliver(msg)
 			c.silentFor.Store(0)
 			c.idleFor.Store(0)
@@ -364,25 +364,25 @@ func (l *Links) read(c *conn) {
 	defer l.mu.Unlock()
 	if !errors.Is(err, io.EOF) && !c.retired && !l.closed {
 		l.count.inc(linksBroken)
-		l.reject(err, "stream: connection broke", "peer", c.peer)
+		l.reportError(err, "stream: connection broke", "peer", c.peer)
 	}
 	k := l.links[c.peer]
 	if k != nil && k.conn == c {
-		l.unlink(k)
+		l.detach(k)
 		l.forget(k)
 	}
-	if k != nil && k.busy == c && errors.Is(err, io.EOF) {
-		c.retired, c.over = true, true // the peer is still reading, so let the write finish
+	if k != nil && k.active == c && errors.Is(err, io.EOF) {
+		c.retired, c.readerDone = true, true // the peer is still reading, so let the write finish
 		return
 	}
-	l.shut(c)
+	l.closeConn(c)
 }
 
 // closeConn closes a connection and stops tracking it. The caller holds l.mu.
-func (l *Links) shut(c *conn) {
+func (l *Links) closeConn(c *conn) {
 	_ = c.Close()
 	delete(l.conns, c.Conn)
-	if c.unguard != nil {
-		c.unguard()
+	if c.stopGuard != nil {
+		c.stopGuard()
 	}
 }

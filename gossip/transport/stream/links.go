@@ -16,27 +16,27 @@ import (
 // Links manages a node's connections to its peers. Create one with [New]. All methods are safe for
 // concurrent use.
 type Links struct {
-	cfg      Config
-	instance instance
-	count    counters
-	lines    *logqueue.Queue
-	wearOut  uint64 // bytes written before a connection is replaced; tests lower it
+	cfg        Config
+	instance   instance
+	count      counters
+	logs       *logqueue.Queue
+	rekeyAfter uint64 // bytes written before a connection is replaced; tests lower it
 
 	ctx    context.Context // canceled when Close begins
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // all goroutines
 
-	press  *compressor
-	spares spares
+	compressor *compressor
+	pool       bufferPool
 
-	mu      sync.Mutex
-	keys    keyList
-	links   map[string]*link
-	conns   map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise
-	pending int                 // number of nonzero values in conns
-	arrived uint64
-	lives   uint64 // the latest link.connID
-	closed  bool
+	mu         sync.Mutex
+	keys       keyList
+	links      map[string]*link
+	conns      map[net.Conn]uint64 // all open connections; the value is the arrival order during an incoming handshake, and 0 otherwise
+	pending    int                 // number of nonzero values in conns
+	arrived    uint64
+	lastConnID uint64 // the latest link.connID
+	closed     bool
 
 	changed chan struct{} // capacity 1; see Changed
 }
@@ -46,17 +46,17 @@ func New(cfg Config) (*Links, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	press, err := newCompressor(cfg.CompressAbove)
+	comp, err := newCompressor(cfg.CompressAbove)
 	if err != nil {
 		return nil, err
 	}
-	l := &Links{cfg: cfg.withDefaults(), lines: logqueue.New(cfg.Logger), press: press, links: map[string]*link{}, conns: map[net.Conn]uint64{}, changed: make(chan struct{}, 1), wearOut: sealBytes}
+	l := &Links{cfg: cfg.withDefaults(), logs: logqueue.New(cfg.Logger), compressor: comp, links: map[string]*link{}, conns: map[net.Conn]uint64{}, changed: make(chan struct{}, 1), rekeyAfter: rekeyBytes}
 	l.keys = keysOf(cfg)
 	if l.instance = cfg.Instance; l.instance == (instance{}) {
 		_, _ = rand.Read(l.instance[:]) // never fails
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.wg.Go(l.watch)
+	l.wg.Go(l.runTicker)
 	return l, nil
 }
 
@@ -95,15 +95,15 @@ func (l *Links) send(peer string, m outgoing) error {
 	}
 	k.queue = append(k.queue, m)
 	k.bytes += m.size
-	k.used = time.Now()
+	k.lastUsed = time.Now()
 	if k.writing {
 		return nil
 	}
 	k.writing = true
-	if m.encode == nil && m.size <= nowBytes && k.conn != nil && k.conn.now != nil {
+	if m.encode == nil && m.size <= maxDirectBytes && k.conn != nil && k.conn.nowWriter != nil {
 		l.writeNow(k)
 	} else {
-		l.wg.Go(func() { l.writeTo(k) })
+		l.wg.Go(func() { l.runWriter(k) })
 	}
 	return nil
 }
@@ -137,9 +137,9 @@ func (l *Links) Serve(raw net.Conn) {
 	l.pending++
 	l.wg.Go(func() {
 		c, err := l.acceptHandshake(raw)
-		l.greeted(raw)
+		l.endPending(raw)
 		if err != nil {
-			l.refuse(raw, err)
+			l.failHandshake(raw, err)
 			return
 		}
 		l.count.inc(linksAccepted)
@@ -155,8 +155,8 @@ func (l *Links) Drop(peer string) {
 	defer l.mu.Unlock()
 	if k := l.links[peer]; k != nil && k.conn != nil {
 		k.conn.retired = true
-		l.shut(k.conn) // stops its reader
-		l.unlink(k)
+		l.closeConn(k.conn) // stops its reader
+		l.detach(k)
 	}
 }
 
@@ -199,7 +199,7 @@ func (l *Links) Close() {
 	}
 	l.mu.Unlock()
 	l.wg.Wait()
-	l.lines.Close()
+	l.logs.Close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.links, l.conns = nil, nil // releases the queued messages
@@ -218,7 +218,7 @@ func (l *Links) track(raw net.Conn) bool {
 }
 
 // endPending records that the handshake of an incoming connection has ended.
-func (l *Links) greeted(raw net.Conn) {
+func (l *Links) endPending(raw net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns[raw] != 0 {
@@ -228,7 +228,7 @@ func (l *Links) greeted(raw net.Conn) {
 }
 
 // untrack closes a connection and stops tracking it.
-func (l *Links) end(raw net.Conn) {
+func (l *Links) untrack(raw net.Conn) {
 	_ = raw.Close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -246,16 +246,16 @@ func (l *Links) evictPending() {
 	if oldest == nil {
 		return
 	}
-	l.refused(evictedConns, slog.LevelWarn, "stream: too many pending handshakes: closing the oldest connection", "addr", oldest.RemoteAddr())
+	l.reject(evictedConns, slog.LevelWarn, "stream: too many pending handshakes: closing the oldest connection", "addr", oldest.RemoteAddr())
 	l.conns[oldest] = 0
 	l.pending--
 	_ = oldest.Close()
 }
 
 // failHandshake reports a failed handshake and closes its connection.
-func (l *Links) refuse(raw net.Conn, err error) {
+func (l *Links) failHandshake(raw net.Conn, err error) {
 	if l.ctx.Err() == nil {
-		l.reject(err, "stream: connection refused", "addr", raw.RemoteAddr())
+		l.reportError(err, "stream: connection refused", "addr", raw.RemoteAddr())
 	}
-	l.end(raw)
+	l.untrack(raw)
 }

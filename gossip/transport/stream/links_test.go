@@ -28,7 +28,7 @@ func TestDelivery(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			keyed := mode.set
 			a, b := w.start("a", keyed), w.start("b", keyed)
 			msgs := []string{"x", "", strings.Repeat("y", 1399), strings.Repeat("z", 300<<10), "", strings.Repeat("large", 4<<20/5), "end"}
@@ -37,7 +37,7 @@ func TestDelivery(t *testing.T) {
 			b.send("a", msgs...)
 			a.expect(msgs...)
 			for _, n := range []*node{a, b} {
-				testutil.Eventually(t, "all is written", func() bool { return n.Counters()["streams_out"] == uint64(len(msgs)) })
+				testutil.Eventually(t, "all messages are written", func() bool { return n.Counters()["streams_out"] == uint64(len(msgs)) })
 				c := n.Counters()
 				if all, pending := n.Open(); all != 1 || pending != 0 || c["links_dialed"]+c["links_accepted"] != 1 {
 					t.Errorf("%s has %d connections, %d pending, counters %v; want one for all messages", n.name, all, pending, c)
@@ -58,7 +58,7 @@ func TestBothDial(t *testing.T) {
 		t.Run(mode.name, func(t *testing.T) {
 			duplicates := uint64(0)
 			for round := range 20 {
-				w := newTown(t)
+				w := newTestNet(t)
 				keyed := mode.set
 				if round == 0 { // at least once, neither connects before both have decided to dial
 					var dials atomic.Int32
@@ -110,7 +110,7 @@ func TestBothDial(t *testing.T) {
 				if d := a.Counters()["links_duplicate"]; d > 0 {
 					duplicates += d
 					if by := a.DialedBy("b"); by != "a" {
-						t.Errorf("round %d: of two connections the one that %s dialled stays", round, by)
+						t.Errorf("round %d: the remaining connection was dialed by %s, want a", round, by)
 					}
 				}
 				a.send("b", "over what is left")
@@ -121,7 +121,7 @@ func TestBothDial(t *testing.T) {
 				b.Close()
 			}
 			if duplicates == 0 {
-				t.Error("there were never two connections: this shows nothing")
+				t.Error("there were never two connections, so this test checked nothing")
 			}
 		})
 	}
@@ -130,7 +130,7 @@ func TestBothDial(t *testing.T) {
 // After a connection breaks, the next message opens a new one.
 func TestReconnect(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	a, b := w.start("a", nil), w.start("b", nil)
 	for range 5 {
 		a.send("b", "there")
@@ -138,7 +138,7 @@ func TestReconnect(t *testing.T) {
 		b.send("a", "and back")
 		a.expect("and back")
 		a.Drop("b")
-		testutil.Eventually(t, "b has noticed", func() bool { n, _ := b.Open(); return n == 0 })
+		testutil.Eventually(t, "b closes its end", func() bool { n, _ := b.Open(); return n == 0 })
 	}
 	if c := a.Counters(); c["links_dialed"]+c["links_accepted"] < 5 || c["links_broken"] > 0 {
 		t.Errorf("counters %v, want 5 connections, none of which broke by itself", c)
@@ -149,18 +149,18 @@ func TestReconnect(t *testing.T) {
 // precedence and still seems alive.
 func TestRestartedPeer(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	a := w.start("a", nil)
 	b := w.start("b", nil)
-	a.send("b", "first life") // dialed by a, so it takes precedence
-	b.expect("first life")
+	a.send("b", "to the first process") // dialed by a, so it takes precedence
+	b.expect("to the first process")
 	second := w.start("b", nil)
-	second.send("a", "second life")
-	a.expect("second life")
-	testutil.Eventually(t, "a uses the connection that the second life dialled", func() bool { return a.DialedBy("b") == "b" })
+	second.send("a", "from the second process")
+	a.expect("from the second process")
+	testutil.Eventually(t, "a uses the connection that the second process dialed", func() bool { return a.DialedBy("b") == "b" })
 	a.send("b", "welcome")
 	second.expect("welcome")
-	b.nothing()
+	b.expectNothing()
 }
 
 // Failed dials back off, messages do not pile up, and the peer is reached once it returns.
@@ -227,7 +227,7 @@ func TestBackOff(t *testing.T) {
 // peers are unaffected.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		stuck := make(chan struct{})
 		defer close(stuck) // before the cleanups, which wait for Deliver
 		a := w.start("a", func(c *stream.Config) { c.Timeout, c.SendQueue = 500*time.Millisecond, 64 })
@@ -244,7 +244,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 		}
 		a.send("c", "unhurt")
 		c.expect("unhurt")
-		testutil.Eventually(t, "b is cut off", func() bool { return a.Counters()["links_broken"] > 0 })
+		testutil.Eventually(t, "b is disconnected", func() bool { return a.Counters()["links_broken"] > 0 })
 	})
 }
 
@@ -252,7 +252,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 // recently used.
 func TestMaxLinks(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	members := map[string]bool{"b": true, "c": true, "d": true}
 	a := w.start("a", func(c *stream.Config) {
 		c.MaxLinks = 2
@@ -265,11 +265,11 @@ func TestMaxLinks(t *testing.T) {
 	link := func(name string) {
 		t.Helper()
 		a.reach(peers[name], "hello")
-		testutil.Eventually(t, "all links are at rest", a.AtRest) // only idle links can be evicted
+		testutil.Eventually(t, "all links are idle", a.IsIdle) // only idle links can be evicted
 	}
 	gone := func(name string) {
 		t.Helper()
-		testutil.Eventually(t, name+" has no link any more", func() bool { return a.DialedBy(name) == "" })
+		testutil.Eventually(t, name+" has no link", func() bool { return a.DialedBy(name) == "" })
 	}
 	link("b")
 	link("stranger")
@@ -277,14 +277,14 @@ func TestMaxLinks(t *testing.T) {
 	gone("stranger")
 	link("d")
 	gone("b")
-	testutil.Eventually(t, "the stranger has noticed", func() bool { n, _ := peers["stranger"].Open(); return n == 0 })
+	testutil.Eventually(t, "the stranger closes its end", func() bool { n, _ := peers["stranger"].Open(); return n == 0 })
 	peers["stranger"].send("a", "let me in") // evicts the least recently used link
 	a.expect("let me in")
 	gone("c")
 	link("b") // evicts the non-member
 	gone("stranger")
 	if a.DialedBy("d") == "" {
-		t.Error("d lost its link to b, though there was a stranger's")
+		t.Error("the link to d was evicted instead of the non-member's")
 	}
 	if n := a.Counters()["links_evicted"]; n < 4 {
 		t.Errorf("%d links evicted, want 4 or more", n)
@@ -292,12 +292,12 @@ func TestMaxLinks(t *testing.T) {
 }
 
 // A connection that reaches its key's byte limit is replaced without losing messages.
-func TestNewKeys(t *testing.T) {
+func TestRekey(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	keyed := modes[1].set
 	a, b := w.start("a", keyed), w.start("b", keyed)
-	a.SetWearOut(10_000)
+	a.SetRekeyAfter(10_000)
 	for i := range 50 {
 		msg := fmt.Sprint(i, strings.Repeat("x", 1000))
 		a.send("b", msg)
@@ -312,7 +312,7 @@ func TestNewKeys(t *testing.T) {
 // Close is safe at any time, and sends and connections are rejected afterward.
 func TestClose(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	arrived := make(chan struct{})
 	once := sync.OnceFunc(func() { close(arrived) })
 	a := w.start("a", func(c *stream.Config) { c.Deliver = func([]byte) {} })
@@ -337,28 +337,28 @@ func TestClose(t *testing.T) {
 	defer here.Close()
 	a.Serve(there)
 	if _, err := here.Read(make([]byte, 1)); err == nil {
-		t.Error("a closed node answers")
+		t.Error("a closed node did not close an incoming connection")
 	}
 }
 
 // Flush waits until all messages are written, or until its context is done.
 func TestFlush(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
+	virtual(t, func(t *testing.T, w *testNet) {
 		a, b := w.start("a", nil), w.start("b", nil)
 		for i := range 100 {
 			a.send("b", fmt.Sprint(i))
 		}
 		a.Flush(context.Background(), func(string) bool { return true })
 		if n := a.Counters()["streams_out"]; n != 100 {
-			t.Errorf("after Flush %d of 100 messages are written", n)
+			t.Errorf("Flush returned after %d messages were written, want 100", n)
 		}
 		for i := range 100 {
 			b.expect(fmt.Sprint(i))
 		}
 		silent := w.listen()
 		defer silent.Close()
-		w.lead("nobody", silent.Addr().String())
+		w.route("nobody", silent.Addr().String())
 		a.send("nobody", "x")
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
@@ -373,7 +373,7 @@ func TestFlush(t *testing.T) {
 // IsCut breaks the link, and the message being written is lost.
 func TestCut(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	var cut atomic.Bool
 	a := w.start("a", func(c *stream.Config) { c.IsCut = func(string) bool { return cut.Load() } })
 	b := w.start("b", nil)
@@ -381,7 +381,7 @@ func TestCut(t *testing.T) {
 	b.expect("before")
 	cut.Store(true)
 	a.send("b", "lost")
-	testutil.Eventually(t, "it counts as lost", func() bool { return a.Counters()["drop_send_failed"] == 1 })
+	testutil.Eventually(t, "the message is dropped", func() bool { return a.Counters()["drop_send_failed"] == 1 })
 	cut.Store(false)
 	a.send("b", "after")
 	b.expect("after")
@@ -410,7 +410,7 @@ func TestOverTLS(t *testing.T) {
 	roots.AddCert(cert)
 	server := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
 
-	w := newTown(t)
+	w := newTestNet(t)
 	b := w.start("b", nil)
 	front, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -430,7 +430,7 @@ func TestOverTLS(t *testing.T) {
 		_ = front.Close()
 		accepting.Wait()
 	})
-	w.lead("b", front.Addr().String())
+	w.route("b", front.Addr().String())
 	a := w.start("a", func(c *stream.Config) {
 		c.Dial = func(ctx context.Context, peer string) (net.Conn, error) {
 			raw, err := w.dial(ctx, peer)

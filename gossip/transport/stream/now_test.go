@@ -14,42 +14,42 @@ import (
 )
 
 // nowConn is a NowWriter that accepts a limited number of bytes per call, and can fail.
-type eager struct {
+type nowConn struct {
 	net.Conn
-	most   int
-	breaks int64  // the call that fails; 0 means none
+	limit  int
+	failAt int64  // the call that fails; 0 means none
 	during func() // called in each WriteNow; may be nil
 
 	writes   atomic.Int64
 	deadline atomic.Value // the latest write deadline
 }
 
-func (c *eager) WriteNow(b []byte) (int, error) {
-	if n := c.writes.Add(1); n == c.breaks {
+func (c *nowConn) WriteNow(b []byte) (int, error) {
+	if n := c.writes.Add(1); n == c.failAt {
 		return 0, errors.New("no more")
 	}
 	if at, _ := c.deadline.Load().(time.Time); !at.IsZero() {
-		return 0, errors.New("what waits has left its deadline")
+		return 0, errors.New("a blocking write left its deadline set")
 	}
 	if c.during != nil {
 		c.during()
 	}
-	return c.Write(b[:min(len(b), c.most)])
+	return c.Write(b[:min(len(b), c.limit)])
 }
 
-func (c *eager) SetWriteDeadline(t time.Time) error {
+func (c *nowConn) SetWriteDeadline(t time.Time) error {
 	c.deadline.Store(t)
 	return c.Conn.SetWriteDeadline(t)
 }
 
 // dialNow returns a Config.Dial that opens nowConns, and sends them to made.
-func (w *town) eagerly(made chan<- *eager, most int, breaks int64) func(context.Context, string) (net.Conn, error) {
+func (w *testNet) dialNow(made chan<- *nowConn, limit int, failAt int64) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, peer string) (net.Conn, error) {
 		raw, err := w.dial(ctx, peer)
 		if err != nil {
 			return nil, err
 		}
-		c := &eager{Conn: raw, most: most, breaks: breaks}
+		c := &nowConn{Conn: raw, limit: limit, failAt: failAt}
 		made <- c
 		return c, nil
 	}
@@ -65,9 +65,9 @@ func TestWriteNow(t *testing.T) {
 			most int
 		}{{"nothing", 0}, {"one byte", 1}, {"a part", 100}, {"all", 1 << 20}} {
 			t.Run(mode.name+" "+tt.name, func(t *testing.T) {
-				w := newTown(t)
-				made := make(chan *eager, 300)
-				a := w.start("a", func(c *stream.Config) { mode.set(c); c.Dial = w.eagerly(made, tt.most, 0) })
+				w := newTestNet(t)
+				made := make(chan *nowConn, 300)
+				a := w.start("a", func(c *stream.Config) { mode.set(c); c.Dial = w.dialNow(made, tt.most, 0) })
 				b := w.start("b", mode.set)
 				a.send("b", "first")
 				b.expect("first")
@@ -77,21 +77,21 @@ func TestWriteNow(t *testing.T) {
 					want = append(want, strings.Repeat(string(rune('a'+i%26)), i*i/5))
 					a.send("b", want[i])
 					if i%20 == 0 {
-						testutil.Eventually(t, "all is written", a.AtRest)
+						testutil.Eventually(t, "all messages are written", a.IsIdle)
 					}
 				}
 				b.expect(want...)
-				testutil.Eventually(t, "all is written", a.AtRest)
+				testutil.Eventually(t, "all messages are written", a.IsIdle)
 				before := conn.writes.Load()
 				a.send("b", "last")
 				if n := conn.writes.Load() - before; n != 1 {
-					t.Errorf("one message was tried %d times by who sent it, want once", n)
+					t.Errorf("Send called WriteNow %d times, want once", n)
 				}
-				if rest := a.AtRest(); tt.most > 100 && !rest {
-					t.Error("it was taken, and something is to be written yet")
+				if rest := a.IsIdle(); tt.most > 100 && !rest {
+					t.Error("a writer is running although WriteNow accepted the whole message")
 				}
 				b.expect("last")
-				testutil.Eventually(t, "all is counted", func() bool { return a.Counters()["streams_out"] == 202 })
+				testutil.Eventually(t, "all messages are counted", func() bool { return a.Counters()["streams_out"] == 202 })
 			})
 		}
 	}
@@ -100,36 +100,36 @@ func TestWriteNow(t *testing.T) {
 // Messages that are sent during a WriteNow come next, whether or not that write completes.
 func TestSendDuringWriteNow(t *testing.T) {
 	t.Parallel()
-	for _, most := range []int{0, 3, 1 << 20} {
-		w := newTown(t)
+	for _, limit := range []int{0, 3, 1 << 20} {
+		w := newTestNet(t)
 		var a *node
 		a = w.start("a", func(c *stream.Config) {
 			c.Dial = func(ctx context.Context, peer string) (net.Conn, error) {
 				raw, err := w.dial(ctx, peer)
-				return &eager{Conn: raw, most: most, during: func() { a.send("b", "third", "fourth") }}, err
+				return &nowConn{Conn: raw, limit: limit, during: func() { a.send("b", "third", "fourth") }}, err
 			}
 		})
 		b := w.start("b", nil)
 		a.send("b", "first")
-		testutil.Eventually(t, "the first is written", a.AtRest)
+		testutil.Eventually(t, "the first message is written", a.IsIdle)
 		a.send("b", "second")
 		b.expect("first", "second", "third", "fourth")
-		testutil.Eventually(t, "all is written", a.AtRest)
+		testutil.Eventually(t, "all messages are written", a.IsIdle)
 	}
 }
 
 // If WriteNow fails, its message is dropped and the connection is replaced.
 func TestWriteNowFails(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
-	made := make(chan *eager, 300)
-	a := w.start("a", func(c *stream.Config) { c.Dial = w.eagerly(made, 1<<20, 2) })
+	w := newTestNet(t)
+	made := make(chan *nowConn, 300)
+	a := w.start("a", func(c *stream.Config) { c.Dial = w.dialNow(made, 1<<20, 2) })
 	b := w.start("b", nil)
 	a.send("b", "first")
-	testutil.Eventually(t, "the first is written", a.AtRest)
+	testutil.Eventually(t, "the first message is written", a.IsIdle)
 	a.send("b", "second", "lost")
 	if n := a.Counters()["drop_send_failed"]; n != 1 {
-		t.Errorf("%d messages were given up, want 1", n)
+		t.Errorf("%d messages were dropped, want 1", n)
 	}
 	b.expect("first", "second") // wait first, because two connections are not ordered
 	a.send("b", "third")

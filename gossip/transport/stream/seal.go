@@ -10,14 +10,14 @@ import (
 )
 
 // rekeyBytes is how many bytes are encrypted with one key in one direction.
-const sealBytes = 64 << 30
+const rekeyBytes = 64 << 30
 
 // frameCipher encrypts the frames in one direction of a connection with a peer that does not
 // support TLS. A nil frameCipher does not encrypt. It is not safe for concurrent use.
 //
 // A frame's nonce is its sequence number, so no two ciphers may be derived from the same key,
 // handshake nonces, and direction.
-type seal struct {
+type frameCipher struct {
 	aead  cipher.AEAD
 	count uint64 // frames so far
 }
@@ -29,7 +29,7 @@ const (
 )
 
 // newFrameCipher returns the cipher for one direction, or nil if the key is empty.
-func newSeal(key []byte, dialer, acceptor nonce, direction string) (*seal, error) {
+func newFrameCipher(key []byte, dialer, acceptor nonce, direction string) (*frameCipher, error) {
 	if len(key) == 0 {
 		return nil, nil
 	}
@@ -46,11 +46,11 @@ func newSeal(key []byte, dialer, acceptor nonce, direction string) (*seal, error
 	if err != nil {
 		return nil, fmt.Errorf("stream: %w", err)
 	}
-	return &seal{aead: aead}, nil
+	return &frameCipher{aead: aead}, nil
 }
 
 // overhead returns the number of bytes that encryption adds to a frame.
-func (s *seal) overhead() int {
+func (s *frameCipher) overhead() int {
 	if s == nil {
 		return 0
 	}
@@ -58,20 +58,20 @@ func (s *seal) overhead() int {
 }
 
 // seal appends the encrypted msg to b, and authenticates head with it.
-func (s *seal) append(b, head, msg []byte) []byte {
+func (s *frameCipher) seal(b, head, msg []byte) []byte {
 	if s == nil {
 		return append(b, msg...)
 	}
-	n := s.next()
+	n := s.nextNonce()
 	return s.aead.Seal(b, n[:], msg, head)
 }
 
 // open decrypts body in place.
-func (s *seal) open(head, body []byte) ([]byte, error) {
+func (s *frameCipher) open(head, body []byte) ([]byte, error) {
 	if s == nil {
 		return body, nil
 	}
-	n := s.next()
+	n := s.nextNonce()
 	msg, err := s.aead.Open(body[:0], n[:], body, head)
 	if err != nil {
 		return nil, ErrKey
@@ -80,7 +80,7 @@ func (s *seal) open(head, body []byte) ([]byte, error) {
 }
 
 // nextNonce returns the nonce of the next frame.
-func (s *seal) next() [12]byte {
+func (s *frameCipher) nextNonce() [12]byte {
 	var n [12]byte
 	binary.BigEndian.PutUint64(n[4:], s.count)
 	s.count++

@@ -16,7 +16,7 @@ func TestSendFunc(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
 		t.Run(mode.name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			var b *node
 			a := w.start("a", mode.set)
 			b = w.start("b", func(c *stream.Config) {
@@ -42,11 +42,11 @@ func TestSendFunc(t *testing.T) {
 				}
 			}
 			b.expect(want...)
-			testutil.Eventually(t, "all is counted", func() bool { return a.Counters()["streams_out"] == 60 })
+			testutil.Eventually(t, "all messages are counted", func() bool { return a.Counters()["streams_out"] == 60 })
 			if got := a.Counters()["stream_bytes_out"]; got != uint64(bytes) {
 				t.Errorf("%d bytes were counted, want %d", got, bytes)
 			}
-			err := a.SendFunc("b", 4<<20+1, func([]byte) []byte { panic("it was refused") })
+			err := a.SendFunc("b", 4<<20+1, func([]byte) []byte { panic("encode was called for a rejected message") })
 			if !errors.Is(err, transport.ErrTooLarge) {
 				t.Errorf("one byte too many: %v, want %v", err, transport.ErrTooLarge)
 			}

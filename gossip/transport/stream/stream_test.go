@@ -28,14 +28,14 @@ var modes = []struct {
 }{
 	{"plain", func(*stream.Config) {}},
 	{"key", func(c *stream.Config) { c.Key = []byte("0123456789abcdef") }},
-	{"key without TLS", func(c *stream.Config) { c.Key = []byte("0123456789abcdef"); c.ForgetTLS() }},
-	{"certificates", func(c *stream.Config) { c.TLS = authority.Config(c.Name) }},
+	{"key without TLS", func(c *stream.Config) { c.Key = []byte("0123456789abcdef"); c.DisableTLS() }},
+	{"certificates", func(c *stream.Config) { c.TLS = testCA.Config(c.Name) }},
 }
 
-var authority = gossiptest.NewAuthority()
+var testCA = gossiptest.NewAuthority()
 
 // testNet lets nodes dial each other by name.
-type town struct {
+type testNet struct {
 	t  *testing.T
 	nw *testenv.Network // nil for real sockets
 
@@ -52,21 +52,21 @@ type node struct {
 	got  chan string
 }
 
-func newTown(t *testing.T) *town { return &town{t: t, addr: map[string]string{}} }
+func newTestNet(t *testing.T) *testNet { return &testNet{t: t, addr: map[string]string{}} }
 
 // virtual runs f in virtual time, on an in-memory network. Tests belong there if they measure time,
 // or if they need some timeouts to fire and others not to.
-func virtual(t *testing.T, f func(t *testing.T, w *town)) {
+func virtual(t *testing.T, f func(t *testing.T, w *testNet)) {
 	t.Helper()
 	testenv.Virtual(t, func(t *testing.T, nw *testenv.Network) {
-		w := newTown(t)
+		w := newTestNet(t)
 		w.nw = nw
 		f(t, w)
 	})
 }
 
 // listen returns a listener at a new address, which the caller closes.
-func (w *town) listen() net.Listener {
+func (w *testNet) listen() net.Listener {
 	w.t.Helper()
 	var l net.Listener
 	var err error
@@ -81,7 +81,7 @@ func (w *town) listen() net.Listener {
 	return l
 }
 
-func (w *town) connect(ctx context.Context, addr string) (net.Conn, error) {
+func (w *testNet) connect(ctx context.Context, addr string) (net.Conn, error) {
 	if w.nw != nil {
 		return w.nw.Dial(ctx, addr)
 	}
@@ -89,30 +89,30 @@ func (w *town) connect(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // route makes dials to a name go to an address.
-func (w *town) lead(name, addr string) {
+func (w *testNet) route(name, addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.addr[name] = addr
 }
 
 // dial is the Config.Dial of all nodes.
-func (w *town) dial(ctx context.Context, peer string) (net.Conn, error) {
+func (w *testNet) dial(ctx context.Context, peer string) (net.Conn, error) {
 	w.mu.Lock()
 	addr, ok := w.addr[peer]
 	w.mu.Unlock()
 	if !ok {
-		return nil, errors.New("nobody has that name")
+		return nil, errors.New("unknown peer")
 	}
 	return w.connect(ctx, addr)
 }
 
 // start starts a node that is closed when the test ends. If set is not nil, it adjusts the
 // configuration.
-func (w *town) start(name string, set func(*stream.Config)) *node {
+func (w *testNet) start(name string, set func(*stream.Config)) *node {
 	w.t.Helper()
 	n := &node{t: w.t, name: name, got: make(chan string, 1000)}
 	cfg := stream.Config{
-		Name: name, Cluster: "town", Dial: w.dial, Deliver: func(msg []byte) { n.got <- string(msg) },
+		Name: name, Cluster: "cluster", Dial: w.dial, Deliver: func(msg []byte) { n.got <- string(msg) },
 		RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond, Timeout: testutil.Timeout,
 	}
 	if set != nil {
@@ -139,7 +139,7 @@ func (w *town) start(name string, set func(*stream.Config)) *node {
 		n.Close()
 		accepting.Wait()
 	})
-	w.lead(name, n.addr)
+	w.route(name, n.addr)
 	return n
 }
 
@@ -163,13 +163,13 @@ func (n *node) expect(msgs ...string) {
 				n.t.Fatalf("%s got %.50q (%d bytes), want %.50q (%d bytes)", n.name, got, len(got), want, len(want))
 			}
 		case <-time.After(testutil.Timeout):
-			n.t.Fatalf("%s does not get %.50q; counters %v", n.name, want, n.Counters())
+			n.t.Fatalf("%s did not receive %.50q; counters %v", n.name, want, n.Counters())
 		}
 	}
 }
 
 // expectNothing fails the test if a message has arrived.
-func (n *node) nothing() {
+func (n *node) expectNothing() {
 	n.t.Helper()
 	select {
 	case got := <-n.got:
@@ -190,7 +190,7 @@ func (n *node) reach(to *node, msg string) {
 			}
 		case <-time.After(10 * time.Millisecond):
 		case <-deadline:
-			n.t.Fatalf("%s does not reach %s: %v, %v", n.name, to.name, n.Counters(), to.Counters())
+			n.t.Fatalf("%s did not reach %s; counters %v and %v", n.name, to.name, n.Counters(), to.Counters())
 		}
 	}
 }

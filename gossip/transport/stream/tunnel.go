@@ -19,27 +19,27 @@ import (
 // them, so that they can be written like any other frames, including without blocking.
 type tunnel struct {
 	*tls.Conn
-	wire *wire
+	records *recordConn
 }
 
 // recordConn is the connection underneath TLS.
-type wire struct {
+type recordConn struct {
 	net.Conn
 	in io.Reader // reads from Conn
 
-	mu     sync.Mutex // the reading side of TLS may also write
-	gather bool       // collect writes in out; false during the handshake
-	out    []byte
+	mu       sync.Mutex // the reading side of TLS may also write
+	buffered bool       // collect writes in out; false during the handshake
+	out      []byte
 }
 
 // Read implements net.Conn.
-func (w *wire) Read(b []byte) (int, error) { return w.in.Read(b) }
+func (w *recordConn) Read(b []byte) (int, error) { return w.in.Read(b) }
 
 // Write implements net.Conn.
-func (w *wire) Write(b []byte) (int, error) {
+func (w *recordConn) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.gather {
+	if !w.buffered {
 		return w.Conn.Write(b)
 	}
 	w.out = append(w.out, b...)
@@ -47,18 +47,18 @@ func (w *wire) Write(b []byte) (int, error) {
 }
 
 // encrypt returns the TLS records for frames, whose memory it reuses in the next call.
-func (t *tunnel) seal(frames []byte) ([]byte, error) {
+func (t *tunnel) encrypt(frames []byte) ([]byte, error) {
 	_, err := t.Conn.Write(frames)
-	t.wire.mu.Lock()
-	defer t.wire.mu.Unlock()
-	sealed := t.wire.out
-	t.wire.out = keep(frames)
+	t.records.mu.Lock()
+	defer t.records.mu.Unlock()
+	sealed := t.records.out
+	t.records.out = reuse(frames)
 	return sealed, err
 }
 
 // startTLS runs a TLS handshake. All later traffic goes through the tunnel.
-func (c *conn) dig(cfg *tls.Config, role secure.Role) error {
-	w := &wire{Conn: c.Conn, in: c.in}
+func (c *conn) startTLS(cfg *tls.Config, role secure.Role) error {
+	w := &recordConn{Conn: c.Conn, in: c.in}
 	_ = c.SetWriteDeadline(time.Now().Add(c.timeout))
 	t, err := secure.Handshake(w, cfg, role)
 	if err != nil {
@@ -66,46 +66,46 @@ func (c *conn) dig(cfg *tls.Config, role secure.Role) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.gather = true
+	w.buffered = true
 	c.tunnel, c.in = &tunnel{t, w}, bufio.NewReaderSize(t, readBuffer)
 	return nil
 }
 
 // startCertificateTLS starts TLS in which both ends present their certificates.
-func (g *greeting) digCertified(role secure.Role) error {
-	ctx, cancel := context.WithTimeout(g.ctx, g.cfg.Timeout)
+func (hs *handshake) startCertificateTLS(role secure.Role) error {
+	ctx, cancel := context.WithTimeout(hs.ctx, hs.cfg.Timeout)
 	defer cancel()
-	cfg, err := secure.Config(ctx, g.cfg.TLS, role, g.conn.Conn)
+	cfg, err := secure.Config(ctx, hs.cfg.TLS, role, hs.conn.Conn)
 	if err != nil {
 		return fmt.Errorf("%w: cannot load this node's TLS configuration: %w", ErrCertificate, err)
 	}
-	g.conn.certified = true
-	if err := g.conn.dig(cfg, role); err != nil {
-		return refusal(g.reason(), err)
+	hs.conn.certified = true
+	if err := hs.conn.startTLS(cfg, role); err != nil {
+		return wrapTLSError(hs.authError(), err)
 	}
-	g.conn.identity = secure.NewPeer(g.cfg.TLS, role, g.conn.tunnel.Conn)
+	hs.conn.identity = secure.NewPeer(hs.cfg.TLS, role, hs.conn.tunnel.Conn)
 	return nil
 }
 
 // startKeyTLS starts TLS in which both ends prove that they have a key.
-func (g *greeting) digKeyed(keys keyList, role secure.Role) error {
-	cfg, err := secure.KeyConfig(keys, role, &g.conn.key)
+func (hs *handshake) startKeyTLS(keys keyList, role secure.Role) error {
+	cfg, err := secure.KeyConfig(keys, role, &hs.conn.key)
 	if err != nil {
 		return fmt.Errorf("stream: %w", err)
 	}
-	return refusal(g.reason(), g.conn.dig(cfg, role))
+	return wrapTLSError(hs.authError(), hs.conn.startTLS(cfg, role))
 }
 
 // authError returns the sentinel error for a TLS authentication failure.
-func (g *greeting) reason() error {
-	if g.conn.certified {
+func (hs *handshake) authError() error {
+	if hs.conn.certified {
 		return ErrCertificate
 	}
 	return ErrKey
 }
 
 // wrapTLSError wraps an error of a TLS handshake in reason, unless it is only a network failure.
-func refusal(reason, err error) error {
+func wrapTLSError(reason, err error) error {
 	switch {
 	case err == nil || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return err

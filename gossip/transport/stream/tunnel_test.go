@@ -19,29 +19,29 @@ func TestRefusedCertificates(t *testing.T) {
 	for name, stranger := range map[string]func() *tls.Config{
 		"foreign": func() *tls.Config { return gossiptest.NewAuthority().Config("a") },
 		"expired": func() *tls.Config {
-			c := authority.Config("a")
-			c.Certificates[0] = authority.Issue(time.Now().Add(-time.Minute), "a")
+			c := testCA.Config("a")
+			c.Certificates[0] = testCA.Issue(time.Now().Add(-time.Minute), "a")
 			return c
 		},
 		"from the future": func() *tls.Config {
-			c := authority.Config("a")
+			c := testCA.Config("a")
 			c.Time = yesterday // b's certificate is not valid yet
 			return c
 		},
 		"none": func() *tls.Config { return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newTown(t)
+			w := newTestNet(t)
 			a := w.start("a", func(c *stream.Config) { c.TLS = stranger() })
 			b := w.start("b", modes[3].set)
 			for _, pair := range [][2]*node{{a, b}, {b, a}} {
 				from, to := pair[0], pair[1]
 				before := [2]uint64{from.Counters()["reject_certificate"], to.Counters()["reject_certificate"]}
 				from.send(to.name, "secret")
-				testutil.Eventually(t, "both count it", func() bool {
+				testutil.Eventually(t, "both nodes count the rejection", func() bool {
 					return from.Counters()["reject_certificate"] > before[0] && to.Counters()["reject_certificate"] > before[1]
 				})
-				to.nothing()
+				to.expectNothing()
 			}
 		})
 	}
@@ -50,26 +50,26 @@ func TestRefusedCertificates(t *testing.T) {
 // A node with a valid certificate cannot use another node's name.
 func TestCertificateOfAnotherName(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	b := w.start("b", modes[3].set)
 	// The node claims to be a, but has c's certificate. New would reject that, so the name changes
 	// only in the handshake.
-	liar := w.start("c", func(c *stream.Config) { modes[3].set(c); c.Lie("a") })
+	liar := w.start("c", func(c *stream.Config) { modes[3].set(c); c.ClaimName("a") })
 	liar.send("b", "from a, surely")
-	testutil.Eventually(t, "b counts it", func() bool { return b.Counters()["reject_certificate"] > 0 })
-	b.nothing()
-	w.lead("a", liar.addr)
+	testutil.Eventually(t, "b rejects the certificate", func() bool { return b.Counters()["reject_certificate"] > 0 })
+	b.expectNothing()
+	w.route("a", liar.addr)
 	b.send("a", "for a only")
-	testutil.Eventually(t, "b drops it", func() bool { return b.Counters()["drop_send_failed"] > 0 })
-	liar.nothing()
+	testutil.Eventually(t, "b drops the message", func() bool { return b.Counters()["drop_send_failed"] > 0 })
+	liar.expectNothing()
 }
 
 // A connection ends when the peer's certificate expires, and is replaced without losing messages if
 // the peer has a new one.
 func TestCertificateExpires(t *testing.T) {
 	t.Parallel()
-	virtual(t, func(t *testing.T, w *town) {
-		first := authority.Issue(time.Now().Add(2*time.Second), "a")
+	virtual(t, func(t *testing.T, w *testNet) {
+		first := testCA.Issue(time.Now().Add(2*time.Second), "a")
 		a := w.start("a", func(c *stream.Config) {
 			modes[3].set(c)
 			c.Timeout = 2 * time.Second
@@ -90,7 +90,7 @@ func TestCertificateExpires(t *testing.T) {
 			time.Sleep(time.Millisecond) // virtual time
 		}
 		if c := b.Counters(); c["links_dialed"]+c["links_accepted"] < 2 {
-			t.Errorf("a second after the certificate expired, there has been no other connection: %v", c)
+			t.Errorf("a second after the certificate expired, the connection has not been replaced: %v", c)
 		}
 	})
 }
@@ -99,11 +99,11 @@ func TestCertificateExpires(t *testing.T) {
 // node at a time.
 func TestFromKeyToCertificates(t *testing.T) {
 	t.Parallel()
-	w := newTown(t)
+	w := newTestNet(t)
 	key := []byte("0123456789abcdef")
 	keyed := func(c *stream.Config) { c.Key = key }
-	old := func(c *stream.Config) { c.Key = key; c.ForgetTLS() }
-	both := func(c *stream.Config) { c.Key = key; c.TLS = authority.Config(c.Name) }
+	old := func(c *stream.Config) { c.Key = key; c.DisableTLS() }
+	both := func(c *stream.Config) { c.Key = key; c.TLS = testCA.Config(c.Name) }
 	for i, pair := range [][2]func(*stream.Config){{old, keyed}, {old, both}, {keyed, both}, {both, both}, {both, modes[3].set}} {
 		a, b := fmt.Sprint("a", i), fmt.Sprint("b", i)
 		nodes := map[string]*node{a: w.start(a, pair[0]), b: w.start(b, pair[1])}
@@ -122,9 +122,9 @@ func TestFromKeyToCertificates(t *testing.T) {
 		b.expect("a word")
 		stranger := w.start("stranger", keyed)
 		stranger.send(n.name, "not for you")
-		testutil.Eventually(t, "it is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
+		testutil.Eventually(t, "the message is dropped", func() bool { return stranger.Counters()["drop_send_failed"] == 1 })
 	}
 	if c := a.Counters(); c["links_dialed"]+c["links_accepted"] != 1 {
-		t.Errorf("%v, want one connection", c)
+		t.Errorf("counters = %v, want one connection", c)
 	}
 }

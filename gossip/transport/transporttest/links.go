@@ -37,7 +37,7 @@ func testLinks(t *testing.T, s *suite) {
 		}
 	}
 
-	_ = n["b"].Close(done())
+	_ = n["b"].Close(canceled())
 	awaitLinks(t, a, "no link to b", func(links []transport.Link) bool { return len(links) == 0 })
 	b := s.open(t, "b").(transport.Linker)
 	if again := awaitLink(t, a, "b"); again == life {
@@ -45,7 +45,7 @@ func testLinks(t *testing.T, s *suite) {
 	}
 	awaitLink(t, b, "a")
 	a.Link(nil)
-	deliver(t, a, b, "b", transport.Stream, []byte("without a wish for a link"))
+	deliver(t, a, b, "b", transport.Stream, []byte("without a requested link"))
 }
 
 // awaitLink waits, without polling, until there is a link to a peer, and returns its Life.

@@ -41,7 +41,7 @@ func Run(t *testing.T, newCluster func(t *testing.T) Cluster) {
 		{"members", testMembers},
 		{"leave", testLeave},
 		{"failure", testFailure},
-		{"restart after failure", func(t *testing.T, s *suite) { testRestart(t, s, done()) }},
+		{"restart after failure", func(t *testing.T, s *suite) { testRestart(t, s, canceled()) }},
 		{"restart after leaving", func(t *testing.T, s *suite) { testRestart(t, s, context.Background()) }},
 		{"close", testClose},
 		{"close while sending", testCloseWhileSending},
@@ -195,7 +195,7 @@ func testLeave(t *testing.T, s *suite) {
 
 func testFailure(t *testing.T, s *suite) {
 	n := s.start(t, "a", "b", "c")
-	if err := n["c"].Close(done()); err != nil {
+	if err := n["c"].Close(canceled()); err != nil {
 		t.Fatalf("Close: %v", err)
 	}
 	for _, other := range []string{"a", "b"} {
@@ -258,7 +258,7 @@ func testCloseWhileSending(t *testing.T, s *suite) {
 	}
 	_ = receive(t, n["b"])
 	for range 2 {
-		wg.Go(func() { _ = n["a"].Close(done()) })
+		wg.Go(func() { _ = n["a"].Close(canceled()) })
 	}
 	wg.Wait()
 	for range n["a"].Receive() { // must end

@@ -12,7 +12,7 @@ import (
 )
 
 // resendInterval is the time after which a message that may have been lost is sent again.
-const again = 50 * time.Millisecond
+const resendInterval = 50 * time.Millisecond
 
 type suite struct{ Cluster }
 
@@ -20,7 +20,7 @@ type suite struct{ Cluster }
 func (s *suite) open(t *testing.T, name string) transport.Transport {
 	t.Helper()
 	tr := s.Start(t, name)
-	t.Cleanup(func() { _ = tr.Close(done()) })
+	t.Cleanup(func() { _ = tr.Close(canceled()) })
 	return tr
 }
 
@@ -79,7 +79,7 @@ func deliver(t *testing.T, from, to transport.Transport, name string, ch transpo
 func repeat(t *testing.T, from, to transport.Transport, name string, ch transport.Channel, msg []byte) transport.Packet {
 	t.Helper()
 	deadline := time.After(testutil.Timeout)
-	ticker := time.NewTicker(again)
+	ticker := time.NewTicker(resendInterval)
 	defer ticker.Stop()
 	for {
 		if err := from.Send(name, ch, bytes.Clone(msg)); err != nil &&
@@ -121,7 +121,7 @@ func receive(t *testing.T, tr transport.Transport) transport.Packet {
 }
 
 // canceled returns a canceled context, with which Close simulates a crash.
-func done() context.Context {
+func canceled() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
