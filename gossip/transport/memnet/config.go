@@ -51,36 +51,3 @@ func (c Config) withDefaults() Config {
 	c.RemoveAfter = cmp.Or(c.RemoveAfter, 10*time.Minute)
 	return c
 }
-
-// Faults describes how the network delays, drops, and duplicates messages. The zero value delivers
-// every message once, immediately.
-type Faults struct {
-	// MinDelay is the minimum delay of a message.
-	MinDelay time.Duration
-	// MaxDelay is the maximum delay. Delays are uniformly distributed between MinDelay and
-	// MaxDelay. A value below MinDelay is treated as MinDelay.
-	MaxDelay time.Duration
-	// Loss is the probability, from 0 to 1, that a message is dropped.
-	Loss float64
-	// Duplicate is the probability, from 0 to 1, that a message arrives twice. Each copy has its
-	// own delay.
-	Duplicate float64
-	// Streams applies Loss and Duplicate to stream messages as well as datagrams. Losing a stream
-	// message on a link breaks the link, which is replaced immediately.
-	Streams bool
-}
-
-// Validate returns an error that describes the first invalid field, or nil.
-func (f Faults) Validate() error {
-	switch {
-	case f.MinDelay < 0:
-		return fmt.Errorf("memnet: MinDelay is negative: %v", f.MinDelay)
-	case f.MaxDelay < 0:
-		return fmt.Errorf("memnet: MaxDelay is negative: %v", f.MaxDelay)
-	case !(f.Loss >= 0 && f.Loss <= 1):
-		return fmt.Errorf("memnet: Loss must be between 0 and 1, got %v", f.Loss)
-	case !(f.Duplicate >= 0 && f.Duplicate <= 1):
-		return fmt.Errorf("memnet: Duplicate must be between 0 and 1, got %v", f.Duplicate)
-	}
-	return nil
-}

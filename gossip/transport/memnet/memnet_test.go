@@ -13,6 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/transporttest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -279,6 +280,72 @@ func TestValidate(t *testing.T) {
 	}
 	if err := (memnet.Config{Faults: memnet.Faults{Loss: 1.1}}).Validate(); err == nil {
 		t.Errorf("Validate accepted a Loss of 1.1")
+	}
+}
+
+type cluster struct{ net *memnet.Network }
+
+func (c cluster) MaxDatagram() int { return 1472 }
+func (c cluster) Queue() int       { return 256 }
+
+func (c cluster) Start(t *testing.T, name string) transport.Transport {
+	t.Helper()
+	e, err := c.net.Join(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return e
+}
+
+func TestConformance(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		faults memnet.Faults
+	}{
+		{"perfect", memnet.Faults{}},
+		{"faulty", memnet.Faults{MaxDelay: 5 * time.Millisecond, Loss: 0.2, Duplicate: 0.2}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			transporttest.Run(t, func(*testing.T) transporttest.Cluster {
+				return cluster{memnet.New(memnet.Config{
+					Seed: 1, Faults: tt.faults, Queue: 256, DetectAfter: 20 * time.Millisecond,
+				})}
+			})
+		})
+	}
+}
+
+// Tap sees every accepted message, including lost ones, and Inject delivers across a partition.
+func TestTapAndInject(t *testing.T) {
+	n := memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 1}})
+	nodes := join(t, n, "a", "b")
+	a, b := nodes[0], nodes[1]
+	var tapped []string
+	n.Tap(func(from, to string, ch transport.Channel, msg []byte) {
+		tapped = append(tapped, fmt.Sprintf("%s>%s %v %s", from, to, ch, msg))
+	})
+	_ = a.Send("b", transport.Datagram, []byte("x"))
+	_ = b.Send("a", transport.Stream, []byte("y"))
+	_ = a.Send("nobody", transport.Datagram, []byte("z"))
+	n.Tap(nil)
+	_ = a.Send("b", transport.Datagram, []byte("later"))
+	if want := []string{"a>b datagram x", "b>a stream y"}; !slices.Equal(tapped, want) {
+		t.Errorf("tapped %q, want %q", tapped, want)
+	}
+
+	n.Partition([]string{"a"}, []string{"b"})
+	msg := []byte("1")
+	n.Inject("b", transport.Datagram, msg)
+	msg[0] = '2'
+	n.Inject("nobody", transport.Datagram, msg)
+	if got := drain(b); string(got) != "1" {
+		t.Errorf("b received %q, want the 1 that was injected", got)
+	}
+	if list, _ := b.Members(); len(list) != 2 {
+		t.Errorf("members %v, want a and b alone", list)
+	}
+	if c := n.Counters(); c.Delivered != 2 || c.Cut != 1 || c.Sent != 3 {
+		t.Errorf("counters %+v, want y and 1 delivered, 1 cut, 3 sent", c)
 	}
 }
 

@@ -175,3 +175,35 @@ func TestRejectionLogsAreLimited(t *testing.T) {
 		}
 	})
 }
+
+// Close is safe at any time, and sends and connections are rejected afterward.
+func TestClose(t *testing.T) {
+	t.Parallel()
+	w := newTestNet(t)
+	arrived := make(chan struct{})
+	once := sync.OnceFunc(func() { close(arrived) })
+	a := w.start("a", func(c *stream.Config) { c.Deliver = func([]byte) {} })
+	b := w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { once() } })
+	var wg sync.WaitGroup
+	for _, n := range []*node{a, b} {
+		wg.Go(func() {
+			for {
+				if err := n.Send(map[*node]string{a: "b", b: "a"}[n], []byte("x")); errors.Is(err, transport.ErrClosed) {
+					return
+				}
+			}
+		})
+	}
+	<-arrived
+	for range 2 {
+		wg.Go(a.Close)
+		wg.Go(b.Close)
+	}
+	wg.Wait()
+	here, there := net.Pipe()
+	defer here.Close()
+	a.Serve(there)
+	if _, err := here.Read(make([]byte, 1)); err == nil {
+		t.Error("a closed node did not close an incoming connection")
+	}
+}

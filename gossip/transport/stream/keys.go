@@ -94,14 +94,3 @@ func (l *Links) SetKeys(keys [][]byte) error {
 	}
 	return nil
 }
-
-// retireConn takes a link's connection out of use. A write in progress and the peer's remaining
-// messages still arrive. The caller holds l.mu.
-func (l *Links) retireConn(k *link) {
-	c := k.conn
-	c.retired = true
-	l.detach(k)
-	if k.active != c { // otherwise its writer retires it
-		l.wg.Go(c.retire)
-	}
-}

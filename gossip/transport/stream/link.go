@@ -1,9 +1,7 @@
 package stream
 
 import (
-	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"time"
 )
@@ -281,108 +279,5 @@ func (k *link) wakeWriter() {
 	select {
 	case k.wake <- struct{}{}:
 	default: // a signal is already pending
-	}
-}
-
-// attach makes c its peer's connection, or retires it if the existing connection takes precedence.
-// In either case, c is read until it ends.
-func (l *Links) attach(c *conn) {
-	c.compressor, c.pool = l.compressor, &l.pool
-	c.nowWriter, _ = c.Conn.(NowWriter)
-	c.idleFor.Store(0) // the handshake is over
-	if c.heartbeats {
-		c.onHeartbeat = func(wanted bool) { l.handleHeartbeat(c, wanted) }
-	} else {
-		c.wanted = !c.dialed // a peer without heartbeats may have dialed in order to keep it
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		l.closeConn(c)
-		return
-	}
-	if !c.certified && !l.keys.has(c.key) {
-		l.reject(rejectKey, slog.LevelWarn, "stream: connection refused: its key was removed during the handshake", "peer", c.peer)
-		l.closeConn(c)
-		return
-	}
-	k := l.link(c.peer)
-	if k == nil {
-		l.reject(linksEvicted, slog.LevelWarn, "stream: connection refused: Config.MaxLinks is reached and no link is idle", "peer", c.peer)
-		l.closeConn(c)
-		return
-	}
-	old, now := k.conn, time.Now()
-	// The delay prevents a tight dial loop if connections keep breaking immediately.
-	k.lastUsed, k.backoff, k.retry = now, 0, now.Add(l.cfg.RetryMin)
-	if old == nil || c.replaces(old, l.cfg.Name) {
-		l.lastConnID++
-		k.conn, k.connID, k.idleFor = c, l.lastConnID, 0
-		l.notifyChanged()
-		if k.heartbeatDue = false; k.kept {
-			l.sendHeartbeat(k)
-		}
-	}
-	for _, loser := range []*conn{old, c} {
-		if loser != nil && loser != k.conn {
-			l.count.inc(linksDuplicate)
-			loser.retired = true
-			if k.active != loser { // otherwise its writer retires it
-				l.wg.Go(loser.retire)
-			}
-		}
-	}
-	k.wakeWriter()
-	ctx, cancel := context.WithCancel(l.ctx)
-	c.stopGuard = cancel
-	l.wg.Go(func() { l.guard(ctx, c) })
-	l.wg.Go(func() { l.read(c) })
-}
-
-// replaces reports whether c takes precedence over old, a connection to the same peer. Both ends
-// reach the same result.
-func (c *conn) replaces(old *conn, self string) bool {
-	if c.dialed == old.dialed || c.instance != old.instance {
-		return true // the dialer has abandoned the old one, or the peer is a new process
-	}
-	return c.dialed == (self < c.peer)
-}
-
-// read delivers a connection's messages until it ends.
-func (l *Links) read(c *conn) {
-	var err error
-	for err == nil {
-		var msg []byte
-		if msg, err = c.readFrame(l.cfg.MaxMessage); err == nil {
-			c.silentFor.Store(paused) // nothing is read during Deliver
-			l.cfg.Deliver(msg)
-			c.silentFor.Store(0)
-			c.idleFor.Store(0)
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !errors.Is(err, io.EOF) && !c.retired && !l.closed {
-		l.count.inc(linksBroken)
-		l.reportError(err, "stream: connection broke", "peer", c.peer)
-	}
-	k := l.links[c.peer]
-	if k != nil && k.conn == c {
-		l.detach(k)
-		l.forget(k)
-	}
-	if k != nil && k.active == c && errors.Is(err, io.EOF) {
-		c.retired, c.readerDone = true, true // the peer is still reading, so let the write finish
-		return
-	}
-	l.closeConn(c)
-}
-
-// closeConn closes a connection and stops tracking it. The caller holds l.mu.
-func (l *Links) closeConn(c *conn) {
-	_ = c.Close()
-	delete(l.conns, c.Conn)
-	if c.stopGuard != nil {
-		c.stopGuard()
 	}
 }

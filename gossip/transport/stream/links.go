@@ -4,8 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -205,57 +206,78 @@ func (l *Links) Close() {
 	l.links, l.conns = nil, nil // releases the queued messages
 }
 
-// track registers an outgoing connection. If l is closed, it closes raw and returns false.
-func (l *Links) track(raw net.Conn) bool {
+// Keep sets the peers to which connections stay open, replacing the previous set. These connections
+// are opened even if no message is queued, and reopened when they break. Connections to other peers
+// are opened on demand and closed when idle.
+func (l *Links) Keep(peers []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		_ = raw.Close()
-		return false
-	}
-	l.conns[raw] = 0
-	return true
-}
-
-// endPending records that the handshake of an incoming connection has ended.
-func (l *Links) endPending(raw net.Conn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.conns[raw] != 0 {
-		l.conns[raw] = 0
-		l.pending--
-	}
-}
-
-// untrack closes a connection and stops tracking it.
-func (l *Links) untrack(raw net.Conn) {
-	_ = raw.Close()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.conns, raw)
-}
-
-// evictPending closes the oldest connection that is still in the handshake. The caller holds l.mu.
-func (l *Links) evictPending() {
-	var oldest net.Conn
-	for raw, at := range l.conns {
-		if at != 0 && (oldest == nil || at < l.conns[oldest]) {
-			oldest = raw
-		}
-	}
-	if oldest == nil {
 		return
 	}
-	l.reject(evictedConns, slog.LevelWarn, "stream: too many pending handshakes: closing the oldest connection", "addr", oldest.RemoteAddr())
-	l.conns[oldest] = 0
-	l.pending--
-	_ = oldest.Close()
+	for name, k := range l.links {
+		if !slices.Contains(peers, name) {
+			l.setKept(k, false)
+			l.forget(k)
+		}
+	}
+	for _, name := range peers {
+		if k := l.link(name); k != nil {
+			l.setKept(k, true)
+			l.redial(k)
+		}
+	}
 }
 
-// failHandshake reports a failed handshake and closes its connection.
-func (l *Links) failHandshake(raw net.Conn, err error) {
-	if l.ctx.Err() == nil {
-		l.reportError(err, "stream: connection refused", "addr", raw.RemoteAddr())
+// setKept records whether a link must stay connected, and tells the peer. The caller holds l.mu.
+func (l *Links) setKept(k *link, kept bool) {
+	if k.kept != kept {
+		k.kept = kept
+		l.sendHeartbeat(k)
+		l.notifyChanged()
 	}
-	l.untrack(raw)
+}
+
+// Links appends the open connections to buf, sorted by peer name, and returns the result. It
+// includes only connections that one of the two ends requested with [Links.Keep].
+func (l *Links) Links(buf []transport.Link) []transport.Link {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	from := len(buf)
+	for name, k := range l.links {
+		if k.conn != nil && (k.kept || k.conn.wanted) {
+			k.reportedBusy = len(k.queue) > 0
+			buf = append(buf, transport.Link{Peer: name, Life: k.connID, Busy: k.reportedBusy})
+		}
+	}
+	slices.SortFunc(buf[from:], func(a, b transport.Link) int { return strings.Compare(a.Peer, b.Peer) })
+	return buf
+}
+
+// Unreached returns the sorted names of the peers that were requested with [Links.Keep] and whose
+// latest connection attempt failed.
+func (l *Links) Unreached() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var names []string
+	for name, k := range l.links {
+		if k.kept && k.conn == nil && k.backoff > 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Changed returns a channel that signals when to call [Links.Links] again: a connection has opened
+// or closed, or a connection that was reported as busy has drained. It always returns the same
+// channel, which has capacity 1.
+func (l *Links) Changed() <-chan struct{} { return l.changed }
+
+// notifyChanged signals the channel of Changed. The caller holds l.mu.
+func (l *Links) notifyChanged() {
+	select {
+	case l.changed <- struct{}{}:
+	default: // a signal is already pending
+	}
 }

@@ -2,14 +2,10 @@ package stream_test
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -309,38 +305,6 @@ func TestRekey(t *testing.T) {
 	testutil.Eventually(t, "old connections are gone", func() bool { na, _ := a.Open(); nb, _ := b.Open(); return na <= 1 && nb <= 1 })
 }
 
-// Close is safe at any time, and sends and connections are rejected afterward.
-func TestClose(t *testing.T) {
-	t.Parallel()
-	w := newTestNet(t)
-	arrived := make(chan struct{})
-	once := sync.OnceFunc(func() { close(arrived) })
-	a := w.start("a", func(c *stream.Config) { c.Deliver = func([]byte) {} })
-	b := w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { once() } })
-	var wg sync.WaitGroup
-	for _, n := range []*node{a, b} {
-		wg.Go(func() {
-			for {
-				if err := n.Send(map[*node]string{a: "b", b: "a"}[n], []byte("x")); errors.Is(err, transport.ErrClosed) {
-					return
-				}
-			}
-		})
-	}
-	<-arrived
-	for range 2 {
-		wg.Go(a.Close)
-		wg.Go(b.Close)
-	}
-	wg.Wait()
-	here, there := net.Pipe()
-	defer here.Close()
-	a.Serve(there)
-	if _, err := here.Read(make([]byte, 1)); err == nil {
-		t.Error("a closed node did not close an incoming connection")
-	}
-}
-
 // Flush waits until all messages are written, or until its context is done.
 func TestFlush(t *testing.T) {
 	t.Parallel()
@@ -387,61 +351,173 @@ func TestCut(t *testing.T) {
 	b.expect("after")
 }
 
-// Links work over connections that the caller has wrapped in TLS.
-func TestOverTLS(t *testing.T) {
-	t.Parallel()
-	_, private, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		t.Fatal(err)
+// awaitLink waits, without polling, until ok accepts the node's link to a peer, and returns it. If
+// there is no link, ok gets the zero value.
+func (n *node) awaitLink(peer string, ok func(transport.Link) bool) transport.Link {
+	n.t.Helper()
+	for deadline := time.After(testutil.Timeout); ; {
+		var l transport.Link
+		for _, x := range n.Links.Links(nil) {
+			if x.Peer == peer {
+				l = x
+			}
+		}
+		if ok(l) {
+			return l
+		}
+		select {
+		case <-n.Changed():
+		case <-deadline:
+			n.t.Fatalf("timed out: %s has link %+v to %s; counters %v", n.name, l, peer, n.Counters())
+		}
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "b"}, DNSNames: []string{"b"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(nil, template, template, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AddCert(cert)
-	server := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
+}
 
+func up(l transport.Link) bool { return l.Life > 0 }
+
+// A kept link is opened without any message, is visible at both ends, and is reopened after it
+// breaks or the peer restarts, until Keep no longer names it.
+func TestKeep(t *testing.T) {
+	t.Parallel()
 	w := newTestNet(t)
-	b := w.start("b", nil)
-	front, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	a, b := w.start("a", nil), w.start("b", nil)
+	a.Keep([]string{"b", "missing"})
+	ours, theirs := a.awaitLink("b", up).Life, b.awaitLink("a", up).Life
+	testutil.Eventually(t, "only the missing peer is unreached", func() bool { return slices.Equal(a.Unreached(), []string{"missing"}) })
+	for range 3 {
+		b.Drop("a")
+		ours = a.awaitLink("b", func(l transport.Link) bool { return up(l) && l.Life != ours }).Life
+		theirs = b.awaitLink("a", func(l transport.Link) bool { return up(l) && l.Life != theirs }).Life
 	}
-	var accepting sync.WaitGroup
-	accepting.Go(func() {
-		for {
-			c, err := front.Accept()
-			if err != nil {
-				return
+	b.Close()
+	a.awaitLink("b", func(l transport.Link) bool { return !up(l) })
+	w.start("b", nil).awaitLink("a", up)
+	a.awaitLink("b", up)
+	a.Keep(nil)
+	if names := a.Unreached(); names != nil {
+		t.Errorf("Unreached() after Keep(nil) = %v, want none", names)
+	}
+	a.Drop("b")
+	testutil.Eventually(t, "all dials have ended", a.IsIdle)
+	a.awaitLink("b", func(l transport.Link) bool { return !up(l) })
+}
+
+// A link is busy while messages are queued behind the one being written, and signals when it has
+// drained.
+func TestBusy(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T, w *testNet) {
+		gate := make(chan struct{})
+		a := w.start("a", nil)
+		w.start("b", func(c *stream.Config) { c.Deliver = func([]byte) { <-gate } })
+		a.Keep([]string{"b"})
+		a.awaitLink("b", up)
+		busy := func(l transport.Link) bool { return up(l) && l.Busy }
+		for found := false; !found; {
+			if err := a.Send("b", make([]byte, 1<<20)); errors.Is(err, transport.ErrQueueFull) {
+				t.Fatal("the queue filled up without the link being busy")
+			} else if err != nil {
+				t.Fatal(err)
 			}
-			b.Serve(tls.Server(c, server))
-		}
-	})
-	t.Cleanup(func() {
-		_ = front.Close()
-		accepting.Wait()
-	})
-	w.route("b", front.Addr().String())
-	a := w.start("a", func(c *stream.Config) {
-		c.Dial = func(ctx context.Context, peer string) (net.Conn, error) {
-			raw, err := w.dial(ctx, peer)
-			if err != nil {
-				return nil, err
+			for _, l := range a.Links.Links(nil) {
+				found = found || busy(l)
 			}
-			return tls.Client(raw, &tls.Config{RootCAs: roots, ServerName: peer}), nil
+			synctest.Wait() // lets the writer run until it blocks
 		}
+		close(gate)
+		a.awaitLink("b", func(l transport.Link) bool { return up(l) && !l.Busy })
 	})
-	a.send("b", "hello")
-	b.expect("hello")
-	b.send("a", "and back")
-	a.expect("and back")
+}
+
+// Messages from SendFunc arrive in order with those from Send. Reusing freed buffers corrupts no
+// message.
+func TestSendFunc(t *testing.T) {
+	t.Parallel()
+	for _, mode := range modes {
+		t.Run(mode.name, func(t *testing.T) {
+			w := newTestNet(t)
+			var b *node
+			a := w.start("a", mode.set)
+			b = w.start("b", func(c *stream.Config) {
+				mode.set(c)
+				c.Deliver = func(msg []byte) {
+					b.got <- string(msg)
+					clear(msg)
+					b.Free(msg)
+				}
+			})
+			var want []string
+			bytes := 0
+			for i := range 60 {
+				m := strings.Repeat(string(rune('a'+i%26)), i*i*50)
+				want = append(want, m)
+				bytes += len(m)
+				if i%3 == 0 {
+					a.send("b", m)
+					continue
+				}
+				if err := a.SendFunc("b", len(m)+10, func(b []byte) []byte { return append(b, m...) }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			b.expect(want...)
+			testutil.Eventually(t, "all messages are counted", func() bool { return a.Counters()["streams_out"] == 60 })
+			if got := a.Counters()["stream_bytes_out"]; got != uint64(bytes) {
+				t.Errorf("%d bytes were counted, want %d", got, bytes)
+			}
+			err := a.SendFunc("b", 4<<20+1, func([]byte) []byte { panic("encode was called for a rejected message") })
+			if !errors.Is(err, transport.ErrTooLarge) {
+				t.Errorf("one byte too many: %v, want %v", err, transport.ErrTooLarge)
+			}
+		})
+	}
+}
+
+// countingConn counts the bytes written to a connection.
+type countingConn struct {
+	net.Conn
+	wrote *atomic.Int64
+}
+
+func (c countingConn) Write(b []byte) (int, error) {
+	c.wrote.Add(int64(len(b)))
+	return c.Conn.Write(b)
+}
+
+// When only one end compresses, large messages arrive intact and in order with small ones, and take
+// fewer bytes on the wire.
+func TestCompressed(t *testing.T) {
+	t.Parallel()
+	for _, mode := range modes {
+		t.Run(mode.name, func(t *testing.T) {
+			w := newTestNet(t)
+			var wrote atomic.Int64
+			a := w.start("a", func(c *stream.Config) {
+				mode.set(c)
+				c.CompressAbove = 1000
+				c.Dial = func(ctx context.Context, peer string) (net.Conn, error) {
+					conn, err := w.dial(ctx, peer)
+					return countingConn{conn, &wrote}, err
+				}
+			})
+			b := w.start("b", mode.set)
+			large := strings.Repeat("key and value ", 10_000)
+			made := strings.Repeat("made when it is written ", 10_000)
+			a.send("b", "small", large, "small")
+			if err := a.SendFunc("b", len(made), func(b []byte) []byte { return append(b, made...) }); err != nil {
+				t.Error(err)
+			}
+			a.send("b", large)
+			b.expect("small", large, "small", made, large)
+			b.send("a", large)
+			a.expect(large)
+			if n := wrote.Load(); n > int64(len(large))/4 {
+				t.Errorf("wrote %d bytes for messages of %d, want far fewer", n, 2*len(large)+len(made))
+			}
+			size := uint64(2*len(large) + len(made) + 2*len("small"))
+			testutil.Eventually(t, "a counts the uncompressed size", func() bool { // b may receive them before a counts them
+				return a.Counters()["stream_bytes_out"] == size
+			})
+		})
+	}
 }

@@ -1,196 +1,114 @@
-package stream_test
+package stream
 
 import (
+	"bytes"
 	"context"
-	"errors"
+	"io"
 	"net"
-	"sync"
 	"testing"
-	"time"
-
-	"go.uber.org/goleak"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/internal/testenv"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/stream"
+	"testing/quick"
 )
 
-func TestMain(m *testing.M) {
-	testenv.RaiseParallel()
-	goleak.VerifyTestMain(m)
-}
-
-// modes are the security configurations in which tests run.
-var modes = []struct {
-	name string
-	set  func(*stream.Config)
-}{
-	{"plain", func(*stream.Config) {}},
-	{"key", func(c *stream.Config) { c.Key = []byte("0123456789abcdef") }},
-	{"key without TLS", func(c *stream.Config) { c.Key = []byte("0123456789abcdef"); c.DisableTLS() }},
-	{"certificates", func(c *stream.Config) { c.TLS = testCA.Config(c.Name) }},
-}
-
-var testCA = gossiptest.NewAuthority()
-
-// testNet lets nodes dial each other by name.
-type testNet struct {
-	t  *testing.T
-	nw *testenv.Network // nil for real sockets
-
-	mu   sync.Mutex
-	addr map[string]string // by node name
-}
-
-// node is a Links with a listener.
-type node struct {
-	*stream.Links
-	t    *testing.T
-	name string
-	addr string
-	got  chan string
-}
-
-func newTestNet(t *testing.T) *testNet { return &testNet{t: t, addr: map[string]string{}} }
-
-// virtual runs f in virtual time, on an in-memory network. Tests belong there if they measure time,
-// or if they need some timeouts to fire and others not to.
-func virtual(t *testing.T, f func(t *testing.T, w *testNet)) {
-	t.Helper()
-	testenv.Virtual(t, func(t *testing.T, nw *testenv.Network) {
-		w := newTestNet(t)
-		w.nw = nw
-		f(t, w)
-	})
-}
-
-// listen returns a listener at a new address, which the caller closes.
-func (w *testNet) listen() net.Listener {
-	w.t.Helper()
-	var l net.Listener
-	var err error
-	if w.nw != nil {
-		l, _, err = w.nw.Listen(w.nw.NewAddr())
-	} else {
-		l, err = net.Listen("tcp", "127.0.0.1:0")
+func TestValidate(t *testing.T) {
+	good := Config{Name: "a", Dial: func(context.Context, string) (net.Conn, error) { return nil, io.EOF }, Deliver: func([]byte) {}}
+	if err := good.Validate(); err != nil {
+		t.Error(err)
 	}
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return l
-}
-
-func (w *testNet) connect(ctx context.Context, addr string) (net.Conn, error) {
-	if w.nw != nil {
-		return w.nw.Dial(ctx, addr)
-	}
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
-}
-
-// route makes dials to a name go to an address.
-func (w *testNet) route(name, addr string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.addr[name] = addr
-}
-
-// dial is the Config.Dial of all nodes.
-func (w *testNet) dial(ctx context.Context, peer string) (net.Conn, error) {
-	w.mu.Lock()
-	addr, ok := w.addr[peer]
-	w.mu.Unlock()
-	if !ok {
-		return nil, errors.New("unknown peer")
-	}
-	return w.connect(ctx, addr)
-}
-
-// start starts a node that is closed when the test ends. If set is not nil, it adjusts the
-// configuration.
-func (w *testNet) start(name string, set func(*stream.Config)) *node {
-	w.t.Helper()
-	n := &node{t: w.t, name: name, got: make(chan string, 1000)}
-	cfg := stream.Config{
-		Name: name, Cluster: "cluster", Dial: w.dial, Deliver: func(msg []byte) { n.got <- string(msg) },
-		RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond, Timeout: testutil.Timeout,
-	}
-	if set != nil {
+	for field, set := range map[string]func(*Config){
+		"Name": func(c *Config) { c.Name = "" }, "Cluster": func(c *Config) { c.Cluster = string(make([]byte, 256)) },
+		"Key": func(c *Config) { c.Key = make([]byte, 15) }, "Dial": func(c *Config) { c.Dial = nil }, "Deliver": func(c *Config) { c.Deliver = nil },
+		"MaxMessage": func(c *Config) { c.MaxMessage = 1 << 30 }, "SendQueue": func(c *Config) { c.SendQueue = -1 }, "Timeout": func(c *Config) { c.Timeout = -1 }, "CompressAbove": func(c *Config) { c.CompressAbove = -1 },
+	} {
+		cfg := good
 		set(&cfg)
+		if _, err := New(cfg); err == nil || !bytes.Contains([]byte(err.Error()), []byte(field)) {
+			t.Errorf("bad %s: %v, want an error that names it", field, err)
+		}
 	}
-	var err error
-	if n.Links, err = stream.New(cfg); err != nil {
-		w.t.Fatal(err)
-	}
-	l := w.listen()
-	n.addr = l.Addr().String()
-	var accepting sync.WaitGroup
-	accepting.Go(func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
+}
+
+func TestHello(t *testing.T) {
+	check := func(cluster, from, to string, i instance, n nonce) bool {
+		h := hello{cluster[:min(len(cluster), maxCluster)], "x" + from[:min(len(from), maxName-1)], to[:min(len(to), maxName)], i, n}
+		b := h.encode()
+		got, ok := decodeHello(b)
+		if !ok || got != h || len(b) > maxHello {
+			return false
+		}
+		for cut := range b { // truncated and extended hellos are invalid
+			if _, ok := decodeHello(b[:cut]); ok {
+				return false
 			}
-			n.Serve(c)
 		}
-	})
-	w.t.Cleanup(func() {
-		_ = l.Close()
-		n.Close()
-		accepting.Wait()
-	})
-	w.route(name, n.addr)
-	return n
-}
-
-// send sends messages, which Send must accept.
-func (n *node) send(peer string, msgs ...string) {
-	n.t.Helper()
-	for _, m := range msgs {
-		if err := n.Send(peer, []byte(m)); err != nil {
-			n.t.Errorf("%s: Send(%s): %v", n.name, peer, err)
-		}
+		_, ok = decodeHello(append(b, 0))
+		return !ok
+	}
+	if err := quick.Check(check, nil); err != nil {
+		t.Error(err)
 	}
 }
 
-// expect waits for exactly these messages, in order.
-func (n *node) expect(msgs ...string) {
-	n.t.Helper()
-	for _, want := range msgs {
-		select {
-		case got := <-n.got:
-			if got != want {
-				n.t.Fatalf("%s got %.50q (%d bytes), want %.50q (%d bytes)", n.name, got, len(got), want, len(want))
+// A frame can be decrypted only once, in order, in its own direction, and with its own length.
+func TestFrameCipher(t *testing.T) {
+	key := []byte("0123456789abcdef")
+	dialer, acceptor := newNonce(&Config{}), newNonce(&Config{})
+	newCipher := func(key []byte, dialer, acceptor nonce, direction string) *frameCipher {
+		s, err := newFrameCipher(key, dialer, acceptor, direction)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	head := []byte{0, 0, 0, 19}
+	out := newCipher(key, dialer, acceptor, fromDialer)
+	first, second := out.seal(nil, head, []byte("abc")), out.seal(nil, head, []byte("abc"))
+	if bytes.Equal(first, second) {
+		t.Error("two equal messages have the same ciphertext")
+	}
+	for _, tt := range []struct {
+		name   string
+		opens  *frameCipher
+		frames [][]byte
+		head   []byte
+		want   []bool
+	}{
+		{"in order", newCipher(key, dialer, acceptor, fromDialer), [][]byte{first, second}, head, []bool{true, true}},
+		{"the second first", newCipher(key, dialer, acceptor, fromDialer), [][]byte{second}, head, []bool{false}},
+		{"twice", newCipher(key, dialer, acceptor, fromDialer), [][]byte{first, first}, head, []bool{true, false}},
+		{"another length", newCipher(key, dialer, acceptor, fromDialer), [][]byte{first}, []byte{0, 0, 0, 20}, []bool{false}},
+		{"sent back", newCipher(key, dialer, acceptor, fromAcceptor), [][]byte{first}, head, []bool{false}},
+		{"another connection", newCipher(key, dialer, newNonce(&Config{}), fromDialer), [][]byte{first}, head, []bool{false}},
+		{"another key", newCipher([]byte("0123456789abcdeg"), dialer, acceptor, fromDialer), [][]byte{first}, head, []bool{false}},
+	} {
+		for i, f := range tt.frames {
+			msg, err := tt.opens.open(tt.head, bytes.Clone(f))
+			if ok := err == nil; ok != tt.want[i] || ok && string(msg) != "abc" {
+				t.Errorf("%s: frame %d is %q, %v; opened %v, want %v", tt.name, i, msg, err, ok, tt.want[i])
 			}
-		case <-time.After(testutil.Timeout):
-			n.t.Fatalf("%s did not receive %.50q; counters %v", n.name, want, n.Counters())
 		}
 	}
 }
 
-// expectNothing fails the test if a message has arrived.
-func (n *node) expectNothing() {
-	n.t.Helper()
-	select {
-	case got := <-n.got:
-		n.t.Errorf("%s got %.50q, want nothing", n.name, got)
-	default:
-	}
-}
-
-// reach resends a message until it arrives.
-func (n *node) reach(to *node, msg string) {
-	n.t.Helper()
-	for deadline := time.After(testutil.Timeout); ; {
-		_ = n.Send(to.name, []byte(msg))
-		select {
-		case got := <-to.got:
-			if got == msg {
-				return
+// A buffer has the requested size, whether or not it is reused. A subslice of a buffer is not
+// pooled.
+func TestBufferPool(t *testing.T) {
+	var s bufferPool
+	for _, n := range []int{0, 1, smallBytes, smallBytes + 1, minLargeBytes - 1, minLargeBytes, maxPrealloc, 2 * maxPrealloc} {
+		b := s.get(n)
+		for range 2 {
+			if len(b) != n {
+				t.Fatalf("get(%d) returned %d bytes", n, len(b))
 			}
-		case <-time.After(10 * time.Millisecond):
-		case <-deadline:
-			n.t.Fatalf("%s did not reach %s; counters %v and %v", n.name, to.name, n.Counters(), to.Counters())
+			s.put(b)
+			b = s.get(n)
 		}
+	}
+	if b := (*bufferPool)(nil).get(5); len(b) != 5 {
+		t.Errorf("get(5) on a nil pool returned %d bytes", len(b))
+	}
+	small := s.get(10)
+	small[0] = 1
+	if s.put(small[1:]); s.get(smallBytes)[0] == 1 {
+		t.Error("a subslice of a buffer was pooled")
 	}
 }

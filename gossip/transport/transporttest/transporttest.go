@@ -2,6 +2,7 @@ package transporttest
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -263,4 +264,43 @@ func testCloseWhileSending(t *testing.T, s *suite) {
 	wg.Wait()
 	for range n["a"].Receive() { // must end
 	}
+}
+
+// testLinks checks the transport only if it is a transport.Linker.
+func testLinks(t *testing.T, s *suite) {
+	n := s.start(t, "a", "b")
+	a, ok := n["a"].(transport.Linker)
+	if !ok {
+		return
+	}
+	a.Link([]string{"b"})
+	life := awaitLink(t, a, "b")
+	awaitLink(t, n["b"].(transport.Linker), "a")
+
+	const messages = 150
+	for i := range messages {
+		if err := a.Send("b", transport.Stream, binary.BigEndian.AppendUint32(nil, uint32(i))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for want := range uint32(messages) {
+		if got := binary.BigEndian.Uint32(receive(t, n["b"]).Bytes); got != want {
+			t.Fatalf("received message %d, want %d", got, want)
+		}
+	}
+	for _, l := range a.Links(nil) {
+		if l.Peer == "b" && l.Life != life {
+			t.Errorf("the link to b has Life %d, want it unchanged at %d", l.Life, life)
+		}
+	}
+
+	_ = n["b"].Close(canceled())
+	awaitLinks(t, a, "no link to b", func(links []transport.Link) bool { return len(links) == 0 })
+	b := s.open(t, "b").(transport.Linker)
+	if again := awaitLink(t, a, "b"); again == life {
+		t.Errorf("the link to the restarted b still has Life %d, want a new value", life)
+	}
+	awaitLink(t, b, "a")
+	a.Link(nil)
+	deliver(t, a, b, "b", transport.Stream, []byte("without a requested link"))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"flag"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -87,29 +88,19 @@ type relay struct {
 
 func (w *testNet) newRelay(to string) *relay {
 	w.t.Helper()
-	l := w.listen()
-	r := &relay{addr: l.Addr().String()}
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			far, err := w.connect(context.Background(), to)
-			if err != nil {
-				_ = c.Close()
-				continue
-			}
-			limit := time.Now().Add(testutil.Timeout)
-			_, _ = c.SetDeadline(limit), far.SetDeadline(limit)
-			wg.Go(func() { r.forward(far, c, &r.sent, false) })
-			wg.Go(func() { r.forward(c, far, &r.replied, true) })
+	w.t.Cleanup(wg.Wait) // cleanups run in reverse order, so the dialing nodes are already closed
+	r := &relay{}
+	r.addr = w.serve(func(c net.Conn) {
+		far, err := w.connect(context.Background(), to)
+		if err != nil {
+			_ = c.Close()
+			return
 		}
-	})
-	w.t.Cleanup(func() {
-		_ = l.Close()
-		wg.Wait() // cleanups run in reverse order, so the nodes are already closed
+		limit := time.Now().Add(testutil.Timeout)
+		_, _ = c.SetDeadline(limit), far.SetDeadline(limit)
+		wg.Go(func() { r.forward(far, c, &r.sent, false) })
+		wg.Go(func() { r.forward(c, far, &r.replied, true) })
 	})
 	return r
 }
@@ -158,7 +149,7 @@ func TestReplay(t *testing.T) {
 			for _, secret := range []string{"words", "answer", "node-a", "node-b", "cluster"} {
 				revealed := bytes.Contains(append(there, back...), []byte(secret))
 				if sealed := mode.name != "plain"; revealed == sealed {
-					t.Errorf("the recording tells %q: %v, want %v", secret, revealed, !sealed)
+					t.Errorf("the recording reveals %q: %v, want %v", secret, revealed, !sealed)
 				}
 			}
 
@@ -180,7 +171,7 @@ func TestReplay(t *testing.T) {
 
 			// In the other direction, a server that replays the recording is not accepted as
 			// node-b.
-			fake := w.newRelay(serveBytes(t, back))
+			fake := w.newRelay(w.serveBytes(back))
 			a.Drop("node-b")
 			w.route("node-b", fake.addr)
 			a.send("node-b", "who is there?")
@@ -191,32 +182,17 @@ func TestReplay(t *testing.T) {
 }
 
 // serveBytes starts a server that sends b on every connection, and returns its address.
-func serveBytes(t *testing.T, b []byte) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+func (w *testNet) serveBytes(b []byte) string {
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			wg.Go(func() {
-				_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
-				_, _ = c.Write(b)
-				_, _ = io.Copy(io.Discard, c)
-				_ = c.Close()
-			})
-		}
+	w.t.Cleanup(wg.Wait)
+	return w.serve(func(c net.Conn) {
+		wg.Go(func() {
+			_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
+			_, _ = c.Write(b)
+			_, _ = io.Copy(io.Discard, c)
+			_ = c.Close()
+		})
 	})
-	t.Cleanup(func() {
-		_ = l.Close()
-		wg.Wait()
-	})
-	return l.Addr().String()
 }
 
 // With a key, whatever is changed in transit, only messages that were sent arrive, once and in
@@ -378,4 +354,68 @@ func (w *testNet) rawHandshake(addr, cluster, from, to string) net.Conn {
 	hello = append(append(hello, bytes.Repeat([]byte{3}, 16)...), theirs[3:]...)
 	_, _ = c.Write(frame(hello))
 	return c
+}
+
+var changedBytes = flag.Int("changed-bytes", 50, "TestChangedBytes changes at most this many bytes in each direction")
+
+// With a key or certificates, changing a byte of the handshake or the first message, in either
+// direction, never delivers a changed message.
+func TestChangedBytes(t *testing.T) {
+	t.Parallel()
+	for _, mode := range modes[1:] {
+		t.Run(mode.name, func(t *testing.T) {
+			t.Parallel()
+			virtual(t, func(t *testing.T, w *testNet) { changeBytes(t, w, mode.set) })
+		})
+	}
+}
+
+func changeBytes(t *testing.T, w *testNet, mode func(*stream.Config)) {
+	keyed := func(c *stream.Config) { mode(c); c.Timeout = 100 * time.Millisecond }
+	b := w.start("b", keyed)
+	counts := func(n *node) uint64 {
+		c := n.Counters()
+		return c["reject_key"] + c["reject_certificate"] + c["reject_label"] + c["reject_malformed"] + c["reject_stalled"] + c["links_broken"]
+	}
+	// try starts a node that sends "hello" to b through a relay that applies change.
+	try := func(isReply bool, change func(p []byte, from int)) (a *node, middle *relay) {
+		middle = w.newRelay(b.addr)
+		if change != nil {
+			middle.change = func(said bool, p []byte, from int) {
+				if said == isReply {
+					change(p, from)
+				}
+			}
+		}
+		w.route("b", middle.addr)
+		a = w.start("a", keyed)
+		a.send("b", "hello")
+		return a, middle
+	}
+	a, middle := try(false, nil)
+	b.expect("hello")
+	there, back := middle.recorded()
+	a.Close()
+	for isReply, said := range map[bool][]byte{false: there, true: back} {
+		for at := 0; at < len(said); at += 1 + len(said) / *changedBytes { // certificates are long
+			before := counts(b)
+			a, _ := try(isReply, func(p []byte, from int) {
+				if i := at - from; i >= 0 && i < len(p) {
+					p[i] ^= 1
+				}
+			})
+			testutil.Eventually(t, "the change is counted or ignored, or the connection closes", func() bool {
+				open, _ := b.Open()
+				return counts(a)+counts(b) > before || len(b.got) > 0 || a.Counters()["streams_out"] > 0 && open == 0
+			})
+			a.Close()
+			testutil.Eventually(t, "b closes the connection", func() bool { n, _ := b.Open(); return n == 0 })
+			a.expectNothing()
+			for len(b.got) > 0 {
+				if got := <-b.got; got != "hello" {
+					t.Errorf("reply %v, byte %d changed: got %q, want hello or nothing", isReply, at, got)
+				}
+			}
+		}
+	}
 }

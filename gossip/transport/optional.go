@@ -1,0 +1,154 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+)
+
+// Source is a [Transport] that can hand over packets directly. This saves the goroutine that would
+// otherwise feed the Receive channel.
+type Source interface {
+	Transport
+	// Next blocks until a packet arrives and returns it. It returns false once the transport is
+	// closed. A node calls Next from one goroutine and never calls Receive, so a wrapper that
+	// observes incoming packets must override both methods.
+	Next() (Packet, bool)
+}
+
+// FuncSender is a [Transport] that can defer encoding a stream message until it is written.
+type FuncSender interface {
+	Transport
+	// SendFunc is like Send on the [Stream] channel, but calls encode to produce the message. The
+	// encode function must append at most size bytes to b and return the result. It runs on another
+	// goroutine with no lock held. It is called once, or not at all if the message is dropped.
+	// Close waits for it to return.
+	SendFunc(to string, size int, encode func(b []byte) []byte) error
+}
+
+// Keyed is a [Transport] whose encryption keys can be replaced while it runs.
+type Keyed interface {
+	Transport
+	// SetKeys replaces all keys. The first key encrypts outgoing traffic, and every key is accepted
+	// for incoming traffic. An empty key stands for no encryption. Packets use the new keys as soon
+	// as SetKeys returns, and connections follow within seconds.
+	//
+	// It returns [ErrClosed] if the transport is closed. If any key is invalid, it returns an error
+	// and keeps the old keys.
+	SetKeys(keys [][]byte) error
+}
+
+// ReadyMarker is a [Transport] that needs to know when its node is ready, in order to resolve name
+// conflicts in favor of a replacement that clients already use.
+type ReadyMarker interface {
+	Transport
+	// MarkReady is called once, when the node has caught up or has decided to serve alone. It must
+	// not block or call the node.
+	MarkReady()
+}
+
+// Renamer is a [Transport] that can rejoin the cluster under another name. A node that has been
+// replaced uses it to hand off writes that no other node has.
+type Renamer interface {
+	Transport
+	// Rename starts a new Transport with the same settings and the given name, and makes one
+	// attempt to contact the members that this transport knew. It returns an error unless this
+	// transport stopped because a newer process took over its name. The context bounds the call and
+	// is not used after it returns.
+	Rename(ctx context.Context, name string) (Transport, error)
+}
+
+// Link describes a persistent connection to a peer.
+type Link struct {
+	// Peer is the name of the node at the other end.
+	Peer string
+	// Life is a nonzero ID that changes whenever the connection is replaced. A change is the only
+	// sign that messages may have been lost.
+	Life uint64
+	// Busy reports whether stream messages are queued for this connection.
+	Busy bool
+}
+
+// Linker is a [Transport] that sends stream messages over persistent connections, called links.
+// Messages on one connection arrive in order. A node needs a Linker to send live updates. All
+// methods are safe for concurrent use.
+type Linker interface {
+	Transport
+	// Link sets the peers to which this node keeps connections open, replacing the previous set.
+	// Other peers may still connect to this node. The transport reopens a broken connection, with
+	// backoff if that fails.
+	Link(peers []string)
+	// Links appends the open connections to buf, sorted by peer name, and returns the result. It
+	// includes only connections that one of the two ends requested with Link.
+	Links(buf []Link) []Link
+	// Changed returns a channel that signals when to call Links again: a connection has opened or
+	// closed, or a connection that Links reported as busy has drained. It always returns the same
+	// channel, which has capacity 1.
+	Changed() <-chan struct{}
+}
+
+// Prober is a [Linker] that reports which of its links cannot be opened.
+type Prober interface {
+	Linker
+	// Unreached returns the sorted names of the peers that were requested with Link and whose
+	// latest connection attempt failed.
+	Unreached() []string
+}
+
+// Seeker is a [Transport] that finds its cluster by contacting seeds, which are configured
+// addresses or DNS names.
+type Seeker interface {
+	Transport
+	// FailedSeeds explains why this node has not found its cluster. It returns one entry for each
+	// address that failed in the latest attempt, and one for each name that did not resolve. The
+	// result is empty before the first attempt ends, and while the node has live peers.
+	FailedSeeds() []SeedFailure
+}
+
+// SeedFailure describes a failed attempt to join a cluster through a seed.
+type SeedFailure struct {
+	// Seed is the seed as it was configured.
+	Seed string
+	// Addr is the host:port that was tried. It is empty if the seed did not resolve.
+	Addr string
+	// Cause is a human-readable reason. Its wording may change.
+	Cause string
+	// Foreign reports that a node answered, but that the cluster names, keys, or certificates of
+	// the two nodes are incompatible.
+	Foreign bool
+}
+
+// String returns the seed, its address, and the cause on one line.
+func (f SeedFailure) String() string {
+	if f.Addr == "" || f.Addr == f.Seed {
+		return f.Seed + ": " + f.Cause
+	}
+	return fmt.Sprintf("%s (%s): %s", f.Seed, f.Addr, f.Cause)
+}
+
+// Trackable is a [Transport] that reports membership changes incrementally. With other transports,
+// a node compares whole member lists after every change, which is slow in a large cluster.
+type Trackable interface {
+	Transport
+	// TrackMembers returns a new [Tracker] for the list that Members returns. The caller must stop
+	// it.
+	TrackMembers() Tracker
+}
+
+// Tracker reports changes to a member list. It is used by one goroutine, and its methods do not
+// block.
+type Tracker interface {
+	// Changes returns the changes since the previous call. The first call returns all members,
+	// including the local node. The returned channel is closed at the next change.
+	Changes() (Changes, <-chan struct{})
+	// Stop releases the tracker, which must not be used afterward.
+	Stop()
+}
+
+// Changes is the difference between two versions of a member list. Each name appears at most once.
+// The slices are unordered, and the caller owns them.
+type Changes struct {
+	// Members holds the current entries of the members that are new or may have changed.
+	Members []Member
+	// Forgotten holds the names of the members that are no longer listed.
+	Forgotten []string
+}
