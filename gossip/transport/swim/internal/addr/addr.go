@@ -1,4 +1,4 @@
-// Package addr validates and resolves the addresses in a transport's configuration, and binds its port.
+// Package addr validates and resolves a transport's configured addresses, and binds its port.
 package addr
 
 import (

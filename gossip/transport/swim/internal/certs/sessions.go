@@ -237,7 +237,7 @@ func (t *Sessions) Retire(addr netip.AddrPort) {
 	}
 }
 
-// AdmitsLegacy reports whether to accept a packet that is encrypted with a published packet key. Such
+// AdmitsLegacy reports whether to accept a packet encrypted with a published packet key. Such
 // a packet does not identify its sender, and its source address may have been translated. It is
 // therefore accepted if any verified peer needs these keys. If the sender is not known to be such a
 // peer, a handshake finds out.

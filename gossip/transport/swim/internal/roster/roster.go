@@ -1,5 +1,5 @@
-// Package roster keeps a node's member list. Unlike memberlist, it distinguishes suspect, failed, and
-// departed members, remembers them for a configured time, and reports changes incrementally.
+// Package roster keeps a node's member list. Unlike memberlist, it distinguishes suspect, failed,
+// and departed members, remembers them for a configured time, and reports changes incrementally.
 package roster
 
 import (

@@ -95,8 +95,8 @@ func (w *watched) state(name string) transport.State {
 	return transport.Left
 }
 
-// exchangeAll has every node send to every other on the given channels. It checks that exactly the messages
-// between nodes other than outcast arrive.
+// exchangeAll has every node send to every other on the given channels. Exactly the messages
+// that do not involve the excluded node must arrive.
 func exchangeAll(t *testing.T, nodes map[string]*watched, excluded string, channels ...transport.Channel) {
 	t.Helper()
 	now := time.Now()
