@@ -1,6 +1,9 @@
 package message
 
 import (
+	"encoding/binary"
+	"math/bits"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
@@ -288,30 +291,6 @@ const MaxBatch = 1<<16 - 1
 // MaxProved is the largest number of updates that one signature can cover.
 const MaxProved = 1 << 10
 
-// Report is a member's statement of what it knows, from which nodes decide when tombstones can be
-// collected. Reports travel outside the update log, and a member's report with the newest HLC
-// replaces its earlier ones. See gossip/docs/tombstone-gc.md.
-type Report struct {
-	// Member is the replica that wrote the report.
-	Member clock.Replica
-	// Head is the member's own latest version. A node uses the report only once its vector covers
-	// Head.
-	Head clock.Version
-	// HLC is the time at which the report was written.
-	HLC clock.Timestamp
-	// Safe is the time up to which the member knew every update when it wrote the report.
-	Safe clock.Timestamp
-	// View is the hash of the member's view of the membership.
-	View Hash
-	// Outside is the hash of the member's vector entries for replicas outside that view.
-	Outside Hash
-	// Waits indicates that the member has tombstones that are waiting for other members' reports.
-	Waits bool
-	// Seats is the hash of the member's seats. It is 0 if the report was written or forwarded in a
-	// format before [FormatJoin].
-	Seats uint64
-}
-
 // SpaceHash is the state hash of one space. Clean nodes with equal vectors compare these hashes to
 // detect divergence.
 type SpaceHash struct {
@@ -433,3 +412,56 @@ const (
 	// message header, one digest entry, and one batch header.
 	MinMessage = 512
 )
+
+// Format identifies the features that a message may use. Each format adds something that earlier
+// releases cannot decode. See gossip/docs/wire-format.md.
+type Format uint8
+
+// The formats, oldest first. A node that supports a format also supports all earlier ones.
+const (
+	// FormatBase is supported by every node.
+	FormatBase Format = iota
+	// FormatRanges adds ReplicaHash.From.
+	FormatRanges
+	// FormatClocks adds Message.Clock and Message.Time.
+	FormatClocks
+	// FormatNotes adds the RPC kinds [Ask] and [Answer].
+	FormatNotes
+	// FormatSketch adds Digest.Sketch.
+	FormatSketch
+	// FormatProofs adds signatures to updates.
+	FormatProofs
+	// FormatJoin adds seats, Retirement.Retracted, and the repair phases [RepairJudge] and
+	// [RepairVerdict].
+	FormatJoin
+
+	// Formats is the number of formats.
+	Formats
+)
+
+// Hash is a 128-bit homomorphic hash of a set: the sum of the hashes of its members, modulo 2^128.
+// Hi and Lo are its upper and lower halves. Adding or removing a member takes constant time, and
+// order does not matter. The zero value is the hash of the empty set.
+type Hash struct{ Hi, Lo uint64 }
+
+// Plus returns the hash of the union of two disjoint sets.
+func (h Hash) Plus(o Hash) Hash {
+	lo, carry := bits.Add64(h.Lo, o.Lo, 0)
+	hi, _ := bits.Add64(h.Hi, o.Hi, carry)
+	return Hash{hi, lo}
+}
+
+// Minus returns the hash of the set h without its subset o.
+func (h Hash) Minus(o Hash) Hash {
+	lo, borrow := bits.Sub64(h.Lo, o.Lo, 0)
+	hi, _ := bits.Sub64(h.Hi, o.Hi, borrow)
+	return Hash{hi, lo}
+}
+
+// Bytes returns the hash as 16 bytes, big-endian.
+func (h Hash) Bytes() [16]byte {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:8], h.Hi)
+	binary.BigEndian.PutUint64(b[8:], h.Lo)
+	return b
+}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
@@ -136,16 +135,4 @@ func (s *Sim) pipe(n, to *Node, m *engine.Message) {
 			s.feed(n)
 		}
 	})
-}
-
-// checkLive compares a horizon with what it was before a live message came: it is not
-// raised above what is known.
-func (c *checker) checkLive(n *Node, before clock.Vector) {
-	known := c.known(n)
-	for r, version := range n.engine.Horizon().All() {
-		if version > known.Version(r) && version > before.Version(r) && n.watch.epoch == n.engine.Self().Epoch {
-			_ = c.sim.violate("I16", n, "a live message raised the horizon of %v to %d, above what is known", r, version)
-			return
-		}
-	}
 }

@@ -2,12 +2,158 @@ package sim
 
 import (
 	"errors"
+	"fmt"
+	"math/rand"
 	"slices"
+	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
+
+// Link describes how the network treats messages from one node to another. The zero value is a
+// perfect network.
+type Link struct {
+	// Delay draws the latency of each message. The default is no delay.
+	Delay Delay
+	// Loss is the probability that a message is lost.
+	Loss float64
+	// Duplicate is the probability that a message arrives twice. Each copy has its own delay.
+	Duplicate float64
+	// Late is the probability that a message is delayed by up to MaxLate more, so that later
+	// exchanges overtake it.
+	Late float64
+	// MaxLate is the largest extra delay of a late message. The default is 8 seconds.
+	MaxLate time.Duration
+}
+
+// Delay draws the latency of one message. A negative result is treated as zero.
+type Delay func(rng *rand.Rand) time.Duration
+
+// Constant returns a [Delay] that is always d.
+func Constant(d time.Duration) Delay { return func(*rand.Rand) time.Duration { return d } }
+
+// Uniform returns a [Delay] that is uniformly distributed from lo to hi.
+func Uniform(lo, hi time.Duration) Delay {
+	return func(rng *rand.Rand) time.Duration { return lo + time.Duration(rng.Int63n(int64(max(hi-lo, 0))+1)) }
+}
+
+// Exponential returns a [Delay] that is exponentially distributed with the given mean.
+func Exponential(mean time.Duration) Delay {
+	return func(rng *rand.Rand) time.Duration { return time.Duration(rng.ExpFloat64() * float64(mean)) }
+}
+
+// Normal returns a [Delay] that is normally distributed with the given mean and standard deviation.
+func Normal(mean, deviation time.Duration) Delay {
+	return func(rng *rand.Rand) time.Duration { return mean + time.Duration(rng.NormFloat64()*float64(deviation)) }
+}
+
+// SetLink replaces Config.Link and clears Config.LinkOf, for example to end network faults. It
+// returns an error if l is invalid.
+func (s *Sim) SetLink(l Link) error {
+	if err := l.validate(); err != nil {
+		return fmt.Errorf("sim: %w", err)
+	}
+	s.cfg.Link, s.cfg.LinkOf = l, nil
+	return nil
+}
+
+// draw returns how long one message takes on top of now, and whether it is late.
+func (l *Link) draw(rng *rand.Rand) (d time.Duration, late bool) {
+	if l.Delay != nil {
+		d = max(l.Delay(rng), 0)
+	}
+	if l.Late > 0 && rng.Float64() < l.Late {
+		most := l.MaxLate
+		if most == 0 {
+			most = 8 * time.Second
+		}
+		return d + time.Duration(rng.Int63n(int64(most)+1)), true
+	}
+	return d, false
+}
+
+func (l *Link) validate() error {
+	for _, p := range []struct {
+		name string
+		of   float64
+	}{{"Loss", l.Loss}, {"Duplicate", l.Duplicate}, {"Late", l.Late}} {
+		if !(p.of >= 0 && p.of <= 1) {
+			return fmt.Errorf("%s is %v, must be between 0 and 1", p.name, p.of)
+		}
+	}
+	if l.MaxLate < 0 {
+		return fmt.Errorf("MaxLate is %v, must not be negative", l.MaxLate)
+	}
+	return nil
+}
+
+// Cut describes a network partition. It reports whether messages from one node to another are
+// dropped, and must always give the same answer for the same pair.
+type Cut func(from, to string) bool
+
+// Halves returns a cut that splits nodes at random into two sides. If there are at least two nodes,
+// neither side is empty. All other nodes are on the first side.
+func Halves(rng *rand.Rand, nodes []*Node) Cut {
+	side := draw(rng, nodes)
+	return func(from, to string) bool { return side[from] != side[to] }
+}
+
+// Isolate returns a cut that separates the named node from all others.
+func Isolate(name string) Cut {
+	return func(from, to string) bool { return (from == name) != (to == name) }
+}
+
+// OneWay returns a cut that splits nodes at random into two sides, and drops the messages between
+// them in one direction only.
+func OneWay(rng *rand.Rand, nodes []*Node) Cut {
+	side := draw(rng, nodes)
+	return func(from, to string) bool { return side[from] && !side[to] }
+}
+
+// draw puts each node on a side.
+func draw(rng *rand.Rand, nodes []*Node) map[string]bool {
+	side := make(map[string]bool, len(nodes))
+	for {
+		second := 0
+		for _, n := range nodes {
+			if side[n.name] = rng.Intn(2) == 0; side[n.name] {
+				second++
+			}
+		}
+		if len(nodes) < 2 || second > 0 && second < len(nodes) {
+			return side
+		}
+	}
+}
+
+// Cut adds a partition to those in effect. A message is delivered only if no cut drops it. Messages
+// already in flight still arrive, except on live links, which break.
+func (s *Sim) Cut(c Cut) {
+	s.cuts = append(s.cuts, c)
+	s.trace.event(s, "cut")
+	s.noticeAll()
+	s.relink()
+}
+
+// Heal removes all cuts.
+func (s *Sim) Heal() {
+	s.cuts = nil
+	s.trace.event(s, "heal")
+	s.noticeAll()
+	s.relink()
+}
+
+// isCut reports whether messages between two nodes are lost.
+func (s *Sim) isCut(from, to *Node) bool {
+	for _, c := range s.cuts {
+		if c(from.name, to.name) {
+			return true
+		}
+	}
+	return false
+}
 
 // encoder is a codec that makes bytes of messages.
 type encoder interface {

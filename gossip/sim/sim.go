@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"math/rand"
@@ -224,4 +225,80 @@ func (s *Sim) done(n *Node, p *packet, m *engine.Message, out engine.Output) {
 	if out.Fresh {
 		s.feed(n)
 	}
+}
+
+// Violation is the error returned when an invariant does not hold. See gossip/docs/simulator.md.
+type Violation struct {
+	// Invariant names the invariant, such as "I3". It is "Until" if [Sim.Until] timed out.
+	Invariant string
+	// Node is the name of the node where the violation was found, or empty if it concerns no single
+	// node.
+	Node string
+	// At is the virtual time since the start of the simulation.
+	At time.Duration
+	// Seed is the Config.Seed that reproduces the violation.
+	Seed int64
+	// Detail describes what went wrong.
+	Detail string
+}
+
+// Error returns the invariant, node, time, seed, and detail as one message.
+func (v *Violation) Error() string {
+	where := ""
+	if v.Node != "" {
+		where = " at " + v.Node
+	}
+	return fmt.Sprintf("sim: %s violated%s after %v, seed %d: %s", v.Invariant, where, v.At, v.Seed, v.Detail)
+}
+
+// violate ends the simulation with a violation, unless it has ended.
+func (s *Sim) violate(invariant string, n *Node, format string, args ...any) error {
+	v := &Violation{Invariant: invariant, At: s.now, Seed: s.cfg.Seed, Detail: fmt.Sprintf(format, args...)}
+	if n != nil {
+		v.Node = n.name
+	}
+	s.fail(v)
+	return s.failed
+}
+
+// fail ends the simulation with an error, unless it has ended.
+func (s *Sim) fail(err error) {
+	if s.failed == nil {
+		s.failed = err
+	}
+}
+
+// source is a random source of eight bytes (splitmix64): a cluster has thousands.
+type source uint64
+
+var _ rand.Source64 = (*source)(nil)
+
+// stream returns an independent source: the i-th of a seed.
+func stream(seed int64, i uint64) source {
+	s := source(seed)
+	a := s.Uint64()
+	s = source(i)
+	return source(a ^ s.Uint64()*3)
+}
+
+// rand returns a generator that starts here.
+func (s source) rand() *rand.Rand { return rand.New(&s) }
+
+// Uint64 implements rand.Source64.
+func (s *source) Uint64() uint64 {
+	*s += 0x9e3779b97f4a7c15
+	return mix(uint64(*s))
+}
+
+// Int63 implements rand.Source.
+func (s *source) Int63() int64 { return int64(s.Uint64() >> 1) }
+
+// Seed implements rand.Source.
+func (s *source) Seed(seed int64) { *s = source(seed) }
+
+// mix spreads the bits of x over all of the result, one to one.
+func mix(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
 }

@@ -16,47 +16,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-func start(t testing.TB, cfg sim.Config) *sim.Sim {
-	t.Helper()
-	s, err := sim.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func run(t testing.TB, s *sim.Sim, d time.Duration) {
-	t.Helper()
-	if err := s.Run(d); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func converge(t testing.TB, s *sim.Sim, limit time.Duration) time.Duration {
-	t.Helper()
-	took, err := s.Converge(limit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return took
-}
-
-// put writes one key.
-func put(t testing.TB, s *sim.Sim, n *sim.Node, key, value string) {
-	t.Helper()
-	if err := s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte(value)}); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// get returns what a node shows for a key.
-func get(n *sim.Node, key string) string {
-	if u := n.Model("s").(*sim.Register).Get(key); u != nil {
-		return string(u.Value)
-	}
-	return "nothing"
-}
-
 func TestConfig(t *testing.T) {
 	for _, tt := range []struct {
 		field string

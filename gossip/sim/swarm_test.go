@@ -1,6 +1,7 @@
 package sim_test
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"hash/fnv"
@@ -159,4 +160,13 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
+}
+
+// traceOf returns the trace of a seed.
+func traceOf(t *testing.T, seed int64) []byte {
+	var b bytes.Buffer
+	if _, err := (weakness{}).run(seed, &b); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
 }

@@ -1,0 +1,77 @@
+package message
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// Report is a member's statement of what it knows, from which nodes decide when tombstones can be
+// collected. Reports travel outside the update log, and a member's report with the newest HLC
+// replaces its earlier ones. See gossip/docs/tombstone-gc.md.
+type Report struct {
+	// Member is the replica that wrote the report.
+	Member clock.Replica
+	// Head is the member's own latest version. A node uses the report only once its vector covers
+	// Head.
+	Head clock.Version
+	// HLC is the time at which the report was written.
+	HLC clock.Timestamp
+	// Safe is the time up to which the member knew every update when it wrote the report.
+	Safe clock.Timestamp
+	// View is the hash of the member's view of the membership.
+	View Hash
+	// Outside is the hash of the member's vector entries for replicas outside that view.
+	Outside Hash
+	// Waits indicates that the member has tombstones that are waiting for other members' reports.
+	Waits bool
+	// Seats is the hash of the member's seats. It is 0 if the report was written or forwarded in a
+	// format before [FormatJoin].
+	Seats uint64
+}
+
+// Retirement records which incarnations of a node are retired (they will never write again) and
+// which are pruned (removed from version vectors). The record only grows, and two copies of it can
+// be merged.
+type Retirement struct {
+	// Node is the name of the node.
+	Node string
+	// Gone is the epoch up to which all incarnations are retired, because the node left gracefully
+	// or was declared lost. It is 0 if none is retired.
+	Gone uint64
+	// Final is the last valid version of the incarnation Gone.
+	Final clock.Version
+	// Retracted indicates that the node has reissued its updates after Final with corrected
+	// timestamps, so the originals must be removed. Otherwise, a node that holds later updates
+	// raises Final. It is false before [FormatJoin].
+	Retracted bool
+	// Vanished lists the epochs of pruned incarnations in ascending order. An incarnation is pruned
+	// once all members know all of its updates and none retains any.
+	Vanished []uint64
+	// Before summarizes the oldest pruned incarnations: all up to this epoch are pruned, except
+	// those in Kept. It is 0 if there are none. A node that was away too long to learn of them
+	// loses any of their updates that only it holds.
+	Before uint64
+	// Kept lists, in ascending order, the epochs up to Before that are not pruned.
+	Kept []uint64
+	// Proof identifies the view that the members had agreed on when the latest incarnation was
+	// pruned. A node that had not reported that view may have missed tombstones. Proof is a hash,
+	// not a signature.
+	Proof uint64
+}
+
+// Seat records whether a node is a voter, meaning that it counts toward the majority that tombstone
+// collection and recovery need. A node without a Seat is a voter. Two copies of a Seat merge by
+// taking the maximum of each field.
+type Seat struct {
+	// Node is the name of the node.
+	Node string
+	// Turn counts the node's steps through the cycle of states: voter, leaving, excluded,
+	// returning.
+	Turn uint64
+	// Failed is when the node last entered the leaving state. Its earlier reports no longer make it
+	// a member.
+	Failed clock.Timestamp
+	// Pinned is set when the node is declared lost without a majority, or when it follows an
+	// upstream. No incarnation of any node is then pruned if its epoch is at most Pinned, because
+	// unreachable nodes may hold more of its updates.
+	Pinned uint64
+}

@@ -1,0 +1,292 @@
+package sim
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// ledger is the checker's own record of what one incarnation has known and done. It comes from the
+// calls that reach the models and from the messages on the network.
+type ledger struct {
+	applied   map[*record]bool // the tombstones and expiring updates that its models were given
+	exact     clock.Vector     // its vector when it was last clean
+	owed      clock.Vector     // the updates that may explain the holes that it was sent since
+	shown     []*record        // values that its models accepted in this event
+	discarded []*record        // values that were taken from its models in this event
+}
+
+// owe adds to owed the updates that may have superseded the holes of a message.
+func (l *ledger) owe(p *packet, batches []engine.Batch) {
+	for i := range batches {
+		if b := &batches[i]; b.Through > l.owed.Version(b.Replica) {
+			l.owed.Set(b.Replica, b.Through)
+		}
+	}
+	if p.knew != nil {
+		l.owed.Merge(p.knew.vector)
+		l.owed.Merge(p.knew.horizon)
+	}
+}
+
+// balance checks the values that a node has shown and discarded in one event, and updates its ledger.
+func (c *checker) balance(n *Node) {
+	l := &n.watch.ledger
+	for _, e := range l.shown {
+		c.checkComeback(n, e)
+	}
+	for _, e := range l.discarded {
+		c.checkLoss(n, e)
+	}
+	l.shown, l.discarded = nil, nil
+	if !n.clean {
+		return
+	}
+	if !n.watch.clean {
+		c.strand(n)
+	}
+	l.exact, l.owed = n.watch.vector, clock.Vector{}
+}
+
+// strand marks updates as stranded: the node was waiting for them, their writer is gone, and the node
+// has stopped waiting.
+func (c *checker) strand(n *Node) {
+	horizon := n.engine.Horizon()
+	for id, version := range n.watch.ledger.owed.All() {
+		writer := c.sim.byName[id.Node]
+		if known := max(n.watch.vector.Version(id), horizon.Version(id)); known < version && !(c.sim.isAlive(n, writer) && writer.engine.Self() == id) {
+			for _, r := range c.history.author(id).between(nil, known, version) {
+				r.stranded = true
+			}
+		}
+	}
+}
+
+// deletes reports whether t removes e for good: its writer had seen e, and it has not been withdrawn.
+func (c *checker) deletes(m model.Model, t, e *record) bool {
+	return t.Collectable() && t.Space == e.Space && t.saw.Covers(e.Dot) && m.Supersedes(&t.Update, &e.Update) &&
+		!t.taken && !c.isSucceeded(m, t)
+}
+
+// checkComeback checks that a node does not accept a value after it has known of its deletion, whether
+// the node is clean or not (I7).
+func (c *checker) checkComeback(n *Node, e *record) {
+	l, p := &n.watch.ledger, n.watch.probes[e.Space]
+	if p == nil {
+		return // the history is damaged, which I2 reports
+	}
+	if _, ok := p.retained.records[e]; !ok {
+		return
+	}
+	for _, t := range c.history.writesTo(e) {
+		if (l.applied[t] || l.exact.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(p.Model, t, e) {
+			_ = c.sim.violate("I7", n, "it took %s back, though it had known of %s", describe(&e.Update), describe(&t.Update))
+			return
+		}
+	}
+}
+
+// isExcused reports whether a documented limit allows e to outlive its deletion by t.
+func (c *checker) isExcused(m model.Model, t, e *record) bool {
+	switch {
+	case c.sim.mixed && c.hasSurveyed(): // earlier releases give no verdicts in a survey
+		c.sim.counts.add(countExcusedMixed, 1)
+	case t.forgotten:
+		c.sim.counts.add(countExcusedForgotten, 1)
+	case c.isOrphan(m, t, e):
+		c.sim.counts.add(countExcusedOrphan, 1)
+	default:
+		return false
+	}
+	return true
+}
+
+// hasSurveyed reports whether any node has concluded a survey.
+func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countGivenUp]] > 0 }
+
+// deleted reports whether the vector of a node covers a delete of e that no limit excuses (I7).
+//
+// It marks the delete as forgotten if none of the node's live peers knows of it any more. That takes the loss
+// of a node or of its state, or a stream; a partition alone is no excuse.
+func (c *checker) deleted(n *Node, m model.Model, e *record) bool {
+	for _, a := range c.history.authors { // order: it only asks whether there is one
+		for _, t := range a.written {
+			if !n.watch.vector.Covers(t.Dot) || !c.deletes(m, t, e) {
+				continue
+			}
+			knows := func(p *Node) bool { return p != n && c.sim.isAlive(n, p) && p.watch.knowsDeleted(t, e) }
+			t.forgotten = t.forgotten || c.sim.hasLostNodes() && !slices.ContainsFunc(c.sim.nodes, knows)
+			if !c.isExcused(m, t, e) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// knowsDeleted reports whether an incarnation has known of t, and does not show e.
+func (w *watch) knowsDeleted(t, e *record) bool {
+	p := w.probes[e.Space]
+	if p == nil {
+		return false
+	}
+	_, shows := p.retained.records[e]
+	return !shows && (w.ledger.applied[t] || w.ledger.exact.Covers(t.Dot))
+}
+
+// collection describes the first collection of an update.
+type collection struct {
+	known   clock.Vector    // by the collector
+	members []clock.Replica // the collector and its live peers
+}
+
+// noteCollection notes that a node has collected some updates. A node on its own is never a majority,
+// unless nodes were lost, so its collections excuse nothing.
+func (c *checker) noteCollection(n *Node, collected []*record) {
+	first := &collection{known: n.watch.vector}
+	for _, p := range c.sim.nodes {
+		if c.sim.isAlive(n, p) {
+			first.members = append(first.members, p.engine.Self())
+		}
+	}
+	for _, t := range collected {
+		if t.collected == nil && (len(first.members) > 1 || c.sim.hasLostNodes()) {
+			t.collected = first
+		}
+	}
+}
+
+// isOrphan reports whether t, or an update that replaces it, was collected by a majority that had
+// neither e nor the writer of t.
+func (c *checker) isOrphan(m model.Model, t, e *record) bool {
+	return slices.ContainsFunc(c.history.writesTo(t), func(w *record) bool {
+		return w.collected != nil && (w == t || m.Supersedes(&w.Update, &t.Update)) &&
+			!w.collected.known.Covers(e.Dot) && !slices.Contains(w.collected.members, t.Replica)
+	})
+}
+
+// checkLoss checks that a value which a node has discarded was superseded, or issued again (I19).
+func (c *checker) checkLoss(n *Node, e *record) {
+	p := n.watch.probes[e.Space]
+	if _, back := p.retained.records[e]; back || n.isDead(e) || e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.taken {
+		return // a writer takes its own updates back to issue them again
+	}
+	replaces := func(w *record) bool {
+		reissued := w.Replica.Node == e.Replica.Node && w.Replica != e.Replica && w.Kind == e.Kind && bytes.Equal(w.Key, e.Key) && bytes.Equal(w.Value, e.Value)
+		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
+		counts := !w.taken || w.IsTombstone() || c.sim.hasLostNodes()
+		return w.Space == e.Space && (reissued || counts && p.Supersedes(&w.Update, &e.Update))
+	}
+	if slices.ContainsFunc(c.history.writesTo(e), replaces) {
+		return
+	}
+	for _, a := range c.history.authors { // order: it only asks whether there is one
+		for _, w := range a.written {
+			if replaces(w) {
+				return
+			}
+		}
+	}
+	// The replica has vanished, and at that time most running nodes lacked the write.
+	if held, ok := c.heldAtVanishing[e.Replica]; ok && e.Version > held {
+		c.sim.counts.add(countExcusedVanishedWrite, 1)
+		return
+	}
+	_ = c.sim.violate("I19", n, "it discarded %s, which nothing supersedes", describe(&e.Update))
+}
+
+// majorityVersion returns the highest version of a replica that more than half of the running nodes have.
+func (c *checker) majorityVersion(id clock.Replica) clock.Version {
+	var versions []clock.Version
+	for _, p := range c.sim.living {
+		versions = append(versions, p.watch.vector.Version(id))
+	}
+	slices.Sort(versions)
+	return versions[(len(versions)-1)/2]
+}
+
+// isDead reports whether a node may have collected an update.
+func (n *Node) isDead(r *record) bool {
+	return r.IsTombstone() || r.Expires != 0 && r.Expires <= n.engine.Now(n.Clock())
+}
+
+// checkCollected looks at the dead updates that a node has just collected: every member
+// knows them (I6), if it lived when they were written, and neither of the two has taken them away
+// because their writer's life had ended before. Those that were taken over from another
+// node's floor are judged there.
+func (c *checker) checkCollected(n *Node, m *engine.Message) {
+	w := &n.watch
+	removed := w.removed
+	w.removed = nil
+	collected := n.engine.Stats().Collected
+	if collected == w.buried || m != nil || c.sim.cfg.Uniform {
+		w.buried = collected
+		return
+	}
+	w.buried = collected
+	c.noteCollection(n, removed)
+	for _, p := range c.sim.nodes {
+		if p == n || !c.sim.isMember(n, p) {
+			continue
+		}
+		for _, t := range removed {
+			switch {
+			case p.began > t.at, p.watch.vector.Covers(t.Dot):
+			case n.peers[p].state == engine.PeerFailed && n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond:
+				// A failed member holds a tombstone back until that is RemoveAfter old.
+			case isLost(n, p):
+				c.sim.counts.add(countExcusedLost, 1)
+			case isCutAway(n, t.Dot), p.watch.cut.Covers(t.Dot):
+				c.sim.counts.add(countExcusedCut, 1)
+			default:
+				_ = c.sim.violate("I6", n, "it has collected %s, which %s does not know at %v", describe(&t.Update), p.name, p.watch.vector)
+				return
+			}
+		}
+	}
+}
+
+// isLost reports whether a node takes another one for failed, and knows that it has left or was declared lost. It
+// may live all the same, and have begun another life since.
+func isLost(n, p *Node) bool {
+	known, _ := n.engine.Contact(p.name)
+	return !known.Failed.IsZero() && slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
+		return t.Node == p.name && known.Life.Epoch <= t.Gone
+	})
+}
+
+// isCutAway reports whether a life ended before it wrote an update, for all that a node knows.
+func isCutAway(n *Node, d clock.Dot) bool {
+	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
+		return t.Node == d.Replica.Node && t.Gone == d.Replica.Epoch && d.Version > t.Final
+	})
+}
+
+// collectedOver reports whether a node has collected a dead update that supersedes e.
+func (c *checker) collectedOver(n *Node, m model.Model, floors clock.Vector, e *record) bool {
+	for _, a := range c.history.authors { // order: it only asks whether there is one
+		for _, t := range a.written {
+			gone := t.Version <= floors.Version(t.Replica) || n.engine.IsVanished(t.Replica)
+			if gone && n.watch.vector.Covers(t.Dot) && n.isDead(t) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isSucceeded reports whether something supersedes t that was withdrawn or is stranded.
+func (c *checker) isSucceeded(m model.Model, t *record) bool {
+	for _, a := range c.history.authors { // order: it only asks whether there is one
+		for _, w := range a.written {
+			if (w.taken || w.stranded) && w.Space == t.Space && m.Supersedes(&w.Update, &t.Update) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,453 @@
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// What each rule of collection is for: a run in which a deleted value comes back without
+// it (I7), or what is collected is not known to all members (I6). With it nothing happens.
+func TestDeletedValueReturnsWithout(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		rule string
+		weak engine.Unsafe
+		run  func(t *testing.T, s *sim.Sim) error
+		want string
+	}{
+		{"stable time", engine.Unsafe{Grace: time.Second}, collectedBehindACut, "I6"},
+		{"reset of all replicas", engine.Unsafe{PerReplica: true}, returnOfARemovedNode, "I7"},
+		{"majority", engine.Unsafe{Minority: true}, collectedAlone, "I7"},
+		{"reset of all replicas, after a loss", engine.Unsafe{PerReplica: true}, returnAfterALoss, "I7"},
+	} {
+		t.Run(tt.rule, func(t *testing.T) {
+			t.Parallel()
+			for _, weak := range []engine.Unsafe{{}, tt.weak} {
+				s := start(t, sim.Config{
+					Nodes: 3, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)},
+					Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: time.Minute, Budget: 1, Unsafe: weak},
+				})
+				for _, n := range s.Nodes() {
+					put(t, s, n, n.Name(), "is here")
+				}
+				converge(t, s, time.Minute)
+				err := tt.run(t, s)
+				var v *sim.Violation
+				switch {
+				case weak == engine.Unsafe{} && err != nil:
+					t.Errorf("with the rule: %v", err)
+				case weak != engine.Unsafe{} && (!errors.As(err, &v) || v.Invariant != tt.want):
+					t.Errorf("without the rule: %v, want a violation of %s", err, tt.want)
+				}
+			}
+		})
+	}
+}
+
+// quiet waits until all know the same, and every tombstone and what it deleted is gone.
+func quiet(s *sim.Sim) error {
+	s.Heal()
+	gone := func() bool {
+		for _, n := range s.Nodes() {
+			if get(n, "k") != "nothing" {
+				return false
+			}
+		}
+		return true
+	}
+	if err := s.Until(time.Minute, "the value is gone, and no tombstone is left", func() bool { return gone() && tombstones(s) == 0 }); err != nil {
+		return err
+	}
+	_, err := s.Converge(time.Minute)
+	return err
+}
+
+// collected waits until some nodes have nothing left to collect.
+func collected(s *sim.Sim, nodes ...*sim.Node) error {
+	return s.Until(time.Minute, "it is collected", func() bool {
+		for _, n := range nodes {
+			if n.Engine().Spaces()[0].Tombstones > 0 {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// A value is deleted while one node that has it is cut off, and still a member.
+func collectedBehindACut(t *testing.T, s *sim.Sim) error {
+	a := s.Node("n0")
+	put(t, s, a, "k", "value")
+	converge(t, s, time.Minute)
+	s.Cut(sim.Isolate("n2"))
+	remove(t, s, a, "k")
+	if err := s.Run(20 * time.Second); err != nil {
+		return err
+	}
+	return quiet(s)
+}
+
+// The same, but the others take it for gone and collect; then it comes back. The deleted
+// value is another replica's than the delete.
+func returnOfARemovedNode(t *testing.T, s *sim.Sim) error {
+	a, b, c := s.Node("n0"), s.Node("n1"), s.Node("n2")
+	put(t, s, b, "k", "value")
+	converge(t, s, time.Minute)
+	s.Cut(sim.Isolate("n2"))
+	s.Forget(a, c)
+	s.Forget(b, c)
+	remove(t, s, a, "k")
+	put(t, s, a, "another", "value") // so that a has something to tell
+	if err := collected(s, a, b); err != nil {
+		return err
+	}
+	s.Heal()
+	s.Recall(a, c)
+	s.Recall(b, c)
+	return quiet(s)
+}
+
+// A node that is alone in its view deletes what it does not know, and then hears of the
+// value from one node, and from another that its own delete has superseded the delete of
+// somebody who had seen the value.
+func collectedAlone(t *testing.T, s *sim.Sim) error {
+	a, b, c := s.Node("n0"), s.Node("n1"), s.Node("n2")
+	s.Cut(sim.Isolate("n0"))
+	put(t, s, b, "k", "value")
+	if err := s.Until(time.Minute, "c knows it", func() bool { return get(c, "k") == "value" }); err != nil {
+		return err
+	}
+	s.Cut(sim.Isolate("n2"))
+	remove(t, s, c, "k")
+	run(t, s, time.Second)
+	remove(t, s, a, "k")
+	s.Heal()
+	s.Cut(func(from, to string) bool { return from != "n0" || to != "n2" }) // only a speaks, to c
+	u := a.Model("s").(*sim.Register).Get("k")
+	s.Send(a, c.Name(), true, &engine.Message{
+		Kind: engine.Push, From: u.Replica, To: c.Engine().Self().Epoch, HLC: u.Time, MaxUpdate: 1 << 20,
+		Batches: []engine.Batch{{Replica: u.Replica, From: u.Version - 1, Through: u.Version, Updates: []*model.Update{u}}},
+	})
+	if err := s.Until(time.Minute, "c knows of a's delete", func() bool { return c.Vector().Covers(u.Dot) }); err != nil {
+		return err
+	}
+	s.Cut(sim.Isolate("n0"))
+	s.Forget(a, b)
+	s.Forget(a, c)
+	run(t, s, 20*time.Second)
+	s.Heal()
+	s.Cut(sim.Isolate("n2"))
+	s.Recall(a, b)
+	if err := s.Until(time.Minute, "a knows the value", func() bool { return a.Vector().Version(b.Engine().Self()) == 2 }); err != nil {
+		return err
+	}
+	s.Recall(a, c)
+	return quiet(s)
+}
+
+// The same as returnOfARemovedNode, after a node has died with what superseded something,
+// and the others have given up waiting for it: what is deleted later stays deleted.
+func returnAfterALoss(t *testing.T, s *sim.Sim) error {
+	others, dies := slices.Clone(s.Nodes()), s.Join("n3")
+	converge(t, s, time.Minute)
+	alone := func(n *sim.Node, what string, done func() bool) error {
+		s.Heal()
+		s.Cut(func(from, to string) bool {
+			return from != dies.Name() && to != dies.Name() || from != n.Name() && to != n.Name()
+		})
+		return s.Until(time.Minute, what, done)
+	}
+	for _, n := range others {
+		put(t, s, n, "lost "+n.Name(), "first")
+		put(t, s, n, "kept "+n.Name(), "value")
+		self, last := n.Engine().Self(), n.Vector().Version(n.Engine().Self())
+		if err := alone(n, "it knows both", func() bool { return dies.Vector().Version(self) == last }); err != nil {
+			return err
+		}
+	}
+	for _, n := range others {
+		put(t, s, dies, "lost "+n.Name(), "second")
+	}
+	for _, n := range others {
+		if err := alone(n, "there is a hole", func() bool { return !n.Engine().Clean() }); err != nil {
+			return err
+		}
+	}
+	s.Crash(dies)
+	s.Heal()
+	given := func(n *sim.Node) bool { return n.Engine().Stats().GivenUp > 0 }
+	if err := s.Until(3*time.Minute, "it is given up", func() bool { return slices.ContainsFunc(others, given) }); err != nil {
+		return err
+	}
+	if err := s.Retire(others[0], dies); err != nil { // two of four would be no majority
+		return err
+	}
+	converge(t, s, time.Minute)
+	return returnOfARemovedNode(t, s)
+}
+
+// Four of five nodes hold a write, and its writer crashes. Whatever the fifth node does behind a
+// partition, the write survives. It is lost only if that node may act without a majority (I19).
+func TestMinorityKeepsWritesOfMajority(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name    string
+		unsafe  engine.Unsafe
+		retires []string
+		want    string // the violated invariant
+	}{
+		{name: "retires the writer", retires: []string{"n1"}},
+		{name: "retires all others", retires: []string{"n1", "n2", "n3", "n4"}},
+		{name: "needs no majority", unsafe: engine.Unsafe{Minority: true}, retires: []string{"n1"}, want: "I19"},
+	} {
+		s := start(t, sim.Config{
+			Nodes: 5, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)}, Detect: time.Second,
+			Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 5 * time.Second, Unsafe: tt.unsafe},
+		})
+		alone, writer := s.Node("n0"), s.Node("n1")
+		for _, n := range s.Nodes() {
+			remove(t, s, n, "k")
+		}
+		run(t, s, 20*time.Second) // nothing of the writer is retained
+		s.Cut(sim.Isolate("n0"))
+		put(t, s, writer, "held", "value")
+		run(t, s, 5*time.Second)
+		s.Crash(writer)
+		for _, name := range tt.retires {
+			if err := s.Retire(alone, s.Node(name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		run(t, s, 30*time.Second)
+		s.Heal()
+		err := s.Run(time.Minute)
+		if v, ok := errors.AsType[*sim.Violation](err); ok != (tt.want != "") || ok && v.Invariant != tt.want {
+			t.Errorf("%s: got %v, want the violation %q", tt.name, err, tt.want)
+		}
+		for _, n := range s.Nodes() {
+			if got := get(n, "held"); tt.want == "" && n.Up() && got != "value" {
+				t.Errorf("%s: %s shows %s", tt.name, n.Name(), got)
+			}
+		}
+	}
+}
+
+// Bound allows time for a resync only if a node has missed a collected delete. Otherwise, an engine
+// that ignores updates still violates the short bound (I10).
+func TestBoundAfterCollection(t *testing.T) {
+	t.Parallel()
+	deaf := false
+	s := start(t, sim.Config{
+		Nodes: 3, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)}, Detect: time.Second,
+		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 5 * time.Second},
+		Tamper: func(_ *sim.Node, m *engine.Message) {
+			if deaf {
+				m.Batches = nil
+			}
+		},
+	})
+	run(t, s, 5*time.Second)
+	short := s.Bound()
+	s.Cut(sim.Isolate("n2"))
+	remove(t, s, s.Node("n0"), "k")
+	run(t, s, 30*time.Second)
+	s.Heal()
+	if got := s.Bound(); got <= short {
+		t.Errorf("after a missed delete, the bound is %v, want more than %v", got, short)
+	}
+	run(t, s, 30*time.Second)
+	deaf = true
+	put(t, s, s.Node("n0"), "k", "value")
+	took, err := s.Converge(0)
+	if v, ok := errors.AsType[*sim.Violation](err); !ok || v.Invariant != "I10" || took != short {
+		t.Errorf("got %v after %v, want a violation of I10 after %v", err, took, short)
+	}
+}
+
+// The majority shrinks with each failure. The nodes that it has excluded cannot form another one, even
+// when they outnumber it.
+func TestExcludedNodesAreNoMajority(t *testing.T) {
+	t.Parallel()
+	s := start(t, sim.Config{
+		Nodes: 5, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)}, Detect: time.Second,
+		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 5 * time.Second},
+	})
+	run(t, s, 5*time.Second)
+	for _, last := range []string{"n2", "n1"} {
+		s.Heal()
+		s.Cut(func(from, to string) bool { return (from <= last) != (to <= last) })
+		run(t, s, 20*time.Second)
+	}
+	remove(t, s, s.Node("n0"), "a")
+	remove(t, s, s.Node("n4"), "b")
+	run(t, s, 30*time.Second)
+	if two, three := dead(s.Nodes()[:2]), dead(s.Nodes()[2:]); two != 0 || three != 3 {
+		t.Errorf("the two voters have %d tombstones, the excluded nodes %d; want 0 and 3", two, three)
+	}
+	s.Heal()
+	run(t, s, 30*time.Second)
+	s.Cut(func(from, to string) bool { return (from <= "n1") != (to <= "n1") })
+	remove(t, s, s.Node("n0"), "c")
+	remove(t, s, s.Node("n4"), "d")
+	run(t, s, 30*time.Second)
+	if two, three := dead(s.Nodes()[:2]), dead(s.Nodes()[2:]); two != 2 || three != 0 {
+		t.Errorf("after all have returned, two nodes have %d tombstones, and three %d; want 2 and 0", two, three)
+	}
+}
+
+// The halves of a cluster are apart until each has forgotten the other one. What they delete
+// meanwhile stays deleted when they meet, though most of the nodes never wrote anything.
+func TestHalvesDelete(t *testing.T) {
+	t.Parallel()
+	s := start(t, sim.Config{
+		Nodes: 6, Detect: time.Second, Link: sim.Link{Delay: sim.Uniform(time.Millisecond, 20*time.Millisecond)},
+		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second},
+	})
+	nodes := s.Nodes()
+	for _, key := range []string{"a", "b"} {
+		put(t, s, nodes[0], key, "value")
+		put(t, s, nodes[3], key, "later")
+	}
+	converge(t, s, time.Minute)
+	run(t, s, 10*time.Second)
+	here := map[string]bool{"n0": true, "n1": true, "n2": true}
+	s.Cut(func(from, to string) bool { return here[from] != here[to] })
+	run(t, s, 30*time.Second)
+	remove(t, s, nodes[0], "a")
+	remove(t, s, nodes[3], "b")
+	run(t, s, 2*time.Minute)
+	if _, why := nodes[0].Engine().Stable(); len(why) == 0 {
+		t.Error("a half collects by itself")
+	}
+	s.Heal()
+	converge(t, s, time.Minute)
+	run(t, s, time.Minute)
+	for _, n := range nodes {
+		if get(n, "a") != "nothing" || get(n, "b") != "nothing" {
+			t.Errorf("%s shows %s, %s", n.Name(), get(n, "a"), get(n, "b"))
+		}
+	}
+}
+
+// What is deleted by its name leaves nothing on any node once all know it, but for a counter: one
+// update of it stays.
+func TestDeletedLeavesNothing(t *testing.T) {
+	t.Parallel()
+	const name = "name"
+	for _, tt := range []struct {
+		what          string
+		fresh         func() model.Model
+		write, delete func(m model.Model) error
+		left          int // updates
+	}{
+		{
+			"map", func() model.Model { return new(model.Map[int]) },
+			func(m model.Model) error { return m.(*model.Map[int]).Set(ctx, name, 1) },
+			func(m model.Model) error { return m.(*model.Map[int]).Delete(ctx, name) }, 0,
+		},
+		{
+			"set", func() model.Model { return new(model.Set[int]) },
+			func(m model.Model) error { return m.(*model.Set[int]).Add(ctx, name, 1, 2, 3) },
+			func(m model.Model) error { return m.(*model.Set[int]).Delete(ctx, name) }, 0,
+		},
+		{
+			"register", func() model.Model { return new(model.Register[int]) },
+			func(m model.Model) error { return m.(*model.Register[int]).Set(ctx, name, 1) },
+			func(m model.Model) error { return m.(*model.Register[int]).Delete(ctx, name) }, 0,
+		},
+		{
+			"counter", func() model.Model { return new(model.Counter) },
+			func(m model.Model) error { return m.(*model.Counter).Add(ctx, name, 1) },
+			func(m model.Model) error { return m.(*model.Counter).Delete(ctx, name) }, 1,
+		},
+		{
+			"counter that expires", func() model.Model { return new(model.Counter) },
+			func(m model.Model) error { return m.(*model.Counter).AddTTL(ctx, name, 1, time.Second) },
+			func(model.Model) error { return nil }, 0,
+		},
+	} {
+		s, err := sim.New(sim.Config{
+			Seed: 1, Nodes: 3, Engine: engine.Config{Collect: true, ReportInterval: time.Second},
+			Models: func() map[string]model.Model { return map[string]model.Model{"s": tt.fresh()} },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range s.Nodes() {
+			err = errors.Join(err, tt.write(n.Model("s")))
+		}
+		if err = errors.Join(err, s.Run(5*time.Second), tt.delete(s.Nodes()[0].Model("s"))); err != nil {
+			t.Fatalf("%s: %v", tt.what, err)
+		}
+		if err := s.Until(time.Minute, tt.what+" has left nothing but that", func() bool {
+			for _, n := range s.Nodes() {
+				if n.Engine().Spaces()[0].Updates != tt.left {
+					return false
+				}
+			}
+			return true
+		}); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A handle's values expire at every node when they are due, watches show it, and they
+// are collected, though no round is due and nothing is checked but by the simulator.
+func TestValuesExpire(t *testing.T) {
+	for _, check := range []sim.Check{sim.Every, sim.Off} {
+		s, err := sim.New(sim.Config{
+			Seed: 1, Nodes: 3, Check: check,
+			Engine: engine.Config{Collect: true, ReportInterval: time.Second},
+			Models: func() map[string]model.Model { return map[string]model.Model{"m": new(model.Map[string])} },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		maps := make([]*model.Map[string], 3)
+		for i, n := range s.Nodes() {
+			maps[i] = n.Model("m").(*model.Map[string])
+		}
+		ctx := context.Background()
+		if err := maps[0].SetTTL(ctx, "k", "v", 10*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		due := s.Now().Add(10 * time.Second)
+		for c := range maps[2].Watch(ctx, model.WatchConfig{}) {
+			if c.Deleted {
+				break
+			}
+			if !s.Now().Before(due) {
+				t.Errorf("shown %v after its end", s.Now().Sub(due))
+			}
+		}
+		if late := s.Now().Sub(due); late != 0 {
+			t.Errorf("the watch shows its end %v late", late)
+		}
+		if err := s.Run(time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+		for i, m := range maps {
+			if m.Len() != 0 {
+				t.Errorf("node %d shows it", i)
+			}
+		}
+		err = s.Until(20*time.Second, "it is collected", func() bool {
+			left := 0
+			for _, n := range s.Nodes() {
+				left += n.Engine().Spaces()[0].Updates
+			}
+			return left == 0
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+}

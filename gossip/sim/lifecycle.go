@@ -1,0 +1,327 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// ErrDown is returned by [Sim.Write] if the node is stopped or paused.
+var ErrDown = errors.New("sim: the node is not running")
+
+// Join starts an empty node and announces it to the others. If a node with that name exists, Join
+// returns it, after restarting it without its state if it was down. If a new node cannot be
+// started, Join returns nil and the next [Sim.Step] returns the error.
+func (s *Sim) Join(name string) *Node {
+	n := s.byName[name]
+	switch {
+	case n != nil && n.Up():
+		return n
+	case n != nil:
+		return s.Restart(n, false)
+	}
+	n = &Node{sim: s, name: name, index: len(s.nodes), state: down, place: -1, alive: -1}
+	if err := s.begin(n); err != nil {
+		s.fail(err)
+		return nil
+	}
+	s.nodes = append(s.nodes, n)
+	s.byName[name] = n
+	s.counts.add(countJoin, 1)
+	s.trace.event(s, "join", n)
+	s.appear(n)
+	return n
+}
+
+// begin gives a node a new life.
+func (s *Sim) begin(n *Node) error {
+	epoch := n.newEpoch()
+	if s.cfg.Disk != nil && s.cfg.Disk.SameEpoch && n.saved != nil {
+		epoch = n.engine.Self().Epoch
+	}
+	cfg := s.cfg.engineOf(n.name, epoch, source(s.seeds.Uint64()))
+	if cfg.Persist = s.cfg.Disk != nil; cfg.Persist && n.saved == nil {
+		n.saved = newSaved(s.cfg.Seed ^ int64(len(n.epochs)+1000*n.index))
+	}
+	cfg.Joining = cfg.Joining || cfg.Collect && s.now > 0
+	n.flow = nil
+	if s.cfg.Flow != nil {
+		n.flow = newFlow(s, s.cfg.Flow(n.name))
+		cfg.Flow = n.flow
+	}
+	cfg.Clock = wallClock{n}
+	e, err := engine.New(n.Clock(), cfg)
+	if err != nil {
+		return fmt.Errorf("sim: node %q: %w", n.name, err)
+	}
+	cfg = cfg.WithDefaults()
+	s.mixed = s.mixed || cfg.Formats < int(message.Formats)
+	n.engine, n.codec = e, cfg.Codec
+	if n.saved != nil {
+		if err := n.saved.load(n, s.cfg.Disk.Forget); err != nil {
+			return err
+		}
+		epoch = e.Self().Epoch
+	}
+	n.maxDatagram, n.maxUpdate, n.maxStream = cfg.MaxDatagram, cfg.MaxUpdate, cfg.MaxStream
+	n.encoder, _ = cfg.Codec.(encoder)
+	n.interval, n.timeout, n.budget = cfg.Interval, cfg.Timeout, cfg.Budget
+	if cfg.Window > 0 {
+		n.budget = min(n.budget, cfg.Window)
+	}
+	n.epochs = append(n.epochs, epoch)
+	s.lives++
+	n.models, n.peer, n.leaving, n.backlog = map[string]model.Model{}, nil, false, nil
+	n.clean, n.began, n.peers = true, s.now, map[*Node]belief{}
+	n.pipes = map[*Node]*pipe{}
+	n.removeAfter = cfg.RemoveAfter
+	if s.check != nil {
+		s.check.begin(n)
+	}
+	models := s.cfg.Models()
+	spaces := s.spaces
+	if s.cfg.Spaces != nil {
+		spaces = s.cfg.Spaces(n.name)
+	}
+	for _, space := range spaces {
+		if err := s.attach(n, space, models[space]); err != nil {
+			return err
+		}
+	}
+	if n.clean = n.engine.Clean(); n.saved != nil && s.check != nil {
+		s.check.look(n)
+		n.watch.clean, n.watch.removed, n.watch.changed = n.clean, nil, false
+	}
+	return nil
+}
+
+// Attach attaches a new model from Config.Models to a space that the node has not attached yet.
+func (s *Sim) Attach(n *Node, space string) error {
+	err := s.attach(n, space, s.cfg.Models()[space])
+	if err == nil {
+		s.counts.add(countAttach, 1)
+		s.trace.event(s, "attach "+space, n)
+		s.done(n, nil, nil, engine.Output{})
+	}
+	return err
+}
+
+func (s *Sim) attach(n *Node, space string, m model.Model) error {
+	if m == nil {
+		return fmt.Errorf("sim: node %q: Config.Models has no space %q", n.name, space)
+	}
+	if h, ok := m.(model.Handle); ok {
+		if err := h.Bind(&host{s, n, space}); err != nil {
+			return fmt.Errorf("sim: node %q: space %q: %w", n.name, space, err)
+		}
+	}
+	seen := m
+	if s.check != nil {
+		seen = s.check.attach(n, space, m)
+	}
+	if err := n.engine.Attach(space, seen); err != nil {
+		return err
+	}
+	n.models[space] = m
+	return nil
+}
+
+// appear makes a node run, tells it of all others, and them of it.
+func (s *Sim) appear(n *Node) {
+	n.state = running
+	n.alive = len(s.living)
+	s.living = append(s.living, n)
+	n.reschedule()
+	s.announce(n)
+	s.introduce(n)
+	s.relink()
+}
+
+// vanish stops a node without telling anybody.
+func (s *Sim) vanish(n *Node) {
+	n.state = down
+	n.backlog = nil
+	s.rota.drop(n)
+	last := s.living[len(s.living)-1]
+	s.living[n.alive], last.alive = last, n.alive
+	s.living = s.living[:len(s.living)-1]
+	n.alive = -1
+	s.relink()
+}
+
+// Crash stops a node immediately. Messages that it has sent still arrive, and messages to it are
+// lost. The other nodes mark it as failed immediately, or after Config.Detect if that is set.
+func (s *Sim) Crash(n *Node) {
+	if !n.Up() {
+		return
+	}
+	s.counts.add(countCrash, 1)
+	s.trace.event(s, "crash", n)
+	s.vanish(n)
+	s.noticeAll()
+}
+
+// Restart starts a node again, crashing it first if it is up. If keep is true, the node keeps its
+// state: it loads its store if Config.Disk is set, and otherwise continues as if it had only been
+// unreachable. If keep is false, it starts empty, as a new incarnation.
+func (s *Sim) Restart(n *Node, keep bool) *Node {
+	if n.Up() {
+		s.vanish(n)
+	}
+	if !keep || n.saved != nil {
+		s.counts.engine(n.engine)
+		if !keep {
+			n.saved = nil
+		} else {
+			n.saved.crash(s)
+		}
+		if err := s.begin(n); err != nil {
+			s.fail(err)
+			return n
+		}
+	}
+	n.gone, n.leaving = false, false
+	n.engine.Rejoin()
+	if keep {
+		s.counts.add(countRestartKeeping, 1)
+		s.trace.event(s, "restart keeping its state", n)
+	} else {
+		s.counts.add(countRestart, 1)
+		s.trace.event(s, "restart", n)
+	}
+	s.appear(n)
+	return n
+}
+
+// Pause suspends a node, as SIGSTOP does. Up to 1,000 messages queue up for it, and the rest are
+// lost.
+func (s *Sim) Pause(n *Node) {
+	if n.state != running {
+		return
+	}
+	n.state = paused
+	s.rota.drop(n)
+	s.counts.add(countPause, 1)
+	s.trace.event(s, "pause", n)
+	s.noticeAll()
+}
+
+// maxBacklog is how many messages wait for a paused node; what is more is lost.
+const maxBacklog = 1000
+
+// Resume continues a paused node. The queued messages arrive immediately, in order.
+func (s *Sim) Resume(n *Node) {
+	if n.state != paused {
+		return
+	}
+	n.state = running
+	for _, p := range n.backlog {
+		s.seq++
+		s.queue.push(event{at: s.now, seq: s.seq, packet: p})
+	}
+	n.backlog = nil
+	s.trace.event(s, "resume", n)
+	n.reschedule()
+	s.noticeAll()
+	s.after(0, func() { s.noticeLinks(n) })
+}
+
+// leaveTimeout is how long a leaving node stays at most.
+const leaveTimeout = 5 * time.Second
+
+// Leave makes a node leave gracefully. It hands off its writes and stops within five seconds, at
+// which point the other nodes remove it.
+func (s *Sim) Leave(n *Node) {
+	if n.state != running || n.leaving {
+		return
+	}
+	s.counts.add(countLeave, 1)
+	s.trace.event(s, "leave", n)
+	n.leaving = true
+	life := n.engine
+	s.after(leaveTimeout, func() {
+		if n.leaving && n.engine == life {
+			s.depart(n)
+		}
+	})
+	n.engine.Hurry(n.Clock())
+	n.reschedule()
+}
+
+// departIfDone lets a leaving node go if what it wrote is known elsewhere, and that it
+// writes no more.
+func (s *Sim) departIfDone(n *Node) {
+	switch {
+	case n.state != running:
+	case n.engine.HasDeparted():
+		s.depart(n)
+	case n.engine.Published() >= n.engine.Vector().Version(n.engine.Self()):
+		n.engine.Depart(n.Clock())
+		n.reschedule()
+	}
+}
+
+// Retire makes the node at declare the node lost permanently gone, even if it is still running. It
+// returns the error of [engine.Engine.Retire].
+func (s *Sim) Retire(at, lost *Node) error {
+	if err := at.engine.Retire(at.Clock(), lost.name); err != nil {
+		return err
+	}
+	s.counts.add(countRetire, 1)
+	s.trace.event(s, "retire", at, lost)
+	s.done(at, nil, nil, engine.Output{})
+	return nil
+}
+
+func (s *Sim) depart(n *Node) {
+	n.leaving = false
+	if !n.Up() {
+		return
+	}
+	n.gone = true
+	s.trace.event(s, "left", n)
+	s.vanish(n)
+	s.announce(n)
+}
+
+// Skew steps a node's clock by d. Unlike [Node.SetClock], it also affects timers, so a step
+// backward delays them.
+func (s *Sim) Skew(n *Node, d time.Duration) {
+	n.skew += d
+	s.counts.add(countSkew, 1)
+	s.trace.event(s, "skew "+d.String(), n)
+	n.reschedule()
+}
+
+// Replaced is a suspended process whose node name another process has taken over.
+type Replaced struct {
+	node   *Node
+	engine *engine.Engine
+}
+
+// Replace suspends the node's process and starts an empty one under the same name. The old process
+// receives no more messages, but can hand off its updates with [Replaced.HandOver].
+func (n *Node) Replace() *Replaced {
+	old := &Replaced{n, n.engine}
+	n.epochs = append(n.epochs, n.engine.Self().Epoch+1) // what it hands over has this one: no process starts so soon after another
+	n.sim.trace.event(n.sim, "replace", n)
+	n.sim.Restart(n, false)
+	return old
+}
+
+// HandOver gives the updates that only the replaced process may have to heir, the handoff node,
+// which passes them on to the cluster. The handoff node must have a different name and must have
+// been admitted. HandOver returns the number of updates, which excludes those that either side
+// knows the cluster to have.
+func (r *Replaced) HandOver(heir *Node) int {
+	s := heir.sim
+	known := max(r.engine.Published(), heir.engine.Head(r.engine.Self()))
+	all, _ := r.engine.Bequest(r.node.Clock(), known)
+	s.trace.event(s, "hand over", r.node, heir)
+	s.done(heir, nil, nil, heir.engine.Inherit(heir.Clock(), all))
+	return len(all)
+}

@@ -1,0 +1,310 @@
+package sim_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// longest returns the length of the longest vector of a node that runs.
+func longest(s *sim.Sim) int {
+	k := 0
+	for _, n := range s.Nodes() {
+		if n.Up() {
+			k = max(k, n.Engine().Vector().Len())
+		}
+	}
+	return k
+}
+
+// A node that restarts again and again and overwrites what it wrote before leaves
+// nothing behind but its present life; one key that it never overwrites costs one more.
+func TestRestartsLeaveNothingBehind(t *testing.T) {
+	t.Parallel()
+	s := collecting(t, 4)
+	n := s.Node("n0")
+	put(t, s, n, "kept", "value")
+	for i := range 100 {
+		for k := range 5 {
+			put(t, s, n, fmt.Sprint("k", k), fmt.Sprint(i))
+		}
+		converge(t, s, time.Minute)
+		n = s.Restart(n, false)
+		if err := s.Until(time.Minute, "it may write again", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put(t, s, n, "k0", "last")
+	if err := s.Until(time.Minute, "the vectors are short", func() bool { return longest(s) <= 4+2 }); err != nil {
+		t.Fatalf("%v: %v", err, s.Node("n1").Engine().Vector())
+	}
+	converge(t, s, time.Minute)
+	if got := get(s.Node("n3"), "kept"); got != "value" {
+		t.Errorf("what was never overwritten is %q", got)
+	}
+	if got := get(s.Node("n3"), "k4"); got != "99" {
+		t.Errorf("k4 is %q", got)
+	}
+	before := s.Counts()["report"]
+	run(t, s, 10*time.Second) // the last reports
+	before = s.Counts()["report"] - before
+	quiet := s.Counts()["report"]
+	run(t, s, time.Minute)
+	if got := s.Counts()["report"]; got != quiet {
+		t.Errorf("%d reports in a quiet minute, %d in the 10 seconds before", got-quiet, before)
+	}
+}
+
+// Nodes that join, write and leave leave one retirement for each name, and nothing in
+// vectors as soon as there is a pause.
+func TestChurnIsBounded(t *testing.T) {
+	t.Parallel()
+	s := collecting(t, 3)
+	var last *sim.Node
+	worst := 0
+	for i := range *churn {
+		n := s.Join(fmt.Sprint("guest", i))
+		if err := s.Until(10*time.Second, "it may write", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
+			t.Fatal(err)
+		}
+		put(t, s, n, "visitor", n.Name())
+		put(t, s, n, n.Name(), "was here")
+		remove(t, s, n, n.Name())
+		s.Leave(n)
+		if err := s.Until(10*time.Second, "it is gone", func() bool { return !n.Up() }); err != nil {
+			t.Fatal(err)
+		}
+		last, worst = n, max(worst, longest(s))
+		if i%20 != 19 {
+			continue
+		}
+		limit := 3 + 2 // the members, and the last guest, whose key is there
+		if err := s.Until(time.Minute, "the vectors are short", func() bool { return longest(s) <= limit && tombstones(s) == 0 }); err != nil {
+			t.Fatalf("%v: %v, %d tombstones", err, s.Node("n1").Engine().Vector(), tombstones(s))
+		}
+	}
+	t.Logf("longest vector %d", worst)
+	for _, n := range s.Nodes()[:3] {
+		if got := get(n, "visitor"); got != last.Name() {
+			t.Errorf("%s shows %q, want %q", n.Name(), got, last.Name())
+		}
+		if got := len(n.Engine().Retired()); got > *churn {
+			t.Errorf("%s keeps %d retirements of %d guests", n.Name(), got, *churn)
+		}
+	}
+}
+
+// Nodes that left in order do not count for the majority; those that were lost do, until
+// somebody declares that.
+func TestRetirementAndMajority(t *testing.T) {
+	t.Parallel()
+	s := collecting(t, 7)
+	for i, n := range s.Nodes() {
+		put(t, s, n, fmt.Sprint("k", i), "value")
+	}
+	converge(t, s, time.Minute)
+	for _, name := range []string{"n6", "n5"} {
+		s.Leave(s.Node(name))
+		if err := s.Until(10*time.Second, name+" is gone", func() bool { return !s.Node(name).Up() }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at := s.Node("n0")
+	remove(t, s, at, "k6")
+	if err := s.Until(time.Minute, "five of five have collected", func() bool { return tombstones(s) == 0 }); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"n2", "n3", "n4"} {
+		s.Crash(s.Node(name))
+	}
+	remove(t, s, at, "k5")
+	run(t, s, 2*time.Minute)
+	if _, why := at.Engine().Stable(); tombstones(s) == 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
+		t.Fatalf("%d tombstones are left, for: %q", tombstones(s), why)
+	}
+	if err := s.Retire(at, s.Node("n1")); !errors.Is(err, engine.ErrAlive) {
+		t.Errorf("a living node is declared lost: %v", err)
+	}
+	for _, name := range []string{"n2", "n3"} {
+		if err := s.Retire(at, s.Node(name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Until(time.Minute, "two of three have collected", func() bool { return tombstones(s) == 0 }); err != nil {
+		_, why := at.Engine().Stable()
+		t.Fatalf("%v: %q", err, why)
+	}
+	converge(t, s, time.Minute)
+	if got := get(at, "k3"); got != "value" {
+		t.Errorf("what a lost node wrote is %q", got)
+	}
+}
+
+// A node that was declared lost and is not becomes a new replica: what nobody knew of it
+// is written again, what was deleted meanwhile stays deleted (I7).
+func TestLostNodeReturns(t *testing.T) {
+	t.Parallel()
+	s := collecting(t, 3)
+	lost := s.Node("n2")
+	for i := range 10 {
+		put(t, s, lost, fmt.Sprint("k", i), "value")
+	}
+	converge(t, s, time.Minute)
+	s.Cut(sim.Isolate("n2"))
+	put(t, s, lost, "alone", "value")
+	put(t, s, lost, "k0", "changed alone")
+	s.Forget(s.Node("n0"), lost)
+	s.Forget(s.Node("n1"), lost)
+	self := lost.Engine().Self()
+	if err := s.Retire(s.Node("n0"), lost); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 10 {
+		remove(t, s, s.Node("n1"), fmt.Sprint("k", i))
+	}
+	if err := s.Until(time.Minute, "the others have collected", func() bool {
+		return s.Node("n0").Engine().Spaces()[0].Updates+s.Node("n1").Engine().Spaces()[0].Updates == 0
+	}); err != nil {
+		t.Fatal(err)
+	}
+	s.Heal()
+	s.Recall(s.Node("n0"), lost)
+	s.Recall(s.Node("n1"), lost)
+	converge(t, s, time.Minute)
+	for _, n := range s.Nodes() {
+		if got := n.Engine().Spaces()[0].Updates; got != 2 || get(n, "alone") != "value" || get(n, "k0") != "changed alone" {
+			t.Errorf("%s shows %d keys; alone is %q, k0 %q", n.Name(), got, get(n, "alone"), get(n, "k0"))
+		}
+	}
+	if now := lost.Engine().Self(); now.Epoch <= self.Epoch || lost.Engine().Stats().Anew != 1 {
+		t.Errorf("it is %v still", now)
+	}
+	if err := s.Until(time.Minute, "its first life has vanished", func() bool { return longest(s) <= 3 }); err != nil {
+		t.Error(err)
+	}
+}
+
+// wakeUp lets a replaced process hand over to a node that joins for that, and then leaves. It
+// returns how many updates others lacked.
+func wakeUp(t *testing.T, s *sim.Sim, old *sim.Replaced) int {
+	t.Helper()
+	heir := s.Join("heir")
+	if err := s.Until(10*time.Second, "the heir is admitted", func() bool { return !heir.Engine().IsJoining(heir.Clock()) }); err != nil {
+		t.Fatal(err)
+	}
+	n := old.HandOver(heir)
+	if err := s.Until(10*time.Second, "another node has it", heir.Engine().HasPassedOn); err != nil {
+		t.Fatal(err)
+	}
+	s.Leave(heir)
+	converge(t, s, time.Minute)
+	return n
+}
+
+// What a process wrote and deleted alone, before it was replaced, is as old as it is: newer writes
+// and deletes of others win.
+func TestReplacedProcessHandsOver(t *testing.T) {
+	for _, ahead := range []time.Duration{0, time.Hour} {
+		c := newClocks(t, 4)
+		x := c.Nodes()[3]
+		for _, key := range []string{"overwritten", "deleted", "gone"} {
+			c.set(3, key, "at first")
+		}
+		c.run(5 * time.Second)
+		c.Cut(sim.Isolate(x.Name()))
+		x.SetClock(ahead)
+		c.run(30 * time.Second)
+		for _, key := range []string{"alone", "overwritten", "deleted"} {
+			c.set(3, key, "alone")
+		}
+		if err := c.m(3).Delete(t.Context(), "gone"); err != nil {
+			t.Fatal(err)
+		}
+		c.run(5 * time.Second)
+		x.SetClock(0)
+		old := x.Replace()
+		c.Heal()
+		c.run(5 * time.Second)
+		c.want("it was replaced", "alone", "")
+		c.want("it was replaced", "gone", "at first")
+		c.set(0, "overwritten", "later")
+		if err := c.m(1).Delete(t.Context(), "deleted"); err != nil {
+			t.Fatal(err)
+		}
+		c.run(5 * time.Second)
+		if got := wakeUp(t, c.Sim, old); got != 4 {
+			t.Errorf("it hands over %d updates, want 4", got)
+		}
+		when := "its clock was " + ahead.String() + " ahead"
+		c.want(when, "alone", "alone")
+		c.want(when, "gone", "")
+		c.want(when, "overwritten", "later")
+		c.want(when, "deleted", "")
+	}
+}
+
+// A process of whose life nobody knows any more hands over all the same.
+func TestReplacedProcessHasVanished(t *testing.T) {
+	t.Parallel()
+	s := collecting(t, 4)
+	x := s.Node("n3")
+	put(t, s, x, "k", "first")
+	converge(t, s, time.Minute)
+	run(t, s, 10*time.Second)
+	life := x.Engine().Self()
+	s.Cut(sim.Isolate(x.Name()))
+	put(t, s, x, "alone", "value")
+	old := x.Replace()
+	s.Heal()
+	put(t, s, s.Node("n0"), "k", "second")
+	if err := s.Until(time.Minute, "its life has vanished", func() bool { return s.Node("n1").Engine().IsVanished(life) }); err != nil {
+		t.Fatal(err)
+	}
+	if got := wakeUp(t, s, old); got != 1 {
+		t.Errorf("it hands over %d updates, want 1", got)
+	}
+	for _, n := range s.Nodes()[:4] {
+		if get(n, "alone") != "value" || get(n, "k") != "second" {
+			t.Errorf("%s shows %q and %q", n.Name(), get(n, "alone"), get(n, "k"))
+		}
+	}
+}
+
+// What a replaced process built on something that died with its writer, and of which nobody else has
+// heard, holds up nobody. What others have of that comes first.
+func TestReplacedProcessHandsOverWhatItBuiltOn(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []bool{true, false} {
+		s := start(t, sim.Config{Nodes: 4, Link: sim.Link{Delay: sim.Uniform(0, 5*time.Millisecond)}})
+		x, writer, other := s.Node("n2"), s.Node("n3"), s.Node("n0")
+		s.Cut(func(from, to string) bool {
+			return (from == x.Name() || from == writer.Name()) != (to == x.Name() || to == writer.Name())
+		})
+		put(t, s, writer, "first", "value")
+		first := clock.Dot{Replica: writer.Engine().Self(), Version: 1}
+		if err := s.Until(10*time.Second, "the process has what it builds on", func() bool { return x.Engine().Vector().Covers(first) }); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Write(x, "s", model.Draft{Key: []byte("second"), Value: []byte("value"), Deps: []clock.Dot{first}}); err != nil {
+			t.Fatal(err)
+		}
+		if lost {
+			s.Crash(writer)
+		}
+		old := x.Replace()
+		s.Heal()
+		if got := wakeUp(t, s, old); got != 1 {
+			t.Errorf("it hands over %d updates, want 1", got)
+		}
+		if got := get(other, "second"); got != "value" {
+			t.Errorf("what it built on is lost %t: others show %q", lost, got)
+		}
+	}
+}

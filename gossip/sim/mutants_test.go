@@ -1,0 +1,199 @@
+package sim_test
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// What the swarm is worth: with any one rule taken away it finds a violation. A reset of one
+// replica only, and collection in a minority, do harm too rarely to be found by chance:
+// TestDeletedValueReturnsWithout leads there.
+func TestSwarmFindsWeakEngines(t *testing.T) {
+	t.Parallel()
+	for _, m := range []mutant{
+		{"no horizon", weakness{unsafe: engine.Unsafe{Classic: true}}.run, ""},
+		{"sender's horizon ignored", weakness{unsafe: engine.Unsafe{NoInherit: true}}.run, "I5"},
+		{"no gap check", weakness{tamper: bridgeGaps}.run, ""},
+		{"order within a replica broken", weakness{tamper: skipUpdates}.run, ""},
+		{"collection after a grace period", weakness{unsafe: engine.Unsafe{Grace: time.Second}}.run, ""},
+		{"no accounted vector", recovering((*swarm).shift, nil, engine.Unsafe{Unaccounted: true}), "I7"},
+		{"clock of updates alone", weakness{unsafe: engine.Unsafe{OwnClock: true}}.run, ""},
+		{"state hashes compared though dirty", weakness{tamper: hideExceptions}.run, ""},
+	} {
+		t.Run(m.name, m.find)
+	}
+}
+
+// mutant is a swarm with a deliberate defect.
+type mutant struct {
+	name      string
+	run       scenario
+	invariant string // the one that it must violate; "" accepts any
+}
+
+// find checks that some seed exposes the defect as a violation. It tries the recorded seed first,
+// and searches if that one no longer works. Any other error, such as one in the setup, fails the test.
+func (m mutant) find(t *testing.T) {
+	t.Parallel()
+	exposes := func(seed int64) bool {
+		_, err := m.run(seed, nil)
+		v, ok := errors.AsType[*sim.Violation](err)
+		if err != nil && !ok {
+			t.Fatalf("seed %d: got %v, want a violation", seed, err)
+		}
+		if ok {
+			t.Logf("%.300v", v)
+		}
+		return ok && (m.invariant == "" || v.Invariant == m.invariant)
+	}
+	name := "mutant/" + m.name
+	if exposes(recorded.seed(name, 0)) {
+		return
+	}
+	for seed := range int64(maxSearch) {
+		if exposes(seed) {
+			t.Log("the recorded seed is stale; -update records this one")
+			recorded.set(t, name, seed)
+			return
+		}
+	}
+	t.Errorf("no violation within %d seeds", maxSearch)
+}
+
+// bridgeGaps lets batches that start after what the receiver knows seem to start
+// there, without more holes than they had: as if nobody looked at From.
+func bridgeGaps(to *sim.Node, m *engine.Message) {
+	v := to.Engine().Vector()
+	for i := range m.Batches {
+		if b := &m.Batches[i]; b.From > v.Version(b.Replica) {
+			b.Closed = b.Closed || uint64(len(b.Updates)) == uint64(b.Through-b.From)
+			b.From = v.Version(b.Replica)
+		}
+	}
+}
+
+// skipUpdates leaves out an update in the middle of a batch, as a sender would that
+// does not keep to the order of versions.
+func skipUpdates(_ *sim.Node, m *engine.Message) {
+	for i := range m.Batches {
+		b := &m.Batches[i]
+		if n := len(b.Updates); n > 2 && b.Through%4 == 0 {
+			b.Updates = append(b.Updates[:n/2:n/2], b.Updates[n/2+1:]...)
+		}
+	}
+}
+
+// hideExceptions lets dirty nodes seem clean when vectors are equal, so that state
+// hashes are compared, and unions believed, whatever horizons say.
+func hideExceptions(_ *sim.Node, m *engine.Message) {
+	if m.SaysEqual() {
+		m.Exceptions = nil
+	}
+}
+
+// What a store must keep: a node that does not find one of these things again when it restarts does
+// harm, and the swarm sees it.
+func TestSwarmFindsForgetfulStores(t *testing.T) {
+	t.Parallel()
+	eachMark := func(f func(*record.Mark)) func(*record.Changes) {
+		return func(c *record.Changes) {
+			for i := range c.Marks {
+				f(&c.Marks[i])
+			}
+		}
+	}
+	forget := func(f func(*record.Changes)) sim.Disk { return sim.Disk{Lag: 4, Forget: f} }
+	for _, tt := range []struct {
+		name string
+		disk sim.Disk
+	}{
+		{"versions", forget(eachMark(func(m *record.Mark) { m.Version = 0 }))},
+		{"horizons", forget(eachMark(func(m *record.Mark) { m.Horizon = 0 }))},
+		{"floors", forget(eachMark(func(m *record.Mark) { m.Floor = 0 }))},
+		{"updates", forget(func(c *record.Changes) { c.Came = nil })},
+		{"tombstones", forget(func(c *record.Changes) { c.Came = slices.DeleteFunc(c.Came, (*model.Update).IsTombstone) })},
+		{"what went", forget(func(c *record.Changes) { c.Went = nil })},
+		{"that a life is over", sim.Disk{Lag: 4, SameEpoch: true, Forget: func(c *record.Changes) {
+			if c.Life != nil {
+				c.Life.Epoch = 0
+			}
+		}}},
+	} {
+		t.Run(tt.name, mutant{"store forgets " + tt.name, weakness{disk: &tt.disk}.run, ""}.find)
+	}
+}
+
+// The checker lets a survey over streams end early. It still notices when a deleted value returns.
+func TestStreamsFindWeakEngine(t *testing.T) {
+	run := func(seed int64, _ io.Writer) (*swarm, error) {
+		return nil, meetAndPart(seed, []int{3, 1}, engine.Unsafe{Unaccounted: true})
+	}
+	mutant{"no accounted vector, with streams", run, "I7"}.find(t)
+}
+
+var update = flag.Bool("update", false, "replace the stale seeds in "+seedsFile)
+
+// seedsFile records, by name, the seeds that reach the scenarios of mutants and regressions.
+const seedsFile = "testdata/seeds.json"
+
+// maxSearch is how many seeds a search for a scenario tries.
+const maxSearch = 1000
+
+var recorded seedRecord
+
+// seedRecord is the content of seedsFile. It is safe for concurrent use.
+type seedRecord struct {
+	mu    sync.Mutex
+	seeds map[string]int64
+}
+
+func (r *seedRecord) load() error {
+	b, err := os.ReadFile(seedsFile)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(b, &r.seeds); err != nil {
+		return fmt.Errorf("%s: %w", seedsFile, err)
+	}
+	return nil
+}
+
+// seed returns the seed recorded under name, or fallback if there is none.
+func (r *seedRecord) seed(name string, fallback int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if seed, ok := r.seeds[name]; ok {
+		return seed
+	}
+	return fallback
+}
+
+// set records a seed, if -update was given.
+func (r *seedRecord) set(t *testing.T, name string, seed int64) {
+	if !*update {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.seeds[name] = seed
+	b, err := json.MarshalIndent(r.seeds, "", "\t")
+	if err == nil {
+		err = os.WriteFile(seedsFile, append(b, '\n'), 0o644)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,396 @@
+package sim_test
+
+import (
+	"flag"
+	"math"
+	"math/rand"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// fleet is a simulation of real engines with flow control under the paper's
+// settings (Paper §4): each node gossips once per second with a peer drawn
+// uniformly, exchanges take no time, budgets count updates, the order is depth, and
+// everybody writes as fast as it may.
+type fleet struct {
+	*sim.Sim
+	t       testing.TB
+	codec   *sim.CountUpdates
+	nodes   []*sim.Node
+	budget  int
+	written map[*sim.Node][]time.Time // by version − 1
+}
+
+func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller) *fleet {
+	t.Helper()
+	w := &fleet{t: t, codec: new(sim.CountUpdates), budget: budget, written: map[*sim.Node][]time.Time{}}
+	s, err := sim.New(sim.Config{
+		Seed: 1, Nodes: n, Uniform: true, Check: sim.Off, Remember: -1,
+		Flow:   func(string) flowcontrol.Controller { return control() },
+		Models: func() map[string]model.Model { return map[string]model.Model{"s": ownKeys{}} },
+		Engine: engine.Config{
+			Codec: w.codec, Order: engine.Depth, Budget: budget,
+			Interval: time.Second, MinInterval: time.Second, MaxInterval: time.Second,
+			Unsafe: engine.Unsafe{Classic: true},
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Sim, w.nodes = s, s.Nodes()
+	s.Load(sim.Load{Throttled: true, Draft: func(rng *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
+		w.written[n] = append(w.written[n], s.Now())
+		return "s", model.Draft{Key: []byte{byte(rng.Intn(64))}}
+	}})
+	return w
+}
+
+// desire sets what these nodes want.
+func (w *fleet) desire(rate float64, nodes ...*sim.Node) {
+	for _, n := range nodes {
+		n.SetDesired(rate)
+	}
+}
+
+// halve halves the budget of all nodes.
+func (w *fleet) halve() {
+	w.codec.SetCost(2)
+	w.budget /= 2
+}
+
+// until runs the fleet up to a number of seconds since its start, and calls each, if
+// it is not nil, after every second.
+func (w *fleet) until(seconds int, each func()) {
+	w.t.Helper()
+	for w.Now().Before(w.Start().Add(time.Duration(seconds) * time.Second)) {
+		if err := w.Run(time.Second); err != nil {
+			w.t.Fatal(err)
+		}
+		if each != nil {
+			each()
+		}
+	}
+}
+
+// law is the capacity law: what each node can write at most.
+func (w *fleet) law() float64 { return 2 * float64(w.budget) / float64(len(w.nodes)-1) }
+
+// rates returns the mean of τ over some nodes, and how even it is by Jain's index:
+// 1 if all have the same, 1/n if one has all.
+func (w *fleet) rates(nodes []*sim.Node) (mean, jain float64) {
+	var sum, squares float64
+	for _, n := range nodes {
+		_, tau := n.Rates()
+		sum += tau
+		squares += tau * tau
+	}
+	n := float64(len(nodes))
+	return sum / n, sum * sum / (n * squares)
+}
+
+// staleness is how long ago, in seconds, the oldest update was written that some
+// node has not seen.
+func (w *fleet) staleness() (most float64) {
+	for _, n := range w.nodes {
+		vector := n.Engine().Vector()
+		for _, o := range w.nodes {
+			at := w.written[o]
+			if v := vector.Version(o.Engine().Self()); int(v) < len(at) {
+				most = max(most, w.Now().Sub(at[v]).Seconds())
+			}
+		}
+	}
+	return most
+}
+
+// writes returns how many updates per second were written since, on average.
+func (w *fleet) writes(since time.Time) float64 {
+	count := 0
+	for _, at := range w.written {
+		for _, a := range at {
+			if !a.Before(since) {
+				count++
+			}
+		}
+	}
+	return float64(count) / w.Now().Sub(since).Seconds()
+}
+
+// ownKeys is a model in which each key belongs to its writer: an update makes the
+// one before it redundant.
+type ownKeys map[slot]*model.Update
+
+type slot struct {
+	replica clock.Replica
+	key     byte
+}
+
+func (o ownKeys) Apply(u *model.Update) model.Effect {
+	s := slot{u.Replica, u.Key[0]}
+	old := o[s]
+	o[s] = u
+	if old == nil {
+		return model.Effect{}
+	}
+	return model.Effect{Superseded: []*model.Update{old}}
+}
+
+func (o ownKeys) Discard(u *model.Update) { delete(o, slot{u.Replica, u.Key[0]}) }
+
+func (o ownKeys) Supersedes(a, b *model.Update) bool {
+	return a.Replica == b.Replica && a.Key[0] == b.Key[0] && a.Version > b.Version
+}
+
+// mean returns the mean of some figures.
+func mean(all []float64) float64 {
+	sum := 0.0
+	for _, v := range all {
+		sum += v
+	}
+	return sum / float64(len(all))
+}
+
+// off is how far got is from want, as a part of it.
+func off(got, want float64) float64 { return math.Abs(got-want) / want }
+
+// Experiment 2 of the paper: from second 15 on everybody wants more than it gets,
+// and at second 90 the budget is halved (Paper §4). bench paper draws the figures.
+
+var large = flag.Bool("large", false, "run the experiment with the paper's 64 and 128 nodes, too")
+
+// experiment is what a run of it showed, by second.
+type experiment struct {
+	law, mean, jain, stale [181]float64
+}
+
+func experimentTwo(t *testing.T, nodes, budget int, control func() flowcontrol.Controller) (x experiment) {
+	w := newFleet(t, nodes, budget, control)
+	w.until(15, nil)
+	w.desire(math.Inf(1), w.nodes...)
+	second := 15
+	note := func() {
+		second++
+		x.law[second] = w.law()
+		x.mean[second], x.jain[second] = w.rates(w.nodes)
+		x.stale[second] = w.staleness()
+	}
+	w.until(90, note)
+	w.halve()
+	w.until(180, note)
+	return x
+}
+
+// settled returns how many seconds after the halving the rate came to stay above 90 %
+// of what it is at the end.
+func (x *experiment) settled() int {
+	end := mean(x.mean[150:])
+	for s := 180; s > 90; s-- {
+		if x.mean[s] < 0.9*end {
+			return s - 90
+		}
+	}
+	return 0
+}
+
+// fleetSizes are the numbers of nodes: a few, which have about the same capacity per node
+// as the paper's 64 by less budget, and on demand those of the paper.
+func fleetSizes(few int) (nodes []int) {
+	if *large {
+		return []int{few, 64, 128}
+	}
+	return []int{few}
+}
+
+func budgetOf(nodes int) int { return min(100, nodes*100/64) }
+
+// Paper §4: the mean maximum rate per participant. Published (read off the
+// figures): N=64: 0.6 at 30 s, 1.95 at 90 s, 1.0 from 150 s on; N=128: 0.6, 1.0, 0.5.
+func TestPaperAIMD(t *testing.T) {
+	t.Parallel()
+	for _, n := range fleetSizes(24) {
+		x := experimentTwo(t, n, budgetOf(n), func() flowcontrol.Controller { return new(flowcontrol.AIMD) })
+		published := map[int][3]float64{24: {0.6, 1.95, 1}, 64: {0.6, 1.95, 1}, 128: {0.6, 1, 0.5}}[n]
+		got := [3]float64{x.mean[30], mean(x.mean[85:91]), mean(x.mean[150:])}
+		dip := slices.Min(x.mean[91:130])
+		t.Logf("N=%d: %.2f at 30 s, %.2f at 90 s, %.2f after the halving, then %.2f, settled after %d s; staleness %.1f s, at most %.1f s",
+			n, got[0], got[1], dip, got[2], x.settled(), mean(x.stale[40:91]), slices.Max(x.stale[91:130]))
+		for i, want := range published {
+			if off(got[i], want) > 0.15 {
+				t.Errorf("N=%d: rates of %.2f, published %.2f", n, got, published)
+			}
+		}
+		if dip > 0.92*got[2] {
+			t.Errorf("N=%d: after the halving the rate falls to %.2f only, then %.2f", n, dip, got[2])
+		}
+		if jain := slices.Min(x.jain[150:]); jain < 0.97 {
+			t.Errorf("N=%d: Jain's index of the rates is %.4f", n, jain)
+		}
+	}
+}
+
+// Quota comes closer to the capacity law than the paper's 63 %, at equal fairness,
+// and settles sooner after the budget is halved.
+func TestPaperQuota(t *testing.T) {
+	t.Parallel()
+	for _, n := range fleetSizes(32) {
+		x := experimentTwo(t, n, budgetOf(n), func() flowcontrol.Controller { return new(flowcontrol.Quota) })
+		before, after := mean(x.mean[85:91])/x.law[90], mean(x.mean[150:])/x.law[180]
+		settled := x.settled()
+		fresh := mean(slices.Concat(x.stale[30:91], x.stale[130:]))
+		limit := math.Log(float64(n)) + 4
+		t.Logf("N=%d: %.1f %% of the law at 90 s, %.1f %% from 150 s on, settled %d s after the halving; staleness %.1f s, limit %.1f s, at most %.1f s after the halving",
+			n, 100*before, 100*after, settled, fresh, limit, slices.Max(x.stale[91:130]))
+		if before < 0.75 || after < 0.75 || before > 0.85 || after > 0.85 {
+			t.Errorf("N=%d: %.3f and %.3f of what the law allows, want 0.75 to 0.85", n, before, after)
+		}
+		if jain := slices.Min(slices.Concat(x.jain[30:91], x.jain[130:])); jain < 0.98 {
+			t.Errorf("N=%d: Jain's index of the rates is %.4f", n, jain)
+		}
+		if settled > 30 {
+			t.Errorf("N=%d: settled %d s after the halving", n, settled)
+		}
+		if fresh > limit+1 {
+			t.Errorf("N=%d: staleness of %.1f s, want %.1f", n, fresh, limit)
+		}
+	}
+}
+
+// Half of the nodes want little: they get all of it, and the others share the rest
+// evenly (Paper §4).
+func TestPaperModestGetAll(t *testing.T) {
+	t.Parallel()
+	for name, control := range map[string]func() flowcontrol.Controller{
+		"AIMD":  func() flowcontrol.Controller { return new(flowcontrol.AIMD) },
+		"Quota": func() flowcontrol.Controller { return new(flowcontrol.Quota) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newFleet(t, 16, 25, control)
+			modest, greedy := w.nodes[:8], w.nodes[8:]
+			const little = 0.5
+			w.desire(little, modest...)
+			w.desire(math.Inf(1), greedy...)
+			w.until(100, nil)
+			var rates, jain, lacking []float64
+			begin := w.Now()
+			w.until(150, func() {
+				r, j := w.rates(greedy)
+				rates, jain = append(rates, r), append(jain, j)
+				for _, n := range modest {
+					_, tau := n.Rates()
+					lacking = append(lacking, max(0, little-tau)/little)
+				}
+			})
+			used := w.writes(begin) / w.law() / 16
+			t.Logf("greedy nodes may %.2f, Jain's index %.4f; modest ones lack %.1f %%; %.0f %% of the law is used",
+				mean(rates), slices.Min(jain), 100*mean(lacking), 100*used)
+			if slices.Min(jain) < 0.97 || mean(rates) < 5*little {
+				t.Errorf("greedy nodes may %.2f, Jain's index %.4f", mean(rates), slices.Min(jain))
+			}
+			if name == "Quota" && slices.Max(lacking) > 0.001 || mean(lacking) > 0.01 {
+				t.Errorf("modest nodes lack %.1f %% of what they want, at most %.1f %%", 100*mean(lacking), 100*slices.Max(lacking))
+			}
+			if least := map[string]float64{"AIMD": 0.5, "Quota": 0.7}[name]; used < least {
+				t.Errorf("%.2f of the law is used, want %.2f", used, least)
+			}
+		})
+	}
+}
+
+// A capacity that is not there (exchanges take longer than the controller was told,
+// processors are slow) is noticed: Quota settles near what really is there.
+func TestQuotaNoticesMissingCapacity(t *testing.T) {
+	t.Parallel()
+	w := newFleet(t, 16, 25, func() flowcontrol.Controller { return &flowcontrol.Quota{Rate: 20} })
+	w.desire(math.Inf(1), w.nodes...)
+	w.until(150, nil)
+	begin := w.Now()
+	var stale []float64
+	w.until(250, func() { stale = append(stale, w.staleness()) })
+	used := w.writes(begin) / w.law() / 16
+	t.Logf("%.0f %% of the law is used; staleness %.1f s", 100*used, mean(stale))
+	if used < 0.7 || used > 1.1 || mean(stale) > 20 {
+		t.Errorf("%.2f of the law is used, staleness %.1f s", used, mean(stale))
+	}
+}
+
+// Paper §3, experiment 1: under a load peak precise-newest leaves fewer mappings
+// stale than precise-oldest, but those for long; without a limit little is stale;
+// when nothing is written any more, nothing is.
+func TestPrecise(t *testing.T) {
+	type figures struct{ steady, peak, end, staleness float64 }
+	measure := func(oldest bool) (f figures) {
+		const nodes = 32
+		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: 1, Nodes: nodes, Keys: 64, Oldest: oldest, Rate: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stale := func() float64 {
+			sum := 0
+			for i := range nodes {
+				sum += p.Stale(i)
+			}
+			return float64(sum) / nodes
+		}
+		p.At(15*time.Second, func() { p.SetBudget(20) })
+		p.At(25*time.Second, func() { f.steady = stale(); p.SetRate(2) })
+		p.At(75*time.Second, func() { f.peak = stale(); p.SetRate(1) })
+		p.At(100*time.Second, func() {
+			for i := range nodes {
+				f.staleness = max(f.staleness, p.Staleness(i).Seconds())
+			}
+		})
+		p.At(120*time.Second, func() { p.SetRate(0) })
+		p.Run(4 * time.Minute)
+		f.end = stale()
+		return f
+	}
+	newest, oldest := measure(false), measure(true)
+	t.Logf("newest first %.0f, oldest first %.0f", newest, oldest)
+	if newest.peak < 2*newest.steady || oldest.peak < 1.2*newest.peak {
+		t.Errorf("stale mappings at the peak: newest first %.0f, oldest first %.0f, steady %.0f", newest.peak, oldest.peak, newest.steady)
+	}
+	if newest.staleness < 1.2*oldest.staleness {
+		t.Errorf("staleness after the peak: newest first %.0f s, oldest first %.0f s", newest.staleness, oldest.staleness)
+	}
+	if newest.end != 0 || oldest.end != 0 {
+		t.Errorf("two minutes after the last write %.1f and %.1f mappings are stale", newest.end, oldest.end)
+	}
+}
+
+// A budget carries what comes first, and exactly as much.
+func TestPreciseOrder(t *testing.T) {
+	for _, oldest := range []bool{false, true} {
+		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: 3, Nodes: 2, Keys: 100_000, Oldest: oldest, Rate: 100, Budget: 10})
+		if err != nil {
+			t.Fatal(err)
+		}
+		last := 0
+		for range 200 {
+			p.Run(50 * time.Millisecond)
+			if n := p.Stale(0); n < last-20 {
+				t.Fatalf("oldest first %t: stale mappings went from %d to %d", oldest, last, n)
+			} else {
+				last = n
+			}
+		}
+		wait := p.Staleness(0)
+		if oldest == (wait > 9*time.Second) {
+			t.Errorf("oldest first %t: after 10 s the oldest write not seen is %v ago", oldest, wait)
+		}
+	}
+}
+
+func TestPreciseConfig(t *testing.T) {
+	for _, cfg := range []sim.PreciseConfig{{}, {Nodes: 1, Keys: 1}, {Nodes: 2}, {Nodes: 2, Keys: 1, Interval: -1}} {
+		if _, err := sim.NewPrecise(cfg); err == nil {
+			t.Errorf("%+v: no error", cfg)
+		}
+	}
+}

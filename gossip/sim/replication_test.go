@@ -1,0 +1,268 @@
+package sim_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+var errParted = errors.New("a write shows in part")
+
+const (
+	accounts = 4 // each is a few keys that are only ever written together
+	fields   = 6
+)
+
+func fieldOf(account, field int) []byte {
+	return fmt.Appendf(nil, "account %d, field %d", account, field)
+}
+
+// writeAccount gives all fields of an account one new value, in one write.
+func writeAccount(s *sim.Sim) func(rng *rand.Rand, n *sim.Node, i int) error {
+	return func(rng *rand.Rand, n *sim.Node, i int) error {
+		drafts := make([]model.Draft, fields)
+		account, value := rng.Intn(accounts), fmt.Appendf(nil, "%s %d", n.Name(), i)
+		for f := range drafts {
+			drafts[f] = model.Draft{Key: fieldOf(account, f), Value: value, Joined: f > 0}
+		}
+		return s.Write(n, "s", drafts...)
+	}
+}
+
+// findParted looks for an account whose fields do not fit together.
+func findParted(s *sim.Sim) error {
+	for _, n := range s.Nodes() {
+		if !n.Up() {
+			continue
+		}
+		m := n.Model("s").(*sim.Register)
+		value := func(key []byte) string {
+			if u := m.Get(string(key)); u != nil {
+				return strconv.Quote(string(u.Value))
+			}
+			return "nothing"
+		}
+		for a := range accounts {
+			for f := 1; f < fields; f++ {
+				if first, other := value(fieldOf(a, 0)), value(fieldOf(a, f)); first != other {
+					return fmt.Errorf("%w: at %v %s has %s in field 0 of account %d and %s in field %d", errParted, s.Now(), n.Name(), first, a, other, f)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// runAccounts lets nodes write accounts while messages are small, late and lost, links break and
+// nodes crash. It looks at all nodes after each event.
+func runAccounts(seed int64, unsafe engine.Unsafe) error {
+	cfg := sim.Config{
+		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond, Budget: 200 + int(seed%5)*150, Collect: seed%2 == 0, Unsafe: unsafe},
+		Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.1},
+	}
+	if seed%3 > 0 {
+		cfg.Live = sim.Uniform(0, 60*time.Millisecond)
+	}
+	s, err := sim.New(cfg)
+	if err != nil {
+		return err
+	}
+	if seed%4 == 1 { // this one issues anew what it wrote alone
+		s.Cut(sim.Isolate("n3"))
+		s.Node("n3").SetClock(time.Hour)
+		s.At(2*time.Second, s.Heal)
+	}
+	s.Load(sim.Load{Rate: 40, Until: 6 * time.Second, Write: writeAccount(s)})
+	for at := time.Second; at < 6*time.Second; at += 500 * time.Millisecond {
+		s.At(at, func() {
+			n, other := pick(s.Rand(), s.Nodes()...), pick(s.Rand(), s.Nodes()...)
+			s.Snap(n, other)
+			if s.Rand().Intn(3) == 0 && n.Up() {
+				s.Crash(n)
+				s.At(at+400*time.Millisecond, func() { s.Restart(n, s.Rand().Intn(2) == 0) })
+			}
+		})
+	}
+	for s.Now().Sub(s.Start()) < 8*time.Second {
+		if err := s.Step(); err != nil {
+			return err
+		}
+		if err := findParted(s); err != nil {
+			return err
+		}
+	}
+	if _, err := s.Converge(0); err != nil {
+		return err
+	}
+	return findParted(s)
+}
+
+// A write of several keys shows on all nodes as a whole or not at all, whatever becomes of
+// messages and nodes (R15). Without that rule it soon shows in part.
+func TestWritesShowAsAWhole(t *testing.T) {
+	t.Parallel()
+	for seed := *firstSeed; seed < *firstSeed+int64(*modelSeeds); seed++ {
+		if err := runAccounts(seed, engine.Unsafe{}); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+	for seed := range int64(20) {
+		if err := runAccounts(seed, engine.Unsafe{Parts: true}); errors.Is(err, errParted) {
+			t.Logf("without the rule, seed %d: %v", seed, err)
+			return
+		}
+	}
+	t.Error("without the rule no write showed in part")
+}
+
+// contend lets nodes with links write to few keys at the same time, while links break.
+func contend(seed int64, tamper func(to *sim.Node, m *engine.Message)) error {
+	s, err := sim.New(sim.Config{
+		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond},
+		Live: sim.Uniform(0, 60*time.Millisecond), Tamper: tamper,
+	})
+	if err != nil {
+		return err
+	}
+	s.Load(sim.Load{Rate: 100, Until: 3 * time.Second})
+	for range 30 {
+		if err := s.Run(100 * time.Millisecond); err != nil {
+			return err
+		}
+		s.Snap(pick(s.Rand(), s.Nodes()...), pick(s.Rand(), s.Nodes()...))
+	}
+	_, err = s.Converge(0)
+	return err
+}
+
+// What closes a hole of a live message, if it is not in it, must be known to its receiver:
+// without that the clean are wrong, and with it nobody is.
+func TestLiveNeeds(t *testing.T) {
+	const seeds = 20
+	for seed := range int64(seeds) {
+		if err := contend(seed, nil); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		err := contend(seed, func(_ *sim.Node, m *engine.Message) {
+			if m.Kind == engine.Live {
+				m.Digest.Entries = nil
+			}
+		})
+		if v := new(sim.Violation); errors.As(err, &v) {
+			t.Logf("found at seed %d: %s", seed, v.Invariant)
+			return
+		}
+	}
+	t.Errorf("no violation in %d runs in which nobody looks at what closes holes", seeds)
+}
+
+// Damage to one node is found at the next exchange of equal vectors. A flipped bit, or a value that a
+// model has lost, is healed. An update that vanishes or appears without a trace cannot be told from a
+// delete once something was collected, so all nodes drop it. Without collection, all nodes get it.
+func TestDamageIsHealed(t *testing.T) {
+	t.Parallel()
+	for name, how := range map[string]engine.Corruption{"drop": engine.CorruptDrop, "flip": engine.CorruptFlip, "add": engine.CorruptAdd, "model": engine.CorruptModel} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for seed := range int64(4) {
+				damage(t, seed, how)
+			}
+		})
+	}
+}
+
+func damage(t *testing.T, seed int64, how engine.Corruption) {
+	rng := rand.New(rand.NewSource(seed))
+	s := start(t, sim.Config{ // it checks nothing: what a damaged node shows is wrong
+		Seed: seed, Nodes: 5, Check: sim.Off, Link: sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: 0.1},
+		Engine: engine.Config{Collect: seed%2 == 0, ReportInterval: time.Second},
+	})
+	for i := range 200 {
+		put(t, s, s.Nodes()[i%5], fmt.Sprint("k", i%150), fmt.Sprint("value ", i))
+	}
+	for i := range 20 {
+		remove(t, s, s.Nodes()[i%5], fmt.Sprint("k", i))
+	}
+	converge(t, s, time.Minute)
+	run(t, s, 10*time.Second)
+	want := values(s.Nodes()[0])
+	victim := s.Nodes()[rng.Intn(5)]
+	dot, ok := victim.Engine().Corrupt(how, rng)
+	if !ok {
+		t.Fatalf("seed %d: nothing to damage", seed)
+	}
+	dropped := seed%2 == 0 && (how == engine.CorruptDrop || how == engine.CorruptAdd)
+	if how == engine.CorruptDrop && dropped || how == engine.CorruptAdd && !dropped {
+		want = values(victim)
+	}
+	healed := func() bool {
+		for _, n := range s.Nodes()[1:] {
+			if values(n) != values(s.Nodes()[0]) {
+				return false
+			}
+		}
+		return values(victim) == want
+	}
+	if how != engine.CorruptFlip && healed() {
+		t.Fatalf("seed %d: %v was damaged, and nothing shows it", seed, dot)
+	}
+	if err := s.Until(time.Minute, "healed", healed); err != nil {
+		t.Fatalf("seed %d, %v at %s: %v", seed, dot, victim.Name(), err)
+	}
+	var sum engine.Stats
+	for _, n := range s.Nodes() {
+		st := n.Engine().Stats()
+		sum.Mismatches += st.Mismatches
+		sum.Repaired += st.Repaired + st.Dead
+		sum.Damaged += st.Damaged
+		if err := n.Engine().Check(); err != nil {
+			t.Errorf("seed %d: %s: %v", seed, n.Name(), err)
+		}
+	}
+	detected := how == engine.CorruptFlip || how == engine.CorruptModel
+	if detected != (sum.Damaged == 1) || detected == (sum.Mismatches > 0) || (sum.Repaired == 0) != (how == engine.CorruptModel) {
+		t.Errorf("seed %d: counted %d mismatches, %d repaired, %d damaged", seed, sum.Mismatches, sum.Repaired, sum.Damaged)
+	}
+}
+
+// values is what a node shows.
+func values(n *sim.Node) string {
+	all := ""
+	for i := range 150 {
+		for _, prefix := range []string{"k", "made up k"} {
+			if key := fmt.Sprint(prefix, i); get(n, key) != "nothing" {
+				all += key + "=" + get(n, key) + " "
+			}
+		}
+	}
+	return all
+}
+
+// A cluster that is large enough for sketches uses them by itself, through losses, crashes and a cut.
+func TestLargerClustersUseSketches(t *testing.T) {
+	t.Parallel()
+	s, err := sim.New(sim.Config{Seed: 1, Nodes: 24, Link: sim.Link{Delay: sim.Exponential(20 * time.Millisecond), Loss: 0.1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Load(sim.Load{Rate: 10, Until: 6 * time.Second})
+	s.At(2*time.Second, func() { s.Cut(sim.Isolate("n2")) })
+	s.At(3*time.Second, func() { s.Crash(s.Node("n3")) })
+	if err := s.Run(6 * time.Second); err != nil {
+		t.Fatal(err)
+	}
+	s.Heal()
+	if _, err := s.Converge(0); err != nil {
+		t.Fatal(err)
+	}
+	if n := s.Counts(); n["sketch"] < 500 || n["sketch that is not read"] > n["sketch"]/5 {
+		t.Errorf("%d sketches, %d of them not read", n["sketch"], n["sketch that is not read"])
+	}
+}

@@ -1,0 +1,230 @@
+package sim_test
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/proof"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+var forgerSeeds = flag.Int("forger-seeds", 2, "how many seeds TestForger tries")
+
+// swindle is a cluster whose updates are signed. Node n0 alters some of what it passes on.
+type swindle struct {
+	*sim.Sim
+	readers map[string]*proof.Reader
+	forged  int  // updates that n0 has altered
+	refused int  // updates that others refused, by whom they came from: n0 …
+	wrong   int  // … and anybody else
+	shown   bool // something forged was seen at another node
+}
+
+// keyOf returns the key of a node.
+func keyOf(node string) ed25519.PrivateKey {
+	seed := make([]byte, ed25519.SeedSize)
+	copy(seed, node)
+	return ed25519.NewKeyFromSeed(seed)
+}
+
+func newSwindle(t *testing.T, seed int64, verify bool) *swindle {
+	s := &swindle{readers: map[string]*proof.Reader{}}
+	cfg := engine.Config{Interval: 300 * time.Millisecond, Collect: true, ReportInterval: time.Second, Proofs: true, Budget: 2000 + int(seed%3)*20_000}
+	salt := uint64(0)
+	simCfg := sim.Config{
+		Seed: seed, Nodes: 5, Check: sim.Off, // its invariants are those of nodes that tell the truth
+		Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.05},
+		EngineOf: func(node string) engine.Config {
+			own := cfg
+			own.Codec = wire.New("sim").With(&proof.Author{
+				Cluster: "sim", Node: node, Signature: ed25519.SignatureSize, Salt: func() uint64 { salt++; return salt },
+				Sign: func(message []byte) []byte { return ed25519.Sign(keyOf(node), message) },
+			})
+			return own
+		},
+		Tamper: func(to *sim.Node, m *engine.Message) {
+			if m.From.Node == "n0" {
+				s.forge(m)
+			}
+			if verify && to.Name() != "n0" {
+				s.sift(to.Name(), m)
+			}
+		},
+	}
+	if seed%2 == 0 {
+		simCfg.Live = sim.Uniform(0, 60*time.Millisecond)
+	}
+	s.Sim = start(t, simCfg)
+	return s
+}
+
+// forge alters every other update of others in a message.
+func (s *swindle) forge(m *engine.Message) {
+	alter := func(all []*model.Update) {
+		for i, u := range all {
+			if u.Replica.Node != "n0" && s.Rand().Intn(2) == 0 && len(u.Value) > 0 {
+				forged := *u
+				forged.SetValue(append([]byte("forged"), u.Proof()...), len(u.Proof()))
+				all[i] = &forged
+				s.forged++
+			}
+		}
+	}
+	for i := range m.Batches {
+		alter(m.Batches[i].Updates)
+	}
+	if m.Repair != nil {
+		alter(m.Repair.Updates)
+	}
+}
+
+// sift takes from a message what is not proved, as a node does.
+func (s *swindle) sift(to string, m *engine.Message) {
+	r := s.readers[to]
+	if r == nil {
+		r = proof.NewReader("sim", func(node string, message, signature []byte) error {
+			if !ed25519.Verify(keyOf(node).Public().(ed25519.PublicKey), message, signature) {
+				return errors.New("forged")
+			}
+			return nil
+		})
+		s.readers[to] = r
+	}
+	bad := r.Sift(m, func(*model.Update, error) bool { return true })
+	if m.From.Node == "n0" {
+		s.refused += bad
+	} else {
+		s.wrong += bad
+	}
+}
+
+// look notes whether something forged shows.
+func (s *swindle) look() {
+	for i := range 60 {
+		for _, n := range s.Nodes()[1:] {
+			s.shown = s.shown || get(n, fmt.Sprint("k", i)) == "forged"
+		}
+	}
+}
+
+// run has all nodes write, overwrite and delete, and fails unless all others show the same soon after.
+func (s *swindle) run(t *testing.T) error {
+	nodes := s.Nodes()
+	for i := range 400 {
+		n, key := nodes[s.Rand().Intn(len(nodes))], fmt.Sprint("k", s.Rand().Intn(60))
+		if i%5 == 0 {
+			remove(t, s.Sim, n, key)
+		} else {
+			put(t, s.Sim, n, key, fmt.Sprint("value ", i))
+		}
+		if i == 200 { // one begins anew: it gets everything from others
+			s.Crash(nodes[4])
+			s.Restart(nodes[4], false)
+			if err := s.Until(10*time.Second, "admitted", func() bool { return !nodes[4].Engine().IsJoining(nodes[4].Clock()) }); err != nil {
+				return err
+			}
+		}
+		run(t, s.Sim, 10*time.Millisecond)
+		s.look()
+	}
+	return s.Until(30*time.Second, "all but the forger show the same", func() bool {
+		for i := range 60 {
+			key := fmt.Sprint("k", i)
+			for _, n := range nodes[1:] {
+				if get(n, key) != get(nodes[1], key) {
+					return false
+				}
+			}
+		}
+		return true
+	})
+}
+
+// What one node alters of others' updates nobody takes, and all others agree: they get the genuine ones
+// from each other. Without signatures it shows.
+func TestForger(t *testing.T) {
+	t.Parallel()
+	for seed := range int64(*forgerSeeds) {
+		s := newSwindle(t, seed, true)
+		if err := s.run(t); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		if s.look(); s.shown {
+			t.Errorf("seed %d: something forged shows", seed)
+		}
+		if s.forged == 0 || s.refused == 0 || s.wrong > 0 {
+			t.Errorf("seed %d: %d updates forged, %d refused, and %d of those who forge nothing", seed, s.forged, s.refused, s.wrong)
+		}
+	}
+	s := newSwindle(t, 1, false)
+	if err := s.run(t); err != nil || !s.shown {
+		t.Errorf("nobody verifies anything: %v, something forged shows: %t", err, s.shown)
+	}
+}
+
+// allBut is the rule that one node may not write.
+type allBut string
+
+func (node allBut) Refuses(u *model.Update) bool { return u.Replica.Node == string(node) }
+
+// One node writes without a right, as its rules are others. Its updates count nowhere else, and those who have
+// the same rules reach the same state, however the updates come; their tombstones are collected.
+func TestOtherRules(t *testing.T) {
+	t.Parallel()
+	for seed := range int64(20) {
+		cfg := engine.Config{Interval: 300 * time.Millisecond, Collect: true, ReportInterval: time.Second}
+		simCfg := sim.Config{
+			Seed: seed, Nodes: 5, Check: sim.Off, // its invariants are those of nodes with the same rules
+			Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.05},
+			EngineOf: func(node string) engine.Config {
+				own := cfg
+				if node != "n0" {
+					own.Rights = allBut("n0")
+				}
+				return own
+			},
+		}
+		if seed%2 == 0 {
+			simCfg.Live = sim.Uniform(0, 60*time.Millisecond)
+		}
+		s := start(t, simCfg)
+		nodes := s.Nodes()
+		for i := range 300 {
+			n, key := nodes[s.Rand().Intn(len(nodes))], fmt.Sprint("k", s.Rand().Intn(40))
+			switch {
+			case n == nodes[0]:
+				put(t, s, n, key, "forbidden")
+			case i%5 == 0:
+				remove(t, s, n, key)
+			default:
+				put(t, s, n, key, fmt.Sprint("value ", i))
+			}
+			run(t, s, 10*time.Millisecond)
+		}
+		err := s.Until(time.Minute, "those with the same rules agree", func() bool {
+			for _, n := range nodes[1:] {
+				if !n.Engine().Clean() || n.Engine().Spaces()[0].Hash != nodes[1].Engine().Spaces()[0].Hash {
+					return false
+				}
+			}
+			return true
+		})
+		if err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		for i := range 40 {
+			for _, n := range nodes[1:] {
+				if key := fmt.Sprint("k", i); get(n, key) == "forbidden" {
+					t.Fatalf("seed %d: %s shows what n0 wrote to %s", seed, n.Name(), key)
+				}
+			}
+		}
+	}
+}

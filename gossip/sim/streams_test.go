@@ -1,0 +1,330 @@
+package sim_test
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+var streamSeeds = flag.Int("stream-seeds", 1, "histories of clusters that meet over streams, for each set of clusters")
+
+// Clusters that know nothing of each other meet over streams, in a row or in a ring, again and again: for moments,
+// or for longer, and part for longer than a member may be away. Nodes restart meanwhile. In the end
+// all agree, nothing that was deleted has come back, and what was deleted is collected everywhere.
+func TestClustersMeetOverStreams(t *testing.T) {
+	t.Parallel()
+	for _, sizes := range [][]int{{1, 1}, {3, 1}, {2, 2}, {3, 3}, {1, 1, 1}, {2, 1, 2}} {
+		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
+			t.Parallel()
+			for seed := *firstSeed; seed < *firstSeed+int64(*streamSeeds); seed++ {
+				if err := meetAndPart(seed, sizes, engine.Unsafe{}); err != nil {
+					t.Errorf("%v\n%s", err, replay(t.Name(), "stream-seeds", seed))
+				}
+			}
+		})
+	}
+}
+
+// An empty node must not trust a stream peer whose resync was interrupted, because that peer may still
+// have deleted values.
+func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
+	t.Parallel()
+	must := mustDo(t)
+	s, err := clusters(0, []int{3, 1})
+	must(err)
+	end, away := s.Nodes()[0], s.Nodes()[3]
+	end.Sync(away, true)
+	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Value: []byte("v")}))
+	_, err = s.Converge(settled)
+	must(err)
+	end.Sync(away, false)
+	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	must(s.Run(2 * time.Minute))
+
+	end.Sync(away, true)
+	must(s.Until(settled, "the stream peer has fetched the hole", func() bool { return covers(away, end) }))
+	end.Sync(away, false)
+	if away.Engine().Clean() {
+		t.Fatal("the resync was not interrupted")
+	}
+	s.Restart(end, false)
+	s.Cut(sim.Isolate("n1"))
+	s.Cut(sim.Isolate("n2"))
+	end.Sync(away, true)
+	must(s.Until(settled, "the empty node has the stream peer's state", func() bool { return covers(end, away) }))
+	if end.Engine().Clean() {
+		t.Error("the node is clean with a deleted value")
+	}
+	s.Heal()
+	_, err = s.Converge(settled)
+	must(err)
+}
+
+// clusters starts clusters of these sizes that know nothing of each other. The nodes of one follow
+// those of the one before.
+func clusters(seed int64, sizes []int) (*sim.Sim, error) { return sim.New(clustersConfig(seed, sizes)) }
+
+func clustersConfig(seed int64, sizes []int) sim.Config {
+	cluster, n := map[string]int{}, 0
+	for i, size := range sizes {
+		for range size {
+			cluster[fmt.Sprint("n", n)] = i
+			n++
+		}
+	}
+	cfg := sim.Config{
+		Seed: seed, Nodes: n, Knows: func(at, peer string) bool { return cluster[at] == cluster[peer] },
+		Link:   sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: float64(seed%3) / 20},
+		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 30 * time.Second, Window: int(seed%2) << 20},
+	}
+	if seed%5 > 1 { // as large clusters do; some are too short at first
+		cfg.Engine.Sketches = engine.Sketches{From: 1, Cells: [...]int{1, 4, 16}[seed%5-2]}
+	}
+	if seed%4 > 0 {
+		cfg.Live = sim.Uniform(0, 20*time.Millisecond)
+	}
+	return cfg
+}
+
+// settled is how long it may take until all agree. It is seconds, but for nodes that all wait for
+// somebody who can tell what is dead: they give up after RemoveAfter, one after the other.
+const settled = 5 * time.Minute
+
+// meeting is a history of clusters that meet.
+type meeting struct {
+	*sim.Sim
+	rng  *rand.Rand
+	ends []*sim.Node // of streams: one node of each cluster
+}
+
+func meetAndPart(seed int64, sizes []int, unsafe engine.Unsafe) error {
+	cfg := clustersConfig(seed, sizes)
+	cfg.Engine.Unsafe = unsafe
+	s, err := sim.New(cfg)
+	if err != nil {
+		return err
+	}
+	m := meeting{Sim: s, rng: rand.New(rand.NewSource(seed))}
+	first := 0
+	for _, size := range sizes {
+		m.ends = append(m.ends, s.Nodes()[first])
+		first += size
+	}
+	if seed%2 == 0 && len(sizes) > 2 {
+		m.ends = append(m.ends, m.ends[0]) // a ring
+	}
+	for range 4 {
+		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
+			return fmt.Errorf("apart: %w", err)
+		}
+		if n := m.any(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
+			s.Restart(n, false)
+		}
+		m.open(true)
+		if err := m.write(30); err != nil {
+			return fmt.Errorf("together: %w", err)
+		}
+		m.open(false)
+	}
+	m.open(true)
+	if _, err := s.Converge(settled); err != nil {
+		return err
+	}
+	return s.Until(settled, "what was deleted is collected", func() bool { return tombstones(s) == 0 })
+}
+
+func (m *meeting) any() *sim.Node { return m.Nodes()[m.rng.Intn(len(m.Nodes()))] }
+
+func (m *meeting) upTo(d time.Duration) time.Duration { return time.Duration(m.rng.Int63n(int64(d))) }
+
+// open opens or closes the streams.
+func (m *meeting) open(open bool) {
+	for i, n := range m.ends[1:] {
+		m.ends[i].Sync(n, open)
+	}
+}
+
+// write lets nodes write and delete.
+func (m *meeting) write(most int) error {
+	for range m.rng.Intn(most) {
+		d := model.Draft{Key: fmt.Append(nil, "key ", m.rng.Intn(10)), Value: []byte("value")}
+		if m.rng.Intn(3) == 0 {
+			d = model.Draft{Key: d.Key, Kind: model.Tombstone}
+		}
+		if err := m.Write(m.any(), "s", d); err != nil && !errors.Is(err, engine.ErrJoining) {
+			return err
+		}
+		if err := m.Run(m.upTo(300 * time.Millisecond)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var followSeeds = flag.Int("follow-seeds", 2, "histories of clusters that follow another one, for each two sizes")
+
+// A cluster follows another one, again and again: for moments, or for longer, with pauses in which both
+// collect. Nodes restart meanwhile. In the end each cluster agrees, the one that follows has all of the
+// other one, which has nothing of it and has collected what was deleted.
+func TestClustersFollow(t *testing.T) {
+	t.Parallel()
+	for _, sizes := range [][]int{{1, 1}, {3, 1}, {1, 3}, {2, 2}} {
+		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
+			t.Parallel()
+			for seed := *firstSeed; seed < *firstSeed+int64(*followSeeds); seed++ {
+				if err := followAndPause(seed, sizes); err != nil {
+					t.Errorf("%v\n%s", err, replay(t.Name(), "follow-seeds", seed))
+				}
+			}
+		})
+	}
+}
+
+// In these histories a follower restarts, and its leader answers before it has the state of its own cluster. If it
+// listened, it would be clean with what was replaced (265) or deleted (558), or never agree with its members (609).
+func TestFollowerRestarts(t *testing.T) {
+	t.Parallel()
+	for seed, sizes := range map[int64][]int{265: {1, 3}, 558: {1, 3}, 609: {2, 2}} {
+		if err := followAndPause(seed, sizes); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+}
+
+// A follower collects what its leader has, also while the leader goes on writing. It waits for a member that lacks
+// the delete.
+func TestFollowerCollects(t *testing.T) {
+	t.Parallel()
+	s, err := clusters(3, []int{5, 4}) // the followers are no majority
+	must := mustDo(t)
+	must(err)
+	leaders, follower := s.Nodes()[:5], s.Nodes()[5:6]
+	write := func(seconds int) {
+		for i := range 5 * seconds {
+			must(s.Write(leaders[i%5], "s", model.Draft{Key: []byte("other"), Value: []byte("v")}))
+			must(s.Run(200 * time.Millisecond))
+		}
+	}
+	follower[0].Follow(leaders[0], true)
+	write(5)
+	s.Cut(sim.Isolate("n8"))
+	must(s.Write(leaders[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	if write(20); dead(leaders) != 0 || dead(follower) != 1 {
+		t.Fatalf("while a member is cut off the leaders have %d tombstones, the follower %d; want 0 and 1", dead(leaders), dead(follower))
+	}
+	s.Heal()
+	if write(20); dead(follower) != 0 {
+		t.Error("the follower keeps the tombstone")
+	}
+}
+
+// A follower's cluster retains nothing of an earlier incarnation of the upstream. It must not prune that
+// incarnation, because the upstream has more of its writes.
+func TestFollowerKeepsUpstreamReplicas(t *testing.T) {
+	t.Parallel()
+	must := mustDo(t)
+	s, err := clusters(0, []int{2, 3}) // the followers are a majority
+	must(err)
+	upstream, follower := s.Nodes()[0], s.Nodes()[2]
+	write := func(n *sim.Node, key string) {
+		must(s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte("v")}))
+		must(s.Run(10 * time.Second))
+	}
+	follower.Follow(upstream, true)
+	write(upstream, "replaced")
+	write(follower, "replaced")
+	follower.Follow(upstream, false)
+	write(upstream, "missed")
+
+	// The upstream restarts, and is followed before it gets the missed write back from n1.
+	s.Cut(sim.Isolate("n1"))
+	s.Restart(upstream, false)
+	must(s.Run(10 * time.Second))
+	follower.Follow(upstream, true)
+	write(upstream, "new")
+	follower.Follow(upstream, false)
+	s.Heal()
+	must(s.Run(2 * time.Minute))
+
+	follower.Follow(upstream, true)
+	must(s.Run(time.Minute))
+	if got := follower.Engine().Spaces()[0].Updates; got != 3 {
+		t.Errorf("the follower retains %d updates, want 3", got)
+	}
+}
+
+func followAndPause(seed int64, sizes []int) error {
+	s, err := clusters(seed, sizes)
+	if err != nil {
+		return err
+	}
+	m := meeting{Sim: s, rng: rand.New(rand.NewSource(seed))}
+	leaders, followers := s.Nodes()[:sizes[0]], s.Nodes()[sizes[0]:]
+	for range 4 {
+		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
+			return fmt.Errorf("apart: %w", err)
+		}
+		if n := m.any(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
+			s.Restart(n, n == leaders[0] && len(leaders) == 1) // what only it knew would be gone
+		}
+		if seed%7 == 3 && len(followers) > 2 { // the first member that it hears may know nothing, either
+			s.Restart(followers[0], false)
+			s.Restart(followers[1], false)
+		}
+		followers[0].Follow(leaders[0], true)
+		if err := m.write(30); err != nil {
+			return fmt.Errorf("following: %w", err)
+		}
+		followers[0].Follow(leaders[0], false)
+	}
+	followers[0].Follow(leaders[0], true)
+	err = s.Until(settled, "both have settled", func() bool { return agree(leaders) && agree(followers) && covers(followers[0], leaders[0]) })
+	if err != nil {
+		return err
+	}
+	err = s.Until(settled, "what was deleted is collected where it is followed", func() bool { return dead(leaders) == 0 })
+	if err != nil {
+		return err
+	}
+	for _, n := range followers {
+		if leaders[0].Vector().Version(n.Engine().Self()) > 0 {
+			return fmt.Errorf("%s has given something", n.Name())
+		}
+	}
+	return s.Check()
+}
+
+// agree reports whether nodes are clean, and know and show the same.
+func agree(all []*sim.Node) bool {
+	for _, n := range all {
+		if !n.Engine().Clean() || n.Vector().String() != all[0].Vector().String() || n.Engine().Spaces()[0].Hash != all[0].Engine().Spaces()[0].Hash {
+			return false
+		}
+	}
+	return true
+}
+
+// covers reports whether a node knows all that another one does.
+func covers(n, other *sim.Node) bool {
+	for r, version := range other.Vector().All() {
+		if n.Vector().Version(r) < version && !n.Engine().IsVanished(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// dead counts the tombstones on nodes.
+func dead(all []*sim.Node) (n int) {
+	for _, node := range all {
+		n += node.Engine().Spaces()[0].Tombstones
+	}
+	return n
+}

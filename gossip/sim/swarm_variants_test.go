@@ -1,0 +1,340 @@
+package sim_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/proof"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+var diskSeeds = flag.Int("disk-seeds", 3, "how many seeds the swarm tries with disks")
+
+// disks are what seeds draw from.
+var disks = []sim.Disk{
+	{Lag: 4},              // own writes are synced
+	{Late: true, Lag: 20}, // all is synced late
+	{Lag: 4, Old: 3},      // some restarts are from an old copy
+}
+
+// Nodes that restart from a store on a disk, which may have lost what was not synced, or from
+// an old copy of it: every invariant holds all the same.
+func TestSwarmOfDisks(t *testing.T) {
+	t.Parallel()
+	eachSeed(t, "disk-seeds", *diskSeeds, withDisks).expect(t, 30, "restart with state", "restart from an old copy", "snapshot of a store")
+}
+
+// withDisks is the scenario of the basic swarm on one of the disks.
+func withDisks(seed int64, trace io.Writer) (*swarm, error) {
+	return weakness{disk: &disks[seed%int64(len(disks))]}.run(seed, trace)
+}
+
+var recoverySeeds = flag.Int("recovery-seeds", 1, "how many seeds each swarm of collection and recovery tries")
+
+// Each of these faults lasts long enough for some nodes to collect deletes that the others miss. No
+// deleted value comes back, no write is lost, and in the end all nodes are clean and collect again.
+func TestSwarmOfRecovery(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name string
+		run  scenario
+	}{
+		{"partitions", recovering((*swarm).shift, nil, engine.Unsafe{})},
+		{"restarts", recovering((*swarm).restartInAnyOrder, &disks[0], engine.Unsafe{})},
+		{"churn", recovering((*swarm).replaceUnderNewName, nil, engine.Unsafe{})},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			eachSeed(t, "recovery-seeds", *recoverySeeds, tt.run).expect(t, 2, "tombstone collected", "collection resumed")
+		})
+	}
+}
+
+// recovering returns the scenario of a collecting cluster with one main fault. With odd seeds, the
+// faults of the basic swarm occur too, but rarely.
+func recovering(fault func(*swarm), disk *sim.Disk, unsafe engine.Unsafe) scenario {
+	return func(seed int64, trace io.Writer) (*swarm, error) {
+		s, err := weakness{main: fault, unsafe: unsafe, disk: disk}.run(seed, trace)
+		if err != nil || seed%2 == 1 {
+			return s, err
+		}
+		err = s.Until(time.Minute, "all nodes are clean, and have collected all tombstones", func() bool {
+			return tombstones(s.Sim) == 0 && !slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && !n.Engine().Clean() })
+		})
+		for _, n := range s.Nodes() {
+			if _, why := n.Engine().Stable(); err != nil && n.Up() {
+				err = fmt.Errorf("%w\n%s: clean %t, waits for %q", err, n.Name(), n.Engine().Clean(), why)
+			}
+		}
+		s.seen["collection resumed"]++
+		return s, err
+	}
+}
+
+// drawRecovery makes a cluster collect quickly. It has so many keys that some are not written again
+// after they were deleted.
+func (s *swarm) drawRecovery(cfg *sim.Config, fault func(*swarm)) {
+	cfg.Engine.Collect, cfg.Engine.RemoveAfter, cfg.Engine.MaxReplicas = true, time.Second, 0
+	cfg.Engine.ReportInterval, cfg.Detect = 200*time.Millisecond, 500*time.Millisecond
+	s.padding = "" // long names make reports slow, and the runs expensive
+	s.events, s.pace, s.keys, s.deletes, s.burst, s.relays = s.events/3+15, 2*time.Second, 20, 2, 3, 20
+	others := s.faults
+	s.faults = make([]func(*swarm), 8)
+	s.faults[0] = fault
+	if cfg.Seed%2 == 0 {
+		cfg.Spaces = nil // relays collect nothing
+		return
+	}
+	s.faults[1] = func(s *swarm) {
+		if do := pick(s.rng, others...); do != nil {
+			do(s)
+		}
+	}
+}
+
+// shift replaces all cuts with a new partition.
+func (s *swarm) shift() {
+	s.Heal()
+	s.Cut(sim.Halves(s.rng, s.Nodes()))
+}
+
+// work writes and lets time pass. A violation is reported by the next step of the swarm.
+func (s *swarm) work(d time.Duration) {
+	for range 4 {
+		if s.alive() > 0 {
+			_ = s.write()
+		}
+		_ = s.Run(d / 4)
+	}
+}
+
+// restartInAnyOrder stops all nodes in order, and starts them from their disks in another order.
+// The nodes that are running go on writing and deleting.
+func (s *swarm) restartInAnyOrder() {
+	if s.seen["orderly restart"]++; s.seen["orderly restart"] > 2 {
+		return
+	}
+	nodes := slices.DeleteFunc(slices.Clone(s.Nodes()), func(n *sim.Node) bool { return !n.Up() })
+	s.died = true
+	s.resumeAll()
+	for _, i := range s.rng.Perm(len(nodes)) {
+		s.Leave(nodes[i])
+		_ = s.Until(10*time.Second, "it has left", func() bool { return !nodes[i].Up() })
+		s.work(pick(s.rng, 0, 4*time.Second))
+	}
+	for _, i := range s.rng.Perm(len(nodes)) {
+		s.Restart(nodes[i], true)
+		s.work(pick(s.rng, 0, 4*time.Second))
+	}
+}
+
+// replaceUnderNewName kills a node and starts another one, as a Kubernetes Deployment does.
+func (s *swarm) replaceUnderNewName() {
+	if s.joined >= 12 {
+		return
+	}
+	s.seen["replaced under a new name"]++
+	victim := s.living()
+	s.join()
+	s.work(2 * time.Second)
+	s.Crash(victim)
+	s.died = true
+	crashed := s.Now()
+	collects := func(n *sim.Node) bool { return n.Up() && n.Engine().StableTime().Time().After(crashed) }
+	for i := 0; i < 20 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
+		s.work(time.Second) // a majority must outlive the next round of reports
+	}
+	// On a distant, lossy network, each lost message delays that round by a Timeout.
+	for i := 0; s.far && i < 100 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
+		_ = s.Run(time.Second)
+	}
+}
+
+var replacedSeeds = flag.Int("replaced-seeds", 1, "how many seeds the swarm of replaced nodes tries")
+
+// replacement is a process whose place another one has taken, and who hands over what only it has.
+type replacement struct {
+	rng   *rand.Rand
+	old   *sim.Replaced // nil: there is none now
+	heir  *sim.Node     // nil: it has not woken up
+	given bool
+	heirs int
+}
+
+// isHeir reports whether a node is there to hand over: then it has no models.
+func isHeir(node string) bool { return strings.HasPrefix(node, "heir") }
+
+// next does the next step now and then.
+func (r *replacement) next(s *swarm) {
+	switch {
+	case !chance(r.rng, 4):
+	case r.old == nil:
+		r.old = pick(r.rng, s.Nodes()...).Replace()
+		s.died = true
+	case r.heir == nil:
+		r.heirs++
+		r.heir, r.given = s.Join(fmt.Sprint("heir", r.heirs)), false
+	case !r.heir.Up():
+		r.old, r.heir = nil, nil
+	case !r.given && !r.heir.Engine().IsJoining(r.heir.Clock()):
+		r.given = true
+		if r.old.HandOver(r.heir) > 0 {
+			s.seen["handed over"]++
+		}
+	case r.heir.Engine().HasPassedOn() || chance(r.rng, 4):
+		s.Leave(r.heir)
+	}
+}
+
+// Processes are replaced, wake up, and hand over what only they have: every invariant holds all
+// the same.
+func TestSwarmOfReplaced(t *testing.T) {
+	t.Parallel()
+	eachSeed(t, "replaced-seeds", *replacedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
+		s, err := newSwarm(seed, weakness{}, trace)
+		if err != nil {
+			return nil, err
+		}
+		s.replaced = &replacement{rng: rand.New(rand.NewSource(seed))}
+		return s, s.run()
+	}).expect(t, 5, "handed over")
+}
+
+var signedSeeds = flag.Int("signed-seeds", 2, "how many seeds the swarm tries with signatures")
+
+// signed is a swarm whose nodes sign what they write, and verify what they get.
+type signed struct {
+	checked int   // signatures, and updates without one
+	err     error // of an update that is as its author wrote it
+}
+
+// signatureOf stands for a signature: it is quick, and nobody cheats here.
+func signatureOf(node string, message []byte) []byte {
+	sum := sha256.Sum256(append([]byte(node), message...))
+	return sum[:8]
+}
+
+// draw makes the nodes of a cluster sign. Those of earlier releases do not know of that.
+func (s *signed) draw(cfg *sim.Config) {
+	if s == nil {
+		return
+	}
+	salt, mixed := uint64(0), false
+	of, engines := cfg.EngineOf, cfg.Engine
+	cfg.EngineOf = func(node string) engine.Config {
+		e := engines
+		if of != nil {
+			e = of(node)
+		}
+		if mixed = mixed || e.Codec != nil; e.Codec == nil {
+			e.Proofs = true
+			e.Codec = wire.New("sim").With(&proof.Author{
+				Cluster: "sim", Node: node, Signature: 8, Salt: func() uint64 { salt++; return salt },
+				Sign: func(message []byte) []byte { return signatureOf(node, message) },
+			})
+		}
+		return e
+	}
+	r := proof.NewReader("sim", func(node string, message, signature []byte) error {
+		s.checked++
+		if !bytes.Equal(signature, signatureOf(node, message)) {
+			return errors.New("forged")
+		}
+		return nil
+	})
+	cfg.Tamper = func(to *sim.Node, m *engine.Message) {
+		r.Sift(m, func(u *model.Update, why error) bool {
+			s.checked++
+			if errors.Is(why, proof.ErrNone) && mixed {
+				return false
+			}
+			isPushed := m.Kind == engine.Push && m.Format == engine.FormatBase // by the test itself: it is refused
+			if s.err == nil && !isPushed {
+				s.err = fmt.Errorf("%v of format %d of %s to %s: %v in %q: %w", m.Kind, m.Format, m.From.Node, to.Name(), u.Dot, u.Space, why)
+			}
+			return true
+		})
+	}
+}
+
+// Whatever happens to honest nodes, no update of theirs is refused: signatures survive restarts, new lives,
+// stores, repairs and resyncs.
+func TestSwarmSigned(t *testing.T) {
+	t.Parallel()
+	eachSeed(t, "signed-seeds", *signedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
+		own := new(signed)
+		weak := weakness{signed: own}
+		if seed%3 == 0 {
+			weak.disk = &disks[seed/3%int64(len(disks))]
+		}
+		s, err := newSwarm(seed, weak, trace)
+		if err != nil {
+			return nil, err
+		}
+		if err := errors.Join(s.run(), own.err); err != nil {
+			return nil, err
+		}
+		if own.checked == 0 {
+			return nil, errors.New("nothing was signed")
+		}
+		return s, nil
+	})
+}
+
+var sketchSeeds = flag.Int("sketch-seeds", 1, "how many seeds the swarm tries with each kind of sketches")
+
+// Small clusters that tell what they know by sketches, which by themselves only larger ones do: every
+// invariant holds all the same.
+func TestSwarmOfSketches(t *testing.T) {
+	t.Parallel()
+	always := engine.Sketches{From: 1, Cells: 16}
+	all := func(s engine.Sketches) func(string) engine.Sketches {
+		return func(string) engine.Sketches { return s }
+	}
+	for _, c := range []struct {
+		name string
+		weak weakness
+	}{
+		{"always", weakness{sketches: all(always)}},
+		{"too short", weakness{sketches: all(engine.Sketches{From: 1, Cells: 1})}},
+		{"as long as differences take", weakness{sketches: all(engine.Sketches{From: 1})}},
+		{"equal ids", weakness{sketches: all(engine.Sketches{From: 1, Cells: 16, IDBits: 8})}},
+		{"equal sums", weakness{sketches: all(engine.Sketches{From: 1, Cells: 16, SumBits: 8})}},
+		{"some nodes", weakness{sketches: func(node string) engine.Sketches {
+			return [...]engine.Sketches{always, {From: -1}, {From: 1, Cells: 1}}[node[1]%3]
+		}}},
+		{"writes meanwhile", weakness{sketches: all(always), busy: true}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			eachSeed(t, "sketch-seeds", *sketchSeeds, c.weak.run).
+				expect(t, 4, "sketch", "sketch that is not read", "sketch with a replica that is not known")
+		})
+	}
+}
+
+// sketch lets nodes tell what they know in their own ways.
+func (s *swarm) sketch(cfg *sim.Config, sketches func(node string) engine.Sketches) {
+	of := cfg.EngineOf
+	if of == nil {
+		engines := cfg.Engine
+		of = func(string) engine.Config { return engines }
+	}
+	cfg.EngineOf = func(node string) engine.Config {
+		e := of(node)
+		e.Sketches = sketches(node)
+		return e
+	}
+}

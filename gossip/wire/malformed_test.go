@@ -1,0 +1,189 @@
+package wire
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// checkDecode is what holds for any input: no panic, and what decodes is a
+// message that can be sent on. It returns nil when b is no message.
+func checkDecode(t *testing.T, c *Codec, b []byte) *message.Message {
+	t.Helper()
+	m, err := c.Decode(b)
+	if err != nil {
+		if !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrCluster) {
+			t.Fatalf("Decode(%x): error of no kind: %v", b, err)
+		}
+		return nil
+	}
+	again := c.Encode(m)
+	if size := c.Size(m); size != len(again) {
+		t.Fatalf("Size = %d, encoded to %d bytes: %x", size, len(again), b)
+	}
+	got, err := c.Decode(again)
+	if err != nil || !reflect.DeepEqual(got, m) {
+		t.Fatalf("%x decoded to\n%+v\nthen, by %x, to\n%+v, %v", b, m, again, got, err)
+	}
+	return m
+}
+
+// Every byte of every sample is replaced by codes of all types.
+func TestMutations(t *testing.T) {
+	t.Parallel()
+	c := New("test")
+	for _, m := range samples() {
+		t.Run(m.Kind.String(), func(t *testing.T) {
+			t.Parallel()
+			good := c.Encode(m)
+			if checkDecode(t, c, good) == nil {
+				t.Fatal("the sample does not decode")
+			}
+			b := bytes.Clone(good)
+			for i := range good {
+				for _, v := range []byte{0, 6, 0x7f, 0x80, 0x93, 0xa3, 0xc0, 0xc6, 0xcf, 0xdd, 0xff} {
+					b[i] = v
+					checkDecode(t, c, b)
+				}
+				b[i] = good[i]
+			}
+		})
+	}
+}
+
+// What Encode writes as it is, Decode refuses where it breaks the protocol.
+func TestInvalidMessages(t *testing.T) {
+	t.Parallel()
+	c := New("test")
+	long := strings.Repeat("x", message.MaxName+1)
+	update := func(r clock.Replica, v clock.Version) *model.Update {
+		return &model.Update{Dot: clock.Dot{Replica: r, Version: v}}
+	}
+	for name, spoil := range map[string]func(m *message.Message){
+		"kind 0":           func(m *message.Message) { m.Kind = 0 },
+		"kind 11":          func(m *message.Message) { m.Kind = 11 },
+		"long sender":      func(m *message.Message) { m.From.Node = long },
+		"long node":        func(m *message.Message) { m.Exceptions = []clock.Entry{{Replica: clock.Replica{Node: long}}} },
+		"long space":       func(m *message.Message) { m.Repair.Space = long },
+		"NaN rate":         func(m *message.Message) { m.Rates.Desired = math.NaN() },
+		"infinite rate":    func(m *message.Message) { m.Rates.Maximum = math.Inf(1) },
+		"negative rate":    func(m *message.Message) { m.Rates.Capacity = -1 },
+		"part":             func(m *message.Message) { m.Digest.Part = 1 },
+		"part of parts":    func(m *message.Message) { m.Digest.Part, m.Digest.Parts = 3, 3 },
+		"digest order":     func(m *message.Message) { m.Digest.Entries = make([]message.DigestEntry, 2) },
+		"no repair":        func(m *message.Message) { m.Repair = nil },
+		"repair in a push": func(m *message.Message) { m.Kind = message.Push },
+		"phase 0":          func(m *message.Message) { m.Repair.Phase = 0 },
+		"phase 6":          func(m *message.Message) { m.Repair.Phase = 6 },
+		"dot 0":            func(m *message.Message) { m.Repair.Dots = make([]message.RepairDot, 1) },
+		"dot order":        func(m *message.Message) { m.Repair.Dots = []message.RepairDot{{Version: 3}, {Version: 3}} },
+		"update 0":         func(m *message.Message) { m.Repair.Updates = []*model.Update{update(m.From, 0)} },
+		"update order": func(m *message.Message) {
+			m.Repair.Updates = []*model.Update{update(m.From, 2), update(m.From, 1)}
+		},
+		"run order": func(m *message.Message) {
+			m.Repair.Updates = []*model.Update{update(clock.Replica{Node: "b"}, 1), update(clock.Replica{Node: "a"}, 1)}
+		},
+		"overflow": func(m *message.Message) {
+			m.Batches = []message.Batch{{From: math.MaxUint64, Through: math.MaxUint64}}
+			m.Repair.Updates = []*model.Update{update(m.From, math.MaxUint64), update(m.From, math.MaxUint64)}
+		},
+	} {
+		m := &message.Message{Kind: message.Repair, Repair: &message.RepairStep{Phase: message.RepairAsk}}
+		if _, err := c.Decode(c.Encode(m)); err != nil {
+			t.Fatalf("the message is refused before %s: %v", name, err)
+		}
+		spoil(m)
+		if got, err := c.Decode(c.Encode(m)); !errors.Is(err, ErrMalformed) {
+			t.Errorf("%s: decoded to %+v, %v", name, got, err)
+		}
+	}
+}
+
+// Sums of numbers in a batch that a version or a time cannot hold are refused;
+// Encode cannot write them.
+func TestOverflow(t *testing.T) {
+	t.Parallel()
+	c := New("test")
+	for _, tt := range []struct {
+		what       string
+		from, span uint64
+		update     uint64 // its first number
+		want       string // "": it decodes
+	}{
+		{"the last version", math.MaxUint64 - 1, 1, timeTicks, ""},
+		{"a version after the last", math.MaxUint64 - 1, 2, timeTicks, "span of a batch"},
+		{"the longest difference of times", 0, 1, maxMillis<<flagBits | timeMillis, ""},
+		{"a longer one", 0, 1, (maxMillis+1)<<flagBits | timeMillis, "time of an update"},
+		{"a longer one with a counter", 0, 1, (maxMillis+1)<<flagBits | timeLogical, "time of an update"},
+	} {
+		m, err := c.Decode(push(messageFields-1, func(w *writer) {
+			bl := w.begin(1)
+			l := w.begin(batchElements(1))
+			w.uint(1) // the sender is the replica
+			w.uint(tt.from)
+			w.uint(tt.span)
+			w.uint(0)
+			w.bool(false)
+			w.uint(1)
+			w.uint(tt.update)
+			if tt.update&timeMask == timeLogical {
+				w.uint(0)
+			}
+			w.bin(nil)
+			w.bin(nil)
+			w.end(l)
+			w.end(bl)
+		}))
+		switch {
+		case tt.want == "" && (err != nil || uint64(m.Batches[0].Through) != tt.from+tt.span):
+			t.Errorf("%s: decoded to %+v, %v", tt.what, m, err)
+		case tt.want != "" && (!errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), tt.want)):
+			t.Errorf("%s: decoded to %+v, %v; want an error that names the %s", tt.what, m, err, tt.want)
+		}
+	}
+}
+
+func FuzzSyn(f *testing.F) { fuzzKind(f, message.Syn) }
+
+func FuzzAck(f *testing.F) { fuzzKind(f, message.Ack) }
+
+func FuzzFin(f *testing.F) { fuzzKind(f, message.Fin) }
+
+func FuzzPull(f *testing.F) { fuzzKind(f, message.Pull) }
+
+func FuzzPush(f *testing.F) { fuzzKind(f, message.Push) }
+
+func FuzzRepair(f *testing.F) { fuzzKind(f, message.Repair) }
+
+func FuzzLive(f *testing.F) { fuzzKind(f, message.Live) }
+
+// fuzzKind starts from messages of one kind, with the shortest cluster name.
+func fuzzKind(f *testing.F, k message.Kind) {
+	c := New("")
+	for _, m := range samples() {
+		if m.Kind == k {
+			f.Add(c.Encode(m))
+		}
+	}
+	m := &message.Message{Kind: k}
+	if k == message.Repair {
+		m.Repair = &message.RepairStep{Phase: message.RepairHashes}
+	}
+	f.Add(c.Encode(m))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		checkDecode(t, c, b)
+		used := allocated(func() { _, _ = c.Decode(b) })
+		// The fuzzer allocates too now and then.
+		if limit := uint64(MaxGrowth*len(b) + 64<<10); used > limit {
+			t.Errorf("decoding %d bytes allocated %d, limit %d", len(b), used, limit)
+		}
+	})
+}
