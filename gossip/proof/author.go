@@ -29,11 +29,11 @@ type Author struct {
 		Unlock()
 	}
 
-	leaves leaves
+	cache leafCache
 }
 
 // Size returns the maximum size of a proof, in bytes.
-func (a *Author) Size() int { return headSize + maxHeight*len(hash{}) + a.Signature }
+func (a *Author) Size() int { return headerSize + maxHeight*len(hash{}) + a.Signature }
 
 // Proves reports whether u was written by any incarnation of a.Node.
 func (a *Author) Proves(u *model.Update) bool { return u.Replica.Node == a.Node }
@@ -47,18 +47,18 @@ func (a *Author) Prove(updates []*model.Update) []byte {
 	}
 	height := 0
 	if len(updates) > 1 {
-		height = together
+		height = groupMarker
 	}
-	b := appendHead(make([]byte, 0, headSize+len(signature)), len(t.leaves())-1, height, salt)
+	b := appendHeader(make([]byte, 0, headerSize+len(signature)), len(t.leaves())-1, height, salt)
 	return append(b, signature...)
 }
 
 // ProveEach attaches an individual proof to each of the given updates, which the node must have
 // written. If signing fails, the affected updates are left unchanged.
 func (a *Author) ProveEach(updates []*model.Update) {
-	for some := range slices.Chunk(updates, message.MaxProved) {
-		if t, salt, signature := a.sign(some); signature != nil {
-			t.share(some, salt, signature)
+	for group := range slices.Chunk(updates, message.MaxProved) {
+		if t, salt, signature := a.sign(group); signature != nil {
+			t.attachProofs(group, salt, signature)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func (a *Author) sign(updates []*model.Update) (t tree, salt, signature []byte) 
 	if a.Guard != nil {
 		a.Guard.Lock()
 	}
-	a.leaves.put(t.leaves(), updates, salt)
+	a.cache.fill(t.leaves(), updates, salt)
 	if a.Guard != nil {
 		a.Guard.Unlock()
 	}
@@ -81,9 +81,9 @@ func (a *Author) sign(updates []*model.Update) (t tree, salt, signature []byte) 
 	return t, salt, signature
 }
 
-// leaves are those of an author's latest updates: the same ones often go to other peers a moment later, in other
+// leafCache are those of an author's latest updates: the same ones often go to other peers a moment later, in other
 // trees.
-type leaves struct {
+type leafCache struct {
 	hasher hasher
 	latest [message.MaxProved]struct {
 		salt, epoch, version uint64
@@ -91,8 +91,8 @@ type leaves struct {
 	}
 }
 
-// put makes the leaves of updates.
-func (l *leaves) put(nodes []hash, updates []*model.Update, salt []byte) {
+// fill makes the leaves of updates.
+func (l *leafCache) fill(nodes []hash, updates []*model.Update, salt []byte) {
 	n := binary.LittleEndian.Uint64(salt)
 	for i, u := range updates {
 		x := &l.latest[u.Version%message.MaxProved]

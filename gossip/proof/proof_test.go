@@ -15,8 +15,8 @@ import (
 
 var errForged = errors.New("forged")
 
-// pair returns an author and a reader that knows its key, and no other.
-func pair(node string) (*Author, *Reader) {
+// newPair returns an author and a reader that knows its key, and no other.
+func newPair(node string) (*Author, *Reader) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	a := &Author{
 		Cluster: "test", Node: node, Signature: ed25519.SignatureSize, Salt: rand.New(rand.NewSource(1)).Uint64,
@@ -30,7 +30,7 @@ func pair(node string) (*Author, *Reader) {
 	})
 }
 
-func written(node string, n int) []*model.Update {
+func newUpdates(node string, n int) []*model.Update {
 	all := make([]*model.Update, n)
 	for i := range all {
 		r := clock.Replica{Node: node, Epoch: 7}
@@ -58,20 +58,20 @@ func signed(a *Author, all []*model.Update) []*model.Update {
 func TestProve(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
-	a, whole := pair("amy")
+	a, r := newPair("amy")
 	for _, n := range []int{1, 2, 3, 4, 5, 31, 63, 64, 65, 255, 256, 257, 600} {
-		all := signed(a, written("amy", n))
+		all := signed(a, newUpdates("amy", n))
 		for i, u := range all {
-			if err := whole.Check(u); err != nil {
+			if err := r.Check(u); err != nil {
 				t.Fatalf("update %d of %d: %v", i, n, err)
 			}
 			if len(u.Proof()) > a.Size() {
 				t.Fatalf("a proof of %d bytes, want %d at most", len(u.Proof()), a.Size())
 			}
 		}
-		_, some := pair("amy")
+		_, fresh := newPair("amy")
 		for _, i := range rng.Perm(n)[:(n+1)/2] {
-			if err := some.Check(all[i]); err != nil {
+			if err := fresh.Check(all[i]); err != nil {
 				t.Fatalf("update %d of %d, alone: %v", i, n, err)
 			}
 		}
@@ -81,16 +81,16 @@ func TestProve(t *testing.T) {
 // Updates that go out several times are proved each time, in whatever trees, also when the salt is the same.
 func TestProveAgain(t *testing.T) {
 	t.Parallel()
-	a, r := pair("amy")
+	a, r := newPair("amy")
 	a.Salt = func() uint64 { return 1 }
-	first, second := written("amy", 2*message.MaxProved), written("amy", 2*message.MaxProved)
+	first, second := newUpdates("amy", 2*message.MaxProved), newUpdates("amy", 2*message.MaxProved)
 	for _, u := range second { // another life
 		u.Replica.Epoch++
 	}
-	for _, some := range [][]*model.Update{first, first[5:], second[3:9], first[4:8], second, first[message.MaxProved-1 : message.MaxProved+1]} {
-		for i, u := range signed(a, some) {
+	for _, group := range [][]*model.Update{first, first[5:], second[3:9], first[4:8], second, first[message.MaxProved-1 : message.MaxProved+1]} {
+		for i, u := range signed(a, group) {
 			if err := r.Check(u); err != nil {
-				t.Fatalf("update %d of %d from %v on: %v", i, len(some), some[0].Dot, err)
+				t.Fatalf("update %d of %d from %v on: %v", i, len(group), group[0].Dot, err)
 			}
 		}
 	}
@@ -98,10 +98,10 @@ func TestProveAgain(t *testing.T) {
 
 // Nothing of an update, or of its proof, can be changed without the author. What a reader has checked
 // before makes no difference, nor does a forgery to what comes after it.
-func TestAltered(t *testing.T) {
+func TestCheckDetectsChanges(t *testing.T) {
 	t.Parallel()
-	a, r := pair("amy")
-	all := signed(a, written("amy", 5))
+	a, r := newPair("amy")
+	all := signed(a, newUpdates("amy", 5))
 	other := clock.Replica{Node: "bob", Epoch: 7}
 	for what, change := range map[string]func(u *model.Update){
 		"nothing":    func(*model.Update) {},
@@ -135,7 +135,7 @@ func TestAltered(t *testing.T) {
 				forged := u.Clone()
 				forged.Proof()[at] ^= 0x10
 				if !known {
-					_, r = pair("amy")
+					_, r = newPair("amy")
 				}
 				if err := r.Check(forged); err == nil {
 					t.Errorf("update %d: byte %d of its proof may be changed (known: %t)", i, at, known)
@@ -156,20 +156,20 @@ func TestAltered(t *testing.T) {
 }
 
 // A proof holds in its own cluster only, and nobody proves what others wrote.
-func TestOthers(t *testing.T) {
+func TestProofScope(t *testing.T) {
 	t.Parallel()
-	a, r := pair("amy")
+	a, r := newPair("amy")
 	a.Cluster = "toast"
-	if err := r.Check(signed(a, written("amy", 1))[0]); !errors.Is(err, errForged) {
+	if err := r.Check(signed(a, newUpdates("amy", 1))[0]); !errors.Is(err, errForged) {
 		t.Errorf("of another cluster: %v", err)
 	}
-	b, _ := pair("bob")
+	b, _ := newPair("bob")
 	b.Node = "amy"
-	if b.Proves(written("bob", 1)[0]) || !b.Proves(written("amy", 1)[0]) {
+	if b.Proves(newUpdates("bob", 1)[0]) || !b.Proves(newUpdates("amy", 1)[0]) {
 		t.Error("proves what others wrote")
 	}
 	a.Sign = func([]byte) []byte { return nil }
-	if err := r.Check(signed(a, written("amy", 1))[0]); !errors.Is(err, ErrNone) {
+	if err := r.Check(signed(a, newUpdates("amy", 1))[0]); !errors.Is(err, ErrNone) {
 		t.Errorf("not signed: %v", err)
 	}
 }
@@ -177,29 +177,29 @@ func TestOthers(t *testing.T) {
 // Signatures are verified once for each tree, however its updates come.
 func TestVerifiesOnce(t *testing.T) {
 	t.Parallel()
-	a, r := pair("amy")
-	verify, times := r.verify, 0
+	a, r := newPair("amy")
+	verify, calls := r.verify, 0
 	r.verify = func(node string, message, signature []byte) error {
-		times++
+		calls++
 		return verify(node, message, signature)
 	}
-	first, second := signed(a, written("amy", 64)), signed(a, written("amy", 64))
+	first, second := signed(a, newUpdates("amy", 64)), signed(a, newUpdates("amy", 64))
 	for i := range first {
 		if err := errors.Join(r.Check(first[i]), r.Check(second[i])); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if times != 2 {
-		t.Errorf("verified %d signatures of 2", times)
+	if calls != 2 {
+		t.Errorf("verified %d signatures of 2", calls)
 	}
-	for range 3 * knownMost {
-		t := signed(a, written("amy", 1))
+	for range 3 * maxVerified {
+		t := signed(a, newUpdates("amy", 1))
 		r.verify = func(string, []byte, []byte) error { return nil }
 		if r.Check(t[0]) != nil {
 			panic("not verified")
 		}
 	}
-	if n := len(r.known[0]) + len(r.known[1]); n > 2*knownMost {
+	if n := len(r.verified[0]) + len(r.verified[1]); n > 2*maxVerified {
 		t.Errorf("%d signatures are remembered", n)
 	}
 }
@@ -207,11 +207,11 @@ func TestVerifiesOnce(t *testing.T) {
 // BenchmarkProof proves, and checks, updates of a 20-byte key and a 100-byte value: so many together, or each alone.
 func BenchmarkProof(b *testing.B) {
 	for _, n := range []int{1, 16, 256} {
-		all := written("amy", n)
+		all := newUpdates("amy", n)
 		for _, u := range all {
 			u.Key, u.Value = make([]byte, 20), make([]byte, 100)
 		}
-		a, r := pair("amy")
+		a, r := newPair("amy")
 		b.Run(fmt.Sprint("prove/", n), func(b *testing.B) {
 			for i := 0; i < b.N; i += n {
 				a.Prove(all)
@@ -222,7 +222,7 @@ func BenchmarkProof(b *testing.B) {
 			first := m.Batches[0].Updates[0]
 			value, size := slices.Concat(first.Value, first.Proof()), first.ProofSize()
 			for i := 0; i < b.N; i += n {
-				clear(r.known[0])
+				clear(r.verified[0])
 				for _, u := range m.Batches[0].Updates[1:] {
 					u.SetValue(u.Value, 0)
 				}
@@ -235,7 +235,7 @@ func BenchmarkProof(b *testing.B) {
 		b.Run(fmt.Sprint("check/", n), func(b *testing.B) {
 			all := signed(a, all)
 			for i := 0; i < b.N; i += n {
-				clear(r.known[0])
+				clear(r.verified[0])
 				r.last.node = ""
 				for _, u := range all {
 					if err := r.Check(u); err != nil {
@@ -250,9 +250,9 @@ func BenchmarkProof(b *testing.B) {
 // sent returns updates in a message as it arrives from their author: the first ones of each tree have its proof.
 func sent(a *Author, all []*model.Update) *message.Message {
 	b := message.Batch{Replica: all[0].Replica, Through: all[len(all)-1].Version}
-	for some := range slices.Chunk(all, message.MaxProved) {
-		proof := a.Prove(some)
-		for i, u := range some {
+	for group := range slices.Chunk(all, message.MaxProved) {
+		proof := a.Prove(group)
+		for i, u := range group {
 			u = u.Clone()
 			if i == 0 {
 				u.SetValue(slices.Concat(u.Value, proof), len(proof))
@@ -263,10 +263,10 @@ func sent(a *Author, all []*model.Update) *message.Message {
 	return &message.Message{Kind: message.Live, Batches: []message.Batch{b}}
 }
 
-// refusals collects why updates were refused.
-type refusals []error
+// rejections collects why updates were refused.
+type rejections []error
 
-func (r *refusals) add(_ *model.Update, why error) bool {
+func (r *rejections) add(_ *model.Update, why error) bool {
 	*r = append(*r, why)
 	return true
 }
@@ -276,21 +276,21 @@ func (r *refusals) add(_ *model.Update, why error) bool {
 func TestSift(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 2, 3, 15, 16, 17, 100, message.MaxProved, message.MaxProved + 1, 2*message.MaxProved + 5} {
-		a, r := pair("amy")
-		verify, times := r.verify, 0
+		a, r := newPair("amy")
+		verify, calls := r.verify, 0
 		r.verify = func(node string, message, signature []byte) error {
-			times++
+			calls++
 			return verify(node, message, signature)
 		}
-		m := sent(a, written("amy", n))
-		var why refusals
+		m := sent(a, newUpdates("amy", n))
+		var why rejections
 		if bad := r.Sift(m, why.add); bad > 0 {
 			t.Fatalf("%d of %d updates refused: %v", bad, n, why)
 		}
-		if want := (n + message.MaxProved - 1) / message.MaxProved; times != want {
-			t.Errorf("%d signatures verified for %d updates, want %d", times, n, want)
+		if want := (n + message.MaxProved - 1) / message.MaxProved; calls != want {
+			t.Errorf("%d signatures verified for %d updates, want %d", calls, n, want)
 		}
-		_, other := pair("amy")
+		_, other := newPair("amy")
 		for i, u := range m.Batches[0].Updates {
 			proof := u.Proof()
 			if len(proof) != u.ProofSize() || len(proof) > a.Size() {
@@ -310,7 +310,7 @@ func TestSift(t *testing.T) {
 func TestSiftAltered(t *testing.T) {
 	t.Parallel()
 	const n = 20
-	stranger := written("amy", n+1)[n]
+	stranger := newUpdates("amy", n+1)[n]
 	for what, tt := range map[string]struct {
 		change func(b *message.Batch)
 		err    error
@@ -327,15 +327,15 @@ func TestSiftAltered(t *testing.T) {
 		}, ErrWrong},
 		"no signature": {func(b *message.Batch) {
 			u := b.Updates[0]
-			u.SetValue(slices.Concat(u.Value, u.Proof()[:headSize]), headSize)
+			u.SetValue(slices.Concat(u.Value, u.Proof()[:headerSize]), headerSize)
 		}, ErrWrong},
 	} {
-		a, r := pair("amy")
-		m := sent(a, written("amy", n))
+		a, r := newPair("amy")
+		m := sent(a, newUpdates("amy", n))
 		tt.change(&m.Batches[0])
-		good := sent(a, written("amy", 3)).Batches[0]
+		good := sent(a, newUpdates("amy", 3)).Batches[0]
 		m.Batches = append(m.Batches, good)
-		var why refusals
+		var why rejections
 		if r.Sift(m, why.add); len(why) == 0 || !errors.Is(why[0], tt.err) {
 			t.Errorf("%s: refused because of %v, want %v", what, why, tt.err)
 		}
@@ -349,39 +349,39 @@ func TestSiftAltered(t *testing.T) {
 }
 
 // A message of nothing but forgeries does not keep its receiver busy.
-func TestSiftGivesUp(t *testing.T) {
+func TestSiftLimitsVerifications(t *testing.T) {
 	t.Parallel()
-	a, r := pair("amy")
+	a, r := newPair("amy")
 	a.Sign = func([]byte) []byte { return make([]byte, 64) }
-	times := 0
+	calls := 0
 	r.verify = func(string, []byte, []byte) error {
-		times++
+		calls++
 		return errForged
 	}
-	m := sent(a, written("amy", 2))
+	m := sent(a, newUpdates("amy", 2))
 	for range 1000 {
-		m.Batches = append(m.Batches, sent(a, written("amy", 2)).Batches...)
+		m.Batches = append(m.Batches, sent(a, newUpdates("amy", 2)).Batches...)
 	}
-	if bad := r.Sift(m, func(*model.Update, error) bool { return true }); bad != 1001 || times > failuresMost {
-		t.Errorf("%d batches are bad, and %d signatures were verified, want 1001 and %d at most", bad, times, failuresMost)
+	if bad := r.Sift(m, func(*model.Update, error) bool { return true }); bad != 1001 || calls > maxFailures {
+		t.Errorf("%d batches are bad, and %d signatures were verified, want 1001 and %d at most", bad, calls, maxFailures)
 	}
 }
 
 // An author's updates that have proofs already, from an earlier life, are no part of those that are proved now.
-func TestSiftBetween(t *testing.T) {
+func TestSiftSkipsIndividualProofs(t *testing.T) {
 	t.Parallel()
-	a, r := pair("amy")
-	all := written("amy", 9)
+	a, r := newPair("amy")
+	all := newUpdates("amy", 9)
 	old := signed(a, all[4:5])[0]
 	m := sent(a, slices.Delete(slices.Clone(all), 4, 5))
 	b := &m.Batches[0]
 	b.Updates = slices.Insert(b.Updates, 4, old)
 	m.Kind, m.Repair = message.Repair, &message.RepairStep{Updates: b.Updates}
 	m.Batches = nil
-	other := written("amy", 1)[0]
+	other := newUpdates("amy", 1)[0]
 	other.Dot = clock.Dot{Replica: clock.Replica{Node: "bob", Epoch: 1}, Version: 1}
 	m.Repair.Updates = append(m.Repair.Updates, other)
-	var why refusals
+	var why rejections
 	if bad := r.Sift(m, why.add); bad != 1 || !errors.Is(why[0], ErrNone) || len(m.Repair.Updates) != len(all) {
 		t.Errorf("%d updates refused: %v, want only that of bob, who proves nothing", bad, why)
 	}

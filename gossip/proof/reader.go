@@ -20,58 +20,58 @@ var (
 
 // A Reader verifies proofs. It is not safe for concurrent use.
 type Reader struct {
-	cluster  string
-	verify   func(node string, message, signature []byte) error
-	hasher   hasher
-	last     proved
-	whole    tree                    // of the updates that open looks at, …
-	members  []*model.Update         // … which are these
-	refused  map[*model.Update]error // updates of the present message that open found bad
-	failures int                     // proofs of the present message that open found bad
-	known    [2]map[string]string    // signatures of statements that were verified, the latest first
+	cluster   string
+	verify    func(node string, message, signature []byte) error
+	hasher    hasher
+	last      partialTree
+	groupTree tree                    // of the updates that open looks at, …
+	group     []*model.Update         // … which are these
+	rejected  map[*model.Update]error // updates of the present message that open found bad
+	failures  int                     // proofs of the present message that open found bad
+	verified  [2]map[string]string    // signatures of statements that were verified, the latest first
 }
 
 // NewReader returns a Reader for updates of the given cluster. verify must return nil only if
 // signature is a valid signature of message by the named node.
 func NewReader(cluster string, verify func(node string, message, signature []byte) error) *Reader {
-	return &Reader{cluster: cluster, verify: verify, refused: map[*model.Update]error{}, known: [2]map[string]string{{}, {}}}
+	return &Reader{cluster: cluster, verify: verify, rejected: map[*model.Update]error{}, verified: [2]map[string]string{{}, {}}}
 }
 
-// knownMost is how many signatures are remembered, at least, if there were as many.
-const knownMost = 4096
+// maxVerified is how many signatures are remembered, at least, if there were as many.
+const maxVerified = 4096
 
-// proved is what is proved of the tree that the latest update was in, if it came alone.
-type proved struct {
+// partialTree is what is proved of the tree that the latest update was in, if it came alone.
+type partialTree struct {
 	node      string
 	signature []byte
 	salt      [saltSize]byte
 	height    int
-	proved    [2 * message.MaxProved]bool
+	verified  [2 * message.MaxProved]bool
 	nodes     [2 * message.MaxProved]hash
 }
 
-// parts are those of a proof.
-type parts struct {
-	place, height   int
+// parsedProof are those of a proof.
+type parsedProof struct {
+	index, height   int
 	salt, signature []byte
 	path            []byte
 }
 
-func parse(proof []byte) (p parts, ok bool) {
-	if len(proof) < headSize {
+func parse(proof []byte) (p parsedProof, ok bool) {
+	if len(proof) < headerSize {
 		return p, false
 	}
-	p.place, p.height, p.salt = int(proof[0])|int(proof[1]>>4)<<8, int(proof[1]&15), proof[2:headSize]
-	if p.height > maxHeight || p.place >= 1<<p.height || len(proof) <= headSize+p.height*len(hash{}) {
+	p.index, p.height, p.salt = int(proof[0])|int(proof[1]>>4)<<8, int(proof[1]&15), proof[2:headerSize]
+	if p.height > maxHeight || p.index >= 1<<p.height || len(proof) <= headerSize+p.height*len(hash{}) {
 		return p, false
 	}
-	rest := proof[headSize:]
+	rest := proof[headerSize:]
 	p.path, p.signature = rest[:p.height*len(hash{})], rest[p.height*len(hash{}):]
 	return p, true
 }
 
-// beside returns the hash beside the path on a level, from the bottom.
-func (p *parts) beside(level int) *hash {
+// sibling returns the hash beside the path on a level, from the bottom.
+func (p *parsedProof) sibling(level int) *hash {
 	return (*hash)(p.path[level*len(hash{}):])
 }
 
@@ -90,35 +90,35 @@ func (r *Reader) Check(u *model.Update) error {
 	if t.node != u.Replica.Node || t.height != p.height || !bytes.Equal(t.salt[:], p.salt) || !bytes.Equal(t.signature, p.signature) {
 		t.node, t.height, t.signature = u.Replica.Node, p.height, append(t.signature[:0], p.signature...)
 		copy(t.salt[:], p.salt)
-		clear(t.proved[:])
+		clear(t.verified[:])
 	}
 	var path [maxHeight + 1]hash
 	path[0] = r.hasher.leaf(u, p.salt)
-	at, level := 1<<p.height+p.place, 0
-	for ; at > 1 && !t.proved[at]; at, level = at/2, level+1 {
+	at, level := 1<<p.height+p.index, 0
+	for ; at > 1 && !t.verified[at]; at, level = at/2, level+1 {
 		if at%2 == 0 {
-			path[level+1] = inner(&path[level], p.beside(level))
+			path[level+1] = innerHash(&path[level], p.sibling(level))
 		} else {
-			path[level+1] = inner(p.beside(level), &path[level])
+			path[level+1] = innerHash(p.sibling(level), &path[level])
 		}
 	}
-	if !t.proved[at] {
+	if !t.verified[at] {
 		if err := r.checkRoot(t.node, t.salt[:], t.signature, &path[level]); err != nil {
 			return err
 		}
-		t.proved[1], t.nodes[1] = true, path[level]
+		t.verified[1], t.nodes[1] = true, path[level]
 	}
 	if t.nodes[at] != path[level] {
 		return ErrWrong
 	}
 	for above, i := at, level; above > 1; above, i = above/2, i+1 { // others will want these, too
-		if t.nodes[above^1] != *p.beside(i) {
+		if t.nodes[above^1] != *p.sibling(i) {
 			return ErrWrong
 		}
 	}
-	for at, level = 1<<p.height+p.place, 0; at > 1 && !t.proved[at]; at, level = at/2, level+1 {
-		t.proved[at], t.nodes[at] = true, path[level]
-		t.proved[at^1], t.nodes[at^1] = true, *p.beside(level)
+	for at, level = 1<<p.height+p.index, 0; at > 1 && !t.verified[at]; at, level = at/2, level+1 {
+		t.verified[at], t.nodes[at] = true, path[level]
+		t.verified[at^1], t.nodes[at^1] = true, *p.sibling(level)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (r *Reader) Check(u *model.Update) error {
 // checkRoot checks whether a signature of a node is one of this root.
 func (r *Reader) checkRoot(node string, salt, signature []byte, root *hash) error {
 	message := statement(r.cluster, node, salt, root)
-	for _, known := range r.known {
+	for _, known := range r.verified {
 		if old, ok := known[string(message)]; ok && old == string(signature) {
 			return nil
 		}
@@ -134,16 +134,16 @@ func (r *Reader) checkRoot(node string, salt, signature []byte, root *hash) erro
 	if err := r.verify(node, message, signature); err != nil {
 		return err
 	}
-	if len(r.known[0]) == knownMost {
-		r.known[0], r.known[1] = map[string]string{}, r.known[0]
+	if len(r.verified[0]) == maxVerified {
+		r.verified[0], r.verified[1] = map[string]string{}, r.verified[0]
 	}
-	r.known[0][string(message)] = string(signature)
+	r.verified[0][string(message)] = string(signature)
 	return nil
 }
 
-// failuresMost is how many updates of one message, and how many proofs of several, are found bad before the rest of it
+// maxFailures is how many updates of one message, and how many proofs of several, are found bad before the rest of it
 // is not looked at.
-const failuresMost = 64
+const maxFailures = 64
 
 // Sift verifies the updates in a freshly decoded message, and removes those that fail, along with
 // the updates that follow them in their batch. It returns the number of updates that it rejected,
@@ -156,8 +156,8 @@ const failuresMost = 64
 // later exchanges, possibly from other peers.
 func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error) bool) (bad int) {
 	isBad := func(u *model.Update) bool {
-		if bad < failuresMost {
-			if err := r.judge(u); err == nil || !refuse(u, err) {
+		if bad < maxFailures {
+			if err := r.verifyUpdate(u); err == nil || !refuse(u, err) {
 				return false
 			}
 		}
@@ -165,10 +165,10 @@ func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error
 		return true
 	}
 	r.failures = 0
-	defer clear(r.refused)
+	defer clear(r.rejected)
 	for i := range m.Batches {
 		b := &m.Batches[i]
-		r.open(b.Updates)
+		r.verifyGroups(b.Updates)
 		n := slices.IndexFunc(b.Updates, isBad)
 		if n < 0 {
 			continue
@@ -182,7 +182,7 @@ func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error
 		}
 	}
 	if m.Repair != nil {
-		r.open(m.Repair.Updates)
+		r.verifyGroups(m.Repair.Updates)
 		m.Repair.Updates = slices.DeleteFunc(m.Repair.Updates, isBad)
 	}
 	if bad == 0 {
@@ -195,9 +195,9 @@ func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error
 	return bad
 }
 
-// judge returns why an update is not proved, nil if it is.
-func (r *Reader) judge(u *model.Update) error {
-	switch err := r.refused[u]; {
+// verifyUpdate returns why an update is not proved, nil if it is.
+func (r *Reader) verifyUpdate(u *model.Update) error {
+	switch err := r.rejected[u]; {
 	case err != nil:
 		return err
 	case u.SharesProofs():
@@ -207,50 +207,50 @@ func (r *Reader) judge(u *model.Update) error {
 	}
 }
 
-// open verifies the proofs that are of several updates together. Each of these gets its own.
-func (r *Reader) open(updates []*model.Update) {
+// verifyGroups verifies the proofs that are of several updates together. Each of these gets its own.
+func (r *Reader) verifyGroups(updates []*model.Update) {
 	for len(updates) > 0 {
 		proof := updates[0].Proof()
-		if len(proof) <= headSize || proof[1]&15 != together {
+		if len(proof) <= headerSize || proof[1]&15 != groupMarker {
 			updates = updates[1:]
 			continue
 		}
 		// Those that follow have no proof. One that has was not proved with them.
 		n, count := 0, int(proof[0])|int(proof[1]>>4)<<8+1
-		r.members = r.members[:0]
-		for ; n < len(updates) && len(r.members) < count && updates[n].Replica == updates[0].Replica; n++ {
+		r.group = r.group[:0]
+		for ; n < len(updates) && len(r.group) < count && updates[n].Replica == updates[0].Replica; n++ {
 			if n == 0 || updates[n].ProofSize() == 0 {
-				r.members = append(r.members, updates[n])
+				r.group = append(r.group, updates[n])
 			}
 		}
 		err := ErrWrong
-		if r.failures < failuresMost {
-			err = r.openOne(r.members, count, proof[2:headSize], proof[headSize:])
+		if r.failures < maxFailures {
+			err = r.verifyGroup(r.group, count, proof[2:headerSize], proof[headerSize:])
 		}
 		if err != nil {
 			r.failures++
-			for _, u := range r.members {
-				r.refused[u] = err
+			for _, u := range r.group {
+				r.rejected[u] = err
 			}
 		}
-		clear(r.members)
+		clear(r.group)
 		updates = updates[n:]
 	}
 }
 
-// openOne verifies a proof of so many updates.
-func (r *Reader) openOne(updates []*model.Update, count int, salt, signature []byte) error {
+// verifyGroup verifies a proof of so many updates.
+func (r *Reader) verifyGroup(updates []*model.Update, count int, salt, signature []byte) error {
 	if len(updates) != count || count > message.MaxProved {
 		return ErrWrong
 	}
-	r.whole.reset(count)
-	leaves := r.whole.leaves()
+	r.groupTree.reset(count)
+	leaves := r.groupTree.leaves()
 	for i, u := range updates {
 		leaves[i] = r.hasher.leaf(u, salt)
 	}
-	if err := r.checkRoot(updates[0].Replica.Node, salt, signature, r.whole.root()); err != nil {
+	if err := r.checkRoot(updates[0].Replica.Node, salt, signature, r.groupTree.root()); err != nil {
 		return err
 	}
-	r.whole.share(updates, salt, signature)
+	r.groupTree.attachProofs(updates, salt, signature)
 	return nil
 }

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	maxHeight = 10 // of a tree of message.MaxProved leaves
-	together  = 15 // in place of the height: the proof is that of several updates, see [Author.Prove]
-	saltSize  = 8
-	headSize  = 2 + saltSize
+	maxHeight   = 10 // of a tree of message.MaxProved leaves
+	groupMarker = 15 // in place of the height: the proof is that of several updates, see [Author.Prove]
+	saltSize    = 8
+	headerSize  = 2 + saltSize
 )
 
-// appendHead appends what a proof begins with.
-func appendHead(b []byte, place, height int, salt []byte) []byte {
-	return append(append(b, byte(place), byte(place>>8<<4|height)), salt...)
+// appendHeader appends what a proof begins with.
+func appendHeader(b []byte, index, height int, salt []byte) []byte {
+	return append(append(b, byte(index), byte(index>>8<<4|height)), salt...)
 }
 
 // hash is a node of a tree.
@@ -30,8 +30,8 @@ const (
 	innerTag
 )
 
-// inner returns the hash of two nodes.
-func inner(left, right *hash) hash {
+// innerHash returns the hash of two nodes.
+func innerHash(left, right *hash) hash {
 	var b [1 + 2*len(left)]byte
 	b[0] = innerTag
 	copy(b[1:], left[:])
@@ -61,7 +61,7 @@ func (t *tree) leaves() []hash { return t.nodes[1<<t.height:][:t.count] }
 func (t *tree) root() *hash {
 	for first, last := 1<<t.height/2, (1<<t.height+t.count-1)/2; first > 0; first, last = first/2, last/2 {
 		for i := first; i <= last; i++ {
-			t.nodes[i] = inner(&t.nodes[2*i], &t.nodes[2*i+1])
+			t.nodes[i] = innerHash(&t.nodes[2*i], &t.nodes[2*i+1])
 		}
 	}
 	return &t.nodes[1]
@@ -116,9 +116,9 @@ func statement(cluster, node string, salt []byte, root *hash) []byte {
 	return append(b, root[:]...)
 }
 
-// sharing is how many levels of a tree have the updates that share their proofs. If there were more of them, the
+// branchHeight is how many levels of a tree have the updates that share their proofs. If there were more of them, the
 // last one left would keep more memory than a proof of its own takes several times.
-const sharing = 4
+const branchHeight = 4
 
 // branch is a part of a tree that has been signed: it makes the proofs of the updates in it.
 type branch struct {
@@ -126,24 +126,24 @@ type branch struct {
 	nodes  []hash // as in a tree: the root is 1
 	height int    // of the whole tree
 	salt   [saltSize]byte
-	end    []byte // of all proofs: what is beside the way from the branch to the root, and the signature
+	suffix []byte // of all proofs: what is beside the way from the branch to the root, and the signature
 }
 
-// share gives updates their proofs: they are the leaves of the tree, which has been signed.
-func (t *tree) share(updates []*model.Update, salt, signature []byte) {
-	levels := min(t.height, sharing)
+// attachProofs gives updates their proofs: they are the leaves of the tree, which has been signed.
+func (t *tree) attachProofs(updates []*model.Update, salt, signature []byte) {
+	levels := min(t.height, branchHeight)
 	for first := 0; first < len(updates); first += 1 << levels {
 		b := &branch{nodes: make([]hash, 2<<levels), height: t.height, salt: [saltSize]byte(salt)}
 		root := (1<<t.height + first) >> levels
 		for level := range levels + 1 {
 			copy(b.nodes[1<<level:2<<level], t.nodes[root<<level:])
 		}
-		b.end = make([]byte, 0, (t.height-levels)*len(hash{})+len(signature))
+		b.suffix = make([]byte, 0, (t.height-levels)*len(hash{})+len(signature))
 		for at := root; at > 1; at /= 2 {
-			b.end = append(b.end, t.nodes[at^1][:]...)
+			b.suffix = append(b.suffix, t.nodes[at^1][:]...)
 		}
-		b.end = append(b.end, signature...)
-		b.Size, b.Maker = headSize+levels*len(hash{})+len(b.end), b
+		b.suffix = append(b.suffix, signature...)
+		b.Size, b.Maker = headerSize+levels*len(hash{})+len(b.suffix), b
 		for i, u := range updates[first:min(first+1<<levels, len(updates))] {
 			u.ShareProofs(&b.Proofs, first+i)
 		}
@@ -151,11 +151,11 @@ func (t *tree) share(updates []*model.Update, salt, signature []byte) {
 }
 
 // AppendProof implements model.Proofs.Maker. place is the index of the update in the tree.
-func (b *branch) AppendProof(to []byte, place int) []byte {
-	to = appendHead(to, place, b.height, b.salt[:])
+func (b *branch) AppendProof(to []byte, index int) []byte {
+	to = appendHeader(to, index, b.height, b.salt[:])
 	leaves := len(b.nodes) / 2
-	for at := leaves + place%leaves; at > 1; at /= 2 {
+	for at := leaves + index%leaves; at > 1; at /= 2 {
 		to = append(to, b.nodes[at^1][:]...)
 	}
-	return append(to, b.end...)
+	return append(to, b.suffix...)
 }

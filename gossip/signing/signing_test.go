@@ -26,8 +26,8 @@ func key(name string) ed25519.PrivateKey {
 
 func public(name string) ed25519.PublicKey { return key(name).Public().(ed25519.PublicKey) }
 
-// write writes public keys as openssl does.
-func write(t *testing.T, path string, names ...string) {
+// writePublicKeys writes public keys as openssl does.
+func writePublicKeys(t *testing.T, path string, names ...string) {
 	t.Helper()
 	var b []byte
 	for _, name := range names {
@@ -47,8 +47,8 @@ var message = []byte("message")
 func TestFolder(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "amy.pub"), "old", "new")
-	write(t, filepath.Join(dir, "a%2Fb.pub"), "a/b")
+	writePublicKeys(t, filepath.Join(dir, "amy.pub"), "old", "new")
+	writePublicKeys(t, filepath.Join(dir, "a%2Fb.pub"), "a/b")
 	if err := os.WriteFile(filepath.Join(dir, "README"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestFolder(t *testing.T) {
 			t.Errorf("%s signed with the key of %s: %v, want %v", tt.node, tt.signer, err, tt.want)
 		}
 	}
-	write(t, filepath.Join(dir, "bob.pub"), "bob")
+	writePublicKeys(t, filepath.Join(dir, "bob.pub"), "bob")
 	testutil.Eventually(t, "the new file counts", func() error {
 		return keys.Verify("bob", message, signing.Key(key("bob"))(message))
 	})
@@ -135,7 +135,7 @@ func TestBadFiles(t *testing.T) {
 	}
 }
 
-func save(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -147,22 +147,22 @@ func verify(keys *signing.Keys, node, signer string) error {
 }
 
 // A file that cannot be read costs only its own node's keys. Other changes take effect.
-func TestFolderBreaks(t *testing.T) {
+func TestFolderWithUnreadableFiles(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		path := func(node string) string { return filepath.Join(dir, node+".pub") }
 		for _, node := range []string{"broken", "removed", "emptied", "replaced", "kept"} {
-			write(t, path(node), node)
+			writePublicKeys(t, path(node), node)
 		}
 		keys, err := signing.Folder(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		save(t, path("broken"), "-----BEGIN PUBLIC KEY-----\nMCow")
-		save(t, path("emptied"), "")
-		write(t, path("replaced"), "next")
-		write(t, path("added"), "added")
+		writeFile(t, path("broken"), "-----BEGIN PUBLIC KEY-----\nMCow")
+		writeFile(t, path("emptied"), "")
+		writePublicKeys(t, path("replaced"), "next")
+		writePublicKeys(t, path("added"), "added")
 		if err := errors.Join(os.Remove(path("removed")), os.Mkdir(path("directory"), 0o700)); err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +195,7 @@ func TestFolderBreaks(t *testing.T) {
 	})
 }
 
-func TestFilesAsSaved(t *testing.T) {
+func TestFileEncodings(t *testing.T) {
 	t.Parallel()
 	pub := func(name string) string { return pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, public(name)) }
 	for name, form := range map[string]func(string) string{
@@ -209,7 +209,7 @@ func TestFilesAsSaved(t *testing.T) {
 			"amy.key":   form(pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy")) + pub("amy")),
 			"._amy.pub": "\x00\x05\x16\x07", ".#amy.pub": "user@host.1", "~$amy.pub": "user", "empty.pub": "", "gone.pub": form("# revoked\n"),
 		} {
-			save(t, filepath.Join(dir, file), text)
+			writeFile(t, filepath.Join(dir, file), text)
 		}
 		keys, err := signing.Folder(dir)
 		if err != nil {
@@ -236,7 +236,7 @@ func TestLoadKey(t *testing.T) {
 }
 
 // With what is no key nothing is signed, and nothing verified.
-func TestNoKeys(t *testing.T) {
+func TestInvalidKeys(t *testing.T) {
 	t.Parallel()
 	voucher := signing.Vouch(key("authority"), "amy", public("amy"))
 	for what, signature := range map[string][]byte{

@@ -20,169 +20,169 @@ const checkedPerEvent = 16
 
 // checker finds violations. It changes nothing in what it watches.
 type checker struct {
-	sim     *Sim
-	history *history
-	agreed  map[uint64]*agreed // by hash of the vector
-	order   []uint64           // of agreed, oldest first
-	fresh   []*record          // scratch
-	final   []clock.Entry      // of replicas that have vanished somewhere, in that order
+	sim           *Sim
+	history       *history
+	expected      map[uint64]*expectation // by hash of the vector
+	expectedOrder []uint64                // of agreed, oldest first
+	scratch       []*record               // scratch
+	pruned        []clock.Entry           // of replicas that have vanished somewhere, in that order
 
-	heldAtVanishing map[clock.Replica]clock.Version // for each vanished replica, the version that a majority had when it vanished
+	majorityAtPruning map[clock.Replica]clock.Version // for each vanished replica, the version that a majority had when it vanished
 }
 
-// watch is what the checks know of one life of a node.
-type watch struct {
+// observation is what the checks know of one life of a node.
+type observation struct {
+	vector          clock.Vector
+	hash            uint64        // of vector
+	pruned          clock.Vector  // of replicas that have vanished here: what the first one knew
+	prunedHash      uint64        // names them
+	prunedElsewhere []clock.Entry // of replicas that have vanished elsewhere
+	prunedSeen      int           // how many of the checker's it has looked at
+	clean           bool
+	changed         bool // a model was called since the last look
+	probes          map[string]*probe
+	discarded       []*record // tombstones, since the last look
+	oracle          oracle
+	sender          *senderState // of now, nil: to be made
+	snapshots       map[snapshotKey]*senderState
+	parts           map[multipartKey]*multipart
+	nextEngineCheck uint64 // event from which on the engine checks itself again
+	epoch           uint64
+	resets          uint64 // in which dead updates were removed
+	collected       uint64 // tombstones that it has collected
+	openHoles       uint64 // open ones that it has applied
+	ledger          ledger
+	reported        map[clock.Replica]bool    // lives of which it has had a report
+	prunedEarly     map[clock.Replica]bool    // lives that had vanished before it knew all of them
+	withdrawn       clock.Vector              // what it knew whenever it took something away with the life that wrote it
+	depWaits        map[clock.Replica]depWait // those whose next updates wait for others
+}
+
+// senderState is what the sender of a message knew: what an open hole in it stands for.
+type senderState struct {
 	vector   clock.Vector
-	hash     uint64        // of vector
-	over     clock.Vector  // of replicas that have vanished here: what the first one knew
-	vanished uint64        // names them
-	waiting  []clock.Entry // of replicas that have vanished elsewhere
-	finals   int           // how many of the checker's it has looked at
-	clean    bool
-	changed  bool // a model was called since the last look
-	probes   map[string]*probe
-	removed  []*record // tombstones, since the last look
-	oracle   oracle
-	knew     *knowledge // of now, nil: to be made
-	served   map[servedKey]*knowledge
-	parts    map[partKey]*arrived
-	due      uint64 // event from which on the engine checks itself again
-	epoch    uint64
-	resets   uint64 // in which dead updates were removed
-	buried   uint64 // tombstones that it has collected
-	holes    uint64 // open ones that it has applied
-	ledger   ledger
-	reported map[clock.Replica]bool // lives of which it has had a report
-	unseen   map[clock.Replica]bool // lives that had vanished before it knew all of them
-	cut      clock.Vector           // what it knew whenever it took something away with the life that wrote it
-	waits    map[clock.Replica]wait // those whose next updates wait for others
+	dirty    bool
+	horizon  clock.Vector // of a node that is dirty: a clean one's is below the vector
+	lastUsed time.Duration
 }
 
-// knowledge is what the sender of a message knew: what an open hole in it stands for.
-type knowledge struct {
-	vector  clock.Vector
-	dirty   bool
-	horizon clock.Vector // of a node that is dirty: a clean one's is below the vector
-	used    time.Duration
-}
-
-// servedKey names a cleaning exchange at its server.
-type servedKey struct {
+// snapshotKey names a cleaning exchange at its server.
+type snapshotKey struct {
 	epoch    uint64
 	to       string
 	exchange uint64
 }
 
-// partKey names a message that comes in parts.
-type partKey struct {
+// multipartKey names a message that comes in parts.
+type multipartKey struct {
 	from     clock.Replica
 	kind     engine.Kind
 	exchange uint64
 }
 
-// arrived is what has come of a message in parts.
-type arrived struct {
-	batches []engine.Batch
-	last    time.Duration
+// multipart is what has come of a message in parts.
+type multipart struct {
+	batches     []engine.Batch
+	lastArrival time.Duration
 }
 
-// forgetAfter is when what belongs to an exchange is of no use any more.
-const forgetAfter = time.Minute
+// exchangeTTL is when what belongs to an exchange is of no use any more.
+const exchangeTTL = time.Minute
 
 func newChecker(s *Sim) *checker {
-	return &checker{sim: s, history: newHistory(), agreed: map[uint64]*agreed{}, heldAtVanishing: map[clock.Replica]clock.Version{}}
+	return &checker{sim: s, history: newHistory(), expected: map[uint64]*expectation{}, majorityAtPruning: map[clock.Replica]clock.Version{}}
 }
 
 // attach puts a probe before a model.
 func (c *checker) attach(n *Node, space string, m model.Model) model.Model {
-	p := &probe{Model: m, checker: c, node: n, retained: newRetention()}
-	n.watch.probes[space] = p
+	p := &probe{Model: m, checker: c, node: n, retained: newUpdateSet()}
+	n.observed.probes[space] = p
 	if _, ok := m.(model.Expirer); ok {
-		return expiring{p}
+		return expiringProbe{p}
 	}
 	return p
 }
 
-// begin forgets the life before.
-func (c *checker) begin(n *Node) {
-	n.watch = watch{
+// reset forgets the life before.
+func (c *checker) reset(n *Node) {
+	n.observed = observation{
 		clean: true, probes: map[string]*probe{}, epoch: n.engine.Self().Epoch,
-		served: map[servedKey]*knowledge{}, parts: map[partKey]*arrived{},
-		reported: map[clock.Replica]bool{}, unseen: map[clock.Replica]bool{}, waits: map[clock.Replica]wait{},
-		ledger: ledger{applied: map[*record]bool{}, owed: n.engine.Horizon()},
+		snapshots: map[snapshotKey]*senderState{}, parts: map[multipartKey]*multipart{},
+		reported: map[clock.Replica]bool{}, prunedEarly: map[clock.Replica]bool{}, depWaits: map[clock.Replica]depWait{},
+		ledger: ledger{applied: map[*record]bool{}, awaited: n.engine.Horizon()},
 	}
-	c.look(n) // what its store had
+	c.observe(n) // what its store had
 }
 
-// hear notes what a message tells a node, before anything is looked at.
-func (c *checker) hear(n *Node, m *engine.Message) {
+// recordReports notes what a message tells a node, before anything is looked at.
+func (c *checker) recordReports(n *Node, m *engine.Message) {
 	if m == nil {
 		return
 	}
 	for i := range m.Reports {
-		n.watch.reported[m.Reports[i].Member] = true
+		n.observed.reported[m.Reports[i].Member] = true
 	}
 }
 
-// learn takes down what was written, and compares it with what was written under
+// recordUpdate takes down what was written, and compares it with what was written under
 // the same dot (I2).
-func (c *checker) learn(n *Node, u *model.Update) *record {
-	r, fresh := c.history.learn(u)
-	if fresh && u.Version <= c.history.author(u.Replica).covered {
+func (c *checker) recordUpdate(n *Node, u *model.Update) *record {
+	r, fresh := c.history.add(u)
+	if fresh && u.Version <= c.history.replica(u.Replica).covered {
 		for _, n := range c.sim.nodes { // oracles were asked without it
-			n.watch.oracle = oracle{}
+			n.observed.oracle = oracle{}
 		}
-		clear(c.agreed)
-		c.order = c.order[:0]
+		clear(c.expected)
+		c.expectedOrder = c.expectedOrder[:0]
 	}
 	if fresh {
 		r.at = c.sim.now
 	}
 	if fresh && u.Replica == n.engine.Self() {
-		r.saw = n.watch.vector
-		again := false // what begins a new life was written in the one before
-		if o := c.original(n, u); o != nil && n.engine.Self().Epoch != n.watch.epoch {
-			again, r.saw = true, o.saw
+		r.writerVector = n.observed.vector
+		reissued := false // what begins a new life was written in the one before
+		if o := c.original(n, u); o != nil && n.engine.Self().Epoch != n.observed.epoch {
+			reissued, r.writerVector = true, o.writerVector
 		}
-		c.checkTime(n, r, again)
+		c.checkTime(n, r, reissued)
 	}
 	if u.Deps.Len() > 0 {
 		c.checkDeps(n, u)
 	}
-	if !fresh && !r.says(u) {
+	if !fresh && !r.equals(u) {
 		_ = c.sim.violate("I2", n, "%v has two contents: %s and %s", u.Dot, describe(&r.Update), describe(u))
 	}
 	return r
 }
 
-// glance is what a call of a node's engine began with, and whether its vector moved.
-type glance struct {
+// priorState is what a call of a node's engine began with, and whether its vector moved.
+type priorState struct {
 	vector clock.Vector
 	epoch  uint64
 	moved  bool
 }
 
-// event checks what one call of a node's engine did. m is the message that it was
+// checkEvent checks what one call of a node's engine did. m is the message that it was
 // about, nil for others, and p how that came.
-func (c *checker) event(n *Node, before glance, p *packet, m *engine.Message) {
-	w := &n.watch
+func (c *checker) checkEvent(n *Node, before priorState, p *packet, m *engine.Message) {
+	w := &n.observed
 	if before.moved {
 		c.checkGrowth(n, before)
 	}
 	if m != nil {
 		batches := m.Batches
 		if m.Digest.Parts > 1 { // the part that came last need not be the one with the batches
-			batches = c.collect(n, m)
+			batches = c.assembleParts(n, m)
 		}
-		c.noteWaits(n, batches)
+		c.recordDepWaits(n, batches)
 		if !n.clean {
-			w.ledger.owe(p, batches)
+			w.ledger.await(p, batches)
 		}
 		if before.moved {
 			c.checkBatches(n, before, batches)
 		}
-		if holes := n.engine.Stats().OpenHoles; holes > w.holes {
-			w.holes = holes
+		if holes := n.engine.Stats().OpenHoles; holes > w.openHoles {
+			w.openHoles = holes
 			c.checkHorizon(n, p, m)
 		}
 		resets := n.engine.Stats().Resets
@@ -191,25 +191,25 @@ func (c *checker) event(n *Node, before glance, p *packet, m *engine.Message) {
 		}
 		w.resets = resets
 	}
-	if n.watch.removed != nil {
+	if n.observed.discarded != nil {
 		c.checkCollected(n, m)
 	}
-	c.balance(n)
+	c.checkLedger(n)
 	switch {
 	case c.sim.cfg.Check == Every || c.sim.events%checkAllEvery == 0:
-		c.all()
+		c.checkAll()
 	case before.moved || w.changed || n.clean != w.clean:
-		c.node(n)
+		c.checkNode(n)
 	}
 	w.changed, w.clean = false, n.clean
 }
 
-// look brings what is known of a node up to date, and returns what was known.
-func (c *checker) look(n *Node) glance {
-	w := &n.watch
-	before := glance{vector: w.vector, epoch: w.epoch}
+// observe brings what is known of a node up to date, and returns what was known.
+func (c *checker) observe(n *Node) priorState {
+	w := &n.observed
+	before := priorState{vector: w.vector, epoch: w.epoch}
 	w.epoch = n.engine.Self().Epoch
-	now := c.known(n)
+	now := c.knownVector(n)
 	i, old := 0, w.vector
 	for j := range now.Len() {
 		e := now.At(j)
@@ -232,30 +232,30 @@ func (c *checker) look(n *Node) glance {
 		w.hash -= c.entryHash(old.At(i))
 	}
 	if before.moved {
-		w.vector, w.knew = now, nil
+		w.vector, w.sender = now, nil
 	}
 	return before
 }
 
 func (c *checker) entryHash(e clock.Entry) uint64 {
-	return c.history.author(e.Replica).hashAt(e.Version)
+	return c.history.replica(e.Replica).hashAt(e.Version)
 }
 
-// all checks all nodes that are up.
-func (c *checker) all() {
+// checkAll checks all nodes that are up.
+func (c *checker) checkAll() {
 	for _, n := range c.sim.nodes {
 		if n.Up() {
-			n.watch.due = 0
-			c.node(n)
+			n.observed.nextEngineCheck = 0
+			c.checkNode(n)
 		}
 	}
 }
 
-// node checks what must hold of a node at any time. The engine looks at all it
+// checkNode checks what must hold of a node at any time. The engine looks at all it
 // retains: with a lot of that it is asked less often, so that events stay cheap.
-func (c *checker) node(n *Node) {
-	w := &n.watch
-	if c.sim.events >= w.due {
+func (c *checker) checkNode(n *Node) {
+	w := &n.observed
+	if c.sim.events >= w.nextEngineCheck {
 		if err := n.engine.Check(); err != nil {
 			_ = c.sim.violate("I9", n, "%v", err)
 		}
@@ -263,7 +263,7 @@ func (c *checker) node(n *Node) {
 		for _, s := range n.engine.Spaces() {
 			retained += s.Updates
 		}
-		w.due = c.sim.events + uint64(retained/checkedPerEvent)
+		w.nextEngineCheck = c.sim.events + uint64(retained/checkedPerEvent)
 	}
 	if d := n.engine.Stats().Damaged; d > 0 {
 		_ = c.sim.violate("I18", n, "it takes %d updates for damaged, and nobody damaged any", d)
@@ -271,31 +271,31 @@ func (c *checker) node(n *Node) {
 	c.checkValue(n)
 }
 
-// agree remembers what holds for a vector.
-func (c *checker) agree(hash uint64, a *agreed) {
-	if len(c.order) == maxAgreed {
-		delete(c.agreed, c.order[0])
-		c.order = slices.Delete(c.order, 0, 1)
+// cacheExpectation remembers what holds for a vector.
+func (c *checker) cacheExpectation(hash uint64, a *expectation) {
+	if len(c.expectedOrder) == maxExpectations {
+		delete(c.expected, c.expectedOrder[0])
+		c.expectedOrder = slices.Delete(c.expectedOrder, 0, 1)
 	}
-	c.agreed[hash] = a
-	c.order = append(c.order, hash)
+	c.expected[hash] = a
+	c.expectedOrder = append(c.expectedOrder, hash)
 }
 
-// list names some records.
-func list(all []*record) string {
-	const most = 5
+// describeAll names some records.
+func describeAll(all []*record) string {
+	const limit = 5
 	if len(all) == 0 {
 		return "nothing"
 	}
 	var b strings.Builder
-	for i, r := range all[:min(len(all), most)] {
+	for i, r := range all[:min(len(all), limit)] {
 		if i > 0 {
 			b.WriteString(", ")
 		}
 		b.WriteString(describe(&r.Update))
 	}
-	if len(all) > most {
-		fmt.Fprintf(&b, " and %d more", len(all)-most)
+	if len(all) > limit {
+		fmt.Fprintf(&b, " and %d more", len(all)-limit)
 	}
 	return b.String()
 }
@@ -312,15 +312,15 @@ func describe(u *model.Update) string {
 	return fmt.Sprintf("%v of %s %q = %.20q at %v%s", u.Dot, u.Space, u.Key, u.Value, u.Time, kind)
 }
 
-// afresh judges one clean node by an oracle that begins anew: one that has followed a
+// checkWithNewOracle judges one clean node by an oracle that begins anew: one that has followed a
 // vector gave its models updates in another order.
-func (c *checker) afresh() {
+func (c *checker) checkWithNewOracle() {
 	for _, n := range c.sim.nodes {
 		if n.Up() && n.clean {
-			n.watch.oracle = oracle{}
-			clear(c.agreed)
-			c.order = c.order[:0]
-			c.node(n)
+			n.observed.oracle = oracle{}
+			clear(c.expected)
+			c.expectedOrder = c.expectedOrder[:0]
+			c.checkNode(n)
 			return
 		}
 	}
@@ -331,33 +331,33 @@ type probe struct {
 	model.Model
 	checker  *checker
 	node     *Node
-	retained retention
+	retained updateSet
 }
 
 // Apply implements model.Model.
 func (p *probe) Apply(u *model.Update) model.Effect {
-	p.node.watch.changed = true
-	r := p.checker.learn(p.node, u)
-	l := &p.node.watch.ledger
+	p.node.observed.changed = true
+	r := p.checker.recordUpdate(p.node, u)
+	l := &p.node.observed.ledger
 	if r.Collectable() {
 		l.applied[r] = true
 	}
 	if !r.IsTombstone() {
-		l.shown = append(l.shown, r)
+		l.accepted = append(l.accepted, r)
 	}
 	return p.retained.apply(p.checker.history, p.Model, u, r)
 }
 
 // Discard implements model.Model.
 func (p *probe) Discard(u *model.Update) {
-	p.node.watch.changed = true
+	p.node.observed.changed = true
 	if r := p.checker.history.get(u.Dot); r != nil {
 		p.retained.remove(r)
 		if r.Collectable() {
-			p.node.watch.removed = append(p.node.watch.removed, r)
+			p.node.observed.discarded = append(p.node.observed.discarded, r)
 		}
 		if !r.IsTombstone() {
-			p.node.watch.ledger.discarded = append(p.node.watch.ledger.discarded, r)
+			p.node.observed.ledger.discarded = append(p.node.observed.ledger.discarded, r)
 		}
 	}
 	p.Model.Discard(u)
@@ -369,8 +369,8 @@ func (p *probe) Verify(u *model.Update) bool {
 	return !ok || v.Verify(u)
 }
 
-// expiring is the probe of a model whose updates may expire.
-type expiring struct{ *probe }
+// expiringProbe is the probe of a model whose updates may expire.
+type expiringProbe struct{ *probe }
 
 // Expire implements model.Expirer.
-func (p expiring) Expire(u *model.Update) { p.Model.(model.Expirer).Expire(u) }
+func (p expiringProbe) Expire(u *model.Update) { p.Model.(model.Expirer).Expire(u) }

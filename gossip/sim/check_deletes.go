@@ -13,53 +13,53 @@ import (
 // ledger is the checker's own record of what one incarnation has known and done. It comes from the
 // calls that reach the models and from the messages on the network.
 type ledger struct {
-	applied   map[*record]bool // the tombstones and expiring updates that its models were given
-	exact     clock.Vector     // its vector when it was last clean
-	owed      clock.Vector     // the updates that may explain the holes that it was sent since
-	shown     []*record        // values that its models accepted in this event
-	discarded []*record        // values that were taken from its models in this event
+	applied     map[*record]bool // the tombstones and expiring updates that its models were given
+	cleanVector clock.Vector     // its vector when it was last clean
+	awaited     clock.Vector     // the updates that may explain the holes that it was sent since
+	accepted    []*record        // values that its models accepted in this event
+	discarded   []*record        // values that were taken from its models in this event
 }
 
-// owe adds to owed the updates that may have superseded the holes of a message.
-func (l *ledger) owe(p *packet, batches []engine.Batch) {
+// await adds to owed the updates that may have superseded the holes of a message.
+func (l *ledger) await(p *packet, batches []engine.Batch) {
 	for i := range batches {
-		if b := &batches[i]; b.Through > l.owed.Version(b.Replica) {
-			l.owed.Set(b.Replica, b.Through)
+		if b := &batches[i]; b.Through > l.awaited.Version(b.Replica) {
+			l.awaited.Set(b.Replica, b.Through)
 		}
 	}
-	if p.knew != nil {
-		l.owed.Merge(p.knew.vector)
-		l.owed.Merge(p.knew.horizon)
+	if p.sender != nil {
+		l.awaited.Merge(p.sender.vector)
+		l.awaited.Merge(p.sender.horizon)
 	}
 }
 
-// balance checks the values that a node has shown and discarded in one event, and updates its ledger.
-func (c *checker) balance(n *Node) {
-	l := &n.watch.ledger
-	for _, e := range l.shown {
-		c.checkComeback(n, e)
+// checkLedger checks the values that a node has shown and discarded in one event, and updates its ledger.
+func (c *checker) checkLedger(n *Node) {
+	l := &n.observed.ledger
+	for _, e := range l.accepted {
+		c.checkResurrection(n, e)
 	}
 	for _, e := range l.discarded {
 		c.checkLoss(n, e)
 	}
-	l.shown, l.discarded = nil, nil
+	l.accepted, l.discarded = nil, nil
 	if !n.clean {
 		return
 	}
-	if !n.watch.clean {
-		c.strand(n)
+	if !n.observed.clean {
+		c.markStranded(n)
 	}
-	l.exact, l.owed = n.watch.vector, clock.Vector{}
+	l.cleanVector, l.awaited = n.observed.vector, clock.Vector{}
 }
 
-// strand marks updates as stranded: the node was waiting for them, their writer is gone, and the node
+// markStranded marks updates as stranded: the node was waiting for them, their writer is gone, and the node
 // has stopped waiting.
-func (c *checker) strand(n *Node) {
+func (c *checker) markStranded(n *Node) {
 	horizon := n.engine.Horizon()
-	for id, version := range n.watch.ledger.owed.All() {
+	for id, version := range n.observed.ledger.awaited.All() {
 		writer := c.sim.byName[id.Node]
-		if known := max(n.watch.vector.Version(id), horizon.Version(id)); known < version && !(c.sim.isAlive(n, writer) && writer.engine.Self() == id) {
-			for _, r := range c.history.author(id).between(nil, known, version) {
+		if known := max(n.observed.vector.Version(id), horizon.Version(id)); known < version && !(c.sim.isAlive(n, writer) && writer.engine.Self() == id) {
+			for _, r := range c.history.replica(id).between(nil, known, version) {
 				r.stranded = true
 			}
 		}
@@ -68,14 +68,14 @@ func (c *checker) strand(n *Node) {
 
 // deletes reports whether t removes e for good: its writer had seen e, and it has not been withdrawn.
 func (c *checker) deletes(m model.Model, t, e *record) bool {
-	return t.Collectable() && t.Space == e.Space && t.saw.Covers(e.Dot) && m.Supersedes(&t.Update, &e.Update) &&
-		!t.taken && !c.isSucceeded(m, t)
+	return t.Collectable() && t.Space == e.Space && t.writerVector.Covers(e.Dot) && m.Supersedes(&t.Update, &e.Update) &&
+		!t.withdrawn && !c.hasLostSuperseder(m, t)
 }
 
-// checkComeback checks that a node does not accept a value after it has known of its deletion, whether
+// checkResurrection checks that a node does not accept a value after it has known of its deletion, whether
 // the node is clean or not (I7).
-func (c *checker) checkComeback(n *Node, e *record) {
-	l, p := &n.watch.ledger, n.watch.probes[e.Space]
+func (c *checker) checkResurrection(n *Node, e *record) {
+	l, p := &n.observed.ledger, n.observed.probes[e.Space]
 	if p == nil {
 		return // the history is damaged, which I2 reports
 	}
@@ -83,7 +83,7 @@ func (c *checker) checkComeback(n *Node, e *record) {
 		return
 	}
 	for _, t := range c.history.writesTo(e) {
-		if (l.applied[t] || l.exact.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(p.Model, t, e) {
+		if (l.applied[t] || l.cleanVector.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(p.Model, t, e) {
 			_ = c.sim.violate("I7", n, "it took %s back, though it had known of %s", describe(&e.Update), describe(&t.Update))
 			return
 		}
@@ -93,7 +93,7 @@ func (c *checker) checkComeback(n *Node, e *record) {
 // isExcused reports whether a documented limit allows e to outlive its deletion by t.
 func (c *checker) isExcused(m model.Model, t, e *record) bool {
 	switch {
-	case c.sim.mixed && c.hasSurveyed(): // earlier releases give no verdicts in a survey
+	case c.sim.mixedReleases && c.hasSurveyed(): // earlier releases give no verdicts in a survey
 		c.sim.counts.add(countExcusedMixed, 1)
 	case t.forgotten:
 		c.sim.counts.add(countExcusedForgotten, 1)
@@ -106,19 +106,19 @@ func (c *checker) isExcused(m model.Model, t, e *record) bool {
 }
 
 // hasSurveyed reports whether any node has concluded a survey.
-func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countGivenUp]] > 0 }
+func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countSurvey]] > 0 }
 
-// deleted reports whether the vector of a node covers a delete of e that no limit excuses (I7).
+// coversDelete reports whether the vector of a node covers a delete of e that no limit excuses (I7).
 //
 // It marks the delete as forgotten if none of the node's live peers knows of it any more. That takes the loss
 // of a node or of its state, or a stream; a partition alone is no excuse.
-func (c *checker) deleted(n *Node, m model.Model, e *record) bool {
-	for _, a := range c.history.authors { // order: it only asks whether there is one
+func (c *checker) coversDelete(n *Node, m model.Model, e *record) bool {
+	for _, a := range c.history.replicas { // order: it only asks whether there is one
 		for _, t := range a.written {
-			if !n.watch.vector.Covers(t.Dot) || !c.deletes(m, t, e) {
+			if !n.observed.vector.Covers(t.Dot) || !c.deletes(m, t, e) {
 				continue
 			}
-			knows := func(p *Node) bool { return p != n && c.sim.isAlive(n, p) && p.watch.knowsDeleted(t, e) }
+			knows := func(p *Node) bool { return p != n && c.sim.isAlive(n, p) && p.observed.knowsDeleted(t, e) }
 			t.forgotten = t.forgotten || c.sim.hasLostNodes() && !slices.ContainsFunc(c.sim.nodes, knows)
 			if !c.isExcused(m, t, e) {
 				return true
@@ -129,13 +129,13 @@ func (c *checker) deleted(n *Node, m model.Model, e *record) bool {
 }
 
 // knowsDeleted reports whether an incarnation has known of t, and does not show e.
-func (w *watch) knowsDeleted(t, e *record) bool {
+func (w *observation) knowsDeleted(t, e *record) bool {
 	p := w.probes[e.Space]
 	if p == nil {
 		return false
 	}
 	_, shows := p.retained.records[e]
-	return !shows && (w.ledger.applied[t] || w.ledger.exact.Covers(t.Dot))
+	return !shows && (w.ledger.applied[t] || w.ledger.cleanVector.Covers(t.Dot))
 }
 
 // collection describes the first collection of an update.
@@ -144,10 +144,10 @@ type collection struct {
 	members []clock.Replica // the collector and its live peers
 }
 
-// noteCollection notes that a node has collected some updates. A node on its own is never a majority,
+// recordCollection notes that a node has collected some updates. A node on its own is never a majority,
 // unless nodes were lost, so its collections excuse nothing.
-func (c *checker) noteCollection(n *Node, collected []*record) {
-	first := &collection{known: n.watch.vector}
+func (c *checker) recordCollection(n *Node, collected []*record) {
+	first := &collection{known: n.observed.vector}
 	for _, p := range c.sim.nodes {
 		if c.sim.isAlive(n, p) {
 			first.members = append(first.members, p.engine.Self())
@@ -171,20 +171,20 @@ func (c *checker) isOrphan(m model.Model, t, e *record) bool {
 
 // checkLoss checks that a value which a node has discarded was superseded, or issued again (I19).
 func (c *checker) checkLoss(n *Node, e *record) {
-	p := n.watch.probes[e.Space]
-	if _, back := p.retained.records[e]; back || n.isDead(e) || e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.taken {
+	p := n.observed.probes[e.Space]
+	if _, back := p.retained.records[e]; back || n.isCollectable(e) || e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
 		return // a writer takes its own updates back to issue them again
 	}
 	replaces := func(w *record) bool {
 		reissued := w.Replica.Node == e.Replica.Node && w.Replica != e.Replica && w.Kind == e.Kind && bytes.Equal(w.Key, e.Key) && bytes.Equal(w.Value, e.Value)
 		// A withdrawn value supersedes nothing, unless the node that withdrew it may have been lost.
-		counts := !w.taken || w.IsTombstone() || c.sim.hasLostNodes()
+		counts := !w.withdrawn || w.IsTombstone() || c.sim.hasLostNodes()
 		return w.Space == e.Space && (reissued || counts && p.Supersedes(&w.Update, &e.Update))
 	}
 	if slices.ContainsFunc(c.history.writesTo(e), replaces) {
 		return
 	}
-	for _, a := range c.history.authors { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: it only asks whether there is one
 		for _, w := range a.written {
 			if replaces(w) {
 				return
@@ -192,8 +192,8 @@ func (c *checker) checkLoss(n *Node, e *record) {
 		}
 	}
 	// The replica has vanished, and at that time most running nodes lacked the write.
-	if held, ok := c.heldAtVanishing[e.Replica]; ok && e.Version > held {
-		c.sim.counts.add(countExcusedVanishedWrite, 1)
+	if held, ok := c.majorityAtPruning[e.Replica]; ok && e.Version > held {
+		c.sim.counts.add(countExcusedPrunedWrite, 1)
 		return
 	}
 	_ = c.sim.violate("I19", n, "it discarded %s, which nothing supersedes", describe(&e.Update))
@@ -202,15 +202,15 @@ func (c *checker) checkLoss(n *Node, e *record) {
 // majorityVersion returns the highest version of a replica that more than half of the running nodes have.
 func (c *checker) majorityVersion(id clock.Replica) clock.Version {
 	var versions []clock.Version
-	for _, p := range c.sim.living {
-		versions = append(versions, p.watch.vector.Version(id))
+	for _, p := range c.sim.upNodes {
+		versions = append(versions, p.observed.vector.Version(id))
 	}
 	slices.Sort(versions)
 	return versions[(len(versions)-1)/2]
 }
 
-// isDead reports whether a node may have collected an update.
-func (n *Node) isDead(r *record) bool {
+// isCollectable reports whether a node may have collected an update.
+func (n *Node) isCollectable(r *record) bool {
 	return r.IsTombstone() || r.Expires != 0 && r.Expires <= n.engine.Now(n.Clock())
 }
 
@@ -219,59 +219,59 @@ func (n *Node) isDead(r *record) bool {
 // because their writer's life had ended before. Those that were taken over from another
 // node's floor are judged there.
 func (c *checker) checkCollected(n *Node, m *engine.Message) {
-	w := &n.watch
-	removed := w.removed
-	w.removed = nil
+	w := &n.observed
+	removed := w.discarded
+	w.discarded = nil
 	collected := n.engine.Stats().Collected
-	if collected == w.buried || m != nil || c.sim.cfg.Uniform {
-		w.buried = collected
+	if collected == w.collected || m != nil || c.sim.cfg.Uniform {
+		w.collected = collected
 		return
 	}
-	w.buried = collected
-	c.noteCollection(n, removed)
+	w.collected = collected
+	c.recordCollection(n, removed)
 	for _, p := range c.sim.nodes {
 		if p == n || !c.sim.isMember(n, p) {
 			continue
 		}
 		for _, t := range removed {
 			switch {
-			case p.began > t.at, p.watch.vector.Covers(t.Dot):
+			case p.startedAt > t.at, p.observed.vector.Covers(t.Dot):
 			case n.peers[p].state == engine.PeerFailed && n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond:
 				// A failed member holds a tombstone back until that is RemoveAfter old.
-			case isLost(n, p):
+			case isDeclaredLost(n, p):
 				c.sim.counts.add(countExcusedLost, 1)
-			case isCutAway(n, t.Dot), p.watch.cut.Covers(t.Dot):
-				c.sim.counts.add(countExcusedCut, 1)
+			case isAfterFinalVersion(n, t.Dot), p.observed.withdrawn.Covers(t.Dot):
+				c.sim.counts.add(countExcusedTombstone, 1)
 			default:
-				_ = c.sim.violate("I6", n, "it has collected %s, which %s does not know at %v", describe(&t.Update), p.name, p.watch.vector)
+				_ = c.sim.violate("I6", n, "it has collected %s, which %s does not know at %v", describe(&t.Update), p.name, p.observed.vector)
 				return
 			}
 		}
 	}
 }
 
-// isLost reports whether a node takes another one for failed, and knows that it has left or was declared lost. It
+// isDeclaredLost reports whether a node takes another one for failed, and knows that it has left or was declared lost. It
 // may live all the same, and have begun another life since.
-func isLost(n, p *Node) bool {
+func isDeclaredLost(n, p *Node) bool {
 	known, _ := n.engine.Contact(p.name)
 	return !known.Failed.IsZero() && slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
 		return t.Node == p.name && known.Life.Epoch <= t.Gone
 	})
 }
 
-// isCutAway reports whether a life ended before it wrote an update, for all that a node knows.
-func isCutAway(n *Node, d clock.Dot) bool {
+// isAfterFinalVersion reports whether a life ended before it wrote an update, for all that a node knows.
+func isAfterFinalVersion(n *Node, d clock.Dot) bool {
 	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
 		return t.Node == d.Replica.Node && t.Gone == d.Replica.Epoch && d.Version > t.Final
 	})
 }
 
-// collectedOver reports whether a node has collected a dead update that supersedes e.
-func (c *checker) collectedOver(n *Node, m model.Model, floors clock.Vector, e *record) bool {
-	for _, a := range c.history.authors { // order: it only asks whether there is one
+// collectedSuperseder reports whether a node has collected a dead update that supersedes e.
+func (c *checker) collectedSuperseder(n *Node, m model.Model, floors clock.Vector, e *record) bool {
+	for _, a := range c.history.replicas { // order: it only asks whether there is one
 		for _, t := range a.written {
 			gone := t.Version <= floors.Version(t.Replica) || n.engine.IsVanished(t.Replica)
-			if gone && n.watch.vector.Covers(t.Dot) && n.isDead(t) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update) {
+			if gone && n.observed.vector.Covers(t.Dot) && n.isCollectable(t) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update) {
 				return true
 			}
 		}
@@ -279,11 +279,11 @@ func (c *checker) collectedOver(n *Node, m model.Model, floors clock.Vector, e *
 	return false
 }
 
-// isSucceeded reports whether something supersedes t that was withdrawn or is stranded.
-func (c *checker) isSucceeded(m model.Model, t *record) bool {
-	for _, a := range c.history.authors { // order: it only asks whether there is one
+// hasLostSuperseder reports whether something supersedes t that was withdrawn or is stranded.
+func (c *checker) hasLostSuperseder(m model.Model, t *record) bool {
+	for _, a := range c.history.replicas { // order: it only asks whether there is one
 		for _, w := range a.written {
-			if (w.taken || w.stranded) && w.Space == t.Space && m.Supersedes(&w.Update, &t.Update) {
+			if (w.withdrawn || w.stranded) && w.Space == t.Space && m.Supersedes(&w.Update, &t.Update) {
 				return true
 			}
 		}

@@ -12,13 +12,13 @@ import (
 
 // history is everything that was ever written, as it was first seen: at its writer.
 type history struct {
-	authors map[clock.Replica]*author
-	byKey   map[[2]string][]*record // by space and key
-	last    *author                 // of the latest lookup
+	replicas map[clock.Replica]*replicaHistory
+	byKey    map[[2]string][]*record // by space and key
+	last     *replicaHistory         // of the latest lookup
 }
 
-// author is what one replica wrote.
-type author struct {
+// replicaHistory is what one replica wrote.
+type replicaHistory struct {
 	id      clock.Replica
 	hash    uint64 // no other's
 	written map[clock.Version]*record
@@ -28,10 +28,10 @@ type author struct {
 // record is one update as it was written. Nobody else has its bytes.
 type record struct {
 	model.Update
-	hash  uint64        // of its dot
-	saw   clock.Vector  // what its writer knew
-	at    time.Duration // when it was written, since the start
-	taken bool          // somebody has taken it away with the life that wrote it
+	hash         uint64        // of its dot
+	writerVector clock.Vector  // what its writer knew
+	at           time.Duration // when it was written, since the start
+	withdrawn    bool          // somebody has taken it away with the life that wrote it
 
 	stranded  bool        // a node has stopped waiting for it, after its writer had gone
 	forgotten bool        // it is a delete that a node missed, and that none of its live peers remembered
@@ -39,32 +39,32 @@ type record struct {
 }
 
 func newHistory() *history {
-	return &history{authors: map[clock.Replica]*author{}, byKey: map[[2]string][]*record{}}
+	return &history{replicas: map[clock.Replica]*replicaHistory{}, byKey: map[[2]string][]*record{}}
 }
 
 // writesTo returns all updates of the same space and key as r.
 func (h *history) writesTo(r *record) []*record { return h.byKey[[2]string{r.Space, string(r.Key)}] }
 
-// author returns what a replica wrote, and makes it if need be.
-func (h *history) author(id clock.Replica) *author {
+// replica returns what a replica wrote, and makes it if need be.
+func (h *history) replica(id clock.Replica) *replicaHistory {
 	if h.last != nil && h.last.id == id {
 		return h.last
 	}
-	a := h.authors[id]
+	a := h.replicas[id]
 	if a == nil {
-		a = &author{id: id, hash: mix(uint64(len(h.authors)) + 1), written: map[clock.Version]*record{}}
-		h.authors[id] = a
+		a = &replicaHistory{id: id, hash: mix(uint64(len(h.replicas)) + 1), written: map[clock.Version]*record{}}
+		h.replicas[id] = a
 	}
 	h.last = a
 	return a
 }
 
 // get returns an update's record, nil if the update is not known.
-func (h *history) get(d clock.Dot) *record { return h.author(d.Replica).written[d.Version] }
+func (h *history) get(d clock.Dot) *record { return h.replica(d.Replica).written[d.Version] }
 
-// learn returns the record of u, and whether it is new.
-func (h *history) learn(u *model.Update) (r *record, fresh bool) {
-	a := h.author(u.Replica)
+// add returns the record of u, and whether it is new.
+func (h *history) add(u *model.Update) (r *record, fresh bool) {
+	a := h.replica(u.Replica)
 	if r = a.written[u.Version]; r != nil {
 		return r, false
 	}
@@ -76,10 +76,10 @@ func (h *history) learn(u *model.Update) (r *record, fresh bool) {
 }
 
 // hashAt returns a number for this version of the author, no other's.
-func (a *author) hashAt(v clock.Version) uint64 { return mix(a.hash + uint64(v)) }
+func (a *replicaHistory) hashAt(v clock.Version) uint64 { return mix(a.hash + uint64(v)) }
 
 // between returns the author's records from one version, exclusive, to another.
-func (a *author) between(all []*record, from, through clock.Version) []*record {
+func (a *replicaHistory) between(all []*record, from, through clock.Version) []*record {
 	if uint64(through-from) <= uint64(len(a.written)) {
 		for v := from + 1; v <= through; v++ {
 			if r := a.written[v]; r != nil {
@@ -96,31 +96,31 @@ func (a *author) between(all []*record, from, through clock.Version) []*record {
 	return all
 }
 
-// says reports whether u is what was written.
-func (r *record) says(u *model.Update) bool {
+// equals reports whether u is what was written.
+func (r *record) equals(u *model.Update) bool {
 	return r.Time == u.Time && r.Space == u.Space && r.Kind == u.Kind && r.Expires == u.Expires &&
 		bytes.Equal(r.Key, u.Key) && bytes.Equal(r.Value, u.Value) &&
 		slices.Equal(r.Deps.All(), u.Deps.All()) && r.Context.Compare(u.Context) == clock.Equal
 }
 
-// earlier orders records by when they were written: what one builds on comes first.
-func earlier(a, b *record) int {
+// compareByTime orders records by when they were written: what one builds on comes first.
+func compareByTime(a, b *record) int {
 	return cmp.Or(cmp.Compare(a.Time, b.Time), a.Dot.Compare(b.Dot))
 }
 
-// sums are hashes of a set of updates: of the tombstones in it, and of the others.
-type sums struct{ tombstones, values uint64 }
+// setHash are hashes of a set of updates: of the tombstones in it, and of the others.
+type setHash struct{ tombstones, values uint64 }
 
-// retention is a set of retained updates.
-type retention struct {
+// updateSet is a set of retained updates.
+type updateSet struct {
 	records map[*record]struct{}
-	sums    sums
+	hash    setHash
 }
 
-func newRetention() retention { return retention{records: map[*record]struct{}{}} }
+func newUpdateSet() updateSet { return updateSet{records: map[*record]struct{}{}} }
 
 // add puts a record in, unless it is there.
-func (s *retention) add(r *record) {
+func (s *updateSet) add(r *record) {
 	if _, ok := s.records[r]; !ok {
 		s.records[r] = struct{}{}
 		*s.sum(r) += r.hash
@@ -128,7 +128,7 @@ func (s *retention) add(r *record) {
 }
 
 // remove takes a record out, if it is there.
-func (s *retention) remove(r *record) {
+func (s *updateSet) remove(r *record) {
 	if _, ok := s.records[r]; ok {
 		delete(s.records, r)
 		*s.sum(r) -= r.hash
@@ -136,27 +136,27 @@ func (s *retention) remove(r *record) {
 }
 
 // sum returns the hash that r counts in.
-func (s *retention) sum(r *record) *uint64 {
+func (s *updateSet) sum(r *record) *uint64 {
 	if r.IsTombstone() {
-		return &s.sums.tombstones
+		return &s.hash.tombstones
 	}
-	return &s.sums.values
+	return &s.hash.values
 }
 
 // without returns what is in s and not in o, in order.
-func (s *retention) without(o *retention) []*record {
+func (s *updateSet) without(o *updateSet) []*record {
 	var all []*record
 	for r := range s.records { // order: sorted below
 		if _, ok := o.records[r]; !ok {
 			all = append(all, r)
 		}
 	}
-	slices.SortFunc(all, earlier)
+	slices.SortFunc(all, compareByTime)
 	return all
 }
 
 // apply lets a model integrate an update, and keeps the books.
-func (s *retention) apply(h *history, m model.Model, u *model.Update, r *record) model.Effect {
+func (s *updateSet) apply(h *history, m model.Model, u *model.Update, r *record) model.Effect {
 	effect := m.Apply(u)
 	if effect.Redundant {
 		return effect

@@ -13,21 +13,21 @@ import (
 // what is new.
 type oracle struct {
 	vector clock.Vector
-	spaces []verdict // in the order of Sim.spaces; nil: nothing is known
+	spaces []oracleSpace // in the order of Sim.spaces; nil: nothing is known
 }
 
-// verdict is what an oracle says of one space.
-type verdict struct {
+// oracleSpace is what an oracle says of one space.
+type oracleSpace struct {
 	model    model.Model
-	retained retention
+	retained updateSet
 }
 
-// follow goes on to v, from the beginning if v does not contain what is known.
-func (o *oracle) follow(c *checker, v clock.Vector) {
+// advance goes on to v, from the beginning if v does not contain what is known.
+func (o *oracle) advance(c *checker, v clock.Vector) {
 	if o.spaces == nil || !contains(v, o.vector) {
-		*o = oracle{spaces: c.verdicts()}
+		*o = oracle{spaces: c.newOracleSpaces()}
 	}
-	c.fresh = c.fresh[:0]
+	c.scratch = c.scratch[:0]
 	i := 0
 	for j := range v.Len() {
 		e := v.At(j)
@@ -39,14 +39,14 @@ func (o *oracle) follow(c *checker, v clock.Vector) {
 			known = o.vector.At(i).Version
 		}
 		if known < e.Version {
-			a := c.history.author(e.Replica)
+			a := c.history.replica(e.Replica)
 			a.covered = max(a.covered, e.Version)
-			c.fresh = a.between(c.fresh, known, e.Version)
+			c.scratch = a.between(c.scratch, known, e.Version)
 		}
 	}
 	o.vector = v
-	slices.SortFunc(c.fresh, earlier)
-	for _, r := range c.fresh {
+	slices.SortFunc(c.scratch, compareByTime)
+	for _, r := range c.scratch {
 		if i, ok := slices.BinarySearch(c.sim.spaces, r.Space); ok {
 			s := &o.spaces[i]
 			s.retained.apply(c.history, s.model, &r.Update, r)
@@ -60,10 +60,10 @@ func contains(v, o clock.Vector) bool {
 	return c == clock.Equal || c == clock.After
 }
 
-// verdicts returns models that know nothing.
-func (c *checker) verdicts() []verdict {
+// newOracleSpaces returns models that know nothing.
+func (c *checker) newOracleSpaces() []oracleSpace {
 	models := c.sim.cfg.Models()
-	all := make([]verdict, len(c.sim.spaces))
+	all := make([]oracleSpace, len(c.sim.spaces))
 	for i, space := range c.sim.spaces {
 		m := models[space]
 		if h, ok := m.(model.Handle); ok {
@@ -71,28 +71,28 @@ func (c *checker) verdicts() []verdict {
 				c.sim.fail(err)
 			}
 		}
-		all[i] = verdict{m, newRetention()}
+		all[i] = oracleSpace{m, newUpdateSet()}
 	}
 	return all
 }
 
-// agreed is what was found out about a vector: it holds for every clean node that
+// expectation is what was found out about a vector: it holds for every clean node that
 // has it.
-type agreed struct {
-	vector   clock.Vector
-	vanished uint64  // names the replicas that have vanished there
-	sums     []sums  // of what is retained, by space
-	shown    []shown // by space
+type expectation struct {
+	vector      clock.Vector
+	prunedHash  uint64      // names the replicas that have vanished there
+	retained    []setHash   // of what is retained, by space
+	stateHashes []stateHash // by space
 }
 
-// shown is the state hash of the first clean node that attached a space.
-type shown struct {
-	by   *Node // nil: nobody did
+// stateHash is the state hash of the first clean node that attached a space.
+type stateHash struct {
+	node *Node // nil: nobody did
 	hash [16]byte
 }
 
-// maxAgreed bounds how many vectors are remembered.
-const maxAgreed = 4096
+// maxExpectations bounds how many vectors are remembered.
+const maxExpectations = 4096
 
 // checkValue compares what a node retains with what the oracle does that was given all
 // updates that the node's vector covers.
@@ -110,87 +110,87 @@ const maxAgreed = 4096
 // Clean nodes with equal vectors have equal state hashes (I4) in each space in which neither
 // differs by what is late or lost.
 func (c *checker) checkValue(n *Node) {
-	w := &n.watch
+	w := &n.observed
 	if n.engine.IsUnsure() {
 		return
 	}
-	a := c.agreed[w.hash+w.vanished]
-	if a == nil || a.vanished != w.vanished || a.vector.Compare(w.vector) != clock.Equal {
-		w.oracle.follow(c, w.vector)
-		a = &agreed{vector: w.vector, vanished: w.vanished, sums: make([]sums, len(c.sim.spaces)), shown: make([]shown, len(c.sim.spaces))}
-		for i := range a.sums {
-			a.sums[i] = w.oracle.spaces[i].retained.sums
+	a := c.expected[w.hash+w.prunedHash]
+	if a == nil || a.prunedHash != w.prunedHash || a.vector.Compare(w.vector) != clock.Equal {
+		w.oracle.advance(c, w.vector)
+		a = &expectation{vector: w.vector, prunedHash: w.prunedHash, retained: make([]setHash, len(c.sim.spaces)), stateHashes: make([]stateHash, len(c.sim.spaces))}
+		for i := range a.retained {
+			a.retained[i] = w.oracle.spaces[i].retained.hash
 		}
-		c.agree(w.hash+w.vanished, a)
+		c.cacheExpectation(w.hash+w.prunedHash, a)
 	}
 	var excused []string // spaces that need not be as others'
 	for i, space := range c.sim.spaces {
-		if p := w.probes[space]; p != nil && p.retained.sums != a.sums[i] {
-			w.oracle.follow(c, w.vector)
-			if c.compare(n, p, i) {
+		if p := w.probes[space]; p != nil && p.retained.hash != a.retained[i] {
+			w.oracle.advance(c, w.vector)
+			if c.checkSpace(n, p, i) {
 				excused = append(excused, space)
 			}
 		}
 	}
 	if n.clean {
-		c.checkAgreed(n, a, excused)
+		c.checkStateHashes(n, a, excused)
 	}
 }
 
-// checkAgreed compares a clean node's state hashes with those of others that had its
+// checkStateHashes compares a clean node's state hashes with those of others that had its
 // vector (I4).
-func (c *checker) checkAgreed(n *Node, a *agreed, excused []string) {
+func (c *checker) checkStateHashes(n *Node, a *expectation, excused []string) {
 	for _, s := range n.engine.Spaces() {
 		i, ok := slices.BinarySearch(c.sim.spaces, s.Space)
 		if !ok || !s.Attached || slices.Contains(excused, s.Space) {
 			continue
 		}
 		switch h := s.Hash.Bytes(); {
-		case a.shown[i].by == nil:
-			a.shown[i] = shown{n, h}
-		case a.shown[i].hash != h:
-			_ = c.sim.violate("I4", n, "clean at %v like %s, but the state hashes of space %q differ", n.watch.vector, a.shown[i].by.name, s.Space)
+		case a.stateHashes[i].node == nil:
+			a.stateHashes[i] = stateHash{n, h}
+		case a.stateHashes[i].hash != h:
+			_ = c.sim.violate("I4", n, "clean at %v like %s, but the state hashes of space %q differ", n.observed.vector, a.stateHashes[i].node.name, s.Space)
 		}
 	}
 }
 
-// compare judges a node that does not retain what its oracle does in a space. What the
+// checkSpace judges a node that does not retain what its oracle does in a space. What the
 // oracle was given in the order in which the node learned it may retain too much. For a
 // context leaves out what all members knew to be dead when it was written, and who hears of
 // that later must not believe it. So it is believed only if it says the same when it is given
 // everything in the order of time. It reports whether something late or lost excuses the node.
-func (c *checker) compare(n *Node, p *probe, space int) bool {
-	w := &n.watch
-	if invariant, _, excused := c.judge(n, p, &w.oracle.spaces[space].retained); invariant == "" {
+func (c *checker) checkSpace(n *Node, p *probe, space int) bool {
+	w := &n.observed
+	if invariant, _, excused := c.diff(n, p, &w.oracle.spaces[space].retained); invariant == "" {
 		return excused
 	}
 	w.oracle = oracle{}
-	w.oracle.follow(c, w.vector)
-	invariant, what, excused := c.judge(n, p, &w.oracle.spaces[space].retained)
+	w.oracle.advance(c, w.vector)
+	invariant, detail, excused := c.diff(n, p, &w.oracle.spaces[space].retained)
 	if invariant != "" {
-		_ = c.sim.violate(invariant, n, "%s", what)
+		_ = c.sim.violate(invariant, n, "%s", detail)
 	}
 	return excused
 }
 
-// judge returns the invariant that what a node retains breaks, and how; "" if none. It may have what
+// diff returns the invariant that what a node retains breaks, and how; "" if none. It may have what
 // a lost update hides elsewhere. excused says that it differs by what is late, or lost.
-func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string, excused bool) {
-	c.strand(n)
+func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail string, excused bool) {
+	c.markStranded(n)
 	floors := n.engine.Floors()
-	more, less := p.retained.without(o), o.without(&p.retained)
-	differs := func(what string, e *record) (string, string, bool) {
+	extra, missing := p.retained.without(o), o.without(&p.retained)
+	differs := func(detail string, e *record) (string, string, bool) {
 		state := "clean"
 		if !n.clean {
 			state = "dirty"
 		}
 		return "I3", fmt.Sprintf("%s at %v, but %s %s and nothing explains that; in all it lacks %s and has %s",
-			state, n.watch.vector, what, describe(&e.Update), list(less), list(more)), false
+			state, n.observed.vector, detail, describe(&e.Update), describeAll(missing), describeAll(extra)), false
 	}
 	var lost []*record
-	for _, e := range less {
-		collected := n.isDead(e) && e.Version <= floors.Version(e.Replica) || n.engine.IsVanished(e.Replica)
-		explained := c.explained(n, p.Model, e)
+	for _, e := range missing {
+		collected := n.isCollectable(e) && e.Version <= floors.Version(e.Replica) || n.engine.IsVanished(e.Replica)
+		explained := c.isExplained(n, p.Model, e)
 		if !collected && !explained {
 			return differs("it lacks", e)
 		}
@@ -199,15 +199,15 @@ func (c *checker) judge(n *Node, p *probe, o *retention) (invariant, what string
 		}
 		excused = excused || !collected
 	}
-	for _, e := range more {
-		late := c.collectedOver(n, p.Model, floors, e)
+	for _, e := range extra {
+		late := c.collectedSuperseder(n, p.Model, floors, e)
 		switch {
-		case late && n.isDead(e): // it hides only what the collected one hid
+		case late && n.isCollectable(e): // it hides only what the collected one hid
 			continue
-		case !n.clean && c.explained(n, p.Model, e):
-		case c.isCleanTooEarly(n, p.Model, e, late, less):
+		case !n.clean && c.isExplained(n, p.Model, e):
+		case c.isCleanTooEarly(n, p.Model, e, late, missing):
 			c.sim.counts.add(countExcusedStream, 1)
-		case late && c.deleted(n, p.Model, e):
+		case late && c.coversDelete(n, p.Model, e):
 			return "I7", fmt.Sprintf("it shows %s, though somebody deleted that who had seen it", describe(&e.Update)), false
 		case late:
 			c.sim.counts.add(countExcusedLate, 1)
@@ -228,15 +228,15 @@ func (c *checker) isCleanTooEarly(n *Node, m model.Model, e *record, late bool, 
 	return c.sim.cfg.Knows != nil && (late || slices.ContainsFunc(lacks, pruned)) && c.hasSurveyed()
 }
 
-// explained reports whether an update that the node does not know supersedes e, and is within its
+// isExplained reports whether an update that the node does not know supersedes e, and is within its
 // horizon, withdrawn, or stranded.
-func (c *checker) explained(n *Node, m model.Model, e *record) bool {
+func (c *checker) isExplained(n *Node, m model.Model, e *record) bool {
 	horizon := n.engine.Horizon()
-	for _, a := range c.history.authors { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: it only asks whether there is one
 		for _, w := range a.written {
-			if w.Space == e.Space && !n.watch.vector.Covers(w.Dot) && (w.stranded || w.taken || horizon.Covers(w.Dot)) && m.Supersedes(&w.Update, &e.Update) {
-				c.sim.counts.when(countExcusedTaken, w.taken)
-				c.sim.counts.when(countExcusedStranded, w.stranded)
+			if w.Space == e.Space && !n.observed.vector.Covers(w.Dot) && (w.stranded || w.withdrawn || horizon.Covers(w.Dot)) && m.Supersedes(&w.Update, &e.Update) {
+				c.sim.counts.addIf(countExcusedWithdrawn, w.withdrawn)
+				c.sim.counts.addIf(countExcusedStranded, w.stranded)
 				return true
 			}
 		}

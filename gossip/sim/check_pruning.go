@@ -8,71 +8,71 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// known returns what a node knows: its vector, and all of replicas that have vanished,
+// knownVector returns what a node knows: its vector, and all of replicas that have vanished,
 // as they were then.
-func (c *checker) known(n *Node) clock.Vector {
-	now, before, i := n.engine.Vector(), n.watch.vector, 0
+func (c *checker) knownVector(n *Node) clock.Vector {
+	now, before, i := n.engine.Vector(), n.observed.vector, 0
 	for j := range before.Len() {
 		e := before.At(j)
 		for i < now.Len() && now.At(i).Replica.Compare(e.Replica) < 0 {
 			i++
 		}
-		isHere := i < now.Len() && now.At(i).Replica == e.Replica
-		if !isHere && e.Version > 0 && n.watch.over.Version(e.Replica) == 0 && n.engine.IsVanished(e.Replica) {
-			c.checkVanished(n, e.Replica, e.Version)
+		present := i < now.Len() && now.At(i).Replica == e.Replica
+		if !present && e.Version > 0 && n.observed.pruned.Version(e.Replica) == 0 && n.engine.IsVanished(e.Replica) {
+			c.checkPruned(n, e.Replica, e.Version)
 		}
 	}
-	return c.withVanished(n, now)
+	return c.withPruned(n, now)
 }
 
-// withVanished adds what is known of replicas that have vanished at a node.
-func (c *checker) withVanished(n *Node, v clock.Vector) clock.Vector {
-	w := &n.watch
-	w.waiting = append(w.waiting, c.final[w.finals:]...)
-	w.finals = len(c.final)
-	w.waiting = slices.DeleteFunc(w.waiting, func(e clock.Entry) bool {
+// withPruned adds what is known of replicas that have vanished at a node.
+func (c *checker) withPruned(n *Node, v clock.Vector) clock.Vector {
+	w := &n.observed
+	w.prunedElsewhere = append(w.prunedElsewhere, c.pruned[w.prunedSeen:]...)
+	w.prunedSeen = len(c.pruned)
+	w.prunedElsewhere = slices.DeleteFunc(w.prunedElsewhere, func(e clock.Entry) bool {
 		if !n.engine.IsVanished(e.Replica) {
 			return false
 		}
-		w.over.Set(e.Replica, e.Version)
+		w.pruned.Set(e.Replica, e.Version)
 		if w.vector.Version(e.Replica) < e.Version {
-			w.unseen[e.Replica] = true
+			w.prunedEarly[e.Replica] = true
 		}
-		w.vanished += c.entryHash(clock.Entry{Replica: e.Replica})
-		w.knew = nil // digests leave it out from now on
+		w.prunedHash += c.entryHash(clock.Entry{Replica: e.Replica})
+		w.sender = nil // digests leave it out from now on
 		return true
 	})
-	v.Merge(w.over)
+	v.Merge(w.pruned)
 	return v
 }
 
-// checkVanished compares how much a node knew of a replica that has just vanished there
+// checkPruned compares how much a node knew of a replica that has just vanished there
 // with what the first one knew: a clean node that shows anything knew the same. Who got
 // something late, after all had agreed, knew more, and is not clean.
-func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version) {
-	k := slices.IndexFunc(c.final, func(e clock.Entry) bool { return e.Replica == id })
+func (c *checker) checkPruned(n *Node, id clock.Replica, version clock.Version) {
+	k := slices.IndexFunc(c.pruned, func(e clock.Entry) bool { return e.Replica == id })
 	if k < 0 {
-		c.final = append(c.final, clock.Entry{Replica: id, Version: version})
-		c.heldAtVanishing[id] = c.majorityVersion(id)
+		c.pruned = append(c.pruned, clock.Entry{Replica: id, Version: version})
+		c.majorityAtPruning[id] = c.majorityVersion(id)
 		for _, p := range c.sim.nodes { // all that know that it has vanished know so much of it
 			if p != n && p.Up() {
-				c.look(p)
+				c.observe(p)
 			}
 		}
 		for _, p := range c.sim.nodes {
 			if p == n || p.engine.IsVanished(id) || !c.sim.isAlive(n, p) {
 				continue
 			}
-			if !c.hasHeard(n, p) || p.watch.vector.Version(id) > version {
-				c.sim.counts.add(countExcusedVanished, 1)
+			if !c.hasHeard(n, p) || p.observed.vector.Version(id) > version {
+				c.sim.counts.add(countExcusedNotAgreed, 1)
 				continue // its present life has not agreed, or got something since: it learns that, and resyncs
 			}
-			for _, probe := range p.watch.probes { // order: it only asks whether there is one
+			for _, probe := range p.observed.probes { // order: it only asks whether there is one
 				for r := range probe.retained.records { // order: as above
 					switch {
 					case !p.Up() || r.Replica != id || r.Collectable():
 					case c.knowsSuperseder(n, probe.Model, r):
-						c.sim.counts.add(countExcusedVanishedDead, 1)
+						c.sim.counts.add(countExcusedSuperseded, 1)
 					default:
 						_ = c.sim.violate("I17", n, "%v has vanished here, but %s retains %s", id, p.name, describe(&r.Update))
 						return
@@ -83,13 +83,13 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 		return
 	}
 	if c.sim.cfg.Disk != nil && !slices.ContainsFunc(c.sim.nodes, func(p *Node) bool { return p != n && p.Up() && p.engine.IsVanished(id) }) {
-		c.sim.counts.add(countExcusedVanished, 1)
-		c.final[k].Version = version // all have begun again, from older copies
+		c.sim.counts.add(countExcusedNotAgreed, 1)
+		c.pruned[k].Version = version // all have begun again, from older copies
 		return
 	}
 	retains := slices.ContainsFunc(n.engine.Spaces(), func(s engine.SpaceStatus) bool { return s.Updates > 0 })
-	final := c.final[k].Version
-	if version > final && !c.isCut(n, id) && n.engine.Clean() || version < final && n.engine.Clean() && retains {
+	final := c.pruned[k].Version
+	if version > final && !c.isTruncated(n, id) && n.engine.Clean() || version < final && n.engine.Clean() && retains {
 		_ = c.sim.violate("I17", n, "%v has vanished here at version %d, elsewhere at %d", id, version, final)
 	}
 }
@@ -97,7 +97,7 @@ func (c *checker) checkVanished(n *Node, id clock.Replica, version clock.Version
 // knowsSuperseder reports whether a node's vector covers an update that supersedes e and was not withdrawn.
 func (c *checker) knowsSuperseder(n *Node, m model.Model, e *record) bool {
 	return slices.ContainsFunc(c.history.writesTo(e), func(w *record) bool {
-		return !w.taken && n.watch.vector.Covers(w.Dot) && m.Supersedes(&w.Update, &e.Update)
+		return !w.withdrawn && n.observed.vector.Covers(w.Dot) && m.Supersedes(&w.Update, &e.Update)
 	})
 }
 
@@ -105,19 +105,19 @@ func (c *checker) knowsSuperseder(n *Node, m model.Model, e *record) bool {
 func (c *checker) hasHeard(n, p *Node) bool {
 	self := p.engine.Self()
 	contact, _ := n.engine.Contact(p.name)
-	return contact.Life == self || n.watch.reported[self] || n.engine.Vector().Version(self) > 0
+	return contact.Life == self || n.observed.reported[self] || n.engine.Vector().Version(self) > 0
 }
 
-// isOver reports whether a node knows that nothing more is written in a life.
-func (c *checker) isOver(n *Node, id clock.Replica) bool {
+// isRetired reports whether a node knows that nothing more is written in a life.
+func (c *checker) isRetired(n *Node, id clock.Replica) bool {
 	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
 		return t.Node == id.Node && id.Epoch <= t.Gone
 	})
 }
 
-// isCut reports whether a node has taken away what a replica wrote after its node was
+// isTruncated reports whether a node has taken away what a replica wrote after its node was
 // declared lost.
-func (c *checker) isCut(n *Node, id clock.Replica) bool {
+func (c *checker) isTruncated(n *Node, id clock.Replica) bool {
 	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
 		return t.Node == id.Node && t.Gone == id.Epoch && n.engine.Vector().Version(id) <= t.Final
 	})

@@ -12,49 +12,49 @@ import (
 )
 
 // Each check notices when what it compares with is not as it should be.
-func TestChecksBite(t *testing.T) {
-	stranger := clock.Replica{Node: "stranger", Epoch: 1}
+func TestChecksDetectViolations(t *testing.T) {
+	unknown := clock.Replica{Node: "stranger", Epoch: 1}
 	for _, tt := range []struct {
 		invariant string
 		damage    func(s *Sim, n *Node) // n knows something, and more is to come
 	}{
-		{"I1", func(_ *Sim, n *Node) { n.watch.vector.Set(stranger, 7) }},
+		{"I1", func(_ *Sim, n *Node) { n.observed.vector.Set(unknown, 7) }},
 		{"I2", func(s *Sim, n *Node) {
-			for _, a := range s.check.history.authors {
+			for _, a := range s.check.history.replicas {
 				for v := clock.Version(1); v <= 9; v++ {
 					a.written[v] = &record{}
 				}
 			}
 		}},
-		{"I3", func(_ *Sim, n *Node) { n.watch.probes["s"].retained = newRetention() }},
+		{"I3", func(_ *Sim, n *Node) { n.observed.probes["s"].retained = newUpdateSet() }},
 		{"I4", func(s *Sim, n *Node) {
-			for _, a := range s.check.agreed {
-				if a.shown[0].by != nil {
-					a.shown[0].hash[3]++
+			for _, a := range s.check.expected {
+				if a.stateHashes[0].node != nil {
+					a.stateHashes[0].hash[3]++
 				}
 			}
-			s.check.node(n)
+			s.check.checkNode(n)
 		}},
 		{"I5", func(s *Sim, n *Node) {
-			k := &knowledge{vector: clock.NewVector([]clock.Entry{{Replica: stranger, Version: 1}})}
-			s.check.checkHorizon(n, &packet{knew: k}, &engine.Message{})
+			k := &senderState{vector: clock.NewVector([]clock.Entry{{Replica: unknown, Version: 1}})}
+			s.check.checkHorizon(n, &packet{sender: k}, &engine.Message{})
 		}},
 		{"I5", func(s *Sim, n *Node) {
-			k := &knowledge{dirty: true, horizon: clock.NewVector([]clock.Entry{{Replica: stranger, Version: 1}})}
-			s.check.checkHorizon(n, &packet{knew: k}, &engine.Message{})
+			k := &senderState{dirty: true, horizon: clock.NewVector([]clock.Entry{{Replica: unknown, Version: 1}})}
+			s.check.checkHorizon(n, &packet{sender: k}, &engine.Message{})
 		}},
 		{"I8", func(s *Sim, n *Node) {
-			n.watch.vector = clock.NewVector([]clock.Entry{n.watch.vector.At(0)})
+			n.observed.vector = clock.NewVector([]clock.Entry{n.observed.vector.At(0)})
 		}},
 		{"I11", func(_ *Sim, n *Node) { n.maxDatagram = 10 }},
 		{"I13", func(s *Sim, n *Node) {
-			s.cfg.Tamper = func(to *Node, _ *engine.Message) { to.watch.changed = true }
+			s.cfg.Tamper = func(to *Node, _ *engine.Message) { to.observed.changed = true }
 		}},
 		{"I17", func(s *Sim, n *Node) { // as if n had pruned a replica whose value is live
-			s.check.checkVanished(n, s.nodes[1].engine.Self(), 1)
+			s.check.checkPruned(n, s.nodes[1].engine.Self(), 1)
 		}},
 		{"Deps", func(s *Sim, n *Node) {
-			u := &model.Update{Dot: clock.Dot{Replica: stranger, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: stranger, Version: 1}})}
+			u := &model.Update{Dot: clock.Dot{Replica: unknown, Version: 2}, Deps: clock.NewDots([]clock.Dot{{Replica: unknown, Version: 1}})}
 			s.check.checkDeps(n, u)
 		}},
 	} {
@@ -87,7 +87,7 @@ func TestChecksBite(t *testing.T) {
 
 // An oracle that follows a vector knows what one that begins anew does, also when the
 // vector is another one altogether.
-func TestOracleFollows(t *testing.T) {
+func TestOracleAdvances(t *testing.T) {
 	s, err := New(Config{Seed: 1, Nodes: 3})
 	if err != nil {
 		t.Fatal(err)
@@ -108,22 +108,22 @@ func TestOracleFollows(t *testing.T) {
 		if i > 100 {
 			v = vectors[s.rng.Intn(len(vectors))]
 		}
-		o.follow(s.check, v)
+		o.advance(s.check, v)
 		var fresh oracle
-		fresh.follow(s.check, v)
-		if o.spaces[0].retained.sums != fresh.spaces[0].retained.sums {
-			t.Fatalf("at %v it retains %v", v, list(o.spaces[0].retained.without(&fresh.spaces[0].retained)))
+		fresh.advance(s.check, v)
+		if o.spaces[0].retained.hash != fresh.spaces[0].retained.hash {
+			t.Fatalf("at %v it retains %v", v, describeAll(o.spaces[0].retained.without(&fresh.spaces[0].retained)))
 		}
 	}
 }
 
 // Verdicts are remembered for so many vectors, no more.
-func TestAgreedIsBounded(t *testing.T) {
+func TestExpectationCacheIsBounded(t *testing.T) {
 	s, err := New(Config{Nodes: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range maxAgreed + 10 {
+	for range maxExpectations + 10 {
 		if err := s.Write(s.nodes[0], "s", model.Draft{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func TestAgreedIsBounded(t *testing.T) {
 	if err := s.Run(0); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(s.check.agreed); n != maxAgreed || len(s.check.order) != n {
+	if n := len(s.check.expected); n != maxExpectations || len(s.check.expectedOrder) != n {
 		t.Errorf("%d verdicts", n)
 	}
 }
@@ -139,8 +139,8 @@ func TestAgreedIsBounded(t *testing.T) {
 // A queue gives events back in the order of time, those of one moment in the order
 // in which they came; a rota does so for nodes that move.
 func TestQueues(t *testing.T) {
-	rng := source(1).rand()
-	var q queue
+	rng := splitMix(1).rand()
+	var q eventQueue
 	for i := range uint64(500) {
 		q.push(event{at: time.Duration(rng.Intn(50)), seq: i})
 	}
@@ -151,20 +151,20 @@ func TestQueues(t *testing.T) {
 		}
 		last = e
 	}
-	var r rota
+	var r tickQueue
 	var nodes []*Node
 	for i := range 50 {
-		nodes = append(nodes, &Node{index: i, place: -1})
+		nodes = append(nodes, &Node{index: i, tickIndex: -1})
 	}
 	for range 2000 {
 		n := nodes[rng.Intn(len(nodes))]
-		if n.due = time.Duration(rng.Intn(30)); rng.Intn(4) == 0 {
+		if n.nextTick = time.Duration(rng.Intn(30)); rng.Intn(4) == 0 {
 			r.drop(n)
 		} else {
 			r.put(n)
 		}
 		for i, n := range r {
-			if n.place != i || i > 0 && r.before(i, (i-1)/2) {
+			if n.tickIndex != i || i > 0 && r.before(i, (i-1)/2) {
 				t.Fatal("no heap")
 			}
 		}

@@ -8,13 +8,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// cluster is a simulation of maps, one for each node.
-type cluster struct {
+// mapCluster is a simulation of maps, one for each node.
+type mapCluster struct {
 	*sim.Sim
 	t *testing.T
 }
 
-func newClocks(t *testing.T, nodes int) cluster {
+func newMapCluster(t *testing.T, nodes int) mapCluster {
 	t.Helper()
 	s, err := sim.New(sim.Config{Seed: 1, Nodes: nodes, Models: func() map[string]model.Model {
 		return map[string]model.Model{"s": new(model.Map[string])}
@@ -22,19 +22,19 @@ func newClocks(t *testing.T, nodes int) cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cluster{s, t}
+	return mapCluster{s, t}
 }
 
-func (c cluster) run(d time.Duration) {
+func (c mapCluster) run(d time.Duration) {
 	c.t.Helper()
 	if err := c.Run(d); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c cluster) m(i int) *model.Map[string] { return c.Nodes()[i].Model("s").(*model.Map[string]) }
+func (c mapCluster) m(i int) *model.Map[string] { return c.Nodes()[i].Model("s").(*model.Map[string]) }
 
-func (c cluster) set(i int, key, value string) {
+func (c mapCluster) set(i int, key, value string) {
 	c.t.Helper()
 	if err := c.m(i).Set(c.t.Context(), key, value); err != nil {
 		c.t.Fatal(err)
@@ -42,7 +42,7 @@ func (c cluster) set(i int, key, value string) {
 }
 
 // want checks what a key is on all nodes; "": it is not there.
-func (c cluster) want(when, key, want string) {
+func (c mapCluster) want(when, key, want string) {
 	c.t.Helper()
 	for i, n := range c.Nodes() {
 		if got, _ := c.m(i).Get(key); n.Up() && got != want {
@@ -56,11 +56,11 @@ var skews = []time.Duration{3 * time.Second, 9 * time.Minute, time.Hour, 20 * 36
 
 // A clock that is set while its node runs, sleeps or restarts: the last write wins all the same,
 // whoever it is, and a TTL is what it is.
-func TestOneClockIsSet(t *testing.T) {
+func TestOneWrongClock(t *testing.T) {
 	for _, skew := range skews {
 		t.Run(skew.String(), func(t *testing.T) {
 			t.Parallel()
-			c := newClocks(t, 3)
+			c := newMapCluster(t, 3)
 			wrong := c.Nodes()[2]
 			c.set(0, "k", "at first")
 			if err := c.m(1).SetTTL(t.Context(), "minute", "v", time.Minute); err != nil {
@@ -99,9 +99,9 @@ func TestOneClockIsSet(t *testing.T) {
 
 // What a node wrote alone, under a clock that was ahead, is as old as it is when it meets others: it
 // beats what is older, and neither what was written nor what was deleted since.
-func TestWrittenAloneUnderAWrongClock(t *testing.T) {
-	for _, right := range []bool{false, true} {
-		c := newClocks(t, 4)
+func TestPartitionedWritesWithWrongClock(t *testing.T) {
+	for _, corrected := range []bool{false, true} {
+		c := newMapCluster(t, 4)
 		wrong := c.Nodes()[3]
 		for _, key := range []string{"older", "newer", "deleted"} {
 			c.set(0, key, "at first")
@@ -125,7 +125,7 @@ func TestWrittenAloneUnderAWrongClock(t *testing.T) {
 		if err := c.m(1).Delete(t.Context(), "deleted"); err != nil {
 			t.Fatal(err)
 		}
-		if right {
+		if corrected {
 			wrong.SetClock(0)
 		}
 		c.run(10 * time.Second)
@@ -136,7 +136,7 @@ func TestWrittenAloneUnderAWrongClock(t *testing.T) {
 		}
 		c.run(20 * time.Second)
 		when := "it is set right before they meet"
-		if !right {
+		if !corrected {
 			when = "it stays wrong"
 		}
 		for _, key := range []string{"older", "only", "short"} {

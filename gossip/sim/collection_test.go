@@ -14,7 +14,7 @@ import (
 
 // What each rule of collection is for: a run in which a deleted value comes back without
 // it (I7), or what is collected is not known to all members (I6). With it nothing happens.
-func TestDeletedValueReturnsWithout(t *testing.T) {
+func TestCollectionRulesAreNecessary(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		rule string
@@ -22,10 +22,10 @@ func TestDeletedValueReturnsWithout(t *testing.T) {
 		run  func(t *testing.T, s *sim.Sim) error
 		want string
 	}{
-		{"stable time", engine.Unsafe{Grace: time.Second}, collectedBehindACut, "I6"},
-		{"reset of all replicas", engine.Unsafe{PerReplica: true}, returnOfARemovedNode, "I7"},
-		{"majority", engine.Unsafe{Minority: true}, collectedAlone, "I7"},
-		{"reset of all replicas, after a loss", engine.Unsafe{PerReplica: true}, returnAfterALoss, "I7"},
+		{"stable time", engine.Unsafe{Grace: time.Second}, collectBehindPartition, "I6"},
+		{"reset of all replicas", engine.Unsafe{PerReplica: true}, removedNodeReturns, "I7"},
+		{"majority", engine.Unsafe{Minority: true}, collectInMinority, "I7"},
+		{"reset of all replicas, after a loss", engine.Unsafe{PerReplica: true}, removedNodeReturnsAfterLoss, "I7"},
 	} {
 		t.Run(tt.rule, func(t *testing.T) {
 			t.Parallel()
@@ -51,8 +51,8 @@ func TestDeletedValueReturnsWithout(t *testing.T) {
 	}
 }
 
-// quiet waits until all know the same, and every tombstone and what it deleted is gone.
-func quiet(s *sim.Sim) error {
+// healAndSettle waits until all know the same, and every tombstone and what it deleted is gone.
+func healAndSettle(s *sim.Sim) error {
 	s.Heal()
 	gone := func() bool {
 		for _, n := range s.Nodes() {
@@ -82,7 +82,7 @@ func collected(s *sim.Sim, nodes ...*sim.Node) error {
 }
 
 // A value is deleted while one node that has it is cut off, and still a member.
-func collectedBehindACut(t *testing.T, s *sim.Sim) error {
+func collectBehindPartition(t *testing.T, s *sim.Sim) error {
 	a := s.Node("n0")
 	put(t, s, a, "k", "value")
 	converge(t, s, time.Minute)
@@ -91,12 +91,12 @@ func collectedBehindACut(t *testing.T, s *sim.Sim) error {
 	if err := s.Run(20 * time.Second); err != nil {
 		return err
 	}
-	return quiet(s)
+	return healAndSettle(s)
 }
 
 // The same, but the others take it for gone and collect; then it comes back. The deleted
 // value is another replica's than the delete.
-func returnOfARemovedNode(t *testing.T, s *sim.Sim) error {
+func removedNodeReturns(t *testing.T, s *sim.Sim) error {
 	a, b, c := s.Node("n0"), s.Node("n1"), s.Node("n2")
 	put(t, s, b, "k", "value")
 	converge(t, s, time.Minute)
@@ -111,13 +111,13 @@ func returnOfARemovedNode(t *testing.T, s *sim.Sim) error {
 	s.Heal()
 	s.Recall(a, c)
 	s.Recall(b, c)
-	return quiet(s)
+	return healAndSettle(s)
 }
 
 // A node that is alone in its view deletes what it does not know, and then hears of the
 // value from one node, and from another that its own delete has superseded the delete of
 // somebody who had seen the value.
-func collectedAlone(t *testing.T, s *sim.Sim) error {
+func collectInMinority(t *testing.T, s *sim.Sim) error {
 	a, b, c := s.Node("n0"), s.Node("n1"), s.Node("n2")
 	s.Cut(sim.Isolate("n0"))
 	put(t, s, b, "k", "value")
@@ -149,18 +149,18 @@ func collectedAlone(t *testing.T, s *sim.Sim) error {
 		return err
 	}
 	s.Recall(a, c)
-	return quiet(s)
+	return healAndSettle(s)
 }
 
 // The same as returnOfARemovedNode, after a node has died with what superseded something,
 // and the others have given up waiting for it: what is deleted later stays deleted.
-func returnAfterALoss(t *testing.T, s *sim.Sim) error {
-	others, dies := slices.Clone(s.Nodes()), s.Join("n3")
+func removedNodeReturnsAfterLoss(t *testing.T, s *sim.Sim) error {
+	others, victim := slices.Clone(s.Nodes()), s.Join("n3")
 	converge(t, s, time.Minute)
 	alone := func(n *sim.Node, what string, done func() bool) error {
 		s.Heal()
 		s.Cut(func(from, to string) bool {
-			return from != dies.Name() && to != dies.Name() || from != n.Name() && to != n.Name()
+			return from != victim.Name() && to != victim.Name() || from != n.Name() && to != n.Name()
 		})
 		return s.Until(time.Minute, what, done)
 	}
@@ -168,29 +168,29 @@ func returnAfterALoss(t *testing.T, s *sim.Sim) error {
 		put(t, s, n, "lost "+n.Name(), "first")
 		put(t, s, n, "kept "+n.Name(), "value")
 		self, last := n.Engine().Self(), n.Vector().Version(n.Engine().Self())
-		if err := alone(n, "it knows both", func() bool { return dies.Vector().Version(self) == last }); err != nil {
+		if err := alone(n, "it knows both", func() bool { return victim.Vector().Version(self) == last }); err != nil {
 			return err
 		}
 	}
 	for _, n := range others {
-		put(t, s, dies, "lost "+n.Name(), "second")
+		put(t, s, victim, "lost "+n.Name(), "second")
 	}
 	for _, n := range others {
 		if err := alone(n, "there is a hole", func() bool { return !n.Engine().Clean() }); err != nil {
 			return err
 		}
 	}
-	s.Crash(dies)
+	s.Crash(victim)
 	s.Heal()
-	given := func(n *sim.Node) bool { return n.Engine().Stats().GivenUp > 0 }
-	if err := s.Until(3*time.Minute, "it is given up", func() bool { return slices.ContainsFunc(others, given) }); err != nil {
+	surveyed := func(n *sim.Node) bool { return n.Engine().Stats().GivenUp > 0 }
+	if err := s.Until(3*time.Minute, "it is given up", func() bool { return slices.ContainsFunc(others, surveyed) }); err != nil {
 		return err
 	}
-	if err := s.Retire(others[0], dies); err != nil { // two of four would be no majority
+	if err := s.Retire(others[0], victim); err != nil { // two of four would be no majority
 		return err
 	}
 	converge(t, s, time.Minute)
-	return returnOfARemovedNode(t, s)
+	return removedNodeReturns(t, s)
 }
 
 // Four of five nodes hold a write, and its writer crashes. Whatever the fifth node does behind a
@@ -273,7 +273,7 @@ func TestBoundAfterCollection(t *testing.T) {
 
 // The majority shrinks with each failure. The nodes that it has excluded cannot form another one, even
 // when they outnumber it.
-func TestExcludedNodesAreNoMajority(t *testing.T) {
+func TestExcludedNodesAreNotAMajority(t *testing.T) {
 	t.Parallel()
 	s := start(t, sim.Config{
 		Nodes: 5, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)}, Detect: time.Second,
@@ -304,7 +304,7 @@ func TestExcludedNodesAreNoMajority(t *testing.T) {
 
 // The halves of a cluster are apart until each has forgotten the other one. What they delete
 // meanwhile stays deleted when they meet, though most of the nodes never wrote anything.
-func TestHalvesDelete(t *testing.T) {
+func TestDeletesSurviveEvenSplit(t *testing.T) {
 	t.Parallel()
 	s := start(t, sim.Config{
 		Nodes: 6, Detect: time.Second, Link: sim.Link{Delay: sim.Uniform(time.Millisecond, 20*time.Millisecond)},

@@ -90,8 +90,8 @@ const (
 	Off
 )
 
-// cluster is the id of every simulated cluster.
-const cluster = "sim"
+// clusterName is the id of every simulated cluster.
+const clusterName = "sim"
 
 // Validate applies the defaults and returns an error for the first invalid field, or nil.
 func (c Config) Validate() error {
@@ -110,7 +110,7 @@ func (c Config) Validate() error {
 	if len(c.Models()) == 0 {
 		return fmt.Errorf("sim: Config.Models: must return at least one model")
 	}
-	return c.engineOf("n"+strconv.Itoa(c.Nodes), 0, source(0)).Validate()
+	return c.engineOf("n"+strconv.Itoa(c.Nodes), 0, splitMix(0)).Validate()
 }
 
 func (c Config) withDefaults() Config {
@@ -124,16 +124,16 @@ func (c Config) withDefaults() Config {
 }
 
 // engineOf returns the configuration of one life of a node.
-func (c Config) engineOf(node string, epoch uint64, src source) engine.Config {
+func (c Config) engineOf(node string, epoch uint64, src splitMix) engine.Config {
 	e := c.Engine
 	if c.EngineOf != nil {
 		e = c.EngineOf(node)
 	}
 	e.Self = clock.Replica{Node: node, Epoch: epoch}
-	e.Cluster = cluster
+	e.Cluster = clusterName
 	e.Rand = src.rand()
 	if e.Codec == nil {
-		e.Codec = wire.New(cluster)
+		e.Codec = wire.New(clusterName)
 	}
 	return e
 }

@@ -28,7 +28,7 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 	if limit == 0 {
 		limit = s.Bound()
 	}
-	for end := begin + limit; s.failed == nil && !s.Converged(); {
+	for end := begin + limit; s.err == nil && !s.Converged(); {
 		if s.next() > end {
 			s.now = end
 			return limit, s.violate("I10", nil, "no agreement after %v: %s", limit, s.disagreement())
@@ -53,28 +53,28 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 // missing updates are unknown and are not counted.
 func (s *Sim) Bound() time.Duration {
 	interval, budget := time.Duration(0), math.MaxInt
-	restored := s.cfg.Disk != nil && s.counts[countRestartKeeping] > 0
-	calm := s.counts[countSkew] == 0 && !restored && s.cfg.LinkOf == nil && s.cfg.Link.Loss == 0 && s.cfg.Link.Late == 0 && s.check != nil
-	for _, n := range s.living {
+	restored := s.cfg.Disk != nil && s.counts[countRestartWithState] > 0
+	simple := s.counts[countSkew] == 0 && !restored && s.cfg.LinkOf == nil && s.cfg.Link.Loss == 0 && s.cfg.Link.Late == 0 && s.check != nil
+	for _, n := range s.upNodes {
 		interval = max(interval, n.interval)
 		budget = min(budget, n.budget)
-		calm = calm && n.clean && n.state == running && n.tellsWhole() && slices.EqualFunc(n.engine.Retired(), s.living[0].engine.Retired(), isGoneAs)
+		simple = simple && n.clean && n.state == running && n.digestFits() && slices.EqualFunc(n.engine.Retired(), s.upNodes[0].engine.Retired(), sameRetirement)
 	}
-	rounds := (4*math.Log(float64(max(len(s.living), 1))) + 10) * float64(interval)
+	rounds := (4*math.Log(float64(max(len(s.upNodes), 1))) + 10) * float64(interval)
 	bytes, updates, collected := 0, 0, false
 	if s.check != nil {
-		bytes, updates, collected = s.check.pending()
+		bytes, updates, collected = s.check.missingUpdates()
 	}
-	if calm && !collected && bytes <= budget {
+	if simple && !collected && bytes <= budget {
 		return time.Duration(rounds)
 	}
 	messages := min(bytes/max(budget, 1), updates)
 	return max(2*time.Minute, time.Duration(rounds*float64(1+messages)))
 }
 
-// tellsWhole reports whether what a node knows goes as one digest, with room for the largest
+// digestFits reports whether what a node knows goes as one digest, with room for the largest
 // update beside it.
-func (n *Node) tellsWhole() bool {
+func (n *Node) digestFits() bool {
 	m := engine.Message{Kind: engine.Syn, From: n.engine.Self(), Digest: engine.Digest{Full: true}}
 	for r, v := range n.engine.Vector().All() {
 		m.Digest.Entries = append(m.Digest.Entries, engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}})
@@ -82,33 +82,33 @@ func (n *Node) tellsWhole() bool {
 	return n.codec.Size(&m)+n.maxUpdate <= n.maxStream
 }
 
-// isGoneAs reports whether two retirements take the same lives of a node for over: who
+// sameRetirement reports whether two retirements take the same lives of a node for over: who
 // learns of such a life, and knows more of it, must resync.
-func isGoneAs(a, b engine.Retirement) bool {
+func sameRetirement(a, b engine.Retirement) bool {
 	return a.Node == b.Node && a.Gone == b.Gone && a.Final == b.Final
 }
 
-// pending returns how much the node that lacks most has not seen yet of what others
+// missingUpdates returns how much the node that lacks most has not seen yet of what others
 // know: in bytes, as if each update went alone, and in updates. It also reports whether some node
 // lacks an update that another has collected.
-func (c *checker) pending() (bytes, updates int, collected bool) {
+func (c *checker) missingUpdates() (bytes, updates int, collected bool) {
 	var known clock.Vector
-	for _, n := range c.sim.living {
-		known.Merge(n.watch.vector)
+	for _, n := range c.sim.upNodes {
+		known.Merge(n.observed.vector)
 	}
-	for _, n := range c.sim.living {
-		c.fresh = c.fresh[:0]
+	for _, n := range c.sim.upNodes {
+		c.scratch = c.scratch[:0]
 		size := 0
 		for r, through := range known.All() {
-			if from := n.watch.vector.Version(r); from < through {
-				c.fresh = c.history.author(r).between(c.fresh, from, through)
+			if from := n.observed.vector.Version(r); from < through {
+				c.scratch = c.history.replica(r).between(c.scratch, from, through)
 			}
 		}
-		for _, r := range c.fresh {
+		for _, r := range c.scratch {
 			size += n.codec.UpdateSize(&r.Update)
 			collected = collected || r.collected != nil
 		}
-		bytes, updates = max(bytes, size), max(updates, len(c.fresh))
+		bytes, updates = max(bytes, size), max(updates, len(c.scratch))
 	}
 	return bytes, updates, collected
 }
@@ -117,16 +117,16 @@ func (c *checker) pending() (bytes, updates int, collected bool) {
 // error that ended the simulation, if any.
 func (s *Sim) Check() error {
 	if s.check != nil {
-		s.check.all()
-		s.check.afresh()
+		s.check.checkAll()
+		s.check.checkWithNewOracle()
 	}
-	return s.failed
+	return s.err
 }
 
 // vector returns what a node knows.
 func (s *Sim) vector(n *Node) clock.Vector {
 	if s.check != nil {
-		return n.watch.vector
+		return n.observed.vector
 	}
 	return n.engine.Vector() // what has vanished is missing, where it has
 }
@@ -134,39 +134,39 @@ func (s *Sim) vector(n *Node) clock.Vector {
 // disagreement says what keeps nodes from agreeing; "" if nothing does.
 func (s *Sim) disagreement() string {
 	// What kept them apart a moment ago mostly still does.
-	if a, b := s.apart[0], s.apart[1]; a != nil && a.state == running && b.state == running && s.connected(a, b) {
-		if why := s.differ(a, b); why != "" {
+	if a, b := s.lastMismatch[0], s.lastMismatch[1]; a != nil && a.state == running && b.state == running && s.connected(a, b) {
+		if why := s.vectorMismatch(a, b); why != "" {
 			return why
 		}
 	}
-	for _, part := range s.parts() {
+	for _, part := range s.components() {
 		for _, n := range part[1:] {
-			if why := s.differ(part[0], n); why != "" {
-				s.apart = [2]*Node{part[0], n}
+			if why := s.vectorMismatch(part[0], n); why != "" {
+				s.lastMismatch = [2]*Node{part[0], n}
 				return why
 			}
 		}
-		if why := s.unclean(part); why != "" {
+		if why := s.stateMismatch(part); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-// differ says what differs between two nodes.
-func (s *Sim) differ(a, b *Node) string {
+// vectorMismatch says what differs between two nodes.
+func (s *Sim) vectorMismatch(a, b *Node) string {
 	if va, vb := s.vector(a), s.vector(b); va.Compare(vb) != clock.Equal {
 		return fmt.Sprintf("%s knows %v, %s %v", a.name, va, b.name, vb)
 	}
 	return ""
 }
 
-// unclean says why nodes that know the same do not agree.
-func (s *Sim) unclean(part []*Node) string {
+// stateMismatch says why nodes that know the same do not agree.
+func (s *Sim) stateMismatch(part []*Node) string {
 	var clean, dirty *Node // of those that attach everything
-	all := true
+	allClean := true
 	for _, n := range part {
-		all = all && n.clean
+		allClean = allClean && n.clean
 		if len(n.models) < len(s.spaces) {
 			continue
 		}
@@ -176,7 +176,7 @@ func (s *Sim) unclean(part []*Node) string {
 			dirty = cmp.Or(dirty, n)
 		}
 	}
-	if !all && (!s.isLost() || clean != nil && dirty != nil) {
+	if !allClean && (!s.hasUnreachableState() || clean != nil && dirty != nil) {
 		i := slices.IndexFunc(part, func(n *Node) bool { return !n.clean })
 		return part[i].name + " is dirty"
 	}
@@ -187,7 +187,7 @@ func (s *Sim) unclean(part []*Node) string {
 			case n.models[space] == nil:
 			case first == nil:
 				first = n
-			case s.hash(first, space) != s.hash(n, space):
+			case s.stateHash(first, space) != s.stateHash(n, space):
 				return fmt.Sprintf("%s and %s show different things in space %q", first.name, n.name, space)
 			}
 		}
@@ -195,8 +195,8 @@ func (s *Sim) unclean(part []*Node) string {
 	return ""
 }
 
-// hash returns the state hash of a space at a node.
-func (s *Sim) hash(n *Node, space string) [16]byte {
+// stateHash returns the state hash of a space at a node.
+func (s *Sim) stateHash(n *Node, space string) [16]byte {
 	for _, sp := range n.engine.Spaces() {
 		if sp.Space == space {
 			return sp.Hash.Bytes()
@@ -205,13 +205,13 @@ func (s *Sim) hash(n *Node, space string) [16]byte {
 	return [16]byte{}
 }
 
-// isLost reports whether there are lives whose state the living cannot ask for.
-func (s *Sim) isLost() bool {
-	return s.lives > len(s.living) || len(s.cuts) > 0 || s.counts[countRetire] > 0
+// hasUnreachableState reports whether there are lives whose state the living cannot ask for.
+func (s *Sim) hasUnreachableState() bool {
+	return s.incarnations > len(s.upNodes) || len(s.cuts) > 0 || s.counts[countRetire] > 0
 }
 
-// parts returns the nodes that run, in groups that cuts leave connected.
-func (s *Sim) parts() [][]*Node {
+// components returns the nodes that run, in groups that cuts leave connected.
+func (s *Sim) components() [][]*Node {
 	var all [][]*Node
 	placed := map[*Node]bool{}
 	for _, n := range s.nodes {

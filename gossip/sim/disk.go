@@ -34,8 +34,8 @@ type Disk struct {
 	SameEpoch bool
 }
 
-// saved is the store of a node.
-type saved struct {
+// storage is the store of a node.
+type storage struct {
 	rand    *rand.Rand
 	disk    *storetest.Disk
 	store   *store.Store
@@ -45,22 +45,22 @@ type saved struct {
 	scan    uint64 // of the latest snapshot
 }
 
-// copiesMost is how many old copies of a disk there are.
-const copiesMost = 4
+// maxOldCopies is how many old copies of a disk there are.
+const maxOldCopies = 4
 
 // config returns how the node's store works. Its files are small, as what it keeps is.
-func (d *saved) config() store.Config {
+func (d *storage) config() store.Config {
 	return store.Config{Rand: d.rand.Uint64, LogSize: 4 << 10, SnapshotAfter: 8 << 10}
 }
 
-// newSaved returns an empty disk.
-func newSaved(seed int64) *saved {
+// newStorage returns an empty disk.
+func newStorage(seed int64) *storage {
 	r := rand.New(rand.NewSource(seed))
-	return &saved{rand: r, disk: storetest.NewDisk(r)}
+	return &storage{rand: r, disk: storetest.NewDisk(r)}
 }
 
 // crash makes the disk what a power failure leaves, or an old copy.
-func (d *saved) crash(s *Sim) {
+func (d *storage) crash(s *Sim) {
 	if old := s.cfg.Disk.Old; old > 0 && len(d.copies) > 0 && d.rand.Intn(old) == 0 {
 		s.counts.add(countOldCopy, 1)
 		d.disk = d.copies[d.rand.Intn(len(d.copies))]
@@ -69,7 +69,7 @@ func (d *saved) crash(s *Sim) {
 }
 
 // load gives the engine of a node what its disk has, but for what forget takes away.
-func (d *saved) load(n *Node, forget func(*records.Changes)) error {
+func (d *storage) load(n *Node, forget func(*records.Changes)) error {
 	var err error
 	d.written, d.scan = 0, 0
 	d.store, err = store.Open(d.disk, d.config(), func(b []byte) error {
@@ -92,7 +92,7 @@ func (d *saved) load(n *Node, forget func(*records.Changes)) error {
 }
 
 // persist stores what an event changed.
-func (d *saved) persist(s *Sim, n *Node) error {
+func (d *storage) persist(s *Sim, n *Node) error {
 	if d == nil {
 		return nil
 	}
@@ -113,10 +113,10 @@ func (d *saved) persist(s *Sim, n *Node) error {
 		return err
 	}
 	if d.rand.Intn(100) == 0 {
-		d.copies = append(d.copies[max(0, len(d.copies)+1-copiesMost):], d.disk.Crash())
+		d.copies = append(d.copies[max(0, len(d.copies)+1-maxOldCopies):], d.disk.Crash())
 	}
 	if s.check != nil && s.cfg.Disk.Forget == nil && d.rand.Intn(50) == 0 {
-		if err := d.check(s, n); err != nil {
+		if err := d.verify(s, n); err != nil {
 			return err
 		}
 	}
@@ -129,12 +129,12 @@ func (d *saved) persist(s *Sim, n *Node) error {
 	}
 	_ = p.Add(d.encoder.Append(nil, n.engine.Standing())) // Publish returns it
 	for after := (clock.Dot{}); ; {
-		some := n.engine.RetainedAfter(after, 50)
-		if len(some) == 0 {
+		chunk := n.engine.RetainedAfter(after, 50)
+		if len(chunk) == 0 {
 			break
 		}
-		_ = p.Add(d.encoder.Append(nil, &records.Changes{Came: some}))
-		after = some[len(some)-1].Dot
+		_ = p.Add(d.encoder.Append(nil, &records.Changes{Came: chunk}))
+		after = chunk[len(chunk)-1].Dot
 	}
 	d.scan = d.rand.Uint64()
 	_ = p.Add(d.encoder.Append(nil, &records.Changes{Check: &records.Check{Scan: d.scan}}))
@@ -145,9 +145,9 @@ func (d *saved) persist(s *Sim, n *Node) error {
 	return p.Clean()
 }
 
-// check compares what a node's store has with what the node knows.
-func (d *saved) check(s *Sim, n *Node) error {
-	cfg := s.cfg.engineOf(n.name, n.engine.Self().Epoch, source(1))
+// verify compares what a node's store has with what the node knows.
+func (d *storage) verify(s *Sim, n *Node) error {
+	cfg := s.cfg.engineOf(n.name, n.engine.Self().Epoch, splitMix(1))
 	e, err := engine.New(n.Clock(), cfg)
 	if err != nil {
 		return err

@@ -68,8 +68,8 @@ func mustDo(t *testing.T) func(error) {
 	}
 }
 
-// collecting is a cluster in which what is dead is soon gone.
-func collecting(t *testing.T, nodes int) *sim.Sim {
+// collectingCluster is a cluster in which what is dead is soon gone.
+func collectingCluster(t *testing.T, nodes int) *sim.Sim {
 	return start(t, sim.Config{
 		Nodes: nodes, Link: sim.Link{Delay: sim.Uniform(time.Millisecond, 20*time.Millisecond)},
 		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second},

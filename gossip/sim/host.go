@@ -47,7 +47,7 @@ func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() boo
 		if h.node == nil {
 			return
 		}
-		life := h.node.engine
+		process := h.node.engine
 		n := h.node
 		n.watchers = append(n.watchers, watcher{w, h.space})
 		defer func() {
@@ -59,7 +59,7 @@ func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() boo
 				if !yield() {
 					return
 				}
-			case h.sim.stepping, n.state == down, n.engine != life, h.sim.next() == never, h.sim.Step() != nil:
+			case h.sim.stepping, n.state == down, n.engine != process, h.sim.next() == never, h.sim.Step() != nil:
 				return
 			}
 		}
@@ -72,8 +72,8 @@ type watcher struct {
 	space string
 }
 
-// noteChanges tells a node's watchers what a call of its engine changed.
-func (n *Node) noteChanges(out *engine.Output) {
+// notifyWatchers tells a node's watchers what a call of its engine changed.
+func (n *Node) notifyWatchers(out *engine.Output) {
 	if len(n.watchers) == 0 {
 		return
 	}
@@ -149,8 +149,8 @@ func (h *host) First() bool {
 	return true
 }
 
-// noteMember tells a node's watchers that it takes another for something else.
-func (n *Node) noteMember(peer string) {
+// notifyMemberWatchers tells a node's watchers that it takes another for something else.
+func (n *Node) notifyMemberWatchers(peer string) {
 	for _, w := range n.watchers {
 		if m, ok := w.Watcher.(model.MemberWatcher); ok {
 			m.NoteMember(peer)

@@ -24,8 +24,8 @@ func (s *Sim) Join(name string) *Node {
 	case n != nil:
 		return s.Restart(n, false)
 	}
-	n = &Node{sim: s, name: name, index: len(s.nodes), state: down, place: -1, alive: -1}
-	if err := s.begin(n); err != nil {
+	n = &Node{sim: s, name: name, index: len(s.nodes), state: down, tickIndex: -1, upIndex: -1}
+	if err := s.newIncarnation(n); err != nil {
 		s.fail(err)
 		return nil
 	}
@@ -33,19 +33,19 @@ func (s *Sim) Join(name string) *Node {
 	s.byName[name] = n
 	s.counts.add(countJoin, 1)
 	s.trace.event(s, "join", n)
-	s.appear(n)
+	s.bringUp(n)
 	return n
 }
 
-// begin gives a node a new life.
-func (s *Sim) begin(n *Node) error {
+// newIncarnation gives a node a new life.
+func (s *Sim) newIncarnation(n *Node) error {
 	epoch := n.newEpoch()
-	if s.cfg.Disk != nil && s.cfg.Disk.SameEpoch && n.saved != nil {
+	if s.cfg.Disk != nil && s.cfg.Disk.SameEpoch && n.storage != nil {
 		epoch = n.engine.Self().Epoch
 	}
-	cfg := s.cfg.engineOf(n.name, epoch, source(s.seeds.Uint64()))
-	if cfg.Persist = s.cfg.Disk != nil; cfg.Persist && n.saved == nil {
-		n.saved = newSaved(s.cfg.Seed ^ int64(len(n.epochs)+1000*n.index))
+	cfg := s.cfg.engineOf(n.name, epoch, splitMix(s.seeds.Uint64()))
+	if cfg.Persist = s.cfg.Disk != nil; cfg.Persist && n.storage == nil {
+		n.storage = newStorage(s.cfg.Seed ^ int64(len(n.epochs)+1000*n.index))
 	}
 	cfg.Joining = cfg.Joining || cfg.Collect && s.now > 0
 	n.flow = nil
@@ -59,10 +59,10 @@ func (s *Sim) begin(n *Node) error {
 		return fmt.Errorf("sim: node %q: %w", n.name, err)
 	}
 	cfg = cfg.WithDefaults()
-	s.mixed = s.mixed || cfg.Formats < int(message.Formats)
+	s.mixedReleases = s.mixedReleases || cfg.Formats < int(message.Formats)
 	n.engine, n.codec = e, cfg.Codec
-	if n.saved != nil {
-		if err := n.saved.load(n, s.cfg.Disk.Forget); err != nil {
+	if n.storage != nil {
+		if err := n.storage.load(n, s.cfg.Disk.Forget); err != nil {
 			return err
 		}
 		epoch = e.Self().Epoch
@@ -74,13 +74,13 @@ func (s *Sim) begin(n *Node) error {
 		n.budget = min(n.budget, cfg.Window)
 	}
 	n.epochs = append(n.epochs, epoch)
-	s.lives++
+	s.incarnations++
 	n.models, n.peer, n.leaving, n.backlog = map[string]model.Model{}, nil, false, nil
-	n.clean, n.began, n.peers = true, s.now, map[*Node]belief{}
-	n.pipes = map[*Node]*pipe{}
+	n.clean, n.startedAt, n.peers = true, s.now, map[*Node]peerView{}
+	n.conns = map[*Node]*liveConn{}
 	n.removeAfter = cfg.RemoveAfter
 	if s.check != nil {
-		s.check.begin(n)
+		s.check.reset(n)
 	}
 	models := s.cfg.Models()
 	spaces := s.spaces
@@ -92,9 +92,9 @@ func (s *Sim) begin(n *Node) error {
 			return err
 		}
 	}
-	if n.clean = n.engine.Clean(); n.saved != nil && s.check != nil {
-		s.check.look(n)
-		n.watch.clean, n.watch.removed, n.watch.changed = n.clean, nil, false
+	if n.clean = n.engine.Clean(); n.storage != nil && s.check != nil {
+		s.check.observe(n)
+		n.observed.clean, n.observed.discarded, n.observed.changed = n.clean, nil, false
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (s *Sim) Attach(n *Node, space string) error {
 	if err == nil {
 		s.counts.add(countAttach, 1)
 		s.trace.event(s, "attach "+space, n)
-		s.done(n, nil, nil, engine.Output{})
+		s.handleOutput(n, nil, nil, engine.Output{})
 	}
 	return err
 }
@@ -119,38 +119,38 @@ func (s *Sim) attach(n *Node, space string, m model.Model) error {
 			return fmt.Errorf("sim: node %q: space %q: %w", n.name, space, err)
 		}
 	}
-	seen := m
+	wrapped := m
 	if s.check != nil {
-		seen = s.check.attach(n, space, m)
+		wrapped = s.check.attach(n, space, m)
 	}
-	if err := n.engine.Attach(space, seen); err != nil {
+	if err := n.engine.Attach(space, wrapped); err != nil {
 		return err
 	}
 	n.models[space] = m
 	return nil
 }
 
-// appear makes a node run, tells it of all others, and them of it.
-func (s *Sim) appear(n *Node) {
+// bringUp makes a node run, tells it of all others, and them of it.
+func (s *Sim) bringUp(n *Node) {
 	n.state = running
-	n.alive = len(s.living)
-	s.living = append(s.living, n)
+	n.upIndex = len(s.upNodes)
+	s.upNodes = append(s.upNodes, n)
 	n.reschedule()
 	s.announce(n)
 	s.introduce(n)
-	s.relink()
+	s.updateLinks()
 }
 
-// vanish stops a node without telling anybody.
-func (s *Sim) vanish(n *Node) {
+// takeDown stops a node without telling anybody.
+func (s *Sim) takeDown(n *Node) {
 	n.state = down
 	n.backlog = nil
-	s.rota.drop(n)
-	last := s.living[len(s.living)-1]
-	s.living[n.alive], last.alive = last, n.alive
-	s.living = s.living[:len(s.living)-1]
-	n.alive = -1
-	s.relink()
+	s.ticks.drop(n)
+	last := s.upNodes[len(s.upNodes)-1]
+	s.upNodes[n.upIndex], last.upIndex = last, n.upIndex
+	s.upNodes = s.upNodes[:len(s.upNodes)-1]
+	n.upIndex = -1
+	s.updateLinks()
 }
 
 // Crash stops a node immediately. Messages that it has sent still arrive, and messages to it are
@@ -161,8 +161,8 @@ func (s *Sim) Crash(n *Node) {
 	}
 	s.counts.add(countCrash, 1)
 	s.trace.event(s, "crash", n)
-	s.vanish(n)
-	s.noticeAll()
+	s.takeDown(n)
+	s.detectAll()
 }
 
 // Restart starts a node again, crashing it first if it is up. If keep is true, the node keeps its
@@ -170,30 +170,30 @@ func (s *Sim) Crash(n *Node) {
 // unreachable. If keep is false, it starts empty, as a new incarnation.
 func (s *Sim) Restart(n *Node, keep bool) *Node {
 	if n.Up() {
-		s.vanish(n)
+		s.takeDown(n)
 	}
-	if !keep || n.saved != nil {
-		s.counts.engine(n.engine)
+	if !keep || n.storage != nil {
+		s.counts.addEngine(n.engine)
 		if !keep {
-			n.saved = nil
+			n.storage = nil
 		} else {
-			n.saved.crash(s)
+			n.storage.crash(s)
 		}
-		if err := s.begin(n); err != nil {
+		if err := s.newIncarnation(n); err != nil {
 			s.fail(err)
 			return n
 		}
 	}
-	n.gone, n.leaving = false, false
+	n.left, n.leaving = false, false
 	n.engine.Rejoin()
 	if keep {
-		s.counts.add(countRestartKeeping, 1)
+		s.counts.add(countRestartWithState, 1)
 		s.trace.event(s, "restart keeping its state", n)
 	} else {
 		s.counts.add(countRestart, 1)
 		s.trace.event(s, "restart", n)
 	}
-	s.appear(n)
+	s.bringUp(n)
 	return n
 }
 
@@ -204,10 +204,10 @@ func (s *Sim) Pause(n *Node) {
 		return
 	}
 	n.state = paused
-	s.rota.drop(n)
+	s.ticks.drop(n)
 	s.counts.add(countPause, 1)
 	s.trace.event(s, "pause", n)
-	s.noticeAll()
+	s.detectAll()
 }
 
 // maxBacklog is how many messages wait for a paused node; what is more is lost.
@@ -226,8 +226,8 @@ func (s *Sim) Resume(n *Node) {
 	n.backlog = nil
 	s.trace.event(s, "resume", n)
 	n.reschedule()
-	s.noticeAll()
-	s.after(0, func() { s.noticeLinks(n) })
+	s.detectAll()
+	s.after(0, func() { s.notifyLinks(n) })
 }
 
 // leaveTimeout is how long a leaving node stays at most.
@@ -242,9 +242,9 @@ func (s *Sim) Leave(n *Node) {
 	s.counts.add(countLeave, 1)
 	s.trace.event(s, "leave", n)
 	n.leaving = true
-	life := n.engine
+	process := n.engine
 	s.after(leaveTimeout, func() {
-		if n.leaving && n.engine == life {
+		if n.leaving && n.engine == process {
 			s.depart(n)
 		}
 	})
@@ -273,7 +273,7 @@ func (s *Sim) Retire(at, lost *Node) error {
 	}
 	s.counts.add(countRetire, 1)
 	s.trace.event(s, "retire", at, lost)
-	s.done(at, nil, nil, engine.Output{})
+	s.handleOutput(at, nil, nil, engine.Output{})
 	return nil
 }
 
@@ -282,9 +282,9 @@ func (s *Sim) depart(n *Node) {
 	if !n.Up() {
 		return
 	}
-	n.gone = true
+	n.left = true
 	s.trace.event(s, "left", n)
-	s.vanish(n)
+	s.takeDown(n)
 	s.announce(n)
 }
 
@@ -317,11 +317,11 @@ func (n *Node) Replace() *Replaced {
 // which passes them on to the cluster. The handoff node must have a different name and must have
 // been admitted. HandOver returns the number of updates, which excludes those that either side
 // knows the cluster to have.
-func (r *Replaced) HandOver(heir *Node) int {
-	s := heir.sim
-	known := max(r.engine.Published(), heir.engine.Head(r.engine.Self()))
+func (r *Replaced) HandOver(handoff *Node) int {
+	s := handoff.sim
+	known := max(r.engine.Published(), handoff.engine.Head(r.engine.Self()))
 	all, _ := r.engine.Bequest(r.node.Clock(), known)
-	s.trace.event(s, "hand over", r.node, heir)
-	s.done(heir, nil, nil, heir.engine.Inherit(heir.Clock(), all))
+	s.trace.event(s, "hand over", r.node, handoff)
+	s.handleOutput(handoff, nil, nil, handoff.engine.Inherit(handoff.Clock(), all))
 	return len(all)
 }

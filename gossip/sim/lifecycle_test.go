@@ -13,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// longest returns the length of the longest vector of a node that runs.
-func longest(s *sim.Sim) int {
+// longestVector returns the length of the longest vector of a node that runs.
+func longestVector(s *sim.Sim) int {
 	k := 0
 	for _, n := range s.Nodes() {
 		if n.Up() {
@@ -28,7 +28,7 @@ func longest(s *sim.Sim) int {
 // nothing behind but its present life; one key that it never overwrites costs one more.
 func TestRestartsLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
-	s := collecting(t, 4)
+	s := collectingCluster(t, 4)
 	n := s.Node("n0")
 	put(t, s, n, "kept", "value")
 	for i := range 100 {
@@ -42,7 +42,7 @@ func TestRestartsLeaveNothingBehind(t *testing.T) {
 		}
 	}
 	put(t, s, n, "k0", "last")
-	if err := s.Until(time.Minute, "the vectors are short", func() bool { return longest(s) <= 4+2 }); err != nil {
+	if err := s.Until(time.Minute, "the vectors are short", func() bool { return longestVector(s) <= 4+2 }); err != nil {
 		t.Fatalf("%v: %v", err, s.Node("n1").Engine().Vector())
 	}
 	converge(t, s, time.Minute)
@@ -66,7 +66,7 @@ func TestRestartsLeaveNothingBehind(t *testing.T) {
 // vectors as soon as there is a pause.
 func TestChurnIsBounded(t *testing.T) {
 	t.Parallel()
-	s := collecting(t, 3)
+	s := collectingCluster(t, 3)
 	var last *sim.Node
 	worst := 0
 	for i := range *churn {
@@ -81,12 +81,12 @@ func TestChurnIsBounded(t *testing.T) {
 		if err := s.Until(10*time.Second, "it is gone", func() bool { return !n.Up() }); err != nil {
 			t.Fatal(err)
 		}
-		last, worst = n, max(worst, longest(s))
+		last, worst = n, max(worst, longestVector(s))
 		if i%20 != 19 {
 			continue
 		}
 		limit := 3 + 2 // the members, and the last guest, whose key is there
-		if err := s.Until(time.Minute, "the vectors are short", func() bool { return longest(s) <= limit && tombstones(s) == 0 }); err != nil {
+		if err := s.Until(time.Minute, "the vectors are short", func() bool { return longestVector(s) <= limit && tombstones(s) == 0 }); err != nil {
 			t.Fatalf("%v: %v, %d tombstones", err, s.Node("n1").Engine().Vector(), tombstones(s))
 		}
 	}
@@ -105,7 +105,7 @@ func TestChurnIsBounded(t *testing.T) {
 // somebody declares that.
 func TestRetirementAndMajority(t *testing.T) {
 	t.Parallel()
-	s := collecting(t, 7)
+	s := collectingCluster(t, 7)
 	for i, n := range s.Nodes() {
 		put(t, s, n, fmt.Sprint("k", i), "value")
 	}
@@ -151,7 +151,7 @@ func TestRetirementAndMajority(t *testing.T) {
 // is written again, what was deleted meanwhile stays deleted (I7).
 func TestLostNodeReturns(t *testing.T) {
 	t.Parallel()
-	s := collecting(t, 3)
+	s := collectingCluster(t, 3)
 	lost := s.Node("n2")
 	for i := range 10 {
 		put(t, s, lost, fmt.Sprint("k", i), "value")
@@ -186,33 +186,33 @@ func TestLostNodeReturns(t *testing.T) {
 	if now := lost.Engine().Self(); now.Epoch <= self.Epoch || lost.Engine().Stats().Anew != 1 {
 		t.Errorf("it is %v still", now)
 	}
-	if err := s.Until(time.Minute, "its first life has vanished", func() bool { return longest(s) <= 3 }); err != nil {
+	if err := s.Until(time.Minute, "its first life has vanished", func() bool { return longestVector(s) <= 3 }); err != nil {
 		t.Error(err)
 	}
 }
 
-// wakeUp lets a replaced process hand over to a node that joins for that, and then leaves. It
+// handOff lets a replaced process hand over to a node that joins for that, and then leaves. It
 // returns how many updates others lacked.
-func wakeUp(t *testing.T, s *sim.Sim, old *sim.Replaced) int {
+func handOff(t *testing.T, s *sim.Sim, old *sim.Replaced) int {
 	t.Helper()
-	heir := s.Join("heir")
-	if err := s.Until(10*time.Second, "the heir is admitted", func() bool { return !heir.Engine().IsJoining(heir.Clock()) }); err != nil {
+	handoff := s.Join("heir")
+	if err := s.Until(10*time.Second, "the heir is admitted", func() bool { return !handoff.Engine().IsJoining(handoff.Clock()) }); err != nil {
 		t.Fatal(err)
 	}
-	n := old.HandOver(heir)
-	if err := s.Until(10*time.Second, "another node has it", heir.Engine().HasPassedOn); err != nil {
+	n := old.HandOver(handoff)
+	if err := s.Until(10*time.Second, "another node has it", handoff.Engine().HasPassedOn); err != nil {
 		t.Fatal(err)
 	}
-	s.Leave(heir)
+	s.Leave(handoff)
 	converge(t, s, time.Minute)
 	return n
 }
 
 // What a process wrote and deleted alone, before it was replaced, is as old as it is: newer writes
 // and deletes of others win.
-func TestReplacedProcessHandsOver(t *testing.T) {
+func TestHandoffKeepsTimestamps(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour} {
-		c := newClocks(t, 4)
+		c := newMapCluster(t, 4)
 		x := c.Nodes()[3]
 		for _, key := range []string{"overwritten", "deleted", "gone"} {
 			c.set(3, key, "at first")
@@ -239,7 +239,7 @@ func TestReplacedProcessHandsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.run(5 * time.Second)
-		if got := wakeUp(t, c.Sim, old); got != 4 {
+		if got := handOff(t, c.Sim, old); got != 4 {
 			t.Errorf("it hands over %d updates, want 4", got)
 		}
 		when := "its clock was " + ahead.String() + " ahead"
@@ -251,23 +251,23 @@ func TestReplacedProcessHandsOver(t *testing.T) {
 }
 
 // A process of whose life nobody knows any more hands over all the same.
-func TestReplacedProcessHasVanished(t *testing.T) {
+func TestHandoffAfterPruning(t *testing.T) {
 	t.Parallel()
-	s := collecting(t, 4)
+	s := collectingCluster(t, 4)
 	x := s.Node("n3")
 	put(t, s, x, "k", "first")
 	converge(t, s, time.Minute)
 	run(t, s, 10*time.Second)
-	life := x.Engine().Self()
+	replica := x.Engine().Self()
 	s.Cut(sim.Isolate(x.Name()))
 	put(t, s, x, "alone", "value")
 	old := x.Replace()
 	s.Heal()
 	put(t, s, s.Node("n0"), "k", "second")
-	if err := s.Until(time.Minute, "its life has vanished", func() bool { return s.Node("n1").Engine().IsVanished(life) }); err != nil {
+	if err := s.Until(time.Minute, "its life has vanished", func() bool { return s.Node("n1").Engine().IsVanished(replica) }); err != nil {
 		t.Fatal(err)
 	}
-	if got := wakeUp(t, s, old); got != 1 {
+	if got := handOff(t, s, old); got != 1 {
 		t.Errorf("it hands over %d updates, want 1", got)
 	}
 	for _, n := range s.Nodes()[:4] {
@@ -279,7 +279,7 @@ func TestReplacedProcessHasVanished(t *testing.T) {
 
 // What a replaced process built on something that died with its writer, and of which nobody else has
 // heard, holds up nobody. What others have of that comes first.
-func TestReplacedProcessHandsOverWhatItBuiltOn(t *testing.T) {
+func TestHandoffWithDependency(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []bool{true, false} {
 		s := start(t, sim.Config{Nodes: 4, Link: sim.Link{Delay: sim.Uniform(0, 5*time.Millisecond)}})
@@ -300,7 +300,7 @@ func TestReplacedProcessHandsOverWhatItBuiltOn(t *testing.T) {
 		}
 		old := x.Replace()
 		s.Heal()
-		if got := wakeUp(t, s, old); got != 1 {
+		if got := handOff(t, s, old); got != 1 {
 			t.Errorf("it hands over %d updates, want 1", got)
 		}
 		if got := get(other, "second"); got != "value" {

@@ -50,15 +50,15 @@ func Zipf(exponent float64) func(i int) float64 {
 	return func(i int) float64 { return math.Pow(float64(i+1), -exponent) }
 }
 
-// load is a Load under way.
-type load struct {
+// loadGenerator is a Load under way.
+type loadGenerator struct {
 	Load
-	sim    *Sim
-	rng    *rand.Rand
-	begin  time.Duration
-	sums   []float64 // of weights, up to each writer
-	writes []int     // of each writer
-	owed   []float64 // Paced: parts of a write that did not make a whole one yet
+	sim        *Sim
+	rng        *rand.Rand
+	begin      time.Duration
+	cumWeights []float64 // of weights, up to each writer
+	writes     []int     // of each writer
+	credit     []float64 // Paced: parts of a write that did not make a whole one yet
 }
 
 // Load starts a workload now. Several workloads can run at once.
@@ -70,12 +70,12 @@ func (s *Sim) Load(l Load) {
 		l.Draft = s.defaultDraft
 	}
 	throttled := l.Throttled && s.cfg.Flow != nil
-	w := &load{Load: l, sim: s, begin: s.now, rng: source(s.seeds.Uint64()).rand()}
+	w := &loadGenerator{Load: l, sim: s, begin: s.now, rng: splitMix(s.seeds.Uint64()).rand()}
 	w.Throttled = throttled
 	if l.Paced || throttled {
-		w.second()
+		w.scheduleSecond()
 	} else {
-		w.wait()
+		w.scheduleNext()
 	}
 }
 
@@ -86,30 +86,30 @@ func (s *Sim) defaultDraft(rng *rand.Rand, n *Node, i int) (string, model.Draft)
 
 // writers returns how many nodes there are to write, and brings the weights up to
 // date.
-func (w *load) writers() int {
+func (w *loadGenerator) writers() int {
 	n := len(w.Nodes)
 	if w.Nodes == nil {
 		n = len(w.sim.nodes)
 	}
 	sum := 0.0
-	if len(w.sums) > 0 {
-		sum = w.sums[len(w.sums)-1]
+	if len(w.cumWeights) > 0 {
+		sum = w.cumWeights[len(w.cumWeights)-1]
 	}
-	for i := len(w.sums); i < n; i++ {
+	for i := len(w.cumWeights); i < n; i++ {
 		weight := 1.0
 		if w.Weight != nil {
 			weight = w.Weight(i)
 		}
 		sum += max(weight, 0)
-		w.sums = append(w.sums, sum)
+		w.cumWeights = append(w.cumWeights, sum)
 	}
 	w.writes = append(w.writes, make([]int, n-len(w.writes))...)
-	w.owed = append(w.owed, make([]float64, n-len(w.owed))...)
+	w.credit = append(w.credit, make([]float64, n-len(w.credit))...)
 	return n
 }
 
 // writer returns the i-th writer, nil if it never joined.
-func (w *load) writer(i int) *Node {
+func (w *loadGenerator) writer(i int) *Node {
 	if w.Nodes != nil {
 		return w.sim.Node(w.Nodes[i])
 	}
@@ -117,8 +117,8 @@ func (w *load) writer(i int) *Node {
 }
 
 // rate returns the writes per second of n writers together.
-func (w *load) rate(n int) float64 {
-	if n == 0 || w.sums[n-1] == 0 {
+func (w *loadGenerator) rate(n int) float64 {
+	if n == 0 || w.cumWeights[n-1] == 0 {
 		return 0 // nobody writes
 	}
 	if w.Rate > 0 {
@@ -127,8 +127,8 @@ func (w *load) rate(n int) float64 {
 	return w.PerNode * float64(n)
 }
 
-// pause returns how long a burst's pause goes on, 0 while there is none.
-func (w *load) pause() time.Duration {
+// pauseLeft returns how long a burst's pause goes on, 0 while there is none.
+func (w *loadGenerator) pauseLeft() time.Duration {
 	if w.Burst.On <= 0 || w.Burst.Off <= 0 {
 		return 0
 	}
@@ -139,36 +139,36 @@ func (w *load) pause() time.Duration {
 	return 0
 }
 
-// wait lets the next write of a Poisson process happen when it is due.
-func (w *load) wait() {
-	if d := w.pause(); d > 0 {
-		w.later(d, w.wait)
+// scheduleNext lets the next write of a Poisson process happen when it is due.
+func (w *loadGenerator) scheduleNext() {
+	if d := w.pauseLeft(); d > 0 {
+		w.after(d, w.scheduleNext)
 		return
 	}
 	rate := w.rate(w.writers())
 	if rate <= 0 {
-		w.later(time.Second, w.wait) // somebody may join
+		w.after(time.Second, w.scheduleNext) // somebody may join
 		return
 	}
 	d := w.rng.ExpFloat64() / rate * float64(time.Second)
-	w.later(time.Duration(min(d, float64(never/4))), func() {
-		if w.pause() == 0 && w.writers() > 0 {
+	w.after(time.Duration(min(d, float64(never/4))), func() {
+		if w.pauseLeft() == 0 && w.writers() > 0 {
 			w.write(w.choose())
 		}
-		w.wait()
+		w.scheduleNext()
 	})
 }
 
 // choose returns a writer by weight.
-func (w *load) choose() int {
-	x := w.rng.Float64() * w.sums[len(w.sums)-1]
-	return min(sort.Search(len(w.sums), func(i int) bool { return w.sums[i] > x }), len(w.sums)-1)
+func (w *loadGenerator) choose() int {
+	x := w.rng.Float64() * w.cumWeights[len(w.cumWeights)-1]
+	return min(sort.Search(len(w.cumWeights), func(i int) bool { return w.cumWeights[i] > x }), len(w.cumWeights)-1)
 }
 
-// second spreads the writes of the next second over it, and comes back after it.
-func (w *load) second() {
-	w.later(time.Second, w.second)
-	if w.pause() > 0 {
+// scheduleSecond spreads the writes of the next second over it, and comes back after it.
+func (w *loadGenerator) scheduleSecond() {
+	w.after(time.Second, w.scheduleSecond)
+	if w.pauseLeft() > 0 {
 		return
 	}
 	n := w.writers()
@@ -177,30 +177,30 @@ func (w *load) second() {
 		return
 	}
 	for i := range n {
-		w.owed[i] += w.share(i, total)
-		for ; w.owed[i] >= 1; w.owed[i]-- {
-			w.later(time.Duration(w.rng.Int63n(int64(time.Second))), func() { w.write(i) })
+		w.credit[i] += w.share(i, total)
+		for ; w.credit[i] >= 1; w.credit[i]-- {
+			w.after(time.Duration(w.rng.Int63n(int64(time.Second))), func() { w.write(i) })
 		}
 	}
 }
 
 // share returns how many writes per second the i-th writer makes.
-func (w *load) share(i int, total float64) float64 {
+func (w *loadGenerator) share(i int, total float64) float64 {
 	if w.Throttled {
 		if n := w.writer(i); n != nil {
 			return min(n.Rates())
 		}
 		return 0
 	}
-	weight := w.sums[i]
+	weight := w.cumWeights[i]
 	if i > 0 {
-		weight -= w.sums[i-1]
+		weight -= w.cumWeights[i-1]
 	}
-	return total * weight / w.sums[len(w.sums)-1]
+	return total * weight / w.cumWeights[len(w.cumWeights)-1]
 }
 
 // write lets the i-th writer write, if it runs.
-func (w *load) write(i int) {
+func (w *loadGenerator) write(i int) {
 	n := w.writer(i)
 	if n == nil || n.state != running {
 		return
@@ -215,8 +215,8 @@ func (w *load) write(i int) {
 	_ = w.sim.Write(n, space, d) // refused writes are part of a load
 }
 
-// later lets do run d from now on, if the load goes on until then.
-func (w *load) later(d time.Duration, do func()) {
+// after lets do run d from now on, if the load goes on until then.
+func (w *loadGenerator) after(d time.Duration, do func()) {
 	if at := w.sim.now + d; at < w.Until {
 		w.sim.At(at, do)
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// belief is what one node takes another for.
-type belief struct {
+// peerView is what one node takes another for.
+type peerView struct {
 	state engine.PeerState
 	since time.Time // by its own clock
 }
@@ -17,7 +17,7 @@ func (n *Node) membership() engine.PeerState {
 	switch {
 	case n.Up():
 		return engine.PeerAlive
-	case n.gone:
+	case n.left:
 		return engine.PeerRemoved
 	}
 	return engine.PeerFailed
@@ -30,14 +30,14 @@ func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 	}
 	if b, ok := at.peers[peer]; !ok || b.state != state {
 		self := peer.engine.Self()
-		s.counts.when(countReturn, ok && state == engine.PeerAlive && !s.isMember(at, peer) &&
+		s.counts.addIf(countReturn, ok && state == engine.PeerAlive && !s.isMember(at, peer) &&
 			at.engine.Vector().Version(self) < peer.engine.Vector().Version(self))
-		at.peers[peer] = belief{state, at.Clock()}
+		at.peers[peer] = peerView{state, at.Clock()}
 	}
 	at.engine.SetPeer(at.Clock(), peer.name, state)
-	at.noteMember(peer.name)
+	at.notifyMemberWatchers(peer.name)
 	at.reschedule()
-	s.relink()
+	s.updateLinks()
 }
 
 // announce tells all living nodes what has become of n: those that it reaches, where
@@ -64,13 +64,13 @@ func (s *Sim) introduce(n *Node) {
 		}
 	}
 	if s.cfg.Detect > 0 {
-		s.noticeAll()
+		s.detectAll()
 	}
 }
 
-// noticeAll lets all nodes notice what has become of the others: each of each after
+// detectAll lets all nodes notice what has become of the others: each of each after
 // about Config.Detect. Without that only crashes are noticed, at once.
-func (s *Sim) noticeAll() {
+func (s *Sim) detectAll() {
 	if s.cfg.Uniform {
 		return
 	}
@@ -79,8 +79,8 @@ func (s *Sim) noticeAll() {
 			switch {
 			case at == peer || !at.Up():
 			case s.cfg.Detect > 0:
-				d := s.cfg.Detect/2 + time.Duration(s.net.Int63n(int64(s.cfg.Detect)))
-				s.after(d, func() { s.notice(at, peer) })
+				d := s.cfg.Detect/2 + time.Duration(s.netRand.Int63n(int64(s.cfg.Detect)))
+				s.after(d, func() { s.detect(at, peer) })
 			case !peer.Up() && at.peers[peer].state == engine.PeerAlive:
 				s.setPeer(at, peer, engine.PeerFailed)
 			}
@@ -88,22 +88,22 @@ func (s *Sim) noticeAll() {
 	}
 }
 
-// notice lets a node take another for alive if messages pass both ways, and for failed
+// detect lets a node take another for alive if messages pass both ways, and for failed
 // if not. One that was removed stays removed.
-func (s *Sim) notice(at, peer *Node) {
+func (s *Sim) detect(at, peer *Node) {
 	b, known := at.peers[peer]
 	if !at.Up() || known && b.state == engine.PeerRemoved {
 		return
 	}
 	now := engine.PeerFailed
 	switch {
-	case peer.gone && !peer.Up():
+	case peer.left && !peer.Up():
 		now = engine.PeerRemoved
 	case peer.state == running && s.connected(at, peer):
 		now = engine.PeerAlive
 	}
 	if !known || b.state != now {
-		s.counts.when(countDetected, now == engine.PeerFailed)
+		s.counts.addIf(countDetected, now == engine.PeerFailed)
 		s.trace.event(s, [...]string{"finds alive", "finds failed", "finds gone"}[now], at, peer)
 		s.setPeer(at, peer, now)
 	}
@@ -124,7 +124,7 @@ func (s *Sim) isAlive(at, peer *Node) bool {
 // hasLostNodes reports whether anything has happened that a majority cannot make up for: a node has
 // stopped or was declared lost, or membership does not tell all nodes of each other.
 func (s *Sim) hasLostNodes() bool {
-	return s.lives > len(s.living) || s.counts[countRetire] > 0 || s.cfg.Knows != nil
+	return s.incarnations > len(s.upNodes) || s.counts[countRetire] > 0 || s.cfg.Knows != nil
 }
 
 // Forget makes the node at remove peer from its membership, even if peer is still running.
@@ -144,53 +144,53 @@ func (s *Sim) Recall(at, peer *Node) {
 // from each other.
 func (n *Node) Sync(with *Node, open bool) {
 	s := n.sim
-	what := "close stream"
+	kind := "close stream"
 	if open {
-		what = "open stream"
+		kind = "open stream"
 	}
-	s.trace.event(s, what, n, with)
+	s.trace.event(s, kind, n, with)
 	for _, p := range [][2]*Node{{n, with}, {with, n}} {
 		at, peer := p[0], p[1]
 		if delete(at.peers, peer); open {
-			at.peers[peer] = belief{engine.PeerAlive, at.Clock()}
+			at.peers[peer] = peerView{engine.PeerAlive, at.Clock()}
 		}
 		living, others := peer.engine.Lives()
 		at.engine.Hear(append(living, others...))
 		at.engine.SetGuest(at.Clock(), peer.name, open)
 		if open {
-			s.done(at, nil, nil, at.engine.Meet(at.Clock(), peer.name))
+			s.handleOutput(at, nil, nil, at.engine.Meet(at.Clock(), peer.name))
 		}
 		at.reschedule()
 	}
-	s.relink()
+	s.updateLinks()
 }
 
 // Follow opens or closes a one-way stream over which n receives the updates of leader, its
 // upstream. Config.Knows must hide the nodes from each other.
-func (n *Node) Follow(leader *Node, open bool) {
+func (n *Node) Follow(upstream *Node, open bool) {
 	s := n.sim
-	what := "stop following"
+	kind := "stop following"
 	if open {
-		what = "follow"
+		kind = "follow"
 	}
-	s.trace.event(s, what, n, leader)
-	for _, p := range [][2]*Node{{n, leader}, {leader, n}} {
+	s.trace.event(s, kind, n, upstream)
+	for _, p := range [][2]*Node{{n, upstream}, {upstream, n}} {
 		if delete(p[0].peers, p[1]); open {
-			p[0].peers[p[1]] = belief{engine.PeerRemoved, p[0].Clock()} // heard, and no member
+			p[0].peers[p[1]] = peerView{engine.PeerRemoved, p[0].Clock()} // heard, and no member
 		}
 	}
-	leader.engine.SetFollower(n.name, open)
+	upstream.engine.SetFollower(n.name, open)
 	if open {
-		living, others := leader.engine.Lives()
+		living, others := upstream.engine.Lives()
 		n.engine.Hear(append(living, others...))
 	}
-	n.engine.SetGuest(n.Clock(), leader.name, open)
+	n.engine.SetGuest(n.Clock(), upstream.name, open)
 	if open {
-		n.engine.Follow(n.Clock(), leader.name)
-		s.done(n, nil, nil, n.engine.Meet(n.Clock(), leader.name))
+		n.engine.Follow(n.Clock(), upstream.name)
+		s.handleOutput(n, nil, nil, n.engine.Meet(n.Clock(), upstream.name))
 	}
 	n.reschedule()
-	s.relink()
+	s.updateLinks()
 }
 
 // drawPeer lets n forget its peer, and know another one. That one counts as failed:
@@ -200,13 +200,13 @@ func (s *Sim) drawPeer(n *Node) {
 		n.engine.SetPeer(n.Clock(), n.peer.name, engine.PeerRemoved)
 		n.peer = nil
 	}
-	if len(s.living) < 2 {
+	if len(s.upNodes) < 2 {
 		return
 	}
-	i := s.draws.Intn(len(s.living) - 1)
-	if i == n.alive {
-		i = len(s.living) - 1
+	i := s.peerRand.Intn(len(s.upNodes) - 1)
+	if i == n.upIndex {
+		i = len(s.upNodes) - 1
 	}
-	n.peer = s.living[i]
+	n.peer = s.upNodes[i]
 	n.engine.SetPeer(n.Clock(), n.peer.name, engine.PeerFailed)
 }

@@ -24,14 +24,14 @@ import (
 func TestSwarmFindsWeakEngines(t *testing.T) {
 	t.Parallel()
 	for _, m := range []mutant{
-		{"no horizon", weakness{unsafe: engine.Unsafe{Classic: true}}.run, ""},
-		{"sender's horizon ignored", weakness{unsafe: engine.Unsafe{NoInherit: true}}.run, "I5"},
-		{"no gap check", weakness{tamper: bridgeGaps}.run, ""},
-		{"order within a replica broken", weakness{tamper: skipUpdates}.run, ""},
-		{"collection after a grace period", weakness{unsafe: engine.Unsafe{Grace: time.Second}}.run, ""},
-		{"no accounted vector", recovering((*swarm).shift, nil, engine.Unsafe{Unaccounted: true}), "I7"},
-		{"clock of updates alone", weakness{unsafe: engine.Unsafe{OwnClock: true}}.run, ""},
-		{"state hashes compared though dirty", weakness{tamper: hideExceptions}.run, ""},
+		{"no horizon", swarmOptions{unsafe: engine.Unsafe{Classic: true}}.run, ""},
+		{"sender's horizon ignored", swarmOptions{unsafe: engine.Unsafe{NoInherit: true}}.run, "I5"},
+		{"no gap check", swarmOptions{tamper: bridgeGaps}.run, ""},
+		{"order within a replica broken", swarmOptions{tamper: skipUpdates}.run, ""},
+		{"collection after a grace period", swarmOptions{unsafe: engine.Unsafe{Grace: time.Second}}.run, ""},
+		{"no accounted vector", recovering((*swarm).shiftPartition, nil, engine.Unsafe{Unaccounted: true}), "I7"},
+		{"clock of updates alone", swarmOptions{unsafe: engine.Unsafe{OwnClock: true}}.run, ""},
+		{"state hashes compared though dirty", swarmOptions{tamper: hideExceptions}.run, ""},
 	} {
 		t.Run(m.name, m.find)
 	}
@@ -132,14 +132,14 @@ func TestSwarmFindsForgetfulStores(t *testing.T) {
 			}
 		}}},
 	} {
-		t.Run(tt.name, mutant{"store forgets " + tt.name, weakness{disk: &tt.disk}.run, ""}.find)
+		t.Run(tt.name, mutant{"store forgets " + tt.name, swarmOptions{disk: &tt.disk}.run, ""}.find)
 	}
 }
 
 // The checker lets a survey over streams end early. It still notices when a deleted value returns.
 func TestStreamsFindWeakEngine(t *testing.T) {
 	run := func(seed int64, _ io.Writer) (*swarm, error) {
-		return nil, meetAndPart(seed, []int{3, 1}, engine.Unsafe{Unaccounted: true})
+		return nil, connectAndSeparate(seed, []int{3, 1}, engine.Unsafe{Unaccounted: true})
 	}
 	mutant{"no accounted vector, with streams", run, "I7"}.find(t)
 }

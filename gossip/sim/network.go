@@ -65,11 +65,11 @@ func (l *Link) draw(rng *rand.Rand) (d time.Duration, late bool) {
 		d = max(l.Delay(rng), 0)
 	}
 	if l.Late > 0 && rng.Float64() < l.Late {
-		most := l.MaxLate
-		if most == 0 {
-			most = 8 * time.Second
+		limit := l.MaxLate
+		if limit == 0 {
+			limit = 8 * time.Second
 		}
-		return d + time.Duration(rng.Int63n(int64(most)+1)), true
+		return d + time.Duration(rng.Int63n(int64(limit)+1)), true
 	}
 	return d, false
 }
@@ -96,7 +96,7 @@ type Cut func(from, to string) bool
 // Halves returns a cut that splits nodes at random into two sides. If there are at least two nodes,
 // neither side is empty. All other nodes are on the first side.
 func Halves(rng *rand.Rand, nodes []*Node) Cut {
-	side := draw(rng, nodes)
+	side := randomSides(rng, nodes)
 	return func(from, to string) bool { return side[from] != side[to] }
 }
 
@@ -108,12 +108,12 @@ func Isolate(name string) Cut {
 // OneWay returns a cut that splits nodes at random into two sides, and drops the messages between
 // them in one direction only.
 func OneWay(rng *rand.Rand, nodes []*Node) Cut {
-	side := draw(rng, nodes)
+	side := randomSides(rng, nodes)
 	return func(from, to string) bool { return side[from] && !side[to] }
 }
 
-// draw puts each node on a side.
-func draw(rng *rand.Rand, nodes []*Node) map[string]bool {
+// randomSides puts each node on a side.
+func randomSides(rng *rand.Rand, nodes []*Node) map[string]bool {
 	side := make(map[string]bool, len(nodes))
 	for {
 		second := 0
@@ -133,16 +133,16 @@ func draw(rng *rand.Rand, nodes []*Node) map[string]bool {
 func (s *Sim) Cut(c Cut) {
 	s.cuts = append(s.cuts, c)
 	s.trace.event(s, "cut")
-	s.noticeAll()
-	s.relink()
+	s.detectAll()
+	s.updateLinks()
 }
 
 // Heal removes all cuts.
 func (s *Sim) Heal() {
 	s.cuts = nil
 	s.trace.event(s, "heal")
-	s.noticeAll()
-	s.relink()
+	s.detectAll()
+	s.updateLinks()
 }
 
 // isCut reports whether messages between two nodes are lost.
@@ -167,19 +167,19 @@ type packet struct {
 	stream   bool
 	bytes    []byte          // encoded …
 	message  *engine.Message // … or as it is
-	knew     *knowledge      // what its sender knew; nil: nothing is checked
+	sender   *senderState    // what its sender knew; nil: nothing is checked
 }
 
 // send puts a message on the network.
 func (s *Sim) send(n *Node, env *engine.Envelope) {
 	m := env.Message
-	s.counts.message(m)
+	s.counts.addMessage(m)
 	p := &packet{from: n, to: s.byName[env.To], stream: env.Stream}
 	if p.to == nil {
-		s.counts.add(countToNobody, 1)
+		s.counts.add(countUndeliverable, 1)
 		return
 	}
-	s.cleaning(n, p.to, m)
+	s.countResync(n, p.to, m)
 	if n.encoder == nil {
 		p.message = m
 	} else {
@@ -187,10 +187,10 @@ func (s *Sim) send(n *Node, env *engine.Envelope) {
 	}
 	if s.check != nil {
 		s.check.checkSize(n, p, m)
-		p.knew = s.check.knowledge(n, env.To, m)
+		p.sender = s.check.senderState(n, env.To, m)
 	}
 	s.trace.packet(s, "send", p)
-	s.remember(p)
+	s.sampleForReplay(p)
 	link := &s.cfg.Link
 	if s.cfg.LinkOf != nil {
 		l := s.cfg.LinkOf(n.name, env.To)
@@ -199,18 +199,18 @@ func (s *Sim) send(n *Node, env *engine.Envelope) {
 	switch {
 	case len(s.cuts) > 0 && s.isCut(n, p.to):
 		s.counts.add(countCutOff, 1)
-		s.trace.fate(s, "cut off", p)
+		s.trace.outcome(s, "cut off", p)
 		return
-	case link.Loss > 0 && s.net.Float64() < link.Loss:
+	case link.Loss > 0 && s.netRand.Float64() < link.Loss:
 		s.counts.add(countLost, 1)
-		s.trace.fate(s, "lost", p)
+		s.trace.outcome(s, "lost", p)
 		return
 	}
-	s.dispatch(p, link)
-	if link.Duplicate > 0 && s.net.Float64() < link.Duplicate {
+	s.enqueue(p, link)
+	if link.Duplicate > 0 && s.netRand.Float64() < link.Duplicate {
 		s.counts.add(countDuplicate, 1)
-		s.trace.fate(s, "twice", p)
-		s.dispatch(p, link)
+		s.trace.outcome(s, "twice", p)
+		s.enqueue(p, link)
 	}
 }
 
@@ -222,9 +222,9 @@ func (s *Sim) Send(from *Node, to string, stream bool, m *engine.Message) {
 	}
 }
 
-// dispatch lets a message arrive when its link says.
-func (s *Sim) dispatch(p *packet, link *Link) {
-	d, late := link.draw(s.net)
+// enqueue lets a message arrive when its link says.
+func (s *Sim) enqueue(p *packet, link *Link) {
+	d, late := link.draw(s.netRand)
 	if late {
 		s.counts.add(countLate, 1)
 	}
@@ -232,36 +232,36 @@ func (s *Sim) dispatch(p *packet, link *Link) {
 	s.queue.push(event{at: s.now + d, seq: s.seq, packet: p})
 }
 
-// remember keeps a random sample of all messages.
-func (s *Sim) remember(p *packet) {
+// sampleForReplay keeps a random sample of all messages.
+func (s *Sim) sampleForReplay(p *packet) {
 	if s.cfg.Remember < 0 {
 		return
 	}
 	s.sent++
-	if len(s.past) < s.cfg.Remember {
-		s.past = append(s.past, p)
-	} else if i := s.picks.Int63n(int64(s.sent)); i < int64(len(s.past)) {
-		s.past[i] = p
+	if len(s.replayable) < s.cfg.Remember {
+		s.replayable = append(s.replayable, p)
+	} else if i := s.replayRand.Int63n(int64(s.sent)); i < int64(len(s.replayable)) {
+		s.replayable[i] = p
 	}
 }
 
 // Replay delivers up to k random past messages again, immediately and regardless of cuts and loss.
 // It chooses from a sample of Config.Remember messages.
 func (s *Sim) Replay(k int) {
-	for _, i := range s.picks.Perm(len(s.past))[:min(k, len(s.past))] {
+	for _, i := range s.replayRand.Perm(len(s.replayable))[:min(k, len(s.replayable))] {
 		s.counts.add(countReplay, 1)
 		s.seq++
-		s.queue.push(event{at: s.now, seq: s.seq, packet: s.past[i]})
+		s.queue.push(event{at: s.now, seq: s.seq, packet: s.replayable[i]})
 	}
 }
 
-// arrive hands a message to its receiver.
-func (s *Sim) arrive(p *packet) {
+// deliver hands a message to its receiver.
+func (s *Sim) deliver(p *packet) {
 	n := p.to
 	_, known := n.peers[p.from]
 	switch {
 	case n.state == down, s.cfg.Knows != nil && !known:
-		s.counts.add(countToNobody, 1)
+		s.counts.add(countUndeliverable, 1)
 		return
 	case n.state == paused:
 		if len(n.backlog) < maxBacklog {
@@ -282,9 +282,9 @@ func (s *Sim) arrive(p *packet) {
 	if m.Kind == engine.Live && s.check != nil {
 		horizon = n.engine.Horizon()
 	}
-	own := m.CatchUp && p.message == nil // as a node does
-	if own {
-		keep(m)
+	owned := m.CatchUp && p.message == nil // as a node does
+	if owned {
+		cloneUpdates(m)
 		n.engine.Intake().Own(m)
 	}
 	out, err := n.engine.Step(n.Clock(), m)
@@ -297,14 +297,14 @@ func (s *Sim) arrive(p *packet) {
 	if m.Kind == engine.Live && s.check != nil {
 		s.check.checkLive(n, horizon)
 	}
-	s.done(n, p, m, out)
-	if p.message == nil && m.Digest.Parts <= 1 && !own {
-		forget(m)
+	s.handleOutput(n, p, m, out)
+	if p.message == nil && m.Digest.Parts <= 1 && !owned {
+		poisonUpdates(m)
 	}
 }
 
-// keep makes the updates of a message copies of what they are.
-func keep(m *engine.Message) {
+// cloneUpdates makes the updates of a message copies of what they are.
+func cloneUpdates(m *engine.Message) {
 	for i := range m.Batches {
 		for j, u := range m.Batches[i].Updates {
 			m.Batches[i].Updates[j] = u.Clone()
@@ -312,8 +312,8 @@ func keep(m *engine.Message) {
 	}
 }
 
-// forget overwrites the updates of a message: an engine that kept any would notice.
-func forget(m *engine.Message) {
+// poisonUpdates overwrites the updates of a message: an engine that kept any would notice.
+func poisonUpdates(m *engine.Message) {
 	for i := range m.Batches {
 		for _, u := range m.Batches[i].Updates {
 			*u = model.Update{}

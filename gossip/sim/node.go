@@ -13,14 +13,14 @@ import (
 // Node is a simulated node. It keeps its name across restarts, and so represents a series of
 // incarnations.
 type Node struct {
-	sim     *Sim
-	name    string
-	index   int // in the order of joining
-	state   state
-	engine  *engine.Engine
-	codec   engine.Codec
-	encoder encoder // nil: messages are handed over as they are
-	watch   watch   // what checks know of it
+	sim      *Sim
+	name     string
+	index    int // in the order of joining
+	state    state
+	engine   *engine.Engine
+	codec    engine.Codec
+	encoder  encoder     // nil: messages are handed over as they are
+	observed observation // what checks know of it
 
 	maxDatagram int // bytes of a message on each channel
 	maxStream   int
@@ -30,24 +30,24 @@ type Node struct {
 	timeout     time.Duration
 	removeAfter time.Duration
 
-	models  map[string]model.Model
-	flow    *flow         // nil: none
-	skew    time.Duration // how far its clock is ahead, and its timers
-	wrong   time.Duration // how much further its clock is ahead
-	due     time.Duration // of its next round, in the simulation's time
-	place   int           // in the rota; -1: not there
-	alive   int           // place among the living; -1: not there
-	peer    *Node         // that it knows now, when Uniform
-	peers   map[*Node]belief
-	began   time.Duration // its present life
-	epochs  []uint64      // of all its lives: no two have one identity
-	clean   bool
-	leaving bool
-	gone    bool      // it left: the others have forgotten it
-	backlog []*packet // that came while it was paused
-	pipes   map[*Node]*pipe
+	models     map[string]model.Model
+	flow       *flow         // nil: none
+	skew       time.Duration // how far its clock is ahead, and its timers
+	wallOffset time.Duration // how much further its clock is ahead
+	nextTick   time.Duration // of its next round, in the simulation's time
+	tickIndex  int           // in the rota; -1: not there
+	upIndex    int           // place among the living; -1: not there
+	peer       *Node         // that it knows now, when Uniform
+	peers      map[*Node]peerView
+	startedAt  time.Duration // its present life
+	epochs     []uint64      // of all its lives: no two have one identity
+	clean      bool
+	leaving    bool
+	left       bool      // it left: the others have forgotten it
+	backlog    []*packet // that came while it was paused
+	conns      map[*Node]*liveConn
 
-	saved *saved // its store; nil: none
+	storage *storage // its store; nil: none
 
 	watchers []watcher // loops over what changes here
 }
@@ -86,17 +86,17 @@ func (n *Node) Model(space string) model.Model { return n.models[space] }
 func (n *Node) Clock() time.Time { return n.sim.start.Add(n.sim.now + n.skew) }
 
 // Wall returns the time on the node's wall clock.
-func (n *Node) Wall() time.Time { return n.Clock().Add(n.wrong) }
+func (n *Node) Wall() time.Time { return n.Clock().Add(n.wallOffset) }
 
 // wallClock is a node's clock as its engine sees it.
 type wallClock struct{ n *Node }
 
-func (c wallClock) Shows(now time.Time) time.Time { return now.Add(c.n.wrong) }
+func (c wallClock) Shows(now time.Time) time.Time { return now.Add(c.n.wallOffset) }
 
 // SetClock sets the node's wall clock ahead of the true time by the given amount, or behind it if
 // the amount is negative. As in a real process, timers are not affected. The node may be down.
 func (n *Node) SetClock(ahead time.Duration) {
-	n.wrong = ahead - n.skew
+	n.wallOffset = ahead - n.skew
 	n.sim.clocksSet = true
 	n.sim.counts.add(countSkew, 1)
 	n.sim.trace.event(n.sim, "clock "+ahead.String(), n)
@@ -120,8 +120,8 @@ func (n *Node) SetDesired(rate float64) {
 	}
 }
 
-// noteEpoch remembers under which identities the node wrote.
-func (n *Node) noteEpoch() {
+// recordEpoch remembers under which identities the node wrote.
+func (n *Node) recordEpoch() {
 	if e := n.engine.Self().Epoch; n.epochs[len(n.epochs)-1] != e {
 		n.epochs = append(n.epochs, e)
 	}
@@ -143,9 +143,9 @@ func (n *Node) reschedule() {
 		return
 	}
 	due := max(n.engine.Next().Sub(n.sim.start)-n.skew, 0)
-	if due != n.due || n.place < 0 {
-		n.due = due
-		n.sim.rota.put(n)
+	if due != n.nextTick || n.tickIndex < 0 {
+		n.nextTick = due
+		n.sim.ticks.put(n)
 	}
 }
 
@@ -174,7 +174,7 @@ func (f *flow) Exchanged(now time.Time, x engine.Exchanged) {
 	}
 	nodes := x.Peers + 1
 	if f.sim.cfg.Uniform {
-		nodes = len(f.sim.living) // of whom it knows one
+		nodes = len(f.sim.upNodes) // of whom it knows one
 	}
 	f.participant.Observe(flowcontrol.Exchange{
 		Time: now, Initiated: x.Initiated, Nodes: nodes,

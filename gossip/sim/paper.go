@@ -39,20 +39,20 @@ type PreciseConfig struct {
 // takes no time, and both deltas are computed from the state at its start. The simulation has no
 // engines and no faults.
 type Precise struct {
-	cfg   PreciseConfig
-	rng   *rand.Rand
-	now   time.Duration
-	seq   uint64
-	queue queue
-	known [][]uint32        // by node: of each mapping, how many of its writes it has seen at least
-	times [][]time.Duration // by mapping: when its writes were made
-	owed  float64           // parts of a write that did not make a whole one yet
-	delta [2][]pending      // scratch
+	cfg    PreciseConfig
+	rng    *rand.Rand
+	now    time.Duration
+	seq    uint64
+	queue  eventQueue
+	known  [][]uint32        // by node: of each mapping, how many of its writes it has seen at least
+	times  [][]time.Duration // by mapping: when its writes were made
+	credit float64           // parts of a write that did not make a whole one yet
+	delta  [2][]staleKey     // scratch
 }
 
-// pending is a mapping of which one side of an exchange knows a later value.
-type pending struct {
-	mapping int
+// staleKey is a mapping of which one side of an exchange knows a later value.
+type staleKey struct {
+	key     int
 	written time.Duration
 }
 
@@ -69,12 +69,12 @@ func NewPrecise(cfg PreciseConfig) (*Precise, error) {
 	if cfg.Interval == 0 {
 		cfg.Interval = time.Second
 	}
-	p := &Precise{cfg: cfg, rng: stream(cfg.Seed, 1).rand(), times: make([][]time.Duration, cfg.Nodes*cfg.Keys)}
+	p := &Precise{cfg: cfg, rng: substream(cfg.Seed, 1).rand(), times: make([][]time.Duration, cfg.Nodes*cfg.Keys)}
 	for i := range cfg.Nodes {
 		p.known = append(p.known, make([]uint32, cfg.Nodes*cfg.Keys))
-		p.At(time.Duration(p.rng.Int63n(int64(cfg.Interval))), func() { p.meet(i) })
+		p.At(time.Duration(p.rng.Int63n(int64(cfg.Interval))), func() { p.exchange(i) })
 	}
-	p.second()
+	p.scheduleSecond()
 	return p, nil
 }
 
@@ -116,19 +116,19 @@ func (p *Precise) Stale(i int) int {
 // Staleness returns the age of the oldest write that node i has not seen, either directly or
 // through a later write to the same key. It returns 0 if node i is up to date.
 func (p *Precise) Staleness(i int) time.Duration {
-	var most time.Duration
+	var oldest time.Duration
 	for m, seen := range p.known[i] {
 		if times := p.times[m]; int(seen) < len(times) {
-			most = max(most, p.now-times[seen])
+			oldest = max(oldest, p.now-times[seen])
 		}
 	}
-	return most
+	return oldest
 }
 
-// second spreads the writes of the next second over it, and comes back after it.
-func (p *Precise) second() {
-	p.At(p.now+time.Second, p.second)
-	for p.owed += p.cfg.Rate; p.owed >= 1; p.owed-- {
+// scheduleSecond spreads the writes of the next second over it, and comes back after it.
+func (p *Precise) scheduleSecond() {
+	p.At(p.now+time.Second, p.scheduleSecond)
+	for p.credit += p.cfg.Rate; p.credit >= 1; p.credit-- {
 		for i := range p.cfg.Nodes {
 			p.At(p.now+time.Duration(p.rng.Int63n(int64(time.Second))), func() { p.write(i) })
 		}
@@ -142,9 +142,9 @@ func (p *Precise) write(i int) {
 	p.known[i][m]++
 }
 
-// meet lets node i start an exchange.
-func (p *Precise) meet(i int) {
-	p.At(p.now+p.cfg.Interval, func() { p.meet(i) })
+// exchange lets node i start an exchange.
+func (p *Precise) exchange(i int) {
+	p.At(p.now+p.cfg.Interval, func() { p.exchange(i) })
 	j := p.rng.Intn(p.cfg.Nodes - 1)
 	if j >= i {
 		j++
@@ -154,24 +154,24 @@ func (p *Precise) meet(i int) {
 	for m := range a {
 		switch n, o := a[m], b[m]; {
 		case n > o:
-			toB = append(toB, pending{m, p.times[m][n-1]})
+			toB = append(toB, staleKey{m, p.times[m][n-1]})
 		case n < o:
-			toA = append(toA, pending{m, p.times[m][o-1]})
+			toA = append(toA, staleKey{m, p.times[m][o-1]})
 		}
 	}
-	toB, toA = p.first(toB), p.first(toA)
+	toB, toA = p.truncate(toB), p.truncate(toA)
 	for _, d := range toB {
-		b[d.mapping] = a[d.mapping]
+		b[d.key] = a[d.key]
 	}
 	for _, d := range toA {
-		a[d.mapping] = b[d.mapping]
+		a[d.key] = b[d.key]
 	}
-	p.delta = [2][]pending{toB, toA}
+	p.delta = [2][]staleKey{toB, toA}
 }
 
-// first returns what of a delta the budget carries; equal times are in random
+// truncate returns what of a delta the budget carries; equal times are in random
 // order.
-func (p *Precise) first(all []pending) []pending {
+func (p *Precise) truncate(all []staleKey) []staleKey {
 	n := p.cfg.Budget
 	if n == 0 || n >= len(all) {
 		return all
@@ -200,7 +200,7 @@ func (p *Precise) first(all []pending) []pending {
 }
 
 // before reports whether a goes before b.
-func (p *Precise) before(a, b pending) bool {
+func (p *Precise) before(a, b staleKey) bool {
 	if p.cfg.Oldest {
 		return a.written < b.written
 	}

@@ -79,8 +79,8 @@ func (w *fleet) until(seconds int, each func()) {
 	}
 }
 
-// law is the capacity law: what each node can write at most.
-func (w *fleet) law() float64 { return 2 * float64(w.budget) / float64(len(w.nodes)-1) }
+// capacity is the capacity law: what each node can write at most.
+func (w *fleet) capacity() float64 { return 2 * float64(w.budget) / float64(len(w.nodes)-1) }
 
 // rates returns the mean of τ over some nodes, and how even it is by Jain's index:
 // 1 if all have the same, 1/n if one has all.
@@ -97,17 +97,17 @@ func (w *fleet) rates(nodes []*sim.Node) (mean, jain float64) {
 
 // staleness is how long ago, in seconds, the oldest update was written that some
 // node has not seen.
-func (w *fleet) staleness() (most float64) {
+func (w *fleet) staleness() (oldest float64) {
 	for _, n := range w.nodes {
 		vector := n.Engine().Vector()
 		for _, o := range w.nodes {
 			at := w.written[o]
 			if v := vector.Version(o.Engine().Self()); int(v) < len(at) {
-				most = max(most, w.Now().Sub(at[v]).Seconds())
+				oldest = max(oldest, w.Now().Sub(at[v]).Seconds())
 			}
 		}
 	}
-	return most
+	return oldest
 }
 
 // writes returns how many updates per second were written since, on average.
@@ -157,8 +157,8 @@ func mean(all []float64) float64 {
 	return sum / float64(len(all))
 }
 
-// off is how far got is from want, as a part of it.
-func off(got, want float64) float64 { return math.Abs(got-want) / want }
+// relativeError is how far got is from want, as a part of it.
+func relativeError(got, want float64) float64 { return math.Abs(got-want) / want }
 
 // Experiment 2 of the paper: from second 15 on everybody wants more than it gets,
 // and at second 90 the budget is halved (Paper §4). bench paper draws the figures.
@@ -167,7 +167,7 @@ var large = flag.Bool("large", false, "run the experiment with the paper's 64 an
 
 // experiment is what a run of it showed, by second.
 type experiment struct {
-	law, mean, jain, stale [181]float64
+	capacity, mean, jain, stale [181]float64
 }
 
 func experimentTwo(t *testing.T, nodes, budget int, control func() flowcontrol.Controller) (x experiment) {
@@ -175,15 +175,15 @@ func experimentTwo(t *testing.T, nodes, budget int, control func() flowcontrol.C
 	w.until(15, nil)
 	w.desire(math.Inf(1), w.nodes...)
 	second := 15
-	note := func() {
+	sample := func() {
 		second++
-		x.law[second] = w.law()
+		x.capacity[second] = w.capacity()
 		x.mean[second], x.jain[second] = w.rates(w.nodes)
 		x.stale[second] = w.staleness()
 	}
-	w.until(90, note)
+	w.until(90, sample)
 	w.halve()
-	w.until(180, note)
+	w.until(180, sample)
 	return x
 }
 
@@ -201,11 +201,11 @@ func (x *experiment) settled() int {
 
 // fleetSizes are the numbers of nodes: a few, which have about the same capacity per node
 // as the paper's 64 by less budget, and on demand those of the paper.
-func fleetSizes(few int) (nodes []int) {
+func fleetSizes(small int) (nodes []int) {
 	if *large {
-		return []int{few, 64, 128}
+		return []int{small, 64, 128}
 	}
-	return []int{few}
+	return []int{small}
 }
 
 func budgetOf(nodes int) int { return min(100, nodes*100/64) }
@@ -222,7 +222,7 @@ func TestPaperAIMD(t *testing.T) {
 		t.Logf("N=%d: %.2f at 30 s, %.2f at 90 s, %.2f after the halving, then %.2f, settled after %d s; staleness %.1f s, at most %.1f s",
 			n, got[0], got[1], dip, got[2], x.settled(), mean(x.stale[40:91]), slices.Max(x.stale[91:130]))
 		for i, want := range published {
-			if off(got[i], want) > 0.15 {
+			if relativeError(got[i], want) > 0.15 {
 				t.Errorf("N=%d: rates of %.2f, published %.2f", n, got, published)
 			}
 		}
@@ -241,7 +241,7 @@ func TestPaperQuota(t *testing.T) {
 	t.Parallel()
 	for _, n := range fleetSizes(32) {
 		x := experimentTwo(t, n, budgetOf(n), func() flowcontrol.Controller { return new(flowcontrol.Quota) })
-		before, after := mean(x.mean[85:91])/x.law[90], mean(x.mean[150:])/x.law[180]
+		before, after := mean(x.mean[85:91])/x.capacity[90], mean(x.mean[150:])/x.capacity[180]
 		settled := x.settled()
 		fresh := mean(slices.Concat(x.stale[30:91], x.stale[130:]))
 		limit := math.Log(float64(n)) + 4
@@ -264,7 +264,7 @@ func TestPaperQuota(t *testing.T) {
 
 // Half of the nodes want little: they get all of it, and the others share the rest
 // evenly (Paper §4).
-func TestPaperModestGetAll(t *testing.T) {
+func TestPaperLowDemandIsMet(t *testing.T) {
 	t.Parallel()
 	for name, control := range map[string]func() flowcontrol.Controller{
 		"AIMD":  func() flowcontrol.Controller { return new(flowcontrol.AIMD) },
@@ -287,7 +287,7 @@ func TestPaperModestGetAll(t *testing.T) {
 					lacking = append(lacking, max(0, little-tau)/little)
 				}
 			})
-			used := w.writes(begin) / w.law() / 16
+			used := w.writes(begin) / w.capacity() / 16
 			t.Logf("greedy nodes may %.2f, Jain's index %.4f; modest ones lack %.1f %%; %.0f %% of the law is used",
 				mean(rates), slices.Min(jain), 100*mean(lacking), 100*used)
 			if slices.Min(jain) < 0.97 || mean(rates) < 5*little {
@@ -305,7 +305,7 @@ func TestPaperModestGetAll(t *testing.T) {
 
 // A capacity that is not there (exchanges take longer than the controller was told,
 // processors are slow) is noticed: Quota settles near what really is there.
-func TestQuotaNoticesMissingCapacity(t *testing.T) {
+func TestQuotaAdaptsToLowerCapacity(t *testing.T) {
 	t.Parallel()
 	w := newFleet(t, 16, 25, func() flowcontrol.Controller { return &flowcontrol.Quota{Rate: 20} })
 	w.desire(math.Inf(1), w.nodes...)
@@ -313,7 +313,7 @@ func TestQuotaNoticesMissingCapacity(t *testing.T) {
 	begin := w.Now()
 	var stale []float64
 	w.until(250, func() { stale = append(stale, w.staleness()) })
-	used := w.writes(begin) / w.law() / 16
+	used := w.writes(begin) / w.capacity() / 16
 	t.Logf("%.0f %% of the law is used; staleness %.1f s", 100*used, mean(stale))
 	if used < 0.7 || used > 1.1 || mean(stale) > 20 {
 		t.Errorf("%.2f of the law is used, staleness %.1f s", used, mean(stale))

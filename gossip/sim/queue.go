@@ -13,10 +13,10 @@ type event struct {
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// queue is a heap of events.
-type queue []event
+// eventQueue is a heap of events.
+type eventQueue []event
 
-func (q *queue) push(e event) {
+func (q *eventQueue) push(e event) {
 	h := append(*q, e)
 	i := len(h) - 1
 	for i > 0 {
@@ -30,7 +30,7 @@ func (q *queue) push(e event) {
 	*q = h
 }
 
-func (q *queue) pop() event {
+func (q *eventQueue) pop() event {
 	h := *q
 	first, last := h[0], len(h)-1
 	h[0], h[last] = h[last], event{}
@@ -52,31 +52,31 @@ func (q *queue) pop() event {
 	}
 }
 
-// rota is a heap of the nodes that run, by when they are due; each knows its place.
-type rota []*Node
+// tickQueue is a heap of the nodes that run, by when they are due; each knows its place.
+type tickQueue []*Node
 
-func (r rota) before(i, j int) bool {
+func (r tickQueue) before(i, j int) bool {
 	a, b := r[i], r[j]
-	return a.due < b.due || a.due == b.due && a.index < b.index
+	return a.nextTick < b.nextTick || a.nextTick == b.nextTick && a.index < b.index
 }
 
-func (r rota) swap(i, j int) {
+func (r tickQueue) swap(i, j int) {
 	r[i], r[j] = r[j], r[i]
-	r[i].place, r[j].place = i, j
+	r[i].tickIndex, r[j].tickIndex = i, j
 }
 
 // put adds n, or moves it to where it belongs since it is due at another time.
-func (r *rota) put(n *Node) {
-	if n.place < 0 {
-		n.place = len(*r)
+func (r *tickQueue) put(n *Node) {
+	if n.tickIndex < 0 {
+		n.tickIndex = len(*r)
 		*r = append(*r, n)
 	}
-	r.fix(n.place)
+	r.fix(n.tickIndex)
 }
 
 // drop takes n out, if it is there.
-func (r *rota) drop(n *Node) {
-	i := n.place
+func (r *tickQueue) drop(n *Node) {
+	i := n.tickIndex
 	if i < 0 {
 		return
 	}
@@ -84,13 +84,13 @@ func (r *rota) drop(n *Node) {
 	r.swap(i, last)
 	(*r)[last] = nil
 	*r = (*r)[:last]
-	n.place = -1
+	n.tickIndex = -1
 	if i < last {
 		r.fix(i)
 	}
 }
 
-func (r rota) fix(i int) {
+func (r tickQueue) fix(i int) {
 	for i > 0 && r.before(i, (i-1)/2) {
 		r.swap(i, (i-1)/2)
 		i = (i - 1) / 2

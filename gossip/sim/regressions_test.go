@@ -76,7 +76,7 @@ var regressions = []struct {
 	run   scenario
 	cases []regression
 }{
-	{"swarm", weakness{}.run, []regression{
+	{"swarm", swarmOptions{}.run, []regression{
 		{51407, "the peer of a resync collected tombstones between the hashes and the dots of the union",
 			[]string{"tombstone collected", "horizon rebased", "dead update removed"}},
 		{20829, "two that were dirty had each collected what the other did not know of",
@@ -148,7 +148,7 @@ var regressions = []struct {
 		{30073009169560, "a node resynced with the same relay again and again, and never with a peer that could make it clean",
 			[]string{"relay", "round trips longer than an Interval", "horizon rebased"}},
 	}},
-	{"clocks", weakness{clocks: true}.run, []regression{
+	{"clocks", swarmOptions{clocks: true}.run, []regression{
 		{10311302, "a node took away what it had written in a life that was over, and the check took it for collected",
 			[]string{"writes with new times", "tombstone collected"}},
 	}},

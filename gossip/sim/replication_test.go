@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var errParted = errors.New("a write shows in part")
+var errPartialWrite = errors.New("a write shows in part")
 
 const (
 	accounts = 4 // each is a few keys that are only ever written together
@@ -36,8 +36,8 @@ func writeAccount(s *sim.Sim) func(rng *rand.Rand, n *sim.Node, i int) error {
 	}
 }
 
-// findParted looks for an account whose fields do not fit together.
-func findParted(s *sim.Sim) error {
+// findPartialWrite looks for an account whose fields do not fit together.
+func findPartialWrite(s *sim.Sim) error {
 	for _, n := range s.Nodes() {
 		if !n.Up() {
 			continue
@@ -52,7 +52,7 @@ func findParted(s *sim.Sim) error {
 		for a := range accounts {
 			for f := 1; f < fields; f++ {
 				if first, other := value(fieldOf(a, 0)), value(fieldOf(a, f)); first != other {
-					return fmt.Errorf("%w: at %v %s has %s in field 0 of account %d and %s in field %d", errParted, s.Now(), n.Name(), first, a, other, f)
+					return fmt.Errorf("%w: at %v %s has %s in field 0 of account %d and %s in field %d", errPartialWrite, s.Now(), n.Name(), first, a, other, f)
 				}
 			}
 		}
@@ -94,19 +94,19 @@ func runAccounts(seed int64, unsafe engine.Unsafe) error {
 		if err := s.Step(); err != nil {
 			return err
 		}
-		if err := findParted(s); err != nil {
+		if err := findPartialWrite(s); err != nil {
 			return err
 		}
 	}
 	if _, err := s.Converge(0); err != nil {
 		return err
 	}
-	return findParted(s)
+	return findPartialWrite(s)
 }
 
 // A write of several keys shows on all nodes as a whole or not at all, whatever becomes of
 // messages and nodes (R15). Without that rule it soon shows in part.
-func TestWritesShowAsAWhole(t *testing.T) {
+func TestWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	for seed := *firstSeed; seed < *firstSeed+int64(*modelSeeds); seed++ {
 		if err := runAccounts(seed, engine.Unsafe{}); err != nil {
@@ -114,7 +114,7 @@ func TestWritesShowAsAWhole(t *testing.T) {
 		}
 	}
 	for seed := range int64(20) {
-		if err := runAccounts(seed, engine.Unsafe{Parts: true}); errors.Is(err, errParted) {
+		if err := runAccounts(seed, engine.Unsafe{Parts: true}); errors.Is(err, errPartialWrite) {
 			t.Logf("without the rule, seed %d: %v", seed, err)
 			return
 		}
@@ -144,7 +144,7 @@ func contend(seed int64, tamper func(to *sim.Node, m *engine.Message)) error {
 
 // What closes a hole of a live message, if it is not in it, must be known to its receiver:
 // without that the clean are wrong, and with it nobody is.
-func TestLiveNeeds(t *testing.T) {
+func TestLiveDigestClosesHoles(t *testing.T) {
 	const seeds = 20
 	for seed := range int64(seeds) {
 		if err := contend(seed, nil); err != nil {
@@ -166,19 +166,19 @@ func TestLiveNeeds(t *testing.T) {
 // Damage to one node is found at the next exchange of equal vectors. A flipped bit, or a value that a
 // model has lost, is healed. An update that vanishes or appears without a trace cannot be told from a
 // delete once something was collected, so all nodes drop it. Without collection, all nodes get it.
-func TestDamageIsHealed(t *testing.T) {
+func TestCorruptionIsRepaired(t *testing.T) {
 	t.Parallel()
 	for name, how := range map[string]engine.Corruption{"drop": engine.CorruptDrop, "flip": engine.CorruptFlip, "add": engine.CorruptAdd, "model": engine.CorruptModel} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for seed := range int64(4) {
-				damage(t, seed, how)
+				testCorruption(t, seed, how)
 			}
 		})
 	}
 }
 
-func damage(t *testing.T, seed int64, how engine.Corruption) {
+func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	rng := rand.New(rand.NewSource(seed))
 	s := start(t, sim.Config{ // it checks nothing: what a damaged node shows is wrong
 		Seed: seed, Nodes: 5, Check: sim.Off, Link: sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: 0.1},

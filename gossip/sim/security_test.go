@@ -17,14 +17,14 @@ import (
 
 var forgerSeeds = flag.Int("forger-seeds", 2, "how many seeds TestForger tries")
 
-// swindle is a cluster whose updates are signed. Node n0 alters some of what it passes on.
-type swindle struct {
+// forgerCluster is a cluster whose updates are signed. Node n0 alters some of what it passes on.
+type forgerCluster struct {
 	*sim.Sim
-	readers map[string]*proof.Reader
-	forged  int  // updates that n0 has altered
-	refused int  // updates that others refused, by whom they came from: n0 …
-	wrong   int  // … and anybody else
-	shown   bool // something forged was seen at another node
+	readers        map[string]*proof.Reader
+	forged         int  // updates that n0 has altered
+	rejected       int  // updates that others refused, by whom they came from: n0 …
+	rejectedHonest int  // … and anybody else
+	forgeryVisible bool // something forged was seen at another node
 }
 
 // keyOf returns the key of a node.
@@ -34,8 +34,8 @@ func keyOf(node string) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed)
 }
 
-func newSwindle(t *testing.T, seed int64, verify bool) *swindle {
-	s := &swindle{readers: map[string]*proof.Reader{}}
+func newForgerCluster(t *testing.T, seed int64, verify bool) *forgerCluster {
+	s := &forgerCluster{readers: map[string]*proof.Reader{}}
 	cfg := engine.Config{Interval: 300 * time.Millisecond, Collect: true, ReportInterval: time.Second, Proofs: true, Budget: 2000 + int(seed%3)*20_000}
 	salt := uint64(0)
 	simCfg := sim.Config{
@@ -54,7 +54,7 @@ func newSwindle(t *testing.T, seed int64, verify bool) *swindle {
 				s.forge(m)
 			}
 			if verify && to.Name() != "n0" {
-				s.sift(to.Name(), m)
+				s.verify(to.Name(), m)
 			}
 		},
 	}
@@ -66,7 +66,7 @@ func newSwindle(t *testing.T, seed int64, verify bool) *swindle {
 }
 
 // forge alters every other update of others in a message.
-func (s *swindle) forge(m *engine.Message) {
+func (s *forgerCluster) forge(m *engine.Message) {
 	alter := func(all []*model.Update) {
 		for i, u := range all {
 			if u.Replica.Node != "n0" && s.Rand().Intn(2) == 0 && len(u.Value) > 0 {
@@ -85,8 +85,8 @@ func (s *swindle) forge(m *engine.Message) {
 	}
 }
 
-// sift takes from a message what is not proved, as a node does.
-func (s *swindle) sift(to string, m *engine.Message) {
+// verify takes from a message what is not proved, as a node does.
+func (s *forgerCluster) verify(to string, m *engine.Message) {
 	r := s.readers[to]
 	if r == nil {
 		r = proof.NewReader("sim", func(node string, message, signature []byte) error {
@@ -99,23 +99,23 @@ func (s *swindle) sift(to string, m *engine.Message) {
 	}
 	bad := r.Sift(m, func(*model.Update, error) bool { return true })
 	if m.From.Node == "n0" {
-		s.refused += bad
+		s.rejected += bad
 	} else {
-		s.wrong += bad
+		s.rejectedHonest += bad
 	}
 }
 
-// look notes whether something forged shows.
-func (s *swindle) look() {
+// checkForgeries notes whether something forged shows.
+func (s *forgerCluster) checkForgeries() {
 	for i := range 60 {
 		for _, n := range s.Nodes()[1:] {
-			s.shown = s.shown || get(n, fmt.Sprint("k", i)) == "forged"
+			s.forgeryVisible = s.forgeryVisible || get(n, fmt.Sprint("k", i)) == "forged"
 		}
 	}
 }
 
 // run has all nodes write, overwrite and delete, and fails unless all others show the same soon after.
-func (s *swindle) run(t *testing.T) error {
+func (s *forgerCluster) run(t *testing.T) error {
 	nodes := s.Nodes()
 	for i := range 400 {
 		n, key := nodes[s.Rand().Intn(len(nodes))], fmt.Sprint("k", s.Rand().Intn(60))
@@ -132,7 +132,7 @@ func (s *swindle) run(t *testing.T) error {
 			}
 		}
 		run(t, s.Sim, 10*time.Millisecond)
-		s.look()
+		s.checkForgeries()
 	}
 	return s.Until(30*time.Second, "all but the forger show the same", func() bool {
 		for i := range 60 {
@@ -152,31 +152,31 @@ func (s *swindle) run(t *testing.T) error {
 func TestForger(t *testing.T) {
 	t.Parallel()
 	for seed := range int64(*forgerSeeds) {
-		s := newSwindle(t, seed, true)
+		s := newForgerCluster(t, seed, true)
 		if err := s.run(t); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
-		if s.look(); s.shown {
+		if s.checkForgeries(); s.forgeryVisible {
 			t.Errorf("seed %d: something forged shows", seed)
 		}
-		if s.forged == 0 || s.refused == 0 || s.wrong > 0 {
-			t.Errorf("seed %d: %d updates forged, %d refused, and %d of those who forge nothing", seed, s.forged, s.refused, s.wrong)
+		if s.forged == 0 || s.rejected == 0 || s.rejectedHonest > 0 {
+			t.Errorf("seed %d: %d updates forged, %d refused, and %d of those who forge nothing", seed, s.forged, s.rejected, s.rejectedHonest)
 		}
 	}
-	s := newSwindle(t, 1, false)
-	if err := s.run(t); err != nil || !s.shown {
-		t.Errorf("nobody verifies anything: %v, something forged shows: %t", err, s.shown)
+	s := newForgerCluster(t, 1, false)
+	if err := s.run(t); err != nil || !s.forgeryVisible {
+		t.Errorf("nobody verifies anything: %v, something forged shows: %t", err, s.forgeryVisible)
 	}
 }
 
-// allBut is the rule that one node may not write.
-type allBut string
+// denyNode is the rule that one node may not write.
+type denyNode string
 
-func (node allBut) Refuses(u *model.Update) bool { return u.Replica.Node == string(node) }
+func (node denyNode) Refuses(u *model.Update) bool { return u.Replica.Node == string(node) }
 
 // One node writes without a right, as its rules are others. Its updates count nowhere else, and those who have
 // the same rules reach the same state, however the updates come; their tombstones are collected.
-func TestOtherRules(t *testing.T) {
+func TestDifferentPermissions(t *testing.T) {
 	t.Parallel()
 	for seed := range int64(20) {
 		cfg := engine.Config{Interval: 300 * time.Millisecond, Collect: true, ReportInterval: time.Second}
@@ -186,7 +186,7 @@ func TestOtherRules(t *testing.T) {
 			EngineOf: func(node string) engine.Config {
 				own := cfg
 				if node != "n0" {
-					own.Rights = allBut("n0")
+					own.Rights = denyNode("n0")
 				}
 				return own
 			},

@@ -69,7 +69,7 @@ func (g *siblings) value() map[string][]string {
 	return shows
 }
 
-func TestSiblingsKeepTheLaws(t *testing.T) {
+func TestSiblingsObeyModelLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*siblings]{
 		New: newSiblings,

@@ -15,39 +15,39 @@ import (
 
 // Sim is one simulated cluster. It is not safe for concurrent use.
 type Sim struct {
-	cfg    Config
-	rng    *rand.Rand // the caller's
-	net    *rand.Rand // delays and losses
-	draws  *rand.Rand // partners, when Uniform
-	wires  *rand.Rand // delays of live messages
-	links  uint64     // that were made
-	picks  *rand.Rand // what Replay chooses from, and chooses
-	seeds  source     // of engines and loads
-	start  time.Time
-	now    time.Duration // since the start
-	seq    uint64
-	events uint64
-	queue  queue
-	rota   rota
-	nodes  []*Node
-	byName map[string]*Node
-	spaces []string // of Config.Models, in order
-	living []*Node  // in no order that means anything
-	lives  int      // that were begun
-	cuts   []Cut
-	apart  [2]*Node // that did not agree when it was last asked
-	past   []*packet
-	sent   uint64 // messages that could have become part of past
-	counts counts
-	asked  map[asking]bool // that are not answered
-	check  *checker        // nil: Off
-	trace  tracer
-	buffer []byte // of the message that arrives
-	failed error
+	cfg            Config
+	rng            *rand.Rand // the caller's
+	netRand        *rand.Rand // delays and losses
+	peerRand       *rand.Rand // partners, when Uniform
+	liveRand       *rand.Rand // delays of live messages
+	lastLinkID     uint64     // that were made
+	replayRand     *rand.Rand // what Replay chooses from, and chooses
+	seeds          splitMix   // of engines and loads
+	start          time.Time
+	now            time.Duration // since the start
+	seq            uint64
+	events         uint64
+	queue          eventQueue
+	ticks          tickQueue
+	nodes          []*Node
+	byName         map[string]*Node
+	spaces         []string // of Config.Models, in order
+	upNodes        []*Node  // in no order that means anything
+	incarnations   int      // that were begun
+	cuts           []Cut
+	lastMismatch   [2]*Node // that did not agree when it was last asked
+	replayable     []*packet
+	sent           uint64 // messages that could have become part of past
+	counts         counts
+	resyncRequests map[resyncRequest]bool // that are not answered
+	check          *checker               // nil: Off
+	trace          tracer
+	buffer         []byte // of the message that arrives
+	err            error
 
-	stepping  bool // an event is under way
-	mixed     bool // some node has acted as an earlier release
-	clocksSet bool // by any distance: engines may disbelieve a node
+	stepping      bool // an event is under way
+	mixedReleases bool // some node has acted as an earlier release
+	clocksSet     bool // by any distance: engines may disbelieve a node
 }
 
 // never is after everything.
@@ -58,10 +58,10 @@ func New(cfg Config) (*Sim, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	stream := func(i uint64) *rand.Rand { return stream(cfg.Seed, i).rand() }
+	stream := func(i uint64) *rand.Rand { return substream(cfg.Seed, i).rand() }
 	s := &Sim{
-		cfg: cfg.withDefaults(), start: time.UnixMilli(1_700_000_000_000).UTC(), byName: map[string]*Node{}, asked: map[asking]bool{}, trace: tracer{w: cfg.Trace},
-		rng: stream(1), net: stream(2), draws: stream(3), picks: stream(4), wires: stream(6), seeds: source(stream(5).Uint64()),
+		cfg: cfg.withDefaults(), start: time.UnixMilli(1_700_000_000_000).UTC(), byName: map[string]*Node{}, resyncRequests: map[resyncRequest]bool{}, trace: tracer{w: cfg.Trace},
+		rng: stream(1), netRand: stream(2), peerRand: stream(3), replayRand: stream(4), liveRand: stream(6), seeds: splitMix(stream(5).Uint64()),
 	}
 	if cfg.Check != Off {
 		s.check = newChecker(s)
@@ -70,7 +70,7 @@ func New(cfg Config) (*Sim, error) {
 	for i := range cfg.Nodes {
 		s.Join("n" + strconv.Itoa(i))
 	}
-	return s, s.failed
+	return s, s.err
 }
 
 // Start returns the virtual time at which the simulation began.
@@ -110,8 +110,8 @@ func (s *Sim) next() time.Duration {
 	if len(s.queue) > 0 {
 		at = s.queue[0].at
 	}
-	if len(s.rota) > 0 {
-		at = min(at, s.rota[0].due)
+	if len(s.ticks) > 0 {
+		at = min(at, s.ticks[0].nextTick)
 	}
 	return at
 }
@@ -121,49 +121,49 @@ func (s *Sim) next() time.Duration {
 // error.
 func (s *Sim) Step() error {
 	at := s.next()
-	if s.failed != nil || at == never {
-		return s.failed
+	if s.err != nil || at == never {
+		return s.err
 	}
 	s.now, s.stepping = max(s.now, at), true
 	defer func() { s.stepping = false }()
 	if len(s.queue) > 0 && s.queue[0].at == at {
 		e := s.queue.pop()
 		if e.packet != nil {
-			s.arrive(e.packet)
+			s.deliver(e.packet)
 		} else {
 			s.events++
 			e.do()
 		}
 	} else {
-		s.tick(s.rota[0])
+		s.tick(s.ticks[0])
 	}
-	return s.failed
+	return s.err
 }
 
 // Run advances virtual time by d, running every event that is due. It stops at the first error; see
 // [Sim.Step].
 func (s *Sim) Run(d time.Duration) error {
 	end := s.now + d
-	for s.failed == nil && s.next() <= end {
+	for s.err == nil && s.next() <= end {
 		_ = s.Step() // it stays in failed
 	}
-	if s.failed == nil {
+	if s.err == nil {
 		s.now = end
 	}
-	return s.failed
+	return s.err
 }
 
 // Until runs the simulation until done returns true, calling it after each event. If that takes
 // longer than limit, it returns a [*Violation] that includes what, a description of the condition.
 func (s *Sim) Until(limit time.Duration, what string, done func() bool) error {
-	for end := s.now + limit; s.failed == nil && !done(); {
+	for end := s.now + limit; s.err == nil && !done(); {
 		if s.next() > end {
 			s.now = end
 			return s.violate("Until", nil, "not after %v: %s", limit, what)
 		}
 		_ = s.Step() // it stays in failed
 	}
-	return s.failed
+	return s.err
 }
 
 // tick starts a round of a node.
@@ -172,8 +172,8 @@ func (s *Sim) tick(n *Node) {
 	if s.cfg.Uniform {
 		s.drawPeer(n)
 	}
-	s.done(n, nil, nil, n.engine.Tick(n.Clock()))
-	s.counts.when(countHeldBack, !n.clean && n.engine.OldestDead() > 0)
+	s.handleOutput(n, nil, nil, n.engine.Tick(n.Clock()))
+	s.counts.addIf(countHeldBack, !n.clean && n.engine.OldestDead() > 0)
 }
 
 // Write writes drafts to a space on a node, in one step. It returns [ErrDown] or the error of
@@ -186,37 +186,37 @@ func (s *Sim) Write(n *Node, space string, drafts ...model.Draft) error {
 	if err != nil {
 		return err
 	}
-	s.counts.drafts(drafts)
+	s.counts.addDrafts(drafts)
 	s.trace.write(s, n, space, drafts)
-	s.done(n, nil, nil, out)
+	s.handleOutput(n, nil, nil, out)
 	return nil
 }
 
-// done is the end of every call of a node's engine: its output is handled, and it
+// handleOutput is the end of every call of a node's engine: its output is handled, and it
 // is checked. m is the message that the call was about, nil for others, and p how
 // that came.
-func (s *Sim) done(n *Node, p *packet, m *engine.Message, out engine.Output) {
+func (s *Sim) handleOutput(n *Node, p *packet, m *engine.Message, out engine.Output) {
 	s.events++
-	n.noteEpoch()
-	n.noteChanges(&out)
+	n.recordEpoch()
+	n.notifyWatchers(&out)
 	if clean := n.engine.Clean(); clean != n.clean {
 		n.clean = clean
-		s.counts.when(countClean, clean)
-		s.counts.when(countDirty, !clean)
+		s.counts.addIf(countClean, clean)
+		s.counts.addIf(countDirty, !clean)
 	}
-	var before glance
+	var before priorState
 	if s.check != nil {
-		s.check.hear(n, m)
-		before = s.check.look(n)
+		s.check.recordReports(n, m)
+		before = s.check.observe(n)
 	}
 	for i := range out.Send {
 		s.send(n, &out.Send[i])
 	}
 	n.reschedule()
 	if s.check != nil {
-		s.check.event(n, before, p, m)
+		s.check.checkEvent(n, before, p, m)
 	}
-	if err := n.saved.persist(s, n); err != nil {
+	if err := n.storage.persist(s, n); err != nil {
 		s.fail(err)
 	}
 	if n.leaving {
@@ -258,43 +258,43 @@ func (s *Sim) violate(invariant string, n *Node, format string, args ...any) err
 		v.Node = n.name
 	}
 	s.fail(v)
-	return s.failed
+	return s.err
 }
 
 // fail ends the simulation with an error, unless it has ended.
 func (s *Sim) fail(err error) {
-	if s.failed == nil {
-		s.failed = err
+	if s.err == nil {
+		s.err = err
 	}
 }
 
-// source is a random source of eight bytes (splitmix64): a cluster has thousands.
-type source uint64
+// splitMix is a random source of eight bytes (splitmix64): a cluster has thousands.
+type splitMix uint64
 
-var _ rand.Source64 = (*source)(nil)
+var _ rand.Source64 = (*splitMix)(nil)
 
-// stream returns an independent source: the i-th of a seed.
-func stream(seed int64, i uint64) source {
-	s := source(seed)
+// substream returns an independent source: the i-th of a seed.
+func substream(seed int64, i uint64) splitMix {
+	s := splitMix(seed)
 	a := s.Uint64()
-	s = source(i)
-	return source(a ^ s.Uint64()*3)
+	s = splitMix(i)
+	return splitMix(a ^ s.Uint64()*3)
 }
 
 // rand returns a generator that starts here.
-func (s source) rand() *rand.Rand { return rand.New(&s) }
+func (s splitMix) rand() *rand.Rand { return rand.New(&s) }
 
 // Uint64 implements rand.Source64.
-func (s *source) Uint64() uint64 {
+func (s *splitMix) Uint64() uint64 {
 	*s += 0x9e3779b97f4a7c15
 	return mix(uint64(*s))
 }
 
 // Int63 implements rand.Source.
-func (s *source) Int63() int64 { return int64(s.Uint64() >> 1) }
+func (s *splitMix) Int63() int64 { return int64(s.Uint64() >> 1) }
 
 // Seed implements rand.Source.
-func (s *source) Seed(seed int64) { *s = source(seed) }
+func (s *splitMix) Seed(seed int64) { *s = splitMix(seed) }
 
 // mix spreads the bits of x over all of the result, one to one.
 func mix(x uint64) uint64 {

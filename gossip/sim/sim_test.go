@@ -48,14 +48,14 @@ func TestConfig(t *testing.T) {
 func TestTime(t *testing.T) {
 	s := start(t, sim.Config{})
 	var got []string
-	note := func(what string) func() {
+	record := func(what string) func() {
 		return func() { got = append(got, what+" "+s.Now().Sub(s.Start()).String()) }
 	}
-	s.At(3*time.Second, note("b"))
-	s.At(time.Second, func() { note("a")(); s.At(0, note("late")) })
-	s.At(3*time.Second, note("c"))
+	s.At(3*time.Second, record("b"))
+	s.At(time.Second, func() { record("a")(); s.At(0, record("late")) })
+	s.At(3*time.Second, record("c"))
 	run(t, s, 3*time.Second)
-	s.At(5*time.Second, note("never"))
+	s.At(5*time.Second, record("never"))
 	run(t, s, time.Second)
 	if want := "a 1s, late 1s, b 3s, c 3s"; strings.Join(got, ", ") != want {
 		t.Errorf("got %v, want %s", got, want)
@@ -206,14 +206,14 @@ func TestUniformFlow(t *testing.T) {
 		}
 		return lo, hi
 	}
-	law := 2 * 100.0 / 15
+	capacity := 2 * 100.0 / 15
 	run(t, s, 60*time.Second)
-	if lo, hi := rates(); lo < 0.5*law || hi > 1.1*law {
-		t.Errorf("rates from %.2f to %.2f, the capacity law says %.2f", lo, hi, law)
+	if lo, hi := rates(); lo < 0.5*capacity || hi > 1.1*capacity {
+		t.Errorf("rates from %.2f to %.2f, the capacity law says %.2f", lo, hi, capacity)
 	}
 	codec.SetCost(2) // as if budgets were halved
 	run(t, s, 60*time.Second)
-	if lo, hi := rates(); lo < 0.25*law || hi > 0.55*law {
+	if lo, hi := rates(); lo < 0.25*capacity || hi > 0.55*capacity {
 		t.Errorf("rates from %.2f to %.2f with half the budget", lo, hi)
 	}
 }
@@ -345,12 +345,12 @@ func TestTrace(t *testing.T) {
 			}
 		}
 	}
-	if _, err := sim.New(sim.Config{Nodes: 1, Trace: full{}}); err == nil {
+	if _, err := sim.New(sim.Config{Nodes: 1, Trace: failingWriter{}}); err == nil {
 		t.Error("a trace that cannot be written goes unnoticed")
 	}
 }
 
-// full is a disk without room.
-type full struct{}
+// failingWriter is a disk without room.
+type failingWriter struct{}
 
-func (full) Write([]byte) (int, error) { return 0, errors.New("full") }
+func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("full") }

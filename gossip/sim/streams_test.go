@@ -24,8 +24,8 @@ func TestClustersMeetOverStreams(t *testing.T) {
 		t.Run(fmt.Sprint(sizes), func(t *testing.T) {
 			t.Parallel()
 			for seed := *firstSeed; seed < *firstSeed+int64(*streamSeeds); seed++ {
-				if err := meetAndPart(seed, sizes, engine.Unsafe{}); err != nil {
-					t.Errorf("%v\n%s", err, replay(t.Name(), "stream-seeds", seed))
+				if err := connectAndSeparate(seed, sizes, engine.Unsafe{}); err != nil {
+					t.Errorf("%v\n%s", err, replayCommand(t.Name(), "stream-seeds", seed))
 				}
 			}
 		})
@@ -42,14 +42,14 @@ func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
 	end, away := s.Nodes()[0], s.Nodes()[3]
 	end.Sync(away, true)
 	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Value: []byte("v")}))
-	_, err = s.Converge(settled)
+	_, err = s.Converge(settleTimeout)
 	must(err)
 	end.Sync(away, false)
 	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
 	must(s.Run(2 * time.Minute))
 
 	end.Sync(away, true)
-	must(s.Until(settled, "the stream peer has fetched the hole", func() bool { return covers(away, end) }))
+	must(s.Until(settleTimeout, "the stream peer has fetched the hole", func() bool { return covers(away, end) }))
 	end.Sync(away, false)
 	if away.Engine().Clean() {
 		t.Fatal("the resync was not interrupted")
@@ -58,12 +58,12 @@ func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
 	s.Cut(sim.Isolate("n1"))
 	s.Cut(sim.Isolate("n2"))
 	end.Sync(away, true)
-	must(s.Until(settled, "the empty node has the stream peer's state", func() bool { return covers(end, away) }))
+	must(s.Until(settleTimeout, "the empty node has the stream peer's state", func() bool { return covers(end, away) }))
 	if end.Engine().Clean() {
 		t.Error("the node is clean with a deleted value")
 	}
 	s.Heal()
-	_, err = s.Converge(settled)
+	_, err = s.Converge(settleTimeout)
 	must(err)
 }
 
@@ -93,25 +93,25 @@ func clustersConfig(seed int64, sizes []int) sim.Config {
 	return cfg
 }
 
-// settled is how long it may take until all agree. It is seconds, but for nodes that all wait for
+// settleTimeout is how long it may take until all agree. It is seconds, but for nodes that all wait for
 // somebody who can tell what is dead: they give up after RemoveAfter, one after the other.
-const settled = 5 * time.Minute
+const settleTimeout = 5 * time.Minute
 
-// meeting is a history of clusters that meet.
-type meeting struct {
+// streamRun is a history of clusters that meet.
+type streamRun struct {
 	*sim.Sim
 	rng  *rand.Rand
 	ends []*sim.Node // of streams: one node of each cluster
 }
 
-func meetAndPart(seed int64, sizes []int, unsafe engine.Unsafe) error {
+func connectAndSeparate(seed int64, sizes []int, unsafe engine.Unsafe) error {
 	cfg := clustersConfig(seed, sizes)
 	cfg.Engine.Unsafe = unsafe
 	s, err := sim.New(cfg)
 	if err != nil {
 		return err
 	}
-	m := meeting{Sim: s, rng: rand.New(rand.NewSource(seed))}
+	m := streamRun{Sim: s, rng: rand.New(rand.NewSource(seed))}
 	first := 0
 	for _, size := range sizes {
 		m.ends = append(m.ends, s.Nodes()[first])
@@ -124,7 +124,7 @@ func meetAndPart(seed int64, sizes []int, unsafe engine.Unsafe) error {
 		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
 			return fmt.Errorf("apart: %w", err)
 		}
-		if n := m.any(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
+		if n := m.randomNode(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
 			s.Restart(n, false)
 		}
 		m.open(true)
@@ -134,31 +134,31 @@ func meetAndPart(seed int64, sizes []int, unsafe engine.Unsafe) error {
 		m.open(false)
 	}
 	m.open(true)
-	if _, err := s.Converge(settled); err != nil {
+	if _, err := s.Converge(settleTimeout); err != nil {
 		return err
 	}
-	return s.Until(settled, "what was deleted is collected", func() bool { return tombstones(s) == 0 })
+	return s.Until(settleTimeout, "what was deleted is collected", func() bool { return tombstones(s) == 0 })
 }
 
-func (m *meeting) any() *sim.Node { return m.Nodes()[m.rng.Intn(len(m.Nodes()))] }
+func (m *streamRun) randomNode() *sim.Node { return m.Nodes()[m.rng.Intn(len(m.Nodes()))] }
 
-func (m *meeting) upTo(d time.Duration) time.Duration { return time.Duration(m.rng.Int63n(int64(d))) }
+func (m *streamRun) upTo(d time.Duration) time.Duration { return time.Duration(m.rng.Int63n(int64(d))) }
 
 // open opens or closes the streams.
-func (m *meeting) open(open bool) {
+func (m *streamRun) open(open bool) {
 	for i, n := range m.ends[1:] {
 		m.ends[i].Sync(n, open)
 	}
 }
 
 // write lets nodes write and delete.
-func (m *meeting) write(most int) error {
-	for range m.rng.Intn(most) {
+func (m *streamRun) write(limit int) error {
+	for range m.rng.Intn(limit) {
 		d := model.Draft{Key: fmt.Append(nil, "key ", m.rng.Intn(10)), Value: []byte("value")}
 		if m.rng.Intn(3) == 0 {
 			d = model.Draft{Key: d.Key, Kind: model.Tombstone}
 		}
-		if err := m.Write(m.any(), "s", d); err != nil && !errors.Is(err, engine.ErrJoining) {
+		if err := m.Write(m.randomNode(), "s", d); err != nil && !errors.Is(err, engine.ErrJoining) {
 			return err
 		}
 		if err := m.Run(m.upTo(300 * time.Millisecond)); err != nil {
@@ -180,7 +180,7 @@ func TestClustersFollow(t *testing.T) {
 			t.Parallel()
 			for seed := *firstSeed; seed < *firstSeed+int64(*followSeeds); seed++ {
 				if err := followAndPause(seed, sizes); err != nil {
-					t.Errorf("%v\n%s", err, replay(t.Name(), "follow-seeds", seed))
+					t.Errorf("%v\n%s", err, replayCommand(t.Name(), "follow-seeds", seed))
 				}
 			}
 		})
@@ -205,19 +205,19 @@ func TestFollowerCollects(t *testing.T) {
 	s, err := clusters(3, []int{5, 4}) // the followers are no majority
 	must := mustDo(t)
 	must(err)
-	leaders, follower := s.Nodes()[:5], s.Nodes()[5:6]
+	upstreams, follower := s.Nodes()[:5], s.Nodes()[5:6]
 	write := func(seconds int) {
 		for i := range 5 * seconds {
-			must(s.Write(leaders[i%5], "s", model.Draft{Key: []byte("other"), Value: []byte("v")}))
+			must(s.Write(upstreams[i%5], "s", model.Draft{Key: []byte("other"), Value: []byte("v")}))
 			must(s.Run(200 * time.Millisecond))
 		}
 	}
-	follower[0].Follow(leaders[0], true)
+	follower[0].Follow(upstreams[0], true)
 	write(5)
 	s.Cut(sim.Isolate("n8"))
-	must(s.Write(leaders[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
-	if write(20); dead(leaders) != 0 || dead(follower) != 1 {
-		t.Fatalf("while a member is cut off the leaders have %d tombstones, the follower %d; want 0 and 1", dead(leaders), dead(follower))
+	must(s.Write(upstreams[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	if write(20); dead(upstreams) != 0 || dead(follower) != 1 {
+		t.Fatalf("while a member is cut off the leaders have %d tombstones, the follower %d; want 0 and 1", dead(upstreams), dead(follower))
 	}
 	s.Heal()
 	if write(20); dead(follower) != 0 {
@@ -265,36 +265,36 @@ func followAndPause(seed int64, sizes []int) error {
 	if err != nil {
 		return err
 	}
-	m := meeting{Sim: s, rng: rand.New(rand.NewSource(seed))}
-	leaders, followers := s.Nodes()[:sizes[0]], s.Nodes()[sizes[0]:]
+	m := streamRun{Sim: s, rng: rand.New(rand.NewSource(seed))}
+	upstreams, followers := s.Nodes()[:sizes[0]], s.Nodes()[sizes[0]:]
 	for range 4 {
 		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
 			return fmt.Errorf("apart: %w", err)
 		}
-		if n := m.any(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
-			s.Restart(n, n == leaders[0] && len(leaders) == 1) // what only it knew would be gone
+		if n := m.randomNode(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
+			s.Restart(n, n == upstreams[0] && len(upstreams) == 1) // what only it knew would be gone
 		}
 		if seed%7 == 3 && len(followers) > 2 { // the first member that it hears may know nothing, either
 			s.Restart(followers[0], false)
 			s.Restart(followers[1], false)
 		}
-		followers[0].Follow(leaders[0], true)
+		followers[0].Follow(upstreams[0], true)
 		if err := m.write(30); err != nil {
 			return fmt.Errorf("following: %w", err)
 		}
-		followers[0].Follow(leaders[0], false)
+		followers[0].Follow(upstreams[0], false)
 	}
-	followers[0].Follow(leaders[0], true)
-	err = s.Until(settled, "both have settled", func() bool { return agree(leaders) && agree(followers) && covers(followers[0], leaders[0]) })
+	followers[0].Follow(upstreams[0], true)
+	err = s.Until(settleTimeout, "both have settled", func() bool { return agree(upstreams) && agree(followers) && covers(followers[0], upstreams[0]) })
 	if err != nil {
 		return err
 	}
-	err = s.Until(settled, "what was deleted is collected where it is followed", func() bool { return dead(leaders) == 0 })
+	err = s.Until(settleTimeout, "what was deleted is collected where it is followed", func() bool { return dead(upstreams) == 0 })
 	if err != nil {
 		return err
 	}
 	for _, n := range followers {
-		if leaders[0].Vector().Version(n.Engine().Self()) > 0 {
+		if upstreams[0].Vector().Version(n.Engine().Self()) > 0 {
 			return fmt.Errorf("%s has given something", n.Name())
 		}
 	}

@@ -22,9 +22,9 @@ var modelSeeds = flag.Int("model-seeds", 1, "how many seeds the swarm of each mo
 
 // workload is how a swarm uses one type of model.
 type workload struct {
-	fresh func() model.Handle
-	write func(s *swarm, m model.Model) error
-	show  func(m model.Model) any // everything that users can read
+	newModel func() model.Handle
+	write    func(s *swarm, m model.Model) error
+	show     func(m model.Model) any // everything that users can read
 }
 
 var ctx = context.Background()
@@ -34,7 +34,7 @@ var workloads = map[string]workload{
 	"map": {
 		func() model.Handle { return new(model.Map[int]) },
 		func(s *swarm, h model.Model) error {
-			m, key := h.(*model.Map[int]), name(s)
+			m, key := h.(*model.Map[int]), randomName(s)
 			if chance(s.rng, 5) {
 				return m.Delete(ctx, key)
 			}
@@ -45,7 +45,7 @@ var workloads = map[string]workload{
 	"counter": {
 		func() model.Handle { return new(model.Counter) },
 		func(s *swarm, h model.Model) error {
-			m, name := h.(*model.Counter), name(s)
+			m, name := h.(*model.Counter), randomName(s)
 			switch s.rng.Intn(20) {
 			case 0:
 				return m.Reset(ctx, name)
@@ -64,7 +64,7 @@ var workloads = map[string]workload{
 	"set": {
 		func() model.Handle { return new(model.Set[int]) },
 		func(s *swarm, h model.Model) error {
-			m, name, elem := h.(*model.Set[int]), name(s), s.rng.Intn(3)
+			m, name, elem := h.(*model.Set[int]), randomName(s), s.rng.Intn(3)
 			if chance(s.rng, 3) {
 				return m.Remove(ctx, name, elem)
 			}
@@ -84,28 +84,28 @@ var workloads = map[string]workload{
 	"counter that expires": {
 		func() model.Handle { return new(model.Counter) },
 		func(s *swarm, h model.Model) error {
-			m, name, n := h.(*model.Counter), name(s), int64(s.rng.Intn(20)-5)
+			m, name, n := h.(*model.Counter), randomName(s), int64(s.rng.Intn(20)-5)
 			switch s.rng.Intn(10) {
 			case 0:
 				return m.Reset(ctx, name)
 			case 1:
 				return m.Add(ctx, name, n)
 			}
-			return m.AddTTL(ctx, name, n, ttl(s))
+			return m.AddTTL(ctx, name, n, randomTTL(s))
 		},
 		func(h model.Model) any { return maps.Collect(h.(*model.Counter).All()) },
 	},
 	"set that expires": {
 		func() model.Handle { return new(model.Set[int]) },
 		func(s *swarm, h model.Model) error {
-			m, name, elem := h.(*model.Set[int]), name(s), s.rng.Intn(3)
+			m, name, elem := h.(*model.Set[int]), randomName(s), s.rng.Intn(3)
 			switch s.rng.Intn(6) {
 			case 0:
 				return m.Remove(ctx, name, elem)
 			case 1:
 				return m.Add(ctx, name, elem)
 			}
-			return m.AddTTL(ctx, name, ttl(s), elem)
+			return m.AddTTL(ctx, name, randomTTL(s), elem)
 		},
 		func(h model.Model) any {
 			all := map[string][]int{}
@@ -118,7 +118,7 @@ var workloads = map[string]workload{
 	"register": {
 		func() model.Handle { return new(model.Register[int]) },
 		func(s *swarm, h model.Model) error {
-			m, name := h.(*model.Register[int]), name(s)
+			m, name := h.(*model.Register[int]), randomName(s)
 			switch s.rng.Intn(8) {
 			case 0:
 				return m.Delete(ctx, name)
@@ -143,7 +143,7 @@ var workloads = map[string]workload{
 	"list": {
 		func() model.Handle { return new(model.List[int]) },
 		func(s *swarm, h model.Model) error {
-			m, name := h.(*model.List[int]), name(s)
+			m, name := h.(*model.List[int]), randomName(s)
 			n := m.Len(name)
 			at := s.rng.Intn(n + 1)
 			switch kind := s.rng.Intn(20); {
@@ -173,7 +173,7 @@ var workloads = map[string]workload{
 	"text": {
 		func() model.Handle { return new(model.Text) },
 		func(s *swarm, h model.Model) error {
-			m, name := h.(*model.Text), name(s)
+			m, name := h.(*model.Text), randomName(s)
 			n := m.Len(name)
 			at := s.rng.Intn(n + 1)
 			switch s.rng.Intn(20) {
@@ -206,34 +206,34 @@ var workloads = map[string]workload{
 	},
 }
 
-// name draws the name of a counter, a set, and so on.
-func name(s *swarm) string { return fmt.Sprint("k", s.rng.Intn(s.keys)) }
+// randomName draws the name of a counter, a set, and so on.
+func randomName(s *swarm) string { return fmt.Sprint("k", s.rng.Intn(s.keys)) }
 
-// ttl draws how long something lives.
-func ttl(s *swarm) time.Duration {
-	return time.Duration(1+s.rng.Intn(int(mostTTL/time.Millisecond))) * time.Millisecond
+// randomTTL draws how long something lives.
+func randomTTL(s *swarm) time.Duration {
+	return time.Duration(1+s.rng.Intn(int(maxTTL/time.Millisecond))) * time.Millisecond
 }
 
-// mostTTL is what a ttl is at most.
-const mostTTL = 500 * time.Millisecond
+// maxTTL is what a ttl is at most.
+const maxTTL = 500 * time.Millisecond
 
 // modelFaults are those of a swarm of models: what is not about what nodes attach.
 var modelFaults = []func(*swarm){
-	(*swarm).comeBack, (*swarm).crash, (*swarm).revive, (*swarm).leave, (*swarm).bounce, (*swarm).orphan,
-	func(s *swarm) { s.Replay(5) }, (*swarm).split, (*swarm).split, (*swarm).turnClock, (*swarm).pause, (*swarm).forget,
+	(*swarm).restartEmpty, (*swarm).crash, (*swarm).revive, (*swarm).leave, (*swarm).bounce, (*swarm).orphan,
+	func(s *swarm) { s.Replay(5) }, (*swarm).partition, (*swarm).partition, (*swarm).skewClock, (*swarm).pause, (*swarm).forget,
 }
 
 // modelSwarm is a swarm whose nodes use models of this package's users.
 type modelSwarm struct {
 	*swarm
-	of map[string]workload // by space
+	workloads map[string]workload // by space
 }
 
 func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Writer) (*modelSwarm, error) {
 	rng := rand.New(rand.NewSource(seed))
-	s := &modelSwarm{of: of, swarm: &swarm{
-		rng: rng, seen: map[string]uint64{}, steppedBy: map[*sim.Node]bool{},
-		events: 60 + rng.Intn(80), pace: pick(rng, 20*time.Millisecond, 100*time.Millisecond, 300*time.Millisecond),
+	s := &modelSwarm{workloads: of, swarm: &swarm{
+		rng: rng, seen: map[string]uint64{}, steppedBack: map[*sim.Node]bool{},
+		steps: 60 + rng.Intn(80), pace: pick(rng, 20*time.Millisecond, 100*time.Millisecond, 300*time.Millisecond),
 		keys: pick(rng, 1, 4), burst: pick(rng, 1, 2, 8),
 	}}
 	s.faults = make([]func(*swarm), 6) // nothing breaks
@@ -242,16 +242,16 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 			s.faults = append(s.faults, f)
 		}
 	}
-	e := sizes(rng)
+	e := randomEngine(rng)
 	e.MaxUpdate, e.MaxStream, e.MaxReplicas = 16<<10, 0, 0
 	e.Collect = !chance(rng, 4)
 	if e.MaxDrift > 0 {
 		s.maxSkew = 4 * time.Second
 	}
-	cfg := sim.Config{Seed: seed, Engine: e, Link: link(rng), Trace: trace, Models: func() map[string]model.Model {
+	cfg := sim.Config{Seed: seed, Engine: e, Link: randomLink(rng), Trace: trace, Models: func() map[string]model.Model {
 		all := map[string]model.Model{}
 		for space, w := range of { // order: a map
-			all[space] = w.fresh()
+			all[space] = w.newModel()
 		}
 		return all
 	}}
@@ -271,15 +271,15 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 
 // run lets nodes write and everything happen, and the faults end; then all show the same.
 func (s *modelSwarm) run() error {
-	spaces := slices.Sorted(maps.Keys(s.of))
-	for range s.events {
+	spaces := slices.Sorted(maps.Keys(s.workloads))
+	for range s.steps {
 		for range 1 + s.rng.Intn(s.burst) {
 			space := pick(s.rng, spaces...)
-			n := s.living()
+			n := s.randomUpNode()
 			if through, _ := n.Engine().Stable(); through > 0 {
 				s.seen["write with a stable time"]++
 			}
-			if err := s.of[space].write(s.swarm, n.Model(space)); err != nil && !isRefused(err) {
+			if err := s.workloads[space].write(s.swarm, n.Model(space)); err != nil && !isRejected(err) {
 				return fmt.Errorf("%s, %s: %w", n.Name(), space, err)
 			}
 		}
@@ -293,13 +293,13 @@ func (s *modelSwarm) run() error {
 	if err := s.settle(); err != nil {
 		return err
 	}
-	if err := s.Run(2 * mostTTL); err != nil { // clocks differ: only what has expired everywhere is the same everywhere
+	if err := s.Run(2 * maxTTL); err != nil { // clocks differ: only what has expired everywhere is the same everywhere
 		return err
 	}
 	if _, err := s.Converge(0); err != nil { // a message may have come late, and brought something
 		return err
 	}
-	return s.equal()
+	return s.compareNodes()
 }
 
 // settle ends all faults and waits until the living agree: first until nothing is held
@@ -318,8 +318,8 @@ func (s *modelSwarm) settle() error {
 	return err
 }
 
-// equal compares what nodes show that are clean, or are all dirty and retain the same.
-func (s *modelSwarm) equal() error {
+// compareNodes compares what nodes show that are clean, or are all dirty and retain the same.
+func (s *modelSwarm) compareNodes() error {
 	var first *sim.Node
 	for _, n := range s.Nodes() {
 		if !n.Up() || !n.Engine().Clean() {
@@ -329,7 +329,7 @@ func (s *modelSwarm) equal() error {
 			first = n
 		}
 		s.seen["compared"]++
-		for space, w := range s.of {
+		for space, w := range s.workloads {
 			if got, want := fmt.Sprint(w.show(n.Model(space))), fmt.Sprint(w.show(first.Model(space))); got != want {
 				return fmt.Errorf("space %s: %s shows %s, %s %s", space, n.Name(), got, first.Name(), want)
 			}
@@ -338,7 +338,7 @@ func (s *modelSwarm) equal() error {
 	return nil
 }
 
-func isRefused(err error) bool {
+func isRejected(err error) bool {
 	return slices.ContainsFunc([]error{sim.ErrDown, engine.ErrClock, engine.ErrJoining, engine.ErrTooLarge},
 		func(e error) bool { return errors.Is(err, e) })
 }
@@ -393,7 +393,7 @@ func TestSwarmRemovedTextStaysAway(t *testing.T) {
 	eachSeed(t, "model-seeds", *modelSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		next, gone := 'a', map[rune]bool{}
 		w := workload{
-			fresh: func() model.Handle { return new(model.Text) },
+			newModel: func() model.Handle { return new(model.Text) },
 			write: func(s *swarm, h model.Model) error {
 				m := h.(*model.Text)
 				n := m.Len("t")
@@ -426,7 +426,7 @@ func TestSwarmRemovedTextStaysAway(t *testing.T) {
 			return nil, err
 		}
 		// No node loses what it has written, and no clock is wrong: all that is known to somebody stays.
-		s.faults = []func(*swarm){nil, nil, nil, (*swarm).split, (*swarm).pause, func(s *swarm) { s.Replay(5) }}
+		s.faults = []func(*swarm){nil, nil, nil, (*swarm).partition, (*swarm).pause, func(s *swarm) { s.Replay(5) }}
 		if err := s.run(); err != nil {
 			return s.swarm, err
 		}

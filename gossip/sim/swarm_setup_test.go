@@ -15,50 +15,50 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// weakness takes a rule away: from engines, or from messages on their way.
-type weakness struct {
+// swarmOptions takes a rule away: from engines, or from messages on their way.
+type swarmOptions struct {
 	unsafe engine.Unsafe
 	tamper func(to *sim.Node, m *engine.Message)
 	disk   *sim.Disk // no weakness: nodes keep their state there
 
-	sketches func(node string) engine.Sketches // no weakness: when nodes tell what they know by a sketch
-	busy     bool                              // no weakness: nodes write all the time
-	signed   *signed                           // no weakness: nodes sign what they write
-	main     func(*swarm)                      // not a weakness: the main fault of a recovery swarm
-	clocks   bool                              // no weakness: some have wrong clocks
+	sketches  func(node string) engine.Sketches // no weakness: when nodes tell what they know by a sketch
+	busy      bool                              // no weakness: nodes write all the time
+	signing   *signing                          // no weakness: nodes sign what they write
+	mainFault func(*swarm)                      // not a weakness: the main fault of a recovery swarm
+	clocks    bool                              // no weakness: some have wrong clocks
 }
 
 // swarm is a simulation and what happens to it.
 type swarm struct {
 	*sim.Sim
-	rng       *rand.Rand
-	seen      map[string]uint64
-	padding   string // of node names
-	joined    int
-	events    int
-	pace      time.Duration // between events, at most
-	small     bool          // tables of replicas are too small for all
-	siblings  bool          // space b is a multi-value register
-	eager     bool          // writes are pushed to all at once
-	loaded    bool          // nodes write in the background
-	live      *rand.Rand    // of links; nil: there are none
-	clocks    *rand.Rand    // of the wrong clock; nil: there is none
-	wrong     *sim.Node     // whose it is
-	replaced  *replacement  // nil: nobody is
-	link      sim.Link
-	far       bool // a round trip takes longer than an Interval, always
-	maxSkew   time.Duration
-	maxUpdate int
-	keys      int // of each space that are written to
-	burst     int // writes per event, at most
-	deletes   int // of so many writes one is a delete
-	relays    int // of so many nodes one attaches only some spaces
-	faults    []func(*swarm)
-	isCut     bool
-	orphaned  bool
-	died      bool
-	steppedBy map[*sim.Node]bool // nodes that came back with a clock that stepped back
-	onlies    []clock.Dot        // updates that nothing supersedes
+	rng          *rand.Rand
+	seen         map[string]uint64
+	padding      string // of node names
+	joined       int
+	steps        int
+	pace         time.Duration // between events, at most
+	smallTables  bool          // tables of replicas are too small for all
+	siblings     bool          // space b is a multi-value register
+	eager        bool          // writes are pushed to all at once
+	loaded       bool          // nodes write in the background
+	liveRand     *rand.Rand    // of links; nil: there are none
+	clockRand    *rand.Rand    // of the wrong clock; nil: there is none
+	wrongClock   *sim.Node     // whose it is
+	replaced     *replacement  // nil: nobody is
+	link         sim.Link
+	far          bool // a round trip takes longer than an Interval, always
+	maxSkew      time.Duration
+	maxUpdate    int
+	keys         int // of each space that are written to
+	burst        int // writes per event, at most
+	deletes      int // of so many writes one is a delete
+	relays       int // of so many nodes one attaches only some spaces
+	faults       []func(*swarm)
+	isCut        bool
+	orphaned     bool
+	stoppedNodes bool
+	steppedBack  map[*sim.Node]bool // nodes that came back with a clock that stepped back
+	permanent    []clock.Dot        // updates that nothing supersedes
 }
 
 // pick draws one of several.
@@ -67,8 +67,8 @@ func pick[T any](rng *rand.Rand, all ...T) T { return all[rng.Intn(len(all))] }
 // chance is true once in n times.
 func chance(rng *rand.Rand, n int) bool { return rng.Intn(n) == 0 }
 
-// sizes draws the sizes of engines.
-func sizes(rng *rand.Rand) engine.Config {
+// randomEngine draws the sizes of engines.
+func randomEngine(rng *rand.Rand) engine.Config {
 	cfg := engine.Config{
 		Interval:       200 * time.Millisecond,
 		MaxDatagram:    pick(rng, 512, 1400),
@@ -93,9 +93,9 @@ var budgets = []int{1, 60, 300, 0}
 // without.
 var windows = []int{0, 1, 0, 300, 2000}
 
-// link draws what the network does to messages. A round trip is now and then longer
+// randomLink draws what the network does to messages. A round trip is now and then longer
 // than an Interval; see drawFar.
-func link(rng *rand.Rand) sim.Link {
+func randomLink(rng *rand.Rand) sim.Link {
 	ms := func(n int) time.Duration { return time.Duration(rng.Intn(n)) * time.Millisecond }
 	return sim.Link{
 		Delay: pick(rng, nil, sim.Constant(ms(90)), sim.Uniform(0, ms(200)), sim.Uniform(0, ms(200)), sim.Uniform(0, ms(200)),
@@ -104,11 +104,11 @@ func link(rng *rand.Rand) sim.Link {
 	}
 }
 
-func newSwarm(seed int64, weak weakness, trace io.Writer) (*swarm, error) {
+func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	rng := rand.New(rand.NewSource(seed))
 	s := &swarm{
-		rng: rng, seen: map[string]uint64{}, steppedBy: map[*sim.Node]bool{},
-		events: 40 + rng.Intn(120), padding: strings.Repeat("x", pick(rng, 0, 0, 110)),
+		rng: rng, seen: map[string]uint64{}, steppedBack: map[*sim.Node]bool{},
+		steps: 40 + rng.Intn(120), padding: strings.Repeat("x", pick(rng, 0, 0, 110)),
 		pace:     pick(rng, 20*time.Millisecond, 100*time.Millisecond, 300*time.Millisecond),
 		siblings: chance(rng, 3), eager: chance(rng, 3),
 		keys: pick(rng, 2, 6, 6), burst: pick(rng, 1, 1, 1, 3),
@@ -116,7 +116,7 @@ func newSwarm(seed int64, weak weakness, trace io.Writer) (*swarm, error) {
 	}
 	s.drawFaults()
 	cfg := sim.Config{
-		Seed: seed, Engine: sizes(rng), Link: link(rng), Tamper: weak.tamper, Models: s.models, Spaces: s.spacesOf,
+		Seed: seed, Engine: randomEngine(rng), Link: randomLink(rng), Tamper: opts.tamper, Models: s.models, Spaces: s.spacesOf,
 	}
 	if chance(rng, 100) {
 		cfg.Check = sim.Every
@@ -125,29 +125,29 @@ func newSwarm(seed int64, weak weakness, trace io.Writer) (*swarm, error) {
 		s.seen["slow failure detectors"]++
 		cfg.Detect = pick(rng, 500*time.Millisecond, 2*time.Second)
 	}
-	if weak.main != nil {
-		s.drawRecovery(&cfg, weak.main)
+	if opts.mainFault != nil {
+		s.drawRecovery(&cfg, opts.mainFault)
 	}
 	cfg.Trace = trace
 	cfg.Engine.Window = windows[uint64(seed)%uint64(len(windows))]
-	cfg.Engine.Unsafe = weak.unsafe
-	cfg.Disk = weak.disk
+	cfg.Engine.Unsafe = opts.unsafe
+	cfg.Disk = opts.disk
 	s.drawFar(&cfg)
 	s.maxUpdate, s.link = cfg.Engine.MaxUpdate, cfg.Link
-	if s.small = cfg.Engine.MaxReplicas > 0; s.small {
+	if s.smallTables = cfg.Engine.MaxReplicas > 0; s.smallTables {
 		s.seen["small tables"]++
 	}
 	if cfg.Engine.MaxDrift > 0 {
 		s.maxSkew = 4 * time.Second
 	}
-	s.draw(&cfg)
-	if weak.main == nil { // deleted values may come back in a cluster with earlier releases
+	s.drawFeatures(&cfg)
+	if opts.mainFault == nil { // deleted values may come back in a cluster with earlier releases
 		s.drawReleases(&cfg)
 	}
-	if weak.sketches != nil {
-		s.sketch(&cfg, weak.sketches)
+	if opts.sketches != nil {
+		s.sketch(&cfg, opts.sketches)
 	}
-	weak.signed.draw(&cfg)
+	opts.signing.configure(&cfg)
 	var err error
 	if s.Sim, err = sim.New(cfg); err != nil {
 		return nil, err
@@ -155,18 +155,18 @@ func newSwarm(seed int64, weak weakness, trace io.Writer) (*swarm, error) {
 	for range 2 + rng.Intn(5) {
 		s.join()
 	}
-	if chance(rng, 6) || weak.busy {
+	if chance(rng, 6) || opts.busy {
 		s.load()
 	}
-	if (*allClocks || weak.clocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && weak.tamper == nil && weak.unsafe == (engine.Unsafe{}) {
-		s.clocks = rand.New(rand.NewSource(seed)) // not the others', so that all else of a seed is what it is without
+	if (*allClocks || opts.clocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
+		s.clockRand = rand.New(rand.NewSource(seed)) // not the others', so that all else of a seed is what it is without
 		// Nodes of earlier releases hold back what is ahead until its time has come: no swarm waits for that.
 	}
 	return s, nil
 }
 
-// draw adds what only some clusters have.
-func (s *swarm) draw(cfg *sim.Config) {
+// drawFeatures adds what only some clusters have.
+func (s *swarm) drawFeatures(cfg *sim.Config) {
 	if chance(s.rng, 2) {
 		s.seen["mixed budgets"]++
 		base, own := cfg.Engine, map[string]int{}
@@ -181,7 +181,7 @@ func (s *swarm) draw(cfg *sim.Config) {
 	}
 	if chance(s.rng, 4) {
 		s.seen["weak links"]++
-		good, bad := cfg.Link, link(s.rng)
+		good, bad := cfg.Link, randomLink(s.rng)
 		cfg.LinkOf = func(from, to string) sim.Link {
 			if (len(from)+int(from[1])+2*int(to[1]))%3 == 0 {
 				return bad
@@ -192,7 +192,7 @@ func (s *swarm) draw(cfg *sim.Config) {
 	// What a weak engine spoils comes of messages that are late: links would hide it.
 	if live := rand.New(rand.NewSource(^cfg.Seed)); chance(live, 3) && cfg.Tamper == nil && cfg.Engine.Unsafe == (engine.Unsafe{}) {
 		s.seen["links"]++
-		s.live = live
+		s.liveRand = live
 		ms := func(n int) time.Duration { return time.Duration(live.Intn(n)) * time.Millisecond }
 		cfg.Engine.Mesh = pick(live, 0, 3)
 		cfg.Live = pick(live, sim.Constant(ms(3)), sim.Uniform(0, ms(50)), sim.Exponential(ms(40)))
@@ -215,12 +215,12 @@ func (s *swarm) drawFar(cfg *sim.Config) {
 		return // not drawn, so that all else of a seed is what it is without
 	}
 	s.seen["round trips longer than an Interval"]++
-	least, more := time.Duration(100+cfg.Seed%900)*time.Millisecond, cfg.Link.Delay
+	base, jitter := time.Duration(100+cfg.Seed%900)*time.Millisecond, cfg.Link.Delay
 	cfg.Link.Delay = func(rng *rand.Rand) time.Duration {
-		if more == nil {
-			return least
+		if jitter == nil {
+			return base
 		}
-		return least + more(rng)
+		return base + jitter(rng)
 	}
 }
 
@@ -239,16 +239,16 @@ func (s *swarm) drawReleases(cfg *sim.Config) {
 	cfg.EngineOf = func(node string) engine.Config {
 		e := of(node)
 		if node[1]%2 == 0 {
-			e.Formats, e.Codec = 1, earlier{wire.New("sim")}
+			e.Formats, e.Codec = 1, baseFormatCodec{wire.New("sim")}
 		}
 		return e
 	}
 }
 
-// earlier is the codec of a release that knows only the first format.
-type earlier struct{ *wire.Codec }
+// baseFormatCodec is the codec of a release that knows only the first format.
+type baseFormatCodec struct{ *wire.Codec }
 
-func (c earlier) Decode(b []byte) (*engine.Message, error) {
+func (c baseFormatCodec) Decode(b []byte) (*engine.Message, error) {
 	m, err := c.Codec.Decode(b)
 	if err == nil && m.Format > engine.FormatBase {
 		return nil, fmt.Errorf("%v of format %d to a node that cannot read it", m.Kind, m.Format)
@@ -267,7 +267,7 @@ func (s *swarm) models() map[string]model.Model {
 
 // spacesOf draws what a node attaches when it starts.
 func (s *swarm) spacesOf(node string) []string {
-	if isHeir(node) {
+	if isHandoffNode(node) {
 		return nil
 	}
 	all := []string{"a", "b"}

@@ -14,16 +14,16 @@ import (
 
 // run lets everything happen, and the faults end.
 func (s *swarm) run() error {
-	for range s.events {
-		if err := s.event(); err != nil {
+	for range s.steps {
+		if err := s.step(); err != nil {
 			return err
 		}
 	}
-	return s.end()
+	return s.finish()
 }
 
-// event writes something, lets time pass, and sometimes breaks something.
-func (s *swarm) event() error {
+// step writes something, lets time pass, and sometimes breaks something.
+func (s *swarm) step() error {
 	for range 1 + s.rng.Intn(s.burst) {
 		if err := s.write(); err != nil {
 			return err
@@ -35,7 +35,7 @@ func (s *swarm) event() error {
 	if do := pick(s.rng, s.faults...); do != nil {
 		do(s)
 	}
-	if s.clocks != nil && chance(s.clocks, 6) {
+	if s.clockRand != nil && chance(s.clockRand, 6) {
 		if err := s.disturbClock(); err != nil {
 			return err
 		}
@@ -43,8 +43,8 @@ func (s *swarm) event() error {
 	if s.replaced != nil {
 		s.replaced.next(s)
 	}
-	if s.live != nil && chance(s.live, 4) {
-		s.Snap(pick(s.live, s.Nodes()...), pick(s.live, s.Nodes()...))
+	if s.liveRand != nil && chance(s.liveRand, 4) {
+		s.Snap(pick(s.liveRand, s.Nodes()...), pick(s.liveRand, s.Nodes()...))
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ var faults = []struct {
 	weight int
 	do     func(*swarm)
 }{
-	{1, (*swarm).comeBack},
+	{1, (*swarm).restartEmpty},
 	{1, (*swarm).crash},
 	{1, (*swarm).revive},
 	{1, (*swarm).leave},
@@ -63,8 +63,8 @@ var faults = []struct {
 	{2, (*swarm).orphan},
 	{1, (*swarm).attachLate},
 	{2, func(s *swarm) { s.Replay(5) }},
-	{4, (*swarm).split},
-	{1, (*swarm).turnClock},
+	{4, (*swarm).partition},
+	{1, (*swarm).skewClock},
 	{2, (*swarm).pause},
 	{1, (*swarm).grow},
 	{2, (*swarm).forget},
@@ -83,20 +83,20 @@ func (s *swarm) drawFaults() {
 	}
 }
 
-// any returns a node, living or not.
-func (s *swarm) any() *sim.Node { return pick(s.rng, s.Nodes()...) }
+// randomNode returns a node, living or not.
+func (s *swarm) randomNode() *sim.Node { return pick(s.rng, s.Nodes()...) }
 
-// living returns a living node: there is always one.
-func (s *swarm) living() *sim.Node {
+// randomUpNode returns a living node: there is always one.
+func (s *swarm) randomUpNode() *sim.Node {
 	for {
-		if n := s.any(); n.Up() {
+		if n := s.randomNode(); n.Up() {
 			return n
 		}
 	}
 }
 
-// alive counts the nodes that live and mean to.
-func (s *swarm) alive() int {
+// numStaying counts the nodes that live and mean to.
+func (s *swarm) numStaying() int {
 	k := 0
 	for _, n := range s.Nodes() {
 		if n.Up() && !n.Leaving() {
@@ -108,30 +108,30 @@ func (s *swarm) alive() int {
 
 // crash stops a node that may never come back.
 func (s *swarm) crash() {
-	if n := s.living(); s.alive() > 2 {
+	if n := s.randomUpNode(); s.numStaying() > 2 {
 		s.Crash(n)
-		s.died = true
+		s.stoppedNodes = true
 	}
 }
 
 // leave lets a node leave.
 func (s *swarm) leave() {
-	if n := s.living(); s.alive() > 2 {
+	if n := s.randomUpNode(); s.numStaying() > 2 {
 		s.Leave(n)
-		s.died = true
+		s.stoppedNodes = true
 	}
 }
 
 // revive starts a node again that is down, or one that crashes with its state; it
 // may have lost that.
 func (s *swarm) revive() {
-	n := s.any()
-	if n.Up() && s.alive() > 2 {
+	n := s.randomNode()
+	if n.Up() && s.numStaying() > 2 {
 		s.Crash(n)
 	}
 	if !n.Up() {
 		s.Restart(n, chance(s.rng, 2))
-		s.died = true
+		s.stoppedNodes = true
 	}
 }
 
@@ -144,7 +144,7 @@ func (s *swarm) orphan() {
 			for _, o := range s.Nodes() {
 				if o != n && o.Up() && chance(s.rng, 2) {
 					s.Restart(o, false)
-					s.died = true
+					s.stoppedNodes = true
 				}
 			}
 			return
@@ -154,18 +154,18 @@ func (s *swarm) orphan() {
 
 // bounce restarts a node with its state before anybody notices.
 func (s *swarm) bounce() {
-	s.Restart(s.living(), true)
-	s.died = true
+	s.Restart(s.randomUpNode(), true)
+	s.stoppedNodes = true
 }
 
-// comeBack starts a node again that lost everything but its name. Once for each
+// restartEmpty starts a node again that lost everything but its name. Once for each
 // node the wall clock stepped back meanwhile: a second time might give two lives one
 // identity, which is a fork, and no part of this.
-func (s *swarm) comeBack() {
-	n := s.any()
-	s.died = true
-	if chance(s.rng, 3) && !s.steppedBy[n] {
-		s.steppedBy[n] = true
+func (s *swarm) restartEmpty() {
+	n := s.randomNode()
+	s.stoppedNodes = true
+	if chance(s.rng, 3) && !s.steppedBack[n] {
+		s.steppedBack[n] = true
 		s.seen["clock stepped back"]++
 		s.Crash(n)
 		s.Skew(n, -time.Hour)
@@ -179,7 +179,7 @@ func (s *swarm) comeBack() {
 func (s *swarm) attachLate() {
 	for _, n := range s.Nodes() {
 		for _, space := range []string{"a", "b"} {
-			if n.Up() && n.Model(space) == nil && !isHeir(n.Name()) {
+			if n.Up() && n.Model(space) == nil && !isHandoffNode(n.Name()) {
 				if err := s.Attach(n, space); err != nil {
 					panic(err)
 				}
@@ -188,8 +188,8 @@ func (s *swarm) attachLate() {
 	}
 }
 
-// split cuts the network, in two, around one node, or one way only, or heals it.
-func (s *swarm) split() {
+// partition cuts the network, in two, around one node, or one way only, or heals it.
+func (s *swarm) partition() {
 	if s.isCut = !s.isCut || chance(s.rng, 4); !s.isCut {
 		s.Heal()
 		return
@@ -200,17 +200,17 @@ func (s *swarm) split() {
 		s.Cut(sim.Halves(s.rng, s.Nodes()))
 	case 1:
 		s.seen["isolated node"]++
-		s.Cut(sim.Isolate(s.living().Name()))
+		s.Cut(sim.Isolate(s.randomUpNode().Name()))
 	case 2:
 		s.seen["one-way cut"]++
 		s.Cut(sim.OneWay(s.rng, s.Nodes()))
 	}
 }
 
-// turnClock steps a living node's clock: ahead by seconds, or back by less than a
+// skewClock steps a living node's clock: ahead by seconds, or back by less than a
 // round.
-func (s *swarm) turnClock() {
-	n := s.living()
+func (s *swarm) skewClock() {
+	n := s.randomUpNode()
 	ahead := n.Clock().Sub(s.Now())
 	switch {
 	case chance(s.rng, 3):
@@ -223,19 +223,19 @@ func (s *swarm) turnClock() {
 // disturbClock sets the one clock that is wrong, while its node runs or before it starts, or
 // lets the node sleep.
 func (s *swarm) disturbClock() error {
-	if s.wrong == nil {
-		s.wrong = pick(s.clocks, s.Nodes()...)
+	if s.wrongClock == nil {
+		s.wrongClock = pick(s.clockRand, s.Nodes()...)
 	}
-	n := s.wrong
-	unit := pick(s.clocks, time.Second, time.Minute, time.Hour, 24*time.Hour, 20*365*24*time.Hour)
-	ahead := time.Duration(1+s.clocks.Intn(59)) * unit
+	n := s.wrongClock
+	unit := pick(s.clockRand, time.Second, time.Minute, time.Hour, 24*time.Hour, 20*365*24*time.Hour)
+	ahead := time.Duration(1+s.clockRand.Intn(59)) * unit
 	if unit > time.Hour {
 		ahead = unit
 	}
-	if chance(s.clocks, 2) {
+	if chance(s.clockRand, 2) {
 		ahead = -ahead
 	}
-	switch s.clocks.Intn(6) {
+	switch s.clockRand.Intn(6) {
 	case 0:
 		s.seen["clock set right"]++
 		n.SetClock(0)
@@ -244,11 +244,11 @@ func (s *swarm) disturbClock() error {
 		s.Crash(n)
 		n.SetClock(ahead)
 		s.Restart(n, false)
-		s.died = true
+		s.stoppedNodes = true
 	case 2:
 		s.seen["sleep"]++
 		s.Pause(n)
-		err := s.Run(time.Duration(s.clocks.Int63n(int64(time.Minute))))
+		err := s.Run(time.Duration(s.clockRand.Int63n(int64(time.Minute))))
 		s.Resume(n)
 		return err
 	default:
@@ -261,7 +261,7 @@ func (s *swarm) disturbClock() error {
 // pause stops a node for a while, or lets all go on.
 func (s *swarm) pause() {
 	if chance(s.rng, 2) {
-		s.Pause(s.living())
+		s.Pause(s.randomUpNode())
 	} else {
 		s.resumeAll()
 	}
@@ -276,7 +276,7 @@ func (s *swarm) grow() {
 
 // forget lets a node take another for gone, or all know better.
 func (s *swarm) forget() {
-	if at, peer := s.living(), s.any(); at == peer || chance(s.rng, 2) {
+	if at, peer := s.randomUpNode(), s.randomNode(); at == peer || chance(s.rng, 2) {
 		s.recallAll()
 	} else {
 		s.Forget(at, peer)
@@ -286,7 +286,7 @@ func (s *swarm) forget() {
 // retire lets somebody declare a node lost: one that is down, or one that he takes for
 // failed.
 func (s *swarm) retire() {
-	at, lost := s.living(), s.any()
+	at, lost := s.randomUpNode(), s.randomNode()
 	if at == lost || lost.Up() && !chance(s.rng, 4) {
 		return
 	}
@@ -311,10 +311,10 @@ func (s *swarm) recallAll() {
 	}
 }
 
-// end stops all faults and waits until the living agree. Where tables are too
+// finish stops all faults and waits until the living agree. Where tables are too
 // small for all replicas there is nothing to agree on: then time passes and the
 // invariants hold.
-func (s *swarm) end() error {
+func (s *swarm) finish() error {
 	s.Heal()
 	s.resumeAll()
 	s.recallAll()
@@ -329,7 +329,7 @@ func (s *swarm) end() error {
 			return err
 		}
 	}
-	if s.small {
+	if s.smallTables {
 		return s.Run(20 * time.Second)
 	}
 	limit := s.Bound()
@@ -352,9 +352,9 @@ func (s *swarm) end() error {
 	return s.replayAll()
 }
 
-// shows is what a node knows and shows. What may be collected at any time is left out,
+// visibleState is what a node knows and shows. What may be collected at any time is left out,
 // and what it only passes on, which may be found dead.
-func shows(n *sim.Node) string {
+func visibleState(n *sim.Node) string {
 	all := n.Vector().String()
 	for _, s := range n.Engine().Spaces() {
 		if s.Attached {
@@ -367,13 +367,13 @@ func shows(n *sim.Node) string {
 // replayAll lets messages of the past come once more: they change nothing (I13). A
 // node that is still dirty goes on removing what is dead.
 func (s *swarm) replayAll() error {
-	if s.died {
+	if s.stoppedNodes {
 		return nil
 	}
 	before := map[string]string{}
 	for _, n := range s.Nodes() {
 		if n.Engine().Clean() {
-			before[n.Name()] = shows(n)
+			before[n.Name()] = visibleState(n)
 		}
 	}
 	s.Replay(1000)
@@ -381,7 +381,7 @@ func (s *swarm) replayAll() error {
 		return err
 	}
 	for _, n := range s.Nodes() {
-		if was, now := before[n.Name()], shows(n); was != "" && now != was {
+		if was, now := before[n.Name()], visibleState(n); was != "" && now != was {
 			return fmt.Errorf("%s: replayed messages changed %s to %s (I13)", n.Name(), was, now)
 		}
 	}
@@ -390,7 +390,7 @@ func (s *swarm) replayAll() error {
 
 // write lets a living node write something.
 func (s *swarm) write() error {
-	n := s.living()
+	n := s.randomUpNode()
 	space := pick(s.rng, "a", "b")
 	d := model.Draft{Key: fmt.Append(nil, "k", s.rng.Intn(s.keys)), Value: []byte(strings.Repeat("v", s.rng.Intn(200)))}
 	if chance(s.rng, s.deletes) {
@@ -398,13 +398,13 @@ func (s *swarm) write() error {
 	} else if _, ok := n.Model(space).(model.Expirer); ok && len(d.Value)%8 == 7 {
 		d.TTL = time.Duration(len(d.Value)) * 50 * time.Millisecond
 	}
-	only := false
+	permanent := false
 	switch s.rng.Intn(8) {
 	case 0: // what others may depend on is never overwritten
-		only, d.TTL = true, 0
-		d.Key = fmt.Append(nil, "only", len(s.onlies), n.Name()[:2])
+		permanent, d.TTL = true, 0
+		d.Key = fmt.Append(nil, "only", len(s.permanent), n.Name()[:2])
 	case 1:
-		if ref, ok := s.referent(n); ok {
+		if ref, ok := s.randomDependency(n); ok {
 			d.Deps = []clock.Dot{ref}
 		}
 	}
@@ -418,8 +418,8 @@ func (s *swarm) write() error {
 	case err != nil:
 		return err
 	}
-	if only {
-		s.onlies = append(s.onlies, s.lastOf(n))
+	if permanent {
+		s.permanent = append(s.permanent, s.lastOf(n))
 	}
 	if s.eager {
 		s.push(n, space, string(d.Key))
@@ -433,10 +433,10 @@ func (s *swarm) lastOf(n *sim.Node) clock.Dot {
 	return clock.Dot{Replica: self, Version: n.Engine().Vector().Version(self)}
 }
 
-// referent returns an update that a node knows and nothing supersedes.
-func (s *swarm) referent(n *sim.Node) (clock.Dot, bool) {
+// randomDependency returns an update that a node knows and nothing supersedes.
+func (s *swarm) randomDependency(n *sim.Node) (clock.Dot, bool) {
 	var known []clock.Dot
-	for _, d := range s.onlies {
+	for _, d := range s.permanent {
 		if n.Engine().Vector().Covers(d) {
 			known = append(known, d)
 		}

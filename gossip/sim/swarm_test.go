@@ -23,8 +23,8 @@ var (
 	hashTrace = flag.Bool("hash", false, "the swarm prints a hash of its traces: a change of the code that leaves it as it is changes nothing that a node does")
 )
 
-// sometimes must happen in every large swarm, or it tests less than it seems to.
-var sometimes = []string{
+// requiredEvents must happen in every large swarm, or it tests less than it seems to.
+var requiredEvents = []string{
 	"join", "leave", "crash", "restart without state", "restart with state", "pause", "false removal",
 	"clock stepped", "clock stepped back", "clock set", "clock set right", "start with a wrong clock", "sleep", "writes with new times", "late attach", "relay", "small tables", "weak links", "mixed releases", "slow failure detectors", "round trips longer than an Interval", "mixed budgets", "flow control",
 	"cut in halves", "isolated node", "one-way cut", "message cut off", "message lost", "message duplicated", "late message", "message replayed",
@@ -41,14 +41,14 @@ var sometimes = []string{
 // end, the living agree.
 func TestSwarm(t *testing.T) {
 	t.Parallel()
-	eachSeed(t, "seeds", *seeds, weakness{}.run).expect(t, 200, sometimes...)
+	eachSeed(t, "seeds", *seeds, swarmOptions{}.run).expect(t, 200, requiredEvents...)
 }
 
 // scenario runs the swarm that a seed draws. It writes the trace, unless that is nil.
 type scenario func(seed int64, trace io.Writer) (*swarm, error)
 
 // run is the scenario of the basic swarm with a weakness.
-func (w weakness) run(seed int64, trace io.Writer) (*swarm, error) {
+func (w swarmOptions) run(seed int64, trace io.Writer) (*swarm, error) {
 	s, err := newSwarm(seed, w, trace)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func eachSeed(t *testing.T, flag string, n int, run scenario) sweep {
 				}
 				s, err := run(seed, trace)
 				if err != nil {
-					t.Fatalf("%v\n%s", err, replay(test, flag, seed))
+					t.Fatalf("%v\n%s", err, replayCommand(test, flag, seed))
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -120,8 +120,8 @@ func eachSeed(t *testing.T, flag string, n int, run scenario) sweep {
 	return sweep{n, total}
 }
 
-// replay returns the command that runs a test with one seed. The named flag sets the number of seeds.
-func replay(test, flag string, seed int64) string {
+// replayCommand returns the command that runs a test with one seed. The named flag sets the number of seeds.
+func replayCommand(test, flag string, seed int64) string {
 	pattern := strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/")
 	return fmt.Sprintf("replay: go test ./gossip/sim -run '%s$' -first %d -%s 1", pattern, seed, flag)
 }
@@ -146,7 +146,7 @@ func TestSwarmIsDeterministic(t *testing.T) {
 					}
 					t.Fatalf("traces of %d and %d bytes differ from byte %d on:\n%.300s\n%.300s\n%s",
 						len(want), len(got), at, want[max(0, at-100):], got[max(0, at-100):],
-						replay("TestSwarmIsDeterministic", "repeated-seeds", seed))
+						replayCommand("TestSwarmIsDeterministic", "repeated-seeds", seed))
 				}
 			}
 		})
@@ -165,7 +165,7 @@ func TestMain(m *testing.M) {
 // traceOf returns the trace of a seed.
 func traceOf(t *testing.T, seed int64) []byte {
 	var b bytes.Buffer
-	if _, err := (weakness{}).run(seed, &b); err != nil {
+	if _, err := (swarmOptions{}).run(seed, &b); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()

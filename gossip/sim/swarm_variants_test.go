@@ -38,7 +38,7 @@ func TestSwarmOfDisks(t *testing.T) {
 
 // withDisks is the scenario of the basic swarm on one of the disks.
 func withDisks(seed int64, trace io.Writer) (*swarm, error) {
-	return weakness{disk: &disks[seed%int64(len(disks))]}.run(seed, trace)
+	return swarmOptions{disk: &disks[seed%int64(len(disks))]}.run(seed, trace)
 }
 
 var recoverySeeds = flag.Int("recovery-seeds", 1, "how many seeds each swarm of collection and recovery tries")
@@ -51,7 +51,7 @@ func TestSwarmOfRecovery(t *testing.T) {
 		name string
 		run  scenario
 	}{
-		{"partitions", recovering((*swarm).shift, nil, engine.Unsafe{})},
+		{"partitions", recovering((*swarm).shiftPartition, nil, engine.Unsafe{})},
 		{"restarts", recovering((*swarm).restartInAnyOrder, &disks[0], engine.Unsafe{})},
 		{"churn", recovering((*swarm).replaceUnderNewName, nil, engine.Unsafe{})},
 	} {
@@ -66,7 +66,7 @@ func TestSwarmOfRecovery(t *testing.T) {
 // faults of the basic swarm occur too, but rarely.
 func recovering(fault func(*swarm), disk *sim.Disk, unsafe engine.Unsafe) scenario {
 	return func(seed int64, trace io.Writer) (*swarm, error) {
-		s, err := weakness{main: fault, unsafe: unsafe, disk: disk}.run(seed, trace)
+		s, err := swarmOptions{mainFault: fault, unsafe: unsafe, disk: disk}.run(seed, trace)
 		if err != nil || seed%2 == 1 {
 			return s, err
 		}
@@ -89,7 +89,7 @@ func (s *swarm) drawRecovery(cfg *sim.Config, fault func(*swarm)) {
 	cfg.Engine.Collect, cfg.Engine.RemoveAfter, cfg.Engine.MaxReplicas = true, time.Second, 0
 	cfg.Engine.ReportInterval, cfg.Detect = 200*time.Millisecond, 500*time.Millisecond
 	s.padding = "" // long names make reports slow, and the runs expensive
-	s.events, s.pace, s.keys, s.deletes, s.burst, s.relays = s.events/3+15, 2*time.Second, 20, 2, 3, 20
+	s.steps, s.pace, s.keys, s.deletes, s.burst, s.relays = s.steps/3+15, 2*time.Second, 20, 2, 3, 20
 	others := s.faults
 	s.faults = make([]func(*swarm), 8)
 	s.faults[0] = fault
@@ -104,8 +104,8 @@ func (s *swarm) drawRecovery(cfg *sim.Config, fault func(*swarm)) {
 	}
 }
 
-// shift replaces all cuts with a new partition.
-func (s *swarm) shift() {
+// shiftPartition replaces all cuts with a new partition.
+func (s *swarm) shiftPartition() {
 	s.Heal()
 	s.Cut(sim.Halves(s.rng, s.Nodes()))
 }
@@ -113,7 +113,7 @@ func (s *swarm) shift() {
 // work writes and lets time pass. A violation is reported by the next step of the swarm.
 func (s *swarm) work(d time.Duration) {
 	for range 4 {
-		if s.alive() > 0 {
+		if s.numStaying() > 0 {
 			_ = s.write()
 		}
 		_ = s.Run(d / 4)
@@ -127,7 +127,7 @@ func (s *swarm) restartInAnyOrder() {
 		return
 	}
 	nodes := slices.DeleteFunc(slices.Clone(s.Nodes()), func(n *sim.Node) bool { return !n.Up() })
-	s.died = true
+	s.stoppedNodes = true
 	s.resumeAll()
 	for _, i := range s.rng.Perm(len(nodes)) {
 		s.Leave(nodes[i])
@@ -146,11 +146,11 @@ func (s *swarm) replaceUnderNewName() {
 		return
 	}
 	s.seen["replaced under a new name"]++
-	victim := s.living()
+	victim := s.randomUpNode()
 	s.join()
 	s.work(2 * time.Second)
 	s.Crash(victim)
-	s.died = true
+	s.stoppedNodes = true
 	crashed := s.Now()
 	collects := func(n *sim.Node) bool { return n.Up() && n.Engine().StableTime().Time().After(crashed) }
 	for i := 0; i < 20 && !slices.ContainsFunc(s.Nodes(), collects); i++ {
@@ -166,15 +166,15 @@ var replacedSeeds = flag.Int("replaced-seeds", 1, "how many seeds the swarm of r
 
 // replacement is a process whose place another one has taken, and who hands over what only it has.
 type replacement struct {
-	rng   *rand.Rand
-	old   *sim.Replaced // nil: there is none now
-	heir  *sim.Node     // nil: it has not woken up
-	given bool
-	heirs int
+	rng       *rand.Rand
+	old       *sim.Replaced // nil: there is none now
+	handoff   *sim.Node     // nil: it has not woken up
+	handedOff bool
+	handoffs  int
 }
 
-// isHeir reports whether a node is there to hand over: then it has no models.
-func isHeir(node string) bool { return strings.HasPrefix(node, "heir") }
+// isHandoffNode reports whether a node is there to hand over: then it has no models.
+func isHandoffNode(node string) bool { return strings.HasPrefix(node, "heir") }
 
 // next does the next step now and then.
 func (r *replacement) next(s *swarm) {
@@ -182,19 +182,19 @@ func (r *replacement) next(s *swarm) {
 	case !chance(r.rng, 4):
 	case r.old == nil:
 		r.old = pick(r.rng, s.Nodes()...).Replace()
-		s.died = true
-	case r.heir == nil:
-		r.heirs++
-		r.heir, r.given = s.Join(fmt.Sprint("heir", r.heirs)), false
-	case !r.heir.Up():
-		r.old, r.heir = nil, nil
-	case !r.given && !r.heir.Engine().IsJoining(r.heir.Clock()):
-		r.given = true
-		if r.old.HandOver(r.heir) > 0 {
+		s.stoppedNodes = true
+	case r.handoff == nil:
+		r.handoffs++
+		r.handoff, r.handedOff = s.Join(fmt.Sprint("heir", r.handoffs)), false
+	case !r.handoff.Up():
+		r.old, r.handoff = nil, nil
+	case !r.handedOff && !r.handoff.Engine().IsJoining(r.handoff.Clock()):
+		r.handedOff = true
+		if r.old.HandOver(r.handoff) > 0 {
 			s.seen["handed over"]++
 		}
-	case r.heir.Engine().HasPassedOn() || chance(r.rng, 4):
-		s.Leave(r.heir)
+	case r.handoff.Engine().HasPassedOn() || chance(r.rng, 4):
+		s.Leave(r.handoff)
 	}
 }
 
@@ -203,7 +203,7 @@ func (r *replacement) next(s *swarm) {
 func TestSwarmOfReplaced(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "replaced-seeds", *replacedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
-		s, err := newSwarm(seed, weakness{}, trace)
+		s, err := newSwarm(seed, swarmOptions{}, trace)
 		if err != nil {
 			return nil, err
 		}
@@ -214,20 +214,20 @@ func TestSwarmOfReplaced(t *testing.T) {
 
 var signedSeeds = flag.Int("signed-seeds", 2, "how many seeds the swarm tries with signatures")
 
-// signed is a swarm whose nodes sign what they write, and verify what they get.
-type signed struct {
+// signing is a swarm whose nodes sign what they write, and verify what they get.
+type signing struct {
 	checked int   // signatures, and updates without one
 	err     error // of an update that is as its author wrote it
 }
 
-// signatureOf stands for a signature: it is quick, and nobody cheats here.
-func signatureOf(node string, message []byte) []byte {
+// fakeSignature stands for a signature: it is quick, and nobody cheats here.
+func fakeSignature(node string, message []byte) []byte {
 	sum := sha256.Sum256(append([]byte(node), message...))
 	return sum[:8]
 }
 
-// draw makes the nodes of a cluster sign. Those of earlier releases do not know of that.
-func (s *signed) draw(cfg *sim.Config) {
+// configure makes the nodes of a cluster sign. Those of earlier releases do not know of that.
+func (s *signing) configure(cfg *sim.Config) {
 	if s == nil {
 		return
 	}
@@ -242,14 +242,14 @@ func (s *signed) draw(cfg *sim.Config) {
 			e.Proofs = true
 			e.Codec = wire.New("sim").With(&proof.Author{
 				Cluster: "sim", Node: node, Signature: 8, Salt: func() uint64 { salt++; return salt },
-				Sign: func(message []byte) []byte { return signatureOf(node, message) },
+				Sign: func(message []byte) []byte { return fakeSignature(node, message) },
 			})
 		}
 		return e
 	}
 	r := proof.NewReader("sim", func(node string, message, signature []byte) error {
 		s.checked++
-		if !bytes.Equal(signature, signatureOf(node, message)) {
+		if !bytes.Equal(signature, fakeSignature(node, message)) {
 			return errors.New("forged")
 		}
 		return nil
@@ -274,12 +274,12 @@ func (s *signed) draw(cfg *sim.Config) {
 func TestSwarmSigned(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "signed-seeds", *signedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
-		own := new(signed)
-		weak := weakness{signed: own}
+		own := new(signing)
+		opts := swarmOptions{signing: own}
 		if seed%3 == 0 {
-			weak.disk = &disks[seed/3%int64(len(disks))]
+			opts.disk = &disks[seed/3%int64(len(disks))]
 		}
-		s, err := newSwarm(seed, weak, trace)
+		s, err := newSwarm(seed, opts, trace)
 		if err != nil {
 			return nil, err
 		}
@@ -305,17 +305,17 @@ func TestSwarmOfSketches(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		weak weakness
+		weak swarmOptions
 	}{
-		{"always", weakness{sketches: all(always)}},
-		{"too short", weakness{sketches: all(engine.Sketches{From: 1, Cells: 1})}},
-		{"as long as differences take", weakness{sketches: all(engine.Sketches{From: 1})}},
-		{"equal ids", weakness{sketches: all(engine.Sketches{From: 1, Cells: 16, IDBits: 8})}},
-		{"equal sums", weakness{sketches: all(engine.Sketches{From: 1, Cells: 16, SumBits: 8})}},
-		{"some nodes", weakness{sketches: func(node string) engine.Sketches {
+		{"always", swarmOptions{sketches: all(always)}},
+		{"too short", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 1})}},
+		{"as long as differences take", swarmOptions{sketches: all(engine.Sketches{From: 1})}},
+		{"equal ids", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, IDBits: 8})}},
+		{"equal sums", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, SumBits: 8})}},
+		{"some nodes", swarmOptions{sketches: func(node string) engine.Sketches {
 			return [...]engine.Sketches{always, {From: -1}, {From: 1, Cells: 1}}[node[1]%3]
 		}}},
-		{"writes meanwhile", weakness{sketches: all(always), busy: true}},
+		{"writes meanwhile", swarmOptions{sketches: all(always), busy: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -60,8 +60,8 @@ func (t *tracer) packet(s *Sim, kind string, p *packet) {
 	t.end(s)
 }
 
-// fate notes that a message that was just sent does not arrive, or twice.
-func (t *tracer) fate(s *Sim, kind string, p *packet) {
+// outcome notes that a message that was just sent does not arrive, or twice.
+func (t *tracer) outcome(s *Sim, kind string, p *packet) {
 	if t.w == nil {
 		return
 	}

@@ -149,11 +149,11 @@ type sizer struct {
 	w       writer
 	batches int
 	updates int // of the last batch
-	saved   mark
+	saved   checkpoint
 }
 
-// mark is a state to return to.
-type mark struct {
+// checkpoint is a state to return to.
+type checkpoint struct {
 	size, batches, updates int
 	run                    run
 	replicas, spaces       int // known names
@@ -167,8 +167,8 @@ func (s *sizer) Begin(b *message.Batch) int {
 	s.w.size += arraySize(s.batches+1) - arraySize(s.batches)
 	s.batches++
 	s.updates = 0
-	s.w.head(b, 0)
-	s.w.prove(nil)
+	s.w.batchHeader(b, 0)
+	s.w.queueUnsigned(nil)
 	return s.w.size
 }
 
@@ -192,7 +192,7 @@ func (s *sizer) Undo() {
 }
 
 func (s *sizer) save() {
-	s.saved = mark{
+	s.saved = checkpoint{
 		size: s.w.size, batches: s.batches, updates: s.updates, run: s.w.run,
 		replicas: len(s.w.replicas.others.keys), spaces: len(s.w.spaces.keys),
 	}

@@ -49,7 +49,7 @@ func checkRoundTrip(t *testing.T, k message.Kind) {
 
 // A field that is added to message.Message must be in a sample, and then be
 // carried.
-func TestEveryFieldIsCarried(t *testing.T) {
+func TestEveryFieldIsEncoded(t *testing.T) {
 	t.Parallel()
 	c := New("test")
 	seen := map[string]bool{}
@@ -58,7 +58,7 @@ func TestEveryFieldIsCarried(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, m) {
 			t.Errorf("%v: decoded\n%+v, %v, want\n%+v", m.Kind, got, err, m)
 		}
-		note(seen, reflect.ValueOf(m))
+		markSetFields(seen, reflect.ValueOf(m))
 	}
 	for field, used := range seen {
 		if !used {
@@ -67,16 +67,16 @@ func TestEveryFieldIsCarried(t *testing.T) {
 	}
 }
 
-// note records for each field of each struct in v whether it is ever set.
-func note(seen map[string]bool, v reflect.Value) {
+// markSetFields records for each field of each struct in v whether it is ever set.
+func markSetFields(seen map[string]bool, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			note(seen, v.Elem())
+			markSetFields(seen, v.Elem())
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			note(seen, v.Index(i))
+			markSetFields(seen, v.Index(i))
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -85,7 +85,7 @@ func note(seen map[string]bool, v reflect.Value) {
 				continue // only the receiver sets them
 			}
 			seen[name] = seen[name] || !v.Field(i).IsZero()
-			note(seen, v.Field(i))
+			markSetFields(seen, v.Field(i))
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestEncodePanics(t *testing.T) {
 }
 
 // What a decoder made of the messages before does not show.
-func TestDecoderDecodesAsCodecDoes(t *testing.T) {
+func TestDecoderMatchesCodec(t *testing.T) {
 	t.Parallel()
 	c := New("test")
 	d := c.Decoder()
@@ -243,7 +243,7 @@ func TestDecoderDecodesAsCodecDoes(t *testing.T) {
 		got, err := d.Decode(b)
 		want, wantErr := c.Decode(b)
 		if wantErr == nil && want.Kind == message.Push && want.CatchUp {
-			keep(want)
+			cloneUpdates(want)
 		}
 		if fmt.Sprint(err) != fmt.Sprint(wantErr) || !reflect.DeepEqual(got, want) {
 			t.Fatalf("got %+v, %v, want %+v, %v", got, err, want, wantErr)
@@ -251,8 +251,8 @@ func TestDecoderDecodesAsCodecDoes(t *testing.T) {
 	})
 }
 
-// keep makes the updates of a message copies of what they are.
-func keep(m *message.Message) {
+// cloneUpdates makes the updates of a message copies of what they are.
+func cloneUpdates(m *message.Message) {
 	for i := range m.Batches {
 		for j, u := range m.Batches[i].Updates {
 			m.Batches[i].Updates[j] = u.Clone()
@@ -262,7 +262,7 @@ func keep(m *message.Message) {
 
 // What comes after a message of a catch-up, even into the same buffer, does not change the
 // updates of that.
-func TestDecoderLeavesUpdatesOfCatchUps(t *testing.T) {
+func TestDecoderCopiesCatchUpUpdates(t *testing.T) {
 	c := New("test")
 	d := c.Decoder()
 	r := clock.Replica{Node: "r", Epoch: 1}
@@ -292,10 +292,10 @@ func TestDecoderLeavesUpdatesOfCatchUps(t *testing.T) {
 
 // Updates take no memory after the first message; but those of a part of a digest, which
 // is kept, are not used again.
-func TestDecoderUsesMemoryAgain(t *testing.T) {
+func TestDecoderReusesMemory(t *testing.T) {
 	c := New("test")
 	d := c.Decoder()
-	b := push(messageFields-1, func(w *writer) { bareUpdates(w, 1000) })
+	b := pushWithField(messageFields-1, func(w *writer) { bareUpdates(w, 1000) })
 	for range 2 {
 		if _, err := d.Decode(b); err != nil {
 			t.Fatal(err)

@@ -39,7 +39,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if c := r.name("cluster"); r.err == nil && string(c) != cluster {
 		r.abort(fmt.Errorf("%w: %q, want %q", ErrCluster, c, cluster))
 	}
-	if r.err == nil && l.want != fieldsOf(m.Format) {
+	if r.err == nil && l.len != fieldsOf(m.Format) {
 		r.fail("number of fields")
 	}
 	m.Kind = message.Kind(r.upTo(uint64(latestKind(m.Format)), "kind"))
@@ -62,7 +62,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	m.Same, m.Joining, m.Admits, m.Relays = f&flagSame != 0, f&flagJoining != 0, f&flagAdmits != 0, f&flagRelays != 0
 	m.Unsure, m.CatchUp = f&flagUnsure != 0, f&flagCatchUp != 0
 	m.Starting, m.Incomplete, m.Leaving = f&flagStarting != 0, f&flagIncomplete != 0, f&flagLeaving != 0
-	r.keep = r.keeps && m.CatchUp && m.Kind == message.Push
+	r.clone = r.cloneCatchUp && m.CatchUp && m.Kind == message.Push
 	m.Cleaning = r.bool("cleaning")
 	m.Hashes = r.hashes()
 	m.ReportSum, m.Reports = r.reports()
@@ -70,7 +70,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	if m.Format >= message.FormatJoin {
 		m.SeatSum, m.Seats = r.seats()
 	}
-	if isNote(m.Kind) {
+	if isRPC(m.Kind) {
 		m.Note = r.bin("note")
 	} else if m.Repair = r.repair(); r.err == nil && (m.Repair != nil) != (m.Kind == message.Repair) {
 		r.fail("repair field for this message kind")
@@ -99,22 +99,22 @@ func latestPhase(f message.Format) message.RepairPhase {
 }
 
 func (r *reader) times(m *message.Message) {
-	var l span
+	var l arrayReader
 	if r.format >= message.FormatClocks {
 		l = r.open("times")
 	}
 	m.HLC = clock.Timestamp(r.uint("HLC"))
 	r.hlc = m.HLC
 	if r.format >= message.FormatClocks {
-		m.Clock = r.beside("sender's clock")
-		m.Time = r.beside("cluster time")
+		m.Clock = r.relativeTime("sender's clock")
+		m.Time = r.relativeTime("cluster time")
 		r.close(l, "times")
 	}
 }
 
-// beside reads a time in milliseconds, given as the difference to the message's HLC.
-func (r *reader) beside(what string) clock.Timestamp {
-	return clock.Timestamp(uint64(int64(r.hlc>>logicalBits)+r.int(what))) << logicalBits
+// relativeTime reads a time in milliseconds, given as the difference to the message's HLC.
+func (r *reader) relativeTime(field string) clock.Timestamp {
+	return clock.Timestamp(uint64(int64(r.hlc>>logicalBits)+r.int(field))) << logicalBits
 }
 
 func (r *reader) rates() message.Rates {
@@ -146,10 +146,10 @@ func (r *reader) digest() message.Digest {
 	}
 	d.Base = r.uint("base of a digest")
 	el := r.open("digest entries")
-	if el.want > 0 {
+	if el.len > 0 {
 		// Entries differ, and only the sender is known: all others are defined, in 4
 		// elements each.
-		n := el.want/pairFields + 1
+		n := el.len/pairFields + 1
 		d.Entries = make([]message.DigestEntry, 0, n)
 		r.replicas = slices.Grow(r.replicas, n)
 	}
@@ -186,7 +186,7 @@ func (r *reader) sketch() *message.Sketch {
 	l := r.open("sketch")
 	s := &message.Sketch{Sum: r.hash("sum of a vector"), Cells: r.bin("cells")}
 	ul := r.open("unknown replicas")
-	s.Unknown = reserve[uint64](r.room(ul, 1, 1))
+	s.Unknown = reserve[uint64](r.maxItems(ul, 1, 1))
 	for r.more(ul) {
 		s.Unknown = append(s.Unknown, r.uint("unknown replica"))
 	}
@@ -202,7 +202,7 @@ func (r *reader) entry() clock.Entry {
 
 func (r *reader) exceptions() []clock.Entry {
 	l := r.open("exceptions")
-	entries := reserve[clock.Entry](r.room(l, 2, 2))
+	entries := reserve[clock.Entry](r.maxItems(l, 2, 2))
 	for r.more(l) {
 		entries = append(entries, r.entry())
 	}
@@ -212,7 +212,7 @@ func (r *reader) exceptions() []clock.Entry {
 
 func (r *reader) hashes() []message.SpaceHash {
 	l := r.open("state hashes")
-	hashes := reserve[message.SpaceHash](r.room(l, 3, 2+minHash))
+	hashes := reserve[message.SpaceHash](r.maxItems(l, 3, 2+minHash))
 	for r.more(l) {
 		h := message.SpaceHash{Space: r.space(), Hash: r.hash("state hash")}
 		if h.Relayed = r.null(); !h.Relayed {
@@ -230,7 +230,7 @@ func (r *reader) reports() (sum uint64, reports []message.Report) {
 	}
 	l := r.open("reports")
 	sum = r.uint("sum of reports")
-	reports = reserve[message.Report](r.room(l, 7, minReport))
+	reports = reserve[message.Report](r.maxItems(l, 7, minReport))
 	for r.more(l) {
 		reports = append(reports, message.Report{
 			Member:  r.replica(),
@@ -255,7 +255,7 @@ func (r *reader) seats() (sum uint64, seats []message.Seat) {
 	}
 	l := r.open("seats")
 	sum = r.uint("sum of seats")
-	seats = reserve[message.Seat](r.room(l, seatFields, seatFields))
+	seats = reserve[message.Seat](r.maxItems(l, seatFields, seatFields))
 	for r.more(l) {
 		seats = append(seats, message.Seat{
 			Node: string(r.name("node of a seat")), Turn: r.uint("turn of a seat"),
@@ -272,7 +272,7 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 	}
 	l := r.open("retired nodes")
 	sum = r.uint("sum of retired nodes")
-	all = reserve[message.Retirement](r.room(l, retiredFields, minRetired))
+	all = reserve[message.Retirement](r.maxItems(l, retiredFields, minRetired))
 	for r.more(l) {
 		all = append(all, message.Retirement{
 			Node:     string(r.name("retired node")),
@@ -292,17 +292,17 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 }
 
 // epochs reads epochs, strictly ascending.
-func (r *reader) epochs(what string) []uint64 {
-	l := r.open(what)
+func (r *reader) epochs(field string) []uint64 {
+	l := r.open(field)
 	var all []uint64
 	for r.more(l) {
-		if epoch := r.uint(what); len(all) > 0 && epoch <= all[len(all)-1] {
-			r.fail(what)
+		if epoch := r.uint(field); len(all) > 0 && epoch <= all[len(all)-1] {
+			r.fail(field)
 		} else {
 			all = append(all, epoch)
 		}
 	}
-	r.close(l, what)
+	r.close(l, field)
 	return all
 }
 
@@ -319,7 +319,7 @@ func (r *reader) repair() *message.RepairStep {
 	s.Space = r.space()
 	r.run.space = s.Space
 	s.Hashes = r.replicaHashes()
-	s.Range = r.versions()
+	s.Range = r.versionRange()
 	s.Dots = r.dots()
 	s.Updates = r.runs()
 	r.close(l, "repair")
@@ -328,7 +328,7 @@ func (r *reader) repair() *message.RepairStep {
 
 func (r *reader) replicaHashes() []message.ReplicaHash {
 	l := r.open("replica hashes")
-	hashes := reserve[message.ReplicaHash](r.room(l, 4, minReplicaHash))
+	hashes := reserve[message.ReplicaHash](r.maxItems(l, 4, minReplicaHash))
 	for r.more(l) {
 		h := message.ReplicaHash{Replica: r.replica()}
 		if r.format >= message.FormatRanges {
@@ -343,7 +343,7 @@ func (r *reader) replicaHashes() []message.ReplicaHash {
 	return hashes
 }
 
-func (r *reader) versions() message.Range {
+func (r *reader) versionRange() message.Range {
 	if r.null() {
 		return message.Range{}
 	}
@@ -359,7 +359,7 @@ func (r *reader) versions() message.Range {
 
 func (r *reader) dots() []message.RepairDot {
 	l := r.open("dots")
-	dots := reserve[message.RepairDot](r.room(l, 2, 2))
+	dots := reserve[message.RepairDot](r.maxItems(l, 2, 2))
 	for last := clock.Version(0); r.more(l); {
 		gap := clock.Version(r.uint("version of a dot"))
 		d := message.RepairDot{Version: last + 1 + gap, Content: r.uint("content of a dot")}
@@ -396,7 +396,7 @@ func (r *reader) runs() []*model.Update {
 
 func (r *reader) batches() []message.Batch {
 	l := r.open("batches")
-	batches := reserve[message.Batch](r.room(l, 1, minBatch))
+	batches := reserve[message.Batch](r.maxItems(l, 1, minBatch))
 	for r.more(l) {
 		batches = append(batches, r.batch())
 	}
@@ -429,8 +429,8 @@ func (r *reader) updates(out []*model.Update, replica clock.Replica, from, throu
 		return out
 	}
 	r.run.version, r.run.time, r.run.back = from, r.hlc, true
-	if r.keep {
-		return r.updatesToKeep(n, replica, through)
+	if r.clone {
+		return r.clonedUpdates(n, replica, through)
 	}
 	slab, refs := r.slab.take(n)
 	if out == nil {
@@ -445,17 +445,17 @@ func (r *reader) updates(out []*model.Update, replica clock.Replica, from, throu
 	return out
 }
 
-// updatesToKeep reads n updates into memory of their own.
-func (r *reader) updatesToKeep(n int, replica clock.Replica, through clock.Version) []*model.Update {
-	begin := len(r.kept)
+// clonedUpdates reads n updates into memory of their own.
+func (r *reader) clonedUpdates(n int, replica clock.Replica, through clock.Version) []*model.Update {
+	begin := len(r.cloned)
 	for range n {
 		var u model.Update
 		if r.update(&u, replica, through); r.err != nil {
 			break
 		}
-		r.kept = append(r.kept, u.Clone())
+		r.cloned = append(r.cloned, u.Clone())
 	}
-	return r.kept[begin:len(r.kept):len(r.kept)]
+	return r.cloned[begin:len(r.cloned):len(r.cloned)]
 }
 
 // reserve returns an empty slice with room for n, nil for none.

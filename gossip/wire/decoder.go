@@ -12,7 +12,7 @@ type Decoder struct {
 	message *message.Message // the last one
 	slab    slab
 	used    int             // of slab, by the last message: all others are zero
-	kept    []*model.Update // of the last message, for its slices
+	cloned  []*model.Update // of the last message, for its slices
 	values  []byte          // of the last message, with complete proofs
 }
 
@@ -28,11 +28,11 @@ func (c *Codec) Decoder() *Decoder { return &Decoder{codec: c, message: new(mess
 //     (see the engine's Intake). The slices that hold them are still reused.
 func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	d.Forget()
-	r := reader{b: b, slab: d.slab, keeps: true, kept: d.kept, values: d.values}
+	r := reader{b: b, slab: d.slab, cloneCatchUp: true, cloned: d.cloned, values: d.values}
 	m, err := d.codec.decode(&r, d.message)
 	d.used = len(d.slab.updates) - len(r.slab.updates)
-	if d.kept = r.kept; cap(d.kept) > maxSlab {
-		d.kept = nil
+	if d.cloned = r.cloned; cap(d.cloned) > maxSlab {
+		d.cloned = nil
 	}
 	if d.values = r.values[:0]; cap(d.values) > maxValues {
 		d.values = nil
@@ -40,8 +40,8 @@ func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 	switch {
 	case err == nil && m.Digest.Parts > 1:
 		d.message, d.slab, d.used = new(message.Message), slab{}, 0
-	case r.slab.lacked > 0:
-		n := min(len(d.slab.updates)+r.slab.lacked, maxSlab)
+	case r.slab.overflow > 0:
+		n := min(len(d.slab.updates)+r.slab.overflow, maxSlab)
 		d.slab, d.used = slab{updates: make([]model.Update, n), refs: make([]*model.Update, n)}, 0
 	}
 	return m, err
@@ -52,8 +52,8 @@ func (d *Decoder) Decode(b []byte) (*message.Message, error) {
 func (d *Decoder) Forget() {
 	clear(d.slab.updates[:d.used])
 	clear(d.slab.refs[:d.used])
-	clear(d.kept)
-	d.used, d.kept = 0, d.kept[:0]
+	clear(d.cloned)
+	d.used, d.cloned = 0, d.cloned[:0]
 	*d.message = message.Message{}
 }
 
@@ -67,15 +67,15 @@ const (
 // slab is memory for updates, and for slices of them. The zero value has none to start
 // with.
 type slab struct {
-	updates []model.Update
-	refs    []*model.Update // as many
-	lacked  int             // updates for which it was too small
+	updates  []model.Update
+	refs     []*model.Update // as many
+	overflow int             // updates for which it was too small
 }
 
 // take returns n zero updates, and an empty slice with room for as many.
 func (s *slab) take(n int) ([]model.Update, []*model.Update) {
 	if n > len(s.updates) {
-		s.lacked += n
+		s.overflow += n
 		return make([]model.Update, n), make([]*model.Update, 0, n)
 	}
 	updates, refs := s.updates[:n:n], s.refs[:0:n]

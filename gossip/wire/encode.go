@@ -55,7 +55,7 @@ func (w *writer) message(cluster string, m *message.Message) {
 	if m.Format >= message.FormatJoin {
 		w.seats(m.SeatSum, m.Seats)
 	}
-	if isNote(m.Kind) {
+	if isRPC(m.Kind) {
 		w.bin(m.Note)
 	} else {
 		w.repair(m.Repair)
@@ -68,8 +68,8 @@ func (w *writer) message(cluster string, m *message.Message) {
 	w.end(l)
 }
 
-// isNote reports whether a message has a text where others have a repair.
-func isNote(k message.Kind) bool { return k == message.Ask || k == message.Answer }
+// isRPC reports whether a message has a text where others have a repair.
+func isRPC(k message.Kind) bool { return k == message.Ask || k == message.Answer }
 
 // times writes the sender's HLC, and what its clocks show beside that.
 func (w *writer) times(m *message.Message) {
@@ -178,7 +178,7 @@ func (w *writer) digest(d *message.Digest) {
 		}
 	}
 	w.end(el)
-	w.replicas.digest, w.replicas.at = d.Entries, self
+	w.replicas.digest, w.replicas.selfIndex = d.Entries, self
 	hl := w.begin(held)
 	for i := range d.Entries {
 		if d.Entries[i].Held {
@@ -336,7 +336,7 @@ func (w *writer) repair(s *message.RepairStep) {
 		w.hash(h.Hash)
 	}
 	w.end(hl)
-	w.versions(s.Range)
+	w.versionRange(s.Range)
 	dl := w.begin(2 * len(s.Dots))
 	last := clock.Version(0)
 	for _, d := range s.Dots {
@@ -349,7 +349,7 @@ func (w *writer) repair(s *message.RepairStep) {
 	w.end(l)
 }
 
-func (w *writer) versions(r message.Range) {
+func (w *writer) versionRange(r message.Range) {
 	if r == (message.Range{}) {
 		w.null()
 		return
@@ -378,8 +378,8 @@ func (w *writer) runs(updates []*model.Update) {
 		rl := w.begin(batchElements(n))
 		w.replica(updates[0].Replica)
 		w.uint(uint64(n))
-		w.start(0)
-		w.prove(updates[:n])
+		w.startRun(0)
+		w.queueUnsigned(updates[:n])
 		for _, u := range updates[:n] {
 			w.update(u)
 		}
@@ -393,17 +393,17 @@ func (w *writer) batch(b *message.Batch) {
 	if !w.measure {
 		checkBatch(b)
 	}
-	l := w.head(b, len(b.Updates))
-	w.prove(b.Updates)
+	l := w.batchHeader(b, len(b.Updates))
+	w.queueUnsigned(b.Updates)
 	for _, u := range b.Updates {
 		w.update(u)
 	}
 	w.end(l)
 }
 
-// head starts a batch of n updates. Through and Closed take the same room
+// batchHeader starts a batch of n updates. Through and Closed take the same room
 // whatever they are: a Sizer does not know them yet.
-func (w *writer) head(b *message.Batch, n int) level {
+func (w *writer) batchHeader(b *message.Batch, n int) arrayWriter {
 	l := w.begin(batchElements(n))
 	w.replica(b.Replica)
 	w.uint(uint64(b.From))
@@ -411,12 +411,12 @@ func (w *writer) head(b *message.Batch, n int) level {
 	w.uint(uint64(b.Floor))
 	w.bool(b.Closed)
 	w.uint(uint64(n))
-	w.start(b.From)
+	w.startRun(b.From)
 	return l
 }
 
-// start begins a run of updates after a version.
-func (w *writer) start(from clock.Version) {
+// startRun begins a run of updates after a version.
+func (w *writer) startRun(from clock.Version) {
 	w.run.version, w.run.time, w.run.back = from, w.hlc, true
 }
 

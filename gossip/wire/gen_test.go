@@ -27,8 +27,8 @@ func (g gen) number() uint64 {
 
 func (g gen) bool() bool { return rapid.Bool().Draw(g.t, "bool") }
 
-func (g gen) count(most int) int {
-	return max(0, rapid.IntRange(-most, most).Draw(g.t, "count"))
+func (g gen) count(limit int) int {
+	return max(0, rapid.IntRange(-limit, limit).Draw(g.t, "count"))
 }
 
 func (g gen) bytes() []byte {
@@ -75,17 +75,17 @@ func (g gen) time(last clock.Timestamp) clock.Timestamp {
 	}
 }
 
-func (g gen) vector(most int) clock.Vector {
+func (g gen) vector(limit int) clock.Vector {
 	var v clock.Vector
-	for range g.count(most) {
+	for range g.count(limit) {
 		v.Set(g.replica(), max(g.version(), 1))
 	}
 	return v
 }
 
-func (g gen) entries(most int) []clock.Entry {
+func (g gen) entries(limit int) []clock.Entry {
 	var entries []clock.Entry
-	for range g.count(most) {
+	for range g.count(limit) {
 		entries = append(entries, clock.Entry{Replica: g.replica(), Version: g.version()})
 	}
 	return entries
@@ -112,10 +112,10 @@ func (g gen) update(d clock.Dot, last clock.Timestamp) *model.Update {
 	return u
 }
 
-func (g gen) batch(most int) message.Batch {
+func (g gen) batch(limit int) message.Batch {
 	b := message.Batch{Replica: g.replica(), From: g.version() / 4, Floor: g.version(), Closed: g.bool()}
 	v, last := b.From, g.hlc
-	for range g.count(most) {
+	for range g.count(limit) {
 		v += 1 + clock.Version(g.number()>>35)
 		u := g.update(clock.Dot{Replica: b.Replica, Version: v}, last)
 		b.Updates = append(b.Updates, u)
@@ -173,9 +173,9 @@ func (g gen) repair(format message.Format) *message.RepairStep {
 }
 
 // versions ascend, and are not 0.
-func (g gen) versions(most int) []clock.Version {
+func (g gen) versions(limit int) []clock.Version {
 	var vs []clock.Version
-	for range g.count(most) {
+	for range g.count(limit) {
 		if v := g.version(); v > 0 {
 			vs = append(vs, v)
 		}

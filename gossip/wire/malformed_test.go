@@ -66,7 +66,7 @@ func TestInvalidMessages(t *testing.T) {
 	update := func(r clock.Replica, v clock.Version) *model.Update {
 		return &model.Update{Dot: clock.Dot{Replica: r, Version: v}}
 	}
-	for name, spoil := range map[string]func(m *message.Message){
+	for name, corrupt := range map[string]func(m *message.Message){
 		"kind 0":           func(m *message.Message) { m.Kind = 0 },
 		"kind 11":          func(m *message.Message) { m.Kind = 11 },
 		"long sender":      func(m *message.Message) { m.From.Node = long },
@@ -100,7 +100,7 @@ func TestInvalidMessages(t *testing.T) {
 		if _, err := c.Decode(c.Encode(m)); err != nil {
 			t.Fatalf("the message is refused before %s: %v", name, err)
 		}
-		spoil(m)
+		corrupt(m)
 		if got, err := c.Decode(c.Encode(m)); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%s: decoded to %+v, %v", name, got, err)
 		}
@@ -124,7 +124,7 @@ func TestOverflow(t *testing.T) {
 		{"a longer one", 0, 1, (maxMillis+1)<<flagBits | timeMillis, "time of an update"},
 		{"a longer one with a counter", 0, 1, (maxMillis+1)<<flagBits | timeLogical, "time of an update"},
 	} {
-		m, err := c.Decode(push(messageFields-1, func(w *writer) {
+		m, err := c.Decode(pushWithField(messageFields-1, func(w *writer) {
 			bl := w.begin(1)
 			l := w.begin(batchElements(1))
 			w.uint(1) // the sender is the replica

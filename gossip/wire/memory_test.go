@@ -43,12 +43,12 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	const n = 2_400
 	claim := binary.BigEndian.AppendUint32([]byte{codeArray32}, n)
-	check("updates", push(messageFields-1, func(w *writer) { bareUpdates(w, n) }), false)
-	check("updates with context", push(messageFields-1, func(w *writer) { contextUpdates(w, n) }), false)
-	check("batches", push(messageFields-1, func(w *writer) { bareBatches(w, n) }), false)
-	check("known exceptions", push(12, func(w *writer) { knownEntries(w, n) }), false)
-	check("new exceptions", push(12, func(w *writer) { newEntries(w, 20_000, func(int) string { return "" }) }), false)
-	check("digest", push(11, func(w *writer) {
+	check("updates", pushWithField(messageFields-1, func(w *writer) { bareUpdates(w, n) }), false)
+	check("updates with context", pushWithField(messageFields-1, func(w *writer) { contextUpdates(w, n) }), false)
+	check("batches", pushWithField(messageFields-1, func(w *writer) { bareBatches(w, n) }), false)
+	check("known exceptions", pushWithField(12, func(w *writer) { knownEntries(w, n) }), false)
+	check("new exceptions", pushWithField(12, func(w *writer) { newEntries(w, 20_000, func(int) string { return "" }) }), false)
+	check("digest", pushWithField(11, func(w *writer) {
 		l := w.begin(6)
 		w.bool(true)
 		w.uint(0)
@@ -58,21 +58,21 @@ func TestMemoryIsBounded(t *testing.T) {
 		w.end(w.begin(0))
 		w.end(l)
 	}), false)
-	check("array of 4 G", push(messageFields-1, func(w *writer) { w.b = append(w.b, codeArray32, 255, 255, 255, 255) }), true)
-	check("array of what is left", push(12, func(w *writer) {
+	check("array of 4 G", pushWithField(messageFields-1, func(w *writer) { w.b = append(w.b, codeArray32, 255, 255, 255, 255) }), true)
+	check("array of what is left", pushWithField(12, func(w *writer) {
 		w.b = append(w.b, claim...)
 		w.b = append(w.b, make([]byte, n)...)
 	}), true)
-	check("65,535 updates", push(messageFields-1, func(w *writer) {
+	check("65,535 updates", pushWithField(messageFields-1, func(w *writer) {
 		w.b = append(append(w.b, codeFixArray|1), claim...)
 		w.b = append(w.b, 1, 0, codeUint16, 0xff, 0xff, 0, codeFalse, codeUint16, 0xff, 0xff)
 		w.b = append(w.b, bytes.Repeat([]byte{1}, n)...)
 	}), true)
 }
 
-// push returns an empty message of cluster "test" in which f has written one
+// pushWithField returns an empty message of cluster "test" in which f has written one
 // field.
-func push(field int, f func(w *writer)) []byte {
+func pushWithField(field int, f func(w *writer)) []byte {
 	var w writer
 	l := w.begin(messageFields)
 	for i := range messageFields {
@@ -167,8 +167,8 @@ func newEntries(w *writer, n int, name func(int) string) {
 	w.end(l)
 }
 
-// fills are what a message can have much of. Each puts n of something into one.
-func fills() map[string]func(m *message.Message, n int) {
+// fillers are what a message can have much of. Each puts n of something into one.
+func fillers() map[string]func(m *message.Message, n int) {
 	replica := func(i int) clock.Replica { return clock.Replica{Node: fmt.Sprintf("n%06d", i), Epoch: 1} }
 	batch := func(n int, change func(i int, u *model.Update)) []message.Batch {
 		b := message.Batch{Replica: replica(0), Through: clock.Version(n)}
@@ -204,8 +204,8 @@ func fills() map[string]func(m *message.Message, n int) {
 	}
 }
 
-// coding returns what measures, encodes and decodes a message with n of something.
-func coding(t testing.TB, fill func(m *message.Message, n int), n int) func() {
+// roundTripper returns what measures, encodes and decodes a message with n of something.
+func roundTripper(t testing.TB, fill func(m *message.Message, n int), n int) func() {
 	c := New("test")
 	m := &message.Message{Kind: message.Push, From: clock.Replica{Node: "a", Epoch: 1}}
 	fill(m, n)
@@ -218,8 +218,8 @@ func coding(t testing.TB, fill func(m *message.Message, n int), n int) func() {
 
 // What grows with the square allocates a hundred times as much, unless it only looks or moves:
 // that is for the benchmark to show.
-func TestTenTimesTheMessageTakesTenTimesTheMemory(t *testing.T) {
-	const most = 20 // memory is taken in steps
+func TestMemoryScalesLinearly(t *testing.T) {
+	const maxRatio = 20 // memory is taken in steps
 	allocated := func(f func()) uint64 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -227,21 +227,21 @@ func TestTenTimesTheMessageTakesTenTimesTheMemory(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		return after.TotalAlloc - before.TotalAlloc
 	}
-	for name, fill := range fills() {
-		few, many := allocated(coding(t, fill, 3_000)), allocated(coding(t, fill, 30_000))
-		if many > most*few {
+	for name, fill := range fillers() {
+		few, many := allocated(roundTripper(t, fill, 3_000)), allocated(roundTripper(t, fill, 30_000))
+		if many > maxRatio*few {
 			t.Errorf("%s: 3,000 allocate %d bytes, 30,000 allocate %d", name, few, many)
 		}
 	}
 }
 
-// BenchmarkTenTimesTheMessage shows what one of many things in a message takes: it should be the
+// BenchmarkScaling shows what one of many things in a message takes: it should be the
 // same, however many there are.
-func BenchmarkTenTimesTheMessage(b *testing.B) {
-	for name, fill := range fills() {
+func BenchmarkScaling(b *testing.B) {
+	for name, fill := range fillers() {
 		for _, n := range []int{3_000, 30_000} {
 			b.Run(fmt.Sprint(name, "/", n), func(b *testing.B) {
-				run := coding(b, fill, n)
+				run := roundTripper(b, fill, n)
 				for b.Loop() {
 					run()
 				}

@@ -59,8 +59,8 @@ func TestPrimitivesMatchLibrary(t *testing.T) {
 		putArray(head, n)
 		r = check(t, n, head, len(head), err)
 		r.b = append(r.b, v...)
-		if s := r.open(""); s.want != n || r.err != nil {
-			t.Fatalf("array of %d was read as one of %d: %v", n, s.want, r.err)
+		if s := r.open(""); s.len != n || r.err != nil {
+			t.Fatalf("array of %d was read as one of %d: %v", n, s.len, r.err)
 		}
 	})
 }

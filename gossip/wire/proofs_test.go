@@ -12,8 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// pushProved returns a message with updates that have these proofs.
-func pushProved(proofs ...[]byte) *message.Message {
+// pushWithProofs returns a message with updates that have these proofs.
+func pushWithProofs(proofs ...[]byte) *message.Message {
 	r := clock.Replica{Node: "r", Epoch: 1}
 	b := message.Batch{Replica: r, Through: clock.Version(len(proofs))}
 	for i, proof := range proofs {
@@ -25,17 +25,17 @@ func pushProved(proofs ...[]byte) *message.Message {
 }
 
 // Proofs mostly end as the one before does, and then the end goes once.
-func TestProofsShareTheirEnds(t *testing.T) {
+func TestProofSuffixIsEncodedOnce(t *testing.T) {
 	t.Parallel()
-	end := bytes.Repeat([]byte("signature"), 20)
+	suffix := bytes.Repeat([]byte("signature"), 20)
 	var proofs [][]byte
 	for i := range 100 {
-		proofs = append(proofs, fmt.Appendf(nil, "place %2d%s", i, end))
+		proofs = append(proofs, fmt.Appendf(nil, "place %2d%s", i, suffix))
 	}
 	c := New("test")
-	b := c.Encode(pushProved(proofs...))
-	if most := 100 * 40; len(b) > most {
-		t.Errorf("%d bytes, want %d at most", len(b), most)
+	b := c.Encode(pushWithProofs(proofs...))
+	if limit := 100 * 40; len(b) > limit {
+		t.Errorf("%d bytes, want %d at most", len(b), limit)
 	}
 	d := c.Decoder()
 	for _, decode := range []func([]byte) (*message.Message, error){c.Decode, d.Decode, d.Decode} {
@@ -57,22 +57,22 @@ func TestManyLongProofs(t *testing.T) {
 	t.Parallel()
 	proofs := slices.Repeat([][]byte{make([]byte, model.MaxProof)}, 300)
 	c := New("test")
-	b := c.Encode(pushProved(proofs...))
+	b := c.Encode(pushWithProofs(proofs...))
 	m, err := c.Decode(b)
 	if err != nil || len(m.Batches[0].Updates[299].Proof()) != model.MaxProof || c.Size(m) != len(b) {
 		t.Fatalf("%d bytes: %v", len(b), err)
 	}
-	r := &reader{b: c.Encode(pushProved(proofs[:2]...))}
-	r.run.proved = mostCompleted
+	r := &reader{b: c.Encode(pushWithProofs(proofs[:2]...))}
+	r.run.expanded = maxExpanded
 	if m, err := c.decode(r, new(message.Message)); !errors.Is(err, ErrMalformed) {
 		t.Errorf("got %v, %v beyond the limit", m, err)
 	}
 }
 
-// numbered makes proofs that differ at their beginning.
-type numbered struct{}
+// numberedProofs makes proofs that differ at their beginning.
+type numberedProofs struct{}
 
-func (numbered) AppendProof(b []byte, number int) []byte {
+func (numberedProofs) AppendProof(b []byte, number int) []byte {
 	return fmt.Appendf(b, "%08d of many", number)
 }
 
@@ -80,13 +80,13 @@ func (numbered) AppendProof(b []byte, number int) []byte {
 func TestSharedProofs(t *testing.T) {
 	t.Parallel()
 	const n = 20
-	all := &model.Proofs{Size: 16, Maker: numbered{}}
+	all := &model.Proofs{Size: 16, Maker: numberedProofs{}}
 	var proofs [][]byte
 	for i := range n {
 		proofs = append(proofs, all.Maker.AppendProof(nil, i))
 	}
 	c := New("test")
-	own, shared := pushProved(proofs...), pushProved(proofs...)
+	own, shared := pushWithProofs(proofs...), pushWithProofs(proofs...)
 	for i, u := range shared.Batches[0].Updates {
 		u.ShareProofs(all, i)
 	}
@@ -108,12 +108,12 @@ func TestSharedProofs(t *testing.T) {
 	}
 }
 
-// stamps proves updates of replica r by saying how many there are.
-type stamps struct{}
+// countingProver proves updates of replica r by saying how many there are.
+type countingProver struct{}
 
-func (stamps) Proves(u *model.Update) bool { return u.Replica.Node == "r" }
-func (stamps) Size() int                   { return 10 }
-func (stamps) Prove(all []*model.Update) []byte {
+func (countingProver) Proves(u *model.Update) bool { return u.Replica.Node == "r" }
+func (countingProver) Size() int                   { return 10 }
+func (countingProver) Prove(all []*model.Update) []byte {
 	return fmt.Append(nil, "all ", len(all))
 }
 
@@ -123,10 +123,10 @@ func TestProver(t *testing.T) {
 	t.Parallel()
 	proofs := make([][]byte, 2*message.MaxProved+7)
 	proofs[3] = []byte("old")
-	m := pushProved(proofs...)
-	c := New("test").With(stamps{})
+	m := pushWithProofs(proofs...)
+	c := New("test").With(countingProver{})
 	b := c.Encode(m)
-	if size := c.Size(m); size < len(b) || size > len(b)+3*(stamps{}).Size() {
+	if size := c.Size(m); size < len(b) || size > len(b)+3*(countingProver{}).Size() {
 		t.Errorf("measured %d bytes of %d", size, len(b))
 	}
 	got, err := c.Decode(b)

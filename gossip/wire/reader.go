@@ -18,29 +18,29 @@ type reader struct {
 	n   int // elements so far of the innermost array
 	err error
 
-	format   message.Format
-	slab     slab
-	keeps    bool            // the updates of a catch-up are for the caller to keep …
-	keep     bool            // … and this is one
-	kept     []*model.Update // these are they
-	epoch    uint64          // the sender's: base of all others
-	replicas []clock.Replica
-	spaces   []string
-	hlc      clock.Timestamp // base of the first update of each run
-	run      run
-	values   []byte // room for those with complete proofs
+	format       message.Format
+	slab         slab
+	cloneCatchUp bool            // the updates of a catch-up are for the caller to keep …
+	clone        bool            // … and this is one
+	cloned       []*model.Update // these are they
+	epoch        uint64          // the sender's: base of all others
+	replicas     []clock.Replica
+	spaces       []string
+	hlc          clock.Timestamp // base of the first update of each run
+	run          run
+	values       []byte // room for those with complete proofs
 }
 
-// span is an array that is being read.
-type span struct {
-	want  int // elements; no more than there were bytes left
+// arrayReader is an array that is being read.
+type arrayReader struct {
+	len   int // elements; no more than there were bytes left
 	outer int // elements of the array around it, this one included
 }
 
 // fail says that what, which ends before the current offset, is malformed.
-func (r *reader) fail(what string) {
+func (r *reader) fail(field string) {
 	if r.err == nil {
-		r.abort(fmt.Errorf("%w: invalid %s at byte %d of %d", ErrMalformed, what, r.off, len(r.b)))
+		r.abort(fmt.Errorf("%w: invalid %s at byte %d of %d", ErrMalformed, field, r.off, len(r.b)))
 	}
 }
 
@@ -54,48 +54,48 @@ func (r *reader) left() int { return len(r.b) - r.off }
 
 // open reads an array's header. An array of more elements than bytes are left
 // is refused at once, so that its length can be trusted with memory.
-func (r *reader) open(what string) span {
+func (r *reader) open(field string) arrayReader {
 	n := uint64(0)
-	switch c := r.code(what); {
+	switch c := r.code(field); {
 	case c&0xf0 == codeFixArray:
 		n = uint64(c & 0x0f)
 	case c == codeArray16:
-		n = r.fixed(2, what)
+		n = r.fixed(2, field)
 	case c == codeArray32:
-		n = r.fixed(4, what)
+		n = r.fixed(4, field)
 	default:
-		r.fail(what)
+		r.fail(field)
 	}
 	if n > uint64(r.left()) {
-		r.fail(what)
+		r.fail(field)
 		n = 0
 	}
-	s := span{want: int(n), outer: r.n}
+	s := arrayReader{len: int(n), outer: r.n}
 	r.n = 0
 	return s
 }
 
 // more reports whether the array has elements left.
-func (r *reader) more(s span) bool { return r.n < s.want && r.err == nil }
+func (r *reader) more(s arrayReader) bool { return r.n < s.len && r.err == nil }
 
 // close ends an array; all its elements must have been read.
-func (r *reader) close(s span, what string) {
-	if r.n != s.want {
-		r.fail(what)
+func (r *reader) close(s arrayReader, field string) {
+	if r.n != s.len {
+		r.fail(field)
 	}
 	r.n = s.outer
 }
 
-// room bounds how many things an array can hold when each takes at least so many
+// maxItems bounds how many things an array can hold when each takes at least so many
 // elements and bytes.
-func (r *reader) room(s span, elements, bytes int) int {
-	return min(s.want/elements, r.left()/bytes)
+func (r *reader) maxItems(s arrayReader, elements, bytes int) int {
+	return min(s.len/elements, r.left()/bytes)
 }
 
 // code reads the first byte of an element, and counts the element.
-func (r *reader) code(what string) byte {
+func (r *reader) code(field string) byte {
 	if r.off >= len(r.b) {
-		r.fail(what)
+		r.fail(field)
 		return 0
 	}
 	c := r.b[r.off]
@@ -105,9 +105,9 @@ func (r *reader) code(what string) byte {
 }
 
 // fixed reads a big-endian number of 1, 2, 4 or 8 bytes.
-func (r *reader) fixed(n int, what string) uint64 {
+func (r *reader) fixed(n int, field string) uint64 {
 	if n > r.left() {
-		r.fail(what)
+		r.fail(field)
 		return 0
 	}
 	b := r.b[r.off:]
@@ -134,46 +134,46 @@ func (r *reader) null() bool {
 	return true
 }
 
-func (r *reader) uint(what string) uint64 {
-	c := r.code(what)
+func (r *reader) uint(field string) uint64 {
+	c := r.code(field)
 	switch c {
 	case codeUint8:
-		return r.fixed(1, what)
+		return r.fixed(1, field)
 	case codeUint16:
-		return r.fixed(2, what)
+		return r.fixed(2, field)
 	case codeUint32:
-		return r.fixed(4, what)
+		return r.fixed(4, field)
 	case codeUint64:
-		return r.fixed(8, what)
+		return r.fixed(8, field)
 	}
 	if c > maxFixInt {
-		r.fail(what)
+		r.fail(field)
 		return 0
 	}
 	return uint64(c)
 }
 
 // upTo reads a number that is at most limit.
-func (r *reader) upTo(limit uint64, what string) uint64 {
-	v := r.uint(what)
+func (r *reader) upTo(limit uint64, field string) uint64 {
+	v := r.uint(field)
 	if v > limit {
-		r.fail(what)
+		r.fail(field)
 		return 0
 	}
 	return v
 }
 
-func (r *reader) int(what string) int64 {
-	c := r.code(what)
+func (r *reader) int(field string) int64 {
+	c := r.code(field)
 	switch c {
 	case codeInt8:
-		return int64(int8(r.fixed(1, what)))
+		return int64(int8(r.fixed(1, field)))
 	case codeInt16:
-		return int64(int16(r.fixed(2, what)))
+		return int64(int16(r.fixed(2, field)))
 	case codeInt32:
-		return int64(int32(r.fixed(4, what)))
+		return int64(int32(r.fixed(4, field)))
 	case codeInt64:
-		return int64(r.fixed(8, what))
+		return int64(r.fixed(8, field))
 	}
 	if c >= codeNegative {
 		return int64(int8(c))
@@ -183,75 +183,75 @@ func (r *reader) int(what string) int64 {
 	}
 	r.off--
 	r.n--
-	return int64(r.upTo(math.MaxInt64, what))
+	return int64(r.upTo(math.MaxInt64, field))
 }
 
 // rate reads a float64 that is finite and not negative.
-func (r *reader) rate(what string) float64 {
-	if r.code(what) != codeFloat64 {
-		r.fail(what)
+func (r *reader) rate(field string) float64 {
+	if r.code(field) != codeFloat64 {
+		r.fail(field)
 		return 0
 	}
-	v := math.Float64frombits(r.fixed(8, what))
+	v := math.Float64frombits(r.fixed(8, field))
 	if !(v >= 0 && v <= math.MaxFloat64) {
-		r.fail(what)
+		r.fail(field)
 		return 0
 	}
 	return v
 }
 
-func (r *reader) bool(what string) bool {
-	switch r.code(what) {
+func (r *reader) bool(field string) bool {
+	switch r.code(field) {
 	case codeTrue:
 		return true
 	case codeFalse:
 	default:
-		r.fail(what)
+		r.fail(field)
 	}
 	return false
 }
 
 // bin reads raw bytes as a part of the input; empty is nil.
-func (r *reader) bin(what string) []byte {
+func (r *reader) bin(field string) []byte {
 	n := uint64(0)
-	switch r.code(what) {
+	switch r.code(field) {
 	case codeBin8:
-		n = r.fixed(1, what)
+		n = r.fixed(1, field)
 	case codeBin16:
-		n = r.fixed(2, what)
+		n = r.fixed(2, field)
 	case codeBin32:
-		n = r.fixed(4, what)
+		n = r.fixed(4, field)
 	default:
-		r.fail(what)
+		r.fail(field)
 	}
-	return r.take(n, what)
+	return r.take(n, field)
 }
 
 // name reads a string of at most message.MaxName bytes, as a part of the input.
-func (r *reader) name(what string) []byte {
+func (r *reader) name(field string) []byte {
 	n := uint64(0)
-	switch c := r.code(what); {
+	switch c := r.code(field); {
 	case c&^maxFixStr == codeFixStr:
 		n = uint64(c & maxFixStr)
 	case c == codeStr8:
-		n = r.fixed(1, what)
+		n = r.fixed(1, field)
 	case c == codeStr16:
-		n = r.fixed(2, what)
+		n = r.fixed(2, field)
 	case c == codeStr32:
-		n = r.fixed(4, what)
+		n = r.fixed(4, field)
 	default:
-		r.fail(what)
+		r.fail(field)
 	}
 	if n > message.MaxName {
-		r.fail(what)
+		r.fail(field)
 		n = 0
 	}
-	return r.take(n, what)
+	return r.take(n, field)
 }
 
-func (r *reader) take(n uint64, what string) []byte {
+func (r *reader) take(n uint64, field string) []byte {
 	if n > uint64(r.left()) {
-		r.fail(what)
+		r.fail(field)
 		return nil
 	}
 	if n == 0 {
@@ -262,10 +262,10 @@ func (r *reader) take(n uint64, what string) []byte {
 	return r.b[from:to:to]
 }
 
-func (r *reader) hash(what string) message.Hash {
-	b := r.bin(what)
+func (r *reader) hash(field string) message.Hash {
+	b := r.bin(field)
 	if len(b) != 16 {
-		r.fail(what)
+		r.fail(field)
 		return message.Hash{}
 	}
 	return message.Hash{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}

@@ -72,7 +72,7 @@ func TestBytesPerUpdate(t *testing.T) {
 // come on top: 2 bytes each here.
 func TestBytesPerContext(t *testing.T) {
 	t.Parallel()
-	const replicas, name, most = 10, 2, 12
+	const replicas, name, limit = 10, 2, 12
 	var seen []clock.Entry
 	var digest []message.DigestEntry
 	for i := range replicas {
@@ -91,7 +91,7 @@ func TestBytesPerContext(t *testing.T) {
 		want   int // bytes for each replica in each context
 	}{
 		{"one update, replicas in the digest", 1, digest, 5},
-		{"one update, replicas new to the message", 1, nil, most + name},
+		{"one update, replicas new to the message", 1, nil, limit + name},
 		{"100 updates, replicas new to the message", 100, nil, 5},
 	} {
 		with, without := bulk(tt.n, 0, burst), bulk(tt.n, 0, burst)
@@ -205,7 +205,7 @@ func TestSizerDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func TestUpdateSizeIsBound(t *testing.T) {
+func TestUpdateSizeIsUpperBound(t *testing.T) {
 	t.Parallel()
 	c := New("test")
 	rapid.Check(t, func(t *rapid.T) {

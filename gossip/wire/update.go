@@ -39,43 +39,43 @@ const (
 	maxFar      = maxUint + 3          // bytes of milliseconds and counter
 )
 
-// stamp is a time as it is written.
-type stamp struct {
+// timeDelta is a time as it is written.
+type timeDelta struct {
 	form    uint64
 	packed  uint64 // beside the flags
 	millis  uint64 // timeFar
 	logical uint64 // timeFar, timeLogical
 }
 
-// stampOf returns the form of t, which should be after base, or before it when
+// timeDeltaOf returns the form of t, which should be after base, or before it when
 // back is set: then it is short. The counter is always t's own.
-func stampOf(t, base clock.Timestamp, back bool) stamp {
+func timeDeltaOf(t, base clock.Timestamp, back bool) timeDelta {
 	ticks, millis := t-base, t>>logicalBits-base>>logicalBits
 	if back {
 		ticks, millis = -ticks, -millis
 	}
-	return pick(uint64(ticks), uint64(millis)&maxMillis, uint64(t)&maxLogical)
+	return shortestDelta(uint64(ticks), uint64(millis)&maxMillis, uint64(t)&maxLogical)
 }
 
-// pick chooses the shortest form, all but always.
-func pick(ticks, millis, logical uint64) stamp {
+// shortestDelta chooses the shortest form, all but always.
+func shortestDelta(ticks, millis, logical uint64) timeDelta {
 	switch {
 	case ticks <= 1:
-		return stamp{form: timeTicks, packed: ticks}
+		return timeDelta{form: timeTicks, packed: ticks}
 	case logical == 0 && millis <= maxPacked:
-		return stamp{form: timeMillis, packed: millis}
+		return timeDelta{form: timeMillis, packed: millis}
 	case ticks <= smallTicks:
-		return stamp{form: timeTicks, packed: ticks}
+		return timeDelta{form: timeTicks, packed: ticks}
 	case millis <= maxPacked:
-		return stamp{form: timeLogical, packed: millis, logical: logical}
+		return timeDelta{form: timeLogical, packed: millis, logical: logical}
 	default:
-		return stamp{form: timeFar, millis: millis, logical: logical}
+		return timeDelta{form: timeFar, millis: millis, logical: logical}
 	}
 }
 
 // update writes u relative to the run: 3 to 13 elements.
 func (w *writer) update(u *model.Update) {
-	s := stampOf(u.Time, w.run.time, w.run.back)
+	s := timeDeltaOf(u.Time, w.run.time, w.run.back)
 	head := s.packed<<flagBits | s.form
 	gap := u.Version - w.run.version - 1
 	refs := u.Context.Len() > 0 || u.Deps.Len() > 0
@@ -121,20 +121,20 @@ func (w *writer) update(u *model.Update) {
 		w.refs(u)
 	}
 	w.bin(u.Key)
-	w.proved(u.Value, proof, proofSize-shared)
+	w.valueWithProof(u.Value, proof, proofSize-shared)
 	w.run.version, w.run.time, w.run.back = u.Version, u.Time, false
 }
 
-// prove notes which updates of a run are to be proved here.
-func (w *writer) prove(run []*model.Update) {
+// queueUnsigned notes which updates of a run are to be proved here.
+func (w *writer) queueUnsigned(run []*model.Update) {
 	w.run.signed = 0
 	if w.prover == nil || w.measure || w.format < message.FormatProofs {
 		return
 	}
-	w.own = w.own[:0]
+	w.unsigned = w.unsigned[:0]
 	for _, u := range run {
 		if u.ProofSize() == 0 && w.prover.Proves(u) {
-			w.own = append(w.own, u)
+			w.unsigned = append(w.unsigned, u)
 		}
 	}
 }
@@ -146,13 +146,13 @@ func (w *writer) proof(u *model.Update) (proof []byte, size, shared int) {
 	case w.format < message.FormatProofs:
 		return nil, 0, 0
 	case u.SharesProofs():
-		w.run.place = 1 - w.run.place // the other one has the proof before
-		proof = u.AppendProof(w.proofs[w.run.place][:0])
-		w.proofs[w.run.place] = proof
-		shared = w.run.share(proof)
+		w.run.proofBuf = 1 - w.run.proofBuf // the other one has the proof before
+		proof = u.AppendProof(w.proofs[w.run.proofBuf][:0])
+		w.proofs[w.run.proofBuf] = proof
+		shared = w.run.sharedSuffix(proof)
 	case u.ProofSize() > 0:
 		proof = u.Proof()
-		shared = w.run.share(proof)
+		shared = w.run.sharedSuffix(proof)
 	case w.prover == nil || !w.prover.Proves(u):
 		return nil, 0, 0
 	default:
@@ -163,27 +163,27 @@ func (w *writer) proof(u *model.Update) (proof []byte, size, shared int) {
 		if w.measure {
 			size = w.prover.Size()
 		} else {
-			n := min(len(w.own), message.MaxProved)
-			proof = w.prover.Prove(w.own[:n])
-			w.own = w.own[n:]
+			n := min(len(w.unsigned), message.MaxProved)
+			proof = w.prover.Prove(w.unsigned[:n])
+			w.unsigned = w.unsigned[n:]
 		}
 	}
 	if size = max(size, len(proof)); size == 0 {
 		return nil, 0, 0
 	}
 	w.run.proof = proof // none while measuring, if it is not made yet
-	if !w.run.mayComplete(len(u.Value) + size) {
+	if !w.run.mayOmitSuffix(len(u.Value) + size) {
 		shared = 0
 	}
 	return proof, size, shared
 }
 
-// mostCompleted is how many bytes all values with proofs have in a message, at most, where proofs are left out in
+// maxExpanded is how many bytes all values with proofs have in a message, at most, where proofs are left out in
 // part: else a short one could take any amount of memory.
-const mostCompleted = 16 << 20
+const maxExpanded = 16 << 20
 
-// share returns how much of a proof may be left out: bytes at its end that the proof before has, too.
-func (r *run) share(proof []byte) (n int) {
+// sharedSuffix returns how much of a proof may be left out: bytes at its end that the proof before has, too.
+func (r *run) sharedSuffix(proof []byte) (n int) {
 	const step = 8
 	last := r.proof
 	for n+step <= min(len(proof), len(last)) && string(proof[len(proof)-n-step:len(proof)-n]) == string(last[len(last)-n-step:len(last)-n]) {
@@ -192,10 +192,10 @@ func (r *run) share(proof []byte) (n int) {
 	return n
 }
 
-// mayComplete counts the bytes of a value and its proof, and reports whether some of them may be left out.
-func (r *run) mayComplete(n int) bool {
-	r.proved += n
-	return r.proved <= mostCompleted
+// mayOmitSuffix counts the bytes of a value and its proof, and reports whether some of them may be left out.
+func (r *run) mayOmitSuffix(n int) bool {
+	r.expanded += n
+	return r.expanded <= maxExpanded
 }
 
 func (w *writer) refs(u *model.Update) {
@@ -236,15 +236,15 @@ func (r *reader) update(u *model.Update, replica clock.Replica, through clock.Ve
 	u.Space = r.run.space
 	proof, shared := 0, 0
 	if head&flagKind != 0 {
-		most := uint64(math.MaxUint8)
+		limit := uint64(math.MaxUint8)
 		if r.format >= message.FormatProofs {
-			most = 1<<(kindBits+2*proofBits) - 1
+			limit = 1<<(kindBits+2*proofBits) - 1
 		}
-		kind := r.upTo(most, "kind of an update")
+		kind := r.upTo(limit, "kind of an update")
 		u.Kind, proof, shared = model.Kind(kind), int(kind>>kindBits&model.MaxProof), int(kind>>(kindBits+proofBits))
 	}
 	if head&flagExpires != 0 {
-		u.Expires = r.far(u.Time, false)
+		u.Expires = r.farTime(u.Time, false)
 	}
 	if head&flagRefs != 0 {
 		u.Context = r.context()
@@ -262,25 +262,25 @@ func (r *reader) value(u *model.Update, proof, shared int) {
 		u.Value = value
 		return
 	}
-	if may := r.run.mayComplete(len(value) + shared); shared > min(proof, len(r.run.proof)) || proof-shared > len(value) || shared > 0 && !may {
+	if mayOmit := r.run.mayOmitSuffix(len(value) + shared); shared > min(proof, len(r.run.proof)) || proof-shared > len(value) || shared > 0 && !mayOmit {
 		r.fail("signature of an update")
 		return
 	}
 	if shared > 0 {
-		value = r.complete(value, r.run.proof[len(r.run.proof)-shared:])
+		value = r.expand(value, r.run.proof[len(r.run.proof)-shared:])
 	}
 	u.SetValue(value, proof)
 	r.run.proof = u.Proof()
 }
 
-// complete returns a value and its proof with the end of that.
-func (r *reader) complete(value, end []byte) []byte {
-	size := len(value) + len(end)
+// expand returns a value and its proof with the end of that.
+func (r *reader) expand(value, suffix []byte) []byte {
+	size := len(value) + len(suffix)
 	if cap(r.values)-len(r.values) < size {
 		r.values = make([]byte, 0, max(size, 2*len(r.b)))
 	}
 	begin := len(r.values)
-	r.values = append(append(r.values, value...), end...)
+	r.values = append(append(r.values, value...), suffix...)
 	return r.values[begin:len(r.values):len(r.values)]
 }
 
@@ -297,21 +297,21 @@ func (r *reader) time(head uint64) clock.Timestamp {
 	case timeLogical:
 		logical = r.upTo(maxLogical, "counter of a time")
 	case timeFar:
-		return r.far(r.run.time, r.run.back)
+		return r.farTime(r.run.time, r.run.back)
 	}
 	if packed > maxMillis {
 		r.fail("time of an update")
 	}
-	return join(r.run.time, packed, logical, r.run.back)
+	return addMillis(r.run.time, packed, logical, r.run.back)
 }
 
-// far reads a time as milliseconds relative to base, and counter.
-func (r *reader) far(base clock.Timestamp, back bool) clock.Timestamp {
+// farTime reads a time as milliseconds relative to base, and counter.
+func (r *reader) farTime(base clock.Timestamp, back bool) clock.Timestamp {
 	millis := r.upTo(maxMillis, "milliseconds of a time")
-	return join(base, millis, r.upTo(maxLogical, "counter of a time"), back)
+	return addMillis(base, millis, r.upTo(maxLogical, "counter of a time"), back)
 }
 
-func join(base clock.Timestamp, millis, logical uint64, back bool) clock.Timestamp {
+func addMillis(base clock.Timestamp, millis, logical uint64, back bool) clock.Timestamp {
 	if back {
 		millis = -millis
 	}
@@ -321,11 +321,11 @@ func join(base clock.Timestamp, millis, logical uint64, back bool) clock.Timesta
 // context reads a vector: ascending by replica, no version 0.
 func (r *reader) context() clock.Vector {
 	l := r.open("context")
-	if l.want == 0 {
+	if l.len == 0 {
 		r.close(l, "context")
 		return clock.Vector{}
 	}
-	entries := make([]clock.Entry, 0, l.want/2)
+	entries := make([]clock.Entry, 0, l.len/2)
 	for r.more(l) {
 		e := clock.Entry{Replica: r.replica(), Version: clock.Version(r.uint("version in a context"))}
 		if n := len(entries); e.Version == 0 || n > 0 && entries[n-1].Replica.Compare(e.Replica) >= 0 {
@@ -340,8 +340,8 @@ func (r *reader) context() clock.Vector {
 func (r *reader) deps() clock.Dots {
 	l := r.open("dependencies")
 	var deps []clock.Dot
-	if l.want > 0 {
-		deps = make([]clock.Dot, 0, l.want/2)
+	if l.len > 0 {
+		deps = make([]clock.Dot, 0, l.len/2)
 	}
 	for r.more(l) {
 		deps = append(deps, clock.Dot{Replica: r.replica(), Version: clock.Version(r.uint("version of a dependency"))})

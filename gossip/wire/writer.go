@@ -19,10 +19,10 @@ type writer struct {
 	n       int  // elements so far of the innermost array
 
 	prover   Prover
-	own      []*model.Update // that are to be proved, of the present run, and are not yet
+	unsigned []*model.Update // that are to be proved, of the present run, and are not yet
 	proofs   [2][]byte       // room for those that updates share
 	format   message.Format
-	replicas replicas
+	replicas replicaTable
 	spaces   table[string]
 	hlc      clock.Timestamp // base of the first update of each run
 	run      run
@@ -30,27 +30,27 @@ type writer struct {
 
 // run is what an update is written relative to: the update before it.
 type run struct {
-	space   string // carries on from run to run
-	version clock.Version
-	time    clock.Timestamp
-	back    bool   // the next time is before, not after: it is the run's first
-	proof   []byte // the last one; it carries on, too
-	place   int    // of the last one in the writer's proofs
-	signed  int    // updates that are proved here
-	proved  int    // bytes of all values with proofs in the message so far, and of these
+	space    string // carries on from run to run
+	version  clock.Version
+	time     clock.Timestamp
+	back     bool   // the next time is before, not after: it is the run's first
+	proof    []byte // the last one; it carries on, too
+	proofBuf int    // of the last one in the writer's proofs
+	signed   int    // updates that are proved here
+	expanded int    // bytes of all values with proofs in the message so far, and of these
 }
 
-// level is an array that is being written.
-type level struct {
-	at    int // of its header
-	width int // of its header
-	outer int // elements of the array around it, this one included
+// arrayWriter is an array that is being written.
+type arrayWriter struct {
+	offset int // of its header
+	width  int // of its header
+	outer  int // elements of the array around it, this one included
 }
 
 // begin starts an array of at most limit elements; it counts as one element of
 // the array around it. The width of its header depends on limit alone.
-func (w *writer) begin(limit int) level {
-	l := level{at: len(w.b), width: arraySize(limit), outer: w.n + 1}
+func (w *writer) begin(limit int) arrayWriter {
+	l := arrayWriter{offset: len(w.b), width: arraySize(limit), outer: w.n + 1}
 	if w.measure {
 		w.size += l.width
 	} else {
@@ -61,9 +61,9 @@ func (w *writer) begin(limit int) level {
 }
 
 // end closes the array that begin started.
-func (w *writer) end(l level) {
+func (w *writer) end(l arrayWriter) {
 	if !w.measure {
-		putArray(w.b[l.at:l.at+l.width], w.n)
+		putArray(w.b[l.offset:l.offset+l.width], w.n)
 	}
 	w.n = l.outer
 }
@@ -142,8 +142,8 @@ func (w *writer) bin(v []byte) {
 	}
 }
 
-// proved writes a value, and so many bytes of the proof, which need not be there when measuring.
-func (w *writer) proved(value, proof []byte, size int) {
+// valueWithProof writes a value, and so many bytes of the proof, which need not be there when measuring.
+func (w *writer) valueWithProof(value, proof []byte, size int) {
 	w.n++
 	if w.measure {
 		w.size += binSize(len(value) + size)
@@ -184,8 +184,8 @@ func (w *writer) space(s string) {
 	}
 }
 
-// few is how many keys a table searches one by one.
-const few = 8
+// maxLinearSearch is how many keys a table searches one by one.
+const maxLinearSearch = 8
 
 // table numbers the names of one message: a name is written where it is used
 // first, and referred to by its number, from 1, from then on.
@@ -209,7 +209,7 @@ func (t *table[K]) ref(k K) int {
 	switch {
 	case t.index != nil:
 		t.index[k] = len(t.keys)
-	case len(t.keys) > few:
+	case len(t.keys) > maxLinearSearch:
 		t.index = make(map[K]int, 2*len(t.keys))
 		for i, k := range t.keys {
 			t.index[k] = i + 1
@@ -228,22 +228,22 @@ func (t *table[K]) truncate(n int) {
 	t.keys = t.keys[:n]
 }
 
-// replicas numbers the replicas of one message: the sender, then those of the
+// replicaTable numbers the replicas of one message: the sender, then those of the
 // digest, which are in order already and need no table, then others.
-type replicas struct {
-	self   clock.Replica
-	digest []message.DigestEntry // all but self are numbered in this order
-	at     int                   // index of self in digest, its length if it is not there
-	others table[clock.Replica]
+type replicaTable struct {
+	self      clock.Replica
+	digest    []message.DigestEntry // all but self are numbered in this order
+	selfIndex int                   // index of self in digest, its length if it is not there
+	others    table[clock.Replica]
 }
 
 // ref is table.ref.
-func (t *replicas) ref(r clock.Replica) int {
+func (t *replicaTable) ref(r clock.Replica) int {
 	if r == t.self {
 		return 1
 	}
 	if i, ok := slices.BinarySearchFunc(t.digest, r, compareEntry); ok {
-		if i > t.at {
+		if i > t.selfIndex {
 			i--
 		}
 		return i + 2
@@ -252,7 +252,7 @@ func (t *replicas) ref(r clock.Replica) int {
 	if n == 0 {
 		return 0
 	}
-	if t.at < len(t.digest) {
+	if t.selfIndex < len(t.digest) {
 		n--
 	}
 	return n + 1 + len(t.digest)
