@@ -63,7 +63,8 @@ func (a *Author) ProveEach(updates []*model.Update) {
 	}
 }
 
-// sign makes a tree of updates, and signs it; without a signature it could not.
+// sign builds the Merkle tree of the updates and signs its root. The signature is nil if signing
+// failed.
 func (a *Author) sign(updates []*model.Update) (t tree, salt, signature []byte) {
 	salt = binary.LittleEndian.AppendUint64(nil, a.Salt())
 	t.reset(len(updates))
@@ -81,8 +82,8 @@ func (a *Author) sign(updates []*model.Update) (t tree, salt, signature []byte) 
 	return t, salt, signature
 }
 
-// leafCache are those of an author's latest updates: the same ones often go to other peers a moment later, in other
-// trees.
+// leafCache caches the leaf hashes of an author's latest updates, because the same updates often go
+// to other peers a moment later, in different trees.
 type leafCache struct {
 	hasher hasher
 	latest [message.MaxProved]struct {
@@ -91,7 +92,7 @@ type leafCache struct {
 	}
 }
 
-// fill makes the leaves of updates.
+// fill sets nodes to the leaf hashes of the updates.
 func (l *leafCache) fill(nodes []hash, updates []*model.Update, salt []byte) {
 	n := binary.LittleEndian.Uint64(salt)
 	for i, u := range updates {

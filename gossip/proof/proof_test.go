@@ -15,7 +15,7 @@ import (
 
 var errForged = errors.New("forged")
 
-// newPair returns an author and a reader that knows its key, and no other.
+// newPair returns an author, and a reader that trusts only that author's key.
 func newPair(node string) (*Author, *Reader) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	a := &Author{
@@ -39,7 +39,8 @@ func newUpdates(node string, n int) []*model.Update {
 	return all
 }
 
-// signed returns copies of updates, each with a proof of its own beside it, as when it comes alone.
+// signed returns copies of the updates, each with an individual proof, as if it had been relayed
+// alone.
 func signed(a *Author, all []*model.Update) []*model.Update {
 	copies := make([]*model.Update, len(all))
 	for i, u := range all {
@@ -54,7 +55,7 @@ func signed(a *Author, all []*model.Update) []*model.Update {
 	return copies
 }
 
-// Updates of trees of all sizes are proved each by itself, in any order, and by every copy of them.
+// In trees of any size, each update can be verified on its own and in any order.
 func TestProve(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
@@ -66,7 +67,7 @@ func TestProve(t *testing.T) {
 				t.Fatalf("update %d of %d: %v", i, n, err)
 			}
 			if len(u.Proof()) > a.Size() {
-				t.Fatalf("a proof of %d bytes, want %d at most", len(u.Proof()), a.Size())
+				t.Fatalf("the proof has %d bytes, want at most %d", len(u.Proof()), a.Size())
 			}
 		}
 		_, fresh := newPair("amy")
@@ -78,13 +79,14 @@ func TestProve(t *testing.T) {
 	}
 }
 
-// Updates that go out several times are proved each time, in whatever trees, also when the salt is the same.
+// Updates that are signed repeatedly, in different trees with the same salt, get a valid proof each
+// time.
 func TestProveAgain(t *testing.T) {
 	t.Parallel()
 	a, r := newPair("amy")
 	a.Salt = func() uint64 { return 1 }
 	first, second := newUpdates("amy", 2*message.MaxProved), newUpdates("amy", 2*message.MaxProved)
-	for _, u := range second { // another life
+	for _, u := range second { // another incarnation
 		u.Replica.Epoch++
 	}
 	for _, group := range [][]*model.Update{first, first[5:], second[3:9], first[4:8], second, first[message.MaxProved-1 : message.MaxProved+1]} {
@@ -96,8 +98,8 @@ func TestProveAgain(t *testing.T) {
 	}
 }
 
-// Nothing of an update, or of its proof, can be changed without the author. What a reader has checked
-// before makes no difference, nor does a forgery to what comes after it.
+// Any change to an update or its proof is detected, regardless of what the reader has verified
+// before. A forgery does not cause later valid updates to be rejected.
 func TestCheckDetectsChanges(t *testing.T) {
 	t.Parallel()
 	a, r := newPair("amy")
@@ -122,10 +124,10 @@ func TestCheckDetectsChanges(t *testing.T) {
 			forged := u.Clone()
 			change(forged)
 			if err := r.Check(forged); (err == nil) != (what == "nothing") {
-				t.Errorf("update %d with another %s: %v", i, what, err)
+				t.Errorf("update %d, changed %s: Check = %v, want an error if and only if something changed", i, what, err)
 			}
 			if err := r.Check(u); err != nil {
-				t.Fatalf("update %d after one with another %s: %v", i, what, err)
+				t.Fatalf("update %d, after a forgery of its %s: Check = %v, want nil", i, what, err)
 			}
 		}
 	}
@@ -138,7 +140,7 @@ func TestCheckDetectsChanges(t *testing.T) {
 					_, r = newPair("amy")
 				}
 				if err := r.Check(forged); err == nil {
-					t.Errorf("update %d: byte %d of its proof may be changed (known: %t)", i, at, known)
+					t.Errorf("update %d: Check accepts a proof with byte %d changed (tree cached: %t)", i, at, known)
 				}
 				if err := r.Check(u); err != nil {
 					t.Fatal(err)
@@ -149,32 +151,34 @@ func TestCheckDetectsChanges(t *testing.T) {
 			cut := u.Clone()
 			cut.SetValue(append(cut.Value[:len(cut.Value):len(cut.Value)], cut.Proof()[:n]...), n)
 			if err := r.Check(cut); err == nil {
-				t.Errorf("update %d: %d bytes of its proof are enough", i, n)
+				t.Errorf("update %d: Check accepts a proof truncated to %d bytes", i, n)
 			}
 		}
 	}
 }
 
-// A proof holds in its own cluster only, and nobody proves what others wrote.
+// A proof is valid only in its own cluster, an author signs only its own updates, and a failure to
+// sign leaves an update unsigned.
 func TestProofScope(t *testing.T) {
 	t.Parallel()
 	a, r := newPair("amy")
 	a.Cluster = "toast"
 	if err := r.Check(signed(a, newUpdates("amy", 1))[0]); !errors.Is(err, errForged) {
-		t.Errorf("of another cluster: %v", err)
+		t.Errorf("Check of a proof from another cluster = %v, want %v", err, errForged)
 	}
 	b, _ := newPair("bob")
 	b.Node = "amy"
 	if b.Proves(newUpdates("bob", 1)[0]) || !b.Proves(newUpdates("amy", 1)[0]) {
-		t.Error("proves what others wrote")
+		t.Error("Proves must be true for amy's own updates, and false for bob's")
 	}
 	a.Sign = func([]byte) []byte { return nil }
 	if err := r.Check(signed(a, newUpdates("amy", 1))[0]); !errors.Is(err, ErrNone) {
-		t.Errorf("not signed: %v", err)
+		t.Errorf("Check after signing failed = %v, want ErrNone", err)
 	}
 }
 
-// Signatures are verified once for each tree, however its updates come.
+// A tree's signature is verified only once, even if its updates are interleaved with those of
+// another tree. The cache of signatures is bounded.
 func TestVerifiesOnce(t *testing.T) {
 	t.Parallel()
 	a, r := newPair("amy")
@@ -190,21 +194,21 @@ func TestVerifiesOnce(t *testing.T) {
 		}
 	}
 	if calls != 2 {
-		t.Errorf("verified %d signatures of 2", calls)
+		t.Errorf("verified %d signatures, want 2", calls)
 	}
 	for range 3 * maxVerified {
-		t := signed(a, newUpdates("amy", 1))
 		r.verify = func(string, []byte, []byte) error { return nil }
-		if r.Check(t[0]) != nil {
-			panic("not verified")
+		if err := r.Check(signed(a, newUpdates("amy", 1))[0]); err != nil {
+			t.Fatal(err)
 		}
 	}
 	if n := len(r.verified[0]) + len(r.verified[1]); n > 2*maxVerified {
-		t.Errorf("%d signatures are remembered", n)
+		t.Errorf("the cache has %d signatures, want at most %d", n, 2*maxVerified)
 	}
 }
 
-// BenchmarkProof proves, and checks, updates of a 20-byte key and a 100-byte value: so many together, or each alone.
+// BenchmarkProof signs and verifies updates with 20-byte keys and 100-byte values, in groups of
+// several sizes.
 func BenchmarkProof(b *testing.B) {
 	for _, n := range []int{1, 16, 256} {
 		all := newUpdates("amy", n)
@@ -228,7 +232,7 @@ func BenchmarkProof(b *testing.B) {
 				}
 				first.SetValue(value, size)
 				if r.Sift(m, func(*model.Update, error) bool { return true }) > 0 {
-					b.Fatal("refused")
+					b.Fatal("Sift rejected a valid update")
 				}
 			}
 		})
@@ -247,7 +251,8 @@ func BenchmarkProof(b *testing.B) {
 	}
 }
 
-// sent returns updates in a message as it arrives from their author: the first ones of each tree have its proof.
+// sent returns a message as it arrives from the author of the updates: the first update of each
+// group carries the group's proof.
 func sent(a *Author, all []*model.Update) *message.Message {
 	b := message.Batch{Replica: all[0].Replica, Through: all[len(all)-1].Version}
 	for group := range slices.Chunk(all, message.MaxProved) {
@@ -263,7 +268,7 @@ func sent(a *Author, all []*model.Update) *message.Message {
 	return &message.Message{Kind: message.Live, Batches: []message.Batch{b}}
 }
 
-// rejections collects why updates were refused.
+// rejections collects the reasons for which updates were rejected.
 type rejections []error
 
 func (r *rejections) add(_ *model.Update, why error) bool {
@@ -271,8 +276,8 @@ func (r *rejections) add(_ *model.Update, why error) bool {
 	return true
 }
 
-// What its author sends together is verified once, and then each update has a proof of its own, with which others
-// take it alone.
+// A group's signature is verified once. Each update then has an individual proof, which other nodes
+// can verify on its own.
 func TestSift(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 2, 3, 15, 16, 17, 100, message.MaxProved, message.MaxProved + 1, 2*message.MaxProved + 5} {
@@ -285,7 +290,7 @@ func TestSift(t *testing.T) {
 		m := sent(a, newUpdates("amy", n))
 		var why rejections
 		if bad := r.Sift(m, why.add); bad > 0 {
-			t.Fatalf("%d of %d updates refused: %v", bad, n, why)
+			t.Fatalf("Sift rejected %d of %d valid updates: %v", bad, n, why)
 		}
 		if want := (n + message.MaxProved - 1) / message.MaxProved; calls != want {
 			t.Errorf("%d signatures verified for %d updates, want %d", calls, n, want)
@@ -294,7 +299,7 @@ func TestSift(t *testing.T) {
 		for i, u := range m.Batches[0].Updates {
 			proof := u.Proof()
 			if len(proof) != u.ProofSize() || len(proof) > a.Size() {
-				t.Fatalf("the proof of update %d of %d has %d bytes, said to be %d, at most %d", i, n, len(proof), u.ProofSize(), a.Size())
+				t.Fatalf("the proof of update %d of %d has %d bytes, want ProofSize (%d) and at most %d", i, n, len(proof), u.ProofSize(), a.Size())
 			}
 			alone := u.Clone()
 			alone.SetValue(slices.Concat(u.Value, proof), len(proof))
@@ -305,8 +310,8 @@ func TestSift(t *testing.T) {
 	}
 }
 
-// Of updates that were proved together none is taken if one was altered, is missing or was added. Others in the
-// message are.
+// A whole group is rejected if one of its updates was altered, removed, or replaced. Other groups
+// in the message are accepted.
 func TestSiftAltered(t *testing.T) {
 	t.Parallel()
 	const n = 20
@@ -317,11 +322,11 @@ func TestSiftAltered(t *testing.T) {
 	}{
 		"altered":        {func(b *message.Batch) { b.Updates[7].Key[0]++ }, errForged},
 		"missing":        {func(b *message.Batch) { b.Updates = slices.Delete(b.Updates, 7, 8) }, ErrWrong},
-		"exchanged":      {func(b *message.Batch) { b.Updates[7] = stranger }, errForged},
-		"another order":  {func(b *message.Batch) { b.Updates[7], b.Updates[8] = b.Updates[8], b.Updates[7] }, errForged},
-		"of another one": {func(b *message.Batch) { b.Updates[7].Replica.Node = "bob" }, ErrWrong},
+		"replaced":       {func(b *message.Batch) { b.Updates[7] = stranger }, errForged},
+		"reordered":      {func(b *message.Batch) { b.Updates[7], b.Updates[8] = b.Updates[8], b.Updates[7] }, errForged},
+		"another author": {func(b *message.Batch) { b.Updates[7].Replica.Node = "bob" }, ErrWrong},
 		"no proof":       {func(b *message.Batch) { b.Updates[0].SetValue(b.Updates[0].Value, 0) }, ErrNone},
-		"more than possible": {func(b *message.Batch) {
+		"count too large": {func(b *message.Batch) {
 			p := b.Updates[0].Proof()
 			p[0], p[1] = 0xff, 0xff
 		}, ErrWrong},
@@ -337,18 +342,18 @@ func TestSiftAltered(t *testing.T) {
 		m.Batches = append(m.Batches, good)
 		var why rejections
 		if r.Sift(m, why.add); len(why) == 0 || !errors.Is(why[0], tt.err) {
-			t.Errorf("%s: refused because of %v, want %v", what, why, tt.err)
+			t.Errorf("%s: rejected with %v, want %v", what, why, tt.err)
 		}
 		if i := slices.IndexFunc(m.Batches[0].Updates, (*model.Update).SharesProofs); i >= 0 {
-			t.Errorf("%s: update %d is taken", what, i)
+			t.Errorf("%s: update %d was accepted, want the whole group rejected", what, i)
 		}
 		if last := m.Batches[len(m.Batches)-1]; len(last.Updates) != 3 {
-			t.Errorf("%s: %d of 3 others are taken", what, len(last.Updates))
+			t.Errorf("%s: accepted %d updates of the valid group, want 3", what, len(last.Updates))
 		}
 	}
 }
 
-// A message of nothing but forgeries does not keep its receiver busy.
+// A message that consists of forgeries costs a bounded number of verifications.
 func TestSiftLimitsVerifications(t *testing.T) {
 	t.Parallel()
 	a, r := newPair("amy")
@@ -363,11 +368,12 @@ func TestSiftLimitsVerifications(t *testing.T) {
 		m.Batches = append(m.Batches, sent(a, newUpdates("amy", 2)).Batches...)
 	}
 	if bad := r.Sift(m, func(*model.Update, error) bool { return true }); bad != 1001 || calls > maxFailures {
-		t.Errorf("%d batches are bad, and %d signatures were verified, want 1001 and %d at most", bad, calls, maxFailures)
+		t.Errorf("rejected %d batches after %d verifications, want 1001 after at most %d", bad, calls, maxFailures)
 	}
 }
 
-// An author's updates that have proofs already, from an earlier life, are no part of those that are proved now.
+// An update that already has a proof, for example from an earlier incarnation, is not part of the
+// group around it.
 func TestSiftSkipsIndividualProofs(t *testing.T) {
 	t.Parallel()
 	a, r := newPair("amy")
@@ -383,6 +389,6 @@ func TestSiftSkipsIndividualProofs(t *testing.T) {
 	m.Repair.Updates = append(m.Repair.Updates, other)
 	var why rejections
 	if bad := r.Sift(m, why.add); bad != 1 || !errors.Is(why[0], ErrNone) || len(m.Repair.Updates) != len(all) {
-		t.Errorf("%d updates refused: %v, want only that of bob, who proves nothing", bad, why)
+		t.Errorf("rejected %d updates: %v, want only bob's unsigned update", bad, why)
 	}
 }

@@ -24,11 +24,11 @@ type Reader struct {
 	verify    func(node string, message, signature []byte) error
 	hasher    hasher
 	last      partialTree
-	groupTree tree                    // of the updates that open looks at, …
-	group     []*model.Update         // … which are these
-	rejected  map[*model.Update]error // updates of the present message that open found bad
-	failures  int                     // proofs of the present message that open found bad
-	verified  [2]map[string]string    // signatures of statements that were verified, the latest first
+	groupTree tree                    // scratch space for the tree of one group
+	group     []*model.Update         // scratch space for the updates of one group
+	rejected  map[*model.Update]error // updates of the current message whose group proof is invalid
+	failures  int                     // number of invalid group proofs in the current message
+	verified  [2]map[string]string    // verified signatures by statement, in two generations, newest first
 }
 
 // NewReader returns a Reader for updates of the given cluster. verify must return nil only if
@@ -37,10 +37,11 @@ func NewReader(cluster string, verify func(node string, message, signature []byt
 	return &Reader{cluster: cluster, verify: verify, rejected: map[*model.Update]error{}, verified: [2]map[string]string{{}, {}}}
 }
 
-// maxVerified is how many signatures are remembered, at least, if there were as many.
+// maxVerified is the number of signatures in one generation of the cache.
 const maxVerified = 4096
 
-// partialTree is what is proved of the tree that the latest update was in, if it came alone.
+// partialTree holds the verified nodes of the tree from the latest call to Check. It lets further
+// updates of that tree stop hashing at the first verified node.
 type partialTree struct {
 	node      string
 	signature []byte
@@ -50,7 +51,7 @@ type partialTree struct {
 	nodes     [2 * message.MaxProved]hash
 }
 
-// parsedProof are those of a proof.
+// parsedProof is the decoded proof of a single update.
 type parsedProof struct {
 	index, height   int
 	salt, signature []byte
@@ -70,7 +71,7 @@ func parse(proof []byte) (p parsedProof, ok bool) {
 	return p, true
 }
 
-// sibling returns the hash beside the path on a level, from the bottom.
+// sibling returns the hash of the path's sibling at a level, counted from the leaves.
 func (p *parsedProof) sibling(level int) *hash {
 	return (*hash)(p.path[level*len(hash{}):])
 }
@@ -111,7 +112,7 @@ func (r *Reader) Check(u *model.Update) error {
 	if t.nodes[at] != path[level] {
 		return ErrWrong
 	}
-	for above, i := at, level; above > 1; above, i = above/2, i+1 { // others will want these, too
+	for above, i := at, level; above > 1; above, i = above/2, i+1 { // a relayed proof must be valid all the way up
 		if t.nodes[above^1] != *p.sibling(i) {
 			return ErrWrong
 		}
@@ -123,7 +124,7 @@ func (r *Reader) Check(u *model.Update) error {
 	return nil
 }
 
-// checkRoot checks whether a signature of a node is one of this root.
+// checkRoot verifies a node's signature of a root, unless the signature is cached.
 func (r *Reader) checkRoot(node string, salt, signature []byte, root *hash) error {
 	message := statement(r.cluster, node, salt, root)
 	for _, known := range r.verified {
@@ -141,8 +142,8 @@ func (r *Reader) checkRoot(node string, salt, signature []byte, root *hash) erro
 	return nil
 }
 
-// maxFailures is how many updates of one message, and how many proofs of several, are found bad before the rest of it
-// is not looked at.
+// maxFailures limits the invalid updates, and the invalid group proofs, that are verified in one
+// message. The rest are rejected without verification.
 const maxFailures = 64
 
 // Sift verifies the updates in a freshly decoded message, and removes those that fail, along with
@@ -175,7 +176,7 @@ func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error
 		}
 		b.Updates = b.Updates[:n]
 		if m.Kind == message.Live {
-			continue // it shows that something is missing, which the receiver fetches at once
+			continue // the gap shows that updates are missing, and the receiver fetches them immediately
 		}
 		if b.Through = b.From; n > 0 {
 			b.Through = b.Updates[n-1].Version
@@ -190,24 +191,25 @@ func (r *Reader) Sift(m *message.Message, refuse func(u *model.Update, why error
 	}
 	m.Batches = slices.DeleteFunc(m.Batches, func(b message.Batch) bool { return b.Through == b.From })
 	for i := range m.Batches {
-		m.Batches[i].Closed = false // what superseded the missing updates may be what was taken out
+		m.Batches[i].Closed = false // a removed update may have been the one that closed a hole
 	}
 	return bad
 }
 
-// verifyUpdate returns why an update is not proved, nil if it is.
+// verifyUpdate returns the reason to reject an update, or nil if its proof is valid.
 func (r *Reader) verifyUpdate(u *model.Update) error {
 	switch err := r.rejected[u]; {
 	case err != nil:
 		return err
 	case u.SharesProofs():
-		return nil // open has verified them
+		return nil // verifyGroups has verified it
 	default:
 		return r.Check(u)
 	}
 }
 
-// verifyGroups verifies the proofs that are of several updates together. Each of these gets its own.
+// verifyGroups verifies the group proofs among the updates. Each update of a valid group gets an
+// individual proof, and those of an invalid group are added to r.rejected.
 func (r *Reader) verifyGroups(updates []*model.Update) {
 	for len(updates) > 0 {
 		proof := updates[0].Proof()
@@ -215,7 +217,8 @@ func (r *Reader) verifyGroups(updates []*model.Update) {
 			updates = updates[1:]
 			continue
 		}
-		// Those that follow have no proof. One that has was not proved with them.
+		// The other updates of the group follow without proofs. An update with its own proof is not
+		// part of the group.
 		n, count := 0, int(proof[0])|int(proof[1]>>4)<<8+1
 		r.group = r.group[:0]
 		for ; n < len(updates) && len(r.group) < count && updates[n].Replica == updates[0].Replica; n++ {
@@ -238,7 +241,7 @@ func (r *Reader) verifyGroups(updates []*model.Update) {
 	}
 }
 
-// verifyGroup verifies a proof of so many updates.
+// verifyGroup verifies a proof that claims to cover count updates.
 func (r *Reader) verifyGroup(updates []*model.Update, count int, salt, signature []byte) error {
 	if len(updates) != count || count > message.MaxProved {
 		return ErrWrong

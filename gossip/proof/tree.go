@@ -11,18 +11,19 @@ import (
 )
 
 const (
-	maxHeight   = 10 // of a tree of message.MaxProved leaves
-	groupMarker = 15 // in place of the height: the proof is that of several updates, see [Author.Prove]
+	maxHeight   = 10 // height of a tree with message.MaxProved leaves
+	groupMarker = 15 // in place of the height, marks the proof of a group; see [Author.Prove]
 	saltSize    = 8
 	headerSize  = 2 + saltSize
 )
 
-// appendHeader appends what a proof begins with.
+// appendHeader appends the header of a proof: a 12-bit leaf index, a 4-bit tree height, and the
+// salt.
 func appendHeader(b []byte, index, height int, salt []byte) []byte {
 	return append(append(b, byte(index), byte(index>>8<<4|height)), salt...)
 }
 
-// hash is a node of a tree.
+// hash is a node of a Merkle tree: a truncated SHA-256 hash.
 type hash [16]byte
 
 const (
@@ -30,7 +31,7 @@ const (
 	innerTag
 )
 
-// innerHash returns the hash of two nodes.
+// innerHash returns the hash of the parent of two nodes.
 func innerHash(left, right *hash) hash {
 	var b [1 + 2*len(left)]byte
 	b[0] = innerTag
@@ -40,15 +41,15 @@ func innerHash(left, right *hash) hash {
 	return hash(sum[:len(hash{})])
 }
 
-// tree is a Merkle tree of updates that are all there. Nodes with nothing below them are zero. Once the leaves are
-// set, root makes the others.
+// tree is a complete Merkle tree. Nodes without any leaves below them are zero. After the leaves
+// are set, root computes the inner nodes.
 type tree struct {
-	nodes  []hash // the root is 1, and below i are 2i and 2i+1
+	nodes  []hash // the root is at 1, and the children of i are at 2i and 2i+1
 	height int
-	count  int // leaves
+	count  int // number of leaves
 }
 
-// reset makes room for so many leaves.
+// reset clears the tree and sizes it for the given number of leaves.
 func (t *tree) reset(leaves int) {
 	t.count, t.height = leaves, bits.Len(uint(leaves-1))
 	n := 2 << t.height
@@ -67,7 +68,7 @@ func (t *tree) root() *hash {
 	return &t.nodes[1]
 }
 
-// hasher makes leaves. It uses its memory again, and is not safe for concurrent use.
+// hasher computes leaf hashes. It reuses a buffer, so it is not safe for concurrent use.
 type hasher struct{ b []byte }
 
 // leaf returns the hash of an update.
@@ -90,7 +91,7 @@ func (h *hasher) leaf(u *model.Update, salt []byte) hash {
 	}
 	sum := sha256.Sum256(b)
 	if h.b = b; cap(b) > 64<<10 {
-		h.b = nil // one large update needs no memory for ever
+		h.b = nil // don't keep a large buffer for the sake of one update
 	}
 	return hash(sum[:len(hash{})])
 }
@@ -106,7 +107,7 @@ func appendSized[T string | []byte](b []byte, s T) []byte {
 	return append(b, s...)
 }
 
-// statement returns what is signed of a tree.
+// statement returns the message that is signed for a tree.
 func statement(cluster, node string, salt []byte, root *hash) []byte {
 	b := make([]byte, 0, 64+len(cluster)+len(node))
 	b = append(b, "scuttlebutt updates"...)
@@ -116,20 +117,22 @@ func statement(cluster, node string, salt []byte, root *hash) []byte {
 	return append(b, root[:]...)
 }
 
-// branchHeight is how many levels of a tree have the updates that share their proofs. If there were more of them, the
-// last one left would keep more memory than a proof of its own takes several times.
+// branchHeight is the height of the subtrees whose updates share memory for their proofs. With
+// taller subtrees, the last surviving update would keep several times the memory of an individual
+// proof alive.
 const branchHeight = 4
 
-// branch is a part of a tree that has been signed: it makes the proofs of the updates in it.
+// branch is a subtree of a signed tree. It builds the proofs of its updates on demand.
 type branch struct {
 	model.Proofs
-	nodes  []hash // as in a tree: the root is 1
-	height int    // of the whole tree
+	nodes  []hash // laid out like tree.nodes
+	height int    // height of the whole tree
 	salt   [saltSize]byte
-	suffix []byte // of all proofs: what is beside the way from the branch to the root, and the signature
+	suffix []byte // common to all proofs: the siblings from the branch to the root, and the signature
 }
 
-// attachProofs gives updates their proofs: they are the leaves of the tree, which has been signed.
+// attachProofs gives each update an individual proof. The updates must be the leaves of t, and
+// signature must cover its root.
 func (t *tree) attachProofs(updates []*model.Update, salt, signature []byte) {
 	levels := min(t.height, branchHeight)
 	for first := 0; first < len(updates); first += 1 << levels {
@@ -150,7 +153,7 @@ func (t *tree) attachProofs(updates []*model.Update, salt, signature []byte) {
 	}
 }
 
-// AppendProof implements model.Proofs.Maker. place is the index of the update in the tree.
+// AppendProof implements model.Proofs.Maker. index is the position of the update in the tree.
 func (b *branch) AppendProof(to []byte, index int) []byte {
 	to = appendHeader(to, index, b.height, b.salt[:])
 	leaves := len(b.nodes) / 2

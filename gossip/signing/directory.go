@@ -23,7 +23,7 @@ type Keys struct {
 
 // A snapshot is the result of reading the directory once. It never changes.
 type snapshot struct {
-	keys map[string][]ed25519.PublicKey // by node, from the files that could be read
+	keys map[string][]ed25519.PublicKey // keyed by node; from the files that could be read
 	err  error                          // why the other files could not be read
 	time time.Time
 }
@@ -31,7 +31,8 @@ type snapshot struct {
 const (
 	// suffix is the extension of a key file.
 	suffix = ".pub"
-	// maxAge is how old a snapshot may be to accept a signature, and maxAgeToReject to reject one.
+	// maxAge is the maximum age of a snapshot that accepts a signature, and maxAgeToReject that of
+	// a snapshot that rejects one.
 	maxAge         = 10 * time.Second
 	maxAgeToReject = time.Second
 )
@@ -102,7 +103,7 @@ func (s *snapshot) verifies(node string, message, signature []byte) bool {
 	return false
 }
 
-// newerThan returns a snapshot of at most the given age. It waits only if it needs a new one.
+// newerThan returns a snapshot of at most the given age. It blocks only if it needs a new one.
 func (k *Keys) newerThan(age time.Duration) *snapshot {
 	if s := k.latest.Load(); time.Since(s.time) <= age {
 		return s
@@ -118,7 +119,7 @@ func (k *Keys) newerThan(age time.Duration) *snapshot {
 // maxErrors is how many bad files an error names, to keep it short enough for a log or a status.
 const maxErrors = 5
 
-// read replaces the latest snapshot. k.reading is held.
+// read reads the directory and stores the result as the latest snapshot. k.reading must be held.
 func (k *Keys) read() *snapshot {
 	s := &snapshot{keys: map[string][]ed25519.PublicKey{}}
 	var errs []error
@@ -148,8 +149,8 @@ func (k *Keys) read() *snapshot {
 	return s
 }
 
-// isKeyFile reports whether name is that of a key file, and not of the metadata that macOS or the
-// lock that Emacs or Word puts next to one.
+// isKeyFile reports whether name is a key file. It excludes macOS metadata files, and the lock
+// files of Emacs and Word.
 func isKeyFile(name string) bool {
 	return strings.HasSuffix(name, suffix) && !strings.HasPrefix(name, "._") && !strings.HasPrefix(name, ".#") && !strings.HasPrefix(name, "~$")
 }

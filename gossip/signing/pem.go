@@ -76,7 +76,7 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 	return nil, f.Errorf(0, "no PEM-encoded private key found")
 }
 
-// publicKeys returns the keys in a file. A file without any must have nothing but comments.
+// publicKeys returns the public keys in a file. A file without keys may contain only comments.
 func publicKeys(path string) ([]ed25519.PublicKey, error) {
 	f, err := textfile.Read(path)
 	if err != nil {

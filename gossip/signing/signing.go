@@ -23,7 +23,7 @@ func Key(key ed25519.PrivateKey) func(message []byte) []byte {
 	return func(message []byte) []byte { return sign(key, message) }
 }
 
-// sign returns a signature, or nil if the key has not the length of one.
+// sign returns the signature of message, or nil if key has the wrong length.
 func sign(key ed25519.PrivateKey, message []byte) []byte {
 	if len(key) != ed25519.PrivateKeySize {
 		return nil
@@ -44,7 +44,7 @@ func Vouch(authority ed25519.PrivateKey, node string, key ed25519.PublicKey) []b
 	return append(append([]byte{}, key...), signature...)
 }
 
-// claim is what an authority signs.
+// claim returns the message that an authority signs to vouch for a node's key.
 func claim(node string, key ed25519.PublicKey) []byte {
 	return append(append([]byte("scuttlebutt key "), key...), node...)
 }

@@ -26,7 +26,7 @@ func key(name string) ed25519.PrivateKey {
 
 func public(name string) ed25519.PublicKey { return key(name).Public().(ed25519.PublicKey) }
 
-// writePublicKeys writes public keys as openssl does.
+// writePublicKeys writes the named public keys to a file, in the format of openssl.
 func writePublicKeys(t *testing.T, path string, names ...string) {
 	t.Helper()
 	var b []byte
@@ -67,7 +67,7 @@ func TestFolder(t *testing.T) {
 		}
 	}
 	writePublicKeys(t, filepath.Join(dir, "bob.pub"), "bob")
-	testutil.Eventually(t, "the new file counts", func() error {
+	testutil.Eventually(t, "the new key file takes effect", func() error {
 		return keys.Verify("bob", message, signing.Key(key("bob"))(message))
 	})
 }
@@ -82,7 +82,7 @@ func pemOf(t *testing.T, kind string, marshal func(any) ([]byte, error), key any
 	return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 }
 
-// What a file has that is no key of its kind is said, and what it should have.
+// The error for an invalid key file names the file, its contents, and the expected contents.
 func TestBadFiles(t *testing.T) {
 	t.Parallel()
 	curve, err := ecdh.X25519().GenerateKey(rand.Reader)
@@ -130,7 +130,7 @@ func TestBadFiles(t *testing.T) {
 	}
 	for _, read := range []func(string) error{folder, load} {
 		if err := read(filepath.Join(t.TempDir(), "none", "amy.key")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("no file: %v", err)
+			t.Errorf("reading a missing file: %v, want ErrNotExist", err)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func verify(keys *signing.Keys, node, signer string) error {
 	return keys.Verify(node, message, signing.Key(key(signer))(message))
 }
 
-// A file that cannot be read costs only its own node's keys. Other changes take effect.
+// A file that cannot be read invalidates only its own node's keys. Other changes still take effect.
 func TestFolderWithUnreadableFiles(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -219,7 +219,7 @@ func TestFileEncodings(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if got, err := signing.LoadKey(filepath.Join(dir, "amy.key")); err != nil || !got.Equal(key("amy")) {
-			t.Errorf("%s: LoadKey returned another key, or %v", name, err)
+			t.Errorf("%s: LoadKey = %x, %v, want %x", name, got, err, key("amy"))
 		}
 	}
 }
@@ -231,30 +231,30 @@ func TestLoadKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := signing.LoadKey(path); err != nil || !got.Equal(key("amy")) {
-		t.Errorf("got another key, or %v", err)
+		t.Errorf("LoadKey = %x, %v, want %x", got, err, key("amy"))
 	}
 }
 
-// With what is no key nothing is signed, and nothing verified.
+// An invalid key or voucher yields no signature, and an invalid authority accepts none.
 func TestInvalidKeys(t *testing.T) {
 	t.Parallel()
 	voucher := signing.Vouch(key("authority"), "amy", public("amy"))
 	for what, signature := range map[string][]byte{
-		"no key":                       signing.Key(nil)(message),
-		"half a key":                   signing.Key(key("amy")[:32])(message),
-		"no key, but a voucher":        signing.Vouched(nil, voucher)(message),
-		"no voucher":                   signing.Vouched(key("amy"), nil)(message),
-		"a voucher of nobody":          signing.Vouch(nil, "amy", public("amy")),
-		"a voucher for no key":         signing.Vouch(key("authority"), "amy", nil),
-		"a voucher of nobody, and key": signing.Vouched(key("amy"), signing.Vouch(nil, "amy", public("amy")))(message),
+		"no key":                         signing.Key(nil)(message),
+		"half a key":                     signing.Key(key("amy")[:32])(message),
+		"no key, but a voucher":          signing.Vouched(nil, voucher)(message),
+		"no voucher":                     signing.Vouched(key("amy"), nil)(message),
+		"a voucher without an authority": signing.Vouch(nil, "amy", public("amy")),
+		"a voucher for no key":           signing.Vouch(key("authority"), "amy", nil),
+		"a key with an invalid voucher":  signing.Vouched(key("amy"), signing.Vouch(nil, "amy", public("amy")))(message),
 	} {
 		if signature != nil {
-			t.Errorf("%s: signed with %x", what, signature)
+			t.Errorf("%s: got the signature %x, want nil", what, signature)
 		}
 	}
 	vouched := signing.Vouched(key("amy"), voucher)(message)
 	if err := signing.Authority(public("authority"), nil)("amy", message, vouched); err == nil || !strings.Contains(err.Error(), "authority 2 has a key of 0 bytes") {
-		t.Errorf("an authority without a key: %v", err)
+		t.Errorf("Authority with an empty key: %v, want an error that names authority 2", err)
 	}
 }
 
@@ -272,7 +272,7 @@ func TestAuthority(t *testing.T) {
 		{"its own key", vouched("authority", "amy", "amy"), nil},
 		{"a key of an earlier authority", vouched("former authority", "amy", "amy"), nil},
 		{"the key of another node", vouched("authority", "bob", "bob"), signing.ErrUnknown},
-		{"a key that somebody else vouches for", vouched("mallory", "amy", "mallory"), signing.ErrUnknown},
+		{"a voucher from an untrusted authority", vouched("mallory", "amy", "mallory"), signing.ErrUnknown},
 		{"the voucher of another key", signing.Vouched(key("mallory"), signing.Vouch(key("authority"), "amy", public("amy"))), signing.ErrSignature},
 		{"a signature without a voucher", signing.Key(key("amy")), signing.ErrSignature},
 	} {

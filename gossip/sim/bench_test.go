@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// simulate runs a cluster second by second and reports events per real second.
+// simulate runs a cluster for one virtual second per iteration, and reports events per real second.
 func simulate(b *testing.B, cfg sim.Config, l sim.Load) {
 	cfg.Seed = 1
 	s, err := sim.New(cfg)
@@ -31,7 +31,7 @@ func simulate(b *testing.B, cfg sim.Config, l sim.Load) {
 	b.ReportMetric(float64(s.Events()-before)/b.Elapsed().Seconds(), "events/s")
 }
 
-// paperEngine is an engine as the paper has it, with a budget of 100 updates.
+// paperEngine returns the paper's engine configuration, with a budget of 100 updates.
 func paperEngine() engine.Config {
 	return engine.Config{
 		Interval: time.Second, MinInterval: time.Second, MaxInterval: time.Second, Budget: 100,
@@ -44,25 +44,25 @@ func byteKey(rng *rand.Rand, _ *sim.Node, _ int) (string, model.Draft) {
 	return "s", model.Draft{Key: []byte{byte(rng.Intn(64))}}
 }
 
-// The paper's experiments: 128 participants, one write per second each.
+// BenchmarkPaper runs the paper's setup: 128 nodes that each write once per second.
 func BenchmarkPaper(b *testing.B) {
 	simulate(b, sim.Config{Nodes: 128, Uniform: true, Check: sim.Off, Remember: -1, Engine: paperEngine()},
 		sim.Load{PerNode: 1, Paced: true, Draft: byteKey})
 }
 
-// A large cluster of which one node writes.
+// BenchmarkThousands runs a large cluster with a single writer.
 func BenchmarkThousands(b *testing.B) {
 	simulate(b, sim.Config{Nodes: 10_000, Uniform: true, Check: sim.Off, Remember: -1, Engine: paperEngine()},
 		sim.Load{Rate: 1, Nodes: []string{"n0"}, Draft: byteKey})
 }
 
-// A small cluster under load on a bad network, everything encoded and checked.
+// BenchmarkChecked runs a small cluster on a lossy network, with encoding and checks.
 func BenchmarkChecked(b *testing.B) {
 	simulate(b, sim.Config{Nodes: 10, Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.1, Duplicate: 0.1}},
 		sim.Load{Rate: 50})
 }
 
-// The same without checks.
+// BenchmarkUnchecked is BenchmarkChecked without the checks.
 func BenchmarkUnchecked(b *testing.B) {
 	simulate(b, sim.Config{Nodes: 10, Check: sim.Off, Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.1, Duplicate: 0.1}},
 		sim.Load{Rate: 50})

@@ -11,89 +11,90 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// checkAllEvery is how often, in events, all nodes are checked, touched or not.
+// checkAllEvery is the number of events between checks of all nodes.
 const checkAllEvery = 1000
 
-// checkedPerEvent is how many retained updates one event may look at again, on
-// average.
+// checkedPerEvent is the average number of retained updates that Engine.Check may examine per
+// event.
 const checkedPerEvent = 16
 
-// checker finds violations. It changes nothing in what it watches.
+// checker observes the nodes and reports violations of the invariants. It never modifies a node.
 type checker struct {
 	sim           *Sim
 	history       *history
-	expected      map[uint64]*expectation // by hash of the vector
-	expectedOrder []uint64                // of agreed, oldest first
-	scratch       []*record               // scratch
-	pruned        []clock.Entry           // of replicas that have vanished somewhere, in that order
+	expected      map[uint64]*expectation // keyed by vector hash plus pruned hash
+	expectedOrder []uint64                // keys of expected, oldest first
+	scratch       []*record
+	pruned        []clock.Entry // final versions of the replicas that any node has pruned, in order
 
-	majorityAtPruning map[clock.Replica]clock.Version // for each vanished replica, the version that a majority had when it vanished
+	majorityAtPruning map[clock.Replica]clock.Version // for each pruned replica, the version that a majority had at the time
 }
 
-// observation is what the checks know of one life of a node.
+// observation is the checker's view of one incarnation of a node.
 type observation struct {
 	vector          clock.Vector
-	hash            uint64        // of vector
-	pruned          clock.Vector  // of replicas that have vanished here: what the first one knew
-	prunedHash      uint64        // names them
-	prunedElsewhere []clock.Entry // of replicas that have vanished elsewhere
-	prunedSeen      int           // how many of the checker's it has looked at
+	hash            uint64        // hash of vector
+	pruned          clock.Vector  // final versions of the replicas that this node has pruned
+	prunedHash      uint64        // hash of the replica IDs in pruned
+	prunedElsewhere []clock.Entry // replicas that only other nodes have pruned
+	prunedSeen      int           // number of entries of checker.pruned processed so far
 	clean           bool
-	changed         bool // a model was called since the last look
+	changed         bool // a model has been called since the last event
 	probes          map[string]*probe
-	discarded       []*record // tombstones, since the last look
+	discarded       []*record // tombstones and expiring updates discarded in this event
 	oracle          oracle
-	sender          *senderState // of now, nil: to be made
+	sender          *senderState // cached state for outgoing messages; nil if stale
 	snapshots       map[snapshotKey]*senderState
 	parts           map[multipartKey]*multipart
-	nextEngineCheck uint64 // event from which on the engine checks itself again
+	nextEngineCheck uint64 // event number at which Engine.Check is due
 	epoch           uint64
-	resets          uint64 // in which dead updates were removed
-	collected       uint64 // tombstones that it has collected
-	openHoles       uint64 // open ones that it has applied
+	resets          uint64 // last seen value of Stats.Resets
+	collected       uint64 // last seen value of Stats.Collected
+	openHoles       uint64 // last seen value of Stats.OpenHoles
 	ledger          ledger
-	reported        map[clock.Replica]bool    // lives of which it has had a report
-	prunedEarly     map[clock.Replica]bool    // lives that had vanished before it knew all of them
-	withdrawn       clock.Vector              // what it knew whenever it took something away with the life that wrote it
-	depWaits        map[clock.Replica]depWait // those whose next updates wait for others
+	reported        map[clock.Replica]bool    // incarnations whose reports the node has received
+	prunedEarly     map[clock.Replica]bool    // replicas pruned before the node had all their updates
+	withdrawn       clock.Vector              // union of the node's vectors just before each withdrawal
+	depWaits        map[clock.Replica]depWait // replicas whose next update waits for a dependency
 }
 
-// senderState is what the sender of a message knew: what an open hole in it stands for.
+// senderState is the state of a node when it sent a message. An open hole in the message may stand
+// for any update that this state covers.
 type senderState struct {
 	vector   clock.Vector
 	dirty    bool
-	horizon  clock.Vector // of a node that is dirty: a clean one's is below the vector
+	horizon  clock.Vector // set only if dirty; a clean node's vector covers its horizon
 	lastUsed time.Duration
 }
 
-// snapshotKey names a cleaning exchange at its server.
+// snapshotKey identifies a resync exchange on the node that serves the snapshot.
 type snapshotKey struct {
 	epoch    uint64
 	to       string
 	exchange uint64
 }
 
-// multipartKey names a message that comes in parts.
+// multipartKey identifies a message that is split into parts.
 type multipartKey struct {
 	from     clock.Replica
 	kind     engine.Kind
 	exchange uint64
 }
 
-// multipart is what has come of a message in parts.
+// multipart holds the batches received so far of a message that is split into parts.
 type multipart struct {
 	batches     []engine.Batch
 	lastArrival time.Duration
 }
 
-// exchangeTTL is when what belongs to an exchange is of no use any more.
+// exchangeTTL is how long the checker keeps the state of an idle exchange.
 const exchangeTTL = time.Minute
 
 func newChecker(s *Sim) *checker {
 	return &checker{sim: s, history: newHistory(), expected: map[uint64]*expectation{}, majorityAtPruning: map[clock.Replica]clock.Version{}}
 }
 
-// attach puts a probe before a model.
+// attach wraps a model in a probe.
 func (c *checker) attach(n *Node, space string, m model.Model) model.Model {
 	p := &probe{Model: m, checker: c, node: n, retained: newUpdateSet()}
 	n.observed.probes[space] = p
@@ -103,7 +104,7 @@ func (c *checker) attach(n *Node, space string, m model.Model) model.Model {
 	return p
 }
 
-// reset forgets the life before.
+// reset starts observing a new incarnation of a node.
 func (c *checker) reset(n *Node) {
 	n.observed = observation{
 		clean: true, probes: map[string]*probe{}, epoch: n.engine.Self().Epoch,
@@ -111,10 +112,10 @@ func (c *checker) reset(n *Node) {
 		reported: map[clock.Replica]bool{}, prunedEarly: map[clock.Replica]bool{}, depWaits: map[clock.Replica]depWait{},
 		ledger: ledger{applied: map[*record]bool{}, awaited: n.engine.Horizon()},
 	}
-	c.observe(n) // what its store had
+	c.observe(n) // pick up the state restored from its store
 }
 
-// recordReports notes what a message tells a node, before anything is looked at.
+// recordReports records whose reports a message carries. It must run before observe.
 func (c *checker) recordReports(n *Node, m *engine.Message) {
 	if m == nil {
 		return
@@ -124,12 +125,12 @@ func (c *checker) recordReports(n *Node, m *engine.Message) {
 	}
 }
 
-// recordUpdate takes down what was written, and compares it with what was written under
-// the same dot (I2).
+// recordUpdate adds an update to the history, or checks that it equals the update already recorded
+// under its dot (I2). It also checks the update's timestamp and dependencies.
 func (c *checker) recordUpdate(n *Node, u *model.Update) *record {
 	r, fresh := c.history.add(u)
 	if fresh && u.Version <= c.history.replica(u.Replica).covered {
-		for _, n := range c.sim.nodes { // oracles were asked without it
+		for _, n := range c.sim.nodes { // an oracle has passed this version without the update
 			n.observed.oracle = oracle{}
 		}
 		clear(c.expected)
@@ -140,7 +141,7 @@ func (c *checker) recordUpdate(n *Node, u *model.Update) *record {
 	}
 	if fresh && u.Replica == n.engine.Self() {
 		r.writerVector = n.observed.vector
-		reissued := false // what begins a new life was written in the one before
+		reissued := false // an incarnation may begin by reissuing updates of the previous one
 		if o := c.original(n, u); o != nil && n.engine.Self().Epoch != n.observed.epoch {
 			reissued, r.writerVector = true, o.writerVector
 		}
@@ -150,20 +151,21 @@ func (c *checker) recordUpdate(n *Node, u *model.Update) *record {
 		c.checkDeps(n, u)
 	}
 	if !fresh && !r.equals(u) {
-		_ = c.sim.violate("I2", n, "%v has two contents: %s and %s", u.Dot, describe(&r.Update), describe(u))
+		_ = c.sim.violate("I2", n, "dot %v identifies two different updates: %s and %s", u.Dot, describe(&r.Update), describe(u))
 	}
 	return r
 }
 
-// priorState is what a call of a node's engine began with, and whether its vector moved.
+// priorState is a node's vector and epoch before an engine call, and whether the call changed the
+// vector.
 type priorState struct {
 	vector clock.Vector
 	epoch  uint64
 	moved  bool
 }
 
-// checkEvent checks what one call of a node's engine did. m is the message that it was
-// about, nil for others, and p how that came.
+// checkEvent checks the effects of one engine call. If the call handled a message, m is that
+// message and p is its packet. Otherwise both are nil.
 func (c *checker) checkEvent(n *Node, before priorState, p *packet, m *engine.Message) {
 	w := &n.observed
 	if before.moved {
@@ -171,7 +173,7 @@ func (c *checker) checkEvent(n *Node, before priorState, p *packet, m *engine.Me
 	}
 	if m != nil {
 		batches := m.Batches
-		if m.Digest.Parts > 1 { // the part that came last need not be the one with the batches
+		if m.Digest.Parts > 1 { // the batches may have arrived in an earlier part
 			batches = c.assembleParts(n, m)
 		}
 		c.recordDepWaits(n, batches)
@@ -204,7 +206,7 @@ func (c *checker) checkEvent(n *Node, before priorState, p *packet, m *engine.Me
 	w.changed, w.clean = false, n.clean
 }
 
-// observe brings what is known of a node up to date, and returns what was known.
+// observe updates the recorded vector and epoch of a node, and returns their previous values.
 func (c *checker) observe(n *Node) priorState {
 	w := &n.observed
 	before := priorState{vector: w.vector, epoch: w.epoch}
@@ -251,8 +253,8 @@ func (c *checker) checkAll() {
 	}
 }
 
-// checkNode checks what must hold of a node at any time. The engine looks at all it
-// retains: with a lot of that it is asked less often, so that events stay cheap.
+// checkNode checks the invariants that must always hold for a node. Engine.Check examines every
+// retained update, so it runs less often on a large state, to keep events cheap.
 func (c *checker) checkNode(n *Node) {
 	w := &n.observed
 	if c.sim.events >= w.nextEngineCheck {
@@ -266,12 +268,12 @@ func (c *checker) checkNode(n *Node) {
 		w.nextEngineCheck = c.sim.events + uint64(retained/checkedPerEvent)
 	}
 	if d := n.engine.Stats().Damaged; d > 0 {
-		_ = c.sim.violate("I18", n, "it takes %d updates for damaged, and nobody damaged any", d)
+		_ = c.sim.violate("I18", n, "the engine reports %d damaged updates, but none was damaged", d)
 	}
 	c.checkValue(n)
 }
 
-// cacheExpectation remembers what holds for a vector.
+// cacheExpectation adds an expectation to the cache, evicting the oldest one if the cache is full.
 func (c *checker) cacheExpectation(hash uint64, a *expectation) {
 	if len(c.expectedOrder) == maxExpectations {
 		delete(c.expected, c.expectedOrder[0])
@@ -281,11 +283,11 @@ func (c *checker) cacheExpectation(hash uint64, a *expectation) {
 	c.expectedOrder = append(c.expectedOrder, hash)
 }
 
-// describeAll names some records.
+// describeAll formats the first few records for an error message.
 func describeAll(all []*record) string {
 	const limit = 5
 	if len(all) == 0 {
-		return "nothing"
+		return "none"
 	}
 	var b strings.Builder
 	for i, r := range all[:min(len(all), limit)] {
@@ -300,20 +302,20 @@ func describeAll(all []*record) string {
 	return b.String()
 }
 
-// describe names an update.
+// describe formats an update for an error message.
 func describe(u *model.Update) string {
 	kind := ""
 	switch {
 	case u.IsTombstone():
 		kind = " (tombstone)"
 	case u.Expires != 0:
-		kind = fmt.Sprintf(" (until %v)", u.Expires)
+		kind = fmt.Sprintf(" (expires at %v)", u.Expires)
 	}
 	return fmt.Sprintf("%v of %s %q = %.20q at %v%s", u.Dot, u.Space, u.Key, u.Value, u.Time, kind)
 }
 
-// checkWithNewOracle judges one clean node by an oracle that begins anew: one that has followed a
-// vector gave its models updates in another order.
+// checkWithNewOracle checks one clean node against a new oracle. A new oracle applies all updates
+// in timestamp order, whereas one that has advanced step by step used another order.
 func (c *checker) checkWithNewOracle() {
 	for _, n := range c.sim.nodes {
 		if n.Up() && n.clean {
@@ -326,7 +328,7 @@ func (c *checker) checkWithNewOracle() {
 	}
 }
 
-// probe stands between an engine and a model, and knows what is retained.
+// probe wraps a model to record which updates the engine applies and discards.
 type probe struct {
 	model.Model
 	checker  *checker
@@ -363,13 +365,13 @@ func (p *probe) Discard(u *model.Update) {
 	p.Model.Discard(u)
 }
 
-// Verify implements model.Verifier, for a model that does; any other has lost nothing.
+// Verify implements model.Verifier. It returns true if the wrapped model is not a Verifier.
 func (p *probe) Verify(u *model.Update) bool {
 	v, ok := p.Model.(model.Verifier)
 	return !ok || v.Verify(u)
 }
 
-// expiringProbe is the probe of a model whose updates may expire.
+// expiringProbe is the probe for a model that implements model.Expirer.
 type expiringProbe struct{ *probe }
 
 // Expire implements model.Expirer.

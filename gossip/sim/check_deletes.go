@@ -13,14 +13,14 @@ import (
 // ledger is the checker's own record of what one incarnation has known and done. It comes from the
 // calls that reach the models and from the messages on the network.
 type ledger struct {
-	applied     map[*record]bool // the tombstones and expiring updates that its models were given
+	applied     map[*record]bool // tombstones and expiring updates that its models were given
 	cleanVector clock.Vector     // its vector when it was last clean
-	awaited     clock.Vector     // the updates that may explain the holes that it was sent since
-	accepted    []*record        // values that its models accepted in this event
-	discarded   []*record        // values that were taken from its models in this event
+	awaited     clock.Vector     // updates that may explain the holes that it has received since
+	accepted    []*record        // values applied to its models in this event
+	discarded   []*record        // values discarded from its models in this event
 }
 
-// await adds to owed the updates that may have superseded the holes of a message.
+// await records the updates that may have superseded the holes of a message.
 func (l *ledger) await(p *packet, batches []engine.Batch) {
 	for i := range batches {
 		if b := &batches[i]; b.Through > l.awaited.Version(b.Replica) {
@@ -33,7 +33,8 @@ func (l *ledger) await(p *packet, batches []engine.Batch) {
 	}
 }
 
-// checkLedger checks the values that a node has shown and discarded in one event, and updates its ledger.
+// checkLedger checks the values that a node has accepted and discarded in one event, and updates
+// its ledger.
 func (c *checker) checkLedger(n *Node) {
 	l := &n.observed.ledger
 	for _, e := range l.accepted {
@@ -52,8 +53,8 @@ func (c *checker) checkLedger(n *Node) {
 	l.cleanVector, l.awaited = n.observed.vector, clock.Vector{}
 }
 
-// markStranded marks updates as stranded: the node was waiting for them, their writer is gone, and the node
-// has stopped waiting.
+// markStranded marks the updates that the node has stopped waiting for as stranded, if their writer
+// is gone.
 func (c *checker) markStranded(n *Node) {
 	horizon := n.engine.Horizon()
 	for id, version := range n.observed.ledger.awaited.All() {
@@ -66,14 +67,15 @@ func (c *checker) markStranded(n *Node) {
 	}
 }
 
-// deletes reports whether t removes e for good: its writer had seen e, and it has not been withdrawn.
+// deletes reports whether t removes e permanently: its writer had seen e, and it has not been
+// withdrawn.
 func (c *checker) deletes(m model.Model, t, e *record) bool {
 	return t.Collectable() && t.Space == e.Space && t.writerVector.Covers(e.Dot) && m.Supersedes(&t.Update, &e.Update) &&
 		!t.withdrawn && !c.hasLostSuperseder(m, t)
 }
 
-// checkResurrection checks that a node does not accept a value after it has known of its deletion, whether
-// the node is clean or not (I7).
+// checkResurrection checks that a node, clean or dirty, does not accept a value after it has known
+// of the value's deletion (I7).
 func (c *checker) checkResurrection(n *Node, e *record) {
 	l, p := &n.observed.ledger, n.observed.probes[e.Space]
 	if p == nil {
@@ -84,7 +86,7 @@ func (c *checker) checkResurrection(n *Node, e *record) {
 	}
 	for _, t := range c.history.writesTo(e) {
 		if (l.applied[t] || l.cleanVector.Covers(t.Dot)) && c.deletes(p.Model, t, e) && !c.isExcused(p.Model, t, e) {
-			_ = c.sim.violate("I7", n, "it took %s back, though it had known of %s", describe(&e.Update), describe(&t.Update))
+			_ = c.sim.violate("I7", n, "accepted %s after it had known of its deletion by %s", describe(&e.Update), describe(&t.Update))
 			return
 		}
 	}
@@ -108,10 +110,11 @@ func (c *checker) isExcused(m model.Model, t, e *record) bool {
 // hasSurveyed reports whether any node has concluded a survey.
 func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countSurvey]] > 0 }
 
-// coversDelete reports whether the vector of a node covers a delete of e that no limit excuses (I7).
+// coversDelete reports whether a node's vector covers a delete of e to which no exception applies
+// (I7).
 //
-// It marks the delete as forgotten if none of the node's live peers knows of it any more. That takes the loss
-// of a node or of its state, or a stream; a partition alone is no excuse.
+// It marks the delete as forgotten if none of the node's live peers still knows of it. That
+// requires a stream, or the loss of a node or its state. A partition alone is not enough.
 func (c *checker) coversDelete(n *Node, m model.Model, e *record) bool {
 	for _, a := range c.history.replicas { // order: it only asks whether there is one
 		for _, t := range a.written {
@@ -128,7 +131,7 @@ func (c *checker) coversDelete(n *Node, m model.Model, e *record) bool {
 	return false
 }
 
-// knowsDeleted reports whether an incarnation has known of t, and does not show e.
+// knowsDeleted reports whether an incarnation has known of t and does not retain e.
 func (w *observation) knowsDeleted(t, e *record) bool {
 	p := w.probes[e.Space]
 	if p == nil {
@@ -140,12 +143,12 @@ func (w *observation) knowsDeleted(t, e *record) bool {
 
 // collection describes the first collection of an update.
 type collection struct {
-	known   clock.Vector    // by the collector
+	known   clock.Vector    // the collector's vector
 	members []clock.Replica // the collector and its live peers
 }
 
-// recordCollection notes that a node has collected some updates. A node on its own is never a majority,
-// unless nodes were lost, so its collections excuse nothing.
+// recordCollection records that a node has collected some updates. A single node is never a
+// majority unless nodes were lost, so its collections justify no exception.
 func (c *checker) recordCollection(n *Node, collected []*record) {
 	first := &collection{known: n.observed.vector}
 	for _, p := range c.sim.nodes {
@@ -169,11 +172,11 @@ func (c *checker) isOrphan(m model.Model, t, e *record) bool {
 	})
 }
 
-// checkLoss checks that a value which a node has discarded was superseded, or issued again (I19).
+// checkLoss checks that a value that a node has discarded was superseded or reissued (I19).
 func (c *checker) checkLoss(n *Node, e *record) {
 	p := n.observed.probes[e.Space]
 	if _, back := p.retained.records[e]; back || n.isCollectable(e) || e.Replica.Node == n.name && e.Replica != n.engine.Self() && e.withdrawn {
-		return // a writer takes its own updates back to issue them again
+		return // a writer withdraws its own updates in order to reissue them
 	}
 	replaces := func(w *record) bool {
 		reissued := w.Replica.Node == e.Replica.Node && w.Replica != e.Replica && w.Kind == e.Kind && bytes.Equal(w.Key, e.Key) && bytes.Equal(w.Value, e.Value)
@@ -184,19 +187,19 @@ func (c *checker) checkLoss(n *Node, e *record) {
 	if slices.ContainsFunc(c.history.writesTo(e), replaces) {
 		return
 	}
-	for _, a := range c.history.replicas { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: any match will do
 		for _, w := range a.written {
 			if replaces(w) {
 				return
 			}
 		}
 	}
-	// The replica has vanished, and at that time most running nodes lacked the write.
+	// The replica was pruned while most running nodes lacked the write.
 	if held, ok := c.majorityAtPruning[e.Replica]; ok && e.Version > held {
 		c.sim.counts.add(countExcusedPrunedWrite, 1)
 		return
 	}
-	_ = c.sim.violate("I19", n, "it discarded %s, which nothing supersedes", describe(&e.Update))
+	_ = c.sim.violate("I19", n, "discarded %s, but no update supersedes it", describe(&e.Update))
 }
 
 // majorityVersion returns the highest version of a replica that more than half of the running nodes have.
@@ -209,15 +212,14 @@ func (c *checker) majorityVersion(id clock.Replica) clock.Version {
 	return versions[(len(versions)-1)/2]
 }
 
-// isCollectable reports whether a node may have collected an update.
+// isCollectable reports whether r is a tombstone, or has expired by the node's clock.
 func (n *Node) isCollectable(r *record) bool {
 	return r.IsTombstone() || r.Expires != 0 && r.Expires <= n.engine.Now(n.Clock())
 }
 
-// checkCollected looks at the dead updates that a node has just collected: every member
-// knows them (I6), if it lived when they were written, and neither of the two has taken them away
-// because their writer's life had ended before. Those that were taken over from another
-// node's floor are judged there.
+// checkCollected checks that every member knows the updates that a node has just collected (I6). A
+// member is exempt if it started after the update was written, or if either node has withdrawn the
+// update. Updates that the node dropped because of a peer's floor are checked on that peer.
 func (c *checker) checkCollected(n *Node, m *engine.Message) {
 	w := &n.observed
 	removed := w.discarded
@@ -237,21 +239,22 @@ func (c *checker) checkCollected(n *Node, m *engine.Message) {
 			switch {
 			case p.startedAt > t.at, p.observed.vector.Covers(t.Dot):
 			case n.peers[p].state == engine.PeerFailed && n.engine.Time(n.Clock()).Sub(t.Time.Time()) >= n.removeAfter-time.Millisecond:
-				// A failed member holds a tombstone back until that is RemoveAfter old.
+				// A failed member holds a tombstone back only until the tombstone is RemoveAfter
+				// old.
 			case isDeclaredLost(n, p):
 				c.sim.counts.add(countExcusedLost, 1)
 			case isAfterFinalVersion(n, t.Dot), p.observed.withdrawn.Covers(t.Dot):
 				c.sim.counts.add(countExcusedTombstone, 1)
 			default:
-				_ = c.sim.violate("I6", n, "it has collected %s, which %s does not know at %v", describe(&t.Update), p.name, p.observed.vector)
+				_ = c.sim.violate("I6", n, "collected %s, but member %s lacks it (vector %v)", describe(&t.Update), p.name, p.observed.vector)
 				return
 			}
 		}
 	}
 }
 
-// isDeclaredLost reports whether a node takes another one for failed, and knows that it has left or was declared lost. It
-// may live all the same, and have begun another life since.
+// isDeclaredLost reports whether n regards p as failed, and knows that p has left or was declared
+// lost. p may nevertheless be running, possibly as a new incarnation.
 func isDeclaredLost(n, p *Node) bool {
 	known, _ := n.engine.Contact(p.name)
 	return !known.Failed.IsZero() && slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
@@ -259,16 +262,17 @@ func isDeclaredLost(n, p *Node) bool {
 	})
 }
 
-// isAfterFinalVersion reports whether a life ended before it wrote an update, for all that a node knows.
+// isAfterFinalVersion reports whether, according to the node, the update's replica was retired at
+// an earlier version.
 func isAfterFinalVersion(n *Node, d clock.Dot) bool {
 	return slices.ContainsFunc(n.engine.Retired(), func(t engine.Retirement) bool {
 		return t.Node == d.Replica.Node && t.Gone == d.Replica.Epoch && d.Version > t.Final
 	})
 }
 
-// collectedSuperseder reports whether a node has collected a dead update that supersedes e.
+// collectedSuperseder reports whether a node has collected an update that supersedes e.
 func (c *checker) collectedSuperseder(n *Node, m model.Model, floors clock.Vector, e *record) bool {
-	for _, a := range c.history.replicas { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: any match will do
 		for _, t := range a.written {
 			gone := t.Version <= floors.Version(t.Replica) || n.engine.IsVanished(t.Replica)
 			if gone && n.observed.vector.Covers(t.Dot) && n.isCollectable(t) && t.Space == e.Space && m.Supersedes(&t.Update, &e.Update) {
@@ -279,9 +283,9 @@ func (c *checker) collectedSuperseder(n *Node, m model.Model, floors clock.Vecto
 	return false
 }
 
-// hasLostSuperseder reports whether something supersedes t that was withdrawn or is stranded.
+// hasLostSuperseder reports whether a withdrawn or stranded update supersedes t.
 func (c *checker) hasLostSuperseder(m model.Model, t *record) bool {
-	for _, a := range c.history.replicas { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: any match will do
 		for _, w := range a.written {
 			if (w.withdrawn || w.stranded) && w.Space == t.Space && m.Supersedes(&w.Update, &t.Update) {
 				return true

@@ -10,32 +10,32 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// history is everything that was ever written, as it was first seen: at its writer.
+// history records every update ever written, as it was first seen on its writer.
 type history struct {
 	replicas map[clock.Replica]*replicaHistory
-	byKey    map[[2]string][]*record // by space and key
-	last     *replicaHistory         // of the latest lookup
+	byKey    map[[2]string][]*record // keyed by space and key
+	last     *replicaHistory         // caches the latest lookup
 }
 
-// replicaHistory is what one replica wrote.
+// replicaHistory holds the updates that one replica wrote.
 type replicaHistory struct {
 	id      clock.Replica
-	hash    uint64 // no other's
+	hash    uint64 // unique to this replica
 	written map[clock.Version]*record
-	covered clock.Version // some oracle has gone on to here
+	covered clock.Version // the highest version to which any oracle has advanced
 }
 
-// record is one update as it was written. Nobody else has its bytes.
+// record is an update as it was written, with its own copy of the key and value.
 type record struct {
 	model.Update
-	hash         uint64        // of its dot
-	writerVector clock.Vector  // what its writer knew
-	at           time.Duration // when it was written, since the start
-	withdrawn    bool          // somebody has taken it away with the life that wrote it
+	hash         uint64        // hash of the dot
+	writerVector clock.Vector  // the writer's vector at the time of the write
+	at           time.Duration // virtual time of the write
+	withdrawn    bool          // some node removed it because its incarnation had ended
 
-	stranded  bool        // a node has stopped waiting for it, after its writer had gone
-	forgotten bool        // it is a delete that a node missed, and that none of its live peers remembered
-	collected *collection // nil: no node has collected it
+	stranded  bool        // its writer is gone, and a node has stopped waiting for it
+	forgotten bool        // it is a delete that a node missed, and none of that node's live peers remembered
+	collected *collection // nil until a node collects it
 }
 
 func newHistory() *history {
@@ -45,7 +45,7 @@ func newHistory() *history {
 // writesTo returns all updates of the same space and key as r.
 func (h *history) writesTo(r *record) []*record { return h.byKey[[2]string{r.Space, string(r.Key)}] }
 
-// replica returns what a replica wrote, and makes it if need be.
+// replica returns the history of a replica, creating it if necessary.
 func (h *history) replica(id clock.Replica) *replicaHistory {
 	if h.last != nil && h.last.id == id {
 		return h.last
@@ -59,10 +59,10 @@ func (h *history) replica(id clock.Replica) *replicaHistory {
 	return a
 }
 
-// get returns an update's record, nil if the update is not known.
+// get returns the record with the given dot, or nil.
 func (h *history) get(d clock.Dot) *record { return h.replica(d.Replica).written[d.Version] }
 
-// add returns the record of u, and whether it is new.
+// add records u if its dot is new. It returns the record for the dot, and whether it was added.
 func (h *history) add(u *model.Update) (r *record, fresh bool) {
 	a := h.replica(u.Replica)
 	if r = a.written[u.Version]; r != nil {
@@ -75,10 +75,10 @@ func (h *history) add(u *model.Update) (r *record, fresh bool) {
 	return r, true
 }
 
-// hashAt returns a number for this version of the author, no other's.
+// hashAt returns a hash of the dot with the given version.
 func (a *replicaHistory) hashAt(v clock.Version) uint64 { return mix(a.hash + uint64(v)) }
 
-// between returns the author's records from one version, exclusive, to another.
+// between appends to all the records with from < version ≤ through, in no particular order.
 func (a *replicaHistory) between(all []*record, from, through clock.Version) []*record {
 	if uint64(through-from) <= uint64(len(a.written)) {
 		for v := from + 1; v <= through; v++ {
@@ -88,7 +88,7 @@ func (a *replicaHistory) between(all []*record, from, through clock.Version) []*
 		}
 		return all
 	}
-	for v, r := range a.written { // order: whoever reads the result sorts it
+	for v, r := range a.written { // order: callers sort the result or ignore its order
 		if v > from && v <= through {
 			all = append(all, r)
 		}
@@ -96,22 +96,22 @@ func (a *replicaHistory) between(all []*record, from, through clock.Version) []*
 	return all
 }
 
-// equals reports whether u is what was written.
+// equals reports whether u has the recorded content.
 func (r *record) equals(u *model.Update) bool {
 	return r.Time == u.Time && r.Space == u.Space && r.Kind == u.Kind && r.Expires == u.Expires &&
 		bytes.Equal(r.Key, u.Key) && bytes.Equal(r.Value, u.Value) &&
 		slices.Equal(r.Deps.All(), u.Deps.All()) && r.Context.Compare(u.Context) == clock.Equal
 }
 
-// compareByTime orders records by when they were written: what one builds on comes first.
+// compareByTime orders records by timestamp, so that an update follows its dependencies.
 func compareByTime(a, b *record) int {
 	return cmp.Or(cmp.Compare(a.Time, b.Time), a.Dot.Compare(b.Dot))
 }
 
-// setHash are hashes of a set of updates: of the tombstones in it, and of the others.
+// setHash is the hash of a set of updates, kept separately for tombstones and values.
 type setHash struct{ tombstones, values uint64 }
 
-// updateSet is a set of retained updates.
+// updateSet is the set of updates that a model retains.
 type updateSet struct {
 	records map[*record]struct{}
 	hash    setHash
@@ -119,7 +119,6 @@ type updateSet struct {
 
 func newUpdateSet() updateSet { return updateSet{records: map[*record]struct{}{}} }
 
-// add puts a record in, unless it is there.
 func (s *updateSet) add(r *record) {
 	if _, ok := s.records[r]; !ok {
 		s.records[r] = struct{}{}
@@ -127,7 +126,6 @@ func (s *updateSet) add(r *record) {
 	}
 }
 
-// remove takes a record out, if it is there.
 func (s *updateSet) remove(r *record) {
 	if _, ok := s.records[r]; ok {
 		delete(s.records, r)
@@ -135,7 +133,7 @@ func (s *updateSet) remove(r *record) {
 	}
 }
 
-// sum returns the hash that r counts in.
+// sum returns the half of the set's hash to which r contributes.
 func (s *updateSet) sum(r *record) *uint64 {
 	if r.IsTombstone() {
 		return &s.hash.tombstones
@@ -143,7 +141,7 @@ func (s *updateSet) sum(r *record) *uint64 {
 	return &s.hash.values
 }
 
-// without returns what is in s and not in o, in order.
+// without returns the records that are in s but not in o, in timestamp order.
 func (s *updateSet) without(o *updateSet) []*record {
 	var all []*record
 	for r := range s.records { // order: sorted below
@@ -155,7 +153,7 @@ func (s *updateSet) without(o *updateSet) []*record {
 	return all
 }
 
-// apply lets a model integrate an update, and keeps the books.
+// apply applies u, whose record is r, to a model, and mirrors the effect in the set.
 func (s *updateSet) apply(h *history, m model.Model, u *model.Update, r *record) model.Effect {
 	effect := m.Apply(u)
 	if effect.Redundant {

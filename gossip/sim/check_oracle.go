@@ -8,21 +8,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// oracle is the value of all updates that a vector covers: fresh models that were
-// given every one of them. It follows a vector that grows, so that a check costs
-// what is new.
+// oracle computes the state that a node should have for a given vector, by applying every update
+// that the vector covers to its own models. It advances incrementally, so the cost of a check is
+// proportional to the number of new updates.
 type oracle struct {
 	vector clock.Vector
-	spaces []oracleSpace // in the order of Sim.spaces; nil: nothing is known
+	spaces []oracleSpace // in the order of Sim.spaces; nil before the first advance
 }
 
-// oracleSpace is what an oracle says of one space.
+// oracleSpace is an oracle's state for one space.
 type oracleSpace struct {
 	model    model.Model
 	retained updateSet
 }
 
-// advance goes on to v, from the beginning if v does not contain what is known.
+// advance applies the updates up to v. It starts over if v does not contain the oracle's vector.
 func (o *oracle) advance(c *checker, v clock.Vector) {
 	if o.spaces == nil || !contains(v, o.vector) {
 		*o = oracle{spaces: c.newOracleSpaces()}
@@ -54,13 +54,13 @@ func (o *oracle) advance(c *checker, v clock.Vector) {
 	}
 }
 
-// contains reports whether v knows all that o does.
+// contains reports whether v covers everything that o covers.
 func contains(v, o clock.Vector) bool {
 	c := v.Compare(o)
 	return c == clock.Equal || c == clock.After
 }
 
-// newOracleSpaces returns models that know nothing.
+// newOracleSpaces returns an empty model for each space.
 func (c *checker) newOracleSpaces() []oracleSpace {
 	models := c.sim.cfg.Models()
 	all := make([]oracleSpace, len(c.sim.spaces))
@@ -76,39 +76,38 @@ func (c *checker) newOracleSpaces() []oracleSpace {
 	return all
 }
 
-// expectation is what was found out about a vector: it holds for every clean node that
-// has it.
+// expectation is the expected state for a vector. It applies to every clean node with that vector.
 type expectation struct {
 	vector      clock.Vector
-	prunedHash  uint64      // names the replicas that have vanished there
-	retained    []setHash   // of what is retained, by space
+	prunedHash  uint64      // hash of the IDs of the pruned replicas
+	retained    []setHash   // hash of the retained updates, by space
 	stateHashes []stateHash // by space
 }
 
-// stateHash is the state hash of the first clean node that attached a space.
+// stateHash is the state hash of the first clean node that had a vector and attached the space.
 type stateHash struct {
-	node *Node // nil: nobody did
+	node *Node // nil if there has been no such node
 	hash [16]byte
 }
 
-// maxExpectations bounds how many vectors are remembered.
+// maxExpectations limits the number of cached expectations.
 const maxExpectations = 4096
 
-// checkValue compares what a node retains with what the oracle does that was given all
-// updates that the node's vector covers.
+// checkValue compares the updates that a node retains with those that an oracle retains at the
+// node's vector.
 //
-// A clean node retains the same (I3), but for tombstones, and what has expired, that it
-// has collected, and:
-//   - it may show an update that is older than a tombstone that it has collected, if the
-//     writer had not heard of that, nor its writer of the update (otherwise I7);
-//   - what is superseded by a withdrawn or stranded update may be missing, or not.
+// A clean node must retain the same updates (I3), apart from the tombstones and expired updates
+// that it has collected. There are two exceptions:
 //
-// A dirty node differs only by what something supersedes that its horizon covers, and
-// its vector does not: that is what a horizon is for. Of a node that is unsure nothing is said:
-// it may retain what is dead.
+//   - It may retain an update that is older than a collected tombstone, if neither writer had
+//     seen the other's update. Otherwise that violates I7.
+//   - An update that a withdrawn or stranded update supersedes may be present or missing.
 //
-// Clean nodes with equal vectors have equal state hashes (I4) in each space in which neither
-// differs by what is late or lost.
+// A dirty node may also differ by the updates that are superseded by an update between its vector
+// and its horizon. A node that needs a resync is not checked, because it may retain dead updates.
+//
+// Clean nodes with equal vectors must have equal state hashes (I4) in each space to which no
+// exception applies.
 func (c *checker) checkValue(n *Node) {
 	w := &n.observed
 	if n.engine.IsUnsure() {
@@ -123,7 +122,7 @@ func (c *checker) checkValue(n *Node) {
 		}
 		c.cacheExpectation(w.hash+w.prunedHash, a)
 	}
-	var excused []string // spaces that need not be as others'
+	var excused []string // spaces whose state hashes may differ
 	for i, space := range c.sim.spaces {
 		if p := w.probes[space]; p != nil && p.retained.hash != a.retained[i] {
 			w.oracle.advance(c, w.vector)
@@ -137,8 +136,8 @@ func (c *checker) checkValue(n *Node) {
 	}
 }
 
-// checkStateHashes compares a clean node's state hashes with those of others that had its
-// vector (I4).
+// checkStateHashes compares a clean node's state hashes with those of other clean nodes that had
+// the same vector (I4).
 func (c *checker) checkStateHashes(n *Node, a *expectation, excused []string) {
 	for _, s := range n.engine.Spaces() {
 		i, ok := slices.BinarySearch(c.sim.spaces, s.Space)
@@ -149,16 +148,18 @@ func (c *checker) checkStateHashes(n *Node, a *expectation, excused []string) {
 		case a.stateHashes[i].node == nil:
 			a.stateHashes[i] = stateHash{n, h}
 		case a.stateHashes[i].hash != h:
-			_ = c.sim.violate("I4", n, "clean at %v like %s, but the state hashes of space %q differ", n.observed.vector, a.stateHashes[i].node.name, s.Space)
+			_ = c.sim.violate("I4", n, "clean with vector %v, as %s was, but their state hashes for space %q differ", n.observed.vector, a.stateHashes[i].node.name, s.Space)
 		}
 	}
 }
 
-// checkSpace judges a node that does not retain what its oracle does in a space. What the
-// oracle was given in the order in which the node learned it may retain too much. For a
-// context leaves out what all members knew to be dead when it was written, and who hears of
-// that later must not believe it. So it is believed only if it says the same when it is given
-// everything in the order of time. It reports whether something late or lost excuses the node.
+// checkSpace checks a space in which a node differs from its oracle, and reports whether an
+// exception applies.
+//
+// An oracle that received the updates in the same order as the node may retain too much, because an
+// update's context omits the updates that all members knew to be dead when it was written. So
+// checkSpace reports a violation only if a new oracle, which applies the updates in timestamp
+// order, confirms it.
 func (c *checker) checkSpace(n *Node, p *probe, space int) bool {
 	w := &n.observed
 	if invariant, _, excused := c.diff(n, p, &w.oracle.spaces[space].retained); invariant == "" {
@@ -173,8 +174,10 @@ func (c *checker) checkSpace(n *Node, p *probe, space int) bool {
 	return excused
 }
 
-// diff returns the invariant that what a node retains breaks, and how; "" if none. It may have what
-// a lost update hides elsewhere. excused says that it differs by what is late, or lost.
+// diff compares the updates that a node retains in a space with the oracle's set o. It returns the
+// violated invariant and a description, or "" if there is no violation. excused reports whether the
+// node differs because of a late write or a lost update. For example, it may retain a value that a
+// lost update supersedes on other nodes.
 func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail string, excused bool) {
 	c.markStranded(n)
 	floors := n.engine.Floors()
@@ -184,7 +187,7 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 		if !n.clean {
 			state = "dirty"
 		}
-		return "I3", fmt.Sprintf("%s at %v, but %s %s and nothing explains that; in all it lacks %s and has %s",
+		return "I3", fmt.Sprintf("%s with vector %v, but %s %s, and no exception applies; missing updates: %s; extra updates: %s",
 			state, n.observed.vector, detail, describe(&e.Update), describeAll(missing), describeAll(extra)), false
 	}
 	var lost []*record
@@ -192,9 +195,9 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 		collected := n.isCollectable(e) && e.Version <= floors.Version(e.Replica) || n.engine.IsVanished(e.Replica)
 		explained := c.isExplained(n, p.Model, e)
 		if !collected && !explained {
-			return differs("it lacks", e)
+			return differs("lacks", e)
 		}
-		if explained { // the life that wrote it may have vanished since
+		if explained { // its replica may have been pruned since
 			lost = append(lost, e)
 		}
 		excused = excused || !collected
@@ -202,17 +205,17 @@ func (c *checker) diff(n *Node, p *probe, o *updateSet) (invariant, detail strin
 	for _, e := range extra {
 		late := c.collectedSuperseder(n, p.Model, floors, e)
 		switch {
-		case late && n.isCollectable(e): // it hides only what the collected one hid
+		case late && n.isCollectable(e): // it supersedes nothing that the collected update did not
 			continue
 		case !n.clean && c.isExplained(n, p.Model, e):
 		case c.isCleanTooEarly(n, p.Model, e, late, missing):
 			c.sim.counts.add(countExcusedStream, 1)
 		case late && c.coversDelete(n, p.Model, e):
-			return "I7", fmt.Sprintf("it shows %s, though somebody deleted that who had seen it", describe(&e.Update)), false
+			return "I7", fmt.Sprintf("retains %s, which was deleted by a node that had seen it", describe(&e.Update)), false
 		case late:
 			c.sim.counts.add(countExcusedLate, 1)
 		case !slices.ContainsFunc(lost, func(o *record) bool { return p.Supersedes(&o.Update, &e.Update) }):
-			return differs("it has", e)
+			return differs("retains", e)
 		}
 		excused = true
 	}
@@ -228,11 +231,11 @@ func (c *checker) isCleanTooEarly(n *Node, m model.Model, e *record, late bool, 
 	return c.sim.cfg.Knows != nil && (late || slices.ContainsFunc(lacks, pruned)) && c.hasSurveyed()
 }
 
-// isExplained reports whether an update that the node does not know supersedes e, and is within its
-// horizon, withdrawn, or stranded.
+// isExplained reports whether e is superseded by an update that the node lacks and that is
+// withdrawn, stranded, or within the node's horizon.
 func (c *checker) isExplained(n *Node, m model.Model, e *record) bool {
 	horizon := n.engine.Horizon()
-	for _, a := range c.history.replicas { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: any match will do
 		for _, w := range a.written {
 			if w.Space == e.Space && !n.observed.vector.Covers(w.Dot) && (w.stranded || w.withdrawn || horizon.Covers(w.Dot)) && m.Supersedes(&w.Update, &e.Update) {
 				c.sim.counts.addIf(countExcusedWithdrawn, w.withdrawn)

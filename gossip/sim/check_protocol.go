@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// checkGrowth compares a vector with what it was: it grows (I1), but for what is taken away with
-// the life that wrote it.
+// checkGrowth checks that a node's vector has not decreased, except by withdrawing updates of an
+// incarnation that has ended (I1).
 func (c *checker) checkGrowth(n *Node, before priorState) {
 	now := n.observed.vector
 	if contains(now, before.vector) {
@@ -22,30 +22,30 @@ func (c *checker) checkGrowth(n *Node, before priorState) {
 	for r, version := range before.vector.All() {
 		switch {
 		case now.Version(r) >= version:
-		case r == self && before.epoch != n.observed.epoch, c.isTruncated(n, r), n.engine.IsVanished(r) && !n.engine.Clean(): // the last knew what came late
+		case r == self && before.epoch != n.observed.epoch, c.isTruncated(n, r), n.engine.IsVanished(r) && !n.engine.Clean(): // the last case: updates that arrived after pruning
 			c.markWithdrawn(r, now.Version(r), version)
 			n.observed.withdrawn.Merge(before.vector)
 		default:
-			_ = c.sim.violate("I1", n, "the vector went from %v to %v", before.vector, now)
+			_ = c.sim.violate("I1", n, "the vector decreased from %v to %v", before.vector, now)
 			return
 		}
 	}
 }
 
-// markWithdrawn notes that a node has taken away what a replica wrote from one version, exclusive, to
-// another: what that superseded may be gone everywhere.
+// markWithdrawn marks a replica's updates with from < version ≤ through as withdrawn. The updates
+// that they superseded may be gone from every node.
 func (c *checker) markWithdrawn(id clock.Replica, from, through clock.Version) {
 	for _, r := range c.history.replica(id).between(nil, from, through) {
 		r.withdrawn = true
 	}
 }
 
-// checkBatches looks for the batches behind every move of a vector (I8), and
-// counts closed holes among them.
+// checkBatches checks that a batch accounts for every advance of a node's vector (I8). It also
+// counts the batches with closed holes.
 func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batch) {
 	for r, version := range n.observed.vector.All() {
 		old := before.vector.Version(r)
-		own := r.Node == n.name && r.Epoch >= before.epoch // it may write, and then begin another life, at once
+		own := r.Node == n.name && r.Epoch >= before.epoch // one event may both write and start a new incarnation
 		if version <= old || r == n.engine.Self() || own || n.engine.IsVanished(r) {
 			continue
 		}
@@ -53,7 +53,7 @@ func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batc
 			return b.Replica == r && b.From <= old && old < b.Through && version <= b.Through
 		})
 		if i < 0 {
-			_ = c.sim.violate("I8", n, "%v went from %d to %d without a batch that starts there", r, old, version)
+			_ = c.sim.violate("I8", n, "the version of %v advanced from %d to %d, but no batch covers that range", r, old, version)
 			return
 		}
 		b := &batches[i]
@@ -61,10 +61,10 @@ func (c *checker) checkBatches(n *Node, before priorState, batches []engine.Batc
 	}
 }
 
-// original returns the update of a node's earlier epoch that it issues anew as u.
+// original returns the update of the node's previous incarnation that u reissues, or nil.
 func (c *checker) original(n *Node, u *model.Update) *record {
 	var found *record
-	for _, r := range c.history.replica(clock.Replica{Node: n.name, Epoch: n.observed.epoch}).written { // order: the last version is taken
+	for _, r := range c.history.replica(clock.Replica{Node: n.name, Epoch: n.observed.epoch}).written { // order: the highest version wins
 		if r.Space == u.Space && r.Kind == u.Kind && bytes.Equal(r.Key, u.Key) && bytes.Equal(r.Value, u.Value) && (found == nil || found.Version < r.Version) {
 			found = r
 		}
@@ -72,15 +72,17 @@ func (c *checker) original(n *Node, u *model.Update) *record {
 	return found
 }
 
-// checkTime compares the time of a write with those of all that its writer knew, whether it
-// has seen them or not: it is later. The latest of each replica is its last.
+// checkTime checks that a write's timestamp is later than that of every update that the writer's
+// vector covers, whether or not the writer received it (HLC). It is enough to compare with the last
+// update of each replica.
 //
-// What is issued again because of its time is not compared with what is, too: this node's own, and
-// what is far ahead. Nor is anything with a replica that had vanished before its writer knew all of
-// it: that clock may have been too far ahead to be believed.
+// There are two exceptions. A reissued update has a corrected timestamp, so it need not follow the
+// node's own earlier updates or timestamps that are far ahead. And no write need follow a replica
+// that the writer pruned before it had all of its updates, because the writer may have rejected
+// that replica's clock.
 func (c *checker) checkTime(n *Node, r *record, reissued bool) {
 	latestValid := clock.TimestampOf(c.sim.Now().Add(cmp.Or(c.sim.cfg.Engine.MaxDrift, 10*time.Minute)))
-	clocksDiffer := c.sim.cfg.Engine.MaxDrift > 0 || c.sim.clocksSet // clocks, by more than is believed
+	clocksDiffer := c.sim.cfg.Engine.MaxDrift > 0 || c.sim.clocksSet // clocks may differ by more than the engines accept
 	for id, version := range r.writerVector.All() {
 		known := c.history.replica(id).written[version]
 		switch {
@@ -88,18 +90,19 @@ func (c *checker) checkTime(n *Node, r *record, reissued bool) {
 		case reissued && (id.Node == r.Replica.Node || known.Time > latestValid), clocksDiffer && n.observed.prunedEarly[id]:
 			c.sim.counts.add(countExcusedClock, 1)
 		default:
-			_ = c.sim.violate("HLC", n, "%s is not after %s, which its writer knew", describe(&r.Update), describe(&known.Update))
+			_ = c.sim.violate("HLC", n, "%s is not later than %s, which its writer's vector covered", describe(&r.Update), describe(&known.Update))
 			return
 		}
 	}
 }
 
-// checkDeps looks for what an update builds on: it is known before. What was written in a life that
-// is over may have gone with that. If its replica has waited for a Timeout, the update is taken without.
+// checkDeps checks that a node has an update's dependencies before it applies the update (Deps). A
+// dependency from a retired incarnation may be lost, so the node may proceed without it after
+// waiting for Timeout.
 func (c *checker) checkDeps(n *Node, u *model.Update) {
 	w := &n.observed
 	if w.vector.Covers(u.Dot) {
-		return // it was taken before
+		return // already applied
 	}
 	wait, waits := w.depWaits[u.Replica]
 	waited := waits && n.Clock().Sub(wait.since) >= n.timeout
@@ -110,19 +113,19 @@ func (c *checker) checkDeps(n *Node, u *model.Update) {
 		case c.isTruncated(n, d.Replica), waited && c.isRetired(n, d.Replica):
 			c.sim.counts.add(countExcusedDeps, 1)
 		default:
-			_ = c.sim.violate("Deps", n, "%s came before %v, on which it builds, at %v", describe(u), d, v)
+			_ = c.sim.violate("Deps", n, "applied %s before its dependency %v (vector %v)", describe(u), d, v)
 		}
 	}
 }
 
-// depWait is a replica's, of which the next update builds on one that is missing.
+// depWait records that a replica's next update is waiting for a missing dependency.
 type depWait struct {
-	after clock.Version // the last one that is known of the replica
-	since time.Time     // by the clock of the node that waits
+	after clock.Version // the replica's last applied version
+	since time.Time     // by the waiting node's clock
 }
 
-// recordDepWaits notes which replicas wait after a message. A later update may take the place of the one
-// that waited first: that does not wait anew.
+// recordDepWaits records which replicas are waiting for a dependency after a message. If a later
+// update replaces the one that was waiting, the wait does not restart.
 func (c *checker) recordDepWaits(n *Node, batches []engine.Batch) {
 	for i := range batches {
 		id := batches[i].Replica
@@ -135,7 +138,7 @@ func (c *checker) recordDepWaits(n *Node, batches []engine.Batch) {
 	}
 }
 
-// assembleParts returns the batches of all parts of a message that have come.
+// assembleParts returns the batches of all the parts of m received so far.
 func (c *checker) assembleParts(n *Node, m *engine.Message) []engine.Batch {
 	parts := n.observed.parts
 	key := multipartKey{m.From, m.Kind, m.Exchange}
@@ -144,7 +147,7 @@ func (c *checker) assembleParts(n *Node, m *engine.Message) []engine.Batch {
 		a = &multipart{}
 		parts[key] = a
 		if len(parts)%64 == 0 {
-			for k, old := range parts { // order: each is judged alone
+			for k, old := range parts { // order: entries expire independently
 				if old != a && c.sim.now-old.lastArrival > exchangeTTL {
 					delete(parts, k)
 				}
@@ -156,9 +159,9 @@ func (c *checker) assembleParts(n *Node, m *engine.Message) []engine.Batch {
 	return a.batches
 }
 
-// checkHorizon compares the horizon with what the sender of an open hole knew when
-// it encoded it (I5). A sender that is not clean may have heard of updates that came after all others
-// had let their life vanish: nobody waits for those.
+// checkHorizon checks that, after a node has applied an open hole, its horizon covers the sender's
+// vector and horizon at the time of sending (I5). A dirty sender may have heard of updates that
+// arrived after the other nodes had pruned their replica. No node waits for those.
 func (c *checker) checkHorizon(n *Node, p *packet, m *engine.Message) {
 	if p.sender == nil {
 		return
@@ -171,7 +174,7 @@ func (c *checker) checkHorizon(n *Node, p *packet, m *engine.Message) {
 			case p.sender.dirty && n.engine.IsVanished(id):
 				c.sim.counts.add(countExcusedHorizon, 1)
 			default:
-				_ = c.sim.violate("I5", n, "it applied an open hole from %v; its horizon is %v, the sender's vector was %v, its horizon %v",
+				_ = c.sim.violate("I5", n, "applied an open hole from %v, but the horizon %v does not cover the sender's vector %v and horizon %v",
 					m.From, h, p.sender.vector, p.sender.horizon)
 				return
 			}
@@ -179,7 +182,7 @@ func (c *checker) checkHorizon(n *Node, p *packet, m *engine.Message) {
 	}
 }
 
-// advertisedHorizon returns the horizon as a node's messages tell it: without what has vanished there.
+// advertisedHorizon returns the horizon that a node's messages carry, which omits pruned replicas.
 func (n *Node) advertisedHorizon() clock.Vector {
 	var entries []clock.Entry
 	for id, version := range n.engine.Horizon().All() {
@@ -192,8 +195,8 @@ func (n *Node) advertisedHorizon() clock.Vector {
 	return clock.NewVector(entries)
 }
 
-// checkRepeated looks at a message whose batches are all known: it changes
-// nothing (I13).
+// checkRepeated is called when a message has changed a node. It reports a violation if the message
+// contained nothing new (I13).
 func (c *checker) checkRepeated(n *Node, before priorState, m *engine.Message) {
 	if m.Kind == engine.Repair || m.Digest.Parts > 1 || len(m.Retired) > 0 || before.epoch != n.observed.epoch {
 		return
@@ -203,18 +206,18 @@ func (c *checker) checkRepeated(n *Node, before priorState, m *engine.Message) {
 			return
 		}
 	}
-	_ = c.sim.violate("I13", n, "a %v from %v that brings nothing new changed something: vector %v, before %v", m.Kind, m.From, n.observed.vector, before.vector)
+	_ = c.sim.violate("I13", n, "a %v from %v contained nothing new, but changed the node (vector %v, previously %v)", m.Kind, m.From, n.observed.vector, before.vector)
 }
 
-// senderState returns what a node knows when it sends m to a peer, to judge an open
-// hole in it by.
+// senderState returns the state of n as it sends m, for checkHorizon. It returns nil if the state
+// is no longer available.
 func (c *checker) senderState(n *Node, to string, m *engine.Message) *senderState {
 	w := &n.observed
 	if w.sender == nil {
 		w.sender = &senderState{vector: n.engine.Vector()}
 	}
 	if m.From != n.engine.Self() {
-		return nil // it was made before a new life began, in the same step
+		return nil // m was built by the previous incarnation, in the same event
 	}
 	k := w.sender
 	if !n.clean {
@@ -230,23 +233,23 @@ func (c *checker) senderState(n *Node, to string, m *engine.Message) *senderStat
 	case m.Kind == engine.Push && len(w.snapshots) > 0:
 		if snapshot := w.snapshots[key]; snapshot != nil {
 			snapshot.lastUsed = c.sim.now
-			return snapshot // it speaks for then
+			return snapshot // a snapshot reflects the state at the time of its ACK
 		}
 	}
 	return k
 }
 
-// expireSnapshots drops cleaning exchanges that are over.
+// expireSnapshots drops the sender states of resync exchanges that are idle.
 func (c *checker) expireSnapshots(w *observation) {
-	for key, k := range w.snapshots { // order: each is judged alone
+	for key, k := range w.snapshots { // order: entries expire independently
 		if c.sim.now-k.lastUsed > exchangeTTL {
 			delete(w.snapshots, key)
 		}
 	}
 }
 
-// checkSize compares a message's size with its channel's limit (I11), and counts
-// digests that hold a replica back.
+// checkSize checks that a message fits its channel (I11). It also counts the digests that hold a
+// replica back.
 func (c *checker) checkSize(n *Node, p *packet, m *engine.Message) {
 	c.sim.counts.addIf(countHeld, slices.ContainsFunc(m.Digest.Entries, func(d engine.DigestEntry) bool { return d.Held }))
 	size := len(p.bytes)
@@ -258,17 +261,17 @@ func (c *checker) checkSize(n *Node, p *packet, m *engine.Message) {
 		limit, channel = n.maxStream, "stream message"
 	}
 	if size > limit {
-		_ = c.sim.violate("I11", n, "a %v of %d bytes as a %s, at most %d", m.Kind, size, channel, limit)
+		_ = c.sim.violate("I11", n, "sent a %v of %d bytes as a %s, but the limit is %d", m.Kind, size, channel, limit)
 	}
 }
 
-// checkLive compares a horizon with what it was before a live message came: it is not
-// raised above what is known.
+// checkLive checks that a LIVE message has not raised a node's horizon above its vector (I16).
+// before is the horizon before the message.
 func (c *checker) checkLive(n *Node, before clock.Vector) {
 	known := c.knownVector(n)
 	for r, version := range n.engine.Horizon().All() {
 		if version > known.Version(r) && version > before.Version(r) && n.observed.epoch == n.engine.Self().Epoch {
-			_ = c.sim.violate("I16", n, "a live message raised the horizon of %v to %d, above what is known", r, version)
+			_ = c.sim.violate("I16", n, "a live message raised the horizon of %v to %d, which is above the vector", r, version)
 			return
 		}
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Each check notices when what it compares with is not as it should be.
+// Each check reports a violation when the state that it compares against is corrupted.
 func TestChecksDetectViolations(t *testing.T) {
 	unknown := clock.Replica{Node: "stranger", Epoch: 1}
 	for _, tt := range []struct {
 		invariant string
-		damage    func(s *Sim, n *Node) // n knows something, and more is to come
+		damage    func(s *Sim, n *Node) // called after n has some updates, and before it receives more
 	}{
 		{"I1", func(_ *Sim, n *Node) { n.observed.vector.Set(unknown, 7) }},
 		{"I2", func(s *Sim, n *Node) {
@@ -76,17 +76,17 @@ func TestChecksDetectViolations(t *testing.T) {
 		write(s.nodes[1], "c")
 		var v *Violation
 		if err := s.Run(10 * time.Second); !errors.As(err, &v) || v.Invariant != tt.invariant {
-			t.Errorf("%s: got %v", tt.invariant, err)
+			t.Errorf("Run = %v, want a violation of %s", err, tt.invariant)
 			continue
 		}
-		if !errors.Is(s.Step(), error(v)) || !strings.Contains(v.Error(), tt.invariant+" violated") {
-			t.Errorf("%s: a violation ends everything: %v", tt.invariant, v)
+		if err := s.Step(); !errors.Is(err, error(v)) || !strings.Contains(v.Error(), tt.invariant+" violated") {
+			t.Errorf("Step after a violation = %v, want %v, naming %s", err, v, tt.invariant)
 		}
 	}
 }
 
-// An oracle that follows a vector knows what one that begins anew does, also when the
-// vector is another one altogether.
+// An oracle that advances step by step has the same state as a new one, even if the vector goes
+// backward.
 func TestOracleAdvances(t *testing.T) {
 	s, err := New(Config{Seed: 1, Nodes: 3})
 	if err != nil {
@@ -112,12 +112,11 @@ func TestOracleAdvances(t *testing.T) {
 		var fresh oracle
 		fresh.advance(s.check, v)
 		if o.spaces[0].retained.hash != fresh.spaces[0].retained.hash {
-			t.Fatalf("at %v it retains %v", v, describeAll(o.spaces[0].retained.without(&fresh.spaces[0].retained)))
+			t.Fatalf("at vector %v, the advanced oracle differs from a new one; extra updates: %v", v, describeAll(o.spaces[0].retained.without(&fresh.spaces[0].retained)))
 		}
 	}
 }
 
-// Verdicts are remembered for so many vectors, no more.
 func TestExpectationCacheIsBounded(t *testing.T) {
 	s, err := New(Config{Nodes: 1})
 	if err != nil {
@@ -132,12 +131,12 @@ func TestExpectationCacheIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := len(s.check.expected); n != maxExpectations || len(s.check.expectedOrder) != n {
-		t.Errorf("%d verdicts", n)
+		t.Errorf("the cache has %d expectations and %d keys, want %d of each", n, len(s.check.expectedOrder), maxExpectations)
 	}
 }
 
-// A queue gives events back in the order of time, those of one moment in the order
-// in which they came; a rota does so for nodes that move.
+// The event queue orders events by time and then by sequence number. The tick queue stays a heap as
+// nodes are added, moved, and removed.
 func TestQueues(t *testing.T) {
 	rng := splitMix(1).rand()
 	var q eventQueue
@@ -147,7 +146,7 @@ func TestQueues(t *testing.T) {
 	for last := (event{}); len(q) > 0; {
 		e := q.pop()
 		if e.before(&last) {
-			t.Fatalf("%v %d after %v %d", e.at, e.seq, last.at, last.seq)
+			t.Fatalf("popped the event (%v, %d) after (%v, %d), want ascending order", e.at, e.seq, last.at, last.seq)
 		}
 		last = e
 	}
@@ -165,7 +164,7 @@ func TestQueues(t *testing.T) {
 		}
 		for i, n := range r {
 			if n.tickIndex != i || i > 0 && r.before(i, (i-1)/2) {
-				t.Fatal("no heap")
+				t.Fatalf("the node at position %d has tickIndex %d, or is due before its parent", i, n.tickIndex)
 			}
 		}
 	}

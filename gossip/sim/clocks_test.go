@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// mapCluster is a simulation of maps, one for each node.
+// mapCluster is a simulation in which each node has a model.Map.
 type mapCluster struct {
 	*sim.Sim
 	t *testing.T
@@ -41,35 +41,36 @@ func (c mapCluster) set(i int, key, value string) {
 	}
 }
 
-// want checks what a key is on all nodes; "": it is not there.
+// want checks the value of a key on all nodes that are up. An empty want means that the key is
+// absent.
 func (c mapCluster) want(when, key, want string) {
 	c.t.Helper()
 	for i, n := range c.Nodes() {
 		if got, _ := c.m(i).Get(key); n.Up() && got != want {
-			c.t.Errorf("%s: %s has %q at %s, want %q", when, key, got, n.Name(), want)
+			c.t.Errorf("%s: key %q = %q on %s, want %q", when, key, got, n.Name(), want)
 		}
 	}
 }
 
-// skews are how far clocks are ahead.
+// skews holds clock offsets. Positive values are ahead.
 var skews = []time.Duration{3 * time.Second, 9 * time.Minute, time.Hour, 20 * 365 * 24 * time.Hour, -3 * time.Second, -9 * time.Minute, -2 * time.Hour, -20 * 365 * 24 * time.Hour}
 
-// A clock that is set while its node runs, sleeps or restarts: the last write wins all the same,
-// whoever it is, and a TTL is what it is.
+// One node's clock is changed while it runs, is paused, or restarts. The last write still wins,
+// whichever node makes it, and TTLs keep their length.
 func TestOneWrongClock(t *testing.T) {
 	for _, skew := range skews {
 		t.Run(skew.String(), func(t *testing.T) {
 			t.Parallel()
 			c := newMapCluster(t, 3)
 			wrong := c.Nodes()[2]
-			c.set(0, "k", "at first")
+			c.set(0, "k", "initial")
 			if err := c.m(1).SetTTL(t.Context(), "minute", "v", time.Minute); err != nil {
 				t.Fatal(err)
 			}
 			c.run(5 * time.Second)
 			wrong.SetClock(skew)
 			c.run(5 * time.Second)
-			c.want("another clock is set", "minute", "v")
+			c.want("after another node's clock is set", "minute", "v")
 			for _, disturb := range []func(){
 				func() {},
 				func() { wrong.SetClock(0); c.run(5 * time.Second); wrong.SetClock(skew) },
@@ -80,31 +81,31 @@ func TestOneWrongClock(t *testing.T) {
 				c.run(5 * time.Second)
 				c.set(2, "k", "wrong clock")
 				c.run(2 * time.Second)
-				c.want("written under a wrong clock", "k", "wrong clock")
+				c.want("after a write with the wrong clock", "k", "wrong clock")
 				c.set(0, "k", "right clock")
 				c.run(2 * time.Second)
-				c.want("written after that", "k", "right clock")
+				c.want("after a later write with a correct clock", "k", "right clock")
 			}
 			if err := c.m(2).SetTTL(t.Context(), "short", "v", 5*time.Second); err != nil {
 				t.Fatal(err)
 			}
 			c.run(3 * time.Second)
-			c.want("3 of 5 seconds", "short", "v")
+			c.want("3 s into a TTL of 5 s", "short", "v")
 			c.run(4 * time.Second)
-			c.want("7 of 5 seconds", "short", "")
-			c.want("its minute is over", "minute", "")
+			c.want("7 s into a TTL of 5 s", "short", "")
+			c.want("after a TTL of one minute", "minute", "")
 		})
 	}
 }
 
-// What a node wrote alone, under a clock that was ahead, is as old as it is when it meets others: it
-// beats what is older, and neither what was written nor what was deleted since.
+// A partitioned node writes while its clock is ahead. When it rejoins, its writes are ordered by
+// their true age: they beat older writes, and lose to later writes and deletes.
 func TestPartitionedWritesWithWrongClock(t *testing.T) {
 	for _, corrected := range []bool{false, true} {
 		c := newMapCluster(t, 4)
 		wrong := c.Nodes()[3]
 		for _, key := range []string{"older", "newer", "deleted"} {
-			c.set(0, key, "at first")
+			c.set(0, key, "initial")
 		}
 		c.run(5 * time.Second)
 		c.Cut(sim.Isolate(wrong.Name()))
@@ -135,16 +136,16 @@ func TestPartitionedWritesWithWrongClock(t *testing.T) {
 			c.Recall(wrong, n)
 		}
 		c.run(20 * time.Second)
-		when := "it is set right before they meet"
+		when := "clock corrected before the partition heals"
 		if !corrected {
-			when = "it stays wrong"
+			when = "clock still wrong"
 		}
 		for _, key := range []string{"older", "only", "short"} {
 			c.want(when, key, "alone")
 		}
 		c.want(when, "newer", "later")
 		c.want(when, "deleted", "")
-		c.run(25 * time.Second) // 65 seconds after it was written
+		c.run(25 * time.Second) // 65 seconds after the write
 		c.want(when, "short", "")
 	}
 }

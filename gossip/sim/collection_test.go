@@ -12,8 +12,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// What each rule of collection is for: a run in which a deleted value comes back without
-// it (I7), or what is collected is not known to all members (I6). With it nothing happens.
+// Each rule of tombstone collection is necessary. Without the rule, the scenario resurrects a
+// deleted value (I7) or collects a tombstone that a member lacks (I6). With the rule, it violates
+// nothing.
 func TestCollectionRulesAreNecessary(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -51,7 +52,8 @@ func TestCollectionRulesAreNecessary(t *testing.T) {
 	}
 }
 
-// healAndSettle waits until all know the same, and every tombstone and what it deleted is gone.
+// healAndSettle heals all cuts, and waits until the nodes have converged and both the value and its
+// tombstones are gone.
 func healAndSettle(s *sim.Sim) error {
 	s.Heal()
 	gone := func() bool {
@@ -69,7 +71,6 @@ func healAndSettle(s *sim.Sim) error {
 	return err
 }
 
-// collected waits until some nodes have nothing left to collect.
 func collected(s *sim.Sim, nodes ...*sim.Node) error {
 	return s.Until(time.Minute, "it is collected", func() bool {
 		for _, n := range nodes {
@@ -81,7 +82,7 @@ func collected(s *sim.Sim, nodes ...*sim.Node) error {
 	})
 }
 
-// A value is deleted while one node that has it is cut off, and still a member.
+// collectBehindPartition deletes a value while a member that has the value is partitioned.
 func collectBehindPartition(t *testing.T, s *sim.Sim) error {
 	a := s.Node("n0")
 	put(t, s, a, "k", "value")
@@ -94,8 +95,8 @@ func collectBehindPartition(t *testing.T, s *sim.Sim) error {
 	return healAndSettle(s)
 }
 
-// The same, but the others take it for gone and collect; then it comes back. The deleted
-// value is another replica's than the delete.
+// removedNodeReturns is like collectBehindPartition, but the other nodes remove the member and
+// collect the tombstone before it returns. The value and the delete come from different replicas.
 func removedNodeReturns(t *testing.T, s *sim.Sim) error {
 	a, b, c := s.Node("n0"), s.Node("n1"), s.Node("n2")
 	put(t, s, b, "k", "value")
@@ -104,7 +105,7 @@ func removedNodeReturns(t *testing.T, s *sim.Sim) error {
 	s.Forget(a, c)
 	s.Forget(b, c)
 	remove(t, s, a, "k")
-	put(t, s, a, "another", "value") // so that a has something to tell
+	put(t, s, a, "another", "value") // gives a something to send
 	if err := collected(s, a, b); err != nil {
 		return err
 	}
@@ -114,14 +115,14 @@ func removedNodeReturns(t *testing.T, s *sim.Sim) error {
 	return healAndSettle(s)
 }
 
-// A node that is alone in its view deletes what it does not know, and then hears of the
-// value from one node, and from another that its own delete has superseded the delete of
-// somebody who had seen the value.
+// collectInMinority makes an isolated node delete a key whose value it has not seen. It then
+// receives the value from one node, and learns from another that its own delete has superseded the
+// delete of a node that had seen the value.
 func collectInMinority(t *testing.T, s *sim.Sim) error {
 	a, b, c := s.Node("n0"), s.Node("n1"), s.Node("n2")
 	s.Cut(sim.Isolate("n0"))
 	put(t, s, b, "k", "value")
-	if err := s.Until(time.Minute, "c knows it", func() bool { return get(c, "k") == "value" }); err != nil {
+	if err := s.Until(time.Minute, "c has the value", func() bool { return get(c, "k") == "value" }); err != nil {
 		return err
 	}
 	s.Cut(sim.Isolate("n2"))
@@ -129,13 +130,13 @@ func collectInMinority(t *testing.T, s *sim.Sim) error {
 	run(t, s, time.Second)
 	remove(t, s, a, "k")
 	s.Heal()
-	s.Cut(func(from, to string) bool { return from != "n0" || to != "n2" }) // only a speaks, to c
+	s.Cut(func(from, to string) bool { return from != "n0" || to != "n2" }) // only messages from a to c pass
 	u := a.Model("s").(*sim.Register).Get("k")
 	s.Send(a, c.Name(), true, &engine.Message{
 		Kind: engine.Push, From: u.Replica, To: c.Engine().Self().Epoch, HLC: u.Time, MaxUpdate: 1 << 20,
 		Batches: []engine.Batch{{Replica: u.Replica, From: u.Version - 1, Through: u.Version, Updates: []*model.Update{u}}},
 	})
-	if err := s.Until(time.Minute, "c knows of a's delete", func() bool { return c.Vector().Covers(u.Dot) }); err != nil {
+	if err := s.Until(time.Minute, "c has a's delete", func() bool { return c.Vector().Covers(u.Dot) }); err != nil {
 		return err
 	}
 	s.Cut(sim.Isolate("n0"))
@@ -145,15 +146,16 @@ func collectInMinority(t *testing.T, s *sim.Sim) error {
 	s.Heal()
 	s.Cut(sim.Isolate("n2"))
 	s.Recall(a, b)
-	if err := s.Until(time.Minute, "a knows the value", func() bool { return a.Vector().Version(b.Engine().Self()) == 2 }); err != nil {
+	if err := s.Until(time.Minute, "a's vector covers the value", func() bool { return a.Vector().Version(b.Engine().Self()) == 2 }); err != nil {
 		return err
 	}
 	s.Recall(a, c)
 	return healAndSettle(s)
 }
 
-// The same as returnOfARemovedNode, after a node has died with what superseded something,
-// and the others have given up waiting for it: what is deleted later stays deleted.
+// removedNodeReturnsAfterLoss is like removedNodeReturns, but first a node crashes with updates
+// that superseded others, and the remaining nodes stop waiting for them. A later delete must still
+// be permanent.
 func removedNodeReturnsAfterLoss(t *testing.T, s *sim.Sim) error {
 	others, victim := slices.Clone(s.Nodes()), s.Join("n3")
 	converge(t, s, time.Minute)
@@ -168,7 +170,7 @@ func removedNodeReturnsAfterLoss(t *testing.T, s *sim.Sim) error {
 		put(t, s, n, "lost "+n.Name(), "first")
 		put(t, s, n, "kept "+n.Name(), "value")
 		self, last := n.Engine().Self(), n.Vector().Version(n.Engine().Self())
-		if err := alone(n, "it knows both", func() bool { return victim.Vector().Version(self) == last }); err != nil {
+		if err := alone(n, "the victim has both writes", func() bool { return victim.Vector().Version(self) == last }); err != nil {
 			return err
 		}
 	}
@@ -176,17 +178,17 @@ func removedNodeReturnsAfterLoss(t *testing.T, s *sim.Sim) error {
 		put(t, s, victim, "lost "+n.Name(), "second")
 	}
 	for _, n := range others {
-		if err := alone(n, "there is a hole", func() bool { return !n.Engine().Clean() }); err != nil {
+		if err := alone(n, "the node has an open hole", func() bool { return !n.Engine().Clean() }); err != nil {
 			return err
 		}
 	}
 	s.Crash(victim)
 	s.Heal()
 	surveyed := func(n *sim.Node) bool { return n.Engine().Stats().GivenUp > 0 }
-	if err := s.Until(3*time.Minute, "it is given up", func() bool { return slices.ContainsFunc(others, surveyed) }); err != nil {
+	if err := s.Until(3*time.Minute, "a node has concluded a survey", func() bool { return slices.ContainsFunc(others, surveyed) }); err != nil {
 		return err
 	}
-	if err := s.Retire(others[0], victim); err != nil { // two of four would be no majority
+	if err := s.Retire(others[0], victim); err != nil { // two of four nodes would not be a majority
 		return err
 	}
 	converge(t, s, time.Minute)
@@ -215,7 +217,7 @@ func TestMinorityKeepsWritesOfMajority(t *testing.T) {
 		for _, n := range s.Nodes() {
 			remove(t, s, n, "k")
 		}
-		run(t, s, 20*time.Second) // nothing of the writer is retained
+		run(t, s, 20*time.Second) // none of the writer's updates is retained after this
 		s.Cut(sim.Isolate("n0"))
 		put(t, s, writer, "held", "value")
 		run(t, s, 5*time.Second)
@@ -233,7 +235,7 @@ func TestMinorityKeepsWritesOfMajority(t *testing.T) {
 		}
 		for _, n := range s.Nodes() {
 			if got := get(n, "held"); tt.want == "" && n.Up() && got != "value" {
-				t.Errorf("%s: %s shows %s", tt.name, n.Name(), got)
+				t.Errorf("%s: %s has %q, want \"value\"", tt.name, n.Name(), got)
 			}
 		}
 	}
@@ -302,8 +304,8 @@ func TestExcludedNodesAreNotAMajority(t *testing.T) {
 	}
 }
 
-// The halves of a cluster are apart until each has forgotten the other one. What they delete
-// meanwhile stays deleted when they meet, though most of the nodes never wrote anything.
+// A cluster is split in halves until each half has removed the other. Values deleted in the
+// meantime stay deleted after the partition heals, even though most nodes never wrote anything.
 func TestDeletesSurviveEvenSplit(t *testing.T) {
 	t.Parallel()
 	s := start(t, sim.Config{
@@ -324,20 +326,19 @@ func TestDeletesSurviveEvenSplit(t *testing.T) {
 	remove(t, s, nodes[3], "b")
 	run(t, s, 2*time.Minute)
 	if _, why := nodes[0].Engine().Stable(); len(why) == 0 {
-		t.Error("a half collects by itself")
+		t.Error("Stable gives no reason to wait in one half of the cluster, want the lack of a majority")
 	}
 	s.Heal()
 	converge(t, s, time.Minute)
 	run(t, s, time.Minute)
 	for _, n := range nodes {
 		if get(n, "a") != "nothing" || get(n, "b") != "nothing" {
-			t.Errorf("%s shows %s, %s", n.Name(), get(n, "a"), get(n, "b"))
+			t.Errorf("%s has a = %q and b = %q, want both deleted", n.Name(), get(n, "a"), get(n, "b"))
 		}
 	}
 }
 
-// What is deleted by its name leaves nothing on any node once all know it, but for a counter: one
-// update of it stays.
+// After a delete by name has reached all nodes, no update remains, except that a counter keeps one.
 func TestDeletedLeavesNothing(t *testing.T) {
 	t.Parallel()
 	const name = "name"
@@ -345,7 +346,7 @@ func TestDeletedLeavesNothing(t *testing.T) {
 		what          string
 		fresh         func() model.Model
 		write, delete func(m model.Model) error
-		left          int // updates
+		left          int // updates that remain
 	}{
 		{
 			"map", func() model.Model { return new(model.Map[int]) },
@@ -386,7 +387,7 @@ func TestDeletedLeavesNothing(t *testing.T) {
 		if err = errors.Join(err, s.Run(5*time.Second), tt.delete(s.Nodes()[0].Model("s"))); err != nil {
 			t.Fatalf("%s: %v", tt.what, err)
 		}
-		if err := s.Until(time.Minute, tt.what+" has left nothing but that", func() bool {
+		if err := s.Until(time.Minute, fmt.Sprintf("each node retains %d updates of the %s", tt.left, tt.what), func() bool {
 			for _, n := range s.Nodes() {
 				if n.Engine().Spaces()[0].Updates != tt.left {
 					return false
@@ -399,8 +400,8 @@ func TestDeletedLeavesNothing(t *testing.T) {
 	}
 }
 
-// A handle's values expire at every node when they are due, watches show it, and they
-// are collected, though no round is due and nothing is checked but by the simulator.
+// A value expires on every node exactly on time, even if no round is due. Watches report the
+// expiry, and the update is then collected.
 func TestValuesExpire(t *testing.T) {
 	for _, check := range []sim.Check{sim.Every, sim.Off} {
 		s, err := sim.New(sim.Config{
@@ -425,21 +426,21 @@ func TestValuesExpire(t *testing.T) {
 				break
 			}
 			if !s.Now().Before(due) {
-				t.Errorf("shown %v after its end", s.Now().Sub(due))
+				t.Errorf("the watch reported the value %v after its expiry", s.Now().Sub(due))
 			}
 		}
 		if late := s.Now().Sub(due); late != 0 {
-			t.Errorf("the watch shows its end %v late", late)
+			t.Errorf("the watch reported the expiry %v late, want 0", late)
 		}
 		if err := s.Run(time.Millisecond); err != nil {
 			t.Fatal(err)
 		}
 		for i, m := range maps {
 			if m.Len() != 0 {
-				t.Errorf("node %d shows it", i)
+				t.Errorf("node %d has %d keys after the expiry, want 0", i, m.Len())
 			}
 		}
-		err = s.Until(20*time.Second, "it is collected", func() bool {
+		err = s.Until(20*time.Second, "the expired update is collected", func() bool {
 			left := 0
 			for _, n := range s.Nodes() {
 				left += n.Engine().Spaces()[0].Updates

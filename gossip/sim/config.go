@@ -90,7 +90,7 @@ const (
 	Off
 )
 
-// clusterName is the id of every simulated cluster.
+// clusterName is the name of every simulated cluster.
 const clusterName = "sim"
 
 // Validate applies the defaults and returns an error for the first invalid field, or nil.
@@ -123,7 +123,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// engineOf returns the configuration of one life of a node.
+// engineOf returns the engine configuration for one incarnation of a node.
 func (c Config) engineOf(node string, epoch uint64, src splitMix) engine.Config {
 	e := c.Engine
 	if c.EngineOf != nil {

@@ -31,9 +31,9 @@ func (s *Sim) Converge(limit time.Duration) (time.Duration, error) {
 	for end := begin + limit; s.err == nil && !s.Converged(); {
 		if s.next() > end {
 			s.now = end
-			return limit, s.violate("I10", nil, "no agreement after %v: %s", limit, s.disagreement())
+			return limit, s.violate("I10", nil, "the nodes did not converge within %v: %s", limit, s.disagreement())
 		}
-		_ = s.Step() // it stays in failed
+		_ = s.Step() // the error is kept in s.err
 	}
 	return s.now - begin, s.Check()
 }
@@ -72,8 +72,7 @@ func (s *Sim) Bound() time.Duration {
 	return max(2*time.Minute, time.Duration(rounds*float64(1+messages)))
 }
 
-// digestFits reports whether what a node knows goes as one digest, with room for the largest
-// update beside it.
+// digestFits reports whether a node's full digest and its largest update fit in one message.
 func (n *Node) digestFits() bool {
 	m := engine.Message{Kind: engine.Syn, From: n.engine.Self(), Digest: engine.Digest{Full: true}}
 	for r, v := range n.engine.Vector().All() {
@@ -82,15 +81,16 @@ func (n *Node) digestFits() bool {
 	return n.codec.Size(&m)+n.maxUpdate <= n.maxStream
 }
 
-// sameRetirement reports whether two retirements take the same lives of a node for over: who
-// learns of such a life, and knows more of it, must resync.
+// sameRetirement reports whether two records retire the same incarnations at the same final
+// version. If they differ, a node that holds later updates of a retired incarnation may still have
+// to resync.
 func sameRetirement(a, b engine.Retirement) bool {
 	return a.Node == b.Node && a.Gone == b.Gone && a.Final == b.Final
 }
 
-// missingUpdates returns how much the node that lacks most has not seen yet of what others
-// know: in bytes, as if each update went alone, and in updates. It also reports whether some node
-// lacks an update that another has collected.
+// missingUpdates returns the largest amount of data that any node lacks and another node has, both
+// in bytes (as if each update were sent alone) and in updates. It also reports whether some node
+// lacks an update that has been collected.
 func (c *checker) missingUpdates() (bytes, updates int, collected bool) {
 	var known clock.Vector
 	for _, n := range c.sim.upNodes {
@@ -123,17 +123,17 @@ func (s *Sim) Check() error {
 	return s.err
 }
 
-// vector returns what a node knows.
+// vector returns a node's version vector.
 func (s *Sim) vector(n *Node) clock.Vector {
 	if s.check != nil {
 		return n.observed.vector
 	}
-	return n.engine.Vector() // what has vanished is missing, where it has
+	return n.engine.Vector() // lacks the replicas that this node has pruned
 }
 
-// disagreement says what keeps nodes from agreeing; "" if nothing does.
+// disagreement describes why the nodes have not converged. It returns "" if they have.
 func (s *Sim) disagreement() string {
-	// What kept them apart a moment ago mostly still does.
+	// The pair that differed last time usually still does, so try it first.
 	if a, b := s.lastMismatch[0], s.lastMismatch[1]; a != nil && a.state == running && b.state == running && s.connected(a, b) {
 		if why := s.vectorMismatch(a, b); why != "" {
 			return why
@@ -153,17 +153,18 @@ func (s *Sim) disagreement() string {
 	return ""
 }
 
-// vectorMismatch says what differs between two nodes.
+// vectorMismatch describes the vectors of two nodes if they differ, and returns "" otherwise.
 func (s *Sim) vectorMismatch(a, b *Node) string {
 	if va, vb := s.vector(a), s.vector(b); va.Compare(vb) != clock.Equal {
-		return fmt.Sprintf("%s knows %v, %s %v", a.name, va, b.name, vb)
+		return fmt.Sprintf("%s has vector %v, but %s has %v", a.name, va, b.name, vb)
 	}
 	return ""
 }
 
-// stateMismatch says why nodes that know the same do not agree.
+// stateMismatch describes why connected nodes with equal vectors have not converged. It returns ""
+// if they have.
 func (s *Sim) stateMismatch(part []*Node) string {
-	var clean, dirty *Node // of those that attach everything
+	var clean, dirty *Node // among the nodes that attach all spaces
 	allClean := true
 	for _, n := range part {
 		allClean = allClean && n.clean
@@ -188,14 +189,14 @@ func (s *Sim) stateMismatch(part []*Node) string {
 			case first == nil:
 				first = n
 			case s.stateHash(first, space) != s.stateHash(n, space):
-				return fmt.Sprintf("%s and %s show different things in space %q", first.name, n.name, space)
+				return fmt.Sprintf("%s and %s have different state hashes in space %q", first.name, n.name, space)
 			}
 		}
 	}
 	return ""
 }
 
-// stateHash returns the state hash of a space at a node.
+// stateHash returns a node's state hash for a space.
 func (s *Sim) stateHash(n *Node, space string) [16]byte {
 	for _, sp := range n.engine.Spaces() {
 		if sp.Space == space {
@@ -205,12 +206,13 @@ func (s *Sim) stateHash(n *Node, space string) [16]byte {
 	return [16]byte{}
 }
 
-// hasUnreachableState reports whether there are lives whose state the living cannot ask for.
+// hasUnreachableState reports whether some incarnation may have held updates that the running nodes
+// cannot fetch.
 func (s *Sim) hasUnreachableState() bool {
 	return s.incarnations > len(s.upNodes) || len(s.cuts) > 0 || s.counts[countRetire] > 0
 }
 
-// components returns the nodes that run, in groups that cuts leave connected.
+// components groups the running nodes into the connected components that the cuts leave.
 func (s *Sim) components() [][]*Node {
 	var all [][]*Node
 	placed := map[*Node]bool{}

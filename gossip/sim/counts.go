@@ -5,7 +5,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// counter is something that a simulation should see now and then.
+// counter identifies a kind of event that the simulation counts.
 type counter int
 
 const (
@@ -91,7 +91,7 @@ const (
 	numCounters
 )
 
-// countNames are the keys of Counts.
+// countNames holds the keys of the map that Sim.Counts returns.
 var countNames = [numCounters]string{
 	countOldCopy: "restart from an old copy", countSnapshot: "snapshot of a store",
 	countJoin: "join", countLeave: "leave", countCrash: "crash",
@@ -131,13 +131,13 @@ var countNames = [numCounters]string{
 	countExcusedClock:       "HLC exception: clock far ahead",
 }
 
-// counts is how often each happened, without what the engines of present lives
-// have counted themselves.
+// counts holds the value of each counter. It excludes the statistics of the current engines, which
+// Sim.Counts adds.
 type counts [numCounters]uint64
 
 func (c *counts) add(kind counter, n uint64) { c[kind] += n }
 
-// addIf counts something that may be the case.
+// addIf increments a counter if cond is true.
 func (c *counts) addIf(kind counter, cond bool) {
 	if cond {
 		c[kind]++
@@ -153,7 +153,7 @@ func (c *counts) addDrafts(all []model.Draft) {
 	}
 }
 
-// addMessage counts what a message shows.
+// addMessage counts the protocol features that a message uses.
 func (c *counts) addMessage(m *engine.Message) {
 	c.addIf(countPush, m.Kind == engine.Push)
 	c.addIf(countPrune, m.Kind == engine.Prune)
@@ -166,13 +166,13 @@ func (c *counts) addMessage(m *engine.Message) {
 	}
 }
 
-// resyncRequest names an exchange that its initiator began to be cleaned.
+// resyncRequest identifies an exchange whose initiator has requested a snapshot.
 type resyncRequest struct {
 	server   string
 	exchange uint64
 }
 
-// countResync counts how cleaning exchanges begin.
+// countResync counts requests for a snapshot, and refusals.
 func (s *Sim) countResync(from, to *Node, m *engine.Message) {
 	switch {
 	case m.Kind == engine.Syn && m.Cleaning && m.Digest.Part == 0:
@@ -184,7 +184,7 @@ func (s *Sim) countResync(from, to *Node, m *engine.Message) {
 	}
 }
 
-// addEngine adds what an engine has counted.
+// addEngine adds an engine's statistics.
 func (c *counts) addEngine(e *engine.Engine) {
 	s := e.Stats()
 	c.add(countOpenHole, s.OpenHoles)

@@ -34,32 +34,33 @@ type Disk struct {
 	SameEpoch bool
 }
 
-// storage is the store of a node.
+// storage is a node's store and the simulated disk under it.
 type storage struct {
 	rand    *rand.Rand
 	disk    *storetest.Disk
 	store   *store.Store
 	encoder records.Encoder
 	copies  []*storetest.Disk
-	written uint64 // updates that the node had written at the last sync
-	scan    uint64 // of the latest snapshot
+	written uint64 // the engine's Stats.UpdatesWritten at the last sync
+	scan    uint64 // scan ID of the latest snapshot
 }
 
-// maxOldCopies is how many old copies of a disk there are.
+// maxOldCopies is the number of old copies of a disk that are kept.
 const maxOldCopies = 4
 
-// config returns how the node's store works. Its files are small, as what it keeps is.
+// config returns the store's configuration. The file sizes are small to match the small simulated
+// state.
 func (d *storage) config() store.Config {
 	return store.Config{Rand: d.rand.Uint64, LogSize: 4 << 10, SnapshotAfter: 8 << 10}
 }
 
-// newStorage returns an empty disk.
+// newStorage returns storage with an empty disk.
 func newStorage(seed int64) *storage {
 	r := rand.New(rand.NewSource(seed))
 	return &storage{rand: r, disk: storetest.NewDisk(r)}
 }
 
-// crash makes the disk what a power failure leaves, or an old copy.
+// crash simulates a power failure. Sometimes it also replaces the disk with an old copy.
 func (d *storage) crash(s *Sim) {
 	if old := s.cfg.Disk.Old; old > 0 && len(d.copies) > 0 && d.rand.Intn(old) == 0 {
 		s.counts.add(countOldCopy, 1)
@@ -68,7 +69,7 @@ func (d *storage) crash(s *Sim) {
 	d.disk = d.disk.Crash()
 }
 
-// load gives the engine of a node what its disk has, but for what forget takes away.
+// load restores a node's engine from its disk. If forget is not nil, it filters each record first.
 func (d *storage) load(n *Node, forget func(*records.Changes)) error {
 	var err error
 	d.written, d.scan = 0, 0
@@ -78,7 +79,7 @@ func (d *storage) load(n *Node, forget func(*records.Changes)) error {
 				d.scan = c.Check.Scan
 			}
 			if forget != nil {
-				c.Check = nil // what is left is something else
+				c.Check = nil // the checksum would not match the filtered data
 				forget(c)
 			}
 			return n.engine.Restore(c)
@@ -91,7 +92,8 @@ func (d *storage) load(n *Node, forget func(*records.Changes)) error {
 	return nil
 }
 
-// persist stores what an event changed.
+// persist stores the changes of one event, and writes a snapshot if one is due. At random, it also
+// syncs, saves a copy of the disk, and verifies the store. It does nothing if d is nil.
 func (d *storage) persist(s *Sim, n *Node) error {
 	if d == nil {
 		return nil
@@ -127,7 +129,7 @@ func (d *storage) persist(s *Sim, n *Node) error {
 	if err != nil {
 		return err
 	}
-	_ = p.Add(d.encoder.Append(nil, n.engine.Standing())) // Publish returns it
+	_ = p.Add(d.encoder.Append(nil, n.engine.Standing())) // Publish returns any error
 	for after := (clock.Dot{}); ; {
 		chunk := n.engine.RetainedAfter(after, 50)
 		if len(chunk) == 0 {
@@ -145,7 +147,7 @@ func (d *storage) persist(s *Sim, n *Node) error {
 	return p.Clean()
 }
 
-// verify compares what a node's store has with what the node knows.
+// verify checks that an engine restored from the store has the same state as the node's engine.
 func (d *storage) verify(s *Sim, n *Node) error {
 	cfg := s.cfg.engineOf(n.name, n.engine.Self().Epoch, splitMix(1))
 	e, err := engine.New(n.Clock(), cfg)
@@ -160,13 +162,13 @@ func (d *storage) verify(s *Sim, n *Node) error {
 		return err
 	}
 	got, want := e.Standing(), n.engine.Standing()
-	got.Life, want.Life = nil, nil // Restored sets it
+	got.Life, want.Life = nil, nil // only Engine.Restored sets this field
 	if !reflect.DeepEqual(got, want) {
 		return fmt.Errorf("sim: node %q has stored\n%+v, and knows\n%+v", n.name, got, want)
 	}
 	stored, retained := e.RetainedAfter(clock.Dot{}, math.MaxInt), n.engine.RetainedAfter(clock.Dot{}, math.MaxInt)
 	for i, u := range retained {
-		if u.SharesProofs() { // the store has each proof with its update
+		if u.SharesProofs() { // the store keeps a separate proof with each update
 			alone, proof := *u, u.Proof()
 			alone.SetValue(slices.Concat(u.Value, proof), len(proof))
 			retained[i] = &alone

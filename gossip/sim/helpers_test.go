@@ -50,7 +50,7 @@ func remove(t *testing.T, s *sim.Sim, n *sim.Node, key string) {
 	}
 }
 
-// get returns what a node shows for a key.
+// get returns a node's value for a key, or "nothing" if it retains no update of the key.
 func get(n *sim.Node, key string) string {
 	if u := n.Model("s").(*sim.Register).Get(key); u != nil {
 		return string(u.Value)
@@ -58,7 +58,7 @@ func get(n *sim.Node, key string) string {
 	return "nothing"
 }
 
-// mustDo returns a function that ends the test if its argument is an error.
+// must ends the test if err is not nil.
 func mustDo(t *testing.T) func(error) {
 	return func(err error) {
 		t.Helper()
@@ -68,7 +68,7 @@ func mustDo(t *testing.T) func(error) {
 	}
 }
 
-// collectingCluster is a cluster in which what is dead is soon gone.
+// collectingCluster starts a cluster that collects tombstones quickly.
 func collectingCluster(t *testing.T, nodes int) *sim.Sim {
 	return start(t, sim.Config{
 		Nodes: nodes, Link: sim.Link{Delay: sim.Uniform(time.Millisecond, 20*time.Millisecond)},
@@ -76,7 +76,7 @@ func collectingCluster(t *testing.T, nodes int) *sim.Sim {
 	})
 }
 
-// tombstones counts what waits to be collected at nodes that run.
+// tombstones returns the total number of tombstones on those of the nodes that are up.
 func tombstones(s *sim.Sim) int {
 	k := 0
 	for _, n := range s.Nodes() {

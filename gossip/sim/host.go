@@ -11,14 +11,14 @@ import (
 
 var _ model.Host = (*host)(nil)
 
-// host is what a handle knows of its node.
+// host implements model.Host for one space of a simulated node.
 type host struct {
 	sim   *Sim
-	node  *Node // nil: an oracle's, which nobody writes to or watches
+	node  *Node // nil for an oracle's models, which cannot be written or watched
 	space string
 }
 
-// RLock implements model.Host: there is nothing to hold off.
+// RLock implements model.Host. The simulation is single-threaded, so there is no lock.
 func (h *host) RLock() int { return 0 }
 
 // RUnlock implements model.Host.
@@ -39,8 +39,9 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 	return h.sim.Write(h.node, h.space, tx.Drafts()...)
 }
 
-// Watch implements model.Host. While the loop waits it moves the simulation on: it
-// ends with the simulation, too, and at once where an event is under way already.
+// Watch implements model.Host. While the loop waits for a change, it advances the simulation. The
+// loop ends when the simulation or the node stops. Inside an event it cannot advance the
+// simulation, so it ends as soon as it would have to wait.
 func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() bool) {
 	return func(yield func() bool) {
 		w.Start()
@@ -66,13 +67,13 @@ func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() boo
 	}
 }
 
-// watcher is a watcher of one space of a node.
+// watcher is an active watch on one space of a node.
 type watcher struct {
 	model.Watcher
 	space string
 }
 
-// notifyWatchers tells a node's watchers what a call of its engine changed.
+// notifyWatchers passes the changes of an engine call to the node's watchers.
 func (n *Node) notifyWatchers(out *engine.Output) {
 	if len(n.watchers) == 0 {
 		return
@@ -97,7 +98,7 @@ var (
 	_ model.MemberHost  = (*host)(nil)
 )
 
-// Self implements model.SelfHost; an oracle is nobody.
+// Self implements model.SelfHost. An oracle has the zero replica ID.
 func (h *host) Self() clock.Replica {
 	if h.node == nil {
 		return clock.Replica{}
@@ -121,7 +122,7 @@ func (h *host) Stable() clock.Timestamp {
 	return h.node.engine.StableTime()
 }
 
-// Standing implements model.MemberHost; for an oracle everybody is present.
+// Standing implements model.MemberHost. For an oracle, every node is present.
 func (h *host) Standing(node string, _ clock.Timestamp) model.Standing {
 	if h.node == nil || node == h.node.name {
 		return model.Present
@@ -141,7 +142,7 @@ func (h *host) First() bool {
 	if h.node == nil {
 		return false
 	}
-	for p, b := range h.node.peers { // order: any is enough
+	for p, b := range h.node.peers { // order: any match will do
 		if b.state == engine.PeerAlive && p.name < h.node.name {
 			return false
 		}
@@ -149,7 +150,7 @@ func (h *host) First() bool {
 	return true
 }
 
-// notifyMemberWatchers tells a node's watchers that it takes another for something else.
+// notifyMemberWatchers tells the node's watchers that the state of a peer has changed.
 func (n *Node) notifyMemberWatchers(peer string) {
 	for _, w := range n.watchers {
 		if m, ok := w.Watcher.(model.MemberWatcher); ok {

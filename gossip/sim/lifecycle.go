@@ -37,7 +37,7 @@ func (s *Sim) Join(name string) *Node {
 	return n
 }
 
-// newIncarnation gives a node a new life.
+// newIncarnation gives a node a new engine and new models, and restores its state if it has a disk.
 func (s *Sim) newIncarnation(n *Node) error {
 	epoch := n.newEpoch()
 	if s.cfg.Disk != nil && s.cfg.Disk.SameEpoch && n.storage != nil {
@@ -130,7 +130,7 @@ func (s *Sim) attach(n *Node, space string, m model.Model) error {
 	return nil
 }
 
-// bringUp makes a node run, tells it of all others, and them of it.
+// bringUp marks a node as running, and introduces it and the other nodes to each other.
 func (s *Sim) bringUp(n *Node) {
 	n.state = running
 	n.upIndex = len(s.upNodes)
@@ -141,7 +141,7 @@ func (s *Sim) bringUp(n *Node) {
 	s.updateLinks()
 }
 
-// takeDown stops a node without telling anybody.
+// takeDown stops a node without notifying the others.
 func (s *Sim) takeDown(n *Node) {
 	n.state = down
 	n.backlog = nil
@@ -210,7 +210,7 @@ func (s *Sim) Pause(n *Node) {
 	s.detectAll()
 }
 
-// maxBacklog is how many messages wait for a paused node; what is more is lost.
+// maxBacklog is the number of messages that can queue up for a paused node.
 const maxBacklog = 1000
 
 // Resume continues a paused node. The queued messages arrive immediately, in order.
@@ -230,7 +230,7 @@ func (s *Sim) Resume(n *Node) {
 	s.after(0, func() { s.notifyLinks(n) })
 }
 
-// leaveTimeout is how long a leaving node stays at most.
+// leaveTimeout limits how long a node takes to leave.
 const leaveTimeout = 5 * time.Second
 
 // Leave makes a node leave gracefully. It hands off its writes and stops within five seconds, at
@@ -252,8 +252,8 @@ func (s *Sim) Leave(n *Node) {
 	n.reschedule()
 }
 
-// departIfDone lets a leaving node go if what it wrote is known elsewhere, and that it
-// writes no more.
+// departIfDone advances a graceful leave. Once a peer has the node's writes, the node announces its
+// departure. Once a peer knows of the departure, the node stops.
 func (s *Sim) departIfDone(n *Node) {
 	switch {
 	case n.state != running:
@@ -307,16 +307,16 @@ type Replaced struct {
 // receives no more messages, but can hand off its updates with [Replaced.HandOver].
 func (n *Node) Replace() *Replaced {
 	old := &Replaced{n, n.engine}
-	n.epochs = append(n.epochs, n.engine.Self().Epoch+1) // what it hands over has this one: no process starts so soon after another
+	n.epochs = append(n.epochs, n.engine.Self().Epoch+1) // reserved for the handoff; no real process restarts that quickly
 	n.sim.trace.event(n.sim, "replace", n)
 	n.sim.Restart(n, false)
 	return old
 }
 
-// HandOver gives the updates that only the replaced process may have to heir, the handoff node,
-// which passes them on to the cluster. The handoff node must have a different name and must have
-// been admitted. HandOver returns the number of updates, which excludes those that either side
-// knows the cluster to have.
+// HandOver gives the updates that only the replaced process may have to the handoff node, which
+// passes them on to the cluster. The handoff node must have a different name and must have been
+// admitted. HandOver returns the number of updates, which excludes those that either side knows the
+// cluster to have.
 func (r *Replaced) HandOver(handoff *Node) int {
 	s := handoff.sim
 	known := max(r.engine.Published(), handoff.engine.Head(r.engine.Self()))

@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// longestVector returns the length of the longest vector of a node that runs.
+// longestVector returns the length of the longest vector on any node that is up.
 func longestVector(s *sim.Sim) int {
 	k := 0
 	for _, n := range s.Nodes() {
@@ -24,8 +24,8 @@ func longestVector(s *sim.Sim) int {
 	return k
 }
 
-// A node that restarts again and again and overwrites what it wrote before leaves
-// nothing behind but its present life; one key that it never overwrites costs one more.
+// A node that restarts repeatedly and overwrites its earlier writes leaves only its current
+// incarnation in the vectors (I14). A key that it never overwrites keeps one more entry.
 func TestRestartsLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
 	s := collectingCluster(t, 4)
@@ -37,7 +37,7 @@ func TestRestartsLeaveNothingBehind(t *testing.T) {
 		}
 		converge(t, s, time.Minute)
 		n = s.Restart(n, false)
-		if err := s.Until(time.Minute, "it may write again", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
+		if err := s.Until(time.Minute, "the restarted node is admitted", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -47,23 +47,23 @@ func TestRestartsLeaveNothingBehind(t *testing.T) {
 	}
 	converge(t, s, time.Minute)
 	if got := get(s.Node("n3"), "kept"); got != "value" {
-		t.Errorf("what was never overwritten is %q", got)
+		t.Errorf(`the key that was never overwritten is %q, want "value"`, got)
 	}
 	if got := get(s.Node("n3"), "k4"); got != "99" {
-		t.Errorf("k4 is %q", got)
+		t.Errorf(`k4 = %q, want "99"`, got)
 	}
 	before := s.Counts()["report"]
-	run(t, s, 10*time.Second) // the last reports
+	run(t, s, 10*time.Second) // let the last reports spread
 	before = s.Counts()["report"] - before
 	quiet := s.Counts()["report"]
 	run(t, s, time.Minute)
 	if got := s.Counts()["report"]; got != quiet {
-		t.Errorf("%d reports in a quiet minute, %d in the 10 seconds before", got-quiet, before)
+		t.Errorf("%d reports in an idle minute, want 0 (%d in the 10 seconds before)", got-quiet, before)
 	}
 }
 
-// Nodes that join, write and leave leave one retirement for each name, and nothing in
-// vectors as soon as there is a pause.
+// Nodes that join, write, and leave cost one retirement record per name, and disappear from the
+// vectors as soon as the churn pauses.
 func TestChurnIsBounded(t *testing.T) {
 	t.Parallel()
 	s := collectingCluster(t, 3)
@@ -71,21 +71,21 @@ func TestChurnIsBounded(t *testing.T) {
 	worst := 0
 	for i := range *churn {
 		n := s.Join(fmt.Sprint("guest", i))
-		if err := s.Until(10*time.Second, "it may write", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
+		if err := s.Until(10*time.Second, "the visitor is admitted", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
 			t.Fatal(err)
 		}
 		put(t, s, n, "visitor", n.Name())
 		put(t, s, n, n.Name(), "was here")
 		remove(t, s, n, n.Name())
 		s.Leave(n)
-		if err := s.Until(10*time.Second, "it is gone", func() bool { return !n.Up() }); err != nil {
+		if err := s.Until(10*time.Second, "the visitor has left", func() bool { return !n.Up() }); err != nil {
 			t.Fatal(err)
 		}
 		last, worst = n, max(worst, longestVector(s))
 		if i%20 != 19 {
 			continue
 		}
-		limit := 3 + 2 // the members, and the last guest, whose key is there
+		limit := 3 + 2 // the members, and the last visitor, whose key is still live
 		if err := s.Until(time.Minute, "the vectors are short", func() bool { return longestVector(s) <= limit && tombstones(s) == 0 }); err != nil {
 			t.Fatalf("%v: %v, %d tombstones", err, s.Node("n1").Engine().Vector(), tombstones(s))
 		}
@@ -96,13 +96,13 @@ func TestChurnIsBounded(t *testing.T) {
 			t.Errorf("%s shows %q, want %q", n.Name(), got, last.Name())
 		}
 		if got := len(n.Engine().Retired()); got > *churn {
-			t.Errorf("%s keeps %d retirements of %d guests", n.Name(), got, *churn)
+			t.Errorf("%s has %d retirement records, want at most %d", n.Name(), got, *churn)
 		}
 	}
 }
 
-// Nodes that left in order do not count for the majority; those that were lost do, until
-// somebody declares that.
+// Nodes that left gracefully do not count toward the majority. Nodes that crashed do, until they
+// are declared lost.
 func TestRetirementAndMajority(t *testing.T) {
 	t.Parallel()
 	s := collectingCluster(t, 7)
@@ -112,7 +112,7 @@ func TestRetirementAndMajority(t *testing.T) {
 	converge(t, s, time.Minute)
 	for _, name := range []string{"n6", "n5"} {
 		s.Leave(s.Node(name))
-		if err := s.Until(10*time.Second, name+" is gone", func() bool { return !s.Node(name).Up() }); err != nil {
+		if err := s.Until(10*time.Second, name+" has left", func() bool { return !s.Node(name).Up() }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -127,10 +127,10 @@ func TestRetirementAndMajority(t *testing.T) {
 	remove(t, s, at, "k5")
 	run(t, s, 2*time.Minute)
 	if _, why := at.Engine().Stable(); tombstones(s) == 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
-		t.Fatalf("%d tombstones are left, for: %q", tombstones(s), why)
+		t.Fatalf("%d tombstones remain, with the reasons %q; want some, for lack of a majority", tombstones(s), why)
 	}
 	if err := s.Retire(at, s.Node("n1")); !errors.Is(err, engine.ErrAlive) {
-		t.Errorf("a living node is declared lost: %v", err)
+		t.Errorf("Retire of a live node = %v, want ErrAlive", err)
 	}
 	for _, name := range []string{"n2", "n3"} {
 		if err := s.Retire(at, s.Node(name)); err != nil {
@@ -143,12 +143,12 @@ func TestRetirementAndMajority(t *testing.T) {
 	}
 	converge(t, s, time.Minute)
 	if got := get(at, "k3"); got != "value" {
-		t.Errorf("what a lost node wrote is %q", got)
+		t.Errorf(`the key that a lost node wrote is %q, want "value"`, got)
 	}
 }
 
-// A node that was declared lost and is not becomes a new replica: what nobody knew of it
-// is written again, what was deleted meanwhile stays deleted (I7).
+// A running node that was declared lost starts a new incarnation. It reissues the writes that no
+// other node had, and values deleted in the meantime stay deleted (I7).
 func TestLostNodeReturns(t *testing.T) {
 	t.Parallel()
 	s := collectingCluster(t, 3)
@@ -180,27 +180,27 @@ func TestLostNodeReturns(t *testing.T) {
 	converge(t, s, time.Minute)
 	for _, n := range s.Nodes() {
 		if got := n.Engine().Spaces()[0].Updates; got != 2 || get(n, "alone") != "value" || get(n, "k0") != "changed alone" {
-			t.Errorf("%s shows %d keys; alone is %q, k0 %q", n.Name(), got, get(n, "alone"), get(n, "k0"))
+			t.Errorf(`%s has %d updates, alone = %q, k0 = %q; want 2, "value", "changed alone"`, n.Name(), got, get(n, "alone"), get(n, "k0"))
 		}
 	}
 	if now := lost.Engine().Self(); now.Epoch <= self.Epoch || lost.Engine().Stats().Anew != 1 {
-		t.Errorf("it is %v still", now)
+		t.Errorf("the node is %v after %d new incarnations, want one new incarnation after %v", now, lost.Engine().Stats().Anew, self)
 	}
-	if err := s.Until(time.Minute, "its first life has vanished", func() bool { return longestVector(s) <= 3 }); err != nil {
+	if err := s.Until(time.Minute, "the first incarnation is pruned", func() bool { return longestVector(s) <= 3 }); err != nil {
 		t.Error(err)
 	}
 }
 
-// handOff lets a replaced process hand over to a node that joins for that, and then leaves. It
-// returns how many updates others lacked.
+// handOff makes a replaced process hand its updates to a node that joins for this purpose and then
+// leaves. It returns the number of updates handed off.
 func handOff(t *testing.T, s *sim.Sim, old *sim.Replaced) int {
 	t.Helper()
-	handoff := s.Join("heir")
-	if err := s.Until(10*time.Second, "the heir is admitted", func() bool { return !handoff.Engine().IsJoining(handoff.Clock()) }); err != nil {
+	handoff := s.Join("handoff")
+	if err := s.Until(10*time.Second, "the handoff node is admitted", func() bool { return !handoff.Engine().IsJoining(handoff.Clock()) }); err != nil {
 		t.Fatal(err)
 	}
 	n := old.HandOver(handoff)
-	if err := s.Until(10*time.Second, "another node has it", handoff.Engine().HasPassedOn); err != nil {
+	if err := s.Until(10*time.Second, "another node has the handed-off updates", handoff.Engine().HasPassedOn); err != nil {
 		t.Fatal(err)
 	}
 	s.Leave(handoff)
@@ -208,14 +208,14 @@ func handOff(t *testing.T, s *sim.Sim, old *sim.Replaced) int {
 	return n
 }
 
-// What a process wrote and deleted alone, before it was replaced, is as old as it is: newer writes
-// and deletes of others win.
+// The writes and deletes that a partitioned process made before it was replaced keep their true
+// age, so later writes and deletes on other nodes win.
 func TestHandoffKeepsTimestamps(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour} {
 		c := newMapCluster(t, 4)
 		x := c.Nodes()[3]
 		for _, key := range []string{"overwritten", "deleted", "gone"} {
-			c.set(3, key, "at first")
+			c.set(3, key, "initial")
 		}
 		c.run(5 * time.Second)
 		c.Cut(sim.Isolate(x.Name()))
@@ -232,17 +232,17 @@ func TestHandoffKeepsTimestamps(t *testing.T) {
 		old := x.Replace()
 		c.Heal()
 		c.run(5 * time.Second)
-		c.want("it was replaced", "alone", "")
-		c.want("it was replaced", "gone", "at first")
+		c.want("before the handoff", "alone", "")
+		c.want("before the handoff", "gone", "initial")
 		c.set(0, "overwritten", "later")
 		if err := c.m(1).Delete(t.Context(), "deleted"); err != nil {
 			t.Fatal(err)
 		}
 		c.run(5 * time.Second)
 		if got := handOff(t, c.Sim, old); got != 4 {
-			t.Errorf("it hands over %d updates, want 4", got)
+			t.Errorf("handed off %d updates, want 4", got)
 		}
-		when := "its clock was " + ahead.String() + " ahead"
+		when := "after a handoff from a clock " + ahead.String() + " ahead"
 		c.want(when, "alone", "alone")
 		c.want(when, "gone", "")
 		c.want(when, "overwritten", "later")
@@ -250,7 +250,7 @@ func TestHandoffKeepsTimestamps(t *testing.T) {
 	}
 }
 
-// A process of whose life nobody knows any more hands over all the same.
+// A replaced process can hand off its updates even after its incarnation has been pruned.
 func TestHandoffAfterPruning(t *testing.T) {
 	t.Parallel()
 	s := collectingCluster(t, 4)
@@ -264,21 +264,21 @@ func TestHandoffAfterPruning(t *testing.T) {
 	old := x.Replace()
 	s.Heal()
 	put(t, s, s.Node("n0"), "k", "second")
-	if err := s.Until(time.Minute, "its life has vanished", func() bool { return s.Node("n1").Engine().IsVanished(replica) }); err != nil {
+	if err := s.Until(time.Minute, "the replaced incarnation is pruned", func() bool { return s.Node("n1").Engine().IsVanished(replica) }); err != nil {
 		t.Fatal(err)
 	}
 	if got := handOff(t, s, old); got != 1 {
-		t.Errorf("it hands over %d updates, want 1", got)
+		t.Errorf("handed off %d updates, want 1", got)
 	}
 	for _, n := range s.Nodes()[:4] {
 		if get(n, "alone") != "value" || get(n, "k") != "second" {
-			t.Errorf("%s shows %q and %q", n.Name(), get(n, "alone"), get(n, "k"))
+			t.Errorf(`%s has alone = %q and k = %q, want "value" and "second"`, n.Name(), get(n, "alone"), get(n, "k"))
 		}
 	}
 }
 
-// What a replaced process built on something that died with its writer, and of which nobody else has
-// heard, holds up nobody. What others have of that comes first.
+// A handed-off update is applied even if its dependency was lost with the writer. If the dependency
+// still exists, it is applied first.
 func TestHandoffWithDependency(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []bool{true, false} {
@@ -289,7 +289,7 @@ func TestHandoffWithDependency(t *testing.T) {
 		})
 		put(t, s, writer, "first", "value")
 		first := clock.Dot{Replica: writer.Engine().Self(), Version: 1}
-		if err := s.Until(10*time.Second, "the process has what it builds on", func() bool { return x.Engine().Vector().Covers(first) }); err != nil {
+		if err := s.Until(10*time.Second, "the process has the dependency", func() bool { return x.Engine().Vector().Covers(first) }); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.Write(x, "s", model.Draft{Key: []byte("second"), Value: []byte("value"), Deps: []clock.Dot{first}}); err != nil {
@@ -301,10 +301,10 @@ func TestHandoffWithDependency(t *testing.T) {
 		old := x.Replace()
 		s.Heal()
 		if got := handOff(t, s, old); got != 1 {
-			t.Errorf("it hands over %d updates, want 1", got)
+			t.Errorf("handed off %d updates, want 1", got)
 		}
 		if got := get(other, "second"); got != "value" {
-			t.Errorf("what it built on is lost %t: others show %q", lost, got)
+			t.Errorf(`dependency lost: %t; n0 has %q, want "value"`, lost, got)
 		}
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// liveConn is one direction of a link. What goes through it arrives in order, one message at
-// a time, or is lost when the link breaks.
+// liveConn is one direction of a live link. It carries one message at a time, in order. A message
+// in flight is lost if the link breaks.
 type liveConn struct {
-	id          uint64 // of the link; 0: there is none
-	knownID     uint64 // the life that its sender knows of; 0: none
+	id          uint64 // identifies the current link; 0 if there is none
+	knownID     uint64 // the link that the sender believes is current; 0 if none
 	busy        bool
-	lastArrival time.Duration // when the last message arrives
+	lastArrival time.Duration
 }
 
-// maxLinkNotifyDelay is how long an end of a link takes to notice what became of it, at most.
+// maxLinkNotifyDelay limits how long a node takes to notice that a link has opened or closed.
 const maxLinkNotifyDelay = 50 * time.Millisecond
 
-// conn returns the direction of a link from n to a peer.
+// conn returns the connection from n to a peer, creating it if necessary.
 func (n *Node) conn(peer *Node) *liveConn {
 	p := n.conns[peer]
 	if p == nil {
@@ -29,8 +29,8 @@ func (n *Node) conn(peer *Node) *liveConn {
 	return p
 }
 
-// updateLinks makes and breaks links as it must be now: two nodes that are up and hear each
-// other have one if one of them wants it.
+// updateLinks opens and closes links to match the current state. Two nodes have a link if both are
+// up, they can reach each other, and at least one of them wants it.
 func (s *Sim) updateLinks() {
 	if s.cfg.Live == nil {
 		return
@@ -55,7 +55,7 @@ func (s *Sim) Snap(a, b *Node) {
 	}
 }
 
-// resetLink ends a link, and makes another if there is to be one.
+// resetLink closes the link between two nodes, and opens a new one if up is true.
 func (s *Sim) resetLink(a, b *Node, up bool) {
 	id := uint64(0)
 	if up {
@@ -69,7 +69,7 @@ func (s *Sim) resetLink(a, b *Node, up bool) {
 	}
 }
 
-// notifyLinks tells a node what became of its links.
+// notifyLinks tells a node's engine which of its links have changed.
 func (s *Sim) notifyLinks(n *Node) {
 	if n.state != running {
 		return
@@ -84,7 +84,7 @@ func (s *Sim) notifyLinks(n *Node) {
 	}
 }
 
-// feed gives the links of a node what they can take.
+// feed sends a node's pending live messages over its idle links.
 func (s *Sim) feed(n *Node) {
 	for more := s.cfg.Live != nil && n.state == running; more; {
 		var ready []string
@@ -104,7 +104,7 @@ func (s *Sim) feed(n *Node) {
 	}
 }
 
-// sendLive lets a live message go over a link.
+// sendLive sends a message over a live link.
 func (s *Sim) sendLive(n, to *Node, m *engine.Message) {
 	pkt := &packet{from: n, to: to, stream: true}
 	if n.encoder == nil {

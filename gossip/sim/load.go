@@ -50,15 +50,15 @@ func Zipf(exponent float64) func(i int) float64 {
 	return func(i int) float64 { return math.Pow(float64(i+1), -exponent) }
 }
 
-// loadGenerator is a Load under way.
+// loadGenerator runs a Load.
 type loadGenerator struct {
 	Load
 	sim        *Sim
 	rng        *rand.Rand
 	begin      time.Duration
-	cumWeights []float64 // of weights, up to each writer
-	writes     []int     // of each writer
-	credit     []float64 // Paced: parts of a write that did not make a whole one yet
+	cumWeights []float64 // cumulative weights of the writers
+	writes     []int     // number of writes so far, by writer
+	credit     []float64 // fractional writes carried over to the next second, if Paced
 }
 
 // Load starts a workload now. Several workloads can run at once.
@@ -84,8 +84,8 @@ func (s *Sim) defaultDraft(rng *rand.Rand, n *Node, i int) (string, model.Draft)
 	return s.spaces[0], model.Draft{Key: strconv.AppendInt([]byte("k"), rng.Int63n(16), 10), Value: strconv.AppendInt(nil, int64(i), 10)}
 }
 
-// writers returns how many nodes there are to write, and brings the weights up to
-// date.
+// writers returns the number of writers, and extends the per-writer slices to nodes that have
+// joined.
 func (w *loadGenerator) writers() int {
 	n := len(w.Nodes)
 	if w.Nodes == nil {
@@ -108,7 +108,7 @@ func (w *loadGenerator) writers() int {
 	return n
 }
 
-// writer returns the i-th writer, nil if it never joined.
+// writer returns the i-th writer, or nil if it has not joined.
 func (w *loadGenerator) writer(i int) *Node {
 	if w.Nodes != nil {
 		return w.sim.Node(w.Nodes[i])
@@ -116,10 +116,10 @@ func (w *loadGenerator) writer(i int) *Node {
 	return w.sim.nodes[i]
 }
 
-// rate returns the writes per second of n writers together.
+// rate returns the total writes per second of n writers.
 func (w *loadGenerator) rate(n int) float64 {
 	if n == 0 || w.cumWeights[n-1] == 0 {
-		return 0 // nobody writes
+		return 0
 	}
 	if w.Rate > 0 {
 		return w.Rate
@@ -127,7 +127,7 @@ func (w *loadGenerator) rate(n int) float64 {
 	return w.PerNode * float64(n)
 }
 
-// pauseLeft returns how long a burst's pause goes on, 0 while there is none.
+// pauseLeft returns the time until the next burst, or 0 during a burst.
 func (w *loadGenerator) pauseLeft() time.Duration {
 	if w.Burst.On <= 0 || w.Burst.Off <= 0 {
 		return 0
@@ -139,7 +139,7 @@ func (w *loadGenerator) pauseLeft() time.Duration {
 	return 0
 }
 
-// scheduleNext lets the next write of a Poisson process happen when it is due.
+// scheduleNext schedules the next write of a Poisson process.
 func (w *loadGenerator) scheduleNext() {
 	if d := w.pauseLeft(); d > 0 {
 		w.after(d, w.scheduleNext)
@@ -147,7 +147,7 @@ func (w *loadGenerator) scheduleNext() {
 	}
 	rate := w.rate(w.writers())
 	if rate <= 0 {
-		w.after(time.Second, w.scheduleNext) // somebody may join
+		w.after(time.Second, w.scheduleNext) // a writer may have joined by then
 		return
 	}
 	d := w.rng.ExpFloat64() / rate * float64(time.Second)
@@ -159,13 +159,13 @@ func (w *loadGenerator) scheduleNext() {
 	})
 }
 
-// choose returns a writer by weight.
+// choose returns the index of a random writer, chosen by weight.
 func (w *loadGenerator) choose() int {
 	x := w.rng.Float64() * w.cumWeights[len(w.cumWeights)-1]
 	return min(sort.Search(len(w.cumWeights), func(i int) bool { return w.cumWeights[i] > x }), len(w.cumWeights)-1)
 }
 
-// scheduleSecond spreads the writes of the next second over it, and comes back after it.
+// scheduleSecond spreads the next second's writes over that second, and then runs again.
 func (w *loadGenerator) scheduleSecond() {
 	w.after(time.Second, w.scheduleSecond)
 	if w.pauseLeft() > 0 {
@@ -199,7 +199,7 @@ func (w *loadGenerator) share(i int, total float64) float64 {
 	return total * weight / w.cumWeights[len(w.cumWeights)-1]
 }
 
-// write lets the i-th writer write, if it runs.
+// write performs one write on the i-th writer, if it is running.
 func (w *loadGenerator) write(i int) {
 	n := w.writer(i)
 	if n == nil || n.state != running {
@@ -212,10 +212,10 @@ func (w *loadGenerator) write(i int) {
 		return
 	}
 	space, d := w.Draft(w.rng, n, k)
-	_ = w.sim.Write(n, space, d) // refused writes are part of a load
+	_ = w.sim.Write(n, space, d) // writes may be rejected
 }
 
-// after lets do run d from now on, if the load goes on until then.
+// after schedules do to run after d, unless the load has ended by then.
 func (w *loadGenerator) after(d time.Duration, do func()) {
 	if at := w.sim.now + d; at < w.Until {
 		w.sim.At(at, do)

@@ -6,13 +6,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// peerView is what one node takes another for.
+// peerView is one node's view of another.
 type peerView struct {
 	state engine.PeerState
-	since time.Time // by its own clock
+	since time.Time // by the observing node's clock
 }
 
-// membership returns what everybody knows of a node, who knows all.
+// membership returns the true state of a node, as a perfect failure detector would report it.
 func (n *Node) membership() engine.PeerState {
 	switch {
 	case n.Up():
@@ -23,7 +23,7 @@ func (n *Node) membership() engine.PeerState {
 	return engine.PeerFailed
 }
 
-// setPeer tells a node what membership says of another.
+// setPeer reports the state of peer to the node at.
 func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 	if s.cfg.Knows != nil && !s.cfg.Knows(at.name, peer.name) {
 		return
@@ -40,8 +40,8 @@ func (s *Sim) setPeer(at, peer *Node, state engine.PeerState) {
 	s.updateLinks()
 }
 
-// announce tells all living nodes what has become of n: those that it reaches, where
-// failures are detected.
+// announce reports the state of n to all nodes that are up. With Config.Detect, only the nodes that
+// n can reach are told.
 func (s *Sim) announce(n *Node) {
 	if s.cfg.Uniform {
 		return
@@ -53,7 +53,7 @@ func (s *Sim) announce(n *Node) {
 	}
 }
 
-// introduce tells a node that begins to run of all others.
+// introduce reports the state of all other nodes to a node that has just started.
 func (s *Sim) introduce(n *Node) {
 	if s.cfg.Uniform {
 		return
@@ -68,8 +68,8 @@ func (s *Sim) introduce(n *Node) {
 	}
 }
 
-// detectAll lets all nodes notice what has become of the others: each of each after
-// about Config.Detect. Without that only crashes are noticed, at once.
+// detectAll schedules each node to detect the state of each other node after about Config.Detect.
+// If that is 0, only crashes are detected, and immediately.
 func (s *Sim) detectAll() {
 	if s.cfg.Uniform {
 		return
@@ -88,8 +88,8 @@ func (s *Sim) detectAll() {
 	}
 }
 
-// detect lets a node take another for alive if messages pass both ways, and for failed
-// if not. One that was removed stays removed.
+// detect makes the node at mark peer as alive if messages pass both ways, and as failed otherwise.
+// A peer that was removed stays removed.
 func (s *Sim) detect(at, peer *Node) {
 	b, known := at.peers[peer]
 	if !at.Up() || known && b.state == engine.PeerRemoved {
@@ -115,14 +115,14 @@ func (s *Sim) isMember(at, peer *Node) bool {
 	return known && (b.state == engine.PeerAlive || b.state == engine.PeerFailed && at.Clock().Sub(b.since) < at.removeAfter)
 }
 
-// isAlive reports whether a node takes another one, or itself, for alive, and is right. peer may be nil.
+// isAlive reports whether peer is at itself, or is up and regarded as alive by at. peer may be nil.
 func (s *Sim) isAlive(at, peer *Node) bool {
 	b, known := at.peers[peer]
 	return at == peer || known && b.state == engine.PeerAlive && peer.Up()
 }
 
-// hasLostNodes reports whether anything has happened that a majority cannot make up for: a node has
-// stopped or was declared lost, or membership does not tell all nodes of each other.
+// hasLostNodes reports whether anything has happened that a majority cannot compensate for: a node
+// has stopped or was declared lost, or Config.Knows hides nodes from each other.
 func (s *Sim) hasLostNodes() bool {
 	return s.incarnations > len(s.upNodes) || s.counts[countRetire] > 0 || s.cfg.Knows != nil
 }
@@ -165,8 +165,8 @@ func (n *Node) Sync(with *Node, open bool) {
 	s.updateLinks()
 }
 
-// Follow opens or closes a one-way stream over which n receives the updates of leader, its
-// upstream. Config.Knows must hide the nodes from each other.
+// Follow opens or closes a one-way stream over which n receives the updates of upstream.
+// Config.Knows must hide the nodes from each other.
 func (n *Node) Follow(upstream *Node, open bool) {
 	s := n.sim
 	kind := "stop following"
@@ -176,7 +176,7 @@ func (n *Node) Follow(upstream *Node, open bool) {
 	s.trace.event(s, kind, n, upstream)
 	for _, p := range [][2]*Node{{n, upstream}, {upstream, n}} {
 		if delete(p[0].peers, p[1]); open {
-			p[0].peers[p[1]] = peerView{engine.PeerRemoved, p[0].Clock()} // heard, and no member
+			p[0].peers[p[1]] = peerView{engine.PeerRemoved, p[0].Clock()} // messages are delivered, but it is not a member
 		}
 	}
 	upstream.engine.SetFollower(n.name, open)
@@ -193,8 +193,8 @@ func (n *Node) Follow(upstream *Node, open bool) {
 	s.updateLinks()
 }
 
-// drawPeer lets n forget its peer, and know another one. That one counts as failed:
-// engines hurry to meet a peer that has come to life, and this is none.
+// drawPeer replaces the only peer of n with a random one, for Config.Uniform. The new peer is
+// reported as failed, because an engine starts an early exchange with a peer that becomes alive.
 func (s *Sim) drawPeer(n *Node) {
 	if n.peer != nil {
 		n.engine.SetPeer(n.Clock(), n.peer.name, engine.PeerRemoved)

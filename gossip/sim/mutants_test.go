@@ -18,9 +18,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// What the swarm is worth: with any one rule taken away it finds a violation. A reset of one
-// replica only, and collection in a minority, do harm too rarely to be found by chance:
-// TestDeletedValueReturnsWithout leads there.
+// The swarm finds a violation if any one rule is disabled. Resetting only one replica and
+// collecting in a minority cause harm too rarely to be found by chance, so
+// TestCollectionRulesAreNecessary has scenarios for them.
 func TestSwarmFindsWeakEngines(t *testing.T) {
 	t.Parallel()
 	for _, m := range []mutant{
@@ -41,7 +41,7 @@ func TestSwarmFindsWeakEngines(t *testing.T) {
 type mutant struct {
 	name      string
 	run       scenario
-	invariant string // the one that it must violate; "" accepts any
+	invariant string // the invariant that it must violate; "" accepts any
 }
 
 // find checks that some seed exposes the defect as a violation. It tries the recorded seed first,
@@ -73,8 +73,8 @@ func (m mutant) find(t *testing.T) {
 	t.Errorf("no violation within %d seeds", maxSearch)
 }
 
-// bridgeGaps lets batches that start after what the receiver knows seem to start
-// there, without more holes than they had: as if nobody looked at From.
+// bridgeGaps simulates a receiver that ignores Batch.From. It makes a batch that starts above the
+// receiver's version appear to start there, without adding open holes.
 func bridgeGaps(to *sim.Node, m *engine.Message) {
 	v := to.Engine().Vector()
 	for i := range m.Batches {
@@ -85,8 +85,8 @@ func bridgeGaps(to *sim.Node, m *engine.Message) {
 	}
 }
 
-// skipUpdates leaves out an update in the middle of a batch, as a sender would that
-// does not keep to the order of versions.
+// skipUpdates drops an update from the middle of some batches, like a sender that does not send
+// versions in order.
 func skipUpdates(_ *sim.Node, m *engine.Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]
@@ -96,16 +96,16 @@ func skipUpdates(_ *sim.Node, m *engine.Message) {
 	}
 }
 
-// hideExceptions lets dirty nodes seem clean when vectors are equal, so that state
-// hashes are compared, and unions believed, whatever horizons say.
+// hideExceptions makes dirty nodes appear clean when vectors are equal, so that state hashes are
+// compared and resyncs are trusted regardless of horizons.
 func hideExceptions(_ *sim.Node, m *engine.Message) {
 	if m.SaysEqual() {
 		m.Exceptions = nil
 	}
 }
 
-// What a store must keep: a node that does not find one of these things again when it restarts does
-// harm, and the swarm sees it.
+// A store must keep each of these things. If a restart loses one of them, the swarm finds a
+// violation.
 func TestSwarmFindsForgetfulStores(t *testing.T) {
 	t.Parallel()
 	eachMark := func(f func(*record.Mark)) func(*record.Changes) {
@@ -149,7 +149,7 @@ var update = flag.Bool("update", false, "replace the stale seeds in "+seedsFile)
 // seedsFile records, by name, the seeds that reach the scenarios of mutants and regressions.
 const seedsFile = "testdata/seeds.json"
 
-// maxSearch is how many seeds a search for a scenario tries.
+// maxSearch limits the number of seeds tried in a search for a scenario.
 const maxSearch = 1000
 
 var recorded seedRecord

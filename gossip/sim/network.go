@@ -59,7 +59,7 @@ func (s *Sim) SetLink(l Link) error {
 	return nil
 }
 
-// draw returns how long one message takes on top of now, and whether it is late.
+// draw returns the delay of one message, and whether the message is late.
 func (l *Link) draw(rng *rand.Rand) (d time.Duration, late bool) {
 	if l.Delay != nil {
 		d = max(l.Delay(rng), 0)
@@ -112,7 +112,8 @@ func OneWay(rng *rand.Rand, nodes []*Node) Cut {
 	return func(from, to string) bool { return side[from] && !side[to] }
 }
 
-// randomSides puts each node on a side.
+// randomSides assigns each node to one of two sides. Given at least two nodes, neither side is
+// empty.
 func randomSides(rng *rand.Rand, nodes []*Node) map[string]bool {
 	side := make(map[string]bool, len(nodes))
 	for {
@@ -145,7 +146,7 @@ func (s *Sim) Heal() {
 	s.updateLinks()
 }
 
-// isCut reports whether messages between two nodes are lost.
+// isCut reports whether a cut drops the messages from one node to another.
 func (s *Sim) isCut(from, to *Node) bool {
 	for _, c := range s.cuts {
 		if c(from.name, to.name) {
@@ -155,19 +156,19 @@ func (s *Sim) isCut(from, to *Node) bool {
 	return false
 }
 
-// encoder is a codec that makes bytes of messages.
+// encoder is implemented by codecs that serialize messages.
 type encoder interface {
 	Encode(*engine.Message) []byte
 	Decode([]byte) (*engine.Message, error)
 }
 
-// packet is a message on its way.
+// packet is a message in flight.
 type packet struct {
 	from, to *Node
 	stream   bool
-	bytes    []byte          // encoded …
-	message  *engine.Message // … or as it is
-	sender   *senderState    // what its sender knew; nil: nothing is checked
+	bytes    []byte          // the encoded message, if the codec is an encoder
+	message  *engine.Message // the message itself, otherwise
+	sender   *senderState    // nil if the horizon is not checked
 }
 
 // send puts a message on the network.
@@ -222,7 +223,7 @@ func (s *Sim) Send(from *Node, to string, stream bool, m *engine.Message) {
 	}
 }
 
-// enqueue lets a message arrive when its link says.
+// enqueue schedules the delivery of a packet, with a delay drawn from link.
 func (s *Sim) enqueue(p *packet, link *Link) {
 	d, late := link.draw(s.netRand)
 	if late {
@@ -232,7 +233,7 @@ func (s *Sim) enqueue(p *packet, link *Link) {
 	s.queue.push(event{at: s.now + d, seq: s.seq, packet: p})
 }
 
-// sampleForReplay keeps a random sample of all messages.
+// sampleForReplay maintains a uniform sample of all packets (reservoir sampling).
 func (s *Sim) sampleForReplay(p *packet) {
 	if s.cfg.Remember < 0 {
 		return
@@ -255,7 +256,7 @@ func (s *Sim) Replay(k int) {
 	}
 }
 
-// deliver hands a message to its receiver.
+// deliver passes a packet to its receiver.
 func (s *Sim) deliver(p *packet) {
 	n := p.to
 	_, known := n.peers[p.from]
@@ -282,7 +283,7 @@ func (s *Sim) deliver(p *packet) {
 	if m.Kind == engine.Live && s.check != nil {
 		horizon = n.engine.Horizon()
 	}
-	owned := m.CatchUp && p.message == nil // as a node does
+	owned := m.CatchUp && p.message == nil // as in a real node, the engine takes over the updates of a catch-up
 	if owned {
 		cloneUpdates(m)
 		n.engine.Intake().Own(m)
@@ -303,7 +304,7 @@ func (s *Sim) deliver(p *packet) {
 	}
 }
 
-// cloneUpdates makes the updates of a message copies of what they are.
+// cloneUpdates replaces the updates in a message's batches with copies.
 func cloneUpdates(m *engine.Message) {
 	for i := range m.Batches {
 		for j, u := range m.Batches[i].Updates {
@@ -312,7 +313,7 @@ func cloneUpdates(m *engine.Message) {
 	}
 }
 
-// poisonUpdates overwrites the updates of a message: an engine that kept any would notice.
+// poisonUpdates zeroes the updates of a message, to expose an engine that keeps references to them.
 func poisonUpdates(m *engine.Message) {
 	for i := range m.Batches {
 		for _, u := range m.Batches[i].Updates {
@@ -326,8 +327,9 @@ func poisonUpdates(m *engine.Message) {
 	}
 }
 
-// decode returns the message of a packet. Its bytes are overwritten by the next
-// one's: an engine that kept any would notice. Only parts of a digest may be kept.
+// decode returns the message in a packet. The next call overwrites the message's bytes, to expose
+// an engine that keeps references to them. The parts of a split digest are exempt, because the
+// engine may keep those.
 func (s *Sim) decode(p *packet) (*engine.Message, error) {
 	if p.message != nil {
 		if s.cfg.Tamper == nil {

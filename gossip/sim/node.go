@@ -15,49 +15,49 @@ import (
 type Node struct {
 	sim      *Sim
 	name     string
-	index    int // in the order of joining
+	index    int // position in Sim.nodes
 	state    state
 	engine   *engine.Engine
 	codec    engine.Codec
-	encoder  encoder     // nil: messages are handed over as they are
-	observed observation // what checks know of it
+	encoder  encoder // nil if messages are delivered without encoding
+	observed observation
 
-	maxDatagram int // bytes of a message on each channel
+	maxDatagram int // size limits, in bytes
 	maxStream   int
 	maxUpdate   int
-	budget      int // bytes that an exchange, or a window while catching up, carries for certain
+	budget      int // bytes that every exchange and every catch-up window can carry
 	interval    time.Duration
 	timeout     time.Duration
 	removeAfter time.Duration
 
 	models     map[string]model.Model
-	flow       *flow         // nil: none
-	skew       time.Duration // how far its clock is ahead, and its timers
-	wallOffset time.Duration // how much further its clock is ahead
-	nextTick   time.Duration // of its next round, in the simulation's time
-	tickIndex  int           // in the rota; -1: not there
-	upIndex    int           // place among the living; -1: not there
-	peer       *Node         // that it knows now, when Uniform
+	flow       *flow         // nil without flow control
+	skew       time.Duration // offset of both the wall clock and the timers
+	wallOffset time.Duration // additional offset of the wall clock
+	nextTick   time.Duration // virtual time of the next round
+	tickIndex  int           // position in Sim.ticks, or -1
+	upIndex    int           // position in Sim.upNodes, or -1
+	peer       *Node         // the only known peer, with Config.Uniform
 	peers      map[*Node]peerView
-	startedAt  time.Duration // its present life
-	epochs     []uint64      // of all its lives: no two have one identity
+	startedAt  time.Duration // virtual time at which the current incarnation started
+	epochs     []uint64      // epochs used so far, which must not be reused
 	clean      bool
 	leaving    bool
-	left       bool      // it left: the others have forgotten it
-	backlog    []*packet // that came while it was paused
+	left       bool      // the node left gracefully, and the others have removed it
+	backlog    []*packet // packets that arrived while it was paused
 	conns      map[*Node]*liveConn
 
-	storage *storage // its store; nil: none
+	storage *storage // nil without Config.Disk
 
-	watchers []watcher // loops over what changes here
+	watchers []watcher
 }
 
-// state is what a node does.
+// state is the state of a node's process.
 type state uint8
 
 const (
 	running state = iota
-	paused        // it does nothing, and messages wait
+	paused        // messages to it queue up
 	down          // messages to it are lost
 )
 
@@ -88,7 +88,7 @@ func (n *Node) Clock() time.Time { return n.sim.start.Add(n.sim.now + n.skew) }
 // Wall returns the time on the node's wall clock.
 func (n *Node) Wall() time.Time { return n.Clock().Add(n.wallOffset) }
 
-// wallClock is a node's clock as its engine sees it.
+// wallClock gives an engine the wall clock of its node.
 type wallClock struct{ n *Node }
 
 func (c wallClock) Shows(now time.Time) time.Time { return now.Add(c.n.wallOffset) }
@@ -120,15 +120,15 @@ func (n *Node) SetDesired(rate float64) {
 	}
 }
 
-// recordEpoch remembers under which identities the node wrote.
+// recordEpoch adds the engine's current epoch to n.epochs.
 func (n *Node) recordEpoch() {
 	if e := n.engine.Self().Epoch; n.epochs[len(n.epochs)-1] != e {
 		n.epochs = append(n.epochs, e)
 	}
 }
 
-// newEpoch returns the epoch of a new life: unix milliseconds, unless an earlier
-// life had that.
+// newEpoch returns the epoch for a new incarnation: the wall clock in Unix milliseconds,
+// incremented until it differs from all earlier epochs.
 func (n *Node) newEpoch() uint64 {
 	epoch := uint64(max(n.Wall().UnixMilli(), 0))
 	for slices.Contains(n.epochs, epoch) {
@@ -137,7 +137,7 @@ func (n *Node) newEpoch() uint64 {
 	return epoch
 }
 
-// reschedule puts the node into the rota where its next round belongs.
+// reschedule moves the node in the tick queue to the time of its next round.
 func (n *Node) reschedule() {
 	if n.state != running {
 		return
@@ -151,7 +151,7 @@ func (n *Node) reschedule() {
 
 var _ engine.Flow = (*flow)(nil)
 
-// flow is a node's flow control as its engine sees it.
+// flow adapts a flow control participant to engine.Flow.
 type flow struct {
 	sim         *Sim
 	participant *flowcontrol.Participant
@@ -174,7 +174,7 @@ func (f *flow) Exchanged(now time.Time, x engine.Exchanged) {
 	}
 	nodes := x.Peers + 1
 	if f.sim.cfg.Uniform {
-		nodes = len(f.sim.upNodes) // of whom it knows one
+		nodes = len(f.sim.upNodes) // the engine knows only one peer
 	}
 	f.participant.Observe(flowcontrol.Exchange{
 		Time: now, Initiated: x.Initiated, Nodes: nodes,

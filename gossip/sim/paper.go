@@ -44,13 +44,13 @@ type Precise struct {
 	now    time.Duration
 	seq    uint64
 	queue  eventQueue
-	known  [][]uint32        // by node: of each mapping, how many of its writes it has seen at least
-	times  [][]time.Duration // by mapping: when its writes were made
-	credit float64           // parts of a write that did not make a whole one yet
-	delta  [2][]staleKey     // scratch
+	known  [][]uint32        // by node and key: the number of the latest write that the node has
+	times  [][]time.Duration // by key: the times of its writes
+	credit float64           // fractional writes carried over to the next second
+	delta  [2][]staleKey     // scratch space
 }
 
-// staleKey is a mapping of which one side of an exchange knows a later value.
+// staleKey is a key for which one side of an exchange has a newer value.
 type staleKey struct {
 	key     int
 	written time.Duration
@@ -94,7 +94,7 @@ func (p *Precise) At(d time.Duration, do func()) {
 // Run advances virtual time by d, running every event that is due.
 func (p *Precise) Run(d time.Duration) {
 	end := p.now + d
-	for p.queue[0].at <= end { // nodes always meet again
+	for p.queue[0].at <= end { // the queue is never empty, because exchanges reschedule themselves
 		e := p.queue.pop()
 		p.now = e.at
 		e.do()
@@ -125,7 +125,7 @@ func (p *Precise) Staleness(i int) time.Duration {
 	return oldest
 }
 
-// scheduleSecond spreads the writes of the next second over it, and comes back after it.
+// scheduleSecond spreads the next second's writes over that second, and then runs again.
 func (p *Precise) scheduleSecond() {
 	p.At(p.now+time.Second, p.scheduleSecond)
 	for p.credit += p.cfg.Rate; p.credit >= 1; p.credit-- {
@@ -135,14 +135,14 @@ func (p *Precise) scheduleSecond() {
 	}
 }
 
-// write lets node i write to one of its keys.
+// write writes to a random key of node i.
 func (p *Precise) write(i int) {
 	m := i*p.cfg.Keys + p.rng.Intn(p.cfg.Keys)
 	p.times[m] = append(p.times[m], p.now)
 	p.known[i][m]++
 }
 
-// exchange lets node i start an exchange.
+// exchange runs an exchange between node i and a random peer, and schedules the next one.
 func (p *Precise) exchange(i int) {
 	p.At(p.now+p.cfg.Interval, func() { p.exchange(i) })
 	j := p.rng.Intn(p.cfg.Nodes - 1)
@@ -169,17 +169,17 @@ func (p *Precise) exchange(i int) {
 	p.delta = [2][]staleKey{toB, toA}
 }
 
-// truncate returns what of a delta the budget carries; equal times are in random
-// order.
+// truncate returns the part of a delta that fits in the budget, using quickselect. Ties are broken
+// at random.
 func (p *Precise) truncate(all []staleKey) []staleKey {
 	n := p.cfg.Budget
 	if n == 0 || n >= len(all) {
 		return all
 	}
 	p.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	low, high := 0, len(all) // what is to come first ends between
+	low, high := 0, len(all) // the cutoff lies in this range
 	for high-low > 1 {
-		pivot, k := all[low], low // its place turns out to be k
+		pivot, k := all[low], low // k ends up as the pivot's final position
 		for i := low + 1; i < high; i++ {
 			if p.before(all[i], pivot) {
 				k++
@@ -199,7 +199,7 @@ func (p *Precise) truncate(all []staleKey) []staleKey {
 	return all[:n]
 }
 
-// before reports whether a goes before b.
+// before reports whether a is sent before b.
 func (p *Precise) before(a, b staleKey) bool {
 	if p.cfg.Oldest {
 		return a.written < b.written
@@ -216,7 +216,7 @@ var _ engine.Codec = (*CountUpdates)(nil)
 // The key and value of an update must total at most one byte, because the engine also compares
 // their length with the budget. The zero value is ready to use.
 type CountUpdates struct {
-	extra int // what an update measures, less 1
+	extra int // the cost of an update minus 1, so that the zero value costs 1
 }
 
 // SetCost sets the size of an update to n for all engines that share the codec. A cost of 2 halves

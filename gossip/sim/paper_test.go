@@ -15,17 +15,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// fleet is a simulation of real engines with flow control under the paper's
-// settings (Paper §4): each node gossips once per second with a peer drawn
-// uniformly, exchanges take no time, budgets count updates, the order is depth, and
-// everybody writes as fast as it may.
+// fleet is a cluster with flow control in the paper's setup (§4). Each node gossips once per second
+// with a uniformly random peer, exchanges take no time, budgets count updates, deltas use depth
+// order, and every node writes as fast as it is allowed to.
 type fleet struct {
 	*sim.Sim
 	t       testing.TB
 	codec   *sim.CountUpdates
 	nodes   []*sim.Node
 	budget  int
-	written map[*sim.Node][]time.Time // by version − 1
+	written map[*sim.Node][]time.Time // write times, indexed by version − 1
 }
 
 func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller) *fleet {
@@ -52,7 +51,7 @@ func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller
 	return w
 }
 
-// desire sets what these nodes want.
+// desire sets the desired rate of the given nodes.
 func (w *fleet) desire(rate float64, nodes ...*sim.Node) {
 	for _, n := range nodes {
 		n.SetDesired(rate)
@@ -65,8 +64,8 @@ func (w *fleet) halve() {
 	w.budget /= 2
 }
 
-// until runs the fleet up to a number of seconds since its start, and calls each, if
-// it is not nil, after every second.
+// until runs the fleet until the given number of seconds after its start. If each is not nil, it is
+// called after every second.
 func (w *fleet) until(seconds int, each func()) {
 	w.t.Helper()
 	for w.Now().Before(w.Start().Add(time.Duration(seconds) * time.Second)) {
@@ -79,11 +78,11 @@ func (w *fleet) until(seconds int, each func()) {
 	}
 }
 
-// capacity is the capacity law: what each node can write at most.
+// capacity returns the highest write rate per node that the budget can sustain.
 func (w *fleet) capacity() float64 { return 2 * float64(w.budget) / float64(len(w.nodes)-1) }
 
-// rates returns the mean of τ over some nodes, and how even it is by Jain's index:
-// 1 if all have the same, 1/n if one has all.
+// rates returns the mean of the nodes' maximum rates, and Jain's fairness index, which is 1 if all
+// rates are equal and 1/n if one node has everything.
 func (w *fleet) rates(nodes []*sim.Node) (mean, jain float64) {
 	var sum, squares float64
 	for _, n := range nodes {
@@ -95,8 +94,7 @@ func (w *fleet) rates(nodes []*sim.Node) (mean, jain float64) {
 	return sum / n, sum * sum / (n * squares)
 }
 
-// staleness is how long ago, in seconds, the oldest update was written that some
-// node has not seen.
+// staleness returns the age in seconds of the oldest update that some node lacks.
 func (w *fleet) staleness() (oldest float64) {
 	for _, n := range w.nodes {
 		vector := n.Engine().Vector()
@@ -110,7 +108,7 @@ func (w *fleet) staleness() (oldest float64) {
 	return oldest
 }
 
-// writes returns how many updates per second were written since, on average.
+// writes returns the average number of writes per second since the given time.
 func (w *fleet) writes(since time.Time) float64 {
 	count := 0
 	for _, at := range w.written {
@@ -123,8 +121,8 @@ func (w *fleet) writes(since time.Time) float64 {
 	return float64(count) / w.Now().Sub(since).Seconds()
 }
 
-// ownKeys is a model in which each key belongs to its writer: an update makes the
-// one before it redundant.
+// ownKeys is a model in which each writer has its own keys. An update supersedes its writer's
+// previous update of the key.
 type ownKeys map[slot]*model.Update
 
 type slot struct {
@@ -148,7 +146,6 @@ func (o ownKeys) Supersedes(a, b *model.Update) bool {
 	return a.Replica == b.Replica && a.Key[0] == b.Key[0] && a.Version > b.Version
 }
 
-// mean returns the mean of some figures.
 func mean(all []float64) float64 {
 	sum := 0.0
 	for _, v := range all {
@@ -157,15 +154,14 @@ func mean(all []float64) float64 {
 	return sum / float64(len(all))
 }
 
-// relativeError is how far got is from want, as a part of it.
+// relativeError returns the difference between got and want as a fraction of want.
 func relativeError(got, want float64) float64 { return math.Abs(got-want) / want }
 
-// Experiment 2 of the paper: from second 15 on everybody wants more than it gets,
-// and at second 90 the budget is halved (Paper §4). bench paper draws the figures.
+var large = flag.Bool("large", false, "also run the flow control experiments with the paper's 64 and 128 nodes")
 
-var large = flag.Bool("large", false, "run the experiment with the paper's 64 and 128 nodes, too")
-
-// experiment is what a run of it showed, by second.
+// experiment holds the results of the paper's experiment 2 (§4), by second. From second 15, every
+// node wants to write more than it can. At second 90, the budget is halved. The command "bench
+// paper" plots the same experiment.
 type experiment struct {
 	capacity, mean, jain, stale [181]float64
 }
@@ -187,8 +183,8 @@ func experimentTwo(t *testing.T, nodes, budget int, control func() flowcontrol.C
 	return x
 }
 
-// settled returns how many seconds after the halving the rate came to stay above 90 %
-// of what it is at the end.
+// settled returns the number of seconds from the halving until the rate stays above 90% of its
+// final value.
 func (x *experiment) settled() int {
 	end := mean(x.mean[150:])
 	for s := 180; s > 90; s-- {
@@ -199,8 +195,8 @@ func (x *experiment) settled() int {
 	return 0
 }
 
-// fleetSizes are the numbers of nodes: a few, which have about the same capacity per node
-// as the paper's 64 by less budget, and on demand those of the paper.
+// fleetSizes returns the cluster sizes to test: a small one, whose budget is scaled to give about
+// the same capacity per node as the paper's 64 nodes, and with -large, the paper's own sizes.
 func fleetSizes(small int) (nodes []int) {
 	if *large {
 		return []int{small, 64, 128}
@@ -210,8 +206,8 @@ func fleetSizes(small int) (nodes []int) {
 
 func budgetOf(nodes int) int { return min(100, nodes*100/64) }
 
-// Paper §4: the mean maximum rate per participant. Published (read off the
-// figures): N=64: 0.6 at 30 s, 1.95 at 90 s, 1.0 from 150 s on; N=128: 0.6, 1.0, 0.5.
+// AIMD reproduces the mean maximum rates in the paper's figures (§4). For 64 nodes, they are 0.6 at
+// 30 s, 1.95 at 90 s, and 1.0 from 150 s. For 128 nodes, they are 0.6, 1.0, and 0.5.
 func TestPaperAIMD(t *testing.T) {
 	t.Parallel()
 	for _, n := range fleetSizes(24) {
@@ -223,20 +219,20 @@ func TestPaperAIMD(t *testing.T) {
 			n, got[0], got[1], dip, got[2], x.settled(), mean(x.stale[40:91]), slices.Max(x.stale[91:130]))
 		for i, want := range published {
 			if relativeError(got[i], want) > 0.15 {
-				t.Errorf("N=%d: rates of %.2f, published %.2f", n, got, published)
+				t.Errorf("N=%d: rates = %.2f, want within 15%% of the published %.2f", n, got, published)
 			}
 		}
 		if dip > 0.92*got[2] {
-			t.Errorf("N=%d: after the halving the rate falls to %.2f only, then %.2f", n, dip, got[2])
+			t.Errorf("N=%d: the lowest rate after the halving is %.2f, want at most 92%% of the final %.2f", n, dip, got[2])
 		}
 		if jain := slices.Min(x.jain[150:]); jain < 0.97 {
-			t.Errorf("N=%d: Jain's index of the rates is %.4f", n, jain)
+			t.Errorf("N=%d: Jain's index = %.4f, want at least 0.97", n, jain)
 		}
 	}
 }
 
-// Quota comes closer to the capacity law than the paper's 63 %, at equal fairness,
-// and settles sooner after the budget is halved.
+// Quota uses more of the capacity than the paper's 63%, is equally fair, and settles sooner after
+// the budget is halved.
 func TestPaperQuota(t *testing.T) {
 	t.Parallel()
 	for _, n := range fleetSizes(32) {
@@ -245,25 +241,25 @@ func TestPaperQuota(t *testing.T) {
 		settled := x.settled()
 		fresh := mean(slices.Concat(x.stale[30:91], x.stale[130:]))
 		limit := math.Log(float64(n)) + 4
-		t.Logf("N=%d: %.1f %% of the law at 90 s, %.1f %% from 150 s on, settled %d s after the halving; staleness %.1f s, limit %.1f s, at most %.1f s after the halving",
+		t.Logf("N=%d: %.1f %% of the capacity at 90 s, %.1f %% from 150 s on, settled %d s after the halving; staleness %.1f s, limit %.1f s, at most %.1f s after the halving",
 			n, 100*before, 100*after, settled, fresh, limit, slices.Max(x.stale[91:130]))
 		if before < 0.75 || after < 0.75 || before > 0.85 || after > 0.85 {
-			t.Errorf("N=%d: %.3f and %.3f of what the law allows, want 0.75 to 0.85", n, before, after)
+			t.Errorf("N=%d: used %.3f of the capacity before the halving and %.3f after, want 0.75 to 0.85", n, before, after)
 		}
 		if jain := slices.Min(slices.Concat(x.jain[30:91], x.jain[130:])); jain < 0.98 {
-			t.Errorf("N=%d: Jain's index of the rates is %.4f", n, jain)
+			t.Errorf("N=%d: Jain's index = %.4f, want at least 0.98", n, jain)
 		}
 		if settled > 30 {
-			t.Errorf("N=%d: settled %d s after the halving", n, settled)
+			t.Errorf("N=%d: settled %d s after the halving, want at most 30", n, settled)
 		}
 		if fresh > limit+1 {
-			t.Errorf("N=%d: staleness of %.1f s, want %.1f", n, fresh, limit)
+			t.Errorf("N=%d: staleness = %.1f s, want at most %.1f", n, fresh, limit+1)
 		}
 	}
 }
 
-// Half of the nodes want little: they get all of it, and the others share the rest
-// evenly (Paper §4).
+// If half of the nodes want a low rate, they get all of it, and the others share the rest evenly
+// (§4).
 func TestPaperLowDemandIsMet(t *testing.T) {
 	t.Parallel()
 	for name, control := range map[string]func() flowcontrol.Controller{
@@ -288,23 +284,23 @@ func TestPaperLowDemandIsMet(t *testing.T) {
 				}
 			})
 			used := w.writes(begin) / w.capacity() / 16
-			t.Logf("greedy nodes may %.2f, Jain's index %.4f; modest ones lack %.1f %%; %.0f %% of the law is used",
+			t.Logf("greedy nodes: rate %.2f, Jain's index %.4f; modest nodes lack %.1f %%; %.0f %% of the capacity is used",
 				mean(rates), slices.Min(jain), 100*mean(lacking), 100*used)
 			if slices.Min(jain) < 0.97 || mean(rates) < 5*little {
-				t.Errorf("greedy nodes may %.2f, Jain's index %.4f", mean(rates), slices.Min(jain))
+				t.Errorf("greedy nodes: rate %.2f, Jain's index %.4f; want at least %.2f and 0.97", mean(rates), slices.Min(jain), 5*little)
 			}
 			if name == "Quota" && slices.Max(lacking) > 0.001 || mean(lacking) > 0.01 {
-				t.Errorf("modest nodes lack %.1f %% of what they want, at most %.1f %%", 100*mean(lacking), 100*slices.Max(lacking))
+				t.Errorf("modest nodes lack %.1f %% of their desired rate on average and %.1f %% at worst, want at most 1 %% on average (Quota: 0.1 %% at worst)", 100*mean(lacking), 100*slices.Max(lacking))
 			}
 			if least := map[string]float64{"AIMD": 0.5, "Quota": 0.7}[name]; used < least {
-				t.Errorf("%.2f of the law is used, want %.2f", used, least)
+				t.Errorf("used %.2f of the capacity, want at least %.2f", used, least)
 			}
 		})
 	}
 }
 
-// A capacity that is not there (exchanges take longer than the controller was told,
-// processors are slow) is noticed: Quota settles near what really is there.
+// If the real capacity is lower than configured, for example because exchanges or processors are
+// slow, Quota settles near the real capacity.
 func TestQuotaAdaptsToLowerCapacity(t *testing.T) {
 	t.Parallel()
 	w := newFleet(t, 16, 25, func() flowcontrol.Controller { return &flowcontrol.Quota{Rate: 20} })
@@ -314,15 +310,15 @@ func TestQuotaAdaptsToLowerCapacity(t *testing.T) {
 	var stale []float64
 	w.until(250, func() { stale = append(stale, w.staleness()) })
 	used := w.writes(begin) / w.capacity() / 16
-	t.Logf("%.0f %% of the law is used; staleness %.1f s", 100*used, mean(stale))
+	t.Logf("%.0f %% of the capacity is used; staleness %.1f s", 100*used, mean(stale))
 	if used < 0.7 || used > 1.1 || mean(stale) > 20 {
-		t.Errorf("%.2f of the law is used, staleness %.1f s", used, mean(stale))
+		t.Errorf("used %.2f of the capacity with a staleness of %.1f s, want 0.7 to 1.1 and at most 20 s", used, mean(stale))
 	}
 }
 
-// Paper §3, experiment 1: under a load peak precise-newest leaves fewer mappings
-// stale than precise-oldest, but those for long; without a limit little is stale;
-// when nothing is written any more, nothing is.
+// This is the paper's experiment 1 (§3). Under a load peak, precise-newest leaves fewer keys stale
+// than precise-oldest, but for longer. Few keys are stale before the peak, and none once writes
+// stop.
 func TestPrecise(t *testing.T) {
 	type figures struct{ steady, peak, end, staleness float64 }
 	measure := func(oldest bool) (f figures) {
@@ -354,17 +350,17 @@ func TestPrecise(t *testing.T) {
 	newest, oldest := measure(false), measure(true)
 	t.Logf("newest first %.0f, oldest first %.0f", newest, oldest)
 	if newest.peak < 2*newest.steady || oldest.peak < 1.2*newest.peak {
-		t.Errorf("stale mappings at the peak: newest first %.0f, oldest first %.0f, steady %.0f", newest.peak, oldest.peak, newest.steady)
+		t.Errorf("stale keys at the peak: newest first %.0f, oldest first %.0f, before the peak %.0f; want oldest ≥ 1.2 × newest and newest ≥ 2 × before", newest.peak, oldest.peak, newest.steady)
 	}
 	if newest.staleness < 1.2*oldest.staleness {
-		t.Errorf("staleness after the peak: newest first %.0f s, oldest first %.0f s", newest.staleness, oldest.staleness)
+		t.Errorf("staleness after the peak: newest first %.0f s, oldest first %.0f s; want newest ≥ 1.2 × oldest", newest.staleness, oldest.staleness)
 	}
 	if newest.end != 0 || oldest.end != 0 {
-		t.Errorf("two minutes after the last write %.1f and %.1f mappings are stale", newest.end, oldest.end)
+		t.Errorf("two minutes after the last write, %.1f and %.1f keys are stale, want 0", newest.end, oldest.end)
 	}
 }
 
-// A budget carries what comes first, and exactly as much.
+// An exchange carries no more than its budget, in the configured order.
 func TestPreciseOrder(t *testing.T) {
 	for _, oldest := range []bool{false, true} {
 		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: 3, Nodes: 2, Keys: 100_000, Oldest: oldest, Rate: 100, Budget: 10})
@@ -375,14 +371,14 @@ func TestPreciseOrder(t *testing.T) {
 		for range 200 {
 			p.Run(50 * time.Millisecond)
 			if n := p.Stale(0); n < last-20 {
-				t.Fatalf("oldest first %t: stale mappings went from %d to %d", oldest, last, n)
+				t.Fatalf("oldest first %t: stale keys fell from %d to %d, want a drop of at most 20", oldest, last, n)
 			} else {
 				last = n
 			}
 		}
 		wait := p.Staleness(0)
 		if oldest == (wait > 9*time.Second) {
-			t.Errorf("oldest first %t: after 10 s the oldest write not seen is %v ago", oldest, wait)
+			t.Errorf("oldest first %t: staleness after 10 s = %v, want more than 9 s only with newest first", oldest, wait)
 		}
 	}
 }
@@ -390,7 +386,7 @@ func TestPreciseOrder(t *testing.T) {
 func TestPreciseConfig(t *testing.T) {
 	for _, cfg := range []sim.PreciseConfig{{}, {Nodes: 1, Keys: 1}, {Nodes: 2}, {Nodes: 2, Keys: 1, Interval: -1}} {
 		if _, err := sim.NewPrecise(cfg); err == nil {
-			t.Errorf("%+v: no error", cfg)
+			t.Errorf("NewPrecise(%+v) succeeded, want an error", cfg)
 		}
 	}
 }

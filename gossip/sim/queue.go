@@ -2,18 +2,18 @@ package sim
 
 import "time"
 
-// event is something that happens at a moment: a message arrives, or a function
-// runs.
+// event is a scheduled packet delivery or function call.
 type event struct {
-	at     time.Duration // since the start
-	seq    uint64        // of events at one moment the first one is first
+	at     time.Duration // virtual time
+	seq    uint64        // orders events with the same time
 	packet *packet
 	do     func()
 }
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// eventQueue is a heap of events.
+// eventQueue is a min-heap of events. It does not use container/heap, which would allocate for each
+// event.
 type eventQueue []event
 
 func (q *eventQueue) push(e event) {
@@ -52,7 +52,8 @@ func (q *eventQueue) pop() event {
 	}
 }
 
-// tickQueue is a heap of the nodes that run, by when they are due; each knows its place.
+// tickQueue is a min-heap of the running nodes, ordered by the time of their next round.
+// Node.tickIndex tracks each node's position.
 type tickQueue []*Node
 
 func (r tickQueue) before(i, j int) bool {
@@ -65,7 +66,7 @@ func (r tickQueue) swap(i, j int) {
 	r[i].tickIndex, r[j].tickIndex = i, j
 }
 
-// put adds n, or moves it to where it belongs since it is due at another time.
+// put adds n, or moves it after its nextTick has changed.
 func (r *tickQueue) put(n *Node) {
 	if n.tickIndex < 0 {
 		n.tickIndex = len(*r)
@@ -74,7 +75,7 @@ func (r *tickQueue) put(n *Node) {
 	r.fix(n.tickIndex)
 }
 
-// drop takes n out, if it is there.
+// drop removes n if it is in the queue.
 func (r *tickQueue) drop(n *Node) {
 	i := n.tickIndex
 	if i < 0 {

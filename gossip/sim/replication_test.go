@@ -13,10 +13,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var errPartialWrite = errors.New("a write shows in part")
+var errPartialWrite = errors.New("a write is partially visible")
 
 const (
-	accounts = 4 // each is a few keys that are only ever written together
+	accounts = 4 // an account is a set of keys that are always written together
 	fields   = 6
 )
 
@@ -24,7 +24,8 @@ func fieldOf(account, field int) []byte {
 	return fmt.Appendf(nil, "account %d, field %d", account, field)
 }
 
-// writeAccount gives all fields of an account one new value, in one write.
+// writeAccount returns a Load.Write function that sets all fields of a random account to the same
+// new value in one write.
 func writeAccount(s *sim.Sim) func(rng *rand.Rand, n *sim.Node, i int) error {
 	return func(rng *rand.Rand, n *sim.Node, i int) error {
 		drafts := make([]model.Draft, fields)
@@ -36,7 +37,7 @@ func writeAccount(s *sim.Sim) func(rng *rand.Rand, n *sim.Node, i int) error {
 	}
 }
 
-// findPartialWrite looks for an account whose fields do not fit together.
+// findPartialWrite returns an error if the fields of an account differ on any node.
 func findPartialWrite(s *sim.Sim) error {
 	for _, n := range s.Nodes() {
 		if !n.Up() {
@@ -60,8 +61,8 @@ func findPartialWrite(s *sim.Sim) error {
 	return nil
 }
 
-// runAccounts lets nodes write accounts while messages are small, late and lost, links break and
-// nodes crash. It looks at all nodes after each event.
+// runAccounts writes accounts while messages are small, delayed, and lost, links break, and nodes
+// crash. It checks all nodes after each event.
 func runAccounts(seed int64, unsafe engine.Unsafe) error {
 	cfg := sim.Config{
 		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond, Budget: 200 + int(seed%5)*150, Collect: seed%2 == 0, Unsafe: unsafe},
@@ -74,7 +75,7 @@ func runAccounts(seed int64, unsafe engine.Unsafe) error {
 	if err != nil {
 		return err
 	}
-	if seed%4 == 1 { // this one issues anew what it wrote alone
+	if seed%4 == 1 { // n3 will reissue the writes that it made while partitioned
 		s.Cut(sim.Isolate("n3"))
 		s.Node("n3").SetClock(time.Hour)
 		s.At(2*time.Second, s.Heal)
@@ -104,8 +105,8 @@ func runAccounts(seed int64, unsafe engine.Unsafe) error {
 	return findPartialWrite(s)
 }
 
-// A write of several keys shows on all nodes as a whole or not at all, whatever becomes of
-// messages and nodes (R15). Without that rule it soon shows in part.
+// A write of several keys becomes visible on each node entirely or not at all, despite faults
+// (R15). Without that rule, a partial write soon appears.
 func TestWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	for seed := *firstSeed; seed < *firstSeed+int64(*modelSeeds); seed++ {
@@ -119,10 +120,10 @@ func TestWritesAreAtomic(t *testing.T) {
 			return
 		}
 	}
-	t.Error("without the rule no write showed in part")
+	t.Error("without the rule, no write was partially visible in 20 seeds")
 }
 
-// contend lets nodes with links write to few keys at the same time, while links break.
+// contend makes nodes write concurrently to a few keys while their live links break.
 func contend(seed int64, tamper func(to *sim.Node, m *engine.Message)) error {
 	s, err := sim.New(sim.Config{
 		Seed: seed, Nodes: 4, Engine: engine.Config{Interval: 300 * time.Millisecond},
@@ -142,8 +143,9 @@ func contend(seed int64, tamper func(to *sim.Node, m *engine.Message)) error {
 	return err
 }
 
-// What closes a hole of a live message, if it is not in it, must be known to its receiver:
-// without that the clean are wrong, and with it nobody is.
+// If the update that closes a hole in a LIVE message is not in that message, the receiver must
+// already have it. The digest of the message lists those versions. With the digest no invariant is
+// violated, and without it clean nodes have the wrong state.
 func TestLiveDigestClosesHoles(t *testing.T) {
 	const seeds = 20
 	for seed := range int64(seeds) {
@@ -160,12 +162,13 @@ func TestLiveDigestClosesHoles(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("no violation in %d runs in which nobody looks at what closes holes", seeds)
+	t.Errorf("%d runs without the digests of LIVE messages found no violation, want one", seeds)
 }
 
-// Damage to one node is found at the next exchange of equal vectors. A flipped bit, or a value that a
-// model has lost, is healed. An update that vanishes or appears without a trace cannot be told from a
-// delete once something was collected, so all nodes drop it. Without collection, all nodes get it.
+// Corruption on one node is detected at the next exchange with equal vectors. A flipped bit, or a
+// value that a model has lost, is repaired. Once anything has been collected, an update that
+// silently disappears or appears cannot be distinguished from a delete, so all nodes drop it.
+// Without collection, all nodes get it.
 func TestCorruptionIsRepaired(t *testing.T) {
 	t.Parallel()
 	for name, how := range map[string]engine.Corruption{"drop": engine.CorruptDrop, "flip": engine.CorruptFlip, "add": engine.CorruptAdd, "model": engine.CorruptModel} {
@@ -180,7 +183,7 @@ func TestCorruptionIsRepaired(t *testing.T) {
 
 func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	rng := rand.New(rand.NewSource(seed))
-	s := start(t, sim.Config{ // it checks nothing: what a damaged node shows is wrong
+	s := start(t, sim.Config{ // checking is off, because a corrupted node violates the invariants
 		Seed: seed, Nodes: 5, Check: sim.Off, Link: sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: 0.1},
 		Engine: engine.Config{Collect: seed%2 == 0, ReportInterval: time.Second},
 	})
@@ -196,7 +199,7 @@ func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	victim := s.Nodes()[rng.Intn(5)]
 	dot, ok := victim.Engine().Corrupt(how, rng)
 	if !ok {
-		t.Fatalf("seed %d: nothing to damage", seed)
+		t.Fatalf("seed %d: Corrupt found no update to corrupt", seed)
 	}
 	dropped := seed%2 == 0 && (how == engine.CorruptDrop || how == engine.CorruptAdd)
 	if how == engine.CorruptDrop && dropped || how == engine.CorruptAdd && !dropped {
@@ -211,9 +214,9 @@ func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 		return values(victim) == want
 	}
 	if how != engine.CorruptFlip && healed() {
-		t.Fatalf("seed %d: %v was damaged, and nothing shows it", seed, dot)
+		t.Fatalf("seed %d: corrupting %v changed no node's values", seed, dot)
 	}
-	if err := s.Until(time.Minute, "healed", healed); err != nil {
+	if err := s.Until(time.Minute, "the corruption is repaired", healed); err != nil {
 		t.Fatalf("seed %d, %v at %s: %v", seed, dot, victim.Name(), err)
 	}
 	var sum engine.Stats
@@ -228,11 +231,11 @@ func testCorruption(t *testing.T, seed int64, how engine.Corruption) {
 	}
 	detected := how == engine.CorruptFlip || how == engine.CorruptModel
 	if detected != (sum.Damaged == 1) || detected == (sum.Mismatches > 0) || (sum.Repaired == 0) != (how == engine.CorruptModel) {
-		t.Errorf("seed %d: counted %d mismatches, %d repaired, %d damaged", seed, sum.Mismatches, sum.Repaired, sum.Damaged)
+		t.Errorf("seed %d: got %d hash mismatches, %d repaired and %d damaged updates, which does not fit this kind of corruption", seed, sum.Mismatches, sum.Repaired, sum.Damaged)
 	}
 }
 
-// values is what a node shows.
+// values returns a node's keys and values as one string.
 func values(n *sim.Node) string {
 	all := ""
 	for i := range 150 {
@@ -245,7 +248,8 @@ func values(n *sim.Node) string {
 	return all
 }
 
-// A cluster that is large enough for sketches uses them by itself, through losses, crashes and a cut.
+// A large enough cluster uses sketches by default, and converges despite loss, a crash, and a
+// partition.
 func TestLargerClustersUseSketches(t *testing.T) {
 	t.Parallel()
 	s, err := sim.New(sim.Config{Seed: 1, Nodes: 24, Link: sim.Link{Delay: sim.Exponential(20 * time.Millisecond), Loss: 0.1}})
@@ -263,6 +267,6 @@ func TestLargerClustersUseSketches(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := s.Counts(); n["sketch"] < 500 || n["sketch that is not read"] > n["sketch"]/5 {
-		t.Errorf("%d sketches, %d of them not read", n["sketch"], n["sketch that is not read"])
+		t.Errorf("%d sketches, of which %d could not be decoded; want at least 500, and at most a fifth", n["sketch"], n["sketch that is not read"])
 	}
 }

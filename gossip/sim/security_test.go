@@ -17,17 +17,18 @@ import (
 
 var forgerSeeds = flag.Int("forger-seeds", 2, "how many seeds TestForger tries")
 
-// forgerCluster is a cluster whose updates are signed. Node n0 alters some of what it passes on.
+// forgerCluster is a cluster with signed updates, in which node n0 alters some of the updates that
+// it relays.
 type forgerCluster struct {
 	*sim.Sim
 	readers        map[string]*proof.Reader
 	forged         int  // updates that n0 has altered
-	rejected       int  // updates that others refused, by whom they came from: n0 …
-	rejectedHonest int  // … and anybody else
-	forgeryVisible bool // something forged was seen at another node
+	rejected       int  // updates from n0 that other nodes rejected
+	rejectedHonest int  // updates from honest nodes that were rejected
+	forgeryVisible bool // a forged value was visible on an honest node
 }
 
-// keyOf returns the key of a node.
+// keyOf derives a node's private key from its name.
 func keyOf(node string) ed25519.PrivateKey {
 	seed := make([]byte, ed25519.SeedSize)
 	copy(seed, node)
@@ -39,7 +40,7 @@ func newForgerCluster(t *testing.T, seed int64, verify bool) *forgerCluster {
 	cfg := engine.Config{Interval: 300 * time.Millisecond, Collect: true, ReportInterval: time.Second, Proofs: true, Budget: 2000 + int(seed%3)*20_000}
 	salt := uint64(0)
 	simCfg := sim.Config{
-		Seed: seed, Nodes: 5, Check: sim.Off, // its invariants are those of nodes that tell the truth
+		Seed: seed, Nodes: 5, Check: sim.Off, // the invariants assume honest nodes
 		Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.05},
 		EngineOf: func(node string) engine.Config {
 			own := cfg
@@ -65,7 +66,7 @@ func newForgerCluster(t *testing.T, seed int64, verify bool) *forgerCluster {
 	return s
 }
 
-// forge alters every other update of others in a message.
+// forge alters about half of the updates in a message that n0 did not write.
 func (s *forgerCluster) forge(m *engine.Message) {
 	alter := func(all []*model.Update) {
 		for i, u := range all {
@@ -85,7 +86,7 @@ func (s *forgerCluster) forge(m *engine.Message) {
 	}
 }
 
-// verify takes from a message what is not proved, as a node does.
+// verify removes the updates with invalid signatures from a message, as a real node does.
 func (s *forgerCluster) verify(to string, m *engine.Message) {
 	r := s.readers[to]
 	if r == nil {
@@ -105,7 +106,7 @@ func (s *forgerCluster) verify(to string, m *engine.Message) {
 	}
 }
 
-// checkForgeries notes whether something forged shows.
+// checkForgeries records whether any honest node has a forged value.
 func (s *forgerCluster) checkForgeries() {
 	for i := range 60 {
 		for _, n := range s.Nodes()[1:] {
@@ -114,7 +115,8 @@ func (s *forgerCluster) checkForgeries() {
 	}
 }
 
-// run has all nodes write, overwrite and delete, and fails unless all others show the same soon after.
+// run makes all nodes write, overwrite, and delete. It returns an error unless the honest nodes
+// converge soon afterward.
 func (s *forgerCluster) run(t *testing.T) error {
 	nodes := s.Nodes()
 	for i := range 400 {
@@ -124,17 +126,17 @@ func (s *forgerCluster) run(t *testing.T) error {
 		} else {
 			put(t, s.Sim, n, key, fmt.Sprint("value ", i))
 		}
-		if i == 200 { // one begins anew: it gets everything from others
+		if i == 200 { // one node restarts empty, and gets everything from the others
 			s.Crash(nodes[4])
 			s.Restart(nodes[4], false)
-			if err := s.Until(10*time.Second, "admitted", func() bool { return !nodes[4].Engine().IsJoining(nodes[4].Clock()) }); err != nil {
+			if err := s.Until(10*time.Second, "the restarted node is admitted", func() bool { return !nodes[4].Engine().IsJoining(nodes[4].Clock()) }); err != nil {
 				return err
 			}
 		}
 		run(t, s.Sim, 10*time.Millisecond)
 		s.checkForgeries()
 	}
-	return s.Until(30*time.Second, "all but the forger show the same", func() bool {
+	return s.Until(30*time.Second, "the honest nodes have the same values", func() bool {
 		for i := range 60 {
 			key := fmt.Sprint("k", i)
 			for _, n := range nodes[1:] {
@@ -147,8 +149,8 @@ func (s *forgerCluster) run(t *testing.T) error {
 	})
 }
 
-// What one node alters of others' updates nobody takes, and all others agree: they get the genuine ones
-// from each other. Without signatures it shows.
+// No node accepts an update that a relay has altered, and the honest nodes converge by getting the
+// originals from each other. Without verification, the forgeries become visible.
 func TestForger(t *testing.T) {
 	t.Parallel()
 	for seed := range int64(*forgerSeeds) {
@@ -157,31 +159,31 @@ func TestForger(t *testing.T) {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 		if s.checkForgeries(); s.forgeryVisible {
-			t.Errorf("seed %d: something forged shows", seed)
+			t.Errorf("seed %d: an honest node has a forged value", seed)
 		}
 		if s.forged == 0 || s.rejected == 0 || s.rejectedHonest > 0 {
-			t.Errorf("seed %d: %d updates forged, %d refused, and %d of those who forge nothing", seed, s.forged, s.rejected, s.rejectedHonest)
+			t.Errorf("seed %d: %d updates forged, %d rejected from the forger, %d from honest nodes; want some, some, and 0", seed, s.forged, s.rejected, s.rejectedHonest)
 		}
 	}
 	s := newForgerCluster(t, 1, false)
 	if err := s.run(t); err != nil || !s.forgeryVisible {
-		t.Errorf("nobody verifies anything: %v, something forged shows: %t", err, s.forgeryVisible)
+		t.Errorf("without verification: error %v, forgery visible: %t; want nil and true", err, s.forgeryVisible)
 	}
 }
 
-// denyNode is the rule that one node may not write.
+// denyNode is a permission rule that rejects the writes of one node.
 type denyNode string
 
 func (node denyNode) Refuses(u *model.Update) bool { return u.Replica.Node == string(node) }
 
-// One node writes without a right, as its rules are others. Its updates count nowhere else, and those who have
-// the same rules reach the same state, however the updates come; their tombstones are collected.
+// One node has different permissions, and makes writes that the others reject. The others never
+// show those writes, and converge regardless of the order in which updates arrive.
 func TestDifferentPermissions(t *testing.T) {
 	t.Parallel()
 	for seed := range int64(20) {
 		cfg := engine.Config{Interval: 300 * time.Millisecond, Collect: true, ReportInterval: time.Second}
 		simCfg := sim.Config{
-			Seed: seed, Nodes: 5, Check: sim.Off, // its invariants are those of nodes with the same rules
+			Seed: seed, Nodes: 5, Check: sim.Off, // the invariants assume equal permissions
 			Link: sim.Link{Delay: sim.Uniform(0, 50*time.Millisecond), Loss: 0.05},
 			EngineOf: func(node string) engine.Config {
 				own := cfg
@@ -208,7 +210,7 @@ func TestDifferentPermissions(t *testing.T) {
 			}
 			run(t, s, 10*time.Millisecond)
 		}
-		err := s.Until(time.Minute, "those with the same rules agree", func() bool {
+		err := s.Until(time.Minute, "the nodes with equal permissions have converged", func() bool {
 			for _, n := range nodes[1:] {
 				if !n.Engine().Clean() || n.Engine().Spaces()[0].Hash != nodes[1].Engine().Spaces()[0].Hash {
 					return false
@@ -222,7 +224,7 @@ func TestDifferentPermissions(t *testing.T) {
 		for i := range 40 {
 			for _, n := range nodes[1:] {
 				if key := fmt.Sprint("k", i); get(n, key) == "forbidden" {
-					t.Fatalf("seed %d: %s shows what n0 wrote to %s", seed, n.Name(), key)
+					t.Fatalf("seed %d: %s shows the forbidden write to %s", seed, n.Name(), key)
 				}
 			}
 		}

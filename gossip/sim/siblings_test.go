@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// siblings is a multi-value register: of each key it retains all writes that no
-// other has seen. An update supersedes many, or none, and two may stay.
+// siblings is a multi-value register. For each key, it retains every write that no other write has
+// seen, so an update may supersede any number of others.
 type siblings struct{ byKey map[string][]*model.Update }
 
 func newSiblings() *siblings { return &siblings{map[string][]*model.Update{}} }
@@ -46,7 +46,7 @@ func (g *siblings) Supersedes(a, b *model.Update) bool {
 	return string(a.Key) == string(b.Key) && a.Context.Covers(b.Dot)
 }
 
-// context is what a write to a key has seen of it.
+// context returns the causal context for a write to key.
 func (g *siblings) context(key []byte) clock.Vector {
 	var seen clock.Vector
 	for _, u := range g.byKey[string(key)] {
@@ -56,7 +56,7 @@ func (g *siblings) context(key []byte) clock.Vector {
 	return seen
 }
 
-// value returns what the register shows, in the order of dots.
+// value returns the register's values for each key, ordered by dot.
 func (g *siblings) value() map[string][]string {
 	shows := map[string][]string{}
 	for key, all := range g.byKey {

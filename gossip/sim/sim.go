@@ -16,41 +16,41 @@ import (
 // Sim is one simulated cluster. It is not safe for concurrent use.
 type Sim struct {
 	cfg            Config
-	rng            *rand.Rand // the caller's
-	netRand        *rand.Rand // delays and losses
-	peerRand       *rand.Rand // partners, when Uniform
-	liveRand       *rand.Rand // delays of live messages
-	lastLinkID     uint64     // that were made
-	replayRand     *rand.Rand // what Replay chooses from, and chooses
-	seeds          splitMix   // of engines and loads
+	rng            *rand.Rand // for the caller; see Rand
+	netRand        *rand.Rand // network delays and losses
+	peerRand       *rand.Rand // peers, with Config.Uniform
+	liveRand       *rand.Rand // delays on live links
+	lastLinkID     uint64
+	replayRand     *rand.Rand // sampling and choices for Replay
+	seeds          splitMix   // seeds of engines and loads
 	start          time.Time
-	now            time.Duration // since the start
+	now            time.Duration // virtual time since the start
 	seq            uint64
 	events         uint64
 	queue          eventQueue
 	ticks          tickQueue
 	nodes          []*Node
 	byName         map[string]*Node
-	spaces         []string // of Config.Models, in order
-	upNodes        []*Node  // in no order that means anything
-	incarnations   int      // that were begun
+	spaces         []string // keys of Config.Models, sorted
+	upNodes        []*Node  // running and paused nodes, in no particular order
+	incarnations   int      // number started so far
 	cuts           []Cut
-	lastMismatch   [2]*Node // that did not agree when it was last asked
+	lastMismatch   [2]*Node // the last pair of nodes found to differ
 	replayable     []*packet
-	sent           uint64 // messages that could have become part of past
+	sent           uint64 // number of packets from which replayable was sampled
 	counts         counts
-	resyncRequests map[resyncRequest]bool // that are not answered
-	check          *checker               // nil: Off
+	resyncRequests map[resyncRequest]bool // not answered yet
+	check          *checker               // nil if checking is Off
 	trace          tracer
-	buffer         []byte // of the message that arrives
+	buffer         []byte // holds the message being delivered
 	err            error
 
-	stepping      bool // an event is under way
+	stepping      bool // an event is running
 	mixedReleases bool // some node has acted as an earlier release
-	clocksSet     bool // by any distance: engines may disbelieve a node
+	clocksSet     bool // SetClock has been called, so engines may reject a node's clock
 }
 
-// never is after everything.
+// never is later than any event.
 const never = time.Duration(math.MaxInt64)
 
 // New returns a simulation of cfg.Nodes empty nodes, or an error if cfg is invalid.
@@ -101,7 +101,7 @@ func (s *Sim) At(d time.Duration, do func()) {
 	s.queue.push(event{at: max(d, s.now), seq: s.seq, do: do})
 }
 
-// after lets do run d from now on.
+// after schedules do to run d from now.
 func (s *Sim) after(d time.Duration, do func()) { s.At(s.now+d, do) }
 
 // next returns when the next event is due.
@@ -145,7 +145,7 @@ func (s *Sim) Step() error {
 func (s *Sim) Run(d time.Duration) error {
 	end := s.now + d
 	for s.err == nil && s.next() <= end {
-		_ = s.Step() // it stays in failed
+		_ = s.Step() // the error is kept in s.err
 	}
 	if s.err == nil {
 		s.now = end
@@ -159,14 +159,14 @@ func (s *Sim) Until(limit time.Duration, what string, done func() bool) error {
 	for end := s.now + limit; s.err == nil && !done(); {
 		if s.next() > end {
 			s.now = end
-			return s.violate("Until", nil, "not after %v: %s", limit, what)
+			return s.violate("Until", nil, "condition not met within %v: %s", limit, what)
 		}
-		_ = s.Step() // it stays in failed
+		_ = s.Step() // the error is kept in s.err
 	}
 	return s.err
 }
 
-// tick starts a round of a node.
+// tick runs a node's timers.
 func (s *Sim) tick(n *Node) {
 	s.trace.event(s, "tick", n)
 	if s.cfg.Uniform {
@@ -192,9 +192,9 @@ func (s *Sim) Write(n *Node, space string, drafts ...model.Draft) error {
 	return nil
 }
 
-// handleOutput is the end of every call of a node's engine: its output is handled, and it
-// is checked. m is the message that the call was about, nil for others, and p how
-// that came.
+// handleOutput completes every engine call: it sends the output, checks the invariants, and
+// persists the changes. If the call handled a message, m is that message and p is its packet.
+// Otherwise both are nil.
 func (s *Sim) handleOutput(n *Node, p *packet, m *engine.Message, out engine.Output) {
 	s.events++
 	n.recordEpoch()
@@ -251,7 +251,8 @@ func (v *Violation) Error() string {
 	return fmt.Sprintf("sim: %s violated%s after %v, seed %d: %s", v.Invariant, where, v.At, v.Seed, v.Detail)
 }
 
-// violate ends the simulation with a violation, unless it has ended.
+// violate ends the simulation with a violation, unless it has already failed. It returns the first
+// error.
 func (s *Sim) violate(invariant string, n *Node, format string, args ...any) error {
 	v := &Violation{Invariant: invariant, At: s.now, Seed: s.cfg.Seed, Detail: fmt.Sprintf(format, args...)}
 	if n != nil {
@@ -261,19 +262,20 @@ func (s *Sim) violate(invariant string, n *Node, format string, args ...any) err
 	return s.err
 }
 
-// fail ends the simulation with an error, unless it has ended.
+// fail ends the simulation with an error, unless it has already failed.
 func (s *Sim) fail(err error) {
 	if s.err == nil {
 		s.err = err
 	}
 }
 
-// splitMix is a random source of eight bytes (splitmix64): a cluster has thousands.
+// splitMix is the SplitMix64 random source. Its state is only eight bytes, which matters because a
+// large cluster has thousands.
 type splitMix uint64
 
 var _ rand.Source64 = (*splitMix)(nil)
 
-// substream returns an independent source: the i-th of a seed.
+// substream returns the i-th independent source derived from a seed.
 func substream(seed int64, i uint64) splitMix {
 	s := splitMix(seed)
 	a := s.Uint64()
@@ -281,7 +283,7 @@ func substream(seed int64, i uint64) splitMix {
 	return splitMix(a ^ s.Uint64()*3)
 }
 
-// rand returns a generator that starts here.
+// rand returns a generator that starts from a copy of s.
 func (s splitMix) rand() *rand.Rand { return rand.New(&s) }
 
 // Uint64 implements rand.Source64.
@@ -296,7 +298,7 @@ func (s *splitMix) Int63() int64 { return int64(s.Uint64() >> 1) }
 // Seed implements rand.Source.
 func (s *splitMix) Seed(seed int64) { *s = splitMix(seed) }
 
-// mix spreads the bits of x over all of the result, one to one.
+// mix is a bijective hash function.
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

@@ -31,20 +31,20 @@ func TestConfig(t *testing.T) {
 		{"Config.Budget", sim.Config{Engine: engine.Config{Budget: -1}}},
 	} {
 		if _, err := sim.New(tt.cfg); err == nil || !strings.Contains(err.Error(), tt.field) {
-			t.Errorf("%s: got %v", tt.field, err)
+			t.Errorf("New = %v, want an error that names %s", err, tt.field)
 		}
 	}
 	s := start(t, sim.Config{})
 	if err := s.SetLink(sim.Link{Loss: 2}); err == nil {
-		t.Error("SetLink takes a loss of 2")
+		t.Error("SetLink with a loss of 2 succeeded, want an error")
 	}
 	if n := s.Join(strings.Repeat("x", engine.MaxName+1)); n != nil || s.Step() == nil {
-		t.Errorf("joined under a name that is too long: %v", n)
+		t.Errorf("Join with a name that is too long = %v, want nil and an error from Step", n)
 	}
 }
 
-// Time passes with and without events, and functions run when they are due, those
-// of one moment in order.
+// Time passes with or without events. Functions run when they are due, and those with the same time
+// run in the order in which they were scheduled.
 func TestTime(t *testing.T) {
 	s := start(t, sim.Config{})
 	var got []string
@@ -61,18 +61,18 @@ func TestTime(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 	if d := s.Now().Sub(s.Start()); d != 4*time.Second {
-		t.Errorf("it is %v, want 4 s", d)
+		t.Errorf("elapsed time = %v, want 4 s", d)
 	}
 	if err := s.Until(time.Second, "something", func() bool { return false }); err == nil || !strings.Contains(err.Error(), "something") {
-		t.Errorf("Until: %v", err)
+		t.Errorf("Until = %v, want a timeout that names the condition", err)
 	}
 }
 
-// A leaving node hands over what it wrote; a crashed one does not.
+// A node that leaves hands off its writes. A node that crashes does not.
 func TestLeaveAndCrash(t *testing.T) {
 	for _, leave := range []bool{true, false} {
 		s := start(t, sim.Config{Seed: 1, Nodes: 3, Link: sim.Link{Delay: sim.Constant(10 * time.Millisecond)}})
-		run(t, s, 20*time.Second) // rounds have become rare
+		run(t, s, 20*time.Second) // let the gossip interval grow
 		n := s.Node("n0")
 		put(t, s, n, "k", "last words")
 		if leave {
@@ -82,19 +82,20 @@ func TestLeaveAndCrash(t *testing.T) {
 		}
 		run(t, s, 10*time.Second)
 		if n.Up() {
-			t.Error("still up")
+			t.Errorf("leave %t: the node is still up", leave)
 		}
 		if err := s.Write(n, "s", model.Draft{}); !errors.Is(err, sim.ErrDown) {
-			t.Errorf("write: %v", err)
+			t.Errorf("Write on a stopped node = %v, want ErrDown", err)
 		}
 		converge(t, s, 0)
 		if known := get(s.Node("n1"), "k") == "last words"; known != leave {
-			t.Errorf("leave %t: known %t", leave, known)
+			t.Errorf("leave %t: a peer has the last write: %t, want %t", leave, known, leave)
 		}
 	}
 }
 
-// A restart with its state goes on; one without asks the others, under a new epoch.
+// A node that restarts with its state keeps its writes and its epoch. A node that restarts empty
+// keeps neither.
 func TestRestart(t *testing.T) {
 	for _, keep := range []bool{true, false} {
 		s := start(t, sim.Config{Seed: 1, Nodes: 2})
@@ -104,16 +105,16 @@ func TestRestart(t *testing.T) {
 		s.Crash(n)
 		run(t, s, time.Second)
 		if got := s.Restart(n, keep); got != n || !n.Up() {
-			t.Errorf("keep %t: got %v, up %t", keep, got, n.Up())
+			t.Errorf("keep %t: Restart = %v, up %t; want the same node, up", keep, got, n.Up())
 		}
 		converge(t, s, 0)
 		if got, same := get(s.Node("n1"), "k") == "v", n.Engine().Self() == self; got != keep || same != keep {
-			t.Errorf("keep %t: the write is there: %t, same epoch: %t", keep, got, same)
+			t.Errorf("keep %[1]t: write survived: %[2]t, same epoch: %[3]t; want both %[1]t", keep, got, same)
 		}
 	}
 }
 
-// What comes while a node is paused waits for it.
+// A paused node receives its messages after it resumes.
 func TestPause(t *testing.T) {
 	s := start(t, sim.Config{Seed: 1, Nodes: 2})
 	n := s.Node("n1")
@@ -121,19 +122,19 @@ func TestPause(t *testing.T) {
 	put(t, s, s.Node("n0"), "k", "v")
 	run(t, s, 10*time.Second)
 	if got := get(n, "k"); got != "nothing" {
-		t.Errorf("a paused node shows %s", got)
+		t.Errorf("a paused node has %q, want nothing", got)
 	}
 	if !s.Converged() {
-		t.Error("the nodes that run agree")
+		t.Error("Converged = false, want true, because paused nodes do not count")
 	}
 	s.Resume(n)
 	converge(t, s, 0)
 	if got := get(n, "k"); got != "v" {
-		t.Errorf("it shows %s", got)
+		t.Errorf(`the resumed node has %q, want "v"`, got)
 	}
 }
 
-// Two nodes that have forgotten each other do not talk, until they are told.
+// Two nodes that have removed each other do not communicate until one of them recalls the other.
 func TestForget(t *testing.T) {
 	s := start(t, sim.Config{Seed: 1, Nodes: 2})
 	a, b := s.Node("n0"), s.Node("n1")
@@ -142,24 +143,24 @@ func TestForget(t *testing.T) {
 	put(t, s, a, "k", "v")
 	run(t, s, time.Minute)
 	if got := get(b, "k"); got != "nothing" {
-		t.Errorf("it shows %s", got)
+		t.Errorf("the unreachable node has %q, want nothing", got)
 	}
 	s.Recall(b, a)
 	converge(t, s, 0)
 }
 
-// Cuts cut, on both ways or one; parts agree among themselves.
+// Cuts drop messages in one or both directions, and each side converges separately.
 func TestCuts(t *testing.T) {
 	s := start(t, sim.Config{Seed: 1, Nodes: 5})
 	s.Cut(sim.Isolate("n4"))
 	put(t, s, s.Node("n0"), "k", "v")
 	converge(t, s, 0)
 	if got := get(s.Node("n4"), "k"); got != "nothing" {
-		t.Errorf("it shows %s", got)
+		t.Errorf("the unreachable node has %q, want nothing", got)
 	}
 	s.Heal()
 	if s.Converged() {
-		t.Error("they agree at once")
+		t.Error("Converged = true immediately after Heal, want false")
 	}
 	converge(t, s, 0)
 	one := sim.OneWay(rand.New(rand.NewSource(1)), s.Nodes())
@@ -168,7 +169,7 @@ func TestCuts(t *testing.T) {
 	for _, a := range s.Nodes() {
 		for _, b := range s.Nodes() {
 			if two(a.Name(), b.Name()) != two(b.Name(), a.Name()) || one(a.Name(), b.Name()) && one(b.Name(), a.Name()) {
-				t.Errorf("%s and %s", a.Name(), b.Name())
+				t.Errorf("%s and %s: want Halves to be symmetric, and OneWay to cut at most one direction", a.Name(), b.Name())
 			}
 			if one(a.Name(), b.Name()) {
 				ways++
@@ -180,8 +181,8 @@ func TestCuts(t *testing.T) {
 	}
 }
 
-// In the paper's setting an exchange is atomic, a node meets one peer per round, and
-// with flow control all get about the same rate.
+// In the paper's setup, with atomic exchanges and one peer per round, flow control gives all nodes
+// about the same rate.
 func TestUniformFlow(t *testing.T) {
 	t.Parallel()
 	codec := new(sim.CountUpdates)
@@ -199,7 +200,7 @@ func TestUniformFlow(t *testing.T) {
 		lo = math.Inf(1)
 		for _, n := range s.Nodes() {
 			if rho, tau := n.Rates(); rho != 100 {
-				t.Fatalf("it desires %v", rho)
+				t.Fatalf("desired rate = %v, want 100", rho)
 			} else {
 				lo, hi = min(lo, tau), max(hi, tau)
 			}
@@ -209,17 +210,17 @@ func TestUniformFlow(t *testing.T) {
 	capacity := 2 * 100.0 / 15
 	run(t, s, 60*time.Second)
 	if lo, hi := rates(); lo < 0.5*capacity || hi > 1.1*capacity {
-		t.Errorf("rates from %.2f to %.2f, the capacity law says %.2f", lo, hi, capacity)
+		t.Errorf("rates range from %.2f to %.2f, want 0.5 to 1.1 times the capacity %.2f", lo, hi, capacity)
 	}
-	codec.SetCost(2) // as if budgets were halved
+	codec.SetCost(2) // equivalent to halving the budgets
 	run(t, s, 60*time.Second)
 	if lo, hi := rates(); lo < 0.25*capacity || hi > 0.55*capacity {
-		t.Errorf("rates from %.2f to %.2f with half the budget", lo, hi)
+		t.Errorf("with half the budget, rates range from %.2f to %.2f, want 0.25 to 0.55 times %.2f", lo, hi, capacity)
 	}
 }
 
-// One peer at a time is enough, and all is checked: on a network that loses and
-// delays, while nodes come and go.
+// With one peer at a time, the cluster converges and keeps its invariants despite loss, delay, and
+// churn.
 func TestUniformChecked(t *testing.T) {
 	t.Parallel()
 	s := start(t, sim.Config{
@@ -232,12 +233,11 @@ func TestUniformChecked(t *testing.T) {
 	run(t, s, 20*time.Second)
 	converge(t, s, 0)
 	if n := s.Node("n20").Model("s").(*sim.Register).Len(); n != 16 {
-		t.Errorf("the newcomer knows %d keys", n)
+		t.Errorf("the new node has %d keys, want 16", n)
 	}
 }
 
-// Spread of one update without a budget (PAPER.md): with exchanges that take no time,
-// all know it after about 0.81·ln N + 0.6 rounds.
+// With instant exchanges, one update reaches all N nodes after about 0.81·ln N + 0.6 rounds.
 func TestSpread(t *testing.T) {
 	t.Parallel()
 	const n, runs = 100, 20
@@ -252,17 +252,17 @@ func TestSpread(t *testing.T) {
 	}
 	want := 0.81*math.Log(n) + 0.6
 	if got := sum / runs; math.Abs(got-want) > 0.5 {
-		t.Errorf("all know after %.2f rounds, want %.2f", got, want)
+		t.Errorf("the update reached all nodes after %.2f rounds, want %.2f", got, want)
 	}
 }
 
-// Loads write as often as they say.
+// Each kind of load writes at its configured rate.
 func TestLoads(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		load     sim.Load
-		lo, hi   uint64 // in 100 s
-		majority bool   // most of them at the first node
+		lo, hi   uint64 // bounds on the number of writes in 100 s
+		majority bool   // the first node makes most of the writes
 	}{
 		{"Poisson", sim.Load{Rate: 10}, 900, 1100, false},
 		{"per node", sim.Load{PerNode: 2}, 900, 1100, false},
@@ -287,7 +287,7 @@ func TestLoads(t *testing.T) {
 	}
 }
 
-// Handles write, and watch: a loop over changes moves the simulation on.
+// A model's own methods can write and watch. A watch loop advances the simulation.
 func TestHandles(t *testing.T) {
 	s := start(t, sim.Config{Seed: 1, Nodes: 3, Models: func() map[string]model.Model {
 		return map[string]model.Model{"m": new(model.Map[int])}
@@ -312,19 +312,19 @@ func TestHandles(t *testing.T) {
 		}
 	}
 	if len(got) == 0 || got[len(got)-1] != 2 {
-		t.Errorf("saw %v", got)
+		t.Errorf("the watch reported %v, want a sequence that ends with 2", got)
 	}
 	if now := s.Now().Sub(s.Start()); now < 2*time.Second || now > 4*time.Second {
-		t.Errorf("it is %v", now)
+		t.Errorf("the watch advanced the time to %v, want 2 to 4 s", now)
 	}
 	cancel()
 	if err := at(0).Set(ctx, "k", 9); !errors.Is(err, context.Canceled) {
-		t.Errorf("a write after cancel: %v", err)
+		t.Errorf("Set after cancel = %v, want context.Canceled", err)
 	}
 	converge(t, s, 0)
 }
 
-// A trace has a line for everything, encoded or not.
+// A trace has a line for each kind of event, whether or not messages are encoded.
 func TestTrace(t *testing.T) {
 	for _, codec := range []engine.Codec{nil, new(sim.CountUpdates)} {
 		var b bytes.Buffer
@@ -341,16 +341,16 @@ func TestTrace(t *testing.T) {
 			"6.000000000 heal", "6.000000000 crash n0", "6.000000000 restart n0",
 		} {
 			if !strings.Contains(b.String(), what) {
-				t.Errorf("no %q", what)
+				t.Errorf("codec %T: the trace does not contain %q", codec, what)
 			}
 		}
 	}
 	if _, err := sim.New(sim.Config{Nodes: 1, Trace: failingWriter{}}); err == nil {
-		t.Error("a trace that cannot be written goes unnoticed")
+		t.Error("New with a failing Trace writer succeeded, want an error")
 	}
 }
 
-// failingWriter is a disk without room.
+// failingWriter is an io.Writer that always fails.
 type failingWriter struct{}
 
 func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("full") }

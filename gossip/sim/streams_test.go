@@ -13,11 +13,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var streamSeeds = flag.Int("stream-seeds", 1, "histories of clusters that meet over streams, for each set of clusters")
+var streamSeeds = flag.Int("stream-seeds", 1, "how many seeds TestClustersMeetOverStreams tries for each set of clusters")
 
-// Clusters that know nothing of each other meet over streams, in a row or in a ring, again and again: for moments,
-// or for longer, and part for longer than a member may be away. Nodes restart meanwhile. In the end
-// all agree, nothing that was deleted has come back, and what was deleted is collected everywhere.
+// Separate clusters repeatedly connect over streams, in a chain or a ring, for short and long
+// periods. In between, they are apart for longer than RemoveAfter, and nodes restart. In the end,
+// all nodes converge, no deleted value has come back, and every tombstone is collected.
 func TestClustersMeetOverStreams(t *testing.T) {
 	t.Parallel()
 	for _, sizes := range [][]int{{1, 1}, {3, 1}, {2, 2}, {3, 3}, {1, 1, 1}, {2, 1, 2}} {
@@ -67,8 +67,8 @@ func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
 	must(err)
 }
 
-// clusters starts clusters of these sizes that know nothing of each other. The nodes of one follow
-// those of the one before.
+// clusters starts separate clusters of the given sizes. Nodes are numbered consecutively across the
+// clusters.
 func clusters(seed int64, sizes []int) (*sim.Sim, error) { return sim.New(clustersConfig(seed, sizes)) }
 
 func clustersConfig(seed int64, sizes []int) sim.Config {
@@ -84,7 +84,7 @@ func clustersConfig(seed int64, sizes []int) sim.Config {
 		Link:   sim.Link{Delay: sim.Uniform(0, 20*time.Millisecond), Loss: float64(seed%3) / 20},
 		Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 30 * time.Second, Window: int(seed%2) << 20},
 	}
-	if seed%5 > 1 { // as large clusters do; some are too short at first
+	if seed%5 > 1 { // use sketches, as large clusters do; some are too short at first
 		cfg.Engine.Sketches = engine.Sketches{From: 1, Cells: [...]int{1, 4, 16}[seed%5-2]}
 	}
 	if seed%4 > 0 {
@@ -93,15 +93,15 @@ func clustersConfig(seed int64, sizes []int) sim.Config {
 	return cfg
 }
 
-// settleTimeout is how long it may take until all agree. It is seconds, but for nodes that all wait for
-// somebody who can tell what is dead: they give up after RemoveAfter, one after the other.
+// settleTimeout limits the time to converge. That usually takes seconds. But if all nodes are
+// waiting for a clean peer, they give up one after another, each after RemoveAfter.
 const settleTimeout = 5 * time.Minute
 
-// streamRun is a history of clusters that meet.
+// streamRun is a random run of clusters that connect over streams.
 type streamRun struct {
 	*sim.Sim
 	rng  *rand.Rand
-	ends []*sim.Node // of streams: one node of each cluster
+	ends []*sim.Node // the node of each cluster at which the streams end
 }
 
 func connectAndSeparate(seed int64, sizes []int, unsafe engine.Unsafe) error {
@@ -118,18 +118,18 @@ func connectAndSeparate(seed int64, sizes []int, unsafe engine.Unsafe) error {
 		first += size
 	}
 	if seed%2 == 0 && len(sizes) > 2 {
-		m.ends = append(m.ends, m.ends[0]) // a ring
+		m.ends = append(m.ends, m.ends[0]) // close the ring
 	}
 	for range 4 {
 		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
-			return fmt.Errorf("apart: %w", err)
+			return fmt.Errorf("while disconnected: %w", err)
 		}
 		if n := m.randomNode(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
 			s.Restart(n, false)
 		}
 		m.open(true)
 		if err := m.write(30); err != nil {
-			return fmt.Errorf("together: %w", err)
+			return fmt.Errorf("while connected: %w", err)
 		}
 		m.open(false)
 	}
@@ -137,7 +137,7 @@ func connectAndSeparate(seed int64, sizes []int, unsafe engine.Unsafe) error {
 	if _, err := s.Converge(settleTimeout); err != nil {
 		return err
 	}
-	return s.Until(settleTimeout, "what was deleted is collected", func() bool { return tombstones(s) == 0 })
+	return s.Until(settleTimeout, "all tombstones are collected", func() bool { return tombstones(s) == 0 })
 }
 
 func (m *streamRun) randomNode() *sim.Node { return m.Nodes()[m.rng.Intn(len(m.Nodes()))] }
@@ -151,7 +151,7 @@ func (m *streamRun) open(open bool) {
 	}
 }
 
-// write lets nodes write and delete.
+// write makes fewer than limit random writes and deletes.
 func (m *streamRun) write(limit int) error {
 	for range m.rng.Intn(limit) {
 		d := model.Draft{Key: fmt.Append(nil, "key ", m.rng.Intn(10)), Value: []byte("value")}
@@ -168,11 +168,12 @@ func (m *streamRun) write(limit int) error {
 	return nil
 }
 
-var followSeeds = flag.Int("follow-seeds", 2, "histories of clusters that follow another one, for each two sizes")
+var followSeeds = flag.Int("follow-seeds", 2, "how many seeds TestClustersFollow tries for each pair of cluster sizes")
 
-// A cluster follows another one, again and again: for moments, or for longer, with pauses in which both
-// collect. Nodes restart meanwhile. In the end each cluster agrees, the one that follows has all of the
-// other one, which has nothing of it and has collected what was deleted.
+// One cluster repeatedly follows another, for short and long periods, with pauses in which both
+// collect and nodes restart. In the end, each cluster has converged, and the followers have all of
+// the upstream's updates. The upstream has none of the followers' updates, and has collected its
+// tombstones.
 func TestClustersFollow(t *testing.T) {
 	t.Parallel()
 	for _, sizes := range [][]int{{1, 1}, {3, 1}, {1, 3}, {2, 2}} {
@@ -187,8 +188,9 @@ func TestClustersFollow(t *testing.T) {
 	}
 }
 
-// In these histories a follower restarts, and its leader answers before it has the state of its own cluster. If it
-// listened, it would be clean with what was replaced (265) or deleted (558), or never agree with its members (609).
+// With these seeds, a follower restarts, and its upstream answers before the follower has the state
+// of its own cluster. If the follower accepted that answer, it would be clean with a value that was
+// overwritten (265) or deleted (558), or never converge with its members (609).
 func TestFollowerRestarts(t *testing.T) {
 	t.Parallel()
 	for seed, sizes := range map[int64][]int{265: {1, 3}, 558: {1, 3}, 609: {2, 2}} {
@@ -198,11 +200,11 @@ func TestFollowerRestarts(t *testing.T) {
 	}
 }
 
-// A follower collects what its leader has, also while the leader goes on writing. It waits for a member that lacks
-// the delete.
+// A follower collects the upstream's tombstones even while the upstream keeps writing, but waits
+// for a member that lacks the delete.
 func TestFollowerCollects(t *testing.T) {
 	t.Parallel()
-	s, err := clusters(3, []int{5, 4}) // the followers are no majority
+	s, err := clusters(3, []int{5, 4}) // the followers are not a majority
 	must := mustDo(t)
 	must(err)
 	upstreams, follower := s.Nodes()[:5], s.Nodes()[5:6]
@@ -217,11 +219,11 @@ func TestFollowerCollects(t *testing.T) {
 	s.Cut(sim.Isolate("n8"))
 	must(s.Write(upstreams[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
 	if write(20); dead(upstreams) != 0 || dead(follower) != 1 {
-		t.Fatalf("while a member is cut off the leaders have %d tombstones, the follower %d; want 0 and 1", dead(upstreams), dead(follower))
+		t.Fatalf("while a member is cut off, the upstream nodes have %d tombstones and the follower has %d; want 0 and 1", dead(upstreams), dead(follower))
 	}
 	s.Heal()
 	if write(20); dead(follower) != 0 {
-		t.Error("the follower keeps the tombstone")
+		t.Errorf("after the partition has healed, the follower has %d tombstones, want 0", dead(follower))
 	}
 }
 
@@ -269,39 +271,39 @@ func followAndPause(seed int64, sizes []int) error {
 	upstreams, followers := s.Nodes()[:sizes[0]], s.Nodes()[sizes[0]:]
 	for range 4 {
 		if err := errors.Join(m.write(30), s.Run(m.upTo(time.Minute))); err != nil {
-			return fmt.Errorf("apart: %w", err)
+			return fmt.Errorf("while disconnected: %w", err)
 		}
 		if n := m.randomNode(); m.rng.Intn(2) == 0 && len(s.Nodes()) > len(sizes) {
-			s.Restart(n, n == upstreams[0] && len(upstreams) == 1) // what only it knew would be gone
+			s.Restart(n, n == upstreams[0] && len(upstreams) == 1) // without its state, a lone upstream would lose updates
 		}
-		if seed%7 == 3 && len(followers) > 2 { // the first member that it hears may know nothing, either
+		if seed%7 == 3 && len(followers) > 2 { // the first member that the follower hears from may be empty too
 			s.Restart(followers[0], false)
 			s.Restart(followers[1], false)
 		}
 		followers[0].Follow(upstreams[0], true)
 		if err := m.write(30); err != nil {
-			return fmt.Errorf("following: %w", err)
+			return fmt.Errorf("while following: %w", err)
 		}
 		followers[0].Follow(upstreams[0], false)
 	}
 	followers[0].Follow(upstreams[0], true)
-	err = s.Until(settleTimeout, "both have settled", func() bool { return agree(upstreams) && agree(followers) && covers(followers[0], upstreams[0]) })
+	err = s.Until(settleTimeout, "both clusters have converged", func() bool { return agree(upstreams) && agree(followers) && covers(followers[0], upstreams[0]) })
 	if err != nil {
 		return err
 	}
-	err = s.Until(settleTimeout, "what was deleted is collected where it is followed", func() bool { return dead(upstreams) == 0 })
+	err = s.Until(settleTimeout, "the upstream has collected its tombstones", func() bool { return dead(upstreams) == 0 })
 	if err != nil {
 		return err
 	}
 	for _, n := range followers {
 		if upstreams[0].Vector().Version(n.Engine().Self()) > 0 {
-			return fmt.Errorf("%s has given something", n.Name())
+			return fmt.Errorf("the upstream has updates of the follower %s", n.Name())
 		}
 	}
 	return s.Check()
 }
 
-// agree reports whether nodes are clean, and know and show the same.
+// agree reports whether the nodes are clean and have equal vectors and state hashes.
 func agree(all []*sim.Node) bool {
 	for _, n := range all {
 		if !n.Engine().Clean() || n.Vector().String() != all[0].Vector().String() || n.Engine().Spaces()[0].Hash != all[0].Engine().Spaces()[0].Hash {
@@ -311,7 +313,7 @@ func agree(all []*sim.Node) bool {
 	return true
 }
 
-// covers reports whether a node knows all that another one does.
+// covers reports whether n has every update that other has, apart from pruned replicas.
 func covers(n, other *sim.Node) bool {
 	for r, version := range other.Vector().All() {
 		if n.Vector().Version(r) < version && !n.Engine().IsVanished(r) {
@@ -321,7 +323,6 @@ func covers(n, other *sim.Node) bool {
 	return true
 }
 
-// dead counts the tombstones on nodes.
 func dead(all []*sim.Node) (n int) {
 	for _, node := range all {
 		n += node.Engine().Spaces()[0].Tombstones

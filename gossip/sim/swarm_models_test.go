@@ -20,16 +20,16 @@ import (
 
 var modelSeeds = flag.Int("model-seeds", 1, "how many seeds the swarm of each model tries")
 
-// workload is how a swarm uses one type of model.
+// workload describes how a swarm uses one type of model.
 type workload struct {
 	newModel func() model.Handle
 	write    func(s *swarm, m model.Model) error
-	show     func(m model.Model) any // everything that users can read
+	show     func(m model.Model) any // returns everything that users can read
 }
 
 var ctx = context.Background()
 
-// workloads are those of all models. Names are few, so that writes meet.
+// workloads has a workload for each built-in model. They use few names, so that writes conflict.
 var workloads = map[string]workload{
 	"map": {
 		func() model.Handle { return new(model.Map[int]) },
@@ -55,7 +55,7 @@ var workloads = map[string]workload{
 			before, n := m.Value(name), int64(s.rng.Intn(20)-5)
 			err := m.Add(ctx, name, n)
 			if got := m.Value(name); err == nil && got != before+n {
-				return fmt.Errorf("counter %q is %d, after %d and %d more", name, got, before, n)
+				return fmt.Errorf("counter %q = %d, want %d + %d", name, got, before, n)
 			}
 			return err
 		},
@@ -206,24 +206,23 @@ var workloads = map[string]workload{
 	},
 }
 
-// randomName draws the name of a counter, a set, and so on.
+// randomName returns a random name for a key, counter, set, and so on.
 func randomName(s *swarm) string { return fmt.Sprint("k", s.rng.Intn(s.keys)) }
 
-// randomTTL draws how long something lives.
+// randomTTL returns a random TTL of at most maxTTL.
 func randomTTL(s *swarm) time.Duration {
 	return time.Duration(1+s.rng.Intn(int(maxTTL/time.Millisecond))) * time.Millisecond
 }
 
-// maxTTL is what a ttl is at most.
 const maxTTL = 500 * time.Millisecond
 
-// modelFaults are those of a swarm of models: what is not about what nodes attach.
+// modelFaults lists the faults of a model swarm. None of them changes the spaces that nodes attach.
 var modelFaults = []func(*swarm){
 	(*swarm).restartEmpty, (*swarm).crash, (*swarm).revive, (*swarm).leave, (*swarm).bounce, (*swarm).orphan,
 	func(s *swarm) { s.Replay(5) }, (*swarm).partition, (*swarm).partition, (*swarm).skewClock, (*swarm).pause, (*swarm).forget,
 }
 
-// modelSwarm is a swarm whose nodes use models of this package's users.
+// modelSwarm is a swarm that writes through the methods of the built-in models.
 type modelSwarm struct {
 	*swarm
 	workloads map[string]workload // by space
@@ -236,7 +235,7 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 		steps: 60 + rng.Intn(80), pace: pick(rng, 20*time.Millisecond, 100*time.Millisecond, 300*time.Millisecond),
 		keys: pick(rng, 1, 4), burst: pick(rng, 1, 2, 8),
 	}}
-	s.faults = make([]func(*swarm), 6) // nothing breaks
+	s.faults = make([]func(*swarm), 6) // nil entries inject no fault
 	for _, f := range modelFaults {
 		if chance(rng, 2) {
 			s.faults = append(s.faults, f)
@@ -250,7 +249,7 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 	}
 	cfg := sim.Config{Seed: seed, Engine: e, Link: randomLink(rng), Trace: trace, Models: func() map[string]model.Model {
 		all := map[string]model.Model{}
-		for space, w := range of { // order: a map
+		for space, w := range of { // order: the result is a map
 			all[space] = w.newModel()
 		}
 		return all
@@ -269,7 +268,8 @@ func newModelSwarm(seed int64, nodes int, of map[string]workload, trace io.Write
 	return s, nil
 }
 
-// run lets nodes write and everything happen, and the faults end; then all show the same.
+// run writes and injects faults, then stops the faults and checks that all nodes show the same
+// values.
 func (s *modelSwarm) run() error {
 	spaces := slices.Sorted(maps.Keys(s.workloads))
 	for range s.steps {
@@ -293,17 +293,17 @@ func (s *modelSwarm) run() error {
 	if err := s.settle(); err != nil {
 		return err
 	}
-	if err := s.Run(2 * maxTTL); err != nil { // clocks differ: only what has expired everywhere is the same everywhere
+	if err := s.Run(2 * maxTTL); err != nil { // clocks differ, so wait until the values have expired on all nodes
 		return err
 	}
-	if _, err := s.Converge(0); err != nil { // a message may have come late, and brought something
+	if _, err := s.Converge(0); err != nil { // a late message may have brought new updates
 		return err
 	}
 	return s.compareNodes()
 }
 
-// settle ends all faults and waits until the living agree: first until nothing is held
-// any more because a clock ran ahead, for which I10 makes no allowance.
+// settle stops all faults and waits until the nodes converge. It first waits until no update is
+// held back because of a fast clock, which I10 does not allow for.
 func (s *modelSwarm) settle() error {
 	s.Heal()
 	s.resumeAll()
@@ -318,7 +318,7 @@ func (s *modelSwarm) settle() error {
 	return err
 }
 
-// compareNodes compares what nodes show that are clean, or are all dirty and retain the same.
+// compareNodes checks that all clean nodes show the same values.
 func (s *modelSwarm) compareNodes() error {
 	var first *sim.Node
 	for _, n := range s.Nodes() {
@@ -331,7 +331,7 @@ func (s *modelSwarm) compareNodes() error {
 		s.seen["compared"]++
 		for space, w := range s.workloads {
 			if got, want := fmt.Sprint(w.show(n.Model(space))), fmt.Sprint(w.show(first.Model(space))); got != want {
-				return fmt.Errorf("space %s: %s shows %s, %s %s", space, n.Name(), got, first.Name(), want)
+				return fmt.Errorf("space %s: %s shows %s, but %s shows %s", space, n.Name(), got, first.Name(), want)
 			}
 		}
 	}
@@ -364,8 +364,8 @@ func swarmOf(t *testing.T, nodes func(seed int64) int, of map[string]workload) {
 	}
 }
 
-// Each model, in two spaces of a few nodes, with faults and collection: the invariants
-// hold after every event, and in the end all show the same.
+// Each model runs in two spaces on a few nodes, with faults and collection. The invariants hold
+// after every event, and in the end all nodes show the same values.
 func TestSwarmOfModels(t *testing.T) {
 	t.Parallel()
 	for _, name := range slices.Sorted(maps.Keys(workloads)) {
@@ -381,13 +381,13 @@ func inTwoSpaces(model string) map[string]workload {
 	return map[string]workload{"a": workloads[model], "b": workloads[model]}
 }
 
-// All models at once on 20 nodes.
+// All models run together on 20 nodes.
 func TestSwarmOfAllModels(t *testing.T) {
 	swarmOf(t, func(int64) int { return 20 }, workloads)
 }
 
-// What was removed from a text by somebody who saw it does not come back, whatever breaks: each
-// character is inserted once in a swarm.
+// A character that a node has seen and removed from a text never comes back. Each character is
+// inserted only once, so it identifies its insertion.
 func TestSwarmRemovedTextStaysAway(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "model-seeds", *modelSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
@@ -425,7 +425,7 @@ func TestSwarmRemovedTextStaysAway(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
-		// No node loses what it has written, and no clock is wrong: all that is known to somebody stays.
+		// These faults lose no writes and change no clocks, so every update survives.
 		s.faults = []func(*swarm){nil, nil, nil, (*swarm).partition, (*swarm).pause, func(s *swarm) { s.Replay(5) }}
 		if err := s.run(); err != nil {
 			return s.swarm, err

@@ -15,59 +15,60 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// swarmOptions takes a rule away: from engines, or from messages on their way.
+// swarmOptions selects a variant of the basic swarm. Setting unsafe or tamper makes it a mutant, by
+// disabling a rule in the engines or modifying messages in flight.
 type swarmOptions struct {
 	unsafe engine.Unsafe
 	tamper func(to *sim.Node, m *engine.Message)
-	disk   *sim.Disk // no weakness: nodes keep their state there
+	disk   *sim.Disk // if not nil, nodes store their state on disks
 
-	sketches  func(node string) engine.Sketches // no weakness: when nodes tell what they know by a sketch
-	busy      bool                              // no weakness: nodes write all the time
-	signing   *signing                          // no weakness: nodes sign what they write
-	mainFault func(*swarm)                      // not a weakness: the main fault of a recovery swarm
-	clocks    bool                              // no weakness: some have wrong clocks
+	sketches  func(node string) engine.Sketches // configures when each node sends sketches
+	busy      bool                              // nodes always write in the background
+	signing   *signing                          // if not nil, nodes sign their updates
+	mainFault func(*swarm)                      // the main fault of a recovery swarm
+	clocks    bool                              // one node has a wrong clock
 }
 
-// swarm is a simulation and what happens to it.
+// swarm is a simulation together with its random workload and faults.
 type swarm struct {
 	*sim.Sim
 	rng          *rand.Rand
 	seen         map[string]uint64
-	padding      string // of node names
+	padding      string // appended to node names
 	joined       int
 	steps        int
-	pace         time.Duration // between events, at most
-	smallTables  bool          // tables of replicas are too small for all
+	pace         time.Duration // maximum time between steps
+	smallTables  bool          // MaxReplicas is too small for all replicas
 	siblings     bool          // space b is a multi-value register
-	eager        bool          // writes are pushed to all at once
+	eager        bool          // writes are pushed to all nodes immediately
 	loaded       bool          // nodes write in the background
-	liveRand     *rand.Rand    // of links; nil: there are none
-	clockRand    *rand.Rand    // of the wrong clock; nil: there is none
-	wrongClock   *sim.Node     // whose it is
-	replaced     *replacement  // nil: nobody is
+	liveRand     *rand.Rand    // chooses link faults; nil without live links
+	clockRand    *rand.Rand    // chooses clock faults; nil without a wrong clock
+	wrongClock   *sim.Node
+	replaced     *replacement // nil if no processes are replaced
 	link         sim.Link
-	far          bool // a round trip takes longer than an Interval, always
+	far          bool // every round trip takes longer than an Interval
 	maxSkew      time.Duration
 	maxUpdate    int
-	keys         int // of each space that are written to
-	burst        int // writes per event, at most
-	deletes      int // of so many writes one is a delete
-	relays       int // of so many nodes one attaches only some spaces
+	keys         int // number of keys written in each space
+	burst        int // maximum writes per step
+	deletes      int // one write in this many is a delete
+	relays       int // one node in this many attaches only some spaces
 	faults       []func(*swarm)
 	isCut        bool
 	orphaned     bool
 	stoppedNodes bool
-	steppedBack  map[*sim.Node]bool // nodes that came back with a clock that stepped back
+	steppedBack  map[*sim.Node]bool // nodes that have restarted with their clock stepped back
 	permanent    []clock.Dot        // updates that nothing supersedes
 }
 
-// pick draws one of several.
+// pick returns a random one of its arguments.
 func pick[T any](rng *rand.Rand, all ...T) T { return all[rng.Intn(len(all))] }
 
-// chance is true once in n times.
+// chance returns true with probability 1/n.
 func chance(rng *rand.Rand, n int) bool { return rng.Intn(n) == 0 }
 
-// randomEngine draws the sizes of engines.
+// randomEngine returns a random engine configuration.
 func randomEngine(rng *rand.Rand) engine.Config {
 	cfg := engine.Config{
 		Interval:       200 * time.Millisecond,
@@ -89,12 +90,12 @@ func randomEngine(rng *rand.Rand) engine.Config {
 
 var budgets = []int{1, 60, 300, 0}
 
-// windows are those of catching up; not drawn, so that all else of a seed is what it is
-// without.
+// windows holds the sizes of the catch-up window. The seed indexes it directly, which leaves the
+// seed's random choices unchanged.
 var windows = []int{0, 1, 0, 300, 2000}
 
-// randomLink draws what the network does to messages. A round trip is now and then longer
-// than an Interval; see drawFar.
+// randomLink returns a random network. Its round trips occasionally take longer than an Interval;
+// see also drawFar.
 func randomLink(rng *rand.Rand) sim.Link {
 	ms := func(n int) time.Duration { return time.Duration(rng.Intn(n)) * time.Millisecond }
 	return sim.Link{
@@ -159,13 +160,14 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 		s.load()
 	}
 	if (*allClocks || opts.clocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
-		s.clockRand = rand.New(rand.NewSource(seed)) // not the others', so that all else of a seed is what it is without
-		// Nodes of earlier releases hold back what is ahead until its time has come: no swarm waits for that.
+		s.clockRand = rand.New(rand.NewSource(seed)) // a separate generator leaves the other choices unchanged
+		// Mixed clusters (seed%4 == 1) are excluded because earlier releases hold back an update
+		// until its timestamp has passed, which takes too long for a swarm.
 	}
 	return s, nil
 }
 
-// drawFeatures adds what only some clusters have.
+// drawFeatures adds the features that only some clusters have.
 func (s *swarm) drawFeatures(cfg *sim.Config) {
 	if chance(s.rng, 2) {
 		s.seen["mixed budgets"]++
@@ -189,7 +191,7 @@ func (s *swarm) drawFeatures(cfg *sim.Config) {
 			return good
 		}
 	}
-	// What a weak engine spoils comes of messages that are late: links would hide it.
+	// A mutant's defect shows through late messages, and live links would hide it.
 	if live := rand.New(rand.NewSource(^cfg.Seed)); chance(live, 3) && cfg.Tamper == nil && cfg.Engine.Unsafe == (engine.Unsafe{}) {
 		s.seen["links"]++
 		s.liveRand = live
@@ -208,11 +210,11 @@ func (s *swarm) drawFeatures(cfg *sim.Config) {
 	}
 }
 
-// drawFar lets the nodes of some clusters be far from each other.
+// drawFar gives some clusters round trips that are always longer than an Interval.
 func (s *swarm) drawFar(cfg *sim.Config) {
 	s.far = cfg.Seed%13 == 6 && cfg.Tamper == nil && cfg.Engine.Unsafe == (engine.Unsafe{}) && cfg.Disk == nil
 	if !s.far {
-		return // not drawn, so that all else of a seed is what it is without
+		return // chosen from the seed itself, which leaves the random choices unchanged
 	}
 	s.seen["round trips longer than an Interval"]++
 	base, jitter := time.Duration(100+cfg.Seed%900)*time.Millisecond, cfg.Link.Delay
@@ -224,11 +226,11 @@ func (s *swarm) drawFar(cfg *sim.Config) {
 	}
 }
 
-// drawReleases lets some nodes know no format of messages but the first, as earlier
-// releases do.
+// drawReleases makes some nodes in some clusters support only the first message format, like an
+// earlier release.
 func (s *swarm) drawReleases(cfg *sim.Config) {
 	if cfg.Seed%4 != 1 || cfg.Tamper != nil {
-		return // not drawn, so that all else of a seed is what it is without
+		return // chosen from the seed itself, which leaves the random choices unchanged
 	}
 	s.seen["mixed releases"]++
 	of := cfg.EngineOf
@@ -245,18 +247,18 @@ func (s *swarm) drawReleases(cfg *sim.Config) {
 	}
 }
 
-// baseFormatCodec is the codec of a release that knows only the first format.
+// baseFormatCodec is the codec of a release that supports only the first format.
 type baseFormatCodec struct{ *wire.Codec }
 
 func (c baseFormatCodec) Decode(b []byte) (*engine.Message, error) {
 	m, err := c.Codec.Decode(b)
 	if err == nil && m.Format > engine.FormatBase {
-		return nil, fmt.Errorf("%v of format %d to a node that cannot read it", m.Kind, m.Format)
+		return nil, fmt.Errorf("received a %v in format %d, which this node does not support", m.Kind, m.Format)
 	}
 	return m, err
 }
 
-// models are those of one life of a node.
+// models returns new models for one incarnation of a node.
 func (s *swarm) models() map[string]model.Model {
 	all := map[string]model.Model{"a": sim.NewRegister(), "b": sim.NewRegister()}
 	if s.siblings {
@@ -265,7 +267,7 @@ func (s *swarm) models() map[string]model.Model {
 	return all
 }
 
-// spacesOf draws what a node attaches when it starts.
+// spacesOf chooses the spaces that a node attaches when it starts.
 func (s *swarm) spacesOf(node string) []string {
 	if isHandoffNode(node) {
 		return nil
@@ -281,16 +283,16 @@ func (s *swarm) spacesOf(node string) []string {
 // name returns the name of the i-th node.
 func (s *swarm) name(i int) string { return fmt.Sprintf("n%d%s", i, s.padding) }
 
-// join starts another node, a moment after the last one.
+// join starts the next node.
 func (s *swarm) join() {
 	s.joined++
 	s.Join(s.name(s.joined - 1))
 }
 
-// loadEnds is when what load began has ended.
+// loadEnds is the time at which the background load ends.
 const loadEnds = 5 * time.Second
 
-// load lets nodes write in the background, too: one far more than others.
+// load starts a background load in which one node writes far more than the others.
 func (s *swarm) load() {
 	s.seen["burst of one node"]++
 	s.loaded = true

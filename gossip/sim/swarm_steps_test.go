@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// run lets everything happen, and the faults end.
+// run runs all steps of the swarm, then stops the faults and waits for convergence.
 func (s *swarm) run() error {
 	for range s.steps {
 		if err := s.step(); err != nil {
@@ -22,7 +22,7 @@ func (s *swarm) run() error {
 	return s.finish()
 }
 
-// step writes something, lets time pass, and sometimes breaks something.
+// step writes, advances time, and sometimes injects a fault.
 func (s *swarm) step() error {
 	for range 1 + s.rng.Intn(s.burst) {
 		if err := s.write(); err != nil {
@@ -49,8 +49,8 @@ func (s *swarm) step() error {
 	return nil
 }
 
-// faults are what breaks, and mends, in clusters that have it. Each cluster has
-// about half of them: with all of them at once some would hide what others show.
+// faults lists the faults and recoveries with their relative frequencies. Each cluster gets about
+// half of them, because some faults hide the bugs that others expose.
 var faults = []struct {
 	weight int
 	do     func(*swarm)
@@ -71,9 +71,9 @@ var faults = []struct {
 	{1, (*swarm).retire},
 }
 
-// drawFaults draws which of them a cluster has.
+// drawFaults chooses the faults of this cluster.
 func (s *swarm) drawFaults() {
-	s.faults = make([]func(*swarm), 8) // nothing breaks
+	s.faults = make([]func(*swarm), 8) // nil entries inject no fault
 	for _, f := range faults {
 		if chance(s.rng, 2) {
 			for range f.weight {
@@ -83,10 +83,10 @@ func (s *swarm) drawFaults() {
 	}
 }
 
-// randomNode returns a node, living or not.
+// randomNode returns a random node, which may be down.
 func (s *swarm) randomNode() *sim.Node { return pick(s.rng, s.Nodes()...) }
 
-// randomUpNode returns a living node: there is always one.
+// randomUpNode returns a random node that is up. There is always at least one.
 func (s *swarm) randomUpNode() *sim.Node {
 	for {
 		if n := s.randomNode(); n.Up() {
@@ -95,7 +95,7 @@ func (s *swarm) randomUpNode() *sim.Node {
 	}
 }
 
-// numStaying counts the nodes that live and mean to.
+// numStaying returns the number of nodes that are up and not leaving.
 func (s *swarm) numStaying() int {
 	k := 0
 	for _, n := range s.Nodes() {
@@ -106,7 +106,7 @@ func (s *swarm) numStaying() int {
 	return k
 }
 
-// crash stops a node that may never come back.
+// crash crashes a node, which may never restart.
 func (s *swarm) crash() {
 	if n := s.randomUpNode(); s.numStaying() > 2 {
 		s.Crash(n)
@@ -114,7 +114,6 @@ func (s *swarm) crash() {
 	}
 }
 
-// leave lets a node leave.
 func (s *swarm) leave() {
 	if n := s.randomUpNode(); s.numStaying() > 2 {
 		s.Leave(n)
@@ -122,8 +121,7 @@ func (s *swarm) leave() {
 	}
 }
 
-// revive starts a node again that is down, or one that crashes with its state; it
-// may have lost that.
+// revive restarts a node with or without its state, crashing it first if it is up.
 func (s *swarm) revive() {
 	n := s.randomNode()
 	if n.Up() && s.numStaying() > 2 {
@@ -135,8 +133,9 @@ func (s *swarm) revive() {
 	}
 }
 
-// orphan takes away much of what could explain the holes of a dirty node, once: if
-// nobody is left who is clean, there is less to check.
+// orphan restarts about half of a dirty node's peers without their state, which loses many of the
+// updates that explain its holes. It does so only once, because a cluster without clean nodes
+// leaves less to check.
 func (s *swarm) orphan() {
 	for _, n := range s.Nodes() {
 		if n.Up() && !n.Engine().Clean() && !s.orphaned {
@@ -152,15 +151,15 @@ func (s *swarm) orphan() {
 	}
 }
 
-// bounce restarts a node with its state before anybody notices.
+// bounce restarts a node with its state before the others notice.
 func (s *swarm) bounce() {
 	s.Restart(s.randomUpNode(), true)
 	s.stoppedNodes = true
 }
 
-// restartEmpty starts a node again that lost everything but its name. Once for each
-// node the wall clock stepped back meanwhile: a second time might give two lives one
-// identity, which is a fork, and no part of this.
+// restartEmpty restarts a node without its state. At most once per node, the clock steps back
+// during the restart. A second step could give two incarnations the same ID, and this swarm does
+// not test forks.
 func (s *swarm) restartEmpty() {
 	n := s.randomNode()
 	s.stoppedNodes = true
@@ -188,7 +187,7 @@ func (s *swarm) attachLate() {
 	}
 }
 
-// partition cuts the network, in two, around one node, or one way only, or heals it.
+// partition heals the network, or cuts it in halves, around one node, or in one direction.
 func (s *swarm) partition() {
 	if s.isCut = !s.isCut || chance(s.rng, 4); !s.isCut {
 		s.Heal()
@@ -207,8 +206,7 @@ func (s *swarm) partition() {
 	}
 }
 
-// skewClock steps a living node's clock: ahead by seconds, or back by less than a
-// round.
+// skewClock steps a node's clock forward by seconds, or backward by less than a round.
 func (s *swarm) skewClock() {
 	n := s.randomUpNode()
 	ahead := n.Clock().Sub(s.Now())
@@ -220,8 +218,8 @@ func (s *swarm) skewClock() {
 	}
 }
 
-// disturbClock sets the one clock that is wrong, while its node runs or before it starts, or
-// lets the node sleep.
+// disturbClock acts on the one node with a wrong clock. It sets the clock while the node runs or
+// before it restarts, or suspends the node for a while.
 func (s *swarm) disturbClock() error {
 	if s.wrongClock == nil {
 		s.wrongClock = pick(s.clockRand, s.Nodes()...)
@@ -258,7 +256,7 @@ func (s *swarm) disturbClock() error {
 	return nil
 }
 
-// pause stops a node for a while, or lets all go on.
+// pause pauses one node, or resumes all.
 func (s *swarm) pause() {
 	if chance(s.rng, 2) {
 		s.Pause(s.randomUpNode())
@@ -274,7 +272,7 @@ func (s *swarm) grow() {
 	}
 }
 
-// forget lets a node take another for gone, or all know better.
+// forget makes one node remove another, or restores every node's membership.
 func (s *swarm) forget() {
 	if at, peer := s.randomUpNode(), s.randomNode(); at == peer || chance(s.rng, 2) {
 		s.recallAll()
@@ -283,7 +281,7 @@ func (s *swarm) forget() {
 	}
 }
 
-// retire lets somebody declare a node lost: one that is down, or one that he takes for
+// retire makes one node declare another lost. The other node is down, or sometimes only regarded as
 // failed.
 func (s *swarm) retire() {
 	at, lost := s.randomUpNode(), s.randomNode()
@@ -311,9 +309,8 @@ func (s *swarm) recallAll() {
 	}
 }
 
-// finish stops all faults and waits until the living agree. Where tables are too
-// small for all replicas there is nothing to agree on: then time passes and the
-// invariants hold.
+// finish stops all faults and waits until the nodes converge. If MaxReplicas is too small for all
+// replicas, the nodes cannot converge, so it only runs for a while to check the invariants.
 func (s *swarm) finish() error {
 	s.Heal()
 	s.resumeAll()
@@ -334,7 +331,7 @@ func (s *swarm) finish() error {
 	}
 	limit := s.Bound()
 	if s.far {
-		limit = max(2*time.Minute, limit) // I10 counts Intervals, and an exchange takes longer
+		limit = max(2*time.Minute, limit) // I10 assumes that an exchange takes less than an Interval
 	} else if limit < 10*time.Second {
 		s.seen["agreement within I10"]++
 	}
@@ -352,8 +349,8 @@ func (s *swarm) finish() error {
 	return s.replayAll()
 }
 
-// visibleState is what a node knows and shows. What may be collected at any time is left out,
-// and what it only passes on, which may be found dead.
+// visibleState returns a node's vector and state hashes. It omits the updates that may be collected
+// at any time, and relayed spaces, whose updates may turn out to be dead.
 func visibleState(n *sim.Node) string {
 	all := n.Vector().String()
 	for _, s := range n.Engine().Spaces() {
@@ -364,8 +361,8 @@ func visibleState(n *sim.Node) string {
 	return all
 }
 
-// replayAll lets messages of the past come once more: they change nothing (I13). A
-// node that is still dirty goes on removing what is dead.
+// replayAll delivers past messages again, and checks that they change nothing (I13). It ignores
+// dirty nodes, which may still be removing dead updates.
 func (s *swarm) replayAll() error {
 	if s.stoppedNodes {
 		return nil
@@ -388,7 +385,7 @@ func (s *swarm) replayAll() error {
 	return s.Check()
 }
 
-// write lets a living node write something.
+// write makes a random write on a random node.
 func (s *swarm) write() error {
 	n := s.randomUpNode()
 	space := pick(s.rng, "a", "b")
@@ -400,7 +397,7 @@ func (s *swarm) write() error {
 	}
 	permanent := false
 	switch s.rng.Intn(8) {
-	case 0: // what others may depend on is never overwritten
+	case 0: // a key that is never overwritten, so that other updates can depend on it
 		permanent, d.TTL = true, 0
 		d.Key = fmt.Append(nil, "only", len(s.permanent), n.Name()[:2])
 	case 1:
@@ -433,7 +430,7 @@ func (s *swarm) lastOf(n *sim.Node) clock.Dot {
 	return clock.Dot{Replica: self, Version: n.Engine().Vector().Version(self)}
 }
 
-// randomDependency returns an update that a node knows and nothing supersedes.
+// randomDependency returns a random update that the node has and that is never superseded.
 func (s *swarm) randomDependency(n *sim.Node) (clock.Dot, bool) {
 	var known []clock.Dot
 	for _, d := range s.permanent {
@@ -447,8 +444,8 @@ func (s *swarm) randomDependency(n *sim.Node) (clock.Dot, bool) {
 	return pick(s.rng, known...), true
 }
 
-// push sends the latest write of a node to all others at once, as a gapless batch:
-// those that lack what came before must leave it.
+// push sends a node's latest write to all other nodes immediately, as a batch of one version. A
+// node that lacks the earlier versions must reject it.
 func (s *swarm) push(n *sim.Node, space, key string) {
 	g, ok := n.Model(space).(*sim.Register)
 	if !ok || g.Get(key) == nil || g.Get(key).Dot != s.lastOf(n) {

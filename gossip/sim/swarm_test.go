@@ -17,13 +17,14 @@ import (
 var (
 	seeds     = flag.Int("seeds", 10, "how many seeds the swarm tries")
 	firstSeed = flag.Int64("first", 0, "the swarm's first seed")
-	churn     = flag.Int("churn", 40, "how many nodes come and go in the test of churn")
-	allClocks = flag.Bool("clocks", false, "every cluster of the swarm has a wrong clock, not only some")
-	showTrace = flag.Bool("trace", false, "the swarm writes its traces to standard output")
-	hashTrace = flag.Bool("hash", false, "the swarm prints a hash of its traces: a change of the code that leaves it as it is changes nothing that a node does")
+	churn     = flag.Int("churn", 40, "how many nodes join and leave in TestChurnIsBounded")
+	allClocks = flag.Bool("clocks", false, "give every cluster in the swarm a wrong clock, except those with mixed releases")
+	showTrace = flag.Bool("trace", false, "write the swarm's traces to standard output")
+	hashTrace = flag.Bool("hash", false, "print a hash of the swarm's traces, to check that a code change preserves behavior")
 )
 
-// requiredEvents must happen in every large swarm, or it tests less than it seems to.
+// requiredEvents lists the events that every long sweep must produce. If one is missing, the swarm
+// has stopped testing that case.
 var requiredEvents = []string{
 	"join", "leave", "crash", "restart without state", "restart with state", "pause", "false removal",
 	"clock stepped", "clock stepped back", "clock set", "clock set right", "start with a wrong clock", "sleep", "writes with new times", "late attach", "relay", "small tables", "weak links", "mixed releases", "slow failure detectors", "round trips longer than an Interval", "mixed budgets", "flow control",
@@ -36,18 +37,17 @@ var requiredEvents = []string{
 	"report", "tombstone collected", "dead update removed", "retire", "false retirement", "replica vanished", "node began anew", "collection held back by a dirty member", "return with unpublished writes", "horizon given up", "agreement", "agreement within I10", "all clean at the end",
 }
 
-// A swarm: every seed draws a cluster, its engines' sizes, its network, its
-// workload and its faults. Every invariant holds after every event; when the faults
-// end, the living agree.
+// Each seed determines a cluster, its engine configuration, network, workload, and faults. All
+// invariants hold after every event, and the nodes converge once the faults stop.
 func TestSwarm(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "seeds", *seeds, swarmOptions{}.run).expect(t, 200, requiredEvents...)
 }
 
-// scenario runs the swarm that a seed draws. It writes the trace, unless that is nil.
+// scenario runs the swarm for a seed. If trace is not nil, it receives the trace.
 type scenario func(seed int64, trace io.Writer) (*swarm, error)
 
-// run is the scenario of the basic swarm with a weakness.
+// run is the scenario of the basic swarm with these options.
 func (w swarmOptions) run(seed int64, trace io.Writer) (*swarm, error) {
 	s, err := newSwarm(seed, w, trace)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *swarm) counts() map[string]uint64 {
 // sweep is the result of many runs.
 type sweep struct {
 	seeds int
-	total map[string]uint64 // of each event
+	total map[string]uint64 // occurrences of each event
 }
 
 // expect checks that each event occurred, if the sweep covers the seeds below minSeeds or is ten
@@ -77,7 +77,7 @@ func (s sweep) expect(t *testing.T, minSeeds int, events ...string) {
 	t.Helper()
 	for _, event := range events {
 		if s.total[event] == 0 && (*firstSeed == 0 && s.seeds >= minSeeds || s.seeds >= 10*minSeeds) {
-			t.Errorf("never happened: %s", event)
+			t.Errorf("the event %q did not occur in %d seeds", event, s.seeds)
 		}
 	}
 }
@@ -126,9 +126,10 @@ func replayCommand(test, flag string, seed int64) string {
 	return fmt.Sprintf("replay: go test ./gossip/sim -run '%s$' -first %d -%s 1", pattern, seed, flag)
 }
 
-var repeatedSeeds = flag.Int("repeated-seeds", 1, "how many seeds the test of determinism tries")
+var repeatedSeeds = flag.Int("repeated-seeds", 1, "how many seeds TestSwarmIsDeterministic tries")
 
-// The same seed gives the same trace, byte for byte, whatever else runs.
+// The same seed gives the same trace, byte for byte, regardless of other tests that run
+// concurrently.
 func TestSwarmIsDeterministic(t *testing.T) {
 	t.Parallel()
 	for seed := *firstSeed; seed < *firstSeed+int64(*repeatedSeeds); seed++ {
@@ -154,7 +155,7 @@ func TestSwarmIsDeterministic(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // simulations allocate much and keep little
+	debug.SetGCPercent(400) // simulations create a lot of garbage and have little live data
 	if err := recorded.load(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

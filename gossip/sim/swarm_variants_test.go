@@ -22,15 +22,15 @@ import (
 
 var diskSeeds = flag.Int("disk-seeds", 3, "how many seeds the swarm tries with disks")
 
-// disks are what seeds draw from.
+// disks holds the disk configurations that seeds choose from.
 var disks = []sim.Disk{
-	{Lag: 4},              // own writes are synced
-	{Late: true, Lag: 20}, // all is synced late
-	{Lag: 4, Old: 3},      // some restarts are from an old copy
+	{Lag: 4},              // local writes are synced immediately
+	{Late: true, Lag: 20}, // everything is synced late
+	{Lag: 4, Old: 3},      // some restarts use an old copy
 }
 
-// Nodes that restart from a store on a disk, which may have lost what was not synced, or from
-// an old copy of it: every invariant holds all the same.
+// All invariants hold when nodes restart from a disk that has lost unsynced data, or from an old
+// copy of it.
 func TestSwarmOfDisks(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "disk-seeds", *diskSeeds, withDisks).expect(t, 30, "restart with state", "restart from an old copy", "snapshot of a store")
@@ -83,8 +83,8 @@ func recovering(fault func(*swarm), disk *sim.Disk, unsafe engine.Unsafe) scenar
 	}
 }
 
-// drawRecovery makes a cluster collect quickly. It has so many keys that some are not written again
-// after they were deleted.
+// drawRecovery configures a cluster to collect quickly. It uses enough keys that some are not
+// written again after they are deleted.
 func (s *swarm) drawRecovery(cfg *sim.Config, fault func(*swarm)) {
 	cfg.Engine.Collect, cfg.Engine.RemoveAfter, cfg.Engine.MaxReplicas = true, time.Second, 0
 	cfg.Engine.ReportInterval, cfg.Detect = 200*time.Millisecond, 500*time.Millisecond
@@ -110,7 +110,7 @@ func (s *swarm) shiftPartition() {
 	s.Cut(sim.Halves(s.rng, s.Nodes()))
 }
 
-// work writes and lets time pass. A violation is reported by the next step of the swarm.
+// work writes while d passes. The swarm's next step reports any violation.
 func (s *swarm) work(d time.Duration) {
 	for range 4 {
 		if s.numStaying() > 0 {
@@ -120,8 +120,8 @@ func (s *swarm) work(d time.Duration) {
 	}
 }
 
-// restartInAnyOrder stops all nodes in order, and starts them from their disks in another order.
-// The nodes that are running go on writing and deleting.
+// restartInAnyOrder stops all nodes gracefully, and starts them from their disks in a different
+// order. The running nodes keep writing and deleting.
 func (s *swarm) restartInAnyOrder() {
 	if s.seen["orderly restart"]++; s.seen["orderly restart"] > 2 {
 		return
@@ -131,7 +131,7 @@ func (s *swarm) restartInAnyOrder() {
 	s.resumeAll()
 	for _, i := range s.rng.Perm(len(nodes)) {
 		s.Leave(nodes[i])
-		_ = s.Until(10*time.Second, "it has left", func() bool { return !nodes[i].Up() })
+		_ = s.Until(10*time.Second, "the node has left", func() bool { return !nodes[i].Up() })
 		s.work(pick(s.rng, 0, 4*time.Second))
 	}
 	for _, i := range s.rng.Perm(len(nodes)) {
@@ -164,19 +164,19 @@ func (s *swarm) replaceUnderNewName() {
 
 var replacedSeeds = flag.Int("replaced-seeds", 1, "how many seeds the swarm of replaced nodes tries")
 
-// replacement is a process whose place another one has taken, and who hands over what only it has.
+// replacement repeatedly replaces a process and hands off the updates that only that process has.
 type replacement struct {
 	rng       *rand.Rand
-	old       *sim.Replaced // nil: there is none now
-	handoff   *sim.Node     // nil: it has not woken up
+	old       *sim.Replaced // nil if no replacement is in progress
+	handoff   *sim.Node     // nil until the old process wakes up
 	handedOff bool
 	handoffs  int
 }
 
-// isHandoffNode reports whether a node is there to hand over: then it has no models.
+// isHandoffNode reports whether a node exists only for a handoff. Such a node has no models.
 func isHandoffNode(node string) bool { return strings.HasPrefix(node, "heir") }
 
-// next does the next step now and then.
+// next advances the replacement by one step, one time in four.
 func (r *replacement) next(s *swarm) {
 	switch {
 	case !chance(r.rng, 4):
@@ -198,8 +198,7 @@ func (r *replacement) next(s *swarm) {
 	}
 }
 
-// Processes are replaced, wake up, and hand over what only they have: every invariant holds all
-// the same.
+// All invariants hold when processes are replaced, wake up, and hand off their updates.
 func TestSwarmOfReplaced(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "replaced-seeds", *replacedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
@@ -214,19 +213,20 @@ func TestSwarmOfReplaced(t *testing.T) {
 
 var signedSeeds = flag.Int("signed-seeds", 2, "how many seeds the swarm tries with signatures")
 
-// signing is a swarm whose nodes sign what they write, and verify what they get.
+// signing makes a swarm's nodes sign their updates and verify the updates that they receive.
 type signing struct {
-	checked int   // signatures, and updates without one
-	err     error // of an update that is as its author wrote it
+	checked int   // number of signatures and unsigned updates checked
+	err     error // the first rejection of a genuine update
 }
 
-// fakeSignature stands for a signature: it is quick, and nobody cheats here.
+// fakeSignature is a fast substitute for a signature. No node in this swarm forges one.
 func fakeSignature(node string, message []byte) []byte {
 	sum := sha256.Sum256(append([]byte(node), message...))
 	return sum[:8]
 }
 
-// configure makes the nodes of a cluster sign. Those of earlier releases do not know of that.
+// configure enables signing on all nodes, except those that act as an earlier release. It does
+// nothing if s is nil.
 func (s *signing) configure(cfg *sim.Config) {
 	if s == nil {
 		return
@@ -260,17 +260,17 @@ func (s *signing) configure(cfg *sim.Config) {
 			if errors.Is(why, proof.ErrNone) && mixed {
 				return false
 			}
-			isPushed := m.Kind == engine.Push && m.Format == engine.FormatBase // by the test itself: it is refused
+			isPushed := m.Kind == engine.Push && m.Format == engine.FormatBase // swarm.push sends unsigned updates, which are rightly rejected
 			if s.err == nil && !isPushed {
-				s.err = fmt.Errorf("%v of format %d of %s to %s: %v in %q: %w", m.Kind, m.Format, m.From.Node, to.Name(), u.Dot, u.Space, why)
+				s.err = fmt.Errorf("%v in format %d from %s to %s: rejected %v in space %q: %w", m.Kind, m.Format, m.From.Node, to.Name(), u.Dot, u.Space, why)
 			}
 			return true
 		})
 	}
 }
 
-// Whatever happens to honest nodes, no update of theirs is refused: signatures survive restarts, new lives,
-// stores, repairs and resyncs.
+// No update of an honest node is ever rejected. Signatures survive restarts, new incarnations,
+// storage, repairs, and resyncs.
 func TestSwarmSigned(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "signed-seeds", *signedSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
@@ -295,8 +295,8 @@ func TestSwarmSigned(t *testing.T) {
 
 var sketchSeeds = flag.Int("sketch-seeds", 1, "how many seeds the swarm tries with each kind of sketches")
 
-// Small clusters that tell what they know by sketches, which by themselves only larger ones do: every
-// invariant holds all the same.
+// All invariants hold when small clusters are forced to use sketches, which by default only large
+// clusters do.
 func TestSwarmOfSketches(t *testing.T) {
 	t.Parallel()
 	always := engine.Sketches{From: 1, Cells: 16}
@@ -325,7 +325,6 @@ func TestSwarmOfSketches(t *testing.T) {
 	}
 }
 
-// sketch lets nodes tell what they know in their own ways.
 func (s *swarm) sketch(cfg *sim.Config, sketches func(node string) engine.Sketches) {
 	of := cfg.EngineOf
 	if of == nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// tracer writes one line per event: seconds since the start, what it is, of whom,
-// and its bytes.
+// tracer writes one line per event: the virtual time in seconds, the kind of event, the nodes
+// involved, and any data.
 type tracer struct {
-	w   io.Writer // nil: nothing is written
+	w   io.Writer // nil disables tracing
 	buf []byte
 }
 
@@ -41,7 +41,7 @@ func (t *tracer) write(s *Sim, n *Node, space string, drafts []model.Draft) {
 	t.end(s)
 }
 
-// packet notes what becomes of a message.
+// packet traces a packet with its contents.
 func (t *tracer) packet(s *Sim, kind string, p *packet) {
 	if t.w == nil {
 		return
@@ -60,7 +60,7 @@ func (t *tracer) packet(s *Sim, kind string, p *packet) {
 	t.end(s)
 }
 
-// outcome notes that a message that was just sent does not arrive, or twice.
+// outcome traces the loss or duplication of a packet.
 func (t *tracer) outcome(s *Sim, kind string, p *packet) {
 	if t.w == nil {
 		return
@@ -70,7 +70,7 @@ func (t *tracer) outcome(s *Sim, kind string, p *packet) {
 	t.end(s)
 }
 
-// describe stands for the bytes of a message that is not encoded.
+// describe appends a summary of a message that is not encoded.
 func (t *tracer) describe(m *engine.Message) {
 	t.buf = fmt.Appendf(t.buf, "%v %d digest", m.Kind, m.Exchange)
 	for _, d := range m.Digest.Entries {

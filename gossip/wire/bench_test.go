@@ -14,13 +14,13 @@ import (
 
 const start = clock.Timestamp(1_767_225_600_000 << logicalBits) // 2026-01-01
 
-// bulk is a push of one batch of n updates with keys of 20 and values of size
-// bytes. next gives the time of an update after that of the one before.
+// bulk returns a PUSH with one batch of n updates, which have 20-byte keys and values of the given
+// size. next returns each update's timestamp, given the previous one.
 func bulk(n, size int, next func(clock.Timestamp) clock.Timestamp) *message.Message {
 	r := clock.Replica{Node: "node-b", Epoch: 1_767_200_000_000}
 	b := message.Batch{Replica: r, From: 1000, Through: 1000 + clock.Version(n), Floor: 17, Closed: true}
 	t := start
-	values := bytes.Repeat([]byte{'v'}, size+n) // each value is a part of it: long ones take no memory
+	values := bytes.Repeat([]byte{'v'}, size+n) // the values overlap, so that long ones need little memory
 	for i := range n {
 		t = next(t)
 		b.Updates = append(b.Updates, &model.Update{
@@ -101,7 +101,7 @@ func BenchmarkSizer(b *testing.B) {
 	perSecond(b)
 }
 
-// BenchmarkDigest encodes and decodes the full vector of a cluster of 1,000.
+// BenchmarkDigest encodes and decodes the full vector of a cluster of 1,000 nodes.
 func BenchmarkDigest(b *testing.B) {
 	c, m := New("bench"), &message.Message{Kind: message.Syn, Digest: message.Digest{Full: true}}
 	for i := range 1000 {
@@ -127,9 +127,9 @@ func BenchmarkDigest(b *testing.B) {
 	})
 }
 
-// BenchmarkLibrary is what the same elements of an update cost with
-// vmihailenco/msgpack: flags, key and value. It is why the primitives are
-// written here.
+// BenchmarkLibrary encodes and decodes the flags, key, and value of each update with
+// vmihailenco/msgpack. Compare it with BenchmarkEncode and BenchmarkDecode to see why this package
+// has its own primitives.
 func BenchmarkLibrary(b *testing.B) {
 	updates := bulk(benchUpdates, 100, burst).Batches[0].Updates
 	var buf bytes.Buffer

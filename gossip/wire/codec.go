@@ -32,7 +32,7 @@ var (
 // Codec encodes, decodes, and measures the messages of one cluster. It is safe for concurrent use.
 type Codec struct {
 	cluster string
-	prover  Prover // nil: this node proves nothing
+	prover  Prover // nil if this node does not sign
 }
 
 // Prover signs updates as they are encoded. (The API calls a signature a proof.) It must be safe
@@ -121,7 +121,7 @@ func (c *Codec) Sizer(m *message.Message) message.Sizer {
 // batches, including the batch header and every name that u uses.
 func (c *Codec) UpdateSize(u *model.Update) int {
 	const (
-		batch = 3 + maxUint + 5 + maxUint + 1 + 1 // array, From, Through, Floor, Closed, count
+		batch = 3 + maxUint + 5 + maxUint + 1 + 1 // array header, From, Through, Floor, Closed, count
 		head  = 1 + maxFar + maxUint + 2 + maxFar // flags, time, gap, kind, expiry
 		refs  = 2 * 5                             // arrays of context and dependencies
 	)
@@ -140,23 +140,23 @@ func (c *Codec) UpdateSize(u *model.Update) int {
 	return n
 }
 
-// definitionSize is the most that the definition of a replica takes; a
-// reference takes less.
+// definitionSize returns the maximum size of a replica's definition. A reference is smaller.
 func definitionSize(r clock.Replica) int { return 1 + strSize(len(r.Node)) + maxUint }
 
-// sizer is a measuring writer that stands in the last batch of a message.
+// sizer implements message.Sizer with a measuring writer that is positioned in the last batch of a
+// message.
 type sizer struct {
 	w       writer
 	batches int
-	updates int // of the last batch
+	updates int // number of updates in the last batch
 	saved   checkpoint
 }
 
-// checkpoint is a state to return to.
+// checkpoint is the state that Undo restores.
 type checkpoint struct {
 	size, batches, updates int
 	run                    run
-	replicas, spaces       int // known names
+	replicas, spaces       int // lengths of the name tables
 }
 
 var _ message.Sizer = (*sizer)(nil)

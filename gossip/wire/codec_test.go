@@ -47,8 +47,7 @@ func checkRoundTrip(t *testing.T, k message.Kind) {
 	})
 }
 
-// A field that is added to message.Message must be in a sample, and then be
-// carried.
+// Every field of message.Message must be set in some sample, and must survive a round trip.
 func TestEveryFieldIsEncoded(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -67,7 +66,7 @@ func TestEveryFieldIsEncoded(t *testing.T) {
 	}
 }
 
-// markSetFields records for each field of each struct in v whether it is ever set.
+// markSetFields records, for each field of each struct in v, whether it is ever nonzero.
 func markSetFields(seen map[string]bool, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -90,7 +89,7 @@ func markSetFields(seen map[string]bool, v reflect.Value) {
 	}
 }
 
-// Every prefix of a message is refused, and so are bytes behind it.
+// Decode rejects every proper prefix of a message, and a message with trailing bytes.
 func TestTruncatedAndTrailing(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -98,15 +97,15 @@ func TestTruncatedAndTrailing(t *testing.T) {
 		b := c.Encode(gen{t: t}.anyMessage())
 		n := rapid.IntRange(0, len(b)-1).Draw(t, "prefix")
 		if _, err := c.Decode(b[:n:n]); !errors.Is(err, ErrMalformed) {
-			t.Fatalf("first %d of %d bytes %x: %v", n, len(b), b, err)
+			t.Fatalf("Decode of the first %d of %d bytes of %x = %v, want ErrMalformed", n, len(b), b, err)
 		}
 		if _, err := c.Decode(append(b, 0xc0)); !errors.Is(err, ErrMalformed) {
-			t.Fatalf("trailing byte after %x: %v", b, err)
+			t.Fatalf("Decode of %x with a trailing byte = %v, want ErrMalformed", b, err)
 		}
 	})
 }
 
-// The whole message is msgpack to a reader that knows nothing of it.
+// A generic MessagePack decoder can read a whole message.
 func TestStandardMsgpack(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -120,7 +119,7 @@ func TestStandardMsgpack(t *testing.T) {
 		}
 		fields, ok := v.([]any)
 		if !ok || len(fields) != fieldsOf(m.Format) || r.Len() != 0 {
-			t.Fatalf("read %d fields, %d bytes left of %x", len(fields), r.Len(), b)
+			t.Fatalf("%x has %d fields and %d trailing bytes, want %d and 0", b, len(fields), r.Len(), fieldsOf(m.Format))
 		}
 		head := fmt.Sprint(fields[:4])
 		if want := fmt.Sprint([]any{Version + int(m.Format), "test", uint8(m.Kind), m.From.Node}); head != want {
@@ -150,7 +149,7 @@ func TestDecodeAliasesInput(t *testing.T) {
 	}
 	u := m.Batches[0].Updates[0]
 	if &u.Value[9] != &b[len(b)-1] || cap(u.Value) != 10 {
-		t.Error("value does not refer to exactly its part of the input")
+		t.Error("the decoded value does not alias exactly its 10 bytes of the input")
 	}
 }
 
@@ -170,7 +169,6 @@ func TestEmptyIsNil(t *testing.T) {
 	}
 }
 
-// An empty message costs one byte for every empty field.
 func TestEmptyFieldsCostOneByte(t *testing.T) {
 	t.Parallel()
 	if n := New("").Size(&message.Message{Kind: message.Syn}); n != 3+messageFields {
@@ -230,7 +228,7 @@ func TestEncodePanics(t *testing.T) {
 	}
 }
 
-// What a decoder made of the messages before does not show.
+// Earlier messages do not affect a Decoder's result.
 func TestDecoderMatchesCodec(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -251,7 +249,7 @@ func TestDecoderMatchesCodec(t *testing.T) {
 	})
 }
 
-// cloneUpdates makes the updates of a message copies of what they are.
+// cloneUpdates replaces the updates in a message's batches with copies.
 func cloneUpdates(m *message.Message) {
 	for i := range m.Batches {
 		for j, u := range m.Batches[i].Updates {
@@ -260,8 +258,8 @@ func cloneUpdates(m *message.Message) {
 	}
 }
 
-// What comes after a message of a catch-up, even into the same buffer, does not change the
-// updates of that.
+// The updates of a catch-up stay valid after the next message is decoded, even from the same
+// buffer.
 func TestDecoderCopiesCatchUpUpdates(t *testing.T) {
 	c := New("test")
 	d := c.Decoder()
@@ -285,13 +283,13 @@ func TestDecoderCopiesCatchUpUpdates(t *testing.T) {
 	}
 	for i, u := range updates {
 		if u.Version != clock.Version(i+1) || string(u.Key) != fmt.Sprint("key ", i) || string(u.Value) != "first" {
-			t.Fatalf("update %d: %v %q = %q", i, u.Dot, u.Key, u.Value)
+			t.Fatalf("after the next Decode, update %d is %v %q = %q, want it unchanged", i, u.Dot, u.Key, u.Value)
 		}
 	}
 }
 
-// Updates take no memory after the first message; but those of a part of a digest, which
-// is kept, are not used again.
+// After the first message, a Decoder allocates no memory for updates. It does not reuse the memory
+// of a part of a split digest, because the engine keeps that message.
 func TestDecoderReusesMemory(t *testing.T) {
 	c := New("test")
 	d := c.Decoder()
@@ -301,9 +299,9 @@ func TestDecoderReusesMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const pointers = 1000 * 8 // updates of their own would take twenty times as much
+	const pointers = 1000 * 8 // allocating the updates would take twenty times as much
 	if used := allocated(func() { _, _ = d.Decode(b) }); used > 4*pointers {
-		t.Errorf("1000 updates took %d bytes", used)
+		t.Errorf("decoding 1000 updates allocated %d bytes, want at most %d", used, 4*pointers)
 	}
 	part := &message.Message{Kind: message.Ack, Digest: message.Digest{Full: true, Part: 1, Parts: 2}}
 	for _, m := range samples() {

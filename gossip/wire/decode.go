@@ -18,7 +18,7 @@ import (
 // values and signatures of one message may total up to 16 MiB.
 const MaxGrowth = 64
 
-// The fewest bytes that things take, smallest encodings assumed.
+// The minimum encoded sizes, in bytes. They bound how much memory a claimed length can reserve.
 const (
 	minUpdate      = 5 // flags, key, value
 	minBatch       = 7
@@ -82,7 +82,7 @@ func (r *reader) message(cluster string, m *message.Message) {
 	}
 }
 
-// latestKind returns the last of the kinds that a format has.
+// latestKind returns the highest message kind that a format supports.
 func latestKind(f message.Format) message.Kind {
 	if f < message.FormatNotes {
 		return message.Graft
@@ -90,7 +90,7 @@ func latestKind(f message.Format) message.Kind {
 	return message.Answer
 }
 
-// latestPhase returns the last of the phases of a repair that a format has.
+// latestPhase returns the highest repair phase that a format supports.
 func latestPhase(f message.Format) message.RepairPhase {
 	if f < message.FormatJoin {
 		return message.RepairUpdates
@@ -112,7 +112,7 @@ func (r *reader) times(m *message.Message) {
 	}
 }
 
-// relativeTime reads a time in milliseconds, given as the difference to the message's HLC.
+// relativeTime reads a time that is encoded in milliseconds relative to the message's HLC.
 func (r *reader) relativeTime(field string) clock.Timestamp {
 	return clock.Timestamp(uint64(int64(r.hlc>>logicalBits)+r.int(field))) << logicalBits
 }
@@ -147,8 +147,8 @@ func (r *reader) digest() message.Digest {
 	d.Base = r.uint("base of a digest")
 	el := r.open("digest entries")
 	if el.len > 0 {
-		// Entries differ, and only the sender is known: all others are defined, in 4
-		// elements each.
+		// The entries are distinct and only the sender is already defined, so every other entry is
+		// a definition with four elements.
 		n := el.len/pairFields + 1
 		d.Entries = make([]message.DigestEntry, 0, n)
 		r.replicas = slices.Grow(r.replicas, n)
@@ -291,7 +291,7 @@ func (r *reader) retired() (sum uint64, all []message.Retirement) {
 	return sum, all
 }
 
-// epochs reads epochs, strictly ascending.
+// epochs reads a strictly ascending list of epochs.
 func (r *reader) epochs(field string) []uint64 {
 	l := r.open(field)
 	var all []uint64
@@ -373,7 +373,7 @@ func (r *reader) dots() []message.RepairDot {
 	return dots
 }
 
-// runs reads updates that ascend by dot, one run for each replica.
+// runs reads updates that are sorted by dot and grouped into one run per replica.
 func (r *reader) runs() []*model.Update {
 	l := r.open("runs")
 	var updates []*model.Update
@@ -418,8 +418,8 @@ func (r *reader) batch() message.Batch {
 	return b
 }
 
-// updates reads a count and so many updates of one replica with versions in
-// (from, through], and appends them to out.
+// updates reads a count followed by that many updates of one replica, with versions in (from,
+// through]. It appends them to out.
 func (r *reader) updates(out []*model.Update, replica clock.Replica, from, through clock.Version) []*model.Update {
 	n := int(r.upTo(message.MaxBatch, "number of updates"))
 	if n > r.left()/minUpdate {
@@ -445,7 +445,7 @@ func (r *reader) updates(out []*model.Update, replica clock.Replica, from, throu
 	return out
 }
 
-// clonedUpdates reads n updates into memory of their own.
+// clonedUpdates reads n updates and copies each into its own memory.
 func (r *reader) clonedUpdates(n int, replica clock.Replica, through clock.Version) []*model.Update {
 	begin := len(r.cloned)
 	for range n {
@@ -458,7 +458,7 @@ func (r *reader) clonedUpdates(n int, replica clock.Replica, through clock.Versi
 	return r.cloned[begin:len(r.cloned):len(r.cloned)]
 }
 
-// reserve returns an empty slice with room for n, nil for none.
+// reserve returns an empty slice with capacity n, or nil if n is 0.
 func reserve[T any](n int) []T {
 	if n == 0 {
 		return nil

@@ -9,11 +9,11 @@ import (
 // concurrent use.
 type Decoder struct {
 	codec   *Codec
-	message *message.Message // the last one
+	message *message.Message // the last message
 	slab    slab
-	used    int             // of slab, by the last message: all others are zero
-	cloned  []*model.Update // of the last message, for its slices
-	values  []byte          // of the last message, with complete proofs
+	used    int             // slab entries used by the last message; the rest are zero
+	cloned  []*model.Update // backs the last message's slices of cloned updates
+	values  []byte          // backs the last message's values with expanded proofs
 }
 
 // Decoder returns a new decoder for messages of the codec's cluster.
@@ -58,21 +58,21 @@ func (d *Decoder) Forget() {
 }
 
 const (
-	// maxSlab is how many updates a decoder keeps memory for.
+	// maxSlab limits the number of updates for which a decoder keeps memory.
 	maxSlab = 4096
-	// maxValues is how many bytes it keeps for values with proofs.
+	// maxValues limits the size in bytes of the buffer that a decoder keeps for expanded proofs.
 	maxValues = 1 << 20
 )
 
-// slab is memory for updates, and for slices of them. The zero value has none to start
-// with.
+// slab is preallocated memory for updates and for slices of pointers to them. The zero value is an
+// empty slab.
 type slab struct {
 	updates  []model.Update
-	refs     []*model.Update // as many
-	overflow int             // updates for which it was too small
+	refs     []*model.Update // same length as updates
+	overflow int             // number of updates that did not fit
 }
 
-// take returns n zero updates, and an empty slice with room for as many.
+// take returns n zero updates and an empty slice with capacity n.
 func (s *slab) take(n int) ([]model.Update, []*model.Update) {
 	if n > len(s.updates) {
 		s.overflow += n

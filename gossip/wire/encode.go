@@ -6,8 +6,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// How many elements the parts of a message have, at most. The decoder knows the
-// number of fields of a message; the rest only fixes the width of headers.
+// The maximum number of array elements in each part of a message. The decoder requires the exact
+// number of message fields. The encoder uses the other numbers only to choose the width of array
+// headers.
 const (
 	messageFields = 20
 	retiredFields = 7
@@ -26,10 +27,10 @@ func fieldsOf(f message.Format) int {
 	return messageFields
 }
 
-// batchElements is the most elements that a batch of n updates has.
+// batchElements returns the maximum number of array elements in a batch of n updates.
 func batchElements(n int) int { return batchFields + updateFields*n }
 
-// message writes m. Batches come last so that a Sizer can go on from here.
+// message writes m. Batches come last, so that a Sizer can continue from the end.
 func (w *writer) message(cluster string, m *message.Message) {
 	l := w.begin(fieldsOf(m.Format))
 	w.uint(Version + uint64(m.Format))
@@ -68,10 +69,11 @@ func (w *writer) message(cluster string, m *message.Message) {
 	w.end(l)
 }
 
-// isRPC reports whether a message has a text where others have a repair.
+// isRPC reports whether a kind of message carries an opaque payload in place of the repair field.
 func isRPC(k message.Kind) bool { return k == message.Ask || k == message.Answer }
 
-// times writes the sender's HLC, and what its clocks show beside that.
+// times writes the sender's HLC and, from FormatClocks on, its wall clock and cluster time relative
+// to that.
 func (w *writer) times(m *message.Message) {
 	w.hlc = m.HLC
 	if m.Format < message.FormatClocks {
@@ -93,7 +95,7 @@ const (
 	flagRelays
 	flagUnsure
 	flagCatchUp
-	flagStarting // this and the following ones need FormatJoin
+	flagStarting // this and the following flags need FormatJoin
 	flagIncomplete
 	flagLeaving
 	flagsEnd
@@ -361,7 +363,7 @@ func (w *writer) versionRange(r message.Range) {
 	w.end(l)
 }
 
-// runs writes updates of any replicas as one run for each replica.
+// runs writes updates as one run per replica.
 func (w *writer) runs(updates []*model.Update) {
 	n := 0
 	for i, u := range updates {
@@ -401,8 +403,8 @@ func (w *writer) batch(b *message.Batch) {
 	w.end(l)
 }
 
-// batchHeader starts a batch of n updates. Through and Closed take the same room
-// whatever they are: a Sizer does not know them yet.
+// batchHeader starts a batch of n updates. Through and Closed have a fixed size, because a Sizer
+// does not know their values yet.
 func (w *writer) batchHeader(b *message.Batch, n int) arrayWriter {
 	l := w.begin(batchElements(n))
 	w.replica(b.Replica)
@@ -415,12 +417,12 @@ func (w *writer) batchHeader(b *message.Batch, n int) arrayWriter {
 	return l
 }
 
-// startRun begins a run of updates after a version.
+// startRun begins a run of updates that follow the version from.
 func (w *writer) startRun(from clock.Version) {
 	w.run.version, w.run.time, w.run.back = from, w.hlc, true
 }
 
-// checkBatch panics when b cannot be expressed; see Encode.
+// checkBatch panics if b cannot be represented; see Codec.Encode.
 func checkBatch(b *message.Batch) {
 	if b.Through < b.From || b.Through-b.From > message.MaxSpan {
 		panic("wire: batch span is negative or exceeds MaxSpan")

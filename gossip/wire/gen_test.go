@@ -11,14 +11,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// gen draws messages: everything that can be expressed, with few names so that
-// they repeat, and numbers of all sizes.
+// gen generates random valid messages. It uses few names, so that they repeat, and numbers of all
+// sizes.
 type gen struct {
 	t    *rapid.T
 	hlc  clock.Timestamp
-	wide bool // many names
+	wide bool // use many distinct replicas
 
-	proofs bool // updates may have some
+	proofs bool // updates may have proofs
 }
 
 func (g gen) number() uint64 {
@@ -56,7 +56,7 @@ func (g gen) version() clock.Version { return clock.Version(g.number()) }
 
 func (g gen) hash() message.Hash { return message.Hash{Hi: g.number(), Lo: g.number()} }
 
-// time is one that a run may have after (or, at its start, before) another.
+// time returns a timestamp at any kind of distance from last, in either direction.
 func (g gen) time(last clock.Timestamp) clock.Timestamp {
 	d := clock.Timestamp(g.number())
 	switch rapid.IntRange(0, 5).Draw(g.t, "time") {
@@ -172,7 +172,7 @@ func (g gen) repair(format message.Format) *message.RepairStep {
 	return s
 }
 
-// versions ascend, and are not 0.
+// versions returns ascending, nonzero versions.
 func (g gen) versions(limit int) []clock.Version {
 	var vs []clock.Version
 	for range g.count(limit) {
@@ -184,7 +184,7 @@ func (g gen) versions(limit int) []clock.Version {
 	return slices.Compact(vs)
 }
 
-// message draws one of a kind.
+// message returns a message of the given kind.
 func (g gen) message(kind message.Kind) *message.Message {
 	g.hlc = clock.Timestamp(g.number())
 	g.wide = g.bool()

@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A change of these bytes is a change of the format: messages that have it need an
-// [message.Format] of their own, which only those get who read it.
+// These bytes must never change. A new encoding needs a new [message.Format], which is sent only to
+// the nodes that support it.
 func TestGolden(t *testing.T) {
 	t.Parallel()
 	golden := map[message.Kind]string{
@@ -82,7 +82,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// samples are messages of all kinds with every field in use.
+// samples returns messages that together use every format and every field.
 func samples() []*message.Message {
 	a, b := clock.Replica{Node: "a", Epoch: 1000}, clock.Replica{Node: "b", Epoch: 999}
 	entry := func(r clock.Replica, v clock.Version) clock.Entry { return clock.Entry{Replica: r, Version: v} }

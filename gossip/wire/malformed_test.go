@@ -13,14 +13,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// checkDecode is what holds for any input: no panic, and what decodes is a
-// message that can be sent on. It returns nil when b is no message.
+// checkDecode checks the properties that hold for any input: Decode does not panic, and a message
+// that it accepts survives another round trip. It returns the message, or nil if b is invalid.
 func checkDecode(t *testing.T, c *Codec, b []byte) *message.Message {
 	t.Helper()
 	m, err := c.Decode(b)
 	if err != nil {
 		if !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrCluster) {
-			t.Fatalf("Decode(%x): error of no kind: %v", b, err)
+			t.Fatalf("Decode(%x) = %v, want ErrMalformed, ErrVersion, or ErrCluster", b, err)
 		}
 		return nil
 	}
@@ -30,12 +30,12 @@ func checkDecode(t *testing.T, c *Codec, b []byte) *message.Message {
 	}
 	got, err := c.Decode(again)
 	if err != nil || !reflect.DeepEqual(got, m) {
-		t.Fatalf("%x decoded to\n%+v\nthen, by %x, to\n%+v, %v", b, m, again, got, err)
+		t.Fatalf("%x decoded to\n%+v\nbut its new encoding %x decoded to\n%+v, %v", b, m, again, got, err)
 	}
 	return m
 }
 
-// Every byte of every sample is replaced by codes of all types.
+// Each byte of each sample is replaced in turn with the codes of several MessagePack types.
 func TestMutations(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -58,7 +58,7 @@ func TestMutations(t *testing.T) {
 	}
 }
 
-// What Encode writes as it is, Decode refuses where it breaks the protocol.
+// Encode does not validate these messages, but Decode rejects them.
 func TestInvalidMessages(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -98,36 +98,36 @@ func TestInvalidMessages(t *testing.T) {
 	} {
 		m := &message.Message{Kind: message.Repair, Repair: &message.RepairStep{Phase: message.RepairAsk}}
 		if _, err := c.Decode(c.Encode(m)); err != nil {
-			t.Fatalf("the message is refused before %s: %v", name, err)
+			t.Fatalf("%s: Decode rejects the unmodified message: %v", name, err)
 		}
 		corrupt(m)
 		if got, err := c.Decode(c.Encode(m)); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%s: decoded to %+v, %v", name, got, err)
+			t.Errorf("%s: Decode = %+v, %v, want ErrMalformed", name, got, err)
 		}
 	}
 }
 
-// Sums of numbers in a batch that a version or a time cannot hold are refused;
-// Encode cannot write them.
+// Decode rejects a batch in which a version or timestamp would overflow. Encode cannot produce such
+// a batch, so the test writes it element by element.
 func TestOverflow(t *testing.T) {
 	t.Parallel()
 	c := New("test")
 	for _, tt := range []struct {
 		what       string
 		from, span uint64
-		update     uint64 // its first number
-		want       string // "": it decodes
+		update     uint64 // the update's first element
+		want       string // part of the error message, or "" if the batch is valid
 	}{
 		{"the last version", math.MaxUint64 - 1, 1, timeTicks, ""},
 		{"a version after the last", math.MaxUint64 - 1, 2, timeTicks, "span of a batch"},
-		{"the longest difference of times", 0, 1, maxMillis<<flagBits | timeMillis, ""},
-		{"a longer one", 0, 1, (maxMillis+1)<<flagBits | timeMillis, "time of an update"},
-		{"a longer one with a counter", 0, 1, (maxMillis+1)<<flagBits | timeLogical, "time of an update"},
+		{"the largest time difference", 0, 1, maxMillis<<flagBits | timeMillis, ""},
+		{"a larger time difference", 0, 1, (maxMillis+1)<<flagBits | timeMillis, "time of an update"},
+		{"a larger time difference with a counter", 0, 1, (maxMillis+1)<<flagBits | timeLogical, "time of an update"},
 	} {
 		m, err := c.Decode(pushWithField(messageFields-1, func(w *writer) {
 			bl := w.begin(1)
 			l := w.begin(batchElements(1))
-			w.uint(1) // the sender is the replica
+			w.uint(1) // the replica is the sender
 			w.uint(tt.from)
 			w.uint(tt.span)
 			w.uint(0)
@@ -144,7 +144,7 @@ func TestOverflow(t *testing.T) {
 		}))
 		switch {
 		case tt.want == "" && (err != nil || uint64(m.Batches[0].Through) != tt.from+tt.span):
-			t.Errorf("%s: decoded to %+v, %v", tt.what, m, err)
+			t.Errorf("%s: Decode = %+v, %v, want a batch through %d", tt.what, m, err, tt.from+tt.span)
 		case tt.want != "" && (!errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), tt.want)):
 			t.Errorf("%s: decoded to %+v, %v; want an error that names the %s", tt.what, m, err, tt.want)
 		}
@@ -165,7 +165,8 @@ func FuzzRepair(f *testing.F) { fuzzKind(f, message.Repair) }
 
 func FuzzLive(f *testing.F) { fuzzKind(f, message.Live) }
 
-// fuzzKind starts from messages of one kind, with the shortest cluster name.
+// fuzzKind fuzzes Decode, starting from messages of one kind. The cluster name is empty to keep
+// inputs short.
 func fuzzKind(f *testing.F, k message.Kind) {
 	c := New("")
 	for _, m := range samples() {
@@ -181,7 +182,7 @@ func fuzzKind(f *testing.F, k message.Kind) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		checkDecode(t, c, b)
 		used := allocated(func() { _, _ = c.Decode(b) })
-		// The fuzzer allocates too now and then.
+		// Allow for allocations by the fuzzer itself.
 		if limit := uint64(MaxGrowth*len(b) + 64<<10); used > limit {
 			t.Errorf("decoding %d bytes allocated %d, limit %d", len(b), used, limit)
 		}

@@ -21,12 +21,12 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// Memory stays within MaxGrowth for the shortest encodings of the largest
-// things, and for arrays that claim more than there is.
+// Allocation stays within MaxGrowth for the inputs that expand the most, and for arrays that claim
+// more elements than they have.
 func TestMemoryIsBounded(t *testing.T) {
 	c := New("test")
 	check := func(name string, b []byte, wantErr bool) {
-		const runs = 4 // the test's own runtime allocates too now and then
+		const runs = 4 // average out allocations by the runtime
 		var err error
 		used := allocated(func() {
 			for range runs {
@@ -35,10 +35,10 @@ func TestMemoryIsBounded(t *testing.T) {
 		}) / runs
 		t.Logf("%-22s %8d bytes in, %10d allocated: factor %.1f", name, len(b), used, float64(used)/float64(len(b)))
 		if (err != nil) != wantErr {
-			t.Errorf("%s: error %v", name, err)
+			t.Errorf("%s: Decode = %v, want an error: %t", name, err, wantErr)
 		}
 		if used > uint64(MaxGrowth*len(b)+1<<10) {
-			t.Errorf("%s: decoding %d bytes allocated %d", name, len(b), used)
+			t.Errorf("%s: decoding %d bytes allocated %d, want at most %d", name, len(b), used, MaxGrowth*len(b)+1<<10)
 		}
 	}
 	const n = 2_400
@@ -59,7 +59,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		w.end(l)
 	}), false)
 	check("array of 4 G", pushWithField(messageFields-1, func(w *writer) { w.b = append(w.b, codeArray32, 255, 255, 255, 255) }), true)
-	check("array of what is left", pushWithField(12, func(w *writer) {
+	check("array as long as the input", pushWithField(12, func(w *writer) {
 		w.b = append(w.b, claim...)
 		w.b = append(w.b, make([]byte, n)...)
 	}), true)
@@ -70,8 +70,8 @@ func TestMemoryIsBounded(t *testing.T) {
 	}), true)
 }
 
-// pushWithField returns an empty message of cluster "test" in which f has written one
-// field.
+// pushWithField returns an encoded PUSH for the cluster "test". f writes the field with the given
+// index, and all other fields are empty.
 func pushWithField(field int, f func(w *writer)) []byte {
 	var w writer
 	l := w.begin(messageFields)
@@ -167,7 +167,8 @@ func newEntries(w *writer, n int, name func(int) string) {
 	w.end(l)
 }
 
-// fillers are what a message can have much of. Each puts n of something into one.
+// fillers returns a function for each kind of item that a message can have many of. The function
+// adds n such items to a message.
 func fillers() map[string]func(m *message.Message, n int) {
 	replica := func(i int) clock.Replica { return clock.Replica{Node: fmt.Sprintf("n%06d", i), Epoch: 1} }
 	batch := func(n int, change func(i int, u *model.Update)) []message.Batch {
@@ -204,7 +205,7 @@ func fillers() map[string]func(m *message.Message, n int) {
 	}
 }
 
-// roundTripper returns what measures, encodes and decodes a message with n of something.
+// roundTripper returns a function that measures, encodes, and decodes a message with n items.
 func roundTripper(t testing.TB, fill func(m *message.Message, n int), n int) func() {
 	c := New("test")
 	m := &message.Message{Kind: message.Push, From: clock.Replica{Node: "a", Epoch: 1}}
@@ -216,10 +217,10 @@ func roundTripper(t testing.TB, fill func(m *message.Message, n int), n int) fun
 	}
 }
 
-// What grows with the square allocates a hundred times as much, unless it only looks or moves:
-// that is for the benchmark to show.
+// Ten times as many items would allocate a hundred times as much if the cost were quadratic.
+// Quadratic work that does not allocate shows only in BenchmarkScaling.
 func TestMemoryScalesLinearly(t *testing.T) {
-	const maxRatio = 20 // memory is taken in steps
+	const maxRatio = 20 // slices and maps grow in steps
 	allocated := func(f func()) uint64 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -230,13 +231,13 @@ func TestMemoryScalesLinearly(t *testing.T) {
 	for name, fill := range fillers() {
 		few, many := allocated(roundTripper(t, fill, 3_000)), allocated(roundTripper(t, fill, 30_000))
 		if many > maxRatio*few {
-			t.Errorf("%s: 3,000 allocate %d bytes, 30,000 allocate %d", name, few, many)
+			t.Errorf("%s: 3,000 items allocate %d bytes and 30,000 allocate %d, want at most %d times as much", name, few, many, maxRatio)
 		}
 	}
 }
 
-// BenchmarkScaling shows what one of many things in a message takes: it should be the
-// same, however many there are.
+// BenchmarkScaling reports the time per item, which should not depend on the number of items in the
+// message.
 func BenchmarkScaling(b *testing.B) {
 	for name, fill := range fillers() {
 		for _, n := range []int{3_000, 30_000} {

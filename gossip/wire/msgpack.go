@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// The codes of the msgpack types that the format uses. The primitives are
-// written here because a decoder on io.Reader has to copy every key and value;
-// they are tested against vmihailenco/msgpack.
+// The MessagePack type codes that the format uses. This package has its own primitives because a
+// library that decodes from an io.Reader must copy every key and value. They are tested against
+// vmihailenco/msgpack.
 const (
 	codeFixArray = 0x90
 	codeFixStr   = 0xa0
@@ -31,17 +31,17 @@ const (
 	codeStr32    = 0xdb
 	codeArray16  = 0xdc
 	codeArray32  = 0xdd
-	codeNegative = 0xe0 // and above: -32 … -1
+	codeNegative = 0xe0 // this code and those above it encode -32 to -1
 )
 
 const (
 	maxFixInt   = math.MaxInt8
 	maxFixStr   = 31
 	maxFixArray = 15
-	maxUint     = 9 // bytes of the longest integer
+	maxUint     = 9 // size in bytes of the longest integer
 )
 
-// uintSize is the length of v as appendUint writes it.
+// uintSize returns the number of bytes that appendUint writes for v.
 func uintSize(v uint64) int {
 	switch {
 	case v <= maxFixInt:
@@ -72,12 +72,12 @@ func appendUint(b []byte, v uint64) []byte {
 	}
 }
 
-// appendUint32 writes v in 5 bytes, whatever it is.
+// appendUint32 always writes 5 bytes.
 func appendUint32(b []byte, v uint32) []byte {
 	return append(b, codeUint32, byte(v>>24), byte(v>>16), byte(v>>8), byte(v))
 }
 
-// intSize is the length of v as appendInt writes it.
+// intSize returns the number of bytes that appendInt writes for v.
 func intSize(v int64) int {
 	switch {
 	case v >= 0:
@@ -112,7 +112,7 @@ func appendInt(b []byte, v int64) []byte {
 	}
 }
 
-// strSize is the length of a string of n bytes with its header.
+// strSize returns the encoded size of a string of n bytes.
 func strSize(n int) int {
 	if n <= maxFixStr {
 		return 1 + n
@@ -130,7 +130,7 @@ func appendStr(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// binSize is the length of n raw bytes with their header.
+// binSize returns the encoded size of a byte slice of length n.
 func binSize(n int) int {
 	switch {
 	case n <= math.MaxUint8:
@@ -144,8 +144,8 @@ func binSize(n int) int {
 
 func appendBin(b, v []byte) []byte { return append(appendLen(b, codeBin8, len(v)), v...) }
 
-// appendLen writes the header of a string or of raw bytes: code is the one for
-// lengths of 8 bits, those for 16 and 32 bits follow it.
+// appendLen writes the header of a string or byte slice. code is the type code for an 8-bit length.
+// The codes for 16-bit and 32-bit lengths follow it.
 func appendLen(b []byte, code byte, n int) []byte {
 	switch {
 	case n <= math.MaxUint8:
@@ -157,7 +157,7 @@ func appendLen(b []byte, code byte, n int) []byte {
 	}
 }
 
-// arraySize is the length of the header of an array of up to n elements.
+// arraySize returns the size of the header of an array with up to n elements.
 func arraySize(n int) int {
 	switch {
 	case n <= maxFixArray:
@@ -169,8 +169,8 @@ func arraySize(n int) int {
 	}
 }
 
-// putArray fills in an array's header, which takes the whole of b, once the
-// number of elements is known. Headers wider than needed are legal.
+// putArray fills b with the header of an array of n elements. MessagePack allows a header to be
+// wider than necessary.
 func putArray(b []byte, n int) {
 	switch len(b) {
 	case 1:

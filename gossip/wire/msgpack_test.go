@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The primitives write what the library writes, of the size they say, and read
-// it back.
+// The primitives write the same bytes as the library, report the right sizes, and read the values
+// back.
 func TestPrimitivesMatchLibrary(t *testing.T) {
 	t.Parallel()
 	var buf bytes.Buffer
@@ -65,7 +65,7 @@ func TestPrimitivesMatchLibrary(t *testing.T) {
 	})
 }
 
-// Numbers and lengths may be wider than needed: other writers do that.
+// Numbers and lengths may be wider than necessary, as other encoders may write them.
 func TestWideNumbers(t *testing.T) {
 	t.Parallel()
 	for _, b := range [][]byte{
@@ -73,11 +73,11 @@ func TestWideNumbers(t *testing.T) {
 	} {
 		r := &reader{b: b}
 		if v := r.uint(""); v != 5 || r.err != nil {
-			t.Errorf("uint of %x = %d, %v", b, v, r.err)
+			t.Errorf("uint of %x = %d, %v, want 5", b, v, r.err)
 		}
 		r = &reader{b: b}
 		if v := r.int(""); v != 5 || r.err != nil {
-			t.Errorf("int of %x = %d, %v", b, v, r.err)
+			t.Errorf("int of %x = %d, %v, want 5", b, v, r.err)
 		}
 	}
 	for _, b := range [][]byte{
@@ -86,18 +86,18 @@ func TestWideNumbers(t *testing.T) {
 	} {
 		r := &reader{b: b}
 		if v := r.int(""); v != -32 || r.err != nil {
-			t.Errorf("int of %x = %d, %v", b, v, r.err)
+			t.Errorf("int of %x = %d, %v, want -32", b, v, r.err)
 		}
 	}
 	for _, b := range [][]byte{{0xa1, 'x'}, {codeStr8, 1, 'x'}, {codeStr16, 0, 1, 'x'}, {codeStr32, 0, 0, 0, 1, 'x'}} {
 		r := &reader{b: b}
 		if v := r.name(""); string(v) != "x" || r.err != nil {
-			t.Errorf("name of %x = %q, %v", b, v, r.err)
+			t.Errorf("name of %x = %q, %v, want x", b, v, r.err)
 		}
 	}
 }
 
-// A reader refuses types that do not fit, and numbers cut off.
+// A reader rejects values of the wrong type, and truncated values.
 func TestWrongTypes(t *testing.T) {
 	t.Parallel()
 	reads := map[string]func(*reader){
@@ -118,10 +118,10 @@ func TestWrongTypes(t *testing.T) {
 			r := &reader{b: b}
 			read(r)
 			if r.err == nil || !strings.HasPrefix(r.err.Error(), "wire: malformed message: invalid x at byte") {
-				t.Errorf("%s of %x: error %v", name, b, r.err)
+				t.Errorf("%s of %x: error %v, want one that names the field x", name, b, r.err)
 			}
 			if read(r); r.off != len(b) {
-				t.Errorf("%s of %x: reads on after an error", name, b)
+				t.Errorf("%s of %x: offset %d after an error, want %d", name, b, r.off, len(b))
 			}
 		}
 	}

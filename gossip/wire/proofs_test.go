@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// pushWithProofs returns a message with updates that have these proofs.
+// pushWithProofs returns a PUSH with one update for each of the given proofs.
 func pushWithProofs(proofs ...[]byte) *message.Message {
 	r := clock.Replica{Node: "r", Epoch: 1}
 	b := message.Batch{Replica: r, Through: clock.Version(len(proofs))}
@@ -24,7 +24,7 @@ func pushWithProofs(proofs ...[]byte) *message.Message {
 	return &message.Message{Format: message.FormatProofs, Kind: message.Push, From: r, Batches: []message.Batch{b}}
 }
 
-// Proofs mostly end as the one before does, and then the end goes once.
+// A suffix that consecutive proofs have in common is encoded only once.
 func TestProofSuffixIsEncodedOnce(t *testing.T) {
 	t.Parallel()
 	suffix := bytes.Repeat([]byte("signature"), 20)
@@ -35,7 +35,7 @@ func TestProofSuffixIsEncodedOnce(t *testing.T) {
 	c := New("test")
 	b := c.Encode(pushWithProofs(proofs...))
 	if limit := 100 * 40; len(b) > limit {
-		t.Errorf("%d bytes, want %d at most", len(b), limit)
+		t.Errorf("encoded to %d bytes, want at most %d", len(b), limit)
 	}
 	d := c.Decoder()
 	for _, decode := range []func([]byte) (*message.Message, error){c.Decode, d.Decode, d.Decode} {
@@ -45,14 +45,13 @@ func TestProofSuffixIsEncodedOnce(t *testing.T) {
 		}
 		for i, u := range m.Batches[0].Updates {
 			if string(u.Value) != "value" || !bytes.Equal(u.Proof(), proofs[i]) {
-				t.Fatalf("update %d has the value %q and the proof %q", i, u.Value, u.Proof())
+				t.Fatalf("update %d has the value %q and the proof %q, want \"value\" and %q", i, u.Value, u.Proof(), proofs[i])
 			}
 		}
 	}
 }
 
-// A short message does not take much memory, whatever it says of its proofs; one that is honest is written so
-// that it can be read.
+// Decode rejects a message whose proofs expand beyond maxExpanded, and Encode never produces one.
 func TestManyLongProofs(t *testing.T) {
 	t.Parallel()
 	proofs := slices.Repeat([][]byte{make([]byte, model.MaxProof)}, 300)
@@ -60,23 +59,24 @@ func TestManyLongProofs(t *testing.T) {
 	b := c.Encode(pushWithProofs(proofs...))
 	m, err := c.Decode(b)
 	if err != nil || len(m.Batches[0].Updates[299].Proof()) != model.MaxProof || c.Size(m) != len(b) {
-		t.Fatalf("%d bytes: %v", len(b), err)
+		t.Fatalf("Decode of %d bytes: error %v, want complete proofs and the same size", len(b), err)
 	}
 	r := &reader{b: c.Encode(pushWithProofs(proofs[:2]...))}
 	r.run.expanded = maxExpanded
 	if m, err := c.decode(r, new(message.Message)); !errors.Is(err, ErrMalformed) {
-		t.Errorf("got %v, %v beyond the limit", m, err)
+		t.Errorf("decode beyond maxExpanded = %v, %v, want ErrMalformed", m, err)
 	}
 }
 
-// numberedProofs makes proofs that differ at their beginning.
+// numberedProofs makes proofs that differ only in their prefix.
 type numberedProofs struct{}
 
 func (numberedProofs) AppendProof(b []byte, number int) []byte {
 	return fmt.Appendf(b, "%08d of many", number)
 }
 
-// Updates that share their proofs are written as those that each have their own, and measured so.
+// Updates that share a model.Proofs have the same encoding and size as updates with individual
+// proofs.
 func TestSharedProofs(t *testing.T) {
 	t.Parallel()
 	const n = 20
@@ -92,7 +92,7 @@ func TestSharedProofs(t *testing.T) {
 	}
 	want := c.Encode(own)
 	if got := c.Encode(shared); !bytes.Equal(got, want) || c.Size(shared) != len(want) {
-		t.Errorf("encoded to %d bytes, said to be %d, want the %d bytes of those with their own", len(got), c.Size(shared), len(want))
+		t.Errorf("encoded to %d bytes, Size = %d, want the same %d bytes as with individual proofs", len(got), c.Size(shared), len(want))
 	}
 	empty := *shared
 	empty.Batches = nil
@@ -104,11 +104,11 @@ func TestSharedProofs(t *testing.T) {
 		size = sizer.Add(u)
 	}
 	if size != len(want) {
-		t.Errorf("measured %d bytes, one update after the other, want %d", size, len(want))
+		t.Errorf("Sizer = %d bytes, want %d", size, len(want))
 	}
 }
 
-// countingProver proves updates of replica r by saying how many there are.
+// countingProver signs the updates of replica r. Its signature is the number of updates.
 type countingProver struct{}
 
 func (countingProver) Proves(u *model.Update) bool { return u.Replica.Node == "r" }
@@ -117,8 +117,8 @@ func (countingProver) Prove(all []*model.Update) []byte {
 	return fmt.Append(nil, "all ", len(all))
 }
 
-// Updates that are proved when they are encoded have one proof for up to message.MaxProved of them. Those that have one are
-// not proved again.
+// Encode adds one proof for each group of up to message.MaxProved updates. It skips updates that
+// already have a proof.
 func TestProver(t *testing.T) {
 	t.Parallel()
 	proofs := make([][]byte, 2*message.MaxProved+7)
@@ -127,7 +127,7 @@ func TestProver(t *testing.T) {
 	c := New("test").With(countingProver{})
 	b := c.Encode(m)
 	if size := c.Size(m); size < len(b) || size > len(b)+3*(countingProver{}).Size() {
-		t.Errorf("measured %d bytes of %d", size, len(b))
+		t.Errorf("Size = %d, want %d plus at most three signatures", size, len(b))
 	}
 	got, err := c.Decode(b)
 	if err != nil {

@@ -10,41 +10,43 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// reader decodes one message. After the first error every read returns zero
-// and more reports false, so that callers need not look at err.
+// reader decodes one message. After the first error, every read returns zero and more reports
+// false, so callers need not check err. The field argument of a read names the value in error
+// messages.
 type reader struct {
 	b   []byte
 	off int
-	n   int // elements so far of the innermost array
+	n   int // elements read so far in the innermost array
 	err error
 
 	format       message.Format
 	slab         slab
-	cloneCatchUp bool            // the updates of a catch-up are for the caller to keep …
-	clone        bool            // … and this is one
-	cloned       []*model.Update // these are they
-	epoch        uint64          // the sender's: base of all others
+	cloneCatchUp bool            // the caller wants to own the updates of a catch-up PUSH
+	clone        bool            // cloneCatchUp is set and this message is such a PUSH
+	cloned       []*model.Update // the updates cloned so far
+	epoch        uint64          // the sender's epoch, to which other epochs are relative
 	replicas     []clock.Replica
 	spaces       []string
-	hlc          clock.Timestamp // base of the first update of each run
+	hlc          clock.Timestamp // the first timestamp of each run is relative to this
 	run          run
-	values       []byte // room for those with complete proofs
+	values       []byte // buffer for values with expanded proofs
 }
 
-// arrayReader is an array that is being read.
+// arrayReader is the state of an array that is being read.
 type arrayReader struct {
-	len   int // elements; no more than there were bytes left
-	outer int // elements of the array around it, this one included
+	len   int // number of elements; at most the number of bytes that were left
+	outer int // elements read in the enclosing array, including this one
 }
 
-// fail says that what, which ends before the current offset, is malformed.
+// fail records that the field that ends at the current offset is malformed, unless there is already
+// an error.
 func (r *reader) fail(field string) {
 	if r.err == nil {
 		r.abort(fmt.Errorf("%w: invalid %s at byte %d of %d", ErrMalformed, field, r.off, len(r.b)))
 	}
 }
 
-// abort makes err, the first error, the result.
+// abort records err and skips the rest of the input.
 func (r *reader) abort(err error) {
 	r.err = err
 	r.off = len(r.b)
@@ -52,8 +54,8 @@ func (r *reader) abort(err error) {
 
 func (r *reader) left() int { return len(r.b) - r.off }
 
-// open reads an array's header. An array of more elements than bytes are left
-// is refused at once, so that its length can be trusted with memory.
+// open reads an array header. It rejects an array with more elements than there are bytes left, so
+// the length is safe to use for allocation.
 func (r *reader) open(field string) arrayReader {
 	n := uint64(0)
 	switch c := r.code(field); {
@@ -78,7 +80,7 @@ func (r *reader) open(field string) arrayReader {
 // more reports whether the array has elements left.
 func (r *reader) more(s arrayReader) bool { return r.n < s.len && r.err == nil }
 
-// close ends an array; all its elements must have been read.
+// close ends an array. It fails unless exactly the array's elements have been read.
 func (r *reader) close(s arrayReader, field string) {
 	if r.n != s.len {
 		r.fail(field)
@@ -86,8 +88,8 @@ func (r *reader) close(s arrayReader, field string) {
 	r.n = s.outer
 }
 
-// maxItems bounds how many things an array can hold when each takes at least so many
-// elements and bytes.
+// maxItems returns an upper bound on the number of items in an array, given the minimum elements
+// and bytes per item.
 func (r *reader) maxItems(s arrayReader, elements, bytes int) int {
 	return min(s.len/elements, r.left()/bytes)
 }
@@ -124,7 +126,7 @@ func (r *reader) fixed(n int, field string) uint64 {
 	}
 }
 
-// null reads a nil if there is one.
+// null consumes the next element if it is nil, and reports whether it was.
 func (r *reader) null() bool {
 	if r.off >= len(r.b) || r.b[r.off] != codeNil {
 		return false
@@ -153,7 +155,7 @@ func (r *reader) uint(field string) uint64 {
 	return uint64(c)
 }
 
-// upTo reads a number that is at most limit.
+// upTo reads an unsigned integer that must not exceed limit.
 func (r *reader) upTo(limit uint64, field string) uint64 {
 	v := r.uint(field)
 	if v > limit {
@@ -186,7 +188,7 @@ func (r *reader) int(field string) int64 {
 	return int64(r.upTo(math.MaxInt64, field))
 }
 
-// rate reads a float64 that is finite and not negative.
+// rate reads a float64 that must be finite and not negative.
 func (r *reader) rate(field string) float64 {
 	if r.code(field) != codeFloat64 {
 		r.fail(field)
@@ -211,7 +213,7 @@ func (r *reader) bool(field string) bool {
 	return false
 }
 
-// bin reads raw bytes as a part of the input; empty is nil.
+// bin reads a byte slice that aliases the input. It returns nil for an empty slice.
 func (r *reader) bin(field string) []byte {
 	n := uint64(0)
 	switch r.code(field) {
@@ -227,7 +229,7 @@ func (r *reader) bin(field string) []byte {
 	return r.take(n, field)
 }
 
-// name reads a string of at most message.MaxName bytes, as a part of the input.
+// name reads a string of at most message.MaxName bytes. The result aliases the input.
 func (r *reader) name(field string) []byte {
 	n := uint64(0)
 	switch c := r.code(field); {
@@ -271,7 +273,7 @@ func (r *reader) hash(field string) message.Hash {
 	return message.Hash{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}
 }
 
-// replica reads a reference, and the definition if it follows.
+// replica reads a reference to a replica, or 0 followed by the replica's definition.
 func (r *reader) replica() clock.Replica {
 	i := r.upTo(uint64(len(r.replicas)), "reference to a replica")
 	if i > 0 {
@@ -285,7 +287,7 @@ func (r *reader) replica() clock.Replica {
 	return replica
 }
 
-// space reads a reference, and the name if it follows.
+// space reads a reference to a space, or 0 followed by the space's name.
 func (r *reader) space() string {
 	i := r.upTo(uint64(len(r.spaces)), "reference to a space")
 	if i > 0 {

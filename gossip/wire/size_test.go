@@ -12,14 +12,13 @@ import (
 	"pgregory.net/rapid"
 )
 
-// An update of a long run takes at most 12 bytes beyond its key and value, and
-// fewer in the usual cases.
+// An update in a long run costs at most 12 bytes beyond its key and value, and usually less.
 func TestBytesPerUpdate(t *testing.T) {
 	t.Parallel()
 	const n = 1000
 	c := New("test")
 	wall := time.UnixMilli(int64(start >> logicalBits))
-	// apart is a writer whose clock follows the wall.
+	// apart returns the timestamps of a writer with a correct clock that writes every d.
 	apart := func(d time.Duration) func(clock.Timestamp) clock.Timestamp {
 		now := wall
 		var hlc clock.HLC
@@ -28,7 +27,8 @@ func TestBytesPerUpdate(t *testing.T) {
 			return hlc.Next(now)
 		}
 	}
-	// slow is one whose clock lags, so that it counts on from times it hears.
+	// slow is like apart, but the writer's clock lags, so its HLC counts up from the timestamps
+	// that it receives.
 	slow := func(d time.Duration) func(clock.Timestamp) clock.Timestamp {
 		now, i := wall, 0
 		var hlc clock.HLC
@@ -43,7 +43,7 @@ func TestBytesPerUpdate(t *testing.T) {
 		name string
 		next func(clock.Timestamp) clock.Timestamp
 		size int
-		want int // bytes beyond key and value, at most
+		want int // maximum bytes beyond the key and value
 	}{
 		{"burst, values of 100 B", burst, 100, 6},
 		{"burst, values of 64 KiB - 1", burst, 1<<16 - 1, 7},
@@ -66,10 +66,9 @@ func TestBytesPerUpdate(t *testing.T) {
 	}
 }
 
-// What an update of a set or a register has seen of 10 replicas takes at most 12 bytes
-// for each, and less than half of that in a message that names them anyway, in its
-// digest or for other updates. Where one update is all that names them, their names
-// come on top: 2 bytes each here.
+// A causal context of 10 replicas costs at most 12 bytes per replica, plus the replica's name (2
+// bytes here). It costs less than half of that if the message already defines the replicas, in its
+// digest or in other updates.
 func TestBytesPerContext(t *testing.T) {
 	t.Parallel()
 	const replicas, name, limit = 10, 2, 12
@@ -88,7 +87,7 @@ func TestBytesPerContext(t *testing.T) {
 		name   string
 		n      int // updates in the message
 		digest []message.DigestEntry
-		want   int // bytes for each replica in each context
+		want   int // maximum bytes per replica in each context
 	}{
 		{"one update, replicas in the digest", 1, digest, 5},
 		{"one update, replicas new to the message", 1, nil, limit + name},
@@ -109,8 +108,8 @@ func TestBytesPerContext(t *testing.T) {
 	}
 }
 
-// The Sizer says what Encode gives, after every step and every Undo, whatever
-// Through and Closed become.
+// After every step and every Undo, the Sizer reports the size that Encode produces, regardless of
+// the final values of Through and Closed.
 func TestSizerIsExact(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -158,11 +157,11 @@ func TestSizerIsExact(t *testing.T) {
 			check("final fields", size)
 		}
 		s.Undo()
-		s.Undo() // allowed, and does nothing
+		s.Undo() // a second Undo does nothing
 	})
 }
 
-// Headers become wider with the number of updates and batches.
+// The Sizer accounts for array headers that widen as updates and batches are added.
 func TestSizerWidths(t *testing.T) {
 	t.Parallel()
 	c := New("test")
@@ -201,7 +200,7 @@ func TestSizerDoesNotAllocate(t *testing.T) {
 	s.Begin(&batch)
 	i := 0
 	if n := testing.AllocsPerRun(900, func() { s.Add(batch.Updates[i]); s.Undo(); i++ }); n != 0 {
-		t.Errorf("%v allocations in each Add and Undo", n)
+		t.Errorf("Add and Undo make %v allocations, want 0", n)
 	}
 }
 
@@ -225,7 +224,7 @@ func TestUpdateSizeIsUpperBound(t *testing.T) {
 	})
 }
 
-// The bound is reached up to the few bytes that no update can need at once.
+// A worst-case update comes within a few bytes of UpdateSize.
 func TestUpdateSizeIsTight(t *testing.T) {
 	t.Parallel()
 	c := New("")

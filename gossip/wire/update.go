@@ -8,47 +8,47 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// An update starts with one integer: flags in the low bits, a difference in
-// time above them.
+// An update starts with one integer, which has flags in the low bits and a time difference in the
+// rest.
 const (
-	timeTicks   = 0 // the difference is in ticks of the HLC
-	timeMillis  = 1 // in milliseconds; the counter is 0
-	timeLogical = 2 // in milliseconds; the counter follows
-	timeFar     = 3 // no difference here: milliseconds and counter follow
+	timeTicks   = 0 // the difference is in HLC ticks
+	timeMillis  = 1 // the difference is in milliseconds, and the counter is 0
+	timeLogical = 2 // the difference is in milliseconds, and the counter follows
+	timeFar     = 3 // both the difference in milliseconds and the counter follow
 	timeMask    = 3
 
-	flagSpace   = 1 << 2 // the space follows; otherwise it is the previous update's
-	flagGap     = 1 << 3 // how many versions were left out before this one follows
-	flagKind    = 1 << 4 // the kind follows, and how long the proof is; otherwise both are 0
-	flagExpires = 1 << 5 // the expiry follows, relative to the update's time
-	flagRefs    = 1 << 6 // context and dependencies follow
+	flagSpace   = 1 << 2 // the space follows; otherwise it is the same as in the previous update
+	flagGap     = 1 << 3 // the number of versions skipped before this update follows
+	flagKind    = 1 << 4 // the kind and the proof lengths follow; otherwise they are 0
+	flagExpires = 1 << 5 // the expiry follows, relative to the update's timestamp
+	flagRefs    = 1 << 6 // the context and dependencies follow
 
 	flagBits  = 7
-	kindBits  = 8 // above them is how long the proof is, in proofBits, and then how much of it is left out
+	kindBits  = 8 // above the kind are the lengths of the proof and of its omitted suffix
 	proofBits = 16
 )
 
-// A timestamp is milliseconds and a counter (see clock.Timestamp); differences
-// of milliseconds are taken modulo 2^48, so that any two can be written.
+// A timestamp consists of milliseconds and a counter (see clock.Timestamp). Differences in
+// milliseconds are taken modulo 2^48, so any two timestamps can be encoded.
 const (
 	logicalBits = 16
 	maxLogical  = 1<<logicalBits - 1
 	maxMillis   = 1<<48 - 1
-	maxPacked   = 1<<(32-flagBits) - 1 // milliseconds beside the flags in 32 bits: 9 hours
-	smallTicks  = 1<<(16-flagBits) - 1 // ticks beside the flags in 16 bits
-	maxFar      = maxUint + 3          // bytes of milliseconds and counter
+	maxPacked   = 1<<(32-flagBits) - 1 // milliseconds that fit in 32 bits with the flags: 9 hours
+	smallTicks  = 1<<(16-flagBits) - 1 // ticks that fit in 16 bits with the flags
+	maxFar      = maxUint + 3          // maximum bytes for milliseconds and a counter
 )
 
-// timeDelta is a time as it is written.
+// timeDelta is a timestamp encoded relative to another one.
 type timeDelta struct {
 	form    uint64
-	packed  uint64 // beside the flags
-	millis  uint64 // timeFar
-	logical uint64 // timeFar, timeLogical
+	packed  uint64 // the difference that is stored with the flags
+	millis  uint64 // used by timeFar
+	logical uint64 // used by timeFar and timeLogical
 }
 
-// timeDeltaOf returns the form of t, which should be after base, or before it when
-// back is set: then it is short. The counter is always t's own.
+// timeDeltaOf encodes t relative to base. The result is short if t is soon after base or, if back
+// is set, shortly before it. The counter is never relative.
 func timeDeltaOf(t, base clock.Timestamp, back bool) timeDelta {
 	ticks, millis := t-base, t>>logicalBits-base>>logicalBits
 	if back {
@@ -57,7 +57,7 @@ func timeDeltaOf(t, base clock.Timestamp, back bool) timeDelta {
 	return shortestDelta(uint64(ticks), uint64(millis)&maxMillis, uint64(t)&maxLogical)
 }
 
-// shortestDelta chooses the shortest form, all but always.
+// shortestDelta chooses the form of a time difference. The choice is almost always the shortest.
 func shortestDelta(ticks, millis, logical uint64) timeDelta {
 	switch {
 	case ticks <= 1:
@@ -73,7 +73,7 @@ func shortestDelta(ticks, millis, logical uint64) timeDelta {
 	}
 }
 
-// update writes u relative to the run: 3 to 13 elements.
+// update writes u relative to the previous update in the run, as 3 to 13 array elements.
 func (w *writer) update(u *model.Update) {
 	s := timeDeltaOf(u.Time, w.run.time, w.run.back)
 	head := s.packed<<flagBits | s.form
@@ -125,7 +125,7 @@ func (w *writer) update(u *model.Update) {
 	w.run.version, w.run.time, w.run.back = u.Version, u.Time, false
 }
 
-// queueUnsigned notes which updates of a run are to be proved here.
+// queueUnsigned collects the updates of a run that this node has to sign.
 func (w *writer) queueUnsigned(run []*model.Update) {
 	w.run.signed = 0
 	if w.prover == nil || w.measure || w.format < message.FormatProofs {
@@ -139,14 +139,14 @@ func (w *writer) queueUnsigned(run []*model.Update) {
 	}
 }
 
-// proof returns the proof of an update, how many bytes it has, or may have when measuring, and how many of
-// them are left out.
+// proof returns the proof to write with an update, its size, and the length of the suffix to omit.
+// When measuring an update that is not signed yet, the proof is nil and the size is an upper bound.
 func (w *writer) proof(u *model.Update) (proof []byte, size, shared int) {
 	switch {
 	case w.format < message.FormatProofs:
 		return nil, 0, 0
 	case u.SharesProofs():
-		w.run.proofBuf = 1 - w.run.proofBuf // the other one has the proof before
+		w.run.proofBuf = 1 - w.run.proofBuf // the other buffer holds the previous proof
 		proof = u.AppendProof(w.proofs[w.run.proofBuf][:0])
 		w.proofs[w.run.proofBuf] = proof
 		shared = w.run.sharedSuffix(proof)
@@ -158,7 +158,7 @@ func (w *writer) proof(u *model.Update) (proof []byte, size, shared int) {
 	default:
 		w.run.signed++
 		if w.run.signed%message.MaxProved != 1 {
-			return nil, 0, 0 // the first one has it
+			return nil, 0, 0 // the first update of the group carries the proof
 		}
 		if w.measure {
 			size = w.prover.Size()
@@ -171,18 +171,19 @@ func (w *writer) proof(u *model.Update) (proof []byte, size, shared int) {
 	if size = max(size, len(proof)); size == 0 {
 		return nil, 0, 0
 	}
-	w.run.proof = proof // none while measuring, if it is not made yet
+	w.run.proof = proof // nil when measuring an update that is not signed yet
 	if !w.run.mayOmitSuffix(len(u.Value) + size) {
 		shared = 0
 	}
 	return proof, size, shared
 }
 
-// maxExpanded is how many bytes all values with proofs have in a message, at most, where proofs are left out in
-// part: else a short one could take any amount of memory.
+// maxExpanded limits the total size of the values and proofs in a message up to which proof
+// suffixes may be omitted. Without it, a short message could expand to any size.
 const maxExpanded = 16 << 20
 
-// sharedSuffix returns how much of a proof may be left out: bytes at its end that the proof before has, too.
+// sharedSuffix returns the length of the suffix that proof has in common with the previous proof,
+// rounded down to a multiple of 8. That suffix can be omitted.
 func (r *run) sharedSuffix(proof []byte) (n int) {
 	const step = 8
 	last := r.proof
@@ -192,7 +193,8 @@ func (r *run) sharedSuffix(proof []byte) (n int) {
 	return n
 }
 
-// mayOmitSuffix counts the bytes of a value and its proof, and reports whether some of them may be left out.
+// mayOmitSuffix adds the size of a value and its proof to the message's total, and reports whether
+// the total is within maxExpanded.
 func (r *run) mayOmitSuffix(n int) bool {
 	r.expanded += n
 	return r.expanded <= maxExpanded
@@ -215,8 +217,8 @@ func (w *writer) refs(u *model.Update) {
 	w.end(l)
 }
 
-// update reads into u, which is zero, the next update of the run, whose
-// versions end at through.
+// update reads the next update of the run into u, which must be zero. Its version must not exceed
+// through.
 func (r *reader) update(u *model.Update, replica clock.Replica, through clock.Version) {
 	head := r.uint("update")
 	u.Replica = replica
@@ -255,7 +257,8 @@ func (r *reader) update(u *model.Update, replica clock.Replica, through clock.Ve
 	r.run.version, r.run.time, r.run.back = u.Version, u.Time, false
 }
 
-// value reads an update's value and its proof, of which so much is left out.
+// value reads an update's value and its proof. The proof is proof bytes long, and its last shared
+// bytes come from the previous proof.
 func (r *reader) value(u *model.Update, proof, shared int) {
 	value := r.bin("value")
 	if proof == 0 && shared == 0 {
@@ -273,7 +276,7 @@ func (r *reader) value(u *model.Update, proof, shared int) {
 	r.run.proof = u.Proof()
 }
 
-// expand returns a value and its proof with the end of that.
+// expand returns a copy of a value and its partial proof, with the omitted suffix appended.
 func (r *reader) expand(value, suffix []byte) []byte {
 	size := len(value) + len(suffix)
 	if cap(r.values)-len(r.values) < size {
@@ -284,7 +287,7 @@ func (r *reader) expand(value, suffix []byte) []byte {
 	return r.values[begin:len(r.values):len(r.values)]
 }
 
-// time reads the rest of an update's time.
+// time decodes an update's timestamp from head and the elements that follow it.
 func (r *reader) time(head uint64) clock.Timestamp {
 	packed := head >> flagBits
 	logical := uint64(0)
@@ -305,7 +308,7 @@ func (r *reader) time(head uint64) clock.Timestamp {
 	return addMillis(r.run.time, packed, logical, r.run.back)
 }
 
-// farTime reads a time as milliseconds relative to base, and counter.
+// farTime reads a timestamp as milliseconds relative to base, followed by a counter.
 func (r *reader) farTime(base clock.Timestamp, back bool) clock.Timestamp {
 	millis := r.upTo(maxMillis, "milliseconds of a time")
 	return addMillis(base, millis, r.upTo(maxLogical, "counter of a time"), back)
@@ -318,7 +321,7 @@ func addMillis(base clock.Timestamp, millis, logical uint64, back bool) clock.Ti
 	return (base>>logicalBits+clock.Timestamp(millis))<<logicalBits | clock.Timestamp(logical)
 }
 
-// context reads a vector: ascending by replica, no version 0.
+// context reads a version vector. It must be sorted by replica, and no version may be 0.
 func (r *reader) context() clock.Vector {
 	l := r.open("context")
 	if l.len == 0 {

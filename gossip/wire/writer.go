@@ -10,45 +10,45 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// writer encodes one message, or only measures it: the same walk does both, so
-// that a size cannot differ from the encoding.
+// writer encodes or measures one message. The same code does both, so the measured size cannot
+// differ from the encoding.
 type writer struct {
 	b       []byte
 	size    int  // bytes so far, when measuring
-	measure bool // nothing is written to b
-	n       int  // elements so far of the innermost array
+	measure bool // only count bytes, without writing to b
+	n       int  // elements written so far in the innermost array
 
 	prover   Prover
-	unsigned []*model.Update // that are to be proved, of the present run, and are not yet
-	proofs   [2][]byte       // room for those that updates share
+	unsigned []*model.Update // updates of the current run that still have to be signed
+	proofs   [2][]byte       // buffers for the current and previous proof from a model.Proofs
 	format   message.Format
 	replicas replicaTable
 	spaces   table[string]
-	hlc      clock.Timestamp // base of the first update of each run
+	hlc      clock.Timestamp // the first timestamp of each run is relative to this
 	run      run
 }
 
-// run is what an update is written relative to: the update before it.
+// run is the state after the previous update, relative to which the next one is encoded.
 type run struct {
-	space    string // carries on from run to run
+	space    string // carries over from one run to the next
 	version  clock.Version
 	time     clock.Timestamp
-	back     bool   // the next time is before, not after: it is the run's first
-	proof    []byte // the last one; it carries on, too
-	proofBuf int    // of the last one in the writer's proofs
-	signed   int    // updates that are proved here
-	expanded int    // bytes of all values with proofs in the message so far, and of these
+	back     bool   // the next update is the run's first, so its time difference counts backward
+	proof    []byte // the previous proof; carries over from one run to the next
+	proofBuf int    // index of the latest buffer used in writer.proofs
+	signed   int    // number of updates in this run that this node signs
+	expanded int    // total size of the message's values with proofs, including the proofs
 }
 
-// arrayWriter is an array that is being written.
+// arrayWriter is the state of an array that is being written.
 type arrayWriter struct {
-	offset int // of its header
-	width  int // of its header
-	outer  int // elements of the array around it, this one included
+	offset int // offset of the header
+	width  int // size of the header
+	outer  int // elements written in the enclosing array, including this one
 }
 
-// begin starts an array of at most limit elements; it counts as one element of
-// the array around it. The width of its header depends on limit alone.
+// begin starts an array of at most limit elements, which counts as one element of the enclosing
+// array. The width of its header depends only on limit.
 func (w *writer) begin(limit int) arrayWriter {
 	l := arrayWriter{offset: len(w.b), width: arraySize(limit), outer: w.n + 1}
 	if w.measure {
@@ -77,7 +77,7 @@ func (w *writer) uint(v uint64) {
 	}
 }
 
-// uint32 takes 5 bytes whatever v is.
+// uint32 always writes 5 bytes.
 func (w *writer) uint32(v uint32) {
 	w.n++
 	if w.measure {
@@ -142,7 +142,8 @@ func (w *writer) bin(v []byte) {
 	}
 }
 
-// valueWithProof writes a value, and so many bytes of the proof, which need not be there when measuring.
+// valueWithProof writes a value and the first size bytes of its proof as one byte slice. When
+// measuring, proof may be nil.
 func (w *writer) valueWithProof(value, proof []byte, size int) {
 	w.n++
 	if w.measure {
@@ -158,7 +159,8 @@ func (w *writer) hash(h message.Hash) {
 	w.bin(v[:])
 }
 
-// replica writes a reference, after 0 the definition: 1 or 3 elements.
+// replica writes a reference to a replica (1 element), or 0 followed by its definition (3
+// elements).
 func (w *writer) replica(r clock.Replica) {
 	if i := w.replicas.ref(r); i > 0 {
 		w.uint(uint64(i))
@@ -167,15 +169,14 @@ func (w *writer) replica(r clock.Replica) {
 	w.define(r)
 }
 
-// define writes a replica that was not written before. Epochs are relative to
-// the sender's.
+// define writes the definition of a replica. Its epoch is relative to the sender's.
 func (w *writer) define(r clock.Replica) {
 	w.uint(0)
 	w.str(r.Node)
 	w.int(int64(r.Epoch - w.replicas.self.Epoch))
 }
 
-// space writes a reference, after 0 the name: 1 or 2 elements.
+// space writes a reference to a space (1 element), or 0 followed by its name (2 elements).
 func (w *writer) space(s string) {
 	i := w.spaces.ref(s)
 	w.uint(uint64(i))
@@ -184,17 +185,17 @@ func (w *writer) space(s string) {
 	}
 }
 
-// maxLinearSearch is how many keys a table searches one by one.
+// maxLinearSearch is the number of keys above which a table builds an index.
 const maxLinearSearch = 8
 
-// table numbers the names of one message: a name is written where it is used
-// first, and referred to by its number, from 1, from then on.
+// table numbers the names in one message, starting at 1. A name is written in full at its first
+// use, and as its number after that.
 type table[K comparable] struct {
 	keys  []K
-	index map[K]int // the number of every key; nil while there are few
+	index map[K]int // nil until there are more than maxLinearSearch keys
 }
 
-// ref returns the number of k, or 0 when it is new; then it has the next number.
+// ref returns the number of k. If k is new, ref assigns it the next number and returns 0.
 func (t *table[K]) ref(k K) int {
 	if t.index == nil {
 		for i := range t.keys {
@@ -218,7 +219,7 @@ func (t *table[K]) ref(k K) int {
 	return 0
 }
 
-// truncate forgets all but the first n keys.
+// truncate removes all but the first n keys.
 func (t *table[K]) truncate(n int) {
 	if t.index != nil {
 		for _, k := range t.keys[n:] {
@@ -228,16 +229,16 @@ func (t *table[K]) truncate(n int) {
 	t.keys = t.keys[:n]
 }
 
-// replicaTable numbers the replicas of one message: the sender, then those of the
-// digest, which are in order already and need no table, then others.
+// replicaTable numbers the replicas in one message: first the sender, then the replicas in the
+// digest, then all others. The digest is sorted, so it needs no index.
 type replicaTable struct {
 	self      clock.Replica
-	digest    []message.DigestEntry // all but self are numbered in this order
-	selfIndex int                   // index of self in digest, its length if it is not there
+	digest    []message.DigestEntry // its entries other than self are numbered in order
+	selfIndex int                   // index of self in digest, or len(digest) if it is absent
 	others    table[clock.Replica]
 }
 
-// ref is table.ref.
+// ref is like table.ref.
 func (t *replicaTable) ref(r clock.Replica) int {
 	if r == t.self {
 		return 1
