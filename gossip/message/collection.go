@@ -1,8 +1,6 @@
 package message
 
-import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
-)
+import "github.com/insecure-scuttlebutt/scuttlebutt/clock"
 
 // Report is a member's statement of what it knows, from which nodes decide when tombstones can be
 // collected. Reports travel outside the update log, and a member's report with the newest HLC

@@ -29,17 +29,11 @@ func public(name string) ed25519.PublicKey { return key(name).Public().(ed25519.
 // writePublicKeys writes the named public keys to a file, in the format of openssl.
 func writePublicKeys(t *testing.T, path string, names ...string) {
 	t.Helper()
-	var b []byte
+	text := ""
 	for _, name := range names {
-		der, err := x509.MarshalPKIXPublicKey(public(name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		b = append(b, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})...)
+		text += pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, public(name))
 	}
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, path, text)
 }
 
 var message = []byte("message")
@@ -49,9 +43,7 @@ func TestFolder(t *testing.T) {
 	dir := t.TempDir()
 	writePublicKeys(t, filepath.Join(dir, "amy.pub"), "old", "new")
 	writePublicKeys(t, filepath.Join(dir, "a%2Fb.pub"), "a/b")
-	if err := os.WriteFile(filepath.Join(dir, "README"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(dir, "README"), "")
 	keys, err := signing.Folder(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -62,13 +54,13 @@ func TestFolder(t *testing.T) {
 	}{
 		{"amy", "old", nil}, {"amy", "new", nil}, {"a/b", "a/b", nil}, {"amy", "a/b", signing.ErrSignature}, {"bob", "bob", signing.ErrUnknown},
 	} {
-		if err := keys.Verify(tt.node, message, signing.Key(key(tt.signer))(message)); !errors.Is(err, tt.want) {
+		if err := verify(keys, tt.node, tt.signer); !errors.Is(err, tt.want) {
 			t.Errorf("%s signed with the key of %s: %v, want %v", tt.node, tt.signer, err, tt.want)
 		}
 	}
 	writePublicKeys(t, filepath.Join(dir, "bob.pub"), "bob")
 	testutil.Eventually(t, "the new key file takes effect", func() error {
-		return keys.Verify("bob", message, signing.Key(key("bob"))(message))
+		return verify(keys, "bob", "bob")
 	})
 }
 
@@ -91,7 +83,7 @@ func TestBadFiles(t *testing.T) {
 	}
 	private := pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy"))
 	public := pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, public("amy"))
-	folder := func(path string) error {
+	readDir := func(path string) error {
 		_, err := signing.Folder(filepath.Dir(path))
 		return err
 	}
@@ -103,16 +95,16 @@ func TestBadFiles(t *testing.T) {
 		read                func(path string) error
 		name, content, want string
 	}{
-		{folder, "amy.pub", "no key", "no PEM-encoded public key found"},
-		{folder, "%zz.pub", "", "%zz"},
-		{folder, "bob.pub", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n", "asn1"},
-		{folder, "amy.pub", private, `found PEM block "PRIVATE KEY", which must stay on its own node, want "PUBLIC KEY"`},
-		{folder, "amy.pub", public + private, `found PEM block "PRIVATE KEY"`},
-		{folder, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `found PEM block "CERTIFICATE", want "PUBLIC KEY"`},
-		{folder, "amy.pub", pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, curve.PublicKey()), "*ecdh.PublicKey, want ed25519"},
-		{folder, "amy.pub", public + "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n", "line 4: the key is in OpenSSH format"},
-		{folder, "amy.pub", public + public[:50], "line 4: the PEM block is truncated"},
-		{folder, "amy.pub", "\x00\x00\x00", "binary"},
+		{readDir, "amy.pub", "no key", "no PEM-encoded public key found"},
+		{readDir, "%zz.pub", "", "%zz"},
+		{readDir, "bob.pub", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n", "asn1"},
+		{readDir, "amy.pub", private, `found PEM block "PRIVATE KEY", which must stay on its own node, want "PUBLIC KEY"`},
+		{readDir, "amy.pub", public + private, `found PEM block "PRIVATE KEY"`},
+		{readDir, "amy.pub", strings.ReplaceAll(public, "PUBLIC KEY", "CERTIFICATE"), `found PEM block "CERTIFICATE", want "PUBLIC KEY"`},
+		{readDir, "amy.pub", pemOf(t, "PUBLIC KEY", x509.MarshalPKIXPublicKey, curve.PublicKey()), "*ecdh.PublicKey, want ed25519"},
+		{readDir, "amy.pub", public + "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 amy@host\n", "line 4: the key is in OpenSSH format"},
+		{readDir, "amy.pub", public + public[:50], "line 4: the PEM block is truncated"},
+		{readDir, "amy.pub", "\x00\x00\x00", "binary"},
 		{load, "amy.key", strings.ReplaceAll(private, "PRIVATE KEY", "OPENSSH PRIVATE KEY"), "line 1: the key is in OpenSSH format"},
 		{load, "amy.key", private + pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("next")), "line 4: found a second private key"},
 		{load, "amy.key", "no key", "no PEM-encoded private key found"},
@@ -121,14 +113,12 @@ func TestBadFiles(t *testing.T) {
 		{load, "amy.key", pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, curve), "*ecdh.PrivateKey, want ed25519"},
 	} {
 		path := filepath.Join(t.TempDir(), tt.name)
-		if err := os.WriteFile(path, []byte(tt.content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, path, tt.content)
 		if err := tt.read(path); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s with %q: %v, want %s", tt.name, tt.content, err, tt.want)
 		}
 	}
-	for _, read := range []func(string) error{folder, load} {
+	for _, read := range []func(string) error{readDir, load} {
 		if err := read(filepath.Join(t.TempDir(), "none", "amy.key")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("reading a missing file: %v, want ErrNotExist", err)
 		}
@@ -227,9 +217,7 @@ func TestFileEncodings(t *testing.T) {
 func TestLoadKey(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "amy.key")
-	if err := os.WriteFile(path, []byte(pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy"))), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, path, pemOf(t, "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, key("amy")))
 	if got, err := signing.LoadKey(path); err != nil || !got.Equal(key("amy")) {
 		t.Errorf("LoadKey = %x, %v, want %x", got, err, key("amy"))
 	}

@@ -13,20 +13,13 @@ import (
 // simulate runs a cluster for one virtual second per iteration, and reports events per real second.
 func simulate(b *testing.B, cfg sim.Config, l sim.Load) {
 	cfg.Seed = 1
-	s, err := sim.New(cfg)
-	if err != nil {
-		b.Fatal(err)
-	}
+	s := start(b, cfg)
 	s.Load(l)
-	if err := s.Run(2 * time.Second); err != nil {
-		b.Fatal(err)
-	}
+	must(b, s.Run(2*time.Second))
 	before := s.Events()
 	b.ReportAllocs()
 	for b.Loop() {
-		if err := s.Run(time.Second); err != nil {
-			b.Fatal(err)
-		}
+		must(b, s.Run(time.Second))
 	}
 	b.ReportMetric(float64(s.Events()-before)/b.Elapsed().Seconds(), "events/s")
 }

@@ -116,7 +116,7 @@ func (c *checker) hasSurveyed() bool { return c.sim.Counts()[countNames[countSur
 // It marks the delete as forgotten if none of the node's live peers still knows of it. That
 // requires a stream, or the loss of a node or its state. A partition alone is not enough.
 func (c *checker) coversDelete(n *Node, m model.Model, e *record) bool {
-	for _, a := range c.history.replicas { // order: it only asks whether there is one
+	for _, a := range c.history.replicas { // order: any match will do
 		for _, t := range a.written {
 			if !n.observed.vector.Covers(t.Dot) || !c.deletes(m, t, e) {
 				continue

@@ -16,29 +16,22 @@ type mapCluster struct {
 
 func newMapCluster(t *testing.T, nodes int) mapCluster {
 	t.Helper()
-	s, err := sim.New(sim.Config{Seed: 1, Nodes: nodes, Models: func() map[string]model.Model {
+	s := start(t, sim.Config{Seed: 1, Nodes: nodes, Models: func() map[string]model.Model {
 		return map[string]model.Model{"s": new(model.Map[string])}
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	return mapCluster{s, t}
 }
 
 func (c mapCluster) run(d time.Duration) {
 	c.t.Helper()
-	if err := c.Run(d); err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, c.Run(d))
 }
 
 func (c mapCluster) m(i int) *model.Map[string] { return c.Nodes()[i].Model("s").(*model.Map[string]) }
 
 func (c mapCluster) set(i int, key, value string) {
 	c.t.Helper()
-	if err := c.m(i).Set(c.t.Context(), key, value); err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, c.m(i).Set(c.t.Context(), key, value))
 }
 
 // want checks the value of a key on all nodes that are up. An empty want means that the key is
@@ -64,9 +57,7 @@ func TestOneWrongClock(t *testing.T) {
 			c := newMapCluster(t, 3)
 			wrong := c.Nodes()[2]
 			c.set(0, "k", "initial")
-			if err := c.m(1).SetTTL(t.Context(), "minute", "v", time.Minute); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.m(1).SetTTL(t.Context(), "minute", "v", time.Minute))
 			c.run(5 * time.Second)
 			wrong.SetClock(skew)
 			c.run(5 * time.Second)
@@ -86,9 +77,7 @@ func TestOneWrongClock(t *testing.T) {
 				c.run(2 * time.Second)
 				c.want("after a later write with a correct clock", "k", "right clock")
 			}
-			if err := c.m(2).SetTTL(t.Context(), "short", "v", 5*time.Second); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.m(2).SetTTL(t.Context(), "short", "v", 5*time.Second))
 			c.run(3 * time.Second)
 			c.want("3 s into a TTL of 5 s", "short", "v")
 			c.run(4 * time.Second)
@@ -118,14 +107,10 @@ func TestPartitionedWritesWithWrongClock(t *testing.T) {
 		for _, key := range []string{"older", "newer", "deleted", "only"} {
 			c.set(3, key, "alone")
 		}
-		if err := c.m(3).SetTTL(t.Context(), "short", "alone", time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.m(3).SetTTL(t.Context(), "short", "alone", time.Minute))
 		c.run(10 * time.Second)
 		c.set(1, "newer", "later")
-		if err := c.m(1).Delete(t.Context(), "deleted"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.m(1).Delete(t.Context(), "deleted"))
 		if corrected {
 			wrong.SetClock(0)
 		}

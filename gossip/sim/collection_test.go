@@ -3,6 +3,7 @@ package sim_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -18,10 +19,10 @@ import (
 func TestCollectionRulesAreNecessary(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		rule string
-		weak engine.Unsafe
-		run  func(t *testing.T, s *sim.Sim) error
-		want string
+		rule     string
+		disabled engine.Unsafe
+		run      func(t *testing.T, s *sim.Sim) error
+		want     string
 	}{
 		{"stable time", engine.Unsafe{Grace: time.Second}, collectBehindPartition, "I6"},
 		{"reset of all replicas", engine.Unsafe{PerReplica: true}, removedNodeReturns, "I7"},
@@ -30,10 +31,10 @@ func TestCollectionRulesAreNecessary(t *testing.T) {
 	} {
 		t.Run(tt.rule, func(t *testing.T) {
 			t.Parallel()
-			for _, weak := range []engine.Unsafe{{}, tt.weak} {
+			for _, unsafe := range []engine.Unsafe{{}, tt.disabled} {
 				s := start(t, sim.Config{
 					Nodes: 3, Link: sim.Link{Delay: sim.Constant(5 * time.Millisecond)},
-					Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: time.Minute, Budget: 1, Unsafe: weak},
+					Engine: engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: time.Minute, Budget: 1, Unsafe: unsafe},
 				})
 				for _, n := range s.Nodes() {
 					put(t, s, n, n.Name(), "is here")
@@ -42,9 +43,9 @@ func TestCollectionRulesAreNecessary(t *testing.T) {
 				err := tt.run(t, s)
 				var v *sim.Violation
 				switch {
-				case weak == engine.Unsafe{} && err != nil:
+				case unsafe == engine.Unsafe{} && err != nil:
 					t.Errorf("with the rule: %v", err)
-				case weak != engine.Unsafe{} && (!errors.As(err, &v) || v.Invariant != tt.want):
+				case unsafe != engine.Unsafe{} && (!errors.As(err, &v) || v.Invariant != tt.want):
 					t.Errorf("without the rule: %v, want a violation of %s", err, tt.want)
 				}
 			}
@@ -64,22 +65,11 @@ func healAndSettle(s *sim.Sim) error {
 		}
 		return true
 	}
-	if err := s.Until(time.Minute, "the value is gone, and no tombstone is left", func() bool { return gone() && tombstones(s) == 0 }); err != nil {
+	if err := s.Until(time.Minute, "the value is gone, and no tombstone is left", func() bool { return gone() && tombstones(s.Nodes()) == 0 }); err != nil {
 		return err
 	}
 	_, err := s.Converge(time.Minute)
 	return err
-}
-
-func collected(s *sim.Sim, nodes ...*sim.Node) error {
-	return s.Until(time.Minute, "it is collected", func() bool {
-		for _, n := range nodes {
-			if n.Engine().Spaces()[0].Tombstones > 0 {
-				return false
-			}
-		}
-		return true
-	})
 }
 
 // collectBehindPartition deletes a value while a member that has the value is partitioned.
@@ -106,7 +96,7 @@ func removedNodeReturns(t *testing.T, s *sim.Sim) error {
 	s.Forget(b, c)
 	remove(t, s, a, "k")
 	put(t, s, a, "another", "value") // gives a something to send
-	if err := collected(s, a, b); err != nil {
+	if err := s.Until(time.Minute, "a and b have collected the tombstone", func() bool { return tombstones([]*sim.Node{a, b}) == 0 }); err != nil {
 		return err
 	}
 	s.Heal()
@@ -223,9 +213,7 @@ func TestMinorityKeepsWritesOfMajority(t *testing.T) {
 		run(t, s, 5*time.Second)
 		s.Crash(writer)
 		for _, name := range tt.retires {
-			if err := s.Retire(alone, s.Node(name)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.Retire(alone, s.Node(name)))
 		}
 		run(t, s, 30*time.Second)
 		s.Heal()
@@ -290,7 +278,7 @@ func TestExcludedNodesAreNotAMajority(t *testing.T) {
 	remove(t, s, s.Node("n0"), "a")
 	remove(t, s, s.Node("n4"), "b")
 	run(t, s, 30*time.Second)
-	if two, three := dead(s.Nodes()[:2]), dead(s.Nodes()[2:]); two != 0 || three != 3 {
+	if two, three := tombstones(s.Nodes()[:2]), tombstones(s.Nodes()[2:]); two != 0 || three != 3 {
 		t.Errorf("the two voters have %d tombstones, the excluded nodes %d; want 0 and 3", two, three)
 	}
 	s.Heal()
@@ -299,7 +287,7 @@ func TestExcludedNodesAreNotAMajority(t *testing.T) {
 	remove(t, s, s.Node("n0"), "c")
 	remove(t, s, s.Node("n4"), "d")
 	run(t, s, 30*time.Second)
-	if two, three := dead(s.Nodes()[:2]), dead(s.Nodes()[2:]); two != 2 || three != 0 {
+	if two, three := tombstones(s.Nodes()[:2]), tombstones(s.Nodes()[2:]); two != 2 || three != 0 {
 		t.Errorf("after all have returned, two nodes have %d tombstones, and three %d; want 2 and 0", two, three)
 	}
 }
@@ -374,13 +362,11 @@ func TestDeletedLeavesNothing(t *testing.T) {
 			func(model.Model) error { return nil }, 0,
 		},
 	} {
-		s, err := sim.New(sim.Config{
+		s := start(t, sim.Config{
 			Seed: 1, Nodes: 3, Engine: engine.Config{Collect: true, ReportInterval: time.Second},
 			Models: func() map[string]model.Model { return map[string]model.Model{"s": tt.fresh()} },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		var err error
 		for _, n := range s.Nodes() {
 			err = errors.Join(err, tt.write(n.Model("s")))
 		}
@@ -404,22 +390,17 @@ func TestDeletedLeavesNothing(t *testing.T) {
 // expiry, and the update is then collected.
 func TestValuesExpire(t *testing.T) {
 	for _, check := range []sim.Check{sim.Every, sim.Off} {
-		s, err := sim.New(sim.Config{
+		s := start(t, sim.Config{
 			Seed: 1, Nodes: 3, Check: check,
 			Engine: engine.Config{Collect: true, ReportInterval: time.Second},
 			Models: func() map[string]model.Model { return map[string]model.Model{"m": new(model.Map[string])} },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		maps := make([]*model.Map[string], 3)
 		for i, n := range s.Nodes() {
 			maps[i] = n.Model("m").(*model.Map[string])
 		}
 		ctx := context.Background()
-		if err := maps[0].SetTTL(ctx, "k", "v", 10*time.Second); err != nil {
-			t.Fatal(err)
-		}
+		must(t, maps[0].SetTTL(ctx, "k", "v", 10*time.Second))
 		due := s.Now().Add(10 * time.Second)
 		for c := range maps[2].Watch(ctx, model.WatchConfig{}) {
 			if c.Deleted {
@@ -432,15 +413,13 @@ func TestValuesExpire(t *testing.T) {
 		if late := s.Now().Sub(due); late != 0 {
 			t.Errorf("the watch reported the expiry %v late, want 0", late)
 		}
-		if err := s.Run(time.Millisecond); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Run(time.Millisecond))
 		for i, m := range maps {
 			if m.Len() != 0 {
 				t.Errorf("node %d has %d keys after the expiry, want 0", i, m.Len())
 			}
 		}
-		err = s.Until(20*time.Second, "the expired update is collected", func() bool {
+		err := s.Until(20*time.Second, "the expired update is collected", func() bool {
 			left := 0
 			for _, n := range s.Nodes() {
 				left += n.Engine().Spaces()[0].Updates

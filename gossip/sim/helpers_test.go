@@ -12,42 +12,32 @@ import (
 func start(t testing.TB, cfg sim.Config) *sim.Sim {
 	t.Helper()
 	s, err := sim.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return s
 }
 
 func run(t testing.TB, s *sim.Sim, d time.Duration) {
 	t.Helper()
-	if err := s.Run(d); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Run(d))
 }
 
 func converge(t testing.TB, s *sim.Sim, limit time.Duration) time.Duration {
 	t.Helper()
 	took, err := s.Converge(limit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return took
 }
 
 // put writes one key.
 func put(t testing.TB, s *sim.Sim, n *sim.Node, key, value string) {
 	t.Helper()
-	if err := s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte(value)}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte(value)}))
 }
 
 // remove deletes one key.
 func remove(t *testing.T, s *sim.Sim, n *sim.Node, key string) {
 	t.Helper()
-	if err := s.Write(n, "s", model.Draft{Key: []byte(key), Kind: model.Tombstone}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Write(n, "s", model.Draft{Key: []byte(key), Kind: model.Tombstone}))
 }
 
 // get returns a node's value for a key, or "nothing" if it retains no update of the key.
@@ -59,13 +49,16 @@ func get(n *sim.Node, key string) string {
 }
 
 // must ends the test if err is not nil.
-func mustDo(t *testing.T) func(error) {
-	return func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
+}
+
+// admitted returns a condition for Sim.Until that holds once n may write.
+func admitted(n *sim.Node) func() bool {
+	return func() bool { return !n.Engine().IsJoining(n.Clock()) }
 }
 
 // collectingCluster starts a cluster that collects tombstones quickly.
@@ -77,9 +70,9 @@ func collectingCluster(t *testing.T, nodes int) *sim.Sim {
 }
 
 // tombstones returns the total number of tombstones on those of the nodes that are up.
-func tombstones(s *sim.Sim) int {
+func tombstones(nodes []*sim.Node) int {
 	k := 0
-	for _, n := range s.Nodes() {
+	for _, n := range nodes {
 		for _, sp := range n.Engine().Spaces() {
 			if n.Up() {
 				k += sp.Tombstones

@@ -37,9 +37,7 @@ func TestRestartsLeaveNothingBehind(t *testing.T) {
 		}
 		converge(t, s, time.Minute)
 		n = s.Restart(n, false)
-		if err := s.Until(time.Minute, "the restarted node is admitted", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Until(time.Minute, "the restarted node is admitted", admitted(n)))
 	}
 	put(t, s, n, "k0", "last")
 	if err := s.Until(time.Minute, "the vectors are short", func() bool { return longestVector(s) <= 4+2 }); err != nil {
@@ -71,23 +69,19 @@ func TestChurnIsBounded(t *testing.T) {
 	worst := 0
 	for i := range *churn {
 		n := s.Join(fmt.Sprint("guest", i))
-		if err := s.Until(10*time.Second, "the visitor is admitted", func() bool { return !n.Engine().IsJoining(n.Clock()) }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Until(10*time.Second, "the visitor is admitted", admitted(n)))
 		put(t, s, n, "visitor", n.Name())
 		put(t, s, n, n.Name(), "was here")
 		remove(t, s, n, n.Name())
 		s.Leave(n)
-		if err := s.Until(10*time.Second, "the visitor has left", func() bool { return !n.Up() }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Until(10*time.Second, "the visitor has left", func() bool { return !n.Up() }))
 		last, worst = n, max(worst, longestVector(s))
 		if i%20 != 19 {
 			continue
 		}
 		limit := 3 + 2 // the members, and the last visitor, whose key is still live
-		if err := s.Until(time.Minute, "the vectors are short", func() bool { return longestVector(s) <= limit && tombstones(s) == 0 }); err != nil {
-			t.Fatalf("%v: %v, %d tombstones", err, s.Node("n1").Engine().Vector(), tombstones(s))
+		if err := s.Until(time.Minute, "the vectors are short", func() bool { return longestVector(s) <= limit && tombstones(s.Nodes()) == 0 }); err != nil {
+			t.Fatalf("%v: %v, %d tombstones", err, s.Node("n1").Engine().Vector(), tombstones(s.Nodes()))
 		}
 	}
 	t.Logf("longest vector %d", worst)
@@ -112,32 +106,26 @@ func TestRetirementAndMajority(t *testing.T) {
 	converge(t, s, time.Minute)
 	for _, name := range []string{"n6", "n5"} {
 		s.Leave(s.Node(name))
-		if err := s.Until(10*time.Second, name+" has left", func() bool { return !s.Node(name).Up() }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Until(10*time.Second, name+" has left", func() bool { return !s.Node(name).Up() }))
 	}
 	at := s.Node("n0")
 	remove(t, s, at, "k6")
-	if err := s.Until(time.Minute, "five of five have collected", func() bool { return tombstones(s) == 0 }); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Until(time.Minute, "five of five have collected", func() bool { return tombstones(s.Nodes()) == 0 }))
 	for _, name := range []string{"n2", "n3", "n4"} {
 		s.Crash(s.Node(name))
 	}
 	remove(t, s, at, "k5")
 	run(t, s, 2*time.Minute)
-	if _, why := at.Engine().Stable(); tombstones(s) == 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
-		t.Fatalf("%d tombstones remain, with the reasons %q; want some, for lack of a majority", tombstones(s), why)
+	if _, why := at.Engine().Stable(); tombstones(s.Nodes()) == 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
+		t.Fatalf("%d tombstones remain, with the reasons %q; want some, for lack of a majority", tombstones(s.Nodes()), why)
 	}
 	if err := s.Retire(at, s.Node("n1")); !errors.Is(err, engine.ErrAlive) {
 		t.Errorf("Retire of a live node = %v, want ErrAlive", err)
 	}
 	for _, name := range []string{"n2", "n3"} {
-		if err := s.Retire(at, s.Node(name)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Retire(at, s.Node(name)))
 	}
-	if err := s.Until(time.Minute, "two of three have collected", func() bool { return tombstones(s) == 0 }); err != nil {
+	if err := s.Until(time.Minute, "two of three have collected", func() bool { return tombstones(s.Nodes()) == 0 }); err != nil {
 		_, why := at.Engine().Stable()
 		t.Fatalf("%v: %q", err, why)
 	}
@@ -163,17 +151,13 @@ func TestLostNodeReturns(t *testing.T) {
 	s.Forget(s.Node("n0"), lost)
 	s.Forget(s.Node("n1"), lost)
 	self := lost.Engine().Self()
-	if err := s.Retire(s.Node("n0"), lost); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Retire(s.Node("n0"), lost))
 	for i := range 10 {
 		remove(t, s, s.Node("n1"), fmt.Sprint("k", i))
 	}
-	if err := s.Until(time.Minute, "the others have collected", func() bool {
+	must(t, s.Until(time.Minute, "the others have collected", func() bool {
 		return s.Node("n0").Engine().Spaces()[0].Updates+s.Node("n1").Engine().Spaces()[0].Updates == 0
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	s.Heal()
 	s.Recall(s.Node("n0"), lost)
 	s.Recall(s.Node("n1"), lost)
@@ -196,13 +180,9 @@ func TestLostNodeReturns(t *testing.T) {
 func handOff(t *testing.T, s *sim.Sim, old *sim.Replaced) int {
 	t.Helper()
 	handoff := s.Join("handoff")
-	if err := s.Until(10*time.Second, "the handoff node is admitted", func() bool { return !handoff.Engine().IsJoining(handoff.Clock()) }); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Until(10*time.Second, "the handoff node is admitted", admitted(handoff)))
 	n := old.HandOver(handoff)
-	if err := s.Until(10*time.Second, "another node has the handed-off updates", handoff.Engine().HasPassedOn); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Until(10*time.Second, "another node has the handed-off updates", handoff.Engine().HasPassedOn))
 	s.Leave(handoff)
 	converge(t, s, time.Minute)
 	return n
@@ -224,9 +204,7 @@ func TestHandoffKeepsTimestamps(t *testing.T) {
 		for _, key := range []string{"alone", "overwritten", "deleted"} {
 			c.set(3, key, "alone")
 		}
-		if err := c.m(3).Delete(t.Context(), "gone"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.m(3).Delete(t.Context(), "gone"))
 		c.run(5 * time.Second)
 		x.SetClock(0)
 		old := x.Replace()
@@ -235,9 +213,7 @@ func TestHandoffKeepsTimestamps(t *testing.T) {
 		c.want("before the handoff", "alone", "")
 		c.want("before the handoff", "gone", "initial")
 		c.set(0, "overwritten", "later")
-		if err := c.m(1).Delete(t.Context(), "deleted"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.m(1).Delete(t.Context(), "deleted"))
 		c.run(5 * time.Second)
 		if got := handOff(t, c.Sim, old); got != 4 {
 			t.Errorf("handed off %d updates, want 4", got)
@@ -264,9 +240,7 @@ func TestHandoffAfterPruning(t *testing.T) {
 	old := x.Replace()
 	s.Heal()
 	put(t, s, s.Node("n0"), "k", "second")
-	if err := s.Until(time.Minute, "the replaced incarnation is pruned", func() bool { return s.Node("n1").Engine().IsVanished(replica) }); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Until(time.Minute, "the replaced incarnation is pruned", func() bool { return s.Node("n1").Engine().IsVanished(replica) }))
 	if got := handOff(t, s, old); got != 1 {
 		t.Errorf("handed off %d updates, want 1", got)
 	}
@@ -289,12 +263,8 @@ func TestHandoffWithDependency(t *testing.T) {
 		})
 		put(t, s, writer, "first", "value")
 		first := clock.Dot{Replica: writer.Engine().Self(), Version: 1}
-		if err := s.Until(10*time.Second, "the process has the dependency", func() bool { return x.Engine().Vector().Covers(first) }); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Write(x, "s", model.Draft{Key: []byte("second"), Value: []byte("value"), Deps: []clock.Dot{first}}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Until(10*time.Second, "the process has the dependency", func() bool { return x.Engine().Vector().Covers(first) }))
+		must(t, s.Write(x, "s", model.Draft{Key: []byte("second"), Value: []byte("value"), Deps: []clock.Dot{first}}))
 		if lost {
 			s.Crash(writer)
 		}

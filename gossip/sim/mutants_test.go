@@ -39,7 +39,7 @@ func TestSwarmFindsWeakEngines(t *testing.T) {
 
 // mutant is a swarm with a deliberate defect.
 type mutant struct {
-	name      string
+	name      string // part of its key in seedsFile
 	run       scenario
 	invariant string // the invariant that it must violate; "" accepts any
 }

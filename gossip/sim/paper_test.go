@@ -30,7 +30,7 @@ type fleet struct {
 func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller) *fleet {
 	t.Helper()
 	w := &fleet{t: t, codec: new(sim.CountUpdates), budget: budget, written: map[*sim.Node][]time.Time{}}
-	s, err := sim.New(sim.Config{
+	s := start(t, sim.Config{
 		Seed: 1, Nodes: n, Uniform: true, Check: sim.Off, Remember: -1,
 		Flow:   func(string) flowcontrol.Controller { return control() },
 		Models: func() map[string]model.Model { return map[string]model.Model{"s": ownKeys{}} },
@@ -40,9 +40,6 @@ func newFleet(t testing.TB, n, budget int, control func() flowcontrol.Controller
 			Unsafe: engine.Unsafe{Classic: true},
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	w.Sim, w.nodes = s, s.Nodes()
 	s.Load(sim.Load{Throttled: true, Draft: func(rng *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
 		w.written[n] = append(w.written[n], s.Now())
@@ -69,9 +66,7 @@ func (w *fleet) halve() {
 func (w *fleet) until(seconds int, each func()) {
 	w.t.Helper()
 	for w.Now().Before(w.Start().Add(time.Duration(seconds) * time.Second)) {
-		if err := w.Run(time.Second); err != nil {
-			w.t.Fatal(err)
-		}
+		must(w.t, w.Run(time.Second))
 		if each != nil {
 			each()
 		}
@@ -324,9 +319,7 @@ func TestPrecise(t *testing.T) {
 	measure := func(oldest bool) (f figures) {
 		const nodes = 32
 		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: 1, Nodes: nodes, Keys: 64, Oldest: oldest, Rate: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		stale := func() float64 {
 			sum := 0
 			for i := range nodes {
@@ -364,9 +357,7 @@ func TestPrecise(t *testing.T) {
 func TestPreciseOrder(t *testing.T) {
 	for _, oldest := range []bool{false, true} {
 		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: 3, Nodes: 2, Keys: 100_000, Oldest: oldest, Rate: 100, Budget: 10})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		last := 0
 		for range 200 {
 			p.Run(50 * time.Millisecond)

@@ -58,9 +58,7 @@ func replaceSeeds(t *testing.T, group string, run scenario, stale []regression) 
 			t.Fatalf("none of %d seeds reaches %v", maxSearch, stale)
 		}
 		s, err := run(seed, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if i := slices.IndexFunc(stale, func(r regression) bool { return len(r.missing(s)) == 0 }); i >= 0 {
 			recorded.set(t, fmt.Sprint("regression/", group, "/", stale[i].seed), seed)
 			stale = slices.Delete(stale, i, i+1)

@@ -252,16 +252,11 @@ func values(n *sim.Node) string {
 // partition.
 func TestLargerClustersUseSketches(t *testing.T) {
 	t.Parallel()
-	s, err := sim.New(sim.Config{Seed: 1, Nodes: 24, Link: sim.Link{Delay: sim.Exponential(20 * time.Millisecond), Loss: 0.1}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := start(t, sim.Config{Seed: 1, Nodes: 24, Link: sim.Link{Delay: sim.Exponential(20 * time.Millisecond), Loss: 0.1}})
 	s.Load(sim.Load{Rate: 10, Until: 6 * time.Second})
 	s.At(2*time.Second, func() { s.Cut(sim.Isolate("n2")) })
 	s.At(3*time.Second, func() { s.Crash(s.Node("n3")) })
-	if err := s.Run(6 * time.Second); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Run(6*time.Second))
 	s.Heal()
 	if _, err := s.Converge(0); err != nil {
 		t.Fatal(err)

@@ -129,7 +129,7 @@ func (s *forgerCluster) run(t *testing.T) error {
 		if i == 200 { // one node restarts empty, and gets everything from the others
 			s.Crash(nodes[4])
 			s.Restart(nodes[4], false)
-			if err := s.Until(10*time.Second, "the restarted node is admitted", func() bool { return !nodes[4].Engine().IsJoining(nodes[4].Clock()) }); err != nil {
+			if err := s.Until(10*time.Second, "the restarted node is admitted", admitted(nodes[4])); err != nil {
 				return err
 			}
 		}

@@ -245,9 +245,7 @@ func TestSpread(t *testing.T) {
 	for seed := range int64(runs) {
 		s := start(t, sim.Config{Seed: seed, Nodes: n, Uniform: true, Check: sim.Off, Engine: paperEngine()})
 		run(t, s, 3*time.Second)
-		if err := s.Write(s.Node("n0"), "s", model.Draft{Key: []byte("k")}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Write(s.Node("n0"), "s", model.Draft{Key: []byte("k")}))
 		sum += converge(t, s, time.Minute).Seconds()
 	}
 	want := 0.81*math.Log(n) + 0.6

@@ -36,20 +36,19 @@ func TestClustersMeetOverStreams(t *testing.T) {
 // have deleted values.
 func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
 	t.Parallel()
-	must := mustDo(t)
 	s, err := clusters(0, []int{3, 1})
-	must(err)
+	must(t, err)
 	end, away := s.Nodes()[0], s.Nodes()[3]
 	end.Sync(away, true)
-	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Value: []byte("v")}))
+	must(t, s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Value: []byte("v")}))
 	_, err = s.Converge(settleTimeout)
-	must(err)
+	must(t, err)
 	end.Sync(away, false)
-	must(s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
-	must(s.Run(2 * time.Minute))
+	must(t, s.Write(s.Nodes()[1], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	must(t, s.Run(2*time.Minute))
 
 	end.Sync(away, true)
-	must(s.Until(settleTimeout, "the stream peer has fetched the hole", func() bool { return covers(away, end) }))
+	must(t, s.Until(settleTimeout, "the stream peer has fetched the hole", func() bool { return covers(away, end) }))
 	end.Sync(away, false)
 	if away.Engine().Clean() {
 		t.Fatal("the resync was not interrupted")
@@ -58,13 +57,13 @@ func TestEmptyNodeMeetsDirtyStreamPeer(t *testing.T) {
 	s.Cut(sim.Isolate("n1"))
 	s.Cut(sim.Isolate("n2"))
 	end.Sync(away, true)
-	must(s.Until(settleTimeout, "the empty node has the stream peer's state", func() bool { return covers(end, away) }))
+	must(t, s.Until(settleTimeout, "the empty node has the stream peer's state", func() bool { return covers(end, away) }))
 	if end.Engine().Clean() {
 		t.Error("the node is clean with a deleted value")
 	}
 	s.Heal()
 	_, err = s.Converge(settleTimeout)
-	must(err)
+	must(t, err)
 }
 
 // clusters starts separate clusters of the given sizes. Nodes are numbered consecutively across the
@@ -137,7 +136,7 @@ func connectAndSeparate(seed int64, sizes []int, unsafe engine.Unsafe) error {
 	if _, err := s.Converge(settleTimeout); err != nil {
 		return err
 	}
-	return s.Until(settleTimeout, "all tombstones are collected", func() bool { return tombstones(s) == 0 })
+	return s.Until(settleTimeout, "all tombstones are collected", func() bool { return tombstones(s.Nodes()) == 0 })
 }
 
 func (m *streamRun) randomNode() *sim.Node { return m.Nodes()[m.rng.Intn(len(m.Nodes()))] }
@@ -205,25 +204,24 @@ func TestFollowerRestarts(t *testing.T) {
 func TestFollowerCollects(t *testing.T) {
 	t.Parallel()
 	s, err := clusters(3, []int{5, 4}) // the followers are not a majority
-	must := mustDo(t)
-	must(err)
+	must(t, err)
 	upstreams, follower := s.Nodes()[:5], s.Nodes()[5:6]
 	write := func(seconds int) {
 		for i := range 5 * seconds {
-			must(s.Write(upstreams[i%5], "s", model.Draft{Key: []byte("other"), Value: []byte("v")}))
-			must(s.Run(200 * time.Millisecond))
+			must(t, s.Write(upstreams[i%5], "s", model.Draft{Key: []byte("other"), Value: []byte("v")}))
+			must(t, s.Run(200*time.Millisecond))
 		}
 	}
 	follower[0].Follow(upstreams[0], true)
 	write(5)
 	s.Cut(sim.Isolate("n8"))
-	must(s.Write(upstreams[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
-	if write(20); dead(upstreams) != 0 || dead(follower) != 1 {
-		t.Fatalf("while a member is cut off, the upstream nodes have %d tombstones and the follower has %d; want 0 and 1", dead(upstreams), dead(follower))
+	must(t, s.Write(upstreams[0], "s", model.Draft{Key: []byte("k"), Kind: model.Tombstone}))
+	if write(20); tombstones(upstreams) != 0 || tombstones(follower) != 1 {
+		t.Fatalf("while a member is cut off, the upstream nodes have %d tombstones and the follower has %d; want 0 and 1", tombstones(upstreams), tombstones(follower))
 	}
 	s.Heal()
-	if write(20); dead(follower) != 0 {
-		t.Errorf("after the partition has healed, the follower has %d tombstones, want 0", dead(follower))
+	if write(20); tombstones(follower) != 0 {
+		t.Errorf("after the partition has healed, the follower has %d tombstones, want 0", tombstones(follower))
 	}
 }
 
@@ -231,13 +229,12 @@ func TestFollowerCollects(t *testing.T) {
 // incarnation, because the upstream has more of its writes.
 func TestFollowerKeepsUpstreamReplicas(t *testing.T) {
 	t.Parallel()
-	must := mustDo(t)
 	s, err := clusters(0, []int{2, 3}) // the followers are a majority
-	must(err)
+	must(t, err)
 	upstream, follower := s.Nodes()[0], s.Nodes()[2]
 	write := func(n *sim.Node, key string) {
-		must(s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte("v")}))
-		must(s.Run(10 * time.Second))
+		must(t, s.Write(n, "s", model.Draft{Key: []byte(key), Value: []byte("v")}))
+		must(t, s.Run(10*time.Second))
 	}
 	follower.Follow(upstream, true)
 	write(upstream, "replaced")
@@ -248,15 +245,15 @@ func TestFollowerKeepsUpstreamReplicas(t *testing.T) {
 	// The upstream restarts, and is followed before it gets the missed write back from n1.
 	s.Cut(sim.Isolate("n1"))
 	s.Restart(upstream, false)
-	must(s.Run(10 * time.Second))
+	must(t, s.Run(10*time.Second))
 	follower.Follow(upstream, true)
 	write(upstream, "new")
 	follower.Follow(upstream, false)
 	s.Heal()
-	must(s.Run(2 * time.Minute))
+	must(t, s.Run(2*time.Minute))
 
 	follower.Follow(upstream, true)
-	must(s.Run(time.Minute))
+	must(t, s.Run(time.Minute))
 	if got := follower.Engine().Spaces()[0].Updates; got != 3 {
 		t.Errorf("the follower retains %d updates, want 3", got)
 	}
@@ -291,7 +288,7 @@ func followAndPause(seed int64, sizes []int) error {
 	if err != nil {
 		return err
 	}
-	err = s.Until(settleTimeout, "the upstream has collected its tombstones", func() bool { return dead(upstreams) == 0 })
+	err = s.Until(settleTimeout, "the upstream has collected its tombstones", func() bool { return tombstones(upstreams) == 0 })
 	if err != nil {
 		return err
 	}
@@ -321,11 +318,4 @@ func covers(n, other *sim.Node) bool {
 		}
 	}
 	return true
-}
-
-func dead(all []*sim.Node) (n int) {
-	for _, node := range all {
-		n += node.Engine().Spaces()[0].Tombstones
-	}
-	return n
 }

@@ -73,13 +73,7 @@ var workloads = map[string]workload{
 			}
 			return m.Add(ctx, name, elem)
 		},
-		func(h model.Model) any {
-			all := map[string][]int{}
-			for name := range h.(*model.Set[int]).Names() {
-				all[name] = slices.Collect(h.(*model.Set[int]).All(name))
-			}
-			return all
-		},
+		showSets,
 	},
 	"counter that expires": {
 		func() model.Handle { return new(model.Counter) },
@@ -107,13 +101,7 @@ var workloads = map[string]workload{
 			}
 			return m.AddTTL(ctx, name, randomTTL(s), elem)
 		},
-		func(h model.Model) any {
-			all := map[string][]int{}
-			for name := range h.(*model.Set[int]).Names() {
-				all[name] = slices.Collect(h.(*model.Set[int]).All(name))
-			}
-			return all
-		},
+		showSets,
 	},
 	"register": {
 		func() model.Handle { return new(model.Register[int]) },
@@ -204,6 +192,14 @@ var workloads = map[string]workload{
 		},
 		func(h model.Model) any { return maps.Collect(h.(*model.Presence[int]).All()) },
 	},
+}
+
+func showSets(h model.Model) any {
+	m, all := h.(*model.Set[int]), map[string][]int{}
+	for name := range m.Names() {
+		all[name] = slices.Collect(m.All(name))
+	}
+	return all
 }
 
 // randomName returns a random name for a key, counter, set, and so on.

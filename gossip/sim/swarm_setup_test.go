@@ -146,7 +146,7 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 		s.drawReleases(&cfg)
 	}
 	if opts.sketches != nil {
-		s.sketch(&cfg, opts.sketches)
+		adjustEngines(&cfg, func(node string, e *engine.Config) { e.Sketches = opts.sketches(node) })
 	}
 	opts.signing.configure(&cfg)
 	var err error
@@ -159,10 +159,10 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 	if chance(rng, 6) || opts.busy {
 		s.load()
 	}
+	// Mixed clusters (seed%4 == 1) get no wrong clock. Earlier releases hold back an update until its
+	// timestamp has passed, which takes too long for a swarm.
 	if (*allClocks || opts.clocks || seed%12 == 3 || seed%12 == 4) && seed%4 != 1 && opts.tamper == nil && opts.unsafe == (engine.Unsafe{}) {
 		s.clockRand = rand.New(rand.NewSource(seed)) // a separate generator leaves the other choices unchanged
-		// Mixed clusters (seed%4 == 1) are excluded because earlier releases hold back an update
-		// until its timestamp has passed, which takes too long for a swarm.
 	}
 	return s, nil
 }
@@ -171,15 +171,11 @@ func newSwarm(seed int64, opts swarmOptions, trace io.Writer) (*swarm, error) {
 func (s *swarm) drawFeatures(cfg *sim.Config) {
 	if chance(s.rng, 2) {
 		s.seen["mixed budgets"]++
-		base, own := cfg.Engine, map[string]int{}
+		own := map[string]int{}
 		for i := range 20 {
 			own[s.name(i)] = pick(s.rng, budgets...)
 		}
-		cfg.EngineOf = func(node string) engine.Config {
-			e := base
-			e.Budget = own[node]
-			return e
-		}
+		adjustEngines(cfg, func(node string, e *engine.Config) { e.Budget = own[node] })
 	}
 	if chance(s.rng, 4) {
 		s.seen["weak links"]++
@@ -233,16 +229,23 @@ func (s *swarm) drawReleases(cfg *sim.Config) {
 		return // chosen from the seed itself, which leaves the random choices unchanged
 	}
 	s.seen["mixed releases"]++
-	of := cfg.EngineOf
-	if of == nil {
-		engines := cfg.Engine
-		of = func(string) engine.Config { return engines }
-	}
-	cfg.EngineOf = func(node string) engine.Config {
-		e := of(node)
+	adjustEngines(cfg, func(node string, e *engine.Config) {
 		if node[1]%2 == 0 {
 			e.Formats, e.Codec = 1, baseFormatCodec{wire.New("sim")}
 		}
+	})
+}
+
+// adjustEngines applies adjust to each node's engine configuration, after any earlier adjustments.
+// Later changes to cfg.Engine have no effect.
+func adjustEngines(cfg *sim.Config, adjust func(node string, e *engine.Config)) {
+	base, previous := cfg.Engine, cfg.EngineOf
+	cfg.EngineOf = func(node string) engine.Config {
+		e := base
+		if previous != nil {
+			e = previous(node)
+		}
+		adjust(node, &e)
 		return e
 	}
 }

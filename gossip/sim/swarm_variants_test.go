@@ -71,7 +71,7 @@ func recovering(fault func(*swarm), disk *sim.Disk, unsafe engine.Unsafe) scenar
 			return s, err
 		}
 		err = s.Until(time.Minute, "all nodes are clean, and have collected all tombstones", func() bool {
-			return tombstones(s.Sim) == 0 && !slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && !n.Engine().Clean() })
+			return tombstones(s.Nodes()) == 0 && !slices.ContainsFunc(s.Nodes(), func(n *sim.Node) bool { return n.Up() && !n.Engine().Clean() })
 		})
 		for _, n := range s.Nodes() {
 			if _, why := n.Engine().Stable(); err != nil && n.Up() {
@@ -232,12 +232,7 @@ func (s *signing) configure(cfg *sim.Config) {
 		return
 	}
 	salt, mixed := uint64(0), false
-	of, engines := cfg.EngineOf, cfg.Engine
-	cfg.EngineOf = func(node string) engine.Config {
-		e := engines
-		if of != nil {
-			e = of(node)
-		}
+	adjustEngines(cfg, func(node string, e *engine.Config) {
 		if mixed = mixed || e.Codec != nil; e.Codec == nil {
 			e.Proofs = true
 			e.Codec = wire.New("sim").With(&proof.Author{
@@ -245,8 +240,7 @@ func (s *signing) configure(cfg *sim.Config) {
 				Sign: func(message []byte) []byte { return fakeSignature(node, message) },
 			})
 		}
-		return e
-	}
+	})
 	r := proof.NewReader("sim", func(node string, message, signature []byte) error {
 		s.checked++
 		if !bytes.Equal(signature, fakeSignature(node, message)) {
@@ -305,35 +299,22 @@ func TestSwarmOfSketches(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		weak swarmOptions
+		opts swarmOptions
 	}{
 		{"always", swarmOptions{sketches: all(always)}},
-		{"too short", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 1})}},
-		{"as long as differences take", swarmOptions{sketches: all(engine.Sketches{From: 1})}},
-		{"equal ids", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, IDBits: 8})}},
-		{"equal sums", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, SumBits: 8})}},
+		{"too few cells", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 1})}},
+		{"default cells", swarmOptions{sketches: all(engine.Sketches{From: 1})}},
+		{"colliding IDs", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, IDBits: 8})}},
+		{"colliding sums", swarmOptions{sketches: all(engine.Sketches{From: 1, Cells: 16, SumBits: 8})}},
 		{"some nodes", swarmOptions{sketches: func(node string) engine.Sketches {
 			return [...]engine.Sketches{always, {From: -1}, {From: 1, Cells: 1}}[node[1]%3]
 		}}},
-		{"writes meanwhile", swarmOptions{sketches: all(always), busy: true}},
+		{"background writes", swarmOptions{sketches: all(always), busy: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			eachSeed(t, "sketch-seeds", *sketchSeeds, c.weak.run).
+			eachSeed(t, "sketch-seeds", *sketchSeeds, c.opts.run).
 				expect(t, 4, "sketch", "sketch that is not read", "sketch with a replica that is not known")
 		})
-	}
-}
-
-func (s *swarm) sketch(cfg *sim.Config, sketches func(node string) engine.Sketches) {
-	of := cfg.EngineOf
-	if of == nil {
-		engines := cfg.Engine
-		of = func(string) engine.Config { return engines }
-	}
-	cfg.EngineOf = func(node string) engine.Config {
-		e := of(node)
-		e.Sketches = sketches(node)
-		return e
 	}
 }

@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vmihailenco/msgpack/v5"
+	"pgregory.net/rapid"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
-	"github.com/vmihailenco/msgpack/v5"
-	"pgregory.net/rapid"
 )
 
 func TestRoundTrip(t *testing.T) {

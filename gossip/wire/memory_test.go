@@ -221,13 +221,6 @@ func roundTripper(t testing.TB, fill func(m *message.Message, n int), n int) fun
 // Quadratic work that does not allocate shows only in BenchmarkScaling.
 func TestMemoryScalesLinearly(t *testing.T) {
 	const maxRatio = 20 // slices and maps grow in steps
-	allocated := func(f func()) uint64 {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		f()
-		runtime.ReadMemStats(&after)
-		return after.TotalAlloc - before.TotalAlloc
-	}
 	for name, fill := range fillers() {
 		few, many := allocated(roundTripper(t, fill, 3_000)), allocated(roundTripper(t, fill, 30_000))
 		if many > maxRatio*few {
