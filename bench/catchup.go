@@ -30,7 +30,7 @@ var catchup = comparison{
 			r.Case, r.Run, r.Nodes = "catchup", run, o.nodes
 			each(r)
 		}
-		r, err := catchUp(ctx, o, s)
+		r, err := measureCatchup(ctx, o, s)
 		if err != nil {
 			return err
 		}
@@ -38,18 +38,18 @@ var catchup = comparison{
 		each(r)
 		return nil
 	},
-	closing: closeRatio("catchup"),
+	summarize: printRatio("catchup"),
 }
 
 const (
-	// spreading is how long the nodes before the newcomer may take to have everything.
-	spreading = 2 * time.Minute
-	// catchingUp is how long the newcomer may take.
-	catchingUp = time.Minute
+	// preloadTimeout is how long the nodes before the newcomer may take to have everything.
+	preloadTimeout = 2 * time.Minute
+	// catchupTimeout is how long the newcomer may take.
+	catchupTimeout = time.Minute
 )
 
-// catchUp measures one newcomer.
-func catchUp(ctx context.Context, o comparisonOptions, s system) (r result, err error) {
+// measureCatchup measures one newcomer.
+func measureCatchup(ctx context.Context, o comparisonOptions, s system) (r result, err error) {
 	r = newResult("catchup", s.name, 0, o.nodes, o.n)
 	var f fleet
 	defer func() { err = errors.Join(err, f.close()) }()
@@ -73,26 +73,26 @@ func catchUp(ctx context.Context, o comparisonOptions, s system) (r result, err 
 			}
 		}
 	}
-	err = await(ctx, spreading, func() bool { return f[len(f)-1].size() == o.n })
+	err = await(ctx, preloadTimeout, func() bool { return f[len(f)-1].size() == o.n })
 	if errors.Is(err, errTooLong) {
 		return r, nil
 	} else if err != nil {
 		return r, err
 	}
-	newcomer, err := s.join(ctx, f, o.nodes-1)
+	joiner, err := s.join(ctx, f, o.nodes-1)
 	if err != nil {
 		return r, err
 	}
-	f = append(f, newcomer)
+	f = append(f, joiner)
 	m := startMeter(f)
-	if err := newcomer.begin(ctx); err != nil { // its state is too large for it, say
+	if err := joiner.begin(ctx); err != nil { // its state is too large for it, say
 		fmt.Fprintf(o.progress, "catchup: %s: %v\n", s.name, err)
-		m.end(&r)
+		m.finish(&r)
 		return r, nil
 	}
-	err = await(ctx, catchingUp, func() bool { return newcomer.size() == o.n })
-	took := time.Since(newcomer.begun())
-	m.end(&r)
+	err = await(ctx, catchupTimeout, func() bool { return joiner.size() == o.n })
+	took := time.Since(joiner.begun())
+	m.finish(&r)
 	switch {
 	case errors.Is(err, errTooLong):
 		return r, nil
@@ -102,7 +102,7 @@ func catchUp(ctx context.Context, o comparisonOptions, s system) (r result, err 
 	r.Seconds, r.Rate = number(took.Seconds()), number(float64(o.n)/took.Seconds())
 	r.Converged = true
 	for k := range o.n {
-		value, _ := newcomer.get(recordKey(0, k))
+		value, _ := joiner.get(recordKey(0, k))
 		r.Converged = r.Converged && seqOf(value) == k+1
 	}
 	return r, nil

@@ -20,14 +20,14 @@ type comparison struct {
 	help     string
 	defaults comparisonOptions
 	columns  []column
-	// alone says that no systems are compared: there is nothing to choose.
-	alone bool
-	// bad says that the network may be a bad one.
-	bad bool
+	// noSystems says that no systems are compared: there is nothing to choose.
+	noSystems bool
+	// networkFaults says that the network may be a bad one.
+	networkFaults bool
 	// run measures one system once, and passes on each result.
 	run func(ctx context.Context, o comparisonOptions, s system, number int, each func(result)) error
-	// closing prints what follows from all results; may be nil.
-	closing func(w io.Writer, results []result)
+	// summarize prints what follows from all results; may be nil.
+	summarize func(w io.Writer, results []result)
 }
 
 // comparisonOptions are the command line, checked.
@@ -47,10 +47,10 @@ type comparisonOptions struct {
 }
 
 const (
-	maxKeys = 10_000_000
-	maxRate = 100_000_000
-	maxRuns = 1000
-	maxSpan = time.Hour
+	maxKeys     = 10_000_000
+	maxRate     = 100_000_000
+	maxRuns     = 1000
+	maxDuration = time.Hour
 )
 
 // parse reads the command line; help goes to stdout. Only flags that the subcommand
@@ -58,14 +58,14 @@ const (
 func (c comparison) parse(args []string, stdout io.Writer) (comparisonOptions, error) {
 	o := c.defaults
 	fs := flag.NewFlagSet(c.name, flag.ContinueOnError)
-	least := 1
+	minN := 1
 	switch c.name {
 	case "limit":
 		fs.IntVar(&o.n, "n", o.n, "number of `records`")
 	case "catchup":
 		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch")
 	case "maxrate":
-		least = 0
+		minN = 0
 		fs.IntVar(&o.n, "n", o.n, "`keys` per node (default: measure both 50,000 and 1,000)")
 		fs.DurationVar(&o.p99, "p99", 0, "pass a rate only if 99% of writes are visible on all nodes within this `time` (default: no limit)")
 	default:
@@ -82,12 +82,12 @@ func (c comparison) parse(args []string, stdout io.Writer) (comparisonOptions, e
 	}
 	fs.IntVar(&o.runs, "runs", 1, "number of `times` to run each measurement")
 	list := systemNames()
-	if !c.alone {
+	if !c.noSystems {
 		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure")
 		fs.BoolVar(&o.network.tls, "tls", false, "encrypt all traffic with TLS; scuttlebutt only")
 		fs.BoolVar(&o.network.sign, "sign", false, "sign and verify all updates; scuttlebutt only")
 	}
-	if c.bad {
+	if c.networkFaults {
 		fs.BoolVar(&o.network.refuse, "refuse-streams", false, "refuse connections between nodes after they have joined; scuttlebutt only")
 		fs.Float64Var(&o.network.loss, "loss", 0, "`fraction` of datagrams to drop after the nodes have joined, from 0 to 0.9; scuttlebutt only")
 	}
@@ -96,35 +96,35 @@ func (c comparison) parse(args []string, stdout io.Writer) (comparisonOptions, e
 	if err := parse(fs, args, c.help, stdout); err != nil {
 		return o, err
 	}
-	bad := func(format string, args ...any) (comparisonOptions, error) {
+	invalid := func(format string, args ...any) (comparisonOptions, error) {
 		return o, usagef(c.name+": "+format, args...)
 	}
 	switch {
-	case o.n < least || o.n > maxKeys:
-		return bad("-n: %d, want %d to %d", o.n, least, maxKeys)
+	case o.n < minN || o.n > maxKeys:
+		return invalid("-n: %d, want %d to %d", o.n, minN, maxKeys)
 	case c.defaults.nodes > 0 && (o.nodes < 2 || o.nodes > maxNodes):
-		return bad("-nodes: %d, want 2 to %d", o.nodes, maxNodes)
+		return invalid("-nodes: %d, want 2 to %d", o.nodes, maxNodes)
 	case c.defaults.rate > 0 && (!(o.rate >= 1) || o.rate > maxRate):
-		return bad("-rate: %v, want 1 to %d writes per second", o.rate, maxRate)
-	case c.defaults.duration > 0 && (o.duration < time.Second/10 || o.duration > maxSpan):
-		return bad("-duration: %v, want 100ms to %v", o.duration, maxSpan)
-	case o.p99 < 0 || o.p99 > maxSpan:
-		return bad("-p99: %v, want 0 to %v", o.p99, maxSpan)
+		return invalid("-rate: %v, want 1 to %d writes per second", o.rate, maxRate)
+	case c.defaults.duration > 0 && (o.duration < time.Second/10 || o.duration > maxDuration):
+		return invalid("-duration: %v, want 100ms to %v", o.duration, maxDuration)
+	case o.p99 < 0 || o.p99 > maxDuration:
+		return invalid("-p99: %v, want 0 to %v", o.p99, maxDuration)
 	case !(o.network.loss >= 0 && o.network.loss <= 0.9):
-		return bad("-loss: %v, want 0 to 0.9", o.network.loss)
+		return invalid("-loss: %v, want 0 to 0.9", o.network.loss)
 	case o.runs < 1 || o.runs > maxRuns:
-		return bad("-runs: %d, want 1 to %d", o.runs, maxRuns)
+		return invalid("-runs: %d, want 1 to %d", o.runs, maxRuns)
 	}
 	var err error
 	if o.systems, err = systemsOf(list); err != nil {
-		return bad("-systems: %w", err)
+		return invalid("-systems: %w", err)
 	}
-	if c.alone {
+	if c.noSystems {
 		o.systems = []system{{name: "machine"}}
 	}
 	if o.network != (network{}) {
 		if list != "scuttlebutt" {
-			return bad("-tls, -sign, -refuse-streams, and -loss need -systems scuttlebutt")
+			return invalid("-tls, -sign, -refuse-streams, and -loss need -systems scuttlebutt")
 		}
 		o.systems = []system{o.network.scuttlebutt()}
 	}
@@ -166,9 +166,9 @@ func (c comparison) start(ctx context.Context, args []string, stdout, stderr io.
 	if o.runs == 1 {
 		title = c.name + ": one run"
 	}
-	writeTable(stdout, title, c.columns, results)
-	if c.closing != nil {
-		c.closing(stdout, results)
+	printResults(stdout, title, c.columns, results)
+	if c.summarize != nil {
+		c.summarize(stdout, results)
 	}
 	return nil
 }
@@ -192,17 +192,17 @@ func startProfile(name string) (stop func() error, err error) {
 	}, nil
 }
 
-// closeRatio prints how long this library takes compared with the tuned baseline.
-func closeRatio(name string) func(io.Writer, []result) {
+// printRatio prints how long this library takes compared with the tuned baseline.
+func printRatio(name string) func(io.Writer, []result) {
 	return func(w io.Writer, results []result) {
-		if q := ratio(results, name, "scuttlebutt", "memberlist-tuned"); !math.IsNaN(q) {
+		if q := timeRatio(results, name, "scuttlebutt", "memberlist-tuned"); !math.IsNaN(q) {
 			fmt.Fprintf(w, "%s: scuttlebutt takes %s of the time of memberlist-tuned (median of runs)\n", name, fixed(q, 2))
 		}
 	}
 }
 
-// latencies writes the median and the 99th percentile into r.
-func (r *result) latencies(ms []float64) {
+// setLatencies writes the median and the 99th percentile into r.
+func (r *result) setLatencies(ms []float64) {
 	slices.Sort(ms)
 	r.P50, r.P99 = number(quantile(ms, 0.5)), number(quantile(ms, 0.99))
 }

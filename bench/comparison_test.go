@@ -83,7 +83,7 @@ func TestMaxrateSearch(t *testing.T) {
 		got, err := o.search(t.Context(), 10, "x", func(rate float64) (result, error) {
 			tries++
 			r := newResult("", "x", 0, 2, 10)
-			r.Asked, r.Rate = number(rate), number(min(rate, tt.admitted))
+			r.Requested, r.Rate = number(rate), number(min(rate, tt.admitted))
 			r.P99 = r.Rate / 1000
 			r.Converged = rate <= tt.most
 			return r, nil
@@ -130,21 +130,21 @@ func TestFollowed(t *testing.T) {
 	f := fleet{new(fakeNode), new(fakeNode), new(fakeNode), new(fakeNode)}
 	l := newWorkload(f, 10, 40_000)
 	var s sampler // that follows nothing: what it is told stays
-	for slices.Min(l.wrote) < 3*l.sample {
+	for slices.Min(l.lastSeq) < 3*l.sampleEvery {
 		if _, err := l.run(t.Context(), 10*time.Millisecond, &s); err != nil {
 			t.Fatal(err)
 		}
 	}
 	turns := map[int]int{} // writer by turn
-	for _, w := range s.fresh {
-		turn := w.seq % l.sample
+	for _, w := range s.incoming {
+		turn := w.seq % l.sampleEvery
 		if other, ok := turns[turn]; ok && other != w.writer {
-			t.Errorf("writes %d, %d, … of nodes %d and %d are followed", turn, turn+l.sample, other, w.writer)
+			t.Errorf("writes %d, %d, … of nodes %d and %d are followed", turn, turn+l.sampleEvery, other, w.writer)
 		}
 		turns[turn] = w.writer
 	}
-	if len(turns) != len(f) || len(s.fresh) < l.total()/l.sample-len(f) {
-		t.Errorf("of %d writes %d are followed, in %d turns, want one in %d, and %d", l.total(), len(s.fresh), len(turns), l.sample, len(f))
+	if len(turns) != len(f) || len(s.incoming) < l.total()/l.sampleEvery-len(f) {
+		t.Errorf("of %d writes %d are followed, in %d turns, want one in %d, and %d", l.total(), len(s.incoming), len(turns), l.sampleEvery, len(f))
 	}
 }
 
@@ -165,7 +165,7 @@ func TestRecords(t *testing.T) {
 // Of two writes of a key the later one stays, in whatever order they come, and both
 // encodings bring back what went in.
 func TestLWW(t *testing.T) {
-	for _, code := range []coding{rawCoding{}, packCoding{}} {
+	for _, code := range []codec{rawCoding{}, msgpackCodec{}} {
 		l := &memberlistNode{table: map[string]entry{}}
 		for _, e := range []entry{{[]byte("b"), 2}, {[]byte("a"), 1}, {[]byte("c"), 2}, {[]byte("b"), 2}} {
 			key, back, rest, err := code.decode(code.encode("k", e))

@@ -49,7 +49,7 @@ func runConfirm(ctx context.Context, args []string, stdout, _ io.Writer) (err er
 	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
 	t := text{title: fmt.Sprintf("writes on %d nodes, at %g writes/s", o.nodes, o.rate), head: []string{"nodes", "a write returns", "writes", "p50 ms", "p99 ms"}}
 	for _, stored := range []bool{false, true} {
-		if err := o.cluster(ctx, stored, &t); err != nil {
+		if err := o.measureCluster(ctx, stored, &t); err != nil {
 			return err
 		}
 	}
@@ -57,9 +57,9 @@ func runConfirm(ctx context.Context, args []string, stdout, _ io.Writer) (err er
 	return nil
 }
 
-// cluster measures nodes that have a store, or none.
-func (o confirmOptions) cluster(ctx context.Context, stored bool, t *text) (err error) {
-	var nodes []*storeNode
+// measureCluster measures nodes that have a store, or none.
+func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *text) (err error) {
+	var nodes []*nodeBackend
 	defer func() {
 		for _, n := range nodes {
 			err = errors.Join(err, n.close())
@@ -108,7 +108,7 @@ func (o confirmOptions) cluster(ctx context.Context, stored bool, t *text) (err 
 }
 
 // awaitPeers waits until all nodes know each other, and all have links if they are few.
-func awaitPeers(ctx context.Context, nodes []*storeNode) error {
+func awaitPeers(ctx context.Context, nodes []*nodeBackend) error {
 	for _, n := range nodes {
 		for s := n.node.Status(); s.Peers < len(nodes)-1 || s.Links < min(len(nodes)-1, 2); s = n.node.Status() {
 			if err := ctx.Err(); err != nil {
@@ -122,22 +122,22 @@ func awaitPeers(ctx context.Context, nodes []*storeNode) error {
 
 // measure lets all nodes write, and returns how many milliseconds each write took, with what it waits
 // for.
-func (o confirmOptions) measure(ctx context.Context, nodes []*storeNode, wait func(ctx context.Context, writer int) error) ([]float64, error) {
+func (o confirmOptions) measure(ctx context.Context, nodes []*nodeBackend, wait func(ctx context.Context, writer int) error) ([]float64, error) {
 	times, errs := make([][]float64, len(nodes)), make([]error, len(nodes))
-	pause := time.Duration(float64(len(nodes)) / o.rate * float64(time.Second))
+	interval := time.Duration(float64(len(nodes)) / o.rate * float64(time.Second))
 	began := time.Now()
 	var all sync.WaitGroup
 	for w, n := range nodes {
 		all.Go(func() {
-			due := began.Add(pause * time.Duration(w) / time.Duration(len(nodes)))
+			due := began.Add(interval * time.Duration(w) / time.Duration(len(nodes)))
 			for i := 0; errs[w] == nil && (i == 0 || time.Since(began) < o.duration); i++ {
 				time.Sleep(time.Until(due))
 				begin := time.Now()
-				if errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", (i*len(nodes)+w)%storeKeys), make([]byte, 100)); errs[w] == nil {
+				if errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", (i*len(nodes)+w)%keyCount), make([]byte, 100)); errs[w] == nil {
 					errs[w] = wait(ctx, w)
 				}
 				times[w] = append(times[w], float64(time.Since(begin))/float64(time.Millisecond))
-				due = due.Add(pause)
+				due = due.Add(interval)
 				if now := time.Now(); due.Before(now) {
 					due = now // it cannot keep up
 				}

@@ -6,8 +6,8 @@ import (
 )
 
 func TestControlled(t *testing.T) {
-	var c controlled
-	for at := range controlS + 1 {
+	var c controlResult
+	for at := range controlEnd + 1 {
 		rates := []float64{1, 1}
 		worst := 5.0
 		switch {
@@ -17,22 +17,22 @@ func TestControlled(t *testing.T) {
 			rates, worst = []float64{0.2, 0.2}, 20
 		case at == 135:
 			worst = 7
-		case at >= lastFrom:
+		case at >= finalStart:
 			rates = []float64{1, 2}
 		}
-		c.note(rates, rates, worst)
+		c.record(rates, rates, worst)
 	}
 	for _, tt := range []struct {
 		what      string
 		got, want float64
 	}{
-		{"rate at 90 s", c.at90(), 1},
-		{"rate from 150 s on", c.last(), 1.5},
-		{"lowest", c.dip(), 0.2},
+		{"rate at 90 s", c.rateAt90(), 1},
+		{"rate from 150 s on", c.finalRate(), 1.5},
+		{"lowest", c.lowestRate(), 0.2},
 		{"Jain's index", c.fairness(), 0.9},
-		{"max staleness", c.stalest(), 7},
-		{"typical staleness", c.typical(), 5},
-		{"spike", c.spike(), 20},
+		{"max staleness", c.maxStaleness(), 7},
+		{"typical staleness", c.medianStaleness(), 5},
+		{"spike", c.spikeStaleness(), 20},
 	} {
 		if math.Abs(tt.got-tt.want) > 1e-9 {
 			t.Errorf("%s: %v, want %v", tt.what, tt.got, tt.want)
@@ -42,7 +42,7 @@ func TestControlled(t *testing.T) {
 
 // The capacity law of package flowcontrol with the paper's figures.
 func TestCapacity(t *testing.T) {
-	sc := scale{nodes: 128, budget: 100}
+	sc := clusterSize{nodes: 128, budget: 100}
 	for _, tt := range []struct {
 		t    int
 		want float64
@@ -54,8 +54,8 @@ func TestCapacity(t *testing.T) {
 }
 
 func TestWants(t *testing.T) {
-	sc := scale{nodes: 4, budget: 30}
-	if modest, eager := wants(sc, 0), wants(sc, 1); modest != 4 || eager != greedy {
-		t.Errorf("they want %v and %v, want 4 (a fifth of 20) and %v", modest, eager, greedy)
+	sc := clusterSize{nodes: 4, budget: 30}
+	if modest, eager := desiredRate(sc, 0), desiredRate(sc, 1); modest != 4 || eager != greedyRate {
+		t.Errorf("they want %v and %v, want 4 (a fifth of 20) and %v", modest, eager, greedyRate)
 	}
 }

@@ -19,14 +19,14 @@ import (
 
 // figure is a sheet and how to draw it.
 type figure struct {
-	name   string // of its files
-	title  string
-	x, y   string // axes, with units
-	sheet  sheet
-	marks  []mark  // published figures, say
-	top    float64 // of the vertical axis; 0: what the curves need
-	log    bool    // the horizontal axis is logarithmic
-	legend corner
+	name           string // of its files
+	title          string
+	xLabel, yLabel string // axes, with units
+	data           dataset
+	marks          []mark  // published figures, say
+	yMax           float64 // of the vertical axis; 0: what the curves need
+	logX           bool    // the horizontal axis is logarithmic
+	legend         corner
 }
 
 // mark is a single point, drawn as a ring in the colour of the curve it belongs to.
@@ -44,9 +44,9 @@ const (
 	figureDPI    = 144
 )
 
-// ink is how a curve is drawn: colours are those of Okabe and Ito, which people
+// lineStyle is how a curve is drawn: colours are those of Okabe and Ito, which people
 // with any colour vision can tell apart; dashes do it on paper.
-type ink struct {
+type lineStyle struct {
 	color  color.RGBA
 	dashes []vg.Length
 	width  vg.Length
@@ -54,50 +54,50 @@ type ink struct {
 
 var (
 	black     = color.RGBA{0, 0, 0, 255}
-	grey      = color.RGBA{110, 110, 110, 255}
+	gray      = color.RGBA{110, 110, 110, 255}
 	orange    = color.RGBA{230, 159, 0, 255}
-	sky       = color.RGBA{86, 180, 233, 255}
+	skyBlue   = color.RGBA{86, 180, 233, 255}
 	blue      = color.RGBA{0, 114, 178, 255}
 	vermilion = color.RGBA{213, 94, 0, 255}
 	purple    = color.RGBA{204, 121, 167, 255}
 )
 
 var (
-	solid  []vg.Length
-	dashed = []vg.Length{vg.Points(6), vg.Points(3)}
-	short  = []vg.Length{vg.Points(3), vg.Points(2)}
-	dotted = []vg.Length{vg.Points(1.5), vg.Points(2.5)}
-	mixed  = []vg.Length{vg.Points(8), vg.Points(2.5), vg.Points(1.5), vg.Points(2.5)}
+	solid       []vg.Length
+	dashed      = []vg.Length{vg.Points(6), vg.Points(3)}
+	shortDashed = []vg.Length{vg.Points(3), vg.Points(2)}
+	dotted      = []vg.Length{vg.Points(1.5), vg.Points(2.5)}
+	dashDotted  = []vg.Length{vg.Points(8), vg.Points(2.5), vg.Points(1.5), vg.Points(2.5)}
 )
 
-// inks are the curves that appear in several figures, the same in all.
-var inks = map[string]ink{
-	"precise-newest":  {sky, solid, 1.5},
+// lineStyles are the curves that appear in several figures, the same in all.
+var lineStyles = map[string]lineStyle{
+	"precise-newest":  {skyBlue, solid, 1.5},
 	"precise-oldest":  {orange, dashed, 1.5},
 	"depth":           {blue, solid, 2},
-	"breadth":         {vermilion, mixed, 2},
+	"breadth":         {vermilion, dashDotted, 2},
 	"span":            {purple, dotted, 2},
-	"hybrid":          {black, short, 1.5},
-	"AIMD":            {vermilion, mixed, 1.5},
+	"hybrid":          {black, shortDashed, 1.5},
+	"AIMD":            {vermilion, dashDotted, 1.5},
 	"quota":           {blue, solid, 2},
-	"capacity":        {grey, dotted, 1.5},
+	"capacity":        {gray, dotted, 1.5},
 	"median":          {blue, solid, 2},
-	"lower quartile":  {sky, dashed, 1.5},
+	"lower quartile":  {skyBlue, dashed, 1.5},
 	"upper quartile":  {vermilion, dashed, 1.5},
-	spreadLawName:     {grey, dotted, 2},
+	spreadLawName:     {gray, dotted, 2},
 	"greedy, mean":    {blue, solid, 2},
-	"greedy, lowest":  {sky, dashed, 1.5},
+	"greedy, lowest":  {skyBlue, dashed, 1.5},
 	"greedy, highest": {purple, dashed, 1.5},
 	"modest, mean":    {vermilion, solid, 2},
 	"modest, lowest":  {orange, dotted, 2},
 }
 
-// inkOf returns how to draw a curve.
-func inkOf(name string) ink {
-	if k, ok := inks[name]; ok {
+// styleOf returns how to draw a curve.
+func styleOf(name string) lineStyle {
+	if k, ok := lineStyles[name]; ok {
 		return k
 	}
-	return ink{black, solid, 1.5}
+	return lineStyle{black, solid, 1.5}
 }
 
 // plot lays the figure out.
@@ -110,7 +110,7 @@ func (f figure) plot() (*plot.Plot, error) {
 	}
 	p.Title.Text = f.title
 	p.Title.Padding = vg.Points(6)
-	p.X.Label.Text, p.Y.Label.Text = f.x, f.y
+	p.X.Label.Text, p.Y.Label.Text = f.xLabel, f.yLabel
 	p.Legend.Top, p.Legend.Left = !f.legend.bottom, f.legend.left
 	p.Legend.ThumbnailWidth = vg.Points(32)
 	p.Legend.Padding = vg.Points(3)
@@ -118,12 +118,12 @@ func (f figure) plot() (*plot.Plot, error) {
 	if f.legend.left {
 		p.Legend.XOffs = vg.Points(8)
 	}
-	p.X.Tick.Marker, p.Y.Tick.Marker = ticks{}, ticks{}
+	p.X.Tick.Marker, p.Y.Tick.Marker = roundTicks{}, roundTicks{}
 	grid := plotter.NewGrid()
 	grid.Horizontal.Color, grid.Vertical.Color = color.Gray{225}, color.Gray{225}
 	p.Add(grid)
-	for _, c := range f.sheet.curves {
-		if err := f.addCurve(p, c, inkOf(c.name)); err != nil {
+	for _, c := range f.data.curves {
+		if err := f.addCurve(p, c, styleOf(c.name)); err != nil {
 			return nil, fmt.Errorf("bench: draw %s of %s: %w", c.name, f.name, err)
 		}
 	}
@@ -132,15 +132,15 @@ func (f figure) plot() (*plot.Plot, error) {
 			return nil, fmt.Errorf("bench: draw %s: %w", f.name, err)
 		}
 	}
-	p.X.Min, p.X.Max = f.sheet.at[0], f.sheet.at[len(f.sheet.at)-1]
+	p.X.Min, p.X.Max = f.data.xs[0], f.data.xs[len(f.data.xs)-1]
 	p.Y.Min = 0
-	if f.top > 0 {
-		p.Y.Max = f.top
+	if f.yMax > 0 {
+		p.Y.Max = f.yMax
 	}
-	if f.log {
+	if f.logX {
 		p.X.Scale = plot.LogScale{}
 		var at plot.ConstantTicks
-		for _, x := range f.sheet.at {
+		for _, x := range f.data.xs {
 			at = append(at, plot.Tick{Value: x, Label: fixed(x, 0)})
 		}
 		p.X.Tick.Marker = at
@@ -148,11 +148,11 @@ func (f figure) plot() (*plot.Plot, error) {
 	return p, nil
 }
 
-func (f figure) addCurve(p *plot.Plot, c curve, k ink) error {
+func (f figure) addCurve(p *plot.Plot, c curve, style lineStyle) error {
 	var points plotter.XYs
 	for i, v := range c.values {
 		if !math.IsNaN(v) {
-			points = append(points, plotter.XY{X: f.sheet.at[i], Y: v})
+			points = append(points, plotter.XY{X: f.data.xs[i], Y: v})
 		}
 	}
 	if len(points) == 0 {
@@ -162,7 +162,7 @@ func (f figure) addCurve(p *plot.Plot, c curve, k ink) error {
 	if err != nil {
 		return err
 	}
-	line.Color, line.Dashes, line.Width = k.color, k.dashes, vg.Points(float64(k.width))
+	line.Color, line.Dashes, line.Width = style.color, style.dashes, vg.Points(float64(style.width))
 	p.Add(line)
 	p.Legend.Add(c.name, line)
 	return nil
@@ -173,16 +173,16 @@ func (f figure) addMark(p *plot.Plot, m mark) error {
 	if err != nil {
 		return err
 	}
-	s.GlyphStyle = draw.GlyphStyle{Color: inkOf(m.curve).color, Radius: vg.Points(4.5), Shape: draw.RingGlyph{}}
+	s.GlyphStyle = draw.GlyphStyle{Color: styleOf(m.curve).color, Radius: vg.Points(4.5), Shape: draw.RingGlyph{}}
 	p.Add(s)
 	return nil
 }
 
-// ticks are at multiples of 1, 2 or 5 times a power of ten, at most ten of them.
-type ticks struct{}
+// roundTicks are at multiples of 1, 2 or 5 times a power of ten, at most ten of them.
+type roundTicks struct{}
 
 // Ticks implements plot.Ticker.
-func (ticks) Ticks(low, high float64) []plot.Tick {
+func (roundTicks) Ticks(low, high float64) []plot.Tick {
 	step := math.Pow(10, math.Ceil(math.Log10((high-low)/10)))
 	for _, part := range []float64{5, 2} {
 		if step/part >= (high-low)/10 {
@@ -190,7 +190,7 @@ func (ticks) Ticks(low, high float64) []plot.Tick {
 			break
 		}
 	}
-	_, fraction, _ := strings.Cut(decimal(step), ".")
+	_, fraction, _ := strings.Cut(formatDecimal(step), ".")
 	var all []plot.Tick
 	for i := math.Ceil(low / step); i*step <= high; i++ {
 		all = append(all, plot.Tick{Value: i * step, Label: fixed(i*step, len(fraction))})
@@ -201,18 +201,18 @@ func (ticks) Ticks(low, high float64) []plot.Tick {
 // margin is free space around a figure.
 const margin = 4 * vg.Millimeter
 
-// paint draws a plot on a canvas.
-func paint(p *plot.Plot, c vg.CanvasSizer) {
+// drawPlot draws a plot on a canvas.
+func drawPlot(p *plot.Plot, c vg.CanvasSizer) {
 	whole := draw.New(c)
 	whole.FillPolygon(color.White, []vg.Point{{X: 0, Y: 0}, {X: figureWidth, Y: 0}, {X: figureWidth, Y: figureHeight}, {X: 0, Y: figureHeight}})
 	p.Draw(draw.Crop(whole, margin, -margin, margin, -margin))
 }
 
-// files returns the figure's files by name: SVG, PNG and CSV. The same figure
+// render returns the figure's files by name: SVG, PNG and CSV. The same figure
 // gives the same bytes.
-func (f figure) files() (map[string][]byte, error) {
-	var table, vector, raster bytes.Buffer
-	if err := f.sheet.writeCSV(&table); err != nil {
+func (f figure) render() (map[string][]byte, error) {
+	var csvData, svgData, pngData bytes.Buffer
+	if err := f.data.writeCSV(&csvData); err != nil {
 		return nil, err
 	}
 	p, err := f.plot()
@@ -220,22 +220,22 @@ func (f figure) files() (map[string][]byte, error) {
 		return nil, err
 	}
 	svg := vgsvg.New(figureWidth, figureHeight)
-	paint(p, svg)
-	if _, err := svg.WriteTo(&vector); err != nil {
+	drawPlot(p, svg)
+	if _, err := svg.WriteTo(&svgData); err != nil {
 		return nil, err
 	}
-	drawn := bytes.ReplaceAll(vector.Bytes(), []byte("font-family:Liberation Sans;"), []byte("font-family:Liberation Sans,Arial,Helvetica,sans-serif;"))
+	portableSVG := bytes.ReplaceAll(svgData.Bytes(), []byte("font-family:Liberation Sans;"), []byte("font-family:Liberation Sans,Arial,Helvetica,sans-serif;"))
 	png := vgimg.PngCanvas{Canvas: vgimg.NewWith(vgimg.UseWH(figureWidth, figureHeight), vgimg.UseDPI(figureDPI))}
-	paint(p, png)
-	if _, err := png.WriteTo(&raster); err != nil {
+	drawPlot(p, png)
+	if _, err := png.WriteTo(&pngData); err != nil {
 		return nil, err
 	}
-	return map[string][]byte{f.name + ".csv": table.Bytes(), f.name + ".svg": drawn, f.name + ".png": raster.Bytes()}, nil
+	return map[string][]byte{f.name + ".csv": csvData.Bytes(), f.name + ".svg": portableSVG, f.name + ".png": pngData.Bytes()}, nil
 }
 
 // save writes the figure's files into a directory that exists.
 func (f figure) save(dir string) error {
-	files, err := f.files()
+	files, err := f.render()
 	if err != nil {
 		return err
 	}

@@ -13,14 +13,14 @@ import (
 
 func TestFigureFiles(t *testing.T) {
 	f := figure{
-		name: "f", title: "Title", x: "t (s)", y: "rate (1/s)", marks: []mark{{"depth", 1, 2}},
-		sheet: newSheet(3, curve{"depth", []float64{0, 1, math.NaN(), 2}}, curve{"no ink of its own", []float64{3, 2, 1, 0}}, curve{"empty", []float64{math.NaN(), math.NaN(), math.NaN(), math.NaN()}}),
+		name: "f", title: "Title", xLabel: "t (s)", yLabel: "rate (1/s)", marks: []mark{{"depth", 1, 2}},
+		data: newTimeSeries(3, curve{"depth", []float64{0, 1, math.NaN(), 2}}, curve{"no ink of its own", []float64{3, 2, 1, 0}}, curve{"empty", []float64{math.NaN(), math.NaN(), math.NaN(), math.NaN()}}),
 	}
-	files, err := f.files()
+	files, err := f.render()
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := f.files()
+	again, err := f.render()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestTicks(t *testing.T) {
 		{15, 34, []string{"16", "18", "20", "22", "24", "26", "28", "30", "32", "34"}},
 	} {
 		var got []string
-		for _, tick := range (ticks{}).Ticks(tt.low, tt.high) {
+		for _, tick := range (roundTicks{}).Ticks(tt.low, tt.high) {
 			got = append(got, tick.Label)
 		}
 		if !slices.Equal(got, tt.want) {

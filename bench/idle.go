@@ -21,7 +21,7 @@ var idle = comparison{
 	defaults: comparisonOptions{n: 10_000, nodes: 8, duration: 30 * time.Second},
 	columns:  []column{columnSeconds, columnNodeWire, columnNodeData, columnNodeCPU},
 	run: func(ctx context.Context, o comparisonOptions, s system, run int, each func(result)) error {
-		r, err := o.idle(ctx, s)
+		r, err := o.measureIdle(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -32,13 +32,13 @@ var idle = comparison{
 }
 
 const (
-	// filling is how long everything may take to be everywhere.
-	filling = 30 * time.Second
-	// comingToRest is how long, at most, a cluster is left alone then.
-	comingToRest = 10 * time.Second
+	// fillTimeout is how long everything may take to be everywhere.
+	fillTimeout = 30 * time.Second
+	// settleTime is how long, at most, a cluster is left alone then.
+	settleTime = 10 * time.Second
 )
 
-func (o comparisonOptions) idle(ctx context.Context, s system) (r result, err error) {
+func (o comparisonOptions) measureIdle(ctx context.Context, s system) (r result, err error) {
 	r = newResult("idle", s.name, 0, o.nodes, o.n)
 	f, err := s.launch(ctx, o.nodes)
 	defer func() { err = errors.Join(err, f.close()) }()
@@ -49,25 +49,25 @@ func (o comparisonOptions) idle(ctx context.Context, s system) (r result, err er
 	if err := l.fill(ctx); err != nil {
 		return r, err
 	}
-	if r.Converged = l.settled(ctx, filling); !r.Converged {
-		fmt.Fprintf(o.progress, "idle: %s: the nodes have not converged after %v\n", s.name, filling)
+	if r.Converged = l.settled(ctx, fillTimeout); !r.Converged {
+		fmt.Fprintf(o.progress, "idle: %s: the nodes have not converged after %v\n", s.name, fillTimeout)
 	}
-	if err := rest(ctx, min(comingToRest, o.duration)); err != nil {
+	if err := rest(ctx, min(settleTime, o.duration)); err != nil {
 		return r, err
 	}
 	m := startMeter(f)
 	begin := time.Now()
 	err = rest(ctx, o.duration)
 	r.Seconds = number(time.Since(begin).Seconds())
-	m.end(&r)
+	m.finish(&r)
 	return r, err
 }
 
 // fill has every node write each of its keys once, as fast as it may.
 func (l *workload) fill(ctx context.Context) error {
 	for k := range l.keys {
-		for node, c := range l.fleet {
-			l.wrote[node] = k + 1
+		for node, c := range l.nodes {
+			l.lastSeq[node] = k + 1
 			if err := c.put(ctx, recordKey(node, (k+1)%l.keys), recordValue(k+1)); err != nil {
 				return err
 			}

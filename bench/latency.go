@@ -17,11 +17,11 @@ The same load runs first as an unmeasured warm-up.
 `
 
 var latency = comparison{
-	name: "latency", help: latencyHelp, bad: true,
+	name: "latency", help: latencyHelp, networkFaults: true,
 	defaults: comparisonOptions{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second},
-	columns:  []column{columnAsked, columnRate, columnP50, columnP99, columnBytes, columnCPU},
+	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
 	run: func(ctx context.Context, o comparisonOptions, s system, run int, each func(result)) error {
-		r, err := o.underLoad(ctx, s, o.n, o.rate)
+		r, err := o.measureLoad(ctx, s, o.n, o.rate)
 		if err != nil {
 			return err
 		}
@@ -34,14 +34,14 @@ var latency = comparison{
 const (
 	// warmUp is how long, at most, a load runs before it is measured.
 	warmUp = 2 * time.Second
-	// visibleWithin is how soon after the last write everything must be visible.
-	visibleWithin = 2 * time.Second
+	// convergeTimeout is how soon after the last write everything must be visible.
+	convergeTimeout = 2 * time.Second
 )
 
-// underLoad measures a cluster at one rate.
-func (o comparisonOptions) underLoad(ctx context.Context, s system, keys int, rate float64) (r result, err error) {
+// measureLoad measures a cluster at one rate.
+func (o comparisonOptions) measureLoad(ctx context.Context, s system, keys int, rate float64) (r result, err error) {
 	r = newResult("", s.name, 0, o.nodes, keys)
-	r.Asked = number(rate)
+	r.Requested = number(rate)
 	f, err := s.launch(ctx, o.nodes)
 	defer func() { err = errors.Join(err, f.close()) }()
 	if err != nil {
@@ -55,12 +55,12 @@ func (o comparisonOptions) underLoad(ctx context.Context, s system, keys int, ra
 	m := startMeter(f)
 	sampled := startSampler(f)
 	took, err := l.run(ctx, o.duration, sampled)
-	m.end(&r)
+	m.finish(&r)
 	if err == nil {
-		r.Converged = l.settled(ctx, visibleWithin)
+		r.Converged = l.settled(ctx, convergeTimeout)
 		err = context.Cause(ctx)
 	}
-	r.latencies(sampled.end())
+	r.setLatencies(sampled.end())
 	r.Seconds, r.Rate = number(took.Seconds()), number(float64(l.total()-before)/took.Seconds())
 	return r, err
 }

@@ -32,7 +32,7 @@ usage: bench limit [flags]
 `
 
 var limit = comparison{
-	name: "limit", help: limitHelp, alone: true,
+	name: "limit", help: limitHelp, noSystems: true,
 	defaults: comparisonOptions{n: 100_000},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU},
 	run: func(ctx context.Context, o comparisonOptions, _ system, run int, each func(result)) error {
@@ -61,26 +61,26 @@ var limit = comparison{
 	},
 }
 
-// timed measures f, which handles n records and says how many bytes they take.
-func timed(n int, f func() (int, error)) (result, error) {
+// measure measures f, which handles n records and says how many bytes they take.
+func measure(n int, f func() (int, error)) (result, error) {
 	r := newResult("", "machine", 1, 1, n)
 	m := startMeter(nil)
 	begin := time.Now()
 	size, err := f()
 	took := time.Since(begin)
-	m.end(&r)
+	m.finish(&r)
 	r.Seconds, r.Rate, r.Converged = number(took.Seconds()), number(float64(n)/took.Seconds()), err == nil
 	r.Bytes, r.Payload = number(size), number(size)
 	return r, err
 }
 
-// limitChunk is about how many bytes of updates go into one message.
-const limitChunk = 128 << 10
+// chunkSize is about how many bytes of updates go into one message.
+const chunkSize = 128 << 10
 
 func measureCodec(n int) (result, error) {
 	self := clock.Replica{Node: "n00", Epoch: 1}
 	begin := time.Unix(1_700_000_000, 0)
-	each := limitChunk / (keyBytes + valueBytes)
+	each := chunkSize / (keyBytes + valueBytes)
 	var messages []*engine.Message
 	for from := 0; from < n; from += each {
 		b := engine.Batch{Replica: self, From: clock.Version(from), Through: clock.Version(min(n, from+each))}
@@ -94,7 +94,7 @@ func measureCodec(n int) (result, error) {
 		messages = append(messages, &engine.Message{Kind: engine.Push, From: self, Batches: []engine.Batch{b}})
 	}
 	codec := wire.New(cluster)
-	return timed(n, func() (int, error) {
+	return measure(n, func() (int, error) {
 		size, got := 0, 0
 		for _, m := range messages {
 			b := codec.Encode(m)
@@ -137,14 +137,14 @@ func measureEngine(n int) (result, error) {
 		}
 	}
 	engines["n01"].SetPeer(now, "n00", engine.PeerAlive)
-	return timed(n, func() (int, error) {
+	return measure(n, func() (int, error) {
 		now = now.Add(time.Minute)
 		size := 0
 		var b []byte
 		decoder := codec.Decoder()
-		waiting := engines["n01"].Tick(now).Send
-		for len(waiting) > 0 {
-			envelope := waiting[0]
+		queue := engines["n01"].Tick(now).Send
+		for len(queue) > 0 {
+			envelope := queue[0]
 			b = codec.Append(b[:0], envelope.Message)
 			size += len(b)
 			m, err := decoder.Decode(b)
@@ -155,7 +155,7 @@ func measureEngine(n int) (result, error) {
 			if err != nil {
 				return 0, err
 			}
-			waiting = append(waiting[1:], out.Send...)
+			queue = append(queue[1:], out.Send...)
 		}
 		if got := engines["n01"].Stats().UpdatesApplied; got != uint64(n) {
 			return 0, fmt.Errorf("received %d of %d records", got, n)
@@ -175,13 +175,13 @@ func records(n int) ([]string, []entry) {
 
 func measureHand(n int) (result, error) {
 	keys, entries := records(n)
-	return timed(n, func() (int, error) {
+	return measure(n, func() (int, error) {
 		var code rawCoding
 		var b []byte
 		size, got := 0, 0
 		for i := 0; i < n; {
 			b = b[:0]
-			for ; i < n && len(b) < limitChunk; i++ {
+			for ; i < n && len(b) < chunkSize; i++ {
 				b = code.append(b, keys[i], entries[i])
 			}
 			size += len(b)
@@ -198,8 +198,8 @@ func measureHand(n int) (result, error) {
 
 func measureTCP(n int) (result, error) {
 	size := n * (rawHead + keyBytes + valueBytes)
-	block := make([]byte, limitChunk)
-	return timed(n, func() (int, error) {
+	block := make([]byte, chunkSize)
+	return measure(n, func() (int, error) {
 		return size, overTCP(func(w io.Writer) error {
 			for left := size; left > 0; left -= len(block) {
 				if _, err := w.Write(block[:min(left, len(block))]); err != nil {
@@ -208,7 +208,7 @@ func measureTCP(n int) (result, error) {
 			}
 			return nil
 		}, func(r io.Reader) error {
-			got, err := io.CopyBuffer(writerOnly{io.Discard}, r, make([]byte, limitChunk))
+			got, err := io.CopyBuffer(writerOnly{io.Discard}, r, make([]byte, chunkSize))
 			if err == nil && got != int64(size) {
 				err = io.ErrUnexpectedEOF
 			}
@@ -247,7 +247,7 @@ func overTCP(write func(io.Writer) error, read func(io.Reader) error) error {
 
 func measureMap(n int) (result, error) {
 	keys, entries := records(n)
-	return timed(n, func() (int, error) {
+	return measure(n, func() (int, error) {
 		table := map[string]entry{}
 		for i, k := range keys {
 			table[string([]byte(k))] = entry{bytes.Clone(entries[i].Value), entries[i].Time}
@@ -261,11 +261,11 @@ func measureMap(n int) (result, error) {
 
 func measureWhole(n int) (result, error) {
 	keys, entries := records(n)
-	return timed(n, func() (int, error) {
+	return measure(n, func() (int, error) {
 		var code rawCoding
 		table := map[string]entry{}
 		err := overTCP(func(w io.Writer) error {
-			out := bufio.NewWriterSize(w, limitChunk)
+			out := bufio.NewWriterSize(w, chunkSize)
 			b := make([]byte, 0, rawHead+keyBytes+valueBytes)
 			for i, k := range keys {
 				b = code.append(b[:0], k, entries[i])
@@ -275,7 +275,7 @@ func measureWhole(n int) (result, error) {
 			}
 			return out.Flush()
 		}, func(r io.Reader) error {
-			in := bufio.NewReaderSize(r, limitChunk)
+			in := bufio.NewReaderSize(r, chunkSize)
 			b := make([]byte, rawHead+keyBytes+valueBytes)
 			for {
 				if _, err := io.ReadFull(in, b); errors.Is(err, io.EOF) {

@@ -15,8 +15,8 @@ import (
 // command is a subcommand. Its run returns flag.ErrHelp when it has printed its
 // help, and a usageError when the command line asks for something impossible.
 type command struct {
-	name, about string
-	run         func(ctx context.Context, args []string, stdout, stderr io.Writer) error
+	name, summary string
+	run           func(ctx context.Context, args []string, stdout, stderr io.Writer) error
 }
 
 // commands are all subcommands, in the order of the help.
@@ -93,7 +93,7 @@ func overview() string {
 	var b strings.Builder
 	b.WriteString("bench measures the library, in the simulator and on real sockets.\n\nusage: bench subcommand [flags]\n\n")
 	for _, c := range commands {
-		fmt.Fprintf(&b, "  %-10s %s\n", c.name, c.about)
+		fmt.Fprintf(&b, "  %-10s %s\n", c.name, c.summary)
 	}
 	b.WriteString("\nRun bench subcommand -h to list a subcommand's flags.\n")
 	return b.String()

@@ -16,7 +16,7 @@ func TestMain(m *testing.M) {
 	// Many tests mostly wait, so more of them run at once unless -parallel says otherwise.
 	flag.Set("test.parallel", "32")
 	// These sizes only affect the measured values. TestQuick checks the real -quick in a subprocess.
-	quickScale, ballastSize = tinyScale, 1<<20
+	quickSizes, ballastSize = tinySizes, 1<<20
 	goleak.VerifyTestMain(m,
 		// The loop that memberlist starts for a probe's answers ends on its own time.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))

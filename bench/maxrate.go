@@ -20,9 +20,9 @@ result is the rate that it accepted.
 `
 
 var maxrate = comparison{
-	name: "maxrate", help: maxrateHelp, bad: true,
+	name: "maxrate", help: maxrateHelp, networkFaults: true,
 	defaults: comparisonOptions{nodes: 8, rate: 2000, duration: 5 * time.Second},
-	columns:  []column{columnAsked, columnRate, columnP50, columnP99, columnBytes, columnCPU},
+	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
 	run: func(ctx context.Context, o comparisonOptions, s system, run int, each func(result)) error {
 		loads := []int{50_000, 1000}
 		if o.n > 0 {
@@ -30,7 +30,7 @@ var maxrate = comparison{
 		}
 		for _, keys := range loads {
 			r, err := o.search(ctx, keys, s.name, func(rate float64) (result, error) {
-				return o.underLoad(ctx, s, keys, rate)
+				return o.measureLoad(ctx, s, keys, rate)
 			})
 			if err != nil {
 				return err
@@ -43,15 +43,15 @@ var maxrate = comparison{
 }
 
 const (
-	narrowing = 3    // steps between a rate that works and twice that
-	reached   = 0.95 // of what was asked: more was not let in
-	leastRate = 10   // writes per second: with less nothing works
+	bisectSteps = 3    // steps between a rate that works and twice that
+	minAccepted = 0.95 // of what was asked: more was not let in
+	minRate     = 10   // writes per second: with less nothing works
 )
 
 // search returns the result with the largest rate at which all was visible in time, and
 // soon enough; without one, a rate of 0.
 func (o comparisonOptions) search(ctx context.Context, keys int, system string, try func(rate float64) (result, error)) (best result, err error) {
-	works, fails := 0.0, 0.0
+	passed, failed := 0.0, 0.0
 	best = newResult("", system, 0, o.nodes, keys)
 	best.Rate = 0
 	for rate, steps := o.rate, 0; ; {
@@ -59,38 +59,38 @@ func (o comparisonOptions) search(ctx context.Context, keys int, system string, 
 		if err != nil || ctx.Err() != nil {
 			return best, errors.Join(err, context.Cause(ctx))
 		}
-		o.tell(r)
-		fits := r.Converged && (o.p99 == 0 || float64(r.P99) <= milliseconds(o.p99))
-		if fits && r.Rate >= best.Rate {
+		o.printAttempt(r)
+		ok := r.Converged && (o.p99 == 0 || float64(r.P99) <= milliseconds(o.p99))
+		if ok && r.Rate >= best.Rate {
 			best = r
 		}
-		if fits && float64(r.Rate) >= reached*rate {
-			works = rate
+		if ok && float64(r.Rate) >= minAccepted*rate {
+			passed = rate
 		} else {
-			fails = rate
+			failed = rate
 		}
 		switch {
-		case works == 0 && rate/2 < leastRate, fails == 0 && 2*rate > maxRate:
+		case passed == 0 && rate/2 < minRate, failed == 0 && 2*rate > maxRate:
 			return best, nil
-		case works == 0:
+		case passed == 0:
 			rate /= 2
-		case fails == 0:
+		case failed == 0:
 			rate *= 2
-		case steps == narrowing:
+		case steps == bisectSteps:
 			return best, nil
 		default:
 			steps++
-			rate = (works + fails) / 2
+			rate = (passed + failed) / 2
 		}
 	}
 }
 
-// tell reports one rate of a search.
-func (o comparisonOptions) tell(r result) {
+// printAttempt reports one rate of a search.
+func (o comparisonOptions) printAttempt(r result) {
 	verdict := "too high"
 	if r.Converged {
 		verdict = "visible in time"
 	}
 	fmt.Fprintf(o.progress, "maxrate: %s, %d keys per node: requested %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,
-		fixed(float64(r.Asked), 0), fixed(float64(r.Rate), 0), fixed(float64(r.P50), 1), fixed(float64(r.P99), 1), verdict)
+		fixed(float64(r.Requested), 0), fixed(float64(r.Rate), 0), fixed(float64(r.P50), 1), fixed(float64(r.P99), 1), verdict)
 }

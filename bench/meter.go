@@ -10,32 +10,32 @@ import (
 
 // meter measures what the process uses between two moments.
 type meter struct {
-	fleet  fleet
-	at     time.Time
-	cpu    float64
-	sent   traffic
-	heap   uint64
-	stop   context.CancelFunc
-	loop   sync.WaitGroup
-	summit uint64 // the largest heap so far; the loop's until it has ended
+	nodes    fleet
+	at       time.Time
+	cpu      float64
+	sent     traffic
+	heap     uint64
+	stop     context.CancelFunc
+	loop     sync.WaitGroup
+	peakHeap uint64 // the largest heap so far; the loop's until it has ended
 }
 
-const heapEvery = 10 * time.Millisecond
+const heapPollInterval = 10 * time.Millisecond
 
 // startMeter collects garbage and begins to measure.
 func startMeter(f fleet) *meter {
 	runtime.GC()
-	m := &meter{fleet: f, heap: heapBytes()}
-	m.summit = m.heap
+	m := &meter{nodes: f, heap: heapBytes()}
+	m.peakHeap = m.heap
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
 	m.loop.Go(func() {
-		tick := time.NewTicker(heapEvery)
+		tick := time.NewTicker(heapPollInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-				m.summit = max(m.summit, heapBytes())
+				m.peakHeap = max(m.peakHeap, heapBytes())
 			case <-ctx.Done():
 				return
 			}
@@ -45,15 +45,15 @@ func startMeter(f fleet) *meter {
 	return m
 }
 
-// end stops measuring and writes what it was into r, but for the time.
-func (m *meter) end(r *result) {
-	cpu, sent := cpuSeconds(), m.fleet.traffic()
+// finish stops measuring and writes what it was into r, but for the time.
+func (m *meter) finish(r *result) {
+	cpu, sent := cpuSeconds(), m.nodes.traffic()
 	m.stop()
 	m.loop.Wait()
 	r.CPU = number(cpu - m.cpu)
 	r.Bytes = number(sent.wire - m.sent.wire)
 	r.Payload = number(sent.payload - m.sent.payload)
-	r.Heap = number(max(m.summit, heapBytes()) - m.heap)
+	r.Heap = number(max(m.peakHeap, heapBytes()) - m.heap)
 }
 
 // heapBytes is the size of all objects on the heap, dead ones that were not

@@ -8,68 +8,68 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// contender is an order of experiment 1.
-type contender struct {
+// ordering is an order of experiment 1.
+type ordering struct {
 	name      string
-	reconcile func(ctx context.Context, name string, sc scale, write load, seed int64) (reconciled, error)
+	reconcile func(ctx context.Context, name string, sc clusterSize, write load, seed int64) (reconcileResult, error)
 }
 
 // baselines are the paper's idealised orders, which need synchronised clocks and
 // digests as large as the state.
-var baselines = []contender{{"precise-newest", precisely(false)}, {"precise-oldest", precisely(true)}}
+var baselines = []ordering{{"precise-newest", runPrecise(false)}, {"precise-oldest", runPrecise(true)}}
 
-// orders are those of engines.
-var orders = []contender{
-	{"depth", onEngines(engine.Depth)},
-	{"breadth", onEngines(engine.Breadth)},
-	{"span", onEngines(engine.Span)},
-	{"hybrid", onEngines(engine.Hybrid)},
+// engineOrders are those of engines.
+var engineOrders = []ordering{
+	{"depth", runOnEngines(engine.Depth)},
+	{"breadth", runOnEngines(engine.Breadth)},
+	{"span", runOnEngines(engine.Span)},
+	{"hybrid", runOnEngines(engine.Hybrid)},
 }
 
-// onEngines runs experiment 1 on real engines.
-func onEngines(order engine.Order) func(context.Context, string, scale, load, int64) (reconciled, error) {
-	return func(ctx context.Context, name string, sc scale, write load, seed int64) (reconciled, error) {
-		w, err := newSwarm(sc, order, seed, random, nil)
+// runOnEngines runs experiment 1 on real engines.
+func runOnEngines(order engine.Order) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
+	return func(ctx context.Context, name string, sc clusterSize, write load, seed int64) (reconcileResult, error) {
+		w, err := newSimulation(sc, order, seed, randomPartners, nil)
 		if err != nil {
-			return reconciled{}, err
+			return reconcileResult{}, err
 		}
-		out := reconciledAs(name)
-		err = w.seconds(ctx, reconcileS, func(t int) {
+		out := newReconcileResult(name)
+		err = w.run(ctx, reconcileEnd, func(t int) {
 			switch t {
 			case 0:
 				w.codec.SetCost(0)
-			case limitFrom:
+			case budgetStart:
 				w.codec.SetCost(1)
 			}
-			out.note(w.lag())
+			out.record(w.lag())
 			write(w, writesIn(t))
 		})
 		return out, err
 	}
 }
 
-// precisely runs experiment 1 on a baseline. Its load is always even.
-func precisely(oldest bool) func(context.Context, string, scale, load, int64) (reconciled, error) {
-	return func(ctx context.Context, name string, sc scale, _ load, seed int64) (reconciled, error) {
+// runPrecise runs experiment 1 on a baseline. Its load is always even.
+func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
+	return func(ctx context.Context, name string, sc clusterSize, _ load, seed int64) (reconcileResult, error) {
 		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: seed, Nodes: sc.nodes, Keys: sc.keys, Oldest: oldest, Rate: float64(writesIn(0))})
 		if err != nil {
-			return reconciled{}, err
+			return reconcileResult{}, err
 		}
-		out := reconciledAs(name)
-		for t := range reconcileS + 1 {
-			if t == limitFrom {
+		out := newReconcileResult(name)
+		for t := range reconcileEnd + 1 {
+			if t == budgetStart {
 				p.SetBudget(sc.budget)
 			}
-			l := lag{worst: make([]float64, sc.nodes)} // here by who has not seen it
+			l := lag{staleness: make([]float64, sc.nodes)} // here by who has not seen it
 			for i := range sc.nodes {
 				l.stale += float64(p.Stale(i)) / float64(sc.nodes)
-				l.worst[i] = p.Staleness(i).Seconds()
+				l.staleness[i] = p.Staleness(i).Seconds()
 			}
-			out.note(l)
+			out.record(l)
 			p.SetRate(float64(writesIn(t + 1))) // the second that begins now is planned already
 			p.Run(time.Second)
 			if err := context.Cause(ctx); err != nil {
-				return reconciled{}, err
+				return reconcileResult{}, err
 			}
 		}
 		return out, nil

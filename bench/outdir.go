@@ -4,18 +4,18 @@ import (
 	"os"
 )
 
-// defaultOut is where figures go unless told otherwise: where they are kept, in a
+// defaultOutDir is where figures go unless told otherwise: where they are kept, in a
 // checkout of this repository, else here.
-func defaultOut() string {
+func defaultOutDir() string {
 	if info, err := os.Stat("bench"); err == nil && info.IsDir() {
 		return "bench/figures"
 	}
 	return "."
 }
 
-// prepareOut makes a directory if need be and finds out whether files can be
+// ensureWritable makes a directory if need be and finds out whether files can be
 // written there, so that a long run is not for nothing.
-func prepareOut(dir string) error {
+func ensureWritable(dir string) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}

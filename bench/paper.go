@@ -26,38 +26,38 @@ type paperOptions struct {
 	quick bool
 }
 
-// paperScale is how large the experiments are.
-type paperScale struct {
-	reconcile scale
-	control   []scale
+// sizes is how large the experiments are.
+type sizes struct {
+	reconcile clusterSize
+	control   []clusterSize
 	spread    []int // numbers of nodes
 	seeds     int   // runs for each of them
 }
 
 var (
-	fullScale = paperScale{
-		reconcile: scale{nodes: 128, keys: 64, budget: 100},
-		control:   []scale{{nodes: 64, keys: 64, budget: 100}, {nodes: 128, keys: 64, budget: 100}},
+	fullSizes = sizes{
+		reconcile: clusterSize{nodes: 128, keys: 64, budget: 100},
+		control:   []clusterSize{{nodes: 64, keys: 64, budget: 100}, {nodes: 128, keys: 64, budget: 100}},
 		spread:    []int{10, 30, 100, 300, 1000, 3000, 10_000},
 		seeds:     15,
 	}
-	// quickScale has the load per budget of fullScale.
-	quickScale = paperScale{
-		reconcile: scale{nodes: 24, keys: 64, budget: 18},
-		control:   []scale{{nodes: 12, keys: 64, budget: 18}, {nodes: 24, keys: 64, budget: 18}},
+	// quickSizes has the load per budget of fullScale.
+	quickSizes = sizes{
+		reconcile: clusterSize{nodes: 24, keys: 64, budget: 18},
+		control:   []clusterSize{{nodes: 12, keys: 64, budget: 18}, {nodes: 24, keys: 64, budget: 18}},
 		spread:    []int{10, 30, 100},
 		seeds:     5,
 	}
 )
 
-// paper is all that the experiments showed.
-type paper struct {
+// experiments is all that the experiments showed.
+type experiments struct {
 	paperOptions
-	paperScale
-	even, skewed []reconciled   // by order, as in orders
-	controls     [][]controlled // by scale, by controller
-	modest       controlled
-	times        [][]float64 // of the spread, in seconds, by number of nodes
+	sizes
+	even, skewed []reconcileResult // by order, as in orders
+	controls     [][]controlResult // by scale, by controller
+	modest       controlResult
+	spreadTimes  [][]float64 // of the spread, in seconds, by number of nodes
 }
 
 // runPaper is the subcommand.
@@ -67,20 +67,20 @@ func runPaper(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 		return err
 	}
 	if o.out != "" {
-		if err := prepareOut(o.out); err != nil {
+		if err := ensureWritable(o.out); err != nil {
 			return usagef("paper: -out: %w", err)
 		}
 	}
-	p := &paper{paperOptions: o, paperScale: fullScale}
+	p := &experiments{paperOptions: o, sizes: fullSizes}
 	if o.quick {
-		p.paperScale = quickScale
+		p.sizes = quickSizes
 	}
 	return p.run(ctx, stdout, stderr)
 }
 
 // run does everything, draws the figures and prints the tables.
-func (p *paper) run(ctx context.Context, stdout, stderr io.Writer) error {
-	if err := runAll(ctx, p.jobs(), stderr); err != nil {
+func (p *experiments) run(ctx context.Context, stdout, stderr io.Writer) error {
+	if err := runJobs(ctx, p.jobs(), stderr); err != nil {
 		return err
 	}
 	figures := p.figures()
@@ -92,7 +92,7 @@ func (p *paper) run(ctx context.Context, stdout, stderr io.Writer) error {
 		}
 		fmt.Fprintf(stderr, "%d figures in %s\n", len(figures), filepath.Clean(p.out))
 	}
-	p.write(stdout)
+	p.printResults(stdout)
 	return nil
 }
 
@@ -112,22 +112,22 @@ func parsePaper(args []string, stdout io.Writer) (paperOptions, error) {
 	case given && o.out == "":
 		return o, usagef("paper: -out: must not be empty")
 	case !given && !o.quick:
-		o.out = defaultOut()
+		o.out = defaultOutDir()
 	}
 	return o, nil
 }
 
 // jobs are all runs, those that take longest first.
-func (p *paper) jobs() []job {
-	all := slices.Concat(baselines, orders)
-	p.even, p.skewed = make([]reconciled, len(all)), make([]reconciled, len(orders))
-	p.controls = make([][]controlled, len(p.control))
-	p.times = make([][]float64, len(p.spread))
+func (p *experiments) jobs() []job {
+	all := slices.Concat(baselines, engineOrders)
+	p.even, p.skewed = make([]reconcileResult, len(all)), make([]reconcileResult, len(engineOrders))
+	p.controls = make([][]controlResult, len(p.control))
+	p.spreadTimes = make([][]float64, len(p.spread))
 	var jobs []job
 	add := func(name string, run func(ctx context.Context) error) { jobs = append(jobs, job{name, run}) }
 	for i := len(p.spread) - 1; i >= 0; i-- {
 		add(fmt.Sprintf("spread among %d nodes", p.spread[i]), func(ctx context.Context) (err error) {
-			p.times[i], err = spreads(ctx, p.spread[i], p.seeds, p.seed)
+			p.spreadTimes[i], err = spreadTimes(ctx, p.spread[i], p.seeds, p.seed)
 			return err
 		})
 	}
@@ -137,41 +137,41 @@ func (p *paper) jobs() []job {
 			return err
 		})
 	}
-	for i, o := range orders {
+	for i, o := range engineOrders {
 		add("reconcile "+o.name+", skewed", func(ctx context.Context) (err error) {
 			p.skewed[i], err = o.reconcile(ctx, o.name, p.reconcile, zipfLoad, p.seed)
 			return err
 		})
 	}
 	for i, sc := range p.control {
-		p.controls[i] = make([]controlled, len(controllers))
+		p.controls[i] = make([]controlResult, len(controllers))
 		for j, c := range controllers {
 			add(fmt.Sprintf("control %s, N=%d", c.name, sc.nodes), func(ctx context.Context) (err error) {
-				p.controls[i][j], err = control(ctx, c.name, sc, p.seed, c.partners, c.make, func(int) float64 { return greedy })
+				p.controls[i][j], err = runControl(ctx, c.name, sc, p.seed, c.partners, c.make, func(int) float64 { return greedyRate })
 				return err
 			})
 		}
 	}
 	large := p.control[len(p.control)-1]
 	add("control with modest writers", func(ctx context.Context) (err error) {
-		p.modest, err = control(ctx, "quota", large, p.seed, scheduled, controllers[quotaAt].make, func(i int) float64 { return wants(large, i) })
+		p.modest, err = runControl(ctx, "quota", large, p.seed, scheduledPartners, controllers[quotaIndex].make, func(i int) float64 { return desiredRate(large, i) })
 		return err
 	})
 	return jobs
 }
 
 // figures are all figures.
-func (p *paper) figures() []figure {
+func (p *experiments) figures() []figure {
 	all := p.reconcileFigures()
 	all = append(all, p.controlFigures()...)
 	return append(all, p.spreadFigure())
 }
 
-// write prints all tables, and what became of the targets.
-func (p *paper) write(w io.Writer) {
+// printResults prints all tables, and what became of the targets.
+func (p *experiments) printResults(w io.Writer) {
 	fmt.Fprintf(w, "seed %d\n\n", p.seed)
 	var targets []target
-	for _, part := range []func(io.Writer) []target{p.writeReconcile, p.writeSkewed, p.writeControl, p.writeModest, p.writeSpread} {
+	for _, part := range []func(io.Writer) []target{p.printReconcile, p.printSkewed, p.printControl, p.printModest, p.printSpread} {
 		targets = append(targets, part(w)...)
 	}
 	if p.quick {

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// tinyScale is as small as can be: for what does not depend on what comes out.
-var tinyScale = paperScale{
-	reconcile: scale{nodes: 6, keys: 8, budget: 5},
-	control:   []scale{{nodes: 4, keys: 8, budget: 5}, {nodes: 6, keys: 8, budget: 5}},
+// tinySizes is as small as can be: for what does not depend on what comes out.
+var tinySizes = sizes{
+	reconcile: clusterSize{nodes: 6, keys: 8, budget: 5},
+	control:   []clusterSize{{nodes: 4, keys: 8, budget: 5}, {nodes: 6, keys: 8, budget: 5}},
 	spread:    []int{3, 5},
 	seeds:     2,
 }
@@ -17,9 +17,9 @@ var tinyScale = paperScale{
 // Another seed is another run.
 func TestSeeds(t *testing.T) {
 	t.Parallel()
-	sc := scale{nodes: 6, keys: 8, budget: 5}
-	for _, o := range slices.Concat(baselines, orders) {
-		var runs []reconciled
+	sc := clusterSize{nodes: 6, keys: 8, budget: 5}
+	for _, o := range slices.Concat(baselines, engineOrders) {
+		var runs []reconcileResult
 		for _, seed := range []int64{1, 1, 2} {
 			r, err := o.reconcile(t.Context(), o.name, sc, evenLoad, seed)
 			if err != nil {
@@ -47,13 +47,13 @@ func TestQuickWritesNothing(t *testing.T) {
 
 func TestDefaultOut(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if got := defaultOut(); got != "." {
+	if got := defaultOutDir(); got != "." {
 		t.Errorf("elsewhere figures go to %q, want here", got)
 	}
 	if err := os.Mkdir("bench", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got := defaultOut(); got != "bench/figures" {
+	if got := defaultOutDir(); got != "bench/figures" {
 		t.Errorf("in the repository figures go to %q", got)
 	}
 }

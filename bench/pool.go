@@ -15,10 +15,10 @@ type job struct {
 	run  func(ctx context.Context) error
 }
 
-// runAll runs jobs, as many at once as there are processors, the first ones
+// runJobs runs jobs, as many at once as there are processors, the first ones
 // first, and writes a line to progress when one is done. It returns the first
 // error, or ctx's, when all that were begun have ended.
-func runAll(ctx context.Context, jobs []job, progress io.Writer) error {
+func runJobs(ctx context.Context, jobs []job, progress io.Writer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	next := make(chan job, len(jobs))

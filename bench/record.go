@@ -14,23 +14,23 @@ const (
 // recordKey is a node's i-th key: "n00-0000000000000000".
 func recordKey(node, i int) string {
 	b := [keyBytes]byte([]byte("n00-0000000000000000"))
-	digits(b[1:3], node)
-	digits(b[4:], i)
+	putDigits(b[1:3], node)
+	putDigits(b[4:], i)
 	return string(b[:])
 }
 
-// digits puts the last digits of a number at the end of b: formatting would take as long as
+// putDigits puts the last digits of a number at the end of b: formatting would take as long as
 // a write.
-func digits(b []byte, n int) {
+func putDigits(b []byte, n int) {
 	for i := len(b) - 1; i >= 0 && n > 0; i-- {
 		b[i] = byte('0' + n%10)
 		n /= 10
 	}
 }
 
-// filler is what values are made of: random bytes, which no compression makes
+// randomBytes is what values are made of: random bytes, which no compression makes
 // smaller and no system has seen before.
-var filler = func() []byte {
+var randomBytes = func() []byte {
 	b := make([]byte, 64<<10)
 	rng := rand.NewChaCha8([32]byte{1})
 	_, _ = rng.Read(b) // never fails
@@ -48,7 +48,7 @@ func recordValue(seq int) []byte {
 // fillValue makes v that value.
 func fillValue(v []byte, seq int) {
 	n := binary.PutUvarint(v, uint64(seq))
-	copy(v[n:], filler[seq*valueBytes%(len(filler)-valueBytes):])
+	copy(v[n:], randomBytes[seq*valueBytes%(len(randomBytes)-valueBytes):])
 }
 
 // seqOf is the number of the write that left a value, 0 for no value.

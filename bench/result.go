@@ -16,7 +16,7 @@ type result struct {
 	Run       int    `json:"run"` // from 1
 	Nodes     int    `json:"nodes"`
 	N         int    `json:"n"`          // keys: in all for limit and catchup, else of each node
-	Asked     number `json:"asked_rate"` // writes per second of all nodes, as asked for
+	Requested number `json:"asked_rate"` // writes per second of all nodes, as asked for
 	Rate      number `json:"rate"`       // the same, as it was; records per second for limit and catchup
 	Seconds   number `json:"seconds"`    // how long what is measured took
 	P50       number `json:"p50_ms"`     // from a write until it is visible on all nodes
@@ -46,20 +46,20 @@ var none = number(math.NaN())
 func newResult(name, system string, run, nodes, n int) result {
 	return result{
 		Case: name, System: system, Run: run, Nodes: nodes, N: n,
-		Asked: none, Rate: none, Seconds: none, P50: none, P99: none, Bytes: none, Payload: none, CPU: none, Heap: none,
+		Requested: none, Rate: none, Seconds: none, P50: none, P99: none, Bytes: none, Payload: none, CPU: none, Heap: none,
 	}
 }
 
 // column is one of a table of results.
 type column struct {
-	head     string
+	header   string
 	value    func(result) number
 	decimals int
 }
 
 // The columns that tables are made of.
 var (
-	columnAsked     = column{"writes/s asked", func(r result) number { return r.Asked }, 0}
+	columnRequested = column{"writes/s asked", func(r result) number { return r.Requested }, 0}
 	columnRate      = column{"writes/s", func(r result) number { return r.Rate }, 0}
 	columnRecords   = column{"records/s", func(r result) number { return r.Rate }, 0}
 	columnSeconds   = column{"seconds", func(r result) number { return r.Seconds }, 4}
@@ -74,15 +74,15 @@ var (
 	columnNodeCPU   = column{"CPU % of a core/node", func(r result) number { return 100 * r.CPU / r.Seconds / number(r.Nodes) }, 2}
 )
 
-// writeTable prints the results of one subcommand for people: a line for each case,
+// printResults prints the results of one subcommand for people: a line for each case,
 // number of keys and system, with the medians of its runs.
-func writeTable(w io.Writer, title string, columns []column, results []result) {
+func printResults(w io.Writer, title string, columns []column, results []result) {
 	t := text{title: title, head: []string{"case", "system", "nodes", "keys"}, words: 1}
 	for _, c := range columns {
-		t.head = append(t.head, c.head)
+		t.head = append(t.head, c.header)
 	}
 	t.head = append(t.head, "converged")
-	for _, group := range grouped(results) {
+	for _, group := range groupResults(results) {
 		first := group[0]
 		row := []string{first.Case, first.System, fixed(float64(first.Nodes), 0), fixed(float64(first.N), 0)}
 		for _, c := range columns {
@@ -99,9 +99,9 @@ func writeTable(w io.Writer, title string, columns []column, results []result) {
 	t.write(w)
 }
 
-// grouped returns the results of the same case, system and number of keys together,
+// groupResults returns the results of the same case, system and number of keys together,
 // in the order in which each came first.
-func grouped(results []result) [][]result {
+func groupResults(results []result) [][]result {
 	type key struct {
 		name, system string
 		nodes, n     int
@@ -133,9 +133,9 @@ func medianOf(results []result, value func(result) number) float64 {
 	return quantile(values, 0.5)
 }
 
-// ratio is the median over runs of how long one system took to how long another did
+// timeRatio is the median over runs of how long one system took to how long another did
 // in the same run, NaN when no run has both.
-func ratio(results []result, name, system, other string) float64 {
+func timeRatio(results []result, name, system, other string) float64 {
 	took := func(system string, run int) float64 {
 		i := slices.IndexFunc(results, func(r result) bool {
 			return r.Case == name && r.System == system && r.Run == run && r.Converged

@@ -13,18 +13,18 @@ import (
 // Samples of one key share what is seen. So it takes a small part of a processor, and is not
 // late itself.
 type sampler struct {
-	fleet fleet
+	nodes fleet
 
-	mu      sync.Mutex
-	fresh   []sample
-	stopped bool
-	news    chan struct{} // has one for what has changed above
+	mu       sync.Mutex
+	incoming []sample
+	stopped  bool
+	wake     chan struct{} // has one for what has changed above
 
-	done    sync.WaitGroup
-	trails  map[string]*trail // by key; the loop's until it has ended, as is what follows
-	pending trails            // those with samples
-	taken   []float64         // milliseconds
-	last    time.Duration     // of the sample that was visible last
+	done      sync.WaitGroup
+	keys      map[string]*trackedKey // by key; the loop's until it has ended, as is what follows
+	pending   pollQueue              // those with samples
+	latencies []float64              // milliseconds
+	last      time.Duration          // of the sample that was visible last
 }
 
 // sample is a write that is followed.
@@ -35,27 +35,27 @@ type sample struct {
 	at     time.Time
 }
 
-// trail is what is known of one key.
-type trail struct {
+// trackedKey is what is known of one key.
+type trackedKey struct {
 	seen    []int    // by node: the number of the write that was visible last; of its writer all
 	samples []sample // not visible everywhere yet, oldest first
 	next    time.Time
 }
 
 const (
-	// sampleGrowth is what part of its age a sample is looked at after.
-	sampleGrowth = 20
-	// busyFrom is from how many processors on the process is busy. Its timers are precise
+	// pollDivisor is what part of its age a sample is looked at after.
+	pollDivisor = 20
+	// busyCores is from how many processors on the process is busy. Its timers are precise
 	// then. Before, a nap is; but the runtime leaves a processor to a system call that is
 	// short, and to the next one: of two, one was kept from the nodes for up to 18 ms.
-	busyFrom = 0.5
-	// busyFor is how long that is measured for.
-	busyFor = 100 * time.Millisecond
+	busyCores = 0.5
+	// busyWindow is how long that is measured for.
+	busyWindow = 100 * time.Millisecond
 )
 
 // startSampler begins to follow what add is called for.
 func startSampler(f fleet) *sampler {
-	s := &sampler{fleet: f, news: make(chan struct{}, 1), trails: map[string]*trail{}}
+	s := &sampler{nodes: f, wake: make(chan struct{}, 1), keys: map[string]*trackedKey{}}
 	s.done.Go(s.loop)
 	return s
 }
@@ -65,13 +65,13 @@ func startSampler(f fleet) *sampler {
 func (s *sampler) add(writer int, key string, seq int, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fresh = append(s.fresh, sample{writer, key, seq, at})
-	s.tell()
+	s.incoming = append(s.incoming, sample{writer, key, seq, at})
+	s.notify()
 }
 
-func (s *sampler) tell() {
+func (s *sampler) notify() {
 	select {
-	case s.news <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }
@@ -81,59 +81,59 @@ func (s *sampler) tell() {
 func (s *sampler) end() []float64 {
 	s.mu.Lock()
 	s.stopped = true
-	s.tell()
+	s.notify()
 	s.mu.Unlock()
 	s.done.Wait()
 	now := time.Now()
 	for _, t := range s.pending {
 		for _, w := range t.samples {
-			s.taken = append(s.taken, milliseconds(now.Sub(w.at)))
+			s.latencies = append(s.latencies, milliseconds(now.Sub(w.at)))
 		}
 	}
-	return s.taken
+	return s.latencies
 }
 
 func (s *sampler) loop() {
 	busy, used, since := false, cpuSeconds(), time.Now()
 	for {
 		if len(s.pending) == 0 {
-			<-s.news
+			<-s.wake
 		}
 		s.mu.Lock()
-		fresh, stopped := s.fresh, s.stopped
-		s.fresh = nil
+		incoming, stopped := s.incoming, s.stopped
+		s.incoming = nil
 		s.mu.Unlock()
-		for _, w := range fresh {
-			s.follow(w)
+		for _, w := range incoming {
+			s.track(w)
 		}
 		if stopped {
 			return
 		}
 		for now := time.Now(); len(s.pending) > 0 && !s.pending[0].next.After(now); now = time.Now() {
-			s.look(now)
+			s.poll(now)
 		}
-		if d := time.Since(since); d >= busyFor {
+		if d := time.Since(since); d >= busyWindow {
 			before := used
 			used, since = cpuSeconds(), time.Now()
-			busy = used-before > busyFrom*d.Seconds()
+			busy = used-before > busyCores*d.Seconds()
 		}
-		switch d := max(lookEvery, s.last/sampleGrowth); {
+		switch d := max(pollInterval, s.last/pollDivisor); {
 		case len(s.pending) == 0: // there will be news
 		case busy:
 			time.Sleep(d)
 		default:
-			nap(d)
+			preciseSleep(d)
 		}
 	}
 }
 
-// follow adds a sample to the trail of its key.
-func (s *sampler) follow(w sample) {
-	t := s.trails[w.key]
+// track adds a sample to the trail of its key.
+func (s *sampler) track(w sample) {
+	t := s.keys[w.key]
 	if t == nil {
-		t = &trail{seen: make([]int, len(s.fleet))}
+		t = &trackedKey{seen: make([]int, len(s.nodes))}
 		t.seen[w.writer] = math.MaxInt
-		s.trails[w.key] = t
+		s.keys[w.key] = t
 	}
 	t.samples = append(t.samples, w)
 	if len(t.samples) == 1 {
@@ -142,31 +142,31 @@ func (s *sampler) follow(w sample) {
 	}
 }
 
-// look looks where the first pending sample, and others of its key, are still missing.
-func (s *sampler) look(now time.Time) {
+// poll looks where the first pending sample, and others of its key, are still missing.
+func (s *sampler) poll(now time.Time) {
 	t := s.pending[0]
 	for len(t.samples) > 0 && s.isVisible(t) {
 		s.last = time.Since(t.samples[0].at)
-		s.taken = append(s.taken, milliseconds(s.last))
+		s.latencies = append(s.latencies, milliseconds(s.last))
 		t.samples = t.samples[1:]
 	}
 	if len(t.samples) == 0 {
 		heap.Pop(&s.pending)
 		return
 	}
-	t.next = now.Add(max(lookEvery, now.Sub(t.samples[0].at)/sampleGrowth))
+	t.next = now.Add(max(pollInterval, now.Sub(t.samples[0].at)/pollDivisor))
 	heap.Fix(&s.pending, 0)
 }
 
 // isVisible reports whether the oldest sample of a trail is visible everywhere. Where it is
 // missing on one node, the others do not matter yet.
-func (s *sampler) isVisible(t *trail) bool {
+func (s *sampler) isVisible(t *trackedKey) bool {
 	oldest := t.samples[0]
 	for i, seen := range t.seen {
 		if seen >= oldest.seq {
 			continue
 		}
-		value, _ := s.fleet[i].get(oldest.key)
+		value, _ := s.nodes[i].get(oldest.key)
 		if t.seen[i] = seqOf(value); t.seen[i] < oldest.seq {
 			return false
 		}
@@ -176,14 +176,14 @@ func (s *sampler) isVisible(t *trail) bool {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// trails is a heap of trails, the one to be looked at next on top.
-type trails []*trail
+// pollQueue is a heap of trails, the one to be looked at next on top.
+type pollQueue []*trackedKey
 
-func (s trails) Len() int           { return len(s) }
-func (s trails) Less(i, j int) bool { return s[i].next.Before(s[j].next) }
-func (s trails) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
-func (s *trails) Push(x any)        { *s = append(*s, x.(*trail)) }
-func (s *trails) Pop() any {
+func (s pollQueue) Len() int           { return len(s) }
+func (s pollQueue) Less(i, j int) bool { return s[i].next.Before(s[j].next) }
+func (s pollQueue) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
+func (s *pollQueue) Push(x any)        { *s = append(*s, x.(*trackedKey)) }
+func (s *pollQueue) Pop() any {
 	old := *s
 	last := old[len(old)-1]
 	old[len(old)-1] = nil

@@ -34,28 +34,28 @@ usage: bench scale [flags]
 
 // scaleOptions are the command line, checked.
 type scaleOptions struct {
-	sizes   []int  // of simulated clusters
-	real    int    // nodes of the real cluster; 0: there is none
-	writers int    // under the heaviest load; 0: see writersOf
-	profile string // a file; "": none
-	digests []digest
-	json    bool
-	trades  time.Duration // how long exchanges of one kind are measured, at least
-	rest    time.Duration // how long the real cluster comes to rest, and then is measured
+	sizes        []int  // of simulated clusters
+	real         int    // nodes of the real cluster; 0: there is none
+	writers      int    // under the heaviest load; 0: see writersOf
+	profile      string // a file; "": none
+	digests      []digestKind
+	json         bool
+	exchangeTime time.Duration // how long exchanges of one kind are measured, at least
+	duration     time.Duration // how long the real cluster comes to rest, and then is measured
 }
 
 const (
-	leastSimulated, mostSimulated = 3, 20_000
-	leastReal, mostReal           = 2, 500
+	minSimulated, maxSimulated = 3, 20_000
+	minReal, maxReal           = 2, 500
 )
 
 // parseScale reads the command line; help goes to stdout.
 func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
-	o := scaleOptions{trades: 2 * time.Second}
+	o := scaleOptions{exchangeTime: 2 * time.Second}
 	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
 	sizes := fs.String("nodes", "100,1000", "comma-separated `sizes` of the simulated clusters")
 	fs.IntVar(&o.real, "real", 50, "number of real `nodes`; 0 skips them")
-	fs.DurationVar(&o.rest, "rest", 10*time.Second, "how long the real nodes settle, and how long each load is then measured")
+	fs.DurationVar(&o.duration, "rest", 10*time.Second, "how long the real nodes settle, and how long each load is then measured")
 	digests := fs.String("digests", "sketch,vector", "comma-separated digest `kinds` to measure: sketch, vector, or both")
 	fs.IntVar(&o.writers, "writers", 0, "number of `nodes` that write under the heaviest load, capped at the cluster size; 0 means a tenth, or 20 in a cluster of more than 2,000")
 	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the idle real nodes to this `file`; needs exactly one kind in -digests")
@@ -74,25 +74,25 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 			o.real = 8
 		}
 		if !given["rest"] {
-			o.rest = 500 * time.Millisecond
+			o.duration = 500 * time.Millisecond
 		}
-		o.trades = 50 * time.Millisecond
+		o.exchangeTime = 50 * time.Millisecond
 	}
 	for size := range strings.SplitSeq(*sizes, ",") {
 		n, err := strconv.Atoi(size)
-		if err != nil || n < leastSimulated || n > mostSimulated {
-			return o, usagef("scale: -nodes: %q, want a comma-separated list of numbers from %d to %d", size, leastSimulated, mostSimulated)
+		if err != nil || n < minSimulated || n > maxSimulated {
+			return o, usagef("scale: -nodes: %q, want a comma-separated list of numbers from %d to %d", size, minSimulated, maxSimulated)
 		}
 		o.sizes = append(o.sizes, n)
 	}
 	for name := range strings.SplitSeq(*digests, ",") {
-		if d := digest(name); d != sketched && d != wholeVector {
+		if d := digestKind(name); d != sketchDigest && d != vectorDigest {
 			return o, usagef("scale: -digests: %q, want sketch, vector, or sketch,vector", name)
 		}
-		o.digests = append(o.digests, digest(name))
+		o.digests = append(o.digests, digestKind(name))
 	}
-	if o.real != 0 && (o.real < leastReal || o.real > mostReal) {
-		return o, usagef("scale: -real: %d, want %d to %d, or 0", o.real, leastReal, mostReal)
+	if o.real != 0 && (o.real < minReal || o.real > maxReal) {
+		return o, usagef("scale: -real: %d, want %d to %d, or 0", o.real, minReal, maxReal)
 	}
 	if o.writers < 0 {
 		return o, usagef("scale: -writers: %d, want 0 or more", o.writers)
@@ -100,18 +100,18 @@ func parseScale(args []string, stdout io.Writer) (scaleOptions, error) {
 	if o.profile != "" && (o.real == 0 || len(o.digests) != 1) {
 		return o, usagef("scale: -cpuprofile needs real nodes and exactly one kind in -digests")
 	}
-	if o.rest <= 0 {
-		return o, usagef("scale: -rest: %v, want more than 0", o.rest)
+	if o.duration <= 0 {
+		return o, usagef("scale: -rest: %v, want more than 0", o.duration)
 	}
 	return o, nil
 }
 
-// writersOf returns how many of so many nodes write under the heaviest load.
-func (o scaleOptions) writersOf(nodes int) int {
+// maxWriters returns how many of so many nodes write under the heaviest load.
+func (o scaleOptions) maxWriters(nodes int) int {
 	switch {
 	case o.writers > 0:
 		return min(o.writers, nodes)
-	case nodes > mostWhole:
+	case nodes > maxFullMesh:
 		return partialWriters
 	}
 	return max(1, nodes/10)
@@ -125,48 +125,48 @@ func runScale(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	if err := o.runSimulated(ctx, stdout, stderr); err != nil || o.real == 0 {
 		return err
 	}
-	var crowds []crowdResult
+	var clusters []realResult
 	var loads []loadResult
-	for _, by := range o.digests {
-		fmt.Fprintf(stderr, "scale: %d real nodes, %s\n", o.real, by)
-		r, err := o.crowd(ctx, by)
+	for _, digest := range o.digests {
+		fmt.Fprintf(stderr, "scale: %d real nodes, %s\n", o.real, digest)
+		r, err := o.measureReal(ctx, digest)
 		if err != nil {
 			return err
 		}
-		crowds, loads = append(crowds, r), append(loads, r.loads...)
+		clusters, loads = append(clusters, r), append(loads, r.loads...)
 	}
 	return errors.Join(
-		writeRows(stdout, o.json, text{title: "a cluster of real nodes in one process", head: crowdHead}, crowds),
-		writeRows(stdout, o.json, text{title: "one of these real nodes, while some write once a second", head: loadHead}, loads),
+		printRows(stdout, o.json, text{title: "a cluster of real nodes in one process", head: realHeader}, clusters),
+		printRows(stdout, o.json, text{title: "one of these real nodes, while some write once a second", head: loadHeader}, loads),
 	)
 }
 
 // runSimulated measures the simulated clusters.
 func (o scaleOptions) runSimulated(ctx context.Context, stdout, stderr io.Writer) error {
-	var trades []tradeResult
+	var exchanges []exchangeResult
 	var loads []loadResult
 	for _, n := range o.sizes {
-		for _, by := range o.digests {
-			fmt.Fprintf(stderr, "scale: %d simulated nodes, %s\n", n, by)
-			t, err := simulate(ctx, n, by, o.trades)
+		for _, digest := range o.digests {
+			fmt.Fprintf(stderr, "scale: %d simulated nodes, %s\n", n, digest)
+			t, err := simulateExchanges(ctx, n, digest, o.exchangeTime)
 			if err != nil {
 				return err
 			}
-			l, err := simulateLoads(ctx, meshPlan{n, o.writersOf(n), by, n > mostWhole})
+			l, err := simulateLoads(ctx, meshConfig{n, o.maxWriters(n), digest, n > maxFullMesh})
 			if err != nil {
 				return err
 			}
-			trades, loads = append(trades, t...), append(loads, l...)
+			exchanges, loads = append(exchanges, t...), append(loads, l...)
 		}
 	}
 	return errors.Join(
-		writeRows(stdout, o.json, text{title: "an exchange between two nodes of a simulated cluster", head: tradeHead}, trades),
-		writeRows(stdout, o.json, text{title: "a node of a whole simulated cluster, while some write once a second", head: loadHead}, loads),
+		printRows(stdout, o.json, text{title: "an exchange between two nodes of a simulated cluster", head: exchangeHeader}, exchanges),
+		printRows(stdout, o.json, text{title: "a node of a whole simulated cluster, while some write once a second", head: loadHeader}, loads),
 	)
 }
 
-// writeRows writes results as a table, or each as a line of JSON.
-func writeRows[R interface{ row() []string }](w io.Writer, asJSON bool, t text, results []R) error {
+// printRows writes results as a table, or each as a line of JSON.
+func printRows[R interface{ row() []string }](w io.Writer, asJSON bool, t text, results []R) error {
 	for _, r := range results {
 		if !asJSON {
 			t.add(r.row()...)

@@ -11,29 +11,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 )
 
-// crowdResult is what a cluster showed whose nodes all started at once.
-type crowdResult struct {
-	Case   string `json:"case"` // "real"
-	Nodes  int    `json:"nodes"`
-	Digest digest `json:"digest"`
-	Known  number `json:"known_s"` // from the first start until each node knows all others
-	Links  [3]int `json:"links"`   // of a node: fewest, median, most
-	P50    number `json:"p50_ms"`  // from a write until all nodes show it
-	Max    number `json:"max_ms"`
-	Memory number `json:"memory_bytes_per_node"` // objects in use and stacks, at rest
-	CPU    number `json:"cpu_per_node"`          // seconds per second, at rest
-	Bytes  number `json:"bytes_per_s_per_node"`  // sent on sockets, at rest
+// realResult is what a cluster showed whose nodes all started at once.
+type realResult struct {
+	Case      string     `json:"case"` // "real"
+	Nodes     int        `json:"nodes"`
+	Digest    digestKind `json:"digest"`
+	Discovery number     `json:"known_s"` // from the first start until each node knows all others
+	Links     [3]int     `json:"links"`   // of a node: fewest, median, most
+	P50       number     `json:"p50_ms"`  // from a write until all nodes show it
+	Max       number     `json:"max_ms"`
+	Memory    number     `json:"memory_bytes_per_node"` // objects in use and stacks, at rest
+	CPU       number     `json:"cpu_per_node"`          // seconds per second, at rest
+	Bytes     number     `json:"bytes_per_s_per_node"`  // sent on sockets, at rest
 
 	loads []loadResult
 }
 
-var crowdHead = []string{
+var realHeader = []string{
 	"nodes", "digest", "all know all (s)", "links: fewest", "median", "most", "a write everywhere: p50 (ms)", "longest",
 	"at rest: MB/node", "CPU % of a core/node", "bytes/s/node",
 }
 
-func (r crowdResult) row() []string {
-	row := []string{fixed(float64(r.Nodes), 0), string(r.Digest), fixed(float64(r.Known), 2)}
+func (r realResult) row() []string {
+	row := []string{fixed(float64(r.Nodes), 0), string(r.Digest), fixed(float64(r.Discovery), 2)}
 	for _, links := range r.Links {
 		row = append(row, fixed(float64(links), 0))
 	}
@@ -41,15 +41,15 @@ func (r crowdResult) row() []string {
 		fixed(float64(r.Memory)/1e6, 2), fixed(100*float64(r.CPU), 3), fixed(float64(r.Bytes), 0))
 }
 
-// crowdWrites is how many writes are timed, by as many nodes as there are.
-const crowdWrites = 20
+// timedWrites is how many writes are timed, by as many nodes as there are.
+const timedWrites = 20
 
-// crowd starts real nodes, lets each of them write, and measures them: at rest, and then at work.
-func (o scaleOptions) crowd(ctx context.Context, by digest) (r crowdResult, err error) {
-	nodes, d := o.real, o.rest
-	r = crowdResult{Case: "real", Nodes: nodes, Digest: by}
+// measureReal starts real nodes, lets each of them write, and measures them: at rest, and then at work.
+func (o scaleOptions) measureReal(ctx context.Context, digest digestKind) (r realResult, err error) {
+	nodes, d := o.real, o.duration
+	r = realResult{Case: "real", Nodes: nodes, Digest: digest}
 	before, begin := liveBytes(), time.Now()
-	f, err := gather(ctx, nodes, by)
+	f, err := gather(ctx, nodes, digest)
 	defer func() { err = errors.Join(err, f.close()) }()
 	if err != nil {
 		return r, err
@@ -57,14 +57,14 @@ func (o scaleOptions) crowd(ctx context.Context, by digest) (r crowdResult, err 
 	if err := f.all(ctx, "know all others", func(c competitor) bool { return c.peers() == nodes-1 }); err != nil {
 		return r, err
 	}
-	r.Known = number(time.Since(begin).Seconds())
+	r.Discovery = number(time.Since(begin).Seconds())
 	if _, err := f.spread(ctx, nodes, 0); err != nil {
 		return r, err
 	}
 	if err := rest(ctx, d); err != nil {
 		return r, err
 	}
-	for _, writers := range loadsOf(o.writersOf(nodes)) {
+	for _, writers := range writerCounts(o.maxWriters(nodes)) {
 		stop := func() error { return nil }
 		if writers == 0 {
 			if stop, err = startProfile(o.profile); err != nil {
@@ -75,11 +75,11 @@ func (o scaleOptions) crowd(ctx context.Context, by digest) (r crowdResult, err 
 		if err = errors.Join(err, stop()); err != nil {
 			return r, err
 		}
-		l.Digest, l.Memory = by, number((liveBytes()-before)/float64(nodes))
+		l.Digest, l.Memory = digest, number((liveBytes()-before)/float64(nodes))
 		r.loads = append(r.loads, l)
 	}
 	r.CPU, r.Bytes, r.Memory = r.loads[0].CPU, r.loads[0].Bytes, r.loads[0].Memory
-	times, err := f.spread(ctx, crowdWrites, d/100)
+	times, err := f.spread(ctx, timedWrites, d/100)
 	if err != nil {
 		return r, err
 	}
@@ -99,7 +99,7 @@ func (f fleet) load(ctx context.Context, writers int, d time.Duration) (loadResu
 	r := loadResult{Case: "real load", Nodes: len(f), Writers: writers, P50: none, P99: none, Max: none}
 	keys := f[0].size()
 	cpu, sent, begin := cpuSeconds(), f.traffic(), time.Now()
-	for at, node := range turns(writers, len(f), d) {
+	for at, node := range writeSchedule(writers, len(f), d) {
 		if err := rest(ctx, at-time.Since(begin)); err != nil {
 			return r, err
 		}
@@ -112,17 +112,17 @@ func (f fleet) load(ctx context.Context, writers int, d time.Duration) (loadResu
 		return r, err
 	}
 	err := f.all(ctx, "have all writes", func(c competitor) bool { return c.size() == keys })
-	r.spent(len(f), time.Since(begin), cpuSeconds()-cpu, sent, f.traffic())
+	r.setCosts(len(f), time.Since(begin), cpuSeconds()-cpu, sent, f.traffic())
 	return r, err
 }
 
 // gather starts nodes: the first one, and then all others at once, which join it.
-func gather(ctx context.Context, nodes int, by digest) (fleet, error) {
+func gather(ctx context.Context, nodes int, digest digestKind) (fleet, error) {
 	f, errs := make(fleet, nodes), make([]error, nodes)
 	start := func(i int, join ...string) {
 		if f[i], errs[i] = (network{}).open(ctx, fmt.Sprintf("node-%03d", i), join); errs[i] == nil {
 			o := f[i].(*scuttlebuttNode)
-			o.adjust = func(c *gossip.Config) { c.Transport, c.WholeVectors = o.tr.Transport, by == wholeVector }
+			o.configure = func(c *gossip.Config) { c.Transport, c.WholeVectors = o.tr.Transport, digest == vectorDigest }
 			errs[i] = o.begin(ctx)
 		}
 	}

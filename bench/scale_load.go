@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// digest is how nodes tell each other what they know.
-type digest string
+// digestKind is how nodes tell each other what they know.
+type digestKind string
 
 const (
-	sketched    digest = "sketch"
-	wholeVector digest = "vector"
+	sketchDigest digestKind = "sketch"
+	vectorDigest digestKind = "vector"
 )
 
 // loadResult is what a node of a whole cluster took, while some nodes wrote once a second.
 type loadResult struct {
-	Case     string `json:"case"` // "simulated load" or "real load"
-	Nodes    int    `json:"nodes"`
-	Digest   digest `json:"digest"`
-	Writers  int    `json:"writers"`
-	Partial  bool   `json:"partial"`                 // of the nodes that know only their neighbours, and the writers
-	Messages number `json:"messages_per_s_per_node"` // sent, without those of membership
-	Bytes    number `json:"bytes_per_s_per_node"`
-	CPU      number `json:"cpu_per_node"` // seconds per second
-	Memory   number `json:"memory_bytes_per_node"`
-	P50      number `json:"p50_ms"` // from a write until all nodes show it
-	P99      number `json:"p99_ms"`
-	Max      number `json:"max_ms"`
+	Case     string     `json:"case"` // "simulated load" or "real load"
+	Nodes    int        `json:"nodes"`
+	Digest   digestKind `json:"digest"`
+	Writers  int        `json:"writers"`
+	Partial  bool       `json:"partial"`                 // of the nodes that know only their neighbours, and the writers
+	Messages number     `json:"messages_per_s_per_node"` // sent, without those of membership
+	Bytes    number     `json:"bytes_per_s_per_node"`
+	CPU      number     `json:"cpu_per_node"` // seconds per second
+	Memory   number     `json:"memory_bytes_per_node"`
+	P50      number     `json:"p50_ms"` // from a write until all nodes show it
+	P99      number     `json:"p99_ms"`
+	Max      number     `json:"max_ms"`
 }
 
-var loadHead = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "p99", "longest"}
+var loadHeader = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "p99", "longest"}
 
 func (r loadResult) row() []string {
 	knows := "all"
@@ -43,18 +43,18 @@ func (r loadResult) row() []string {
 	}
 }
 
-// spent notes what some nodes together took in some time: seconds of processors, and what they sent.
-func (r *loadResult) spent(nodes int, d time.Duration, cpu float64, before, after traffic) {
+// setCosts notes what some nodes together took in some time: seconds of processors, and what they sent.
+func (r *loadResult) setCosts(nodes int, d time.Duration, cpu float64, before, after traffic) {
 	total := number(d.Seconds() * float64(nodes))
 	r.CPU, r.Messages, r.Bytes = number(cpu)/total, number(after.messages-before.messages)/total, number(after.wire-before.wire)/total
 }
 
-// loadsOf returns how many nodes write under each load.
-func loadsOf(most int) []int { return slices.Compact([]int{0, 1, most}) }
+// writerCounts returns how many nodes write under each load.
+func writerCounts(maxWriters int) []int { return slices.Compact([]int{0, 1, maxWriters}) }
 
-// turns iterates over the writes of some time: when each is made, and by which node. Each writer writes once a
+// writeSchedule iterates over the writes of some time: when each is made, and by which node. Each writer writes once a
 // second, and they take turns evenly.
-func turns(writers, nodes int, d time.Duration) iter.Seq2[time.Duration, int] {
+func writeSchedule(writers, nodes int, d time.Duration) iter.Seq2[time.Duration, int] {
 	return func(yield func(time.Duration, int) bool) {
 		for i := 0; writers > 0; i++ {
 			at := time.Duration(i) * time.Second / time.Duration(writers)

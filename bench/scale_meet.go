@@ -15,56 +15,56 @@ import (
 )
 
 // newMesh returns a cluster that has come to rest.
-func newMesh(ctx context.Context, plan meshPlan) (*mesh, error) {
+func newMesh(ctx context.Context, cfg meshConfig) (*mesh, error) {
 	m := &mesh{
 		now: time.UnixMilli(1_750_000_000_000), codec: wire.New(cluster),
-		byName: map[string]*meshNode{}, timers: map[time.Time][]*meshNode{}, open: map[clock.Dot]*meshWrite{},
+		byName: map[string]*meshNode{}, timers: map[time.Time][]*meshNode{}, pending: map[clock.Dot]*pendingWrite{},
 	}
-	meet, small := m.meetAll, 0
-	if plan.partial {
-		meet = func(ctx context.Context) error { return m.meetSome(ctx, plan.writers) }
-		small = 1 // nodes pass updates on, however few others they know
+	connect, meshLimit := m.connectAll, 0
+	if cfg.partial {
+		connect = func(ctx context.Context) error { return m.connectPartial(ctx, cfg.writers) }
+		meshLimit = 1 // nodes pass updates on, however few others they know
 	}
-	for i := range plan.nodes {
-		e, err := newEngine(m.now, i, plan.nodes, plan.digest, small)
+	for i := range cfg.nodes {
+		e, err := newEngine(m.now, i, cfg.nodes, cfg.digest, meshLimit)
 		if err != nil {
 			return nil, err
 		}
-		g := &m.informed
-		if plan.partial && i%informedEvery != informedEvery/2 {
-			g = &m.others
+		g := &m.fullView
+		if cfg.partial && i%fullViewEvery != fullViewEvery/2 {
+			g = &m.partialView
 		}
 		g.nodes++
 		m.nodes = append(m.nodes, &meshNode{Engine: e, group: g})
 		m.byName[e.Self().Node] = m.nodes[i]
 	}
-	if err := meet(ctx); err != nil {
+	if err := connect(ctx); err != nil {
 		return nil, err
 	}
 	return m, m.run(ctx, m.now.Add(10*time.Second))
 }
 
-// meetAll lets each node know all others, and one write of each. It makes the links that they want.
-func (m *mesh) meetAll(ctx context.Context) error {
-	var news []*engine.Message
+// connectAll lets each node know all others, and one write of each. It makes the links that they want.
+func (m *mesh) connectAll(ctx context.Context) error {
+	var writes []*engine.Message
 	for _, n := range m.nodes {
-		out, err := n.Write(m.now, space, draft())
+		out, err := n.Write(m.now, space, drafts())
 		if err != nil {
 			return err
 		}
 		u := out.Changed[0].New
-		news = append(news, &engine.Message{
+		writes = append(writes, &engine.Message{
 			Format: message.Formats - 1, Kind: engine.Live, From: u.Replica, Exchange: 1, HLC: u.Time,
 			Batches: []engine.Batch{{Replica: u.Replica, Through: u.Version, Updates: []*model.Update{u}}},
 		})
 	}
 	for _, n := range m.nodes {
-		for _, one := range news {
-			if one.From == n.Self() {
+		for _, msg := range writes {
+			if msg.From == n.Self() {
 				continue
 			}
-			n.meet(m.now, one.From.Node)
-			if _, err := n.Step(m.now, one); err != nil {
+			n.meet(m.now, msg.From.Node)
+			if _, err := n.Step(m.now, msg); err != nil {
 				return err
 			}
 		}
@@ -80,19 +80,19 @@ func (m *mesh) meetAll(ctx context.Context) error {
 	return nil
 }
 
-// meetSome lets the informed nodes know all members, and makes the links that they want. The others get as many:
+// connectPartial lets the informed nodes know all members, and makes the links that they want. The others get as many:
 // a ring, and more at random. Then each writer writes once.
-func (m *mesh) meetSome(ctx context.Context, writers int) error {
+func (m *mesh) connectPartial(ctx context.Context, writers int) error {
 	before := liveBytes()
 	for _, n := range m.nodes {
-		for i := 0; n.group == &m.informed && i < len(m.nodes); i++ {
+		for i := 0; n.group == &m.fullView && i < len(m.nodes); i++ {
 			n.meet(m.now, m.nodes[i].Self().Node)
 		}
 	}
-	m.members = liveBytes() - before
+	m.memberBytes = liveBytes() - before
 	rng, others := rand.New(rand.NewSource(1)), len(m.nodes)-1
 	for i, n := range m.nodes {
-		if n.group == &m.informed {
+		if n.group == &m.fullView {
 			for _, name := range n.Neighbours() {
 				m.link(n, m.byName[name])
 			}
@@ -121,7 +121,7 @@ func (m *mesh) link(a, b *meshNode) {
 		if n, peer := ends[0], ends[1].Self().Node; !slices.Contains(n.links, peer) {
 			n.links = append(n.links, peer)
 			n.meet(m.now, peer)
-			m.do(n, n.SetLink(m.now, peer, true))
+			m.handle(n, n.SetLink(m.now, peer, true))
 		}
 	}
 }

@@ -13,33 +13,33 @@ import (
 )
 
 const (
-	// meshHop is how long a message takes, and by how much time moves on at once.
-	meshHop = 500 * time.Microsecond
-	// mostWhole is up to which size all nodes of a mesh know all others: that takes N² KB.
-	mostWhole = 2000
+	// hopDelay is how long a message takes, and by how much time moves on at once.
+	hopDelay = 500 * time.Microsecond
+	// maxFullMesh is up to which size all nodes of a mesh know all others: that takes N² KB.
+	maxFullMesh = 2000
 	// partialWriters is how many nodes of a larger one write at most, unless the command line says otherwise.
 	partialWriters = 20
-	// informedEvery is of how many nodes of a larger one there is one that knows all members.
-	informedEvery = 99
-	// meshSpan is how long each load is measured: two of the rarest rounds.
-	meshSpan = 8 * time.Second
+	// fullViewEvery is of how many nodes of a larger one there is one that knows all members.
+	fullViewEvery = 99
+	// loadDuration is how long each load is measured: two of the rarest rounds.
+	loadDuration = 8 * time.Second
 	// heavyLoad is from how many updates that arrive in a second a load is measured for one second only.
 	heavyLoad = 1_000_000
 )
 
 // mesh is a whole simulated cluster with links, in virtual time. Nothing is lost, and processors take no time.
 type mesh struct {
-	now              time.Time
-	codec            *wire.Codec
-	nodes            []*meshNode
-	byName           map[string]*meshNode
-	flying           []parcel                  // arrive after the next hop
-	fresh            []*meshNode               // have something for their links
-	timers           map[time.Time][]*meshNode // who may be due when
-	informed, others group                     // the nodes that know all members, and the rest
-	members          float64                   // bytes that the informed ones take for that in all, if there are others
-	open             map[clock.Dot]*meshWrite  // that have not come everywhere
-	times            []float64                 // of the others, in milliseconds
+	now                   time.Time
+	codec                 *wire.Codec
+	nodes                 []*meshNode
+	byName                map[string]*meshNode
+	inFlight              []packet                    // arrive after the next hop
+	toFeed                []*meshNode                 // have something for their links
+	timers                map[time.Time][]*meshNode   // who may be due when
+	fullView, partialView group                       // the nodes that know all members, and the rest
+	memberBytes           float64                     // bytes that the informed ones take for that in all, if there are others
+	pending               map[clock.Dot]*pendingWrite // that have not come everywhere
+	latencies             []float64                   // of the others, in milliseconds
 }
 
 // group is what some nodes have done.
@@ -56,51 +56,51 @@ type meshNode struct {
 	due   time.Time // of its latest entry in timers
 }
 
-type parcel struct {
+type packet struct {
 	to      *meshNode
 	encoded []byte
 }
 
-type meshWrite struct {
-	at   time.Time
-	left int // nodes that do not have it
+type pendingWrite struct {
+	at      time.Time
+	missing int // nodes that do not have it
 }
 
-// meshPlan says which cluster is simulated.
-type meshPlan struct {
+// meshConfig says which cluster is simulated.
+type meshConfig struct {
 	nodes, writers int
-	digest         digest
+	digest         digestKind
 	partial        bool // most nodes know only their neighbours, and the writers
 }
 
 // simulateLoads measures a whole cluster under each load.
-func simulateLoads(ctx context.Context, plan meshPlan) (results []loadResult, err error) {
+func simulateLoads(ctx context.Context, cfg meshConfig) (results []loadResult, err error) {
 	before := liveBytes()
-	m, err := newMesh(ctx, plan)
+	m, err := newMesh(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	for _, writers := range loadsOf(plan.writers) {
-		growing, span := 3*time.Second, meshSpan // first the trees grow
-		if writers*plan.nodes >= heavyLoad {
-			growing, span = time.Second, time.Second
+	for _, writers := range writerCounts(cfg.writers) {
+		warmUp, span := 3*time.Second, loadDuration // first the trees grow
+		if writers*cfg.nodes >= heavyLoad {
+			warmUp, span = time.Second, time.Second
 		}
-		if err := m.load(ctx, writers, growing); err != nil {
+		if err := m.load(ctx, writers, warmUp); err != nil {
 			return nil, err
 		}
-		m.informed, m.others = group{nodes: m.informed.nodes}, group{nodes: m.others.nodes}
+		m.fullView, m.partialView = group{nodes: m.fullView.nodes}, group{nodes: m.partialView.nodes}
 		runtime.GC() // the garbage of the time before does not count
 		cpu := cpuSeconds()
 		if err := m.write(ctx, writers, span); err != nil {
 			return nil, err
 		}
-		r := loadResult{Case: "simulated load", Nodes: plan.nodes, Digest: plan.digest, Writers: writers}
+		r := loadResult{Case: "simulated load", Nodes: cfg.nodes, Digest: cfg.digest, Writers: writers}
 		rows := m.byGroup(r, span, cpuSeconds()-cpu, liveBytes()-before)
 		if err := m.drain(ctx); err != nil {
 			return nil, err
 		}
 		for _, r := range rows {
-			r.P50, r.P99, r.Max = number(quantile(m.times, .5)), number(quantile(m.times, .99)), number(quantile(m.times, 1))
+			r.P50, r.P99, r.Max = number(quantile(m.latencies, .5)), number(quantile(m.latencies, .99)), number(quantile(m.latencies, 1))
 			results = append(results, r)
 		}
 	}
@@ -109,15 +109,15 @@ func simulateLoads(ctx context.Context, plan meshPlan) (results []loadResult, er
 
 // byGroup completes a result for each group. They share the processor time as they have kept it busy.
 func (m *mesh) byGroup(r loadResult, d time.Duration, cpu, memory float64) (all []loadResult) {
-	busy := max(1, m.informed.busy+m.others.busy)
-	for _, g := range []*group{&m.informed, &m.others} {
+	busy := max(1, m.fullView.busy+m.partialView.busy)
+	for _, g := range []*group{&m.fullView, &m.partialView} {
 		if g.nodes == 0 {
 			continue
 		}
-		r.spent(g.nodes, d, cpu*float64(g.busy)/float64(busy), traffic{}, g.sent)
-		r.Memory = number((memory - m.members) / float64(len(m.nodes)))
-		if r.Partial = g == &m.others; !r.Partial {
-			r.Memory += number(m.members / float64(g.nodes))
+		r.setCosts(g.nodes, d, cpu*float64(g.busy)/float64(busy), traffic{}, g.sent)
+		r.Memory = number((memory - m.memberBytes) / float64(len(m.nodes)))
+		if r.Partial = g == &m.partialView; !r.Partial {
+			r.Memory += number(m.memberBytes / float64(g.nodes))
 		}
 		all = append(all, r)
 	}
@@ -135,18 +135,18 @@ func (m *mesh) load(ctx context.Context, writers int, d time.Duration) error {
 // write lets so many nodes write once a second for some time.
 func (m *mesh) write(ctx context.Context, writers int, d time.Duration) error {
 	begin := m.now
-	m.times = nil
-	for at, i := range turns(writers, len(m.nodes), d) {
+	m.latencies = nil
+	for at, i := range writeSchedule(writers, len(m.nodes), d) {
 		if err := m.run(ctx, begin.Add(at)); err != nil {
 			return err
 		}
 		n := m.nodes[i]
-		out, err := n.Write(m.now, space, draft())
+		out, err := n.Write(m.now, space, drafts())
 		if err != nil {
 			return err
 		}
-		m.open[out.Changed[0].New.Dot] = &meshWrite{m.now, len(m.nodes)}
-		m.do(n, out)
+		m.pending[out.Changed[0].New.Dot] = &pendingWrite{m.now, len(m.nodes)}
+		m.handle(n, out)
 	}
 	return m.run(ctx, begin.Add(d))
 }
@@ -154,11 +154,11 @@ func (m *mesh) write(ctx context.Context, writers int, d time.Duration) error {
 // drain lets time pass until all have everything.
 func (m *mesh) drain(ctx context.Context) (err error) {
 	begin := m.now
-	for err == nil && len(m.open) > 0 {
+	for err == nil && len(m.pending) > 0 {
 		if m.now.Sub(begin) > time.Minute {
-			return fmt.Errorf("%d writes did not reach all %d simulated nodes within a minute", len(m.open), len(m.nodes))
+			return fmt.Errorf("%d writes did not reach all %d simulated nodes within a minute", len(m.pending), len(m.nodes))
 		}
-		err = m.run(ctx, m.now.Add(meshHop))
+		err = m.run(ctx, m.now.Add(hopDelay))
 	}
 	return err
 }
@@ -167,16 +167,16 @@ func (m *mesh) drain(ctx context.Context) (err error) {
 func (m *mesh) run(ctx context.Context, until time.Time) error {
 	for m.now.Before(until) && ctx.Err() == nil {
 		last := time.Now()
-		do := func(n *meshNode, out engine.Output) {
-			m.do(n, out)
+		handle := func(n *meshNode, out engine.Output) {
+			m.handle(n, out)
 			now := time.Now()
 			n.group.busy, last = n.group.busy+now.Sub(last), now
 		}
-		for i := 0; i < len(m.fresh); i++ { // who has more for its links joins again
-			do(m.fresh[i], m.fresh[i].Feed(m.now, m.fresh[i].links))
+		for i := 0; i < len(m.toFeed); i++ { // who has more for its links joins again
+			handle(m.toFeed[i], m.toFeed[i].Feed(m.now, m.toFeed[i].links))
 		}
-		arrived := m.flying
-		m.now, m.flying, m.fresh = m.now.Add(meshHop), nil, nil
+		arrived := m.inFlight
+		m.now, m.inFlight, m.toFeed = m.now.Add(hopDelay), nil, nil
 		for _, p := range arrived {
 			msg, err := m.codec.Decode(p.encoded)
 			if err != nil {
@@ -186,11 +186,11 @@ func (m *mesh) run(ctx context.Context, until time.Time) error {
 			if err != nil {
 				return err
 			}
-			do(p.to, out)
+			handle(p.to, out)
 		}
 		for _, n := range m.timers[m.now] {
 			if !n.Next().After(m.now) {
-				do(n, n.Tick(m.now))
+				handle(n, n.Tick(m.now))
 			}
 		}
 		delete(m.timers, m.now)
@@ -198,8 +198,8 @@ func (m *mesh) run(ctx context.Context, until time.Time) error {
 	return context.Cause(ctx)
 }
 
-// do does the work that a node has returned.
-func (m *mesh) do(n *meshNode, out engine.Output) {
+// handle does the work that a node has returned.
+func (m *mesh) handle(n *meshNode, out engine.Output) {
 	for _, env := range out.Send {
 		m.send(n, env.Message, env.To)
 	}
@@ -207,23 +207,23 @@ func (m *mesh) do(n *meshNode, out engine.Output) {
 		m.send(n, env.Message, env.To...)
 	}
 	for _, c := range out.Changed {
-		m.arrived(c)
+		m.recordArrival(c)
 	}
 	if out.Fresh {
-		m.fresh = append(m.fresh, n)
+		m.toFeed = append(m.toFeed, n)
 	}
-	if due := m.now.Add(max(0, n.Next().Sub(m.now)).Truncate(meshHop) + meshHop); !due.Equal(n.due) {
+	if due := m.now.Add(max(0, n.Next().Sub(m.now)).Truncate(hopDelay) + hopDelay); !due.Equal(n.due) {
 		n.due, m.timers[due] = due, append(m.timers[due], n)
 	}
 }
 
-// arrived notes that a node has a write. That counts for the earlier ones that it has missed, too: they are replaced.
-func (m *mesh) arrived(c model.Change) {
-	for d := c.New.Dot; m.open[d] != nil && (c.Old == nil || d.Version > c.Old.Version); d.Version-- {
-		w := m.open[d]
-		if w.left--; w.left == 0 {
-			m.times = append(m.times, float64(m.now.Sub(w.at))/float64(time.Millisecond))
-			delete(m.open, d)
+// recordArrival notes that a node has a write. That counts for the earlier ones that it has missed, too: they are replaced.
+func (m *mesh) recordArrival(c model.Change) {
+	for d := c.New.Dot; m.pending[d] != nil && (c.Old == nil || d.Version > c.Old.Version); d.Version-- {
+		w := m.pending[d]
+		if w.missing--; w.missing == 0 {
+			m.latencies = append(m.latencies, float64(m.now.Sub(w.at))/float64(time.Millisecond))
+			delete(m.pending, d)
 		}
 	}
 }
@@ -233,6 +233,6 @@ func (m *mesh) send(from *meshNode, msg *engine.Message, to ...string) {
 	for _, name := range to {
 		from.group.sent.messages++
 		from.group.sent.wire += uint64(len(encoded))
-		m.flying = append(m.flying, parcel{m.byName[name], encoded})
+		m.inFlight = append(m.inFlight, packet{m.byName[name], encoded})
 	}
 }

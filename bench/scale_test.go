@@ -32,7 +32,7 @@ func TestScale(t *testing.T) {
 	seen := map[string]int{}
 	for line := range strings.Lines(out.String()) {
 		var r struct {
-			tradeResult
+			exchangeResult
 			Known float64 `json:"known_s"`
 			Max   float64 `json:"max_ms"`
 		}
@@ -40,7 +40,7 @@ func TestScale(t *testing.T) {
 			t.Fatalf("%v: %s", err, line)
 		}
 		seen[r.Case]++
-		if r.Case == "exchange" && r.Nodes == 40 && r.Differ == 0 && (r.Bytes > 400) != (r.Digest == wholeVector) {
+		if r.Case == "exchange" && r.Nodes == 40 && r.Differ == 0 && (r.Bytes > 400) != (r.Digest == vectorDigest) {
 			t.Errorf("want about 300 bytes with a sketch, and more with the vector: %s", line)
 		}
 		if r.Case == "exchange" && (r.Updates != number(r.Differ) || r.Messages < 2 || r.Bytes <= 100*r.Updates) {
@@ -59,7 +59,7 @@ func TestScale(t *testing.T) {
 func TestScaleLoads(t *testing.T) {
 	t.Parallel()
 	for partial, rows := range map[bool]int{false: 3, true: 6} {
-		all, err := simulateLoads(t.Context(), meshPlan{60, 6, sketched, partial})
+		all, err := simulateLoads(t.Context(), meshConfig{60, 6, sketchDigest, partial})
 		if err != nil || len(all) != rows {
 			t.Fatalf("partial %t: %v, %v", partial, all, err)
 		}
@@ -112,12 +112,12 @@ func TestScaleFlags(t *testing.T) {
 // The few others of a small cluster write more than a link carries without receipts.
 func TestScaleWritersGoOn(t *testing.T) {
 	t.Parallel()
-	p, err := newPair(t.Context(), 3, sketched)
+	p, err := newPair(t.Context(), 3, sketchDigest)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 2000 {
-		if err := p.tell(p.others[0]); err != nil {
+		if err := p.writeToSecond(p.others[0]); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
 	}
@@ -134,16 +134,16 @@ func BenchmarkEqualExchange(b *testing.B) {
 	var pairs [2]*pair
 	for i, nodes := range []int{100, 10_000} {
 		var err error
-		if pairs[i], err = newPair(b.Context(), nodes, sketched); err != nil {
+		if pairs[i], err = newPair(b.Context(), nodes, sketchDigest); err != nil {
 			b.Fatal(err)
 		}
 	}
 	var times [2][]float64
 	for b.Loop() {
 		for i, p := range pairs {
-			pairs[0].chill()
+			pairs[0].evictCaches()
 			begin := cpuSeconds()
-			if err := p.round(p.first, p.second, new(tradeResult)); err != nil {
+			if err := p.round(p.first, p.second, new(exchangeResult)); err != nil {
 				b.Fatal(err)
 			}
 			times[i] = append(times[i], cpuSeconds()-begin)

@@ -8,10 +8,10 @@ import (
 	"strconv"
 )
 
-// sheet is the data of one figure: curves over a common axis.
-type sheet struct {
-	axis   string // what at is; the head of the first column
-	at     []float64
+// dataset is the data of one figure: curves over a common axis.
+type dataset struct {
+	xName  string // what at is; the head of the first column
+	xs     []float64
 	curves []curve
 }
 
@@ -21,11 +21,11 @@ type curve struct {
 	values []float64
 }
 
-// newSheet returns a sheet over the seconds 0 to last.
-func newSheet(last int, curves ...curve) sheet {
-	s := sheet{axis: "t", curves: curves}
+// newTimeSeries returns a sheet over the seconds 0 to last.
+func newTimeSeries(last int, curves ...curve) dataset {
+	s := dataset{xName: "t", curves: curves}
 	for t := range last + 1 {
-		s.at = append(s.at, float64(t))
+		s.xs = append(s.xs, float64(t))
 	}
 	return s
 }
@@ -38,22 +38,22 @@ func (c curve) between(first, last int) []float64 {
 
 // writeCSV writes a head and a line for each point. The same sheet gives the same
 // bytes.
-func (s sheet) writeCSV(w io.Writer) error {
+func (s dataset) writeCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
-	line := []string{s.axis}
+	line := []string{s.xName}
 	for _, c := range s.curves {
-		if len(c.values) != len(s.at) {
-			return fmt.Errorf("bench: curve %s has %d values for %d points", c.name, len(c.values), len(s.at))
+		if len(c.values) != len(s.xs) {
+			return fmt.Errorf("bench: curve %s has %d values for %d points", c.name, len(c.values), len(s.xs))
 		}
 		line = append(line, c.name)
 	}
 	if err := out.Write(line); err != nil {
 		return err
 	}
-	for i, at := range s.at {
-		line = append(line[:0], decimal(at))
+	for i, at := range s.xs {
+		line = append(line[:0], formatDecimal(at))
 		for _, c := range s.curves {
-			line = append(line, decimal(c.values[i]))
+			line = append(line, formatDecimal(c.values[i]))
 		}
 		if err := out.Write(line); err != nil {
 			return err
@@ -63,8 +63,8 @@ func (s sheet) writeCSV(w io.Writer) error {
 	return out.Error()
 }
 
-// decimal formats a value for machines: at most four decimals, nothing for NaN.
-func decimal(v float64) string {
+// formatDecimal formats a value for machines: at most four decimals, nothing for NaN.
+func formatDecimal(v float64) string {
 	if math.IsNaN(v) {
 		return ""
 	}

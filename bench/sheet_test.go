@@ -8,7 +8,7 @@ import (
 )
 
 func TestCSV(t *testing.T) {
-	s := newSheet(2,
+	s := newTimeSeries(2,
 		curve{"depth", []float64{0, 1.5, 1234567.89012}},
 		curve{"with, comma", []float64{math.NaN(), 1.0 / 3, -2}})
 	var b strings.Builder

@@ -6,11 +6,11 @@ import (
 	"math"
 )
 
-// spreads returns the times of some runs, in seconds.
-func spreads(ctx context.Context, n, runs int, seed int64) ([]float64, error) {
+// spreadTimes returns the times of some runs, in seconds.
+func spreadTimes(ctx context.Context, n, runs int, seed int64) ([]float64, error) {
 	var times []float64
 	for i := range runs {
-		d, err := spread(ctx, n, seed+int64(i))
+		d, err := spreadTime(ctx, n, seed+int64(i))
 		if err != nil {
 			return nil, err
 		}
@@ -19,15 +19,15 @@ func spreads(ctx context.Context, n, runs int, seed int64) ([]float64, error) {
 	return times, nil
 }
 
-// writeSpread prints how long one update takes, and returns its targets.
-func (p *paper) writeSpread(w io.Writer) []target {
+// printSpread prints how long one update takes, and returns its targets.
+func (p *experiments) printSpread(w io.Writer) []target {
 	t := text{
 		title: "Spread of one update to all nodes, no budget (rounds)",
 		head:  []string{"nodes", spreadLawName, "lower quartile", "median", "upper quartile", "deviation"},
 	}
 	worst := 0.0
 	for i, n := range p.spread {
-		times := p.times[i]
+		times := p.spreadTimes[i]
 		median, law := quantile(times, 0.5), spreadLaw(n)
 		worst = math.Max(worst, math.Abs(median-law))
 		t.add(fixed(float64(n), 0), fixed(law, 2), fixed(quantile(times, 0.25), 2), fixed(median, 2), fixed(quantile(times, 0.75), 2), percent(median, law))
@@ -37,13 +37,13 @@ func (p *paper) writeSpread(w io.Writer) []target {
 }
 
 // spreadFigure draws it.
-func (p *paper) spreadFigure() figure {
-	s := sheet{axis: "nodes", curves: []curve{{name: "median"}, {name: "lower quartile"}, {name: "upper quartile"}, {name: spreadLawName}}}
+func (p *experiments) spreadFigure() figure {
+	s := dataset{xName: "nodes", curves: []curve{{name: "median"}, {name: "lower quartile"}, {name: "upper quartile"}, {name: spreadLawName}}}
 	for i, n := range p.spread {
-		s.at = append(s.at, float64(n))
-		for j, v := range []float64{quantile(p.times[i], 0.5), quantile(p.times[i], 0.25), quantile(p.times[i], 0.75), spreadLaw(n)} {
+		s.xs = append(s.xs, float64(n))
+		for j, v := range []float64{quantile(p.spreadTimes[i], 0.5), quantile(p.spreadTimes[i], 0.25), quantile(p.spreadTimes[i], 0.75), spreadLaw(n)} {
 			s.curves[j].values = append(s.curves[j].values, v)
 		}
 	}
-	return figure{name: "spread", title: "Spread of one update to all nodes", x: "nodes", y: "time (rounds)", sheet: s, log: true, legend: corner{left: true}}
+	return figure{name: "spread", title: "Spread of one update to all nodes", xLabel: "nodes", yLabel: "time (rounds)", data: s, logX: true, legend: corner{left: true}}
 }

@@ -9,13 +9,13 @@ import (
 
 // Three participants: 0 writes keys a, b, a; 1 writes a once; 2 nothing.
 func TestLag(t *testing.T) {
-	l := newLedger(3)
+	l := newWriteLog(3)
 	for _, w := range []struct {
 		i   int
 		at  time.Duration
 		key byte
 	}{{0, time.Second, 'a'}, {0, 2 * time.Second, 'b'}, {1, 3 * time.Second, 'a'}, {0, 4 * time.Second, 'a'}} {
-		l.wrote(w.i, w.at, w.key)
+		l.record(w.i, w.at, w.key)
 	}
 	for _, tt := range []struct {
 		name  string
@@ -33,8 +33,8 @@ func TestLag(t *testing.T) {
 		{"ahead", [3][3]clock.Version{{3, 2, 0}, {4, 1, 0}, {3, 1, 1}}, 0, [3]float64{}},
 	} {
 		got := l.lag(10*time.Second, func(i, r int) clock.Version { return tt.known[i][r] })
-		if want := float64(tt.stale) / 3; got.stale != want || [3]float64(got.worst) != tt.worst {
-			t.Errorf("%s: # stale %v, staleness %v; want %v, %v", tt.name, got.stale, got.worst, want, tt.worst)
+		if want := float64(tt.stale) / 3; got.stale != want || [3]float64(got.staleness) != tt.worst {
+			t.Errorf("%s: # stale %v, staleness %v; want %v, %v", tt.name, got.stale, got.staleness, want, tt.worst)
 		}
 		if want := max(tt.worst[0], tt.worst[1], tt.worst[2]); got.max() != want {
 			t.Errorf("%s: max staleness %v, want %v", tt.name, got.max(), want)

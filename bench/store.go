@@ -52,30 +52,30 @@ func runStore(ctx context.Context, args []string, stdout, _ io.Writer) (err erro
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
-	if err := o.sequential(stdout); err != nil {
+	if err := o.measureDisk(stdout); err != nil {
 		return err
 	}
-	if err := o.writes(ctx, stdout); err != nil {
+	if err := o.measureWrites(ctx, stdout); err != nil {
 		return err
 	}
-	if err := o.live(ctx, stdout); err != nil {
+	if err := o.measureLive(ctx, stdout); err != nil {
 		return err
 	}
-	return o.load(ctx, stdout)
+	return o.measureLoad(ctx, stdout)
 }
 
-// writes prints how many writes are acknowledged.
-func (o storeOptions) writes(ctx context.Context, stdout io.Writer) error {
+// measureWrites prints how many writes are acknowledged.
+func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error {
 	t := text{title: "acknowledged writes", head: []string{"", "writers", "per second", "p50 ms", "p99 ms", "longest ms"}}
 	for _, s := range []struct {
 		name    string
 		writers []int
-		open    func(dir string) (putter, error)
+		open    func(dir string) (backend, error)
 	}{
 		{"disk: append and sync", []int{1}, openFile},
 		{"node, SyncAlways", []int{1, 16, 256}, openNode(gossip.SyncAlways)},
 		{"node, SyncInterval", []int{1, 16, 256}, openNode(gossip.SyncInterval)},
-		{"node without a store", []int{1, 16, 256}, func(string) (putter, error) { return startNode(gossip.Config{}) }},
+		{"node without a store", []int{1, 16, 256}, func(string) (backend, error) { return startNode(gossip.Config{}) }},
 		{"bbolt", []int{1, 16, 256}, openBolt},
 	} {
 		for _, writers := range s.writers {
@@ -88,7 +88,7 @@ func (o storeOptions) writes(ctx context.Context, stdout io.Writer) error {
 				return err
 			}
 			begin := time.Now()
-			times, err := o.hammer(ctx, p, writers)
+			times, err := o.writeConcurrently(ctx, p, writers)
 			seconds := time.Since(begin).Seconds()
 			if err := errors.Join(err, p.close(), os.RemoveAll(dir)); err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
@@ -101,28 +101,28 @@ func (o storeOptions) writes(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// putter is what takes writes. A write returns when it is acknowledged.
-type putter interface {
+// backend is what takes writes. A write returns when it is acknowledged.
+type backend interface {
 	put(ctx context.Context, key string, value []byte) error
 	close() error
 }
 
-// storeKeys are as many as are overwritten.
-const storeKeys = 1000
+// keyCount are as many as are overwritten.
+const keyCount = 1000
 
-// hammer has writers write all the time, and returns how many milliseconds each write took.
-func (o storeOptions) hammer(ctx context.Context, p putter, writers int) ([]float64, error) {
-	var over atomic.Bool
-	timer := time.AfterFunc(o.duration, func() { over.Store(true) })
+// writeConcurrently has writers write all the time, and returns how many milliseconds each write took.
+func (o storeOptions) writeConcurrently(ctx context.Context, p backend, writers int) ([]float64, error) {
+	var done atomic.Bool
+	timer := time.AfterFunc(o.duration, func() { done.Store(true) })
 	defer timer.Stop()
 	took, errs := make([][]float64, writers), make([]error, writers)
 	var all sync.WaitGroup
 	for w := range writers {
 		all.Go(func() {
 			value := make([]byte, 100)
-			for i := w; i == w || !over.Load() && errs[w] == nil; i += writers {
+			for i := w; i == w || !done.Load() && errs[w] == nil; i += writers {
 				begin := time.Now()
-				errs[w] = p.put(ctx, fmt.Sprintf("key/%016d", i%storeKeys), value)
+				errs[w] = p.put(ctx, fmt.Sprintf("key/%016d", i%keyCount), value)
 				took[w] = append(took[w], float64(time.Since(begin))/float64(time.Millisecond))
 			}
 		})
@@ -131,8 +131,8 @@ func (o storeOptions) hammer(ctx context.Context, p putter, writers int) ([]floa
 	return slices.Concat(took...), errors.Join(errs...)
 }
 
-// load prints how long a node takes that has keys on disk until they can be read.
-func (o storeOptions) load(ctx context.Context, stdout io.Writer) error {
+// measureLoad prints how long a node takes that has keys on disk until they can be read.
+func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
 	dir := filepath.Join(o.dir, "load")
 	cfg := gossip.Config{Dir: dir}
 	n, err := startNode(cfg)
@@ -159,38 +159,38 @@ func (o storeOptions) load(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// fileDisk is a file to which one writer appends.
-type fileDisk struct{ *os.File }
+// fileBackend is a file to which one writer appends.
+type fileBackend struct{ *os.File }
 
-func openFile(dir string) (putter, error) {
+func openFile(dir string) (backend, error) {
 	f, err := os.Create(filepath.Join(dir, "file"))
-	return fileDisk{f}, err
+	return fileBackend{f}, err
 }
 
-func (f fileDisk) put(context.Context, string, []byte) error {
+func (f fileBackend) put(context.Context, string, []byte) error {
 	if _, err := f.Write(make([]byte, 150)); err != nil {
 		return err
 	}
 	return f.Sync()
 }
 
-func (f fileDisk) close() error { return f.Close() }
+func (f fileBackend) close() error { return f.Close() }
 
-// storeNode is a node that is alone.
-type storeNode struct {
+// nodeBackend is a node that is alone.
+type nodeBackend struct {
 	node *gossip.Node
 	keys model.Map[[]byte]
 }
 
-func openNode(mode gossip.Sync) func(dir string) (putter, error) {
-	return func(dir string) (putter, error) { return startNode(gossip.Config{Dir: dir, Sync: mode}) }
+func openNode(mode gossip.Sync) func(dir string) (backend, error) {
+	return func(dir string) (backend, error) { return startNode(gossip.Config{Dir: dir, Sync: mode}) }
 }
 
-func startNode(cfg gossip.Config) (*storeNode, error) { return startNamed("bench", cfg) }
+func startNode(cfg gossip.Config) (*nodeBackend, error) { return startNamed("bench", cfg) }
 
-func startNamed(name string, cfg gossip.Config) (*storeNode, error) {
+func startNamed(name string, cfg gossip.Config) (*nodeBackend, error) {
 	cfg.Name, cfg.Bind, cfg.Flow = name, "127.0.0.1:0", gossip.FlowOff
-	n := new(storeNode)
+	n := new(nodeBackend)
 	var err error
 	if n.node, err = gossip.Start(context.Background(), cfg); err != nil {
 		return nil, err
@@ -201,8 +201,8 @@ func startNamed(name string, cfg gossip.Config) (*storeNode, error) {
 	return n, nil
 }
 
-func (n *storeNode) put(ctx context.Context, key string, value []byte) error {
+func (n *nodeBackend) put(ctx context.Context, key string, value []byte) error {
 	return n.keys.Set(ctx, key, value)
 }
 
-func (n *storeNode) close() error { return n.node.Close() }
+func (n *nodeBackend) close() error { return n.node.Close() }

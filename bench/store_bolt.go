@@ -7,11 +7,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// boltStore has one goroutine that puts all writes that wait into one transaction.
-type boltStore struct {
+// boltBackend has one goroutine that puts all writes that wait into one transaction.
+type boltBackend struct {
 	db     *bbolt.DB
 	writes chan boltWrite
-	ended  chan struct{}
+	done   chan struct{}
 }
 
 type boltWrite struct {
@@ -19,18 +19,18 @@ type boltWrite struct {
 	done       chan error
 }
 
-func openBolt(dir string) (putter, error) {
+func openBolt(dir string) (backend, error) {
 	db, err := bbolt.Open(filepath.Join(dir, "db"), 0o600, nil)
 	if err != nil {
 		return nil, err
 	}
-	s := &boltStore{db: db, writes: make(chan boltWrite, 256), ended: make(chan struct{})}
+	s := &boltBackend{db: db, writes: make(chan boltWrite, 256), done: make(chan struct{})}
 	go s.commit()
 	return s, nil
 }
 
-func (s *boltStore) commit() {
-	defer close(s.ended)
+func (s *boltBackend) commit() {
+	defer close(s.done)
 	for first := range s.writes {
 		group := []boltWrite{first}
 		for range len(s.writes) {
@@ -51,14 +51,14 @@ func (s *boltStore) commit() {
 	}
 }
 
-func (s *boltStore) put(_ context.Context, key string, value []byte) error {
+func (s *boltBackend) put(_ context.Context, key string, value []byte) error {
 	w := boltWrite{[]byte(key), value, make(chan error, 1)}
 	s.writes <- w
 	return <-w.done
 }
 
-func (s *boltStore) close() error {
+func (s *boltBackend) close() error {
 	close(s.writes)
-	<-s.ended
+	<-s.done
 	return s.db.Close()
 }

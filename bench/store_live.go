@@ -19,8 +19,8 @@ import (
 // liveRate is how many keys are written per second while live updates are timed.
 const liveRate = 1000
 
-// live prints how long it takes until another node has what a node with a store writes.
-func (o storeOptions) live(ctx context.Context, stdout io.Writer) error {
+// measureLive prints how long it takes until another node has what a node with a store writes.
+func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
 	t := text{title: fmt.Sprintf("from a write until another node has it, at %d writes/s", liveRate), head: []string{"writer", "writes", "p50 ms", "p99 ms"}}
 	for _, s := range []struct {
 		name   string
@@ -35,7 +35,7 @@ func (o storeOptions) live(ctx context.Context, stdout io.Writer) error {
 		if s.stored {
 			cfg.Dir = filepath.Join(o.dir, "live "+s.name)
 		}
-		times, err := o.arrivals(ctx, cfg)
+		times, err := o.liveLatencies(ctx, cfg)
 		if err != nil {
 			return fmt.Errorf("live updates, %s: %w", s.name, err)
 		}
@@ -45,8 +45,8 @@ func (o storeOptions) live(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// arrivals returns how many milliseconds each write took to another node.
-func (o storeOptions) arrivals(ctx context.Context, cfg gossip.Config) (_ []float64, err error) {
+// liveLatencies returns how many milliseconds each write took to another node.
+func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ []float64, err error) {
 	a, err := startNode(cfg)
 	if err != nil {
 		return nil, err
@@ -99,31 +99,31 @@ func (o storeOptions) arrivals(ctx context.Context, cfg gossip.Config) (_ []floa
 	return times, nil
 }
 
-// fillers is how many writers fill the store that is to be loaded.
-const fillers = 16
+// fillWriters is how many writers fill the store that is to be loaded.
+const fillWriters = 16
 
 // fill writes the keys that are to be loaded, and prints how long writes took while a snapshot was
 // written, and while none was.
-func (o storeOptions) fill(ctx context.Context, n *storeNode, dir string, stdout io.Writer) error {
-	var busy, over atomic.Bool
+func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdout io.Writer) error {
+	var snapshotting, done atomic.Bool
 	var all sync.WaitGroup
 	var watch sync.WaitGroup
 	watch.Go(func() {
-		for !over.Load() {
+		for !done.Load() {
 			files, _ := filepath.Glob(filepath.Join(dir, "snap-*.new")) // the pattern is right
-			busy.Store(len(files) > 0)
+			snapshotting.Store(len(files) > 0)
 			time.Sleep(time.Millisecond) // pace of polling
 		}
 	})
-	var times [fillers][2][]float64
-	var errs [fillers]error
-	for w := range fillers {
+	var times [fillWriters][2][]float64
+	var errs [fillWriters]error
+	for w := range fillWriters {
 		all.Go(func() {
-			for i := w; i < o.n && errs[w] == nil; i += fillers {
-				beside, begin := busy.Load(), time.Now()
+			for i := w; i < o.n && errs[w] == nil; i += fillWriters {
+				overlaps, begin := snapshotting.Load(), time.Now()
 				errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", i), make([]byte, 100))
 				took, at := float64(time.Since(begin))/float64(time.Millisecond), 0
-				if beside || busy.Load() {
+				if overlaps || snapshotting.Load() {
 					at = 1
 				}
 				times[w][at] = append(times[w][at], took)
@@ -131,37 +131,37 @@ func (o storeOptions) fill(ctx context.Context, n *storeNode, dir string, stdout
 		})
 	}
 	all.Wait()
-	over.Store(true)
+	done.Store(true)
 	watch.Wait()
-	t := text{title: fmt.Sprintf("acknowledged writes of new keys, %d writers, SyncAlways", fillers), head: []string{"", "writes", "p50 ms", "p99 ms", "longest ms", "over 10 ms"}}
+	t := text{title: fmt.Sprintf("acknowledged writes of new keys, %d writers, SyncAlways", fillWriters), head: []string{"", "writes", "p50 ms", "p99 ms", "longest ms", "over 10 ms"}}
 	for at, name := range []string{"at other times", "beside a snapshot"} {
-		var some []float64
+		var durations []float64
 		slow := 0
 		for w := range times {
 			for _, ms := range times[w][at] {
-				some = append(some, ms)
+				durations = append(durations, ms)
 				if ms > 10 {
 					slow++
 				}
 			}
 		}
-		t.add(name, fmt.Sprint(len(some)), fixed(quantile(some, .5), 3), fixed(quantile(some, .99), 3), fixed(quantile(some, 1), 1), fmt.Sprint(slow))
+		t.add(name, fmt.Sprint(len(durations)), fixed(quantile(durations, .5), 3), fixed(quantile(durations, .99), 3), fixed(quantile(durations, 1), 1), fmt.Sprint(slow))
 	}
 	t.write(stdout)
 	return errors.Join(errs[:]...)
 }
 
-// sequential prints how fast the disk takes what is written in a row.
-func (o storeOptions) sequential(stdout io.Writer) error {
+// measureDisk prints how fast the disk takes what is written in a row.
+func (o storeOptions) measureDisk(stdout io.Writer) error {
 	f, err := os.Create(filepath.Join(o.dir, "sequential"))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	piece, written := make([]byte, 1<<20), 0
+	block, written := make([]byte, 1<<20), 0
 	begin := time.Now()
 	for written == 0 || time.Since(begin) < o.duration && written < 1<<30 {
-		n, err := f.Write(piece)
+		n, err := f.Write(block)
 		if err != nil {
 			return err
 		}

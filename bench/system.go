@@ -150,8 +150,8 @@ var errTooLong = errors.New("timed out")
 // await waits until ok says so, looking about every millisecond. It does not nap: that keeps
 // one of the runtime's processors for as long, half of what a system has that is measured
 // on two.
-func await(ctx context.Context, patience time.Duration, ok func() bool) error {
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(lookEvery) {
+func await(ctx context.Context, timeout time.Duration, ok func() bool) error {
+	for deadline := time.Now().Add(timeout); !ok(); time.Sleep(pollInterval) {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -162,5 +162,5 @@ func await(ctx context.Context, patience time.Duration, ok func() bool) error {
 	return nil
 }
 
-// lookEvery is the time between two looks at what is visible.
-const lookEvery = 200 * time.Microsecond
+// pollInterval is the time between two looks at what is visible.
+const pollInterval = 200 * time.Microsecond

@@ -25,12 +25,12 @@ type memberlistNode struct {
 	list  *memberlist.Memberlist
 	queue *memberlist.TransmitLimitedQueue
 	net   *countingTransport
-	code  coding
+	codec codec
 	join  []string
 
-	active  atomic.Bool // false: membership alone
-	first   atomic.Int64
-	payload atomic.Uint64
+	active    atomic.Bool // false: membership alone
+	startTime atomic.Int64
+	payload   atomic.Uint64
 
 	mu    sync.RWMutex
 	clock int64
@@ -54,8 +54,8 @@ func (e entry) wins(old entry) bool {
 	return e.Time > old.Time || e.Time == old.Time && bytes.Compare(e.Value, old.Value) > 0
 }
 
-// coding turns writes into bytes.
-type coding interface {
+// codec turns writes into bytes.
+type codec interface {
 	encode(key string, e entry) []byte
 	decode(b []byte) (key string, e entry, rest []byte, err error)
 	encodeAll(table map[string]entry) []byte
@@ -65,7 +65,7 @@ type coding interface {
 // openMemberlist starts a member with the library's defaults for local networks, and
 // msgpack.
 func openMemberlist(_ context.Context, name string, join []string) (competitor, error) {
-	return openLWW(name, join, memberlist.DefaultLANConfig(), packCoding{})
+	return openMemberlistWith(name, join, memberlist.DefaultLANConfig(), msgpackCodec{})
 }
 
 // openTuned starts a member that gossips every 10 ms, uncompressed, encoded by hand.
@@ -73,16 +73,16 @@ func openTuned(_ context.Context, name string, join []string) (competitor, error
 	c := memberlist.DefaultLANConfig()
 	c.EnableCompression = false
 	c.GossipInterval = 10 * time.Millisecond
-	return openLWW(name, join, c, rawCoding{})
+	return openMemberlistWith(name, join, c, rawCoding{})
 }
 
-func openLWW(name string, join []string, c *memberlist.Config, code coding) (competitor, error) {
+func openMemberlistWith(name string, join []string, c *memberlist.Config, enc codec) (competitor, error) {
 	quiet := log.New(io.Discard, "", 0)
 	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: quiet})
 	if err != nil {
 		return nil, err
 	}
-	l := &memberlistNode{code: code, join: join, table: map[string]entry{}, net: &countingTransport{NetTransport: sockets}}
+	l := &memberlistNode{codec: enc, join: join, table: map[string]entry{}, net: &countingTransport{NetTransport: sockets}}
 	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, cluster, quiet, l.net, l
 	c.BindAddr, c.BindPort = "127.0.0.1", sockets.GetAutoBindPort()
 	if l.list, err = memberlist.Create(c); err != nil {
@@ -103,7 +103,7 @@ func (l *memberlistNode) peers() int   { return l.list.NumMembers() - 1 }
 // begin fetches by joining once more, which exchanges the maps with one peer.
 func (l *memberlistNode) begin(context.Context) error {
 	l.active.Store(true)
-	l.first.Store(time.Now().UnixNano())
+	l.startTime.Store(time.Now().UnixNano())
 	if len(l.join) == 0 {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (l *memberlistNode) begin(context.Context) error {
 	return err
 }
 
-func (l *memberlistNode) begun() time.Time { return time.Unix(0, l.first.Load()) }
+func (l *memberlistNode) begun() time.Time { return time.Unix(0, l.startTime.Load()) }
 
 func (l *memberlistNode) put(_ context.Context, key string, value []byte) error {
 	l.mu.Lock()
@@ -119,7 +119,7 @@ func (l *memberlistNode) put(_ context.Context, key string, value []byte) error 
 	e := entry{bytes.Clone(value), l.clock}
 	l.table[key] = e
 	l.mu.Unlock()
-	l.queue.QueueBroadcast(&broadcast{key, l.code.encode(key, e)})
+	l.queue.QueueBroadcast(&broadcast{key, l.codec.encode(key, e)})
 	return nil
 }
 
@@ -157,14 +157,14 @@ func (l *memberlistNode) NodeMeta(int) []byte { return nil }
 
 // NotifyMsg implements memberlist.Delegate.
 func (l *memberlistNode) NotifyMsg(b []byte) {
-	key, e, _, err := l.code.decode(b)
+	key, e, _, err := l.codec.decode(b)
 	if err != nil || !l.active.Load() {
 		return
 	}
 	l.mu.Lock()
-	news := l.merge(key, e)
+	isNew := l.merge(key, e)
 	l.mu.Unlock()
-	if news {
+	if isNew {
 		l.queue.QueueBroadcast(&broadcast{key, bytes.Clone(b)})
 	}
 }
@@ -187,7 +187,7 @@ func (l *memberlistNode) LocalState(bool) []byte {
 		return nil
 	}
 	l.mu.RLock()
-	b := l.code.encodeAll(l.table)
+	b := l.codec.encodeAll(l.table)
 	l.mu.RUnlock()
 	l.payload.Add(uint64(len(b)))
 	return b
@@ -200,7 +200,7 @@ func (l *memberlistNode) MergeRemoteState(b []byte, _ bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.code.decodeAll(b, func(key string, e entry) { l.merge(key, e) }) // a peer's bytes are whole
+	_ = l.codec.decodeAll(b, func(key string, e entry) { l.merge(key, e) }) // a peer's bytes are whole
 }
 
 // broadcast is one write on its way; a later one of the same key takes its place.
@@ -237,18 +237,18 @@ func (t *countingTransport) WriteToAddress(b []byte, a memberlist.Address) (time
 // DialTimeout implements memberlist.Transport.
 func (t *countingTransport) DialTimeout(addr string, limit time.Duration) (net.Conn, error) {
 	c, err := t.NetTransport.DialTimeout(addr, limit)
-	return t.counted(c, err)
+	return t.wrap(c, err)
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *countingTransport) DialAddressTimeout(a memberlist.Address, limit time.Duration) (net.Conn, error) {
 	c, err := t.NetTransport.DialAddressTimeout(a, limit)
-	return t.counted(c, err)
+	return t.wrap(c, err)
 }
 
-// counted counts what goes both ways over a connection: the other end is dialled to
+// wrap counts what goes both ways over a connection: the other end is dialled to
 // and its transport sees no connection of its own.
-func (t *countingTransport) counted(c net.Conn, err error) (net.Conn, error) {
+func (t *countingTransport) wrap(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -322,17 +322,17 @@ func (c rawCoding) decodeAll(b []byte, each func(string, entry)) error {
 	return nil
 }
 
-// packCoding is msgpack, which memberlist itself speaks.
-type packCoding struct{}
+// msgpackCodec is msgpack, which memberlist itself speaks.
+type msgpackCodec struct{}
 
 type packedWrite struct {
 	Key string
 	entry
 }
 
-func (packCoding) encode(key string, e entry) []byte { return mustPack(packedWrite{key, e}) }
+func (msgpackCodec) encode(key string, e entry) []byte { return mustMarshal(packedWrite{key, e}) }
 
-func (packCoding) decode(b []byte) (string, entry, []byte, error) {
+func (msgpackCodec) decode(b []byte) (string, entry, []byte, error) {
 	var w packedWrite
 	if err := msgpack.Unmarshal(b, &w); err != nil {
 		return "", entry{}, nil, err
@@ -340,9 +340,9 @@ func (packCoding) decode(b []byte) (string, entry, []byte, error) {
 	return w.Key, w.entry, nil, nil
 }
 
-func (packCoding) encodeAll(table map[string]entry) []byte { return mustPack(table) }
+func (msgpackCodec) encodeAll(table map[string]entry) []byte { return mustMarshal(table) }
 
-func (packCoding) decodeAll(b []byte, each func(string, entry)) error {
+func (msgpackCodec) decodeAll(b []byte, each func(string, entry)) error {
 	var table map[string]entry
 	if err := msgpack.Unmarshal(b, &table); err != nil {
 		return err
@@ -353,7 +353,7 @@ func (packCoding) decodeAll(b []byte, each func(string, entry)) error {
 	return nil
 }
 
-func mustPack(v any) []byte {
+func mustMarshal(v any) []byte {
 	b, err := msgpack.Marshal(v)
 	if err != nil {
 		panic(fmt.Sprintf("bench: %v", err)) // strings and bytes can always be encoded

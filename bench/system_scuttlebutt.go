@@ -23,27 +23,27 @@ import (
 
 // scuttlebuttNode is a node of this library, with its defaults.
 type scuttlebuttNode struct {
-	tr    *firstSend
-	node  *gossip.Node // nil until it begins
-	table model.Map[[]byte]
-	worse *atomic.Bool // the network is a bad one from now on
+	tr       *timedTransport
+	node     *gossip.Node // nil until it begins
+	table    model.Map[[]byte]
+	degraded *atomic.Bool // the network is a bad one from now on
 
-	signed bool                 // the node signs what it writes, and verifies what it gets
-	adjust func(*gossip.Config) // changes what it begins with; nil: nothing
+	signed    bool                 // the node signs what it writes, and verifies what it gets
+	configure func(*gossip.Config) // changes what it begins with; nil: nothing
 }
 
 var _ competitor = (*scuttlebuttNode)(nil)
 
-// firstSend is a transport that notes when the first message leaves.
-type firstSend struct {
+// timedTransport is a transport that notes when the first message leaves.
+type timedTransport struct {
 	*swim.Transport
-	first atomic.Int64 // unix nanoseconds; 0: none yet
+	firstSend atomic.Int64 // unix nanoseconds; 0: none yet
 }
 
 // Send implements transport.Transport.
-func (t *firstSend) Send(to string, ch transport.Channel, msg []byte) error {
-	if t.first.Load() == 0 {
-		t.first.CompareAndSwap(0, time.Now().UnixNano())
+func (t *timedTransport) Send(to string, ch transport.Channel, msg []byte) error {
+	if t.firstSend.Load() == 0 {
+		t.firstSend.CompareAndSwap(0, time.Now().UnixNano())
 	}
 	return t.Transport.Send(to, ch, msg)
 }
@@ -84,19 +84,19 @@ func (w network) scuttlebutt() system {
 	return system{name, w.open}
 }
 
-// authority signs the certificates of all nodes.
-var authority = sync.OnceValue(gossiptest.NewAuthority)
+// testCA signs the certificates of all nodes.
+var testCA = sync.OnceValue(gossiptest.NewAuthority)
 
 func (w network) open(ctx context.Context, name string, join []string) (competitor, error) {
-	o := &scuttlebuttNode{worse: new(atomic.Bool), signed: w.sign}
+	o := &scuttlebuttNode{degraded: new(atomic.Bool), signed: w.sign}
 	cfg := swim.Config{Name: name, Cluster: cluster, Bind: "127.0.0.1:0", Join: join, Format: uint8(message.Formats - 1)}
 	if w.tls {
-		cfg.TLS = authority().Config(name)
+		cfg.TLS = testCA().Config(name)
 	}
 	if w.refuse || w.loss > 0 {
 		cfg.Cut = func(_, _ string, ch transport.Channel) bool {
 			switch {
-			case !o.worse.Load():
+			case !o.degraded.Load():
 				return false
 			case ch == transport.Stream:
 				return w.refuse
@@ -109,7 +109,7 @@ func (w network) open(ctx context.Context, name string, join []string) (competit
 	if err != nil {
 		return nil, err
 	}
-	o.tr = &firstSend{Transport: tr}
+	o.tr = &timedTransport{Transport: tr}
 	return o, nil
 }
 
@@ -119,13 +119,13 @@ func signingKey(node string) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-// keys are the public keys of nodes.
-var keys sync.Map
+// publicKeys are the public keys of nodes.
+var publicKeys sync.Map
 
 func verify(node string, message, signature []byte) error {
-	key, ok := keys.Load(node)
+	key, ok := publicKeys.Load(node)
 	if !ok {
-		key, _ = keys.LoadOrStore(node, signingKey(node).Public())
+		key, _ = publicKeys.LoadOrStore(node, signingKey(node).Public())
 	}
 	if !ed25519.Verify(key.(ed25519.PublicKey), message, signature) {
 		return signing.ErrSignature
@@ -147,7 +147,7 @@ func (o *scuttlebuttNode) peers() int {
 }
 
 func (o *scuttlebuttNode) begin(ctx context.Context) error {
-	o.worse.Store(true)
+	o.degraded.Store(true)
 	self := ""
 	list, _ := o.tr.Members()
 	for _, m := range list {
@@ -159,8 +159,8 @@ func (o *scuttlebuttNode) begin(ctx context.Context) error {
 	if o.signed {
 		cfg.Sign, cfg.Verify = signing.Key(signingKey(self)), verify
 	}
-	if o.adjust != nil {
-		o.adjust(&cfg)
+	if o.configure != nil {
+		o.configure(&cfg)
 	}
 	node, err := gossip.Start(ctx, cfg)
 	if err != nil {
@@ -171,7 +171,7 @@ func (o *scuttlebuttNode) begin(ctx context.Context) error {
 }
 
 func (o *scuttlebuttNode) begun() time.Time {
-	if at := o.tr.first.Load(); at != 0 {
+	if at := o.tr.firstSend.Load(); at != 0 {
 		return time.Unix(0, at)
 	}
 	return time.Time{}

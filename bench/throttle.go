@@ -41,8 +41,8 @@ const (
 	minDuration = 3 * time.Second // thirds of a run are compared, second by second
 	maxNodes    = 100
 	maxValue    = 1 << 16
-	// overload is how far writers without flow control go beyond the capacity.
-	overload = 3
+	// overloadFactor is how far writers without flow control go beyond the capacity.
+	overloadFactor = 3
 )
 
 // parseThrottle reads the command line; help goes to stdout.
@@ -58,25 +58,25 @@ func parseThrottle(args []string, stdout io.Writer) (throttleOptions, error) {
 	if err := parse(fs, args, throttleHelp, stdout); err != nil {
 		return o, err
 	}
-	bad := func(format string, args ...any) (throttleOptions, error) {
+	invalid := func(format string, args ...any) (throttleOptions, error) {
 		return o, usagef("throttle: "+format, args...)
 	}
 	switch {
 	case o.nodes < 2 || o.nodes > maxNodes:
-		return bad("-nodes: %d, want 2 to %d", o.nodes, maxNodes)
+		return invalid("-nodes: %d, want 2 to %d", o.nodes, maxNodes)
 	case o.duration < minDuration:
-		return bad("-duration: %v, want at least %v", o.duration, minDuration)
+		return invalid("-duration: %v, want at least %v", o.duration, minDuration)
 	case o.budget < 1:
-		return bad("-budget: %d bytes, want at least 1", o.budget)
+		return invalid("-budget: %d bytes, want at least 1", o.budget)
 	case o.interval < time.Millisecond || o.interval > o.duration/minRounds:
-		return bad("-interval: %v, want 1ms to a %dth of -duration", o.interval, minRounds)
+		return invalid("-interval: %v, want 1ms to a %dth of -duration", o.interval, minRounds)
 	case o.value < 0 || o.value > maxValue:
-		return bad("-value: %d bytes, want 0 to %d", o.value, maxValue)
+		return invalid("-value: %d bytes, want 0 to %d", o.value, maxValue)
 	case o.rate < 0 || o.rate != o.rate || o.rate > 1e6:
-		return bad("-rate: %v, want 0 to 1,000,000 writes per second", o.rate)
+		return invalid("-rate: %v, want 0 to 1,000,000 writes per second", o.rate)
 	}
 	if o.rate == 0 {
-		o.rate = overload * o.capacity()
+		o.rate = overloadFactor * o.capacity()
 	}
 	return o, nil
 }
@@ -117,7 +117,7 @@ func runThrottle(ctx context.Context, args []string, stdout, stderr io.Writer) e
 	}
 	fmt.Fprintf(stdout, "%d nodes, a round every %v, %d bytes per direction: capacity for about %s writes per second per node\n\n",
 		o.nodes, o.interval, o.budget, fixed(o.capacity(), 1))
-	var runs []*throttled
+	var runs []*runResult
 	for _, flow := range []bool{true, false} {
 		if flow {
 			fmt.Fprintln(stdout, "With flow control: every node writes as fast as it is allowed")
@@ -139,20 +139,20 @@ func runThrottle(ctx context.Context, args []string, stdout, stderr io.Writer) e
 	return nil
 }
 
-// throttled is what one run showed, a value per second.
-type throttled struct {
+// runResult is what one run showed, a value per second.
+type runResult struct {
 	writes [][]float64 // of each node, per second
 	p99    []float64   // staleness, seconds
 }
 
 // thirds returns the mean of p99 in the second and in the last third.
-func (r *throttled) thirds() (second, last float64) {
+func (r *runResult) thirds() (second, last float64) {
 	n := len(r.p99) / 3
 	return mean(r.p99[n : 2*n]), mean(r.p99[len(r.p99)-n:])
 }
 
 // accepted returns how often each node wrote per second in the last third.
-func (r *throttled) accepted() []float64 {
+func (r *runResult) accepted() []float64 {
 	last := r.writes[len(r.writes)-len(r.writes)/3:]
 	rates := make([]float64, len(r.writes[0]))
 	for _, writes := range last {
@@ -166,20 +166,20 @@ func (r *throttled) accepted() []float64 {
 // Staleness is a maximum of few values and jumps about: what grows by less than
 // this is noise.
 const (
-	noise      = 1.25
-	noiseFloor = 0.25 // seconds
+	noiseFactor = 1.25
+	noiseFloor  = 0.25 // seconds
 )
 
 // throttleTargets compares both runs.
-func throttleTargets(with, without *throttled) []target {
+func throttleTargets(with, without *runResult) []target {
 	second, last := with.thirds()
-	grown, end := without.thirds()
+	before, after := without.thirds()
 	return []target{
-		atMost("with flow control: p99 staleness in the last third", last, noise*second+noiseFloor, 2, " s"),
+		atMost("with flow control: p99 staleness in the last third", last, noiseFactor*second+noiseFloor, 2, " s"),
 		atLeast("with flow control: Jain's index in the last third", jain(with.accepted()), 0.95, 3, ""),
 		{
-			what: "without: p99 staleness grows", ours: fixed(grown, 2) + " s in the second third, " + fixed(end, 2) + " s in the last",
-			want: "more than noise", met: end > noise*grown+noiseFloor,
+			what: "without: p99 staleness grows", ours: fixed(before, 2) + " s in the second third, " + fixed(after, 2) + " s in the last",
+			want: "more than noise", met: after > noiseFactor*before+noiseFloor,
 		},
 	}
 }
@@ -188,8 +188,8 @@ func throttleTargets(with, without *throttled) []target {
 const throttleHead = "    s   writes/s: mean   lowest  highest  Jain   lacking    p50 (s)   p99 (s)   max (s)"
 
 // line prints one second of a run.
-func throttleLine(w io.Writer, second int, writes []float64, lacking float64, stale []float64) {
+func throttleLine(w io.Writer, second int, writes []float64, missing float64, stale []float64) {
 	fmt.Fprintf(w, "%5d  %15s %8s %8s  %.2f  %8s  %9s %9s %9s\n", second,
-		fixed(mean(writes), 1), fixed(slices.Min(writes), 1), fixed(slices.Max(writes), 1), jain(writes), fixed(lacking, 0),
+		fixed(mean(writes), 1), fixed(slices.Min(writes), 1), fixed(slices.Max(writes), 1), jain(writes), fixed(missing, 0),
 		fixed(quantile(stale, 0.5), 2), fixed(quantile(stale, 0.99), 2), fixed(quantile(stale, 1), 2))
 }

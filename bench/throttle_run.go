@@ -18,29 +18,29 @@ import (
 )
 
 const (
-	cluster   = "bench"                // id of the cluster
-	sampling  = 100 * time.Millisecond // between looks at what nodes know
-	assembly  = 30 * time.Second       // for all nodes to find each other
-	lookAgain = 20 * time.Millisecond  // at whether they have
+	cluster          = "bench"                // id of the cluster
+	sampleInterval   = 100 * time.Millisecond // between looks at what nodes know
+	assembly         = 30 * time.Second       // for all nodes to find each other
+	joinPollInterval = 20 * time.Millisecond  // at whether they have
 )
 
 // keyOf is the key of a node's i-th write. Each write has one of its own, so that
 // nothing that waits is ever overwritten.
 func keyOf(node, i int) string { return strconv.Itoa(node) + "/" + strconv.Itoa(i) }
 
-// crew is a running cluster and what its nodes have written.
-type crew struct {
+// loadedCluster is a running cluster and what its nodes have written.
+type loadedCluster struct {
 	nodes    []*gossip.Node
 	maps     []*model.Map[string]
 	replicas []clock.Replica
 	begin    time.Time
 
-	mu     sync.Mutex // guards ledger
-	ledger *ledger
+	mu  sync.Mutex // guards ledger
+	log *writeLog
 }
 
 // run lets a cluster write, and measures it.
-func (o throttleOptions) run(ctx context.Context, flow bool, stdout io.Writer) (*throttled, error) {
+func (o throttleOptions) run(ctx context.Context, flow bool, stdout io.Writer) (*runResult, error) {
 	c, err := o.start(ctx, flow)
 	if err != nil {
 		return nil, errors.Join(err, c.close())
@@ -66,8 +66,8 @@ func (o throttleOptions) run(ctx context.Context, flow bool, stdout io.Writer) (
 
 // start starts the nodes on free ports and waits until all know all and have
 // exchanged something.
-func (o throttleOptions) start(ctx context.Context, flow bool) (*crew, error) {
-	c := &crew{ledger: newLedger(o.nodes)}
+func (o throttleOptions) start(ctx context.Context, flow bool) (*loadedCluster, error) {
+	c := &loadedCluster{log: newWriteLog(o.nodes)}
 	var join []string
 	for i := range o.nodes {
 		node, err := gossip.Start(ctx, o.config(i, join, flow))
@@ -85,16 +85,16 @@ func (o throttleOptions) start(ctx context.Context, flow bool) (*crew, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, assembly)
 	defer cancel()
-	again := time.NewTicker(lookAgain)
-	defer again.Stop()
+	ticker := time.NewTicker(joinPollInterval)
+	defer ticker.Stop()
 	// A node that has exchanged nothing yet is not held back.
-	apart := func(n *gossip.Node) bool {
+	notReady := func(n *gossip.Node) bool {
 		s := n.Status()
 		return s.Peers < o.nodes-1 || flow && math.IsInf(s.Rates.Maximum, 1)
 	}
-	for slices.ContainsFunc(c.nodes, apart) {
+	for slices.ContainsFunc(c.nodes, notReady) {
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return c, fmt.Errorf("throttle: the %d nodes did not all discover each other: %w", o.nodes, context.Cause(ctx))
 		}
@@ -117,7 +117,7 @@ func (o throttleOptions) config(i int, join []string, flow bool) gossip.Config {
 
 // write lets a node write until ctx is done: as fast as it is let, or, without flow
 // control, at a rate.
-func (c *crew) write(ctx context.Context, i int, o throttleOptions, flow bool) error {
+func (c *loadedCluster) write(ctx context.Context, i int, o throttleOptions, flow bool) error {
 	value := strings.Repeat("v", o.value)
 	for n := 0; ctx.Err() == nil; n++ {
 		if !flow {
@@ -131,7 +131,7 @@ func (c *crew) write(ctx context.Context, i int, o throttleOptions, flow bool) e
 		switch err := c.maps[i].Set(ctx, keyOf(i, n), value); {
 		case err == nil:
 			c.mu.Lock()
-			c.ledger.wrote(i, time.Since(c.begin), 0)
+			c.log.record(i, time.Since(c.begin), 0)
 			c.mu.Unlock()
 		case ctx.Err() == nil:
 			return fmt.Errorf("throttle: n%d: %w", i, err)
@@ -141,63 +141,63 @@ func (c *crew) write(ctx context.Context, i int, o throttleOptions, flow bool) e
 }
 
 // measure prints a line for each second, until ctx is done.
-func (c *crew) measure(ctx context.Context, seconds int, stdout io.Writer) *throttled {
+func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writer) *runResult {
 	fmt.Fprintln(stdout, throttleHead)
-	r := new(throttled)
+	r := new(runResult)
 	before := make([]int, len(c.nodes))
-	look := time.NewTicker(sampling)
-	defer look.Stop()
+	ticker := time.NewTicker(sampleInterval)
+	defer ticker.Stop()
 	for second := 1; second <= seconds; second++ {
 		var stale []float64
-		var lacking float64
+		var missing float64
 		end := c.begin.Add(time.Duration(second) * time.Second)
 		for now := c.begin; now.Before(end); {
 			select {
-			case now = <-look.C:
+			case now = <-ticker.C:
 			case <-ctx.Done():
 				if second < seconds {
 					return r // it was broken off
 				}
 				now = end // which is when ctx is done
 			}
-			stale, lacking = c.look(stale)
+			stale, missing = c.sample(stale)
 		}
 		writes := make([]float64, len(c.nodes))
 		c.mu.Lock()
 		for i := range writes {
-			n := len(c.ledger.owners[i].at)
+			n := len(c.log.writers[i].times)
 			writes[i], before[i] = float64(n-before[i]), n
 		}
 		c.mu.Unlock()
-		throttleLine(stdout, second, writes, lacking, stale)
+		throttleLine(stdout, second, writes, missing, stale)
 		r.writes = append(r.writes, writes)
 		r.p99 = append(r.p99, quantile(stale, 0.99))
 	}
 	return r
 }
 
-// look adds to stale how old the first update is that a node lacks of another one,
+// sample adds to stale how old the first update is that a node lacks of another one,
 // in seconds, for all pairs, and returns how many updates a node lacks on average.
-func (c *crew) look(stale []float64) ([]float64, float64) {
-	lacking := 0
+func (c *loadedCluster) sample(stale []float64) ([]float64, float64) {
+	missing := 0
 	for i, n := range c.nodes {
 		v := n.Status().Vector
 		c.mu.Lock()
 		now := time.Since(c.begin)
 		for r, id := range c.replicas {
 			if r != i {
-				o := &c.ledger.owners[r]
+				o := &c.log.writers[r]
 				stale = append(stale, o.age(now, v.Version(id)).Seconds())
-				lacking += max(len(o.at)-int(v.Version(id)), 0)
+				missing += max(len(o.times)-int(v.Version(id)), 0)
 			}
 		}
 		c.mu.Unlock()
 	}
-	return stale, float64(lacking) / float64(len(c.nodes))
+	return stale, float64(missing) / float64(len(c.nodes))
 }
 
 // close stops all nodes.
-func (c *crew) close() error {
+func (c *loadedCluster) close() error {
 	var errs []error
 	for _, n := range c.nodes {
 		errs = append(errs, n.Close())

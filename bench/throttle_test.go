@@ -13,13 +13,13 @@ func TestThrottleTargets(t *testing.T) {
 	flat, grows := []float64{9, 9, 1, 1, 1.1, 1.2}, []float64{0, 1, 2, 3, 4, 5}
 	for _, tt := range []struct {
 		name          string
-		with, without throttled
+		with, without runResult
 		want          [3]bool
 	}{
-		{"as hoped", throttled{even, flat}, throttled{even, grows}, [3]bool{true, true, true}},
-		{"it grows all the same", throttled{even, grows}, throttled{even, grows}, [3]bool{false, true, true}},
-		{"unfair", throttled{uneven, flat}, throttled{even, grows}, [3]bool{true, false, true}},
-		{"no overload", throttled{even, flat}, throttled{even, flat}, [3]bool{true, true, false}},
+		{"as hoped", runResult{even, flat}, runResult{even, grows}, [3]bool{true, true, true}},
+		{"it grows all the same", runResult{even, grows}, runResult{even, grows}, [3]bool{false, true, true}},
+		{"unfair", runResult{uneven, flat}, runResult{even, grows}, [3]bool{true, false, true}},
+		{"no overload", runResult{even, flat}, runResult{even, flat}, [3]bool{true, true, false}},
 	} {
 		for i, target := range throttleTargets(&tt.with, &tt.without) {
 			if target.met != tt.want[i] {
@@ -44,8 +44,8 @@ func TestThrottleCapacity(t *testing.T) {
 	if want := 2 * 8000 / size / (8 * 0.5); math.Abs(base.capacity()-want) > 1e-9 || size < 64 || size > 128 {
 		t.Errorf("capacity %v with %v bytes per update, want %v", base.capacity(), size, want)
 	}
-	if base.rate != overload*base.capacity() {
-		t.Errorf("rate %v, want %d times %v", base.rate, overload, base.capacity())
+	if base.rate != overloadFactor*base.capacity() {
+		t.Errorf("rate %v, want %d times %v", base.rate, overloadFactor, base.capacity())
 	}
 	for _, args := range []string{"-nodes 9 -budget 16000 -interval 500ms", "-nodes 5 -budget 8000 -interval 500ms", "-nodes 9 -budget 8000 -interval 250ms"} {
 		if got := parse(args).capacity(); math.Abs(got-2*base.capacity()) > 1e-9 {
