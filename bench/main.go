@@ -1,3 +1,27 @@
+// Command bench measures the library, both in the simulator and on real sockets.
+//
+//	go run ./bench paper                 # the paper's experiments, in the simulator
+//	go run ./bench paper -quick          # a small version, without figures
+//	go run ./bench throttle              # flow control on real sockets
+//	go run ./bench catchup -runs 5       # time for a new node to fetch 100,000 keys
+//	go run ./bench latency -rate 16000   # time until a write is visible on all 8 nodes
+//	go run ./bench maxrate               # highest write rate that 8 nodes sustain
+//	go run ./bench store                 # writes with the state on disk
+//	go run ./bench confirm               # latency of confirmed writes
+//	go run ./bench idle                  # cost of an idle cluster
+//	go run ./bench scale                 # cost per node in a large cluster
+//	go run ./bench limit                 # upper bounds for this machine
+//	go run ./bench paper -h              # the flags of a subcommand
+//
+// Tables go to standard output and progress to standard error. Run benchmarks on an otherwise idle
+// machine. The [README] describes what each subcommand measures and how, and [RESULTS] has the
+// measurements.
+//
+// The exit status is 0 if the run completes, even if it misses a target. It is 1 if the run fails, 2
+// for an invalid command line, and 130 if it is interrupted.
+//
+// [README]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/bench/README.md
+// [RESULTS]: https://github.com/insecure-scuttlebutt/scuttlebutt/blob/main/bench/RESULTS.md
 package main
 
 import (
@@ -10,6 +34,13 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/compare"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/paper"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/scale"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/throttle"
 )
 
 // command is a subcommand. Its run returns flag.ErrHelp when it has printed its
@@ -21,25 +52,17 @@ type command struct {
 
 // commands are all subcommands, in the order of the help.
 var commands = []command{
-	{"paper", "the paper's experiments in the simulator, compared with the published results", runPaper},
-	{"throttle", "flow control on real sockets, with every node writing as fast as allowed", runThrottle},
-	{"limit", "upper bounds for this machine: codec, loopback TCP, map, engine", limit.start},
-	{"catchup", "time for a new node to fetch all data, compared with memberlist", catchup.start},
-	{"latency", "time until a write is visible on all nodes, compared with memberlist", latency.start},
-	{"maxrate", "highest write rate that a cluster sustains, compared with memberlist", maxrate.start},
-	{"store", "cost of keeping the state on disk, compared with bbolt", runStore},
-	{"confirm", "time until other nodes confirm a write", runConfirm},
-	{"idle", "cost of an idle cluster, compared with memberlist", idle.start},
-	{"scale", "cost per node in a large cluster, simulated and real", runScale},
+	{"paper", "the paper's experiments in the simulator, compared with the published results", paper.Run},
+	{"throttle", "flow control on real sockets, with every node writing as fast as allowed", throttle.Run},
+	{"limit", "upper bounds for this machine: codec, loopback TCP, map, engine", compare.Limit.Run},
+	{"catchup", "time for a new node to fetch all data, compared with memberlist", compare.Catchup.Run},
+	{"latency", "time until a write is visible on all nodes, compared with memberlist", compare.Latency.Run},
+	{"maxrate", "highest write rate that a cluster sustains, compared with memberlist", compare.MaxRate.Run},
+	{"store", "cost of keeping the state on disk, compared with bbolt", store.Run},
+	{"confirm", "time until other nodes confirm a write", store.RunConfirm},
+	{"idle", "cost of an idle cluster, compared with memberlist", compare.Idle.Run},
+	{"scale", "cost per node in a large cluster, simulated and real", scale.Run},
 }
-
-// usageError is an error of whoever typed the command line: exit status 2.
-type usageError struct{ error }
-
-func (e usageError) Unwrap() error { return e.error }
-
-// usagef returns a usageError.
-func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
 func main() {
 	// The first signal stops the run; a second one ends the process at once.
@@ -54,7 +77,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	switch {
 	case err == nil, errors.Is(err, flag.ErrHelp):
 		return 0
-	case errors.As(err, new(usageError)):
+	case errors.As(err, new(cli.UsageError)):
 		fmt.Fprintf(stderr, "bench: %v\n", err)
 		return 2
 	case ctx.Err() != nil:
@@ -73,7 +96,7 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 		names = append(names, c.name)
 	}
 	if len(args) == 0 {
-		return usagef("missing subcommand: want one of %s (see bench -h)", strings.Join(names, ", "))
+		return cli.Usagef("missing subcommand: want one of %s (see bench -h)", strings.Join(names, ", "))
 	}
 	switch args[0] {
 	case "-h", "-help", "--help", "help":
@@ -85,7 +108,7 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 			return c.run(ctx, args[1:], stdout, stderr)
 		}
 	}
-	return usagef("unknown subcommand %q: want one of %s", args[0], strings.Join(names, ", "))
+	return cli.Usagef("unknown subcommand %q: want one of %s", args[0], strings.Join(names, ", "))
 }
 
 // overview is the help of the command as a whole.
@@ -97,23 +120,4 @@ func overview() string {
 	}
 	b.WriteString("\nRun bench subcommand -h to list a subcommand's flags.\n")
 	return b.String()
-}
-
-// parse reads the flags of a subcommand. With -h it prints about and the flags to
-// stdout and returns flag.ErrHelp; all other errors are usageErrors.
-func parse(fs *flag.FlagSet, args []string, about string, stdout io.Writer) error {
-	fs.SetOutput(io.Discard)
-	err := fs.Parse(args)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		io.WriteString(stdout, about)
-		fs.SetOutput(stdout)
-		fs.PrintDefaults()
-		return flag.ErrHelp
-	case err != nil:
-		return usagef("%s: %w", fs.Name(), err)
-	case fs.NArg() > 0:
-		return usagef("%s: unexpected argument %q", fs.Name(), fs.Arg(0))
-	}
-	return nil
 }

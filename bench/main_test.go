@@ -3,23 +3,18 @@ package main
 import (
 	"bytes"
 	"context"
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
 )
 
 func TestMain(m *testing.M) {
-	// Many tests mostly wait, so more of them run at once unless -parallel says otherwise.
-	flag.Set("test.parallel", "32")
-	// These sizes only affect the measured values. TestQuick checks the real -quick in a subprocess.
-	quickSizes, ballastSize = tinySizes, 1<<20
-	goleak.VerifyTestMain(m,
-		// The loop that memberlist starts for a probe's answers ends on its own time.
-		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
 func TestImpossible(t *testing.T) {
@@ -50,6 +45,7 @@ func TestImpossible(t *testing.T) {
 		{"scale", "more"}, {"scale", "-nodes", ""}, {"scale", "-nodes", "2"}, {"scale", "-nodes", "10,"}, {"scale", "-nodes", "10,000"}, {"scale", "-nodes", "1e3"},
 		{"scale", "-nodes", "20001"}, {"scale", "-real", "1"}, {"scale", "-real", "-1"}, {"scale", "-real", "501"}, {"scale", "-rest", "0s"}, {"scale", "-json=x"},
 		{"scale", "-digests", ""}, {"scale", "-digests", "sketch,hash"},
+		{"store", "-n", "0"}, {"confirm", "-nodes", "1"},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(t.Context(), args, &stdout, &stderr)
@@ -98,8 +94,6 @@ func (f writerFunc) Write(p []byte) (int, error) {
 
 // An interrupt in the middle of a run ends it, and nothing is written.
 func TestInterrupted(t *testing.T) {
-	t.Parallel()
-	lockScale(t)
 	out := filepath.Join(t.TempDir(), "new", "folder")
 	for _, tt := range []struct {
 		args []string
@@ -110,7 +104,7 @@ func TestInterrupted(t *testing.T) {
 		{[]string{"latency", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"idle", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"scale"}, "simulated nodes"},
-		{[]string{"scale", "-quick", "-nodes", "3"}, "real nodes"},
+		{[]string{"scale", "-quick", "-nodes", "3", "-digests", "sketch"}, "real nodes"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var stdout, stderr bytes.Buffer

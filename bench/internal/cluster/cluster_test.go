@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m)
+}
+
+// fakeNode is a competitor whose one value is set by a test.
+type fakeNode struct {
+	mu    sync.Mutex
+	value []byte
+	shown bool // somebody has looked at a value
+}
+
+var _ Node = (*fakeNode)(nil)
+
+func (n *fakeNode) Get(string) ([]byte, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.shown = n.value != nil
+	return n.value, n.shown
+}
+
+func (n *fakeNode) Addr() string                              { return "" }
+func (n *fakeNode) Peers() int                                { return 0 }
+func (n *fakeNode) Start(context.Context) error               { return nil }
+func (n *fakeNode) StartTime() time.Time                      { return time.Time{} }
+func (n *fakeNode) Put(context.Context, string, []byte) error { return nil }
+func (n *fakeNode) Len() int                                  { return 0 }
+func (n *fakeNode) Traffic() Traffic                          { return Traffic{} }
+func (n *fakeNode) Close() error                              { return nil }
+
+// A sampler's times are those after which the write was visible on the last node, and
+// what is not visible counts with its age.
+func TestSampler(t *testing.T) {
+	f := Nodes{new(fakeNode), new(fakeNode), new(fakeNode)}
+	show := func(node, seq int) {
+		c := f[node].(*fakeNode)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.value = Value(seq)
+	}
+	s := StartSampler(f)
+	begin := time.Now()
+	show(0, 1)
+	s.add(0, "k", 1, begin)
+	s.add(1, "k", 9, begin) // nowhere else, ever
+	show(1, 2)              // a later write shows that the earlier one is known
+
+	time.Sleep(20*time.Millisecond - time.Since(begin)) // what is measured is at least this while: until then one node does not show it
+	show(2, 1)
+	gossiptest.Eventually(t, "the sampler sees the write", func() bool {
+		c := f[2].(*fakeNode)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.shown
+	})
+	got := s.Stop()
+	if len(got) != 2 || got[0] < 20 || got[1] < got[0] {
+		t.Errorf("%v ms, want one of 20 ms or a little more, and a longer one", got)
+	}
+}
+
+// Every node has one in so many of its writes followed, and not at the same moments as others.
+func TestFollowed(t *testing.T) {
+	f := Nodes{new(fakeNode), new(fakeNode), new(fakeNode), new(fakeNode)}
+	l := NewWorkload(f, 10, 40_000)
+	var s Sampler // that follows nothing: what it is told stays
+	for slices.Min(l.lastSeq) < 3*l.sampleEvery {
+		if _, err := l.Run(t.Context(), 10*time.Millisecond, &s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	turns := map[int]int{} // writer by turn
+	for _, w := range s.incoming {
+		turn := w.seq % l.sampleEvery
+		if other, ok := turns[turn]; ok && other != w.writer {
+			t.Errorf("writes %d, %d, … of nodes %d and %d are followed", turn, turn+l.sampleEvery, other, w.writer)
+		}
+		turns[turn] = w.writer
+	}
+	if len(turns) != len(f) || len(s.incoming) < l.Total()/l.sampleEvery-len(f) {
+		t.Errorf("of %d writes %d are followed, in %d turns, want one in %d, and %d", l.Total(), len(s.incoming), len(turns), l.sampleEvery, len(f))
+	}
+}
+
+func TestRecords(t *testing.T) {
+	for _, seq := range []int{1, 127, 128, 1_000_000_000} {
+		if v := Value(seq); len(v) != ValueSize || Seq(v) != seq {
+			t.Errorf("write %d: %d bytes of number %d", seq, len(v), Seq(v))
+		}
+	}
+	if n := Seq(nil); n != 0 {
+		t.Errorf("no value is of write %d", n)
+	}
+	if a, b := Key(3, 4), Key(4, 3); len(a) != KeySize || len(b) != KeySize || a == b {
+		t.Errorf("keys %q and %q", a, b)
+	}
+}
+
+// Of two writes of a key the later one stays, in whatever order they come, and both
+// encodings bring back what went in.
+func TestLWW(t *testing.T) {
+	for _, code := range []codec{RawCodec{}, msgpackCodec{}} {
+		l := &memberlistNode{table: map[string]Entry{}}
+		for _, e := range []Entry{{[]byte("b"), 2}, {[]byte("a"), 1}, {[]byte("c"), 2}, {[]byte("b"), 2}} {
+			key, back, rest, err := code.Decode(code.Encode("k", e))
+			if err != nil || key != "k" || len(rest) > 0 || back.Time != e.Time || !bytes.Equal(back.Value, e.Value) {
+				t.Fatalf("%T: %v came back as %q %v, %v", code, e, key, back, err)
+			}
+			l.merge(key, back)
+		}
+		if v, _ := l.Get("k"); string(v) != "c" {
+			t.Errorf("%q stays, want c", v)
+		}
+		whole := map[string]Entry{}
+		if err := code.DecodeAll(code.EncodeAll(l.table), func(k string, e Entry) { whole[k] = e }); err != nil || string(whole["k"].Value) != "c" {
+			t.Errorf("%T: the whole map came back as %v, %v", code, whole, err)
+		}
+	}
+}

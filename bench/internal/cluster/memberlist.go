@@ -1,0 +1,368 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+	"github.com/vmihailenco/msgpack/v5"
+)
+
+// memberlistNode is a replicated map as one writes it on top of memberlist: each write is a
+// broadcast, which whoever learns something from it passes on; whoever joins, and
+// everybody now and then, exchanges the whole map with a peer. Of two writes of a key
+// the later one stays.
+type memberlistNode struct {
+	list  *memberlist.Memberlist
+	queue *memberlist.TransmitLimitedQueue
+	net   *countingTransport
+	codec codec
+	join  []string
+
+	active    atomic.Bool // false: membership alone
+	startTime atomic.Int64
+	payload   atomic.Uint64
+
+	mu    sync.RWMutex
+	clock int64
+	table map[string]Entry
+}
+
+var (
+	_ Node                = (*memberlistNode)(nil)
+	_ memberlist.Delegate = (*memberlistNode)(nil)
+)
+
+// Entry is a value and when it was written, in nanoseconds, larger than every time
+// that its writer had seen.
+type Entry struct {
+	Value []byte
+	Time  int64
+}
+
+// wins reports whether e is later than old; the larger value wins a tie.
+func (e Entry) wins(old Entry) bool {
+	return e.Time > old.Time || e.Time == old.Time && bytes.Compare(e.Value, old.Value) > 0
+}
+
+// codec turns writes into bytes.
+type codec interface {
+	Encode(key string, e Entry) []byte
+	Decode(b []byte) (key string, e Entry, rest []byte, err error)
+	EncodeAll(table map[string]Entry) []byte
+	DecodeAll(b []byte, each func(key string, e Entry)) error
+}
+
+// openMemberlist starts a member with the library's defaults for local networks, and
+// msgpack.
+func openMemberlist(_ context.Context, name string, join []string) (Node, error) {
+	return openMemberlistWith(name, join, memberlist.DefaultLANConfig(), msgpackCodec{})
+}
+
+// openTuned starts a member that gossips every 10 ms, uncompressed, encoded by hand.
+func openTuned(_ context.Context, name string, join []string) (Node, error) {
+	c := memberlist.DefaultLANConfig()
+	c.EnableCompression = false
+	c.GossipInterval = 10 * time.Millisecond
+	return openMemberlistWith(name, join, c, RawCodec{})
+}
+
+func openMemberlistWith(name string, join []string, c *memberlist.Config, enc codec) (Node, error) {
+	quiet := log.New(io.Discard, "", 0)
+	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: quiet})
+	if err != nil {
+		return nil, err
+	}
+	l := &memberlistNode{codec: enc, join: join, table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
+	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, Name, quiet, l.net, l
+	c.BindAddr, c.BindPort = "127.0.0.1", sockets.GetAutoBindPort()
+	if l.list, err = memberlist.Create(c); err != nil {
+		return nil, errors.Join(err, sockets.Shutdown())
+	}
+	l.queue = &memberlist.TransmitLimitedQueue{NumNodes: l.list.NumMembers, RetransmitMult: c.RetransmitMult}
+	if len(join) > 0 {
+		if _, err := l.list.Join(join); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
+	return l, nil
+}
+
+func (l *memberlistNode) Addr() string { return l.list.LocalNode().Address() }
+func (l *memberlistNode) Peers() int   { return l.list.NumMembers() - 1 }
+
+// Start fetches by joining once more, which exchanges the maps with one peer.
+func (l *memberlistNode) Start(context.Context) error {
+	l.active.Store(true)
+	l.startTime.Store(time.Now().UnixNano())
+	if len(l.join) == 0 {
+		return nil
+	}
+	_, err := l.list.Join(l.join[:1])
+	return err
+}
+
+func (l *memberlistNode) StartTime() time.Time { return time.Unix(0, l.startTime.Load()) }
+
+func (l *memberlistNode) Put(_ context.Context, key string, value []byte) error {
+	l.mu.Lock()
+	l.clock = max(l.clock+1, time.Now().UnixNano())
+	e := Entry{bytes.Clone(value), l.clock}
+	l.table[key] = e
+	l.mu.Unlock()
+	l.queue.QueueBroadcast(&broadcast{key, l.codec.Encode(key, e)})
+	return nil
+}
+
+func (l *memberlistNode) Get(key string) ([]byte, bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	e, ok := l.table[key]
+	return e.Value, ok
+}
+
+func (l *memberlistNode) Len() int {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return len(l.table)
+}
+
+// merge takes a write of somebody else in, and reports whether it was news. l.mu is
+// held.
+func (l *memberlistNode) merge(key string, e Entry) bool {
+	l.clock = max(l.clock, e.Time)
+	if old, ok := l.table[key]; ok && !e.wins(old) {
+		return false
+	}
+	l.table[key] = Entry{bytes.Clone(e.Value), e.Time}
+	return true
+}
+
+func (l *memberlistNode) Traffic() Traffic {
+	return Traffic{Wire: l.net.sent.Load(), Payload: l.payload.Load()}
+}
+func (l *memberlistNode) Close() error { return l.list.Shutdown() }
+
+// NodeMeta implements memberlist.Delegate.
+func (l *memberlistNode) NodeMeta(int) []byte { return nil }
+
+// NotifyMsg implements memberlist.Delegate.
+func (l *memberlistNode) NotifyMsg(b []byte) {
+	key, e, _, err := l.codec.Decode(b)
+	if err != nil || !l.active.Load() {
+		return
+	}
+	l.mu.Lock()
+	isNew := l.merge(key, e)
+	l.mu.Unlock()
+	if isNew {
+		l.queue.QueueBroadcast(&broadcast{key, bytes.Clone(b)})
+	}
+}
+
+// GetBroadcasts implements memberlist.Delegate.
+func (l *memberlistNode) GetBroadcasts(overhead, limit int) [][]byte {
+	if !l.active.Load() {
+		return nil
+	}
+	all := l.queue.GetBroadcasts(overhead, limit)
+	for _, b := range all {
+		l.payload.Add(uint64(len(b)))
+	}
+	return all
+}
+
+// LocalState implements memberlist.Delegate.
+func (l *memberlistNode) LocalState(bool) []byte {
+	if !l.active.Load() {
+		return nil
+	}
+	l.mu.RLock()
+	b := l.codec.EncodeAll(l.table)
+	l.mu.RUnlock()
+	l.payload.Add(uint64(len(b)))
+	return b
+}
+
+// MergeRemoteState implements memberlist.Delegate.
+func (l *memberlistNode) MergeRemoteState(b []byte, _ bool) {
+	if !l.active.Load() || len(b) == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_ = l.codec.DecodeAll(b, func(key string, e Entry) { l.merge(key, e) }) // a peer's bytes are whole
+}
+
+// broadcast is one write on its way; a later one of the same key takes its place.
+type broadcast struct {
+	key string
+	msg []byte
+}
+
+var _ memberlist.NamedBroadcast = (*broadcast)(nil)
+
+func (b *broadcast) Invalidates(memberlist.Broadcast) bool { return false } // names are compared
+func (b *broadcast) Name() string                          { return b.key }
+func (b *broadcast) Message() []byte                       { return b.msg }
+func (b *broadcast) Finished()                             {}
+
+// countingTransport counts what leaves through memberlist's own sockets.
+type countingTransport struct {
+	*memberlist.NetTransport
+	sent atomic.Uint64
+}
+
+// WriteTo implements memberlist.Transport.
+func (t *countingTransport) WriteTo(b []byte, addr string) (time.Time, error) {
+	t.sent.Add(uint64(len(b)))
+	return t.NetTransport.WriteTo(b, addr)
+}
+
+// WriteToAddress implements memberlist.NodeAwareTransport.
+func (t *countingTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	t.sent.Add(uint64(len(b)))
+	return t.NetTransport.WriteToAddress(b, a)
+}
+
+// DialTimeout implements memberlist.Transport.
+func (t *countingTransport) DialTimeout(addr string, limit time.Duration) (net.Conn, error) {
+	c, err := t.NetTransport.DialTimeout(addr, limit)
+	return t.wrap(c, err)
+}
+
+// DialAddressTimeout implements memberlist.NodeAwareTransport.
+func (t *countingTransport) DialAddressTimeout(a memberlist.Address, limit time.Duration) (net.Conn, error) {
+	c, err := t.NetTransport.DialAddressTimeout(a, limit)
+	return t.wrap(c, err)
+}
+
+// wrap counts what goes both ways over a connection: the other end is dialled to
+// and its transport sees no connection of its own.
+func (t *countingTransport) wrap(c net.Conn, err error) (net.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	return countingConn{c, &t.sent}, nil
+}
+
+type countingConn struct {
+	net.Conn
+	bytes *atomic.Uint64
+}
+
+func (c countingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.bytes.Add(uint64(n))
+	return n, err
+}
+
+func (c countingConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.bytes.Add(uint64(n))
+	return n, err
+}
+
+// RawCodec is as short as it gets without compression: 132 bytes for a record.
+type RawCodec struct{}
+
+const (
+	rawHeaderSize = 2 + 2 + 8 // key length, value length, and time
+	// RawSize is the size of one record as encoded by [RawCodec].
+	RawSize = rawHeaderSize + KeySize + ValueSize
+)
+
+func (RawCodec) Append(b []byte, key string, e Entry) []byte {
+	b = binary.BigEndian.AppendUint16(b, uint16(len(key)))
+	b = binary.BigEndian.AppendUint16(b, uint16(len(e.Value)))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.Time))
+	return append(append(b, key...), e.Value...)
+}
+
+func (c RawCodec) Encode(key string, e Entry) []byte {
+	return c.Append(make([]byte, 0, rawHeaderSize+len(key)+len(e.Value)), key, e)
+}
+
+func (RawCodec) Decode(b []byte) (key string, e Entry, rest []byte, err error) {
+	if len(b) < rawHeaderSize {
+		return "", Entry{}, nil, io.ErrUnexpectedEOF
+	}
+	k, v := int(binary.BigEndian.Uint16(b)), int(binary.BigEndian.Uint16(b[2:]))
+	e.Time = int64(binary.BigEndian.Uint64(b[4:]))
+	b = b[rawHeaderSize:]
+	if len(b) < k+v {
+		return "", Entry{}, nil, io.ErrUnexpectedEOF
+	}
+	e.Value = b[k : k+v : k+v]
+	return string(b[:k]), e, b[k+v:], nil
+}
+
+func (c RawCodec) EncodeAll(table map[string]Entry) []byte {
+	b := make([]byte, 0, len(table)*RawSize)
+	for key, e := range table {
+		b = c.Append(b, key, e)
+	}
+	return b
+}
+
+func (c RawCodec) DecodeAll(b []byte, each func(string, Entry)) error {
+	for len(b) > 0 {
+		key, e, rest, err := c.Decode(b)
+		if err != nil {
+			return err
+		}
+		each(key, e)
+		b = rest
+	}
+	return nil
+}
+
+// msgpackCodec is msgpack, which memberlist itself speaks.
+type msgpackCodec struct{}
+
+type packedWrite struct {
+	Key string
+	Entry
+}
+
+func (msgpackCodec) Encode(key string, e Entry) []byte {
+	return mustMarshal(packedWrite{key, e})
+}
+
+func (msgpackCodec) Decode(b []byte) (string, Entry, []byte, error) {
+	var w packedWrite
+	if err := msgpack.Unmarshal(b, &w); err != nil {
+		return "", Entry{}, nil, err
+	}
+	return w.Key, w.Entry, nil, nil
+}
+
+func (msgpackCodec) EncodeAll(table map[string]Entry) []byte { return mustMarshal(table) }
+
+func (msgpackCodec) DecodeAll(b []byte, each func(string, Entry)) error {
+	var table map[string]Entry
+	if err := msgpack.Unmarshal(b, &table); err != nil {
+		return err
+	}
+	for key, e := range table {
+		each(key, e)
+	}
+	return nil
+}
+
+func mustMarshal(v any) []byte {
+	b, err := msgpack.Marshal(v)
+	if err != nil {
+		panic(fmt.Sprintf("bench: %v", err)) // strings and bytes can always be encoded
+	}
+	return b
+}

@@ -1,0 +1,112 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+const catchupHelp = `catchup measures how long a new node takes to fetch the cluster's data. The node has
+already joined, and is timed from its first message until it has every key.
+
+usage: bench catchup [flags]
+
+All other nodes start with all keys. The "machine" row is a baseline from the same run:
+hand-written encoding, TCP, decoding, and insertion into a map.
+
+`
+
+var Catchup = Command{
+	name: "catchup", help: catchupHelp,
+	defaults: options{n: 100_000, nodes: 2},
+	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU, columnHeap},
+	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+		if s.Name == o.systems[0].Name {
+			r, err := measureWhole(o.n)
+			if err != nil {
+				return err
+			}
+			r.Case, r.Run, r.Nodes = "catchup", run, o.nodes
+			each(r)
+		}
+		r, err := measureCatchup(ctx, o, s)
+		if err != nil {
+			return err
+		}
+		r.Run = run
+		each(r)
+		return nil
+	},
+	summarize: printRatio("catchup"),
+}
+
+const (
+	// preloadTimeout is how long the nodes before the newcomer may take to have everything.
+	preloadTimeout = 2 * time.Minute
+	// catchupTimeout is how long the newcomer may take.
+	catchupTimeout = time.Minute
+)
+
+// measureCatchup measures one newcomer.
+func measureCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
+	r = newResult("catchup", s.Name, 0, o.nodes, o.n)
+	var f cluster.Nodes
+	defer func() { err = errors.Join(err, f.Close()) }()
+	// The first one writes while it is alone: nothing holds it back.
+	for i := range o.nodes - 1 {
+		c, err := s.Join(ctx, f, i)
+		if err != nil {
+			return r, err
+		}
+		f = append(f, c)
+		if err := c.Start(ctx); err != nil {
+			fmt.Fprintf(o.progress, "catchup: %s: %v\n", s.Name, err)
+			return r, nil
+		}
+		if i > 0 {
+			continue
+		}
+		for k := range o.n {
+			if err := c.Put(ctx, cluster.Key(0, k), cluster.Value(k+1)); err != nil {
+				return r, err
+			}
+		}
+	}
+	err = cluster.Await(ctx, preloadTimeout, func() bool { return f[len(f)-1].Len() == o.n })
+	if errors.Is(err, cluster.ErrTimeout) {
+		return r, nil
+	} else if err != nil {
+		return r, err
+	}
+	joiner, err := s.Join(ctx, f, o.nodes-1)
+	if err != nil {
+		return r, err
+	}
+	f = append(f, joiner)
+	m := startMeter(f)
+	if err := joiner.Start(ctx); err != nil { // its state is too large for it, say
+		fmt.Fprintf(o.progress, "catchup: %s: %v\n", s.Name, err)
+		m.finish(&r)
+		return r, nil
+	}
+	err = cluster.Await(ctx, catchupTimeout, func() bool { return joiner.Len() == o.n })
+	took := time.Since(joiner.StartTime())
+	m.finish(&r)
+	switch {
+	case errors.Is(err, cluster.ErrTimeout):
+		return r, nil
+	case err != nil:
+		return r, err
+	}
+	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(o.n)/took.Seconds())
+	r.Converged = true
+	for k := range o.n {
+		value, _ := joiner.Get(cluster.Key(0, k))
+		r.Converged = r.Converged && cluster.Seq(value) == k+1
+	}
+	return r, nil
+}

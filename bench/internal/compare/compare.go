@@ -1,0 +1,187 @@
+// Package compare implements the subcommands that compare this library with memberlist (catchup,
+// latency, maxrate, and idle), and limit, which measures upper bounds for their results.
+package compare
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+// Command is a subcommand that measures systems beside each other.
+type Command struct {
+	name     string
+	help     string
+	defaults options
+	columns  []column
+	// noSystems says that no systems are compared: there is nothing to choose.
+	noSystems bool
+	// networkFaults says that the network may be a bad one.
+	networkFaults bool
+	// measure measures one system once, and passes on each result.
+	measure func(ctx context.Context, o options, s cluster.System, number int, each func(result)) error
+	// summarize prints what follows from all results; may be nil.
+	summarize func(w io.Writer, results []result)
+}
+
+// options are the command line, checked.
+type options struct {
+	n        int // keys; 0: what the subcommand says
+	nodes    int
+	rate     float64 // writes per second of all nodes
+	duration time.Duration
+	p99      time.Duration // maxrate: what takes longer is too much; 0: nothing is
+	runs     int
+	systems  []cluster.System
+	json     bool
+	profile  string
+	network  cluster.Network
+
+	progress io.Writer
+}
+
+const (
+	maxNodes    = 100
+	maxKeys     = 10_000_000
+	maxRate     = 100_000_000
+	maxRuns     = 1000
+	maxDuration = time.Hour
+)
+
+// parse reads the command line; help goes to stdout. Only flags that the subcommand
+// has a default for are there.
+func (c Command) parse(args []string, stdout io.Writer) (options, error) {
+	o := c.defaults
+	fs := flag.NewFlagSet(c.name, flag.ContinueOnError)
+	minN := 1
+	switch c.name {
+	case "limit":
+		fs.IntVar(&o.n, "n", o.n, "number of `records`")
+	case "catchup":
+		fs.IntVar(&o.n, "n", o.n, "number of `keys` that the new node must fetch")
+	case "maxrate":
+		minN = 0
+		fs.IntVar(&o.n, "n", o.n, "`keys` per node (default: measure both 50,000 and 1,000)")
+		fs.DurationVar(&o.p99, "p99", 0, "pass a rate only if 99% of writes are visible on all nodes within this `time` (default: no limit)")
+	default:
+		fs.IntVar(&o.n, "n", o.n, "`keys` per node")
+	}
+	if o.nodes > 0 {
+		fs.IntVar(&o.nodes, "nodes", o.nodes, "number of `nodes`")
+	}
+	if o.rate > 0 {
+		fs.Float64Var(&o.rate, "rate", o.rate, "total `writes` per second across all nodes; for maxrate, the first rate to try")
+	}
+	if o.duration > 0 {
+		fs.DurationVar(&o.duration, "duration", o.duration, "length of each measurement")
+	}
+	fs.IntVar(&o.runs, "runs", 1, "number of `times` to run each measurement")
+	list := cluster.SystemNames()
+	if !c.noSystems {
+		fs.StringVar(&list, "systems", list, "comma-separated `systems` to measure")
+		fs.BoolVar(&o.network.TLS, "tls", false, "encrypt all traffic with TLS; scuttlebutt only")
+		fs.BoolVar(&o.network.Sign, "sign", false, "sign and verify all updates; scuttlebutt only")
+	}
+	if c.networkFaults {
+		fs.BoolVar(&o.network.RefuseStreams, "refuse-streams", false, "refuse connections between nodes after they have joined; scuttlebutt only")
+		fs.Float64Var(&o.network.Loss, "loss", 0, "`fraction` of datagrams to drop after the nodes have joined, from 0 to 0.9; scuttlebutt only")
+	}
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of a table")
+	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile to this `file`")
+	if err := cli.Parse(fs, args, c.help, stdout); err != nil {
+		return o, err
+	}
+	invalid := func(format string, args ...any) (options, error) {
+		return o, cli.Usagef(c.name+": "+format, args...)
+	}
+	switch {
+	case o.n < minN || o.n > maxKeys:
+		return invalid("-n: %d, want %d to %d", o.n, minN, maxKeys)
+	case c.defaults.nodes > 0 && (o.nodes < 2 || o.nodes > maxNodes):
+		return invalid("-nodes: %d, want 2 to %d", o.nodes, maxNodes)
+	case c.defaults.rate > 0 && (!(o.rate >= 1) || o.rate > maxRate):
+		return invalid("-rate: %v, want 1 to %d writes per second", o.rate, maxRate)
+	case c.defaults.duration > 0 && (o.duration < time.Second/10 || o.duration > maxDuration):
+		return invalid("-duration: %v, want 100ms to %v", o.duration, maxDuration)
+	case o.p99 < 0 || o.p99 > maxDuration:
+		return invalid("-p99: %v, want 0 to %v", o.p99, maxDuration)
+	case !(o.network.Loss >= 0 && o.network.Loss <= 0.9):
+		return invalid("-loss: %v, want 0 to 0.9", o.network.Loss)
+	case o.runs < 1 || o.runs > maxRuns:
+		return invalid("-runs: %d, want 1 to %d", o.runs, maxRuns)
+	}
+	var err error
+	if o.systems, err = cluster.ParseSystems(list); err != nil {
+		return invalid("-systems: %w", err)
+	}
+	if c.noSystems {
+		o.systems = []cluster.System{{Name: "machine"}}
+	}
+	if o.network != (cluster.Network{}) {
+		if list != "scuttlebutt" {
+			return invalid("-tls, -sign, -refuse-streams, and -loss need -systems scuttlebutt")
+		}
+		o.systems = []cluster.System{o.network.Scuttlebutt()}
+	}
+	return o, nil
+}
+
+// Run is the subcommand: in each run, one system after the other, so that what
+// goes on beside hits all alike.
+func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	o, err := c.parse(args, stdout)
+	if err != nil {
+		return err
+	}
+	o.progress = stderr
+	stop, err := cli.StartProfile(o.profile)
+	if err != nil {
+		return err
+	}
+	var results []result
+	lines := json.NewEncoder(stdout)
+	each := func(r result) {
+		results = append(results, r)
+		if o.json && err == nil {
+			err = lines.Encode(r)
+		}
+	}
+	for run := 1; run <= o.runs; run++ {
+		for _, s := range o.systems {
+			fmt.Fprintf(stderr, "%s: run %d of %d, %s\n", c.name, run, o.runs, s.Name)
+			if err := c.measure(ctx, o, s, run, each); err != nil {
+				return errors.Join(err, stop())
+			}
+		}
+	}
+	if err := errors.Join(err, stop()); err != nil || o.json {
+		return err
+	}
+	title := fmt.Sprintf("%s: medians of %d", c.name, o.runs)
+	if o.runs == 1 {
+		title = c.name + ": one run"
+	}
+	printResults(stdout, title, c.columns, results)
+	if c.summarize != nil {
+		c.summarize(stdout, results)
+	}
+	return nil
+}
+
+// printRatio prints how long this library takes compared with the tuned baseline.
+func printRatio(name string) func(io.Writer, []result) {
+	return func(w io.Writer, results []result) {
+		if q := timeRatio(results, name, "scuttlebutt", "memberlist-tuned"); !math.IsNaN(q) {
+			fmt.Fprintf(w, "%s: scuttlebutt takes %s of the time of memberlist-tuned (median of runs)\n", name, report.Fixed(q, 2))
+		}
+	}
+}

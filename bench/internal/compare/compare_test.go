@@ -1,0 +1,105 @@
+package compare
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "32") // the tests mostly wait; -parallel overrides this
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
+}
+
+// Every subcommand, as small as it gets: each system has its result, with all fields,
+// and what was measured makes sense.
+func TestContests(t *testing.T) {
+	t.Parallel()
+	all := []string{"scuttlebutt", "memberlist", "memberlist-tuned"}
+	for _, tt := range []struct {
+		command  Command
+		args     string
+		systems  []string
+		measured []string // fields that are no null in any result
+	}{
+		{Limit, "-n 2000", []string{"scuttlebutt", "scuttlebutt", "machine", "machine", "machine", "machine"}, []string{"seconds", "rate", "bytes"}},
+		{Catchup, "-n 200 -nodes 3 -runs 2", slices.Concat([]string{"machine"}, all, []string{"machine"}, all), []string{"seconds", "rate", "bytes", "heap_bytes"}},
+		{Latency, "-n 10 -nodes 2 -rate 100 -duration 300ms", all, []string{"asked_rate", "rate", "seconds", "p50_ms", "p99_ms", "bytes"}},
+		{Idle, "-n 10 -nodes 2 -duration 200ms", all, []string{"seconds", "bytes", "payload_bytes"}},
+	} {
+		t.Run(tt.command.name, func(t *testing.T) {
+			t.Parallel()
+			var stdout, stderr bytes.Buffer
+			if err := tt.command.Run(t.Context(), append(strings.Fields(tt.args), "-json"), &stdout, &stderr); err != nil {
+				t.Fatalf("Run(%s): %v\n%s", tt.args, err, &stderr)
+			}
+			var got []string
+			for line := range strings.Lines(stdout.String()) {
+				var r map[string]any
+				if err := json.Unmarshal([]byte(line), &r); err != nil {
+					t.Fatalf("%s: %v", line, err)
+				}
+				for _, field := range []string{"case", "system", "nodes", "n", "rate", "seconds", "p50_ms", "p99_ms", "bytes", "cpu_s", "converged"} {
+					if _, ok := r[field]; !ok {
+						t.Errorf("no %q in %s", field, line)
+					}
+				}
+				for _, field := range tt.measured {
+					if v, ok := r[field].(float64); !ok || v < 0 {
+						t.Errorf("%s is %v, in %s", field, r[field], line)
+					}
+				}
+				// memberlist's broadcasts may get lost.
+				if r["converged"] != true && (r["system"] == "scuttlebutt" || r["case"] == "catchup") {
+					t.Errorf("not converged: %s", line)
+				}
+				got = append(got, r["system"].(string))
+			}
+			if !slices.Equal(got, tt.systems) {
+				t.Errorf("systems %q, want %q", got, tt.systems)
+			}
+		})
+	}
+}
+
+// The search doubles, halves and narrows; what it returns converged and is the most
+// that did.
+func TestMaxrateSearch(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		start, most float64 // more than most does not converge
+		admitted    float64 // writers get no more than this
+		p99         time.Duration
+		want        float64
+	}{
+		{"up", 1000, 9000, math.Inf(1), 0, 9000},
+		{"down", 1000, 100, math.Inf(1), 0, 93.75},
+		{"held back", 1000, math.Inf(1), 5000, 0, 5000},
+		{"never", 1000, 0, math.Inf(1), 0, 0},
+		{"soon enough", 1000, 9000, math.Inf(1), 3 * time.Millisecond, 3000},
+	} {
+		o := options{nodes: 2, rate: tt.start, p99: tt.p99, progress: t.Output()}
+		tries := 0
+		got, err := o.search(t.Context(), 10, "x", func(rate float64) (result, error) {
+			tries++
+			r := newResult("", "x", 0, 2, 10)
+			r.Requested, r.Rate = report.Number(rate), report.Number(min(rate, tt.admitted))
+			r.P99 = r.Rate / 1000
+			r.Converged = rate <= tt.most
+			return r, nil
+		})
+		if err != nil || float64(got.Rate) != tt.want || got.Converged != (tt.want > 0) || tries > 12 {
+			t.Errorf("%s: %v writes/s, converged %t, after %d tries, %v; want %v", tt.name, got.Rate, got.Converged, tries, err, tt.want)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+const idleHelp = `idle measures the traffic and CPU time of an idle cluster.
+
+usage: bench idle [flags]
+
+Every node writes its keys. Once all nodes have all keys, the cluster is left to settle
+and is then measured.
+
+`
+
+var Idle = Command{
+	name: "idle", help: idleHelp,
+	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second},
+	columns:  []column{columnSeconds, columnNodeWire, columnNodeData, columnNodeCPU},
+	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+		r, err := o.measureIdle(ctx, s)
+		if err != nil {
+			return err
+		}
+		r.Run = run
+		each(r)
+		return nil
+	},
+}
+
+const (
+	// fillTimeout is how long everything may take to be everywhere.
+	fillTimeout = 30 * time.Second
+	// settleTime is how long, at most, a cluster is left alone then.
+	settleTime = 10 * time.Second
+)
+
+func (o options) measureIdle(ctx context.Context, s cluster.System) (r result, err error) {
+	r = newResult("idle", s.Name, 0, o.nodes, o.n)
+	f, err := s.Launch(ctx, o.nodes)
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if err != nil {
+		return r, err
+	}
+	l := cluster.NewWorkload(f, o.n, 0)
+	if err := l.Fill(ctx); err != nil {
+		return r, err
+	}
+	if r.Converged = l.AwaitVisible(ctx, fillTimeout); !r.Converged {
+		fmt.Fprintf(o.progress, "idle: %s: the nodes have not converged after %v\n", s.Name, fillTimeout)
+	}
+	if err := cluster.Sleep(ctx, min(settleTime, o.duration)); err != nil {
+		return r, err
+	}
+	m := startMeter(f)
+	begin := time.Now()
+	err = cluster.Sleep(ctx, o.duration)
+	r.Seconds = report.Number(time.Since(begin).Seconds())
+	m.finish(&r)
+	return r, err
+}

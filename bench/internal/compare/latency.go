@@ -1,0 +1,158 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+const latencyHelp = `latency measures how long a write takes to become visible on all nodes while every node
+writes at a steady rate.
+
+usage: bench latency [flags]
+
+It samples one write in a hundred, but at least a hundred per second if the rate allows.
+The same load runs first as an unmeasured warm-up.
+
+`
+
+var Latency = Command{
+	name: "latency", help: latencyHelp, networkFaults: true,
+	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second},
+	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
+	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+		r, err := o.measureLoad(ctx, s, o.n, o.rate)
+		if err != nil {
+			return err
+		}
+		r.Case, r.Run = "latency", run
+		each(r)
+		return nil
+	},
+}
+
+const (
+	// warmUp is how long, at most, a load runs before it is measured.
+	warmUp = 2 * time.Second
+	// convergeTimeout is how soon after the last write everything must be visible.
+	convergeTimeout = 2 * time.Second
+)
+
+// measureLoad measures a cluster at one rate.
+func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, rate float64) (r result, err error) {
+	r = newResult("", s.Name, 0, o.nodes, keys)
+	r.Requested = report.Number(rate)
+	f, err := s.Launch(ctx, o.nodes)
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if err != nil {
+		return r, err
+	}
+	l := cluster.NewWorkload(f, keys, rate)
+	if _, err := l.Run(ctx, min(warmUp, o.duration), nil); err != nil {
+		return r, err
+	}
+	before := l.Total()
+	m := startMeter(f)
+	sampled := cluster.StartSampler(f)
+	took, err := l.Run(ctx, o.duration, sampled)
+	m.finish(&r)
+	if err == nil {
+		r.Converged = l.AwaitVisible(ctx, convergeTimeout)
+		err = context.Cause(ctx)
+	}
+	r.setLatencies(sampled.Stop())
+	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(l.Total()-before)/took.Seconds())
+	return r, err
+}
+
+const maxrateHelp = `maxrate searches for the highest write rate at which every write is visible on all nodes
+within 2 s of the last one.
+
+usage: bench maxrate [flags]
+
+With -p99, a rate passes only if 99% of the writes are also visible on all nodes within
+that time. The search doubles a rate that passes, halves one that fails, and then narrows
+the gap. Each rate is tested on a new cluster. For a system that throttles writers, the
+result is the rate that it accepted.
+
+`
+
+var MaxRate = Command{
+	name: "maxrate", help: maxrateHelp, networkFaults: true,
+	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second},
+	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
+	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+		loads := []int{50_000, 1000}
+		if o.n > 0 {
+			loads = []int{o.n}
+		}
+		for _, keys := range loads {
+			r, err := o.search(ctx, keys, s.Name, func(rate float64) (result, error) {
+				return o.measureLoad(ctx, s, keys, rate)
+			})
+			if err != nil {
+				return err
+			}
+			r.Case, r.Run = "maxrate", run
+			each(r)
+		}
+		return nil
+	},
+}
+
+const (
+	bisectSteps = 3    // steps between a rate that works and twice that
+	minAccepted = 0.95 // of what was asked: more was not let in
+	minRate     = 10   // writes per second: with less nothing works
+)
+
+// search returns the result with the largest rate at which all was visible in time, and
+// soon enough; without one, a rate of 0.
+func (o options) search(ctx context.Context, keys int, system string, try func(rate float64) (result, error)) (best result, err error) {
+	passed, failed := 0.0, 0.0
+	best = newResult("", system, 0, o.nodes, keys)
+	best.Rate = 0
+	for rate, steps := o.rate, 0; ; {
+		r, err := try(rate)
+		if err != nil || ctx.Err() != nil {
+			return best, errors.Join(err, context.Cause(ctx))
+		}
+		o.printAttempt(r)
+		ok := r.Converged && (o.p99 == 0 || float64(r.P99) <= report.Milliseconds(o.p99))
+		if ok && r.Rate >= best.Rate {
+			best = r
+		}
+		if ok && float64(r.Rate) >= minAccepted*rate {
+			passed = rate
+		} else {
+			failed = rate
+		}
+		switch {
+		case passed == 0 && rate/2 < minRate, failed == 0 && 2*rate > maxRate:
+			return best, nil
+		case passed == 0:
+			rate /= 2
+		case failed == 0:
+			rate *= 2
+		case steps == bisectSteps:
+			return best, nil
+		default:
+			steps++
+			rate = (passed + failed) / 2
+		}
+	}
+}
+
+// printAttempt reports one rate of a search.
+func (o options) printAttempt(r result) {
+	verdict := "too high"
+	if r.Converged {
+		verdict = "visible in time"
+	}
+	fmt.Fprintf(o.progress, "maxrate: %s, %d keys per node: requested %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,
+		report.Fixed(float64(r.Requested), 0), report.Fixed(float64(r.Rate), 0), report.Fixed(float64(r.P50), 1), report.Fixed(float64(r.P99), 1), verdict)
+}

@@ -1,0 +1,313 @@
+package paper
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"math/rand"
+	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/slots"
+	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// The phases of experiment 2 (Paper §4), in seconds.
+const (
+	controlStart = 15  // before, nobody writes, and τ is 0
+	halveAt      = 90  // the budget is halved
+	controlEnd   = 180 // the end
+)
+
+// greedyRate is a desired rate that nobody gets, in updates per second.
+const greedyRate = 20
+
+// controlResult is what one run of experiment 2 showed, one value per second.
+type controlResult struct {
+	rate      curve       // τ, mean over participants
+	staleness curve       // largest staleness, seconds
+	rates     [][]float64 // τ of each participant, by second
+	accepted  [][]float64 // writes of each participant since the second before, by second
+}
+
+// runControl runs experiment 2 on real engines: desired(i) is what participant i
+// wants. The swarm begins at second 15.
+func runControl(ctx context.Context, name string, sc clusterSize, seed int64, partners partnerPolicy, newController func() flowcontrol.Controller, desired func(i int) float64) (controlResult, error) {
+	w, err := newSimulation(sc, engine.Depth, seed, partners, func(string) flowcontrol.Controller { return newController() })
+	if err != nil {
+		return controlResult{}, err
+	}
+	index := make(map[string]int, sc.nodes)
+	for i, n := range w.sim.Nodes() {
+		index[n.Name()] = i
+		n.SetDesired(desired(i))
+	}
+	w.sim.Load(sim.Load{Throttled: true, Draft: func(_ *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
+		return slots.Space, w.draft(index[n.Name()])
+	}})
+	out := controlResult{rate: curve{name: name}, staleness: curve{name: name}}
+	for range controlStart {
+		out.record(make([]float64, sc.nodes), make([]float64, sc.nodes), 0)
+	}
+	before := make([]int, sc.nodes)
+	err = w.run(ctx, controlEnd-controlStart, func(t int) {
+		if t == halveAt-controlStart {
+			w.codec.SetCost(2)
+		}
+		rates, accepted := make([]float64, sc.nodes), make([]float64, sc.nodes)
+		for i, n := range w.sim.Nodes() {
+			_, rates[i] = n.Rates()
+			n := len(w.log.writers[i].times)
+			accepted[i], before[i] = float64(n-before[i]), n
+		}
+		out.record(rates, accepted, w.lag().max())
+	})
+	return out, err
+}
+
+func (c *controlResult) record(rates, accepted []float64, worst float64) {
+	c.rate.values = append(c.rate.values, report.Mean(rates))
+	c.staleness.values = append(c.staleness.values, worst)
+	c.rates = append(c.rates, rates)
+	c.accepted = append(c.accepted, accepted)
+}
+
+// capacity is the most that each participant can write (package flowcontrol): 2·budget /
+// ((N−1)·T), the budget being halved from halveAt on.
+func (sc clusterSize) capacity(t int) float64 {
+	budget := float64(sc.budget)
+	if t >= halveAt {
+		budget /= 2
+	}
+	return 2 * budget / float64(sc.nodes-1)
+}
+
+// controllers are those of experiment 2, and with whom their participants exchange; the
+// indices below are theirs.
+var controllers = []struct {
+	name     string
+	make     func() flowcontrol.Controller
+	partners partnerPolicy
+}{
+	aimdIndex:        {"AIMD", func() flowcontrol.Controller { return new(flowcontrol.AIMD) }, randomPartners},
+	randomQuotaIndex: {"quota, random partners", func() flowcontrol.Controller { return new(flowcontrol.Quota) }, randomPartners},
+	quotaIndex:       {"quota", func() flowcontrol.Controller { return new(flowcontrol.Quota) }, scheduledPartners},
+}
+
+const (
+	aimdIndex = iota
+	randomQuotaIndex
+	quotaIndex
+)
+
+// publishedRates is the mean τ that the paper shows for AIMD; the fields are
+// seconds, last the mean of 150 to 180 s.
+var publishedRates = map[int]struct{ t30, t60, t90, dip, last float64 }{
+	128: {0.6, 1.0, 1.0, 0.30, 0.5},
+	64:  {0.6, 1.95, 1.95, 0.65, 1.0},
+}
+
+// At second 90 the budget is halved: what is said of that moment is the mean of
+// the seconds before it.
+const (
+	beforeHalving = 85
+	finalStart    = 150
+	spikeEnd      = 130 // so long after the halving staleness is bounded again
+)
+
+func (c *controlResult) rateAt90() float64 {
+	return report.Mean(c.rate.between(beforeHalving, halveAt))
+}
+func (c *controlResult) finalRate() float64 {
+	return report.Mean(c.rate.between(finalStart, controlEnd))
+}
+func (c *controlResult) lowestRate() float64 { return slices.Min(c.rate.between(halveAt, finalStart)) }
+
+// fairness is the smallest of Jain's indices over the participants' τ in the
+// seconds in which rates should be settled.
+func (c *controlResult) fairness() float64 {
+	lowest := 1.0
+	for t, rates := range c.rates {
+		if t >= beforeHalving && t <= halveAt || t >= finalStart {
+			lowest = min(lowest, report.Jain(rates))
+		}
+	}
+	return lowest
+}
+
+// maxStaleness is the largest staleness of all seconds but those around the halving.
+func (c *controlResult) maxStaleness() float64 {
+	return max(slices.Max(c.staleness.between(0, halveAt)), slices.Max(c.staleness.between(spikeEnd, controlEnd)))
+}
+
+// printControl prints experiment 2 and returns its targets.
+func (p *experiments) printControl(w io.Writer) []report.Target {
+	var targets []report.Target
+	for i, sc := range p.control {
+		t := report.Table{
+			Title:  fmt.Sprintf("Experiment 2: flow control, mean τ (N=%d, %d updates per direction, half from %d s)", sc.nodes, sc.budget, halveAt),
+			Header: []string{"", "published", "AIMD", "deviation", "quota, random partners", "of capacity", "quota", "of capacity"},
+		}
+		aimd, randomQuota, quota := &p.controls[i][aimdIndex], &p.controls[i][randomQuotaIndex], &p.controls[i][quotaIndex]
+		pub, ok := publishedRates[sc.nodes]
+		if !ok || p.quick {
+			pub.t30, pub.t60, pub.t90, pub.dip, pub.last = math.NaN(), math.NaN(), math.NaN(), math.NaN(), math.NaN()
+		}
+		row := func(what string, published float64, capacity float64, figure func(*controlResult) float64) {
+			a, r, q := figure(aimd), figure(randomQuota), figure(quota)
+			part := func(rate float64) string { return report.Fixed(100*rate/capacity, 0) + " %" }
+			t.Add(what, report.Fixed(published, 2), report.Fixed(a, 2), report.Deviation(a, published), report.Fixed(r, 2), part(r), report.Fixed(q, 2), part(q))
+		}
+		rateAt := func(t int) func(*controlResult) float64 {
+			return func(c *controlResult) float64 { return c.rate.values[t] }
+		}
+		row("t = 30 s", pub.t30, sc.capacity(30), rateAt(30))
+		row("t = 60 s", pub.t60, sc.capacity(60), rateAt(60))
+		row("t = 90 s", pub.t90, sc.capacity(60), (*controlResult).rateAt90)
+		row("lowest after the halving", pub.dip, sc.capacity(halveAt), (*controlResult).lowestRate)
+		row("t = 150–180 s", pub.last, sc.capacity(finalStart), (*controlResult).finalRate)
+		plain := func(what, published string, decimals int, unit string, figure func(*controlResult) float64) {
+			show := func(c *controlResult) string { return report.Fixed(figure(c), decimals) + unit }
+			t.Add(what, published, show(aimd), "–", show(randomQuota), "–", show(quota), "–")
+		}
+		plain("Jain's index, smallest", "–", 3, "", (*controlResult).fairness)
+		plain("max staleness, typical", "–", 1, " s", (*controlResult).medianStaleness)
+		plain("max staleness, largest", "–", 1, " s", (*controlResult).maxStaleness)
+		plain("the same after the halving", "13–22 s", 1, " s", (*controlResult).spikeStaleness)
+		t.Print(w)
+		targets = append(targets, p.controlTargets(sc, aimd, quota)...)
+	}
+	return targets
+}
+
+// medianStaleness is the median, over seconds, of the largest staleness.
+func (c *controlResult) medianStaleness() float64 {
+	return report.Quantile(slices.Concat(c.staleness.between(controlStart+10, halveAt), c.staleness.between(spikeEnd, controlEnd)), 0.5)
+}
+
+// spikeStaleness is the largest staleness after the halving.
+func (c *controlResult) spikeStaleness() float64 {
+	return slices.Max(c.staleness.between(halveAt, spikeEnd))
+}
+
+func (p *experiments) controlTargets(sc clusterSize, aimd, quota *controlResult) []report.Target {
+	n := func(what string) string { return fmt.Sprintf("N=%d, %s", sc.nodes, what) }
+	all := []report.Target{report.AtLeast(n("quota: Jain's index"), quota.fairness(), 0.98, 3, "")}
+	if p.quick {
+		return all
+	}
+	pub := publishedRates[sc.nodes]
+	return append(all,
+		report.Near(n("AIMD: rate at 90 s"), aimd.rateAt90(), pub.t90, 0.15, 2, ""),
+		report.Near(n("AIMD: rate from 150 s on"), aimd.finalRate(), pub.last, 0.15, 2, ""),
+		report.AtLeast(n("quota: rate at 90 s"), quota.rateAt90(), 0.75*sc.capacity(60), 2, ""),
+		report.AtLeast(n("quota: rate from 150 s on"), quota.finalRate(), 0.75*sc.capacity(finalStart), 2, ""),
+		report.AtMost(n("quota: max staleness"), quota.maxStaleness(), math.Log(float64(sc.nodes))+4, 1, " s"))
+}
+
+// modestFraction is what every other participant wants in the run with modest writers,
+// as a part of what all could have: less than the rest even with half the budget.
+const modestFraction = 0.2
+
+// isModest reports whether a participant wants little.
+func isModest(i int) bool { return i%2 == 0 }
+
+// desiredRate is the desired rate of a participant in the run with modest writers.
+func desiredRate(sc clusterSize, i int) float64 {
+	if isModest(i) {
+		return modestFraction * sc.capacity(0)
+	}
+	return greedyRate
+}
+
+// printModest prints the run in which half of the participants want little, and
+// returns its targets.
+func (p *experiments) printModest(w io.Writer) []report.Target {
+	sc := p.control[len(p.control)-1]
+	t := report.Table{
+		Title:  fmt.Sprintf("Half of the participants want %.2f updates per second, the others more than they get (N=%d, quota)", desiredRate(sc, 0), sc.nodes),
+		Header: []string{"seconds", "modest: mean", "lowest", "greedy: mean", "lowest", "highest", "Jain's index", "of capacity"},
+	}
+	var targets []report.Target
+	for _, at := range [][2]int{{60, halveAt - 1}, {finalStart, controlEnd}} {
+		modest, greedy := p.allowedRates(at[0], at[1])
+		used := (report.Mean(modest) + report.Mean(greedy)) / 2 / sc.capacity(at[0])
+		when := fmt.Sprintf("%d–%d s", at[0], at[1])
+		t.Add(when, report.Fixed(report.Mean(modest), 2), report.Fixed(slices.Min(modest), 2), report.Fixed(report.Mean(greedy), 2), report.Fixed(slices.Min(greedy), 2),
+			report.Fixed(slices.Max(greedy), 2), report.Fixed(report.Jain(greedy), 3), report.Fixed(100*used, 0)+" %")
+		targets = append(targets,
+			report.AtLeast("modest writers, "+when+": lowest rate", slices.Min(modest), 0.98*desiredRate(sc, 0), 3, ""),
+			report.AtLeast("greedy writers, "+when+": Jain's index", report.Jain(greedy), 0.98, 3, ""))
+	}
+	t.Print(w)
+	return targets
+}
+
+// allowedRates returns for modest and for greedy participants what each could write,
+// the lower one of what it wanted and τ, on average over some seconds.
+func (p *experiments) allowedRates(first, last int) (modest, greedy []float64) {
+	sc := p.control[len(p.control)-1]
+	for i := range sc.nodes {
+		var rates []float64
+		for t := first; t <= last; t++ {
+			rates = append(rates, min(p.modest.rates[t][i], desiredRate(sc, i)))
+		}
+		if isModest(i) {
+			modest = append(modest, report.Mean(rates))
+		} else {
+			greedy = append(greedy, report.Mean(rates))
+		}
+	}
+	return modest, greedy
+}
+
+// controlFigures draws experiment 2.
+func (p *experiments) controlFigures() []figure {
+	var all []figure
+	for i, sc := range p.control {
+		rates := newTimeSeries(controlEnd)
+		worst := newTimeSeries(controlEnd)
+		for j := range controllers {
+			rates.curves = append(rates.curves, p.controls[i][j].rate)
+			worst.curves = append(worst.curves, p.controls[i][j].staleness)
+		}
+		limit := curve{name: "capacity"}
+		for t := range controlEnd + 1 {
+			limit.values = append(limit.values, sc.capacity(t))
+		}
+		rates.curves = append(rates.curves, limit)
+		rate := figure{
+			name: fmt.Sprintf("control-rate-%d", sc.nodes), title: fmt.Sprintf("Experiment 2: max rate over time, N=%d", sc.nodes),
+			xLabel: "t (s)", yLabel: "mean τ (updates/s)", data: rates, yMax: 1.15 * sc.capacity(0),
+		}
+		if pub, ok := publishedRates[sc.nodes]; ok && !p.quick {
+			rate.title += marksLegend
+			rate.marks = []mark{{"AIMD", 30, pub.t30}, {"AIMD", 60, pub.t60}, {"AIMD", 90, pub.t90}, {"AIMD", 113, pub.dip}, {"AIMD", 165, pub.last}}
+		}
+		all = append(all, rate, figure{
+			name: fmt.Sprintf("control-staleness-%d", sc.nodes), title: fmt.Sprintf("Experiment 2: max out-of-date over time, N=%d", sc.nodes),
+			xLabel: "t (s)", yLabel: "max staleness (s)", data: worst, legend: corner{left: true},
+		})
+	}
+	return append(all, p.modestFigure())
+}
+
+// modestFigure draws the run in which half of the participants want little.
+func (p *experiments) modestFigure() figure {
+	sc := p.control[len(p.control)-1]
+	curves := []curve{{name: "greedy, mean"}, {name: "greedy, lowest"}, {name: "greedy, highest"}, {name: "modest, mean"}, {name: "modest, lowest"}}
+	for t := range controlEnd + 1 {
+		modest, greedy := p.allowedRates(t, t)
+		for i, v := range []float64{report.Mean(greedy), slices.Min(greedy), slices.Max(greedy), report.Mean(modest), slices.Min(modest)} {
+			curves[i].values = append(curves[i].values, v)
+		}
+	}
+	return figure{
+		name: "control-modest", title: fmt.Sprintf("Half of the writers want little, N=%d, quota", sc.nodes),
+		xLabel: "t (s)", yLabel: "allowed rate (updates/s)", data: newTimeSeries(controlEnd, curves...), yMax: 2 * sc.capacity(0),
+	}
+}

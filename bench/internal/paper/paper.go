@@ -1,0 +1,257 @@
+// Package paper implements the paper subcommand, which repeats the experiments of the Scuttlebutt
+// paper in the simulator and draws their figures.
+package paper
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+const help = `paper runs the paper's experiments on the real engine in the simulator, in virtual time.
+
+usage: bench paper [flags]
+
+It prints the published results next to the measured ones, and reports whether each target
+is met. It writes each figure as SVG, PNG, and CSV; the same seed produces the same CSV.
+A full run takes a few minutes on two cores.
+
+`
+
+// options are the command line, checked.
+type options struct {
+	out   string // empty: no figures
+	seed  int64
+	quick bool
+}
+
+// sizes is how large the experiments are.
+type sizes struct {
+	reconcile clusterSize
+	control   []clusterSize
+	spread    []int // numbers of nodes
+	seeds     int   // runs for each of them
+}
+
+var (
+	fullSizes = sizes{
+		reconcile: clusterSize{nodes: 128, keys: 64, budget: 100},
+		control:   []clusterSize{{nodes: 64, keys: 64, budget: 100}, {nodes: 128, keys: 64, budget: 100}},
+		spread:    []int{10, 30, 100, 300, 1000, 3000, 10_000},
+		seeds:     15,
+	}
+	// quickSizes has the load per budget of fullScale.
+	quickSizes = sizes{
+		reconcile: clusterSize{nodes: 24, keys: 64, budget: 18},
+		control:   []clusterSize{{nodes: 12, keys: 64, budget: 18}, {nodes: 24, keys: 64, budget: 18}},
+		spread:    []int{10, 30, 100},
+		seeds:     5,
+	}
+)
+
+// experiments is all that the experiments showed.
+type experiments struct {
+	options
+	sizes
+	even, skewed []reconcileResult // by order, as in orders
+	controls     [][]controlResult // by scale, by controller
+	modest       controlResult
+	spreadTimes  [][]float64 // of the spread, in seconds, by number of nodes
+}
+
+// Run is the subcommand.
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	o, err := parseFlags(args, stdout)
+	if err != nil {
+		return err
+	}
+	if o.out != "" {
+		if err := ensureWritable(o.out); err != nil {
+			return cli.Usagef("paper: -out: %w", err)
+		}
+	}
+	p := &experiments{options: o, sizes: fullSizes}
+	if o.quick {
+		p.sizes = quickSizes
+	}
+	return p.run(ctx, stdout, stderr)
+}
+
+// run does everything, draws the figures and prints the tables.
+func (p *experiments) run(ctx context.Context, stdout, stderr io.Writer) error {
+	if err := runJobs(ctx, p.jobs(), stderr); err != nil {
+		return err
+	}
+	figures := p.figures()
+	if p.out != "" {
+		for _, f := range figures {
+			if err := f.save(p.out); err != nil {
+				return err
+			}
+		}
+		fmt.Fprintf(stderr, "%d figures in %s\n", len(figures), filepath.Clean(p.out))
+	}
+	p.printResults(stdout)
+	return nil
+}
+
+// parseFlags reads the command line; help goes to stdout.
+func parseFlags(args []string, stdout io.Writer) (options, error) {
+	var o options
+	fs := flag.NewFlagSet("paper", flag.ContinueOnError)
+	fs.StringVar(&o.out, "out", "", "`directory` for figures, created if needed (default: bench/figures in the repository root, otherwise the current directory; with -quick, no figures)")
+	fs.Int64Var(&o.seed, "seed", 1, "random seed")
+	fs.BoolVar(&o.quick, "quick", false, "run a small version with fewer nodes and the same load; its results are not comparable with the paper's")
+	if err := cli.Parse(fs, args, help, stdout); err != nil {
+		return o, err
+	}
+	given := false
+	fs.Visit(func(f *flag.Flag) { given = given || f.Name == "out" })
+	switch {
+	case given && o.out == "":
+		return o, cli.Usagef("paper: -out: must not be empty")
+	case !given && !o.quick:
+		o.out = defaultOutDir()
+	}
+	return o, nil
+}
+
+// jobs are all runs, those that take longest first.
+func (p *experiments) jobs() []job {
+	all := slices.Concat(baselines, engineOrders)
+	p.even, p.skewed = make([]reconcileResult, len(all)), make([]reconcileResult, len(engineOrders))
+	p.controls = make([][]controlResult, len(p.control))
+	p.spreadTimes = make([][]float64, len(p.spread))
+	var jobs []job
+	add := func(name string, run func(ctx context.Context) error) { jobs = append(jobs, job{name, run}) }
+	for i := len(p.spread) - 1; i >= 0; i-- {
+		add(fmt.Sprintf("spread among %d nodes", p.spread[i]), func(ctx context.Context) (err error) {
+			p.spreadTimes[i], err = spreadTimes(ctx, p.spread[i], p.seeds, p.seed)
+			return err
+		})
+	}
+	for i, o := range all {
+		add("reconcile "+o.name, func(ctx context.Context) (err error) {
+			p.even[i], err = o.reconcile(ctx, o.name, p.reconcile, evenLoad, p.seed)
+			return err
+		})
+	}
+	for i, o := range engineOrders {
+		add("reconcile "+o.name+", skewed", func(ctx context.Context) (err error) {
+			p.skewed[i], err = o.reconcile(ctx, o.name, p.reconcile, zipfLoad, p.seed)
+			return err
+		})
+	}
+	for i, sc := range p.control {
+		p.controls[i] = make([]controlResult, len(controllers))
+		for j, c := range controllers {
+			add(fmt.Sprintf("control %s, N=%d", c.name, sc.nodes), func(ctx context.Context) (err error) {
+				p.controls[i][j], err = runControl(ctx, c.name, sc, p.seed, c.partners, c.make, func(int) float64 { return greedyRate })
+				return err
+			})
+		}
+	}
+	large := p.control[len(p.control)-1]
+	add("control with modest writers", func(ctx context.Context) (err error) {
+		p.modest, err = runControl(ctx, "quota", large, p.seed, scheduledPartners, controllers[quotaIndex].make, func(i int) float64 { return desiredRate(large, i) })
+		return err
+	})
+	return jobs
+}
+
+// figures are all figures.
+func (p *experiments) figures() []figure {
+	all := p.reconcileFigures()
+	all = append(all, p.controlFigures()...)
+	return append(all, p.spreadFigure())
+}
+
+// printResults prints all tables, and what became of the targets.
+func (p *experiments) printResults(w io.Writer) {
+	fmt.Fprintf(w, "seed %d\n\n", p.seed)
+	var targets []report.Target
+	for _, part := range []func(io.Writer) []report.Target{p.printReconcile, p.printSkewed, p.printControl, p.printModest, p.printSpread} {
+		targets = append(targets, part(w)...)
+	}
+	if p.quick {
+		fmt.Fprintln(w, "-quick: the cluster is too small for most targets; the following apply at any size")
+	}
+	report.PrintTargets(w, targets)
+}
+
+// defaultOutDir is where figures go unless told otherwise: where they are kept, in a
+// checkout of this repository, else here.
+func defaultOutDir() string {
+	if info, err := os.Stat("bench"); err == nil && info.IsDir() {
+		return "bench/figures"
+	}
+	return "."
+}
+
+// ensureWritable makes a directory if need be and finds out whether files can be
+// written there, so that a long run is not for nothing.
+func ensureWritable(dir string) error {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".bench-*")
+	if err != nil {
+		return err
+	}
+	f.Close()
+	return os.Remove(f.Name())
+}
+
+// job is one independent run.
+type job struct {
+	name string
+	run  func(ctx context.Context) error
+}
+
+// runJobs runs jobs, as many at once as there are processors, the first ones
+// first, and writes a line to progress when one is done. It returns the first
+// error, or ctx's, when all that were begun have ended.
+func runJobs(ctx context.Context, jobs []job, progress io.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	next := make(chan job, len(jobs))
+	for _, j := range jobs {
+		next <- j
+	}
+	close(next)
+	var (
+		wg   sync.WaitGroup
+		mu   sync.Mutex // guards what follows and progress
+		done int
+	)
+	begin := time.Now()
+	for range min(runtime.GOMAXPROCS(0), len(jobs)) {
+		wg.Go(func() {
+			for j := range next {
+				if ctx.Err() != nil {
+					return
+				}
+				if err := j.run(ctx); err != nil {
+					cancel(fmt.Errorf("%s: %w", j.name, err))
+					return
+				}
+				mu.Lock()
+				done++
+				fmt.Fprintf(progress, "%6.1fs  %d of %d  %s\n", time.Since(begin).Seconds(), done, len(jobs), j.name)
+				mu.Unlock()
+			}
+		})
+	}
+	wg.Wait()
+	return context.Cause(ctx)
+}

@@ -1,0 +1,57 @@
+package paper
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m)
+}
+
+// Another seed is another run.
+func TestSeeds(t *testing.T) {
+	t.Parallel()
+	sc := clusterSize{nodes: 6, keys: 8, budget: 5}
+	for _, o := range slices.Concat(baselines, engineOrders) {
+		var runs []reconcileResult
+		for _, seed := range []int64{1, 1, 2} {
+			r, err := o.reconcile(t.Context(), o.name, sc, evenLoad, seed)
+			if err != nil {
+				t.Fatal(err)
+			}
+			runs = append(runs, r)
+		}
+		if !slices.Equal(runs[0].stale.values, runs[1].stale.values) || slices.Equal(runs[0].stale.values, runs[2].stale.values) {
+			t.Errorf("%s: # stale with seed 1, 1 and 2:\n%v\n%v\n%v", o.name, runs[0].stale.values, runs[1].stale.values, runs[2].stale.values)
+		}
+	}
+}
+
+// Without -out, -quick leaves what is kept alone.
+func TestQuickWritesNothing(t *testing.T) {
+	o, err := parseFlags([]string{"-quick"}, t.Output())
+	if err != nil || o.out != "" {
+		t.Errorf("-quick writes to %q, %v", o.out, err)
+	}
+	o, err = parseFlags(nil, t.Output())
+	if err != nil || o.out == "" || o.seed != 1 {
+		t.Errorf("without flags: %+v, %v", o, err)
+	}
+}
+
+func TestDefaultOut(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if got := defaultOutDir(); got != "." {
+		t.Errorf("elsewhere figures go to %q, want here", got)
+	}
+	if err := os.Mkdir("bench", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if got := defaultOutDir(); got != "bench/figures" {
+		t.Errorf("in the repository figures go to %q", got)
+	}
+}

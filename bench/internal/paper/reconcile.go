@@ -1,0 +1,370 @@
+package paper
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+)
+
+// The phases of experiment 1 (Paper §3), in seconds.
+const (
+	budgetStart  = 15  // no limit before
+	peakStart    = 25  // the update rate is doubled …
+	peakEnd      = 75  // … up to here
+	writesEnd    = 120 // no updates from here on
+	reconcileEnd = 150 // the end
+)
+
+// reconcileResult is what one run of experiment 1 showed, one value per second.
+type reconcileResult struct {
+	stale          curve // mappings older than the owner's, mean per participant
+	staleness      curve // largest staleness, seconds
+	lightStaleness curve // the same of what the half of participants wrote that writes least
+}
+
+// load makes participants write in the second that begins now, each so often on
+// average.
+type load func(w *simulation, writes int)
+
+// evenLoad lets each participant write equally often (the paper's).
+func evenLoad(w *simulation, writes int) {
+	for range writes {
+		for i := range w.nodes {
+			w.scheduleWrite(i)
+		}
+	}
+}
+
+// zipfLoad makes as many writes as evenLoad, each by a participant drawn with
+// weight 1/(i+1): the first ones write most.
+func zipfLoad(w *simulation, writes int) {
+	weight := sim.Zipf(1)
+	sums := make([]float64, w.nodes)
+	sum := 0.0
+	for i := range sums {
+		sum += weight(i)
+		sums[i] = sum
+	}
+	for range writes * w.nodes {
+		x := w.rng.Float64() * sum
+		i := 0
+		for i < w.nodes-1 && sums[i] <= x {
+			i++
+		}
+		w.scheduleWrite(i)
+	}
+}
+
+// writesIn is how often each participant writes in a second of experiment 1.
+func writesIn(t int) int {
+	switch {
+	case t >= writesEnd:
+		return 0
+	case t >= peakStart && t < peakEnd:
+		return 2
+	default:
+		return 1
+	}
+}
+
+// newReconcileResult returns an empty result of an order.
+func newReconcileResult(name string) reconcileResult {
+	return reconcileResult{stale: curve{name: name}, staleness: curve{name: name}, lightStaleness: curve{name: name}}
+}
+
+func (r *reconcileResult) record(l lag) {
+	r.stale.values = append(r.stale.values, l.stale)
+	r.staleness.values = append(r.staleness.values, l.max())
+	light := 0.0
+	for _, age := range l.staleness[len(l.staleness)/2:] {
+		light = math.Max(light, age)
+	}
+	r.lightStaleness.values = append(r.lightStaleness.values, light)
+}
+
+// steady is # stale under the normal load, with the limit.
+func (r *reconcileResult) steady() float64 {
+	return report.Mean(r.stale.between(budgetStart+3, peakStart))
+}
+
+// peak returns the largest # stale of the load peak, and when that was.
+func (r *reconcileResult) peak() (value float64, at int) {
+	for t, v := range r.stale.values[:writesEnd] {
+		if v > value {
+			value, at = v, t
+		}
+	}
+	return value, at
+}
+
+// recoveryTime is the first second after the load peak in which # stale has lost all
+// but a twentieth of its rise above the steady state; NaN if there is none.
+func (r *reconcileResult) recoveryTime() float64 {
+	steady := r.steady()
+	peak, _ := r.peak()
+	return r.fallsTo(steady + 0.05*(peak-steady))
+}
+
+// strictRecoveryTime is the same by a stricter rule: within a tenth of the steady state.
+func (r *reconcileResult) strictRecoveryTime() float64 { return r.fallsTo(1.1 * r.steady()) }
+
+// fallsTo is the first second after the load peak in which # stale is not above a
+// limit; NaN if there is none.
+func (r *reconcileResult) fallsTo(limit float64) float64 {
+	for t := peakEnd; t < len(r.stale.values); t++ {
+		if r.stale.values[t] <= limit {
+			return float64(t)
+		}
+	}
+	return math.NaN()
+}
+
+// ordering is an order of experiment 1.
+type ordering struct {
+	name      string
+	reconcile func(ctx context.Context, name string, sc clusterSize, write load, seed int64) (reconcileResult, error)
+}
+
+// baselines are the paper's idealised orders, which need synchronised clocks and
+// digests as large as the state.
+var baselines = []ordering{{"precise-newest", runPrecise(false)}, {"precise-oldest", runPrecise(true)}}
+
+// engineOrders are those of engines.
+var engineOrders = []ordering{
+	{"depth", runOnEngines(engine.Depth)},
+	{"breadth", runOnEngines(engine.Breadth)},
+	{"span", runOnEngines(engine.Span)},
+	{"hybrid", runOnEngines(engine.Hybrid)},
+}
+
+// runOnEngines runs experiment 1 on real engines.
+func runOnEngines(order engine.Order) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
+	return func(ctx context.Context, name string, sc clusterSize, write load, seed int64) (reconcileResult, error) {
+		w, err := newSimulation(sc, order, seed, randomPartners, nil)
+		if err != nil {
+			return reconcileResult{}, err
+		}
+		out := newReconcileResult(name)
+		err = w.run(ctx, reconcileEnd, func(t int) {
+			switch t {
+			case 0:
+				w.codec.SetCost(0)
+			case budgetStart:
+				w.codec.SetCost(1)
+			}
+			out.record(w.lag())
+			write(w, writesIn(t))
+		})
+		return out, err
+	}
+}
+
+// runPrecise runs experiment 1 on a baseline. Its load is always even.
+func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
+	return func(ctx context.Context, name string, sc clusterSize, _ load, seed int64) (reconcileResult, error) {
+		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: seed, Nodes: sc.nodes, Keys: sc.keys, Oldest: oldest, Rate: float64(writesIn(0))})
+		if err != nil {
+			return reconcileResult{}, err
+		}
+		out := newReconcileResult(name)
+		for t := range reconcileEnd + 1 {
+			if t == budgetStart {
+				p.SetBudget(sc.budget)
+			}
+			l := lag{staleness: make([]float64, sc.nodes)} // here by who has not seen it
+			for i := range sc.nodes {
+				l.stale += float64(p.Stale(i)) / float64(sc.nodes)
+				l.staleness[i] = p.Staleness(i).Seconds()
+			}
+			out.record(l)
+			p.SetRate(float64(writesIn(t + 1))) // the second that begins now is planned already
+			p.Run(time.Second)
+			if err := context.Cause(ctx); err != nil {
+				return reconcileResult{}, err
+			}
+		}
+		return out, nil
+	}
+}
+
+// publishedResult is what the paper shows of an order in experiment 1, read off its
+// figures.
+type publishedResult struct {
+	order                              string
+	steady, peak, staleness, recovered float64
+	late                               bool // recovered only after that
+}
+
+// publishedOrders are in the order of their peaks.
+var publishedOrders = []publishedResult{
+	{order: "precise-newest", steady: 400, peak: 2050, staleness: 73, recovered: 100},
+	{order: "depth", steady: 400, peak: 2200, staleness: 9, recovered: 100},
+	{order: "breadth", steady: 400, peak: 3000, staleness: 60, recovered: 120, late: true},
+	{order: "precise-oldest", steady: 400, peak: 3200, staleness: 43, recovered: 120, late: true},
+}
+
+// publishedOf returns the published figures of an order; NaN for those that the
+// paper does not have.
+func publishedOf(order string) publishedResult {
+	for _, p := range publishedOrders {
+		if p.order == order {
+			return p
+		}
+	}
+	nan := math.NaN()
+	return publishedResult{order, nan, nan, nan, nan, false}
+}
+
+// stalenessAt99 is the largest staleness around second 99, when the paper reads it off.
+func (r *reconcileResult) stalenessAt99() float64 { return report.Mean(r.staleness.between(98, 100)) }
+
+// meanStale is the mean of # stale from the limit to the end.
+func (r *reconcileResult) meanStale() float64 {
+	return report.Mean(r.stale.between(budgetStart, reconcileEnd))
+}
+
+// resultOf returns the run of an order.
+func resultOf(runs []reconcileResult, order string) *reconcileResult {
+	return &runs[slices.IndexFunc(runs, func(r reconcileResult) bool { return r.stale.name == order })]
+}
+
+// beside adds a row: what was published, what came out, and the difference.
+func addComparison(t *report.Table, order, what string, published, ours float64, decimals int, unit string) {
+	t.Add(order, what, report.Quantity(published, decimals, unit), report.Quantity(ours, decimals, unit), report.Deviation(ours, published))
+}
+
+// printReconcile prints experiment 1 and returns its targets.
+func (p *experiments) printReconcile(w io.Writer) []report.Target {
+	t := report.Table{
+		Title:  fmt.Sprintf("Experiment 1: reconciliation under a load peak (%d participants, %d updates per direction)", p.reconcile.nodes, p.reconcile.budget),
+		Header: []string{"order", "", "published", "ours", "deviation"}, TextColumns: 1,
+	}
+	for i := range p.even {
+		r := &p.even[i]
+		pub := publishedOf(r.stale.name)
+		if p.quick {
+			pub = publishedOf("")
+		}
+		peak, at := r.peak()
+		addComparison(&t, r.stale.name, "# stale, steady", pub.steady, r.steady(), 0, "")
+		addComparison(&t, "", fmt.Sprintf("# stale, peak (ours at %d s)", at), pub.peak, peak, 0, "")
+		addComparison(&t, "", "max staleness at 98–100 s", pub.staleness, r.stalenessAt99(), 0, " s")
+		addComparison(&t, "", "max staleness, largest", math.NaN(), slices.Max(r.staleness.values[budgetStart:]), 0, " s")
+		if pub.late {
+			t.Add("", "back to steady # stale at", "> "+report.Fixed(pub.recovered, 0)+" s", report.Fixed(r.recoveryTime(), 0)+" s", "–")
+		} else {
+			addComparison(&t, "", "back to steady # stale at", pub.recovered, r.recoveryTime(), 0, " s")
+		}
+		addComparison(&t, "", "within a tenth of steady at", math.NaN(), r.strictRecoveryTime(), 0, " s")
+	}
+	t.Print(w)
+	return p.reconcileTargets()
+}
+
+func (p *experiments) reconcileTargets() []report.Target {
+	var all []report.Target
+	for _, pub := range publishedOrders {
+		if p.quick {
+			break
+		}
+		r := resultOf(p.even, pub.order)
+		peak, _ := r.peak()
+		all = append(all,
+			report.Near(pub.order+": steady # stale", r.steady(), pub.steady, 0.10, 0, ""),
+			report.Near(pub.order+": peak of # stale", peak, pub.peak, 0.15, 0, ""))
+		if pub.late {
+			all = append(all, report.Between(pub.order+": back to steady", r.recoveryTime(), 120, 126, 0, " s"))
+		} else {
+			all = append(all, report.Between(pub.order+": back to steady", r.recoveryTime(), pub.recovered-6, pub.recovered+6, 0, " s"))
+		}
+	}
+	var peaks []float64
+	for _, pub := range publishedOrders {
+		peak, _ := resultOf(p.even, pub.order).peak()
+		peaks = append(peaks, peak)
+	}
+	depth, hybrid := resultOf(p.even, "depth"), resultOf(p.even, "hybrid")
+	all = append(all, report.Target{
+		Name: "peaks rank", Got: fmt.Sprintf("%.0f", peaks), Want: "newest < depth < breadth < oldest", Met: slices.IsSorted(peaks),
+	})
+	if p.quick {
+		return all
+	}
+	return append(all,
+		report.AtMost("depth: max staleness at 100 s", depth.staleness.values[100], 30, 0, " s"),
+		report.AtMost("hybrid: mean # stale", hybrid.meanStale(), 1.03*depth.meanStale(), 0, ""))
+}
+
+// printSkewed prints experiment 1 under a skewed load and returns its targets.
+func (p *experiments) printSkewed(w io.Writer) []report.Target {
+	t := report.Table{
+		Title:  fmt.Sprintf("Experiment 1 with a skewed load (Zipf, exponent 1): from %d to %d s", budgetStart, reconcileEnd),
+		Header: []string{"order", "# stale, mean", "# stale, peak", "light writers' worst staleness"},
+	}
+	for i := range p.skewed {
+		r := &p.skewed[i]
+		peak, _ := r.peak()
+		t.Add(r.stale.name, report.Fixed(r.meanStale(), 0), report.Fixed(peak, 0), report.Fixed(r.maxLightStaleness(), 1)+" s")
+	}
+	t.Print(w)
+	return p.skewedTargets()
+}
+
+func (p *experiments) skewedTargets() []report.Target {
+	depth, hybrid := resultOf(p.skewed, "depth"), resultOf(p.skewed, "hybrid")
+	light := func(part float64) report.Target {
+		return report.AtMost("hybrid, skewed: light writers' worst staleness", hybrid.maxLightStaleness(), part*depth.maxLightStaleness(), 1, " s")
+	}
+	if p.quick {
+		return []report.Target{light(0.5)}
+	}
+	return []report.Target{light(0.25), report.AtMost("hybrid, skewed: mean # stale", hybrid.meanStale(), 0.75*depth.meanStale(), 0, "")}
+}
+
+// maxLightStaleness is the largest staleness of the half of participants that writes
+// least, with the limit.
+func (r *reconcileResult) maxLightStaleness() float64 {
+	return slices.Max(r.lightStaleness.values[budgetStart:])
+}
+
+// marksLegend is behind the title of a figure with marks.
+const marksLegend = " (rings: published)"
+
+// reconcileFigures draws experiment 1.
+func (p *experiments) reconcileFigures() []figure {
+	pick := func(runs []reconcileResult, c func(r *reconcileResult) curve) dataset {
+		var curves []curve
+		for i := range runs {
+			curves = append(curves, c(&runs[i]))
+		}
+		return newTimeSeries(reconcileEnd, curves...)
+	}
+	stale := func(r *reconcileResult) curve { return r.stale }
+	worst := func(r *reconcileResult) curve { return r.staleness }
+	light := func(r *reconcileResult) curve { return r.lightStaleness }
+	rings := ""
+	if !p.quick {
+		rings = marksLegend
+	}
+	const seconds, mappings, oldest = "t (s)", "stale mappings per participant", "max staleness (s)"
+	all := []figure{
+		{name: "reconcile-stale", title: "Experiment 1: # stale over time" + rings, xLabel: seconds, yLabel: mappings, data: pick(p.even, stale)},
+		{name: "reconcile-staleness", title: "Experiment 1: max staleness over time" + rings, xLabel: seconds, yLabel: oldest, data: pick(p.even, worst), legend: corner{left: true}},
+		{name: "skewed-stale", title: "Skewed load: # stale over time", xLabel: seconds, yLabel: mappings, data: pick(p.skewed, stale)},
+		{name: "skewed-staleness", title: "Skewed load: max staleness of light writers over time", xLabel: seconds, yLabel: oldest, data: pick(p.skewed, light), legend: corner{left: true}},
+	}
+	if !p.quick {
+		for _, pub := range publishedOrders {
+			all[0].marks = append(all[0].marks, mark{pub.order, 73, pub.peak})
+			all[1].marks = append(all[1].marks, mark{pub.order, 99, pub.staleness})
+		}
+	}
+	return all
+}

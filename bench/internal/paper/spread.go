@@ -1,0 +1,121 @@
+package paper
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/slots"
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+const (
+	spreadDelay   = 5 * time.Millisecond // one-way delay: 0.005 T
+	spreadTimeout = time.Minute          // far more than any number of nodes needs
+)
+
+// arrivalCounter is a model that counts, for all nodes of a simulation together, how many
+// have the first update of a replica.
+type arrivalCounter struct {
+	count *int
+	known map[clock.Replica]bool
+}
+
+// Apply implements model.Model.
+func (h *arrivalCounter) Apply(u *model.Update) model.Effect {
+	if !h.known[u.Replica] {
+		h.known[u.Replica] = true
+		*h.count++
+	}
+	return model.Effect{}
+}
+
+// Discard implements model.Model.
+func (h *arrivalCounter) Discard(*model.Update) {}
+
+// Supersedes implements model.Model.
+func (h *arrivalCounter) Supersedes(a, b *model.Update) bool { return false }
+
+// spreadTime returns how long one update takes until the last of n real engines has
+// it: one gossip per second and node, no budget.
+func spreadTime(ctx context.Context, n int, seed int64) (time.Duration, error) {
+	count := 0
+	s, err := sim.New(sim.Config{
+		Seed: seed, Nodes: n, Uniform: true, Check: sim.Off, Remember: -1,
+		Link: sim.Link{Delay: sim.Constant(spreadDelay)},
+		Engine: engine.Config{
+			Codec: new(sim.CountUpdates), Interval: time.Second, MinInterval: time.Second, MaxInterval: time.Second,
+			Timeout: 5 * time.Second, Unsafe: engine.Unsafe{Classic: true},
+		},
+		Models: func() map[string]model.Model {
+			return map[string]model.Model{slots.Space: &arrivalCounter{count: &count, known: make(map[clock.Replica]bool)}}
+		},
+	})
+	if err != nil {
+		return 0, err
+	}
+	// The first second is when nodes begin, each at a moment of its own.
+	at := time.Second + time.Duration(s.Rand().Int63n(int64(time.Second)))
+	s.At(at, func() { err = s.Write(s.Nodes()[0], slots.Space, model.Draft{Key: []byte{0}}) })
+	stop := fmt.Errorf("bench: an update did not reach all %d nodes within %v", n, spreadTimeout)
+	if e := s.Until(spreadTimeout, "all nodes have the update", func() bool { return err != nil || count == n || ctx.Err() != nil }); e != nil {
+		return 0, fmt.Errorf("%w: %w", stop, e)
+	}
+	if err == nil {
+		err = context.Cause(ctx)
+	}
+	return s.Now().Sub(s.Start()) - at, err
+}
+
+const spreadLawName = "0.81·ln N + 0.6"
+
+// spreadLaw is what the literature says for it, in rounds.
+func spreadLaw(n int) float64 { return 0.81*math.Log(float64(n)) + 0.6 }
+
+// spreadTimes returns the times of some runs, in seconds.
+func spreadTimes(ctx context.Context, n, runs int, seed int64) ([]float64, error) {
+	var times []float64
+	for i := range runs {
+		d, err := spreadTime(ctx, n, seed+int64(i))
+		if err != nil {
+			return nil, err
+		}
+		times = append(times, d.Seconds())
+	}
+	return times, nil
+}
+
+// printSpread prints how long one update takes, and returns its targets.
+func (p *experiments) printSpread(w io.Writer) []report.Target {
+	t := report.Table{
+		Title:  "Spread of one update to all nodes, no budget (rounds)",
+		Header: []string{"nodes", spreadLawName, "lower quartile", "median", "upper quartile", "deviation"},
+	}
+	worst := 0.0
+	for i, n := range p.spread {
+		times := p.spreadTimes[i]
+		median, law := report.Quantile(times, 0.5), spreadLaw(n)
+		worst = math.Max(worst, math.Abs(median-law))
+		t.Add(report.Fixed(float64(n), 0), report.Fixed(law, 2), report.Fixed(report.Quantile(times, 0.25), 2), report.Fixed(median, 2), report.Fixed(report.Quantile(times, 0.75), 2), report.Deviation(median, law))
+	}
+	t.Print(w)
+	return []report.Target{report.AtMost("spread: median's distance from "+spreadLawName, worst, 0.5, 2, " rounds")}
+}
+
+// spreadFigure draws it.
+func (p *experiments) spreadFigure() figure {
+	s := dataset{xName: "nodes", curves: []curve{{name: "median"}, {name: "lower quartile"}, {name: "upper quartile"}, {name: spreadLawName}}}
+	for i, n := range p.spread {
+		s.xs = append(s.xs, float64(n))
+		for j, v := range []float64{report.Quantile(p.spreadTimes[i], 0.5), report.Quantile(p.spreadTimes[i], 0.25), report.Quantile(p.spreadTimes[i], 0.75), spreadLaw(n)} {
+			s.curves[j].values = append(s.curves[j].values, v)
+		}
+	}
+	return figure{name: "spread", title: "Spread of one update to all nodes", xLabel: "nodes", yLabel: "time (rounds)", data: s, logX: true, legend: corner{left: true}}
+}

@@ -1,0 +1,148 @@
+package scale
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+// realResult is what a cluster showed whose nodes all started at once.
+type realResult struct {
+	Case      string        `json:"case"` // "real"
+	Nodes     int           `json:"nodes"`
+	Digest    digestKind    `json:"digest"`
+	Discovery report.Number `json:"known_s"` // from the first start until each node knows all others
+	Links     [3]int        `json:"links"`   // of a node: fewest, median, most
+	P50       report.Number `json:"p50_ms"`  // from a write until all nodes show it
+	Max       report.Number `json:"max_ms"`
+	Memory    report.Number `json:"memory_bytes_per_node"` // objects in use and stacks, at rest
+	CPU       report.Number `json:"cpu_per_node"`          // seconds per second, at rest
+	Bytes     report.Number `json:"bytes_per_s_per_node"`  // sent on sockets, at rest
+
+	loads []loadResult
+}
+
+var realHeader = []string{
+	"nodes", "digest", "all know all (s)", "links: fewest", "median", "most", "a write everywhere: p50 (ms)", "longest",
+	"at rest: MB/node", "CPU % of a core/node", "bytes/s/node",
+}
+
+func (r realResult) row() []string {
+	row := []string{report.Fixed(float64(r.Nodes), 0), string(r.Digest), report.Fixed(float64(r.Discovery), 2)}
+	for _, links := range r.Links {
+		row = append(row, report.Fixed(float64(links), 0))
+	}
+	return append(row, report.Fixed(float64(r.P50), 1), report.Fixed(float64(r.Max), 1),
+		report.Fixed(float64(r.Memory)/1e6, 2), report.Fixed(100*float64(r.CPU), 3), report.Fixed(float64(r.Bytes), 0))
+}
+
+// timedWrites is how many writes are timed, by as many nodes as there are.
+const timedWrites = 20
+
+// measureReal starts real nodes, lets each of them write, and measures them: at rest, and then at work.
+func (o options) measureReal(ctx context.Context, digest digestKind) (r realResult, err error) {
+	nodes, d := o.real, o.duration
+	r = realResult{Case: "real", Nodes: nodes, Digest: digest}
+	before, begin := liveBytes(), time.Now()
+	f, err := cluster.StartAll(ctx, nodes, digest == vectorDigest)
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if err != nil {
+		return r, err
+	}
+	if err := awaitAll(ctx, f, "know all others", func(c cluster.Node) bool { return c.Peers() == nodes-1 }); err != nil {
+		return r, err
+	}
+	r.Discovery = report.Number(time.Since(begin).Seconds())
+	if _, err := timeWrites(ctx, f, nodes, 0); err != nil {
+		return r, err
+	}
+	if err := cluster.Sleep(ctx, d); err != nil {
+		return r, err
+	}
+	for _, writers := range writerCounts(o.maxWriters(nodes)) {
+		stop := func() error { return nil }
+		if writers == 0 {
+			if stop, err = cli.StartProfile(o.profile); err != nil {
+				return r, err
+			}
+		}
+		l, err := measureLoad(ctx, f, writers, d)
+		if err = errors.Join(err, stop()); err != nil {
+			return r, err
+		}
+		l.Digest, l.Memory = digest, report.Number((liveBytes()-before)/float64(nodes))
+		r.loads = append(r.loads, l)
+	}
+	r.CPU, r.Bytes, r.Memory = r.loads[0].CPU, r.loads[0].Bytes, r.loads[0].Memory
+	times, err := timeWrites(ctx, f, timedWrites, d/100)
+	if err != nil {
+		return r, err
+	}
+	r.P50, r.Max = report.Number(report.Quantile(times, .5)), report.Number(slices.Max(times))
+	var links []int
+	for _, c := range f {
+		links = append(links, c.(*cluster.ScuttlebuttNode).Links())
+	}
+	slices.Sort(links)
+	r.Links = [3]int{links[0], links[nodes/2], links[nodes-1]}
+	return r, nil
+}
+
+// load measures the cluster for a while, in which so many nodes write once a second. It does not time the
+// writes: to look for them would take more processor time than they do.
+func measureLoad(ctx context.Context, f cluster.Nodes, writers int, d time.Duration) (loadResult, error) {
+	r := loadResult{Case: "real load", Nodes: len(f), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
+	keys := f[0].Len()
+	cpu, sent, begin := cluster.CPUSeconds(), f.Traffic(), time.Now()
+	for at, node := range writeSchedule(writers, len(f), d) {
+		if err := cluster.Sleep(ctx, at-time.Since(begin)); err != nil {
+			return r, err
+		}
+		if err := f[node].Put(ctx, fmt.Sprint(keys), make([]byte, 100)); err != nil {
+			return r, err
+		}
+		keys++
+	}
+	if err := cluster.Sleep(ctx, d-time.Since(begin)); err != nil {
+		return r, err
+	}
+	err := awaitAll(ctx, f, "have all writes", func(c cluster.Node) bool { return c.Len() == keys })
+	r.setCosts(len(f), time.Since(begin), cluster.CPUSeconds()-cpu, sent, f.Traffic())
+	return r, err
+}
+
+// all waits until something holds for all nodes.
+func awaitAll(ctx context.Context, f cluster.Nodes, what string, ok func(c cluster.Node) bool) error {
+	for i, c := range f {
+		if err := cluster.Await(ctx, time.Minute, func() bool { return ok(c) }); err != nil {
+			return fmt.Errorf("only the first %d of %d nodes %s: %w", i, len(f), what, err)
+		}
+	}
+	return nil
+}
+
+// spread lets nodes write in turn, each after a pause, and returns how many milliseconds each write
+// took until all nodes showed it.
+func timeWrites(ctx context.Context, f cluster.Nodes, writes int, pause time.Duration) (times []float64, err error) {
+	for i := range writes {
+		if err := cluster.Sleep(ctx, pause); err != nil {
+			return nil, err
+		}
+		writer := f[i*len(f)/writes]
+		key, begin := fmt.Sprint(writer.Len()), time.Now() // a new key: it has all that there are
+		if err := writer.Put(ctx, key, make([]byte, 100)); err != nil {
+			return nil, err
+		}
+		if err := awaitAll(ctx, f, "have a write", func(c cluster.Node) bool { _, ok := c.Get(key); return ok }); err != nil {
+			return nil, err
+		}
+		times = append(times, report.Milliseconds(time.Since(begin)))
+	}
+	return times, nil
+}

@@ -1,0 +1,261 @@
+// Package scale implements the scale subcommand, which measures the cost per node in a large
+// cluster: of one exchange (pair), of a whole simulated cluster (mesh), and of real nodes.
+//
+// pair and mesh drive their engines directly instead of using package sim. To fit 10,000 nodes in
+// memory, they give most nodes a partial view with fixed links, or let one engine answer for all,
+// and they hand the engines their initial state. They also measure the CPU time of single calls.
+package scale
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"iter"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+const help = `scale measures the cost per node in a large cluster, in three steps:
+
+  1. Two simulated nodes that know all members run exchanges: with nothing new, and with one
+     of them missing a write from each of 1, 10, 100, or a tenth of the other nodes. Each
+     exchange starts with cold CPU caches, as on an idle node.
+  2. The whole simulated cluster runs: idle, with one writer, and with a tenth of the nodes
+     writing.
+  3. Real nodes start simultaneously on loopback sockets and run the same loads.
+
+Each step is measured with sketches (rateless IBLTs) and with full version vectors.
+
+In a simulated cluster of more than 2,000 nodes, only one node in 99 knows all members. The
+others know their neighbors and the writers. Each writer takes about 1.4 KB on each node, or
+14 GB with -nodes 10000 -writers 1000, so set GOMEMLIMIT for such a run.
+
+usage: bench scale [flags]
+
+`
+
+// options are the command line, checked.
+type options struct {
+	sizes        []int  // of simulated clusters
+	real         int    // nodes of the real cluster; 0: there is none
+	writers      int    // under the heaviest load; 0: see writersOf
+	profile      string // a file; "": none
+	digests      []digestKind
+	json         bool
+	exchangeTime time.Duration // how long exchanges of one kind are measured, at least
+	duration     time.Duration // how long the real cluster comes to rest, and then is measured
+}
+
+const (
+	minSimulated, maxSimulated = 3, 20_000
+	minReal, maxReal           = 2, 500
+)
+
+// parseFlags reads the command line; help goes to stdout.
+func parseFlags(args []string, stdout io.Writer) (options, error) {
+	o := options{exchangeTime: 2 * time.Second}
+	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
+	sizes := fs.String("nodes", "100,1000", "comma-separated `sizes` of the simulated clusters")
+	fs.IntVar(&o.real, "real", 50, "number of real `nodes`; 0 skips them")
+	fs.DurationVar(&o.duration, "rest", 10*time.Second, "how long the real nodes settle, and how long each load is then measured")
+	digests := fs.String("digests", "sketch,vector", "comma-separated digest `kinds` to measure: sketch, vector, or both")
+	fs.IntVar(&o.writers, "writers", 0, "number of `nodes` that write under the heaviest load, capped at the cluster size; 0 means a tenth, or 20 in a cluster of more than 2,000")
+	fs.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the idle real nodes to this `file`; needs exactly one kind in -digests")
+	quick := fs.Bool("quick", false, "run a small version: short measurements, and defaults of -nodes 10,100 -real 8 -rest 500ms")
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per result instead of tables")
+	if err := cli.Parse(fs, args, help, stdout); err != nil {
+		return o, err
+	}
+	if *quick {
+		given := map[string]bool{}
+		fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
+		if !given["nodes"] {
+			*sizes = "10,100"
+		}
+		if !given["real"] {
+			o.real = 8
+		}
+		if !given["rest"] {
+			o.duration = 500 * time.Millisecond
+		}
+		o.exchangeTime = 50 * time.Millisecond
+	}
+	for size := range strings.SplitSeq(*sizes, ",") {
+		n, err := strconv.Atoi(size)
+		if err != nil || n < minSimulated || n > maxSimulated {
+			return o, cli.Usagef("scale: -nodes: %q, want a comma-separated list of numbers from %d to %d", size, minSimulated, maxSimulated)
+		}
+		o.sizes = append(o.sizes, n)
+	}
+	for name := range strings.SplitSeq(*digests, ",") {
+		if d := digestKind(name); d != sketchDigest && d != vectorDigest {
+			return o, cli.Usagef("scale: -digests: %q, want sketch, vector, or sketch,vector", name)
+		}
+		o.digests = append(o.digests, digestKind(name))
+	}
+	if o.real != 0 && (o.real < minReal || o.real > maxReal) {
+		return o, cli.Usagef("scale: -real: %d, want %d to %d, or 0", o.real, minReal, maxReal)
+	}
+	if o.writers < 0 {
+		return o, cli.Usagef("scale: -writers: %d, want 0 or more", o.writers)
+	}
+	if o.profile != "" && (o.real == 0 || len(o.digests) != 1) {
+		return o, cli.Usagef("scale: -cpuprofile needs real nodes and exactly one kind in -digests")
+	}
+	if o.duration <= 0 {
+		return o, cli.Usagef("scale: -rest: %v, want more than 0", o.duration)
+	}
+	return o, nil
+}
+
+// maxWriters returns how many of so many nodes write under the heaviest load.
+func (o options) maxWriters(nodes int) int {
+	switch {
+	case o.writers > 0:
+		return min(o.writers, nodes)
+	case nodes > maxFullMesh:
+		return partialWriters
+	}
+	return max(1, nodes/10)
+}
+
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	o, err := parseFlags(args, stdout)
+	if err != nil {
+		return err
+	}
+	if err := o.runSimulated(ctx, stdout, stderr); err != nil || o.real == 0 {
+		return err
+	}
+	var clusters []realResult
+	var loads []loadResult
+	for _, digest := range o.digests {
+		fmt.Fprintf(stderr, "scale: %d real nodes, %s\n", o.real, digest)
+		r, err := o.measureReal(ctx, digest)
+		if err != nil {
+			return err
+		}
+		clusters, loads = append(clusters, r), append(loads, r.loads...)
+	}
+	return errors.Join(
+		printRows(stdout, o.json, report.Table{Title: "a cluster of real nodes in one process", Header: realHeader}, clusters),
+		printRows(stdout, o.json, report.Table{Title: "one of these real nodes, while some write once a second", Header: loadHeader}, loads),
+	)
+}
+
+// runSimulated measures the simulated clusters.
+func (o options) runSimulated(ctx context.Context, stdout, stderr io.Writer) error {
+	var exchanges []exchangeResult
+	var loads []loadResult
+	for _, n := range o.sizes {
+		for _, digest := range o.digests {
+			fmt.Fprintf(stderr, "scale: %d simulated nodes, %s\n", n, digest)
+			t, err := simulateExchanges(ctx, n, digest, o.exchangeTime)
+			if err != nil {
+				return err
+			}
+			l, err := simulateLoads(ctx, meshConfig{n, o.maxWriters(n), digest, n > maxFullMesh})
+			if err != nil {
+				return err
+			}
+			exchanges, loads = append(exchanges, t...), append(loads, l...)
+		}
+	}
+	return errors.Join(
+		printRows(stdout, o.json, report.Table{Title: "an exchange between two nodes of a simulated cluster", Header: exchangeHeader}, exchanges),
+		printRows(stdout, o.json, report.Table{Title: "a node of a whole simulated cluster, while some write once a second", Header: loadHeader}, loads),
+	)
+}
+
+// printRows writes results as a table, or each as a line of JSON.
+func printRows[R interface{ row() []string }](w io.Writer, asJSON bool, t report.Table, results []R) error {
+	for _, r := range results {
+		if !asJSON {
+			t.Add(r.row()...)
+		} else if err := json.NewEncoder(w).Encode(r); err != nil {
+			return err
+		}
+	}
+	if !asJSON {
+		t.Print(w)
+	}
+	return nil
+}
+
+// liveBytes is the size of all objects in use, and of the stacks of goroutines.
+func liveBytes() float64 {
+	runtime.GC()
+	runtime.GC() // what pools hold goes with the second one
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc + m.StackInuse)
+}
+
+// digestKind is how nodes tell each other what they know.
+type digestKind string
+
+const (
+	sketchDigest digestKind = "sketch"
+	vectorDigest digestKind = "vector"
+)
+
+// loadResult is what a node of a whole cluster took, while some nodes wrote once a second.
+type loadResult struct {
+	Case     string        `json:"case"` // "simulated load" or "real load"
+	Nodes    int           `json:"nodes"`
+	Digest   digestKind    `json:"digest"`
+	Writers  int           `json:"writers"`
+	Partial  bool          `json:"partial"`                 // of the nodes that know only their neighbours, and the writers
+	Messages report.Number `json:"messages_per_s_per_node"` // sent, without those of membership
+	Bytes    report.Number `json:"bytes_per_s_per_node"`
+	CPU      report.Number `json:"cpu_per_node"` // seconds per second
+	Memory   report.Number `json:"memory_bytes_per_node"`
+	P50      report.Number `json:"p50_ms"` // from a write until all nodes show it
+	P99      report.Number `json:"p99_ms"`
+	Max      report.Number `json:"max_ms"`
+}
+
+var loadHeader = []string{"nodes", "digest", "each knows", "writers", "messages/s", "bytes/s", "CPU % of a core", "MB", "a write everywhere: p50 (ms)", "p99", "longest"}
+
+func (r loadResult) row() []string {
+	knows := "all"
+	if r.Partial {
+		knows = "neighbours"
+	}
+	return []string{
+		report.Fixed(float64(r.Nodes), 0), string(r.Digest), knows, report.Fixed(float64(r.Writers), 0), report.Fixed(float64(r.Messages), 1), report.Fixed(float64(r.Bytes), 0),
+		report.Fixed(100*float64(r.CPU), 4), report.Fixed(float64(r.Memory)/1e6, 2), report.Fixed(float64(r.P50), 1), report.Fixed(float64(r.P99), 1), report.Fixed(float64(r.Max), 1),
+	}
+}
+
+// setCosts notes what some nodes together took in some time: seconds of processors, and what they sent.
+func (r *loadResult) setCosts(nodes int, d time.Duration, cpu float64, before, after cluster.Traffic) {
+	total := report.Number(d.Seconds() * float64(nodes))
+	r.CPU, r.Messages, r.Bytes = report.Number(cpu)/total, report.Number(after.Messages-before.Messages)/total, report.Number(after.Wire-before.Wire)/total
+}
+
+// writerCounts returns how many nodes write under each load.
+func writerCounts(maxWriters int) []int { return slices.Compact([]int{0, 1, maxWriters}) }
+
+// writeSchedule iterates over the writes of some time: when each is made, and by which node. Each writer writes once a
+// second, and they take turns evenly.
+func writeSchedule(writers, nodes int, d time.Duration) iter.Seq2[time.Duration, int] {
+	return func(yield func(time.Duration, int) bool) {
+		for i := 0; writers > 0; i++ {
+			at := time.Duration(i) * time.Second / time.Duration(writers)
+			if at >= d || !yield(at, i%writers*nodes/writers) {
+				return
+			}
+		}
+	}
+}

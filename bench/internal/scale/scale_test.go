@@ -1,0 +1,169 @@
+package scale
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+)
+
+func TestMain(m *testing.M) {
+	ballastSize = 1 << 20 // the size affects only the measured times
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
+}
+
+var scaleMu sync.Mutex
+
+// lockScale waits until no other test runs the scale command. That command turns the garbage
+// collector off and restores the previous setting, which goes wrong if two runs overlap.
+func lockScale(t *testing.T) {
+	scaleMu.Lock()
+	t.Cleanup(scaleMu.Unlock)
+}
+
+// Nodes that know the same exchange no updates, others exactly those that one of them lacks; and real
+// nodes all come to know each other, and what each writes.
+func TestScale(t *testing.T) {
+	t.Parallel()
+	lockScale(t)
+	var out bytes.Buffer
+	if err := Run(t.Context(), []string{"-quick", "-rest", "20ms", "-json", "-nodes", "10,40"}, &out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	seen := map[string]int{}
+	for line := range strings.Lines(out.String()) {
+		var r struct {
+			exchangeResult
+			Known float64 `json:"known_s"`
+			Max   float64 `json:"max_ms"`
+		}
+		if err := json.Unmarshal([]byte(line), &r); err != nil {
+			t.Fatalf("%v: %s", err, line)
+		}
+		seen[r.Case]++
+		if r.Case == "exchange" && r.Nodes == 40 && r.Differ == 0 && (r.Bytes > 400) != (r.Digest == vectorDigest) {
+			t.Errorf("want about 300 bytes with a sketch, and more with the vector: %s", line)
+		}
+		if r.Case == "exchange" && (r.Updates != report.Number(r.Differ) || r.Messages < 2 || r.Bytes <= 100*r.Updates) {
+			t.Errorf("want %d updates of 100 bytes: %s", r.Differ, line)
+		}
+		if r.Case == "real" && (r.Nodes != 8 || r.Known <= 0 || r.Max <= 0) {
+			t.Errorf("want times of 8 nodes: %s", line)
+		}
+	}
+	if want := map[string]int{"exchange": 12, "simulated load": 10, "real": 2, "real load": 4}; !maps.Equal(seen, want) {
+		t.Errorf("results: %v, want %v", seen, want)
+	}
+}
+
+// In a whole simulated cluster each write comes everywhere within a few hops, and to each node about once.
+func TestScaleLoads(t *testing.T) {
+	t.Parallel()
+	for partial, rows := range map[bool]int{false: 3, true: 6} {
+		all, err := simulateLoads(t.Context(), meshConfig{60, 6, sketchDigest, partial})
+		if err != nil || len(all) != rows {
+			t.Fatalf("partial %t: %v, %v", partial, all, err)
+		}
+		if r := all[rows/3-1]; r.Partial != partial || all[0].Partial || r.Writers != 0 || r.Messages <= 0 || r.Bytes > 100 {
+			t.Errorf("at rest: %+v, want 100 bytes a second at most", r)
+		}
+		if r := all[rows-1]; r.Writers != 6 || r.Messages < 5 || r.Messages > 18 || !(r.P50 >= 1 && r.Max <= 5) {
+			t.Errorf("6 writers: %+v, want 5 to 18 messages a second, and 1 to 5 ms", r)
+		}
+	}
+}
+
+func TestScaleTables(t *testing.T) {
+	t.Parallel()
+	lockScale(t)
+	var out bytes.Buffer
+	if err := Run(t.Context(), []string{"-quick", "-rest", "20ms", "-nodes", "3", "-real", "2"}, &out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"simulated cluster\n", "\n3 ", "real nodes in one process\n", "\n2 "} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in\n%s", want, &out)
+		}
+	}
+}
+
+func TestScaleFlags(t *testing.T) {
+	t.Parallel()
+	lockScale(t)
+	file := filepath.Join(t.TempDir(), "profile")
+	for _, tt := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"-writers", "-1"}, "-writers: -1"},
+		{[]string{"-cpuprofile", file}, "exactly one kind in -digests"},
+		{[]string{"-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, `"nodes":3,"digest":"sketch","writers":3`},
+	} {
+		var out bytes.Buffer
+		err := Run(t.Context(), append([]string{"-quick", "-rest", "20ms", "-json", "-nodes", "3", "-real", "2"}, tt.args...), &out, &out)
+		if got := fmt.Sprint(&out, err); !strings.Contains(got, tt.want) {
+			t.Errorf("scale %q: output and error lack %q:\n%s", tt.args, tt.want, got)
+		}
+	}
+	if b, err := os.ReadFile(file); len(b) == 0 {
+		t.Errorf("no profile: %v", err)
+	}
+}
+
+// The few others of a small cluster write more than a link carries without receipts.
+func TestScaleWritersGoOn(t *testing.T) {
+	t.Parallel()
+	p, err := newPair(t.Context(), 3, sketchDigest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 2000 {
+		if err := p.writeToSecond(p.others[0]); err != nil {
+			t.Fatalf("write %d: %v", i, err)
+		}
+	}
+}
+
+// fullBallast is ballastSize before TestMain reduces it.
+var fullBallast = ballastSize
+
+// BenchmarkEqualExchange compares the processor time of an exchange with nothing new in clusters of 100 and
+// 10,000, with cold caches. The two take turns: the speed of a machine varies by more than they differ.
+func BenchmarkEqualExchange(b *testing.B) {
+	defer func(size int) { ballastSize = size }(ballastSize)
+	ballastSize = fullBallast
+	var pairs [2]*pair
+	for i, nodes := range []int{100, 10_000} {
+		var err error
+		if pairs[i], err = newPair(b.Context(), nodes, sketchDigest); err != nil {
+			b.Fatal(err)
+		}
+	}
+	var times [2][]float64
+	for b.Loop() {
+		for i, p := range pairs {
+			pairs[0].evictCaches()
+			begin := cluster.CPUSeconds()
+			if err := p.round(p.first, p.second, new(exchangeResult)); err != nil {
+				b.Fatal(err)
+			}
+			times[i] = append(times[i], cluster.CPUSeconds()-begin)
+		}
+	}
+	small, large := report.Quantile(times[0], .5), report.Quantile(times[1], .5)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(1e6*small, "µs/100-nodes")
+	b.ReportMetric(1e6*large, "µs/10000-nodes")
+	b.ReportMetric(large/small, "ratio")
+}

@@ -1,0 +1,123 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// backend is what takes writes. A write returns when it is acknowledged.
+type backend interface {
+	put(ctx context.Context, key string, value []byte) error
+	close() error
+}
+
+// fileBackend is a file to which one writer appends.
+type fileBackend struct{ *os.File }
+
+func openFile(dir string) (backend, error) {
+	f, err := os.Create(filepath.Join(dir, "file"))
+	return fileBackend{f}, err
+}
+
+func (f fileBackend) put(context.Context, string, []byte) error {
+	if _, err := f.Write(make([]byte, 150)); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+func (f fileBackend) close() error { return f.Close() }
+
+// nodeBackend is a node that is alone.
+type nodeBackend struct {
+	node *gossip.Node
+	keys model.Map[[]byte]
+}
+
+func openNode(mode gossip.Sync) func(dir string) (backend, error) {
+	return func(dir string) (backend, error) { return startNode(gossip.Config{Dir: dir, Sync: mode}) }
+}
+
+func startNode(cfg gossip.Config) (*nodeBackend, error) { return startNamed("bench", cfg) }
+
+func startNamed(name string, cfg gossip.Config) (*nodeBackend, error) {
+	cfg.Name, cfg.Bind, cfg.Flow = name, "127.0.0.1:0", gossip.FlowOff
+	n := new(nodeBackend)
+	var err error
+	if n.node, err = gossip.Start(context.Background(), cfg); err != nil {
+		return nil, err
+	}
+	if err := n.node.Attach("map", &n.keys); err != nil {
+		return nil, errors.Join(err, n.node.Close())
+	}
+	return n, nil
+}
+
+func (n *nodeBackend) put(ctx context.Context, key string, value []byte) error {
+	return n.keys.Set(ctx, key, value)
+}
+
+func (n *nodeBackend) close() error { return n.node.Close() }
+
+// boltBackend has one goroutine that puts all writes that wait into one transaction.
+type boltBackend struct {
+	db     *bbolt.DB
+	writes chan boltWrite
+	done   chan struct{}
+}
+
+type boltWrite struct {
+	key, value []byte
+	done       chan error
+}
+
+func openBolt(dir string) (backend, error) {
+	db, err := bbolt.Open(filepath.Join(dir, "db"), 0o600, nil)
+	if err != nil {
+		return nil, err
+	}
+	s := &boltBackend{db: db, writes: make(chan boltWrite, 256), done: make(chan struct{})}
+	go s.commit()
+	return s, nil
+}
+
+func (s *boltBackend) commit() {
+	defer close(s.done)
+	for first := range s.writes {
+		group := []boltWrite{first}
+		for range len(s.writes) {
+			group = append(group, <-s.writes)
+		}
+		err := s.db.Update(func(tx *bbolt.Tx) error {
+			b, err := tx.CreateBucketIfNotExists([]byte("map"))
+			for _, w := range group {
+				if err == nil {
+					err = b.Put(w.key, w.value)
+				}
+			}
+			return err
+		})
+		for _, w := range group {
+			w.done <- err
+		}
+	}
+}
+
+func (s *boltBackend) put(_ context.Context, key string, value []byte) error {
+	w := boltWrite{[]byte(key), value, make(chan error, 1)}
+	s.writes <- w
+	return <-w.done
+}
+
+func (s *boltBackend) close() error {
+	close(s.writes)
+	<-s.done
+	return s.db.Close()
+}

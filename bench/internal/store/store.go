@@ -1,0 +1,319 @@
+// Package store implements the store and confirm subcommands, which measure the cost of waiting
+// until a write is on disk or on other nodes.
+package store
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+const storeHelp = `store measures the cost of keeping a node's state on disk: the throughput and latency of
+acknowledged writes with different numbers of writers, the time until another node has a write,
+the effect of snapshots on writers, and the time to load the state. Each write sets a key to a
+100-byte value. There are 1,000 keys, except while a store is being filled.
+
+usage: bench store [flags]
+
+The baselines are the raw disk (sequential writes, and 150-byte appends that are each synced),
+bbolt with all waiting writes batched into one transaction, and a node without a store.
+
+`
+
+// storeOptions are the command line, checked.
+type storeOptions struct {
+	dir      string
+	duration time.Duration // of each run
+	n        int           // keys to load
+}
+
+func Run(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
+	var o storeOptions
+	fs := flag.NewFlagSet("store", flag.ContinueOnError)
+	fs.StringVar(&o.dir, "dir", "", "`directory` on the disk to measure (default: the system's temporary directory)")
+	fs.DurationVar(&o.duration, "duration", 3*time.Second, "length of each run")
+	fs.IntVar(&o.n, "n", 1_000_000, "number of `keys` to load")
+	if err := cli.Parse(fs, args, storeHelp, stdout); err != nil {
+		return err
+	}
+	if o.duration <= 0 || o.n < 1 {
+		return cli.Usagef("store: -duration and -n must be positive")
+	}
+	if o.dir, err = os.MkdirTemp(o.dir, "bench-store-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
+	if err := o.measureDisk(stdout); err != nil {
+		return err
+	}
+	if err := o.measureWrites(ctx, stdout); err != nil {
+		return err
+	}
+	if err := o.measureLive(ctx, stdout); err != nil {
+		return err
+	}
+	return o.measureLoad(ctx, stdout)
+}
+
+// measureWrites prints how many writes are acknowledged.
+func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error {
+	t := report.Table{Title: "acknowledged writes", Header: []string{"", "writers", "per second", "p50 ms", "p99 ms", "longest ms"}}
+	for _, s := range []struct {
+		name    string
+		writers []int
+		open    func(dir string) (backend, error)
+	}{
+		{"disk: append and sync", []int{1}, openFile},
+		{"node, SyncAlways", []int{1, 16, 256}, openNode(gossip.SyncAlways)},
+		{"node, SyncInterval", []int{1, 16, 256}, openNode(gossip.SyncInterval)},
+		{"node without a store", []int{1, 16, 256}, func(string) (backend, error) { return startNode(gossip.Config{}) }},
+		{"bbolt", []int{1, 16, 256}, openBolt},
+	} {
+		for _, writers := range s.writers {
+			dir, err := os.MkdirTemp(o.dir, "run-")
+			if err != nil {
+				return err
+			}
+			p, err := s.open(dir)
+			if err != nil {
+				return err
+			}
+			begin := time.Now()
+			times, err := o.writeConcurrently(ctx, p, writers)
+			seconds := time.Since(begin).Seconds()
+			if err := errors.Join(err, p.close(), os.RemoveAll(dir)); err != nil {
+				return fmt.Errorf("%s: %w", s.name, err)
+			}
+			t.Add(s.name, fmt.Sprint(writers), report.Fixed(float64(len(times))/seconds, 0),
+				report.Fixed(report.Quantile(times, .5), 3), report.Fixed(report.Quantile(times, .99), 3), report.Fixed(slices.Max(times), 1))
+		}
+	}
+	t.Print(stdout)
+	return nil
+}
+
+// keyCount are as many as are overwritten.
+const keyCount = 1000
+
+// writeConcurrently has writers write all the time, and returns how many milliseconds each write took.
+func (o storeOptions) writeConcurrently(ctx context.Context, p backend, writers int) ([]float64, error) {
+	var done atomic.Bool
+	timer := time.AfterFunc(o.duration, func() { done.Store(true) })
+	defer timer.Stop()
+	took, errs := make([][]float64, writers), make([]error, writers)
+	var all sync.WaitGroup
+	for w := range writers {
+		all.Go(func() {
+			value := make([]byte, 100)
+			for i := w; i == w || !done.Load() && errs[w] == nil; i += writers {
+				begin := time.Now()
+				errs[w] = p.put(ctx, fmt.Sprintf("key/%016d", i%keyCount), value)
+				took[w] = append(took[w], report.Milliseconds(time.Since(begin)))
+			}
+		})
+	}
+	all.Wait()
+	return slices.Concat(took...), errors.Join(errs...)
+}
+
+// measureLoad prints how long a node takes that has keys on disk until they can be read.
+func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
+	dir := filepath.Join(o.dir, "load")
+	cfg := gossip.Config{Dir: dir}
+	n, err := startNode(cfg)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(o.fill(ctx, n, dir, stdout), n.close()); err != nil {
+		return err
+	}
+	begin := time.Now()
+	if n, err = startNode(cfg); err != nil {
+		return err
+	}
+	seconds, keys := time.Since(begin).Seconds(), n.keys.Len()
+	if err := n.close(); err != nil {
+		return err
+	}
+	if keys != o.n {
+		return fmt.Errorf("load: found only %d of %d keys", keys, o.n)
+	}
+	t := report.Table{Title: "from the start of a node until its keys can be read", Header: []string{"keys", "seconds"}}
+	t.Add(fmt.Sprint(keys), report.Fixed(seconds, 2))
+	t.Print(stdout)
+	return nil
+}
+
+// liveRate is how many keys are written per second while live updates are timed.
+const liveRate = 1000
+
+// measureLive prints how long it takes until another node has what a node with a store writes.
+func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
+	t := report.Table{Title: fmt.Sprintf("from a write until another node has it, at %d writes/s", liveRate), Header: []string{"writer", "writes", "p50 ms", "p99 ms"}}
+	for _, s := range []struct {
+		name   string
+		stored bool
+		mode   gossip.Sync
+	}{
+		{"without a store", false, 0},
+		{"SyncInterval", true, gossip.SyncInterval},
+		{"SyncAlways", true, gossip.SyncAlways},
+	} {
+		cfg := gossip.Config{Sync: s.mode}
+		if s.stored {
+			cfg.Dir = filepath.Join(o.dir, "live "+s.name)
+		}
+		times, err := o.liveLatencies(ctx, cfg)
+		if err != nil {
+			return fmt.Errorf("live updates, %s: %w", s.name, err)
+		}
+		t.Add(s.name, fmt.Sprint(len(times)), report.Fixed(report.Quantile(times, .5), 3), report.Fixed(report.Quantile(times, .99), 3))
+	}
+	t.Print(stdout)
+	return nil
+}
+
+// liveLatencies returns how many milliseconds each write took to another node.
+func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ []float64, err error) {
+	a, err := startNode(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, a.close()) }()
+	b, err := startNamed("reader", gossip.Config{Join: []string{a.node.Status().Addr}})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, b.close()) }()
+	if err := b.node.Synced(ctx); err != nil {
+		return nil, err
+	}
+	for a.node.Status().Links == 0 || b.node.Status().Links == 0 {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		time.Sleep(time.Millisecond) // pace of polling
+	}
+	var times []float64
+	began := time.Now()
+	writes := max(1, int(o.duration.Seconds()*liveRate))
+	var reader sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer reader.Wait()
+	defer cancel()
+	watching := make(chan struct{})
+	reader.Go(func() {
+		for c := range b.keys.Watch(ctx, model.WatchConfig{State: true, StateEnd: true}) {
+			if c.StateEnd {
+				close(watching)
+				continue
+			}
+			at := time.Duration(binary.LittleEndian.Uint64(c.Value))
+			if times = append(times, report.Milliseconds(time.Since(began)-at)); len(times) == writes {
+				return
+			}
+		}
+	})
+	<-watching
+	value := make([]byte, 100)
+	for i := range writes {
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / liveRate)))
+		binary.LittleEndian.PutUint64(value, uint64(time.Since(began)))
+		if err := a.put(ctx, fmt.Sprintf("key/%016d", i), value); err != nil {
+			return nil, err
+		}
+	}
+	reader.Wait()
+	return times, nil
+}
+
+// fillWriters is how many writers fill the store that is to be loaded.
+const fillWriters = 16
+
+// fill writes the keys that are to be loaded, and prints how long writes took while a snapshot was
+// written, and while none was.
+func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdout io.Writer) error {
+	var snapshotting, done atomic.Bool
+	var all sync.WaitGroup
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for !done.Load() {
+			files, _ := filepath.Glob(filepath.Join(dir, "snap-*.new")) // the pattern is right
+			snapshotting.Store(len(files) > 0)
+			time.Sleep(time.Millisecond) // pace of polling
+		}
+	})
+	var times [fillWriters][2][]float64
+	var errs [fillWriters]error
+	for w := range fillWriters {
+		all.Go(func() {
+			for i := w; i < o.n && errs[w] == nil; i += fillWriters {
+				overlaps, begin := snapshotting.Load(), time.Now()
+				errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", i), make([]byte, 100))
+				took, at := report.Milliseconds(time.Since(begin)), 0
+				if overlaps || snapshotting.Load() {
+					at = 1
+				}
+				times[w][at] = append(times[w][at], took)
+			}
+		})
+	}
+	all.Wait()
+	done.Store(true)
+	watch.Wait()
+	t := report.Table{Title: fmt.Sprintf("acknowledged writes of new keys, %d writers, SyncAlways", fillWriters), Header: []string{"", "writes", "p50 ms", "p99 ms", "longest ms", "over 10 ms"}}
+	for at, name := range []string{"at other times", "beside a snapshot"} {
+		var durations []float64
+		slow := 0
+		for w := range times {
+			for _, ms := range times[w][at] {
+				durations = append(durations, ms)
+				if ms > 10 {
+					slow++
+				}
+			}
+		}
+		t.Add(name, fmt.Sprint(len(durations)), report.Fixed(report.Quantile(durations, .5), 3), report.Fixed(report.Quantile(durations, .99), 3), report.Fixed(report.Quantile(durations, 1), 1), fmt.Sprint(slow))
+	}
+	t.Print(stdout)
+	return errors.Join(errs[:]...)
+}
+
+// measureDisk prints how fast the disk takes what is written in a row.
+func (o storeOptions) measureDisk(stdout io.Writer) error {
+	f, err := os.Create(filepath.Join(o.dir, "sequential"))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	block, written := make([]byte, 1<<20), 0
+	begin := time.Now()
+	for written == 0 || time.Since(begin) < o.duration && written < 1<<30 {
+		n, err := f.Write(block)
+		if err != nil {
+			return err
+		}
+		written += n
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	t := report.Table{Title: "the disk itself, written in a row and synced", Header: []string{"MB", "MB/s"}}
+	t.Add(report.Fixed(float64(written)/1e6, 0), report.Fixed(float64(written)/1e6/time.Since(begin).Seconds(), 0))
+	t.Print(stdout)
+	return os.Remove(f.Name())
+}

@@ -1,0 +1,397 @@
+// Package throttle implements the throttle subcommand, which overloads a real cluster with and
+// without flow control.
+package throttle
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cli"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/cluster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+const help = `throttle overloads a real cluster on loopback sockets that has a small exchange budget. It
+runs twice: with flow control, where every node writes as fast as it is allowed, and without.
+
+usage: bench throttle [flags]
+
+Without flow control, unrestricted writers would exhaust memory, so each node writes -rate
+times per second. By default that is still more than the cluster can replicate.
+
+Every second it prints the write rate, its fairness (Jain's index), the number of updates
+that nodes are missing, and the age of the oldest missing update.
+
+`
+
+// options are the command line, checked.
+type options struct {
+	nodes    int
+	duration time.Duration // of each run
+	budget   int           // bytes
+	interval time.Duration
+	value    int     // bytes
+	rate     float64 // per node, without flow control; 0: overload times capacity
+}
+
+const (
+	minDuration = 3 * time.Second // thirds of a run are compared, second by second
+	maxNodes    = 100
+	maxValue    = 1 << 16
+	// overloadFactor is how far writers without flow control go beyond the capacity.
+	overloadFactor = 3
+)
+
+// parseFlags reads the command line; help goes to stdout.
+func parseFlags(args []string, stdout io.Writer) (options, error) {
+	var o options
+	fs := flag.NewFlagSet("throttle", flag.ContinueOnError)
+	fs.IntVar(&o.nodes, "nodes", 8, "number of `nodes`")
+	fs.DurationVar(&o.duration, "duration", 30*time.Second, "length of each of the two runs")
+	fs.IntVar(&o.budget, "budget", 4096, "`bytes` of updates that an exchange may carry in each direction")
+	fs.DurationVar(&o.interval, "interval", 250*time.Millisecond, "time between a node's gossip rounds")
+	fs.IntVar(&o.value, "value", 64, "size of each value in `bytes`")
+	fs.Float64Var(&o.rate, "rate", 0, "`writes` per second per node in the run without flow control (default: three times the exchange capacity)")
+	if err := cli.Parse(fs, args, help, stdout); err != nil {
+		return o, err
+	}
+	invalid := func(format string, args ...any) (options, error) {
+		return o, cli.Usagef("throttle: "+format, args...)
+	}
+	switch {
+	case o.nodes < 2 || o.nodes > maxNodes:
+		return invalid("-nodes: %d, want 2 to %d", o.nodes, maxNodes)
+	case o.duration < minDuration:
+		return invalid("-duration: %v, want at least %v", o.duration, minDuration)
+	case o.budget < 1:
+		return invalid("-budget: %d bytes, want at least 1", o.budget)
+	case o.interval < time.Millisecond || o.interval > o.duration/minRounds:
+		return invalid("-interval: %v, want 1ms to a %dth of -duration", o.interval, minRounds)
+	case o.value < 0 || o.value > maxValue:
+		return invalid("-value: %d bytes, want 0 to %d", o.value, maxValue)
+	case o.rate < 0 || o.rate != o.rate || o.rate > 1e6:
+		return invalid("-rate: %v, want 0 to 1,000,000 writes per second", o.rate)
+	}
+	if o.rate == 0 {
+		o.rate = overloadFactor * o.capacity()
+	}
+	return o, nil
+}
+
+// minRounds is how many rounds a run has at least.
+const minRounds = 10
+
+// capacity is how often per second each node can write so that exchanges carry it
+// all: 2·budget / ((N−1)·T), in updates of the size written here.
+func (o options) capacity() float64 {
+	perExchange := max(float64(o.budget)/float64(o.updateSize()), 1) // one goes through whatever the budget
+	return 2 * perExchange / (float64(o.nodes-1) * o.interval.Seconds())
+}
+
+// updateSize is how many bytes one more update takes in a message.
+func (o options) updateSize() int {
+	r := clock.Replica{Node: "n0", Epoch: 1}
+	var updates []*model.Update
+	for i := range 2 {
+		updates = append(updates, &model.Update{
+			Dot:  clock.Dot{Replica: r, Version: clock.Version(i + 1)},
+			Time: clock.TimestampOf(time.Unix(1, 0).Add(time.Duration(i) * o.interval)), Space: space,
+			Key: []byte(keyOf(0, 1000)), Value: make([]byte, o.value),
+		})
+	}
+	size := func(n int) int {
+		b := engine.Batch{Replica: r, Through: clock.Version(n), Updates: updates[:n]}
+		return wire.New(cluster.Name).Size(&engine.Message{Kind: engine.Push, From: r, Batches: []engine.Batch{b}})
+	}
+	return size(2) - size(1)
+}
+
+// Run is the subcommand.
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	o, err := parseFlags(args, stdout)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "%d nodes, a round every %v, %d bytes per direction: capacity for about %s writes per second per node\n\n",
+		o.nodes, o.interval, o.budget, report.Fixed(o.capacity(), 1))
+	var runs []*runResult
+	for _, flow := range []bool{true, false} {
+		if flow {
+			fmt.Fprintln(stdout, "With flow control: every node writes as fast as it is allowed")
+		} else {
+			fmt.Fprintf(stdout, "Without flow control: every node writes %s times per second\n", report.Fixed(o.rate, 1))
+		}
+		run, err := o.run(ctx, flow, stdout)
+		if err != nil {
+			return err
+		}
+		fmt.Fprint(stdout, "writes/s of each node in the last third:")
+		for _, rate := range run.accepted() {
+			fmt.Fprintf(stdout, " %s", report.Fixed(rate, 1))
+		}
+		fmt.Fprint(stdout, "\n\n")
+		runs = append(runs, run)
+	}
+	report.PrintTargets(stdout, targets(runs[0], runs[1]))
+	return nil
+}
+
+// runResult is what one run showed, a value per second.
+type runResult struct {
+	writes [][]float64 // of each node, per second
+	p99    []float64   // staleness, seconds
+}
+
+// thirds returns the mean of p99 in the second and in the last third.
+func (r *runResult) thirds() (second, last float64) {
+	n := len(r.p99) / 3
+	return report.Mean(r.p99[n : 2*n]), report.Mean(r.p99[len(r.p99)-n:])
+}
+
+// accepted returns how often each node wrote per second in the last third.
+func (r *runResult) accepted() []float64 {
+	last := r.writes[len(r.writes)-len(r.writes)/3:]
+	rates := make([]float64, len(r.writes[0]))
+	for _, writes := range last {
+		for i, n := range writes {
+			rates[i] += n / float64(len(last))
+		}
+	}
+	return rates
+}
+
+// Staleness is a maximum of few values and jumps about: what grows by less than
+// this is noise.
+const (
+	noiseFactor = 1.25
+	noiseFloor  = 0.25 // seconds
+)
+
+// targets compares both runs.
+func targets(with, without *runResult) []report.Target {
+	second, last := with.thirds()
+	before, after := without.thirds()
+	return []report.Target{
+		report.AtMost("with flow control: p99 staleness in the last third", last, noiseFactor*second+noiseFloor, 2, " s"),
+		report.AtLeast("with flow control: Jain's index in the last third", report.Jain(with.accepted()), 0.95, 3, ""),
+		{
+			Name: "without: p99 staleness grows", Got: report.Fixed(before, 2) + " s in the second third, " + report.Fixed(after, 2) + " s in the last",
+			Want: "more than noise", Met: after > noiseFactor*before+noiseFloor,
+		},
+	}
+}
+
+// header is above the lines of a run.
+const header = "    s   writes/s: mean   lowest  highest  Jain   lacking    p50 (s)   p99 (s)   max (s)"
+
+// line prints one second of a run.
+func printSecond(w io.Writer, second int, writes []float64, missing float64, stale []float64) {
+	fmt.Fprintf(w, "%5d  %15s %8s %8s  %.2f  %8s  %9s %9s %9s\n", second,
+		report.Fixed(report.Mean(writes), 1), report.Fixed(slices.Min(writes), 1), report.Fixed(slices.Max(writes), 1), report.Jain(writes), report.Fixed(missing, 0),
+		report.Fixed(report.Quantile(stale, 0.5), 2), report.Fixed(report.Quantile(stale, 0.99), 2), report.Fixed(report.Quantile(stale, 1), 2))
+}
+
+const (
+	space            = "slots"
+	sampleInterval   = 100 * time.Millisecond // between looks at what nodes know
+	joinPollInterval = 20 * time.Millisecond  // at whether they have
+)
+
+// keyOf is the key of a node's i-th write. Each write has one of its own, so that
+// nothing that waits is ever overwritten.
+func keyOf(node, i int) string { return strconv.Itoa(node) + "/" + strconv.Itoa(i) }
+
+// loadedCluster is a running cluster and what its nodes have written.
+type loadedCluster struct {
+	nodes    []*gossip.Node
+	maps     []*model.Map[string]
+	replicas []clock.Replica
+	begin    time.Time
+
+	mu      sync.Mutex
+	written [][]time.Duration // for each node, the times of its writes since begin, in version order
+}
+
+// run lets a cluster write, and measures it.
+func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResult, error) {
+	c, err := o.start(ctx, flow)
+	if err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	writing, stop := context.WithTimeout(ctx, o.duration)
+	defer stop()
+	var wg sync.WaitGroup
+	failed := make(chan error, len(c.nodes))
+	c.begin = time.Now()
+	for i := range c.nodes {
+		wg.Go(func() {
+			if err := c.write(writing, i, o, flow); err != nil {
+				failed <- err
+				stop()
+			}
+		})
+	}
+	r := c.measure(writing, int(o.duration/time.Second), stdout)
+	wg.Wait()
+	close(failed)
+	return r, errors.Join(<-failed, ctx.Err(), c.close())
+}
+
+// start starts the nodes on free ports and waits until all know all and have
+// exchanged something.
+func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
+	c := &loadedCluster{written: make([][]time.Duration, o.nodes)}
+	var join []string
+	for i := range o.nodes {
+		node, err := gossip.Start(ctx, o.config(i, join, flow))
+		if err != nil {
+			return c, err
+		}
+		m := new(model.Map[string])
+		c.nodes, c.maps = append(c.nodes, node), append(c.maps, m)
+		if err := node.Attach(space, m); err != nil {
+			return c, err
+		}
+		status := node.Status()
+		c.replicas = append(c.replicas, status.Self)
+		join = append(join, status.Addr)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.JoinTimeout)
+	defer cancel()
+	ticker := time.NewTicker(joinPollInterval)
+	defer ticker.Stop()
+	// A node that has exchanged nothing yet is not held back.
+	notReady := func(n *gossip.Node) bool {
+		s := n.Status()
+		return s.Peers < o.nodes-1 || flow && math.IsInf(s.Rates.Maximum, 1)
+	}
+	for slices.ContainsFunc(c.nodes, notReady) {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return c, fmt.Errorf("throttle: the %d nodes did not all discover each other: %w", o.nodes, context.Cause(ctx))
+		}
+	}
+	return c, nil
+}
+
+// config is that of the i-th node. Rounds come at one pace, whatever is missing:
+// then what exchanges can carry is known.
+func (o options) config(i int, join []string, flow bool) gossip.Config {
+	control := gossip.FlowOff
+	if flow {
+		control = gossip.FlowQuota
+	}
+	return gossip.Config{
+		Name: fmt.Sprintf("n%d", i), Cluster: cluster.Name, Bind: "127.0.0.1:0", Join: join, Seed: int64(i + 1), Flow: control,
+		Interval: o.interval, MinInterval: o.interval, MaxInterval: o.interval, Budget: o.budget, RoundsOnly: true, // budgets bound rounds
+	}
+}
+
+// write lets a node write until ctx is done: as fast as it is let, or, without flow
+// control, at a rate.
+func (c *loadedCluster) write(ctx context.Context, i int, o options, flow bool) error {
+	value := strings.Repeat("v", o.value)
+	for n := 0; ctx.Err() == nil; n++ {
+		if !flow {
+			due := c.begin.Add(time.Duration(float64(n) / o.rate * float64(time.Second)))
+			select {
+			case <-time.After(time.Until(due)):
+			case <-ctx.Done():
+				return nil
+			}
+		}
+		switch err := c.maps[i].Set(ctx, keyOf(i, n), value); {
+		case err == nil:
+			c.mu.Lock()
+			c.written[i] = append(c.written[i], time.Since(c.begin))
+			c.mu.Unlock()
+		case ctx.Err() == nil:
+			return fmt.Errorf("throttle: n%d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// measure prints a line for each second, until ctx is done.
+func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writer) *runResult {
+	fmt.Fprintln(stdout, header)
+	r := new(runResult)
+	before := make([]int, len(c.nodes))
+	ticker := time.NewTicker(sampleInterval)
+	defer ticker.Stop()
+	for second := 1; second <= seconds; second++ {
+		var stale []float64
+		var missing float64
+		end := c.begin.Add(time.Duration(second) * time.Second)
+		for now := c.begin; now.Before(end); {
+			select {
+			case now = <-ticker.C:
+			case <-ctx.Done():
+				if second < seconds {
+					return r // it was broken off
+				}
+				now = end // which is when ctx is done
+			}
+			stale, missing = c.sample(stale)
+		}
+		writes := make([]float64, len(c.nodes))
+		c.mu.Lock()
+		for i := range writes {
+			n := len(c.written[i])
+			writes[i], before[i] = float64(n-before[i]), n
+		}
+		c.mu.Unlock()
+		printSecond(stdout, second, writes, missing, stale)
+		r.writes = append(r.writes, writes)
+		r.p99 = append(r.p99, report.Quantile(stale, 0.99))
+	}
+	return r
+}
+
+// sample adds to stale how old the first update is that a node lacks of another one,
+// in seconds, for all pairs, and returns how many updates a node lacks on average.
+func (c *loadedCluster) sample(stale []float64) ([]float64, float64) {
+	missing := 0
+	for i, n := range c.nodes {
+		v := n.Status().Vector
+		c.mu.Lock()
+		now := time.Since(c.begin)
+		for r, id := range c.replicas {
+			if r == i {
+				continue
+			}
+			var age time.Duration
+			if times, have := c.written[r], int(v.Version(id)); have < len(times) {
+				age = now - times[have]
+				missing += len(times) - have
+			}
+			stale = append(stale, age.Seconds())
+		}
+		c.mu.Unlock()
+	}
+	return stale, float64(missing) / float64(len(c.nodes))
+}
+
+// close stops all nodes.
+func (c *loadedCluster) close() error {
+	var errs []error
+	for _, n := range c.nodes {
+		errs = append(errs, n.Close())
+	}
+	return errors.Join(errs...)
+}

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "time"
-
-// preciseSleep sleeps, with the precision of the system's timers.
-func preciseSleep(d time.Duration) { time.Sleep(d) }
