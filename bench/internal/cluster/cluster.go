@@ -87,35 +87,35 @@ func SystemNames() string {
 type Nodes []Node
 
 // Launch starts a cluster whose members know each other and replicate.
-func (s System) Launch(ctx context.Context, nodes int) (Nodes, error) {
-	var f Nodes
-	for i := range nodes {
-		c, err := s.Join(ctx, f, i)
+func (s System) Launch(ctx context.Context, count int) (Nodes, error) {
+	var nodes Nodes
+	for i := range count {
+		c, err := s.Join(ctx, nodes, i)
 		if err != nil {
-			return f, err
+			return nodes, err
 		}
-		f = append(f, c)
+		nodes = append(nodes, c)
 	}
-	for _, c := range f {
+	for _, c := range nodes {
 		if err := c.Start(ctx); err != nil {
-			return f, err
+			return nodes, err
 		}
 	}
-	return f, nil
+	return nodes, nil
 }
 
 // Join opens the i-th member of a cluster and waits until it and the others know each
 // other.
-func (s System) Join(ctx context.Context, f Nodes, i int) (Node, error) {
+func (s System) Join(ctx context.Context, nodes Nodes, i int) (Node, error) {
 	var join []string
-	for _, c := range f {
+	for _, c := range nodes {
 		join = append(join, c.Addr())
 	}
 	c, err := s.open(ctx, fmt.Sprintf("n%02d", i), join)
 	if err != nil {
 		return nil, err
 	}
-	all := append(f[:len(f):len(f)], c)
+	all := append(nodes[:len(nodes):len(nodes)], c)
 	err = Await(ctx, JoinTimeout, func() bool {
 		for _, c := range all {
 			if c.Peers() < len(all)-1 {
@@ -131,9 +131,9 @@ func (s System) Join(ctx context.Context, f Nodes, i int) (Node, error) {
 }
 
 // Traffic is what all members have sent.
-func (f Nodes) Traffic() Traffic {
+func (nodes Nodes) Traffic() Traffic {
 	var sum Traffic
-	for _, c := range f {
+	for _, c := range nodes {
 		t := c.Traffic()
 		sum.Wire += t.Wire
 		sum.Messages += t.Messages
@@ -143,10 +143,10 @@ func (f Nodes) Traffic() Traffic {
 }
 
 // Close stops all members.
-func (f Nodes) Close() error {
-	errs := make([]error, len(f))
+func (nodes Nodes) Close() error {
+	errs := make([]error, len(nodes))
 	var all sync.WaitGroup
-	for i, c := range f {
+	for i, c := range nodes {
 		all.Go(func() { errs[i] = c.Close() })
 	}
 	all.Wait()

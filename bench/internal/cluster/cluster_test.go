@@ -45,14 +45,14 @@ func (n *fakeNode) Close() error                              { return nil }
 // A sampler's times are those after which the write was visible on the last node, and
 // what is not visible counts with its age.
 func TestSampler(t *testing.T) {
-	f := Nodes{new(fakeNode), new(fakeNode), new(fakeNode)}
+	nodes := Nodes{new(fakeNode), new(fakeNode), new(fakeNode)}
 	show := func(node, seq int) {
-		c := f[node].(*fakeNode)
+		c := nodes[node].(*fakeNode)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.value = Value(seq)
 	}
-	s := StartSampler(f)
+	s := StartSampler(nodes)
 	begin := time.Now()
 	show(0, 1)
 	s.add(0, "k", 1, begin)
@@ -62,7 +62,7 @@ func TestSampler(t *testing.T) {
 	time.Sleep(20*time.Millisecond - time.Since(begin)) // what is measured is at least this while: until then one node does not show it
 	show(2, 1)
 	gossiptest.Eventually(t, "the sampler sees the write", func() bool {
-		c := f[2].(*fakeNode)
+		c := nodes[2].(*fakeNode)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.shown
@@ -75,24 +75,24 @@ func TestSampler(t *testing.T) {
 
 // Every node has one in so many of its writes followed, and not at the same moments as others.
 func TestFollowed(t *testing.T) {
-	f := Nodes{new(fakeNode), new(fakeNode), new(fakeNode), new(fakeNode)}
-	l := NewWorkload(f, 10, 40_000)
+	nodes := Nodes{new(fakeNode), new(fakeNode), new(fakeNode), new(fakeNode)}
+	w := NewWorkload(nodes, 10, 40_000)
 	var s Sampler // that follows nothing: what it is told stays
-	for slices.Min(l.lastSeq) < 3*l.sampleEvery {
-		if _, err := l.Run(t.Context(), 10*time.Millisecond, &s); err != nil {
+	for slices.Min(w.lastSeq) < 3*w.sampleEvery {
+		if _, err := w.Run(t.Context(), 10*time.Millisecond, &s); err != nil {
 			t.Fatal(err)
 		}
 	}
-	turns := map[int]int{} // writer by turn
-	for _, w := range s.incoming {
-		turn := w.seq % l.sampleEvery
-		if other, ok := turns[turn]; ok && other != w.writer {
-			t.Errorf("writes %d, %d, … of nodes %d and %d are followed", turn, turn+l.sampleEvery, other, w.writer)
+	writers := map[int]int{} // writer by turn
+	for _, sampled := range s.incoming {
+		phase := sampled.seq % w.sampleEvery
+		if other, ok := writers[phase]; ok && other != sampled.writer {
+			t.Errorf("writes %d, %d, … of nodes %d and %d are followed", phase, phase+w.sampleEvery, other, sampled.writer)
 		}
-		turns[turn] = w.writer
+		writers[phase] = sampled.writer
 	}
-	if len(turns) != len(f) || len(s.incoming) < l.Total()/l.sampleEvery-len(f) {
-		t.Errorf("of %d writes %d are followed, in %d turns, want one in %d, and %d", l.Total(), len(s.incoming), len(turns), l.sampleEvery, len(f))
+	if len(writers) != len(nodes) || len(s.incoming) < w.Total()/w.sampleEvery-len(nodes) {
+		t.Errorf("of %d writes %d are followed, in %d turns, want one in %d, and %d", w.Total(), len(s.incoming), len(writers), w.sampleEvery, len(nodes))
 	}
 }
 
@@ -114,19 +114,19 @@ func TestRecords(t *testing.T) {
 // encodings bring back what went in.
 func TestLWW(t *testing.T) {
 	for _, code := range []codec{RawCodec{}, msgpackCodec{}} {
-		l := &memberlistNode{table: map[string]Entry{}}
+		n := &memberlistNode{table: map[string]Entry{}}
 		for _, e := range []Entry{{[]byte("b"), 2}, {[]byte("a"), 1}, {[]byte("c"), 2}, {[]byte("b"), 2}} {
 			key, back, rest, err := code.Decode(code.Encode("k", e))
 			if err != nil || key != "k" || len(rest) > 0 || back.Time != e.Time || !bytes.Equal(back.Value, e.Value) {
 				t.Fatalf("%T: %v came back as %q %v, %v", code, e, key, back, err)
 			}
-			l.merge(key, back)
+			n.merge(key, back)
 		}
-		if v, _ := l.Get("k"); string(v) != "c" {
+		if v, _ := n.Get("k"); string(v) != "c" {
 			t.Errorf("%q stays, want c", v)
 		}
 		whole := map[string]Entry{}
-		if err := code.DecodeAll(code.EncodeAll(l.table), func(k string, e Entry) { whole[k] = e }); err != nil || string(whole["k"].Value) != "c" {
+		if err := code.DecodeAll(code.EncodeAll(n.table), func(k string, e Entry) { whole[k] = e }); err != nil || string(whole["k"].Value) != "c" {
 			t.Errorf("%T: the whole map came back as %v, %v", code, whole, err)
 		}
 	}

@@ -82,125 +82,125 @@ func openMemberlistWith(name string, join []string, c *memberlist.Config, enc co
 	if err != nil {
 		return nil, err
 	}
-	l := &memberlistNode{codec: enc, join: join, table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
-	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, Name, quiet, l.net, l
+	n := &memberlistNode{codec: enc, join: join, table: map[string]Entry{}, net: &countingTransport{NetTransport: sockets}}
+	c.Name, c.Label, c.Logger, c.Transport, c.Delegate = name, Name, quiet, n.net, n
 	c.BindAddr, c.BindPort = "127.0.0.1", sockets.GetAutoBindPort()
-	if l.list, err = memberlist.Create(c); err != nil {
+	if n.list, err = memberlist.Create(c); err != nil {
 		return nil, errors.Join(err, sockets.Shutdown())
 	}
-	l.queue = &memberlist.TransmitLimitedQueue{NumNodes: l.list.NumMembers, RetransmitMult: c.RetransmitMult}
+	n.queue = &memberlist.TransmitLimitedQueue{NumNodes: n.list.NumMembers, RetransmitMult: c.RetransmitMult}
 	if len(join) > 0 {
-		if _, err := l.list.Join(join); err != nil {
-			return nil, errors.Join(err, l.Close())
+		if _, err := n.list.Join(join); err != nil {
+			return nil, errors.Join(err, n.Close())
 		}
 	}
-	return l, nil
+	return n, nil
 }
 
-func (l *memberlistNode) Addr() string { return l.list.LocalNode().Address() }
-func (l *memberlistNode) Peers() int   { return l.list.NumMembers() - 1 }
+func (n *memberlistNode) Addr() string { return n.list.LocalNode().Address() }
+func (n *memberlistNode) Peers() int   { return n.list.NumMembers() - 1 }
 
 // Start fetches by joining once more, which exchanges the maps with one peer.
-func (l *memberlistNode) Start(context.Context) error {
-	l.active.Store(true)
-	l.startTime.Store(time.Now().UnixNano())
-	if len(l.join) == 0 {
+func (n *memberlistNode) Start(context.Context) error {
+	n.active.Store(true)
+	n.startTime.Store(time.Now().UnixNano())
+	if len(n.join) == 0 {
 		return nil
 	}
-	_, err := l.list.Join(l.join[:1])
+	_, err := n.list.Join(n.join[:1])
 	return err
 }
 
-func (l *memberlistNode) StartTime() time.Time { return time.Unix(0, l.startTime.Load()) }
+func (n *memberlistNode) StartTime() time.Time { return time.Unix(0, n.startTime.Load()) }
 
-func (l *memberlistNode) Put(_ context.Context, key string, value []byte) error {
-	l.mu.Lock()
-	l.clock = max(l.clock+1, time.Now().UnixNano())
-	e := Entry{bytes.Clone(value), l.clock}
-	l.table[key] = e
-	l.mu.Unlock()
-	l.queue.QueueBroadcast(&broadcast{key, l.codec.Encode(key, e)})
+func (n *memberlistNode) Put(_ context.Context, key string, value []byte) error {
+	n.mu.Lock()
+	n.clock = max(n.clock+1, time.Now().UnixNano())
+	e := Entry{bytes.Clone(value), n.clock}
+	n.table[key] = e
+	n.mu.Unlock()
+	n.queue.QueueBroadcast(&broadcast{key, n.codec.Encode(key, e)})
 	return nil
 }
 
-func (l *memberlistNode) Get(key string) ([]byte, bool) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	e, ok := l.table[key]
+func (n *memberlistNode) Get(key string) ([]byte, bool) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	e, ok := n.table[key]
 	return e.Value, ok
 }
 
-func (l *memberlistNode) Len() int {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return len(l.table)
+func (n *memberlistNode) Len() int {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return len(n.table)
 }
 
 // merge takes a write of somebody else in, and reports whether it was news. l.mu is
 // held.
-func (l *memberlistNode) merge(key string, e Entry) bool {
-	l.clock = max(l.clock, e.Time)
-	if old, ok := l.table[key]; ok && !e.wins(old) {
+func (n *memberlistNode) merge(key string, e Entry) bool {
+	n.clock = max(n.clock, e.Time)
+	if old, ok := n.table[key]; ok && !e.wins(old) {
 		return false
 	}
-	l.table[key] = Entry{bytes.Clone(e.Value), e.Time}
+	n.table[key] = Entry{bytes.Clone(e.Value), e.Time}
 	return true
 }
 
-func (l *memberlistNode) Traffic() Traffic {
-	return Traffic{Wire: l.net.sent.Load(), Payload: l.payload.Load()}
+func (n *memberlistNode) Traffic() Traffic {
+	return Traffic{Wire: n.net.sent.Load(), Payload: n.payload.Load()}
 }
-func (l *memberlistNode) Close() error { return l.list.Shutdown() }
+func (n *memberlistNode) Close() error { return n.list.Shutdown() }
 
 // NodeMeta implements memberlist.Delegate.
-func (l *memberlistNode) NodeMeta(int) []byte { return nil }
+func (n *memberlistNode) NodeMeta(int) []byte { return nil }
 
 // NotifyMsg implements memberlist.Delegate.
-func (l *memberlistNode) NotifyMsg(b []byte) {
-	key, e, _, err := l.codec.Decode(b)
-	if err != nil || !l.active.Load() {
+func (n *memberlistNode) NotifyMsg(b []byte) {
+	key, e, _, err := n.codec.Decode(b)
+	if err != nil || !n.active.Load() {
 		return
 	}
-	l.mu.Lock()
-	isNew := l.merge(key, e)
-	l.mu.Unlock()
+	n.mu.Lock()
+	isNew := n.merge(key, e)
+	n.mu.Unlock()
 	if isNew {
-		l.queue.QueueBroadcast(&broadcast{key, bytes.Clone(b)})
+		n.queue.QueueBroadcast(&broadcast{key, bytes.Clone(b)})
 	}
 }
 
 // GetBroadcasts implements memberlist.Delegate.
-func (l *memberlistNode) GetBroadcasts(overhead, limit int) [][]byte {
-	if !l.active.Load() {
+func (n *memberlistNode) GetBroadcasts(overhead, limit int) [][]byte {
+	if !n.active.Load() {
 		return nil
 	}
-	all := l.queue.GetBroadcasts(overhead, limit)
+	all := n.queue.GetBroadcasts(overhead, limit)
 	for _, b := range all {
-		l.payload.Add(uint64(len(b)))
+		n.payload.Add(uint64(len(b)))
 	}
 	return all
 }
 
 // LocalState implements memberlist.Delegate.
-func (l *memberlistNode) LocalState(bool) []byte {
-	if !l.active.Load() {
+func (n *memberlistNode) LocalState(bool) []byte {
+	if !n.active.Load() {
 		return nil
 	}
-	l.mu.RLock()
-	b := l.codec.EncodeAll(l.table)
-	l.mu.RUnlock()
-	l.payload.Add(uint64(len(b)))
+	n.mu.RLock()
+	b := n.codec.EncodeAll(n.table)
+	n.mu.RUnlock()
+	n.payload.Add(uint64(len(b)))
 	return b
 }
 
 // MergeRemoteState implements memberlist.Delegate.
-func (l *memberlistNode) MergeRemoteState(b []byte, _ bool) {
-	if !l.active.Load() || len(b) == 0 {
+func (n *memberlistNode) MergeRemoteState(b []byte, _ bool) {
+	if !n.active.Load() || len(b) == 0 {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_ = l.codec.DecodeAll(b, func(key string, e Entry) { l.merge(key, e) }) // a peer's bytes are whole
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_ = n.codec.DecodeAll(b, func(key string, e Entry) { n.merge(key, e) }) // a peer's bytes are whole
 }
 
 // broadcast is one write on its way; a later one of the same key takes its place.

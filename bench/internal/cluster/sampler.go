@@ -56,8 +56,8 @@ const (
 )
 
 // StartSampler begins to follow what add is called for.
-func StartSampler(f Nodes) *Sampler {
-	s := &Sampler{nodes: f, wake: make(chan struct{}, 1), keys: map[string]*trackedKey{}}
+func StartSampler(nodes Nodes) *Sampler {
+	s := &Sampler{nodes: nodes, wake: make(chan struct{}, 1), keys: map[string]*trackedKey{}}
 	s.done.Go(s.loop)
 	return s
 }

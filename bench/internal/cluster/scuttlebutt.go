@@ -59,50 +59,50 @@ type Network struct {
 }
 
 // String says what is wrong, for people.
-func (w Network) String() string {
+func (nw Network) String() string {
 	var all []string
-	if w.TLS {
+	if nw.TLS {
 		all = append(all, "TLS")
 	}
-	if w.Sign {
+	if nw.Sign {
 		all = append(all, "signatures")
 	}
-	if w.RefuseStreams {
+	if nw.RefuseStreams {
 		all = append(all, "no streams")
 	}
-	if w.Loss > 0 {
-		all = append(all, fmt.Sprintf("%.3g %% loss", 100*w.Loss))
+	if nw.Loss > 0 {
+		all = append(all, fmt.Sprintf("%.3g %% loss", 100*nw.Loss))
 	}
 	return strings.Join(all, ", ")
 }
 
 // Scuttlebutt is this library in a network.
-func (w Network) Scuttlebutt() System {
+func (nw Network) Scuttlebutt() System {
 	name := "scuttlebutt"
-	if w != (Network{}) {
-		name += ", " + w.String()
+	if nw != (Network{}) {
+		name += ", " + nw.String()
 	}
-	return System{name, w.open}
+	return System{name, nw.open}
 }
 
 // testCA signs the certificates of all nodes.
 var testCA = sync.OnceValue(gossiptest.NewAuthority)
 
-func (w Network) open(ctx context.Context, name string, join []string) (Node, error) {
-	o := &ScuttlebuttNode{degraded: new(atomic.Bool), signed: w.Sign}
+func (nw Network) open(ctx context.Context, name string, join []string) (Node, error) {
+	n := &ScuttlebuttNode{degraded: new(atomic.Bool), signed: nw.Sign}
 	cfg := swim.Config{Name: name, Cluster: Name, Bind: "127.0.0.1:0", Join: join, Format: uint8(message.Formats - 1)}
-	if w.TLS {
+	if nw.TLS {
 		cfg.TLS = testCA().Config(name)
 	}
-	if w.RefuseStreams || w.Loss > 0 {
+	if nw.RefuseStreams || nw.Loss > 0 {
 		cfg.Cut = func(_, _ string, ch transport.Channel) bool {
 			switch {
-			case !o.degraded.Load():
+			case !n.degraded.Load():
 				return false
 			case ch == transport.Stream:
-				return w.RefuseStreams
+				return nw.RefuseStreams
 			default:
-				return rand.Float64() < w.Loss
+				return rand.Float64() < nw.Loss
 			}
 		}
 	}
@@ -110,8 +110,8 @@ func (w Network) open(ctx context.Context, name string, join []string) (Node, er
 	if err != nil {
 		return nil, err
 	}
-	o.tr = &timedTransport{Transport: tr}
-	return o, nil
+	n.tr = &timedTransport{Transport: tr}
+	return n, nil
 }
 
 // signingKey returns the key of a node: everybody can know it.
@@ -134,62 +134,62 @@ func verify(node string, message, signature []byte) error {
 	return nil
 }
 
-func (o *ScuttlebuttNode) Addr() string { return o.tr.Addr() }
+func (n *ScuttlebuttNode) Addr() string { return n.tr.Addr() }
 
-func (o *ScuttlebuttNode) Peers() int {
-	n := 0
-	list, _ := o.tr.Members()
+func (n *ScuttlebuttNode) Peers() int {
+	count := 0
+	list, _ := n.tr.Members()
 	for _, m := range list {
 		if !m.Self && m.State == transport.Alive {
-			n++
+			count++
 		}
 	}
-	return n
+	return count
 }
 
-func (o *ScuttlebuttNode) Start(ctx context.Context) error {
-	o.degraded.Store(true)
+func (n *ScuttlebuttNode) Start(ctx context.Context) error {
+	n.degraded.Store(true)
 	self := ""
-	list, _ := o.tr.Members()
+	list, _ := n.tr.Members()
 	for _, m := range list {
 		if m.Self {
 			self = m.Name
 		}
 	}
-	cfg := gossip.Config{Name: self, Cluster: Name, Transport: o.tr}
-	if o.signed {
+	cfg := gossip.Config{Name: self, Cluster: Name, Transport: n.tr}
+	if n.signed {
 		cfg.Sign, cfg.Verify = signing.Key(signingKey(self)), verify
 	}
-	if o.configure != nil {
-		o.configure(&cfg)
+	if n.configure != nil {
+		n.configure(&cfg)
 	}
 	node, err := gossip.Start(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	o.node = node
-	return node.Attach("bench", &o.table)
+	n.node = node
+	return node.Attach("bench", &n.table)
 }
 
-func (o *ScuttlebuttNode) StartTime() time.Time {
-	if at := o.tr.firstSend.Load(); at != 0 {
+func (n *ScuttlebuttNode) StartTime() time.Time {
+	if at := n.tr.firstSend.Load(); at != 0 {
 		return time.Unix(0, at)
 	}
 	return time.Time{}
 }
 
-func (o *ScuttlebuttNode) Put(ctx context.Context, key string, value []byte) error {
-	return o.table.Set(ctx, key, value)
+func (n *ScuttlebuttNode) Put(ctx context.Context, key string, value []byte) error {
+	return n.table.Set(ctx, key, value)
 }
 
-func (o *ScuttlebuttNode) Get(key string) ([]byte, bool) { return o.table.Get(key) }
-func (o *ScuttlebuttNode) Len() int                      { return o.table.Len() }
+func (n *ScuttlebuttNode) Get(key string) ([]byte, bool) { return n.table.Get(key) }
+func (n *ScuttlebuttNode) Len() int                      { return n.table.Len() }
 
 // Links returns the number of connections that the node has for live updates.
-func (o *ScuttlebuttNode) Links() int { return o.node.Status().Links }
+func (n *ScuttlebuttNode) Links() int { return n.node.Status().Links }
 
-func (o *ScuttlebuttNode) Traffic() Traffic {
-	c := o.tr.Counters()
+func (n *ScuttlebuttNode) Traffic() Traffic {
+	c := n.tr.Counters()
 	return Traffic{
 		Wire:     c["udp_bytes_out"] + c["tcp_bytes_out"],
 		Payload:  c["datagram_bytes_out"] + c["stream_bytes_out"],
@@ -197,33 +197,33 @@ func (o *ScuttlebuttNode) Traffic() Traffic {
 	}
 }
 
-func (o *ScuttlebuttNode) Close() error {
-	if o.node != nil {
-		return o.node.Close()
+func (n *ScuttlebuttNode) Close() error {
+	if n.node != nil {
+		return n.node.Close()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := o.tr.Close(ctx); !errors.Is(err, context.Canceled) {
+	if err := n.tr.Close(ctx); !errors.Is(err, context.Canceled) {
 		return err
 	}
 	return nil
 }
 
 // StartAll starts nodes: the first one, and then all others at once, which join it.
-func StartAll(ctx context.Context, nodes int, wholeVectors bool) (Nodes, error) {
-	f, errs := make(Nodes, nodes), make([]error, nodes)
+func StartAll(ctx context.Context, count int, wholeVectors bool) (Nodes, error) {
+	nodes, errs := make(Nodes, count), make([]error, count)
 	start := func(i int, join ...string) {
-		if f[i], errs[i] = (Network{}).open(ctx, fmt.Sprintf("node-%03d", i), join); errs[i] == nil {
-			o := f[i].(*ScuttlebuttNode)
-			o.configure = func(c *gossip.Config) { c.Transport, c.WholeVectors = o.tr.Transport, wholeVectors }
-			errs[i] = o.Start(ctx)
+		if nodes[i], errs[i] = (Network{}).open(ctx, fmt.Sprintf("node-%03d", i), join); errs[i] == nil {
+			n := nodes[i].(*ScuttlebuttNode)
+			n.configure = func(c *gossip.Config) { c.Transport, c.WholeVectors = n.tr.Transport, wholeVectors }
+			errs[i] = n.Start(ctx)
 		}
 	}
 	start(0)
 	var all sync.WaitGroup
-	for i := 1; i < nodes && errs[0] == nil; i++ {
-		all.Go(func() { start(i, f[0].Addr()) })
+	for i := 1; i < count && errs[0] == nil; i++ {
+		all.Go(func() { start(i, nodes[0].Addr()) })
 	}
 	all.Wait()
-	return slices.DeleteFunc(f, func(c Node) bool { return c == nil }), errors.Join(errs...)
+	return slices.DeleteFunc(nodes, func(c Node) bool { return c == nil }), errors.Join(errs...)
 }

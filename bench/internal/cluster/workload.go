@@ -84,22 +84,22 @@ const (
 	clockEvery = 16
 )
 
-func NewWorkload(f Nodes, keys int, rate float64) *Workload {
+func NewWorkload(nodes Nodes, keys int, rate float64) *Workload {
 	share := min(1, max(sampleFraction, minSampleRate/rate))
-	return &Workload{nodes: f, keys: keys, rate: rate, lastSeq: make([]int, len(f)), sampleEvery: max(1, int(1/share))}
+	return &Workload{nodes: nodes, keys: keys, rate: rate, lastSeq: make([]int, len(nodes)), sampleEvery: max(1, int(1/share))}
 }
 
 // Run writes for a time, following some of the writes with s, unless it is nil. It
 // returns how long that took: longer if writers had to wait at the end.
-func (l *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.Duration, error) {
+func (w *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	begin := time.Now()
-	failed := make(chan error, len(l.nodes))
+	failed := make(chan error, len(w.nodes))
 	var wg sync.WaitGroup
-	for node := range l.nodes {
+	for node := range w.nodes {
 		wg.Go(func() {
-			if err := l.write(ctx, node, begin, d, s); err != nil {
+			if err := w.write(ctx, node, begin, d, s); err != nil {
 				failed <- err
 				cancel()
 			}
@@ -113,12 +113,12 @@ func (l *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.D
 
 // write is one node's writer. It makes up for what it is late, but not for what it
 // has had to wait for its turn.
-func (l *Workload) write(ctx context.Context, node int, begin time.Time, d time.Duration, s *Sampler) error {
-	nodeRate := l.rate / float64(len(l.nodes))
+func (w *Workload) write(ctx context.Context, node int, begin time.Time, d time.Duration, s *Sampler) error {
+	nodeRate := w.rate / float64(len(w.nodes))
 	// Nodes do not write in step, nor are their writes followed in step: what holds up one
 	// of these would hold up all.
-	offset := float64(node) / float64(len(l.nodes))
-	phase := node * l.sampleEvery / len(l.nodes)
+	offset := float64(node) / float64(len(w.nodes))
+	phase := node * w.sampleEvery / len(w.nodes)
 	value := make([]byte, ValueSize)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -128,18 +128,18 @@ func (l *Workload) write(ctx context.Context, node int, begin time.Time, d time.
 			return nil
 		}
 		for due := now.Sub(begin).Seconds()*nodeRate - offset; float64(i) < due && ctx.Err() == nil; i++ {
-			seq := l.lastSeq[node] + 1
-			sampled := s != nil && (seq+phase)%l.sampleEvery == 0
+			seq := w.lastSeq[node] + 1
+			sampled := s != nil && (seq+phase)%w.sampleEvery == 0
 			at := now
 			if sampled || i%clockEvery == 0 {
 				if at = time.Now(); at.Sub(begin) >= d {
 					return nil
 				}
 			}
-			l.lastSeq[node] = seq
-			key := Key(node, seq%l.keys)
+			w.lastSeq[node] = seq
+			key := Key(node, seq%w.keys)
 			fillValue(value, seq)
-			if err := l.nodes[node].Put(ctx, key, value); err != nil {
+			if err := w.nodes[node].Put(ctx, key, value); err != nil {
 				return err
 			}
 			if sampled {
@@ -156,23 +156,23 @@ func (l *Workload) write(ctx context.Context, node int, begin time.Time, d time.
 }
 
 // Total is how many writes there were.
-func (l *Workload) Total() int {
+func (w *Workload) Total() int {
 	n := 0
-	for _, w := range l.lastSeq {
-		n += w
+	for _, seq := range w.lastSeq {
+		n += seq
 	}
 	return n
 }
 
 // AwaitVisible waits until all that was written is visible everywhere, for at most
 // patience, and reports whether it is.
-func (l *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool {
-	last := func() bool { return l.visible(1) } // which is soon looked at
+func (w *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool {
+	last := func() bool { return w.visible(1) } // which is soon looked at
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(50 * pollInterval) {
 		if Await(ctx, time.Until(deadline), last) != nil {
 			return false
 		}
-		if l.visible(l.keys) {
+		if w.visible(w.keys) {
 			return true
 		}
 	}
@@ -181,11 +181,11 @@ func (l *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool
 
 // visible reports whether the last writes of every node, so many, are visible on all
 // nodes.
-func (l *Workload) visible(writes int) bool {
-	for writer, last := range l.lastSeq {
+func (w *Workload) visible(writes int) bool {
+	for writer, last := range w.lastSeq {
 		for seq := last; seq > max(0, last-writes); seq-- {
-			key := Key(writer, seq%l.keys)
-			for _, c := range l.nodes {
+			key := Key(writer, seq%w.keys)
+			for _, c := range w.nodes {
 				if value, _ := c.Get(key); Seq(value) != seq {
 					return false
 				}
@@ -196,11 +196,11 @@ func (l *Workload) visible(writes int) bool {
 }
 
 // Fill has every node write each of its keys once, as fast as it may.
-func (l *Workload) Fill(ctx context.Context) error {
-	for k := range l.keys {
-		for node, c := range l.nodes {
-			l.lastSeq[node] = k + 1
-			if err := c.Put(ctx, Key(node, (k+1)%l.keys), Value(k+1)); err != nil {
+func (w *Workload) Fill(ctx context.Context) error {
+	for k := range w.keys {
+		for node, c := range w.nodes {
+			w.lastSeq[node] = k + 1
+			if err := c.Put(ctx, Key(node, (k+1)%w.keys), Value(k+1)); err != nil {
 				return err
 			}
 		}

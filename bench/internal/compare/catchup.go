@@ -24,21 +24,21 @@ var Catchup = Command{
 	name: "catchup", help: catchupHelp,
 	defaults: options{n: 100_000, nodes: 2},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU, columnHeap},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
 		if s.Name == o.systems[0].Name {
 			r, err := measureWhole(o.n)
 			if err != nil {
 				return err
 			}
 			r.Case, r.Run, r.Nodes = "catchup", run, o.nodes
-			each(r)
+			emit(r)
 		}
 		r, err := measureCatchup(ctx, o, s)
 		if err != nil {
 			return err
 		}
 		r.Run = run
-		each(r)
+		emit(r)
 		return nil
 	},
 	summarize: printRatio("catchup"),
@@ -54,15 +54,15 @@ const (
 // measureCatchup measures one newcomer.
 func measureCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
 	r = newResult("catchup", s.Name, 0, o.nodes, o.n)
-	var f cluster.Nodes
-	defer func() { err = errors.Join(err, f.Close()) }()
+	var nodes cluster.Nodes
+	defer func() { err = errors.Join(err, nodes.Close()) }()
 	// The first one writes while it is alone: nothing holds it back.
 	for i := range o.nodes - 1 {
-		c, err := s.Join(ctx, f, i)
+		c, err := s.Join(ctx, nodes, i)
 		if err != nil {
 			return r, err
 		}
-		f = append(f, c)
+		nodes = append(nodes, c)
 		if err := c.Start(ctx); err != nil {
 			fmt.Fprintf(o.progress, "catchup: %s: %v\n", s.Name, err)
 			return r, nil
@@ -76,18 +76,18 @@ func measureCatchup(ctx context.Context, o options, s cluster.System) (r result,
 			}
 		}
 	}
-	err = cluster.Await(ctx, preloadTimeout, func() bool { return f[len(f)-1].Len() == o.n })
+	err = cluster.Await(ctx, preloadTimeout, func() bool { return nodes[len(nodes)-1].Len() == o.n })
 	if errors.Is(err, cluster.ErrTimeout) {
 		return r, nil
 	} else if err != nil {
 		return r, err
 	}
-	joiner, err := s.Join(ctx, f, o.nodes-1)
+	joiner, err := s.Join(ctx, nodes, o.nodes-1)
 	if err != nil {
 		return r, err
 	}
-	f = append(f, joiner)
-	m := startMeter(f)
+	nodes = append(nodes, joiner)
+	m := startMeter(nodes)
 	if err := joiner.Start(ctx); err != nil { // its state is too large for it, say
 		fmt.Fprintf(o.progress, "catchup: %s: %v\n", s.Name, err)
 		m.finish(&r)

@@ -28,7 +28,7 @@ type Command struct {
 	// networkFaults says that the network may be a bad one.
 	networkFaults bool
 	// measure measures one system once, and passes on each result.
-	measure func(ctx context.Context, o options, s cluster.System, number int, each func(result)) error
+	measure func(ctx context.Context, o options, s cluster.System, number int, emit func(result)) error
 	// summarize prints what follows from all results; may be nil.
 	summarize func(w io.Writer, results []result)
 }
@@ -149,7 +149,7 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	}
 	var results []result
 	lines := json.NewEncoder(stdout)
-	each := func(r result) {
+	emit := func(r result) {
 		results = append(results, r)
 		if o.json && err == nil {
 			err = lines.Encode(r)
@@ -158,7 +158,7 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	for run := 1; run <= o.runs; run++ {
 		for _, s := range o.systems {
 			fmt.Fprintf(stderr, "%s: run %d of %d, %s\n", c.name, run, o.runs, s.Name)
-			if err := c.measure(ctx, o, s, run, each); err != nil {
+			if err := c.measure(ctx, o, s, run, emit); err != nil {
 				return errors.Join(err, stop())
 			}
 		}

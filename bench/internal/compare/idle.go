@@ -23,13 +23,13 @@ var Idle = Command{
 	name: "idle", help: idleHelp,
 	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second},
 	columns:  []column{columnSeconds, columnNodeWire, columnNodeData, columnNodeCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
 		r, err := o.measureIdle(ctx, s)
 		if err != nil {
 			return err
 		}
 		r.Run = run
-		each(r)
+		emit(r)
 		return nil
 	},
 }
@@ -43,22 +43,22 @@ const (
 
 func (o options) measureIdle(ctx context.Context, s cluster.System) (r result, err error) {
 	r = newResult("idle", s.Name, 0, o.nodes, o.n)
-	f, err := s.Launch(ctx, o.nodes)
-	defer func() { err = errors.Join(err, f.Close()) }()
+	nodes, err := s.Launch(ctx, o.nodes)
+	defer func() { err = errors.Join(err, nodes.Close()) }()
 	if err != nil {
 		return r, err
 	}
-	l := cluster.NewWorkload(f, o.n, 0)
-	if err := l.Fill(ctx); err != nil {
+	w := cluster.NewWorkload(nodes, o.n, 0)
+	if err := w.Fill(ctx); err != nil {
 		return r, err
 	}
-	if r.Converged = l.AwaitVisible(ctx, fillTimeout); !r.Converged {
+	if r.Converged = w.AwaitVisible(ctx, fillTimeout); !r.Converged {
 		fmt.Fprintf(o.progress, "idle: %s: the nodes have not converged after %v\n", s.Name, fillTimeout)
 	}
 	if err := cluster.Sleep(ctx, min(settleTime, o.duration)); err != nil {
 		return r, err
 	}
-	m := startMeter(f)
+	m := startMeter(nodes)
 	begin := time.Now()
 	err = cluster.Sleep(ctx, o.duration)
 	r.Seconds = report.Number(time.Since(begin).Seconds())

@@ -24,13 +24,13 @@ var Latency = Command{
 	name: "latency", help: latencyHelp, networkFaults: true,
 	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second},
 	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
 		r, err := o.measureLoad(ctx, s, o.n, o.rate)
 		if err != nil {
 			return err
 		}
 		r.Case, r.Run = "latency", run
-		each(r)
+		emit(r)
 		return nil
 	},
 }
@@ -46,26 +46,26 @@ const (
 func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, rate float64) (r result, err error) {
 	r = newResult("", s.Name, 0, o.nodes, keys)
 	r.Requested = report.Number(rate)
-	f, err := s.Launch(ctx, o.nodes)
-	defer func() { err = errors.Join(err, f.Close()) }()
+	nodes, err := s.Launch(ctx, o.nodes)
+	defer func() { err = errors.Join(err, nodes.Close()) }()
 	if err != nil {
 		return r, err
 	}
-	l := cluster.NewWorkload(f, keys, rate)
-	if _, err := l.Run(ctx, min(warmUp, o.duration), nil); err != nil {
+	w := cluster.NewWorkload(nodes, keys, rate)
+	if _, err := w.Run(ctx, min(warmUp, o.duration), nil); err != nil {
 		return r, err
 	}
-	before := l.Total()
-	m := startMeter(f)
-	sampled := cluster.StartSampler(f)
-	took, err := l.Run(ctx, o.duration, sampled)
+	before := w.Total()
+	m := startMeter(nodes)
+	sampled := cluster.StartSampler(nodes)
+	took, err := w.Run(ctx, o.duration, sampled)
 	m.finish(&r)
 	if err == nil {
-		r.Converged = l.AwaitVisible(ctx, convergeTimeout)
+		r.Converged = w.AwaitVisible(ctx, convergeTimeout)
 		err = context.Cause(ctx)
 	}
 	r.setLatencies(sampled.Stop())
-	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(l.Total()-before)/took.Seconds())
+	r.Seconds, r.Rate = report.Number(took.Seconds()), report.Number(float64(w.Total()-before)/took.Seconds())
 	return r, err
 }
 
@@ -85,7 +85,7 @@ var MaxRate = Command{
 	name: "maxrate", help: maxrateHelp, networkFaults: true,
 	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second},
 	columns:  []column{columnRequested, columnRate, columnP50, columnP99, columnBytes, columnCPU},
-	measure: func(ctx context.Context, o options, s cluster.System, run int, each func(result)) error {
+	measure: func(ctx context.Context, o options, s cluster.System, run int, emit func(result)) error {
 		loads := []int{50_000, 1000}
 		if o.n > 0 {
 			loads = []int{o.n}
@@ -98,7 +98,7 @@ var MaxRate = Command{
 				return err
 			}
 			r.Case, r.Run = "maxrate", run
-			each(r)
+			emit(r)
 		}
 		return nil
 	},

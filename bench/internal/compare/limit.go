@@ -37,7 +37,7 @@ var Limit = Command{
 	name: "limit", help: limitHelp, noSystems: true,
 	defaults: options{n: 100_000},
 	columns:  []column{columnSeconds, columnRecords, columnPerRecord, columnCPU},
-	measure: func(ctx context.Context, o options, _ cluster.System, run int, each func(result)) error {
+	measure: func(ctx context.Context, o options, _ cluster.System, run int, emit func(result)) error {
 		for _, c := range []struct {
 			name, system string
 			measure      func(n int) (result, error)
@@ -57,7 +57,7 @@ var Limit = Command{
 				return fmt.Errorf("limit: %s: %w", c.name, err)
 			}
 			r.Case, r.System, r.Run = "limit/"+c.name, c.system, run
-			each(r)
+			emit(r)
 		}
 		return nil
 	},
@@ -82,11 +82,11 @@ const chunkSize = 128 << 10
 func measureCodec(n int) (result, error) {
 	self := clock.Replica{Node: "n00", Epoch: 1}
 	begin := time.Unix(1_700_000_000, 0)
-	each := chunkSize / (cluster.KeySize + cluster.ValueSize)
+	perMessage := chunkSize / (cluster.KeySize + cluster.ValueSize)
 	var messages []*engine.Message
-	for from := 0; from < n; from += each {
-		b := engine.Batch{Replica: self, From: clock.Version(from), Through: clock.Version(min(n, from+each))}
-		for i := from; i < min(n, from+each); i++ {
+	for from := 0; from < n; from += perMessage {
+		b := engine.Batch{Replica: self, From: clock.Version(from), Through: clock.Version(min(n, from+perMessage))}
+		for i := from; i < min(n, from+perMessage); i++ {
 			b.Updates = append(b.Updates, &model.Update{
 				Dot:  clock.Dot{Replica: self, Version: clock.Version(i + 1)},
 				Time: clock.TimestampOf(begin.Add(time.Duration(i) * time.Microsecond)), Space: "bench",
@@ -178,16 +178,16 @@ func records(n int) ([]string, []cluster.Entry) {
 func measureHand(n int) (result, error) {
 	keys, entries := records(n)
 	return measure(n, func() (int, error) {
-		var code cluster.RawCodec
+		var codec cluster.RawCodec
 		var b []byte
 		size, got := 0, 0
 		for i := 0; i < n; {
 			b = b[:0]
 			for ; i < n && len(b) < chunkSize; i++ {
-				b = code.Append(b, keys[i], entries[i])
+				b = codec.Append(b, keys[i], entries[i])
 			}
 			size += len(b)
-			if err := code.DecodeAll(b, func(string, cluster.Entry) { got++ }); err != nil {
+			if err := codec.DecodeAll(b, func(string, cluster.Entry) { got++ }); err != nil {
 				return 0, err
 			}
 		}
@@ -264,13 +264,13 @@ func measureMap(n int) (result, error) {
 func measureWhole(n int) (result, error) {
 	keys, entries := records(n)
 	return measure(n, func() (int, error) {
-		var code cluster.RawCodec
+		var codec cluster.RawCodec
 		table := map[string]cluster.Entry{}
 		err := overTCP(func(w io.Writer) error {
 			out := bufio.NewWriterSize(w, chunkSize)
 			b := make([]byte, 0, cluster.RawSize)
 			for i, k := range keys {
-				b = code.Append(b[:0], k, entries[i])
+				b = codec.Append(b[:0], k, entries[i])
 				if _, err := out.Write(b); err != nil {
 					return err
 				}
@@ -285,7 +285,7 @@ func measureWhole(n int) (result, error) {
 				} else if err != nil {
 					return err
 				}
-				key, e, _, err := code.Decode(b)
+				key, e, _, err := codec.Decode(b)
 				if err != nil {
 					return err
 				}

@@ -161,9 +161,9 @@ type meter struct {
 const heapPollInterval = 10 * time.Millisecond
 
 // startMeter collects garbage and begins to measure.
-func startMeter(f cluster.Nodes) *meter {
+func startMeter(nodes cluster.Nodes) *meter {
 	runtime.GC()
-	m := &meter{nodes: f, heap: heapBytes()}
+	m := &meter{nodes: nodes, heap: heapBytes()}
 	m.peakHeap = m.heap
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
@@ -179,7 +179,7 @@ func startMeter(f cluster.Nodes) *meter {
 			}
 		}
 	})
-	m.sent, m.cpu = f.Traffic(), cluster.CPUSeconds()
+	m.sent, m.cpu = nodes.Traffic(), cluster.CPUSeconds()
 	return m
 }
 

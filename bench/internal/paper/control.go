@@ -36,35 +36,35 @@ type controlResult struct {
 
 // runControl runs experiment 2 on real engines: desired(i) is what participant i
 // wants. The swarm begins at second 15.
-func runControl(ctx context.Context, name string, sc clusterSize, seed int64, partners partnerPolicy, newController func() flowcontrol.Controller, desired func(i int) float64) (controlResult, error) {
-	w, err := newSimulation(sc, engine.Depth, seed, partners, func(string) flowcontrol.Controller { return newController() })
+func runControl(ctx context.Context, name string, size clusterSize, seed int64, partners partnerPolicy, newController func() flowcontrol.Controller, desired func(i int) float64) (controlResult, error) {
+	s, err := newSimulation(size, engine.Depth, seed, partners, func(string) flowcontrol.Controller { return newController() })
 	if err != nil {
 		return controlResult{}, err
 	}
-	index := make(map[string]int, sc.nodes)
-	for i, n := range w.sim.Nodes() {
+	index := make(map[string]int, size.nodes)
+	for i, n := range s.sim.Nodes() {
 		index[n.Name()] = i
 		n.SetDesired(desired(i))
 	}
-	w.sim.Load(sim.Load{Throttled: true, Draft: func(_ *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
-		return slots.Space, w.draft(index[n.Name()])
+	s.sim.Load(sim.Load{Throttled: true, Draft: func(_ *rand.Rand, n *sim.Node, _ int) (string, model.Draft) {
+		return slots.Space, s.draft(index[n.Name()])
 	}})
 	out := controlResult{rate: curve{name: name}, staleness: curve{name: name}}
 	for range controlStart {
-		out.record(make([]float64, sc.nodes), make([]float64, sc.nodes), 0)
+		out.record(make([]float64, size.nodes), make([]float64, size.nodes), 0)
 	}
-	before := make([]int, sc.nodes)
-	err = w.run(ctx, controlEnd-controlStart, func(t int) {
+	before := make([]int, size.nodes)
+	err = s.run(ctx, controlEnd-controlStart, func(t int) {
 		if t == halveAt-controlStart {
-			w.codec.SetCost(2)
+			s.codec.SetCost(2)
 		}
-		rates, accepted := make([]float64, sc.nodes), make([]float64, sc.nodes)
-		for i, n := range w.sim.Nodes() {
+		rates, accepted := make([]float64, size.nodes), make([]float64, size.nodes)
+		for i, n := range s.sim.Nodes() {
 			_, rates[i] = n.Rates()
-			n := len(w.log.writers[i].times)
+			n := len(s.log.writers[i].times)
 			accepted[i], before[i] = float64(n-before[i]), n
 		}
-		out.record(rates, accepted, w.lag().max())
+		out.record(rates, accepted, s.lag().max())
 	})
 	return out, err
 }
@@ -78,12 +78,12 @@ func (c *controlResult) record(rates, accepted []float64, worst float64) {
 
 // capacity is the most that each participant can write (package flowcontrol): 2·budget /
 // ((N−1)·T), the budget being halved from halveAt on.
-func (sc clusterSize) capacity(t int) float64 {
-	budget := float64(sc.budget)
+func (size clusterSize) capacity(t int) float64 {
+	budget := float64(size.budget)
 	if t >= halveAt {
 		budget /= 2
 	}
-	return 2 * budget / float64(sc.nodes-1)
+	return 2 * budget / float64(size.nodes-1)
 }
 
 // controllers are those of experiment 2, and with whom their participants exchange; the
@@ -147,13 +147,13 @@ func (c *controlResult) maxStaleness() float64 {
 // printControl prints experiment 2 and returns its targets.
 func (p *experiments) printControl(w io.Writer) []report.Target {
 	var targets []report.Target
-	for i, sc := range p.control {
+	for i, size := range p.control {
 		t := report.Table{
-			Title:  fmt.Sprintf("Experiment 2: flow control, mean τ (N=%d, %d updates per direction, half from %d s)", sc.nodes, sc.budget, halveAt),
+			Title:  fmt.Sprintf("Experiment 2: flow control, mean τ (N=%d, %d updates per direction, half from %d s)", size.nodes, size.budget, halveAt),
 			Header: []string{"", "published", "AIMD", "deviation", "quota, random partners", "of capacity", "quota", "of capacity"},
 		}
 		aimd, randomQuota, quota := &p.controls[i][aimdIndex], &p.controls[i][randomQuotaIndex], &p.controls[i][quotaIndex]
-		pub, ok := publishedRates[sc.nodes]
+		pub, ok := publishedRates[size.nodes]
 		if !ok || p.quick {
 			pub.t30, pub.t60, pub.t90, pub.dip, pub.last = math.NaN(), math.NaN(), math.NaN(), math.NaN(), math.NaN()
 		}
@@ -165,11 +165,11 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 		rateAt := func(t int) func(*controlResult) float64 {
 			return func(c *controlResult) float64 { return c.rate.values[t] }
 		}
-		row("t = 30 s", pub.t30, sc.capacity(30), rateAt(30))
-		row("t = 60 s", pub.t60, sc.capacity(60), rateAt(60))
-		row("t = 90 s", pub.t90, sc.capacity(60), (*controlResult).rateAt90)
-		row("lowest after the halving", pub.dip, sc.capacity(halveAt), (*controlResult).lowestRate)
-		row("t = 150–180 s", pub.last, sc.capacity(finalStart), (*controlResult).finalRate)
+		row("t = 30 s", pub.t30, size.capacity(30), rateAt(30))
+		row("t = 60 s", pub.t60, size.capacity(60), rateAt(60))
+		row("t = 90 s", pub.t90, size.capacity(60), (*controlResult).rateAt90)
+		row("lowest after the halving", pub.dip, size.capacity(halveAt), (*controlResult).lowestRate)
+		row("t = 150–180 s", pub.last, size.capacity(finalStart), (*controlResult).finalRate)
 		plain := func(what, published string, decimals int, unit string, figure func(*controlResult) float64) {
 			show := func(c *controlResult) string { return report.Fixed(figure(c), decimals) + unit }
 			t.Add(what, published, show(aimd), "–", show(randomQuota), "–", show(quota), "–")
@@ -179,7 +179,7 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 		plain("max staleness, largest", "–", 1, " s", (*controlResult).maxStaleness)
 		plain("the same after the halving", "13–22 s", 1, " s", (*controlResult).spikeStaleness)
 		t.Print(w)
-		targets = append(targets, p.controlTargets(sc, aimd, quota)...)
+		targets = append(targets, p.controlTargets(size, aimd, quota)...)
 	}
 	return targets
 }
@@ -194,19 +194,19 @@ func (c *controlResult) spikeStaleness() float64 {
 	return slices.Max(c.staleness.between(halveAt, spikeEnd))
 }
 
-func (p *experiments) controlTargets(sc clusterSize, aimd, quota *controlResult) []report.Target {
-	n := func(what string) string { return fmt.Sprintf("N=%d, %s", sc.nodes, what) }
+func (p *experiments) controlTargets(size clusterSize, aimd, quota *controlResult) []report.Target {
+	n := func(what string) string { return fmt.Sprintf("N=%d, %s", size.nodes, what) }
 	all := []report.Target{report.AtLeast(n("quota: Jain's index"), quota.fairness(), 0.98, 3, "")}
 	if p.quick {
 		return all
 	}
-	pub := publishedRates[sc.nodes]
+	pub := publishedRates[size.nodes]
 	return append(all,
 		report.Near(n("AIMD: rate at 90 s"), aimd.rateAt90(), pub.t90, 0.15, 2, ""),
 		report.Near(n("AIMD: rate from 150 s on"), aimd.finalRate(), pub.last, 0.15, 2, ""),
-		report.AtLeast(n("quota: rate at 90 s"), quota.rateAt90(), 0.75*sc.capacity(60), 2, ""),
-		report.AtLeast(n("quota: rate from 150 s on"), quota.finalRate(), 0.75*sc.capacity(finalStart), 2, ""),
-		report.AtMost(n("quota: max staleness"), quota.maxStaleness(), math.Log(float64(sc.nodes))+4, 1, " s"))
+		report.AtLeast(n("quota: rate at 90 s"), quota.rateAt90(), 0.75*size.capacity(60), 2, ""),
+		report.AtLeast(n("quota: rate from 150 s on"), quota.finalRate(), 0.75*size.capacity(finalStart), 2, ""),
+		report.AtMost(n("quota: max staleness"), quota.maxStaleness(), math.Log(float64(size.nodes))+4, 1, " s"))
 }
 
 // modestFraction is what every other participant wants in the run with modest writers,
@@ -217,9 +217,9 @@ const modestFraction = 0.2
 func isModest(i int) bool { return i%2 == 0 }
 
 // desiredRate is the desired rate of a participant in the run with modest writers.
-func desiredRate(sc clusterSize, i int) float64 {
+func desiredRate(size clusterSize, i int) float64 {
 	if isModest(i) {
-		return modestFraction * sc.capacity(0)
+		return modestFraction * size.capacity(0)
 	}
 	return greedyRate
 }
@@ -227,20 +227,20 @@ func desiredRate(sc clusterSize, i int) float64 {
 // printModest prints the run in which half of the participants want little, and
 // returns its targets.
 func (p *experiments) printModest(w io.Writer) []report.Target {
-	sc := p.control[len(p.control)-1]
+	size := p.control[len(p.control)-1]
 	t := report.Table{
-		Title:  fmt.Sprintf("Half of the participants want %.2f updates per second, the others more than they get (N=%d, quota)", desiredRate(sc, 0), sc.nodes),
+		Title:  fmt.Sprintf("Half of the participants want %.2f updates per second, the others more than they get (N=%d, quota)", desiredRate(size, 0), size.nodes),
 		Header: []string{"seconds", "modest: mean", "lowest", "greedy: mean", "lowest", "highest", "Jain's index", "of capacity"},
 	}
 	var targets []report.Target
 	for _, at := range [][2]int{{60, halveAt - 1}, {finalStart, controlEnd}} {
 		modest, greedy := p.allowedRates(at[0], at[1])
-		used := (report.Mean(modest) + report.Mean(greedy)) / 2 / sc.capacity(at[0])
+		used := (report.Mean(modest) + report.Mean(greedy)) / 2 / size.capacity(at[0])
 		when := fmt.Sprintf("%d–%d s", at[0], at[1])
 		t.Add(when, report.Fixed(report.Mean(modest), 2), report.Fixed(slices.Min(modest), 2), report.Fixed(report.Mean(greedy), 2), report.Fixed(slices.Min(greedy), 2),
 			report.Fixed(slices.Max(greedy), 2), report.Fixed(report.Jain(greedy), 3), report.Fixed(100*used, 0)+" %")
 		targets = append(targets,
-			report.AtLeast("modest writers, "+when+": lowest rate", slices.Min(modest), 0.98*desiredRate(sc, 0), 3, ""),
+			report.AtLeast("modest writers, "+when+": lowest rate", slices.Min(modest), 0.98*desiredRate(size, 0), 3, ""),
 			report.AtLeast("greedy writers, "+when+": Jain's index", report.Jain(greedy), 0.98, 3, ""))
 	}
 	t.Print(w)
@@ -250,11 +250,11 @@ func (p *experiments) printModest(w io.Writer) []report.Target {
 // allowedRates returns for modest and for greedy participants what each could write,
 // the lower one of what it wanted and τ, on average over some seconds.
 func (p *experiments) allowedRates(first, last int) (modest, greedy []float64) {
-	sc := p.control[len(p.control)-1]
-	for i := range sc.nodes {
+	size := p.control[len(p.control)-1]
+	for i := range size.nodes {
 		var rates []float64
 		for t := first; t <= last; t++ {
-			rates = append(rates, min(p.modest.rates[t][i], desiredRate(sc, i)))
+			rates = append(rates, min(p.modest.rates[t][i], desiredRate(size, i)))
 		}
 		if isModest(i) {
 			modest = append(modest, report.Mean(rates))
@@ -268,7 +268,7 @@ func (p *experiments) allowedRates(first, last int) (modest, greedy []float64) {
 // controlFigures draws experiment 2.
 func (p *experiments) controlFigures() []figure {
 	var all []figure
-	for i, sc := range p.control {
+	for i, size := range p.control {
 		rates := newTimeSeries(controlEnd)
 		worst := newTimeSeries(controlEnd)
 		for j := range controllers {
@@ -277,19 +277,19 @@ func (p *experiments) controlFigures() []figure {
 		}
 		limit := curve{name: "capacity"}
 		for t := range controlEnd + 1 {
-			limit.values = append(limit.values, sc.capacity(t))
+			limit.values = append(limit.values, size.capacity(t))
 		}
 		rates.curves = append(rates.curves, limit)
 		rate := figure{
-			name: fmt.Sprintf("control-rate-%d", sc.nodes), title: fmt.Sprintf("Experiment 2: max rate over time, N=%d", sc.nodes),
-			xLabel: "t (s)", yLabel: "mean τ (updates/s)", data: rates, yMax: 1.15 * sc.capacity(0),
+			name: fmt.Sprintf("control-rate-%d", size.nodes), title: fmt.Sprintf("Experiment 2: max rate over time, N=%d", size.nodes),
+			xLabel: "t (s)", yLabel: "mean τ (updates/s)", data: rates, yMax: 1.15 * size.capacity(0),
 		}
-		if pub, ok := publishedRates[sc.nodes]; ok && !p.quick {
+		if pub, ok := publishedRates[size.nodes]; ok && !p.quick {
 			rate.title += marksLegend
 			rate.marks = []mark{{"AIMD", 30, pub.t30}, {"AIMD", 60, pub.t60}, {"AIMD", 90, pub.t90}, {"AIMD", 113, pub.dip}, {"AIMD", 165, pub.last}}
 		}
 		all = append(all, rate, figure{
-			name: fmt.Sprintf("control-staleness-%d", sc.nodes), title: fmt.Sprintf("Experiment 2: max out-of-date over time, N=%d", sc.nodes),
+			name: fmt.Sprintf("control-staleness-%d", size.nodes), title: fmt.Sprintf("Experiment 2: max out-of-date over time, N=%d", size.nodes),
 			xLabel: "t (s)", yLabel: "max staleness (s)", data: worst, legend: corner{left: true},
 		})
 	}
@@ -298,7 +298,7 @@ func (p *experiments) controlFigures() []figure {
 
 // modestFigure draws the run in which half of the participants want little.
 func (p *experiments) modestFigure() figure {
-	sc := p.control[len(p.control)-1]
+	size := p.control[len(p.control)-1]
 	curves := []curve{{name: "greedy, mean"}, {name: "greedy, lowest"}, {name: "greedy, highest"}, {name: "modest, mean"}, {name: "modest, lowest"}}
 	for t := range controlEnd + 1 {
 		modest, greedy := p.allowedRates(t, t)
@@ -307,7 +307,7 @@ func (p *experiments) modestFigure() figure {
 		}
 	}
 	return figure{
-		name: "control-modest", title: fmt.Sprintf("Half of the writers want little, N=%d, quota", sc.nodes),
-		xLabel: "t (s)", yLabel: "allowed rate (updates/s)", data: newTimeSeries(controlEnd, curves...), yMax: 2 * sc.capacity(0),
+		name: "control-modest", title: fmt.Sprintf("Half of the writers want little, N=%d, quota", size.nodes),
+		xLabel: "t (s)", yLabel: "allowed rate (updates/s)", data: newTimeSeries(controlEnd, curves...), yMax: 2 * size.capacity(0),
 	}
 }

@@ -42,20 +42,20 @@ func TestControlled(t *testing.T) {
 
 // The capacity law of package flowcontrol with the paper's figures.
 func TestCapacity(t *testing.T) {
-	sc := clusterSize{nodes: 128, budget: 100}
+	size := clusterSize{nodes: 128, budget: 100}
 	for _, tt := range []struct {
 		t    int
 		want float64
 	}{{0, 1.575}, {89, 1.575}, {90, 0.787}, {180, 0.787}} {
-		if got := sc.capacity(tt.t); math.Abs(got-tt.want) > 0.001 {
+		if got := size.capacity(tt.t); math.Abs(got-tt.want) > 0.001 {
 			t.Errorf("capacity at %d s: %.4f, want %.3f", tt.t, got, tt.want)
 		}
 	}
 }
 
 func TestWants(t *testing.T) {
-	sc := clusterSize{nodes: 4, budget: 30}
-	if modest, eager := desiredRate(sc, 0), desiredRate(sc, 1); modest != 4 || eager != greedyRate {
+	size := clusterSize{nodes: 4, budget: 30}
+	if modest, eager := desiredRate(size, 0), desiredRate(size, 1); modest != 4 || eager != greedyRate {
 		t.Errorf("they want %v and %v, want 4 (a fifth of 20) and %v", modest, eager, greedyRate)
 	}
 }

@@ -152,11 +152,11 @@ func (p *experiments) jobs() []job {
 			return err
 		})
 	}
-	for i, sc := range p.control {
+	for i, size := range p.control {
 		p.controls[i] = make([]controlResult, len(controllers))
 		for j, c := range controllers {
-			add(fmt.Sprintf("control %s, N=%d", c.name, sc.nodes), func(ctx context.Context) (err error) {
-				p.controls[i][j], err = runControl(ctx, c.name, sc, p.seed, c.partners, c.make, func(int) float64 { return greedyRate })
+			add(fmt.Sprintf("control %s, N=%d", c.name, size.nodes), func(ctx context.Context) (err error) {
+				p.controls[i][j], err = runControl(ctx, c.name, size, p.seed, c.partners, c.make, func(int) float64 { return greedyRate })
 				return err
 			})
 		}

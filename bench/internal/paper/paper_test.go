@@ -15,11 +15,11 @@ func TestMain(m *testing.M) {
 // Another seed is another run.
 func TestSeeds(t *testing.T) {
 	t.Parallel()
-	sc := clusterSize{nodes: 6, keys: 8, budget: 5}
+	size := clusterSize{nodes: 6, keys: 8, budget: 5}
 	for _, o := range slices.Concat(baselines, engineOrders) {
 		var runs []reconcileResult
 		for _, seed := range []int64{1, 1, 2} {
-			r, err := o.reconcile(t.Context(), o.name, sc, evenLoad, seed)
+			r, err := o.reconcile(t.Context(), o.name, size, evenLoad, seed)
 			if err != nil {
 				t.Fatal(err)
 			}

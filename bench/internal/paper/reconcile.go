@@ -34,31 +34,31 @@ type reconcileResult struct {
 type load func(w *simulation, writes int)
 
 // evenLoad lets each participant write equally often (the paper's).
-func evenLoad(w *simulation, writes int) {
+func evenLoad(s *simulation, writes int) {
 	for range writes {
-		for i := range w.nodes {
-			w.scheduleWrite(i)
+		for i := range s.nodes {
+			s.scheduleWrite(i)
 		}
 	}
 }
 
 // zipfLoad makes as many writes as evenLoad, each by a participant drawn with
 // weight 1/(i+1): the first ones write most.
-func zipfLoad(w *simulation, writes int) {
+func zipfLoad(s *simulation, writes int) {
 	weight := sim.Zipf(1)
-	sums := make([]float64, w.nodes)
+	sums := make([]float64, s.nodes)
 	sum := 0.0
 	for i := range sums {
 		sum += weight(i)
 		sums[i] = sum
 	}
-	for range writes * w.nodes {
-		x := w.rng.Float64() * sum
+	for range writes * s.nodes {
+		x := s.rng.Float64() * sum
 		i := 0
-		for i < w.nodes-1 && sums[i] <= x {
+		for i < s.nodes-1 && sums[i] <= x {
 			i++
 		}
-		w.scheduleWrite(i)
+		s.scheduleWrite(i)
 	}
 }
 
@@ -146,21 +146,21 @@ var engineOrders = []ordering{
 
 // runOnEngines runs experiment 1 on real engines.
 func runOnEngines(order engine.Order) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
-	return func(ctx context.Context, name string, sc clusterSize, write load, seed int64) (reconcileResult, error) {
-		w, err := newSimulation(sc, order, seed, randomPartners, nil)
+	return func(ctx context.Context, name string, size clusterSize, write load, seed int64) (reconcileResult, error) {
+		s, err := newSimulation(size, order, seed, randomPartners, nil)
 		if err != nil {
 			return reconcileResult{}, err
 		}
 		out := newReconcileResult(name)
-		err = w.run(ctx, reconcileEnd, func(t int) {
+		err = s.run(ctx, reconcileEnd, func(t int) {
 			switch t {
 			case 0:
-				w.codec.SetCost(0)
+				s.codec.SetCost(0)
 			case budgetStart:
-				w.codec.SetCost(1)
+				s.codec.SetCost(1)
 			}
-			out.record(w.lag())
-			write(w, writesIn(t))
+			out.record(s.lag())
+			write(s, writesIn(t))
 		})
 		return out, err
 	}
@@ -168,19 +168,19 @@ func runOnEngines(order engine.Order) func(context.Context, string, clusterSize,
 
 // runPrecise runs experiment 1 on a baseline. Its load is always even.
 func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
-	return func(ctx context.Context, name string, sc clusterSize, _ load, seed int64) (reconcileResult, error) {
-		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: seed, Nodes: sc.nodes, Keys: sc.keys, Oldest: oldest, Rate: float64(writesIn(0))})
+	return func(ctx context.Context, name string, size clusterSize, _ load, seed int64) (reconcileResult, error) {
+		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: seed, Nodes: size.nodes, Keys: size.keys, Oldest: oldest, Rate: float64(writesIn(0))})
 		if err != nil {
 			return reconcileResult{}, err
 		}
 		out := newReconcileResult(name)
 		for t := range reconcileEnd + 1 {
 			if t == budgetStart {
-				p.SetBudget(sc.budget)
+				p.SetBudget(size.budget)
 			}
-			l := lag{staleness: make([]float64, sc.nodes)} // here by who has not seen it
-			for i := range sc.nodes {
-				l.stale += float64(p.Stale(i)) / float64(sc.nodes)
+			l := lag{staleness: make([]float64, size.nodes)} // here by who has not seen it
+			for i := range size.nodes {
+				l.stale += float64(p.Stale(i)) / float64(size.nodes)
 				l.staleness[i] = p.Staleness(i).Seconds()
 			}
 			out.record(l)

@@ -74,13 +74,13 @@ func TestLoads(t *testing.T) {
 		{"even", evenLoad, [n]float64{.25, .25, .25, .25}},
 		{"zipf", zipfLoad, [n]float64{12. / 25, 6. / 25, 4. / 25, 3. / 25}},
 	} {
-		w, err := newSimulation(clusterSize{nodes: n, keys: 8, budget: 100}, 0, 1, randomPartners, nil)
+		s, err := newSimulation(clusterSize{nodes: n, keys: 8, budget: 100}, 0, 1, randomPartners, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = w.run(t.Context(), seconds, func(at int) {
+		err = s.run(t.Context(), seconds, func(at int) {
 			if at < seconds {
-				tt.load(w, 2)
+				tt.load(s, 2)
 			}
 		})
 		if err != nil {
@@ -88,13 +88,13 @@ func TestLoads(t *testing.T) {
 		}
 		total := 0
 		for i := range n {
-			total += len(w.log.writers[i].times)
+			total += len(s.log.writers[i].times)
 		}
 		if total != 2*n*seconds {
 			t.Errorf("%s: %d writes, want %d", tt.name, total, 2*n*seconds)
 		}
 		for i := range n {
-			got := float64(len(w.log.writers[i].times)) / float64(total)
+			got := float64(len(s.log.writers[i].times)) / float64(total)
 			if math.Abs(got-tt.share[i]) > 0.03 {
 				t.Errorf("%s: participant %d wrote %.3f of all, want %.3f", tt.name, i, got, tt.share[i])
 			}

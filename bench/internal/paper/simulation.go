@@ -43,12 +43,12 @@ type simulation struct {
 }
 
 // newSimulation returns a swarm at rest. flow makes each node's controller; nil: none.
-func newSimulation(sc clusterSize, order engine.Order, seed int64, partners partnerPolicy, flow func(node string) flowcontrol.Controller) (*simulation, error) {
+func newSimulation(size clusterSize, order engine.Order, seed int64, partners partnerPolicy, flow func(node string) flowcontrol.Controller) (*simulation, error) {
 	codec := new(sim.CountUpdates)
-	s, err := sim.New(sim.Config{
-		Seed: seed, Nodes: sc.nodes, Uniform: partners == randomPartners, Check: sim.Off, Remember: -1, Flow: flow,
+	simulator, err := sim.New(sim.Config{
+		Seed: seed, Nodes: size.nodes, Uniform: partners == randomPartners, Check: sim.Off, Remember: -1, Flow: flow,
 		Engine: engine.Config{
-			Codec: codec, Order: order, Budget: sc.budget,
+			Codec: codec, Order: order, Budget: size.budget,
 			Interval: time.Second, MinInterval: time.Second, MaxInterval: time.Second, Timeout: 5 * time.Second,
 			Unsafe: engine.Unsafe{Classic: true},
 		},
@@ -57,29 +57,29 @@ func newSimulation(sc clusterSize, order engine.Order, seed int64, partners part
 	if err != nil {
 		return nil, err
 	}
-	w := &simulation{clusterSize: sc, sim: s, codec: codec, rng: s.Rand(), log: newWriteLog(sc.nodes)}
-	for _, n := range s.Nodes() {
+	w := &simulation{clusterSize: size, sim: simulator, codec: codec, rng: simulator.Rand(), log: newWriteLog(size.nodes)}
+	for _, n := range simulator.Nodes() {
 		w.replicas = append(w.replicas, n.Engine().Self())
 	}
 	return w, nil
 }
 
 // now is the time since the start.
-func (w *simulation) now() time.Duration { return w.sim.Now().Sub(w.sim.Start()) }
+func (s *simulation) now() time.Duration { return s.sim.Now().Sub(s.sim.Start()) }
 
 // draft is a write of a participant to a random key of its own.
-func (w *simulation) draft(i int) model.Draft {
-	key := byte(w.rng.Intn(w.keys))
-	w.log.record(i, w.now(), key)
+func (s *simulation) draft(i int) model.Draft {
+	key := byte(s.rng.Intn(s.keys))
+	s.log.record(i, s.now(), key)
 	return model.Draft{Key: []byte{key}}
 }
 
 // scheduleWrite lets a participant write once at a random moment of the second that
 // begins now.
-func (w *simulation) scheduleWrite(i int) {
-	at := w.now() + time.Duration(w.rng.Int63n(int64(time.Second)))
-	w.sim.At(at, func() {
-		if err := w.sim.Write(w.sim.Nodes()[i], slots.Space, w.draft(i)); err != nil {
+func (s *simulation) scheduleWrite(i int) {
+	at := s.now() + time.Duration(s.rng.Int63n(int64(time.Second)))
+	s.sim.At(at, func() {
+		if err := s.sim.Write(s.sim.Nodes()[i], slots.Space, s.draft(i)); err != nil {
 			panic(fmt.Sprintf("bench: the engine rejected an experiment's write: %v", err))
 		}
 	})
@@ -87,10 +87,10 @@ func (w *simulation) scheduleWrite(i int) {
 
 // run runs the swarm from second 0 to last. At the beginning of each it calls
 // begin, which samples and says what happens in it.
-func (w *simulation) run(ctx context.Context, last int, eachSecond func(t int)) error {
+func (s *simulation) run(ctx context.Context, last int, eachSecond func(t int)) error {
 	for t := range last {
 		eachSecond(t)
-		if err := w.sim.Run(time.Second); err != nil {
+		if err := s.sim.Run(time.Second); err != nil {
 			return err
 		}
 		if err := context.Cause(ctx); err != nil {
@@ -102,15 +102,15 @@ func (w *simulation) run(ctx context.Context, last int, eachSecond func(t int)) 
 }
 
 // lag compares what the participants know with what was written.
-func (w *simulation) lag() lag {
-	known := make([]clock.Version, w.nodes*w.nodes)
-	for i, n := range w.sim.Nodes() {
+func (s *simulation) lag() lag {
+	known := make([]clock.Version, s.nodes*s.nodes)
+	for i, n := range s.sim.Nodes() {
 		v := n.Engine().Vector()
-		for r, id := range w.replicas {
-			known[i*w.nodes+r] = v.Version(id)
+		for r, id := range s.replicas {
+			known[i*s.nodes+r] = v.Version(id)
 		}
 	}
-	return w.log.lag(w.now(), func(i, r int) clock.Version { return known[i*w.nodes+r] })
+	return s.log.lag(s.now(), func(i, r int) clock.Version { return known[i*s.nodes+r] })
 }
 
 // writeLog is what participants have written, for measuring what others have not
@@ -136,32 +136,32 @@ func newWriteLog(n int) *writeLog {
 
 // record notes that a participant wrote a key, and returns the version.
 func (l *writeLog) record(i int, now time.Duration, key byte) clock.Version {
-	o := &l.writers[i]
-	o.times = append(o.times, now)
-	v := clock.Version(len(o.times))
-	o.latest[key] = v
-	o.sorted = nil
+	w := &l.writers[i]
+	w.times = append(w.times, now)
+	v := clock.Version(len(w.times))
+	w.latest[key] = v
+	w.sorted = nil
 	return v
 }
 
 // stale is how many keys of this owner have another value for who knows it up to v.
-func (o *writer) stale(v clock.Version) int {
-	if o.sorted == nil {
-		for _, version := range o.latest {
-			o.sorted = append(o.sorted, version)
+func (w *writer) stale(v clock.Version) int {
+	if w.sorted == nil {
+		for _, version := range w.latest {
+			w.sorted = append(w.sorted, version)
 		}
-		slices.Sort(o.sorted)
+		slices.Sort(w.sorted)
 	}
-	at, _ := slices.BinarySearch(o.sorted, v+1)
-	return len(o.sorted) - at
+	at, _ := slices.BinarySearch(w.sorted, v+1)
+	return len(w.sorted) - at
 }
 
 // age is how long ago the first write after v was, 0 if there is none.
-func (o *writer) age(now time.Duration, v clock.Version) time.Duration {
-	if int(v) >= len(o.times) {
+func (w *writer) age(now time.Duration, v clock.Version) time.Duration {
+	if int(v) >= len(w.times) {
 		return 0
 	}
-	return now - o.times[v]
+	return now - w.times[v]
 }
 
 // lag is what participants have not seen at one moment.
@@ -179,14 +179,14 @@ func (l *writeLog) lag(now time.Duration, known func(i, r int) clock.Version) la
 	n := len(l.writers)
 	sum, worst := 0, make([]float64, n)
 	for r := range n {
-		o := &l.writers[r]
+		w := &l.writers[r]
 		for i := range n {
 			if i == r {
 				continue
 			}
 			v := known(i, r)
-			sum += o.stale(v)
-			worst[r] = math.Max(worst[r], o.age(now, v).Seconds())
+			sum += w.stale(v)
+			worst[r] = math.Max(worst[r], w.age(now, v).Seconds())
 		}
 	}
 	return lag{stale: float64(sum) / float64(n), staleness: worst}

@@ -44,16 +44,16 @@ func TestLag(t *testing.T) {
 
 // What the ledger says of a swarm is what its engines say.
 func TestSwarmLag(t *testing.T) {
-	w, err := newSimulation(clusterSize{nodes: 5, keys: 4, budget: 100}, 0, 1, randomPartners, nil)
+	s, err := newSimulation(clusterSize{nodes: 5, keys: 4, budget: 100}, 0, 1, randomPartners, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	stale := 0.0
-	err = w.run(t.Context(), 30, func(at int) {
-		l := w.lag()
+	err = s.run(t.Context(), 30, func(at int) {
+		l := s.lag()
 		stale += l.stale
 		if at < 10 {
-			evenLoad(w, 3)
+			evenLoad(s, 3)
 		}
 		if at == 30 && (l.stale != 0 || l.max() != 0) {
 			t.Errorf("20 s after the last write: # stale %v, max staleness %v", l.stale, l.max())
@@ -65,8 +65,8 @@ func TestSwarmLag(t *testing.T) {
 	if stale == 0 {
 		t.Error("nothing was ever stale")
 	}
-	for i, n := range w.sim.Nodes() {
-		if got, want := int(n.Engine().Vector().Version(w.replicas[i])), len(w.log.writers[i].times); got != want {
+	for i, n := range s.sim.Nodes() {
+		if got, want := int(n.Engine().Vector().Version(s.replicas[i])), len(s.log.writers[i].times); got != want {
 			t.Errorf("participant %d wrote %d, the ledger says %d", i, got, want)
 		}
 	}

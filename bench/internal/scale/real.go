@@ -47,64 +47,64 @@ const timedWrites = 20
 
 // measureReal starts real nodes, lets each of them write, and measures them: at rest, and then at work.
 func (o options) measureReal(ctx context.Context, digest digestKind) (r realResult, err error) {
-	nodes, d := o.real, o.duration
-	r = realResult{Case: "real", Nodes: nodes, Digest: digest}
+	n, d := o.real, o.duration
+	r = realResult{Case: "real", Nodes: n, Digest: digest}
 	before, begin := liveBytes(), time.Now()
-	f, err := cluster.StartAll(ctx, nodes, digest == vectorDigest)
-	defer func() { err = errors.Join(err, f.Close()) }()
+	nodes, err := cluster.StartAll(ctx, n, digest == vectorDigest)
+	defer func() { err = errors.Join(err, nodes.Close()) }()
 	if err != nil {
 		return r, err
 	}
-	if err := awaitAll(ctx, f, "know all others", func(c cluster.Node) bool { return c.Peers() == nodes-1 }); err != nil {
+	if err := awaitAll(ctx, nodes, "know all others", func(c cluster.Node) bool { return c.Peers() == n-1 }); err != nil {
 		return r, err
 	}
 	r.Discovery = report.Number(time.Since(begin).Seconds())
-	if _, err := timeWrites(ctx, f, nodes, 0); err != nil {
+	if _, err := timeWrites(ctx, nodes, n, 0); err != nil {
 		return r, err
 	}
 	if err := cluster.Sleep(ctx, d); err != nil {
 		return r, err
 	}
-	for _, writers := range writerCounts(o.maxWriters(nodes)) {
+	for _, writers := range writerCounts(o.maxWriters(n)) {
 		stop := func() error { return nil }
 		if writers == 0 {
 			if stop, err = cli.StartProfile(o.profile); err != nil {
 				return r, err
 			}
 		}
-		l, err := measureLoad(ctx, f, writers, d)
+		l, err := measureLoad(ctx, nodes, writers, d)
 		if err = errors.Join(err, stop()); err != nil {
 			return r, err
 		}
-		l.Digest, l.Memory = digest, report.Number((liveBytes()-before)/float64(nodes))
+		l.Digest, l.Memory = digest, report.Number((liveBytes()-before)/float64(n))
 		r.loads = append(r.loads, l)
 	}
 	r.CPU, r.Bytes, r.Memory = r.loads[0].CPU, r.loads[0].Bytes, r.loads[0].Memory
-	times, err := timeWrites(ctx, f, timedWrites, d/100)
+	times, err := timeWrites(ctx, nodes, timedWrites, d/100)
 	if err != nil {
 		return r, err
 	}
 	r.P50, r.Max = report.Number(report.Quantile(times, .5)), report.Number(slices.Max(times))
 	var links []int
-	for _, c := range f {
+	for _, c := range nodes {
 		links = append(links, c.(*cluster.ScuttlebuttNode).Links())
 	}
 	slices.Sort(links)
-	r.Links = [3]int{links[0], links[nodes/2], links[nodes-1]}
+	r.Links = [3]int{links[0], links[n/2], links[n-1]}
 	return r, nil
 }
 
 // load measures the cluster for a while, in which so many nodes write once a second. It does not time the
 // writes: to look for them would take more processor time than they do.
-func measureLoad(ctx context.Context, f cluster.Nodes, writers int, d time.Duration) (loadResult, error) {
-	r := loadResult{Case: "real load", Nodes: len(f), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
-	keys := f[0].Len()
-	cpu, sent, begin := cluster.CPUSeconds(), f.Traffic(), time.Now()
-	for at, node := range writeSchedule(writers, len(f), d) {
+func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.Duration) (loadResult, error) {
+	r := loadResult{Case: "real load", Nodes: len(nodes), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
+	keys := nodes[0].Len()
+	cpu, sent, begin := cluster.CPUSeconds(), nodes.Traffic(), time.Now()
+	for at, node := range writeSchedule(writers, len(nodes), d) {
 		if err := cluster.Sleep(ctx, at-time.Since(begin)); err != nil {
 			return r, err
 		}
-		if err := f[node].Put(ctx, fmt.Sprint(keys), make([]byte, 100)); err != nil {
+		if err := nodes[node].Put(ctx, fmt.Sprint(keys), make([]byte, 100)); err != nil {
 			return r, err
 		}
 		keys++
@@ -112,16 +112,16 @@ func measureLoad(ctx context.Context, f cluster.Nodes, writers int, d time.Durat
 	if err := cluster.Sleep(ctx, d-time.Since(begin)); err != nil {
 		return r, err
 	}
-	err := awaitAll(ctx, f, "have all writes", func(c cluster.Node) bool { return c.Len() == keys })
-	r.setCosts(len(f), time.Since(begin), cluster.CPUSeconds()-cpu, sent, f.Traffic())
+	err := awaitAll(ctx, nodes, "have all writes", func(c cluster.Node) bool { return c.Len() == keys })
+	r.setCosts(len(nodes), time.Since(begin), cluster.CPUSeconds()-cpu, sent, nodes.Traffic())
 	return r, err
 }
 
 // all waits until something holds for all nodes.
-func awaitAll(ctx context.Context, f cluster.Nodes, what string, ok func(c cluster.Node) bool) error {
-	for i, c := range f {
+func awaitAll(ctx context.Context, nodes cluster.Nodes, what string, ok func(c cluster.Node) bool) error {
+	for i, c := range nodes {
 		if err := cluster.Await(ctx, time.Minute, func() bool { return ok(c) }); err != nil {
-			return fmt.Errorf("only the first %d of %d nodes %s: %w", i, len(f), what, err)
+			return fmt.Errorf("only the first %d of %d nodes %s: %w", i, len(nodes), what, err)
 		}
 	}
 	return nil
@@ -129,17 +129,17 @@ func awaitAll(ctx context.Context, f cluster.Nodes, what string, ok func(c clust
 
 // spread lets nodes write in turn, each after a pause, and returns how many milliseconds each write
 // took until all nodes showed it.
-func timeWrites(ctx context.Context, f cluster.Nodes, writes int, pause time.Duration) (times []float64, err error) {
+func timeWrites(ctx context.Context, nodes cluster.Nodes, writes int, pause time.Duration) (times []float64, err error) {
 	for i := range writes {
 		if err := cluster.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
-		writer := f[i*len(f)/writes]
+		writer := nodes[i*len(nodes)/writes]
 		key, begin := fmt.Sprint(writer.Len()), time.Now() // a new key: it has all that there are
 		if err := writer.Put(ctx, key, make([]byte, 100)); err != nil {
 			return nil, err
 		}
-		if err := awaitAll(ctx, f, "have a write", func(c cluster.Node) bool { _, ok := c.Get(key); return ok }); err != nil {
+		if err := awaitAll(ctx, nodes, "have a write", func(c cluster.Node) bool { _, ok := c.Get(key); return ok }); err != nil {
 			return nil, err
 		}
 		times = append(times, report.Milliseconds(time.Since(begin)))

@@ -88,14 +88,14 @@ func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error
 			if err != nil {
 				return err
 			}
-			p, err := s.open(dir)
+			b, err := s.open(dir)
 			if err != nil {
 				return err
 			}
 			begin := time.Now()
-			times, err := o.writeConcurrently(ctx, p, writers)
+			times, err := o.writeConcurrently(ctx, b, writers)
 			seconds := time.Since(begin).Seconds()
-			if err := errors.Join(err, p.close(), os.RemoveAll(dir)); err != nil {
+			if err := errors.Join(err, b.close(), os.RemoveAll(dir)); err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
 			t.Add(s.name, fmt.Sprint(writers), report.Fixed(float64(len(times))/seconds, 0),
@@ -110,7 +110,7 @@ func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error
 const keyCount = 1000
 
 // writeConcurrently has writers write all the time, and returns how many milliseconds each write took.
-func (o storeOptions) writeConcurrently(ctx context.Context, p backend, writers int) ([]float64, error) {
+func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers int) ([]float64, error) {
 	var done atomic.Bool
 	timer := time.AfterFunc(o.duration, func() { done.Store(true) })
 	defer timer.Stop()
@@ -121,7 +121,7 @@ func (o storeOptions) writeConcurrently(ctx context.Context, p backend, writers 
 			value := make([]byte, 100)
 			for i := w; i == w || !done.Load() && errs[w] == nil; i += writers {
 				begin := time.Now()
-				errs[w] = p.put(ctx, fmt.Sprintf("key/%016d", i%keyCount), value)
+				errs[w] = b.put(ctx, fmt.Sprintf("key/%016d", i%keyCount), value)
 				took[w] = append(took[w], report.Milliseconds(time.Since(begin)))
 			}
 		})
@@ -249,8 +249,8 @@ const fillWriters = 16
 func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdout io.Writer) error {
 	var snapshotting, done atomic.Bool
 	var all sync.WaitGroup
-	var watch sync.WaitGroup
-	watch.Go(func() {
+	var poller sync.WaitGroup
+	poller.Go(func() {
 		for !done.Load() {
 			files, _ := filepath.Glob(filepath.Join(dir, "snap-*.new")) // the pattern is right
 			snapshotting.Store(len(files) > 0)
@@ -264,23 +264,23 @@ func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdo
 			for i := w; i < o.n && errs[w] == nil; i += fillWriters {
 				overlaps, begin := snapshotting.Load(), time.Now()
 				errs[w] = n.put(ctx, fmt.Sprintf("key/%016d", i), make([]byte, 100))
-				took, at := report.Milliseconds(time.Since(begin)), 0
+				took, row := report.Milliseconds(time.Since(begin)), 0
 				if overlaps || snapshotting.Load() {
-					at = 1
+					row = 1
 				}
-				times[w][at] = append(times[w][at], took)
+				times[w][row] = append(times[w][row], took)
 			}
 		})
 	}
 	all.Wait()
 	done.Store(true)
-	watch.Wait()
+	poller.Wait()
 	t := report.Table{Title: fmt.Sprintf("acknowledged writes of new keys, %d writers, SyncAlways", fillWriters), Header: []string{"", "writes", "p50 ms", "p99 ms", "longest ms", "over 10 ms"}}
-	for at, name := range []string{"at other times", "beside a snapshot"} {
+	for row, name := range []string{"at other times", "beside a snapshot"} {
 		var durations []float64
 		slow := 0
 		for w := range times {
-			for _, ms := range times[w][at] {
+			for _, ms := range times[w][row] {
 				durations = append(durations, ms)
 				if ms > 10 {
 					slow++
