@@ -43,14 +43,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/throttle"
 )
 
-// command is a subcommand. Its run returns flag.ErrHelp when it has printed its
-// help, and a usageError when the command line asks for something impossible.
+// A command is a subcommand. run returns flag.ErrHelp after printing help, and a [cli.UsageError]
+// for an invalid command line.
 type command struct {
 	name, summary string
 	run           func(ctx context.Context, args []string, stdout, stderr io.Writer) error
 }
 
-// commands are all subcommands, in the order of the help.
+// commands lists the subcommands in the order in which the help shows them.
 var commands = []command{
 	{"paper", "the paper's experiments in the simulator, compared with the published results", paper.Run},
 	{"throttle", "flow control on real sockets, with every node writing as fast as allowed", throttle.Run},
@@ -71,7 +71,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is the whole command; it returns the exit status.
+// run runs bench and returns its exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	err := dispatch(ctx, args, stdout, stderr)
 	switch {
@@ -111,7 +111,7 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 	return cli.Usagef("unknown subcommand %q: want one of %s", args[0], strings.Join(names, ", "))
 }
 
-// overview is the help of the command as a whole.
+// overview returns the top-level help.
 func overview() string {
 	var b strings.Builder
 	b.WriteString("bench measures the library, in the simulator and on real sockets.\n\nusage: bench subcommand [flags]\n\n")

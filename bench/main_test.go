@@ -84,7 +84,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// writerFunc is called with all that is written.
+// writerFunc adapts a function to io.Writer.
 type writerFunc func(p []byte)
 
 func (f writerFunc) Write(p []byte) (int, error) {
@@ -92,12 +92,12 @@ func (f writerFunc) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// An interrupt in the middle of a run ends it, and nothing is written.
+// An interrupt ends a run with status 130, and without printing targets or writing figures.
 func TestInterrupted(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "new", "folder")
 	for _, tt := range []struct {
 		args []string
-		sign string // interrupts when this is written
+		sign string // the output that triggers the interrupt
 	}{
 		{[]string{"paper", "-quick", "-out", out}, "1 of "},
 		{[]string{"throttle", "-nodes", "2", "-duration", "1h"}, "writes/s"},

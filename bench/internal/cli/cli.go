@@ -10,18 +10,18 @@ import (
 	"runtime/pprof"
 )
 
-// UsageError is an error of whoever typed the command line: exit status 2.
+// A UsageError reports an invalid command line. It makes bench exit with status 2.
 type UsageError struct{ error }
 
 func (e UsageError) Unwrap() error { return e.error }
 
-// Usagef returns a usageError.
+// Usagef returns a [UsageError] with a formatted message.
 func Usagef(format string, args ...any) error {
 	return UsageError{fmt.Errorf(format, args...)}
 }
 
-// Parse reads the flags of a subcommand. With -h it prints about and the flags to
-// stdout and returns flag.ErrHelp; all other errors are usageErrors.
+// Parse parses a subcommand's flags. With -h, it prints about and the flags to stdout and returns
+// [flag.ErrHelp]. Any other error is a [UsageError].
 func Parse(fs *flag.FlagSet, args []string, about string, stdout io.Writer) error {
 	fs.SetOutput(io.Discard)
 	err := fs.Parse(args)
@@ -39,8 +39,8 @@ func Parse(fs *flag.FlagSet, args []string, about string, stdout io.Writer) erro
 	return nil
 }
 
-// StartProfile writes a processor profile to a file until stop is called; without a
-// name it does nothing.
+// StartProfile writes a CPU profile to the named file until stop is called. It does nothing if the
+// name is empty.
 func StartProfile(name string) (stop func() error, err error) {
 	if name == "" {
 		return func() error { return nil }, nil

@@ -18,25 +18,22 @@ const (
 	JoinTimeout = 30 * time.Second
 )
 
-// System makes members of clusters that replicate a map from strings to bytes, in
-// which the last write wins.
+// A System is an implementation of a replicated last-writer-wins map from strings to bytes.
 type System struct {
 	Name string
-	// open starts a member that has joined the given addresses and replicates nothing
-	// yet.
+	// open starts a node that joins the given addresses but does not replicate yet.
 	open func(ctx context.Context, name string, join []string) (Node, error)
 }
 
-// Node is one member of a cluster under test.
+// A Node is one member of a cluster under test.
 type Node interface {
 	Addr() string
-	Peers() int // others that it takes for alive
-	// Start starts replicating: it fetches what others have, and passes on what is new.
+	Peers() int // number of other nodes that it considers alive
+	// Start starts replication: the node fetches existing data and forwards new writes.
 	Start(ctx context.Context) error
-	// StartTime is when its first message left or its first fetch began; zero before.
+	// StartTime returns when the node sent its first message or began its first fetch.
 	StartTime() time.Time
-	// Put writes here, and keeps no reference to value. It may wait when the system says that
-	// writers must.
+	// Put writes a key and keeps no reference to value. It blocks if the system throttles writers.
 	Put(ctx context.Context, key string, value []byte) error
 	Get(key string) ([]byte, bool)
 	Len() int // number of keys
@@ -44,21 +41,21 @@ type Node interface {
 	Close() error
 }
 
-// Traffic is what a member has sent so far, in bytes.
+// Traffic counts the bytes and messages that a node has sent.
 type Traffic struct {
-	Wire     uint64 // on its sockets
-	Payload  uint64 // of the application, before the transport's overhead
-	Messages uint64 // how many that were; 0: nobody counts them
+	Wire     uint64 // bytes written to sockets
+	Payload  uint64 // application bytes, without transport overhead
+	Messages uint64 // application messages; 0 if the system does not count them
 }
 
-// systems are all that are compared, in the order in which they run.
+// systems lists the systems to compare, in the order in which they run.
 var systems = []System{
 	Network{}.Scuttlebutt(),
 	{"memberlist", openMemberlist},
 	{"memberlist-tuned", openTuned},
 }
 
-// ParseSystems returns the systems that a list names, separated by commas.
+// ParseSystems returns the systems named in a comma-separated list.
 func ParseSystems(list string) ([]System, error) {
 	var chosen []System
 	for name := range strings.SplitSeq(list, ",") {
@@ -75,6 +72,7 @@ func ParseSystems(list string) ([]System, error) {
 	return chosen, nil
 }
 
+// SystemNames returns the names of all systems, separated by commas.
 func SystemNames() string {
 	var names []string
 	for _, s := range systems {
@@ -83,10 +81,11 @@ func SystemNames() string {
 	return strings.Join(names, ",")
 }
 
-// Nodes is a running cluster under test.
+// Nodes is a running cluster.
 type Nodes []Node
 
-// Launch starts a cluster whose members know each other and replicate.
+// Launch starts a cluster whose nodes know each other and replicate. The caller must close the
+// returned nodes even if there is an error.
 func (s System) Launch(ctx context.Context, count int) (Nodes, error) {
 	var nodes Nodes
 	for i := range count {
@@ -104,8 +103,8 @@ func (s System) Launch(ctx context.Context, count int) (Nodes, error) {
 	return nodes, nil
 }
 
-// Join opens the i-th member of a cluster and waits until it and the others know each
-// other.
+// Join adds the i-th node to a cluster and waits until all nodes know each other. The new node does
+// not replicate until it is started.
 func (s System) Join(ctx context.Context, nodes Nodes, i int) (Node, error) {
 	var join []string
 	for _, c := range nodes {
@@ -130,7 +129,7 @@ func (s System) Join(ctx context.Context, nodes Nodes, i int) (Node, error) {
 	return c, nil
 }
 
-// Traffic is what all members have sent.
+// Traffic returns the total traffic of all nodes.
 func (nodes Nodes) Traffic() Traffic {
 	var sum Traffic
 	for _, c := range nodes {
@@ -142,7 +141,7 @@ func (nodes Nodes) Traffic() Traffic {
 	return sum
 }
 
-// Close stops all members.
+// Close stops all nodes concurrently.
 func (nodes Nodes) Close() error {
 	errs := make([]error, len(nodes))
 	var all sync.WaitGroup
@@ -153,12 +152,12 @@ func (nodes Nodes) Close() error {
 	return errors.Join(errs...)
 }
 
-// ErrTimeout is what await returns when it has waited in vain.
+// ErrTimeout is returned by [Await] when the timeout expires.
 var ErrTimeout = errors.New("timed out")
 
-// Await waits until ok says so, looking about every millisecond. It does not nap: that keeps
-// one of the runtime's processors for as long, half of what a system has that is measured
-// on two.
+// Await polls until ok returns true. It uses time.Sleep, which may round the interval up to a
+// millisecond, because preciseSleep would occupy one of the runtime's processors and take it from
+// the system being measured.
 func Await(ctx context.Context, timeout time.Duration, ok func() bool) error {
 	for deadline := time.Now().Add(timeout); !ok(); time.Sleep(pollInterval) {
 		switch {
@@ -171,10 +170,10 @@ func Await(ctx context.Context, timeout time.Duration, ok func() bool) error {
 	return nil
 }
 
-// pollInterval is the time between two looks at what is visible.
+// pollInterval is the shortest time between two polls of a node.
 const pollInterval = 200 * time.Microsecond
 
-// Sleep waits.
+// Sleep waits until d has passed or ctx is done.
 func Sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

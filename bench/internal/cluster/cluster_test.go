@@ -17,11 +17,11 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// fakeNode is a competitor whose one value is set by a test.
+// fakeNode is a Node with a single value, which the test sets.
 type fakeNode struct {
 	mu    sync.Mutex
 	value []byte
-	shown bool // somebody has looked at a value
+	shown bool // Get has returned a value
 }
 
 var _ Node = (*fakeNode)(nil)
@@ -42,8 +42,8 @@ func (n *fakeNode) Len() int                                  { return 0 }
 func (n *fakeNode) Traffic() Traffic                          { return Traffic{} }
 func (n *fakeNode) Close() error                              { return nil }
 
-// A sampler's times are those after which the write was visible on the last node, and
-// what is not visible counts with its age.
+// A sample's latency lasts until the last node shows the write. A write that never becomes visible
+// counts with its age.
 func TestSampler(t *testing.T) {
 	nodes := Nodes{new(fakeNode), new(fakeNode), new(fakeNode)}
 	show := func(node, seq int) {
@@ -56,10 +56,10 @@ func TestSampler(t *testing.T) {
 	begin := time.Now()
 	show(0, 1)
 	s.add(0, "k", 1, begin)
-	s.add(1, "k", 9, begin) // nowhere else, ever
-	show(1, 2)              // a later write shows that the earlier one is known
+	s.add(1, "k", 9, begin) // never becomes visible
+	show(1, 2)              // a later write implies the earlier one
 
-	time.Sleep(20*time.Millisecond - time.Since(begin)) // what is measured is at least this while: until then one node does not show it
+	time.Sleep(20*time.Millisecond - time.Since(begin)) // sets a lower bound for the latency
 	show(2, 1)
 	gossiptest.Eventually(t, "the sampler sees the write", func() bool {
 		c := nodes[2].(*fakeNode)
@@ -73,17 +73,17 @@ func TestSampler(t *testing.T) {
 	}
 }
 
-// Every node has one in so many of its writes followed, and not at the same moments as others.
+// One in sampleEvery writes of each node is sampled, at a different phase for each node.
 func TestFollowed(t *testing.T) {
 	nodes := Nodes{new(fakeNode), new(fakeNode), new(fakeNode), new(fakeNode)}
 	w := NewWorkload(nodes, 10, 40_000)
-	var s Sampler // that follows nothing: what it is told stays
+	var s Sampler // never started, so samples stay in incoming
 	for slices.Min(w.lastSeq) < 3*w.sampleEvery {
 		if _, err := w.Run(t.Context(), 10*time.Millisecond, &s); err != nil {
 			t.Fatal(err)
 		}
 	}
-	writers := map[int]int{} // writer by turn
+	writers := map[int]int{} // by phase
 	for _, sampled := range s.incoming {
 		phase := sampled.seq % w.sampleEvery
 		if other, ok := writers[phase]; ok && other != sampled.writer {
@@ -110,8 +110,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// Of two writes of a key the later one stays, in whatever order they come, and both
-// encodings bring back what went in.
+// The later of two writes of a key wins in any order of arrival, and both codecs round-trip.
 func TestLWW(t *testing.T) {
 	for _, code := range []codec{RawCodec{}, msgpackCodec{}} {
 		n := &memberlistNode{table: map[string]Entry{}}

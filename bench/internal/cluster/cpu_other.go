@@ -6,5 +6,5 @@ import (
 	"math"
 )
 
-// CPUSeconds is NaN: this system does not tell.
+// CPUSeconds returns NaN, because CPU time is not available on this system.
 func CPUSeconds() float64 { return math.NaN() }

@@ -7,8 +7,7 @@ import (
 	"syscall"
 )
 
-// CPUSeconds is the processor time that this process has used; NaN where that is
-// not known.
+// CPUSeconds returns the CPU time that this process has used, or NaN if it is not available.
 func CPUSeconds() float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

@@ -17,10 +17,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// memberlistNode is a replicated map as one writes it on top of memberlist: each write is a
-// broadcast, which whoever learns something from it passes on; whoever joins, and
-// everybody now and then, exchanges the whole map with a peer. Of two writes of a key
-// the later one stays.
+// memberlistNode is a last-writer-wins map as it is typically built on memberlist. Each write is a
+// broadcast, which a node forwards if it is new. Nodes also exchange the whole map with a peer when
+// they join, and periodically.
 type memberlistNode struct {
 	list  *memberlist.Memberlist
 	queue *memberlist.TransmitLimitedQueue
@@ -28,7 +27,7 @@ type memberlistNode struct {
 	codec codec
 	join  []string
 
-	active    atomic.Bool // false: membership alone
+	active    atomic.Bool // false until Start: the node only takes part in membership
 	startTime atomic.Int64
 	payload   atomic.Uint64
 
@@ -42,8 +41,8 @@ var (
 	_ memberlist.Delegate = (*memberlistNode)(nil)
 )
 
-// Entry is a value and when it was written, in nanoseconds, larger than every time
-// that its writer had seen.
+// An Entry is a value and its timestamp. The timestamp is in Unix nanoseconds, and is later than
+// any that the writer had seen.
 type Entry struct {
 	Value []byte
 	Time  int64
@@ -54,7 +53,7 @@ func (e Entry) wins(old Entry) bool {
 	return e.Time > old.Time || e.Time == old.Time && bytes.Compare(e.Value, old.Value) > 0
 }
 
-// codec turns writes into bytes.
+// A codec encodes single writes and whole maps.
 type codec interface {
 	Encode(key string, e Entry) []byte
 	Decode(b []byte) (key string, e Entry, rest []byte, err error)
@@ -62,13 +61,12 @@ type codec interface {
 	DecodeAll(b []byte, each func(key string, e Entry)) error
 }
 
-// openMemberlist starts a member with the library's defaults for local networks, and
-// msgpack.
+// openMemberlist starts a node that uses memberlist's LAN defaults and msgpack.
 func openMemberlist(_ context.Context, name string, join []string) (Node, error) {
 	return openMemberlistWith(name, join, memberlist.DefaultLANConfig(), msgpackCodec{})
 }
 
-// openTuned starts a member that gossips every 10 ms, uncompressed, encoded by hand.
+// openTuned starts a node that gossips every 10 ms, without compression and with [RawCodec].
 func openTuned(_ context.Context, name string, join []string) (Node, error) {
 	c := memberlist.DefaultLANConfig()
 	c.EnableCompression = false
@@ -100,7 +98,7 @@ func openMemberlistWith(name string, join []string, c *memberlist.Config, enc co
 func (n *memberlistNode) Addr() string { return n.list.LocalNode().Address() }
 func (n *memberlistNode) Peers() int   { return n.list.NumMembers() - 1 }
 
-// Start fetches by joining once more, which exchanges the maps with one peer.
+// Start fetches the data by joining again, which exchanges maps with one peer.
 func (n *memberlistNode) Start(context.Context) error {
 	n.active.Store(true)
 	n.startTime.Store(time.Now().UnixNano())
@@ -136,8 +134,7 @@ func (n *memberlistNode) Len() int {
 	return len(n.table)
 }
 
-// merge takes a write of somebody else in, and reports whether it was news. l.mu is
-// held.
+// merge applies a remote write and reports whether it was new. The caller holds n.mu.
 func (n *memberlistNode) merge(key string, e Entry) bool {
 	n.clock = max(n.clock, e.Time)
 	if old, ok := n.table[key]; ok && !e.wins(old) {
@@ -200,10 +197,10 @@ func (n *memberlistNode) MergeRemoteState(b []byte, _ bool) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	_ = n.codec.DecodeAll(b, func(key string, e Entry) { n.merge(key, e) }) // a peer's bytes are whole
+	_ = n.codec.DecodeAll(b, func(key string, e Entry) { n.merge(key, e) }) // the peer uses the same codec
 }
 
-// broadcast is one write on its way; a later one of the same key takes its place.
+// A broadcast is a queued write. A later write of the same key replaces it.
 type broadcast struct {
 	key string
 	msg []byte
@@ -211,12 +208,12 @@ type broadcast struct {
 
 var _ memberlist.NamedBroadcast = (*broadcast)(nil)
 
-func (b *broadcast) Invalidates(memberlist.Broadcast) bool { return false } // names are compared
+func (b *broadcast) Invalidates(memberlist.Broadcast) bool { return false } // the queue compares names instead
 func (b *broadcast) Name() string                          { return b.key }
 func (b *broadcast) Message() []byte                       { return b.msg }
 func (b *broadcast) Finished()                             {}
 
-// countingTransport counts what leaves through memberlist's own sockets.
+// countingTransport counts the bytes sent through memberlist's own sockets.
 type countingTransport struct {
 	*memberlist.NetTransport
 	sent atomic.Uint64
@@ -246,8 +243,8 @@ func (t *countingTransport) DialAddressTimeout(a memberlist.Address, limit time.
 	return t.wrap(c, err)
 }
 
-// wrap counts what goes both ways over a connection: the other end is dialled to
-// and its transport sees no connection of its own.
+// wrap makes a dialed connection count both directions, because the accepting side does not wrap
+// its connections.
 func (t *countingTransport) wrap(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
@@ -272,7 +269,7 @@ func (c countingConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// RawCodec is as short as it gets without compression: 132 bytes for a record.
+// RawCodec is a minimal hand-written encoding without compression.
 type RawCodec struct{}
 
 const (
@@ -281,6 +278,7 @@ const (
 	RawSize = rawHeaderSize + KeySize + ValueSize
 )
 
+// Append appends one record to b.
 func (RawCodec) Append(b []byte, key string, e Entry) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(key)))
 	b = binary.BigEndian.AppendUint16(b, uint16(len(e.Value)))
@@ -292,6 +290,7 @@ func (c RawCodec) Encode(key string, e Entry) []byte {
 	return c.Append(make([]byte, 0, rawHeaderSize+len(key)+len(e.Value)), key, e)
 }
 
+// Decode decodes the first record in b. The value aliases b.
 func (RawCodec) Decode(b []byte) (key string, e Entry, rest []byte, err error) {
 	if len(b) < rawHeaderSize {
 		return "", Entry{}, nil, io.ErrUnexpectedEOF
@@ -314,6 +313,7 @@ func (c RawCodec) EncodeAll(table map[string]Entry) []byte {
 	return b
 }
 
+// DecodeAll calls each for every record in b.
 func (c RawCodec) DecodeAll(b []byte, each func(string, Entry)) error {
 	for len(b) > 0 {
 		key, e, rest, err := c.Decode(b)
@@ -326,7 +326,7 @@ func (c RawCodec) DecodeAll(b []byte, each func(string, Entry)) error {
 	return nil
 }
 
-// msgpackCodec is msgpack, which memberlist itself speaks.
+// msgpackCodec uses msgpack, as memberlist itself does.
 type msgpackCodec struct{}
 
 type packedWrite struct {

@@ -9,27 +9,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// Sampler measures how long writes take until they are visible on all nodes. It looks at
-// the key of a sample on one node where it is missing: at first every fraction of a
-// millisecond, later whenever the sample is 5 % older. After a slow look it pauses for longer.
-// Samples of one key share what is seen. So it takes a small part of a processor, and is not
-// late itself.
+// A Sampler measures how long writes take to become visible on all nodes.
+//
+// It polls each sampled key on one node that still lacks the write: at first every pollInterval,
+// and later whenever the sample has aged by 5%. It also polls less often after a slow write, and
+// samples of the same key share their polls. This keeps its CPU use low, so that it does not fall
+// behind and distort the result.
 type Sampler struct {
 	nodes Nodes
 
 	mu       sync.Mutex
 	incoming []sample
 	stopped  bool
-	wake     chan struct{} // has one for what has changed above
+	wake     chan struct{} // signals a change of incoming or stopped
 
 	done      sync.WaitGroup
-	keys      map[string]*trackedKey // by key; the loop's until it has ended, as is what follows
-	pending   pollQueue              // those with samples
-	latencies []float64              // milliseconds
-	last      time.Duration          // of the sample that was visible last
+	keys      map[string]*trackedKey // this field and those below belong to loop until it returns
+	pending   pollQueue              // keys that have samples
+	latencies []float64              // in milliseconds
+	last      time.Duration          // latency of the most recently completed sample
 }
 
-// sample is a write that is followed.
+// A sample is a write whose latency is being measured.
 type sample struct {
 	writer int
 	key    string
@@ -37,33 +38,33 @@ type sample struct {
 	at     time.Time
 }
 
-// trackedKey is what is known of one key.
+// A trackedKey is the polling state of one key.
 type trackedKey struct {
-	seen    []int    // by node: the number of the write that was visible last; of its writer all
+	seen    []int    // for each node, the last sequence number seen there; MaxInt for the writer
 	samples []sample // not visible everywhere yet, oldest first
 	next    time.Time
 }
 
 const (
-	// pollDivisor is what part of its age a sample is looked at after.
+	// A sample is polled again after 1/pollDivisor of its age.
 	pollDivisor = 20
-	// busyCores is from how many processors on the process is busy. Its timers are precise
-	// then. Before, a nap is; but the runtime leaves a processor to a system call that is
-	// short, and to the next one: of two, one was kept from the nodes for up to 18 ms.
+	// The process counts as busy if it uses more than busyCores cores. Go's timers are precise in a
+	// busy process. preciseSleep is used only in an idle one, because the runtime lets a series of
+	// short system calls keep its processor, which can stall the nodes for many milliseconds.
 	busyCores = 0.5
-	// busyWindow is how long that is measured for.
+	// busyWindow is the period over which CPU use is measured.
 	busyWindow = 100 * time.Millisecond
 )
 
-// StartSampler begins to follow what add is called for.
+// StartSampler starts a sampler for [Workload.Run]. The caller must stop it.
 func StartSampler(nodes Nodes) *Sampler {
 	s := &Sampler{nodes: nodes, wake: make(chan struct{}, 1), keys: map[string]*trackedKey{}}
 	s.done.Go(s.loop)
 	return s
 }
 
-// add follows a write made at a moment by a node, whose own map has it. Later writes to a
-// key have larger numbers.
+// add samples a write that the writer started at the given time and has applied locally. Later
+// writes of a key have higher sequence numbers.
 func (s *Sampler) add(writer int, key string, seq int, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,8 +79,8 @@ func (s *Sampler) notify() {
 	}
 }
 
-// Stop stops following and returns all times in milliseconds. Samples that are not
-// visible everywhere count with their age: they take at least that long.
+// Stop stops the sampler and returns the latencies in milliseconds. A sample that is not yet
+// visible everywhere counts with its age, which is a lower bound.
 func (s *Sampler) Stop() []float64 {
 	s.mu.Lock()
 	s.stopped = true
@@ -120,7 +121,7 @@ func (s *Sampler) loop() {
 			busy = used-before > busyCores*d.Seconds()
 		}
 		switch d := max(pollInterval, s.last/pollDivisor); {
-		case len(s.pending) == 0: // there will be news
+		case len(s.pending) == 0: // the next iteration waits for wake
 		case busy:
 			time.Sleep(d)
 		default:
@@ -129,7 +130,7 @@ func (s *Sampler) loop() {
 	}
 }
 
-// track adds a sample to the trail of its key.
+// track queues a sample under its key.
 func (s *Sampler) track(w sample) {
 	t := s.keys[w.key]
 	if t == nil {
@@ -144,7 +145,7 @@ func (s *Sampler) track(w sample) {
 	}
 }
 
-// poll looks where the first pending sample, and others of its key, are still missing.
+// poll completes the visible samples of the key that is due first, and schedules its next poll.
 func (s *Sampler) poll(now time.Time) {
 	t := s.pending[0]
 	for len(t.samples) > 0 && s.isVisible(t) {
@@ -160,8 +161,8 @@ func (s *Sampler) poll(now time.Time) {
 	heap.Fix(&s.pending, 0)
 }
 
-// isVisible reports whether the oldest sample of a trail is visible everywhere. Where it is
-// missing on one node, the others do not matter yet.
+// isVisible reports whether a key's oldest sample is visible on all nodes. It stops at the first
+// node that lacks the write.
 func (s *Sampler) isVisible(t *trackedKey) bool {
 	oldest := t.samples[0]
 	for i, seen := range t.seen {
@@ -176,7 +177,7 @@ func (s *Sampler) isVisible(t *trackedKey) bool {
 	return true
 }
 
-// pollQueue is a heap of trails, the one to be looked at next on top.
+// pollQueue is a min-heap of keys, ordered by the time of their next poll.
 type pollQueue []*trackedKey
 
 func (s pollQueue) Len() int           { return len(s) }

@@ -22,23 +22,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// ScuttlebuttNode is a node of this library, with its defaults.
+// A ScuttlebuttNode is a node of this library with the default configuration.
 type ScuttlebuttNode struct {
 	tr       *timedTransport
-	node     *gossip.Node // nil until it begins
+	node     *gossip.Node // nil until Start
 	table    model.Map[[]byte]
-	degraded *atomic.Bool // the network is a bad one from now on
+	degraded *atomic.Bool // set by Start to enable the network faults
 
-	signed    bool                 // the node signs what it writes, and verifies what it gets
-	configure func(*gossip.Config) // changes what it begins with; nil: nothing
+	signed    bool                 // sign and verify updates
+	configure func(*gossip.Config) // if not nil, adjusts the configuration in Start
 }
 
 var _ Node = (*ScuttlebuttNode)(nil)
 
-// timedTransport is a transport that notes when the first message leaves.
+// timedTransport records when the first message is sent.
 type timedTransport struct {
 	*swim.Transport
-	firstSend atomic.Int64 // unix nanoseconds; 0: none yet
+	firstSend atomic.Int64 // in Unix nanoseconds; 0 until then
 }
 
 // Send implements transport.Transport.
@@ -49,16 +49,16 @@ func (t *timedTransport) Send(to string, ch transport.Channel, msg []byte) error
 	return t.Transport.Send(to, ch, msg)
 }
 
-// Network is what is wrong with the network of a cluster, once its members know each
-// other. The zero value is a good one.
+// Network describes a cluster's security settings and network faults. The faults begin when
+// replication starts. The zero value is a reliable network without encryption.
 type Network struct {
-	TLS           bool    // nodes have certificates, for it may be listened to
-	Sign          bool    // nodes sign what they write, for others may alter it
-	RefuseStreams bool    // no connections: they break, and cannot be made
-	Loss          float64 // part of the datagrams that are lost
+	TLS           bool    // encrypt all traffic, with a certificate for each node
+	Sign          bool    // sign and verify all updates
+	RefuseStreams bool    // break existing connections and refuse new ones
+	Loss          float64 // fraction of datagrams to drop
 }
 
-// String says what is wrong, for people.
+// String lists the settings that are enabled.
 func (nw Network) String() string {
 	var all []string
 	if nw.TLS {
@@ -76,7 +76,7 @@ func (nw Network) String() string {
 	return strings.Join(all, ", ")
 }
 
-// Scuttlebutt is this library in a network.
+// Scuttlebutt returns this library as a system that runs on the network.
 func (nw Network) Scuttlebutt() System {
 	name := "scuttlebutt"
 	if nw != (Network{}) {
@@ -114,13 +114,13 @@ func (nw Network) open(ctx context.Context, name string, join []string) (Node, e
 	return n, nil
 }
 
-// signingKey returns the key of a node: everybody can know it.
+// signingKey derives a node's key from its name, so it is not secret.
 func signingKey(node string) ed25519.PrivateKey {
 	seed := sha256.Sum256([]byte(node))
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-// publicKeys are the public keys of nodes.
+// publicKeys caches the public keys by node name.
 var publicKeys sync.Map
 
 func verify(node string, message, signature []byte) error {
@@ -209,7 +209,9 @@ func (n *ScuttlebuttNode) Close() error {
 	return nil
 }
 
-// StartAll starts nodes: the first one, and then all others at once, which join it.
+// StartAll starts one node of this library, and then all others concurrently, which join it. It
+// does not wait for them to discover each other. The caller must close the returned nodes even if
+// there is an error.
 func StartAll(ctx context.Context, count int, wholeVectors bool) (Nodes, error) {
 	nodes, errs := make(Nodes, count), make([]error, count)
 	start := func(i int, join ...string) {

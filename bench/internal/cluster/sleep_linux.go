@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// preciseSleep sleeps for a fraction of a millisecond. time.Sleep takes a whole one when
-// nothing else goes on in the process.
+// preciseSleep can sleep for less than a millisecond, which time.Sleep cannot in an otherwise idle
+// process.
 func preciseSleep(d time.Duration) {
 	t := syscall.NsecToTimespec(int64(d))
-	_ = syscall.Nanosleep(&t, nil) // a signal ends it early: no harm
+	_ = syscall.Nanosleep(&t, nil) // waking early on a signal is harmless
 }

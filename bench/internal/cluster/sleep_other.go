@@ -6,5 +6,5 @@ import (
 	"time"
 )
 
-// preciseSleep sleeps, with the precision of the system's timers.
+// preciseSleep falls back to the precision of the system's timers.
 func preciseSleep(d time.Duration) { time.Sleep(d) }

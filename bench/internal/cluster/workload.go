@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// Every record has a key and a value of these sizes, in every system.
+// The sizes in bytes of each record's key and value, in all systems.
 const (
 	KeySize   = 20
 	ValueSize = 100
 )
 
-// Key is a node's i-th key: "n00-0000000000000000".
+// Key returns a node's i-th key, such as "n00-0000000000000000".
 func Key(node, i int) string {
 	b := [KeySize]byte([]byte("n00-0000000000000000"))
 	putDigits(b[1:3], node)
@@ -23,8 +23,8 @@ func Key(node, i int) string {
 	return string(b[:])
 }
 
-// putDigits puts the last digits of a number at the end of b: formatting would take as long as
-// a write.
+// putDigits writes the low decimal digits of n to the end of b. Using fmt would take as long as the
+// write being measured.
 func putDigits(b []byte, n int) {
 	for i := len(b) - 1; i >= 0 && n > 0; i-- {
 		b[i] = byte('0' + n%10)
@@ -32,8 +32,7 @@ func putDigits(b []byte, n int) {
 	}
 }
 
-// randomBytes is what values are made of: random bytes, which no compression makes
-// smaller and no system has seen before.
+// randomBytes supplies the contents of values, so that they cannot be compressed.
 var randomBytes = func() []byte {
 	b := make([]byte, 64<<10)
 	rng := rand.NewChaCha8([32]byte{1})
@@ -41,21 +40,21 @@ var randomBytes = func() []byte {
 	return b
 }()
 
-// Value is the value of a node's write number seq, from 1: it begins with that
-// number, so that a look at it tells which write is visible.
+// Value returns the value of a node's write with the sequence number seq, which starts at 1. The
+// value begins with that number, so a reader can tell which write is visible.
 func Value(seq int) []byte {
 	v := make([]byte, ValueSize)
 	fillValue(v, seq)
 	return v
 }
 
-// fillValue makes v that value.
+// fillValue is like [Value] but writes to v.
 func fillValue(v []byte, seq int) {
 	n := binary.PutUvarint(v, uint64(seq))
 	copy(v[n:], randomBytes[seq*ValueSize%(len(randomBytes)-ValueSize):])
 }
 
-// Seq is the number of the write that left a value, 0 for no value.
+// Seq returns the sequence number in a value, or 0 if it is not a valid value.
 func Seq(value []byte) int {
 	seq, n := binary.Uvarint(value)
 	if n <= 0 || len(value) != ValueSize {
@@ -64,33 +63,34 @@ func Seq(value []byte) int {
 	return int(seq)
 }
 
-// Workload lets all nodes of a cluster write at a rate: each one its own keys, in turn,
-// again and again.
+// A Workload makes all nodes of a cluster write at a fixed rate. Each node cycles through its own
+// keys.
 type Workload struct {
 	nodes       Nodes
-	keys        int     // of each node
-	rate        float64 // writes per second of all nodes
-	lastSeq     []int   // by each node so far: the number of its last write
-	sampleEvery int     // every how many writes of a node one is followed
+	keys        int     // per node
+	rate        float64 // total writes per second
+	lastSeq     []int   // for each node, the sequence number of its last write
+	sampleEvery int     // one in this many writes of a node is sampled
 }
 
 const (
-	// sampleFraction is the part of writes that are followed, where that is enough.
+	// sampleFraction is the fraction of writes to sample, if that reaches minSampleRate.
 	sampleFraction = 0.01
-	// minSampleRate is how many per second are, if there are so many.
+	// minSampleRate is the minimum number of samples per second, if there are enough writes.
 	minSampleRate = 100.0
-	// clockEvery is every how many writes that are late a writer looks at the clock, besides
-	// those that are followed. To look at each takes a twentieth of what writers take.
+	// A writer that is catching up reads the clock only every clockEvery writes, and for samples.
+	// Reading it for every write would add about 5% to the writer's cost.
 	clockEvery = 16
 )
 
+// NewWorkload returns a workload with the given keys per node and total writes per second.
 func NewWorkload(nodes Nodes, keys int, rate float64) *Workload {
 	share := min(1, max(sampleFraction, minSampleRate/rate))
 	return &Workload{nodes: nodes, keys: keys, rate: rate, lastSeq: make([]int, len(nodes)), sampleEvery: max(1, int(1/share))}
 }
 
-// Run writes for a time, following some of the writes with s, unless it is nil. It
-// returns how long that took: longer if writers had to wait at the end.
+// Run writes for the duration d, and samples writes with s unless it is nil. It returns the elapsed
+// time, which exceeds d if a writer was blocked at the end.
 func (w *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -111,12 +111,11 @@ func (w *Workload) Run(ctx context.Context, d time.Duration, s *Sampler) (time.D
 	return took, errors.Join(<-failed, context.Cause(ctx))
 }
 
-// write is one node's writer. It makes up for what it is late, but not for what it
-// has had to wait for its turn.
+// write is one node's write loop. When it falls behind, it writes as fast as it can to catch up,
+// but not past d.
 func (w *Workload) write(ctx context.Context, node int, begin time.Time, d time.Duration, s *Sampler) error {
 	nodeRate := w.rate / float64(len(w.nodes))
-	// Nodes do not write in step, nor are their writes followed in step: what holds up one
-	// of these would hold up all.
+	// Stagger the nodes' writes and samples, so that one stall does not affect them all.
 	offset := float64(node) / float64(len(w.nodes))
 	phase := node * w.sampleEvery / len(w.nodes)
 	value := make([]byte, ValueSize)
@@ -155,7 +154,7 @@ func (w *Workload) write(ctx context.Context, node int, begin time.Time, d time.
 	}
 }
 
-// Total is how many writes there were.
+// Total returns the number of writes so far.
 func (w *Workload) Total() int {
 	n := 0
 	for _, seq := range w.lastSeq {
@@ -164,10 +163,10 @@ func (w *Workload) Total() int {
 	return n
 }
 
-// AwaitVisible waits until all that was written is visible everywhere, for at most
-// patience, and reports whether it is.
+// AwaitVisible waits until all writes are visible on all nodes, and reports whether that happened
+// within the timeout.
 func (w *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool {
-	last := func() bool { return w.visible(1) } // which is soon looked at
+	last := func() bool { return w.visible(1) } // a cheap check to poll first
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(50 * pollInterval) {
 		if Await(ctx, time.Until(deadline), last) != nil {
 			return false
@@ -179,8 +178,7 @@ func (w *Workload) AwaitVisible(ctx context.Context, timeout time.Duration) bool
 	return false
 }
 
-// visible reports whether the last writes of every node, so many, are visible on all
-// nodes.
+// visible reports whether the given number of each node's latest writes are visible on all nodes.
 func (w *Workload) visible(writes int) bool {
 	for writer, last := range w.lastSeq {
 		for seq := last; seq > max(0, last-writes); seq-- {
@@ -195,7 +193,7 @@ func (w *Workload) visible(writes int) bool {
 	return true
 }
 
-// Fill has every node write each of its keys once, as fast as it may.
+// Fill makes every node write each of its keys once, as fast as possible.
 func (w *Workload) Fill(ctx context.Context) error {
 	for k := range w.keys {
 		for node, c := range w.nodes {

@@ -20,6 +20,7 @@ hand-written encoding, TCP, decoding, and insertion into a map.
 
 `
 
+// Catchup is the catchup subcommand.
 var Catchup = Command{
 	name: "catchup", help: catchupHelp,
 	defaults: options{n: 100_000, nodes: 2},
@@ -45,18 +46,19 @@ var Catchup = Command{
 }
 
 const (
-	// preloadTimeout is how long the nodes before the newcomer may take to have everything.
+	// preloadTimeout limits the wait for the existing nodes to have all keys.
 	preloadTimeout = 2 * time.Minute
-	// catchupTimeout is how long the newcomer may take.
+	// catchupTimeout limits the wait for the new node to have all keys.
 	catchupTimeout = time.Minute
 )
 
-// measureCatchup measures one newcomer.
+// measureCatchup measures one new node. If the system fails to catch up, that is a result that has
+// not converged, and not an error.
 func measureCatchup(ctx context.Context, o options, s cluster.System) (r result, err error) {
 	r = newResult("catchup", s.Name, 0, o.nodes, o.n)
 	var nodes cluster.Nodes
 	defer func() { err = errors.Join(err, nodes.Close()) }()
-	// The first one writes while it is alone: nothing holds it back.
+	// The first node writes while it is still alone, so that it is not throttled.
 	for i := range o.nodes - 1 {
 		c, err := s.Join(ctx, nodes, i)
 		if err != nil {
@@ -88,7 +90,7 @@ func measureCatchup(ctx context.Context, o options, s cluster.System) (r result,
 	}
 	nodes = append(nodes, joiner)
 	m := startMeter(nodes)
-	if err := joiner.Start(ctx); err != nil { // its state is too large for it, say
+	if err := joiner.Start(ctx); err != nil { // for example, the state is too large for memberlist
 		fmt.Fprintf(o.progress, "catchup: %s: %v\n", s.Name, err)
 		m.finish(&r)
 		return r, nil

@@ -17,29 +17,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// Command is a subcommand that measures systems beside each other.
+// A Command is a subcommand that runs the same measurement on each system.
 type Command struct {
 	name     string
 	help     string
 	defaults options
 	columns  []column
-	// noSystems says that no systems are compared: there is nothing to choose.
+	// noSystems means that the command measures the machine, and has no -systems flag.
 	noSystems bool
-	// networkFaults says that the network may be a bad one.
+	// networkFaults enables the flags -refuse-streams and -loss.
 	networkFaults bool
-	// measure measures one system once, and passes on each result.
+	// measure measures one system once, and calls emit with each result.
 	measure func(ctx context.Context, o options, s cluster.System, number int, emit func(result)) error
-	// summarize prints what follows from all results; may be nil.
+	// summarize, if not nil, prints a conclusion below the table.
 	summarize func(w io.Writer, results []result)
 }
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
-	n        int // keys; 0: what the subcommand says
+	n        int // number of keys; for maxrate, 0 selects two default sizes
 	nodes    int
-	rate     float64 // writes per second of all nodes
+	rate     float64 // total writes per second
 	duration time.Duration
-	p99      time.Duration // maxrate: what takes longer is too much; 0: nothing is
+	p99      time.Duration // maxrate's limit for the 99th percentile of the latency; 0 means no limit
 	runs     int
 	systems  []cluster.System
 	json     bool
@@ -57,8 +57,8 @@ const (
 	maxDuration = time.Hour
 )
 
-// parse reads the command line; help goes to stdout. Only flags that the subcommand
-// has a default for are there.
+// parse parses and validates the flags. -nodes, -rate, and -duration exist only if the command has
+// a default for them.
 func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	o := c.defaults
 	fs := flag.NewFlagSet(c.name, flag.ContinueOnError)
@@ -135,8 +135,8 @@ func (c Command) parse(args []string, stdout io.Writer) (options, error) {
 	return o, nil
 }
 
-// Run is the subcommand: in each run, one system after the other, so that what
-// goes on beside hits all alike.
+// Run runs the command. The systems take turns within each run, so that background load affects
+// them equally.
 func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := c.parse(args, stdout)
 	if err != nil {
@@ -177,7 +177,7 @@ func (c Command) Run(ctx context.Context, args []string, stdout, stderr io.Write
 	return nil
 }
 
-// printRatio prints how long this library takes compared with the tuned baseline.
+// printRatio returns a function that prints this library's time relative to memberlist-tuned.
 func printRatio(name string) func(io.Writer, []result) {
 	return func(w io.Writer, results []result) {
 		if q := timeRatio(results, name, "scuttlebutt", "memberlist-tuned"); !math.IsNaN(q) {

@@ -21,8 +21,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
-// Every subcommand, as small as it gets: each system has its result, with all fields,
-// and what was measured makes sense.
+// A minimal run of each command has a complete and plausible result for each system.
 func TestContests(t *testing.T) {
 	t.Parallel()
 	all := []string{"scuttlebutt", "memberlist", "memberlist-tuned"}
@@ -30,7 +29,7 @@ func TestContests(t *testing.T) {
 		command  Command
 		args     string
 		systems  []string
-		measured []string // fields that are no null in any result
+		measured []string // fields that must not be null
 	}{
 		{Limit, "-n 2000", []string{"scuttlebutt", "scuttlebutt", "machine", "machine", "machine", "machine"}, []string{"seconds", "rate", "bytes"}},
 		{Catchup, "-n 200 -nodes 3 -runs 2", slices.Concat([]string{"machine"}, all, []string{"machine"}, all), []string{"seconds", "rate", "bytes", "heap_bytes"}},
@@ -72,13 +71,12 @@ func TestContests(t *testing.T) {
 	}
 }
 
-// The search doubles, halves and narrows; what it returns converged and is the most
-// that did.
+// The search returns the highest rate that it tried and that converged.
 func TestMaxrateSearch(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
-		start, most float64 // more than most does not converge
-		admitted    float64 // writers get no more than this
+		start, most float64 // rates above limit do not converge
+		admitted    float64 // the system throttles writers to this rate
 		p99         time.Duration
 		want        float64
 	}{

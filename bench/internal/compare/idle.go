@@ -19,6 +19,7 @@ and is then measured.
 
 `
 
+// Idle is the idle subcommand.
 var Idle = Command{
 	name: "idle", help: idleHelp,
 	defaults: options{n: 10_000, nodes: 8, duration: 30 * time.Second},
@@ -35,9 +36,9 @@ var Idle = Command{
 }
 
 const (
-	// fillTimeout is how long everything may take to be everywhere.
+	// fillTimeout limits the wait for all nodes to have all keys.
 	fillTimeout = 30 * time.Second
-	// settleTime is how long, at most, a cluster is left alone then.
+	// settleTime is the longest pause between filling the cluster and measuring it.
 	settleTime = 10 * time.Second
 )
 

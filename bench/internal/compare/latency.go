@@ -20,6 +20,7 @@ The same load runs first as an unmeasured warm-up.
 
 `
 
+// Latency is the latency subcommand.
 var Latency = Command{
 	name: "latency", help: latencyHelp, networkFaults: true,
 	defaults: options{n: 1000, nodes: 8, rate: 400, duration: 10 * time.Second},
@@ -36,13 +37,13 @@ var Latency = Command{
 }
 
 const (
-	// warmUp is how long, at most, a load runs before it is measured.
+	// warmUp is the longest that a load runs before it is measured.
 	warmUp = 2 * time.Second
-	// convergeTimeout is how soon after the last write everything must be visible.
+	// convergeTimeout is the time after the last write by which all writes must be visible.
 	convergeTimeout = 2 * time.Second
 )
 
-// measureLoad measures a cluster at one rate.
+// measureLoad starts a cluster and measures it at one write rate.
 func (o options) measureLoad(ctx context.Context, s cluster.System, keys int, rate float64) (r result, err error) {
 	r = newResult("", s.Name, 0, o.nodes, keys)
 	r.Requested = report.Number(rate)
@@ -81,6 +82,7 @@ result is the rate that it accepted.
 
 `
 
+// MaxRate is the maxrate subcommand.
 var MaxRate = Command{
 	name: "maxrate", help: maxrateHelp, networkFaults: true,
 	defaults: options{nodes: 8, rate: 2000, duration: 5 * time.Second},
@@ -105,13 +107,13 @@ var MaxRate = Command{
 }
 
 const (
-	bisectSteps = 3    // steps between a rate that works and twice that
-	minAccepted = 0.95 // of what was asked: more was not let in
-	minRate     = 10   // writes per second: with less nothing works
+	bisectSteps = 3    // between a rate that passes and twice that rate
+	minAccepted = 0.95 // fraction of the requested rate that the system must accept
+	minRate     = 10   // writes per second; the search gives up below this
 )
 
-// search returns the result with the largest rate at which all was visible in time, and
-// soon enough; without one, a rate of 0.
+// search returns the result with the highest rate that converged and met the -p99 limit. If there
+// is none, the result's rate is 0.
 func (o options) search(ctx context.Context, keys int, system string, try func(rate float64) (result, error)) (best result, err error) {
 	passed, failed := 0.0, 0.0
 	best = newResult("", system, 0, o.nodes, keys)
@@ -147,7 +149,7 @@ func (o options) search(ctx context.Context, keys int, system string, try func(r
 	}
 }
 
-// printAttempt reports one rate of a search.
+// printAttempt prints a progress line for one rate of the search.
 func (o options) printAttempt(r result) {
 	verdict := "too high"
 	if r.Converged {

@@ -33,6 +33,7 @@ usage: bench limit [flags]
 
 `
 
+// Limit is the limit subcommand.
 var Limit = Command{
 	name: "limit", help: limitHelp, noSystems: true,
 	defaults: options{n: 100_000},
@@ -63,7 +64,7 @@ var Limit = Command{
 	},
 }
 
-// measure measures f, which handles n records and says how many bytes they take.
+// measure times f, which processes n records and returns their size in bytes.
 func measure(n int, f func() (int, error)) (result, error) {
 	r := newResult("", "machine", 1, 1, n)
 	m := startMeter(nil)
@@ -76,7 +77,7 @@ func measure(n int, f func() (int, error)) (result, error) {
 	return r, err
 }
 
-// chunkSize is about how many bytes of updates go into one message.
+// chunkSize is the approximate number of bytes of updates in one message.
 const chunkSize = 128 << 10
 
 func measureCodec(n int) (result, error) {
@@ -114,8 +115,7 @@ func measureCodec(n int) (result, error) {
 	})
 }
 
-// measureEngine has one engine get everything from another. Buffers are used again, as a
-// node does.
+// measureEngine makes one engine fetch all records from another. It reuses buffers, as a node does.
 func measureEngine(n int) (result, error) {
 	now := time.Unix(1_700_000_000, 0)
 	codec := wire.New(cluster.Name)
@@ -219,10 +219,11 @@ func measureTCP(n int) (result, error) {
 	})
 }
 
-// writerOnly hides what else a writer can do, so that a copy goes through its buffer.
+// writerOnly hides a writer's ReadFrom method, so that io.CopyBuffer uses its buffer.
 type writerOnly struct{ io.Writer }
 
-// overTCP connects two functions by loopback TCP; the reader's ends with io.EOF.
+// overTCP runs write and read on the two ends of a loopback TCP connection. The reader gets io.EOF
+// after write returns.
 func overTCP(write func(io.Writer) error, read func(io.Reader) error) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -234,7 +235,7 @@ func overTCP(write func(io.Writer) error, read func(io.Reader) error) error {
 		sent <- func() error {
 			c, err := net.Dial("tcp", l.Addr().String())
 			if err != nil {
-				return errors.Join(err, l.Close()) // nobody else will come
+				return errors.Join(err, l.Close()) // unblock Accept
 			}
 			return errors.Join(write(c), c.Close())
 		}()

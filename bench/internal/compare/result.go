@@ -15,27 +15,27 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// result is what one run of one case showed of one system. Fields that the case
-// does not measure are NaN, or zero where they count.
+// A result holds the measurements of one run of one case on one system. Values that the case does
+// not measure are [report.Missing].
 type result struct {
 	Case      string        `json:"case"`
 	System    string        `json:"system"`
-	Run       int           `json:"run"` // from 1
+	Run       int           `json:"run"` // starts at 1
 	Nodes     int           `json:"nodes"`
-	N         int           `json:"n"`          // keys: in all for limit and catchup, else of each node
-	Requested report.Number `json:"asked_rate"` // writes per second of all nodes, as asked for
-	Rate      report.Number `json:"rate"`       // the same, as it was; records per second for limit and catchup
-	Seconds   report.Number `json:"seconds"`    // how long what is measured took
+	N         int           `json:"n"`          // keys: the total for limit and catchup, otherwise per node
+	Requested report.Number `json:"asked_rate"` // total writes per second requested
+	Rate      report.Number `json:"rate"`       // achieved rate; records per second for limit and catchup
+	Seconds   report.Number `json:"seconds"`    // length of the measurement
 	P50       report.Number `json:"p50_ms"`     // from a write until it is visible on all nodes
 	P99       report.Number `json:"p99_ms"`
-	Bytes     report.Number `json:"bytes"`         // sent on sockets, by all nodes
-	Payload   report.Number `json:"payload_bytes"` // of it the application's, before the transport's overhead
+	Bytes     report.Number `json:"bytes"`         // written to sockets by all nodes
+	Payload   report.Number `json:"payload_bytes"` // Bytes without membership traffic and transport overhead
 	CPU       report.Number `json:"cpu_s"`         // of the whole process
-	Heap      report.Number `json:"heap_bytes"`    // by how much the heap grew at most
-	Converged bool          `json:"converged"`     // all that was written is visible on all nodes
+	Heap      report.Number `json:"heap_bytes"`    // peak heap growth
+	Converged bool          `json:"converged"`     // all writes are visible on all nodes
 }
 
-// newResult returns a result that has measured nothing yet.
+// newResult returns a result in which all measurements are missing.
 func newResult(name, system string, run, nodes, n int) result {
 	return result{
 		Case: name, System: system, Run: run, Nodes: nodes, N: n,
@@ -43,14 +43,13 @@ func newResult(name, system string, run, nodes, n int) result {
 	}
 }
 
-// column is one of a table of results.
+// A column is one column of a result table.
 type column struct {
 	header   string
 	value    func(result) report.Number
 	decimals int
 }
 
-// The columns that tables are made of.
 var (
 	columnRequested = column{"writes/s asked", func(r result) report.Number { return r.Requested }, 0}
 	columnRate      = column{"writes/s", func(r result) report.Number { return r.Rate }, 0}
@@ -67,8 +66,7 @@ var (
 	columnNodeCPU   = column{"CPU % of a core/node", func(r result) report.Number { return 100 * r.CPU / r.Seconds / report.Number(r.Nodes) }, 2}
 )
 
-// printResults prints the results of one subcommand for people: a line for each case,
-// number of keys and system, with the medians of its runs.
+// printResults prints a table with the medians of each group of results.
 func printResults(w io.Writer, title string, columns []column, results []result) {
 	t := report.Table{Title: title, Header: []string{"case", "system", "nodes", "keys"}, TextColumns: 1}
 	for _, c := range columns {
@@ -92,8 +90,7 @@ func printResults(w io.Writer, title string, columns []column, results []result)
 	t.Print(w)
 }
 
-// groupResults returns the results of the same case, system and number of keys together,
-// in the order in which each came first.
+// groupResults groups results by case, system, and size, in order of first appearance.
 func groupResults(results []result) [][]result {
 	type key struct {
 		name, system string
@@ -115,7 +112,7 @@ func groupResults(results []result) [][]result {
 	return all
 }
 
-// medianOf is the median of a value over results that have it, NaN if none has.
+// medianOf returns the median of a value over the results that have it, or NaN if none does.
 func medianOf(results []result, value func(result) report.Number) float64 {
 	var values []float64
 	for _, r := range results {
@@ -126,8 +123,8 @@ func medianOf(results []result, value func(result) report.Number) float64 {
 	return report.Quantile(values, 0.5)
 }
 
-// timeRatio is the median over runs of how long one system took to how long another did
-// in the same run, NaN when no run has both.
+// timeRatio returns the median ratio of system's time to other's time in the same run, or NaN if
+// they converged together in no run.
 func timeRatio(results []result, name, system, other string) float64 {
 	took := func(system string, run int) float64 {
 		i := slices.IndexFunc(results, func(r result) bool {
@@ -147,7 +144,7 @@ func timeRatio(results []result, name, system, other string) float64 {
 	return report.Quantile(ratios, 0.5)
 }
 
-// meter measures what the process uses between two moments.
+// A meter measures the CPU time, traffic, and heap growth of an interval.
 type meter struct {
 	nodes    cluster.Nodes
 	cpu      float64
@@ -155,12 +152,12 @@ type meter struct {
 	heap     uint64
 	stop     context.CancelFunc
 	loop     sync.WaitGroup
-	peakHeap uint64 // the largest heap so far; the loop's until it has ended
+	peakHeap uint64 // owned by the loop until it ends
 }
 
 const heapPollInterval = 10 * time.Millisecond
 
-// startMeter collects garbage and begins to measure.
+// startMeter runs the garbage collector and then starts measuring.
 func startMeter(nodes cluster.Nodes) *meter {
 	runtime.GC()
 	m := &meter{nodes: nodes, heap: heapBytes()}
@@ -183,7 +180,7 @@ func startMeter(nodes cluster.Nodes) *meter {
 	return m
 }
 
-// finish stops measuring and writes what it was into r, but for the time.
+// finish stops the meter and stores its measurements in r.
 func (m *meter) finish(r *result) {
 	cpu, sent := cluster.CPUSeconds(), m.nodes.Traffic()
 	m.stop()
@@ -194,8 +191,7 @@ func (m *meter) finish(r *result) {
 	r.Heap = report.Number(max(m.peakHeap, heapBytes()) - m.heap)
 }
 
-// heapBytes is the size of all objects on the heap, dead ones that were not
-// collected yet included.
+// heapBytes returns the size of all heap objects, including garbage.
 func heapBytes() uint64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(s)
@@ -205,7 +201,7 @@ func heapBytes() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// setLatencies writes the median and the 99th percentile into r.
+// setLatencies stores the median and the 99th percentile of ms.
 func (r *result) setLatencies(ms []float64) {
 	slices.Sort(ms)
 	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))

@@ -16,26 +16,27 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The phases of experiment 2 (Paper §4), in seconds.
+// The phases of experiment 2 (section 4 of the paper), in seconds. τ is the paper's name for the
+// maximum rate that flow control allows a participant.
 const (
-	controlStart = 15  // before, nobody writes, and τ is 0
-	halveAt      = 90  // the budget is halved
-	controlEnd   = 180 // the end
+	controlStart = 15 // writes start; τ is 0 until then
+	halveAt      = 90 // the budget is halved
+	controlEnd   = 180
 )
 
-// greedyRate is a desired rate that nobody gets, in updates per second.
+// greedyRate is a desired rate, in updates per second, that is higher than any participant gets.
 const greedyRate = 20
 
-// controlResult is what one run of experiment 2 showed, one value per second.
+// A controlResult holds one run of experiment 2, with one value per second.
 type controlResult struct {
-	rate      curve       // τ, mean over participants
-	staleness curve       // largest staleness, seconds
-	rates     [][]float64 // τ of each participant, by second
+	rate      curve       // mean τ of all participants
+	staleness curve       // maximum staleness in seconds
+	rates     [][]float64 // τ by second and participant
 	accepted  [][]float64 // writes of each participant since the second before, by second
 }
 
-// runControl runs experiment 2 on real engines: desired(i) is what participant i
-// wants. The swarm begins at second 15.
+// runControl runs experiment 2 on real engines. Participant i wants to write at the rate
+// desired(i). The simulation covers only the time from controlStart on.
 func runControl(ctx context.Context, name string, size clusterSize, seed int64, partners partnerPolicy, newController func() flowcontrol.Controller, desired func(i int) float64) (controlResult, error) {
 	s, err := newSimulation(size, engine.Depth, seed, partners, func(string) flowcontrol.Controller { return newController() })
 	if err != nil {
@@ -76,8 +77,8 @@ func (c *controlResult) record(rates, accepted []float64, worst float64) {
 	c.accepted = append(c.accepted, accepted)
 }
 
-// capacity is the most that each participant can write (package flowcontrol): 2·budget /
-// ((N−1)·T), the budget being halved from halveAt on.
+// capacity returns the highest rate per participant that exchanges can carry at second t: 2·budget
+// / ((N−1)·T), where T is the gossip interval. See package flowcontrol.
 func (size clusterSize) capacity(t int) float64 {
 	budget := float64(size.budget)
 	if t >= halveAt {
@@ -86,8 +87,7 @@ func (size clusterSize) capacity(t int) float64 {
 	return 2 * budget / float64(size.nodes-1)
 }
 
-// controllers are those of experiment 2, and with whom their participants exchange; the
-// indices below are theirs.
+// controllers lists the configurations of experiment 2.
 var controllers = []struct {
 	name     string
 	make     func() flowcontrol.Controller
@@ -104,19 +104,18 @@ const (
 	quotaIndex
 )
 
-// publishedRates is the mean τ that the paper shows for AIMD; the fields are
-// seconds, last the mean of 150 to 180 s.
+// publishedRates holds the paper's mean τ for AIMD by cluster size: at 30, 60, and 90 s, at its
+// lowest after the halving, and on average from 150 to 180 s.
 var publishedRates = map[int]struct{ t30, t60, t90, dip, last float64 }{
 	128: {0.6, 1.0, 1.0, 0.30, 0.5},
 	64:  {0.6, 1.95, 1.95, 0.65, 1.0},
 }
 
-// At second 90 the budget is halved: what is said of that moment is the mean of
-// the seconds before it.
+// The starts and ends of the periods that are summarized, in seconds.
 const (
-	beforeHalving = 85
+	beforeHalving = 85 // the rate "at 90 s" is the mean from here to the halving
 	finalStart    = 150
-	spikeEnd      = 130 // so long after the halving staleness is bounded again
+	spikeEnd      = 130 // staleness must be bounded again from here on
 )
 
 func (c *controlResult) rateAt90() float64 {
@@ -127,8 +126,7 @@ func (c *controlResult) finalRate() float64 {
 }
 func (c *controlResult) lowestRate() float64 { return slices.Min(c.rate.between(halveAt, finalStart)) }
 
-// fairness is the smallest of Jain's indices over the participants' τ in the
-// seconds in which rates should be settled.
+// fairness returns the lowest Jain's index of τ in the periods in which rates should be stable.
 func (c *controlResult) fairness() float64 {
 	lowest := 1.0
 	for t, rates := range c.rates {
@@ -139,7 +137,7 @@ func (c *controlResult) fairness() float64 {
 	return lowest
 }
 
-// maxStaleness is the largest staleness of all seconds but those around the halving.
+// maxStaleness returns the highest staleness outside the spike after the halving.
 func (c *controlResult) maxStaleness() float64 {
 	return max(slices.Max(c.staleness.between(0, halveAt)), slices.Max(c.staleness.between(spikeEnd, controlEnd)))
 }
@@ -184,12 +182,13 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 	return targets
 }
 
-// medianStaleness is the median, over seconds, of the largest staleness.
+// medianStaleness returns the median of the per-second maximum staleness, excluding the first 10
+// seconds of writes and the spike after the halving.
 func (c *controlResult) medianStaleness() float64 {
 	return report.Quantile(slices.Concat(c.staleness.between(controlStart+10, halveAt), c.staleness.between(spikeEnd, controlEnd)), 0.5)
 }
 
-// spikeStaleness is the largest staleness after the halving.
+// spikeStaleness returns the highest staleness during the spike after the halving.
 func (c *controlResult) spikeStaleness() float64 {
 	return slices.Max(c.staleness.between(halveAt, spikeEnd))
 }
@@ -209,14 +208,14 @@ func (p *experiments) controlTargets(size clusterSize, aimd, quota *controlResul
 		report.AtMost(n("quota: max staleness"), quota.maxStaleness(), math.Log(float64(size.nodes))+4, 1, " s"))
 }
 
-// modestFraction is what every other participant wants in the run with modest writers,
-// as a part of what all could have: less than the rest even with half the budget.
+// modestFraction is the desired rate of a modest writer, as a fraction of the capacity. It stays
+// below a fair share even after the budget is halved.
 const modestFraction = 0.2
 
-// isModest reports whether a participant wants little.
+// isModest reports whether participant i is a modest writer.
 func isModest(i int) bool { return i%2 == 0 }
 
-// desiredRate is the desired rate of a participant in the run with modest writers.
+// desiredRate returns the desired rate of participant i in the run with modest writers.
 func desiredRate(size clusterSize, i int) float64 {
 	if isModest(i) {
 		return modestFraction * size.capacity(0)
@@ -224,8 +223,7 @@ func desiredRate(size clusterSize, i int) float64 {
 	return greedyRate
 }
 
-// printModest prints the run in which half of the participants want little, and
-// returns its targets.
+// printModest prints the run with modest writers and returns its targets.
 func (p *experiments) printModest(w io.Writer) []report.Target {
 	size := p.control[len(p.control)-1]
 	t := report.Table{
@@ -247,8 +245,8 @@ func (p *experiments) printModest(w io.Writer) []report.Target {
 	return targets
 }
 
-// allowedRates returns for modest and for greedy participants what each could write,
-// the lower one of what it wanted and τ, on average over some seconds.
+// allowedRates returns the mean rate that each modest and each greedy participant could write from
+// second first to last: the lower of τ and its desired rate.
 func (p *experiments) allowedRates(first, last int) (modest, greedy []float64) {
 	size := p.control[len(p.control)-1]
 	for i := range size.nodes {
@@ -265,7 +263,7 @@ func (p *experiments) allowedRates(first, last int) (modest, greedy []float64) {
 	return modest, greedy
 }
 
-// controlFigures draws experiment 2.
+// controlFigures returns the figures of experiment 2.
 func (p *experiments) controlFigures() []figure {
 	var all []figure
 	for i, size := range p.control {
@@ -296,7 +294,7 @@ func (p *experiments) controlFigures() []figure {
 	return append(all, p.modestFigure())
 }
 
-// modestFigure draws the run in which half of the participants want little.
+// modestFigure returns the figure of the run with modest writers.
 func (p *experiments) modestFigure() figure {
 	size := p.control[len(p.control)-1]
 	curves := []curve{{name: "greedy, mean"}, {name: "greedy, lowest"}, {name: "greedy, highest"}, {name: "modest, mean"}, {name: "modest, lowest"}}

@@ -11,7 +11,7 @@ func TestControlled(t *testing.T) {
 		rates := []float64{1, 1}
 		worst := 5.0
 		switch {
-		case at == 40: // unsettled: not looked at
+		case at == 40: // ignored, because the rates are still converging
 			rates = []float64{1, 0}
 		case at == 100:
 			rates, worst = []float64{0.2, 0.2}, 20
@@ -40,7 +40,7 @@ func TestControlled(t *testing.T) {
 	}
 }
 
-// The capacity law of package flowcontrol with the paper's figures.
+// The capacity formula gives the expected values for the paper's parameters.
 func TestCapacity(t *testing.T) {
 	size := clusterSize{nodes: 128, budget: 100}
 	for _, tt := range []struct {

@@ -22,20 +22,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// dataset is the data of one figure: curves over a common axis.
+// A dataset holds curves that share their x values.
 type dataset struct {
-	xName  string // what at is; the head of the first column
+	xName  string // header of the first CSV column
 	xs     []float64
 	curves []curve
 }
 
-// curve is one value for each point of its sheet's axis; NaN where there is none.
+// A curve has one value for each x value of its dataset. NaN marks a missing value.
 type curve struct {
 	name   string
 	values []float64
 }
 
-// newTimeSeries returns a sheet over the seconds 0 to last.
+// newTimeSeries returns a dataset whose x values are the seconds 0 through last.
 func newTimeSeries(last int, curves ...curve) dataset {
 	s := dataset{xName: "t", curves: curves}
 	for t := range last + 1 {
@@ -44,14 +44,12 @@ func newTimeSeries(last int, curves ...curve) dataset {
 	return s
 }
 
-// between returns the values of c at the seconds from first to last, last
-// included; c belongs to a sheet of newSheet.
+// between returns the values of a time series from second first through second last.
 func (c curve) between(first, last int) []float64 {
 	return c.values[min(first, len(c.values)):min(last+1, len(c.values))]
 }
 
-// writeCSV writes a head and a line for each point. The same sheet gives the same
-// bytes.
+// writeCSV writes a header and one line for each x value.
 func (s dataset) writeCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	line := []string{s.xName}
@@ -77,7 +75,7 @@ func (s dataset) writeCSV(w io.Writer) error {
 	return out.Error()
 }
 
-// formatDecimal formats a value for machines: at most four decimals, nothing for NaN.
+// formatDecimal formats a value with at most four decimals. It returns "" for NaN.
 func formatDecimal(v float64) string {
 	if math.IsNaN(v) {
 		return ""
@@ -85,25 +83,25 @@ func formatDecimal(v float64) string {
 	return strconv.FormatFloat(math.Round(v*1e4)/1e4, 'f', -1, 64)
 }
 
-// figure is a sheet and how to draw it.
+// A figure is a dataset with the settings for drawing it.
 type figure struct {
-	name           string // of its files
+	name           string // file name without the extension
 	title          string
-	xLabel, yLabel string // axes, with units
+	xLabel, yLabel string // including units
 	data           dataset
-	marks          []mark  // published figures, say
-	yMax           float64 // of the vertical axis; 0: what the curves need
-	logX           bool    // the horizontal axis is logarithmic
+	marks          []mark  // published values
+	yMax           float64 // 0 fits the axis to the curves
+	logX           bool
 	legend         corner
 }
 
-// mark is a single point, drawn as a ring in the colour of the curve it belongs to.
+// A mark is a single point, drawn as a ring in the color of its curve.
 type mark struct {
 	curve string
 	x, y  float64
 }
 
-// corner is where the legend goes.
+// A corner is the position of the legend. The zero value is the top right.
 type corner struct{ left, bottom bool }
 
 const (
@@ -112,8 +110,8 @@ const (
 	figureDPI    = 144
 )
 
-// lineStyle is how a curve is drawn: colours are those of Okabe and Ito, which people
-// with any colour vision can tell apart; dashes do it on paper.
+// A lineStyle is the appearance of a curve. The colors are from the Okabe-Ito palette, which suits
+// color-blind readers. The dashes distinguish curves in black-and-white print.
 type lineStyle struct {
 	color  color.RGBA
 	dashes []vg.Length
@@ -138,7 +136,7 @@ var (
 	dashDotted  = []vg.Length{vg.Points(8), vg.Points(2.5), vg.Points(1.5), vg.Points(2.5)}
 )
 
-// lineStyles are the curves that appear in several figures, the same in all.
+// lineStyles maps curve names to styles, so that a curve looks the same in every figure.
 var lineStyles = map[string]lineStyle{
 	"precise-newest":  {skyBlue, solid, 1.5},
 	"precise-oldest":  {orange, dashed, 1.5},
@@ -160,7 +158,6 @@ var lineStyles = map[string]lineStyle{
 	"modest, lowest":  {orange, dotted, 2},
 }
 
-// styleOf returns how to draw a curve.
 func styleOf(name string) lineStyle {
 	if k, ok := lineStyles[name]; ok {
 		return k
@@ -168,7 +165,7 @@ func styleOf(name string) lineStyle {
 	return lineStyle{black, solid, 1.5}
 }
 
-// plot lays the figure out.
+// plot lays out the figure.
 func (f figure) plot() (*plot.Plot, error) {
 	p := plot.New()
 	for _, style := range []*draw.TextStyle{
@@ -246,7 +243,7 @@ func (f figure) addMark(p *plot.Plot, m mark) error {
 	return nil
 }
 
-// roundTicks are at multiples of 1, 2 or 5 times a power of ten, at most ten of them.
+// roundTicks divides an axis into at most ten steps of 1, 2, or 5 times a power of ten.
 type roundTicks struct{}
 
 // Ticks implements plot.Ticker.
@@ -266,18 +263,17 @@ func (roundTicks) Ticks(low, high float64) []plot.Tick {
 	return all
 }
 
-// margin is free space around a figure.
+// margin is the blank space around a figure.
 const margin = 4 * vg.Millimeter
 
-// drawPlot draws a plot on a canvas.
+// drawPlot draws a plot on a white background.
 func drawPlot(p *plot.Plot, c vg.CanvasSizer) {
 	whole := draw.New(c)
 	whole.FillPolygon(color.White, []vg.Point{{X: 0, Y: 0}, {X: figureWidth, Y: 0}, {X: figureWidth, Y: figureHeight}, {X: 0, Y: figureHeight}})
 	p.Draw(draw.Crop(whole, margin, -margin, margin, -margin))
 }
 
-// render returns the figure's files by name: SVG, PNG and CSV. The same figure
-// gives the same bytes.
+// render returns the figure's CSV, SVG, and PNG files by name. Its output is deterministic.
 func (f figure) render() (map[string][]byte, error) {
 	var csvData, svgData, pngData bytes.Buffer
 	if err := f.data.writeCSV(&csvData); err != nil {
@@ -301,7 +297,7 @@ func (f figure) render() (map[string][]byte, error) {
 	return map[string][]byte{f.name + ".csv": csvData.Bytes(), f.name + ".svg": portableSVG, f.name + ".png": pngData.Bytes()}, nil
 }
 
-// save writes the figure's files into a directory that exists.
+// save writes the figure's files to an existing directory.
 func (f figure) save(dir string) error {
 	files, err := f.render()
 	if err != nil {

@@ -28,19 +28,19 @@ A full run takes a few minutes on two cores.
 
 `
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
-	out   string // empty: no figures
+	out   string // directory for figures; empty if none are written
 	seed  int64
 	quick bool
 }
 
-// sizes is how large the experiments are.
+// sizes holds the cluster sizes of all experiments.
 type sizes struct {
 	reconcile clusterSize
 	control   []clusterSize
-	spread    []int // numbers of nodes
-	seeds     int   // runs for each of them
+	spread    []int // node counts
+	seeds     int   // runs for each node count in spread
 }
 
 var (
@@ -50,7 +50,7 @@ var (
 		spread:    []int{10, 30, 100, 300, 1000, 3000, 10_000},
 		seeds:     15,
 	}
-	// quickSizes has the load per budget of fullScale.
+	// quickSizes has about the same ratio of load to budget as fullSizes.
 	quickSizes = sizes{
 		reconcile: clusterSize{nodes: 24, keys: 64, budget: 18},
 		control:   []clusterSize{{nodes: 12, keys: 64, budget: 18}, {nodes: 24, keys: 64, budget: 18}},
@@ -59,17 +59,17 @@ var (
 	}
 )
 
-// experiments is all that the experiments showed.
+// experiments holds the settings and results of all experiments.
 type experiments struct {
 	options
 	sizes
-	even, skewed []reconcileResult // by order, as in orders
-	controls     [][]controlResult // by scale, by controller
+	even, skewed []reconcileResult // by ordering; only even includes the baselines
+	controls     [][]controlResult // by cluster size and controller
 	modest       controlResult
-	spreadTimes  [][]float64 // of the spread, in seconds, by number of nodes
+	spreadTimes  [][]float64 // in seconds, by node count and seed
 }
 
-// Run is the subcommand.
+// Run runs the paper subcommand.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := parseFlags(args, stdout)
 	if err != nil {
@@ -87,7 +87,7 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return p.run(ctx, stdout, stderr)
 }
 
-// run does everything, draws the figures and prints the tables.
+// run runs all experiments, saves the figures, and prints the tables.
 func (p *experiments) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err := runJobs(ctx, p.jobs(), stderr); err != nil {
 		return err
@@ -105,7 +105,6 @@ func (p *experiments) run(ctx context.Context, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// parseFlags reads the command line; help goes to stdout.
 func parseFlags(args []string, stdout io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("paper", flag.ContinueOnError)
@@ -126,7 +125,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	return o, nil
 }
 
-// jobs are all runs, those that take longest first.
+// jobs returns a job for each run, with the slowest first. Each job stores its result in p.
 func (p *experiments) jobs() []job {
 	all := slices.Concat(baselines, engineOrders)
 	p.even, p.skewed = make([]reconcileResult, len(all)), make([]reconcileResult, len(engineOrders))
@@ -169,14 +168,13 @@ func (p *experiments) jobs() []job {
 	return jobs
 }
 
-// figures are all figures.
 func (p *experiments) figures() []figure {
 	all := p.reconcileFigures()
 	all = append(all, p.controlFigures()...)
 	return append(all, p.spreadFigure())
 }
 
-// printResults prints all tables, and what became of the targets.
+// printResults prints all tables, followed by the targets.
 func (p *experiments) printResults(w io.Writer) {
 	fmt.Fprintf(w, "seed %d\n\n", p.seed)
 	var targets []report.Target
@@ -189,8 +187,7 @@ func (p *experiments) printResults(w io.Writer) {
 	report.PrintTargets(w, targets)
 }
 
-// defaultOutDir is where figures go unless told otherwise: where they are kept, in a
-// checkout of this repository, else here.
+// defaultOutDir returns bench/figures in the repository root, and the current directory elsewhere.
 func defaultOutDir() string {
 	if info, err := os.Stat("bench"); err == nil && info.IsDir() {
 		return "bench/figures"
@@ -198,8 +195,8 @@ func defaultOutDir() string {
 	return "."
 }
 
-// ensureWritable makes a directory if need be and finds out whether files can be
-// written there, so that a long run is not for nothing.
+// ensureWritable creates a directory if needed and checks that it is writable, so that a long run
+// does not fail at its end.
 func ensureWritable(dir string) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
@@ -212,15 +209,15 @@ func ensureWritable(dir string) error {
 	return os.Remove(f.Name())
 }
 
-// job is one independent run.
+// A job is one independent run of an experiment.
 type job struct {
 	name string
 	run  func(ctx context.Context) error
 }
 
-// runJobs runs jobs, as many at once as there are processors, the first ones
-// first, and writes a line to progress when one is done. It returns the first
-// error, or ctx's, when all that were begun have ended.
+// runJobs starts jobs in order, one per processor at a time, and prints a progress line as each
+// finishes. It waits for all started jobs, and returns the first error or the cause of ctx's
+// cancellation.
 func runJobs(ctx context.Context, jobs []job, progress io.Writer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -231,7 +228,7 @@ func runJobs(ctx context.Context, jobs []job, progress io.Writer) error {
 	close(next)
 	var (
 		wg   sync.WaitGroup
-		mu   sync.Mutex // guards what follows and progress
+		mu   sync.Mutex // guards done and progress
 		done int
 	)
 	begin := time.Now()

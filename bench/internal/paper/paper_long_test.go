@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// tinySizes is as small as can be: for what does not depend on what comes out.
+// tinySizes is for tests that do not depend on the measured values.
 var tinySizes = sizes{
 	reconcile: clusterSize{nodes: 6, keys: 8, budget: 5},
 	control:   []clusterSize{{nodes: 4, keys: 8, budget: 5}, {nodes: 6, keys: 8, budget: 5}},
@@ -18,7 +18,7 @@ var tinySizes = sizes{
 	seeds:     2,
 }
 
-// tiny runs everything and returns what it printed and wrote.
+// runTiny runs all experiments and returns their output and files.
 func tiny(t *testing.T) (stdout string, files map[string]string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "new", "folder")
@@ -42,8 +42,7 @@ func tiny(t *testing.T) (stdout string, files map[string]string) {
 	return out.String(), files
 }
 
-// TestPaper runs everything, tiny: the same seed gives the same bytes, and all figures
-// are there, over the whole time.
+// A run writes every figure with all its data points, and the same seed gives the same bytes.
 func TestPaper(t *testing.T) {
 	defer func(s sizes) { quickSizes = s }(quickSizes)
 	quickSizes = tinySizes
@@ -53,7 +52,7 @@ func TestPaper(t *testing.T) {
 		t.Errorf("two runs of one seed print\n%s\nand\n%s", stdout, again)
 	}
 	for _, tt := range []struct {
-		name, head, last string // of the CSV: the first line, the first cell of the last one
+		name, head, last string // the CSV's first line, and the first cell of its last line
 		seconds          int
 	}{
 		{"reconcile-stale", "t,precise-newest,precise-oldest,depth,breadth,span,hybrid", "150", 151},

@@ -12,7 +12,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// Another seed is another run.
+// The same seed repeats a run, and another seed changes it.
 func TestSeeds(t *testing.T) {
 	t.Parallel()
 	size := clusterSize{nodes: 6, keys: 8, budget: 5}
@@ -31,7 +31,7 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// Without -out, -quick leaves what is kept alone.
+// Without -out, -quick must not overwrite the figures in the repository.
 func TestQuickWritesNothing(t *testing.T) {
 	o, err := parseFlags([]string{"-quick"}, t.Output())
 	if err != nil || o.out != "" {

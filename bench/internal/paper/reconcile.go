@@ -13,27 +13,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/sim"
 )
 
-// The phases of experiment 1 (Paper §3), in seconds.
+// The phases of experiment 1 (section 3 of the paper), in seconds.
 const (
-	budgetStart  = 15  // no limit before
-	peakStart    = 25  // the update rate is doubled …
-	peakEnd      = 75  // … up to here
-	writesEnd    = 120 // no updates from here on
-	reconcileEnd = 150 // the end
+	budgetStart  = 15 // exchanges are unlimited until then
+	peakStart    = 25 // the write rate doubles
+	peakEnd      = 75 // the write rate returns to normal
+	writesEnd    = 120
+	reconcileEnd = 150
 )
 
-// reconcileResult is what one run of experiment 1 showed, one value per second.
+// A reconcileResult holds one run of experiment 1, with one value per second.
 type reconcileResult struct {
-	stale          curve // mappings older than the owner's, mean per participant
-	staleness      curve // largest staleness, seconds
-	lightStaleness curve // the same of what the half of participants wrote that writes least
+	stale          curve // the paper's "# stale": the mean number of outdated keys per participant
+	staleness      curve // maximum staleness in seconds
+	lightStaleness curve // the same for writes by the half of the participants that write least
 }
 
-// load makes participants write in the second that begins now, each so often on
-// average.
+// A load schedules the next second's writes, given their mean number per participant.
 type load func(w *simulation, writes int)
 
-// evenLoad lets each participant write equally often (the paper's).
+// evenLoad is the paper's load, in which all participants write equally often.
 func evenLoad(s *simulation, writes int) {
 	for range writes {
 		for i := range s.nodes {
@@ -42,8 +41,7 @@ func evenLoad(s *simulation, writes int) {
 	}
 }
 
-// zipfLoad makes as many writes as evenLoad, each by a participant drawn with
-// weight 1/(i+1): the first ones write most.
+// zipfLoad makes as many writes as evenLoad, but picks participant i with weight 1/(i+1).
 func zipfLoad(s *simulation, writes int) {
 	weight := sim.Zipf(1)
 	sums := make([]float64, s.nodes)
@@ -62,7 +60,7 @@ func zipfLoad(s *simulation, writes int) {
 	}
 }
 
-// writesIn is how often each participant writes in a second of experiment 1.
+// writesIn returns the number of writes per participant in second t.
 func writesIn(t int) int {
 	switch {
 	case t >= writesEnd:
@@ -74,7 +72,6 @@ func writesIn(t int) int {
 	}
 }
 
-// newReconcileResult returns an empty result of an order.
 func newReconcileResult(name string) reconcileResult {
 	return reconcileResult{stale: curve{name: name}, staleness: curve{name: name}, lightStaleness: curve{name: name}}
 }
@@ -89,12 +86,12 @@ func (r *reconcileResult) record(l lag) {
 	r.lightStaleness.values = append(r.lightStaleness.values, light)
 }
 
-// steady is # stale under the normal load, with the limit.
+// steady returns the mean stale count under the normal load and the limited budget.
 func (r *reconcileResult) steady() float64 {
 	return report.Mean(r.stale.between(budgetStart+3, peakStart))
 }
 
-// peak returns the largest # stale of the load peak, and when that was.
+// peak returns the highest stale count before writes end, and the second in which it occurred.
 func (r *reconcileResult) peak() (value float64, at int) {
 	for t, v := range r.stale.values[:writesEnd] {
 		if v > value {
@@ -104,19 +101,19 @@ func (r *reconcileResult) peak() (value float64, at int) {
 	return value, at
 }
 
-// recoveryTime is the first second after the load peak in which # stale has lost all
-// but a twentieth of its rise above the steady state; NaN if there is none.
+// recoveryTime returns the first second after the load peak in which the stale count has lost 95%
+// of its rise above the steady state, or NaN if there is none.
 func (r *reconcileResult) recoveryTime() float64 {
 	steady := r.steady()
 	peak, _ := r.peak()
 	return r.fallsTo(steady + 0.05*(peak-steady))
 }
 
-// strictRecoveryTime is the same by a stricter rule: within a tenth of the steady state.
+// strictRecoveryTime is like recoveryTime, but requires a count within 10% of the steady state.
 func (r *reconcileResult) strictRecoveryTime() float64 { return r.fallsTo(1.1 * r.steady()) }
 
-// fallsTo is the first second after the load peak in which # stale is not above a
-// limit; NaN if there is none.
+// fallsTo returns the first second after the load peak in which the stale count is at most limit,
+// or NaN if there is none.
 func (r *reconcileResult) fallsTo(limit float64) float64 {
 	for t := peakEnd; t < len(r.stale.values); t++ {
 		if r.stale.values[t] <= limit {
@@ -126,17 +123,18 @@ func (r *reconcileResult) fallsTo(limit float64) float64 {
 	return math.NaN()
 }
 
-// ordering is an order of experiment 1.
+// An ordering is a policy for which updates an exchange sends first, with the function that runs
+// experiment 1 for it.
 type ordering struct {
 	name      string
 	reconcile func(ctx context.Context, name string, sc clusterSize, write load, seed int64) (reconcileResult, error)
 }
 
-// baselines are the paper's idealised orders, which need synchronised clocks and
-// digests as large as the state.
+// baselines are the paper's idealized orderings, which need synchronized clocks and digests as
+// large as the state.
 var baselines = []ordering{{"precise-newest", runPrecise(false)}, {"precise-oldest", runPrecise(true)}}
 
-// engineOrders are those of engines.
+// engineOrders are the orderings that the engine implements.
 var engineOrders = []ordering{
 	{"depth", runOnEngines(engine.Depth)},
 	{"breadth", runOnEngines(engine.Breadth)},
@@ -144,7 +142,7 @@ var engineOrders = []ordering{
 	{"hybrid", runOnEngines(engine.Hybrid)},
 }
 
-// runOnEngines runs experiment 1 on real engines.
+// runOnEngines returns a function that runs experiment 1 on real engines.
 func runOnEngines(order engine.Order) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
 	return func(ctx context.Context, name string, size clusterSize, write load, seed int64) (reconcileResult, error) {
 		s, err := newSimulation(size, order, seed, randomPartners, nil)
@@ -166,7 +164,7 @@ func runOnEngines(order engine.Order) func(context.Context, string, clusterSize,
 	}
 }
 
-// runPrecise runs experiment 1 on a baseline. Its load is always even.
+// runPrecise returns a function that runs experiment 1 on a baseline, always with an even load.
 func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, int64) (reconcileResult, error) {
 	return func(ctx context.Context, name string, size clusterSize, _ load, seed int64) (reconcileResult, error) {
 		p, err := sim.NewPrecise(sim.PreciseConfig{Seed: seed, Nodes: size.nodes, Keys: size.keys, Oldest: oldest, Rate: float64(writesIn(0))})
@@ -178,13 +176,13 @@ func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, in
 			if t == budgetStart {
 				p.SetBudget(size.budget)
 			}
-			l := lag{staleness: make([]float64, size.nodes)} // here by who has not seen it
+			l := lag{staleness: make([]float64, size.nodes)} // by reader here, not by writer
 			for i := range size.nodes {
 				l.stale += float64(p.Stale(i)) / float64(size.nodes)
 				l.staleness[i] = p.Staleness(i).Seconds()
 			}
 			out.record(l)
-			p.SetRate(float64(writesIn(t + 1))) // the second that begins now is planned already
+			p.SetRate(float64(writesIn(t + 1))) // the writes of second t are already scheduled
 			p.Run(time.Second)
 			if err := context.Cause(ctx); err != nil {
 				return reconcileResult{}, err
@@ -194,15 +192,14 @@ func runPrecise(oldest bool) func(context.Context, string, clusterSize, load, in
 	}
 }
 
-// publishedResult is what the paper shows of an order in experiment 1, read off its
-// figures.
+// A publishedResult holds the values read from the paper's figures for one ordering.
 type publishedResult struct {
 	order                              string
 	steady, peak, staleness, recovered float64
-	late                               bool // recovered only after that
+	late                               bool // recovered is only a lower bound
 }
 
-// publishedOrders are in the order of their peaks.
+// publishedOrders is sorted by peak.
 var publishedOrders = []publishedResult{
 	{order: "precise-newest", steady: 400, peak: 2050, staleness: 73, recovered: 100},
 	{order: "depth", steady: 400, peak: 2200, staleness: 9, recovered: 100},
@@ -210,8 +207,7 @@ var publishedOrders = []publishedResult{
 	{order: "precise-oldest", steady: 400, peak: 3200, staleness: 43, recovered: 120, late: true},
 }
 
-// publishedOf returns the published figures of an order; NaN for those that the
-// paper does not have.
+// publishedOf returns the published values of an ordering, or NaNs if the paper does not have it.
 func publishedOf(order string) publishedResult {
 	for _, p := range publishedOrders {
 		if p.order == order {
@@ -222,20 +218,21 @@ func publishedOf(order string) publishedResult {
 	return publishedResult{order, nan, nan, nan, nan, false}
 }
 
-// stalenessAt99 is the largest staleness around second 99, when the paper reads it off.
+// stalenessAt99 returns the mean of the maximum staleness from 98 to 100 s, for comparison with the
+// published value.
 func (r *reconcileResult) stalenessAt99() float64 { return report.Mean(r.staleness.between(98, 100)) }
 
-// meanStale is the mean of # stale from the limit to the end.
+// meanStale returns the mean stale count from budgetStart to the end.
 func (r *reconcileResult) meanStale() float64 {
 	return report.Mean(r.stale.between(budgetStart, reconcileEnd))
 }
 
-// resultOf returns the run of an order.
+// resultOf returns the result of the named ordering.
 func resultOf(runs []reconcileResult, order string) *reconcileResult {
 	return &runs[slices.IndexFunc(runs, func(r reconcileResult) bool { return r.stale.name == order })]
 }
 
-// beside adds a row: what was published, what came out, and the difference.
+// addComparison adds a row with a published value, the measured one, and their deviation.
 func addComparison(t *report.Table, order, what string, published, ours float64, decimals int, unit string) {
 	t.Add(order, what, report.Quantity(published, decimals, unit), report.Quantity(ours, decimals, unit), report.Deviation(ours, published))
 }
@@ -328,16 +325,15 @@ func (p *experiments) skewedTargets() []report.Target {
 	return []report.Target{light(0.25), report.AtMost("hybrid, skewed: mean # stale", hybrid.meanStale(), 0.75*depth.meanStale(), 0, "")}
 }
 
-// maxLightStaleness is the largest staleness of the half of participants that writes
-// least, with the limit.
+// maxLightStaleness returns the highest staleness of the light writers from budgetStart on.
 func (r *reconcileResult) maxLightStaleness() float64 {
 	return slices.Max(r.lightStaleness.values[budgetStart:])
 }
 
-// marksLegend is behind the title of a figure with marks.
+// marksLegend is appended to the title of a figure that has marks.
 const marksLegend = " (rings: published)"
 
-// reconcileFigures draws experiment 1.
+// reconcileFigures returns the figures of experiment 1.
 func (p *experiments) reconcileFigures() []figure {
 	pick := func(runs []reconcileResult, c func(r *reconcileResult) curve) dataset {
 		var curves []curve

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A run of hand-made figures: 400 up to second 25, then a rise of 40 per second to
-// 2,400 at 75, and back to 400 by 100 per second.
+// The synthetic stale count is 400 until second 25, rises by 40 per second to 2,400 at second 75,
+// and falls back to 400 by 100 per second.
 func TestReconciled(t *testing.T) {
 	r := newReconcileResult("x")
 	for at := range reconcileEnd + 1 {
@@ -26,7 +26,7 @@ func TestReconciled(t *testing.T) {
 	if peak, at := r.peak(); peak != 2400 || at != 75 {
 		t.Errorf("peak %v at %d, want 2400 at 75", peak, at)
 	}
-	// A twentieth of the rise is 100: one second before the end of the fall.
+	// 5% of the rise is 100, which remains one second before the end of the fall.
 	if got := r.recoveryTime(); got != 94 {
 		t.Errorf("recovered at %v, want 94", got)
 	}
@@ -61,8 +61,7 @@ func TestWritesIn(t *testing.T) {
 	}
 }
 
-// Both loads write equally often; the skewed one's first participant writes twice
-// as often as the second one, and so on.
+// Both loads make the same number of writes, and distribute them according to their weights.
 func TestLoads(t *testing.T) {
 	t.Parallel()
 	const seconds, n = 300, 4

@@ -16,33 +16,34 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// clusterSize is the size of the paper's cluster, or of a smaller one that behaves alike.
+// clusterSize holds the parameters of a simulated cluster.
 type clusterSize struct {
 	nodes  int
-	keys   int // of each participant
+	keys   int // per participant
 	budget int // updates per direction of an exchange: the paper's MTU
 }
 
-// partnerPolicy says with whom a participant begins an exchange.
+// A partnerPolicy selects the partner of each exchange.
 type partnerPolicy uint8
 
 const (
-	randomPartners    partnerPolicy = iota // the paper's choice: anybody, drawn anew for each round
-	scheduledPartners                      // the engine's
+	randomPartners    partnerPolicy = iota // as in the paper: uniformly random in each round
+	scheduledPartners                      // the engine's own schedule
 )
 
-// simulation is the paper's cluster on real engines: each gossips once per second, an
-// exchange takes no time, and budgets count updates.
+// A simulation is the paper's cluster, running on real engines. Each participant gossips once per
+// second, exchanges take no time, and budgets count updates instead of bytes.
 type simulation struct {
 	clusterSize
 	sim      *sim.Sim
 	codec    *sim.CountUpdates
-	rng      *rand.Rand // of the load
+	rng      *rand.Rand // for the load
 	replicas []clock.Replica
 	log      *writeLog
 }
 
-// newSimulation returns a swarm at rest. flow makes each node's controller; nil: none.
+// newSimulation returns an idle simulation. flow creates each node's flow controller; if it is nil,
+// flow control is off.
 func newSimulation(size clusterSize, order engine.Order, seed int64, partners partnerPolicy, flow func(node string) flowcontrol.Controller) (*simulation, error) {
 	codec := new(sim.CountUpdates)
 	simulator, err := sim.New(sim.Config{
@@ -64,18 +65,17 @@ func newSimulation(size clusterSize, order engine.Order, seed int64, partners pa
 	return w, nil
 }
 
-// now is the time since the start.
+// now returns the virtual time since the start.
 func (s *simulation) now() time.Duration { return s.sim.Now().Sub(s.sim.Start()) }
 
-// draft is a write of a participant to a random key of its own.
+// draft returns a write to a random key of participant i, and records it in the log.
 func (s *simulation) draft(i int) model.Draft {
 	key := byte(s.rng.Intn(s.keys))
 	s.log.record(i, s.now(), key)
 	return model.Draft{Key: []byte{key}}
 }
 
-// scheduleWrite lets a participant write once at a random moment of the second that
-// begins now.
+// scheduleWrite makes participant i write once at a random time within the next second.
 func (s *simulation) scheduleWrite(i int) {
 	at := s.now() + time.Duration(s.rng.Int63n(int64(time.Second)))
 	s.sim.At(at, func() {
@@ -85,8 +85,8 @@ func (s *simulation) scheduleWrite(i int) {
 	})
 }
 
-// run runs the swarm from second 0 to last. At the beginning of each it calls
-// begin, which samples and says what happens in it.
+// run runs the simulation until second last. It calls eachSecond at the start of every second,
+// including last, to take samples and schedule writes.
 func (s *simulation) run(ctx context.Context, last int, eachSecond func(t int)) error {
 	for t := range last {
 		eachSecond(t)
@@ -101,7 +101,7 @@ func (s *simulation) run(ctx context.Context, last int, eachSecond func(t int)) 
 	return nil
 }
 
-// lag compares what the participants know with what was written.
+// lag compares the participants' version vectors with the log.
 func (s *simulation) lag() lag {
 	known := make([]clock.Version, s.nodes*s.nodes)
 	for i, n := range s.sim.Nodes() {
@@ -113,17 +113,17 @@ func (s *simulation) lag() lag {
 	return s.log.lag(s.now(), func(i, r int) clock.Version { return known[i*s.nodes+r] })
 }
 
-// writeLog is what participants have written, for measuring what others have not
-// seen of it. Participants are numbered from 0.
+// A writeLog records all writes, to compute how far participants are behind. Participants are
+// numbered from 0.
 type writeLog struct {
 	writers []writer
 }
 
-// writer is what one participant has written.
+// A writer holds the writes of one participant.
 type writer struct {
-	times  []time.Duration        // when, by version − 1; ascending
-	latest map[byte]clock.Version // of each key
-	sorted []clock.Version        // values of latest, ascending; nil: to be made
+	times  []time.Duration        // indexed by version − 1
+	latest map[byte]clock.Version // latest version of each key
+	sorted []clock.Version        // sorted values of latest; nil if they have changed
 }
 
 func newWriteLog(n int) *writeLog {
@@ -134,7 +134,7 @@ func newWriteLog(n int) *writeLog {
 	return l
 }
 
-// record notes that a participant wrote a key, and returns the version.
+// record records that participant i wrote a key.
 func (l *writeLog) record(i int, now time.Duration, key byte) clock.Version {
 	w := &l.writers[i]
 	w.times = append(w.times, now)
@@ -144,7 +144,8 @@ func (l *writeLog) record(i int, now time.Duration, key byte) clock.Version {
 	return v
 }
 
-// stale is how many keys of this owner have another value for who knows it up to v.
+// stale returns the number of this writer's keys that are outdated at a participant that has
+// version v.
 func (w *writer) stale(v clock.Version) int {
 	if w.sorted == nil {
 		for _, version := range w.latest {
@@ -156,7 +157,7 @@ func (w *writer) stale(v clock.Version) int {
 	return len(w.sorted) - at
 }
 
-// age is how long ago the first write after v was, 0 if there is none.
+// age returns the age of the first write after version v, or 0 if there is none.
 func (w *writer) age(now time.Duration, v clock.Version) time.Duration {
 	if int(v) >= len(w.times) {
 		return 0
@@ -164,17 +165,16 @@ func (w *writer) age(now time.Duration, v clock.Version) time.Duration {
 	return now - w.times[v]
 }
 
-// lag is what participants have not seen at one moment.
+// A lag describes how far the participants are behind at one moment.
 type lag struct {
-	stale     float64   // mappings older than the owner's, mean over participants
-	staleness []float64 // for each owner the largest staleness at any participant, in seconds
+	stale     float64   // mean number of outdated keys per participant
+	staleness []float64 // for each writer, the age in seconds of its oldest write that some participant lacks
 }
 
-// max is the largest staleness of all.
+// max returns the highest staleness of any writer.
 func (l lag) max() float64 { return slices.Max(append([]float64{0}, l.staleness...)) }
 
-// lag compares with what each participant knows: known(i, r) is up to which
-// version i knows r.
+// lag computes the lag, given that participant i has the writes of r up to version known(i, r).
 func (l *writeLog) lag(now time.Duration, known func(i, r int) clock.Version) lag {
 	n := len(l.writers)
 	sum, worst := 0, make([]float64, n)

@@ -7,7 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Three participants: 0 writes keys a, b, a; 1 writes a once; 2 nothing.
+// Participant 0 writes the keys a, b, and a. Participant 1 writes a, and participant 2 writes
+// nothing.
 func TestLag(t *testing.T) {
 	l := newWriteLog(3)
 	for _, w := range []struct {
@@ -19,17 +20,18 @@ func TestLag(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name  string
-		known [3][3]clock.Version // by who knows, by owner
-		stale int                 // mappings, of all three together
-		worst [3]float64          // by owner
+		known [3][3]clock.Version // by reader and writer
+		stale int                 // total of all participants
+		worst [3]float64          // by writer
 	}{
 		{"all", [3][3]clock.Version{{3, 1, 0}, {3, 1, 0}, {3, 1, 0}}, 0, [3]float64{}},
 		{"nothing", [3][3]clock.Version{{3, 0, 0}, {0, 1, 0}, {0, 0, 0}}, 1 + 2 + 3, [3]float64{9, 7, 0}},
-		// After version 1 of 0 both its keys have another value; after 2 only a has.
+		// A reader at version 1 of participant 0 has two outdated keys, and a reader at version 2
+		// has one.
 		{"some", [3][3]clock.Version{{3, 1, 0}, {1, 1, 0}, {2, 1, 0}}, 2 + 1, [3]float64{8, 0, 0}},
-		// What an owner knows of itself does not count.
+		// A writer's knowledge of its own writes is ignored.
 		{"forgetful owner", [3][3]clock.Version{{0, 1, 0}, {3, 0, 0}, {3, 1, 0}}, 0, [3]float64{}},
-		// Somebody may know more than was noted yet.
+		// A reader may have writes that are not in the log yet.
 		{"ahead", [3][3]clock.Version{{3, 2, 0}, {4, 1, 0}, {3, 1, 1}}, 0, [3]float64{}},
 	} {
 		got := l.lag(10*time.Second, func(i, r int) clock.Version { return tt.known[i][r] })
@@ -42,7 +44,7 @@ func TestLag(t *testing.T) {
 	}
 }
 
-// What the ledger says of a swarm is what its engines say.
+// The write log agrees with the engines.
 func TestSwarmLag(t *testing.T) {
 	s, err := newSimulation(clusterSize{nodes: 5, keys: 4, budget: 100}, 0, 1, randomPartners, nil)
 	if err != nil {

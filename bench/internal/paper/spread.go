@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	spreadDelay   = 5 * time.Millisecond // one-way delay: 0.005 T
-	spreadTimeout = time.Minute          // far more than any number of nodes needs
+	spreadDelay   = 5 * time.Millisecond // one-way network delay
+	spreadTimeout = time.Minute          // far longer than any cluster size needs
 )
 
-// arrivalCounter is a model that counts, for all nodes of a simulation together, how many
-// have the first update of a replica.
+// An arrivalCounter is a model that increments a shared count when its node receives the first
+// update of a replica.
 type arrivalCounter struct {
 	count *int
 	known map[clock.Replica]bool
@@ -42,8 +42,8 @@ func (h *arrivalCounter) Discard(*model.Update) {}
 // Supersedes implements model.Model.
 func (h *arrivalCounter) Supersedes(a, b *model.Update) bool { return false }
 
-// spreadTime returns how long one update takes until the last of n real engines has
-// it: one gossip per second and node, no budget.
+// spreadTime returns how long one update takes to reach all of n engines that gossip once per
+// second without a budget.
 func spreadTime(ctx context.Context, n int, seed int64) (time.Duration, error) {
 	count := 0
 	s, err := sim.New(sim.Config{
@@ -60,7 +60,7 @@ func spreadTime(ctx context.Context, n int, seed int64) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	// The first second is when nodes begin, each at a moment of its own.
+	// Write after the first second, in which the nodes start their rounds at random offsets.
 	at := time.Second + time.Duration(s.Rand().Int63n(int64(time.Second)))
 	s.At(at, func() { err = s.Write(s.Nodes()[0], slots.Space, model.Draft{Key: []byte{0}}) })
 	stop := fmt.Errorf("bench: an update did not reach all %d nodes within %v", n, spreadTimeout)
@@ -75,10 +75,10 @@ func spreadTime(ctx context.Context, n int, seed int64) (time.Duration, error) {
 
 const spreadLawName = "0.81·ln N + 0.6"
 
-// spreadLaw is what the literature says for it, in rounds.
+// spreadLaw returns the number of rounds that the literature predicts for n nodes.
 func spreadLaw(n int) float64 { return 0.81*math.Log(float64(n)) + 0.6 }
 
-// spreadTimes returns the times of some runs, in seconds.
+// spreadTimes calls spreadTime with consecutive seeds, and returns the times in seconds.
 func spreadTimes(ctx context.Context, n, runs int, seed int64) ([]float64, error) {
 	var times []float64
 	for i := range runs {
@@ -91,7 +91,7 @@ func spreadTimes(ctx context.Context, n, runs int, seed int64) ([]float64, error
 	return times, nil
 }
 
-// printSpread prints how long one update takes, and returns its targets.
+// printSpread prints the spread experiment and returns its target.
 func (p *experiments) printSpread(w io.Writer) []report.Target {
 	t := report.Table{
 		Title:  "Spread of one update to all nodes, no budget (rounds)",
@@ -108,7 +108,6 @@ func (p *experiments) printSpread(w io.Writer) []report.Target {
 	return []report.Target{report.AtMost("spread: median's distance from "+spreadLawName, worst, 0.5, 2, " rounds")}
 }
 
-// spreadFigure draws it.
 func (p *experiments) spreadFigure() figure {
 	s := dataset{xName: "nodes", curves: []curve{{name: "median"}, {name: "lower quartile"}, {name: "upper quartile"}, {name: spreadLawName}}}
 	for i, n := range p.spread {

@@ -10,18 +10,18 @@ import (
 	"unicode/utf8"
 )
 
-// Table is a table for people: a head and rows of the same length.
+// A Table is a text table. Each row must have as many cells as the header.
 type Table struct {
 	Title       string
 	Header      []string
 	rows        [][]string
-	TextColumns int // columns beyond the first that are aligned to the left
+	TextColumns int // number of left-aligned columns after the first
 }
 
+// Add appends a row.
 func (t *Table) Add(cells ...string) { t.rows = append(t.rows, cells) }
 
-// Print prints the table with columns aligned, words to the left and figures to the
-// right, and an empty line after it.
+// Print prints the table and a blank line. Text is aligned to the left, and numbers to the right.
 func (t *Table) Print(w io.Writer) {
 	widths := make([]int, len(t.Header))
 	for _, row := range append([][]string{t.Header}, t.rows...) {
@@ -57,7 +57,8 @@ func (t *Table) Print(w io.Writer) {
 	fmt.Fprintln(w)
 }
 
-// Fixed formats a value for people: thousands separated, "–" for NaN.
+// Fixed formats v with the given number of decimals and thousands separators. It returns "–" for
+// NaN.
 func Fixed(v float64, decimals int) string {
 	switch {
 	case math.IsNaN(v):
@@ -79,7 +80,7 @@ func Fixed(v float64, decimals int) string {
 	return whole
 }
 
-// Quantity is fixed with a unit behind, unless there is no value.
+// Quantity is like [Fixed], but appends a unit unless v is NaN.
 func Quantity(v float64, decimals int, unit string) string {
 	if math.IsNaN(v) {
 		return Fixed(v, decimals)
@@ -87,7 +88,8 @@ func Quantity(v float64, decimals int, unit string) string {
 	return Fixed(v, decimals) + unit
 }
 
-// Deviation formats how far ours is from published, with its sign.
+// Deviation formats the relative difference of ours from published as a signed percentage. It
+// returns "–" if published is NaN.
 func Deviation(ours, published float64) string {
 	if math.IsNaN(published) {
 		return "–"
@@ -99,36 +101,35 @@ func Deviation(ours, published float64) string {
 	return Fixed(d, 0) + " %"
 }
 
-// Target is something that a run must show.
+// A Target is a requirement on a measured value, and its outcome.
 type Target struct {
 	Name string
-	Got  string // what it showed
+	Got  string
 	Want string
 	Met  bool
 }
 
-// AtMost is a target that a value reaches when it is not above a limit.
+// AtMost returns a target that is met if ours <= limit.
 func AtMost(what string, ours, limit float64, decimals int, unit string) Target {
 	return Target{what, Fixed(ours, decimals) + unit, "at most " + Fixed(limit, decimals) + unit, ours <= limit}
 }
 
-// AtLeast is a target that a value reaches when it is not below a limit.
+// AtLeast returns a target that is met if ours >= limit.
 func AtLeast(what string, ours, limit float64, decimals int, unit string) Target {
 	return Target{what, Fixed(ours, decimals) + unit, "at least " + Fixed(limit, decimals) + unit, ours >= limit}
 }
 
-// Between is a target that a value reaches when it lies between two limits.
+// Between returns a target that is met if low <= ours <= high.
 func Between(what string, ours, low, high float64, decimals int, unit string) Target {
 	return Target{what, Fixed(ours, decimals) + unit, Fixed(low, decimals) + " to " + Fixed(high, decimals) + unit, low <= ours && ours <= high}
 }
 
-// Near is a target that a value reaches when it differs from another by no more
-// than a fraction of that one.
+// Near returns a target that is met if ours differs from published by at most the given fraction.
 func Near(what string, ours, published, fraction float64, decimals int, unit string) Target {
 	return Between(what, ours, published*(1-fraction), published*(1+fraction), decimals, unit)
 }
 
-// PrintTargets prints a line for each target, and one for all of them.
+// PrintTargets prints a line for each target, and a summary.
 func PrintTargets(w io.Writer, targets []Target) {
 	met := 0
 	for _, t := range targets {

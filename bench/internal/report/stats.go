@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Jain is Jain's index of fairness of rates: (Σx)² / (n·Σx²). It is 1 when all
-// are equal and 1/n when one has everything; of nothing at all, and of nobody,
-// it is 1.
+// Jain returns Jain's fairness index, (Σx)² / (n·Σx²). It is 1/n if only one rate is nonzero, and 1
+// if all rates are equal or there are none.
 func Jain(rates []float64) float64 {
 	var sum, squares float64
 	for _, x := range rates {
@@ -22,7 +21,7 @@ func Jain(rates []float64) float64 {
 	return sum * sum / (float64(len(rates)) * squares)
 }
 
-// Mean is the arithmetic mean, NaN of nothing.
+// Mean returns the arithmetic mean, or NaN if there are no values.
 func Mean(values []float64) float64 {
 	var sum float64
 	for _, v := range values {
@@ -31,8 +30,8 @@ func Mean(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// Quantile returns the value below which the fraction q of values lies, between
-// two of them by proportion; NaN of nothing. It leaves values as they are.
+// Quantile returns the q-quantile with linear interpolation, or NaN if there are no values. It does
+// not modify values.
 func Quantile(values []float64, q float64) float64 {
 	if len(values) == 0 {
 		return math.NaN()
@@ -44,7 +43,7 @@ func Quantile(values []float64, q float64) float64 {
 	return sorted[low] + (at-float64(low))*(sorted[high]-sorted[low])
 }
 
-// Number is a value that may be missing: NaN is null in JSON, and so is infinity.
+// A Number is a measurement that may be missing. NaN and infinity are encoded as null in JSON.
 type Number float64
 
 // MarshalJSON implements json.Marshaler.
@@ -55,7 +54,8 @@ func (n Number) MarshalJSON() ([]byte, error) {
 	return json.Marshal(float64(n))
 }
 
-// Missing is what was not measured.
+// Missing marks a value that was not measured.
 var Missing = Number(math.NaN())
 
+// Milliseconds returns d in fractional milliseconds.
 func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -17,7 +17,8 @@ import (
 // startTime is the virtual time at which a simulation starts.
 var startTime = time.UnixMilli(1_750_000_000_000)
 
-// newEngine returns the i-th of so many simulated nodes, with a Config.Mesh. One of them has started each second.
+// newEngine returns the engine of the i-th node in a cluster. The nodes' epochs are one second
+// apart. meshLimit is the value of engine.Config.Mesh.
 func newEngine(now time.Time, i, nodes int, digest digestKind, meshLimit int) (*engine.Engine, error) {
 	cfg := engine.Config{
 		Self:    clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: uint64(now.UnixMilli() - 1000*int64(nodes-i))},
@@ -43,7 +44,7 @@ func addPeer(e *engine.Engine, now time.Time, name string) {
 // drafts returns the write that all simulated nodes make: 100 bytes, always to the same key.
 func drafts() []model.Draft { return []model.Draft{{Key: []byte{0}, Value: make([]byte, 100)}} }
 
-// noThrottle takes part in flow control and holds nobody back.
+// noThrottle adds realistic flow control fields to messages, but never limits writes.
 type noThrottle struct{}
 
 // Rates implements engine.Flow.

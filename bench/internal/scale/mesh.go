@@ -20,47 +20,48 @@ import (
 )
 
 const (
-	// hopDelay is how long a message takes, and by how much time moves on at once.
+	// hopDelay is the delay of each message, and the step in which virtual time advances.
 	hopDelay = 500 * time.Microsecond
-	// maxFullMesh is up to which size all nodes of a mesh know all others: that takes N² KB.
+	// maxFullMesh is the largest cluster in which all nodes know each other, which takes N² KB.
 	maxFullMesh = 2000
-	// partialWriters is how many nodes of a larger one write at most, unless the command line says otherwise.
+	// partialWriters is the default number of writers in a larger cluster.
 	partialWriters = 20
-	// fullViewEvery is of how many nodes of a larger one there is one that knows all members.
+	// In a larger cluster, one in fullViewEvery nodes knows all members.
 	fullViewEvery = 99
-	// loadDuration is how long each load is measured: two of the rarest rounds.
+	// loadDuration is how long each load is measured: twice the longest gossip interval.
 	loadDuration = 8 * time.Second
-	// heavyLoad is from how many updates that arrive in a second a load is measured for one second only.
+	// A load that delivers at least heavyLoad updates per second is measured for only one second.
 	heavyLoad = 1_000_000
 )
 
-// mesh is a whole simulated cluster with links, in virtual time. Nothing is lost, and processors take no time.
+// A mesh is a whole simulated cluster with links, in virtual time. No message is lost, and
+// processing takes no virtual time.
 type mesh struct {
 	now                   time.Time
 	codec                 *wire.Codec
 	nodes                 []*meshNode
 	byName                map[string]*meshNode
-	inFlight              []packet                    // arrive after the next hop
-	toFeed                []*meshNode                 // have something for their links
-	timers                map[time.Time][]*meshNode   // who may be due when
-	fullView, partialView group                       // the nodes that know all members, and the rest
-	memberBytes           float64                     // bytes that the informed ones take for that in all, if there are others
-	pending               map[clock.Dot]*pendingWrite // that have not come everywhere
-	latencies             []float64                   // of the others, in milliseconds
+	inFlight              []packet                    // delivered after the next hop
+	toFeed                []*meshNode                 // nodes that have updates to send over their links
+	timers                map[time.Time][]*meshNode   // nodes that may need a tick, by time
+	fullView, partialView group                       // the nodes that know all members, and the others
+	memberBytes           float64                     // total size of fullView's member lists; set only in a partial mesh
+	pending               map[clock.Dot]*pendingWrite // writes that have not reached all nodes
+	latencies             []float64                   // of completed writes, in milliseconds
 }
 
-// group is what some nodes have done.
+// A group accumulates the costs of a set of nodes.
 type group struct {
 	nodes int
 	sent  cluster.Traffic
-	busy  time.Duration // by the real clock
+	busy  time.Duration // real time spent on these nodes
 }
 
 type meshNode struct {
 	*engine.Engine
 	group *group
 	links []string
-	due   time.Time // of its latest entry in timers
+	due   time.Time // time of its latest entry in timers
 }
 
 type packet struct {
@@ -70,14 +71,14 @@ type packet struct {
 
 type pendingWrite struct {
 	at      time.Time
-	missing int // nodes that do not have it
+	missing int // number of nodes that lack the write
 }
 
-// meshConfig says which cluster is simulated.
+// meshConfig describes the cluster to simulate.
 type meshConfig struct {
 	nodes, writers int
 	digest         digestKind
-	partial        bool // most nodes know only their neighbours, and the writers
+	partial        bool // most nodes know only their neighbors and the writers
 }
 
 // simulateLoads measures a whole cluster under each load.
@@ -88,7 +89,7 @@ func simulateLoads(ctx context.Context, cfg meshConfig) (results []loadResult, e
 		return nil, err
 	}
 	for _, writers := range writerCounts(cfg.writers) {
-		warmUp, span := 3*time.Second, loadDuration // first the trees grow
+		warmUp, span := 3*time.Second, loadDuration // let the broadcast trees form first
 		if writers*cfg.nodes >= heavyLoad {
 			warmUp, span = time.Second, time.Second
 		}
@@ -96,7 +97,7 @@ func simulateLoads(ctx context.Context, cfg meshConfig) (results []loadResult, e
 			return nil, err
 		}
 		m.fullView, m.partialView = group{nodes: m.fullView.nodes}, group{nodes: m.partialView.nodes}
-		runtime.GC() // the garbage of the time before does not count
+		runtime.GC() // don't measure the collection of earlier garbage
 		cpu := cluster.CPUSeconds()
 		if err := m.write(ctx, writers, span); err != nil {
 			return nil, err
@@ -114,7 +115,8 @@ func simulateLoads(ctx context.Context, cfg meshConfig) (results []loadResult, e
 	return results, nil
 }
 
-// byGroup completes a result for each group. They share the processor time as they have kept it busy.
+// byGroup returns a copy of r with the costs of each nonempty group. It divides the CPU time in
+// proportion to the groups' busy time.
 func (m *mesh) byGroup(r loadResult, d time.Duration, cpu, memory float64) (all []loadResult) {
 	busy := max(1, m.fullView.busy+m.partialView.busy)
 	for _, g := range []*group{&m.fullView, &m.partialView} {
@@ -131,7 +133,7 @@ func (m *mesh) byGroup(r loadResult, d time.Duration, cpu, memory float64) (all 
 	return all
 }
 
-// load lets so many nodes write once a second for some time, and goes on until all have everything.
+// load is like write, but continues until all nodes have all writes.
 func (m *mesh) load(ctx context.Context, writers int, d time.Duration) error {
 	if err := m.write(ctx, writers, d); err != nil {
 		return err
@@ -139,7 +141,7 @@ func (m *mesh) load(ctx context.Context, writers int, d time.Duration) error {
 	return m.drain(ctx)
 }
 
-// write lets so many nodes write once a second for some time.
+// write makes the given number of nodes write once per second for the duration d.
 func (m *mesh) write(ctx context.Context, writers int, d time.Duration) error {
 	begin := m.now
 	m.latencies = nil
@@ -158,7 +160,7 @@ func (m *mesh) write(ctx context.Context, writers int, d time.Duration) error {
 	return m.run(ctx, begin.Add(d))
 }
 
-// drain lets time pass until all have everything.
+// drain advances time until all nodes have all writes.
 func (m *mesh) drain(ctx context.Context) (err error) {
 	begin := m.now
 	for err == nil && len(m.pending) > 0 {
@@ -170,7 +172,7 @@ func (m *mesh) drain(ctx context.Context) (err error) {
 	return err
 }
 
-// run lets time pass.
+// run advances time in steps of hopDelay, feeding links, delivering messages, and firing timers.
 func (m *mesh) run(ctx context.Context, until time.Time) error {
 	for m.now.Before(until) && ctx.Err() == nil {
 		last := time.Now()
@@ -179,7 +181,7 @@ func (m *mesh) run(ctx context.Context, until time.Time) error {
 			now := time.Now()
 			n.group.busy, last = n.group.busy+now.Sub(last), now
 		}
-		for i := 0; i < len(m.toFeed); i++ { // who has more for its links joins again
+		for i := 0; i < len(m.toFeed); i++ { // a node with more to send is appended again
 			handle(m.toFeed[i], m.toFeed[i].Feed(m.now, m.toFeed[i].links))
 		}
 		arrived := m.inFlight
@@ -205,7 +207,7 @@ func (m *mesh) run(ctx context.Context, until time.Time) error {
 	return context.Cause(ctx)
 }
 
-// handle does the work that a node has returned.
+// handle processes an engine's output and schedules its next tick.
 func (m *mesh) handle(n *meshNode, out engine.Output) {
 	for _, env := range out.Send {
 		m.send(n, env.Message, env.To)
@@ -224,7 +226,8 @@ func (m *mesh) handle(n *meshNode, out engine.Output) {
 	}
 }
 
-// recordArrival notes that a node has a write. That counts for the earlier ones that it has missed, too: they are replaced.
+// recordArrival records that a node has received a write. It also completes the earlier writes that
+// the node missed, because this write supersedes them.
 func (m *mesh) recordArrival(c model.Change) {
 	for d := c.New.Dot; m.pending[d] != nil && (c.Old == nil || d.Version > c.Old.Version); d.Version-- {
 		w := m.pending[d]
@@ -244,7 +247,7 @@ func (m *mesh) send(from *meshNode, msg *engine.Message, to ...string) {
 	}
 }
 
-// newMesh returns a cluster that has come to rest.
+// newMesh returns a connected, idle cluster.
 func newMesh(ctx context.Context, cfg meshConfig) (*mesh, error) {
 	m := &mesh{
 		now: startTime, codec: wire.New(cluster.Name),
@@ -253,7 +256,7 @@ func newMesh(ctx context.Context, cfg meshConfig) (*mesh, error) {
 	connect, meshLimit := m.connectAll, 0
 	if cfg.partial {
 		connect = func(ctx context.Context) error { return m.connectPartial(ctx, cfg.writers) }
-		meshLimit = 1 // nodes pass updates on, however few others they know
+		meshLimit = 1 // forward updates even if a node knows few peers
 	}
 	for i := range cfg.nodes {
 		e, err := newEngine(m.now, i, cfg.nodes, cfg.digest, meshLimit)
@@ -274,7 +277,8 @@ func newMesh(ctx context.Context, cfg meshConfig) (*mesh, error) {
 	return m, m.run(ctx, m.now.Add(10*time.Second))
 }
 
-// connectAll lets each node know all others, and one write of each. It makes the links that they want.
+// connectAll gives every node all members and one write from each, and creates the links that the
+// nodes ask for.
 func (m *mesh) connectAll(ctx context.Context) error {
 	var writes []*engine.Message
 	for _, n := range m.nodes {
@@ -310,8 +314,8 @@ func (m *mesh) connectAll(ctx context.Context) error {
 	return nil
 }
 
-// connectPartial lets the informed nodes know all members, and makes the links that they want. The others get as many:
-// a ring, and more at random. Then each writer writes once.
+// connectPartial gives the fullView nodes all members, and creates the links that they ask for. The
+// other nodes get about as many links, from a ring and at random. Each writer then writes once.
 func (m *mesh) connectPartial(ctx context.Context, writers int) error {
 	before := liveBytes()
 	for _, n := range m.nodes {
@@ -333,13 +337,13 @@ func (m *mesh) connectPartial(ctx context.Context, writers int) error {
 			m.link(n, m.nodes[(i+1+rng.Intn(others))%len(m.nodes)])
 		}
 	}
-	if err := m.load(ctx, 1, 3*time.Second); err != nil { // the others begin on its tree
+	if err := m.load(ctx, 1, 3*time.Second); err != nil { // later writers start from the first one's broadcast tree
 		return err
 	}
 	return m.load(ctx, writers, time.Second)
 }
 
-// link makes a link between two nodes, unless there is one.
+// link links two nodes, unless they are already linked.
 func (m *mesh) link(a, b *meshNode) {
 	for _, ends := range [][2]*meshNode{{a, b}, {b, a}} {
 		if n, peer := ends[0], ends[1].Self().Node; !slices.Contains(n.links, peer) {

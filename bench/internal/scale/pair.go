@@ -19,32 +19,32 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 )
 
-// pair is two nodes of a simulated cluster that know all the others, and what each has written. Every
-// other node has an engine, too, but knows only the second of the two, which hears of its writes.
+// A pair is two nodes of a simulated cluster that know all members and have all writes. The other
+// nodes have engines too, but they know only the second node, and send their writes to it.
 type pair struct {
 	digest                   digestKind
 	now                      time.Time
 	codec                    *wire.Codec
 	rng                      *rand.Rand
-	replicas                 map[string]clock.Replica // by name
+	replicas                 map[string]clock.Replica // by node name
 	first, second            *engine.Engine
 	others                   []*engine.Engine
-	memberBytes, writerBytes report.Number // bytes that the first one needs for each other one, without and with its write
-	ballast                  []byte        // fills the processor's caches
+	memberBytes, writerBytes report.Number // the first node's heap per other node, without and with that node's write
+	ballast                  []byte        // for evictCaches
 }
 
-// exchangeResult is what an exchange of one kind took: means, but for the processor time.
+// An exchangeResult holds the cost of one kind of exchange. The values are means, except for CPU.
 type exchangeResult struct {
 	Case     string        `json:"case"` // "exchange"
 	Nodes    int           `json:"nodes"`
 	Digest   digestKind    `json:"digest"`
-	Differ   int           `json:"differ"` // writers of which one node lacks an update
+	Differ   int           `json:"differ"` // number of writers with an update that one node lacks
 	Messages report.Number `json:"messages"`
 	Updates  report.Number `json:"updates"`
-	Bytes    report.Number `json:"bytes"`                 // of all messages
-	CPU      report.Number `json:"cpu_s"`                 // of both nodes, the median
-	Heap     report.Number `json:"heap_bytes_per_node"`   // that a node needs for each other one, and a write of it
-	Member   report.Number `json:"heap_bytes_per_member"` // … without that write
+	Bytes    report.Number `json:"bytes"`                 // total of all messages
+	CPU      report.Number `json:"cpu_s"`                 // median of both nodes' total
+	Heap     report.Number `json:"heap_bytes_per_node"`   // per other node, including one write
+	Member   report.Number `json:"heap_bytes_per_member"` // per other node, without a write
 }
 
 var exchangeHeader = []string{"nodes", "digest", "writers that differ", "messages", "updates", "bytes", "CPU (ms)", "heap/other node (bytes)", "without its write"}
@@ -56,7 +56,8 @@ func (r exchangeResult) row() []string {
 	}
 }
 
-// simulateExchanges measures exchanges in a cluster of so many nodes, each kind for a while.
+// simulateExchanges measures exchanges with different numbers of missing writes, each for at least
+// d.
 func simulateExchanges(ctx context.Context, nodes int, digest digestKind, d time.Duration) (results []exchangeResult, err error) {
 	p, err := newPair(ctx, nodes, digest)
 	if err != nil {
@@ -82,10 +83,10 @@ var ballastSize = 128 << 20
 
 const cacheLine = 64
 
-// minExchanges is how many are measured, however long they take.
+// minExchanges is the number of exchanges that are measured even if time has run out.
 const minExchanges = 5
 
-// newPair returns a cluster in which every node has written once, and nothing else is to be said.
+// newPair returns an idle cluster in which every node has written once.
 func newPair(ctx context.Context, nodes int, digest digestKind) (*pair, error) {
 	p := &pair{
 		digest: digest, now: startTime, codec: wire.New(cluster.Name),
@@ -103,7 +104,7 @@ func newPair(ctx context.Context, nodes int, digest digestKind) (*pair, error) {
 	var writes []*engine.Message
 	for _, e := range p.others {
 		e.SetPeer(p.now, p.second.Self().Node, engine.PeerAlive)
-		e.SetLink(p.now, p.second.Self().Node, true) // what it begins to ask is lost
+		e.SetLink(p.now, p.second.Self().Node, true) // the messages that it returns are dropped
 		m, err := p.write(e)
 		if err != nil {
 			return nil, err
@@ -124,10 +125,10 @@ func newPair(ctx context.Context, nodes int, digest digestKind) (*pair, error) {
 	if err := p.settle(ctx); err != nil {
 		return nil, err
 	}
-	if digest == vectorDigest { // what follows would take minutes, and is little beside the vectors
+	if digest == vectorDigest { // the rounds below would take minutes, and their effect is small next to full vectors
 		return p, nil
 	}
-	for range 5 * nodes { // it turns to nearly each other one, and compares clocks with it for the first time
+	for range 5 * nodes { // contact nearly every peer, because the first exchange with each also compares clocks
 		if err := errors.Join(context.Cause(ctx), p.round(p.first, p.second, new(exchangeResult))); err != nil {
 			return nil, err
 		}
@@ -135,14 +136,14 @@ func newPair(ctx context.Context, nodes int, digest digestKind) (*pair, error) {
 	return p, nil
 }
 
-// introduce tells a node of all members.
+// introduce reports all members to an engine.
 func (p *pair) introduce(e *engine.Engine) {
 	for _, name := range slices.Sorted(maps.Keys(p.replicas)) {
-		addPeer(e, p.now, name) // itself does not count
+		addPeer(e, p.now, name) // the engine ignores its own name
 	}
 }
 
-// applyWrites lets a node hear what all others have written, and write itself.
+// applyWrites delivers the other nodes' writes to e, and makes e write once.
 func (p *pair) applyWrites(e *engine.Engine, writes []*engine.Message) error {
 	for _, m := range writes {
 		if _, err := p.deliver(m, e, new(exchangeResult)); err != nil {
@@ -153,7 +154,7 @@ func (p *pair) applyWrites(e *engine.Engine, writes []*engine.Message) error {
 	return err
 }
 
-// write lets one of the others write, and returns what it tells the second node.
+// write makes one of the other nodes write, and returns its live message for the second node.
 func (p *pair) write(e *engine.Engine) (*engine.Message, error) {
 	if _, err := e.Write(p.now, slots.Space, drafts()); err != nil {
 		return nil, err
@@ -165,7 +166,7 @@ func (p *pair) write(e *engine.Engine) (*engine.Message, error) {
 	return out.Live[0].Message, nil
 }
 
-// writeToSecond lets one of the others write, and the second node hear of it.
+// writeToSecond makes one of the other nodes write, and delivers the write to the second node.
 func (p *pair) writeToSecond(e *engine.Engine) error {
 	m, err := p.write(e)
 	if err != nil {
@@ -173,14 +174,15 @@ func (p *pair) writeToSecond(e *engine.Engine) error {
 	}
 	replies, err := p.deliver(m, p.second, new(exchangeResult))
 	for _, a := range replies {
-		if err == nil && a.Message.Kind == engine.Receipt { // it makes room for more
+		if err == nil && a.Message.Kind == engine.Receipt { // reopens the send window
 			_, err = p.deliver(a.Message, e, new(exchangeResult))
 		}
 	}
 	return err
 }
 
-// deliver takes a message to a node, as a network would, and returns what that one sends.
+// deliver encodes and decodes a message, counts it in r, and passes it to an engine. It returns the
+// engine's replies.
 func (p *pair) deliver(m *engine.Message, to *engine.Engine, r *exchangeResult) ([]engine.Envelope, error) {
 	encoded := p.codec.Encode(m)
 	r.Messages++
@@ -192,13 +194,13 @@ func (p *pair) deliver(m *engine.Message, to *engine.Engine, r *exchangeResult) 
 	for _, b := range m.Batches {
 		r.Updates += report.Number(len(b.Updates))
 	}
-	m.To = to.Self().Epoch // whoever was meant
+	m.To = to.Self().Epoch // the message may have been addressed to another node
 	out, err := to.Step(p.now, m)
 	return out.Send, err
 }
 
-// round lets time pass until a node turns to another one. Where all know the same, any node gives the
-// same answers: so the other one of the pair gives them, whoever is asked.
+// round advances time to from's next round, and runs the exchange. to answers in place of whichever
+// partner from picks, because nodes with the same state give the same answers.
 func (p *pair) round(from, to *engine.Engine, r *exchangeResult) error {
 	if next := from.Next(); next.After(p.now) {
 		p.now = next
@@ -223,8 +225,8 @@ func (p *pair) round(from, to *engine.Engine, r *exchangeResult) error {
 	return nil
 }
 
-// settle lets rounds pass until they have become as rare as they are when there is nothing new: each
-// begins one exchange then.
+// settle runs rounds until both nodes have slowed to an idle gossip interval, at which each round
+// starts one exchange.
 func (p *pair) settle(ctx context.Context) error {
 	for _, two := range [][2]*engine.Engine{{p.second, p.first}, {p.first, p.second}} {
 		for idle := false; !idle; idle = two[0].Next().Sub(p.now) >= time.Second {
@@ -236,11 +238,11 @@ func (p *pair) settle(ctx context.Context) error {
 	return nil
 }
 
-// measure measures exchanges for a while. Before each of them so many others have written, which only
-// the second node knows.
+// measure measures exchanges for at least d. Before each one, the second node receives writes from
+// differ other nodes, which the first node lacks.
 func (p *pair) measure(ctx context.Context, differ int, d time.Duration) (exchangeResult, error) {
 	r := exchangeResult{Case: "exchange", Nodes: len(p.replicas), Digest: p.digest, Differ: differ, Heap: p.writerBytes, Member: p.memberBytes}
-	// Garbage is collected between exchanges: that goes through the engines of all nodes.
+	// Collect garbage only between exchanges, because a collection scans the engines of all nodes.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	exchanges, times := report.Number(0), []float64(nil)
 	for begin := time.Now(); exchanges < minExchanges || time.Since(begin) < d; exchanges++ {
@@ -272,8 +274,8 @@ func (p *pair) measure(ctx context.Context, differ int, d time.Duration) (exchan
 	return r, nil
 }
 
-// evictCaches empties the processor's caches. A node at rest has an exchange now and then, and its process
-// does other things in between: so it finds little there, however small the cluster is.
+// evictCaches flushes the CPU caches. An idle node exchanges rarely and its process does other work
+// in between, so its caches are cold in a cluster of any size.
 func (p *pair) evictCaches() {
 	for i := 0; i < len(p.ballast); i += cacheLine {
 		p.ballast[i]++

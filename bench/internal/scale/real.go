@@ -12,18 +12,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
-// realResult is what a cluster showed whose nodes all started at once.
+// A realResult holds the measurements of a real cluster whose nodes all started at once.
 type realResult struct {
 	Case      string        `json:"case"` // "real"
 	Nodes     int           `json:"nodes"`
 	Digest    digestKind    `json:"digest"`
-	Discovery report.Number `json:"known_s"` // from the first start until each node knows all others
-	Links     [3]int        `json:"links"`   // of a node: fewest, median, most
+	Discovery report.Number `json:"known_s"` // from the first start until all nodes know each other
+	Links     [3]int        `json:"links"`   // per node: minimum, median, and maximum
 	P50       report.Number `json:"p50_ms"`  // from a write until all nodes show it
 	Max       report.Number `json:"max_ms"`
-	Memory    report.Number `json:"memory_bytes_per_node"` // objects in use and stacks, at rest
-	CPU       report.Number `json:"cpu_per_node"`          // seconds per second, at rest
-	Bytes     report.Number `json:"bytes_per_s_per_node"`  // sent on sockets, at rest
+	Memory    report.Number `json:"memory_bytes_per_node"` // live objects and stacks, when idle
+	CPU       report.Number `json:"cpu_per_node"`          // CPU seconds per second, when idle
+	Bytes     report.Number `json:"bytes_per_s_per_node"`  // written to sockets, when idle
 
 	loads []loadResult
 }
@@ -42,10 +42,10 @@ func (r realResult) row() []string {
 		report.Fixed(float64(r.Memory)/1e6, 2), report.Fixed(100*float64(r.CPU), 3), report.Fixed(float64(r.Bytes), 0))
 }
 
-// timedWrites is how many writes are timed, by as many nodes as there are.
+// timedWrites is the number of writes whose latency is measured.
 const timedWrites = 20
 
-// measureReal starts real nodes, lets each of them write, and measures them: at rest, and then at work.
+// measureReal starts real nodes, makes each write once, and measures the cluster under each load.
 func (o options) measureReal(ctx context.Context, digest digestKind) (r realResult, err error) {
 	n, d := o.real, o.duration
 	r = realResult{Case: "real", Nodes: n, Digest: digest}
@@ -94,8 +94,8 @@ func (o options) measureReal(ctx context.Context, digest digestKind) (r realResu
 	return r, nil
 }
 
-// load measures the cluster for a while, in which so many nodes write once a second. It does not time the
-// writes: to look for them would take more processor time than they do.
+// measureLoad measures the cluster for the duration d while the given number of nodes write once
+// per second. It does not measure latency, because polling would use more CPU time than the writes.
 func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.Duration) (loadResult, error) {
 	r := loadResult{Case: "real load", Nodes: len(nodes), Writers: writers, P50: report.Missing, P99: report.Missing, Max: report.Missing}
 	keys := nodes[0].Len()
@@ -117,7 +117,7 @@ func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.D
 	return r, err
 }
 
-// all waits until something holds for all nodes.
+// awaitAll waits until ok returns true for every node.
 func awaitAll(ctx context.Context, nodes cluster.Nodes, what string, ok func(c cluster.Node) bool) error {
 	for i, c := range nodes {
 		if err := cluster.Await(ctx, time.Minute, func() bool { return ok(c) }); err != nil {
@@ -127,15 +127,15 @@ func awaitAll(ctx context.Context, nodes cluster.Nodes, what string, ok func(c c
 	return nil
 }
 
-// spread lets nodes write in turn, each after a pause, and returns how many milliseconds each write
-// took until all nodes showed it.
+// timeWrites makes the nodes write in turn, with a pause before each write. It returns the
+// milliseconds until each write was visible on all nodes.
 func timeWrites(ctx context.Context, nodes cluster.Nodes, writes int, pause time.Duration) (times []float64, err error) {
 	for i := range writes {
 		if err := cluster.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
 		writer := nodes[i*len(nodes)/writes]
-		key, begin := fmt.Sprint(writer.Len()), time.Now() // a new key: it has all that there are
+		key, begin := fmt.Sprint(writer.Len()), time.Now() // a new key, because the writer has all existing ones
 		if err := writer.Put(ctx, key, make([]byte, 100)); err != nil {
 			return nil, err
 		}

@@ -44,16 +44,16 @@ usage: bench scale [flags]
 
 `
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
-	sizes        []int  // of simulated clusters
-	real         int    // nodes of the real cluster; 0: there is none
-	writers      int    // under the heaviest load; 0: see writersOf
-	profile      string // a file; "": none
+	sizes        []int  // of the simulated clusters
+	real         int    // size of the real cluster; 0 skips it
+	writers      int    // under the heaviest load; 0 selects the default of maxWriters
+	profile      string // file for a CPU profile, or empty
 	digests      []digestKind
 	json         bool
-	exchangeTime time.Duration // how long exchanges of one kind are measured, at least
-	duration     time.Duration // how long the real cluster comes to rest, and then is measured
+	exchangeTime time.Duration // minimum time for measuring each kind of exchange
+	duration     time.Duration // how long the real cluster settles, and how long each of its loads is measured
 }
 
 const (
@@ -61,7 +61,6 @@ const (
 	minReal, maxReal           = 2, 500
 )
 
-// parseFlags reads the command line; help goes to stdout.
 func parseFlags(args []string, stdout io.Writer) (options, error) {
 	o := options{exchangeTime: 2 * time.Second}
 	fs := flag.NewFlagSet("scale", flag.ContinueOnError)
@@ -118,7 +117,7 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	return o, nil
 }
 
-// maxWriters returns how many of so many nodes write under the heaviest load.
+// maxWriters returns the number of writers under the heaviest load in a cluster of the given size.
 func (o options) maxWriters(nodes int) int {
 	switch {
 	case o.writers > 0:
@@ -129,6 +128,7 @@ func (o options) maxWriters(nodes int) int {
 	return max(1, nodes/10)
 }
 
+// Run runs the scale subcommand.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := parseFlags(args, stdout)
 	if err != nil {
@@ -177,7 +177,7 @@ func (o options) runSimulated(ctx context.Context, stdout, stderr io.Writer) err
 	)
 }
 
-// printRows writes results as a table, or each as a line of JSON.
+// printRows prints results as a table, or as one line of JSON each.
 func printRows[R interface{ row() []string }](w io.Writer, asJSON bool, t report.Table, results []R) error {
 	for _, r := range results {
 		if !asJSON {
@@ -192,16 +192,16 @@ func printRows[R interface{ row() []string }](w io.Writer, asJSON bool, t report
 	return nil
 }
 
-// liveBytes is the size of all objects in use, and of the stacks of goroutines.
+// liveBytes returns the size of all live objects and goroutine stacks.
 func liveBytes() float64 {
 	runtime.GC()
-	runtime.GC() // what pools hold goes with the second one
+	runtime.GC() // the second collection empties sync.Pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return float64(m.HeapAlloc + m.StackInuse)
 }
 
-// digestKind is how nodes tell each other what they know.
+// A digestKind is the way in which nodes summarize their state in an exchange.
 type digestKind string
 
 const (
@@ -209,16 +209,16 @@ const (
 	vectorDigest digestKind = "vector"
 )
 
-// loadResult is what a node of a whole cluster took, while some nodes wrote once a second.
+// A loadResult holds the cost per node while some nodes write once per second.
 type loadResult struct {
 	Case     string        `json:"case"` // "simulated load" or "real load"
 	Nodes    int           `json:"nodes"`
 	Digest   digestKind    `json:"digest"`
 	Writers  int           `json:"writers"`
-	Partial  bool          `json:"partial"`                 // of the nodes that know only their neighbours, and the writers
-	Messages report.Number `json:"messages_per_s_per_node"` // sent, without those of membership
+	Partial  bool          `json:"partial"`                 // covers the nodes that know only their neighbors and the writers
+	Messages report.Number `json:"messages_per_s_per_node"` // sent, excluding membership traffic
 	Bytes    report.Number `json:"bytes_per_s_per_node"`
-	CPU      report.Number `json:"cpu_per_node"` // seconds per second
+	CPU      report.Number `json:"cpu_per_node"` // CPU seconds per second
 	Memory   report.Number `json:"memory_bytes_per_node"`
 	P50      report.Number `json:"p50_ms"` // from a write until all nodes show it
 	P99      report.Number `json:"p99_ms"`
@@ -238,17 +238,17 @@ func (r loadResult) row() []string {
 	}
 }
 
-// setCosts notes what some nodes together took in some time: seconds of processors, and what they sent.
+// setCosts converts the total CPU seconds and traffic of some nodes during d to rates per node.
 func (r *loadResult) setCosts(nodes int, d time.Duration, cpu float64, before, after cluster.Traffic) {
 	total := report.Number(d.Seconds() * float64(nodes))
 	r.CPU, r.Messages, r.Bytes = report.Number(cpu)/total, report.Number(after.Messages-before.Messages)/total, report.Number(after.Wire-before.Wire)/total
 }
 
-// writerCounts returns how many nodes write under each load.
+// writerCounts returns the number of writers under each load.
 func writerCounts(maxWriters int) []int { return slices.Compact([]int{0, 1, maxWriters}) }
 
-// writeSchedule iterates over the writes of some time: when each is made, and by which node. Each writer writes once a
-// second, and they take turns evenly.
+// writeSchedule yields the time and node of each write within d. Each writer writes once per
+// second, and the writes are evenly spaced.
 func writeSchedule(writers, nodes int, d time.Duration) iter.Seq2[time.Duration, int] {
 	return func(yield func(time.Duration, int) bool) {
 		for i := 0; writers > 0; i++ {

@@ -32,8 +32,8 @@ func lockScale(t *testing.T) {
 	t.Cleanup(scaleMu.Unlock)
 }
 
-// Nodes that know the same exchange no updates, others exactly those that one of them lacks; and real
-// nodes all come to know each other, and what each writes.
+// A simulated exchange carries exactly the updates that one node lacks, and real nodes discover
+// each other and replicate their writes.
 func TestScale(t *testing.T) {
 	t.Parallel()
 	lockScale(t)
@@ -67,7 +67,8 @@ func TestScale(t *testing.T) {
 	}
 }
 
-// In a whole simulated cluster each write comes everywhere within a few hops, and to each node about once.
+// In a whole simulated cluster, each write reaches all nodes within a few hops, and each node
+// receives it about once.
 func TestScaleLoads(t *testing.T) {
 	t.Parallel()
 	for partial, rows := range map[bool]int{false: 3, true: 6} {
@@ -121,7 +122,7 @@ func TestScaleFlags(t *testing.T) {
 	}
 }
 
-// The few others of a small cluster write more than a link carries without receipts.
+// In a small cluster, each writer sends more than its link's window, so receipts must reach it.
 func TestScaleWritersGoOn(t *testing.T) {
 	t.Parallel()
 	p, err := newPair(t.Context(), 3, sketchDigest)
@@ -138,8 +139,9 @@ func TestScaleWritersGoOn(t *testing.T) {
 // fullBallast is ballastSize before TestMain reduces it.
 var fullBallast = ballastSize
 
-// BenchmarkEqualExchange compares the processor time of an exchange with nothing new in clusters of 100 and
-// 10,000, with cold caches. The two take turns: the speed of a machine varies by more than they differ.
+// BenchmarkEqualExchange compares the CPU time of an exchange with nothing new in clusters of 100
+// and 10,000 nodes, with cold caches. It alternates between them, because a machine's speed varies
+// by more than they differ.
 func BenchmarkEqualExchange(b *testing.B) {
 	defer func(size int) { ballastSize = size }(ballastSize)
 	ballastSize = fullBallast

@@ -11,19 +11,20 @@ const Space = "slots"
 
 var _ model.Model = (*Model)(nil)
 
-// Model is the paper's data model (Paper §3): every replica maps keys of its own
-// to values, and a newer write of a key replaces the older one.
+// Model is the data model of section 3 of the paper. Each replica writes only its own keys, and a
+// newer write of a key replaces the older one.
 type Model struct {
 	byKey map[slot]*model.Update
-	one   [1]*model.Update // what Apply returns: one allocation less
+	one   [1]*model.Update // backs Effect.Superseded, to save an allocation
 }
 
-// slot is a replica's key, of one byte.
+// A slot identifies a one-byte key of a replica.
 type slot struct {
 	owner clock.Replica
 	key   byte
 }
 
+// New returns an empty model.
 func New() *Model { return &Model{byKey: make(map[slot]*model.Update)} }
 
 func slotOf(u *model.Update) slot { return slot{u.Replica, u.Key[0]} }

@@ -12,13 +12,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// backend is what takes writes. A write returns when it is acknowledged.
+// A backend is a store to be measured. put returns when the write is acknowledged.
 type backend interface {
 	put(ctx context.Context, key string, value []byte) error
 	close() error
 }
 
-// fileBackend is a file to which one writer appends.
+// fileBackend is the raw disk: each write appends to a file and syncs it.
 type fileBackend struct{ *os.File }
 
 func openFile(dir string) (backend, error) {
@@ -35,7 +35,7 @@ func (f fileBackend) put(context.Context, string, []byte) error {
 
 func (f fileBackend) close() error { return f.Close() }
 
-// nodeBackend is a node that is alone.
+// nodeBackend is a node of this library with one map and no flow control.
 type nodeBackend struct {
 	node *gossip.Node
 	keys model.Map[[]byte]
@@ -66,7 +66,8 @@ func (n *nodeBackend) put(ctx context.Context, key string, value []byte) error {
 
 func (n *nodeBackend) close() error { return n.node.Close() }
 
-// boltBackend has one goroutine that puts all writes that wait into one transaction.
+// boltBackend is a bbolt database. One goroutine commits all waiting writes in a single
+// transaction.
 type boltBackend struct {
 	db     *bbolt.DB
 	writes chan boltWrite

@@ -25,14 +25,15 @@ usage: bench confirm [flags]
 
 `
 
-// confirmOptions are the command line, checked.
+// confirmOptions holds the validated flags of the confirm subcommand.
 type confirmOptions struct {
 	dir      string
 	nodes    int
-	rate     float64       // writes per second of all nodes
+	rate     float64       // total writes per second
 	duration time.Duration // of each run
 }
 
+// RunConfirm runs the confirm subcommand.
 func RunConfirm(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	var o confirmOptions
 	fs := flag.NewFlagSet("confirm", flag.ContinueOnError)
@@ -60,7 +61,8 @@ func RunConfirm(ctx context.Context, args []string, stdout, _ io.Writer) (err er
 	return nil
 }
 
-// measureCluster measures nodes that have a store, or none.
+// measureCluster starts a cluster, with or without stores, and adds a row to t for each way of
+// waiting for a write.
 func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *report.Table) (err error) {
 	var nodes []*nodeBackend
 	defer func() {
@@ -110,21 +112,21 @@ func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *repo
 	return nil
 }
 
-// awaitPeers waits until all nodes know each other, and all have links if they are few.
+// awaitPeers waits until all nodes know each other, and each has two links (one in a cluster of
+// two).
 func awaitPeers(ctx context.Context, nodes []*nodeBackend) error {
 	for _, n := range nodes {
 		for s := n.node.Status(); s.Peers < len(nodes)-1 || s.Links < min(len(nodes)-1, 2); s = n.node.Status() {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			time.Sleep(time.Millisecond) // pace of polling
+			time.Sleep(time.Millisecond)
 		}
 	}
 	return nil
 }
 
-// measure lets all nodes write, and returns how many milliseconds each write took, with what it waits
-// for.
+// measure makes all nodes write, and returns the milliseconds that each write took, including wait.
 func (o confirmOptions) measure(ctx context.Context, nodes []*nodeBackend, wait func(ctx context.Context, writer int) error) ([]float64, error) {
 	times, errs := make([][]float64, len(nodes)), make([]error, len(nodes))
 	interval := time.Duration(float64(len(nodes)) / o.rate * float64(time.Second))
@@ -142,7 +144,7 @@ func (o confirmOptions) measure(ctx context.Context, nodes []*nodeBackend, wait 
 				times[w] = append(times[w], report.Milliseconds(time.Since(begin)))
 				due = due.Add(interval)
 				if now := time.Now(); due.Before(now) {
-					due = now // it cannot keep up
+					due = now // don't burst to catch up
 				}
 			}
 		})

@@ -34,13 +34,14 @@ bbolt with all waiting writes batched into one transaction, and a node without a
 
 `
 
-// storeOptions are the command line, checked.
+// storeOptions holds the validated flags of the store subcommand.
 type storeOptions struct {
 	dir      string
 	duration time.Duration // of each run
 	n        int           // keys to load
 }
 
+// Run runs the store subcommand.
 func Run(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	var o storeOptions
 	fs := flag.NewFlagSet("store", flag.ContinueOnError)
@@ -69,7 +70,7 @@ func Run(ctx context.Context, args []string, stdout, _ io.Writer) (err error) {
 	return o.measureLoad(ctx, stdout)
 }
 
-// measureWrites prints how many writes are acknowledged.
+// measureWrites prints the throughput and latency of acknowledged writes.
 func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error {
 	t := report.Table{Title: "acknowledged writes", Header: []string{"", "writers", "per second", "p50 ms", "p99 ms", "longest ms"}}
 	for _, s := range []struct {
@@ -106,10 +107,11 @@ func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error
 	return nil
 }
 
-// keyCount are as many as are overwritten.
+// keyCount is the number of keys that the writers overwrite.
 const keyCount = 1000
 
-// writeConcurrently has writers write all the time, and returns how many milliseconds each write took.
+// writeConcurrently runs writers that write without pausing, and returns the milliseconds that each
+// write took.
 func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers int) ([]float64, error) {
 	var done atomic.Bool
 	timer := time.AfterFunc(o.duration, func() { done.Store(true) })
@@ -130,7 +132,7 @@ func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers 
 	return slices.Concat(took...), errors.Join(errs...)
 }
 
-// measureLoad prints how long a node takes that has keys on disk until they can be read.
+// measureLoad fills a store, and prints how long a node takes to start from it.
 func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
 	dir := filepath.Join(o.dir, "load")
 	cfg := gossip.Config{Dir: dir}
@@ -158,10 +160,11 @@ func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// liveRate is how many keys are written per second while live updates are timed.
+// liveRate is the number of writes per second while live updates are timed.
 const liveRate = 1000
 
-// measureLive prints how long it takes until another node has what a node with a store writes.
+// measureLive prints how long a write takes to reach another node, for each sync mode of the
+// writer.
 func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
 	t := report.Table{Title: fmt.Sprintf("from a write until another node has it, at %d writes/s", liveRate), Header: []string{"writer", "writes", "p50 ms", "p99 ms"}}
 	for _, s := range []struct {
@@ -187,7 +190,7 @@ func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// liveLatencies returns how many milliseconds each write took to another node.
+// liveLatencies returns the milliseconds that each write took to reach another node.
 func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ []float64, err error) {
 	a, err := startNode(cfg)
 	if err != nil {
@@ -206,7 +209,7 @@ func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ [
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		time.Sleep(time.Millisecond) // pace of polling
+		time.Sleep(time.Millisecond)
 	}
 	var times []float64
 	began := time.Now()
@@ -241,20 +244,20 @@ func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ [
 	return times, nil
 }
 
-// fillWriters is how many writers fill the store that is to be loaded.
+// fillWriters is the number of concurrent writers in fill.
 const fillWriters = 16
 
-// fill writes the keys that are to be loaded, and prints how long writes took while a snapshot was
-// written, and while none was.
+// fill writes the keys for measureLoad. It prints the latency of writes that overlapped with a
+// snapshot, and of the others.
 func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdout io.Writer) error {
 	var snapshotting, done atomic.Bool
 	var all sync.WaitGroup
 	var poller sync.WaitGroup
 	poller.Go(func() {
 		for !done.Load() {
-			files, _ := filepath.Glob(filepath.Join(dir, "snap-*.new")) // the pattern is right
+			files, _ := filepath.Glob(filepath.Join(dir, "snap-*.new")) // the pattern is valid
 			snapshotting.Store(len(files) > 0)
-			time.Sleep(time.Millisecond) // pace of polling
+			time.Sleep(time.Millisecond)
 		}
 	})
 	var times [fillWriters][2][]float64
@@ -293,7 +296,7 @@ func (o storeOptions) fill(ctx context.Context, n *nodeBackend, dir string, stdo
 	return errors.Join(errs[:]...)
 }
 
-// measureDisk prints how fast the disk takes what is written in a row.
+// measureDisk prints the disk's sequential write throughput.
 func (o storeOptions) measureDisk(stdout io.Writer) error {
 	f, err := os.Create(filepath.Join(o.dir, "sequential"))
 	if err != nil {

@@ -16,7 +16,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
-// A short run has a line for everything that is compared, and leaves no files.
+// A short run prints a row for each backend and measurement, and leaves no files.
 func TestStore(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -35,7 +35,7 @@ func TestStore(t *testing.T) {
 	}
 }
 
-// A short run has a line for each way to wait, with and without a store, and leaves no files.
+// A short run prints a row for each way of waiting, with and without stores, and leaves no files.
 func TestConfirm(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

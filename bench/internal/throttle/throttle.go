@@ -38,25 +38,24 @@ that nodes are missing, and the age of the oldest missing update.
 
 `
 
-// options are the command line, checked.
+// options holds the validated flags.
 type options struct {
 	nodes    int
 	duration time.Duration // of each run
-	budget   int           // bytes
+	budget   int           // in bytes
 	interval time.Duration
-	value    int     // bytes
-	rate     float64 // per node, without flow control; 0: overload times capacity
+	value    int     // size in bytes
+	rate     float64 // writes per second per node in the run without flow control
 }
 
 const (
-	minDuration = 3 * time.Second // thirds of a run are compared, second by second
+	minDuration = 3 * time.Second // each third of a run needs at least one sample
 	maxNodes    = 100
 	maxValue    = 1 << 16
-	// overloadFactor is how far writers without flow control go beyond the capacity.
+	// overloadFactor is the default -rate as a multiple of the capacity.
 	overloadFactor = 3
 )
 
-// parseFlags reads the command line; help goes to stdout.
 func parseFlags(args []string, stdout io.Writer) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("throttle", flag.ContinueOnError)
@@ -92,17 +91,17 @@ func parseFlags(args []string, stdout io.Writer) (options, error) {
 	return o, nil
 }
 
-// minRounds is how many rounds a run has at least.
+// minRounds is the minimum number of gossip rounds in a run.
 const minRounds = 10
 
-// capacity is how often per second each node can write so that exchanges carry it
-// all: 2·budget / ((N−1)·T), in updates of the size written here.
+// capacity returns the highest write rate per node that exchanges can carry: 2·budget / ((N−1)·T),
+// where the budget is in updates and T is the gossip interval.
 func (o options) capacity() float64 {
-	perExchange := max(float64(o.budget)/float64(o.updateSize()), 1) // one goes through whatever the budget
+	perExchange := max(float64(o.budget)/float64(o.updateSize()), 1) // an exchange always carries at least one update
 	return 2 * perExchange / (float64(o.nodes-1) * o.interval.Seconds())
 }
 
-// updateSize is how many bytes one more update takes in a message.
+// updateSize returns the number of bytes that one more update adds to a message.
 func (o options) updateSize() int {
 	r := clock.Replica{Node: "n0", Epoch: 1}
 	var updates []*model.Update
@@ -120,7 +119,7 @@ func (o options) updateSize() int {
 	return size(2) - size(1)
 }
 
-// Run is the subcommand.
+// Run runs the throttle subcommand.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	o, err := parseFlags(args, stdout)
 	if err != nil {
@@ -150,10 +149,10 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// runResult is what one run showed, a value per second.
+// A runResult holds one run, with one value per second.
 type runResult struct {
-	writes [][]float64 // of each node, per second
-	p99    []float64   // staleness, seconds
+	writes [][]float64 // by second and node
+	p99    []float64   // staleness in seconds
 }
 
 // thirds returns the mean of p99 in the second and in the last third.
@@ -162,7 +161,7 @@ func (r *runResult) thirds() (second, last float64) {
 	return report.Mean(r.p99[n : 2*n]), report.Mean(r.p99[len(r.p99)-n:])
 }
 
-// accepted returns how often each node wrote per second in the last third.
+// accepted returns each node's writes per second in the last third.
 func (r *runResult) accepted() []float64 {
 	last := r.writes[len(r.writes)-len(r.writes)/3:]
 	rates := make([]float64, len(r.writes[0]))
@@ -174,14 +173,14 @@ func (r *runResult) accepted() []float64 {
 	return rates
 }
 
-// Staleness is a maximum of few values and jumps about: what grows by less than
-// this is noise.
+// Staleness is noisy, because it is the maximum of only a few values. It counts as growing only if
+// it exceeds noiseFactor times its earlier value plus noiseFloor.
 const (
 	noiseFactor = 1.25
-	noiseFloor  = 0.25 // seconds
+	noiseFloor  = 0.25 // in seconds
 )
 
-// targets compares both runs.
+// targets evaluates the runs with and without flow control.
 func targets(with, without *runResult) []report.Target {
 	second, last := with.thirds()
 	before, after := without.thirds()
@@ -195,10 +194,10 @@ func targets(with, without *runResult) []report.Target {
 	}
 }
 
-// header is above the lines of a run.
+// header labels the columns of printSecond.
 const header = "    s   writes/s: mean   lowest  highest  Jain   lacking    p50 (s)   p99 (s)   max (s)"
 
-// line prints one second of a run.
+// printSecond prints one second of a run.
 func printSecond(w io.Writer, second int, writes []float64, missing float64, stale []float64) {
 	fmt.Fprintf(w, "%5d  %15s %8s %8s  %.2f  %8s  %9s %9s %9s\n", second,
 		report.Fixed(report.Mean(writes), 1), report.Fixed(slices.Min(writes), 1), report.Fixed(slices.Max(writes), 1), report.Jain(writes), report.Fixed(missing, 0),
@@ -207,15 +206,15 @@ func printSecond(w io.Writer, second int, writes []float64, missing float64, sta
 
 const (
 	space            = "slots"
-	sampleInterval   = 100 * time.Millisecond // between looks at what nodes know
-	joinPollInterval = 20 * time.Millisecond  // at whether they have
+	sampleInterval   = 100 * time.Millisecond // between samples of the version vectors
+	joinPollInterval = 20 * time.Millisecond  // between checks that all nodes have joined
 )
 
-// keyOf is the key of a node's i-th write. Each write has one of its own, so that
-// nothing that waits is ever overwritten.
+// keyOf returns the key of a node's i-th write. Each write has its own key, so the backlog never
+// shrinks by being overwritten.
 func keyOf(node, i int) string { return strconv.Itoa(node) + "/" + strconv.Itoa(i) }
 
-// loadedCluster is a running cluster and what its nodes have written.
+// A loadedCluster is a running cluster and the record of its writes.
 type loadedCluster struct {
 	nodes    []*gossip.Node
 	maps     []*model.Map[string]
@@ -226,7 +225,7 @@ type loadedCluster struct {
 	written [][]time.Duration // for each node, the times of its writes since begin, in version order
 }
 
-// run lets a cluster write, and measures it.
+// run starts a cluster, and measures it while all nodes write.
 func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResult, error) {
 	c, err := o.start(ctx, flow)
 	if err != nil {
@@ -251,8 +250,8 @@ func (o options) run(ctx context.Context, flow bool, stdout io.Writer) (*runResu
 	return r, errors.Join(<-failed, ctx.Err(), c.close())
 }
 
-// start starts the nodes on free ports and waits until all know all and have
-// exchanged something.
+// start starts the nodes on free ports and waits until they know each other. The caller must close
+// the cluster even if there is an error.
 func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
 	c := &loadedCluster{written: make([][]time.Duration, o.nodes)}
 	var join []string
@@ -274,7 +273,7 @@ func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
 	defer cancel()
 	ticker := time.NewTicker(joinPollInterval)
 	defer ticker.Stop()
-	// A node that has exchanged nothing yet is not held back.
+	// Flow control does not limit a node before its first exchange, so wait for that too.
 	notReady := func(n *gossip.Node) bool {
 		s := n.Status()
 		return s.Peers < o.nodes-1 || flow && math.IsInf(s.Rates.Maximum, 1)
@@ -289,8 +288,8 @@ func (o options) start(ctx context.Context, flow bool) (*loadedCluster, error) {
 	return c, nil
 }
 
-// config is that of the i-th node. Rounds come at one pace, whatever is missing:
-// then what exchanges can carry is known.
+// config returns the configuration of the i-th node. The gossip interval is fixed, so that the
+// capacity is known.
 func (o options) config(i int, join []string, flow bool) gossip.Config {
 	control := gossip.FlowOff
 	if flow {
@@ -298,12 +297,11 @@ func (o options) config(i int, join []string, flow bool) gossip.Config {
 	}
 	return gossip.Config{
 		Name: fmt.Sprintf("n%d", i), Cluster: cluster.Name, Bind: "127.0.0.1:0", Join: join, Seed: int64(i + 1), Flow: control,
-		Interval: o.interval, MinInterval: o.interval, MaxInterval: o.interval, Budget: o.budget, RoundsOnly: true, // budgets bound rounds
+		Interval: o.interval, MinInterval: o.interval, MaxInterval: o.interval, Budget: o.budget, RoundsOnly: true, // live updates would bypass the budget
 	}
 }
 
-// write lets a node write until ctx is done: as fast as it is let, or, without flow
-// control, at a rate.
+// write makes node i write until ctx is done: as fast as flow control allows, or else at o.rate.
 func (c *loadedCluster) write(ctx context.Context, i int, o options, flow bool) error {
 	value := strings.Repeat("v", o.value)
 	for n := 0; ctx.Err() == nil; n++ {
@@ -343,9 +341,9 @@ func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writ
 			case now = <-ticker.C:
 			case <-ctx.Done():
 				if second < seconds {
-					return r // it was broken off
+					return r // the run was interrupted
 				}
-				now = end // which is when ctx is done
+				now = end // ctx expires at the end of the last second
 			}
 			stale, missing = c.sample(stale)
 		}
@@ -363,8 +361,8 @@ func (c *loadedCluster) measure(ctx context.Context, seconds int, stdout io.Writ
 	return r
 }
 
-// sample adds to stale how old the first update is that a node lacks of another one,
-// in seconds, for all pairs, and returns how many updates a node lacks on average.
+// sample appends to stale, for each pair of nodes, the age in seconds of the oldest write of one
+// that the other lacks. It also returns the mean number of writes that a node lacks.
 func (c *loadedCluster) sample(stale []float64) ([]float64, float64) {
 	missing := 0
 	for i, n := range c.nodes {

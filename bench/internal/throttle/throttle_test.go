@@ -37,8 +37,8 @@ func TestThrottleTargets(t *testing.T) {
 	}
 }
 
-// The capacity law (package flowcontrol): twice the budget is twice the capacity, and half as many
-// other nodes, too.
+// Doubling the budget, halving the number of peers, and halving the interval each double the
+// capacity.
 func TestThrottleCapacity(t *testing.T) {
 	parse := func(args string) options {
 		o, err := parseFlags(strings.Fields(args), t.Output())
@@ -68,8 +68,8 @@ func TestThrottleCapacity(t *testing.T) {
 	}
 }
 
-// A small cluster on real sockets: what is printed is complete. How well it does
-// takes longer to find out.
+// A short run on real sockets prints complete output. It is too short to check that the targets are
+// met.
 func TestThrottle(t *testing.T) {
 	t.Parallel()
 	var stdout, stderr bytes.Buffer
