@@ -32,7 +32,6 @@ type controlResult struct {
 	rate      curve       // mean τ of all participants
 	staleness curve       // maximum staleness in seconds
 	rates     [][]float64 // τ by second and participant
-	accepted  [][]float64 // writes of each participant since the second before, by second
 }
 
 // runControl runs experiment 2 on real engines. Participant i wants to write at the rate
@@ -52,29 +51,25 @@ func runControl(ctx context.Context, name string, size clusterSize, seed int64, 
 	}})
 	out := controlResult{rate: curve{name: name}, staleness: curve{name: name}}
 	for range controlStart {
-		out.record(make([]float64, size.nodes), make([]float64, size.nodes), 0)
+		out.record(make([]float64, size.nodes), 0)
 	}
-	before := make([]int, size.nodes)
 	err = s.run(ctx, controlEnd-controlStart, func(t int) {
 		if t == halveAt-controlStart {
 			s.codec.SetCost(2)
 		}
-		rates, accepted := make([]float64, size.nodes), make([]float64, size.nodes)
+		rates := make([]float64, size.nodes)
 		for i, n := range s.sim.Nodes() {
 			_, rates[i] = n.Rates()
-			n := len(s.log.writers[i].times)
-			accepted[i], before[i] = float64(n-before[i]), n
 		}
-		out.record(rates, accepted, s.lag().max())
+		out.record(rates, s.lag().max())
 	})
 	return out, err
 }
 
-func (c *controlResult) record(rates, accepted []float64, worst float64) {
+func (c *controlResult) record(rates []float64, staleness float64) {
 	c.rate.values = append(c.rate.values, report.Mean(rates))
-	c.staleness.values = append(c.staleness.values, worst)
+	c.staleness.values = append(c.staleness.values, staleness)
 	c.rates = append(c.rates, rates)
-	c.accepted = append(c.accepted, accepted)
 }
 
 // capacity returns the highest rate per participant that exchanges can carry at second t: 2·budget

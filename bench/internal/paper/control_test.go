@@ -20,7 +20,7 @@ func TestControlled(t *testing.T) {
 		case at >= finalStart:
 			rates = []float64{1, 2}
 		}
-		c.record(rates, rates, worst)
+		c.record(rates, worst)
 	}
 	for _, tt := range []struct {
 		what      string

@@ -135,13 +135,11 @@ func newWriteLog(n int) *writeLog {
 }
 
 // record records that participant i wrote a key.
-func (l *writeLog) record(i int, now time.Duration, key byte) clock.Version {
+func (l *writeLog) record(i int, now time.Duration, key byte) {
 	w := &l.writers[i]
 	w.times = append(w.times, now)
-	v := clock.Version(len(w.times))
-	w.latest[key] = v
+	w.latest[key] = clock.Version(len(w.times))
 	w.sorted = nil
-	return v
 }
 
 // stale returns the number of this writer's keys that are outdated at a participant that has
