@@ -20,6 +20,6 @@ func TestQuick(t *testing.T) {
 		t.Fatalf("%v: %v, stderr\n%s", cmd, err, &progress)
 	}
 	if stdout := string(out); strings.Contains(stdout, "short  ") || strings.Count(stdout, "pass  ") < 8 {
-		t.Errorf("a target is short or missing:\n%s", stdout)
+		t.Errorf("want at least 8 targets, all met; got:\n%s", stdout)
 	}
 }

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
-func TestImpossible(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -74,11 +74,11 @@ func TestHelp(t *testing.T) {
 	} {
 		var stdout, stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(tt.args), &stdout, &stderr); code != 0 || stderr.Len() > 0 {
-			t.Errorf("bench %s = %d, stderr %q", tt.args, code, &stderr)
+			t.Errorf("bench %s = %d with stderr %q, want 0 and no stderr", tt.args, code, &stderr)
 		}
 		for _, want := range tt.want {
 			if !strings.Contains(stdout.String(), want) {
-				t.Errorf("bench %s does not say %q:\n%s", tt.args, want, &stdout)
+				t.Errorf("output of bench %s lacks %q:\n%s", tt.args, want, &stdout)
 			}
 		}
 	}
@@ -94,10 +94,10 @@ func (f writerFunc) Write(p []byte) (int, error) {
 
 // An interrupt ends a run with status 130, and without printing targets or writing figures.
 func TestInterrupted(t *testing.T) {
-	out := filepath.Join(t.TempDir(), "new", "folder")
+	out := filepath.Join(t.TempDir(), "new", "dir")
 	for _, tt := range []struct {
-		args []string
-		sign string // the output that triggers the interrupt
+		args    []string
+		trigger string // the output that triggers the interrupt
 	}{
 		{[]string{"paper", "-quick", "-out", out}, "1 of "},
 		{[]string{"throttle", "-nodes", "2", "-duration", "1h"}, "writes/s"},
@@ -111,18 +111,18 @@ func TestInterrupted(t *testing.T) {
 		watch := func(b *bytes.Buffer) writerFunc {
 			return func(p []byte) {
 				b.Write(p)
-				if bytes.Contains(p, []byte(tt.sign)) {
+				if bytes.Contains(p, []byte(tt.trigger)) {
 					cancel()
 				}
 			}
 		}
 		code := run(ctx, tt.args, watch(&stdout), watch(&stderr))
 		if code != 130 || !strings.HasSuffix(stderr.String(), "bench: interrupted\n") || strings.Contains(stdout.String(), "targets") {
-			t.Errorf("bench %q, interrupted = %d\nstdout %s\nstderr %s", tt.args, code, &stdout, &stderr)
+			t.Errorf("interrupted bench %q = %d, want 130, the message \"interrupted\", and no targets\nstdout %s\nstderr %s", tt.args, code, &stdout, &stderr)
 		}
 		cancel()
 	}
 	if left, err := os.ReadDir(out); err != nil || len(left) > 0 {
-		t.Errorf("an interrupted run left %v, %v", left, err)
+		t.Errorf("after an interrupt, ReadDir(-out) = %v, %v; want no files", left, err)
 	}
 }

@@ -69,12 +69,12 @@ func TestSampler(t *testing.T) {
 	})
 	got := s.Stop()
 	if len(got) != 2 || got[0] < 20 || got[1] < got[0] {
-		t.Errorf("%v ms, want one of 20 ms or a little more, and a longer one", got)
+		t.Errorf("latencies = %v ms, want one of at least 20 ms and then a longer one", got)
 	}
 }
 
 // One in sampleEvery writes of each node is sampled, at a different phase for each node.
-func TestFollowed(t *testing.T) {
+func TestWorkloadSampling(t *testing.T) {
 	nodes := Nodes{new(fakeNode), new(fakeNode), new(fakeNode), new(fakeNode)}
 	w := NewWorkload(nodes, 10, 40_000)
 	var s Sampler // never started, so samples stay in incoming
@@ -87,46 +87,46 @@ func TestFollowed(t *testing.T) {
 	for _, sampled := range s.incoming {
 		phase := sampled.seq % w.sampleEvery
 		if other, ok := writers[phase]; ok && other != sampled.writer {
-			t.Errorf("writes %d, %d, … of nodes %d and %d are followed", phase, phase+w.sampleEvery, other, sampled.writer)
+			t.Errorf("nodes %d and %d are both sampled at phase %d, want different phases", other, sampled.writer, phase)
 		}
 		writers[phase] = sampled.writer
 	}
 	if len(writers) != len(nodes) || len(s.incoming) < w.Total()/w.sampleEvery-len(nodes) {
-		t.Errorf("of %d writes %d are followed, in %d turns, want one in %d, and %d", w.Total(), len(s.incoming), len(writers), w.sampleEvery, len(nodes))
+		t.Errorf("sampled %d of %d writes at %d phases, want one in %d at %d phases", len(s.incoming), w.Total(), len(writers), w.sampleEvery, len(nodes))
 	}
 }
 
 func TestRecords(t *testing.T) {
 	for _, seq := range []int{1, 127, 128, 1_000_000_000} {
 		if v := Value(seq); len(v) != ValueSize || Seq(v) != seq {
-			t.Errorf("write %d: %d bytes of number %d", seq, len(v), Seq(v))
+			t.Errorf("Value(%d) has %d bytes and Seq %d, want %d bytes and the same Seq", seq, len(v), Seq(v), ValueSize)
 		}
 	}
 	if n := Seq(nil); n != 0 {
-		t.Errorf("no value is of write %d", n)
+		t.Errorf("Seq(nil) = %d, want 0", n)
 	}
 	if a, b := Key(3, 4), Key(4, 3); len(a) != KeySize || len(b) != KeySize || a == b {
-		t.Errorf("keys %q and %q", a, b)
+		t.Errorf("Key(3, 4) = %q and Key(4, 3) = %q, want different keys of %d bytes", a, b, KeySize)
 	}
 }
 
 // The later of two writes of a key wins in any order of arrival, and both codecs round-trip.
-func TestLWW(t *testing.T) {
+func TestMemberlistMap(t *testing.T) {
 	for _, code := range []codec{RawCodec{}, msgpackCodec{}} {
 		n := &memberlistNode{table: map[string]Entry{}}
 		for _, e := range []Entry{{[]byte("b"), 2}, {[]byte("a"), 1}, {[]byte("c"), 2}, {[]byte("b"), 2}} {
 			key, back, rest, err := code.Decode(code.Encode("k", e))
 			if err != nil || key != "k" || len(rest) > 0 || back.Time != e.Time || !bytes.Equal(back.Value, e.Value) {
-				t.Fatalf("%T: %v came back as %q %v, %v", code, e, key, back, err)
+				t.Fatalf("%T: round trip of key k and %v = %q, %v, %v; want the input", code, e, key, back, err)
 			}
 			n.merge(key, back)
 		}
 		if v, _ := n.Get("k"); string(v) != "c" {
-			t.Errorf("%q stays, want c", v)
+			t.Errorf("Get(k) = %q, want c", v)
 		}
 		whole := map[string]Entry{}
 		if err := code.DecodeAll(code.EncodeAll(n.table), func(k string, e Entry) { whole[k] = e }); err != nil || string(whole["k"].Value) != "c" {
-			t.Errorf("%T: the whole map came back as %v, %v", code, whole, err)
+			t.Errorf("%T: round trip of the map = %v, %v; want k=c", code, whole, err)
 		}
 	}
 }

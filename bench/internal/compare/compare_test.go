@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 // A minimal run of each command has a complete and plausible result for each system.
-func TestContests(t *testing.T) {
+func TestCommands(t *testing.T) {
 	t.Parallel()
 	all := []string{"scuttlebutt", "memberlist", "memberlist-tuned"}
 	for _, tt := range []struct {
@@ -50,22 +50,22 @@ func TestContests(t *testing.T) {
 				}
 				for _, field := range []string{"case", "system", "nodes", "n", "rate", "seconds", "p50_ms", "p99_ms", "bytes", "cpu_s", "converged"} {
 					if _, ok := r[field]; !ok {
-						t.Errorf("no %q in %s", field, line)
+						t.Errorf("missing field %q in %s", field, line)
 					}
 				}
 				for _, field := range tt.measured {
 					if v, ok := r[field].(float64); !ok || v < 0 {
-						t.Errorf("%s is %v, in %s", field, r[field], line)
+						t.Errorf("%s = %v, want a number of at least 0, in %s", field, r[field], line)
 					}
 				}
 				// memberlist's broadcasts may get lost.
 				if r["converged"] != true && (r["system"] == "scuttlebutt" || r["case"] == "catchup") {
-					t.Errorf("not converged: %s", line)
+					t.Errorf("converged is not true in %s", line)
 				}
 				got = append(got, r["system"].(string))
 			}
 			if !slices.Equal(got, tt.systems) {
-				t.Errorf("systems %q, want %q", got, tt.systems)
+				t.Errorf("systems = %q, want %q", got, tt.systems)
 			}
 		})
 	}
@@ -74,17 +74,17 @@ func TestContests(t *testing.T) {
 // The search returns the highest rate that it tried and that converged.
 func TestMaxrateSearch(t *testing.T) {
 	for _, tt := range []struct {
-		name        string
-		start, most float64 // rates above limit do not converge
-		admitted    float64 // the system throttles writers to this rate
-		p99         time.Duration
-		want        float64
+		name         string
+		start, limit float64 // rates above limit do not converge
+		admitted     float64 // the system throttles writers to this rate
+		p99          time.Duration
+		want         float64
 	}{
 		{"up", 1000, 9000, math.Inf(1), 0, 9000},
 		{"down", 1000, 100, math.Inf(1), 0, 93.75},
-		{"held back", 1000, math.Inf(1), 5000, 0, 5000},
+		{"throttled", 1000, math.Inf(1), 5000, 0, 5000},
 		{"never", 1000, 0, math.Inf(1), 0, 0},
-		{"soon enough", 1000, 9000, math.Inf(1), 3 * time.Millisecond, 3000},
+		{"p99 limit", 1000, 9000, math.Inf(1), 3 * time.Millisecond, 3000},
 	} {
 		o := options{nodes: 2, rate: tt.start, p99: tt.p99, progress: t.Output()}
 		tries := 0
@@ -93,11 +93,11 @@ func TestMaxrateSearch(t *testing.T) {
 			r := newResult("", "x", 0, 2, 10)
 			r.Requested, r.Rate = report.Number(rate), report.Number(min(rate, tt.admitted))
 			r.P99 = r.Rate / 1000
-			r.Converged = rate <= tt.most
+			r.Converged = rate <= tt.limit
 			return r, nil
 		})
 		if err != nil || float64(got.Rate) != tt.want || got.Converged != (tt.want > 0) || tries > 12 {
-			t.Errorf("%s: %v writes/s, converged %t, after %d tries, %v; want %v", tt.name, got.Rate, got.Converged, tries, err, tt.want)
+			t.Errorf("%s: %v writes/s, converged %t, after %d tries, %v; want %v after at most 12", tt.name, got.Rate, got.Converged, tries, err, tt.want)
 		}
 	}
 }

@@ -5,25 +5,25 @@ import (
 	"testing"
 )
 
-func TestControlled(t *testing.T) {
+func TestControlResult(t *testing.T) {
 	var c controlResult
 	for at := range controlEnd + 1 {
 		rates := []float64{1, 1}
-		worst := 5.0
+		staleness := 5.0
 		switch {
 		case at == 40: // ignored, because the rates are still converging
 			rates = []float64{1, 0}
 		case at == 100:
-			rates, worst = []float64{0.2, 0.2}, 20
+			rates, staleness = []float64{0.2, 0.2}, 20
 		case at == 135:
-			worst = 7
+			staleness = 7
 		case at >= finalStart:
 			rates = []float64{1, 2}
 		}
-		c.record(rates, worst)
+		c.record(rates, staleness)
 	}
 	for _, tt := range []struct {
-		what      string
+		name      string
 		got, want float64
 	}{
 		{"rate at 90 s", c.rateAt90(), 1},
@@ -35,7 +35,7 @@ func TestControlled(t *testing.T) {
 		{"spike", c.spikeStaleness(), 20},
 	} {
 		if math.Abs(tt.got-tt.want) > 1e-9 {
-			t.Errorf("%s: %v, want %v", tt.what, tt.got, tt.want)
+			t.Errorf("%s: %v, want %v", tt.name, tt.got, tt.want)
 		}
 	}
 }
@@ -53,9 +53,9 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
-func TestWants(t *testing.T) {
+func TestDesiredRate(t *testing.T) {
 	size := clusterSize{nodes: 4, budget: 30}
-	if modest, eager := desiredRate(size, 0), desiredRate(size, 1); modest != 4 || eager != greedyRate {
-		t.Errorf("they want %v and %v, want 4 (a fifth of 20) and %v", modest, eager, greedyRate)
+	if modest, greedy := desiredRate(size, 0), desiredRate(size, 1); modest != 4 || greedy != greedyRate {
+		t.Errorf("desired rates of participants 0 and 1 = %v and %v, want 4 (a fifth of 20) and %v", modest, greedy, greedyRate)
 	}
 }

@@ -26,7 +26,7 @@ func TestCSV(t *testing.T) {
 	}
 	s.curves[0].values = s.curves[0].values[:2]
 	if err := s.writeCSV(&b); err == nil || !strings.Contains(err.Error(), "depth") {
-		t.Errorf("a curve that is too short: %v", err)
+		t.Errorf("writeCSV with a short curve = %v, want an error that names the curve", err)
 	}
 }
 
@@ -45,7 +45,7 @@ func TestBetween(t *testing.T) {
 func TestFigureFiles(t *testing.T) {
 	f := figure{
 		name: "f", title: "Title", xLabel: "t (s)", yLabel: "rate (1/s)", marks: []mark{{"depth", 1, 2}},
-		data: newTimeSeries(3, curve{"depth", []float64{0, 1, math.NaN(), 2}}, curve{"no ink of its own", []float64{3, 2, 1, 0}}, curve{"empty", []float64{math.NaN(), math.NaN(), math.NaN(), math.NaN()}}),
+		data: newTimeSeries(3, curve{"depth", []float64{0, 1, math.NaN(), 2}}, curve{"default style", []float64{3, 2, 1, 0}}, curve{"empty", []float64{math.NaN(), math.NaN(), math.NaN(), math.NaN()}}),
 	}
 	files, err := f.render()
 	if err != nil {
@@ -57,7 +57,7 @@ func TestFigureFiles(t *testing.T) {
 	}
 	for _, name := range []string{"f.csv", "f.svg", "f.png"} {
 		if len(files[name]) == 0 || !bytes.Equal(files[name], again[name]) {
-			t.Errorf("%s: %d bytes, the second time others", name, len(files[name]))
+			t.Errorf("%s: two renderings have %d and %d bytes, want identical, nonempty files", name, len(files[name]), len(again[name]))
 		}
 	}
 	if _, err := png.Decode(bytes.NewReader(files["f.png"])); err != nil {
@@ -75,9 +75,9 @@ func TestFigureFiles(t *testing.T) {
 			texts = append(texts, string(s))
 		}
 	}
-	for _, want := range []string{"Title", "t (s)", "rate (1/s)", "depth", "no ink of its own"} {
+	for _, want := range []string{"Title", "t (s)", "rate (1/s)", "depth", "default style"} {
 		if !slices.Contains(texts, want) {
-			t.Errorf("the figure does not say %q: %q", want, texts)
+			t.Errorf("texts in the SVG = %q, want %q among them", texts, want)
 		}
 	}
 	if slices.Contains(texts, "empty") {
@@ -101,7 +101,7 @@ func TestTicks(t *testing.T) {
 			got = append(got, tick.Label)
 		}
 		if !slices.Equal(got, tt.want) {
-			t.Errorf("ticks from %v to %v: %q, want %q", tt.low, tt.high, got, tt.want)
+			t.Errorf("Ticks(%v, %v) = %q, want %q", tt.low, tt.high, got, tt.want)
 		}
 	}
 }

@@ -19,9 +19,9 @@ var tinySizes = sizes{
 }
 
 // runTiny runs all experiments and returns their output and files.
-func tiny(t *testing.T) (stdout string, files map[string]string) {
+func runTiny(t *testing.T) (stdout string, files map[string]string) {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "new", "folder")
+	dir := filepath.Join(t.TempDir(), "new", "dir")
 	var out, progress bytes.Buffer
 	args := []string{"-quick", "-out", dir}
 	if err := Run(t.Context(), args, &out, &progress); err != nil {
@@ -46,14 +46,14 @@ func tiny(t *testing.T) (stdout string, files map[string]string) {
 func TestPaper(t *testing.T) {
 	defer func(s sizes) { quickSizes = s }(quickSizes)
 	quickSizes = tinySizes
-	stdout, files := tiny(t)
-	again, same := tiny(t)
+	stdout, files := runTiny(t)
+	again, same := runTiny(t)
 	if stdout != again {
-		t.Errorf("two runs of one seed print\n%s\nand\n%s", stdout, again)
+		t.Errorf("two runs with the same seed differ:\n%s\nand\n%s", stdout, again)
 	}
 	for _, tt := range []struct {
 		name, head, last string // the CSV's first line, and the first cell of its last line
-		seconds          int
+		points           int
 	}{
 		{"reconcile-stale", "t,precise-newest,precise-oldest,depth,breadth,span,hybrid", "150", 151},
 		{"reconcile-staleness", "t,precise-newest,precise-oldest,depth,breadth,span,hybrid", "150", 151},
@@ -69,25 +69,25 @@ func TestPaper(t *testing.T) {
 		for _, ext := range []string{".csv", ".svg", ".png"} {
 			name := tt.name + ext
 			if files[name] == "" || files[name] != same[name] {
-				t.Errorf("%s: %d bytes, and again %d, want the same", name, len(files[name]), len(same[name]))
+				t.Errorf("%s: two runs wrote %d and %d bytes, want identical, nonempty files", name, len(files[name]), len(same[name]))
 			}
 			delete(files, name)
 		}
 		lines := strings.Split(strings.TrimSpace(same[tt.name+".csv"]), "\n")
 		last, _, _ := strings.Cut(lines[len(lines)-1], ",")
-		if lines[0] != tt.head || last != tt.last || len(lines) != tt.seconds+1 {
-			t.Errorf("%s.csv: %d lines, from %q to %q; want %d, %q, %q", tt.name, len(lines), lines[0], last, tt.seconds+1, tt.head, tt.last)
+		if lines[0] != tt.head || last != tt.last || len(lines) != tt.points+1 {
+			t.Errorf("%s.csv: %d lines, from %q to %q; want %d, %q, %q", tt.name, len(lines), lines[0], last, tt.points+1, tt.head, tt.last)
 		}
 	}
 	if len(files) > 0 {
-		t.Errorf("%d more files", len(files))
+		t.Errorf("found %d unexpected files", len(files))
 	}
 	for _, want := range []string{"Experiment 1: reconciliation", "skewed load", "Experiment 2: flow control", "Half of the participants want", "Spread of one update"} {
 		if !strings.Contains(stdout, want) {
-			t.Errorf("it does not print %q:\n%s", want, stdout)
+			t.Errorf("output lacks %q:\n%s", want, stdout)
 		}
 	}
 	if strings.Contains(stdout, "NaN") || strings.Count(stdout, "pass  ")+strings.Count(stdout, "short  ") < 8 {
-		t.Errorf("it prints NaN, or a target is missing:\n%s", stdout)
+		t.Errorf("want at least 8 targets and no NaN; got:\n%s", stdout)
 	}
 }

@@ -26,7 +26,7 @@ func TestSeeds(t *testing.T) {
 			runs = append(runs, r)
 		}
 		if !slices.Equal(runs[0].stale.values, runs[1].stale.values) || slices.Equal(runs[0].stale.values, runs[2].stale.values) {
-			t.Errorf("%s: # stale with seed 1, 1 and 2:\n%v\n%v\n%v", o.name, runs[0].stale.values, runs[1].stale.values, runs[2].stale.values)
+			t.Errorf("%s: stale counts with seeds 1, 1, and 2, want only the last to differ:\n%v\n%v\n%v", o.name, runs[0].stale.values, runs[1].stale.values, runs[2].stale.values)
 		}
 	}
 }
@@ -35,23 +35,23 @@ func TestSeeds(t *testing.T) {
 func TestQuickWritesNothing(t *testing.T) {
 	o, err := parseFlags([]string{"-quick"}, t.Output())
 	if err != nil || o.out != "" {
-		t.Errorf("-quick writes to %q, %v", o.out, err)
+		t.Errorf("parseFlags(-quick): out = %q, error %v; want neither", o.out, err)
 	}
 	o, err = parseFlags(nil, t.Output())
 	if err != nil || o.out == "" || o.seed != 1 {
-		t.Errorf("without flags: %+v, %v", o, err)
+		t.Errorf("parseFlags() = %+v, %v; want an output directory and seed 1", o, err)
 	}
 }
 
-func TestDefaultOut(t *testing.T) {
+func TestDefaultOutDir(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if got := defaultOutDir(); got != "." {
-		t.Errorf("elsewhere figures go to %q, want here", got)
+		t.Errorf(`defaultOutDir() outside the repository = %q, want "."`, got)
 	}
 	if err := os.Mkdir("bench", 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if got := defaultOutDir(); got != "bench/figures" {
-		t.Errorf("in the repository figures go to %q", got)
+		t.Errorf(`defaultOutDir() in the repository = %q, want "bench/figures"`, got)
 	}
 }

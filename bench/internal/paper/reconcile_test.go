@@ -8,7 +8,7 @@ import (
 
 // The synthetic stale count is 400 until second 25, rises by 40 per second to 2,400 at second 75,
 // and falls back to 400 by 100 per second.
-func TestReconciled(t *testing.T) {
+func TestReconcileResult(t *testing.T) {
 	r := newReconcileResult("x")
 	for at := range reconcileEnd + 1 {
 		v := 400.0
@@ -20,36 +20,30 @@ func TestReconciled(t *testing.T) {
 		}
 		r.record(lag{stale: v, staleness: []float64{1, float64(at), 3, 2}})
 	}
-	if got := r.steady(); got != 400 {
-		t.Errorf("steady %v, want 400", got)
+	check := func(name string, got, want float64) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%s = %v, want %v", name, got, want)
+		}
 	}
-	if peak, at := r.peak(); peak != 2400 || at != 75 {
-		t.Errorf("peak %v at %d, want 2400 at 75", peak, at)
-	}
-	// 5% of the rise is 100, which remains one second before the end of the fall.
-	if got := r.recoveryTime(); got != 94 {
-		t.Errorf("recovered at %v, want 94", got)
-	}
-	if got := r.strictRecoveryTime(); got != 95 { // 440 lies between the values of 94 and 95 s
-		t.Errorf("settled at %v, want 95", got)
-	}
-	if got := r.stalenessAt99(); got != 99 {
-		t.Errorf("max staleness around 99 s: %v, want 99", got)
-	}
-	if got := r.maxLightStaleness(); got != 3 {
-		t.Errorf("light writers' worst staleness %v, want 3, which the lower half has", got)
-	}
+	peak, at := r.peak()
+	check("steady", r.steady(), 400)
+	check("peak", peak, 2400)
+	check("time of the peak", float64(at), 75)
+	check("recoveryTime", r.recoveryTime(), 94)             // 5% of the rise is 100, which remains at 94 s
+	check("strictRecoveryTime", r.strictRecoveryTime(), 95) // 440 lies between the values at 94 and 95 s
+	check("stalenessAt99", r.stalenessAt99(), 99)
+	check("maxLightStaleness", r.maxLightStaleness(), 3) // the last two writers are light
+
 	r.stale.values = slices.Repeat([]float64{400}, reconcileEnd+1)
 	r.stale.values[80] = 5000
 	for i := 81; i <= reconcileEnd; i++ {
 		r.stale.values[i] = 4999
 	}
-	if got := r.recoveryTime(); got != 75 {
-		t.Errorf("recovered at %v, want 75: it was never away before", got)
-	}
-	r.stale.values[75], r.stale.values[76], r.stale.values[77], r.stale.values[78], r.stale.values[79] = 5000, 5000, 5000, 5000, 5000
+	check("recoveryTime before a late rise", r.recoveryTime(), 75)
+	copy(r.stale.values[75:], slices.Repeat([]float64{5000}, 5))
 	if got := r.recoveryTime(); !math.IsNaN(got) {
-		t.Errorf("recovered at %v, want never", got)
+		t.Errorf("recoveryTime without a recovery = %v, want NaN", got)
 	}
 }
 
@@ -95,7 +89,7 @@ func TestLoads(t *testing.T) {
 		for i := range n {
 			got := float64(len(s.log.writers[i].times)) / float64(total)
 			if math.Abs(got-tt.share[i]) > 0.03 {
-				t.Errorf("%s: participant %d wrote %.3f of all, want %.3f", tt.name, i, got, tt.share[i])
+				t.Errorf("%s: participant %d made %.3f of the writes, want %.3f", tt.name, i, got, tt.share[i])
 			}
 		}
 	}

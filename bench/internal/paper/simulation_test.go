@@ -19,10 +19,10 @@ func TestLag(t *testing.T) {
 		l.record(w.i, w.at, w.key)
 	}
 	for _, tt := range []struct {
-		name  string
-		known [3][3]clock.Version // by reader and writer
-		stale int                 // total of all participants
-		worst [3]float64          // by writer
+		name      string
+		known     [3][3]clock.Version // by reader and writer
+		stale     int                 // total of all participants
+		staleness [3]float64          // by writer
 	}{
 		{"all", [3][3]clock.Version{{3, 1, 0}, {3, 1, 0}, {3, 1, 0}}, 0, [3]float64{}},
 		{"nothing", [3][3]clock.Version{{3, 0, 0}, {0, 1, 0}, {0, 0, 0}}, 1 + 2 + 3, [3]float64{9, 7, 0}},
@@ -30,22 +30,22 @@ func TestLag(t *testing.T) {
 		// has one.
 		{"some", [3][3]clock.Version{{3, 1, 0}, {1, 1, 0}, {2, 1, 0}}, 2 + 1, [3]float64{8, 0, 0}},
 		// A writer's knowledge of its own writes is ignored.
-		{"forgetful owner", [3][3]clock.Version{{0, 1, 0}, {3, 0, 0}, {3, 1, 0}}, 0, [3]float64{}},
+		{"writer lacks its own writes", [3][3]clock.Version{{0, 1, 0}, {3, 0, 0}, {3, 1, 0}}, 0, [3]float64{}},
 		// A reader may have writes that are not in the log yet.
-		{"ahead", [3][3]clock.Version{{3, 2, 0}, {4, 1, 0}, {3, 1, 1}}, 0, [3]float64{}},
+		{"ahead of the log", [3][3]clock.Version{{3, 2, 0}, {4, 1, 0}, {3, 1, 1}}, 0, [3]float64{}},
 	} {
 		got := l.lag(10*time.Second, func(i, r int) clock.Version { return tt.known[i][r] })
-		if want := float64(tt.stale) / 3; got.stale != want || [3]float64(got.staleness) != tt.worst {
-			t.Errorf("%s: # stale %v, staleness %v; want %v, %v", tt.name, got.stale, got.staleness, want, tt.worst)
+		if want := float64(tt.stale) / 3; got.stale != want || [3]float64(got.staleness) != tt.staleness {
+			t.Errorf("%s: # stale %v, staleness %v; want %v, %v", tt.name, got.stale, got.staleness, want, tt.staleness)
 		}
-		if want := max(tt.worst[0], tt.worst[1], tt.worst[2]); got.max() != want {
+		if want := max(tt.staleness[0], tt.staleness[1], tt.staleness[2]); got.max() != want {
 			t.Errorf("%s: max staleness %v, want %v", tt.name, got.max(), want)
 		}
 	}
 }
 
 // The write log agrees with the engines.
-func TestSwarmLag(t *testing.T) {
+func TestSimulationLag(t *testing.T) {
 	s, err := newSimulation(clusterSize{nodes: 5, keys: 4, budget: 100}, 0, 1, randomPartners, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -58,18 +58,18 @@ func TestSwarmLag(t *testing.T) {
 			evenLoad(s, 3)
 		}
 		if at == 30 && (l.stale != 0 || l.max() != 0) {
-			t.Errorf("20 s after the last write: # stale %v, max staleness %v", l.stale, l.max())
+			t.Errorf("20 s after the last write: # stale %v, max staleness %v; want 0 and 0", l.stale, l.max())
 		}
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if stale == 0 {
-		t.Error("nothing was ever stale")
+		t.Error("the stale count was always 0, want more while participants write")
 	}
 	for i, n := range s.sim.Nodes() {
 		if got, want := int(n.Engine().Vector().Version(s.replicas[i])), len(s.log.writers[i].times); got != want {
-			t.Errorf("participant %d wrote %d, the ledger says %d", i, got, want)
+			t.Errorf("participant %d has version %d, want %d as in the write log", i, got, want)
 		}
 	}
 }

@@ -24,7 +24,7 @@ depth  steady  1,234
 	}
 }
 
-func TestNumbers(t *testing.T) {
+func TestFormatting(t *testing.T) {
 	for _, tt := range []struct {
 		v        float64
 		decimals int
@@ -34,23 +34,23 @@ func TestNumbers(t *testing.T) {
 		{-1234.5, 1, "−1,234.5"}, {math.NaN(), 2, "–"}, {math.Inf(1), 2, "∞"},
 	} {
 		if got := Fixed(tt.v, tt.decimals); got != tt.want {
-			t.Errorf("fixed(%v, %d) = %q, want %q", tt.v, tt.decimals, got, tt.want)
+			t.Errorf("Fixed(%v, %d) = %q, want %q", tt.v, tt.decimals, got, tt.want)
 		}
 	}
 	for _, tt := range []struct {
 		ours, published float64
 		want            string
-	}{{110, 100, "+10 %"}, {100, 100, "+0 %"}, {85, 100, "−15 %"}, {1, 2, "−50 %"}} {
+	}{{110, 100, "+10 %"}, {100, 100, "+0 %"}, {85, 100, "−15 %"}, {1, 2, "−50 %"}, {1, math.NaN(), "–"}} {
 		if got := Deviation(tt.ours, tt.published); got != tt.want {
-			t.Errorf("percent(%v, %v) = %q, want %q", tt.ours, tt.published, got, tt.want)
+			t.Errorf("Deviation(%v, %v) = %q, want %q", tt.ours, tt.published, got, tt.want)
 		}
 	}
 	if got := Quantity(math.NaN(), 0, " s"); got != "–" {
-		t.Errorf("quantity of nothing = %q", got)
+		t.Errorf("Quantity(NaN) = %q, want a dash", got)
 	}
 }
 
-func TestReport(t *testing.T) {
+func TestPrintTargets(t *testing.T) {
 	for _, tt := range []struct {
 		target Target
 		want   string

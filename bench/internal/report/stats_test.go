@@ -21,7 +21,7 @@ func TestJain(t *testing.T) {
 		{[]float64{1e9, 1e9}, 1},
 	} {
 		if got := Jain(tt.rates); math.Abs(got-tt.want) > 1e-12 {
-			t.Errorf("jain(%v) = %v, want %v", tt.rates, got, tt.want)
+			t.Errorf("Jain(%v) = %v, want %v", tt.rates, got, tt.want)
 		}
 	}
 }
@@ -30,19 +30,19 @@ func TestQuantile(t *testing.T) {
 	values := []float64{4, 1, 3, 2}
 	for _, tt := range []struct{ q, want float64 }{{0, 1}, {0.25, 1.75}, {0.5, 2.5}, {0.99, 3.97}, {1, 4}} {
 		if got := Quantile(values, tt.q); math.Abs(got-tt.want) > 1e-12 {
-			t.Errorf("quantile(%v, %v) = %v, want %v", values, tt.q, got, tt.want)
+			t.Errorf("Quantile(%v, %v) = %v, want %v", values, tt.q, got, tt.want)
 		}
 	}
 	if !slices.Equal(values, []float64{4, 1, 3, 2}) {
-		t.Errorf("quantile sorted its argument: %v", values)
+		t.Errorf("Quantile changed its argument from [4 1 3 2] to %v", values)
 	}
 	if got := Quantile(nil, 0.5); !math.IsNaN(got) {
-		t.Errorf("quantile of nothing = %v", got)
+		t.Errorf("Quantile(nil, 0.5) = %v, want NaN", got)
 	}
 	if got := Quantile([]float64{7}, 0.99); got != 7 {
-		t.Errorf("quantile of one = %v, want 7", got)
+		t.Errorf("Quantile([7], 0.99) = %v, want 7", got)
 	}
 	if got := Mean(values); got != 2.5 {
-		t.Errorf("mean(%v) = %v, want 2.5", values, got)
+		t.Errorf("Mean(%v) = %v, want 2.5", values, got)
 	}
 }

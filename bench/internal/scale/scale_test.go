@@ -53,17 +53,17 @@ func TestScale(t *testing.T) {
 		}
 		seen[r.Case]++
 		if r.Case == "exchange" && r.Nodes == 40 && r.Differ == 0 && (r.Bytes > 400) != (r.Digest == vectorDigest) {
-			t.Errorf("want about 300 bytes with a sketch, and more with the vector: %s", line)
+			t.Errorf("got %swant at most 400 bytes with a sketch, and more with a vector", line)
 		}
 		if r.Case == "exchange" && (r.Updates != report.Number(r.Differ) || r.Messages < 2 || r.Bytes <= 100*r.Updates) {
 			t.Errorf("want %d updates of 100 bytes: %s", r.Differ, line)
 		}
 		if r.Case == "real" && (r.Nodes != 8 || r.Known <= 0 || r.Max <= 0) {
-			t.Errorf("want times of 8 nodes: %s", line)
+			t.Errorf("got %swant 8 nodes and positive times", line)
 		}
 	}
 	if want := map[string]int{"exchange": 12, "simulated load": 10, "real": 2, "real load": 4}; !maps.Equal(seen, want) {
-		t.Errorf("results: %v, want %v", seen, want)
+		t.Errorf("results by case = %v, want %v", seen, want)
 	}
 }
 
@@ -74,13 +74,13 @@ func TestScaleLoads(t *testing.T) {
 	for partial, rows := range map[bool]int{false: 3, true: 6} {
 		all, err := simulateLoads(t.Context(), meshConfig{60, 6, sketchDigest, partial})
 		if err != nil || len(all) != rows {
-			t.Fatalf("partial %t: %v, %v", partial, all, err)
+			t.Fatalf("simulateLoads(partial=%t) = %v, %v; want %d rows", partial, all, err, rows)
 		}
 		if r := all[rows/3-1]; r.Partial != partial || all[0].Partial || r.Writers != 0 || r.Messages <= 0 || r.Bytes > 100 {
-			t.Errorf("at rest: %+v, want 100 bytes a second at most", r)
+			t.Errorf("idle: got %+v, want some messages and at most 100 bytes per second", r)
 		}
 		if r := all[rows-1]; r.Writers != 6 || r.Messages < 5 || r.Messages > 18 || !(r.P50 >= 1 && r.Max <= 5) {
-			t.Errorf("6 writers: %+v, want 5 to 18 messages a second, and 1 to 5 ms", r)
+			t.Errorf("6 writers: got %+v, want 5 to 18 messages per second and a latency of 1 to 5 ms", r)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestScaleTables(t *testing.T) {
 	}
 	for _, want := range []string{"simulated cluster\n", "\n3 ", "real nodes in one process\n", "\n2 "} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, &out)
+			t.Errorf("output lacks %q:\n%s", want, &out)
 		}
 	}
 }
@@ -118,12 +118,12 @@ func TestScaleFlags(t *testing.T) {
 		}
 	}
 	if b, err := os.ReadFile(file); len(b) == 0 {
-		t.Errorf("no profile: %v", err)
+		t.Errorf("the CPU profile is empty or missing: %v", err)
 	}
 }
 
 // In a small cluster, each writer sends more than its link's window, so receipts must reach it.
-func TestScaleWritersGoOn(t *testing.T) {
+func TestPairDeliversReceipts(t *testing.T) {
 	t.Parallel()
 	p, err := newPair(t.Context(), 3, sketchDigest)
 	if err != nil {

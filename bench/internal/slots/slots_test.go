@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-func TestSlotsKeepTheLaws(t *testing.T) {
+func TestLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*Model]{
 		New: New,

@@ -1,7 +1,7 @@
 package store
 
 import (
-	"bytes"
+	"context"
 	"io"
 	"os"
 	"strings"
@@ -16,39 +16,38 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
-// A short run prints a row for each backend and measurement, and leaves no files.
-func TestStore(t *testing.T) {
-	t.Parallel()
+// runShort runs a subcommand for a millisecond per measurement, checks that it leaves no files,
+// and returns its output.
+func runShort(t *testing.T, run func(context.Context, []string, io.Writer, io.Writer) error, args ...string) string {
+	t.Helper()
 	dir := t.TempDir()
-	var out bytes.Buffer
-	if err := Run(t.Context(), []string{"-dir", dir, "-duration", "1ms", "-n", "100"}, &out, io.Discard); err != nil {
+	var out strings.Builder
+	if err := run(t.Context(), append(args, "-dir", dir, "-duration", "1ms"), &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("after the run, ReadDir(-dir) = %v, %v; want no files", left, err)
+	}
+	return out.String()
+}
+
+func TestStore(t *testing.T) {
+	t.Parallel()
+	out := runShort(t, Run, "-n", "100")
 	for _, want := range []string{"disk: append and sync", "node, SyncAlways", "node, SyncInterval", "node without a store", "bbolt", "seconds",
 		"MB/s", "until another node has it", "beside a snapshot"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, &out)
+		if !strings.Contains(out, want) {
+			t.Errorf("output lacks %q:\n%s", want, out)
 		}
-	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("%d files are left, error %v", len(left), err)
 	}
 }
 
-// A short run prints a row for each way of waiting, with and without stores, and leaves no files.
 func TestConfirm(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	var out bytes.Buffer
-	if err := RunConfirm(t.Context(), []string{"-dir", dir, "-nodes", "3", "-duration", "1ms"}, &out, io.Discard); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"at once", "when 2 nodes have it", "when a majority has it", "when all have it", "when the next node shows it"} {
-		if strings.Count(out.String(), want) != 2 {
-			t.Errorf("want %q twice in\n%s", want, &out)
+	out := runShort(t, RunConfirm, "-nodes", "3")
+	for _, row := range []string{"at once", "when 2 nodes have it", "when a majority has it", "when all have it", "when the next node shows it"} {
+		if got := strings.Count(out, row); got != 2 {
+			t.Errorf("output has %d rows %q, want 2 (with and without stores):\n%s", got, row, out)
 		}
-	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("%d files are left, error %v", len(left), err)
 	}
 }

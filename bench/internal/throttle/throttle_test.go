@@ -24,14 +24,14 @@ func TestThrottleTargets(t *testing.T) {
 		with, without runResult
 		want          [3]bool
 	}{
-		{"as hoped", runResult{even, flat}, runResult{even, grows}, [3]bool{true, true, true}},
-		{"it grows all the same", runResult{even, grows}, runResult{even, grows}, [3]bool{false, true, true}},
+		{"all met", runResult{even, flat}, runResult{even, grows}, [3]bool{true, true, true}},
+		{"staleness grows with flow control", runResult{even, grows}, runResult{even, grows}, [3]bool{false, true, true}},
 		{"unfair", runResult{uneven, flat}, runResult{even, grows}, [3]bool{true, false, true}},
 		{"no overload", runResult{even, flat}, runResult{even, flat}, [3]bool{true, true, false}},
 	} {
 		for i, target := range targets(&tt.with, &tt.without) {
 			if target.Met != tt.want[i] {
-				t.Errorf("%s: %s: %s, want %s: %t, want %t", tt.name, target.Name, target.Got, target.Want, target.Met, tt.want[i])
+				t.Errorf("%s: got %+v, want Met = %t", tt.name, target, tt.want[i])
 			}
 		}
 	}
@@ -53,7 +53,7 @@ func TestThrottleCapacity(t *testing.T) {
 		t.Errorf("capacity %v with %v bytes per update, want %v", base.capacity(), size, want)
 	}
 	if base.rate != overloadFactor*base.capacity() {
-		t.Errorf("rate %v, want %d times %v", base.rate, overloadFactor, base.capacity())
+		t.Errorf("default rate = %v, want %d times %v", base.rate, overloadFactor, base.capacity())
 	}
 	for _, args := range []string{"-nodes 9 -budget 16000 -interval 500ms", "-nodes 5 -budget 8000 -interval 500ms", "-nodes 9 -budget 8000 -interval 250ms"} {
 		if got := parse(args).capacity(); math.Abs(got-2*base.capacity()) > 1e-9 {
@@ -61,10 +61,10 @@ func TestThrottleCapacity(t *testing.T) {
 		}
 	}
 	if got := parse("-rate 7").rate; got != 7 {
-		t.Errorf("rate %v, want 7", got)
+		t.Errorf("-rate 7: rate = %v, want 7", got)
 	}
 	if one := parse("-budget 1"); one.capacity() <= 0 {
-		t.Errorf("with a tiny budget: capacity %v", one.capacity())
+		t.Errorf("-budget 1: capacity = %v, want more than 0", one.capacity())
 	}
 }
 
@@ -86,7 +86,7 @@ func TestThrottle(t *testing.T) {
 		case len(f) == 9 && (f[0] == "1" || f[0] == "2" || f[0] == "3"):
 			lines++
 			if f[1] == "0.0" {
-				t.Errorf("nobody wrote in second %s", f[0])
+				t.Errorf("second %s has a write rate of 0, want more", f[0])
 			}
 		}
 	}
