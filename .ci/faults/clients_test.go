@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	keyPrefix   = "key-"
-	activeKeys  = 100 // the number of keys that wait for their next write
-	maxMisses   = 20  // a key is abandoned after this many reads in a row that lack its last write
-	writePause  = 50 * time.Millisecond
-	listPause   = 400 * time.Millisecond
-	confirmWait = time.Second // a write that takes longer has an unknown outcome
+	keyPrefix      = "key-"
+	activeKeys     = 100 // the number of keys that wait for their next write
+	maxMisses      = 20  // a key is abandoned after this many reads in a row that lack its last write
+	writeInterval  = 50 * time.Millisecond
+	listInterval   = 400 * time.Millisecond
+	confirmTimeout = time.Second // a write that takes longer has an unknown outcome
 )
 
 // A workload is the clients of a cluster. Each host has two writers and a reader, so that a host
@@ -43,7 +43,7 @@ type activeKey struct {
 func (w *workload) start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
-	repeat := func(host int, pause time.Duration, f func(*daemon)) {
+	repeat := func(host int, interval time.Duration, f func(*daemon)) {
 		clients.Go(func() {
 			for ctx.Err() == nil {
 				if d := w.daemons[host].Load(); !d.hasExited() {
@@ -51,7 +51,7 @@ func (w *workload) start() (stop func()) {
 				}
 				select {
 				case <-ctx.Done():
-				case <-time.After(pause):
+				case <-time.After(interval):
 				}
 			}
 		})
@@ -59,9 +59,9 @@ func (w *workload) start() (stop func()) {
 	for host := range hosts {
 		for copies := 1; copies <= 2; copies++ {
 			r := rand.New(rand.NewPCG(w.seed, w.streams.Add(1)))
-			repeat(host, writePause, func(d *daemon) { w.write(d, r, copies) })
+			repeat(host, writeInterval, func(d *daemon) { w.write(d, r, copies) })
 		}
-		repeat(host, listPause, w.newReader())
+		repeat(host, listInterval, w.newReader())
 	}
 	return func() {
 		cancel()
@@ -72,12 +72,12 @@ func (w *workload) start() (stop func()) {
 // write creates, overwrites, or deletes a key. It writes only if the daemon shows the key's last
 // write. That also makes it safe to continue after a write with an unknown outcome.
 func (w *workload) write(d *daemon, r *rand.Rand, copies int) {
-	key := w.take(r)
+	key := w.acquire(r)
 	path := "/v1/kv/" + key.name
 	var etag string
 	if key.version > 0 {
 		begin := w.history.now()
-		resp, err := d.request(confirmWait, "GET", path, "", "")
+		resp, err := d.request(confirmTimeout, "GET", path, "", "")
 		if err != nil || resp.code != http.StatusOK && resp.code != http.StatusNotFound {
 			w.release(key)
 			return
@@ -101,7 +101,7 @@ func (w *workload) write(d *daemon, r *rand.Rand, copies int) {
 	if key.version > 0 && r.IntN(2) == 0 {
 		method, value, e.version = "DELETE", "", absent
 	}
-	resp, err := d.request(confirmWait, method, fmt.Sprint(path, "?confirm=", copies), value, etag)
+	resp, err := d.request(confirmTimeout, method, fmt.Sprint(path, "?confirm=", copies), value, etag)
 	switch {
 	case err == nil && resp.code == http.StatusPreconditionFailed:
 		w.release(key)
@@ -118,7 +118,7 @@ func (w *workload) write(d *daemon, r *rand.Rand, copies int) {
 }
 
 // take returns a key for the caller's exclusive use. It is a new one if too few are active.
-func (w *workload) take(r *rand.Rand) activeKey {
+func (w *workload) acquire(r *rand.Rand) activeKey {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := r.IntN(activeKeys)

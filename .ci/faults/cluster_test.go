@@ -15,7 +15,7 @@ import (
 )
 
 // patience limits each wait for something that must happen. It only has to end a run that is stuck.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // Names of counts, besides the actions.
 const (
@@ -174,7 +174,7 @@ func (c *cluster) end(signal syscall.Signal, hosts ...int) {
 		d := c.daemons[host].Load()
 		select {
 		case <-d.exited:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			c.t.Fatalf("%s did not exit after the signal %q", d, signal)
 		}
 		// Status 1 reports a failed handoff, which a partition or a pause can cause.
@@ -314,7 +314,7 @@ func (c *cluster) probePartition() func() {
 func (c *cluster) verify() []violation {
 	c.exchange()
 	var final map[string]state
-	unsettled := c.poll(patience, func() (err error) {
+	unsettled := c.poll(waitTimeout, func() (err error) {
 		final, err = c.settled()
 		return err
 	})
@@ -324,7 +324,7 @@ func (c *cluster) verify() []violation {
 		}
 	}
 	if unsettled != nil {
-		c.t.Fatalf("the cluster did not settle within %s: %v", patience, unsettled)
+		c.t.Fatalf("the cluster did not settle within %s: %v", waitTimeout, unsettled)
 	}
 	c.recordAgreement(final[c.daemons[0].Load().node])
 	return nil
@@ -370,8 +370,8 @@ func (c *cluster) recordAgreement(agreed state) {
 
 // await waits until f returns nil, and fails the test if that takes too long.
 func (c *cluster) await(what string, f func() error) {
-	if err := c.poll(patience, f); err != nil {
-		c.t.Fatalf("waited %s for %s: %v", patience, what, err)
+	if err := c.poll(waitTimeout, f); err != nil {
+		c.t.Fatalf("waited %s for %s: %v", waitTimeout, what, err)
 	}
 }
 

@@ -62,17 +62,17 @@ func newSchedule(seed uint64, rounds int) []step {
 	for round := range rounds {
 		// The majority of a new cluster must collect. Later, the voters may be changing just when
 		// the partition starts, and then neither side has to.
-		limit := patience
+		limit := waitTimeout
 		if round > 0 {
 			limit = 20 * time.Second
 		}
 		p.add(step{action: wait, time: time.Second}, p.split(1+p.rand.IntN(2)), step{action: collect, time: limit})
 		faults := []step{
 			p.split(2),
-			{action: kill, hosts: p.some(1, hosts-1)},
-			{action: kill, hosts: p.some(hosts, hosts)},
-			{action: stop, hosts: p.some(1, hosts)},
-			{action: pause, hosts: p.some(1, 3)},
+			{action: kill, hosts: p.randomHosts(1, hosts-1)},
+			{action: kill, hosts: p.randomHosts(hosts, hosts)},
+			{action: stop, hosts: p.randomHosts(1, hosts)},
+			{action: pause, hosts: p.randomHosts(1, 3)},
 		}
 		if round > 0 { // keep a schedule of one round short
 			faults = append(faults, p.split(1+p.rand.IntN(2), p.rand.IntN(3)), step{action: heal})
@@ -84,7 +84,7 @@ func newSchedule(seed uint64, rounds int) []step {
 		p.add(step{action: heal})
 		p.revive()
 		p.add(step{action: verify}, step{action: wait, time: time.Second})
-		p.add(step{action: replace, hosts: p.some(2, 3), crash: p.rand.IntN(2) == 0}, step{action: verify})
+		p.add(step{action: replace, hosts: p.randomHosts(2, 3), crash: p.rand.IntN(2) == 0}, step{action: verify})
 	}
 	return p.steps
 }
@@ -98,8 +98,8 @@ type planner struct {
 func (p *planner) add(steps ...step) { p.steps = append(p.steps, steps...) }
 
 // some returns between least and most hosts in random order.
-func (p *planner) some(least, most int) []int {
-	return p.rand.Perm(hosts)[:least+p.rand.IntN(most-least+1)]
+func (p *planner) randomHosts(minCount, maxCount int) []int {
+	return p.rand.Perm(hosts)[:minCount+p.rand.IntN(maxCount-minCount+1)]
 }
 
 // split returns a partition that cuts off groups of the given sizes.

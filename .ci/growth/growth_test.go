@@ -16,10 +16,10 @@ import (
 )
 
 // A case runs twice, so that what it takes to set it up cancels out.
-const few, many = 100, 300
+const shortRun, longRun = 100, 300
 
 // added is how many more nodes the large cluster has.
-const added = 9000
+const extraNodes = 9000
 
 // In each case of BenchmarkCrowd, a node more costs an engine less than one statement and one byte. That leaves
 // room for the depth of trees, and none for a pass over all nodes.
@@ -37,10 +37,10 @@ func TestNode(t *testing.T) {
 }
 
 // flags returns the flags that run the cases whose names match.
-type flags func(name string, nodes, turns int) []string
+type flagsFunc func(name string, nodes, turns int) []string
 
 // compare runs all cases of a package in a small cluster and in a large one.
-func compare(t *testing.T, pkg string, flags flags) {
+func compare(t *testing.T, pkg string, flags flagsFunc) {
 	binary := filepath.Join(t.TempDir(), "cases.test")
 	run(t, "go", "test", "-C", "../..", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model,./flowcontrol", pkg)
 	listed := run(t, binary, flags(".+", 1000, 5)...)
@@ -53,7 +53,7 @@ func compare(t *testing.T, pkg string, flags flags) {
 			t.Parallel()
 			small, large := measure(t, binary, flags, c[1], 1000), measure(t, binary, flags, c[1], 10_000)
 			t.Logf("1,000 nodes: %.0f statements, %.0f bytes; 10,000: %.0f, %.0f", small.statements, small.bytes, large.statements, large.bytes)
-			if small.statements <= 0 || large.statements-small.statements >= added || large.bytes-small.bytes >= added {
+			if small.statements <= 0 || large.statements-small.statements >= extraNodes || large.bytes-small.bytes >= extraNodes {
 				blocks := slices.SortedFunc(maps.Keys(large.blocks), func(a, b string) int {
 					return cmp.Compare(large.blocks[b]-small.blocks[b], large.blocks[a]-small.blocks[a])
 				})
@@ -64,21 +64,21 @@ func compare(t *testing.T, pkg string, flags flags) {
 }
 
 // work is what one turn of a case takes.
-type work struct {
+type cost struct {
 	statements, bytes float64
 	blocks            map[string]float64 // statements, by their place in the code
 }
 
-func measure(t *testing.T, binary string, flags flags, name string, nodes int) work {
-	w, profile := work{blocks: map[string]float64{}}, filepath.Join(t.TempDir(), "profile")
-	for turns, sign := range map[int]float64{few: -1, many: +1} {
-		weight := sign / (many - few)
+func measure(t *testing.T, binary string, flags flagsFunc, name string, nodes int) cost {
+	c, profile := cost{blocks: map[string]float64{}}, filepath.Join(t.TempDir(), "profile")
+	for turns, sign := range map[int]float64{shortRun: -1, longRun: +1} {
+		weight := sign / (longRun - shortRun)
 		out := run(t, binary, append(flags(name, nodes, turns), "-test.cpu=1", "-test.coverprofile="+profile)...)
 		var bytes float64
 		if _, err := fmt.Sscan(regexp.MustCompile(`\d+ B/op`).FindString(out), &bytes); err != nil {
 			t.Fatalf("no bytes in\n%s", out)
 		}
-		w.bytes += weight * bytes * float64(turns)
+		c.bytes += weight * bytes * float64(turns)
 		counts, err := os.ReadFile(profile)
 		if err != nil {
 			t.Fatal(err)
@@ -89,11 +89,11 @@ func measure(t *testing.T, binary string, flags flags, name string, nodes int) w
 			if _, err := fmt.Sscan(line, &block, &statements, &count); err != nil {
 				t.Fatalf("%q: %v", line, err)
 			}
-			w.blocks[block] += weight * statements * count
-			w.statements += weight * statements * count
+			c.blocks[block] += weight * statements * count
+			c.statements += weight * statements * count
 		}
 	}
-	return w
+	return c
 }
 
 func run(t *testing.T, name string, args ...string) string {

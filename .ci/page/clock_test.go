@@ -32,17 +32,17 @@ func build(t *testing.T, skew string) (binary string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		const reads = "sec, nsec, mono := runtimeNow()\n"
-		if !strings.Contains(string(b), reads) {
-			t.Fatalf("%s does not have %q: change this test with it", source, reads)
+		const readClock = "sec, nsec, mono := runtimeNow()\n"
+		if !strings.Contains(string(b), readClock) {
+			t.Fatalf("%s does not have %q: change this test with it", source, readClock)
 		}
-		wrong, overlay := filepath.Join(dir, "time.go"), filepath.Join(dir, "overlay.json")
-		write(t, wrong, strings.Replace(string(b), reads, reads+"sec += "+skew+"\n", 1))
-		list, err := json.Marshal(map[string]map[string]string{"Replace": {source: wrong}})
+		skewed, overlay := filepath.Join(dir, "time.go"), filepath.Join(dir, "overlay.json")
+		writeFile(t, skewed, strings.Replace(string(b), readClock, readClock+"sec += "+skew+"\n", 1))
+		list, err := json.Marshal(map[string]map[string]string{"Replace": {source: skewed}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(t, overlay, string(list))
+		writeFile(t, overlay, string(list))
 		args = append(args, "-overlay", overlay)
 	}
 	if out, err := exec.CommandContext(t.Context(), "go", append(args, "../../examples/kv")...).CombinedOutput(); err != nil {
@@ -51,7 +51,7 @@ func build(t *testing.T, skew string) (binary string) {
 	return binary
 }
 
-func write(t *testing.T, name, text string) {
+func writeFile(t *testing.T, name, text string) {
 	t.Helper()
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func write(t *testing.T, name, text string) {
 }
 
 // daemon runs kv until the test ends, and returns the addresses that it listens on.
-func daemon(t *testing.T, binary, name string, args ...string) (gossip, serves string) {
+func startDaemon(t *testing.T, binary, name string, args ...string) (gossip, httpAddr string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cmd := exec.CommandContext(ctx, binary, append([]string{"-name", name, "-bind", "127.0.0.1:0", "-http", "127.0.0.1:0"}, args...)...)
@@ -75,18 +75,18 @@ func daemon(t *testing.T, binary, name string, args ...string) (gossip, serves s
 		t.Fatal(err)
 	}
 	defer time.AfterFunc(gossiptest.Timeout, cancel).Stop()
-	if _, err := fmt.Fscanf(stdout, "serving name="+name+" gossip=%s http=%s\n", &gossip, &serves); err != nil {
+	if _, err := fmt.Fscanf(stdout, "serving name="+name+" gossip=%s http=%s\n", &gossip, &httpAddr); err != nil {
 		t.Fatalf("%s does not serve: %v", name, err)
 	}
-	return gossip, serves
+	return gossip, httpAddr
 }
 
 // The clock of one of three daemons is two hours ahead. It does no harm, and the page names it.
 func TestWrongClock(t *testing.T) {
-	right, wrong := build(t, ""), build(t, "7200")
-	seed, amy := daemon(t, right, "amy")
-	daemon(t, right, "bob", "-join", seed)
-	_, cid := daemon(t, wrong, "cid", "-join", seed)
+	normal, skewed := build(t, ""), build(t, "7200")
+	seed, amy := startDaemon(t, normal, "amy")
+	startDaemon(t, normal, "bob", "-join", seed)
+	_, cid := startDaemon(t, skewed, "cid", "-join", seed)
 	gossiptest.Eventually(t, "amy notices the wrong clock", func() bool {
 		r, err := http.Get("http://" + amy + "/nodes")
 		if err != nil {
@@ -96,9 +96,9 @@ func TestWrongClock(t *testing.T) {
 		b, err := io.ReadAll(r.Body)
 		return err == nil && strings.Contains(string(b), `"ClockAhead":7`)
 	})
-	shows(t, "http://"+amy, "The clock of cid is 2 h ahead.")
+	checkPage(t, "http://"+amy, "The clock of cid is 2 h ahead.")
 	run := func(args ...string) string {
-		out, err := exec.CommandContext(t.Context(), right, args...).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), normal, args...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("kv %v: %v\n%s", args, err, out)
 		}

@@ -17,24 +17,24 @@ import (
 )
 
 // cable is a network in which the link between two nodes can be cut.
-type cable struct {
+type faultyNetwork struct {
 	mu   sync.Mutex
 	ends []string // addresses; empty: it is whole
 }
 
-func (c *cable) isCut(from, to string, _ transport.Channel) bool {
+func (c *faultyNetwork) isCut(from, to string, _ transport.Channel) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Contains(c.ends, from) && slices.Contains(c.ends, to)
 }
 
-func (c *cable) cut(ends ...string) {
+func (c *faultyNetwork) cut(ends ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ends = ends
 }
 
-func (c *cable) start(t *testing.T, name string, join ...string) (n *gossip.Node, m *model.Map[string], page string) {
+func (c *faultyNetwork) start(t *testing.T, name string, join ...string) (n *gossip.Node, m *model.Map[string], page string) {
 	t.Helper()
 	tr, err := swim.Start(t.Context(), swim.Config{Name: name, Cluster: "scuttlebutt", Bind: "127.0.0.1:0", Join: join, Cut: c.isCut})
 	if err != nil {
@@ -56,20 +56,20 @@ func (c *cable) start(t *testing.T, name string, join ...string) (n *gossip.Node
 // A cut link keeps nothing from arriving, as others pass it on. All pages name it, and Explain does
 // where the answer would have to come over it.
 func TestCutLink(t *testing.T) {
-	var network cable
-	amy, _, amys := network.start(t, "amy")
+	var network faultyNetwork
+	amy, _, amyPage := network.start(t, "amy")
 	addr := amy.Status().Addr
-	_, settings, bobs := network.start(t, "bob", addr)
-	cid, copied, _ := network.start(t, "cid", addr)
+	_, settings, bobPage := network.start(t, "bob", addr)
+	cid, cidSettings, _ := network.start(t, "cid", addr)
 	gossiptest.Eventually(t, "cid has both links", func() bool { return len(gossip.Views(t.Context(), cid)[0].Links) == 2 })
 	network.cut(addr, cid.Status().Addr)
 	if err := settings.Set(t.Context(), "colour", "blue"); err != nil {
 		t.Fatal(err)
 	}
 	gossiptest.Eventually(t, "amy notices the cut", func() bool { return len(gossip.Views(t.Context(), amy)[0].Unreached) > 0 })
-	shows(t, amys, "amy cannot reach cid. Check the network between them.")
-	shows(t, bobs, "amy cannot reach cid. Check the network between them.")
-	gossiptest.Eventually(t, "cid has the key", func() bool { _, ok := copied.Get("colour"); return ok })
+	checkPage(t, amyPage, "amy cannot reach cid. Check the network between them.")
+	checkPage(t, bobPage, "amy cannot reach cid. Check the network between them.")
+	gossiptest.Eventually(t, "cid has the key", func() bool { _, ok := cidSettings.Get("colour"); return ok })
 
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
 	defer cancel()

@@ -50,7 +50,7 @@ func browser(t *testing.T, args ...string) string {
 }
 
 // start starts a node on loopback with a map that may have so many keys, and serves its page.
-func start(t *testing.T, name string, key []byte, keys int, join ...string) (n *gossip.Node, m *model.Map[string], page string) {
+func start(t *testing.T, name string, key []byte, maxKeys int, join ...string) (n *gossip.Node, m *model.Map[string], page string) {
 	t.Helper()
 	n, err := gossip.Start(t.Context(), gossip.Config{Name: name, Bind: "127.0.0.1:0", Join: join, Key: key})
 	if err != nil {
@@ -58,7 +58,7 @@ func start(t *testing.T, name string, key []byte, keys int, join ...string) (n *
 	}
 	t.Cleanup(func() { _ = n.Close() }) // the test may have closed it
 	m = new(model.Map[string])
-	if err := n.AttachWith("settings", m, gossip.SpaceConfig{MaxKeys: keys}); err != nil {
+	if err := n.AttachWith("settings", m, gossip.SpaceConfig{MaxKeys: maxKeys}); err != nil {
 		t.Fatal(err)
 	}
 	server := httptest.NewServer(debug.Handler(n))
@@ -85,9 +85,9 @@ func TestPage(t *testing.T) {
 	set("colour", "blue")
 	set("language", "en")
 	gossiptest.Eventually(t, "bob has both keys", func() bool { return bob.Status().Spaces[0].Keys() == 2 })
-	question := page + "/?" + url.Values{"space": {"settings"}, "key": {"colour"}, "node": {"bob"}}.Encode()
-	shows(t, question, "All nodes are responding. No problems found.", "3 nodes, as seen by amy", "bob shows it, as amy wrote it")
-	picture(t, question, "page.png", "900,1180")
+	explainURL := page + "/?" + url.Values{"space": {"settings"}, "key": {"colour"}, "node": {"bob"}}.Encode()
+	checkPage(t, explainURL, "All nodes are responding. No problems found.", "3 nodes, as seen by amy", "bob shows it, as amy wrote it")
+	screenshot(t, explainURL, "page.png", "900,1180")
 
 	set("<img src=x onerror=alert(1)>", "<b>")
 	if err := settings.Set(t.Context(), "one more", "x"); !errors.Is(err, gossip.ErrQuota) {
@@ -106,17 +106,17 @@ func TestPage(t *testing.T) {
 		}
 		return false
 	})
-	shows(t, page+"/?space=settings&key=one+more&node=bob",
+	checkPage(t, page+"/?space=settings&key=one+more&node=bob",
 		"cid is down or unreachable,",
 		"&lt;img src=x onerror=alert(1)&gt;", "&lt;b&gt;",
 		"amy has rejected 1 write: the space settings is full there, with 3 keys",
 		"from nodes with a different key or cluster name",
 		`no node has the key, and amy has rejected writes to "settings" because the space is full there`)
-	picture(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
+	screenshot(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
 }
 
 // shows fails the test if a page does not have these texts.
-func shows(t *testing.T, page string, texts ...string) {
+func checkPage(t *testing.T, page string, texts ...string) {
 	t.Helper()
 	dom := browser(t, "--dump-dom", page)
 	for _, text := range texts {
@@ -126,7 +126,7 @@ func shows(t *testing.T, page string, texts ...string) {
 	}
 }
 
-func picture(t *testing.T, page, name, size string, args ...string) {
+func screenshot(t *testing.T, page, name, size string, args ...string) {
 	t.Helper()
 	if *pictures == "" {
 		return
@@ -139,7 +139,7 @@ func picture(t *testing.T, page, name, size string, args ...string) {
 }
 
 // A clock that is wrong, and a link that is cut, have their sentences, too.
-func TestSentences(t *testing.T) {
+func TestProblemMessages(t *testing.T) {
 	nodes := `{"self":"amy","nodes":[
 		{"Name":"amy","State":"alive","ClockAhead":-3600000000000,"CatchUp":{},"Store":{},"Members":[{"Name":"bob","State":"failed"}]},
 		{"Name":"bob","State":"alive","CatchUp":{"From":"amy","Have":1,"Want":3},"Store":{"Failure":"no space left on device"}}]}`
@@ -153,6 +153,6 @@ func TestSentences(t *testing.T) {
 		h.ServeHTTP(w, r)
 	}))
 	defer server.Close()
-	shows(t, server.URL, "The clock of amy is 1 h behind.", "amy cannot reach bob. Check the network between them.",
+	checkPage(t, server.URL, "The clock of amy is 1 h behind.", "amy cannot reach bob. Check the network between them.",
 		"bob is catching up from amy.", "bob cannot write to its disk and is rejecting writes: no space left on device")
 }

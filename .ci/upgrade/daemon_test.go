@@ -32,7 +32,7 @@ type daemon struct {
 	release      release
 	cmd          *exec.Cmd
 	log          *bytes.Buffer
-	ended        chan struct{}
+	exited       chan struct{}
 }
 
 // hosts counts the loopback addresses that were given to daemons.
@@ -56,7 +56,7 @@ func (d *daemon) start(r release, join []string) {
 	if len(join) > 0 {
 		args = append(args, "-join", strings.Join(join, ","))
 	}
-	d.release, d.cmd, d.log, d.ended = r, exec.Command(r.kv, args...), new(bytes.Buffer), make(chan struct{})
+	d.release, d.cmd, d.log, d.exited = r, exec.Command(r.kv, args...), new(bytes.Buffer), make(chan struct{})
 	d.cmd.Stderr = d.log
 	stdout, err := d.cmd.StdoutPipe()
 	if err != nil {
@@ -65,16 +65,16 @@ func (d *daemon) start(r release, join []string) {
 	if err := d.cmd.Start(); err != nil {
 		d.t.Fatal(err)
 	}
-	cmd, ended, log := d.cmd, d.ended, d.log
+	cmd, exited, log := d.cmd, d.exited, d.log
 	line, _ := bufio.NewReader(stdout).ReadString('\n') // it ends with the daemon, too
 	go func() {
 		io.Copy(io.Discard, stdout)
 		cmd.Wait()
-		close(ended)
+		close(exited)
 	}()
 	d.t.Cleanup(func() {
 		cmd.Process.Kill()
-		<-ended
+		<-exited
 		if d.t.Failed() {
 			d.t.Logf("%s, of %s, wrote:\n%s", d.name, r.name, log)
 		}
@@ -94,7 +94,7 @@ func (d *daemon) stop(s syscall.Signal) {
 	if err := d.cmd.Process.Signal(s); err != nil {
 		d.t.Fatal(err)
 	}
-	<-d.ended
+	<-d.exited
 }
 
 // do returns the body of an answer; one that is no success is an error.
@@ -116,7 +116,7 @@ func (d *daemon) do(method, path, body string) ([]byte, error) {
 }
 
 // has returns nil if the daemon has exactly these keys.
-func (d *daemon) has(want map[string]string) error {
+func (d *daemon) checkKeys(want map[string]string) error {
 	body, err := d.do("GET", "/v1/kv", "")
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (d *daemon) has(want map[string]string) error {
 }
 
 // settled returns nil if the daemon is clean and has collected all tombstones.
-func (d *daemon) settled() error {
+func (d *daemon) checkSettled() error {
 	var status struct {
 		Clean  bool
 		Spaces map[string]struct{ Tombstones int }
@@ -161,9 +161,9 @@ func (d *daemon) settled() error {
 
 // writer writes and deletes keys, one after the other, at any daemon that takes them.
 type writer struct {
-	to   []*daemon
-	want map[string]string
-	n    int
+	daemons []*daemon
+	want    map[string]string
+	n       int
 }
 
 // during writes while do runs.
@@ -194,7 +194,7 @@ func (w *writer) write() {
 		method = "DELETE"
 	}
 	for i := w.n; ; i++ {
-		d := w.to[i%len(w.to)]
+		d := w.daemons[i%len(w.daemons)]
 		if w.want[key] != "" && method == "DELETE" {
 			if _, err := d.do("GET", "/v1/kv/"+key, ""); err != nil {
 				continue // it has just begun, and deletes only what it has got
@@ -210,12 +210,12 @@ func (w *writer) write() {
 }
 
 // agree waits, while nothing is written, until all daemons show what was written.
-func (w *writer) agree(t *testing.T, what string) {
+func (w *writer) converge(t *testing.T, what string) {
 	t.Helper()
 	gossiptest.Eventually(t, what, func() error {
 		var errs []error
-		for _, d := range w.to {
-			errs = append(errs, d.has(w.want), d.settled())
+		for _, d := range w.daemons {
+			errs = append(errs, d.checkKeys(w.want), d.checkSettled())
 		}
 		return errors.Join(errs...)
 	})
@@ -233,7 +233,7 @@ func TestRollingUpgrade(t *testing.T) {
 func rollingUpgrade(t *testing.T, durable bool) {
 	w := &writer{want: map[string]string{}}
 	others := func(d *daemon) (join []string) {
-		for _, o := range w.to {
+		for _, o := range w.daemons {
 			if o != d {
 				join = append(join, o.gossip)
 			}
@@ -246,17 +246,17 @@ func rollingUpgrade(t *testing.T, durable bool) {
 			d.flags = []string{"-data", t.TempDir(), "-sync", "interval"}
 		}
 		d.start(earlier, others(d))
-		w.to = append(w.to, d)
+		w.daemons = append(w.daemons, d)
 	}
 	for i := range 100 { // much to fetch for who begins anew
 		key, value := fmt.Sprint("large-", i), strings.Repeat(fmt.Sprint(i%10), 50_000)
-		if _, err := w.to[i%3].do("PUT", "/v1/kv/"+key, value); err != nil {
+		if _, err := w.daemons[i%3].do("PUT", "/v1/kv/"+key, value); err != nil {
 			t.Fatal(err)
 		}
 		w.want[key] = value
 	}
-	for _, r := range []release{present, earlier} {
-		for i, d := range w.to {
+	for _, r := range []release{current, earlier} {
+		for i, d := range w.daemons {
 			if i == 1 { // one crashes, when the others have all it wrote
 				d.stop(syscall.SIGKILL)
 			}
@@ -269,7 +269,7 @@ func rollingUpgrade(t *testing.T, durable bool) {
 			for range 300 {
 				w.write()
 			}
-			w.agree(t, fmt.Sprintf("%s is of %s", d.name, r.name))
+			w.converge(t, fmt.Sprintf("%s is of %s", d.name, r.name))
 		}
 	}
 	t.Logf("%d writes", w.n)

@@ -22,7 +22,7 @@ type (
 		More       int
 		MaxUpdate  int
 	}
-	answer struct {
+	response struct {
 		Send  []envelope
 		Error string
 		State state
@@ -44,41 +44,41 @@ type (
 
 // engineProcess is an engine of some release.
 type engineProcess struct {
-	name    string
-	release release
-	life    int
-	most    int // its MaxUpdate; 0: the default
-	in      *json.Encoder
-	out     *json.Decoder
-	end     func()
-	state   state
+	name        string
+	release     release
+	incarnation int
+	maxUpdate   int // its MaxUpdate; 0: the default
+	in          *json.Encoder
+	out         *json.Decoder
+	stop        func()
+	state       state
 }
 
 // The first release accepts no message longer than longest, given its MaxUpdate of at most 1 MiB
 // here. Later releases accept the larger updates of other nodes.
 const (
-	firstRelease = "a77ffdc"
-	longest      = 4 << 20
+	firstRelease   = "a77ffdc"
+	maxMessageSize = 4 << 20
 )
 
 // packet is a message on its way.
 type packet struct {
 	envelope
-	life     int // of the receiver, as far as the sender could know
-	from     *engineProcess
-	fromLife int
+	incarnation     int // of the receiver, as far as the sender could know
+	from            *engineProcess
+	fromIncarnation int
 }
 
 // cluster is engines of several releases, their clock and their network.
 type cluster struct {
-	t       *testing.T
-	rng     *rand.Rand
-	now     int64
-	nodes   []*engineProcess
-	packets []packet
-	loss    float64
-	meet    bool // the nodes have just started
-	several bool // some writes have several keys
+	t        *testing.T
+	rng      *rand.Rand
+	now      int64
+	nodes    []*engineProcess
+	packets  []packet
+	loss     float64
+	starting bool // the nodes have just started
+	multiKey bool // some writes have several keys
 }
 
 func (c *cluster) node(name string) *engineProcess {
@@ -100,16 +100,16 @@ func (c *cluster) start(n *engineProcess, r release, joins bool) {
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
-	if n.end != nil {
-		n.end()
+	if n.stop != nil {
+		n.stop()
 	}
 	n.release, n.in, n.out = r, json.NewEncoder(in), json.NewDecoder(out)
-	n.life++
-	n.end = func() {
+	n.incarnation++
+	n.stop = func() {
 		in.Close()
 		cmd.Wait()
 	}
-	c.call(n, request{Do: "start", Name: n.name, Up: joins, MaxUpdate: n.most})
+	c.call(n, request{Do: "start", Name: n.name, Up: joins, MaxUpdate: n.maxUpdate})
 }
 
 // call lets an engine do something; it must succeed.
@@ -125,7 +125,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	if err := n.in.Encode(r); err != nil {
 		return err
 	}
-	var a answer
+	var a response
 	if err := n.out.Decode(&a); err != nil {
 		return fmt.Errorf("it ended: %w", err)
 	}
@@ -134,7 +134,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	}
 	for _, e := range a.Send {
 		if c.rng.Float64() >= c.loss {
-			c.packets = append(c.packets, packet{e, c.node(e.To).life, n, n.life})
+			c.packets = append(c.packets, packet{e, c.node(e.To).incarnation, n, n.incarnation})
 		}
 	}
 	if a.State.Vector != "" {
@@ -157,7 +157,7 @@ func (c *cluster) introduce(n *engineProcess) {
 }
 
 // pass lets some time pass, in steps, with a write in some of them.
-func (c *cluster) pass(steps, writes int) {
+func (c *cluster) advance(steps, writeEvery int) {
 	c.t.Helper()
 	for range steps {
 		c.now += 20
@@ -165,30 +165,30 @@ func (c *cluster) pass(steps, writes int) {
 		c.packets = nil
 		for _, p := range due {
 			n := c.node(p.To)
-			if n.release.name == firstRelease && len(p.Message) > longest {
+			if n.release.name == firstRelease && len(p.Message) > maxMessageSize {
 				c.t.Fatalf("%d bytes to %s, of %s: more than it takes", len(p.Message), n.name, n.release.name)
 			}
 			// What was meant for an earlier life may be of a format that this release cannot read.
 			sent := len(c.packets)
 			err := c.try(n, request{Do: "step", Message: p.Message})
 			for i := sent; i < len(c.packets); i++ {
-				if answer := &c.packets[i]; answer.To == p.from.name {
-					answer.life = p.fromLife
+				if reply := &c.packets[i]; reply.To == p.from.name {
+					reply.incarnation = p.fromIncarnation
 				}
 			}
-			if c.meet && err != nil && strings.Contains(err.Error(), "has MaxUpdate") {
+			if c.starting && err != nil && strings.Contains(err.Error(), "has MaxUpdate") {
 				continue // the sender has not heard its value yet
 			}
-			if err != nil && p.life == n.life {
+			if err != nil && p.incarnation == n.incarnation {
 				c.t.Fatalf("%s, of %s: %v", n.name, n.release.name, err)
 			}
 		}
 		for _, n := range c.nodes {
 			c.call(n, request{Do: "tick"})
 		}
-		if writes > 0 && c.rng.Intn(writes) == 0 {
+		if writeEvery > 0 && c.rng.Intn(writeEvery) == 0 {
 			r := request{Do: "write", Key: fmt.Sprint("key ", c.rng.Intn(300)), Value: strings.Repeat("v", c.rng.Intn(300))}
-			if c.several {
+			if c.multiKey {
 				r.More = max(0, c.rng.Intn(12)-6)
 			}
 			if err := c.try(c.nodes[c.rng.Intn(len(c.nodes))], r); err != nil && !strings.Contains(err.Error(), "not a member yet") {
@@ -199,10 +199,10 @@ func (c *cluster) pass(steps, writes int) {
 }
 
 // agree lets time pass until all nodes know and show the same, and nothing deleted is left.
-func (c *cluster) agree(what string) {
+func (c *cluster) converge(when string) {
 	c.t.Helper()
 	for range 200 {
-		c.pass(20, 0)
+		c.advance(20, 0)
 		if !slices.ContainsFunc(c.nodes, func(n *engineProcess) bool {
 			a, b := c.nodes[0].state, n.state
 			return a.Vector != b.Vector || a.Hash != b.Hash || a.Keys != b.Keys || !b.Clean || b.Tombstones > 0
@@ -213,31 +213,31 @@ func (c *cluster) agree(what string) {
 	for _, n := range c.nodes {
 		c.t.Errorf("%s, of %s: %+v", n.name, n.release.name, n.state)
 	}
-	c.t.Fatalf("they do not agree %s", what)
+	c.t.Fatalf("they do not agree %s", when)
 }
 
 // Engines of two releases keep each other up to date over a network that loses messages:
 // by exchanges, live updates, catching up, collection, and repair of what is damaged.
 func TestEnginesOfTwoReleases(t *testing.T) {
-	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000, several: true}
-	for i, r := range []release{earlier, present, earlier, present} {
+	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000, multiKey: true}
+	for i, r := range []release{earlier, current, earlier, current} {
 		n := &engineProcess{name: fmt.Sprint("n", i)}
 		c.nodes = append(c.nodes, n)
 		c.start(n, r, false)
-		t.Cleanup(func() { n.end() })
+		t.Cleanup(func() { n.stop() })
 		c.introduce(n)
 	}
 	c.loss = 0.2
-	c.pass(2000, 2)
+	c.advance(2000, 2)
 	c.loss = 0
-	c.agree("after writes")
+	c.converge("after writes")
 	for _, n := range c.nodes {
 		if n.state.Live == 0 {
 			t.Errorf("%s, of %s, took no live update", n.name, n.release.name)
 		}
 		before := n.state.Repaired
 		c.call(n, request{Do: "damage"})
-		c.agree("after damage at " + n.name)
+		c.converge("after damage at " + n.name)
 		if n.state.Repaired == before {
 			t.Errorf("%s, of %s: nothing was repaired", n.name, n.release.name)
 		}
@@ -245,12 +245,12 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 	for i, n := range c.nodes { // each comes back, empty, with the other release
 		r := earlier
 		if i%2 == 0 {
-			r = present
+			r = current
 		}
 		c.start(n, r, true)
 		c.introduce(n)
-		c.pass(300, 2)
-		c.agree("after a restart of " + n.name)
+		c.advance(300, 2)
+		c.converge("after a restart of " + n.name)
 	}
 }
 
@@ -258,30 +258,30 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 // than each other: what some cannot take holds up nobody else's updates.
 func TestMaxUpdateOfTwoReleases(t *testing.T) {
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000}
-	for i, n := range []*engineProcess{{release: earlier}, {release: present, most: 2000}, {release: earlier}, {release: present, most: 8 << 20}} {
+	for i, n := range []*engineProcess{{release: earlier}, {release: current, maxUpdate: 2000}, {release: earlier}, {release: current, maxUpdate: 8 << 20}} {
 		n.name = fmt.Sprint("n", i)
 		c.nodes = append(c.nodes, n)
 		c.start(n, n.release, false)
-		t.Cleanup(func() { n.end() })
+		t.Cleanup(func() { n.stop() })
 		c.introduce(n)
 	}
-	c.meet = true
-	c.pass(50, 2)
-	c.meet = false
-	c.pass(300, 2)
-	c.agree("after writes")
+	c.starting = true
+	c.advance(50, 2)
+	c.starting = false
+	c.advance(300, 2)
+	c.converge("after writes")
 	write := func(n *engineProcess, key string, size int) {
 		c.call(n, request{Do: "write", Key: key, Value: strings.Repeat("v", size)})
 	}
 	small, large := c.nodes[1], c.nodes[3]
 	write(large, "large", 1<<20)
 	write(c.nodes[0], "as large as there", 1<<19)
-	c.agree("on a value that is too large for some to write")
+	c.converge("on a value that is too large for some to write")
 	write(large, "large", 5<<20)
 	for i, n := range c.nodes[:3] {
 		write(n, fmt.Sprint("small ", i), 100)
 	}
-	c.pass(300, 0)
+	c.advance(300, 0)
 	if small.state.Hash != large.state.Hash {
 		t.Errorf("this release's nodes differ: %+v, %+v", small.state, large.state)
 	}
@@ -291,5 +291,5 @@ func TestMaxUpdateOfTwoReleases(t *testing.T) {
 		}
 	}
 	write(large, "large", 100)
-	c.agree("once all can take all there is")
+	c.converge("once all can take all there is")
 }

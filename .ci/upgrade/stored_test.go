@@ -25,9 +25,9 @@ func TestStoredData(t *testing.T) {
 				old := newDaemon(t, "old")
 				old.start(earlier, nil)
 				w = fill(t, old)
-				d.start(present, []string{old.gossip})
-				w.to = append(w.to, d)
-				w.agree(t, "the current daemon has the data")
+				d.start(current, []string{old.gossip})
+				w.daemons = append(w.daemons, d)
+				w.converge(t, "the current daemon has the data")
 				old.stop(syscall.SIGTERM)
 			}
 			backup, err := d.do("GET", "/v1/backup", "")
@@ -36,8 +36,8 @@ func TestStoredData(t *testing.T) {
 			}
 			d.stop(stop)
 
-			d.start(present, nil)
-			if err := d.has(w.want); err != nil {
+			d.start(current, nil)
+			if err := d.checkKeys(w.want); err != nil {
 				t.Errorf("from the directory: %v", err)
 			}
 			d.stop(syscall.SIGKILL)
@@ -47,8 +47,8 @@ func TestStoredData(t *testing.T) {
 				t.Fatal(err)
 			}
 			d.flags = []string{"-data", t.TempDir(), "-restore", file}
-			d.start(present, nil)
-			if err := d.has(w.want); err != nil {
+			d.start(current, nil)
+			if err := d.checkKeys(w.want); err != nil {
 				t.Errorf("from the backup: %v", err)
 			}
 		})
@@ -57,7 +57,7 @@ func TestStoredData(t *testing.T) {
 
 // fill writes, overwrites, and deletes keys. It writes enough for a store to take a snapshot.
 func fill(t *testing.T, d *daemon) *writer {
-	w := &writer{to: []*daemon{d}, want: map[string]string{}}
+	w := &writer{daemons: []*daemon{d}, want: map[string]string{}}
 	for i := range 150 {
 		key, value := fmt.Sprint("large-", i%5), strings.Repeat(fmt.Sprint(i%10), 500_000)
 		if _, err := d.do("PUT", "/v1/kv/"+key+"?ttl=24h", value); err != nil {

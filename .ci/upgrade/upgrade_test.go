@@ -28,7 +28,7 @@ type release struct {
 }
 
 // earlier and present are the releases that the tests mix.
-var earlier, present release
+var earlier, current release
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -50,13 +50,13 @@ func TestMain(m *testing.M) {
 // buildAll builds both releases; what they are built to is in dir. The source of the earlier
 // one stays in .ci/bin: so it is compiled once.
 func buildAll(dir string) error {
-	top, err := filepath.Abs("../..")
+	root, err := filepath.Abs("../..")
 	if err != nil {
 		return err
 	}
-	source := filepath.Join(top, ".ci/bin", *released)
+	source := filepath.Join(root, ".ci/bin", *released)
 	if _, err := os.Stat(source); err != nil {
-		if err := extract(top, dir, source); err != nil {
+		if err := extract(root, dir, source); err != nil {
 			return err
 		}
 	}
@@ -70,14 +70,14 @@ func buildAll(dir string) error {
 	if earlier, err = build(source, filepath.Join(dir, "earlier"), *released); err != nil {
 		return err
 	}
-	present, err = build(top, filepath.Join(dir, "present"), "today's")
+	current, err = build(root, filepath.Join(dir, "present"), "today's")
 	return err
 }
 
 // extract puts the source of the earlier release into a folder.
-func extract(top, dir, source string) error {
+func extract(root, dir, source string) error {
 	archive := filepath.Join(dir, "source.tar")
-	if err := run(top, "git", "archive", "-o", archive, *released); err != nil {
+	if err := run(root, "git", "archive", "-o", archive, *released); err != nil {
 		return fmt.Errorf("%w\nthe earlier release is taken from the history; a shallow clone needs git fetch --unshallow", err)
 	}
 	part := source + ".part" // complete once it has its name

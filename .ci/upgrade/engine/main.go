@@ -34,7 +34,7 @@ type Request struct {
 }
 
 // Answer is what came of it.
-type Answer struct {
+type Response struct {
 	Send  []Envelope
 	Error string
 	State State
@@ -79,17 +79,17 @@ func main() {
 		if in.Decode(&r) != nil {
 			return
 		}
-		a, err := n.do(r)
+		resp, err := n.do(r)
 		if err != nil {
-			a.Error = err.Error()
+			resp.Error = err.Error()
 		}
-		if err := out.Encode(a); err != nil {
+		if err := out.Encode(resp); err != nil {
 			return
 		}
 	}
 }
 
-func (n *node) do(r Request) (a Answer, err error) {
+func (n *node) do(r Request) (resp Response, err error) {
 	now := time.UnixMilli(r.Now)
 	var out engine.Output
 	switch r.Do {
@@ -98,9 +98,9 @@ func (n *node) do(r Request) (a Answer, err error) {
 	case "tick":
 		out = n.Tick(now)
 	case "step":
-		m, bad := n.codec.Decode(r.Message)
-		if bad != nil {
-			return a, bad
+		m, decodeErr := n.codec.Decode(r.Message)
+		if decodeErr != nil {
+			return resp, decodeErr
 		}
 		out, err = n.Step(now, m)
 	case "write":
@@ -122,22 +122,22 @@ func (n *node) do(r Request) (a Answer, err error) {
 		}
 	}
 	if err != nil {
-		return a, err
+		return resp, err
 	}
 	for _, e := range out.Send {
-		a.Send = append(a.Send, Envelope{e.To, n.codec.Encode(e.Message)})
+		resp.Send = append(resp.Send, Envelope{e.To, n.codec.Encode(e.Message)})
 	}
 	for more := out.Fresh; more; {
 		fed := n.Feed(now, n.links)
 		for _, e := range fed.Live {
 			for _, to := range e.To {
-				a.Send = append(a.Send, Envelope{to, n.codec.Encode(e.Message)})
+				resp.Send = append(resp.Send, Envelope{to, n.codec.Encode(e.Message)})
 			}
 		}
 		more = fed.Fresh
 	}
-	a.State = n.state()
-	return a, n.Check()
+	resp.State = n.state()
+	return resp, n.Check()
 }
 
 func (r *Request) drafts() []model.Draft {
