@@ -155,13 +155,13 @@ func (h keyHistory) checkFinal(shown map[string]int, gone map[string]bool) *viol
 	const deleted = math.MaxInt // the delete comes after every version
 	var (
 		floor  int  // the newest write that must survive
-		erased bool // a later write may have been lost with its node, and have taken its predecessor along
+		erased bool // a later write may have superseded it, and then been lost with its node
 	)
 	for _, e := range h.events {
 		isGone := gone[e.at.node]
 		switch {
 		case e.kind == converged && e.version == absent:
-			if floor > 0 { // otherwise the first write may still be on its way
+			if floor > 0 { // otherwise the first write may still be in flight
 				floor = deleted
 			}
 		case e.kind == converged, e.kind == confirmed, e.kind == stored && !isGone:

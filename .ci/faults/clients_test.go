@@ -117,7 +117,7 @@ func (w *workload) write(d *daemon, r *rand.Rand, copies int) {
 	}
 }
 
-// take returns a key for the caller's exclusive use. It is a new one if too few are active.
+// acquire returns a key for the caller's exclusive use. It creates a new key if too few are active.
 func (w *workload) acquire(r *rand.Rand) activeKey {
 	w.mu.Lock()
 	defer w.mu.Unlock()

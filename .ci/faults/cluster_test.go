@@ -14,10 +14,11 @@ import (
 	"time"
 )
 
-// patience limits each wait for something that must happen. It only has to end a run that is stuck.
+// waitTimeout limits each wait for something that must happen. It is generous, because it only ends
+// a run that is stuck.
 const waitTimeout = 2 * time.Minute
 
-// Names of counts, besides the actions.
+// Names of the events that are counted in addition to the actions.
 const (
 	collectedInPartition = "collection in a partition"
 	resynced             = "resync that removed keys"
@@ -34,7 +35,7 @@ type cluster struct {
 	network *network
 	history *history
 
-	daemons [hosts]atomic.Pointer[daemon] // the latest of each host
+	daemons [hosts]atomic.Pointer[daemon] // the latest daemon on each host
 	started []*daemon
 	paused  [hosts]bool
 	sides   [hosts]int
@@ -354,8 +355,8 @@ func (c *cluster) settled() (map[string]state, error) {
 	return states, errors.Join(problems...)
 }
 
-// recordAgreement records the state on which all nodes agree. Whatever the clients were told, no
-// key may go back before it.
+// recordAgreement records the state on which all nodes agree. No key may later revert to an older
+// version, even if its writer never learned the outcome.
 func (c *cluster) recordAgreement(agreed state) {
 	begin := c.history.now()
 	recorded := map[string]bool{}

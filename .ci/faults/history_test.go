@@ -24,13 +24,13 @@ type process struct {
 
 func (p process) String() string { return fmt.Sprint(p.node, "#", p.start) }
 
-// An eventKind says what happened, and for a write what the client learned.
+// An eventKind is the type of an event. For a write, it includes the outcome that the client saw.
 type eventKind string
 
 const (
 	read      eventKind = "read"
 	unknown   eventKind = "write, outcome unknown" // it may take effect at any later time, or never
-	stored    eventKind = "write, stored"          // it is on the disk of the node that took it
+	stored    eventKind = "write, stored"          // it is on the disk of the node that accepted it
 	confirmed eventKind = "write, confirmed"       // it is on the disks of two nodes
 	discarded eventKind = "directory discarded"    // the node is gone for good; there is no key
 	converged eventKind = "all nodes show"         // the result of an earlier check

@@ -97,7 +97,7 @@ type planner struct {
 
 func (p *planner) add(steps ...step) { p.steps = append(p.steps, steps...) }
 
-// some returns between least and most hosts in random order.
+// randomHosts returns between minCount and maxCount hosts in random order.
 func (p *planner) randomHosts(minCount, maxCount int) []int {
 	return p.rand.Perm(hosts)[:minCount+p.rand.IntN(maxCount-minCount+1)]
 }
@@ -144,7 +144,7 @@ func TestSchedule(t *testing.T) {
 	for seed := range uint64(200) {
 		steps := newSchedule(seed, 3)
 		if !reflect.DeepEqual(steps, newSchedule(seed, 3)) || reflect.DeepEqual(steps, newSchedule(seed+1, 3)) {
-			t.Fatalf("seed %d does not determine a schedule of its own", seed)
+			t.Fatalf("seed %d: want the same schedule each time, and a different one for the next seed", seed)
 		}
 		var down [hosts]bool
 		for i, s := range steps {

@@ -15,14 +15,14 @@ import (
 	"testing"
 )
 
-// A case runs twice, so that what it takes to set it up cancels out.
+// Each case runs with two numbers of iterations, so that its setup cost cancels out.
 const shortRun, longRun = 100, 300
 
-// added is how many more nodes the large cluster has.
+// extraNodes is the difference in size between the large and the small cluster.
 const extraNodes = 9000
 
-// In each case of BenchmarkCrowd, a node more costs an engine less than one statement and one byte. That leaves
-// room for the depth of trees, and none for a pass over all nodes.
+// In each case of BenchmarkCrowd, an additional node costs an engine less than one statement and
+// one byte. That allows for deeper trees, but not for a pass over all nodes.
 func TestEngine(t *testing.T) {
 	compare(t, "./gossip/engine", func(name string, nodes, turns int) []string {
 		return []string{"-test.run=^$", fmt.Sprintf("-test.bench=^BenchmarkCrowd$/^%s$/^%d$", name, nodes), fmt.Sprintf("-test.benchtime=%dx", turns)}
@@ -36,7 +36,7 @@ func TestNode(t *testing.T) {
 	})
 }
 
-// flags returns the flags that run the cases whose names match.
+// A flagsFunc returns the test flags that run the cases whose names match.
 type flagsFunc func(name string, nodes, turns int) []string
 
 // compare runs all cases of a package in a small cluster and in a large one.
@@ -46,7 +46,7 @@ func compare(t *testing.T, pkg string, flags flagsFunc) {
 	listed := run(t, binary, flags(".+", 1000, 5)...)
 	cases := regexp.MustCompile(`(?:Benchmark|PASS: Test)Crowd/([a-z-]+)`).FindAllStringSubmatch(listed, -1)
 	if len(cases) == 0 {
-		t.Fatalf("no cases in\n%s", listed)
+		t.Fatalf("found no cases in the output:\n%s", listed)
 	}
 	for _, c := range cases {
 		t.Run(c[1], func(t *testing.T) {
@@ -57,16 +57,16 @@ func compare(t *testing.T, pkg string, flags flagsFunc) {
 				blocks := slices.SortedFunc(maps.Keys(large.blocks), func(a, b string) int {
 					return cmp.Compare(large.blocks[b]-small.blocks[b], large.blocks[a]-small.blocks[a])
 				})
-				t.Errorf("the work grows with the cluster, most of all in\n%s", strings.Join(blocks[:5], "\n"))
+				t.Errorf("want some statements, and fewer than %d additional statements and bytes; these blocks grew most:\n%s", extraNodes, strings.Join(blocks[:5], "\n"))
 			}
 		})
 	}
 }
 
-// work is what one turn of a case takes.
+// A cost is the work of one iteration of a case.
 type cost struct {
 	statements, bytes float64
-	blocks            map[string]float64 // statements, by their place in the code
+	blocks            map[string]float64 // statements by source position
 }
 
 func measure(t *testing.T, binary string, flags flagsFunc, name string, nodes int) cost {
@@ -76,14 +76,14 @@ func measure(t *testing.T, binary string, flags flagsFunc, name string, nodes in
 		out := run(t, binary, append(flags(name, nodes, turns), "-test.cpu=1", "-test.coverprofile="+profile)...)
 		var bytes float64
 		if _, err := fmt.Sscan(regexp.MustCompile(`\d+ B/op`).FindString(out), &bytes); err != nil {
-			t.Fatalf("no bytes in\n%s", out)
+			t.Fatalf("found no B/op in the output:\n%s", out)
 		}
 		c.bytes += weight * bytes * float64(turns)
 		counts, err := os.ReadFile(profile)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, line := range slices.Collect(strings.Lines(string(counts)))[1:] { // the first has the mode
+		for _, line := range slices.Collect(strings.Lines(string(counts)))[1:] { // skip the mode line
 			var block string
 			var statements, count float64
 			if _, err := fmt.Sscan(line, &block, &statements, &count); err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// build builds examples/kv. With a skew, in seconds, its clock is ahead by that: time.Now adds it.
+// build builds examples/kv. If skew is not empty, it patches time.Now to be that many seconds
+// ahead.
 func build(t *testing.T, skew string) (binary string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -34,7 +35,7 @@ func build(t *testing.T, skew string) (binary string) {
 		}
 		const readClock = "sec, nsec, mono := runtimeNow()\n"
 		if !strings.Contains(string(b), readClock) {
-			t.Fatalf("%s does not have %q: change this test with it", source, readClock)
+			t.Fatalf("%s does not contain %q; update this test for the Go version", source, readClock)
 		}
 		skewed, overlay := filepath.Join(dir, "time.go"), filepath.Join(dir, "overlay.json")
 		writeFile(t, skewed, strings.Replace(string(b), readClock, readClock+"sec += "+skew+"\n", 1))
@@ -58,7 +59,7 @@ func writeFile(t *testing.T, name, text string) {
 	}
 }
 
-// daemon runs kv until the test ends, and returns the addresses that it listens on.
+// startDaemon runs kv until the test ends, and returns its gossip and HTTP addresses.
 func startDaemon(t *testing.T, binary, name string, args ...string) (gossip, httpAddr string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -76,12 +77,13 @@ func startDaemon(t *testing.T, binary, name string, args ...string) (gossip, htt
 	}
 	defer time.AfterFunc(gossiptest.Timeout, cancel).Stop()
 	if _, err := fmt.Fscanf(stdout, "serving name="+name+" gossip=%s http=%s\n", &gossip, &httpAddr); err != nil {
-		t.Fatalf("%s does not serve: %v", name, err)
+		t.Fatalf("%s did not start serving: %v", name, err)
 	}
 	return gossip, httpAddr
 }
 
-// The clock of one of three daemons is two hours ahead. It does no harm, and the page names it.
+// One of three daemons has a clock that is two hours ahead. The later write still wins, and the
+// page names that daemon.
 func TestWrongClock(t *testing.T) {
 	normal, skewed := build(t, ""), build(t, "7200")
 	seed, amy := startDaemon(t, normal, "amy")
@@ -106,8 +108,8 @@ func TestWrongClock(t *testing.T) {
 	}
 	run("put", "-http", cid, "colour", "blue")
 	run("put", "-http", amy, "colour", "red")
-	gossiptest.Eventually(t, "cid has the later write", func() bool { return run("get", "-http", cid, "colour") == "red" }) // the later write counts
+	gossiptest.Eventually(t, "cid has the later write", func() bool { return run("get", "-http", cid, "colour") == "red" })
 	if got := run("explain", "-http", amy, "colour", "cid"); !strings.Contains(got, "cid shows it, as amy wrote it") || !strings.Contains(got, "the clock of cid is 2h0m0s ahead") {
-		t.Errorf("explain: %s", got)
+		t.Errorf("kv explain = %q, want it to report amy's write and cid's clock", got)
 	}
 }

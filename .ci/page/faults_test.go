@@ -16,10 +16,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// cable is a network in which the link between two nodes can be cut.
+// A faultyNetwork can cut the link between two nodes.
 type faultyNetwork struct {
 	mu   sync.Mutex
-	ends []string // addresses; empty: it is whole
+	ends []string // addresses of the cut link; empty if there is none
 }
 
 func (c *faultyNetwork) isCut(from, to string, _ transport.Channel) bool {
@@ -53,8 +53,8 @@ func (c *faultyNetwork) start(t *testing.T, name string, join ...string) (n *gos
 	return n, m, server.URL
 }
 
-// A cut link keeps nothing from arriving, as others pass it on. All pages name it, and Explain does
-// where the answer would have to come over it.
+// Updates still arrive when a link is cut, because other nodes forward them. Every node's page
+// reports the cut, and so does Explain if its request would need that link.
 func TestCutLink(t *testing.T) {
 	var network faultyNetwork
 	amy, _, amyPage := network.start(t, "amy")
@@ -75,6 +75,6 @@ func TestCutLink(t *testing.T) {
 	defer cancel()
 	e, err := gossip.Explain(ctx, amy, "settings", "colour", "cid")
 	if want := "cid is alive, but amy cannot connect to it: either the network between them is down"; err != nil || !strings.Contains(e.Text, want) {
-		t.Errorf("%s, %v; want %s", e, err, want)
+		t.Errorf("Explain = %s, %v; want a text that contains %q", e, err, want)
 	}
 }

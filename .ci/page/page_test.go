@@ -1,4 +1,4 @@
-// Package page looks at the page of gossip/debug as people do, in Chromium. Run it by
+// Package page tests the web page of gossip/debug in Chromium:
 //
 //	go test ./.ci/page
 package page
@@ -24,16 +24,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-var pictures = flag.String("pictures", "", "folder for pictures of the page; none: none are taken")
+var pictures = flag.String("pictures", "", "`directory` for screenshots of the page (default: take none)")
 
-// browser runs Chromium once, with arguments, and returns what it prints.
+// browser runs Chromium with the given arguments and returns its output.
 func browser(t *testing.T, args ...string) string {
 	t.Helper()
 	args = append([]string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
 		"--disable-sync", "--hide-scrollbars", "--virtual-time-budget=5000", "--user-data-dir=" + t.TempDir(),
 	}, args...)
-	if os.Geteuid() == 0 { // it refuses to start otherwise
+	if os.Geteuid() == 0 { // Chromium's sandbox does not run as root
 		args = append(args, "--no-sandbox")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), gossiptest.Timeout)
@@ -49,7 +49,7 @@ func browser(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// start starts a node on loopback with a map that may have so many keys, and serves its page.
+// start starts a node on loopback with a map of at most maxKeys keys, and serves its page.
 func start(t *testing.T, name string, key []byte, maxKeys int, join ...string) (n *gossip.Node, m *model.Map[string], page string) {
 	t.Helper()
 	n, err := gossip.Start(t.Context(), gossip.Config{Name: name, Bind: "127.0.0.1:0", Join: join, Key: key})
@@ -66,7 +66,7 @@ func start(t *testing.T, name string, key []byte, maxKeys int, join ...string) (
 	return n, m, server.URL
 }
 
-// Somebody who knows nothing of the cluster but its page finds what is wrong with it.
+// The page alone is enough to diagnose a failed node, a full space, and a node with the wrong key.
 func TestPage(t *testing.T) {
 	amy, settings, page := start(t, "amy", nil, 3)
 	addr := amy.Status().Addr
@@ -91,10 +91,10 @@ func TestPage(t *testing.T) {
 
 	set("<img src=x onerror=alert(1)>", "<b>")
 	if err := settings.Set(t.Context(), "one more", "x"); !errors.Is(err, gossip.ErrQuota) {
-		t.Fatalf("the space is not full: %v", err)
+		t.Fatalf("Set in a full space = %v, want ErrQuota", err)
 	}
 	key := []byte("0123456789abcdef")
-	start(t, "eve", key, 0, addr) // it stays alone
+	start(t, "eve", key, 0, addr) // cannot join, because its key differs
 	if err := cid.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -115,13 +115,13 @@ func TestPage(t *testing.T) {
 	screenshot(t, page, "faults.png", "390,1400", "--force-dark-mode", "--enable-features=WebContentsForceDark")
 }
 
-// shows fails the test if a page does not have these texts.
+// checkPage fails the test unless the rendered page contains all the texts.
 func checkPage(t *testing.T, page string, texts ...string) {
 	t.Helper()
 	dom := browser(t, "--dump-dom", page)
 	for _, text := range texts {
 		if !strings.Contains(dom, text) {
-			t.Errorf("%s: no %q in\n%s", page, text, dom)
+			t.Errorf("page %s lacks %q:\n%s", page, text, dom)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func screenshot(t *testing.T, page, name, size string, args ...string) {
 	browser(t, append(args, "--window-size="+size, "--screenshot="+file, page)...)
 }
 
-// A clock that is wrong, and a link that is cut, have their sentences, too.
+// The page describes a wrong clock, a cut link, a catch-up, and a failed disk.
 func TestProblemMessages(t *testing.T) {
 	nodes := `{"self":"amy","nodes":[
 		{"Name":"amy","State":"alive","ClockAhead":-3600000000000,"CatchUp":{},"Store":{},"Members":[{"Name":"bob","State":"failed"}]},

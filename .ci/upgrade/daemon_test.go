@@ -20,15 +20,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
 )
 
-// client gives up: a daemon that hangs is a failure, not a hanging test.
+// client has a timeout, so that a daemon that hangs fails the test instead of blocking it.
 var client = &http.Client{Timeout: gossiptest.Timeout}
 
-// daemon is a place for a kv daemon: a name and two addresses, whatever release runs there.
+// A daemon is a kv node with a fixed name and addresses, which can be restarted with any release.
 type daemon struct {
 	t            *testing.T
 	name         string
 	gossip, http string
-	flags        []string // further flags
+	flags        []string // additional flags
 	release      release
 	cmd          *exec.Cmd
 	log          *bytes.Buffer
@@ -38,8 +38,8 @@ type daemon struct {
 // hosts counts the loopback addresses that were given to daemons.
 var hosts atomic.Int32
 
-// newDaemon returns a daemon that has not started. It gets a loopback address of its own, where
-// the system has several, so that no other socket can take its ports while it restarts.
+// newDaemon returns a daemon that has not started. On Linux it gets its own loopback address, so
+// that no other socket can take its ports while it restarts.
 func newDaemon(t *testing.T, name string) *daemon {
 	addr := "127.0.0.1:0"
 	if runtime.GOOS == "linux" {
@@ -48,7 +48,7 @@ func newDaemon(t *testing.T, name string) *daemon {
 	return &daemon{t: t, name: name, gossip: addr, http: addr}
 }
 
-// start runs a release there, which joins the others, and waits until it serves.
+// start runs the given release, and waits until it is serving.
 func (d *daemon) start(r release, join []string) {
 	d.t.Helper()
 	args := []string{"-name", d.name, "-bind", d.gossip, "-http", d.http, "-report-interval", "200ms", "-key", "30313233343536373839616263646566"}
@@ -66,7 +66,7 @@ func (d *daemon) start(r release, join []string) {
 		d.t.Fatal(err)
 	}
 	cmd, exited, log := d.cmd, d.exited, d.log
-	line, _ := bufio.NewReader(stdout).ReadString('\n') // it ends with the daemon, too
+	line, _ := bufio.NewReader(stdout).ReadString('\n') // also returns if the daemon exits
 	go func() {
 		io.Copy(io.Discard, stdout)
 		cmd.Wait()
@@ -76,19 +76,19 @@ func (d *daemon) start(r release, join []string) {
 		cmd.Process.Kill()
 		<-exited
 		if d.t.Failed() {
-			d.t.Logf("%s, of %s, wrote:\n%s", d.name, r.name, log)
+			d.t.Logf("log of %s (%s):\n%s", d.name, r.name, log)
 		}
 	})
 	var name, gossip, http string
 	if _, err := fmt.Sscanf(line, "serving name=%s gossip=%s http=%s\n", &name, &gossip, &http); err != nil {
-		d.t.Fatalf("%s, of %s, printed %q: %v", d.name, r.name, line, err)
+		d.t.Fatalf("%s (%s) printed %q, want a line that starts with \"serving\": %v", d.name, r.name, line, err)
 	}
-	if d.gossip != gossip { // the first time, free ports were asked for
+	if d.gossip != gossip { // keep the ports that the first start picked
 		d.gossip, d.http = gossip, http
 	}
 }
 
-// stop ends the daemon and waits for that.
+// stop signals the daemon and waits until it exits.
 func (d *daemon) stop(s syscall.Signal) {
 	d.t.Helper()
 	if err := d.cmd.Process.Signal(s); err != nil {
@@ -97,7 +97,7 @@ func (d *daemon) stop(s syscall.Signal) {
 	<-d.exited
 }
 
-// do returns the body of an answer; one that is no success is an error.
+// do sends an HTTP request and returns the response body. A status other than 2xx is an error.
 func (d *daemon) do(method, path, body string) ([]byte, error) {
 	req, err := http.NewRequest(method, "http://"+d.http+path, strings.NewReader(body))
 	if err != nil {
@@ -115,7 +115,7 @@ func (d *daemon) do(method, path, body string) ([]byte, error) {
 	return got, err
 }
 
-// has returns nil if the daemon has exactly these keys.
+// checkKeys returns an error unless the daemon has exactly these keys and values.
 func (d *daemon) checkKeys(want map[string]string) error {
 	body, err := d.do("GET", "/v1/kv", "")
 	if err != nil {
@@ -132,7 +132,7 @@ func (d *daemon) checkKeys(want map[string]string) error {
 	}
 	for key := range got {
 		if _, ok := want[key]; !ok {
-			return fmt.Errorf("%s: %s is there, and was deleted", d.name, key)
+			return fmt.Errorf("%s: %s exists, want it deleted", d.name, key)
 		}
 	}
 	if len(got) != len(want) {
@@ -141,7 +141,7 @@ func (d *daemon) checkKeys(want map[string]string) error {
 	return nil
 }
 
-// settled returns nil if the daemon is clean and has collected all tombstones.
+// checkSettled returns an error unless the daemon is clean and has collected all tombstones.
 func (d *daemon) checkSettled() error {
 	var status struct {
 		Clean  bool
@@ -153,20 +153,21 @@ func (d *daemon) checkSettled() error {
 	}
 	for _, s := range status.Spaces {
 		if s.Tombstones > 0 || !status.Clean {
-			return fmt.Errorf("%s: clean %t, %d tombstones: %s", d.name, status.Clean, s.Tombstones, body)
+			return fmt.Errorf("%s: clean %t, %d tombstones, want clean and none: %s", d.name, status.Clean, s.Tombstones, body)
 		}
 	}
 	return err
 }
 
-// writer writes and deletes keys, one after the other, at any daemon that takes them.
+// A writer writes and deletes keys one at a time, at any available daemon, and records the expected
+// state.
 type writer struct {
 	daemons []*daemon
 	want    map[string]string
 	n       int
 }
 
-// during writes while do runs.
+// during writes continuously while do runs.
 func (w *writer) during(do func()) {
 	var writes sync.WaitGroup
 	defer writes.Wait()
@@ -185,7 +186,7 @@ func (w *writer) during(do func()) {
 	do()
 }
 
-// write makes the next write, at the next daemon; if that one is about to end, at another.
+// write makes the next write at the next daemon. If that fails, it tries the others in turn.
 func (w *writer) write() {
 	w.n++
 	key, value := fmt.Sprint("key-", w.n*7919%500), fmt.Sprint("value ", w.n)
@@ -197,7 +198,7 @@ func (w *writer) write() {
 		d := w.daemons[i%len(w.daemons)]
 		if w.want[key] != "" && method == "DELETE" {
 			if _, err := d.do("GET", "/v1/kv/"+key, ""); err != nil {
-				continue // it has just begun, and deletes only what it has got
+				continue // a restarted daemon cannot delete a key that it has not received yet
 			}
 		}
 		if _, err := d.do(method, "/v1/kv/"+key, value); err == nil {
@@ -209,7 +210,7 @@ func (w *writer) write() {
 	}
 }
 
-// agree waits, while nothing is written, until all daemons show what was written.
+// converge waits until all daemons show the expected state. No writes may be in flight.
 func (w *writer) converge(t *testing.T, what string) {
 	t.Helper()
 	gossiptest.Eventually(t, what, func() error {
@@ -221,8 +222,8 @@ func (w *writer) converge(t *testing.T, what string) {
 	})
 }
 
-// A cluster is upgraded daemon by daemon, and back, while keys are written and deleted: all
-// show exactly what was written last, in every mixture.
+// A cluster is upgraded one daemon at a time, and then downgraded, while keys are written and
+// deleted. With every mix of releases, all daemons must show exactly the latest writes.
 func TestRollingUpgrade(t *testing.T) {
 	t.Run("in memory", func(t *testing.T) { rollingUpgrade(t, false) })
 	if earlier.durable {
@@ -248,7 +249,7 @@ func rollingUpgrade(t *testing.T, durable bool) {
 		d.start(earlier, others(d))
 		w.daemons = append(w.daemons, d)
 	}
-	for i := range 100 { // much to fetch for who begins anew
+	for i := range 100 { // give restarted daemons a lot to fetch
 		key, value := fmt.Sprint("large-", i), strings.Repeat(fmt.Sprint(i%10), 50_000)
 		if _, err := w.daemons[i%3].do("PUT", "/v1/kv/"+key, value); err != nil {
 			t.Fatal(err)
@@ -257,7 +258,7 @@ func rollingUpgrade(t *testing.T, durable bool) {
 	}
 	for _, r := range []release{current, earlier} {
 		for i, d := range w.daemons {
-			if i == 1 { // one crashes, when the others have all it wrote
+			if i == 1 { // crash one daemon, while the others have all its writes
 				d.stop(syscall.SIGKILL)
 			}
 			w.during(func() {
@@ -269,7 +270,7 @@ func rollingUpgrade(t *testing.T, durable bool) {
 			for range 300 {
 				w.write()
 			}
-			w.converge(t, fmt.Sprintf("%s is of %s", d.name, r.name))
+			w.converge(t, fmt.Sprintf("the daemons converge after %s restarts with %s", d.name, r.name))
 		}
 	}
 	t.Logf("%d writes", w.n)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// request, answer, envelope and state are those of the command in ./engine.
+// These types mirror the JSON protocol of the command in ./engine.
 type (
 	request struct {
 		Do         string
@@ -42,34 +42,34 @@ type (
 	}
 )
 
-// engineProcess is an engine of some release.
+// An engineProcess is a running engine of some release.
 type engineProcess struct {
 	name        string
 	release     release
 	incarnation int
-	maxUpdate   int // its MaxUpdate; 0: the default
+	maxUpdate   int // 0 means the default
 	in          *json.Encoder
 	out         *json.Decoder
 	stop        func()
 	state       state
 }
 
-// The first release accepts no message longer than longest, given its MaxUpdate of at most 1 MiB
-// here. Later releases accept the larger updates of other nodes.
+// The first release accepts messages of up to maxMessageSize bytes, because its MaxUpdate is at
+// most 1 MiB here. Later releases also accept the larger updates of other nodes.
 const (
 	firstRelease   = "a77ffdc"
 	maxMessageSize = 4 << 20
 )
 
-// packet is a message on its way.
+// A packet is a message in flight.
 type packet struct {
 	envelope
-	incarnation     int // of the receiver, as far as the sender could know
+	incarnation     int // the receiver's incarnation, as far as the sender could know
 	from            *engineProcess
 	fromIncarnation int
 }
 
-// cluster is engines of several releases, their clock and their network.
+// A cluster runs engines of several releases on a virtual clock and network.
 type cluster struct {
 	t        *testing.T
 	rng      *rand.Rand
@@ -77,7 +77,7 @@ type cluster struct {
 	nodes    []*engineProcess
 	packets  []packet
 	loss     float64
-	starting bool // the nodes have just started
+	starting bool // the nodes may not know each other's MaxUpdate yet
 	multiKey bool // some writes have several keys
 }
 
@@ -85,7 +85,7 @@ func (c *cluster) node(name string) *engineProcess {
 	return c.nodes[slices.IndexFunc(c.nodes, func(n *engineProcess) bool { return n.name == name })]
 }
 
-// start begins a life of a node, with a release.
+// start starts a new incarnation of a node with the given release.
 func (c *cluster) start(n *engineProcess, r release, joins bool) {
 	c.t.Helper()
 	cmd := exec.Command(r.engine)
@@ -112,11 +112,11 @@ func (c *cluster) start(n *engineProcess, r release, joins bool) {
 	c.call(n, request{Do: "start", Name: n.name, Up: joins, MaxUpdate: n.maxUpdate})
 }
 
-// call lets an engine do something; it must succeed.
+// call sends a request to an engine, and fails the test on an error.
 func (c *cluster) call(n *engineProcess, r request) {
 	c.t.Helper()
 	if err := c.try(n, r); err != nil {
-		c.t.Fatalf("%s, of %s, %s: %v", n.name, n.release.name, r.Do, err)
+		c.t.Fatalf("%s (%s): %s: %v", n.name, n.release.name, r.Do, err)
 	}
 }
 
@@ -127,7 +127,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	}
 	var a response
 	if err := n.out.Decode(&a); err != nil {
-		return fmt.Errorf("it ended: %w", err)
+		return fmt.Errorf("the process exited: %w", err)
 	}
 	if a.Error != "" {
 		return fmt.Errorf("%s", a.Error)
@@ -143,7 +143,7 @@ func (c *cluster) try(n *engineProcess, r request) error {
 	return nil
 }
 
-// introduce tells a node and all others of each other, and links them.
+// introduce makes n and every other node peers, and links them.
 func (c *cluster) introduce(n *engineProcess) {
 	for _, other := range c.nodes {
 		if other == n {
@@ -156,7 +156,8 @@ func (c *cluster) introduce(n *engineProcess) {
 	}
 }
 
-// pass lets some time pass, in steps, with a write in some of them.
+// advance runs steps of 20 ms. On average, one in writeEvery steps has a write; none has if
+// writeEvery is 0.
 func (c *cluster) advance(steps, writeEvery int) {
 	c.t.Helper()
 	for range steps {
@@ -166,9 +167,9 @@ func (c *cluster) advance(steps, writeEvery int) {
 		for _, p := range due {
 			n := c.node(p.To)
 			if n.release.name == firstRelease && len(p.Message) > maxMessageSize {
-				c.t.Fatalf("%d bytes to %s, of %s: more than it takes", len(p.Message), n.name, n.release.name)
+				c.t.Fatalf("%s (%s) was sent a message of %d bytes, want at most %d", n.name, n.release.name, len(p.Message), maxMessageSize)
 			}
-			// What was meant for an earlier life may be of a format that this release cannot read.
+			// A message for an earlier incarnation may have a format that this release cannot read.
 			sent := len(c.packets)
 			err := c.try(n, request{Do: "step", Message: p.Message})
 			for i := sent; i < len(c.packets); i++ {
@@ -177,10 +178,10 @@ func (c *cluster) advance(steps, writeEvery int) {
 				}
 			}
 			if c.starting && err != nil && strings.Contains(err.Error(), "has MaxUpdate") {
-				continue // the sender has not heard its value yet
+				continue // the sender does not know the receiver's MaxUpdate yet
 			}
 			if err != nil && p.incarnation == n.incarnation {
-				c.t.Fatalf("%s, of %s: %v", n.name, n.release.name, err)
+				c.t.Fatalf("%s (%s): %v", n.name, n.release.name, err)
 			}
 		}
 		for _, n := range c.nodes {
@@ -198,7 +199,7 @@ func (c *cluster) advance(steps, writeEvery int) {
 	}
 }
 
-// agree lets time pass until all nodes know and show the same, and nothing deleted is left.
+// converge advances time until all nodes are clean, have the same state, and have no tombstones.
 func (c *cluster) converge(when string) {
 	c.t.Helper()
 	for range 200 {
@@ -211,13 +212,13 @@ func (c *cluster) converge(when string) {
 		}
 	}
 	for _, n := range c.nodes {
-		c.t.Errorf("%s, of %s: %+v", n.name, n.release.name, n.state)
+		c.t.Errorf("%s (%s): %+v", n.name, n.release.name, n.state)
 	}
-	c.t.Fatalf("they do not agree %s", when)
+	c.t.Fatalf("the nodes did not converge %s", when)
 }
 
-// Engines of two releases keep each other up to date over a network that loses messages:
-// by exchanges, live updates, catching up, collection, and repair of what is damaged.
+// Engines of two releases replicate over a lossy network. This covers exchanges, live updates,
+// catch-up, tombstone collection, and the repair of damaged state.
 func TestEnginesOfTwoReleases(t *testing.T) {
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000, multiKey: true}
 	for i, r := range []release{earlier, current, earlier, current} {
@@ -233,16 +234,16 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 	c.converge("after writes")
 	for _, n := range c.nodes {
 		if n.state.Live == 0 {
-			t.Errorf("%s, of %s, took no live update", n.name, n.release.name)
+			t.Errorf("%s (%s) applied no live updates, want some", n.name, n.release.name)
 		}
 		before := n.state.Repaired
 		c.call(n, request{Do: "damage"})
 		c.converge("after damage at " + n.name)
 		if n.state.Repaired == before {
-			t.Errorf("%s, of %s: nothing was repaired", n.name, n.release.name)
+			t.Errorf("%s (%s) repaired no updates after the damage, want some", n.name, n.release.name)
 		}
 	}
-	for i, n := range c.nodes { // each comes back, empty, with the other release
+	for i, n := range c.nodes { // restart each node, empty, with the other release
 		r := earlier
 		if i%2 == 0 {
 			r = current
@@ -254,8 +255,8 @@ func TestEnginesOfTwoReleases(t *testing.T) {
 	}
 }
 
-// The nodes of this release may have another MaxUpdate than those of the earlier one, and
-// than each other: what some cannot take holds up nobody else's updates.
+// Current nodes may differ in MaxUpdate from each other and from the earlier release. An update
+// that is too large for some nodes must not delay the updates of other writers.
 func TestMaxUpdateOfTwoReleases(t *testing.T) {
 	c := &cluster{t: t, rng: rand.New(rand.NewSource(1)), now: 1_700_000_000_000}
 	for i, n := range []*engineProcess{{release: earlier}, {release: current, maxUpdate: 2000}, {release: earlier}, {release: current, maxUpdate: 8 << 20}} {
@@ -275,21 +276,21 @@ func TestMaxUpdateOfTwoReleases(t *testing.T) {
 	}
 	small, large := c.nodes[1], c.nodes[3]
 	write(large, "large", 1<<20)
-	write(c.nodes[0], "as large as there", 1<<19)
-	c.converge("on a value that is too large for some to write")
+	write(c.nodes[0], "large from the earlier release", 1<<19)
+	c.converge("after a value that exceeds the MaxUpdate of some nodes")
 	write(large, "large", 5<<20)
 	for i, n := range c.nodes[:3] {
 		write(n, fmt.Sprint("small ", i), 100)
 	}
 	c.advance(300, 0)
 	if small.state.Hash != large.state.Hash {
-		t.Errorf("this release's nodes differ: %+v, %+v", small.state, large.state)
+		t.Errorf("the current nodes have the states %+v and %+v, want equal hashes", small.state, large.state)
 	}
 	for _, n := range c.nodes[:3] {
 		if n.state.Keys != small.state.Keys {
-			t.Errorf("%s, of %s, has %d keys, want %d", n.name, n.release.name, n.state.Keys, small.state.Keys)
+			t.Errorf("%s (%s) has %d keys, want %d", n.name, n.release.name, n.state.Keys, small.state.Keys)
 		}
 	}
 	write(large, "large", 100)
-	c.converge("once all can take all there is")
+	c.converge("after the oversized value was replaced")
 }

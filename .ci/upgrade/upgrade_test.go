@@ -1,9 +1,9 @@
-// Package upgrade runs the nodes of an earlier release and of this one in one cluster, and
-// opens the data that the earlier one has stored:
+// Package upgrade runs nodes of an earlier release and of the current code in one cluster, and
+// opens data that the earlier release has stored:
 //
 //	go test ./.ci/upgrade -released 81a32fe
 //
-// It needs the history of the repository, in which it finds the earlier release.
+// It builds the earlier release from the repository's history.
 package upgrade
 
 import (
@@ -18,7 +18,7 @@ import (
 
 var released = flag.String("released", "a77ffdc", "the `commit` of the earlier release")
 
-// release is what one commit's code was built to.
+// A release holds the paths of the binaries built from one commit.
 type release struct {
 	name   string
 	kv     string // the daemon of examples/kv
@@ -27,7 +27,7 @@ type release struct {
 	durable bool // it can store its data on disk
 }
 
-// earlier and present are the releases that the tests mix.
+// earlier and current are the releases that the tests mix.
 var earlier, current release
 
 func TestMain(m *testing.M) {
@@ -47,8 +47,8 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// buildAll builds both releases; what they are built to is in dir. The source of the earlier
-// one stays in .ci/bin: so it is compiled once.
+// buildAll builds both releases into dir. It keeps the earlier release's source in .ci/bin, so that
+// later runs can use the build cache.
 func buildAll(dir string) error {
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -70,17 +70,17 @@ func buildAll(dir string) error {
 	if earlier, err = build(source, filepath.Join(dir, "earlier"), *released); err != nil {
 		return err
 	}
-	current, err = build(root, filepath.Join(dir, "present"), "today's")
+	current, err = build(root, filepath.Join(dir, "present"), "the current code")
 	return err
 }
 
-// extract puts the source of the earlier release into a folder.
+// extract writes the source of the earlier release to the directory source.
 func extract(root, dir, source string) error {
 	archive := filepath.Join(dir, "source.tar")
 	if err := run(root, "git", "archive", "-o", archive, *released); err != nil {
 		return fmt.Errorf("%w\nthe earlier release is taken from the history; a shallow clone needs git fetch --unshallow", err)
 	}
-	part := source + ".part" // complete once it has its name
+	part := source + ".part" // renamed when it is complete
 	if err := os.MkdirAll(filepath.Join(part, ".ci/upgrade/engine"), 0o755); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func extract(root, dir, source string) error {
 	return os.Rename(part, source)
 }
 
-// build builds the commands of a tree.
+// build builds the binaries of a source tree into the directory to.
 func build(tree, to, name string) (release, error) {
 	r := release{name: name, kv: filepath.Join(to, "kv"), engine: filepath.Join(to, "engine")}
 	_, err := os.Stat(filepath.Join(tree, "gossip/store"))

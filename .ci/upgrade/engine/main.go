@@ -1,9 +1,8 @@
-// Command engine is an engine of the release that it is built with, as a process: a test
-// lets several releases talk to each other. Each line of standard input is a Request in
-// JSON, each line of standard output its Answer. Time, and what becomes of messages, are the
-// test's affair.
+// Command engine runs one engine as a process, so that a test can connect engines of different
+// releases. It reads one JSON Request per line from standard input, and writes a Response for each
+// to standard output. The test controls time and message delivery.
 //
-// It is written against what the oldest release that a cluster may hold exports.
+// It must compile against every supported release, so it uses only the API of the oldest one.
 package main
 
 import (
@@ -21,40 +20,40 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Request is one call of the engine.
+// A Request is one call to the engine.
 type Request struct {
-	Do         string // start, tick, step, write, peer, link, damage or state
-	Now        int64  // milliseconds
+	Do         string // start, tick, step, write, peer, link, damage, or state
+	Now        int64  // Unix milliseconds
 	Name       string // of this node, or of a peer
-	Up         bool   // start: there is a cluster to join; peer, link: whether it is there
+	Up         bool   // start: whether there is a cluster to join; peer, link: whether it is up
 	Message    []byte
-	Key, Value string // no value: delete
-	More       int    // write: so many more keys, together if this release can
+	Key, Value string // an empty value deletes the key
+	More       int    // write: number of additional keys, written atomically if the release supports it
 	MaxUpdate  int    // start: Config.MaxUpdate
 }
 
-// Answer is what came of it.
+// A Response is the result of a Request.
 type Response struct {
 	Send  []Envelope
 	Error string
 	State State
 }
 
-// Envelope is an encoded message on its way.
+// An Envelope is an encoded message and its destination.
 type Envelope struct {
 	To      string
 	Message []byte
 }
 
-// State is what a node knows and shows.
+// State summarizes a node's state for comparison.
 type State struct {
 	Vector     string
 	Hash       string
 	Keys       int
 	Tombstones int
 	Clean      bool
-	Repaired   uint64 // updates that repairs brought
-	Live       uint64 // updates that live messages brought
+	Repaired   uint64 // updates received through repairs
+	Live       uint64 // updates received in live messages
 }
 
 type node struct {
@@ -65,7 +64,7 @@ type node struct {
 	rand  *rand.Rand
 }
 
-// host is a model's view of a node that is never read while it changes.
+// host is a model.Host without locking, which is safe because the process has only one goroutine.
 type host struct{ model.Host }
 
 func (host) RLock() int  { return 0 }
