@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -59,15 +60,11 @@ var systems = []System{
 func ParseSystems(list string) ([]System, error) {
 	var chosen []System
 	for name := range strings.SplitSeq(list, ",") {
-		found := false
-		for _, s := range systems {
-			if s.Name == name {
-				chosen, found = append(chosen, s), true
-			}
-		}
-		if !found {
+		i := slices.IndexFunc(systems, func(s System) bool { return s.Name == name })
+		if i < 0 {
 			return nil, fmt.Errorf("unknown system %q: want any of %s", name, SystemNames())
 		}
+		chosen = append(chosen, systems[i])
 	}
 	return chosen, nil
 }
@@ -116,12 +113,7 @@ func (s System) Join(ctx context.Context, nodes Nodes, i int) (Node, error) {
 	}
 	all := append(nodes[:len(nodes):len(nodes)], c)
 	err = Await(ctx, JoinTimeout, func() bool {
-		for _, c := range all {
-			if c.Peers() < len(all)-1 {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(all, func(c Node) bool { return c.Peers() < len(all)-1 })
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %d nodes did not discover each other: %w", s.Name, len(all), err), c.Close())

@@ -233,14 +233,12 @@ func (t *countingTransport) WriteToAddress(b []byte, a memberlist.Address) (time
 
 // DialTimeout implements memberlist.Transport.
 func (t *countingTransport) DialTimeout(addr string, limit time.Duration) (net.Conn, error) {
-	c, err := t.NetTransport.DialTimeout(addr, limit)
-	return t.wrap(c, err)
+	return t.wrap(t.NetTransport.DialTimeout(addr, limit))
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *countingTransport) DialAddressTimeout(a memberlist.Address, limit time.Duration) (net.Conn, error) {
-	c, err := t.NetTransport.DialAddressTimeout(a, limit)
-	return t.wrap(c, err)
+	return t.wrap(t.NetTransport.DialAddressTimeout(a, limit))
 }
 
 // wrap makes a dialed connection count both directions, because the accepting side does not wrap

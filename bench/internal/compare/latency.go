@@ -156,5 +156,5 @@ func (o options) printAttempt(r result) {
 		verdict = "visible in time"
 	}
 	fmt.Fprintf(o.progress, "maxrate: %s, %d keys per node: requested %s writes/s, got %s, p50 %s ms, p99 %s ms, %s\n", r.System, r.N,
-		report.Fixed(float64(r.Requested), 0), report.Fixed(float64(r.Rate), 0), report.Fixed(float64(r.P50), 1), report.Fixed(float64(r.P99), 1), verdict)
+		report.Fixed(r.Requested, 0), report.Fixed(r.Rate, 0), report.Fixed(r.P50, 1), report.Fixed(r.P99, 1), verdict)
 }

@@ -75,7 +75,7 @@ func printResults(w io.Writer, title string, columns []column, results []result)
 	t.Header = append(t.Header, "converged")
 	for _, group := range groupResults(results) {
 		first := group[0]
-		row := []string{first.Case, first.System, report.Fixed(float64(first.Nodes), 0), report.Fixed(float64(first.N), 0)}
+		row := []string{first.Case, first.System, report.Fixed(first.Nodes, 0), report.Fixed(first.N, 0)}
 		for _, c := range columns {
 			row = append(row, report.Fixed(medianOf(group, c.value), c.decimals))
 		}
@@ -92,24 +92,17 @@ func printResults(w io.Writer, title string, columns []column, results []result)
 
 // groupResults groups results by case, system, and size, in order of first appearance.
 func groupResults(results []result) [][]result {
-	type key struct {
-		name, system string
-		nodes, n     int
-	}
-	var order []key
-	groups := map[key][]result{}
+	var groups [][]result
 	for _, r := range results {
-		k := key{r.Case, r.System, r.Nodes, r.N}
-		if groups[k] == nil {
-			order = append(order, k)
+		i := slices.IndexFunc(groups, func(g []result) bool {
+			return g[0].Case == r.Case && g[0].System == r.System && g[0].Nodes == r.Nodes && g[0].N == r.N
+		})
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
 		}
-		groups[k] = append(groups[k], r)
+		groups[i] = append(groups[i], r)
 	}
-	var all [][]result
-	for _, k := range order {
-		all = append(all, groups[k])
-	}
-	return all
+	return groups
 }
 
 // medianOf returns the median of a value over the results that have it, or NaN if none does.
@@ -203,6 +196,5 @@ func heapBytes() uint64 {
 
 // setLatencies stores the median and the 99th percentile of ms.
 func (r *result) setLatencies(ms []float64) {
-	slices.Sort(ms)
 	r.P50, r.P99 = report.Number(report.Quantile(ms, 0.5)), report.Number(report.Quantile(ms, 0.99))
 }

@@ -267,34 +267,26 @@ func (p *experiments) printReconcile(w io.Writer) []report.Target {
 
 func (p *experiments) reconcileTargets() []report.Target {
 	var all []report.Target
-	for _, pub := range publishedOrders {
-		if p.quick {
-			break
-		}
-		r := resultOf(p.even, pub.order)
-		peak, _ := r.peak()
-		all = append(all,
-			report.Near(pub.order+": steady # stale", r.steady(), pub.steady, 0.10, 0, ""),
-			report.Near(pub.order+": peak of # stale", peak, pub.peak, 0.15, 0, ""))
-		if pub.late {
-			all = append(all, report.Between(pub.order+": back to steady", r.recoveryTime(), 120, 126, 0, " s"))
-		} else {
-			all = append(all, report.Between(pub.order+": back to steady", r.recoveryTime(), pub.recovered-6, pub.recovered+6, 0, " s"))
-		}
-	}
 	var peaks []float64
 	for _, pub := range publishedOrders {
-		peak, _ := resultOf(p.even, pub.order).peak()
+		r := resultOf(p.even, pub.order)
+		peak, _ := r.peak()
 		peaks = append(peaks, peak)
+		earliest := pub.recovered - 6
+		if pub.late {
+			earliest = pub.recovered
+		}
+		all = append(all,
+			report.Near(pub.order+": steady # stale", r.steady(), pub.steady, 0.10, 0, ""),
+			report.Near(pub.order+": peak of # stale", peak, pub.peak, 0.15, 0, ""),
+			report.Between(pub.order+": back to steady", r.recoveryTime(), earliest, pub.recovered+6, 0, " s"))
+	}
+	rank := report.Target{Name: "peaks rank", Got: fmt.Sprintf("%.0f", peaks), Want: "newest < depth < breadth < oldest", Met: slices.IsSorted(peaks)}
+	if p.quick {
+		return []report.Target{rank}
 	}
 	depth, hybrid := resultOf(p.even, "depth"), resultOf(p.even, "hybrid")
-	all = append(all, report.Target{
-		Name: "peaks rank", Got: fmt.Sprintf("%.0f", peaks), Want: "newest < depth < breadth < oldest", Met: slices.IsSorted(peaks),
-	})
-	if p.quick {
-		return all
-	}
-	return append(all,
+	return append(all, rank,
 		report.AtMost("depth: max staleness at 100 s", depth.staleness.values[100], 30, 0, " s"),
 		report.AtMost("hybrid: mean # stale", hybrid.meanStale(), 1.03*depth.meanStale(), 0, ""))
 }

@@ -102,7 +102,7 @@ func (p *experiments) printSpread(w io.Writer) []report.Target {
 		times := p.spreadTimes[i]
 		median, law := report.Quantile(times, 0.5), spreadLaw(n)
 		worst = math.Max(worst, math.Abs(median-law))
-		t.Add(report.Fixed(float64(n), 0), report.Fixed(law, 2), report.Fixed(report.Quantile(times, 0.25), 2), report.Fixed(median, 2), report.Fixed(report.Quantile(times, 0.75), 2), report.Deviation(median, law))
+		t.Add(report.Fixed(n, 0), report.Fixed(law, 2), report.Fixed(report.Quantile(times, 0.25), 2), report.Fixed(median, 2), report.Fixed(report.Quantile(times, 0.75), 2), report.Deviation(median, law))
 	}
 	t.Print(w)
 	return []report.Target{report.AtMost("spread: median's distance from "+spreadLawName, worst, 0.5, 2, " rounds")}

@@ -57,9 +57,10 @@ func (t *Table) Print(w io.Writer) {
 	fmt.Fprintln(w)
 }
 
-// Fixed formats v with the given number of decimals and thousands separators. It returns "–" for
+// Fixed formats n with the given number of decimals and thousands separators. It returns "–" for
 // NaN.
-func Fixed(v float64, decimals int) string {
+func Fixed[N ~int | ~float64](n N, decimals int) string {
+	v := float64(n)
 	switch {
 	case math.IsNaN(v):
 		return "–"

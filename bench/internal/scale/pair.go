@@ -51,8 +51,8 @@ var exchangeHeader = []string{"nodes", "digest", "writers that differ", "message
 
 func (r exchangeResult) row() []string {
 	return []string{
-		report.Fixed(float64(r.Nodes), 0), string(r.Digest), report.Fixed(float64(r.Differ), 0), report.Fixed(float64(r.Messages), 0), report.Fixed(float64(r.Updates), 0),
-		report.Fixed(float64(r.Bytes), 0), report.Fixed(1000*float64(r.CPU), 3), report.Fixed(float64(r.Heap), 0), report.Fixed(float64(r.Member), 0),
+		report.Fixed(r.Nodes, 0), string(r.Digest), report.Fixed(r.Differ, 0), report.Fixed(r.Messages, 0), report.Fixed(r.Updates, 0),
+		report.Fixed(r.Bytes, 0), report.Fixed(1000*r.CPU, 3), report.Fixed(r.Heap, 0), report.Fixed(r.Member, 0),
 	}
 }
 

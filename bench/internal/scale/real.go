@@ -34,12 +34,12 @@ var realHeader = []string{
 }
 
 func (r realResult) row() []string {
-	row := []string{report.Fixed(float64(r.Nodes), 0), string(r.Digest), report.Fixed(float64(r.Discovery), 2)}
+	row := []string{report.Fixed(r.Nodes, 0), string(r.Digest), report.Fixed(r.Discovery, 2)}
 	for _, links := range r.Links {
-		row = append(row, report.Fixed(float64(links), 0))
+		row = append(row, report.Fixed(links, 0))
 	}
-	return append(row, report.Fixed(float64(r.P50), 1), report.Fixed(float64(r.Max), 1),
-		report.Fixed(float64(r.Memory)/1e6, 2), report.Fixed(100*float64(r.CPU), 3), report.Fixed(float64(r.Bytes), 0))
+	return append(row, report.Fixed(r.P50, 1), report.Fixed(r.Max, 1),
+		report.Fixed(r.Memory/1e6, 2), report.Fixed(100*r.CPU, 3), report.Fixed(r.Bytes, 0))
 }
 
 // timedWrites is the number of writes whose latency is measured.

@@ -233,8 +233,8 @@ func (r loadResult) row() []string {
 		knows = "neighbours"
 	}
 	return []string{
-		report.Fixed(float64(r.Nodes), 0), string(r.Digest), knows, report.Fixed(float64(r.Writers), 0), report.Fixed(float64(r.Messages), 1), report.Fixed(float64(r.Bytes), 0),
-		report.Fixed(100*float64(r.CPU), 4), report.Fixed(float64(r.Memory)/1e6, 2), report.Fixed(float64(r.P50), 1), report.Fixed(float64(r.P99), 1), report.Fixed(float64(r.Max), 1),
+		report.Fixed(r.Nodes, 0), string(r.Digest), knows, report.Fixed(r.Writers, 0), report.Fixed(r.Messages, 1), report.Fixed(r.Bytes, 0),
+		report.Fixed(100*r.CPU, 4), report.Fixed(r.Memory/1e6, 2), report.Fixed(r.P50, 1), report.Fixed(r.P99, 1), report.Fixed(r.Max, 1),
 	}
 }
 

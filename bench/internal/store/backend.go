@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"time"
 
 	"go.etcd.io/bbolt"
 
@@ -42,12 +43,10 @@ type nodeBackend struct {
 }
 
 func openNode(mode gossip.Sync) func(dir string) (backend, error) {
-	return func(dir string) (backend, error) { return startNode(gossip.Config{Dir: dir, Sync: mode}) }
+	return func(dir string) (backend, error) { return startNode("bench", gossip.Config{Dir: dir, Sync: mode}) }
 }
 
-func startNode(cfg gossip.Config) (*nodeBackend, error) { return startNamed("bench", cfg) }
-
-func startNamed(name string, cfg gossip.Config) (*nodeBackend, error) {
+func startNode(name string, cfg gossip.Config) (*nodeBackend, error) {
 	cfg.Name, cfg.Bind, cfg.Flow = name, "127.0.0.1:0", gossip.FlowOff
 	n := new(nodeBackend)
 	var err error
@@ -65,6 +64,20 @@ func (n *nodeBackend) put(ctx context.Context, key string, value []byte) error {
 }
 
 func (n *nodeBackend) close() error { return n.node.Close() }
+
+// awaitPeers waits until all nodes know each other, and each has two links (one in a cluster of
+// two).
+func awaitPeers(ctx context.Context, nodes []*nodeBackend) error {
+	for _, n := range nodes {
+		for s := n.node.Status(); s.Peers < len(nodes)-1 || s.Links < min(len(nodes)-1, 2); s = n.node.Status() {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			time.Sleep(time.Millisecond)
+		}
+	}
+	return nil
+}
 
 // boltBackend is a bbolt database. One goroutine commits all waiting writes in a single
 // transaction.

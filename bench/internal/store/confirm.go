@@ -79,7 +79,7 @@ func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *repo
 		if stored {
 			name, cfg.Dir = "SyncAlways", filepath.Join(o.dir, fmt.Sprint(i))
 		}
-		n, err := startNamed(fmt.Sprint("n", i), cfg)
+		n, err := startNode(fmt.Sprint("n", i), cfg)
 		if err != nil {
 			return err
 		}
@@ -108,20 +108,6 @@ func (o confirmOptions) measureCluster(ctx context.Context, stored bool, t *repo
 			return fmt.Errorf("%s, %s: %w", name, s.name, err)
 		}
 		t.Add(name, s.name, fmt.Sprint(len(times)), report.Fixed(report.Quantile(times, .5), 3), report.Fixed(report.Quantile(times, .99), 3))
-	}
-	return nil
-}
-
-// awaitPeers waits until all nodes know each other, and each has two links (one in a cluster of
-// two).
-func awaitPeers(ctx context.Context, nodes []*nodeBackend) error {
-	for _, n := range nodes {
-		for s := n.node.Status(); s.Peers < len(nodes)-1 || s.Links < min(len(nodes)-1, 2); s = n.node.Status() {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			time.Sleep(time.Millisecond)
-		}
 	}
 	return nil
 }

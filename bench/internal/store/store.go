@@ -81,7 +81,7 @@ func (o storeOptions) measureWrites(ctx context.Context, stdout io.Writer) error
 		{"disk: append and sync", []int{1}, openFile},
 		{"node, SyncAlways", []int{1, 16, 256}, openNode(gossip.SyncAlways)},
 		{"node, SyncInterval", []int{1, 16, 256}, openNode(gossip.SyncInterval)},
-		{"node without a store", []int{1, 16, 256}, func(string) (backend, error) { return startNode(gossip.Config{}) }},
+		{"node without a store", []int{1, 16, 256}, func(string) (backend, error) { return startNode("bench", gossip.Config{}) }},
 		{"bbolt", []int{1, 16, 256}, openBolt},
 	} {
 		for _, writers := range s.writers {
@@ -136,7 +136,7 @@ func (o storeOptions) writeConcurrently(ctx context.Context, b backend, writers 
 func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
 	dir := filepath.Join(o.dir, "load")
 	cfg := gossip.Config{Dir: dir}
-	n, err := startNode(cfg)
+	n, err := startNode("bench", cfg)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (o storeOptions) measureLoad(ctx context.Context, stdout io.Writer) error {
 		return err
 	}
 	begin := time.Now()
-	if n, err = startNode(cfg); err != nil {
+	if n, err = startNode("bench", cfg); err != nil {
 		return err
 	}
 	seconds, keys := time.Since(begin).Seconds(), n.keys.Len()
@@ -192,12 +192,12 @@ func (o storeOptions) measureLive(ctx context.Context, stdout io.Writer) error {
 
 // liveLatencies returns the milliseconds that each write took to reach another node.
 func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ []float64, err error) {
-	a, err := startNode(cfg)
+	a, err := startNode("bench", cfg)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, a.close()) }()
-	b, err := startNamed("reader", gossip.Config{Join: []string{a.node.Status().Addr}})
+	b, err := startNode("reader", gossip.Config{Join: []string{a.node.Status().Addr}})
 	if err != nil {
 		return nil, err
 	}
@@ -205,11 +205,8 @@ func (o storeOptions) liveLatencies(ctx context.Context, cfg gossip.Config) (_ [
 	if err := b.node.Synced(ctx); err != nil {
 		return nil, err
 	}
-	for a.node.Status().Links == 0 || b.node.Status().Links == 0 {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		time.Sleep(time.Millisecond)
+	if err := awaitPeers(ctx, []*nodeBackend{a, b}); err != nil {
+		return nil, err
 	}
 	var times []float64
 	began := time.Now()

@@ -307,9 +307,7 @@ func (c *loadedCluster) write(ctx context.Context, i int, o options, flow bool) 
 	for n := 0; ctx.Err() == nil; n++ {
 		if !flow {
 			due := c.begin.Add(time.Duration(float64(n) / o.rate * float64(time.Second)))
-			select {
-			case <-time.After(time.Until(due)):
-			case <-ctx.Done():
+			if cluster.Sleep(ctx, time.Until(due)) != nil {
 				return nil
 			}
 		}
