@@ -19,12 +19,11 @@ func TestMain(m *testing.M) {
 
 // fakeNode is a Node with a single value, which the test sets.
 type fakeNode struct {
+	Node  // nil: the tests call only Get and Put
 	mu    sync.Mutex
 	value []byte
 	shown bool // Get has returned a value
 }
-
-var _ Node = (*fakeNode)(nil)
 
 func (n *fakeNode) Get(string) ([]byte, bool) {
 	n.mu.Lock()
@@ -33,14 +32,7 @@ func (n *fakeNode) Get(string) ([]byte, bool) {
 	return n.value, n.shown
 }
 
-func (n *fakeNode) Addr() string                              { return "" }
-func (n *fakeNode) Peers() int                                { return 0 }
-func (n *fakeNode) Start(context.Context) error               { return nil }
-func (n *fakeNode) StartTime() time.Time                      { return time.Time{} }
 func (n *fakeNode) Put(context.Context, string, []byte) error { return nil }
-func (n *fakeNode) Len() int                                  { return 0 }
-func (n *fakeNode) Traffic() Traffic                          { return Traffic{} }
-func (n *fakeNode) Close() error                              { return nil }
 
 // A sample's latency lasts until the last node shows the write. A write that never becomes visible
 // counts with its age.

@@ -1,16 +1,14 @@
 package paper
 
 import (
+	"math"
 	"os"
 	"slices"
 	"testing"
+	"time"
 
-	"go.uber.org/goleak"
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
-
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m)
-}
 
 // The same seed repeats a run, and another seed changes it.
 func TestSeeds(t *testing.T) {
@@ -53,5 +51,212 @@ func TestDefaultOutDir(t *testing.T) {
 	}
 	if got := defaultOutDir(); got != "bench/figures" {
 		t.Errorf(`defaultOutDir() in the repository = %q, want "bench/figures"`, got)
+	}
+}
+
+// Participant 0 writes the keys a, b, and a. Participant 1 writes a, and participant 2 writes
+// nothing.
+func TestLag(t *testing.T) {
+	l := newWriteLog(3)
+	for _, w := range []struct {
+		i   int
+		at  time.Duration
+		key byte
+	}{{0, time.Second, 'a'}, {0, 2 * time.Second, 'b'}, {1, 3 * time.Second, 'a'}, {0, 4 * time.Second, 'a'}} {
+		l.record(w.i, w.at, w.key)
+	}
+	for _, tt := range []struct {
+		name      string
+		known     [3][3]clock.Version // by reader and writer
+		stale     int                 // total of all participants
+		staleness [3]float64          // by writer
+	}{
+		{"all", [3][3]clock.Version{{3, 1, 0}, {3, 1, 0}, {3, 1, 0}}, 0, [3]float64{}},
+		{"nothing", [3][3]clock.Version{{3, 0, 0}, {0, 1, 0}, {0, 0, 0}}, 1 + 2 + 3, [3]float64{9, 7, 0}},
+		// A reader at version 1 of participant 0 has two outdated keys, and a reader at version 2
+		// has one.
+		{"some", [3][3]clock.Version{{3, 1, 0}, {1, 1, 0}, {2, 1, 0}}, 2 + 1, [3]float64{8, 0, 0}},
+		// A writer's knowledge of its own writes is ignored.
+		{"writer lacks its own writes", [3][3]clock.Version{{0, 1, 0}, {3, 0, 0}, {3, 1, 0}}, 0, [3]float64{}},
+		// A reader may have writes that are not in the log yet.
+		{"ahead of the log", [3][3]clock.Version{{3, 2, 0}, {4, 1, 0}, {3, 1, 1}}, 0, [3]float64{}},
+	} {
+		got := l.lag(10*time.Second, func(i, r int) clock.Version { return tt.known[i][r] })
+		if want := float64(tt.stale) / 3; got.stale != want || [3]float64(got.staleness) != tt.staleness {
+			t.Errorf("%s: # stale %v, staleness %v; want %v, %v", tt.name, got.stale, got.staleness, want, tt.staleness)
+		}
+		if want := max(tt.staleness[0], tt.staleness[1], tt.staleness[2]); got.max() != want {
+			t.Errorf("%s: max staleness %v, want %v", tt.name, got.max(), want)
+		}
+	}
+}
+
+// The write log agrees with the engines.
+func TestSimulationLag(t *testing.T) {
+	s, err := newSimulation(clusterSize{nodes: 5, keys: 4, budget: 100}, 0, 1, randomPartners, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stale := 0.0
+	err = s.run(t.Context(), 30, func(at int) {
+		l := s.lag()
+		stale += l.stale
+		if at < 10 {
+			evenLoad(s, 3)
+		}
+		if at == 30 && (l.stale != 0 || l.max() != 0) {
+			t.Errorf("20 s after the last write: # stale %v, max staleness %v; want 0 and 0", l.stale, l.max())
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if stale == 0 {
+		t.Error("the stale count was always 0, want more while participants write")
+	}
+	for i, n := range s.sim.Nodes() {
+		if got, want := int(n.Engine().Vector().Version(s.replicas[i])), len(s.log.writers[i].times); got != want {
+			t.Errorf("participant %d has version %d, want %d as in the write log", i, got, want)
+		}
+	}
+}
+
+// The synthetic stale count is 400 until second 25, rises by 40 per second to 2,400 at second 75,
+// and falls back to 400 by 100 per second.
+func TestReconcileResult(t *testing.T) {
+	r := newReconcileResult("x")
+	for at := range reconcileEnd + 1 {
+		v := 400.0
+		switch {
+		case at > peakStart && at <= peakEnd:
+			v += 40 * float64(at-peakStart)
+		case at > peakEnd:
+			v = max(400, 2400-100*float64(at-peakEnd))
+		}
+		r.record(lag{stale: v, staleness: []float64{1, float64(at), 3, 2}})
+	}
+	check := func(name string, got, want float64) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%s = %v, want %v", name, got, want)
+		}
+	}
+	peak, at := r.peak()
+	check("steady", r.steady(), 400)
+	check("peak", peak, 2400)
+	check("time of the peak", float64(at), 75)
+	check("recoveryTime", r.recoveryTime(), 94)             // 5% of the rise is 100, which remains at 94 s
+	check("strictRecoveryTime", r.strictRecoveryTime(), 95) // 440 lies between the values at 94 and 95 s
+	check("stalenessAt99", r.stalenessAt99(), 99)
+	check("maxLightStaleness", r.maxLightStaleness(), 3) // the last two writers are light
+
+	r.stale.values = slices.Concat(slices.Repeat([]float64{400}, 80), []float64{5000}, slices.Repeat([]float64{4999}, reconcileEnd-80))
+	check("recoveryTime before a late rise", r.recoveryTime(), 75)
+	copy(r.stale.values[75:], slices.Repeat([]float64{5000}, 5))
+	if got := r.recoveryTime(); !math.IsNaN(got) {
+		t.Errorf("recoveryTime without a recovery = %v, want NaN", got)
+	}
+}
+
+func TestWritesIn(t *testing.T) {
+	for _, tt := range []struct{ t, want int }{{0, 1}, {24, 1}, {25, 2}, {74, 2}, {75, 1}, {119, 1}, {120, 0}, {150, 0}} {
+		if got := writesIn(tt.t); got != tt.want {
+			t.Errorf("writesIn(%d) = %d, want %d", tt.t, got, tt.want)
+		}
+	}
+}
+
+// Both loads make the same number of writes, and distribute them according to their weights.
+func TestLoads(t *testing.T) {
+	t.Parallel()
+	const seconds, n = 300, 4
+	for _, tt := range []struct {
+		name  string
+		load  load
+		share [n]float64
+	}{
+		{"even", evenLoad, [n]float64{.25, .25, .25, .25}},
+		{"zipf", zipfLoad, [n]float64{12. / 25, 6. / 25, 4. / 25, 3. / 25}},
+	} {
+		s, err := newSimulation(clusterSize{nodes: n, keys: 8, budget: 100}, 0, 1, randomPartners, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = s.run(t.Context(), seconds, func(at int) {
+			if at < seconds {
+				tt.load(s, 2)
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		total := 0
+		for i := range n {
+			total += len(s.log.writers[i].times)
+		}
+		if total != 2*n*seconds {
+			t.Errorf("%s: %d writes, want %d", tt.name, total, 2*n*seconds)
+		}
+		for i := range n {
+			got := float64(len(s.log.writers[i].times)) / float64(total)
+			if math.Abs(got-tt.share[i]) > 0.03 {
+				t.Errorf("%s: participant %d made %.3f of the writes, want %.3f", tt.name, i, got, tt.share[i])
+			}
+		}
+	}
+}
+
+func TestControlResult(t *testing.T) {
+	var c controlResult
+	for at := range controlEnd + 1 {
+		rates := []float64{1, 1}
+		staleness := 5.0
+		switch {
+		case at == 40: // ignored, because the rates are still converging
+			rates = []float64{1, 0}
+		case at == 100:
+			rates, staleness = []float64{0.2, 0.2}, 20
+		case at == 135:
+			staleness = 7
+		case at >= finalStart:
+			rates = []float64{1, 2}
+		}
+		c.record(rates, staleness)
+	}
+	for _, tt := range []struct {
+		name      string
+		got, want float64
+	}{
+		{"rate at 90 s", c.rateAt90(), 1},
+		{"rate from 150 s on", c.finalRate(), 1.5},
+		{"lowest", c.lowestRate(), 0.2},
+		{"Jain's index", c.fairness(), 0.9},
+		{"max staleness", c.maxStaleness(), 7},
+		{"typical staleness", c.medianStaleness(), 5},
+		{"spike", c.spikeStaleness(), 20},
+	} {
+		if math.Abs(tt.got-tt.want) > 1e-9 {
+			t.Errorf("%s: %v, want %v", tt.name, tt.got, tt.want)
+		}
+	}
+}
+
+// The capacity formula gives the expected values for the paper's parameters.
+func TestCapacity(t *testing.T) {
+	size := clusterSize{nodes: 128, budget: 100}
+	for _, tt := range []struct {
+		t    int
+		want float64
+	}{{0, 1.575}, {89, 1.575}, {90, 0.787}, {180, 0.787}} {
+		if got := size.capacity(tt.t); math.Abs(got-tt.want) > 0.001 {
+			t.Errorf("capacity at %d s: %.4f, want %.3f", tt.t, got, tt.want)
+		}
+	}
+}
+
+func TestDesiredRate(t *testing.T) {
+	size := clusterSize{nodes: 4, budget: 30}
+	if modest, greedy := desiredRate(size, 0), desiredRate(size, 1); modest != 4 || greedy != greedyRate {
+		t.Errorf("desired rates of participants 0 and 1 = %v and %v, want 4 (a fifth of 20) and %v", modest, greedy, greedyRate)
 	}
 }

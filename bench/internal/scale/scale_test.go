@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -18,25 +17,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/bench/internal/report"
 )
 
+// Tests that call Run must not be parallel, because it changes the garbage collector's settings.
 func TestMain(m *testing.M) {
 	ballastSize = 1 << 20 // the size affects only the measured times
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(cluster.ProbeGoroutine))
 }
 
-var scaleMu sync.Mutex
-
-// lockScale waits until no other test runs the scale command. That command turns the garbage
-// collector off and restores the previous setting, which goes wrong if two runs overlap.
-func lockScale(t *testing.T) {
-	scaleMu.Lock()
-	t.Cleanup(scaleMu.Unlock)
-}
-
 // A simulated exchange carries exactly the updates that one node lacks, and real nodes discover
 // each other and replicate their writes.
 func TestScale(t *testing.T) {
-	t.Parallel()
-	lockScale(t)
 	var out bytes.Buffer
 	if err := Run(t.Context(), []string{"-quick", "-rest", "20ms", "-json", "-nodes", "10,40"}, &out, io.Discard); err != nil {
 		t.Fatal(err)
@@ -85,36 +74,24 @@ func TestScaleLoads(t *testing.T) {
 	}
 }
 
-func TestScaleTables(t *testing.T) {
-	t.Parallel()
-	lockScale(t)
-	var out bytes.Buffer
-	if err := Run(t.Context(), []string{"-quick", "-rest", "20ms", "-nodes", "3", "-real", "2"}, &out, io.Discard); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"simulated cluster\n", "\n3 ", "real nodes in one process\n", "\n2 "} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("output lacks %q:\n%s", want, &out)
-		}
-	}
-}
-
 func TestScaleFlags(t *testing.T) {
-	t.Parallel()
-	lockScale(t)
 	file := filepath.Join(t.TempDir(), "profile")
 	for _, tt := range []struct {
 		args []string
-		want string
+		ok   bool
+		want []string // in the output or the error
 	}{
-		{[]string{"-writers", "-1"}, "-writers: -1"},
-		{[]string{"-cpuprofile", file}, "exactly one kind in -digests"},
-		{[]string{"-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, `"nodes":3,"digest":"sketch","writers":3`},
+		{nil, true, []string{"simulated cluster\n", "\n3 ", "real nodes in one process\n", "\n2 "}},
+		{[]string{"-writers", "-1"}, false, []string{"-writers: -1"}},
+		{[]string{"-cpuprofile", file}, false, []string{"exactly one kind in -digests"}},
+		{[]string{"-json", "-cpuprofile", file, "-digests", "sketch", "-writers", "9"}, true, []string{`"nodes":3,"digest":"sketch","writers":3`}},
 	} {
 		var out bytes.Buffer
-		err := Run(t.Context(), append([]string{"-quick", "-rest", "20ms", "-json", "-nodes", "3", "-real", "2"}, tt.args...), &out, &out)
-		if got := fmt.Sprint(&out, err); !strings.Contains(got, tt.want) {
-			t.Errorf("scale %q: output and error lack %q:\n%s", tt.args, tt.want, got)
+		err := Run(t.Context(), append(strings.Fields("-quick -rest 20ms -nodes 3 -real 2"), tt.args...), &out, io.Discard)
+		for _, want := range tt.want {
+			if (err == nil) != tt.ok || !strings.Contains(fmt.Sprint(&out, err), want) {
+				t.Errorf("Run(%q) = %v, want success %t and the text %q; output:\n%s", tt.args, err, tt.ok, want, &out)
+			}
 		}
 	}
 	if b, err := os.ReadFile(file); len(b) == 0 {

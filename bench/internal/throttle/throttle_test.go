@@ -93,5 +93,4 @@ func TestThrottle(t *testing.T) {
 	if heads != 2 || lines != 6 || strings.Count(stdout.String(), "want at") != 2 {
 		t.Errorf("%d tables with %d lines, want 2 with 6, and the targets:\n%s", heads, lines, &stdout)
 	}
-	t.Logf("\n%s", &stdout)
 }
