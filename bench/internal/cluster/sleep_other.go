@@ -2,9 +2,7 @@
 
 package cluster
 
-import (
-	"time"
-)
+import "time"
 
 // preciseSleep falls back to the precision of the system's timers.
 func preciseSleep(d time.Duration) { time.Sleep(d) }

@@ -150,27 +150,27 @@ func (p *experiments) printControl(w io.Writer) []report.Target {
 		if !ok || p.quick {
 			pub.t30, pub.t60, pub.t90, pub.dip, pub.last = math.NaN(), math.NaN(), math.NaN(), math.NaN(), math.NaN()
 		}
-		row := func(what string, published float64, capacity float64, figure func(*controlResult) float64) {
-			a, r, q := figure(aimd), figure(randomQuota), figure(quota)
-			part := func(rate float64) string { return report.Fixed(100*rate/capacity, 0) + " %" }
-			t.Add(what, report.Fixed(published, 2), report.Fixed(a, 2), report.Deviation(a, published), report.Fixed(r, 2), part(r), report.Fixed(q, 2), part(q))
+		rateRow := func(label string, published float64, capacity float64, value func(*controlResult) float64) {
+			a, r, q := value(aimd), value(randomQuota), value(quota)
+			ofCapacity := func(rate float64) string { return report.Fixed(100*rate/capacity, 0) + " %" }
+			t.Add(label, report.Fixed(published, 2), report.Fixed(a, 2), report.Deviation(a, published), report.Fixed(r, 2), ofCapacity(r), report.Fixed(q, 2), ofCapacity(q))
 		}
 		rateAt := func(t int) func(*controlResult) float64 {
 			return func(c *controlResult) float64 { return c.rate.values[t] }
 		}
-		row("t = 30 s", pub.t30, size.capacity(30), rateAt(30))
-		row("t = 60 s", pub.t60, size.capacity(60), rateAt(60))
-		row("t = 90 s", pub.t90, size.capacity(60), (*controlResult).rateAt90)
-		row("lowest after the halving", pub.dip, size.capacity(halveAt), (*controlResult).lowestRate)
-		row("t = 150–180 s", pub.last, size.capacity(finalStart), (*controlResult).finalRate)
-		plain := func(what, published string, decimals int, unit string, figure func(*controlResult) float64) {
-			show := func(c *controlResult) string { return report.Fixed(figure(c), decimals) + unit }
-			t.Add(what, published, show(aimd), "–", show(randomQuota), "–", show(quota), "–")
+		rateRow("t = 30 s", pub.t30, size.capacity(30), rateAt(30))
+		rateRow("t = 60 s", pub.t60, size.capacity(60), rateAt(60))
+		rateRow("t = 90 s", pub.t90, size.capacity(60), (*controlResult).rateAt90)
+		rateRow("lowest after the halving", pub.dip, size.capacity(halveAt), (*controlResult).lowestRate)
+		rateRow("t = 150–180 s", pub.last, size.capacity(finalStart), (*controlResult).finalRate)
+		statRow := func(label, published string, decimals int, unit string, value func(*controlResult) float64) {
+			format := func(c *controlResult) string { return report.Fixed(value(c), decimals) + unit }
+			t.Add(label, published, format(aimd), "–", format(randomQuota), "–", format(quota), "–")
 		}
-		plain("Jain's index, smallest", "–", 3, "", (*controlResult).fairness)
-		plain("max staleness, typical", "–", 1, " s", (*controlResult).medianStaleness)
-		plain("max staleness, largest", "–", 1, " s", (*controlResult).maxStaleness)
-		plain("the same after the halving", "13–22 s", 1, " s", (*controlResult).spikeStaleness)
+		statRow("Jain's index, smallest", "–", 3, "", (*controlResult).fairness)
+		statRow("max staleness, typical", "–", 1, " s", (*controlResult).medianStaleness)
+		statRow("max staleness, largest", "–", 1, " s", (*controlResult).maxStaleness)
+		statRow("the same after the halving", "13–22 s", 1, " s", (*controlResult).spikeStaleness)
 		t.Print(w)
 		targets = append(targets, p.controlTargets(size, aimd, quota)...)
 	}
@@ -189,7 +189,7 @@ func (c *controlResult) spikeStaleness() float64 {
 }
 
 func (p *experiments) controlTargets(size clusterSize, aimd, quota *controlResult) []report.Target {
-	n := func(what string) string { return fmt.Sprintf("N=%d, %s", size.nodes, what) }
+	n := func(label string) string { return fmt.Sprintf("N=%d, %s", size.nodes, label) }
 	all := []report.Target{report.AtLeast(n("quota: Jain's index"), quota.fairness(), 0.98, 3, "")}
 	if p.quick {
 		return all
@@ -263,10 +263,10 @@ func (p *experiments) controlFigures() []figure {
 	var all []figure
 	for i, size := range p.control {
 		rates := newTimeSeries(controlEnd)
-		worst := newTimeSeries(controlEnd)
+		staleness := newTimeSeries(controlEnd)
 		for j := range controllers {
 			rates.curves = append(rates.curves, p.controls[i][j].rate)
-			worst.curves = append(worst.curves, p.controls[i][j].staleness)
+			staleness.curves = append(staleness.curves, p.controls[i][j].staleness)
 		}
 		limit := curve{name: "capacity"}
 		for t := range controlEnd + 1 {
@@ -283,7 +283,7 @@ func (p *experiments) controlFigures() []figure {
 		}
 		all = append(all, rate, figure{
 			name: fmt.Sprintf("control-staleness-%d", size.nodes), title: fmt.Sprintf("Experiment 2: max out-of-date over time, N=%d", size.nodes),
-			xLabel: "t (s)", yLabel: "max staleness (s)", data: worst, legend: corner{left: true},
+			xLabel: "t (s)", yLabel: "max staleness (s)", data: staleness, legend: corner{left: true},
 		})
 	}
 	return append(all, p.modestFigure())

@@ -249,9 +249,9 @@ type roundTicks struct{}
 // Ticks implements plot.Ticker.
 func (roundTicks) Ticks(low, high float64) []plot.Tick {
 	step := math.Pow(10, math.Ceil(math.Log10((high-low)/10)))
-	for _, part := range []float64{5, 2} {
-		if step/part >= (high-low)/10 {
-			step /= part
+	for _, divisor := range []float64{5, 2} {
+		if step/divisor >= (high-low)/10 {
+			step /= divisor
 			break
 		}
 	}

@@ -178,8 +178,8 @@ func (p *experiments) figures() []figure {
 func (p *experiments) printResults(w io.Writer) {
 	fmt.Fprintf(w, "seed %d\n\n", p.seed)
 	var targets []report.Target
-	for _, part := range []func(io.Writer) []report.Target{p.printReconcile, p.printSkewed, p.printControl, p.printModest, p.printSpread} {
-		targets = append(targets, part(w)...)
+	for _, printSection := range []func(io.Writer) []report.Target{p.printReconcile, p.printSkewed, p.printControl, p.printModest, p.printSpread} {
+		targets = append(targets, printSection(w)...)
 	}
 	if p.quick {
 		fmt.Fprintln(w, "-quick: the cluster is too small for most targets; the following apply at any size")

@@ -233,8 +233,8 @@ func resultOf(runs []reconcileResult, order string) *reconcileResult {
 }
 
 // addComparison adds a row with a published value, the measured one, and their deviation.
-func addComparison(t *report.Table, order, what string, published, ours float64, decimals int, unit string) {
-	t.Add(order, what, report.Quantity(published, decimals, unit), report.Quantity(ours, decimals, unit), report.Deviation(ours, published))
+func addComparison(t *report.Table, order, label string, published, ours float64, decimals int, unit string) {
+	t.Add(order, label, report.Quantity(published, decimals, unit), report.Quantity(ours, decimals, unit), report.Deviation(ours, published))
 }
 
 // printReconcile prints experiment 1 and returns its targets.
@@ -308,8 +308,8 @@ func (p *experiments) printSkewed(w io.Writer) []report.Target {
 
 func (p *experiments) skewedTargets() []report.Target {
 	depth, hybrid := resultOf(p.skewed, "depth"), resultOf(p.skewed, "hybrid")
-	light := func(part float64) report.Target {
-		return report.AtMost("hybrid, skewed: light writers' worst staleness", hybrid.maxLightStaleness(), part*depth.maxLightStaleness(), 1, " s")
+	light := func(fraction float64) report.Target {
+		return report.AtMost("hybrid, skewed: light writers' worst staleness", hybrid.maxLightStaleness(), fraction*depth.maxLightStaleness(), 1, " s")
 	}
 	if p.quick {
 		return []report.Target{light(0.5)}
@@ -335,7 +335,7 @@ func (p *experiments) reconcileFigures() []figure {
 		return newTimeSeries(reconcileEnd, curves...)
 	}
 	stale := func(r *reconcileResult) curve { return r.stale }
-	worst := func(r *reconcileResult) curve { return r.staleness }
+	staleness := func(r *reconcileResult) curve { return r.staleness }
 	light := func(r *reconcileResult) curve { return r.lightStaleness }
 	rings := ""
 	if !p.quick {
@@ -344,7 +344,7 @@ func (p *experiments) reconcileFigures() []figure {
 	const seconds, mappings, oldest = "t (s)", "stale mappings per participant", "max staleness (s)"
 	all := []figure{
 		{name: "reconcile-stale", title: "Experiment 1: # stale over time" + rings, xLabel: seconds, yLabel: mappings, data: pick(p.even, stale)},
-		{name: "reconcile-staleness", title: "Experiment 1: max staleness over time" + rings, xLabel: seconds, yLabel: oldest, data: pick(p.even, worst), legend: corner{left: true}},
+		{name: "reconcile-staleness", title: "Experiment 1: max staleness over time" + rings, xLabel: seconds, yLabel: oldest, data: pick(p.even, staleness), legend: corner{left: true}},
 		{name: "skewed-stale", title: "Skewed load: # stale over time", xLabel: seconds, yLabel: mappings, data: pick(p.skewed, stale)},
 		{name: "skewed-staleness", title: "Skewed load: max staleness of light writers over time", xLabel: seconds, yLabel: oldest, data: pick(p.skewed, light), legend: corner{left: true}},
 	}

@@ -175,7 +175,7 @@ func (l lag) max() float64 { return slices.Max(append([]float64{0}, l.staleness.
 // lag computes the lag, given that participant i has the writes of r up to version known(i, r).
 func (l *writeLog) lag(now time.Duration, known func(i, r int) clock.Version) lag {
 	n := len(l.writers)
-	sum, worst := 0, make([]float64, n)
+	sum, staleness := 0, make([]float64, n)
 	for r := range n {
 		w := &l.writers[r]
 		for i := range n {
@@ -184,8 +184,8 @@ func (l *writeLog) lag(now time.Duration, known func(i, r int) clock.Version) la
 			}
 			v := known(i, r)
 			sum += w.stale(v)
-			worst[r] = math.Max(worst[r], w.age(now, v).Seconds())
+			staleness[r] = math.Max(staleness[r], w.age(now, v).Seconds())
 		}
 	}
-	return lag{stale: float64(sum) / float64(n), staleness: worst}
+	return lag{stale: float64(sum) / float64(n), staleness: staleness}
 }

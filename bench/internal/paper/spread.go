@@ -97,15 +97,15 @@ func (p *experiments) printSpread(w io.Writer) []report.Target {
 		Title:  "Spread of one update to all nodes, no budget (rounds)",
 		Header: []string{"nodes", spreadLawName, "lower quartile", "median", "upper quartile", "deviation"},
 	}
-	worst := 0.0
+	maxDeviation := 0.0
 	for i, n := range p.spread {
 		times := p.spreadTimes[i]
 		median, law := report.Quantile(times, 0.5), spreadLaw(n)
-		worst = math.Max(worst, math.Abs(median-law))
+		maxDeviation = math.Max(maxDeviation, math.Abs(median-law))
 		t.Add(report.Fixed(n, 0), report.Fixed(law, 2), report.Fixed(report.Quantile(times, 0.25), 2), report.Fixed(median, 2), report.Fixed(report.Quantile(times, 0.75), 2), report.Deviation(median, law))
 	}
 	t.Print(w)
-	return []report.Target{report.AtMost("spread: median's distance from "+spreadLawName, worst, 0.5, 2, " rounds")}
+	return []report.Target{report.AtMost("spread: median's distance from "+spreadLawName, maxDeviation, 0.5, 2, " rounds")}
 }
 
 func (p *experiments) spreadFigure() figure {

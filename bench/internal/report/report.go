@@ -111,23 +111,23 @@ type Target struct {
 }
 
 // AtMost returns a target that is met if ours <= limit.
-func AtMost(what string, ours, limit float64, decimals int, unit string) Target {
-	return Target{what, Fixed(ours, decimals) + unit, "at most " + Fixed(limit, decimals) + unit, ours <= limit}
+func AtMost(name string, ours, limit float64, decimals int, unit string) Target {
+	return Target{name, Fixed(ours, decimals) + unit, "at most " + Fixed(limit, decimals) + unit, ours <= limit}
 }
 
 // AtLeast returns a target that is met if ours >= limit.
-func AtLeast(what string, ours, limit float64, decimals int, unit string) Target {
-	return Target{what, Fixed(ours, decimals) + unit, "at least " + Fixed(limit, decimals) + unit, ours >= limit}
+func AtLeast(name string, ours, limit float64, decimals int, unit string) Target {
+	return Target{name, Fixed(ours, decimals) + unit, "at least " + Fixed(limit, decimals) + unit, ours >= limit}
 }
 
 // Between returns a target that is met if low <= ours <= high.
-func Between(what string, ours, low, high float64, decimals int, unit string) Target {
-	return Target{what, Fixed(ours, decimals) + unit, Fixed(low, decimals) + " to " + Fixed(high, decimals) + unit, low <= ours && ours <= high}
+func Between(name string, ours, low, high float64, decimals int, unit string) Target {
+	return Target{name, Fixed(ours, decimals) + unit, Fixed(low, decimals) + " to " + Fixed(high, decimals) + unit, low <= ours && ours <= high}
 }
 
 // Near returns a target that is met if ours differs from published by at most the given fraction.
-func Near(what string, ours, published, fraction float64, decimals int, unit string) Target {
-	return Between(what, ours, published*(1-fraction), published*(1+fraction), decimals, unit)
+func Near(name string, ours, published, fraction float64, decimals int, unit string) Target {
+	return Between(name, ours, published*(1-fraction), published*(1+fraction), decimals, unit)
 }
 
 // PrintTargets prints a line for each target, and a summary.

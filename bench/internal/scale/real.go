@@ -118,10 +118,10 @@ func measureLoad(ctx context.Context, nodes cluster.Nodes, writers int, d time.D
 }
 
 // awaitAll waits until ok returns true for every node.
-func awaitAll(ctx context.Context, nodes cluster.Nodes, what string, ok func(c cluster.Node) bool) error {
+func awaitAll(ctx context.Context, nodes cluster.Nodes, condition string, ok func(c cluster.Node) bool) error {
 	for i, c := range nodes {
 		if err := cluster.Await(ctx, time.Minute, func() bool { return ok(c) }); err != nil {
-			return fmt.Errorf("only the first %d of %d nodes %s: %w", i, len(nodes), what, err)
+			return fmt.Errorf("only the first %d of %d nodes %s: %w", i, len(nodes), condition, err)
 		}
 	}
 	return nil
