@@ -3,23 +3,15 @@
 package main
 
 import (
-	"bytes"
-	"os/exec"
 	"strings"
 	"testing"
 )
 
 // TestQuick runs the README's command and checks that it meets the targets that hold at any size.
 func TestQuick(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "go", "run", "./bench", "paper", "-quick")
-	cmd.Dir = ".."
-	var progress bytes.Buffer
-	cmd.Stderr = &progress
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%v: %v, stderr\n%s", cmd, err, &progress)
-	}
-	if stdout := string(out); strings.Contains(stdout, "short  ") || strings.Count(stdout, "pass  ") < 8 {
-		t.Errorf("want at least 8 targets, all met; got:\n%s", stdout)
+	var stdout, stderr strings.Builder
+	code := run(t.Context(), []string{"paper", "-quick"}, &stdout, &stderr)
+	if out := stdout.String(); code != 0 || strings.Contains(out, "short  ") || strings.Count(out, "pass  ") < 8 {
+		t.Errorf("bench paper -quick = %d, want 0 and at least 8 targets, all met\nstdout:\n%s\nstderr:\n%s", code, out, &stderr)
 	}
 }

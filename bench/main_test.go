@@ -104,7 +104,6 @@ func TestInterrupted(t *testing.T) {
 		{[]string{"latency", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"idle", "-nodes", "2", "-duration", "1h"}, "run 1 of 1"},
 		{[]string{"scale"}, "simulated nodes"},
-		{[]string{"scale", "-quick", "-nodes", "3", "-digests", "sketch"}, "real nodes"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var stdout, stderr bytes.Buffer

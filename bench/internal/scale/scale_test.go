@@ -2,6 +2,7 @@ package scale
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -96,6 +98,14 @@ func TestScaleFlags(t *testing.T) {
 	}
 	if b, err := os.ReadFile(file); len(b) == 0 {
 		t.Errorf("the CPU profile is empty or missing: %v", err)
+	}
+}
+
+func TestMeasureRealCanceled(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := (options{real: 8, duration: time.Hour}).measureReal(ctx, sketchDigest); err == nil {
+		t.Error("measureReal with a canceled context succeeded, want an error")
 	}
 }
 
