@@ -1,0 +1,109 @@
+// Package handoff passes the updates that only one node has to the rest of the cluster before that
+// node stops. A leaving node does this itself. A process that has lost its name to a newer one does
+// it through a temporary handoff node.
+package handoff
+
+import (
+	"context"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Timeout is how long a handoff may go without progress.
+const Timeout = 5 * time.Second
+
+// A Handoff is run by a node that is about to stop.
+type Handoff struct {
+	core     *core.Core
+	hasPeers func() bool
+	interval time.Duration
+}
+
+// Begin tells the other nodes that this one is leaving, so that none of them hands off to it, and
+// starts to track which updates they have. minInterval is the shortest time between rounds. If the
+// core is closed, the handoff never completes.
+func Begin(c *core.Core, hasPeers func() bool, minInterval time.Duration) *Handoff {
+	// The only error is ErrClosed.
+	_ = c.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		e.BeginHandoff(now)
+		return engine.Output{}, nil
+	})
+	return &Handoff{core: c, hasPeers: hasPeers, interval: max(minInterval/2, time.Millisecond)}
+}
+
+// Depart hands off the node's state, and reports whether a peer has learned that the node is
+// retired. It retires the node once a peer has all of its writes, and either the handoff is
+// complete or all other live members are leaving too.
+func (h *Handoff) Depart(ctx context.Context) bool {
+	return h.gossipUntil(ctx, func(now time.Time, e *engine.Engine) bool {
+		if s := e.Handoff(); !e.IsDeparting() && (s.Done || s.AllLeaving) && e.Published() >= e.LastVersion() {
+			e.Depart(now)
+		}
+		return e.HasDeparted()
+	})
+}
+
+// Unpublished returns the updates of a replaced node that no peer is known to have, and the number
+// of keys that they affect.
+func Unpublished(replaced *core.Core) (updates []*model.Update, keys int) {
+	defer replaced.Mu.RUnlock(replaced.Mu.RLock())
+	return replaced.Engine.Bequest(time.Now(), replaced.Engine.Published())
+}
+
+// Forward runs on a handoff node. It sends the cluster the updates of the replaced node that
+// neither of the two knows it to have. It returns the number of keys that they affect, and whether
+// a peer has them now.
+func (h *Handoff) Forward(ctx context.Context, replaced *core.Core) (keys int, ok bool) {
+	updates, keys := h.missing(replaced)
+	if len(updates) == 0 {
+		return keys, true
+	}
+	// The only error is ErrClosed, and a closed node has no peers.
+	_ = h.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) { return e.Inherit(now, updates), nil })
+	return keys, h.gossipUntil(ctx, func(_ time.Time, e *engine.Engine) bool { return e.HasPassedOn() })
+}
+
+// missing is like Unpublished, but also leaves out the updates that the handoff node has heard of.
+func (h *Handoff) missing(replaced *core.Core) (updates []*model.Update, keys int) {
+	defer replaced.Mu.RUnlock(replaced.Mu.RLock())
+	defer h.core.Mu.RUnlock(h.core.Mu.RLock())
+	e := replaced.Engine
+	return e.Bequest(time.Now(), max(e.Published(), h.core.Engine.Head(e.Self())))
+}
+
+// gossipUntil gossips at the maximum rate until isDone returns true, and reports whether it did. It
+// gives up after Timeout without progress, when ctx ends, or when there is no peer.
+func (h *Handoff) gossipUntil(ctx context.Context, isDone func(time.Time, *engine.Engine) bool) bool {
+	stalled := time.NewTimer(Timeout)
+	defer stalled.Stop()
+	var progress uint64
+	ticker := time.NewTicker(h.interval)
+	defer ticker.Stop()
+	for h.hasPeers() {
+		done := false
+		// The only error is ErrClosed, and a closed node has no peers.
+		_ = h.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+			done = isDone(now, e)
+			if p := e.Handoff().Progress; p != progress {
+				progress = p
+				stalled.Reset(Timeout)
+			}
+			e.Hurry(now)
+			return engine.Output{}, nil
+		})
+		if done {
+			return true
+		}
+		select {
+		case <-ticker.C:
+		case <-stalled.C:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return false
+}

@@ -1,0 +1,109 @@
+// Package maintenance runs the background work of models that implement model.Tender, such as
+// removing the presence entries of nodes that are gone.
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// Config configures a Scheduler.
+type Config struct {
+	// Delay is the time between a wakeup and the pass, because changes come in bursts.
+	Delay time.Duration
+	// Retry is the time until the next pass after one that failed.
+	Retry time.Duration
+	// Period is the time until the next pass if nothing changes.
+	Period time.Duration
+	// Before runs at the start of each pass.
+	Before func(context.Context) error
+	Log    *slog.Logger
+}
+
+// A Scheduler calls Tend on all registered models after one of their spaces has changed, and
+// periodically.
+type Scheduler struct {
+	core *core.Core
+	cfg  Config
+	wake chan struct{} // capacity 1
+
+	// Guarded by the ordering lock.
+	models map[string]model.Tender // by space
+	// The result of the last lookup in models. Consecutive writes usually go to the same space.
+	lastSpace string
+	lastFound bool
+}
+
+// New returns a Scheduler with no models.
+func New(c *core.Core, cfg Config) *Scheduler {
+	return &Scheduler{core: c, cfg: cfg, wake: make(chan struct{}, 1), models: map[string]model.Tender{}}
+}
+
+// Add registers the model of a space, and schedules a pass. The ordering lock must be held.
+func (s *Scheduler) Add(space string, m model.Tender) {
+	s.models[space] = m
+	s.lastSpace, s.lastFound = "", false
+	s.Wake()
+}
+
+// Remove unregisters the model of a space, if there is one. The ordering lock must be held.
+func (s *Scheduler) Remove(space string) {
+	delete(s.models, space)
+	s.lastSpace, s.lastFound = "", false
+}
+
+// Wake schedules a pass.
+func (s *Scheduler) Wake() { core.Signal(s.wake) }
+
+// Notify schedules a pass if a change affects a registered model. The ordering lock must be held.
+func (s *Scheduler) Notify(changes []model.Change) {
+	for _, c := range changes {
+		if space := core.SpaceOf(c); space != s.lastSpace {
+			s.lastSpace, s.lastFound = space, s.models[space] != nil
+		}
+		if s.lastFound {
+			s.Wake()
+			return
+		}
+	}
+}
+
+// Run makes the passes until the core is closed.
+func (s *Scheduler) Run() {
+	for wait := s.cfg.Period; ; {
+		select {
+		case <-s.core.Done():
+			return
+		case <-s.wake:
+		case <-time.After(wait):
+		}
+		select {
+		case <-s.core.Done():
+			return
+		case <-time.After(s.cfg.Delay):
+		}
+		wait = s.cfg.Period
+		if err := s.pass(context.Background()); err != nil { // closing the node ends a blocked write
+			s.cfg.Log.Debug("space maintenance failed, will retry", "error", err)
+			wait = s.cfg.Retry
+		}
+	}
+}
+
+func (s *Scheduler) pass(ctx context.Context) error {
+	s.core.LockOrder()
+	models := slices.Collect(maps.Values(s.models))
+	s.core.UnlockOrder()
+	err := s.cfg.Before(ctx)
+	for _, m := range models {
+		err = errors.Join(err, m.Tend(ctx))
+	}
+	return err
+}

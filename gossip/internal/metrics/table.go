@@ -1,0 +1,269 @@
+package metrics
+
+import (
+	"time"
+	"unicode/utf8"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/pipeline"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// A Snapshot holds the values that one scrape reports. The first group of fields is documented in
+// gossip.Status.
+type Snapshot struct {
+	Stats                       engine.Stats
+	Spaces                      []engine.SpaceStatus
+	CatchUp                     engine.CatchUp
+	Store                       persist.Status
+	Clean, Synced               bool
+	Pending                     uint64
+	Links, Retired, FailedSeeds int
+	ClockAhead                  time.Duration
+	Oldest                      time.Time
+	Waiting, WaitingFor         []string
+
+	Members               []transport.Member
+	Replicas              int
+	Traffic               pipeline.Counts
+	Transport             map[string]uint64 // the transport's own counters
+	Throttle              *throttle.Stats   // nil without flow control
+	Refusals              map[verify.Refusal]uint64
+	Reloads               map[string]error // the latest result of each source
+	Undecodable           uint64
+	Watches, WatchPending int64
+}
+
+// maxWaitingForSeries limits the series of collection_waiting_for on one node.
+const maxWaitingForSeries = 100
+
+// nodeMetrics are reported by every node. To add a metric, add an entry here, and describe it in
+// gossip/docs/monitoring.md. If it needs a new value, add a field to Snapshot, and set it in
+// Node.metricsSnapshot.
+var nodeMetrics = []metric{
+	// Exchanges and updates.
+	family("exchanges_total", "Gossip exchanges that this node initiated, by result.",
+		[]string{"result"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.Stats.Exchanges.Equal), "equal")
+			emit(float64(s.Stats.Exchanges.Complete), "complete")
+			emit(float64(s.Stats.Exchanges.Partial), "partial")
+			emit(float64(s.Stats.Exchanges.Timeout), "timeout")
+		}),
+	counter("exchanges_answered_total", "Gossip exchanges that peers initiated and this node answered.",
+		func(s *Snapshot) uint64 { return s.Stats.Exchanges.Answered }),
+	family("updates_total", "Updates by direction: sent, received (new to this node), redundant (already known), or written (locally).",
+		[]string{"direction"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.Stats.UpdatesSent), "sent")
+			emit(float64(s.Stats.UpdatesApplied), "received")
+			emit(float64(s.Stats.UpdatesRedundant), "redundant")
+			emit(float64(s.Stats.UpdatesWritten), "written")
+		}),
+	family("live_updates_total", "Updates pushed over links, by direction: sent, received (new to this node), or redundant (already known).",
+		[]string{"direction"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.Stats.LiveSent), "sent")
+			emit(float64(s.Stats.LiveApplied), "received")
+			emit(float64(s.Stats.LiveRedundant), "redundant")
+		}),
+	counter("live_gaps_total", "Live messages that could not be fully applied because earlier updates were missing.",
+		func(s *Snapshot) uint64 { return s.Stats.LiveGaps }),
+	counter("open_holes_total", "Batches applied that omit a superseded update whose replacement has not arrived yet.",
+		func(s *Snapshot) uint64 { return s.Stats.OpenHoles }),
+	counter("batches_refused_total", "Batches of updates that were rejected instead of applied.",
+		func(s *Snapshot) uint64 { return s.Stats.BatchesRefused }),
+	counter("gaps_total", "Batches that started beyond this node's version vector, leaving a gap.",
+		func(s *Snapshot) uint64 { return s.Stats.Gaps }),
+	counter("pulls_total", "Requests for more updates that this node sent within an exchange.",
+		func(s *Snapshot) uint64 { return s.Stats.Pulls }),
+	counter("held_total", "Batches applied only in part because an update's timestamp was too far in the future.",
+		func(s *Snapshot) uint64 { return s.Stats.Held }),
+	counter("catch_ups_total", "Catch-ups (bulk transfers from one peer) that this node started.",
+		func(s *Snapshot) uint64 { return s.Stats.CatchUps }),
+	family("catch_up_versions", "Versions in the current catch-up, by state: have (received) or lacking (remaining); 0 when there is no catch-up.",
+		[]string{"state"}, func(s *Snapshot, emit emitFunc) {
+			emit(float64(s.CatchUp.Have), "have")
+			emit(float64(s.CatchUp.Want-s.CatchUp.Have), "lacking")
+		}),
+	gauge("pending", "Versions that this node was missing when it last compared with its peers.",
+		func(s *Snapshot) float64 { return float64(s.Pending) }),
+	gauge("clean", "1 while the state reflects exactly the updates in the version vector, 0 while a superseding update is still missing.",
+		func(s *Snapshot) float64 { return oneIf(s.Clean) }),
+	gauge("synced", "1 once this node has received the data that its peers had when it started, otherwise 0.",
+		func(s *Snapshot) float64 { return oneIf(s.Synced) }),
+
+	// Traffic.
+	family("bytes_total", "Bytes of encoded messages, excluding transport overhead.",
+		[]string{"direction", "channel"}, func(s *Snapshot, emit emitFunc) {
+			emit.each(s.Traffic.Sent.Bytes, "sent")
+			emit.each(s.Traffic.Received.Bytes, "received")
+		}),
+	family("messages_total", "Protocol messages, by direction and kind.",
+		[]string{"direction", "kind"}, func(s *Snapshot, emit emitFunc) {
+			emit.each(s.Traffic.Sent.Messages, "sent")
+			emit.each(s.Traffic.Received.Messages, "received")
+		}),
+	family("dropped_total", "Messages that were rejected or could not be sent, by reason.",
+		[]string{"reason"}, func(s *Snapshot, emit emitFunc) {
+			emit.each(s.Traffic.Dropped)
+		}),
+	family("transport_total", "Events counted by the transport, by counter name.",
+		[]string{"counter"}, func(s *Snapshot, emit emitFunc) {
+			emit.each(s.Transport)
+		}),
+	gauge("links", "Open connections that carry live updates.",
+		func(s *Snapshot) float64 { return float64(s.Links) }),
+
+	// Members and replicas.
+	family("members", "Known nodes, including this one, by state.",
+		[]string{"state"}, func(s *Snapshot, emit emitFunc) {
+			var counts [transport.Left + 1]int
+			for _, m := range s.Members {
+				if int(m.State) < len(counts) {
+					counts[m.State]++
+				}
+			}
+			for state, n := range counts {
+				emit(float64(n), transport.State(state).String())
+			}
+		}),
+	gauge("failed_seeds", "Seed addresses through which this node failed to join; 0 when it has other members.",
+		func(s *Snapshot) float64 { return float64(s.FailedSeeds) }),
+	gauge("replicas", "Replicas (node incarnations) that this node tracks.",
+		func(s *Snapshot) float64 { return float64(s.Replicas) }),
+	gauge("retired_nodes", "Node names with a retired incarnation: the node left, was retired, or restarted.",
+		func(s *Snapshot) float64 { return float64(s.Retired) }),
+	counter("vanished_total", "Replicas pruned from the version vector.",
+		func(s *Snapshot) uint64 { return s.Stats.Vanished }),
+	counter("epochs_total", "New incarnations that this node began while running.",
+		func(s *Snapshot) uint64 { return s.Stats.Epochs }),
+	gauge("clock_ahead_seconds", "How far this node's clock is ahead of the cluster's time; negative if it is behind.",
+		func(s *Snapshot) float64 { return s.ClockAhead.Seconds() }),
+
+	// Repair.
+	counter("forks_total", "Update IDs seen with two different contents, which means that two processes wrote as one replica.",
+		func(s *Snapshot) uint64 { return s.Stats.Forks }),
+	counter("mismatches_total", "Times that a peer had the same version vector as this node but a different state.",
+		func(s *Snapshot) uint64 { return s.Stats.Mismatches }),
+	counter("damaged_updates_total", "Updates found to be corrupted in memory or missing from their model.",
+		func(s *Snapshot) uint64 { return s.Stats.Damaged }),
+	counter("cleanings_total", "Snapshots that peers granted for a resync.",
+		func(s *Snapshot) uint64 { return s.Stats.Cleanings }),
+	counter("repairs_total", "Resyncs that began to compare states with a peer.",
+		func(s *Snapshot) uint64 { return s.Stats.Repairs }),
+	counter("rebased_total", "Resyncs that finished comparing states with a peer.",
+		func(s *Snapshot) uint64 { return s.Stats.Rebased }),
+	counter("repaired_updates_total", "Updates received through repair.",
+		func(s *Snapshot) uint64 { return s.Stats.Repaired }),
+	counter("repaired_bytes_total", "Bytes of keys and values received through repair.",
+		func(s *Snapshot) uint64 { return s.Stats.RepairedBytes }),
+	counter("resets_total", "Times that a resync removed updates that had been deleted or superseded elsewhere.",
+		func(s *Snapshot) uint64 { return s.Stats.Resets }),
+	counter("reset_updates_total", "Updates that resyncs removed because they had been deleted or superseded elsewhere.",
+		func(s *Snapshot) uint64 { return s.Stats.Dead }),
+	counter("reset_bytes_total", "Bytes of keys and values in the updates that resyncs removed.",
+		func(s *Snapshot) uint64 { return s.Stats.DeadBytes }),
+
+	// Tombstone collection.
+	counter("reports_total", "Reports that this node wrote to tell other members which updates it has.",
+		func(s *Snapshot) uint64 { return s.Stats.Reports }),
+	counter("collected_updates_total", "Tombstones and expired updates that were garbage collected.",
+		func(s *Snapshot) uint64 { return s.Stats.Collected }),
+	counter("collected_bytes_total", "Bytes of keys and values in tombstones and expired updates that were garbage collected.",
+		func(s *Snapshot) uint64 { return s.Stats.CollectedBytes }),
+	gauge("stable_lag_seconds", "Age of the oldest tombstone or expired update awaiting garbage collection; 0 when there is none.",
+		func(s *Snapshot) float64 { return ageOf(s.Oldest).Seconds() }),
+	gauge("collection_blocked", "Number of reasons that tombstone collection is currently waiting; see Status.Waiting.",
+		func(s *Snapshot) float64 { return float64(len(s.Waiting)) }),
+	family("collection_waiting_for", "1 for each node that tombstone collection is waiting for, up to 100 nodes.",
+		[]string{"peer"}, func(s *Snapshot, emit emitFunc) {
+			for _, name := range s.WaitingFor[:min(len(s.WaitingFor), maxWaitingForSeries)] {
+				if utf8.ValidString(name) { // names come from the network, and an invalid label value panics
+					emit(1, name)
+				}
+			}
+		}),
+
+	// Spaces and watches.
+	perSpace("retained_updates", "Updates held in a space, including tombstones.",
+		func(s *engine.SpaceStatus) float64 { return float64(s.Updates) }),
+	perSpace("tombstones", "Tombstones held in a space.",
+		func(s *engine.SpaceStatus) float64 { return float64(s.Tombstones) }),
+	perSpace("expired_updates", "Expired updates held in a space until they are garbage collected.",
+		func(s *engine.SpaceStatus) float64 { return float64(s.Expired) }),
+	perSpace("stored_bytes", "Bytes of keys and values held in a space.",
+		func(s *engine.SpaceStatus) float64 { return float64(s.Bytes) }),
+	perSpace("dead_bytes", "Bytes of tombstones and expired updates held in a space.",
+		func(s *engine.SpaceStatus) float64 { return float64(s.DeadBytes) }),
+	family("space_limit", "Configured limit of a space in keys or bytes; +Inf if there is none.",
+		[]string{"space", "limit"}, func(s *Snapshot, emit emitFunc) {
+			for _, space := range s.Spaces {
+				if space.Attached {
+					emit(infIfZero(int64(space.Limits.MaxKeys)), space.Space, "keys")
+					emit(infIfZero(space.Limits.MaxBytes), space.Space, "bytes")
+				}
+			}
+		}),
+	family("quota_refused_total", "Local writes rejected because the space was full.",
+		[]string{"space"}, func(s *Snapshot, emit emitFunc) {
+			for _, space := range s.Spaces {
+				if space.Attached {
+					emit(float64(space.Refused), space.Space)
+				}
+			}
+		}),
+	counter("type_conflicts_total", "Peers found to have attached a different model type to a space.",
+		func(s *Snapshot) uint64 { return s.Stats.TypeConflicts }),
+	counter("undecodable_total", "Reads of values that could not be decoded into the reader's type.",
+		func(s *Snapshot) uint64 { return s.Undecodable }),
+	gauge("watchers", "Active watches.",
+		func(s *Snapshot) float64 { return float64(s.Watches) }),
+	gauge("watch_pending", "Changes queued for watches, including those being delivered.",
+		func(s *Snapshot) float64 { return float64(s.WatchPending) }),
+
+	// Security and configuration.
+	counter("unauthorized_updates_total", "Updates ignored because Config.MayWrite does not permit their author to write to the space.",
+		func(s *Snapshot) uint64 { return s.Stats.Unauthorized }),
+	family("refused_updates_total", "Updates rejected for a missing or invalid signature, by the peer that sent them and the reason.",
+		[]string{"peer", "reason"}, func(s *Snapshot, emit emitFunc) {
+			for r, n := range s.Refusals {
+				emit(float64(n), r.Peer, r.Reason)
+			}
+		}),
+	family("reload_failed", "1 while the latest reload of a source of configuration, such as a key file, has failed, otherwise 0.",
+		[]string{"source"}, func(s *Snapshot, emit emitFunc) {
+			if len(s.Reloads) == 0 { // so that a query can tell a node without sources from one that is not scraped
+				emit(0, "")
+			}
+			for source, err := range s.Reloads {
+				emit(oneIf(err != nil), source)
+			}
+		}),
+}
+
+// storeMetrics are reported only by a node with a directory.
+var storeMetrics = []metric{
+	gauge("store_failing", "1 while changes cannot be written to disk and local writes are rejected, otherwise 0.",
+		func(s *Snapshot) float64 { return oneIf(s.Store.Failure != "") }),
+	counter("store_bytes_total", "Bytes of changes appended to the store's log.",
+		func(s *Snapshot) uint64 { return s.Store.Bytes }),
+	counter("store_commits_total", "Disk writes to the store's log. One write can hold many changes.",
+		func(s *Snapshot) uint64 { return s.Store.Commits }),
+	counter("store_snapshots_total", "Snapshots of the full state written to disk.",
+		func(s *Snapshot) uint64 { return s.Store.Snapshots }),
+}
+
+// throttleMetrics are reported only by a node with flow control.
+var throttleMetrics = []metric{
+	family("write_rate", "Flow control rates of this node in updates per second: desired (demand), maximum (allowed), and capacity (what exchanges can carry).",
+		[]string{"rate"}, func(s *Snapshot, emit emitFunc) {
+			emit(s.Throttle.Rates.Desired, "desired")
+			emit(s.Throttle.Rates.Maximum, "maximum")
+			emit(s.Throttle.Rates.Capacity, "capacity")
+		}),
+	counter("throttled_total", "Non-blocking writes rejected by flow control.",
+		func(s *Snapshot) uint64 { return s.Throttle.Rejected }),
+	gauge("writers_waiting", "Writes currently blocked by flow control.",
+		func(s *Snapshot) float64 { return float64(s.Throttle.Waiting) }),
+}

@@ -1,0 +1,94 @@
+package monitor
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// A node warns when collection has waited for the same node for stallReports report intervals, and
+// for at least minStall.
+const (
+	stallReports   = 6
+	minStall       = 5 * time.Second
+	stallRepeat    = 10 * time.Minute // between two warnings about the same node
+	maxStallLogged = 20               // names, and reasons, in one warning
+)
+
+// WatchCollection logs a warning when collection is blocked, until the core is closed. Listing the
+// awaited nodes takes O(nodes), so it runs on its own slow timer.
+func (m *Monitor) WatchCollection(reportInterval time.Duration) {
+	stalls := stallDetector{reportInterval: reportInterval}
+	ticker := time.NewTicker(max(reportInterval, time.Second))
+	defer ticker.Stop()
+	for {
+		select {
+		case <-m.core.Done():
+			return
+		case <-ticker.C:
+			m.warnIfStalled(&stalls)
+		}
+	}
+}
+
+func (m *Monitor) warnIfStalled(stalls *stallDetector) {
+	defer m.core.Mu.RUnlock(m.core.Mu.RLock())
+	var awaited []string
+	if m.core.Engine.OldestDead() > 0 {
+		awaited = m.core.Engine.Awaited()
+	}
+	if !stalls.observe(time.Now(), m.core.Engine.OldestDead(), awaited) {
+		return
+	}
+	_, reasons := m.core.Engine.Stable()
+	m.log.Logger().Warn("collection of deleted keys is blocked", // only queues the line
+		"waiting_for", awaited[:min(len(awaited), maxStallLogged)], "nodes", len(awaited),
+		"reasons", reasons[:min(len(reasons), maxStallLogged)])
+}
+
+// stallDetector decides when to warn, from periodic samples of the nodes that collection waits for.
+type stallDetector struct {
+	reportInterval time.Duration
+	oldest         clock.Timestamp  // the time of the oldest tombstone in the last sample
+	stalls         map[string]stall // the nodes in the last sample
+}
+
+// stall is an uninterrupted wait for one node.
+type stall struct {
+	since  time.Time // when the wait began, or the oldest tombstone last changed
+	warned time.Time // when the last warning was logged, or zero
+}
+
+// observe records a sample, and reports whether a warning is due.
+//
+// In a busy cluster, each sample may catch a healthy node between two reports. The oldest tombstone is
+// still collected then, so a new oldest one restarts every wait.
+func (d *stallDetector) observe(now time.Time, oldest clock.Timestamp, awaited []string) (warn bool) {
+	advanced := oldest > d.oldest
+	d.oldest = oldest
+	stalls := make(map[string]stall, len(awaited))
+	for _, name := range awaited {
+		s, ok := d.stalls[name]
+		if !ok || advanced {
+			s.since = now
+		}
+		stalls[name] = s
+		warn = warn || d.overdue(now, s) && (s.warned.IsZero() || now.Sub(s.warned) >= stallRepeat)
+	}
+	d.stalls = stalls
+	if !warn {
+		return false
+	}
+	for _, name := range awaited { // one warning covers all overdue nodes
+		if s := stalls[name]; d.overdue(now, s) {
+			s.warned = now
+			stalls[name] = s
+		}
+	}
+	return true
+}
+
+func (d *stallDetector) overdue(now time.Time, s stall) bool {
+	waited := now.Sub(s.since)
+	return waited >= minStall && waited/stallReports >= d.reportInterval
+}

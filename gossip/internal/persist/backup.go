@@ -1,0 +1,166 @@
+package persist
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+)
+
+// maxBacklog is the number of bytes of changes that may wait to be written to a backup.
+const maxBacklog = 64 << 20
+
+// A backlog holds the changes that were made during a backup and have not been written to it yet.
+type backlog struct {
+	mu         sync.Mutex
+	records    []byte
+	overflowed bool
+}
+
+func (b *backlog) add(changes []byte) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.overflowed = b.overflowed || len(b.records)+len(changes) > maxBacklog; b.overflowed {
+		b.records = nil
+	} else {
+		b.records = append(b.records, changes...)
+	}
+}
+
+// take returns the changes since the last call.
+func (b *backlog) take() ([]byte, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.overflowed {
+		return nil, fmt.Errorf("the destination is too slow: more than %d bytes of concurrent changes are waiting; use a faster destination, or retry under less write load", maxBacklog)
+	}
+	records := b.records
+	b.records = nil
+	return records, nil
+}
+
+// Backup writes a consistent snapshot to w while the engine keeps running. It passes all records
+// through sign first.
+func (s *Store) Backup(ctx context.Context, w io.Writer, sign func(records []byte) ([]byte, error)) error {
+	var changes backlog
+	s.addBacklog(&changes)
+	stopRecording := sync.OnceFunc(func() { s.removeBacklog(&changes) })
+	defer stopRecording()
+
+	out, err := store.NewBackup(w, store.Config{Rand: rand.Uint64, Release: release()})
+	if err != nil {
+		return err
+	}
+	write := func(records []byte) error {
+		signed, err := sign(records)
+		if err != nil {
+			return err
+		}
+		return out.Add(signed)
+	}
+	flush := func() error {
+		records, err := changes.take()
+		if err != nil {
+			return err
+		}
+		return write(records)
+	}
+	s.snapshot(func(part []byte) bool {
+		if err = errors.Join(ctx.Err(), s.core.Err()); err == nil {
+			err = write(part)
+		}
+		if err == nil {
+			err = flush()
+		}
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	stopRecording()
+	if err := flush(); err != nil {
+		return err
+	}
+	return out.End()
+}
+
+func (s *Store) addBacklog(b *backlog) {
+	s.core.LockOrder()
+	defer s.core.UnlockOrder()
+	if s.backups = append(s.backups, b); len(s.backups) == 1 {
+		s.setRecording(true)
+	}
+}
+
+func (s *Store) removeBacklog(b *backlog) {
+	s.core.LockOrder()
+	defer s.core.UnlockOrder()
+	if s.backups = slices.DeleteFunc(s.backups, func(o *backlog) bool { return o == b }); len(s.backups) == 0 {
+		s.setRecording(false)
+	}
+}
+
+// setRecording makes an engine without a directory report its changes, or stop doing so. One with a
+// directory always reports them. The ordering lock is held.
+func (s *Store) setRecording(on bool) {
+	if s.disk != nil {
+		return
+	}
+	s.core.Mu.Lock()
+	defer s.core.Mu.Unlock()
+	s.core.Engine.Record(on)
+}
+
+// LoadBackup loads a backup into a new engine, whichever node and cluster it came from.
+func LoadBackup(ctx context.Context, e *engine.Engine, from io.Reader) error {
+	err := store.ReadBackup(from, func(records []byte) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return record.Decode(records, func(c *record.Changes) error {
+			c.Owner, c.Check = nil, nil // both are specific to the backup's cluster
+			return e.Restore(c)
+		})
+	})
+	if err == nil {
+		e.Restored(time.Now())
+	}
+	return err
+}
+
+// Restore writes a backup to an empty directory, and makes owner the directory's owner.
+func Restore(ctx context.Context, dir string, owner record.Owner, from io.Reader) error {
+	var encoder record.Encoder
+	var otherCluster bool
+	return disk.Restore(dir, store.Config{Release: release()}, from, func(records []byte) ([]byte, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		var rewritten []byte
+		err := record.Decode(records, func(c *record.Changes) error {
+			c.Members, c.Former = nil, nil // the restored node may start among other nodes
+			if c.Owner != nil {
+				otherCluster = c.Owner.Cluster != owner.Cluster
+				c.Owner = &owner
+			}
+			if otherCluster { // hashes and signatures depend on the cluster name, so drop them
+				c.Check = nil
+				for _, u := range c.Came {
+					u.SetValue(u.Value, 0)
+				}
+			}
+			rewritten = encoder.Append(rewritten, c)
+			return nil
+		})
+		return rewritten, err
+	})
+}

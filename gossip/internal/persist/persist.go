@@ -1,0 +1,286 @@
+// Package persist records the changes of a node's engine. It appends them to the store on disk, if
+// the node has one, and to any backups in progress. It also loads stores and backups into an
+// engine.
+package persist
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+)
+
+// ErrStore is exported and documented by package gossip.
+var ErrStore = errors.New("gossip: the store fails")
+
+// A Store records the changes of one engine. Until Open succeeds, it has no directory and supports
+// only backups.
+type Store struct {
+	core     *core.Core
+	log      *logqueue.Queue
+	dir      string      // as configured
+	disk     *disk.Store // nil without a directory
+	deferred chan deferredSend
+
+	// Guarded by the ordering lock.
+	encoder record.Encoder
+	buffer  []byte
+	backups []*backlog // one for each backup in progress
+	scan    uint64     // ID of the latest snapshot on disk; see record.Check
+
+	closeOnce sync.Once
+	closeErr  error
+}
+
+// New returns a Store without a directory.
+func New(c *core.Core, log *logqueue.Queue) *Store { return &Store{core: c, log: log} }
+
+// Config describes a store's directory.
+type Config struct {
+	Dir  string
+	Sync disk.Sync
+	// Refill reports that the caller recovers from damage, so that the error needs no advice.
+	Refill bool
+	// WrapFiles, if not nil, wraps the files of Dir. Tests use it to inject faults.
+	WrapFiles func(store.Files) store.Files
+}
+
+// Open loads a directory into the engine, which must be new, and stores all later changes there. If
+// Open fails, the Store and the engine must not be used.
+func (s *Store) Open(ctx context.Context, cfg Config) error {
+	start, log, e := time.Now(), s.log.Logger(), s.core.Engine
+	s.dir, s.deferred = cfg.Dir, make(chan deferredSend, maxDeferred)
+	s.core.Mu.Lock() // a snapshot that is due immediately must wait until the engine is restored
+	var err error
+	s.disk, err = disk.Open(cfg.Dir, disk.Config{
+		State: s.diskSnapshot, Sync: cfg.Sync, Logger: log, Files: store.Config{Release: release()}, Through: cfg.WrapFiles,
+	}, s.loader(ctx, cfg.Dir))
+	if err != nil {
+		s.core.Mu.Unlock()
+		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, store.ErrDamaged) && !cfg.Refill {
+			err = fmt.Errorf("%w; set Config.Refill to move the damaged files aside and fetch the state from other nodes", err)
+		}
+		return err
+	}
+	e.Restored(time.Now())
+	changes := e.Changes()
+	s.core.Mu.Unlock()
+	// Compact before appending anything, so that a crash loop does not grow the directory. The
+	// snapshot already includes the changes, and applying them again is harmless.
+	if err := s.disk.Compact(ctx); err != nil {
+		_ = s.disk.Close() // nothing was appended
+		return fmt.Errorf("gossip: Config.Dir: %w", err)
+	}
+	s.core.LockOrder()
+	at := s.Append(changes)
+	s.core.UnlockOrder()
+	// The new incarnation must be on disk before any peer hears of it. If the disk fails, the node
+	// continues anyway, as it does after a later failure.
+	_ = s.disk.Wait(ctx, at)
+	updates := 0
+	for _, space := range e.Spaces() {
+		updates += space.Updates
+	}
+	log.Info("store opened", "dir", cfg.Dir, "updates", updates, "took", time.Since(start))
+	return nil
+}
+
+// release returns the version of this module, which is recorded in the files for later readers.
+func release() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	for _, m := range append(info.Deps, &info.Main) {
+		if m.Path == "github.com/insecure-scuttlebutt/scuttlebutt" {
+			return m.Version
+		}
+	}
+	return ""
+}
+
+// loader returns the function with which disk.Open decodes records and applies them to the engine.
+func (s *Store) loader(ctx context.Context, dir string) func(records []byte) (apply func() error) {
+	updates, logged := 0, time.Now()
+	return func(records []byte) func() error {
+		var all []*record.Changes
+		err := record.Decode(records, func(c *record.Changes) error {
+			all = append(all, c)
+			return nil
+		})
+		return func() error {
+			if err := errors.Join(err, ctx.Err()); err != nil {
+				return err
+			}
+			for _, c := range all {
+				if err := s.core.Engine.Restore(c); err != nil {
+					return err
+				}
+				updates += len(c.Came)
+				if c.Check != nil && c.Check.Sum == (engine.Hash{}) {
+					s.scan = c.Check.Scan
+				}
+			}
+			if now := time.Now(); now.Sub(logged) > time.Second {
+				logged = now
+				s.log.Logger().Info("loading the store", "dir", dir, "updates", updates)
+			}
+			return nil
+		}
+	}
+}
+
+// SetAside moves the files of a damaged store to a subdirectory, so that Open finds an empty one.
+func SetAside(dir string, log *slog.Logger, damage error) error {
+	to, err := disk.SetAside(dir)
+	if err != nil {
+		return fmt.Errorf("gossip: Config.Refill: cannot move the damaged files aside: %w; the damage is: %w", err, damage)
+	}
+	log.Error("the store is damaged: moved its files aside, and will fetch the state from other nodes", "kept", to, "error", damage)
+	return nil
+}
+
+// OnDisk reports whether the Store has a directory.
+func (s *Store) OnDisk() bool { return s.disk != nil }
+
+// NeedsRefill reports whether the directory was emptied by SetAside, and has not been refilled from
+// other nodes since.
+func (s *Store) NeedsRefill() bool { return s.disk != nil && disk.IsBare(s.disk.Dir()) }
+
+// RecordRefill waits until synced is closed, and then records on disk that the refill is complete.
+// If the core closes first, the node waits for other nodes again at its next start.
+func (s *Store) RecordRefill(synced <-chan struct{}) {
+	select {
+	case <-synced:
+	case <-s.core.Done():
+		select {
+		case <-synced:
+		default:
+			return
+		}
+	}
+	if err := disk.Refilled(s.disk.Dir()); err != nil {
+		s.log.Logger().Warn("cannot record that the refill is complete: the next start will wait for other nodes again", "error", err)
+	}
+}
+
+// Append records changes after all earlier ones, and returns their position for Wait. The ordering
+// lock must be held.
+func (s *Store) Append(c *record.Changes) disk.Position {
+	s.buffer = s.encoder.Append(s.buffer[:0], c)
+	var at disk.Position
+	if s.disk != nil {
+		at = s.disk.Append(s.buffer)
+	}
+	for _, b := range s.backups {
+		b.add(s.buffer)
+	}
+	if cap(s.buffer) > 1<<20 {
+		s.buffer = nil // do not keep the memory of one large write
+	}
+	return at
+}
+
+// Err returns the reason why local writes must be rejected, or nil if the store is healthy.
+func (s *Store) Err() error {
+	if s.disk == nil {
+		return nil
+	}
+	switch err := s.disk.Err(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, disk.ErrClosed):
+		return core.ErrClosed
+	default:
+		return fmt.Errorf("%w: %w", ErrStore, err)
+	}
+}
+
+// Wait waits until the changes at a position are as durable as Config.Sync requires.
+func (s *Store) Wait(ctx context.Context, at disk.Position) error {
+	if s.disk == nil {
+		return nil
+	}
+	return s.disk.Wait(ctx, at)
+}
+
+// maxDeferred is the number of messages that may wait for the disk.
+const maxDeferred = 1024
+
+// A deferredSend is a message that must not be sent until the changes up to a position are stored.
+type deferredSend struct {
+	engine.Envelope
+	after disk.Position
+}
+
+// Defer queues a message until all changes so far are stored. If the queue is full, it drops the
+// message, and the receiver asks again. The Store must have a directory.
+func (s *Store) Defer(e engine.Envelope) {
+	select {
+	case s.deferred <- deferredSend{e, s.disk.Latest()}:
+	default:
+	}
+}
+
+// SendDeferred passes each deferred message to send once it may be sent, until the core is closed.
+// Ending ctx interrupts a wait for the disk.
+func (s *Store) SendDeferred(ctx context.Context, send func(engine.Envelope)) {
+	for {
+		select {
+		case <-s.core.Done():
+			return
+		case d := <-s.deferred:
+			if s.disk.Wait(ctx, d.after) == nil {
+				send(d.Envelope)
+			}
+		}
+	}
+}
+
+// Status describes a store with a directory. See gossip.StoreStatus for the fields.
+type Status struct {
+	Dir       string
+	Failure   string
+	Bytes     uint64
+	Commits   uint64
+	Snapshots uint64
+}
+
+// Status returns the store's status, which is zero if it has no directory.
+func (s *Store) Status() Status {
+	if s.disk == nil {
+		return Status{}
+	}
+	stats := s.disk.Stats()
+	status := Status{Dir: s.dir, Bytes: stats.Bytes, Commits: stats.Commits, Snapshots: stats.Snapshots}
+	if err := s.disk.Err(); err != nil {
+		status.Failure = err.Error()
+	}
+	return status
+}
+
+// Close makes all changes durable and releases the directory. Later calls return the same result.
+func (s *Store) Close() error {
+	if s.disk == nil {
+		return nil
+	}
+	s.closeOnce.Do(func() {
+		s.core.LockOrder()
+		s.appendChecksum(s.scan)
+		s.core.UnlockOrder()
+		if s.closeErr = s.disk.Close(); s.closeErr != nil {
+			s.log.Log(slog.LevelError, "store closed with changes that were not written to disk", "error", s.closeErr)
+		}
+	})
+	return s.closeErr
+}

@@ -1,0 +1,134 @@
+// Package query is the RPC mechanism with which nodes ask each other for diagnostics. Requests and
+// responses are opaque bytes. They travel in ASK and ANSWER messages, which bypass the engine.
+package query
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+)
+
+const (
+	// retryInterval is the time after which a request is sent again. Any message may be lost, and a
+	// node that is busy with other requests ignores it.
+	retryInterval = time.Second
+	// maxHandlers is the number of requests that a node answers concurrently.
+	maxHandlers = 4
+)
+
+// ErrNoAnswer means that a peer did not answer before the context ended.
+var ErrNoAnswer = errors.New("gossip: no answer")
+
+// A Service sends a node's requests and answers those of its peers.
+type Service struct {
+	core   *core.Core
+	send   func(engine.Envelope)
+	answer func(request []byte) []byte
+
+	slots    chan struct{} // semaphore for handlers
+	handlers sync.WaitGroup
+
+	mu      sync.Mutex
+	lastID  uint64
+	pending map[uint64]chan<- []byte // by request ID; each has capacity 1
+}
+
+// New returns a Service that sends messages with send. It calls answer for each incoming request,
+// on a new goroutine and with no locks held.
+func New(c *core.Core, send func(engine.Envelope), answer func(request []byte) []byte) *Service {
+	return &Service{core: c, send: send, answer: answer, slots: make(chan struct{}, maxHandlers), pending: map[uint64]chan<- []byte{}}
+}
+
+// Ask sends a request to a peer until it responds. If ctx ends first, the error wraps ErrNoAnswer
+// and the cause. The peer may then be unreachable, or of a release that does not support requests.
+func (s *Service) Ask(ctx context.Context, peer string, request []byte) ([]byte, error) {
+	id, response := s.register()
+	defer s.unregister(id)
+	retry := time.NewTicker(retryInterval)
+	defer retry.Stop()
+	for {
+		if to, ok := s.replicaOf(peer); ok {
+			s.sendTo(to, message.Ask, id, request)
+		}
+		select {
+		case b := <-response:
+			return b, nil
+		case <-retry.C:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w from %q: %w", ErrNoAnswer, peer, context.Cause(ctx))
+		case <-s.core.Done():
+			return nil, s.core.Err()
+		}
+	}
+}
+
+// register returns the ID for a new request, and the channel on which its response arrives.
+func (s *Service) register() (id uint64, response <-chan []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lastID++
+	c := make(chan []byte, 1)
+	s.pending[s.lastID] = c
+	return s.lastID, c
+}
+
+// unregister removes a request and returns its channel, or nil if it was already removed.
+func (s *Service) unregister(id uint64) chan<- []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.pending[id]
+	delete(s.pending, id)
+	return c
+}
+
+// replicaOf returns a peer's current incarnation, if it is known and supports requests.
+func (s *Service) replicaOf(peer string) (clock.Replica, bool) {
+	defer s.core.Mu.RUnlock(s.core.Mu.RLock())
+	c, ok := s.core.Engine.Contact(peer)
+	return c.Life, ok && c.Format >= message.FormatNotes
+}
+
+func (s *Service) sendTo(to clock.Replica, kind message.Kind, id uint64, body []byte) {
+	reader := s.core.Mu.RLock()
+	self := s.core.Engine.Self()
+	s.core.Mu.RUnlock(reader)
+	s.send(engine.Envelope{To: to.Node, Stream: true, Message: &engine.Message{
+		Format: message.FormatNotes, Kind: kind, From: self, To: to.Epoch, Exchange: id, Note: body,
+	}})
+}
+
+// Handle processes an ASK or ANSWER message. It does not wait for the answer, and does not retain m.
+func (s *Service) Handle(m *engine.Message) {
+	from, id, body := m.From, m.Exchange, bytes.Clone(m.Note)
+	if m.Kind == message.Answer {
+		if c := s.unregister(id); c != nil {
+			c <- body
+		}
+		return
+	}
+	select {
+	case s.slots <- struct{}{}:
+	default:
+		return // the peer retries
+	}
+	defer s.core.Mu.RUnlock(s.core.Mu.RLock()) // no handler starts after the core is closed
+	if s.core.IsClosed() || m.To != s.core.Engine.Self().Epoch {
+		<-s.slots
+		return
+	}
+	s.handlers.Go(func() {
+		defer func() { <-s.slots }()
+		s.sendTo(from, message.Answer, id, s.answer(body))
+	})
+}
+
+// Wait waits for the running handlers. The core must be closed.
+func (s *Service) Wait() { s.handlers.Wait() }

@@ -1,0 +1,75 @@
+package roster
+
+import (
+	"maps"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// maxRemoved limits the number of removed nodes that Standings remembers.
+const maxRemoved = 10_000
+
+// Standings holds the last known state of every other node, for models that depend on membership.
+type Standings struct {
+	self        string
+	removeAfter time.Duration
+	// settled is when this node has run for removeAfter. From then on, a node that membership never
+	// reported may have been forgotten by all members.
+	settled time.Time
+
+	of      map[string]model.Standing
+	before  int // present nodes whose names sort before self
+	removed int // removed nodes
+}
+
+// NewStandings returns the standings for the node named self, which starts now.
+func NewStandings(now time.Time, self string, removeAfter time.Duration) *Standings {
+	return &Standings{self: self, removeAfter: removeAfter, settled: now.Add(removeAfter), of: map[string]model.Standing{}}
+}
+
+// Of returns the standing of a node whose latest update has the timestamp heard.
+func (s *Standings) Of(node string, heard clock.Timestamp) model.Standing {
+	if node == s.self {
+		return model.Present
+	}
+	if standing, ok := s.of[node]; ok {
+		return standing
+	}
+	// A node's updates can arrive before membership reports it, or long after it was forgotten.
+	now := time.Now()
+	if now.Before(s.settled) || now.Before(heard.Time().Add(s.removeAfter)) {
+		return model.Absent
+	}
+	return model.Removed
+}
+
+// IsFirst reports whether this node's name sorts before those of all present nodes.
+func (s *Standings) IsFirst() bool { return s.before == 0 }
+
+// Set records a peer's new state.
+func (s *Standings) Set(c Change) {
+	count := func(sign int) {
+		switch standing, ok := s.of[c.Name]; {
+		case ok && standing == model.Removed:
+			s.removed += sign
+		case ok && standing == model.Present && c.Name < s.self:
+			s.before += sign
+		}
+	}
+	count(-1)
+	switch c.State {
+	case engine.PeerAlive:
+		s.of[c.Name] = model.Present
+	case engine.PeerFailed:
+		s.of[c.Name] = model.Absent
+	default:
+		s.of[c.Name] = model.Removed
+	}
+	if count(+1); s.removed > maxRemoved {
+		maps.DeleteFunc(s.of, func(_ string, s model.Standing) bool { return s == model.Removed })
+		s.removed = 0
+	}
+}

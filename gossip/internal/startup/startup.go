@@ -1,0 +1,198 @@
+// Package startup tracks the two things that a new node waits for: admission as a member, after
+// which it accepts writes, and the initial sync, after which it has its cluster's data.
+package startup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+const (
+	// AdmissionTimeout is how long a node that has found peers waits for one of them to admit it.
+	// After that it accepts writes anyway, like one side of a partition.
+	AdmissionTimeout = 5 * time.Second
+	// seedPoll is how often a node that waits for its seeds checks whether they have answered.
+	seedPoll = 100 * time.Millisecond
+)
+
+// Config describes a starting node. The durations are those of gossip.Config.
+type Config struct {
+	// Transport is asked about its seeds, and is told when the node is synced.
+	Transport transport.Transport
+	// HasPeers reports whether the transport knows another live member.
+	HasPeers func() bool
+	// OnSynced is called once, with core.Mu held, when the initial sync completes.
+	OnSynced func(now time.Time)
+
+	HasSeeds  bool
+	Refilling bool // the node's files were damaged, so only other nodes have its state
+
+	JoinTimeout, Interval, MinInterval time.Duration
+}
+
+// A Tracker follows the startup of one node.
+type Tracker struct {
+	core    *core.Core
+	cfg     Config
+	synced  chan struct{} // closed when the initial sync is complete
+	aloneAt time.Time     // when the node stops waiting for its seeds
+
+	// Guarded by core.Mu.
+	admitted   chan struct{} // closed on admission, and nil from then on
+	foundPeers bool          // the engine is waiting for the state of its peers
+	refilling  bool
+}
+
+// Begin makes the engine join any peers that the transport has found, and starts tracking it.
+func Begin(c *core.Core, cfg Config) *Tracker {
+	now, joining := time.Now(), cfg.HasPeers()
+	t := &Tracker{core: c, cfg: cfg, synced: make(chan struct{}), aloneAt: now, refilling: cfg.Refilling}
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if joining {
+		t.admitted = make(chan struct{})
+		c.Engine.Join(now)
+	}
+	c.Engine.SetStarting(true)
+	if joining || cfg.HasSeeds || c.Engine.MissesMembers(now) {
+		t.aloneAt = now.Add(cfg.JoinTimeout)
+	}
+	c.Poll(now, t.poll)
+	return t
+}
+
+// poll ends each of the two waits once its condition is met.
+func (t *Tracker) poll(now time.Time) (due time.Time, done bool) {
+	e := t.core.Engine
+	if t.admitted != nil && !e.IsJoining(now) {
+		close(t.admitted)
+		t.admitted = nil
+	}
+	if !t.IsSynced() {
+		if complete, due := t.isComplete(now); !complete {
+			return due, false
+		}
+		e.SetStarting(false)
+		t.cfg.OnSynced(now)
+		if m, ok := t.cfg.Transport.(transport.ReadyMarker); ok {
+			m.MarkReady()
+		}
+		close(t.synced)
+	}
+	return time.Time{}, t.admitted == nil
+}
+
+// isComplete reports whether the initial sync is complete, and otherwise when a timeout may end it.
+func (t *Tracker) isComplete(now time.Time) (ok bool, due time.Time) {
+	e := t.core.Engine
+	if ok, due = e.Synced(now); !ok {
+		return false, due
+	}
+	// If no member is synced, a seed or a stored member that has not answered may hold the state.
+	switch answered, synced := e.SyncSources(); {
+	case synced:
+	case answered && now.Before(t.aloneAt) && (missesSeeds(t.cfg.Transport) || e.MissesMembers(now)):
+		return false, now.Add(min(seedPoll, t.aloneAt.Sub(now)))
+	case answered:
+	case now.Before(t.aloneAt):
+		return false, t.aloneAt
+	case !t.foundPeers && t.cfg.HasPeers(): // the engine has not been told about the peers yet
+		return false, now.Add(seedPoll)
+	case t.refilling, isForeign(t.cfg.Transport):
+		return false, now.Add(t.cfg.Interval)
+	}
+	return true, time.Time{}
+}
+
+// missesSeeds reports whether a transport has seeds that have not answered.
+func missesSeeds(in transport.Transport) bool {
+	t, ok := in.(interface{ MissesSeeds() bool })
+	return ok && t.MissesSeeds()
+}
+
+// isForeign reports whether a seed is reachable but rejects the node, for example because it has a
+// different key or cluster name.
+func isForeign(in transport.Transport) bool {
+	t, ok := in.(transport.Seeker)
+	return ok && slices.ContainsFunc(t.FailedSeeds(), func(f transport.SeedFailure) bool { return f.Foreign })
+}
+
+// SetPeers begins the wait for the state of the peers when the first ones appear. The engine must
+// already know them, and core.Mu must be held.
+func (t *Tracker) SetPeers(now time.Time, alive int) {
+	if alive > 0 && !t.foundPeers && !t.IsSynced() {
+		t.foundPeers = true
+		t.core.Engine.Await(now)
+	}
+}
+
+// NoteFullState records that the node has received a complete state over a stream. A refilling node
+// normally waits for other members. If it has no seeds, a stream may be its only source, so it
+// stops waiting for them.
+func (t *Tracker) NoteFullState() {
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	if !t.cfg.HasSeeds {
+		t.refilling = false
+	}
+}
+
+// Synced returns a channel that is closed when the initial sync is complete.
+func (t *Tracker) Synced() <-chan struct{} { return t.synced }
+
+// IsSynced reports whether the initial sync is complete.
+func (t *Tracker) IsSynced() bool {
+	select {
+	case <-t.synced:
+		return true
+	default:
+		return false
+	}
+}
+
+// WaitSynced waits for the initial sync. It fails if ctx ends, or if the node is closed or leaving.
+func (t *Tracker) WaitSynced(ctx context.Context) error {
+	if err := t.core.Available(); err != nil || t.IsSynced() {
+		return err
+	}
+	select {
+	case <-t.synced:
+		return t.core.Available()
+	case <-t.core.Done():
+		return t.core.Err()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// IsJoining reports whether the node is waiting for its first admission.
+func (t *Tracker) IsJoining() bool {
+	defer t.core.Mu.RUnlock(t.core.Mu.RLock())
+	return t.admitted != nil
+}
+
+// WaitAdmitted waits until a write that failed with engine.ErrJoining is worth retrying.
+func (t *Tracker) WaitAdmitted(ctx context.Context) error {
+	reader := t.core.Mu.RLock()
+	admitted, timeout := t.admitted, AdmissionTimeout
+	t.core.Mu.RUnlock(reader)
+	if admitted == nil { // the node was retired and is joining again, which nothing signals
+		timeout = t.cfg.MinInterval
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-admitted:
+		return nil
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-t.core.Done():
+		return t.core.Err()
+	}
+}

@@ -1,0 +1,203 @@
+// Package waiters implements the calls that wait for replication. Confirm waits until other nodes
+// have this node's writes, and Await waits until this node has the writes that a token covers.
+package waiters
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+)
+
+// ErrLost is exported and documented by package gossip.
+var ErrLost = errors.New("gossip: the write is lost, or was written again")
+
+// A Set holds the blocked calls of one node.
+type Set struct {
+	core    *core.Core
+	cluster string
+
+	// Guarded by core.Mu.
+	confirms []*confirmCall // in call order, so each needs at least the writes of the ones before it
+	awaits   []*awaitCall
+}
+
+// New returns an empty Set for a node of the named cluster.
+func New(c *core.Core, cluster string) *Set { return &Set{core: c, cluster: cluster} }
+
+// Check releases the calls whose condition is now met. Call it after the engine has handled message
+// m, and with nil after any other event that may matter, such as a tick or a membership change.
+// core.Mu must be held.
+func (s *Set) Check(now time.Time, m *engine.Message) {
+	e := s.core.Engine
+	if len(s.awaits) > 0 {
+		s.awaits = slices.DeleteFunc(s.awaits, func(a *awaitCall) bool {
+			done := s.advance(a, m == nil)
+			if done {
+				close(a.done)
+			}
+			return done
+		})
+	}
+	if len(s.confirms) == 0 || m != nil && !m.IsConfirmation() && m.Kind != engine.Ack {
+		return
+	}
+	var unmet []engine.Copies // if a call lacks these copies, so do all later calls
+	s.confirms = slices.DeleteFunc(s.confirms, func(c *confirmCall) bool {
+		if slices.Contains(unmet, c.copies) {
+			return false
+		}
+		if !e.IsConfirmed(now, c.request) {
+			unmet = append(unmet, c.copies)
+			return false
+		}
+		close(c.done)
+		return true
+	})
+	s.stopAskingIfIdle()
+}
+
+// stopAskingIfIdle stops the engine's ack requests if no call of Confirm is waiting.
+func (s *Set) stopAskingIfIdle() {
+	if len(s.confirms) == 0 {
+		s.core.Engine.EndInquiries()
+	}
+}
+
+type confirmCall struct {
+	copies  engine.Copies
+	request *engine.Inquiry
+	done    chan struct{} // closed when enough nodes have the writes
+}
+
+// A Shortfall describes how far an interrupted call of Confirm got.
+type Shortfall struct {
+	Have    int      // nodes that have the writes, including this one
+	Lacking []string // members that have not confirmed them
+}
+
+// Confirm waits until the given number of nodes have all local writes so far. If the wait is
+// interrupted, it returns a Shortfall along with the cause.
+func (s *Set) Confirm(ctx context.Context, copies engine.Copies) (*Shortfall, error) {
+	c := &confirmCall{copies: copies, done: make(chan struct{})}
+	err := s.core.Do(func(now time.Time, e *engine.Engine) (out engine.Output, _ error) {
+		if c.request, out = e.Inquire(now, copies); e.IsConfirmed(now, c.request) {
+			close(c.done)
+		} else {
+			s.confirms = append(s.confirms, c)
+		}
+		return out, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-c.done:
+		return nil, nil
+	case <-s.core.Done():
+		err = s.core.Err()
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+
+	s.core.Mu.Lock()
+	defer s.core.Mu.Unlock()
+	select {
+	case <-c.done: // confirmed in the meantime
+		return nil, nil
+	default:
+	}
+	s.confirms = slices.DeleteFunc(s.confirms, func(o *confirmCall) bool { return o == c })
+	s.stopAskingIfIdle()
+	lacking, have := s.core.Engine.Lacking(time.Now(), c.request)
+	return &Shortfall{Have: have, Lacking: lacking}, err
+}
+
+type awaitCall struct {
+	pending []target      // not seen yet
+	done    chan struct{} // closed when pending is empty or err is set
+	err     error
+}
+
+// A target is a token entry, and the progress of the search for its replica.
+type target struct {
+	tokenEntry
+	replica  clock.Replica // zero until the engine knows it
+	searched uint64        // Engine.Named at the time of the last search
+}
+
+// Await waits until the engine has seen the writes that the tokens cover.
+func (s *Set) Await(ctx context.Context, tokens ...string) error {
+	a := &awaitCall{done: make(chan struct{})}
+	for _, token := range tokens {
+		entries, err := decodeToken(s.cluster, token)
+		if err != nil {
+			return err
+		}
+		for _, entry := range entries {
+			a.pending = append(a.pending, target{tokenEntry: entry})
+		}
+	}
+	if err := s.core.Err(); err != nil {
+		return err
+	}
+	reader := s.core.Mu.RLock() // usually the writes have arrived, and a read lock is enough
+	done := s.advance(a, true)
+	s.core.Mu.RUnlock(reader)
+	if done || !s.addAwait(a) {
+		return a.err
+	}
+	select {
+	case <-a.done:
+		return a.err
+	case <-s.core.Done():
+		return s.core.Err()
+	case <-ctx.Done():
+		s.core.Mu.Lock()
+		defer s.core.Mu.Unlock()
+		s.awaits = slices.DeleteFunc(s.awaits, func(o *awaitCall) bool { return o == a })
+		return fmt.Errorf("gossip: await: the write has not reached this node yet: %w", ctx.Err())
+	}
+}
+
+// addAwait adds a call to the set, unless it can already return.
+func (s *Set) addAwait(a *awaitCall) (added bool) {
+	s.core.Mu.Lock()
+	defer s.core.Mu.Unlock()
+	if s.advance(a, true) {
+		return false
+	}
+	s.awaits = append(s.awaits, a)
+	return true
+}
+
+// advance drops the targets that the engine has seen, and reports whether the call can return. It
+// looks for unknown replicas only if search is set, because that is slow and the result changes
+// only with the membership. core.Mu is held, at least for reading.
+func (s *Set) advance(a *awaitCall, search bool) (done bool) {
+	e := s.core.Engine
+	for ; len(a.pending) > 0; a.pending = a.pending[1:] {
+		t := &a.pending[0]
+		if t.replica == (clock.Replica{}) && search && t.searched != e.Named() {
+			t.searched = e.Named()
+			t.replica, _ = e.FindLife(t.epoch, func(name string) bool { return string(nodeHash(s.cluster, name)) == t.nodeHash })
+		}
+		if t.replica == (clock.Replica{}) {
+			return false
+		}
+		seen, lost := e.HasSeen(clock.Dot{Replica: t.replica, Version: t.version})
+		if lost {
+			a.err = ErrLost
+			return true
+		}
+		if !seen {
+			return false
+		}
+	}
+	return true
+}
