@@ -5,46 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"slices"
-	"sync"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/logqueue"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
-
-// backup collects the changes that are made while a backup is written, until they are written, too.
-type backup struct {
-	mu   sync.Mutex
-	some []byte
-	lost bool // there were more than backupMost bytes
-}
-
-// backupMost is how many bytes of changes may wait until they are written to a backup.
-const backupMost = 64 << 20
-
-func (b *backup) note(changes []byte) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.lost = b.lost || len(b.some)+len(changes) > backupMost; b.lost {
-		b.some = nil
-	} else {
-		b.some = append(b.some, changes...)
-	}
-}
-
-// take returns the changes since the last call.
-func (b *backup) take() ([]byte, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.lost {
-		return nil, fmt.Errorf("the destination is too slow: more than %d bytes of concurrent changes are waiting; use a faster destination, or retry under less write load", backupMost)
-	}
-	some := b.some
-	b.some = nil
-	return some, nil
-}
 
 // Backup writes a consistent snapshot of the node's state to w, for use with [Restore] or
 // [OpenBackup]. Reads, writes, and gossip continue while it runs, and the snapshot holds the state
@@ -58,81 +25,24 @@ func (b *backup) take() ([]byte, error) {
 // w is so slow that more than 64 MiB of concurrent changes accumulate. The output is then
 // incomplete, and Restore rejects it.
 func (n *Node) Backup(ctx context.Context, w io.Writer) error {
-	if n.store == nil {
+	if !n.store.OnDisk() {
 		return errors.New("gossip: backup: Config.Dir is not set; to back up an in-memory node, call Sync with SyncConfig.WriteOnly")
 	}
-	if err := n.refusal(); err != nil {
+	if err := n.core.Available(); err != nil {
 		return err
 	}
 	if err := n.Synced(ctx); err != nil {
 		return fmt.Errorf("gossip: backup: the node has not caught up with its cluster: %w", err)
 	}
-	if err := n.store.backup(ctx, w); err != nil {
+	if err := n.writeBackup(ctx, w); err != nil {
 		return fmt.Errorf("gossip: backup: %w", err)
 	}
 	return nil
 }
 
-// record switches the recording of changes on or off for a node without a store, if due. A node with a
-// store always records them. Node.order is held.
-func (p *persistence) record(due, on bool) {
-	if p.disk != nil || !due {
-		return
-	}
-	p.node.mu.Lock()
-	defer p.node.mu.Unlock()
-	p.node.engine.Record(on)
-}
-
-func (p *persistence) backup(ctx context.Context, w io.Writer) error {
-	var changes backup
-	p.node.order.Lock()
-	p.backups = append(p.backups, &changes)
-	p.record(len(p.backups) == 1, true)
-	p.node.order.Unlock()
-	end := func() {
-		p.node.order.Lock()
-		defer p.node.order.Unlock()
-		before := len(p.backups)
-		p.backups = slices.DeleteFunc(p.backups, func(b *backup) bool { return b == &changes })
-		p.record(before == 1 && len(p.backups) == 0, false)
-	}
-	defer end()
-
-	out, err := store.NewBackup(w, store.Config{Rand: rand.Uint64, Release: release()})
-	if err != nil {
-		return err
-	}
-	flush := func() error {
-		some, err := changes.take()
-		if err == nil {
-			some, err = proveAll(p.node, some)
-		}
-		if err != nil {
-			return err
-		}
-		return out.Add(some)
-	}
-	p.state(func(part []byte) bool {
-		if err = errors.Join(ctx.Err(), p.node.Err()); err == nil {
-			part, err = proveAll(p.node, part)
-		}
-		if err == nil {
-			err = out.Add(part)
-		}
-		if err == nil {
-			err = flush()
-		}
-		return err == nil
-	})
-	if err != nil {
-		return err
-	}
-	end()
-	if err := flush(); err != nil {
-		return err
-	}
-	return out.End()
+// writeBackup writes a backup or a dump, which have the same format.
+func (n *Node) writeBackup(ctx context.Context, w io.Writer) error {
+	return n.store.Backup(ctx, w, func(records []byte) ([]byte, error) { return verify.SignRecords(n.author, records) })
 }
 
 // Restore reads a backup and writes it to cfg.Dir, creating the directory if necessary. A later
@@ -154,35 +64,59 @@ func Restore(ctx context.Context, cfg Config, from io.Reader) error {
 		return errors.New("gossip: restore: Config.Dir is not set")
 	}
 	cfg = cfg.withDefaults()
-	var encoder record.Encoder
-	var moved bool // to another cluster: hashes are different there
-	err := disk.Restore(cfg.Dir, store.Config{Release: release()}, from, func(records []byte) ([]byte, error) {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		var changed []byte
-		err := record.Decode(records, func(c *record.Changes) error {
-			c.Members, c.Former = nil, nil // the restored node may start among other nodes
-			if c.Owner != nil {
-				moved = c.Owner.Cluster != cfg.Cluster
-				c.Owner = &record.Owner{Cluster: cfg.Cluster, Node: cfg.Name}
-			}
-			if moved {
-				c.Check = nil
-				for _, u := range c.Came {
-					u.SetValue(u.Value, 0) // it proves nothing there
-				}
-			}
-			changed = encoder.Append(changed, c)
-			return nil
-		})
-		return changed, err
-	})
+	err := persist.Restore(ctx, cfg.Dir, record.Owner{Cluster: cfg.Cluster, Node: cfg.Name}, from)
 	if errors.Is(err, ErrExists) {
 		err = fmt.Errorf("%w; call Start to use the existing state, or restore into an empty directory", err)
 	}
 	if err != nil {
 		return fmt.Errorf("gossip: restore to %s: %w", cfg.Dir, err)
 	}
+	return nil
+}
+
+// OpenBackup loads a backup into memory and returns it as a node with no network. [Node.Status]
+// lists its spaces, which you read by attaching models. The caller must close the node. OpenBackup
+// returns [ErrDamaged] if the backup is damaged or incomplete.
+//
+// To recover old values in a running cluster, read them from this node and write them to the
+// cluster again. [Restore] cannot do that, because the cluster's later writes and deletes take
+// precedence over the restored values.
+func OpenBackup(ctx context.Context, from io.Reader) (*Node, error) {
+	n, err := openBackup(ctx, Config{Name: "backup"}, from)
+	if err != nil {
+		return nil, fmt.Errorf("gossip: open backup: %w", err)
+	}
+	return n, nil
+}
+
+// openBackup starts a node that has the state in a backup, and neither a network nor a log.
+func openBackup(ctx context.Context, cfg Config, from io.Reader) (*Node, error) {
+	cfg.Transport = make(noNetwork)
+	n, err := newNode(cfg.withDefaults(), logqueue.New(nil))
+	if err == nil {
+		err = persist.LoadBackup(ctx, n.core.Engine, from)
+	}
+	if err == nil {
+		err = n.run(cfg.Transport)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+// noNetwork is a transport with no other members.
+type noNetwork chan transport.Packet
+
+func (t noNetwork) Send(string, transport.Channel, []byte) error { return transport.ErrNoPeer }
+
+func (t noNetwork) Receive() <-chan transport.Packet { return t }
+
+func (t noNetwork) Members() ([]transport.Member, <-chan struct{}) {
+	return []transport.Member{{Name: "backup", Self: true}}, nil
+}
+
+func (t noNetwork) Close(context.Context) error {
+	close(t)
 	return nil
 }

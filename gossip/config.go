@@ -12,6 +12,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
@@ -237,9 +238,56 @@ type Config struct {
 	// unrelated to the seeds in Join. The default is 0, which selects a random seed.
 	Seed int64
 
-	through func(store.Files) store.Files // what the files of Dir are used through, in tests
-	passing bool                          // the node has what a dump has, while another one takes it
+	wrapFiles func(store.Files) store.Files // lets tests inject faults into Dir
+	temporary bool                          // the node exists only to serve a dump
 }
+
+// FlowControl selects the algorithm that limits a node's write rate to what gossip can carry. See
+// package [flowcontrol] and gossip/docs/flow-control.md.
+type FlowControl uint8
+
+// The flow control algorithms. All nodes of a cluster should use the same one, because a node with
+// FlowOff writes as fast as it can at the expense of the others.
+const (
+	// FlowQuota gives each node an equal share of the capacity, plus any share that other nodes
+	// leave unused. This is the default.
+	FlowQuota FlowControl = iota
+
+	// FlowAIMD is the additive-increase, multiplicative-decrease controller from section 4 of the
+	// Scuttlebutt paper. It lowers the rate when exchanges overflow and raises it when they do not.
+	FlowAIMD
+
+	// FlowOff disables flow control, so that writes are never throttled.
+	FlowOff
+)
+
+// String returns "quota", "aimd", or "off".
+func (f FlowControl) String() string {
+	if f > FlowOff {
+		return fmt.Sprintf("flow control %d", uint8(f))
+	}
+	return [...]string{"quota", "aimd", "off"}[f]
+}
+
+// Sync is the durability mode of a node with [Config.Dir]: [SyncAlways], [SyncInterval], or
+// [SyncNever]. It is unrelated to [Node.Sync].
+type Sync = disk.Sync
+
+const (
+	// SyncAlways makes a write return once it is durable on disk. Concurrent writes share one disk
+	// sync. This is the default.
+	SyncAlways = disk.SyncAlways
+
+	// SyncInterval makes a write return immediately, and syncs the disk once per second. The node
+	// can lose the last second of writes if the machine fails, or the last few milliseconds if only
+	// the process does.
+	SyncInterval = disk.SyncInterval
+
+	// SyncNever makes a write return immediately, and leaves syncing to the operating system. The
+	// node can lose all unsynced writes if the machine fails, or the last few milliseconds if only
+	// the process does.
+	SyncNever = disk.SyncNever
+)
 
 // Validate returns an error for the first field that is invalid after defaults are applied. The
 // error names the field, as in "gossip: Config.Name: is required". [Start] calls Validate.
@@ -255,8 +303,8 @@ func (c Config) Validate() error {
 		return bad("Name", "%d bytes exceeds the limit of %d", len(c.Name), engine.MaxName)
 	case !utf8.ValidString(c.Name):
 		return bad("Name", "%q is not valid UTF-8", c.Name)
-	case c.Metadata != nil && len(c.Metadata) > c.MaxUpdate-metadataRoom:
-		return bad("Metadata", "%d bytes exceeds the limit of %d that follows from Config.MaxUpdate (%d)", len(c.Metadata), c.MaxUpdate-metadataRoom, c.MaxUpdate)
+	case c.Metadata != nil && len(c.Metadata) > c.MaxUpdate-metadataOverhead:
+		return bad("Metadata", "%d bytes exceeds the limit of %d that follows from Config.MaxUpdate (%d)", len(c.Metadata), c.MaxUpdate-metadataOverhead, c.MaxUpdate)
 	case len(c.Cluster) > engine.MaxName:
 		return bad("Cluster", "%d bytes exceeds the limit of %d", len(c.Cluster), engine.MaxName)
 	case c.Verify != nil && c.Sign == nil:
@@ -279,10 +327,10 @@ func (c Config) Validate() error {
 		return bad("Flow", "%v is unknown: use FlowQuota, FlowAIMD, or FlowOff", c.Flow)
 	case c.Order > engine.Breadth:
 		return bad("Order", "%v is unknown: use engine.Hybrid, Span, Depth, or Breadth", c.Order)
-	case c.MaxUpdate < 0 || c.MaxUpdate > maxMaxUpdate:
-		return bad("MaxUpdate", "%d is out of range: must be between 0 and %d bytes", c.MaxUpdate, maxMaxUpdate)
-	case c.MaxDatagram < engine.MinMessage || c.MaxDatagram > maxMaxDatagram:
-		return bad("MaxDatagram", "%d is out of range: must be between %d and %d bytes", c.MaxDatagram, engine.MinMessage, maxMaxDatagram)
+	case c.MaxUpdate < 0 || c.MaxUpdate > maxUpdateLimit:
+		return bad("MaxUpdate", "%d is out of range: must be between 0 and %d bytes", c.MaxUpdate, maxUpdateLimit)
+	case c.MaxDatagram < engine.MinMessage || c.MaxDatagram > maxDatagramLimit:
+		return bad("MaxDatagram", "%d is out of range: must be between %d and %d bytes", c.MaxDatagram, engine.MinMessage, maxDatagramLimit)
 	case c.Sync > SyncNever:
 		return bad("Sync", "%d is unknown: use SyncAlways, SyncInterval, or SyncNever", c.Sync)
 	case c.Sync != SyncAlways && c.Dir == "":
@@ -307,11 +355,12 @@ func (c Config) Validate() error {
 	return c.validateSockets(bad)
 }
 
+// Limits on the fields of Config, in bytes.
 const (
-	metadataRoom   = 512      // what else an update of metadata may take: names, above all
-	maxMaxUpdate   = 15 << 20 // what fits into maxStream
-	maxWindow      = 1 << 30
-	maxMaxDatagram = 60_000 // what fits into one UDP packet, encrypted
+	metadataOverhead = 512      // the rest of an update that holds metadata, mostly names
+	maxUpdateLimit   = 15 << 20 // fits in pipeline.MaxMessage
+	maxWindow        = 1 << 30
+	maxDatagramLimit = 60_000 // fits in one UDP packet after encryption
 )
 
 func (c Config) validateNoSockets(bad func(field, format string, args ...any) error) error {
@@ -356,19 +405,11 @@ func (c Config) withDefaults() Config {
 	c.RemoveAfter, c.ReportInterval = e.RemoveAfter, e.ReportInterval
 	c.JoinTimeout = cmp.Or(c.JoinTimeout, 5*time.Second)
 	if c.Window = cmp.Or(c.Window, 1<<20); c.RoundsOnly {
-		c.Window = 0 // rounds carry everything, as their budget allows
+		c.Window = 0 // catch-ups use rounds, and keep to Budget
 	}
 	c.MaxDatagram = cmp.Or(c.MaxDatagram, 1200)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
-}
-
-// sketches returns when the engine is to make sketches.
-func (c Config) sketches() engine.Sketches {
-	if c.WholeVectors {
-		return engine.Sketches{From: -1}
-	}
-	return engine.Sketches{}
 }

@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Copies is the number of nodes, including the writer, that [Confirm] waits for. It is a positive
+// Copies is the number of nodes, including the writer, that [Node.Confirm] waits for. It is a positive
 // number, [Majority], or [All].
 type Copies = engine.Copies
 
@@ -17,11 +16,11 @@ const (
 	// Majority stands for more than half of the members.
 	Majority = engine.Majority
 
-	// All stands for every member, including recently failed ones. See [Confirm].
+	// All stands for every member, including recently failed ones. See [Node.Confirm].
 	All = engine.All
 )
 
-// A ConfirmError reports that [Confirm] ended before enough nodes had the writes. The writes remain
+// A ConfirmError reports that [Node.Confirm] ended before enough nodes had the writes. The writes remain
 // in effect and continue to replicate.
 type ConfirmError struct {
 	// Have is the number of nodes that have the writes, including this one.
@@ -54,14 +53,14 @@ func (e *ConfirmError) Error() string {
 // Unwrap returns e.Err.
 func (e *ConfirmError) Unwrap() error { return e.Err }
 
-// Confirm waits until the given number of nodes have everything that node has written so far. A
+// Confirm waits until the given number of nodes have everything that n has written so far. A
 // node has a write once its reads reflect that write or a later one that replaced it. A node with
 // [Config.Dir] must also have stored the write as durably as its [Config.Sync] requires.
 //
 //	if err := m.Set(ctx, "k", "v"); err != nil {
 //		return err
 //	}
-//	err := gossip.Confirm(ctx, node, gossip.Majority)
+//	err := node.Confirm(ctx, gossip.Majority)
 //
 // [Majority] and [All] track membership changes while Confirm waits. They count the members that
 // [Node.Members] reports as alive, suspect, or failed, except those that failed more than
@@ -75,30 +74,49 @@ func (e *ConfirmError) Unwrap() error { return e.Err }
 //
 // If the context ends or the node closes while Confirm waits, the error is a [*ConfirmError]. If
 // the node is already closed, it is [ErrClosed].
-func Confirm(ctx context.Context, node *Node, copies Copies) error {
+func (n *Node) Confirm(ctx context.Context, copies Copies) error {
 	if copies == 0 || copies < All {
 		return fmt.Errorf("gossip: Confirm: invalid number of copies %d: use a positive number, Majority, or All", copies)
 	}
-	w := &confirmCall{copies: copies, enough: make(chan struct{})}
-	err := node.do(func(now time.Time) (engine.Output, error) {
-		var out engine.Output
-		if w.inquiry, out = node.engine.Inquire(now, copies); node.engine.IsConfirmed(now, w.inquiry) {
-			close(w.enough)
-		} else {
-			node.waits.confirms = append(node.waits.confirms, w)
-		}
-		return out, nil
-	})
-	if err != nil {
-		return err
+	shortfall, err := n.waiters.Confirm(ctx, copies)
+	if shortfall != nil {
+		return &ConfirmError{Have: shortfall.Have, Lacking: shortfall.Lacking, Err: err, Wanted: max(0, int(copies))}
 	}
-	select {
-	case <-w.enough:
-		return nil
-	case <-node.done:
-		err = node.Err()
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	return node.waits.giveUp(node, w, err)
+	return err
+}
+
+// Token returns an opaque string that covers everything n has written so far. Pass it to [Node.Await]
+// on another node to read those writes there.
+//
+// A token is typically about 40 characters long, and at most 110. It contains only letters, digits,
+// "-", and "_", so it fits in a cookie or an HTTP header. It reveals neither the node's name nor
+// any data.
+func (n *Node) Token() string { return n.waiters.Token() }
+
+// Await waits until reads on n reflect the writes that the tokens cover, or later writes that
+// replaced them. It lets a client read its own writes after moving to another node. See [Node.Token].
+//
+//	if err := node.Await(ctx, token); err != nil {
+//		return err
+//	}
+//	v, ok := m.Get("k")
+//
+// Usually the writes have already arrived and Await returns immediately. A write that was lost in a
+// crash never arrives, so give ctx a deadline, and discard the token if the deadline passes.
+//
+// Await returns [ErrToken] for an invalid token, [ErrLost] if a write is known never to arrive,
+// [ErrClosed], or an error that wraps the context's error.
+func (n *Node) Await(ctx context.Context, tokens ...string) error {
+	return n.waiters.Await(ctx, tokens...)
+}
+
+// Confirm is equivalent to [Node.Confirm].
+func Confirm(ctx context.Context, node *Node, copies Copies) error { return node.Confirm(ctx, copies) }
+
+// Token is equivalent to [Node.Token].
+func Token(node *Node) string { return node.Token() }
+
+// Await is equivalent to [Node.Await].
+func Await(ctx context.Context, node *Node, tokens ...string) error {
+	return node.Await(ctx, tokens...)
 }

@@ -33,8 +33,8 @@
 //	return node.Leave(ctx) // hand off the latest writes, then stop
 //
 // A write is visible immediately on the node that made it, and reaches the other nodes
-// asynchronously. [Confirm] waits until other nodes have it. [Token] and [Await] let a client read
-// its own writes on another node.
+// asynchronously. [Node.Confirm] waits until other nodes have it. [Node.Token] and [Node.Await] let a
+// client read its own writes on another node.
 //
 // By default, nothing is stored on disk, and any process that can reach the port can join. Set
 // Config.Dir to persist the state. Set Config.TLS or Config.Key to encrypt traffic and keep

@@ -12,13 +12,15 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
 
-// A Cause classifies why a key is or is not visible on a node. See [Explain].
+// A Cause classifies why a key is or is not visible on a node. See [Node.Explain].
 type Cause string
 
-// The causes that [Explain] reports.
+// The causes that [Node.Explain] reports.
 const (
 	// CauseShown means that the node shows the latest write of the key.
 	CauseShown Cause = "shown"
@@ -66,7 +68,7 @@ const (
 	CauseUnknown Cause = "unknown"
 )
 
-// An Explanation is the result of [Explain].
+// An Explanation is the result of [Node.Explain].
 type Explanation struct {
 	// Cause is the reason in a form that programs can compare.
 	Cause Cause
@@ -88,13 +90,6 @@ type Explanation struct {
 // String returns e.Text.
 func (e Explanation) String() string { return e.Text }
 
-const (
-	// askOthers bounds how long Explain waits for members that it asks for what they have.
-	askOthers = 2 * time.Second
-	// askNode bounds how long it waits for the node in question.
-	askNode = 5 * time.Second
-)
-
 // Explain reports why a key in a space is or is not visible on the named node, which can be any
 // member of n's cluster. It asks every member what it holds for the key and compares the answers.
 //
@@ -105,82 +100,302 @@ const (
 // node, or until the context ends. A member that does not answer, for example because its release
 // is too old, is reported in the [Explanation] rather than as an error. Explain returns [ErrClosed]
 // if n is closed, and the context's error if the context is already done.
-func Explain(ctx context.Context, n *Node, space, key, node string) (Explanation, error) {
-	if err := cmp.Or(ctx.Err(), n.refusal()); err != nil {
+func (n *Node) Explain(ctx context.Context, space, key, node string) (Explanation, error) {
+	if err := cmp.Or(ctx.Err(), n.core.Available()); err != nil {
 		return Explanation{}, err
 	}
-	c := inquest{space: space, key: key, node: node, self: n.cfg.Name, now: clusterTime(n)}
+	d := diagnosis{space: space, key: key, node: node, self: n.cfg.Name, now: n.clusterTime()}
 	members := n.Members()
 	if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node }); i >= 0 {
-		c.member = &members[i]
+		d.member = &members[i]
 	}
-	q := keyQuestion{Space: space, Key: []byte(key)}
-	c.ask(ctx, n, members, q)
-	if latest, ok := c.latest(); ok {
-		q.Writer, q.At = latest.Replica, latest.Time
+	req := keyRequest{Space: space, Key: []byte(key)}
+	n.askOthers(ctx, &d, members, req)
+	if latest, ok := d.latest(); ok {
+		req.Writer, req.At = latest.Replica, latest.Time
 	}
-	ctx, cancel := context.WithTimeout(ctx, askNode)
+	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
-	c.view, c.err = viewOf(ctx, n, node, q)
-	if errors.Is(c.err, ErrClosed) {
-		return Explanation{}, c.err
+	d.state, d.err = n.keyStateOf(ctx, node, req)
+	if errors.Is(d.err, ErrClosed) {
+		return Explanation{}, d.err
 	}
-	if t := c.typeOfSpace(); !hasKeys[t] {
+	if t := d.modelType(); !hasKeys[t] {
 		return Explanation{}, fmt.Errorf("gossip: explain: space %q holds a model of type %s, which has no keys to look up", space, t)
 	}
-	c.contact, c.cut = contactOf(n, node), slices.Contains(unreached(n), node)
-	return c.verdict(), nil
+	d.contact, d.unreached = n.contact(node), slices.Contains(n.unreached(), node)
+	return d.explain(), nil
 }
 
-// hasKeys are the types of models whose keys are texts that users know. An empty type is a model
-// that says nothing, or a space that nobody has attached.
+// Explain is equivalent to [Node.Explain].
+func Explain(ctx context.Context, n *Node, space, key, node string) (Explanation, error) {
+	return n.Explain(ctx, space, key, node)
+}
+
+// LastWrite returns the author and the timestamp of the latest write or delete of a key that n
+// knows of. The result ok is false if n has no record of the key, or if the space has no attached
+// model that implements [model.Finder], as [model.Map] does.
+func (n *Node) LastWrite(space, key string) (writer clock.Replica, at time.Time, ok bool) {
+	u, _ := n.find(space, []byte(key))
+	if u == nil {
+		return writer, at, false
+	}
+	return u.Replica, u.Time.Time(), true
+}
+
+// LastWrite is equivalent to [Node.LastWrite].
+func LastWrite(n *Node, space, key string) (writer clock.Replica, at time.Time, ok bool) {
+	return n.LastWrite(space, key)
+}
+
+// hasKeys holds the model types whose keys are strings that users know. The type is empty if the
+// model reports none, or if no node has attached the space.
 var hasKeys = map[string]bool{"": true, "map": true, "register": true, "counter": true, "presence": true}
 
-func contactOf(n *Node, name string) engine.Contact {
-	defer n.mu.RUnlock(n.mu.RLock())
-	c, _ := n.engine.Contact(name)
-	return c
+func (n *Node) contact(name string) engine.Contact {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	contact, _ := n.core.Engine.Contact(name)
+	return contact
 }
 
-// viewOf returns what a node has of a key: this one, or a peer that is asked.
-func viewOf(ctx context.Context, n *Node, node string, q keyQuestion) (*keyView, error) {
-	if node == n.cfg.Name {
-		return viewKey(n, &q), nil
-	}
-	r, err := n.notes.ask(ctx, node, question{Key: &q})
-	if err == nil && r.Key == nil {
-		err = fmt.Errorf("%w from %q: the reply has no information about the key", errSilent, node)
-	}
-	return r.Key, err
-}
-
-// ask asks all members but the one in question, at the same time.
-func (c *inquest) ask(ctx context.Context, n *Node, members []Member, q keyQuestion) {
-	ctx, cancel := context.WithTimeout(ctx, askOthers)
+// askOthers asks all members except the target concurrently, and records the results in d.
+func (n *Node) askOthers(ctx context.Context, d *diagnosis, members []Member, req keyRequest) {
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
-	views := make([]*keyView, len(members))
-	var asked sync.WaitGroup
+	states := make([]*keyState, len(members))
+	var wg sync.WaitGroup
 	for i, m := range members {
-		if m.Name == c.node || m.State != transport.Alive && m.State != transport.Suspect {
+		if m.Name == d.node || !roster.IsLive(m.Member) {
 			continue
 		}
-		asked.Go(func() { views[i], _ = viewOf(ctx, n, m.Name, q) }) // who does not answer is silent
+		wg.Go(func() { states[i], _ = n.keyStateOf(ctx, m.Name, req) }) // an error counts as no answer
 	}
-	asked.Wait()
+	wg.Wait()
 	for i, m := range members {
 		switch {
-		case views[i] != nil:
-			c.others = append(c.others, testimony{m.Name, views[i]})
-		case m.Name != c.node && m.State != transport.Left:
-			c.silent = append(c.silent, m.Name)
-			if at := contactOf(n, m.Name).Heard; at.After(c.heard) {
-				c.heard = at
+		case states[i] != nil:
+			d.others = append(d.others, memberState{m.Name, states[i]})
+		case m.Name != d.node && m.State != transport.Left:
+			d.silent = append(d.silent, m.Name)
+			if at := n.contact(m.Name).Heard; at.After(d.heard) {
+				d.heard = at
 			}
 		}
 	}
 }
 
-// ago says how long ago something was.
+// A diagnosis holds the evidence for why a key is or is not visible on a target node.
+type diagnosis struct {
+	space, key string
+	node       string    // the target
+	self       string    // the node that is asking
+	now        time.Time // the cluster time
+
+	member    *Member        // the target, or nil if it is not a member
+	contact   engine.Contact // when the target was last heard from
+	unreached bool           // the target is alive, but this node cannot connect to it
+	state     *keyState      // the target's answer, or nil because of err
+	err       error
+
+	others []memberState // the answers of the other members
+	silent []string      // the other members that did not answer
+	heard  time.Time     // the latest contact with any of those
+}
+
+// A memberState is one member's answer.
+type memberState struct {
+	name  string
+	state *keyState
+}
+
+// all returns all answers, starting with the target's.
+func (d *diagnosis) all() []memberState {
+	if d.state == nil {
+		return d.others
+	}
+	return append([]memberState{{d.node, d.state}}, d.others...)
+}
+
+// latest returns the latest update of the key that any member has.
+func (d *diagnosis) latest() (latest keyUpdate, ok bool) {
+	for _, m := range d.all() {
+		for _, u := range m.state.Updates {
+			if !ok || u.Time > latest.Time || u.Time == latest.Time && u.Dot.Compare(latest.Dot) > 0 {
+				latest, ok = u, true
+			}
+		}
+	}
+	return latest, ok
+}
+
+// modelType returns the type of the space's model, or "" if no member reported one.
+func (d *diagnosis) modelType() string {
+	for _, m := range d.all() {
+		if t := m.state.Space.Type; t != "" {
+			return t
+		}
+	}
+	return ""
+}
+
+// explain draws the conclusion from the evidence.
+func (d *diagnosis) explain() Explanation {
+	latest, written := d.latest()
+	e := Explanation{Silent: d.silent}
+	if written {
+		e.Writer, e.Time = latest.Replica, latest.Time.Time()
+	}
+	switch {
+	case d.state == nil:
+		e.Cause, e.Text = d.explainSilence()
+	case !written:
+		e.Cause, e.Text = d.explainUnwritten()
+	case slices.ContainsFunc(d.state.Updates, func(u keyUpdate) bool { return u.Dot == latest.Dot }):
+		e.Cause, e.Text = d.explainPresent(latest)
+	default:
+		e.Cause, e.Text = d.explainMissing(latest)
+		e.Text += d.staleValue()
+	}
+	e.Text += d.wrongClock()
+	if len(d.silent) > 0 {
+		e.Text += fmt.Sprintf("; %s did not answer (last contact %s), so updates held only there are not considered", joinNames(d.silent), ago(time.Since(d.heard)))
+	}
+	return e
+}
+
+// explainSilence covers the case in which the target did not answer.
+func (d *diagnosis) explainSilence() (Cause, string) {
+	heard := "there has been no contact with it"
+	if !d.contact.Heard.IsZero() {
+		heard = "the last contact was " + ago(time.Since(d.contact.Heard))
+	}
+	switch {
+	case d.member == nil && d.strangers() > 0:
+		return CauseUnknown, fmt.Sprintf("no member is called %s; it may have a different encryption key or cluster name, because %d messages were rejected for that reason", d.node, d.strangers())
+	case d.member == nil:
+		return CauseUnknown, fmt.Sprintf("no member is called %s", d.node)
+	case d.member.State == transport.Left:
+		return CauseAway, d.node + " has left the cluster"
+	case d.member.State == transport.Failed && !d.contact.Failed.IsZero():
+		return CauseAway, fmt.Sprintf("%s is down or unreachable: it failed %s", d.node, ago(time.Since(d.contact.Failed)))
+	case d.member.State == transport.Failed:
+		return CauseAway, fmt.Sprintf("%s is down or unreachable: %s", d.node, heard)
+	case errors.Is(d.err, query.ErrNoAnswer) && d.unreached:
+		return CauseAway, fmt.Sprintf("%s is alive, but %s cannot connect to it: either the network between them is down, or one rejects the other's certificate or key; check their logs, or ask another node; %s", d.node, d.self, heard)
+	case errors.Is(d.err, query.ErrNoAnswer):
+		return CauseAway, fmt.Sprintf("%s is a member but did not answer; %s", d.node, heard)
+	}
+	return CauseAway, fmt.Sprintf("%s could not answer: %v", d.node, d.err)
+}
+
+// strangers returns the number of messages that this node rejected because of their key or cluster name.
+func (d *diagnosis) strangers() uint64 {
+	for _, m := range d.others {
+		if m.name == d.self {
+			return m.state.Strange
+		}
+	}
+	return 0
+}
+
+// explainUnwritten covers the case in which no member has an update of the key.
+func (d *diagnosis) explainUnwritten() (Cause, string) {
+	for _, m := range d.all() {
+		if s := m.state.Space; s.Refused > 0 {
+			return CauseFull, fmt.Sprintf("no node has the key, and %s has rejected writes to %q because the space is full there: it holds %d keys and %d bytes, and the limit is %s",
+				m.name, d.space, s.Keys(), s.Bytes, formatLimits(s.Limits))
+		}
+	}
+	if d.state.Early > 0 {
+		return CauseClock, "no node that answered has the key; " + d.describeHeld(d.state.Held.Node, d.state.Early)
+	}
+	if len(d.silent) > 0 && len(d.others) == 0 {
+		return CauseAway, d.node + " does not have the key and cannot reach any other node"
+	}
+	return CauseUnwritten, "no node has the key: either it was never written, or it was deleted or expired and has since been garbage collected"
+}
+
+func formatLimits(l engine.Limits) string {
+	switch {
+	case l.MaxKeys == 0:
+		return fmt.Sprintf("%d bytes", l.MaxBytes)
+	case l.MaxBytes == 0:
+		return fmt.Sprintf("%d keys", l.MaxKeys)
+	}
+	return fmt.Sprintf("%d keys and %d bytes", l.MaxKeys, l.MaxBytes)
+}
+
+// explainPresent covers the case in which the target has the latest update.
+func (d *diagnosis) explainPresent(latest keyUpdate) (Cause, string) {
+	writer, when := latest.Replica.Node, ago(d.now.Sub(latest.Time.Time()))
+	switch s := d.state.Space; {
+	case latest.Tombstone:
+		return CauseDeleted, fmt.Sprintf("%s deleted the key %s", writer, when)
+	case latest.Expired:
+		return CauseExpired, fmt.Sprintf("the key has expired: %s wrote it %s with a TTL", writer, when)
+	case !s.Attached:
+		return CauseDetached, fmt.Sprintf("%s has the key but only relays it, because its program has not attached the space %q", d.node, d.space)
+	case s.Conflict != "":
+		return CauseConflict, fmt.Sprintf("%s has the key, but the model types conflict: %q is a %s there and a %s", d.node, d.space, s.Type, s.Conflict)
+	}
+	return CauseShown, fmt.Sprintf("%s shows it, as %s wrote it %s", d.node, writer, when)
+}
+
+// explainMissing covers the case in which the target lacks the latest update.
+func (d *diagnosis) explainMissing(latest keyUpdate) (Cause, string) {
+	writer, when := latest.Replica.Node, ago(d.now.Sub(latest.Time.Time()))
+	reach := d.state.Reach
+	switch {
+	case d.state.Barred:
+		return CauseRefused, fmt.Sprintf("%s wrote the key %s, but is not permitted to write to %q by Config.MayWrite on %s", writer, when, d.space, d.node)
+	case reach.Version >= latest.Version && latest.Tombstone:
+		return CauseDeleted, fmt.Sprintf("%s deleted the key %s", writer, when)
+	case reach.Version >= latest.Version:
+		return CauseDeleted, fmt.Sprintf("%s knows that the key was removed; the members that still have it will catch up", d.node)
+	case reach.Early > 0:
+		return CauseClock, d.describeHeld(writer, reach.Early)
+	case reach.Awaited.Version > 0:
+		return CauseAwaits, fmt.Sprintf("%s wrote the key %s, but that write depends on an update from %s that %s has not received yet", writer, when, reach.Awaited.Replica.Node, d.node)
+	case reach.Full:
+		return CauseFull, fmt.Sprintf("%s cannot accept updates from %s because it has reached the limit on replicas", d.node, writer)
+	case reach.Refused:
+		return CauseRefused, fmt.Sprintf("%s wrote the key %s, but %s rejects updates from %s: they are unsigned, or %s does not know the signing key (see its log)",
+			writer, when, d.node, writer, d.node)
+	case d.state.From != "":
+		return CauseCatchingUp, fmt.Sprintf("%s wrote the key %s; %s is catching up from %s and has not received that write yet", writer, when, d.node, d.state.From)
+	}
+	return CauseUnderway, fmt.Sprintf("%s wrote the key %s, and %s has not received that write yet", writer, when, d.node)
+}
+
+// staleValue returns a clause about the older value that the target still shows, if there is one.
+func (d *diagnosis) staleValue() string {
+	for _, u := range d.state.Updates {
+		if !u.Tombstone && !u.Expired && d.state.Space.Attached {
+			return fmt.Sprintf("; it still shows the value that %s wrote %s", u.Replica.Node, ago(d.now.Sub(u.Time.Time())))
+		}
+	}
+	return ""
+}
+
+// describeHeld returns a clause about the target holding back a writer's updates.
+func (d *diagnosis) describeHeld(writer string, early clock.Timestamp) string {
+	return fmt.Sprintf("%s is holding back updates from %s because their timestamps are %v in the future",
+		d.node, writer, early.Time().Sub(d.state.Now).Round(time.Second))
+}
+
+// wrongClock returns a clause about the first member whose clock is wrong, if there is one.
+func (d *diagnosis) wrongClock() string {
+	for _, m := range d.all() {
+		if a := m.state.Ahead; a > 0 {
+			return fmt.Sprintf("; the clock of %s is %v ahead", m.name, a.Round(time.Second))
+		} else if a < 0 {
+			return fmt.Sprintf("; the clock of %s is %v behind", m.name, (-a).Round(time.Second))
+		}
+	}
+	return ""
+}
+
+// ago formats the age of an event.
 func ago(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:
@@ -195,8 +410,8 @@ func ago(d time.Duration) string {
 	return d.String() + " ago"
 }
 
-// listed joins names as a sentence does.
-func listed(names []string) string {
+// joinNames formats a list as "a, b and c".
+func joinNames(names []string) string {
 	if len(names) < 2 {
 		return strings.Join(names, "")
 	}

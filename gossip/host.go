@@ -4,66 +4,65 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 var (
-	_ model.Host       = (*host)(nil)
-	_ model.DraftHost  = (*host)(nil)
-	_ model.ReportHost = (*host)(nil)
-	_ model.SyncedHost = (*host)(nil)
+	_ model.Host         = (*host)(nil)
+	_ model.DraftHost    = (*host)(nil)
+	_ model.ReportHost   = (*host)(nil)
+	_ model.SeedHost     = (*host)(nil)
+	_ model.SelfHost     = (*host)(nil)
+	_ model.StableHost   = (*host)(nil)
+	_ model.StandingHost = (*host)(nil)
+	_ model.SyncedHost   = (*host)(nil)
 )
 
-// host is one space of a node, as its handle sees it.
+// A host connects the model of one attached space to the node. Every local write goes through it.
 type host struct {
 	node  *Node
+	mu    *core.RWLock // node.core.Mu; the copy keeps readers away from memory that writers modify
 	space string
 	model model.Model
 	gone  chan struct{} // closed when the model is detached
 
-	// Guarded by Node.mu.
-	detached bool
-	told     []func(node string) // of changes of standings
-	conflict string              // of model types, if one was logged
-	tx       model.Tx            // of the write under way
+	// Guarded by mu.
+	detached   bool
+	onStanding []func(node string)
+	tx         model.Tx // reused for each write
 }
 
 // RLock implements model.Host.
-func (h *host) RLock() (reader int) { return h.node.mu.RLock() }
+func (h *host) RLock() (reader int) { return h.mu.RLock() }
 
 // RUnlock implements model.Host.
-func (h *host) RUnlock(reader int) { h.node.mu.RUnlock(reader) }
+func (h *host) RUnlock(reader int) { h.mu.RUnlock(reader) }
 
 // Write implements model.Host.
 func (h *host) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
-	return h.submit(ctx, wait, request{f: f})
+	return h.write(ctx, wait, writeRequest{f: f})
 }
 
 // WriteDraft implements model.DraftHost.
 func (h *host) WriteDraft(ctx context.Context, wait bool, d model.Draft) error {
-	return h.submit(ctx, wait, request{one: [1]model.Draft{d}})
+	return h.write(ctx, wait, writeRequest{one: [1]model.Draft{d}})
 }
 
-// Undecodable implements model.ReportHost.
-func (h *host) Undecodable(u *model.Update, err error) {
-	n := h.node
-	n.counters.undecodable.Add(1)
-	n.lines.Limited("undecodable "+h.space, slog.LevelWarn, "cannot decode a value: the writer uses a different value type for this space",
-		"space", h.space, "writer", u.Replica, "error", err)
+// A writeRequest is either a function that adds drafts to a transaction, or a single draft.
+type writeRequest struct {
+	f   func(*model.Tx) error
+	one [1]model.Draft // used if f is nil
 }
 
-// request is what is to be written.
-type request struct {
-	f   func(*model.Tx) error // puts drafts; nil: there is one
-	one [1]model.Draft
-}
-
-// drafts returns what is to be written; tx may keep it.
-func (r *request) drafts(tx *model.Tx) ([]model.Draft, error) {
+// drafts returns the drafts to write. They may be valid only until tx is reset.
+func (r *writeRequest) drafts(tx *model.Tx) ([]model.Draft, error) {
 	if r.f == nil {
 		return r.one[:], nil
 	}
@@ -71,83 +70,123 @@ func (r *request) drafts(tx *model.Tx) ([]model.Draft, error) {
 	return tx.Drafts(), err
 }
 
-// submit does a write, when it is its turn, and returns when it is stored.
-func (h *host) submit(ctx context.Context, wait bool, r request) error {
-	at, err := h.enter(ctx, wait, &r)
+// write makes a write, and waits until it is stored. If the node is joining or the write is
+// throttled, it waits if wait is set, and otherwise fails.
+func (h *host) write(ctx context.Context, wait bool, r writeRequest) error {
+	n := h.node
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	at, err := h.tryWrite(&r, false)
+	for wait && errors.Is(err, ErrJoining) {
+		if err := n.startup.WaitAdmitted(ctx); err != nil {
+			return err
+		}
+		at, err = h.tryWrite(&r, false)
+	}
+	if errors.Is(err, ErrThrottled) {
+		if !wait {
+			n.throttle.CountRejected()
+			return err
+		}
+		at, err = h.writeThrottled(ctx, &r)
+	}
 	if err != nil {
 		return err
 	}
-	return h.node.store.wait(ctx, at)
+	return n.store.Wait(ctx, at)
 }
 
-// enter does a write, when it is its turn.
-func (h *host) enter(ctx context.Context, wait bool, r *request) (disk.Position, error) {
-	if err := ctx.Err(); err != nil {
+// writeThrottled waits for the throttle, and then makes the write.
+func (h *host) writeThrottled(ctx context.Context, r *writeRequest) (at disk.Position, err error) {
+	n, start := h.node, time.Now()
+	err = n.throttle.Wait(ctx, n.core, func() error {
+		at, err = h.tryWrite(r, true)
+		return err
+	})
+	n.metrics.ObserveWait(time.Since(start))
+	return at, err
+}
+
+// tryWrite makes a write and handles its output. It returns ErrThrottled if the write has to wait,
+// unless it has already waited. It calls handle itself, instead of using core.Do, to get the
+// position of the write in the store.
+func (h *host) tryWrite(r *writeRequest, waited bool) (disk.Position, error) {
+	n := h.node
+	if err := n.store.Err(); err != nil {
 		return disk.Position{}, err
 	}
-	at, err := h.write(r, false)
-	for wait && errors.Is(err, ErrJoining) {
-		if err := h.node.awaitAdmission(ctx); err != nil {
-			return at, err
-		}
-		at, err = h.write(r, false)
-	}
-	switch {
-	case !errors.Is(err, ErrThrottled):
-		return at, err
-	case !wait:
-		h.node.throttle.refused.Add(1)
-		return at, err
-	}
-	return h.wait(ctx, r)
-}
-
-// wait does a write when it is its turn.
-func (h *host) wait(ctx context.Context, r *request) (at disk.Position, err error) {
-	n := h.node
-	begin := time.Now()
-	defer func() { n.metrics.waited(time.Since(begin)) }()
-	n.throttle.waiting.Add(1)
-	defer n.throttle.waiting.Add(-1)
-	pass, err := n.throttle.await(ctx, n.done)
-	switch {
-	case errors.Is(err, ErrClosed):
-		return at, n.Err()
-	case err != nil:
-		return at, err
-	}
-	defer pass()
-	return h.write(r, true)
-}
-
-// write does a write unless it has to wait: for that it returns ErrThrottled. A
-// write that has waited goes through.
-func (h *host) write(r *request, waited bool) (disk.Position, error) {
-	n := h.node
-	if err := n.store.refusal(); err != nil {
-		return disk.Position{}, err
-	}
-	return n.commit(func(now time.Time) (engine.Output, error) {
+	n.core.LockOrder()
+	defer n.core.UnlockOrder()
+	out, changes, err := n.core.Call(func(now time.Time, e *engine.Engine) (engine.Output, error) {
 		switch {
-		case n.leaving:
+		case n.core.IsLeaving():
 			return engine.Output{}, ErrClosed
 		case h.detached:
 			return engine.Output{}, model.ErrDetached
 		}
-		open := waited || n.throttle.isOpen(now)
-		if !open && !n.throttle.hasUnsent(n.engine) {
-			return engine.Output{}, n.throttle.refuse(now)
+		open := waited || n.throttle.IsOpen(now)
+		if !open && !n.throttle.HasUnsent(e) {
+			return engine.Output{}, n.throttle.Refuse(now)
 		}
 		defer h.tx.Reset()
 		drafts, err := r.drafts(&h.tx)
 		if err != nil || len(drafts) == 0 {
 			return engine.Output{}, err
 		}
-		if !open && !n.throttle.isFree(n.engine, h.space, drafts) {
-			return engine.Output{}, n.throttle.refuse(now)
+		if !open && !n.throttle.IsFree(e, h.space, drafts) {
+			return engine.Output{}, n.throttle.Refuse(now)
 		}
-		out, err := n.engine.Write(now, h.space, drafts)
-		n.throttle.charge(now, n.engine, out.Changed)
+		out, err := e.Write(now, h.space, drafts)
+		n.throttle.Charge(now, e, out.Changed)
 		return out, err
 	})
+	return n.handle(out, changes), err
 }
+
+// Watch implements model.Host.
+func (h *host) Watch(ctx context.Context, w model.Watcher) func(yield func() bool) {
+	return func(yield func() bool) { h.node.watches.Run(ctx, h.space, h.gone, w, yield) }
+}
+
+// AwaitSynced implements model.SyncedHost.
+func (h *host) AwaitSynced(ctx context.Context) bool {
+	select {
+	case <-h.node.startup.Synced():
+	case <-h.node.Done():
+	case <-h.gone:
+	case <-ctx.Done():
+	}
+	return h.node.startup.IsSynced()
+}
+
+// Undecodable implements model.ReportHost.
+func (h *host) Undecodable(u *model.Update, err error) {
+	n := h.node
+	n.undecodable.Add(1)
+	n.logs.Limited("undecodable "+h.space, slog.LevelWarn, "cannot decode a value: the writer uses a different value type for this space",
+		"space", h.space, "writer", u.Replica, "error", err)
+}
+
+// Self implements model.SelfHost.
+func (h *host) Self() clock.Replica { return h.node.core.Engine.Self() }
+
+// Next implements model.VersionHost.
+func (h *host) Next() clock.Version { return h.node.core.Engine.LastVersion() + 1 }
+
+// Stable implements model.StableHost.
+func (h *host) Stable() clock.Timestamp { return h.node.core.Engine.StableTime() }
+
+// Seed implements model.SeedHost.
+func (h *host) Seed() uint64 { return rand.Uint64() }
+
+// Standing implements model.MemberHost.
+func (h *host) Standing(node string, heard clock.Timestamp) model.Standing {
+	return h.node.standings.Of(node, heard)
+}
+
+// First implements model.MemberHost.
+func (h *host) First() bool { return h.node.standings.IsFirst() }
+
+// OnStanding implements model.StandingHost.
+func (h *host) OnStanding(changed func(node string)) { h.onStanding = append(h.onStanding, changed) }

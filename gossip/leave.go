@@ -6,14 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/handoff"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 )
-
-// handOver is how long a handoff may go without progress.
-const handOver = 5 * time.Second
 
 // Leave shuts the node down gracefully. It stops accepting writes, and hands off its state: it
 // waits until members that are not leaving have every update that this node has, from any writer.
@@ -30,16 +31,15 @@ const handOver = 5 * time.Second
 // [Config.Join] ever led to another node, or a seed has a different key or cluster name. A node
 // with a working [Config.Dir] never returns it, because its keys are back when it restarts.
 func (n *Node) Leave(ctx context.Context) error {
-	if !refuseWrites(n) {
+	if !n.refuseWrites() {
 		return cmp.Or(n.Err(), ErrClosed)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(n.patience, cancel)
+	stop := context.AfterFunc(n.graceful, cancel)
 	defer stop()
-	_ = n.beginHandoff() // the only error is ErrClosed, which shutdown reports
-	handed := n.handOver(ctx, departs) || !n.hasPeers()
-	loss := n.loss()
+	handed := n.beginHandoff().Depart(ctx) || !n.hasPeers()
+	loss := n.reportLoss()
 	if err := n.shutdown(ctx); err != nil {
 		return errors.Join(loss, err)
 	}
@@ -53,38 +53,35 @@ func (n *Node) Leave(ctx context.Context) error {
 	}
 }
 
-// beginHandoff tells the other nodes that this one is leaving, and starts to track what they have.
-func (n *Node) beginHandoff() error {
-	return n.do(func(now time.Time) (engine.Output, error) {
-		n.engine.BeginHandoff(now)
-		return engine.Output{}, nil
-	})
-}
-
-// refuseWrites makes the node reject further writes. It returns false if the node was already closed
-// or leaving.
-func refuseWrites(n *Node) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.closed != nil || n.leaving {
+// refuseWrites makes the node reject further writes. It returns false if the node was already
+// closed or leaving.
+func (n *Node) refuseWrites() bool {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.IsClosed() || n.core.IsLeaving() {
 		return false
 	}
-	n.leaving = true
-	n.throttle.leave(time.Now())
+	n.core.SetLeaving()
+	n.throttle.Disable(time.Now())
 	return true
 }
 
-// loss logs and returns ErrNotHandedOver if closing this node may lose keys that others should have.
-func (n *Node) loss() error {
-	if n.store != nil && n.store.refusal() == nil {
+func (n *Node) beginHandoff() *handoff.Handoff {
+	return handoff.Begin(n.core, n.hasPeers, n.cfg.MinInterval)
+}
+
+// reportLoss logs and returns ErrNotHandedOver if closing this node may lose keys that others
+// should have.
+func (n *Node) reportLoss() error {
+	if n.store.OnDisk() && n.store.Err() == nil {
 		return nil
 	}
-	n.mu.Lock()
-	handoff, left := n.engine.Handoff(), n.engine.NotHandedOff()
-	n.mu.Unlock()
+	n.core.Mu.Lock()
+	progress, left := n.core.Engine.Handoff(), n.core.Engine.NotHandedOff()
+	n.core.Mu.Unlock()
 	status, keys := n.Status(), 0
 	switch {
-	case handoff.Done || !handoff.AllLeaving && status.Peers > 0:
+	case progress.Done || !progress.AllLeaving && status.Peers > 0:
 		for _, s := range status.Spaces {
 			keys += left[s.Space]
 		}
@@ -129,72 +126,20 @@ func missesOthers(members []Member, failed []transport.SeedFailure) bool {
 // Close returns an error that wraps [ErrNotDurable] if some changes could not be written to
 // [Config.Dir]. If the node was already closed, Close returns the same error as [Node.Err].
 func (n *Node) Close() error {
-	n.hurry()
+	n.abort()
 	return n.shutdown(canceled())
 }
 
-// handOver gossips at the maximum rate until isOver returns true, and reports whether it did. It gives
-// up after five seconds without progress, when ctx is done, or when there is no peer.
-func (n *Node) handOver(ctx context.Context, isOver func(e *engine.Engine, now time.Time) bool) bool {
-	stalled := time.NewTimer(handOver)
-	defer stalled.Stop()
-	var progress uint64
-	ticker := time.NewTicker(max(n.cfg.MinInterval/2, time.Millisecond))
-	defer ticker.Stop()
-	for n.hasPeers() {
-		done := false
-		// The only error is ErrClosed, and then ctx is done, too.
-		_ = n.do(func(now time.Time) (engine.Output, error) {
-			done = isOver(n.engine, now)
-			if p := n.engine.Handoff().Progress; p != progress {
-				progress = p
-				stalled.Reset(handOver)
-			}
-			n.engine.Hurry(now)
-			return engine.Output{}, nil
-		})
-		if done {
-			return true
-		}
-		select {
-		case <-ticker.C:
-		case <-stalled.C:
-			return false
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return false
-}
-
-// departs retires this incarnation once a peer has all of its writes, and either the handoff is
-// complete or all other live members are leaving. It reports whether a peer has learned of the
-// retirement.
-func departs(e *engine.Engine, now time.Time) bool {
-	if h := e.Handoff(); !e.IsDeparting() && (h.Done || h.AllLeaving) && e.Published() >= e.LastVersion() {
-		e.Depart(now)
-	}
-	return e.HasDeparted()
-}
-
-func (n *Node) hasPeers() bool {
-	for _, m := range n.members() {
-		if !m.Self && (m.State == transport.Alive || m.State == transport.Suspect) {
-			return true
-		}
-	}
-	return false
-}
-
-// shutdown stops the node and waits for all goroutines. Of several callers one
-// does it; all others get an error that wraps ErrClosed when it is done.
+// shutdown stops the node, and waits for all of its goroutines. If the node had already stopped, it
+// still waits, and then returns Err.
 func (n *Node) shutdown(ctx context.Context) error {
 	first, err := n.stop(ctx, ErrClosed)
 	<-n.stopped
 	n.loops.Wait()
-	n.settle() // who writes may still be sending
-	unsaved := n.store.close()
-	n.lines.Close()
+	n.queries.Wait()
+	n.core.Flush() // a writer may still be sending
+	unsaved := n.store.Close()
+	n.logs.Close()
 	switch {
 	case !first:
 		return n.Err()
@@ -206,20 +151,91 @@ func (n *Node) shutdown(ctx context.Context) error {
 	return nil
 }
 
-// stop refuses all further calls with cause and closes the transport, saying
-// goodbye while ctx is not done, unless somebody else was first.
+// stop makes all further calls fail with cause, and closes the transport, which announces the
+// departure unless ctx has ended. Only the first call has an effect.
 func (n *Node) stop(ctx context.Context, cause error) (first bool, err error) {
-	n.mu.Lock()
-	if first = n.closed == nil; first {
-		n.closed = cause
-	}
-	n.mu.Unlock()
-	if !first {
+	if !n.core.Close(cause) {
 		return false, nil
 	}
-	close(n.done)
 	err = n.transport.Close(ctx)
-	n.metrics.unregister()
+	n.metrics.Unregister()
 	close(n.stopped)
 	return true, err
+}
+
+// stopAfterFailure stops a node whose transport has stopped by itself.
+func (n *Node) stopAfterFailure() {
+	cause := transportFailure(n.transport)
+	handed, left := n.handOffReplaced(cause)
+	if first, _ := n.stop(canceled(), cause); first {
+		n.log.Error("node stopped", "error", n.Err(), "keys handed over", handed, "keys that only it may have", left)
+	}
+}
+
+// transportFailure returns the reason why a transport stopped by itself.
+func transportFailure(in transport.Transport) error {
+	t, ok := in.(interface{ Err() error })
+	switch {
+	case !ok:
+		return fmt.Errorf("%w: its transport was closed", ErrClosed)
+	case errors.Is(t.Err(), swim.ErrNameTaken):
+		return fmt.Errorf("%w: %w", ErrClosed, ErrNameTaken)
+	default:
+		return fmt.Errorf("%w: its transport stopped: %w", ErrClosed, t.Err())
+	}
+}
+
+// handOffReplaced hands off the writes that only this node has, if it failed because a newer
+// process took its name. The node can no longer gossip under that name, so a handoff node joins
+// under another one for a few seconds. The results are the numbers of keys that were handed off,
+// and that only this node may have.
+func (n *Node) handOffReplaced(cause error) (handed, left int) {
+	updates, left := handoff.Unpublished(n.core)
+	t, ok := n.transport.(transport.Renamer)
+	if !ok || len(updates) == 0 || n.store.OnDisk() || !errors.Is(cause, ErrNameTaken) || !n.refuseWrites() {
+		return 0, left
+	}
+	ctx, cancel := context.WithTimeout(n.graceful, handoff.Timeout)
+	defer cancel()
+	var h *handoff.Handoff
+	proxy, err := startHandoffNode(ctx, n.cfg, t)
+	if err == nil {
+		defer func() { _ = proxy.shutdown(n.graceful) }() // it has no writes of its own to lose
+		h = proxy.beginHandoff()
+		err = proxy.Err()
+	}
+	if err != nil {
+		n.log.Warn("handoff failed: writes that only this node has did not reach the cluster", "error", err)
+		return 0, left
+	}
+	if err := proxy.startup.WaitAdmitted(ctx); err != nil || !proxy.hasPeers() {
+		return 0, left
+	}
+	if left, ok = h.Forward(ctx, n.core); ok {
+		return left, 0
+	}
+	return 0, left
+}
+
+// startHandoffNode starts the handoff node for a replaced node with the given configuration.
+func startHandoffNode(ctx context.Context, cfg Config, t transport.Renamer) (*Node, error) {
+	cfg.Name = strings.ToValidUTF8(cfg.Name[:min(len(cfg.Name), engine.MaxName-len(verify.ReplacedSuffix))], "") + verify.ReplacedSuffix
+	cfg.Bind, cfg.Advertise, cfg.Join, cfg.Key, cfg.Keys, cfg.CompressAbove = "", "", nil, nil, nil, 0
+	cfg.Metadata, cfg.Metrics, cfg.Logger, cfg.Flow, cfg.Seed = nil, nil, nil, FlowOff, 0
+	var err error
+	if cfg.Transport, err = t.Rename(ctx, cfg.Name); err != nil {
+		return nil, err
+	}
+	n, err := Start(ctx, cfg)
+	if err != nil {
+		return nil, errors.Join(err, cfg.Transport.Close(canceled()))
+	}
+	return n, nil
+}
+
+// canceled returns a context that has already ended.
+func canceled() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
 }

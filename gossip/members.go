@@ -3,6 +3,8 @@ package gossip
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -10,8 +12,20 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 )
+
+// A Member describes a node of the cluster, as seen by the local node.
+type Member struct {
+	transport.Member
+
+	// Metadata is the value that the member set with [Config.Metadata] or [Node.SetMetadata]. It is
+	// nil if the member has none, if it has not arrived yet, or if the member has failed or left.
+	// The caller may keep and modify the slice.
+	Metadata []byte
+}
 
 // A MemberEvent reports a new member, or a change in a member's state, address, or metadata. The
 // embedded [Member] holds the new values.
@@ -29,18 +43,30 @@ type MemberEvent struct {
 // failed stay in the list for some time. Members returns nil if the node is closed. See
 // gossip/docs/membership.md.
 func (n *Node) Members() []Member {
-	return n.withMetadata(n.members())
+	members := n.members()
+	if members == nil {
+		return nil
+	}
+	all := make([]Member, len(members))
+	for i, m := range members {
+		all[i] = Member{Member: m, Metadata: n.metadata.Get(m.Name)}
+	}
+	return all
 }
 
 // members returns the members without their metadata.
 func (n *Node) members() []transport.Member {
 	select {
-	case <-n.done:
+	case <-n.Done():
 		return nil
 	default:
 		all, _ := n.transport.Members()
 		return all
 	}
+}
+
+func (n *Node) hasPeers() bool {
+	return slices.ContainsFunc(n.members(), func(m transport.Member) bool { return !m.Self && roster.IsLive(m) })
 }
 
 // MemberEvents returns an iterator over membership changes. It first yields each current member,
@@ -51,18 +77,18 @@ func (n *Node) members() []transport.Member {
 // intermediate states, but always sees the latest one.
 func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 	return func(yield func(MemberEvent) bool) {
-		tracker, described := track(n.transport), n.described.listen()
+		tracker, subscription := roster.Track(n.transport), n.metadata.Subscribe()
 		defer tracker.Stop()
-		defer n.described.stop(described)
-		seen := seenMembers{byName: map[string]Member{}, metadata: n.described.values.Get}
+		defer subscription.Stop()
+		seen := seenMembers{byName: map[string]Member{}, metadata: n.metadata.Get}
 		for {
 			changes, changed := tracker.Changes()
 			select {
-			case <-n.done:
+			case <-n.Done():
 				return
 			default:
 			}
-			for _, e := range seen.update(changes, n.described.take(described, maps.Keys(seen.byName))) {
+			for _, e := range seen.update(changes, subscription.Take(maps.Keys(seen.byName))) {
 				if ctx.Err() != nil || !yield(e) {
 					return
 				}
@@ -70,23 +96,24 @@ func (n *Node) MemberEvents(ctx context.Context) iter.Seq[MemberEvent] {
 			select {
 			case <-ctx.Done():
 				return
-			case <-n.done:
+			case <-n.Done():
 				return
 			case <-changed:
-			case <-described.wake:
+			case <-subscription.Ready():
 			}
 		}
 	}
 }
 
-// seenMembers is what a reader of MemberEvents was told.
+// seenMembers holds the members as one MemberEvents iteration last reported them.
 type seenMembers struct {
 	byName   map[string]Member
-	metadata func(node string) ([]byte, bool) // as it is now
+	metadata func(node string) []byte // returns the current metadata
 }
 
-// update takes what has changed, and whose metadata may have. It returns the events, by name.
-func (s seenMembers) update(c transport.Changes, described iter.Seq[string]) (events []MemberEvent) {
+// update returns the events, sorted by name, for changes of membership and for the nodes whose
+// metadata may have changed.
+func (s seenMembers) update(c transport.Changes, metadataChanged iter.Seq[string]) (events []MemberEvent) {
 	for _, name := range c.Forgotten {
 		if old, ok := s.byName[name]; ok && old.State <= transport.Suspect {
 			before := old.State
@@ -95,9 +122,8 @@ func (s seenMembers) update(c transport.Changes, described iter.Seq[string]) (ev
 		}
 		delete(s.byName, name)
 	}
-	look := func(listed transport.Member) {
-		m := Member{Member: listed}
-		m.Metadata, _ = s.metadata(m.Name)
+	compare := func(listed transport.Member) {
+		m := Member{Member: listed, Metadata: s.metadata(listed.Name)}
 		old, ok := s.byName[m.Name]
 		s.byName[m.Name] = m
 		if !ok || old.State != m.State || old.Addr != m.Addr || !bytes.Equal(old.Metadata, m.Metadata) {
@@ -105,75 +131,70 @@ func (s seenMembers) update(c transport.Changes, described iter.Seq[string]) (ev
 		}
 	}
 	for _, m := range c.Members {
-		look(m)
+		compare(m)
 	}
-	for name := range described {
+	for name := range metadataChanged {
 		if m, ok := s.byName[name]; ok {
-			look(m.Member)
+			compare(m.Member)
 		}
 	}
 	slices.SortStableFunc(events, func(a, b MemberEvent) int { return strings.Compare(a.Name, b.Name) })
 	return events
 }
 
-const (
-	// settling is how long a change of membership waits for others, for each member. Many changes come at once
-	// when many nodes start: links are chosen once for all of them.
-	settling = 200 * time.Microsecond
-	// settlingMost is how long it waits at most.
-	settlingMost = 50 * time.Millisecond
-)
+// SetMetadata replaces this node's metadata, which other nodes see in [Node.Members]. Metadata is
+// opaque to the library; typical uses are a node's role or the address of its service. A nil value
+// removes it.
+//
+// Metadata replicates like any other write. It is limited by [Config.MaxUpdate], and SetMetadata
+// returns the same errors as [model.Presence.Set].
+func (n *Node) SetMetadata(ctx context.Context, metadata []byte) error {
+	return n.metadata.Set(ctx, metadata)
+}
 
-// membership tells the engine who is there.
-func (n *Node) membership() {
-	r := roster{removeAfter: n.cfg.RemoveAfter, peers: map[string]*rosterPeer{}}
-	tracker := track(n.transport)
-	defer tracker.Stop()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		changes, changed := tracker.Changes()
-		now, members := time.Now(), changedPeers(changes)
-		moved := r.update(now, members)
-		formats := r.formats(members)
-		var neighbours []string
-		// The only error is ErrClosed.
-		_ = n.do(func(now time.Time) (engine.Output, error) {
-			for _, c := range moved {
-				n.engine.SetPeer(now, c.name, c.state)
-				n.streams.setMember(now, n.engine, c)
-			}
-			for _, m := range formats {
-				n.engine.SetFormat(m.Name, engine.Format(m.Format))
-			}
-			n.meet(now, r.alive)
-			n.setStandings(moved)
-			n.throttle.setPeers(now, r.alive)
-			n.waits.look(now, n.engine, nil)
-			neighbours = n.streams.without(n.engine.Neighbours())
-			return engine.Output{}, nil
-		})
-		if n.linker != nil {
-			n.linker.Link(neighbours)
-		}
-		for _, c := range moved {
-			n.log.Info("peer", "peer", c.name, "state", peerStates[c.state])
-		}
-		timer.Stop()
-		if next, ok := r.next(); ok {
-			timer.Reset(next.Sub(now))
-		}
-		select {
-		case <-n.done:
-			return
-		case <-changed:
-		case <-timer.C:
-		}
-		timer.Reset(time.Until(now.Add(min(time.Duration(len(r.peers)+1)*settling, settlingMost))))
-		select {
-		case <-n.done:
-			return
-		case <-timer.C:
-		}
+// initMetadata attaches the metadata space, and writes Config.Metadata. If the node is still
+// joining or its store is failing, a later maintenance pass does the write.
+func (n *Node) initMetadata() error {
+	if err := n.attach(metadata.Space, n.metadata.Handle(), SpaceConfig{}); err != nil || n.cfg.Metadata == nil {
+		return err
 	}
+	if n.startup.IsJoining() {
+		n.metadata.SetLater(n.cfg.Metadata)
+		n.maintenance.Wake()
+		return nil
+	}
+	switch err := n.metadata.Set(context.Background(), n.cfg.Metadata); {
+	case errors.Is(err, ErrStore), errors.Is(err, ErrNotDurable):
+		n.maintenance.Wake()
+	case err != nil:
+		return fmt.Errorf("gossip: Config.Metadata: %w", err)
+	}
+	return nil
+}
+
+// Retire declares that a failed node is permanently gone. The node no longer counts toward the
+// majority that tombstone collection needs, and collection stops waiting for it and for its missing
+// updates. The other nodes learn of the retirement through gossip.
+//
+// Retire is rarely needed, because a majority stops counting a failed node automatically. Call it
+// when too few nodes remain to form a majority, or to let the cluster prune the version vector
+// entry of a name that will not be used again.
+//
+// Retire does not remove writes that some node still holds; see gossip/docs/guarantees.md for the
+// limits. If this node is not part of a majority, all existing replicas stay in the version vector
+// permanently, because unreachable nodes may hold more of their writes. If the retired node turns
+// out to be running, it continues as a new incarnation and keeps its writes.
+//
+// Retire returns [ErrAlive] if the named node is alive, [ErrUnknownNode] if the name is unknown,
+// [ErrClosed], or the context's error.
+func (n *Node) Retire(ctx context.Context, name string) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		if name == n.cfg.Name {
+			return engine.Output{}, fmt.Errorf("%w: %q is this node; call Leave to remove it from the cluster", ErrAlive, name)
+		}
+		return engine.Output{}, e.Retire(now, name)
+	})
 }

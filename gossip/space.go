@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -60,8 +61,8 @@ func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 		return fmt.Errorf("gossip: space name is %d bytes, must be between 1 and %d", len(space), engine.MaxName)
 	case !utf8.ValidString(space):
 		return fmt.Errorf("gossip: space name %q is not valid UTF-8", space)
-	case strings.HasPrefix(space, reserved):
-		return fmt.Errorf("gossip: space name %q begins with the reserved prefix %q", space, reserved)
+	case strings.HasPrefix(space, core.ReservedPrefix):
+		return fmt.Errorf("gossip: space name %q begins with the reserved prefix %q", space, core.ReservedPrefix)
 	}
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -70,39 +71,38 @@ func (n *Node) AttachWith(space string, h model.Handle, cfg SpaceConfig) error {
 }
 
 func (n *Node) attach(space string, h model.Handle, cfg SpaceConfig) error {
-	return n.do(func(now time.Time) (engine.Output, error) {
-		if err := n.engine.Attachable(space, h); err != nil { // before h is bound for good
+	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		if err := e.Attachable(space, h); err != nil { // check first, because Bind cannot be undone
 			return engine.Output{}, err
 		}
-		host := &host{node: n, space: space, model: h, gone: make(chan struct{})}
+		host := &host{node: n, mu: n.core.Mu, space: space, model: h, gone: make(chan struct{})}
 		if err := h.Bind(host); err != nil {
 			return engine.Output{}, err
 		}
-		if err := n.engine.Attach(space, h); err != nil {
+		if err := e.Attach(space, h); err != nil {
 			return engine.Output{}, err
 		}
-		n.engine.SetLimits(space, engine.Limits{MaxKeys: cfg.MaxKeys, MaxBytes: cfg.MaxBytes})
+		e.SetLimits(space, engine.Limits{MaxKeys: cfg.MaxKeys, MaxBytes: cfg.MaxBytes})
 		n.spaces[space] = host
 		if t, ok := h.(model.Tender); ok {
-			n.tenders.set(space, t)
-			n.tenders.signal()
+			n.maintenance.Add(space, t)
 		}
-		return n.engine.Expire(now), nil // what has expired long ago does not show at all
+		return e.Expire(now), nil // hide the values that have already expired
 	})
 }
 
 // Model returns the model attached to the named space, or nil if there is none.
 func (n *Node) Model(space string) model.Model {
-	defer n.mu.RUnlock(n.mu.RLock())
-	if h := n.spaces[space]; h != nil && !strings.HasPrefix(space, reserved) {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	if h := n.spaces[space]; h != nil && !strings.HasPrefix(space, core.ReservedPrefix) {
 		return h.model
 	}
 	return nil
 }
 
-// emptied is how many updates Detach takes out of a model at a time: readers of other
-// spaces wait for no more.
-const emptied = 1024
+// discardBatch is the number of updates that Detach removes from a model at a time, while the
+// readers of other spaces wait.
+const discardBatch = 1024
 
 // Detach removes the model from the named space. Afterward the model reads as empty, its writes
 // return [model.ErrDetached], and its watches end. Detach deletes no data: the node keeps storing
@@ -112,56 +112,37 @@ const emptied = 1024
 func (n *Node) Detach(space string) error {
 	var h *host
 	var retained []*model.Update
-	err := n.do(func(time.Time) (engine.Output, error) {
-		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, reserved) {
+	err := n.core.Do(func(_ time.Time, e *engine.Engine) (engine.Output, error) {
+		if h = n.spaces[space]; h == nil || strings.HasPrefix(space, core.ReservedPrefix) {
 			return engine.Output{}, fmt.Errorf("%w: %q", ErrNotAttached, space)
 		}
 		h.detached = true
 		close(h.gone)
 		delete(n.spaces, space)
-		n.watches.end(space)
-		n.tenders.set(space, nil)
-		retained = n.engine.Detach(space)
+		n.watches.End(space)
+		n.maintenance.Remove(space)
+		n.monitor.Detached(space)
+		retained = e.Detach(space)
 		return engine.Output{}, nil
 	})
 	if err != nil {
 		return err
 	}
-	// What builds on others goes before them.
+	// Discard the newest updates first, because they may depend on older ones.
 	slices.SortFunc(retained, func(a, b *model.Update) int {
 		return -cmp.Or(cmp.Compare(a.Time, b.Time), a.Dot.Compare(b.Dot))
 	})
-	for some := range slices.Chunk(retained, emptied) {
-		h.empty(some)
+	for batch := range slices.Chunk(retained, discardBatch) {
+		h.discard(batch)
 	}
 	return nil
 }
 
-// empty takes updates out of a model that is not attached any more.
-func (h *host) empty(updates []*model.Update) {
-	h.node.mu.Lock()
-	defer h.node.mu.Unlock()
+// discard removes updates from a detached model.
+func (h *host) discard(updates []*model.Update) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, u := range updates {
 		h.model.Discard(u)
 	}
-}
-
-// newConflicts returns the spaces of which another node has been seen to have a model
-// of another type, each once. mu is held.
-func (n *Node) newConflicts() (found []engine.SpaceStatus) {
-	count := n.engine.Stats().TypeConflicts
-	if count == n.conflicts {
-		return nil
-	}
-	n.conflicts = count
-	for _, s := range n.engine.Spaces() {
-		if s.Conflict == "" {
-			continue
-		}
-		if h := n.spaces[s.Space]; h.conflict == "" {
-			h.conflict = s.Conflict
-			found = append(found, s)
-		}
-	}
-	return found
 }

@@ -5,24 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamio"
-)
-
-// Errors returned by [Node.Sync].
-var (
-	// ErrStream means that the stream carried data that was corrupted or was not written by Sync.
-	// Updates received before that point are kept.
-	ErrStream = errors.New("gossip: the stream is damaged, or has something else")
-
-	// ErrReplaced means that a later call to Sync connected the same two nodes. The earlier stream
-	// is assumed to be broken, because not every stream reports a failure.
-	ErrReplaced = errors.New("gossip: a later stream leads to the same node")
-
-	// ErrSilent means that the other end did not respond within [SyncConfig.IdleTimeout], so the
-	// stream is assumed to be broken.
-	ErrSilent = errors.New("gossip: the stream has been silent")
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamsync"
 )
 
 // SyncConfig configures [Node.Sync]. With the zero value, the two ends exchange updates in both
@@ -107,6 +94,16 @@ func (c SyncConfig) Validate() error {
 	return nil
 }
 
+func (c SyncConfig) options() streamsync.Options {
+	opts := streamsync.Options{
+		Live: c.Live, ReadOnly: c.ReadOnly, WriteOnly: c.WriteOnly, Metadata: c.Metadata, InSync: c.InSync, IdleTimeout: c.IdleTimeout,
+	}
+	if c.Header != nil {
+		opts.Header = func(p streamsync.Peer) error { return c.Header(SyncHeader(p)) }
+	}
+	return opts
+}
+
 // Sync replicates with another node over a byte stream, such as a pipe, an SSH session, or a
 // WebSocket. The other node must also call Sync, and must have the same [Config.Cluster]. Sync
 // neither encrypts the stream nor authenticates the other end. See gossip/docs/streams.md.
@@ -133,18 +130,36 @@ func (n *Node) Sync(ctx context.Context, stream io.ReadWriter, cfg SyncConfig) e
 		streamio.Close(stream)
 		return err
 	}
-	switch err = errors.Join(ctx.Err(), n.refusal()); {
+	switch err = errors.Join(ctx.Err(), n.core.Available()); {
 	case err != nil:
 		streamio.Close(stream)
 	case cfg.WriteOnly && !cfg.Live:
-		err = dump(ctx, n, stream)
+		err = n.streams.Guard(ctx, stream, func(guarded io.ReadWriter) error { return n.writeDump(ctx, guarded) })
 	case cfg.ReadOnly && !cfg.Live:
-		err = take(ctx, n, stream, cfg)
+		err = n.streams.Read(ctx, stream, cfg.options(), func(dump io.Reader) error { return n.loadDump(ctx, dump, cfg.InSync) })
 	default:
-		err = newMeeting(n, stream, cfg).run(ctx)
+		err = n.streams.Sync(ctx, stream, cfg.options())
 	}
 	if err != nil {
 		return fmt.Errorf("gossip: sync: %w", err)
 	}
 	return nil
+}
+
+// writeDump writes a backup to a stream once the node has caught up. It does not need Config.Dir.
+func (n *Node) writeDump(ctx context.Context, stream io.ReadWriter) error {
+	if err := n.Synced(ctx); err != nil {
+		return fmt.Errorf("waiting for the node to catch up: %w", err)
+	}
+	return n.writeBackup(ctx, stream)
+}
+
+// loadDump loads a dump into a temporary node, and imports all of that node's updates.
+func (n *Node) loadDump(ctx context.Context, dump io.Reader, inSync func()) error {
+	source, err := openBackup(ctx, Config{Name: fmt.Sprint(streamsync.DumpPrefix, rand.Uint64()), Cluster: n.cfg.Cluster, temporary: true}, dump)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = source.Close() }() // it has nothing to lose
+	return n.streams.Import(ctx, source.streams, inSync)
 }

@@ -4,15 +4,14 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A View is one member's report of its own health, as returned by [Views]. It can be encoded as
+// A View is one member's report of its own health, as returned by [Node.Views]. It can be encoded as
 // JSON, with the field names as keys.
 //
 // Name, Addr, and State come from the node that was passed to Views. The fields after Error come
@@ -110,29 +109,33 @@ type ViewMember struct {
 // Views returns a [View] of each member of n's cluster, including n, sorted by name. It queries the
 // members concurrently over the cluster's transport, and waits up to two seconds for their answers,
 // or until the context ends.
-func Views(ctx context.Context, n *Node) []View {
-	ctx, cancel := context.WithTimeout(ctx, askOthers)
+func (n *Node) Views(ctx context.Context) []View {
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
-	members := n.Members()
+	members := n.members()
 	views := make([]View, len(members))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, m := range members {
-		asked.Go(func() {
-			if m.State == transport.Alive || m.State == transport.Suspect {
-				views[i] = askView(ctx, n, m.Name)
+		wg.Go(func() {
+			if roster.IsLive(m) {
+				views[i] = n.viewOf(ctx, m.Name)
 			}
 			views[i].Name, views[i].Addr, views[i].State = m.Name, m.Addr, m.State.String()
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	return views
 }
 
-func askView(ctx context.Context, n *Node, name string) View {
+// Views is equivalent to [Node.Views].
+func Views(ctx context.Context, n *Node) []View { return n.Views(ctx) }
+
+// viewOf returns the view of this node or a peer.
+func (n *Node) viewOf(ctx context.Context, name string) View {
 	if name == n.cfg.Name {
-		return ownView(n)
+		return n.ownView()
 	}
-	r, err := n.notes.ask(ctx, name, question{View: true})
+	r, err := n.ask(ctx, name, request{View: true})
 	if err != nil {
 		return View{Error: err.Error()}
 	}
@@ -142,20 +145,16 @@ func askView(ctx context.Context, n *Node, name string) View {
 	return *r.View
 }
 
-// ownView returns what this node says of itself.
-func ownView(n *Node) View {
-	var s Status
-	n.status(&s, func() {})
+func (n *Node) ownView() View {
+	var writers int
+	s := n.status(func(*Status, *engine.Engine) { writers = n.throttle.Stats(time.Now()).Waiting })
 	v := View{
-		Started: n.began, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
-		News: n.news.age(s.ClockAhead), Lacks: s.Pending, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
-		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
-		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: strangers(n.transport),
+		Started: n.started, Written: s.Stats.UpdatesWritten, Received: s.Stats.UpdatesApplied,
+		News: n.monitor.Delay(s.ClockAhead), Lacks: s.Pending, CatchUp: s.CatchUp, Clean: s.Clean, Synced: s.Synced, Spaces: s.Spaces,
+		Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor, Writers: writers,
+		ClockAhead: s.ClockAhead, Store: s.Store, FailedSeeds: s.FailedSeeds, FailedReloads: s.FailedReloads, Strangers: n.strangers(),
 	}
-	if n.throttle != nil {
-		v.Writers = int(n.throttle.waiting.Load())
-	}
-	for _, m := range n.Members() {
+	for _, m := range n.members() {
 		v.Members = append(v.Members, ViewMember{m.Name, m.State.String()})
 	}
 	if n.linker != nil {
@@ -164,54 +163,24 @@ func ownView(n *Node) View {
 		}
 		slices.Sort(v.Links)
 	}
-	v.Unreached = unreached(n)
+	v.Unreached = n.unreached()
 	return v
 }
 
-// unreached returns the members that take part, as membership has it, and to which this node cannot
-// connect.
-func unreached(n *Node) []string {
+// unreached returns the members that are alive, but that this node cannot connect to.
+func (n *Node) unreached() []string {
 	p, ok := n.transport.(transport.Prober)
 	if !ok {
 		return nil
 	}
-	members := n.Members()
+	members := n.members()
 	return slices.DeleteFunc(p.Unreached(), func(name string) bool {
-		return !slices.ContainsFunc(members, func(m Member) bool { return m.Name == name && m.State == transport.Alive })
+		return !slices.ContainsFunc(members, func(m transport.Member) bool { return m.Name == name && m.State == transport.Alive })
 	})
 }
 
-// strangers returns how many messages were refused because of their key or cluster name.
-func strangers(t transport.Transport) uint64 {
-	c, ok := t.(transportCounters)
-	if !ok {
-		return 0
-	}
-	counts := c.Counters()
+// strangers returns the number of messages that were rejected because of their key or cluster name.
+func (n *Node) strangers() uint64 {
+	counts := n.transportCounters()
 	return counts["reject_key"] + counts["reject_label"]
-}
-
-// news is the latest update of another node: when it came, and when it was written.
-type news struct {
-	came    atomic.Int64 // by the node's own clock, in milliseconds since 1970
-	written atomic.Int64
-}
-
-// note notes what has changed, if the last of it is another node's.
-func (a *news) note(self string, changed []model.Change) {
-	if len(changed) == 0 {
-		return
-	}
-	if u := changed[len(changed)-1].New; u != nil && u.Replica.Node != self {
-		a.came.Store(time.Now().UnixMilli())
-		a.written.Store(u.Time.Time().UnixMilli())
-	}
-}
-
-// age returns how old that was, for a clock that is so far ahead.
-func (a *news) age(ahead time.Duration) time.Duration {
-	if a.came.Load() == 0 {
-		return 0
-	}
-	return max(time.Duration(a.came.Load()-a.written.Load())*time.Millisecond-ahead, time.Millisecond)
 }

@@ -1,0 +1,127 @@
+package gossip
+
+import (
+	"errors"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/core"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/streamsync"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/waiters"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
+)
+
+// Errors returned by a node and by writes to its models. Test for them with [errors.Is]. See
+// gossip/docs/errors.md.
+var (
+	// ErrClosed means that the node is closed or is leaving the cluster. If the node stopped by
+	// itself, the error wraps both ErrClosed and the cause. Models can still be read.
+	ErrClosed = core.ErrClosed
+
+	// ErrNameTaken means that another live node has the same name. [Start] and [Node.Sync] return
+	// it, and [Node.Err] wraps it if the conflict is discovered while the node runs.
+	ErrNameTaken = core.ErrNameTaken
+
+	// ErrTooLarge is returned by a write that exceeds [Config.MaxUpdate].
+	ErrTooLarge = engine.ErrTooLarge
+
+	// ErrThrottled means that flow control is limiting writes; see [Config.Flow]. A non-blocking
+	// write, such as TrySet, returns it immediately. A blocking write returns it together with the
+	// context's error if the context ends while the write is waiting.
+	ErrThrottled = throttle.ErrThrottled
+
+	// ErrAttached is returned by [Node.Attach] if the space already has a model.
+	ErrAttached = engine.ErrAttached
+
+	// ErrNotAttached is returned by [Node.Detach] if the space has no model.
+	ErrNotAttached = engine.ErrNotAttached
+
+	// ErrModelType is returned by [Node.Attach] if the space previously had a different type of
+	// model, or has a different type on another node.
+	ErrModelType = engine.ErrModelType
+
+	// ErrQuota is returned by a write that would exceed the limits in the space's [SpaceConfig].
+	ErrQuota = engine.ErrQuota
+
+	// ErrNoRight is returned by a write if [Config.MayWrite] does not permit this node to write to
+	// the space.
+	ErrNoRight = engine.ErrNoRight
+
+	// ErrClock means that a write was rejected because the node's clock is far ahead of most other
+	// clocks. Only earlier releases return it; a current node corrects its timestamps instead.
+	ErrClock = engine.ErrClock
+
+	// ErrJoining is returned by a non-blocking write, such as TrySet, on a node that has just found
+	// other nodes and is waiting for one of them to admit it as a member.
+	ErrJoining = engine.ErrJoining
+
+	// ErrUnknownNode is returned by [Node.Retire] if no node with that name is known.
+	ErrUnknownNode = engine.ErrUnknownNode
+
+	// ErrAlive is returned by [Node.Retire] if the named node has not failed or left.
+	ErrAlive = engine.ErrAlive
+
+	// ErrNotHandedOver is wrapped by the error from [Node.Leave] if the handoff failed, so that
+	// keys held only by this node may be lost.
+	ErrNotHandedOver = errors.New("gossip: could hand over to nobody")
+)
+
+// Errors related to [Config.Dir] and backups. See gossip/docs/persistence.md.
+var (
+	// ErrStore is returned by a write, together with the cause, while the node cannot write to its
+	// disk. The write has no effect.
+	ErrStore = persist.ErrStore
+
+	// ErrNotDurable means that a write took effect and is replicating, but that this node could
+	// lose it in a crash: the disk failed, or the write's context ended, before it was stored. The
+	// error also wraps the cause.
+	ErrNotDurable = disk.ErrNotDurable
+
+	// ErrDamaged is returned by [Start] if a file in Config.Dir is corrupt, in which case the error
+	// names the file and the position, or if the files are intact but together do not match the
+	// state that the node had. [Config.Refill] lets the node start anyway. [Restore], [OpenBackup],
+	// and [Node.Sync] return it for a damaged or incomplete backup.
+	ErrDamaged = store.ErrDamaged
+
+	// ErrNewer is returned by [Start] if Config.Dir holds data from a newer release that this
+	// release cannot read. The error names the newer release.
+	ErrNewer = store.ErrNewer
+
+	// ErrLocked is returned by [Start] if another process is using Config.Dir. The error names that
+	// process.
+	ErrLocked = disk.ErrLocked
+
+	// ErrExists is returned by [Restore] if Config.Dir already holds a state.
+	ErrExists = store.ErrExists
+
+	// ErrOwner is returned by [Start] if Config.Dir belongs to another node or cluster.
+	ErrOwner = engine.ErrOwner
+)
+
+// Errors returned by [Node.Await].
+var (
+	// ErrToken means that a token is malformed or belongs to another cluster.
+	ErrToken = waiters.ErrToken
+
+	// ErrLost means that a write covered by a token will never arrive. Either its node was retired
+	// before any other node had the write, or the node became a new incarnation and issued the
+	// write again.
+	ErrLost = waiters.ErrLost
+)
+
+// Errors returned by [Node.Sync].
+var (
+	// ErrStream means that the stream carried data that was corrupted or was not written by Sync.
+	// Updates received before that point are kept.
+	ErrStream = streamsync.ErrStream
+
+	// ErrReplaced means that a later call to Sync connected the same two nodes. The earlier stream
+	// is assumed to be broken, because not every stream reports a failure.
+	ErrReplaced = streamsync.ErrReplaced
+
+	// ErrSilent means that the other end did not respond within [SyncConfig.IdleTimeout], so the
+	// stream is assumed to be broken.
+	ErrSilent = streamsync.ErrSilent
+)

@@ -1,0 +1,163 @@
+package gossip
+
+import (
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/disk"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store/record"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// This file connects the engine to the components. Four kinds of event drive the engine: a local
+// write (see host.go), an incoming message, a timer tick, and a change of membership. The output of
+// every call goes to handle.
+
+// handle persists the changes of one call to the engine, sends its messages, and notifies the
+// components that observe it, in that order. It returns the position of the changes in the store.
+// The ordering lock is held, and core.Mu is not.
+func (n *Node) handle(out engine.Output, changes *record.Changes) (at disk.Position) {
+	if changes != nil {
+		at = n.store.Append(changes)
+	}
+	for _, e := range out.Send {
+		n.throttle.NoteSent(n.core.Engine.Self(), e.Message)
+		if e.Stored && n.store.OnDisk() {
+			n.store.Defer(e)
+		} else {
+			n.sender.Send(e)
+		}
+	}
+	n.watches.Notify(out.Changed)
+	n.maintenance.Notify(out.Changed)
+	n.metadata.Notify(out.Changed)
+	n.monitor.Observe(out.Changed)
+	n.metrics.ObserveStaleness(out.Changed)
+	return at
+}
+
+// receive applies the messages from the transport until it is closed. If the node did not close it,
+// the transport has failed, and receive stops the node.
+func (n *Node) receive() {
+	n.receiver.ReceiveTransport(n.transport)
+	if n.Err() == nil {
+		n.stopAfterFailure()
+	}
+}
+
+// apply handles a decoded message from the transport or a stream.
+func (n *Node) apply(m *engine.Message) error {
+	if m.Kind == message.Ask || m.Kind == message.Answer {
+		n.queries.Handle(m)
+		return nil
+	}
+	return n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		out, err := e.Step(now, m)
+		n.waiters.Check(now, m)
+		n.monitor.CheckConflicts()
+		n.throttle.CheckRoom(e)
+		return out, err
+	})
+}
+
+// tick is the core.Func for the engine's timer.
+func (n *Node) tick(now time.Time, e *engine.Engine) (engine.Output, error) {
+	out := e.Tick(now)
+	n.waiters.Check(now, nil)
+	n.throttle.CheckRoom(e)
+	return out, nil
+}
+
+// Membership changes are batched, because many come at once when many nodes start, and links should
+// be chosen only once for all of them. The time between batches is memberDelay for each member, up
+// to maxMemberDelay.
+const (
+	memberDelay    = 200 * time.Microsecond
+	maxMemberDelay = 50 * time.Millisecond
+)
+
+// trackMembers passes membership changes from the transport to the engine, until the node is closed.
+func (n *Node) trackMembers() {
+	peers := roster.New(n.cfg.RemoveAfter)
+	tracker := roster.Track(n.transport)
+	defer tracker.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		changes, changed := tracker.Changes()
+		now, members := time.Now(), roster.ChangedPeers(changes)
+		states := peers.Update(now, members)
+		n.setPeers(states, peers.NewFormats(members), peers.Alive())
+
+		timer.Stop()
+		if next, ok := peers.NextRemoval(); ok {
+			timer.Reset(next.Sub(now))
+		}
+		select {
+		case <-n.Done():
+			return
+		case <-changed:
+		case <-timer.C:
+		}
+		timer.Reset(time.Until(now.Add(min(time.Duration(peers.Len()+1)*memberDelay, maxMemberDelay))))
+		select {
+		case <-n.Done():
+			return
+		case <-timer.C:
+		}
+	}
+}
+
+// setPeers applies one batch of membership changes, after which the given number of peers are alive.
+func (n *Node) setPeers(changes []roster.Change, formats []transport.Member, alive int) {
+	var neighbors []string
+	// The only error is ErrClosed.
+	_ = n.core.Do(func(now time.Time, e *engine.Engine) (engine.Output, error) {
+		for _, c := range changes {
+			e.SetPeer(now, c.Name, c.State)
+			n.streams.SetMember(now, c.Name, c.State)
+			n.standings.Set(c)
+		}
+		for _, m := range formats {
+			e.SetFormat(m.Name, engine.Format(m.Format))
+		}
+		n.startup.SetPeers(now, alive)
+		n.notifyStandings(changes)
+		n.throttle.SetPeers(now, alive)
+		n.waiters.Check(now, nil)
+		neighbors = n.streams.WithoutStreamPeers(e.Neighbours())
+		return engine.Output{}, nil
+	})
+	if n.linker != nil {
+		n.linker.Link(neighbors)
+	}
+	for _, c := range changes {
+		n.log.Info("peer", "peer", c.Name, "state", peerStates[c.State])
+	}
+}
+
+// peerStates names the engine's peer states in logs.
+var peerStates = map[engine.PeerState]string{
+	engine.PeerAlive: "alive", engine.PeerFailed: "failed", engine.PeerRemoved: "removed",
+}
+
+// notifyStandings tells the models, and then their observers, that the standings of peers have
+// changed. Both locks are held.
+func (n *Node) notifyStandings(changes []roster.Change) {
+	for _, h := range n.spaces {
+		for _, notify := range h.onStanding {
+			for _, c := range changes {
+				notify(c.Name)
+			}
+		}
+	}
+	for _, c := range changes {
+		n.watches.NotifyMember(c.Name)
+		n.metadata.NotifyMember(c.Name)
+	}
+	if len(changes) > 0 {
+		n.maintenance.Wake()
+	}
+}

@@ -1,0 +1,187 @@
+package gossip
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/query"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/verify"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+// This file defines the requests that Explain and Views send to other nodes. Requests and responses
+// are JSON, so their field names are part of the wire format. Unknown fields are ignored.
+
+const (
+	// membersTimeout limits the wait for a request that goes to all members.
+	membersTimeout = 2 * time.Second
+	// targetTimeout limits the wait for the node that Explain was asked about.
+	targetTimeout = 5 * time.Second
+	// maxResponse is the maximum size of a response in bytes.
+	maxResponse = 1 << 20
+)
+
+// A request asks for a key's state or for the node's View.
+type request struct {
+	Key  *keyRequest `json:",omitempty"`
+	View bool        `json:",omitempty"`
+}
+
+type response struct {
+	Error string    `json:",omitempty"`
+	Key   *keyState `json:",omitempty"`
+	View  *View     `json:",omitempty"`
+}
+
+// A keyRequest asks what a node holds for a key, and how far it has received the updates of the
+// key's last writer.
+type keyRequest struct {
+	Space  string
+	Key    []byte
+	Writer clock.Replica   // zero if no writer is known
+	At     clock.Timestamp // the time of that write
+}
+
+// A keyState holds a node's updates for a key, and the reasons why it may lack others.
+type keyState struct {
+	Updates []keyUpdate        // the retained updates
+	Space   engine.SpaceStatus // zero if the node does not know the space
+	Reach   engine.Reach       // how far the node has the writer's updates
+	Barred  bool               // the node's Config.MayWrite denies the write
+	Early   clock.Timestamp    // the timestamp of an update that is held because it is in the future, or 0
+	Held    clock.Replica      // the author of that update
+	From    string             // the peer that the node is catching up from, if any
+	Now     time.Time          // the cluster time, as the node sees it
+	Ahead   time.Duration      // how far the node's clock is ahead of the cluster time
+	Strange uint64             // messages rejected because of their key or cluster name
+}
+
+// A keyUpdate is an update without its value.
+type keyUpdate struct {
+	clock.Dot
+	Time      clock.Timestamp
+	Tombstone bool
+	Expired   bool
+}
+
+// ask sends a request to a peer, and returns its response.
+func (n *Node) ask(ctx context.Context, peer string, req request) (r response, err error) {
+	b, err := json.Marshal(req)
+	if err == nil {
+		b, err = n.queries.Ask(ctx, peer, b)
+	}
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(b, &r); err != nil {
+		return r, fmt.Errorf("gossip: decode answer from %q: %w", peer, err)
+	}
+	if r.Error != "" {
+		return r, fmt.Errorf("gossip: %q: %s", peer, r.Error)
+	}
+	return r, nil
+}
+
+// answer returns the encoded response to a peer's request.
+func (n *Node) answer(encoded []byte) []byte {
+	var req request
+	var r response
+	switch err := json.Unmarshal(encoded, &req); {
+	case err != nil:
+		r.Error = "cannot decode the request: " + err.Error()
+	case req.Key != nil:
+		r.Key = n.ownKeyState(req.Key)
+	case req.View:
+		v := n.ownView()
+		r.View = &v
+	default:
+		r.Error = "unsupported request"
+	}
+	b, err := json.Marshal(r)
+	if err != nil {
+		b, _ = json.Marshal(response{Error: err.Error()}) // encoding a string cannot fail
+	}
+	if len(b) > maxResponse {
+		b, _ = json.Marshal(response{Error: "the answer exceeds the size limit"})
+	}
+	return b
+}
+
+// keyStateOf returns the state of a key on this node or a peer.
+func (n *Node) keyStateOf(ctx context.Context, node string, req keyRequest) (*keyState, error) {
+	if node == n.cfg.Name {
+		return n.ownKeyState(&req), nil
+	}
+	r, err := n.ask(ctx, node, request{Key: &req})
+	if err == nil && r.Key == nil {
+		err = fmt.Errorf("%w from %q: the reply has no information about the key", query.ErrNoAnswer, node)
+	}
+	return r.Key, err
+}
+
+func (n *Node) ownKeyState(req *keyRequest) *keyState {
+	v := keyState{Now: n.clusterTime()}
+	for _, u := range n.retained(req.Space, req.Key) {
+		expired := u.Expires != 0 && !v.Now.Before(u.Expires.Time())
+		v.Updates = append(v.Updates, keyUpdate{Dot: u.Dot, Time: u.Time, Tombstone: u.IsTombstone(), Expired: expired})
+	}
+	v.Strange = n.strangers()
+	v.Barred = req.Writer != (clock.Replica{}) && !verify.Rules(n.cfg.MayWrite).Permit(req.Writer.Node, req.Space, req.At.Time())
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	now := time.Now()
+	spaces := n.core.Engine.Spaces()
+	if i := slices.IndexFunc(spaces, func(s engine.SpaceStatus) bool { return s.Space == req.Space }); i >= 0 {
+		v.Space = spaces[i]
+	}
+	v.Reach = n.core.Engine.Reach(now, req.Writer)
+	v.Held, v.Early = n.core.Engine.Early(now)
+	v.From = n.core.Engine.CatchUp(now).From
+	v.Ahead, _ = n.core.Engine.ClockAhead()
+	return &v
+}
+
+func (n *Node) clusterTime() time.Time {
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	return n.core.Engine.Time(time.Now())
+}
+
+// find asks the model of a space for a key's latest update. ok is false if there is no model that
+// can look it up.
+func (n *Node) find(space string, key []byte) (u *model.Update, ok bool) {
+	n.core.Mu.Lock() // a lookup may modify the model
+	defer n.core.Mu.Unlock()
+	return n.core.Engine.Find(space, key)
+}
+
+// retained returns the updates that the node retains for a key.
+func (n *Node) retained(space string, key []byte) []*model.Update {
+	u, ok := n.find(space, key)
+	if u != nil {
+		return []*model.Update{u}
+	}
+	if ok {
+		return nil
+	}
+	var found []*model.Update
+	for after := (clock.Dot{}); ; { // scan in batches, so that writers wait only briefly
+		reader := n.core.Mu.RLock()
+		batch := n.core.Engine.RetainedAfter(after, persist.ScanBatch)
+		n.core.Mu.RUnlock(reader)
+		if len(batch) == 0 {
+			return found
+		}
+		for _, u := range batch {
+			if u.Space == space && bytes.Equal(u.Key, key) {
+				found = append(found, u)
+			}
+		}
+		after = batch[len(batch)-1].Dot
+	}
+}

@@ -1,0 +1,113 @@
+package gossip
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tlsfiles"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// SetKeys replaces [Config.Key] and [Config.Keys] on a running node. The first key encrypts
+// outgoing traffic, and every key is accepted for incoming traffic. An empty key stands for
+// unencrypted traffic.
+//
+// To change a cluster's key without downtime, take three steps, and complete each one on all nodes
+// before starting the next:
+//
+//	                     step 1              step 2              step 3
+//	rotate the key       SetKeys(old, new)   SetKeys(new, old)   SetKeys(new)
+//	enable encryption    SetKeys(nil, new)   SetKeys(new, nil)   SetKeys(new)
+//	disable encryption   SetKeys(old, nil)   SetKeys(nil, old)   SetKeys(nil)
+//
+// Connections that use a key other than the first are replaced within seconds, without losing
+// updates. A node that starts during the change needs the same keys in its Config.
+//
+// If any key is invalid, SetKeys returns an error and changes nothing. It returns [ErrClosed] if
+// the node is closed, and an error that wraps [errors.ErrUnsupported] if [Config.Transport] does
+// not support keys.
+func (n *Node) SetKeys(keys ...[]byte) error {
+	t, ok := n.transport.(transport.Keyed)
+	if !ok {
+		return fmt.Errorf("gossip: set keys: this node's transport does not use encryption keys: %w", errors.ErrUnsupported)
+	}
+	switch err := t.SetKeys(keys); {
+	case errors.Is(err, transport.ErrClosed):
+		return ErrClosed
+	case err != nil:
+		return fmt.Errorf("gossip: %w", err)
+	}
+	return nil
+}
+
+// TLSFiles names the PEM files from which to build [Config.TLS]:
+//
+//	certs, err := gossip.TLSFiles{Cert: "amy.pem", Key: "amy-key.pem", CA: "ca.pem"}.Config()
+//	if err != nil {
+//		return err
+//	}
+//	node, err := gossip.Start(ctx, gossip.Config{Name: "amy", TLS: certs})
+//
+// The files can be replaced at any time, one after another. Each new connection uses their current
+// contents, and a node disconnects the peers of a CA that was removed. Replacing the CA takes three
+// steps; see gossip/docs/security.md.
+//
+// If the certificate or key becomes unusable, the previous pair stays in use. If the CA file becomes
+// unusable, the previous CAs stay trusted for 10 seconds, and after that only those that are still
+// intact in the file. A node reports either failure as the source "tls" in [Status.FailedReloads].
+type TLSFiles struct {
+	// Cert is the path of the certificate, followed by any intermediate certificates.
+	Cert string
+
+	// Key is the path of the certificate's private key.
+	Key string
+
+	// CA is the path of the CA certificates. Any peer with a certificate from one of these CAs is
+	// trusted. A node requires CA; a server that does not verify its clients can leave it empty.
+	CA string
+
+	// Logger receives a record when changed files are loaded, and a warning if they cannot be. A
+	// node that uses the configuration logs both events even if Logger is nil.
+	Logger *slog.Logger
+}
+
+// Config loads the files and returns a TLS configuration that reloads them for each connection. It
+// requires TLS 1.3 and, if CA is set, a certificate from both ends. You can set other fields, such as
+// VerifyConnection, on the result or on a clone of it before you use it. If you replace Certificates,
+// RootCAs, or ClientCAs, that field no longer follows the files.
+//
+// The configuration also works for servers of other protocols. A crypto/tls client that uses it
+// presents the current certificate, but keeps trusting the CAs that Config loaded.
+func (f TLSFiles) Config() (*tls.Config, error) { return tlsfiles.Files(f).Config() }
+
+// ReloadTLS rereads the files of a configuration that came from [TLSFiles.Config], and returns an
+// error for as long as one of them is unusable. It returns nil for other configurations.
+//
+// A node does this for [Config.TLS] by itself. Call ReloadTLS from [Config.Reload] for a
+// configuration that is used elsewhere, such as in an HTTPS server or a custom transport.
+func ReloadTLS(c *tls.Config) error { return tlsfiles.Reload(c) }
+
+// A ReloadFailure describes a source of configuration whose latest reload failed. See
+// [Config.Reload].
+type ReloadFailure struct {
+	// Source is the name of the source.
+	Source string
+	// Cause is the text of the error.
+	Cause string
+}
+
+// String returns the source and the cause.
+func (f ReloadFailure) String() string { return f.Source + ": " + f.Cause }
+
+// Reload reloads every source in [Config.Reload] now, and waits for the results. Call it when the
+// process receives SIGHUP, for example. The error names each source that failed, and wraps its error.
+// It wraps [ErrClosed] or the context's error if the node closes or the context ends first.
+func (n *Node) Reload(ctx context.Context) error {
+	if err := errors.Join(ctx.Err(), n.Err()); err != nil {
+		return err
+	}
+	return n.reloads.Reload(ctx, n.Done())
+}

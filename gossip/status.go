@@ -1,0 +1,207 @@
+package gossip
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metadata"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/metrics"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/persist"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/roster"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/throttle"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
+)
+
+// Status is a snapshot of a node's replication state. It can be encoded as JSON, with the field
+// names as keys. See gossip/docs/monitoring.md.
+type Status struct {
+	// Self is the node's replica ID: its name and its current incarnation.
+	Self clock.Replica
+
+	// Addr is the address at which other nodes reach this node.
+	Addr string
+
+	// Clean reports whether the models reflect exactly the updates that Vector covers. A node is
+	// dirty (not clean) while, for example, it has skipped an overwritten update and has not yet
+	// received the update that replaced it.
+	Clean bool
+
+	// Vector is the node's version vector: the latest version it knows from each replica.
+	Vector clock.Vector
+
+	// Pending is the number of versions that this node was missing when it last compared with its
+	// peers. It excludes versions that are arriving as live updates.
+	Pending uint64
+
+	// CatchUp is the progress of the current catch-up, or zero if there is none.
+	CatchUp CatchUp
+
+	// Peers is the number of other members that are alive or suspect.
+	Peers int
+
+	// FailedSeeds lists the seeds that the latest attempt to join tried, and why each one failed.
+	// It is empty if the node has found other members or [Config.Join] is empty.
+	FailedSeeds []transport.SeedFailure
+
+	// Links is the number of open connections that carry live updates.
+	Links int
+
+	// Rates holds this node's flow control rates, in updates per second. Rates.Maximum is infinite
+	// while no limit applies.
+	Rates flowcontrol.Rates
+
+	// Spaces describes each known space, attached or not, except the node's internal ones.
+	Spaces []engine.SpaceStatus
+
+	// Stats holds the protocol counters, which start at zero when the node starts.
+	Stats engine.Stats
+
+	// Stable is the time up to which all members are known to have every update. It is zero if that
+	// time is unknown or nothing is waiting to be collected.
+	Stable time.Time
+
+	// Oldest is the time of the oldest tombstone or expired update that is waiting to be collected,
+	// or zero if there is none.
+	Oldest time.Time
+
+	// Waiting lists human-readable reasons why tombstones have not been collected yet.
+	Waiting []string
+
+	// WaitingFor lists the nodes that collection is waiting for, sorted by name. It can include
+	// dead nodes that are no longer members, and this node while it is not clean. Healthy members
+	// appear briefly, until their next report arrives.
+	WaitingFor []string
+
+	// Retired is the number of node names that have a retired incarnation, because the node left,
+	// restarted, or was retired with [Node.Retire].
+	Retired int
+
+	// ClockAhead is how far this node's clock is ahead of the cluster's time. It is negative if the
+	// clock is behind, and zero if the difference is at most one second. If the members' clocks are
+	// evenly split, it is the offset from the clocks that disagree with this one.
+	ClockAhead time.Duration
+
+	// Synced reports whether the node has received the data that its peers had when it started. See
+	// [Node.Synced].
+	Synced bool
+
+	// Store describes the on-disk store. It is zero if [Config.Dir] is not set.
+	Store StoreStatus
+
+	// FailedReloads lists the sources of configuration whose latest reload failed, sorted by name.
+	// See [Config.Reload].
+	FailedReloads []ReloadFailure
+}
+
+// CatchUp describes the progress of a catch-up, in which a node that is far behind fetches updates
+// in bulk from one peer. From is the peer's name, Want is the number of versions that the node was
+// missing, and Have is the number received so far. Both counts include versions that have been
+// overwritten. The zero value means that no catch-up is in progress.
+type CatchUp = engine.CatchUp
+
+// StoreStatus describes a node's on-disk store. It is zero for a node without [Config.Dir].
+type StoreStatus struct {
+	// Dir is the value of Config.Dir.
+	Dir string
+
+	// Failure is the disk error that currently keeps changes from being stored and causes local
+	// writes to be rejected. It is empty while the store is healthy.
+	Failure string
+
+	// Bytes is the number of bytes appended to the log since the node started.
+	Bytes uint64
+
+	// Commits is the number of disk writes that appended those bytes.
+	Commits uint64
+
+	// Snapshots is the number of snapshots written since the node started.
+	Snapshots uint64
+}
+
+// Status returns the node's current status, or its last status if the node is closed.
+func (n *Node) Status() Status {
+	return n.status(func(s *Status, e *engine.Engine) { s.Vector = e.Vector() })
+}
+
+// status returns the node's status without Vector, which is expensive to copy. It calls more under
+// the same read lock, so that the caller can read other values consistently.
+func (n *Node) status(more func(*Status, *engine.Engine)) (s Status) {
+	for _, m := range n.members() {
+		switch {
+		case m.Self:
+			s.Addr = m.Addr
+		case roster.IsLive(m):
+			s.Peers++
+		}
+	}
+	if t, ok := n.transport.(transport.Seeker); ok {
+		s.FailedSeeds = t.FailedSeeds()
+	}
+	s.Store = StoreStatus(n.store.Status())
+	for source, err := range n.reloads.Results() {
+		if err != nil {
+			s.FailedReloads = append(s.FailedReloads, ReloadFailure{Source: source, Cause: err.Error()})
+		}
+	}
+
+	defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+	now, e := time.Now(), n.core.Engine
+	s.Self = e.Self()
+	s.Clean = e.Clean()
+	s.Pending = e.Pending()
+	s.Links = e.Links()
+	s.CatchUp = e.CatchUp(now)
+	s.Rates = n.throttle.Stats(now).Rates
+	s.Spaces = slices.DeleteFunc(e.Spaces(), func(s engine.SpaceStatus) bool { return s.Space == metadata.Space })
+	s.Stats = e.Stats()
+	s.Retired = len(e.Retired())
+	stable, waiting := e.Stable()
+	if s.Waiting = waiting; stable > 0 {
+		s.Stable = stable.Time()
+	}
+	s.WaitingFor = e.Awaited()
+	if oldest := e.OldestDead(); oldest > 0 {
+		s.Oldest = oldest.Time()
+	}
+	s.Synced = n.startup.IsSynced()
+	s.ClockAhead, _ = e.ClockAhead()
+	more(&s, e)
+	return s
+}
+
+// metricsSnapshot gathers the values for one scrape of the metrics.
+func (n *Node) metricsSnapshot() *metrics.Snapshot {
+	var replicas int
+	var flow throttle.Stats
+	s := n.status(func(_ *Status, e *engine.Engine) { replicas, flow = e.Replicas(), n.throttle.Stats(time.Now()) })
+	snapshot := &metrics.Snapshot{
+		Stats: s.Stats, Spaces: s.Spaces, CatchUp: s.CatchUp, Store: persist.Status(s.Store), Clean: s.Clean, Synced: s.Synced,
+		Pending: s.Pending, Links: s.Links, Retired: s.Retired, FailedSeeds: len(s.FailedSeeds),
+		ClockAhead: s.ClockAhead, Oldest: s.Oldest, Waiting: s.Waiting, WaitingFor: s.WaitingFor,
+
+		Members:     n.members(),
+		Replicas:    replicas,
+		Traffic:     n.counters.Counts(),
+		Transport:   n.transportCounters(),
+		Refusals:    n.verifier.Refusals(),
+		Reloads:     maps.Collect(n.reloads.Results()),
+		Undecodable: n.undecodable.Load(),
+	}
+	snapshot.Watches, snapshot.WatchPending = n.watches.Stats()
+	if n.throttle != nil {
+		snapshot.Throttle = &flow
+	}
+	return snapshot
+}
+
+// transportCounters returns the transport's own counters, or nil if it has none.
+func (n *Node) transportCounters() map[string]uint64 {
+	if t, ok := n.transport.(interface{ Counters() map[string]uint64 }); ok {
+		return t.Counters()
+	}
+	return nil
+}
