@@ -1,20 +1,32 @@
 package gossip
 
 import (
+	"context"
+	"time"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
 )
 
 func init() {
 	testhook.Pause = func(node any, f func()) {
-		n := node.(*Node)
-		n.order.Lock()
-		defer n.order.Unlock()
+		c := node.(*Node).core
+		c.LockOrder()
+		defer c.UnlockOrder()
 		f()
 	}
 	testhook.ReadEngine = func(node any, f func(*engine.Engine)) {
+		c := node.(*Node).core
+		defer c.Mu.RUnlock(c.Mu.RLock())
+		f(c.Engine)
+	}
+	testhook.StartUnchecked = func(ctx context.Context, cfg any) (any, error) { return start(ctx, *cfg.(*Config)) }
+	testhook.WrapFiles = func(cfg any, wrap func(store.Files) store.Files) { cfg.(*Config).wrapFiles = wrap }
+	testhook.QueuedBytes = func(node any, peer string) int { return node.(*Node).streams.Queued(peer) }
+	testhook.ExchangeBudget = func(node any) float64 {
 		n := node.(*Node)
-		defer n.mu.RUnlock(n.mu.RLock())
-		f(n.engine)
+		defer n.core.Mu.RUnlock(n.core.Mu.RLock())
+		return n.throttle.Stats(time.Now()).Budget
 	}
 }

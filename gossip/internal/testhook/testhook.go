@@ -1,8 +1,14 @@
-// Package testhook lets tests outside package gossip check the invariants of a running node.
-// Package gossip sets the variables when it is initialized. Each node argument is a *gossip.Node.
+// Package testhook gives the tests outside package gossip access to a few of its internals. Package
+// gossip sets the variables when it is initialized. Each node argument is a *gossip.Node, and each
+// cfg a *gossip.Config.
 package testhook
 
-import "github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+import (
+	"context"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/store"
+)
 
 var (
 	// Pause calls f while the node's state cannot change. f may read the node and its models.
@@ -10,4 +16,17 @@ var (
 
 	// ReadEngine calls f with the node's engine locked for reading. f must not call the node.
 	ReadEngine func(node any, f func(*engine.Engine))
+
+	// StartUnchecked starts a node without validating cfg, so that it can have both seeds and an
+	// in-memory transport.
+	StartUnchecked func(ctx context.Context, cfg any) (node any, err error)
+
+	// WrapFiles makes a node access Config.Dir through the result of wrap.
+	WrapFiles func(cfg any, wrap func(store.Files) store.Files)
+
+	// QueuedBytes returns the number of bytes that wait for the stream to a peer.
+	QueuedBytes func(node any, peer string) int
+
+	// ExchangeBudget returns flow control's estimate of the number of updates in one exchange.
+	ExchangeBudget func(node any) float64
 )

@@ -1,17 +1,17 @@
-package gossip
+package core
 
 import (
 	"sync"
 	"testing"
 )
 
-// Writers are alone; readers are not, also when there are more of them than slots.
-func TestLock(t *testing.T) {
-	l := newLock()
+// A writer excludes everyone else. Readers do not exclude each other, even if they outnumber the slots.
+func TestRWLock(t *testing.T) {
+	l := NewRWLock()
 	var a, b int
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 2 * maxSlots {
-		all.Go(func() {
+		wg.Go(func() {
 			for range 500 {
 				reader := l.RLock()
 				if a != b {
@@ -23,7 +23,7 @@ func TestLock(t *testing.T) {
 	}
 	const writers, writes = 4, 200
 	for range writers {
-		all.Go(func() {
+		wg.Go(func() {
 			for range writes {
 				l.Lock()
 				a++
@@ -32,26 +32,26 @@ func TestLock(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if a != writers*writes {
 		t.Errorf("%d writes, want %d: some were lost", a, writers*writes)
 	}
 
-	var reading sync.WaitGroup // each waits for all others while it holds the lock
+	var reading sync.WaitGroup // each reader waits for all others while it holds the lock
 	reading.Add(4 * maxSlots)
 	for range 4 * maxSlots {
-		all.Go(func() {
+		wg.Go(func() {
 			defer l.RUnlock(l.RLock())
 			reading.Done()
 			reading.Wait()
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
-// BenchmarkLock is what a reader pays on all processors, and a writer.
-func BenchmarkLock(b *testing.B) {
-	l := newLock()
+// BenchmarkRWLock measures a read lock on all processors, and a write lock.
+func BenchmarkRWLock(b *testing.B) {
+	l := NewRWLock()
 	b.Run("read", func(b *testing.B) {
 		b.RunParallel(func(pb *testing.PB) {
 			for pb.Next() {
@@ -62,7 +62,7 @@ func BenchmarkLock(b *testing.B) {
 	b.Run("write", func(b *testing.B) {
 		for b.Loop() {
 			l.Lock()
-			l.Unlock() //nolint:staticcheck // what is measured is the lock
+			l.Unlock() //nolint:staticcheck // the empty critical section is intended
 		}
 	})
 }

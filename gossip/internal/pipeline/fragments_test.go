@@ -1,4 +1,4 @@
-package gossip
+package pipeline
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 )
 
-func TestAssemblerTakesAnyOrder(t *testing.T) {
+func TestAssemblerAcceptsAnyOrder(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var want, all [][]byte
@@ -52,11 +52,11 @@ func TestAssemblerLimits(t *testing.T) {
 			}
 		}
 		if len(a.partial) > maxPartial || a.bytes > maxPartialBytes {
-			t.Errorf("kept %d messages and %d bytes", len(a.partial), a.bytes)
+			t.Errorf("kept %d messages and %d bytes, want at most %d and %d", len(a.partial), a.bytes, maxPartial, maxPartialBytes)
 		}
 	}
 	if a.trim(now.Add(2 * partialTimeout)); len(a.partial) != 0 || a.bytes != 0 {
-		t.Errorf("kept %d messages and %d bytes after the timeout", len(a.partial), a.bytes)
+		t.Errorf("kept %d messages and %d bytes after the timeout, want none", len(a.partial), a.bytes)
 	}
 	const head = "\xc1message1"
 	for name, sequence := range map[string][]string{
@@ -64,7 +64,7 @@ func TestAssemblerLimits(t *testing.T) {
 		"index":         {head + "\x00\x02\x00\x02"},
 		"count":         {head + "\x00\x00\xff\xff"},
 		"changed count": {head + "\x00\x00\x00\x02", head + "\x00\x02\x00\x03"},
-		"size":          {head + "\x00\x00\x00\x02" + string(make([]byte, maxStream+1))},
+		"size":          {head + "\x00\x00\x00\x02" + string(make([]byte, MaxMessage+1))},
 	} {
 		var err error
 		for _, f := range sequence {
