@@ -20,23 +20,24 @@ const Tolerance = time.Second
 // The zero value represents a node with no peers, which uses its own clock.
 type Cluster struct {
 	clocks map[string]seen
-	offs   []time.Duration // how far each of them is off, ascending
-	shift  time.Duration   // the cluster's time less the own clock's
-	begun  bool            // the node has a time that others may take over
+	offs   []time.Duration // offset of each entry in clocks, sorted
+	shift  time.Duration   // cluster time minus the local clock
+	begun  bool            // the node has a time that other nodes may adopt
 	off    time.Duration
 	unsure bool
 
-	last  time.Time     // when the own clock was looked at, by timers
-	wall  int64         // what it showed, in microseconds since 1970
-	slip  time.Duration // how far it went ahead of timers since, in steps too small to act on
-	leapt time.Duration // how far it went ahead at once; 0: it did not, or it is known why
-	since time.Time     // when it did
+	last  time.Time     // timer time of the last call to Look
+	wall  int64         // wall time of that call, in Unix microseconds
+	slip  time.Duration // accumulated small steps of the wall clock relative to timers
+	leapt time.Duration // size of an unexplained forward jump, or 0
+	since time.Time     // when that jump happened
 }
 
-// seen is what is kept of a Reading.
+// sample is the part of a Reading that a Cluster keeps.
 type seen struct{ ahead, bound time.Duration }
 
-// off returns how far a clock is ahead of the own one for certain.
+// offset returns how far the clock is ahead of the local one, or 0 if that is within the error
+// bound.
 func (s seen) off() time.Duration {
 	if s.ahead.Abs() <= s.bound {
 		return 0
@@ -44,16 +45,17 @@ func (s seen) off() time.Duration {
 	return s.ahead
 }
 
-// count adds a clock to offs. Most are equal: it goes behind those, so that they need not move.
+// insertOffset adds s to offsets. Most offsets are equal, so it inserts after equal ones to avoid
+// moving them.
 func (c *Cluster) count(s seen) { c.offs = slices.Insert(c.offs, c.above(s.off()), s.off()) }
 
-// uncount takes a clock out of offs.
+// removeOffset removes s from offsets.
 func (c *Cluster) uncount(s seen) {
 	i := c.above(s.off())
 	c.offs = slices.Delete(c.offs, i-1, i)
 }
 
-// above returns the first place in offs of a clock that is further ahead than d.
+// upperBound returns the index of the first offset greater than d.
 func (c *Cluster) above(d time.Duration) int {
 	if n := len(c.offs); n == 0 || c.offs[n-1] <= d {
 		return n
@@ -61,7 +63,8 @@ func (c *Cluster) above(d time.Duration) int {
 	return sort.Search(len(c.offs), func(i int) bool { return c.offs[i] > d })
 }
 
-// nth returns how far the nth of all clocks is ahead, from 0 on. The own one is among them: it is 0 ahead.
+// nth returns the n'th smallest offset, counting from 0 and including the local clock's offset of
+// 0.
 func (c *Cluster) nth(n int) time.Duration {
 	switch {
 	case n < len(c.offs) && c.offs[n] < 0:
@@ -91,7 +94,7 @@ type Reading struct {
 
 // Time converts now, a reading of the local clock, to cluster time.
 func (c *Cluster) Time(now time.Time) time.Time {
-	if c.shift == 0 { // nearly always
+	if c.shift == 0 { // fast path
 		return now
 	}
 	return now.Add(c.shift)
@@ -124,14 +127,14 @@ func (c *Cluster) Doubts(now time.Time, patience time.Duration) bool {
 // Call Look whenever the node has work to do. The argument usual is the longest expected interval
 // between calls on a running node.
 func (c *Cluster) Look(now, wall time.Time, usual time.Duration) {
-	shows := wall.UnixMicro() // Sub would go by what timers go by
+	shows := wall.UnixMicro() // Sub would use the monotonic reading
 	passed, went := max(now.Sub(c.last), 0), time.Duration(shows-c.wall)*time.Microsecond
 	begins := c.last.IsZero()
 	c.last, c.wall = now, shows
 	if begins {
 		return
 	}
-	step := went - passed // 0 if timers go by this clock, unless it goes back
+	step := went - passed // 0 if timers follow the wall clock, unless it goes back
 	switch {
 	case len(c.clocks) > 0 && (step > Tolerance || went > usual):
 		if c.leapt == 0 {
@@ -146,11 +149,12 @@ func (c *Cluster) Look(now, wall time.Time, usual time.Duration) {
 	}
 }
 
-// jitter is by how much a clock may seem to go back though nobody has set it: what timers go by
-// is read a moment after it. A clock that is really set by less is taken as right.
+// maxJitter is how far the wall clock may appear to go back without having been set, because the
+// timer clock is read slightly later. A smaller real step is accepted as correct.
 const jitter = Tolerance / 10
 
-// step goes on with the same time though the own clock was set by d. A node alone follows.
+// applyStep compensates for a step of d in the local clock, so that the cluster time is unchanged.
+// A node without peers follows its clock instead.
 func (c *Cluster) step(d time.Duration) {
 	c.offs = c.offs[:0]
 	for name, s := range c.clocks { // order: sorted below
@@ -168,7 +172,7 @@ func (c *Cluster) step(d time.Duration) {
 func (c *Cluster) Hear(member string, r Reading, others int) {
 	old, known := c.clocks[member]
 	if known && c.leapt > 0 {
-		if back := old.ahead - r.Ahead; back > c.leapt/2 { // the own clock was set: that shows in all others
+		if back := old.ahead - r.Ahead; back > c.leapt/2 { // the local clock was set, which affects all samples
 			c.step(back)
 			old = c.clocks[member]
 		}
@@ -176,7 +180,7 @@ func (c *Cluster) Hear(member string, r Reading, others int) {
 	}
 	now := seen{r.Ahead, r.Bound}
 	if known && old.bound <= now.bound && (now.ahead-old.ahead).Abs() <= now.bound+old.bound {
-		now = old // it was known better
+		now = old // the old sample is consistent and more precise
 	}
 	if now == old && known && c.begun && (!r.Told || (r.Time-c.shift).Abs() <= Tolerance) {
 		return
@@ -189,7 +193,7 @@ func (c *Cluster) Hear(member string, r Reading, others int) {
 	}
 	c.count(now)
 	c.clocks[member] = now
-	r.Told = r.Told && (!c.begun || len(c.clocks) >= others) // more of them may tell who is right
+	r.Told = r.Told && (!c.begun || len(c.clocks) >= others) // wait for the other members, which may break a tie
 	c.settle(r)
 }
 
@@ -202,7 +206,8 @@ func (c *Cluster) Forget(member string) {
 	}
 }
 
-// settle finds the cluster's time anew, after a member has told its own.
+// recompute updates the cluster time. If r.Told is set, it takes the member's cluster time into
+// account.
 func (c *Cluster) settle(told Reading) {
 	low, high := c.nth(len(c.offs)/2), c.nth((len(c.offs)+1)/2)
 	want := c.shift
@@ -226,6 +231,6 @@ func (c *Cluster) settle(told Reading) {
 	}
 	c.off, c.unsure = -c.shift, false
 	if high-low > Tolerance && min(low.Abs(), high.Abs()) <= Tolerance {
-		c.off, c.unsure = -(low + high), true // the own clock is on one of the sides
+		c.off, c.unsure = -(low + high), true // the local clock is on one side of an even split
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// usual is the longest time that members do nothing.
+// usual is the longest expected interval between calls to Look.
 const usual = 8 * time.Second
 
-// town is a cluster of members whose clocks are wrong by their skews.
+// testCluster is a group of members whose clocks are skewed from the true time, now.
 type town struct {
 	now     time.Time
 	members []*citizen
@@ -40,10 +40,10 @@ func (w *town) join(skew time.Duration) *citizen {
 	return c
 }
 
-// clock is what a member's clock shows.
+// clock returns the reading of c's local clock.
 func (w *town) clock(c *citizen) time.Time { return w.now.Add(c.skew) }
 
-// ask lets a member hear another, which took a while to answer.
+// measure gives a a reading of b's clock, with a round-trip time of took.
 func (w *town) ask(a, b *citizen, took time.Duration) {
 	a.Look(w.now, w.clock(a), usual)
 	b.Look(w.now, w.clock(b), usual)
@@ -53,7 +53,7 @@ func (w *town) ask(a, b *citizen, took time.Duration) {
 	}, len(w.members)-1)
 }
 
-// round lets a second pass in which every member hears every other one.
+// round advances time by a second and lets every member measure every other.
 func (w *town) round() {
 	w.now = w.now.Add(time.Second)
 	for _, a := range w.members {
@@ -65,10 +65,11 @@ func (w *town) round() {
 	}
 }
 
-// off returns how far a member's idea of the cluster's time is ahead of what is right.
+// off returns how far c's cluster time is ahead of the true time.
 func (w *town) off(c *citizen) time.Duration { return c.Time(w.clock(c)).Sub(w.now) }
 
-// want says how far every member's time is ahead of what is right, to a second.
+// checkOffset checks that every member's cluster time is want ahead of the true time, within the
+// tolerance.
 func (w *town) want(t *testing.T, when string, want time.Duration) {
 	t.Helper()
 	for _, c := range w.members {
@@ -78,8 +79,8 @@ func (w *town) want(t *testing.T, when string, want time.Duration) {
 	}
 }
 
-// One clock among three or more changes nothing for anybody, whatever it shows and however
-// it is set, and its own node knows by how much it is wrong.
+// Among three or more members, one wrong clock never affects the cluster time, however it is set,
+// and its node knows the error.
 func TestOneWrongClock(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		skew := rapid.Custom(func(r *rapid.T) time.Duration {
@@ -109,12 +110,12 @@ func TestOneWrongClock(t *testing.T) {
 	})
 }
 
-// Of two members nobody can tell who is right: the time that there is goes on.
+// Two members cannot tell which clock is right, so the established time continues.
 func TestTwoClocks(t *testing.T) {
 	for _, skew := range []time.Duration{-2 * time.Hour, -9 * time.Minute, 9 * time.Minute, time.Hour} {
 		w := newTown(0)
 		w.members[0].Begin()
-		b := w.join(skew) // it has written nothing
+		b := w.join(skew) // has no established time
 		w.round()
 		w.want(t, "a newcomer", 0)
 		b.Begin()
@@ -145,7 +146,7 @@ func TestTwoClocks(t *testing.T) {
 	}
 }
 
-// A majority is right, and so is a node alone.
+// The cluster time follows the majority, and a lone node follows its own clock.
 func TestMajorityAndNobody(t *testing.T) {
 	w := newTown(0, 0, 0)
 	w.round()
@@ -167,8 +168,8 @@ func TestMajorityAndNobody(t *testing.T) {
 	alone.want(t, "alone, and set right", 0)
 }
 
-// A clock that goes ahead at once was set, or its node slept: the first member that is heard
-// tells, and until then the node is in doubt.
+// A forward jump means that the clock was set or the node slept. The node is in doubt until it
+// hears from a member.
 func TestLeap(t *testing.T) {
 	for _, slept := range []bool{false, true} {
 		w := newTown(0, 0, 0, 0, 0)
@@ -190,8 +191,8 @@ func TestLeap(t *testing.T) {
 	}
 }
 
-// The own clock and timers are not read at the same moment. What seems to go back and ahead by
-// turns has not been set, however often one looks; what goes back by little again and again has.
+// The wall clock and the timer clock are not read at the same instant. Back-and-forth jitter never
+// adds up to a step, but repeated small backward steps do.
 func TestJitter(t *testing.T) {
 	for _, jitter := range []time.Duration{100 * time.Nanosecond, 5 * time.Millisecond} {
 		w := newTown(0, time.Hour, time.Hour)
@@ -219,8 +220,8 @@ func TestJitter(t *testing.T) {
 	}
 }
 
-// What an answer took may be all that is wrong; a better answer counts for more. Who is gone
-// does not count.
+// An offset within its error bound is ignored, a more precise reading wins, and forgotten members
+// do not count.
 func TestReadings(t *testing.T) {
 	var c clock.Cluster
 	now := time.UnixMilli(1_700_000_000_000)

@@ -2,7 +2,7 @@ package clock
 
 // Dots is an immutable list of dots. The zero value is an empty list and is the size of a pointer.
 type Dots struct {
-	list *[]Dot // nil: there are none
+	list *[]Dot // nil if empty
 }
 
 // NewDots returns a list of the given dots, in the same order. It takes ownership of the slice.
@@ -10,7 +10,7 @@ func NewDots(dots []Dot) Dots {
 	if len(dots) == 0 {
 		return Dots{}
 	}
-	list := dots // only what is not empty takes memory
+	list := dots // copy, so that the empty case does not allocate
 	return Dots{list: &list}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// logicalBits is how many low bits of a Timestamp count events within one
-// millisecond; the other 48 are unix milliseconds, enough until the year 10889.
+// logicalBits is the size of a Timestamp's counter. The other 48 bits hold Unix milliseconds, which
+// is enough until the year 10889.
 const logicalBits = 16
 
 // Timestamp is a hybrid logical time. The upper 48 bits are Unix time in milliseconds, and the

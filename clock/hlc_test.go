@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// A timeline of one clock: events at wall times, some of which step back.
+// Timestamps follow the wall clock, and keep increasing when it steps back.
 func TestHLCTimeline(t *testing.T) {
 	at := func(ms int64, logical uint16) clock.Timestamp {
 		return clock.TimestampOf(time.UnixMilli(ms)) + clock.Timestamp(logical)

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The clocks are kept in the order that sorting all of them gives.
+// The incrementally maintained offsets always match a full sort.
 func TestClocksStaySorted(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -25,7 +25,7 @@ func TestClocksStaySorted(t *testing.T) {
 				c.Forget(member)
 			case 1:
 				c.Begin()
-			case 2: // the own clock is set, or not
+			case 2: // the local clock may be stepped
 				now = now.Add(time.Second)
 				c.Look(now, now.Add(duration("set")), time.Minute)
 			default:
@@ -34,7 +34,7 @@ func TestClocksStaySorted(t *testing.T) {
 					Told: rapid.Bool().Draw(t, "told"), Firm: rapid.Bool().Draw(t, "firm"),
 				}, 6)
 			}
-			want := []time.Duration{0} // the own one
+			want := []time.Duration{0} // the local clock
 			for _, s := range c.clocks {
 				want = append(want, s.off())
 			}

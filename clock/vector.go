@@ -19,7 +19,7 @@ type Entry struct {
 // The zero value is an empty vector that is ready to use and is the size of a pointer. Copies of a
 // Vector share their entries, so call [Vector.Clone] before modifying a copy.
 type Vector struct {
-	list *[]Entry // ascending by replica, versions above zero; nil: there are none
+	list *[]Entry // sorted by replica, with nonzero versions; nil if empty
 }
 
 // Order is the result of comparing two vectors with [Vector.Compare].
@@ -52,16 +52,15 @@ func NewVector(entries []Entry) Vector {
 	return vectorOf(kept)
 }
 
-// vectorOf returns the vector of entries that are in order.
+// vectorOf returns a vector with the given sorted entries.
 func vectorOf(entries []Entry) Vector {
 	if len(entries) == 0 {
 		return Vector{}
 	}
-	list := entries // only what is not empty takes memory
+	list := entries // copy, so that the empty case does not allocate
 	return Vector{list: &list}
 }
 
-// entries returns the components.
 func (v Vector) entries() []Entry {
 	if v.list == nil {
 		return nil
@@ -124,7 +123,7 @@ func (v *Vector) Merge(o Vector) {
 			all, mine = append(all, mine[0]), mine[1:]
 		}
 		if len(mine) > 0 && mine[0].Replica == e.Replica {
-			e, mine = mine[0], mine[1:] // its version is the higher one by now
+			e, mine = mine[0], mine[1:] // the first loop already raised its version
 		}
 		all = append(all, e)
 	}

@@ -26,7 +26,7 @@ var entries = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) clock.Entry {
 	}
 }), 0, 12)
 
-// plain is the slow obvious vector.
+// mapVector is a reference implementation of Vector.
 type plain map[clock.Replica]clock.Version
 
 func plainOf(es []clock.Entry) plain {
@@ -169,7 +169,7 @@ func ExampleVector() {
 	// Output: {amy/1:3} {amy/1:3 bob/1:1} true
 }
 
-// A list of dots is as it was made; an empty one is the zero value.
+// NewDots preserves order, and returns the zero value for an empty list without allocating.
 func TestDots(t *testing.T) {
 	if d := clock.NewDots(nil); d != (clock.Dots{}) || d != clock.NewDots([]clock.Dot{}) || d.Len() != 0 || d.All() != nil {
 		t.Errorf("of nothing: %v, %d dots", d.All(), d.Len())
@@ -183,4 +183,4 @@ func TestDots(t *testing.T) {
 	}
 }
 
-var kept clock.Dots // it escapes to the heap
+var kept clock.Dots // makes allocations escape to the heap

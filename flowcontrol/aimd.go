@@ -20,7 +20,7 @@ type AIMD struct {
 	// Increase is the amount added to the rate, in updates per second. The default is 0.2.
 	Increase float64
 
-	overflows, fits int // length of the run under way; one of them is 0
+	overflows, fits int // lengths of the current streak; one of them is 0
 }
 
 // Adapt implements [Controller].

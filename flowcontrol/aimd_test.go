@@ -6,7 +6,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 )
 
-// step is some exchanges in a row, and what they make of τ.
+// step is a series of identical exchanges, and the expected τ after them.
 type step struct {
 	times   int
 	began   bool
@@ -15,8 +15,8 @@ type step struct {
 	want    float64
 }
 
-// Paper §4: φ = 5 overflows in a row lower τ, φ exchanges in a row without one raise
-// it.
+// As in §4 of the paper, φ = 5 consecutive overflows lower τ, and φ consecutive exchanges without
+// one raise it.
 func TestAIMD(t *testing.T) {
 	const began, answered = true, false
 	for name, tt := range map[string]struct {
@@ -24,7 +24,7 @@ func TestAIMD(t *testing.T) {
 		steps      []step
 	}{
 		"rises and falls": {steps: []step{
-			{4, began, 100, 9, 0}, // exactly the budget is no overflow
+			{4, began, 100, 9, 0}, // exactly the budget is not an overflow
 			{1, began, 0, 9, 0.2},
 			{5, began, 0, 9, 0.4},
 			{4, began, 101, 9, 0.4},

@@ -10,13 +10,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 )
 
-// still is a controller that leaves τ alone.
+// noopController leaves τ unchanged.
 type still struct{}
 
 func (still) Adapt(_ flowcontrol.Exchange, tau float64) float64 { return tau }
 func (still) Capacity() float64                                 { return 0 }
 
-// with returns a participant with these rates.
+// participantWith returns a participant with the given rates, whose controller has no further
+// effect.
 func with(desired, maximum float64) *flowcontrol.Participant {
 	c := &settable{tau: maximum}
 	p := flowcontrol.NewParticipant(c)
@@ -26,7 +27,7 @@ func with(desired, maximum float64) *flowcontrol.Participant {
 	return p
 }
 
-// settable is a controller that sets τ once.
+// settable is a controller that sets τ until it is frozen.
 type settable struct {
 	tau   float64
 	still bool
@@ -40,8 +41,7 @@ func (s *settable) Adapt(_ flowcontrol.Exchange, tau float64) float64 {
 }
 func (s *settable) Capacity() float64 { return 0 }
 
-// Exchanges that overlap conserve the sum of τ, as long as nobody gives away
-// what it has given away already.
+// Overlapping exchanges conserve the sum of τ, unless a node gives away more than it has left.
 func TestOverlappingExchangesConserveTheSum(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(2, 8).Draw(t, "nodes")
@@ -53,7 +53,7 @@ func TestOverlappingExchangesConserveTheSum(t *testing.T) {
 			sum += tau
 		}
 		for range rapid.IntRange(1, 20).Draw(t, "times") {
-			// All of these tell their rates before any of them hears of another's.
+			// All of these nodes send their rates before any of them receives one.
 			type told struct {
 				p    *flowcontrol.Participant
 				x, y flowcontrol.Rates
@@ -85,8 +85,7 @@ func TestOverlappingExchangesConserveTheSum(t *testing.T) {
 	})
 }
 
-// Sharing alone makes all that want much equal, and gives the others what they
-// want, whatever there was at the beginning.
+// From any start, sharing alone gives modest nodes their desired rate and splits the rest equally.
 func TestSharingConverges(t *testing.T) {
 	var nodes []*flowcontrol.Participant
 	for i := range 10 {
@@ -105,7 +104,7 @@ func TestSharingConverges(t *testing.T) {
 	}
 }
 
-// Whoever takes no part gets nothing and gives nothing.
+// Nothing is shared if either side does not use flow control.
 func TestNoPart(t *testing.T) {
 	p := with(1, 10)
 	some := flowcontrol.Rates{Desired: 100, Maximum: 1}
@@ -120,8 +119,7 @@ func TestNoPart(t *testing.T) {
 	}
 }
 
-// Whatever a peer tells and an exchange shows, a participant's rates stay finite and
-// not negative.
+// A participant's rates stay finite and nonnegative for any input.
 func TestRatesStayFinite(t *testing.T) {
 	any := rapid.OneOf(rapid.Float64(), rapid.Float64Range(0, 1e3), rapid.SampledFrom([]float64{
 		0, math.Inf(1), math.Inf(-1), math.NaN(), math.MaxFloat64, math.SmallestNonzeroFloat64,

@@ -30,23 +30,23 @@ type Quota struct {
 	// Low is the smallest fraction to which load can shrink the quota. The default is 0.3.
 	Low float64
 
-	budget  float64   // of the last exchange that showed it
-	at      time.Time // of the last exchange
+	budget  float64   // last budget that an exchange reported
+	at      time.Time // time of the last exchange
 	load    float64   // pending/budget, smoothed
-	refuted float64   // part of the capacity that has turned out not to be there
-	quota   float64   // after the last exchange; 0: there was none
+	refuted float64   // fraction of the nominal capacity that has proved unavailable
+	quota   float64   // quota after the last exchange; 0 before the first
 }
 
-// What happens in the time of one exchange at Quota.Rate.
+// These rates apply per nominal exchange interval, 1/Quota.Rate.
 const (
-	smoothing = 0.1  // weight of one exchange in the load
-	doubt     = 0.03 // part of the capacity that a great backlog refutes
-	trust     = 0.02 // by which it grows again without a backlog
+	smoothing = 0.1  // weight of a new sample in the smoothed load
+	doubt     = 0.03 // fraction by which a heavy backlog lowers the capacity
+	trust     = 0.02 // fraction by which the capacity recovers without a backlog
 )
 
 const (
-	doubted = 0.99 // the largest part of the capacity that can be refuted
-	longest = 10   // exchanges' time that one of them counts for, at most
+	doubted = 0.99 // limit of Quota.discount
+	longest = 10   // maximum number of intervals that one sample counts for
 )
 
 // Adapt implements [Controller]. When the quota changes, the maximum rate is scaled by the same
@@ -82,7 +82,8 @@ func (q *Quota) Capacity() float64 {
 
 func (q *Quota) perExchange() float64 { return cmp.Or(q.budget, q.Budget, 100) }
 
-// since returns how many exchanges there should have been since the last one.
+// intervalsSince returns the number of nominal intervals since the last exchange, and records now
+// as the time of this one.
 func (q *Quota) since(now time.Time) float64 {
 	n := 1.0
 	if !q.at.IsZero() {
@@ -92,16 +93,15 @@ func (q *Quota) since(now time.Time) float64 {
 	return n
 }
 
-// weigh takes notice of the load that an exchange found after the time of n of them.
-// It counts for little more than those before it: a node that has been away lacks
-// very much, which says nothing about the others. Nor does it count for more than is
-// forgotten soon.
+// updateLoad adds a load sample that covers n intervals. A sample can exceed the smoothed load only
+// by a limited amount, because one node that has been away has a large backlog that says nothing
+// about the others. It also has an absolute cap, so that its effect decays quickly.
 func (q *Quota) weigh(n, load float64) {
 	m := min(n, longest)
 	great := cmp.Or(q.Full, 1.5) / cmp.Or(q.Low, 0.3)
 	q.load += (1 - math.Pow(1-smoothing, m)) * (min(load, 2*q.load+1, 2*great) - q.load)
 	switch {
-	case q.load > great: // the quota shrinks no further: it is too large
+	case q.load > great: // the quota is at its floor, so the capacity is overestimated
 		q.refuted = min(1-(1-q.refuted)*math.Pow(1-doubt, m), doubted)
 	case q.load < 1:
 		q.refuted = max(1-(1-q.refuted)*math.Pow(1+trust, n), 0)

@@ -8,13 +8,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 )
 
-// What Quota makes of τ, by exchanges: nodes, pending, budget.
+// Each step is a series of identical exchanges, and the expected range of τ after them.
 func TestQuota(t *testing.T) {
 	type step struct {
 		times           int
 		nodes           int
 		pending, budget float64
-		least, most     float64 // of τ
+		least, most     float64
 	}
 	inf := math.Inf(1)
 	for name, tt := range map[string]struct {
@@ -55,8 +55,8 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-// A load counts for as long as it was there: exchanges that take ten times as long as
-// they should refute ten times as much, and a pause restores everything.
+// A load sample is weighted by the time that it covers: exchanges that are ten times as far apart
+// each lower the capacity ten times as much. A long pause restores it.
 func TestQuotaCountsTime(t *testing.T) {
 	capacity := func(exchanges int, every time.Duration) float64 {
 		var q flowcontrol.Quota
@@ -69,7 +69,7 @@ func TestQuotaCountsTime(t *testing.T) {
 			exchange(1e6)
 		}
 		refuted := q.Capacity()
-		for range 3 { // what came before them must not weigh more
+		for range 3 { // the earlier load must decay
 			now = now.Add(time.Hour)
 			exchange(0)
 		}
@@ -82,12 +82,12 @@ func TestQuotaCountsTime(t *testing.T) {
 	if slow < 5 || slow > 40 || quick < 5 || quick > 40 {
 		t.Errorf("after 50 seconds the capacity is %g and %g, want 5 to 40 of 200", slow, quick)
 	}
-	if c := capacity(1000, 0); c < 190 { // all at once
+	if c := capacity(1000, 0); c < 190 { // all at the same instant
 		t.Errorf("after no time the capacity is %g", c)
 	}
 }
 
-// What sharing has given or taken away comes back slowly, or in Gain's steps.
+// After sharing has moved τ, it drifts back to the quota at the rate set by Gain.
 func TestQuotaReturns(t *testing.T) {
 	for gain, want := range map[float64]float64{0: 40 + 0.05*(10-40), 0.5: 25} {
 		q := flowcontrol.Quota{Gain: gain}
@@ -106,7 +106,7 @@ func TestQuotaReturns(t *testing.T) {
 	}
 }
 
-// Who wants less than the quota has it, whatever it had before.
+// A node that wants no more than the quota gets its desired rate immediately.
 func TestQuotaOfTheModest(t *testing.T) {
 	for desired, want := range map[float64]float64{0: 0.5, 3: 3, 10: 10, 11: 0.5} {
 		var q flowcontrol.Quota
@@ -118,7 +118,7 @@ func TestQuotaOfTheModest(t *testing.T) {
 	}
 }
 
-// One node that has been away, and lacks very much, slows nobody down.
+// One peer with a huge backlog does not lower the rate.
 func TestQuotaIgnoresOneThatLagsBehind(t *testing.T) {
 	var q flowcontrol.Quota
 	tau := 0.0

@@ -38,9 +38,9 @@ func Share(p, q Rates) (pMax, qMax float64) {
 	}
 }
 
-// clamp returns the rate that counts.
+// clamp limits rate to [0, MaxRate].
 func clamp(rate float64) float64 {
-	if !(rate > 0) { // not a number, too
+	if !(rate > 0) { // includes NaN
 		return 0
 	}
 	return min(rate, MaxRate)

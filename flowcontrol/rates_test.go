@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/flowcontrol"
 )
 
-// Paper §4: the rules of pairwise sharing, one by one.
+// The cases cover each rule of pairwise sharing in §4 of the paper.
 func TestShare(t *testing.T) {
 	huge := math.MaxFloat64
 	for _, tt := range []struct {
@@ -38,7 +38,7 @@ func TestShare(t *testing.T) {
 	}
 }
 
-// rate draws a rate: often a special one, or one at the edge of another case.
+// rate draws a rate, with a bias toward edge cases.
 func rate(t *rapid.T, label string) float64 {
 	return rapid.OneOf(
 		rapid.Float64Range(0, 10), rapid.Float64Range(0, flowcontrol.MaxRate),
@@ -50,14 +50,13 @@ func rates(t *rapid.T, of string) flowcontrol.Rates {
 	return flowcontrol.Rates{Desired: rate(t, "ρ "+of), Maximum: rate(t, "τ "+of)}
 }
 
-// near reports whether two rates are the same but for rounding.
+// near reports whether a and b are equal except for rounding error.
 func near(a, b, scale float64) bool {
 	return math.Abs(a-b) <= 1e-12*scale+2*math.SmallestNonzeroFloat64
 }
 
-// The sum is conserved, and the shares are max–min fair: nobody gets less than
-// half of the sum unless that is what it wants, nobody lacks anything while the
-// other one has more than it wants, and both sides compute the same.
+// Share conserves the sum, is symmetric, and is max-min fair: a node gets less than half only if it
+// wants less, and never falls short while the other has a surplus.
 func TestShareIsFair(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, q := rates(t, "p"), rates(t, "q")
@@ -83,8 +82,7 @@ func TestShareIsFair(t *testing.T) {
 	})
 }
 
-// Rates come from the network: whatever they are, the result is finite and not
-// negative.
+// Rates come from the network, so the result must be finite and nonnegative for any input.
 func TestShareOfHostileRates(t *testing.T) {
 	any := func(t *rapid.T, label string) float64 {
 		return rapid.OneOf(rapid.Float64(), rapid.SampledFrom([]float64{

@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// How fast models take updates from elsewhere: those of 8 nodes, a round of each in
-// turn, over 1,000 keys.
+// BenchmarkApply measures how fast each model applies the updates of 8 nodes that take turns
+// writing 1,000 keys.
 func BenchmarkApply(b *testing.B) {
 	for _, bb := range []struct {
 		name  string
@@ -65,15 +65,15 @@ func BenchmarkApply(b *testing.B) {
 const (
 	benchNodes = 8
 	benchKeys  = 1000
-	benchEach  = 25 * benchKeys // updates of each node
+	benchEach  = 25 * benchKeys // updates per node
 )
 
 var ctx = context.Background()
 
 func key(i int) string { return fmt.Sprint("key/", i%benchKeys) }
 
-// written returns what nodes write that hear of each other now and then, in the order
-// in which somebody else receives it.
+// benchUpdates returns the updates of nodes that occasionally sync with each other, in the order in
+// which another node receives them.
 func written(b *testing.B, fresh func() model.Handle, write func(m model.Handle, i int) error) []*model.Update {
 	b.Helper()
 	var hosts [benchNodes]*host

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// arranger puts the entries of maps in msgpack into an order, so that equal maps have equal
-// bytes: strings by their text, other keys by their bytes.
+// mapSorter sorts the entries of encoded maps in place, so that equal maps have equal bytes. String
+// keys sort by their text, and other keys by their encoding.
 type arranger struct{ b []byte }
 
-// pair is a key and what it has, in msgpack.
+// encodedEntry is a map entry: the encoding of its key, and that of its key and value together.
 type pair struct{ key, all []byte }
 
 func (e pair) compare(o pair) int {
@@ -22,8 +22,8 @@ func (e pair) compare(o pair) int {
 	return cmp.Or(bytes.Compare(e.key, o.key), bytes.Compare(e.all, o.all))
 }
 
-// value arranges the value at at, which has a shape, and returns where it ends. The fields of
-// a struct stay in their order; so does all of which nothing is known: s is nil then.
+// value sorts the maps in the value at pos, and returns the value's end offset. Struct fields keep
+// their order, and so does a value of unknown shape, for which s is nil.
 func (a arranger) value(at int, s *shape) int {
 	h, ok := headOf(a.b[at:])
 	if !ok {
@@ -32,10 +32,10 @@ func (a arranger) value(at int, s *shape) int {
 	at += h.size + h.data
 	var (
 		entries []pair
-		next    *shape // of the value at at
+		next    *shape // shape of the value at pos
 		begin   = at
-		key     int // where the last key begins,
-		value   int // and what it has
+		key     int // offset of the current entry's key
+		value   int // offset of the current entry's value
 		sorts   = h.isMap && s != nil && (s.kind == reflect.Map && !s.sorted || s.kind == reflect.Interface)
 	)
 	for i := range h.values {

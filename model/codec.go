@@ -14,9 +14,10 @@ type Codec[V any] interface {
 	Decode(b []byte) (V, error)
 }
 
-// codecOf returns a handle's own codec or, if it has none, one that stores []byte and string
-// as they are and everything else as msgpack. What it decodes never changes: it is of updates.
-// An error says that the type has no values that could be stored.
+// resolveCodec returns custom, or the default codec for V if custom is nil. It returns an error if
+// the default codec cannot store any value of type V.
+//
+// A default codec may alias the bytes that it decodes, because updates are immutable.
 func codecOf[V any](own Codec[V]) (Codec[V], error) {
 	if own != nil {
 		return own, nil
@@ -30,15 +31,15 @@ func codecOf[V any](own Codec[V]) (Codec[V], error) {
 	return msgpackCodec[V]{s}, s.check()
 }
 
-// The Kind of a value says how it is encoded, so that a string is not taken for a number that
-// has the same bytes. A value with neither has a Codec of the program's own, or was written by a
-// release that said nothing.
+// An update's Kind records how its value is encoded, so that a string is not mistaken for a number
+// with the same bytes. A Kind of 0 means a custom Codec, or a release that did not record the
+// encoding.
 const (
-	kindPlain   Kind = 1 // the bytes of a []byte or string
+	kindPlain   Kind = 1 // the raw bytes of a []byte or string
 	kindMsgpack Kind = 2
 )
 
-// kindOf returns the Kind of values that a codec encodes.
+// kindOf returns the Kind of the values that codec encodes.
 func kindOf(codec any) Kind {
 	if c, ok := codec.(interface{ kind() Kind }); ok {
 		return c.kind()
@@ -46,7 +47,8 @@ func kindOf(codec any) Kind {
 	return 0
 }
 
-// decodeOf decodes the value of an update that is not of another Kind than the codec's.
+// decodeValue decodes u's value with a codec of the given kind. It returns an error if u was
+// written with a different encoding.
 func decodeOf[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {
 	if u.Kind != kind && u.Kind != 0 && kind != 0 {
 		if kind == kindPlain {
@@ -66,7 +68,7 @@ var (
 	errNotPlain = errors.New("the handle expects a string or []byte, but the value was written as a different type")
 )
 
-// aliaser is a Codec whose encoding of a value is the value's own bytes.
+// aliaser is a Codec that encodes a value as its own bytes.
 type aliaser[V any] interface {
 	// alias returns v's bytes without copying them.
 	alias(v V) []byte
@@ -90,14 +92,15 @@ func (stringCodec) alias(v string) []byte { return bytesOf(v) }
 
 func (stringCodec) Append(b []byte, v string) ([]byte, error) { return append(b, v...), nil }
 
-// Decode copies nothing.
+// Decode returns a string that aliases b.
 func (stringCodec) Decode(b []byte) (string, error) { return aliasOf(b), nil }
 
 type msgpackCodec[V any] struct{ shape *shape }
 
 func (msgpackCodec[V]) kind() Kind { return kindMsgpack }
 
-// Append gives equal values equal bytes. It returns an error for a value that would not read back.
+// Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
+// v would not read back correctly.
 func (c msgpackCodec[V]) Append(b []byte, v V) ([]byte, error) {
 	if c.shape.isPlain() {
 		return encode(b, v)
@@ -110,8 +113,8 @@ func (c msgpackCodec[V]) appendChecked(b []byte, v V) ([]byte, error) {
 	return appendValue(b, reflect.ValueOf(&v).Elem(), c.shape)
 }
 
-// Decode reads integers itself: what msgpack needs for one takes longer than all else that
-// a read does.
+// Decode returns the value encoded in b. It has a fast path for integers, because the msgpack
+// package's overhead would otherwise dominate the cost of a read.
 func (c msgpackCodec[V]) Decode(b []byte) (V, error) {
 	var v V
 	if ok, err := decodeInteger(b, &v); ok {

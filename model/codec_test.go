@@ -39,18 +39,18 @@ func TestDefaultCodec(t *testing.T) {
 	roundTrip(t, order{ID: 7, Lines: map[string]int{"a": 1}, Paid: &yes})
 	roundTrip(t, &order{ID: 7})
 	roundTrip(t, time.Minute)
-	for nano := range 64 { // the first byte of an extension's data is any
+	for nano := range 64 { // varies the first byte of the extension's payload
 		roundTrip(t, time.Unix(1_700_000_000, int64(nano)<<24).UTC())
 		roundTrip(t, map[string]time.Time{"t": time.Unix(1_700_000_000, int64(nano)<<24).UTC()})
 	}
 }
 
-// Where a map is expected, data of an extension that are none are refused: they could
-// announce any size.
+// Where a map is expected, an extension with an invalid payload is rejected, because the payload
+// could claim any size.
 func TestExtensionsAreNoMaps(t *testing.T) {
 	t.Parallel()
 	const (
-		vast = "\xd7\x30\x8ed\x00\xdd\xdd\xdd\xdd\xdd" // a map of an array of 3.7 billion
+		vast = "\xd7\x30\x8ed\x00\xdd\xdd\xdd\xdd\xdd" // a map that holds an array of 3.7 billion elements
 		deep = "\xc7\x0d\x05\x81\xa1a" + vast
 	)
 	refused[map[string]any](t, vast)
@@ -125,8 +125,7 @@ func TestEqualMapsEncodeEqually(t *testing.T) {
 	}
 }
 
-// What another program wrote may not decode here: the key reads as absent, the
-// others are unharmed, and nothing panics.
+// A key whose value cannot be decoded reads as absent, without a panic or any effect on other keys.
 func TestUndecodableValues(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
@@ -179,8 +178,7 @@ func TestOwnCodec(t *testing.T) {
 	}
 }
 
-// All forms of msgpack pass the check, none passes when it is cut short or
-// followed by something.
+// Every msgpack format passes validation, unless it is truncated or has trailing bytes.
 func TestEveryFormOfMsgpack(t *testing.T) {
 	t.Parallel()
 	values := []any{

@@ -8,16 +8,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// content is the elements of a run. The value of an insert of text is that text; each other element has
-// its length before it. What was moved has its origin in front of all.
+// runData holds the elements of a run. The value of a text insert is the text itself. In a list
+// insert, each element has a length prefix, and a moved element is preceded by its origin.
 type content struct {
-	// insert is replaced only by one that has all of its elements, and more: who reads a copy of a
-	// list need not notice.
+	// insert is only ever replaced by an update that extends it, so readers of a snapshot are
+	// unaffected by the change.
 	insert atomic.Pointer[Update]
 }
 
-// newContent returns the run that shows an insert. It has a place of its own: the key is that of an
-// update that may be replaced.
+// newSequenceRun returns the sequence.Run for the insert u. It copies the path, so that the run
+// does not keep u alive after u is replaced.
 func newContent(u *Update) *sequence.Run[content] {
 	_, place, _ := splitKey(u.Key)
 	r := &sequence.Run[content]{Place: string(place)}
@@ -25,7 +25,7 @@ func newContent(u *Update) *sequence.Run[content] {
 	return r
 }
 
-// countOf returns how many elements an insert has, as far as its value makes sense.
+// elementCount returns the number of well-formed elements in the insert u, which may be nil.
 func countOf(u *Update) int {
 	if u == nil {
 		return 0
@@ -40,14 +40,15 @@ func countOf(u *Update) int {
 	return n
 }
 
-// originOf returns where a moved element was first inserted: the place of that run, followed by the
-// element's number encoded as a rune.
+// moveOrigin returns where the element that u moves was first inserted: the path of that run,
+// followed by the element's offset encoded as a rune.
 func originOf(u *Update) string {
 	r := reader{u.Value}
 	return aliasOf(r.take())
 }
 
-// elementsOf iterates over the encodings of some elements of an insert, as far as its value makes sense.
+// encodedElements iterates over the encodings of the elements [from, to) of the list insert u. It
+// stops at the first malformed element.
 func elementsOf(u *Update, from, to int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		r := reader{u.Value}
@@ -64,7 +65,7 @@ func elementsOf(u *Update, from, to int) iter.Seq[[]byte] {
 	}
 }
 
-// text returns some characters of text.
+// text returns the runes [from, to) of a text run.
 func (c *content) text(from, to int) string {
 	all := aliasOf(c.insert.Load().Value)
 	begin, i := len(all), 0

@@ -43,18 +43,18 @@ type Counter struct {
 	host  Host
 	self  SelfHost
 	index table[*count]
-	live  int             // entries of index that are there
-	past  clock.Timestamp // what expires up to here does not count
+	live  int             // number of counters that exist
+	past  clock.Timestamp // additions that expire at or before this time do not count
 	last  []*Update       // backs the last Effect's Superseded
 }
 
-// count is one counter.
+// counterState is the state of one counter.
 type count struct {
-	adds   []tally // ascending by replica; none that seen covers
-	resets []reset // of which none has seen all that another has; nearly always one at most
-	seen   []tally // by any of them
-	sum    wide    // of adds that show, less what of these was seen: what the counter is
-	shown  int     // adds that show: that have not expired
+	adds   []tally // sorted by replica; excludes those that resetTotals covers
+	resets []reset // concurrent resets; there is rarely more than one
+	seen   []tally // union of the totals that the resets had seen
+	sum    wide    // the value: unexpired adds, minus the parts that were reset
+	shown  int     // number of adds that have not expired
 }
 
 // Add adds n, which may be negative, to the named counter. Adding 0 writes nothing.
@@ -87,8 +87,8 @@ func (m *Counter) add(ctx context.Context, wait bool, name string, n int64) erro
 	})
 }
 
-// put adds n to what this node has added to a counter, which own returns; c is nil if there is
-// no such counter.
+// put writes the tally that own returns, increased by n. The argument of own is nil if the counter
+// does not exist.
 func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(c *count) tally) error {
 	if n == 0 {
 		return nil
@@ -164,7 +164,7 @@ func (m *Counter) snapshot() []namedValue {
 	return all
 }
 
-// read is Value without the lock.
+// valueLocked is like Value, but the caller holds the lock.
 func (m *Counter) read(name string) int64 {
 	if c := m.index.get(name); c != nil {
 		return c.sum.clamp()
@@ -180,7 +180,7 @@ func (m *Counter) Apply(u *Update) Effect {
 	c := m.index.get(keyOf(u))
 	if c == nil {
 		c = new(count)
-		m.index.set(string(u.Key), c) // a copy of the key: updates come and go
+		m.index.set(string(u.Key), c) // copy the key, which outlives u
 	}
 	clear(m.last)
 	m.last = m.last[:0]
@@ -205,7 +205,7 @@ func (m *Counter) Apply(u *Update) Effect {
 		return Effect{}
 	}
 	c.adds[i] = t
-	if old.update.Expires == 0 && u.Expires == 0 { // as nearly always: only the sum changes
+	if old.update.Expires == 0 && u.Expires == 0 { // fast path: only the sum changes
 		c.sum.add(t)
 		c.sum.sub(old)
 	} else {
@@ -267,8 +267,8 @@ func (m *Counter) Supersedes(a, b *Update) bool {
 	return supersedesReset(reset{a, talliesOf(a)}, reset{b, talliesOf(b)})
 }
 
-// compareAdds orders the adds of one replica. Two with the same total are one that was
-// issued again, under another identity of its node.
+// compareAdds orders the adds of one replica. Equal totals mean that a later incarnation of the
+// node reissued the update.
 func compareAdds(s, t tally) int {
 	if d := s.compare(t); d != 0 {
 		return d
@@ -289,7 +289,7 @@ func (m *Counter) Bind(h Host) error {
 	return nil
 }
 
-// own returns the latest total known of a replica, which may have been reset.
+// latestTally returns the largest known tally of t's replica, even if it has been reset.
 func (c *count) own(t tally) tally {
 	for _, known := range [][]tally{c.seen, c.adds} {
 		if i, ok := find(known, t.by); ok && known[i].compare(t) > 0 {
@@ -300,7 +300,7 @@ func (c *count) own(t tally) tally {
 	return t
 }
 
-// seenOf returns what resets have seen of the replica of a tally, which its total includes.
+// resetTally returns the part of t that resets have canceled.
 func (c *count) seenOf(t tally) tally {
 	if i, ok := find(c.seen, t.by); ok {
 		return c.seen[i]
@@ -308,7 +308,7 @@ func (c *count) seenOf(t tally) tally {
 	return tally{}
 }
 
-// names returns all names with a prefix, in order.
+// names returns the sorted names of the counters that start with prefix.
 func (m *Counter) names(prefix string) []string {
 	var names []string
 	for name, c := range m.index.all() { // order: sorted below

@@ -43,16 +43,17 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 	})
 }
 
-// A replica counts what expires under an epoch of its own for each time that it begins with
-// nothing: with that of what has expired, nodes would take it for something old. It is that of
-// the replica, a time in milliseconds, with the version of the first update above it.
+// Each time a replica starts an expiring tally from zero, it uses a fresh epoch. Otherwise nodes
+// would consider the new tally older than the expired one. That epoch is the replica's own, a time
+// in milliseconds that fits in epochBits bits, with the version of the tally's first update in the
+// bits above.
 const epochBits = 42
 
 func shareOf(self clock.Replica, version clock.Version) clock.Replica {
 	return clock.Replica{Node: self.Node, Epoch: self.Epoch + uint64(version)<<epochBits}
 }
 
-// lasting returns what a replica has added that will expire, and has not yet.
+// unexpiredTally returns self's expiring tally, if it has one that has not expired yet.
 func (c *count) lasting(self clock.Replica, past clock.Timestamp) (tally, bool) {
 	if c == nil {
 		return tally{}, false
@@ -77,7 +78,7 @@ func (m *Counter) Expire(u *Update) {
 	m.past = u.Expires
 }
 
-// count counts an add in the place of another; the zero tally stands for none.
+// replaceAdd updates c's sum when t replaces old, which is zero if there was no previous tally.
 func (m *Counter) count(c *count, old, t tally) {
 	defer m.noteLife(c, c.isThere())
 	if old.update != nil {
@@ -86,14 +87,14 @@ func (m *Counter) count(c *count, old, t tally) {
 	m.shift(c, t, +1)
 }
 
-// shift counts an add that comes (+1) or goes (-1), if it shows.
+// accountUnexpired calls c.account unless t has expired.
 func (m *Counter) shift(c *count, t tally, sign int) {
 	if !t.update.expired(m.past) {
 		c.tell(t, sign)
 	}
 }
 
-// tell counts an add that comes (+1) or goes (-1).
+// account adds t to the counter if sign is +1, and removes it if sign is -1.
 func (c *count) tell(t tally, sign int) {
 	c.shown += sign
 	if sign > 0 {
@@ -105,14 +106,13 @@ func (c *count) tell(t tally, sign int) {
 	}
 }
 
-// isThere reports whether the counter was added to, and not deleted since: all that has expired
-// does not count.
+// exists reports whether the counter has an unexpired add, or was reset and not deleted.
 func (c *count) isThere() bool {
 	return c.shown > 0 || !isGone(c.seen) &&
 		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
 }
 
-// noteLife brings live up to date after a counter changed.
+// updateLen updates the number of counters after a change to c.
 func (m *Counter) noteLife(c *count, was bool) {
 	switch is := c.isThere(); {
 	case is && !was:

@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// kindReset marks the update of a Counter that resets; others add.
+// kindReset marks a Counter update as a reset. All other updates are adds.
 const kindReset Kind = 1
 
 type reset struct {
@@ -32,7 +32,7 @@ func (m *Counter) Delete(ctx context.Context, name string) error {
 	return m.reset(ctx, name, (*count).isThere, true)
 }
 
-// reset takes a counter's value away if that changes something, and maybe the counter.
+// reset writes a reset, which may also delete the counter, if the counter satisfies needed.
 func (m *Counter) reset(ctx context.Context, name string, changes func(*count) bool, gone bool) error {
 	if m.host == nil {
 		return ErrDetached
@@ -51,9 +51,9 @@ func (m *Counter) reset(ctx context.Context, name string, changes func(*count) b
 	})
 }
 
-// What resets have seen of the replica without a name says whether the counter is gone: it is if
-// it was deleted more often, plus, than it was reset after that, minus. Releases that know nothing
-// of it take it for a replica like others, which adds nothing.
+// A reset records deletion in the tally of the zero replica: the counter is deleted if plus, the
+// number of deletes, exceeds minus, the number of those that a later reset has undone. Releases
+// without Counter.Delete treat it as an ordinary replica that has added nothing.
 
 func markGone(seen []tally, gone bool) []tally {
 	var t tally
@@ -103,19 +103,20 @@ func (m *Counter) applyReset(c *count, u *Update) Effect {
 		return gone
 	})
 	if len(c.adds) == 0 {
-		c.adds = nil // there may have been many
+		c.adds = nil // release the slice, which may be large
 	}
 	c.resets = append(c.resets, r)
 	m.see(c)
 	return Effect{Superseded: m.last}
 }
 
-// supersedesReset: of two that have seen the same, the later one counts.
+// supersedesReset reports whether a has seen everything that b has. If they have seen the same, the
+// later one wins.
 func supersedesReset(a, b reset) bool {
 	return coversAll(a.seen, b.seen) && (!coversAll(b.seen, a.seen) || compare(a.update, b.update) > 0)
 }
 
-// see brings what resets have seen up to date, and the sum with it.
+// recompute rebuilds c's reset totals and sum after its resets have changed.
 func (m *Counter) see(c *count) {
 	c.seen = nil
 	if len(c.resets) == 1 {

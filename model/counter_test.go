@@ -44,7 +44,7 @@ func TestCounterKeepsTheLaws(t *testing.T) {
 			}
 			return nil
 		},
-		// What nobody writes may still arrive.
+		// Malformed updates can arrive from other programs.
 		Drafts: func(rng *rand.Rand, m *model.Counter) []model.Draft {
 			return []model.Draft{{Key: []byte("a"), Value: make([]byte, rng.IntN(4)), Kind: model.Kind(rng.IntN(2))}}
 		},
@@ -53,14 +53,14 @@ func TestCounterKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// A reset takes what its writer had seen, and nothing else, whoever added meanwhile,
-// and however often nodes began anew; totals survive that.
+// A reset cancels exactly the additions that its writer had seen, despite concurrent additions and
+// restarts.
 func TestCounterAgainstObvious(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
 		c := newCrowd(t, seed, func() model.Handle { return new(model.Counter) })
 		added, n := map[clock.Dot]int64{}, int64(0)
-		c.carries = func(d clock.Dot) bool { return added[d] == 0 } // resets do
+		c.carries = func(d clock.Dot) bool { return added[d] == 0 } // only resets
 		for step := range 40 {
 			h := c.step(func(h *host) error {
 				m := h.model.(*model.Counter)
@@ -101,7 +101,7 @@ func TestCounterOverflow(t *testing.T) {
 	for _, u := range a.log {
 		b.receive(u)
 	}
-	// Both did what each may do: the sum is out of range, and known exactly.
+	// Each addition was valid on its own node. The sum is out of range, but exact.
 	if got := there.Value("c"); got != math.MaxInt64 {
 		t.Errorf("Value = %d, want the largest int64", got)
 	}
@@ -121,7 +121,7 @@ func TestCounterOverflow(t *testing.T) {
 	}
 }
 
-// One node adds until what it ever added does not fit 64 bits, though the value does.
+// A replica's running total can overflow even though the counter's value does not.
 func TestCounterTotalOverflow(t *testing.T) {
 	t.Parallel()
 	var m model.Counter
@@ -184,8 +184,7 @@ func TestCounterDetached(t *testing.T) {
 	}
 }
 
-// A watch shows sums, not writes: what adds up to the same value is no change.
-// A counter that was deleted is there again when somebody adds to it, and when somebody had.
+// A deleted counter exists again after a later or concurrent addition.
 func TestCounterDelete(t *testing.T) {
 	t.Parallel()
 	var a, b model.Counter

@@ -10,11 +10,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// dots is a set of updates.
+// dotSet is a set of updates.
 type dots map[clock.Dot]bool
 
-// crowd is a few nodes that write and hear of each other at random, and what each of
-// them knows: for tests that hold a model against what its writes meant.
+// cluster simulates a few nodes that write, restart, and exchange updates at random. It tracks
+// which updates each node knows, so that a test can compute the expected value independently.
 type crowd struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -23,10 +23,10 @@ type crowd struct {
 	lives uint64
 	known map[*host]dots
 	all   map[clock.Replica][]*model.Update
-	// seen is what the writer of an update knew, and what that had seen in turn: those
-	// updates need not be known where it is.
+	// seen holds, for each update, the updates that its writer had seen, transitively. A node can
+	// know an update without knowing those.
 	seen    map[clock.Dot]dots
-	carries func(clock.Dot) bool // whether an update tells what it has seen; nil: all do
+	carries func(clock.Dot) bool // reports whether an update passes on what it has seen; nil means always
 }
 
 func newCrowd(t *testing.T, seed uint64, fresh func() model.Handle) *crowd {
@@ -41,7 +41,7 @@ func newCrowd(t *testing.T, seed uint64, fresh func() model.Handle) *crowd {
 	return c
 }
 
-// begin starts a node, or starts it again, with nothing.
+// start starts or restarts node i with empty state.
 func (c *crowd) begin(i int) {
 	c.lives++
 	h := attach(c.fresh())
@@ -49,8 +49,8 @@ func (c *crowd) begin(i int) {
 	c.nodes[i], c.known[h] = h, dots{}
 }
 
-// step lets somebody write, by do, or hear of something; it returns who. did says what
-// an update was, when it has just been written.
+// step makes a random node restart, receive updates, or write by calling do, and returns that node.
+// It calls did for each update written.
 func (c *crowd) step(do func(h *host) error, did func(u *model.Update)) *host {
 	i := c.rng.IntN(len(c.nodes))
 	switch h := c.nodes[i]; c.rng.IntN(16) {
@@ -78,7 +78,7 @@ func (c *crowd) step(do func(h *host) error, did func(u *model.Update)) *host {
 	return c.nodes[i]
 }
 
-// hear lets what others wrote arrive: of each replica in order, and not always all.
+// deliver gives h a random prefix of each replica's updates that it lacks.
 func (c *crowd) hear(h *host) {
 	for _, r := range slices.SortedFunc(maps.Keys(c.all), clock.Replica.Compare) {
 		us, have := c.all[r], 0
@@ -92,7 +92,8 @@ func (c *crowd) hear(h *host) {
 	}
 }
 
-// gone returns what the updates of h that do something have seen.
+// seenBy returns the union of what h's updates have seen, counting only those for which include
+// returns true.
 func (c *crowd) gone(h *host, do func(clock.Dot) bool) dots {
 	gone := dots{}
 	for dot := range c.known[h] {
@@ -103,7 +104,7 @@ func (c *crowd) gone(h *host, do func(clock.Dot) bool) dots {
 	return gone
 }
 
-// at returns the node that writes as a replica.
+// node returns the node that writes as r.
 func (c *crowd) at(r clock.Replica) *host {
 	return c.nodes[slices.IndexFunc(c.nodes, func(h *host) bool { return h.replica == r })]
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// both brings what each of two hosts has written to the other one.
+// exchange delivers each host's updates to the other.
 func both(a, b *host) {
 	for _, u := range slices.Clone(a.log) {
 		b.receive(u)
@@ -18,7 +18,7 @@ func both(a, b *host) {
 	}
 }
 
-// sameIntegers checks that sets of two types of integers have the same elements.
+// checkIntegerSets checks that replicas of a set with element types A and B agree on its elements.
 func sameIntegers[A, B int | int8 | int16 | int64 | uint16 | uint64](t *testing.T, elems ...int) {
 	t.Helper()
 	var old model.Set[A]
@@ -28,7 +28,7 @@ func sameIntegers[A, B int | int8 | int16 | int64 | uint16 | uint64](t *testing.
 	ctx := t.Context()
 	for _, e := range elems {
 		_ = old.Add(ctx, "s", A(e))
-		_ = now.Add(ctx, "s", B(e)) // at the same time
+		_ = now.Add(ctx, "s", B(e)) // concurrently
 	}
 	both(a, b)
 	for _, e := range elems {
@@ -52,7 +52,7 @@ func sameIntegers[A, B int | int8 | int16 | int64 | uint16 | uint64](t *testing.
 	}
 }
 
-// An integer is the same element for programs in which it has another type.
+// An integer is the same set element in programs that use different integer types.
 func TestSetsOfOtherIntegers(t *testing.T) {
 	t.Parallel()
 	sameIntegers[int, int64](t, 80, 443, -1, math.MaxInt)

@@ -1,6 +1,6 @@
 package model
 
-// Room returns for how many entries a map's watcher has memory.
+// BufferCap returns the total capacity of the buffers of a Map's watcher.
 func Room(w Watcher) int {
 	m := w.(*mapWatcher)
 	return cap(m.noted) + cap(m.taken) + cap(m.page)

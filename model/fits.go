@@ -8,9 +8,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// part returns the shape of value i of an array or a map, whose head is h, that is to be
-// decoded into something of this shape: nil if nothing is known of it. The one of a struct's
-// field follows from its name, and is given.
+// childShape returns the shape of the i'th value in an array or map with header h that is decoded
+// into shape s, or nil if it is unknown. A struct field's shape depends on its name, so the caller
+// passes it as field.
 func (s *shape) part(h head, i int, field *shape) *shape {
 	switch {
 	case h.isMap && i%2 == 0:
@@ -23,8 +23,8 @@ func (s *shape) part(h head, i int, field *shape) *shape {
 	return s.elem
 }
 
-// field returns the shape of a struct's field with a name, nil if there is none. Stored values have
-// most fields in the order of their type: so it looks at the i-th first.
+// field returns the shape of the named struct field, or nil if there is none. It tries the i'th
+// field first, because fields are usually stored in order.
 func (s *shape) field(i int, name string) *shape {
 	if i < len(s.fields) && s.fields[i].stored == name {
 		return s.fields[i].shape
@@ -32,7 +32,8 @@ func (s *shape) field(i int, name string) *shape {
 	return s.names[name]
 }
 
-// nameOf returns the text of a msgpack string, "" if it is something else.
+// stringValue returns the contents of an encoded string without copying them, or "" if value is not
+// a string.
 func nameOf(value []byte) string {
 	if msgpcode.IsFixedString(value[0]) {
 		return aliasOf(value[1:])
@@ -48,7 +49,7 @@ func isText(code byte) bool {
 	return msgpcode.IsString(code) || msgpcode.IsBin(code)
 }
 
-// fits returns an error if a value is an integer that something of this shape cannot hold.
+// checkRange returns an error if value encodes an integer that shape s cannot represent exactly.
 func (s *shape) fits(value []byte) error {
 	if s.kind < reflect.Int || s.kind > reflect.Float64 {
 		return nil
@@ -75,7 +76,7 @@ func (s *shape) fits(value []byte) error {
 	return nil
 }
 
-// isNegative reports whether the bits of an integer with a code are those of a negative one.
+// isNegative reports whether the integer with the given type code and bits is negative.
 func isNegative(code byte, bits uint64) bool { return code != msgpcode.Uint64 && int64(bits) < 0 }
 
 func unfit(code byte, bits uint64, t reflect.Type) error {

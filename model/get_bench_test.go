@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// How long a map of 10,000 keys takes to find a value. What a node adds to that is measured by
-// BenchmarkGet in package gossip.
+// BenchmarkMapGet measures Get on a map of 10,000 keys. BenchmarkGet in package gossip includes the
+// overhead of a node.
 func BenchmarkMapGet(b *testing.B) {
 	b.Run("string", func(b *testing.B) { benchmarkMapGet(b, "value") })
 	b.Run("int", func(b *testing.B) { benchmarkMapGet(b, 1_000_000) })

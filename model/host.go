@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// errNoSelf is returned by Bind of handles that cannot do without a SelfHost.
+// errNoSelf is returned by Bind if the handle requires a SelfHost.
 var errNoSelf = errors.New("model: the host does not implement SelfHost, which this model requires")
 
 // SelfHost is a [Host] that reports the local replica. [Counter], [Log], [Presence], [List], and
@@ -26,13 +26,13 @@ type SyncedHost interface {
 	AwaitSynced(ctx context.Context) bool
 }
 
-// awaitSynced is [SyncedHost].AwaitSynced for any host.
+// awaitSynced calls h.AwaitSynced if h is a SyncedHost, and otherwise returns true.
 func awaitSynced(ctx context.Context, h Host) bool {
 	s, ok := h.(SyncedHost)
 	return !ok || s.AwaitSynced(ctx)
 }
 
-// errNoVersion is returned by calls that need a VersionHost.
+// errNoVersion is returned by calls that require a VersionHost.
 var errNoVersion = errors.New("model: the host does not implement VersionHost, which this model requires")
 
 // VersionHost is a [Host] that reports the version of the next local update. [Counter.AddTTL],
@@ -72,7 +72,7 @@ type ReportHost interface {
 	Undecodable(u *Update, err error)
 }
 
-// report tells a host of an update whose value, or element, does not decode.
+// reportUndecodable tells h, if it is a ReportHost, that decoding u failed with err.
 func report(h Host, u *Update, err error) {
 	if r, ok := h.(ReportHost); ok {
 		r.Undecodable(u, err)

@@ -11,30 +11,30 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// host is a node of one space without a network: it issues updates and applies
-// them to its model at once.
+// Host is a [model.Host] for one space, without a network. It issues updates and applies them to
+// its model immediately.
 type host struct {
 	mu      sync.RWMutex
 	model   model.Model
 	replica clock.Replica
 	version clock.Version
 	hlc     clock.HLC
-	log     []*model.Update // everything issued or received
-	past    clock.Timestamp // the model was told of what expires up to here
+	log     []*model.Update // all updates issued or received
+	past    clock.Timestamp // expiry time of the last update passed to Expire
 
 	superseded map[*model.Update]bool
-	err        error // what Write returns
-	waits      bool  // what Write was told
+	err        error // if not nil, Write fails with this error
+	waits      bool  // the wait argument of the last Write
 	watches    []model.Watcher
-	first      func() // called once a watch has begun
+	first      func() // if not nil, called after a watch has started
 }
 
-// newHost returns a host that writes as "a/1".
+// New returns a host for m that writes as replica a/1. It does not bind m.
 func newHost(m model.Model) *host {
 	return &host{model: m, replica: clock.Replica{Node: "a", Epoch: 1}, superseded: map[*model.Update]bool{}}
 }
 
-// attach binds a handle to a new host that writes as "a/1".
+// Attach binds h to a new host that writes as replica a/1.
 func attach(h model.Handle) *host {
 	n := newHost(h)
 	if err := h.Bind(n); err != nil {
@@ -76,7 +76,7 @@ func (n *host) Write(ctx context.Context, wait bool, f func(*model.Tx) error) er
 	return nil
 }
 
-// Watch never waits: the loop ends when nothing is left to show.
+// Watch implements model.Host. It never waits: the loop ends when no changes are left.
 func (n *host) Watch(ctx context.Context, w model.Watcher) func(func() bool) {
 	locked := func(f func()) {
 		n.mu.Lock()
@@ -123,7 +123,7 @@ func (n *host) apply(u *model.Update) model.Effect {
 	return effect
 }
 
-// remove takes an update out of the model, as a repair does.
+// Discard removes u from the model, as a repair does.
 func (n *host) remove(u *model.Update) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -131,7 +131,7 @@ func (n *host) remove(u *model.Update) {
 	n.note(model.Change{Old: u})
 }
 
-// expire tells the model what has expired ms milliseconds after the first write.
+// Expire expires the updates that are due ms milliseconds after the first write.
 func (n *host) expire(ms int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

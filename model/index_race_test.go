@@ -10,9 +10,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Who reads an index while it changes finds the update that a key has, or had at some time
-// of the call, or nothing; never an older one, never another key's. The index grows to
-// several segments and pages meanwhile and shrinks again.
+// A concurrent reader finds nothing, or an item that the key had at some point during the call. It
+// never finds an older item or another key's. Meanwhile, the index grows to several segments and
+// pages, and shrinks again.
 func TestIndexReadWhileItChanges(t *testing.T) {
 	t.Parallel()
 	const (
@@ -25,10 +25,10 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 	}
 	var (
 		x       = index{secret: secretOf(1)}
-		written [n]atomic.Uint64 // the newest version of each key that is there already
+		written [n]atomic.Uint64 // the newest version stored for each key
 		stop    atomic.Bool
 		readers sync.WaitGroup
-		found   sync.WaitGroup // each reader has found something, or ended
+		found   sync.WaitGroup // each reader has found an item or exited
 	)
 	for r := range uint64(2) {
 		found.Add(1)
@@ -66,8 +66,8 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 		}
 		goes := n
 		if tide == 0 {
-			goes = pageLen + 100 // one page stays, almost full
-			found.Wait()         // however late the readers begin
+			goes = pageLen + 100 // leave one page, almost full
+			found.Wait()         // the readers may start late
 		}
 		for _, i := range random.Perm(n)[:goes] {
 			x.remove(keys[i])
@@ -77,7 +77,7 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 	readers.Wait()
 }
 
-// A place of an update that is gone, as somebody may still know it, has none.
+// A reader with a stale position gets nil.
 func TestRollOfWhatIsGone(t *testing.T) {
 	t.Parallel()
 	var r roll
@@ -98,7 +98,7 @@ func TestRollOfWhatIsGone(t *testing.T) {
 	}
 }
 
-// Pages that somebody may still have the list of stay where they are in it.
+// Adding a page never overwrites an entry in a page list that a reader may still hold.
 func TestRollKeepsOldLists(t *testing.T) {
 	t.Parallel()
 	var r roll

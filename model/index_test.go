@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// set adds an update, or puts it in the place of another one with its key.
+// set adds u, or replaces the item with the same key.
 func (x *index) set(u *Update) {
 	if place, old := x.search(keyOf(u)); old != nil {
 		x.replace(place, u)
@@ -19,8 +19,7 @@ func (x *index) set(u *Update) {
 	}
 }
 
-// check compares what an index counts with what it has, and its segments with their
-// places.
+// check verifies the invariants of the index: its counts, and the layout of its directory.
 func (x *index) check() error {
 	n, placed := 0, make([]bool, x.updates.count)
 	var all directory
@@ -76,7 +75,7 @@ func (x *index) check() error {
 	return nil
 }
 
-// An index against a map, under tides of keys that come and go.
+// An index behaves like a Go map while ranges of keys are added and removed.
 func TestIndexAgainstMap(t *testing.T) {
 	t.Parallel()
 	const most = 4000
@@ -86,7 +85,7 @@ func TestIndexAgainstMap(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		x := index{secret: secretOf(rapid.Uint64().Draw(t, "seed"))}
-		slow := make([]*Update, len(keys)) // by the number that is the key, and the version
+		slow := make([]*Update, len(keys)) // indexed by the key's number, which is also the item's version
 		count := 0
 		for range rapid.IntRange(1, 4).Draw(t, "steps") {
 			sets := rapid.Bool().Draw(t, "sets")
@@ -132,8 +131,7 @@ func TestIndexAgainstMap(t *testing.T) {
 	})
 }
 
-// Keys whose hashes are equal, or begin or end alike, are found, and take no more memory
-// than others.
+// Keys whose hashes are equal, or share a prefix or suffix, are found and take no extra memory.
 func TestIndexOfLikeHashes(t *testing.T) {
 	t.Parallel()
 	const n = 3000
@@ -172,8 +170,7 @@ func TestIndexOfLikeHashes(t *testing.T) {
 	}
 }
 
-// Hashes of keys that look alike do not: all bits differ about as often as not, whatever
-// the length.
+// For every key length, flipping one bit of a key flips each bit of its hash about half the time.
 func TestIndexHash(t *testing.T) {
 	t.Parallel()
 	c := secretOf(1)
@@ -207,8 +204,7 @@ func TestIndexHash(t *testing.T) {
 	}
 }
 
-// An entry takes about 20 bytes, and what is left of many entries little memory: a few of
-// them, one, or none.
+// An entry takes about 20 bytes, and removing most or all entries releases most of the memory.
 func TestIndexGivesMemoryBack(t *testing.T) {
 	const n = 10_000
 	all := make([]Update, n)

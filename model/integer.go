@@ -7,8 +7,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// decodeInteger reads a msgpack integer that is all of b into v, or returns why it does not
-// fit; false if v does not point to an integer, or b is something else.
+// decodeInteger decodes b into v, and returns an error if the value overflows. The result ok is
+// false unless v points to a common integer type and b is exactly one integer.
 func decodeInteger(b []byte, v any) (ok bool, err error) {
 	switch v := v.(type) {
 	case *int:
@@ -40,7 +40,7 @@ func setInteger[N int | int32 | int64 | uint | uint32 | uint64](v *N, b []byte) 
 	return true, nil
 }
 
-// integerBits returns the 64 bits of a msgpack integer that is all of b.
+// integerBits returns the two's complement bits of b, and reports whether b is exactly one integer.
 func integerBits(b []byte) (bits uint64, ok bool) {
 	if len(b) == 0 {
 		return 0, false
@@ -67,8 +67,8 @@ func integerBits(b []byte) (bits uint64, ok bool) {
 	return 0, false
 }
 
-// integerForms returns all msgpack encodings of the integer that b is one of, the shortest first;
-// nil if b is none.
+// IntegerForms returns every msgpack encoding of the integer encoded in b, shortest first. It
+// returns nil if b is not an integer.
 func integerForms(b []byte) [][]byte {
 	bits, ok := integerBits(b)
 	if !ok {
@@ -78,7 +78,7 @@ func integerForms(b []byte) [][]byte {
 	if n := int64(bits); !isNegative(b[0], bits) && bits < 128 || isNegative(b[0], bits) && n >= -32 {
 		all = append(all, []byte{byte(bits)})
 	}
-	for size := range 4 { // of 1, 2, 4 and 8 bytes
+	for size := range 4 { // 1, 2, 4, and 8 bytes
 		for _, code := range [...]byte{msgpcode.Uint8, msgpcode.Int8} {
 			form := binary.BigEndian.AppendUint64(nil, bits)[8-1<<size:]
 			form = append([]byte{code + byte(size)}, form...)

@@ -12,9 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Integers of all types read as the msgpack package reads them, whoever wrote them in
-// whatever form; what it does not take, is no integer alone, or too large for the type, is no
-// value.
+// The fast path for integers agrees with the msgpack package for every integer type and encoding,
+// except that it rejects overflow.
 func TestIntegersReadAsMsgpackDoes(t *testing.T) {
 	t.Parallel()
 	like[int](t)
@@ -34,7 +33,7 @@ func like[V comparable](t *testing.T) {
 		h.receive(update("b", n, 1<<60+clock.Timestamp(n), "k", string(b)))
 		var want V
 		err := msgpack.Unmarshal(b, &want)
-		var exact any // it has the type of what was written
+		var exact any // decodes without truncation
 		if err == nil && msgpack.Unmarshal(b, &exact) == nil && exact != nil && fmt.Sprint(exact) != fmt.Sprint(want) {
 			err = fmt.Errorf("%v does not fit", exact)
 		}

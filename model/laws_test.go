@@ -13,15 +13,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// The laws run on few histories by default. More, or others:
+// By default, the law tests run few histories. To run more or different ones:
 //
-//	go test ./model -run Laws -cases 10000 -seed 42
+//	go test ./model/internal/tests -run Laws -cases 10000 -seed 42
 var (
 	lawCases = flag.Int("cases", 50, "histories per test of the laws")
 	lawSeed  = flag.Uint64("seed", 0, "seed of the first history of a test of the laws")
 )
 
-// Besides the laws: what a node has just written is what it reads.
+// Besides the laws, this checks that a node reads its own writes.
 func TestMapKeepsTheLaws(t *testing.T) {
 	t.Parallel()
 	keys := []string{"", "a", "b"}

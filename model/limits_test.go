@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// allocated returns the bytes that f allocates, garbage included.
+// allocated returns the number of bytes that f allocates, including garbage.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -24,7 +24,7 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// nested returns nil in so many arrays.
+// nested returns nil wrapped in depth arrays.
 func nested(depth int) any {
 	var v any
 	for range depth {
@@ -33,7 +33,7 @@ func nested(depth int) any {
 	return v
 }
 
-// Past a limit a write is refused by an error that names it, before it costs much; nothing
+// A value that exceeds a limit is rejected cheaply, with an error that names the limit, and nothing
 // is written.
 func TestValuesPastALimitAreRefused(t *testing.T) {
 	endless := map[string]any{}
@@ -70,7 +70,7 @@ func TestValuesPastALimitAreRefused(t *testing.T) {
 	roundTrip(t, []any{strings.Repeat("x", 100_000), nested(99), strings.Repeat("y", 5_000)})
 }
 
-// What a peer sends is only read as far as it makes sense, whatever it announces.
+// A received value that exceeds a limit is rejected without allocating the size that it claims.
 func TestValuesFromPeersPastALimitAreNotShown(t *testing.T) {
 	for name, stored := range map[string]string{
 		"array of 4 billion":       "\xdd\xff\xff\xff\xff",
@@ -92,7 +92,7 @@ func TestValuesFromPeersPastALimitAreNotShown(t *testing.T) {
 	}
 }
 
-// pair writes itself as two values, as the msgpack package has it in its examples.
+// pair encodes itself as two values, as in the examples of the msgpack package.
 type pair struct{ A, B int }
 
 func (p pair) EncodeMsgpack(e *msgpack.Encoder) error  { return e.EncodeMulti(p.A, p.B) }
@@ -144,20 +144,19 @@ func TestLongestTTL(t *testing.T) {
 	}
 }
 
-// proportional fails unless ten times as much allocates about ten times as much. What grows
-// with the square allocates a hundred times as much, unless it only looks or moves: that is for
-// the benchmarks to show.
+// checkLinear checks that run(10*n) allocates about ten times as much as run(n). It catches
+// quadratic allocation; only the benchmarks catch other quadratic work.
 func proportional(t *testing.T, n int, run func(n int)) {
 	t.Helper()
-	const most = 20 // memory is taken in steps
-	run(n)          // what is made once
+	const most = 20 // buffers grow in steps
+	run(n)          // warm up one-time allocations
 	few, many := allocated(func() { run(n) }), allocated(func() { run(10 * n) })
 	if many > most*few {
 		t.Errorf("%d allocate %d bytes, %d allocate %d", n, few, 10*n, many)
 	}
 }
 
-// perItem reports what one of n and one of ten times as many take: it should be the same.
+// benchmarkPerItem reports the time per item for n and 10*n items, which should be equal.
 func perItem(b *testing.B, n int, run func(n int)) {
 	for _, n := range []int{n, 10 * n} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -181,7 +180,7 @@ func BenchmarkTenTimesTheData(b *testing.B) {
 	}
 }
 
-// manyOf returns what costs each of n things the same, however many there are.
+// linearWorkloads returns workloads whose cost should be linear in n.
 func manyOf(t testing.TB) map[string]func(n int) {
 	ctx := t.Context()
 	newLog := func(n int) (*model.Log[string], *host) {
@@ -192,7 +191,7 @@ func manyOf(t testing.TB) map[string]func(n int) {
 		}
 		return m, h
 	}
-	again := func(h *host, order []int) { // other updates with the same events, later
+	again := func(h *host, order []int) { // reissues the events with later timestamps
 		for i, at := range order {
 			u := *h.log[at]
 			u.Version, u.Time = u.Version+clock.Version(len(order)), 1<<62+clock.Timestamp(i)
@@ -311,7 +310,7 @@ func manyOf(t testing.TB) map[string]func(n int) {
 	}
 }
 
-// valuesOfOneRegister returns what reads registers that so many nodes set at the same time.
+// readSiblings returns a function that reads a register with n concurrent values.
 func valuesOfOneRegister(t testing.TB) func(n int) {
 	full := map[int]*model.Register[string]{}
 	for _, n := range []int{300, 3_000} {

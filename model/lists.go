@@ -77,8 +77,8 @@ func (m *List[T]) Delete(ctx context.Context, list string) error {
 	return m.write(ctx, true, list, nil, func(length int) (int, int) { return 0, length })
 }
 
-// write replaces elements by others. where returns the index of the first one, and how many, for a
-// list of some length.
+// write replaces a range of the list with elems. Given the list's length, where returns the start
+// and size of that range.
 func (m *List[T]) write(ctx context.Context, wait bool, list string, elems []T, where func(length int) (at, n int)) error {
 	if m.author.host == nil {
 		return ErrDetached
@@ -98,7 +98,7 @@ func (m *List[T]) edit(tx *Tx, list string) edit {
 	return edit{&m.runs, m.author, tx, list, m.runs.names.get(list)}
 }
 
-// pieces encodes elements, as many to a run as fit.
+// chunks encodes elems and packs them into as few runs as possible.
 func (m *List[T]) pieces(list string, elems []T) ([]piece, error) {
 	var all []piece
 	for i, elem := range elems {
@@ -163,7 +163,7 @@ func (m *List[T]) All(list string) iter.Seq2[int, T] {
 	}
 }
 
-// elements iterates over what decodes of a span, and its index there.
+// elements iterates over the decodable elements of s, with their offsets in s.
 func (m *List[T]) elements(s sequence.Span[content]) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		i := 0

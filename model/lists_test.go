@@ -23,7 +23,7 @@ func listOf[T any](m *model.List[T], name string) []T {
 	return all
 }
 
-// editList makes a random edit, and checks what its writer reads then.
+// editList makes a random edit, and checks the list that the writer then reads.
 func editList(rng *rand.Rand, m *model.List[int]) error {
 	ctx, name := context.Background(), []string{"", "n"}[rng.IntN(2)]
 	before := listOf(m, name)
@@ -67,7 +67,7 @@ func TestListKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// A move wins over a remove at the same time, and of two moves the later one.
+// A move wins over a concurrent remove, and the later of two moves wins.
 func TestListMovesThatMeet(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -92,7 +92,7 @@ func TestListMovesThatMeet(t *testing.T) {
 			var a, b model.List[string]
 			meet := couple(&a, &b)
 			err := a.Append(t.Context(), "l", "a", "b", "c", "d")
-			for _, m := range [][2]int{{1, 0}, {1, 0}, {3, 2}, {3, 2}} { // there and back
+			for _, m := range [][2]int{{1, 0}, {1, 0}, {3, 2}, {3, 2}} { // each pair of moves cancels out
 				if moved {
 					err = errors.Join(err, a.Move(t.Context(), "l", m[0], m[1]))
 				}
@@ -137,7 +137,7 @@ func TestListMovesArriveOutOfOrder(t *testing.T) {
 	}
 }
 
-// Elements come back as they are, whatever their size, and those that do not decode keep their index.
+// Elements of any size read back unchanged, and undecodable ones keep their indexes.
 func TestListElements(t *testing.T) {
 	t.Parallel()
 	type task struct {

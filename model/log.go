@@ -96,7 +96,7 @@ func (m *Log[T]) Truncate(ctx context.Context, keep int) error {
 	for _, events := range all {
 		drop += len(events)
 	}
-	var first *Update // that is kept
+	var first *Update // the oldest event to keep
 	for u := range merge(all) {
 		if drop <= 0 {
 			first = u
@@ -116,8 +116,8 @@ func (m *Log[T]) TruncateBefore(ctx context.Context, since time.Time) error {
 	return m.truncate(ctx, m.snapshot(), func(u *Update) bool { return u.Time < clock.TimestampOf(since) })
 }
 
-// truncate deletes the events of which old is true, and all that are older than the
-// newest one of these by the same node.
+// truncate deletes, for each node, the newest event for which old returns true and all earlier
+// ones.
 func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Update) bool) error {
 	cuts := map[string]cut{}
 	var nodes []string
@@ -147,8 +147,8 @@ func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Updat
 	})
 }
 
-// mayTruncate reports whether this node may delete what another one appended up to some
-// time.
+// mayTruncate reports whether the local node may delete the events that node appended up to the
+// time heard.
 func (m *Log[T]) mayTruncate(node string, heard clock.Timestamp) bool {
 	if node == m.self.Self().Node {
 		return true
@@ -187,7 +187,7 @@ func (m *Log[T]) Since(v clock.Vector) iter.Seq[Event[T]] {
 	}
 }
 
-// event decodes an event.
+// event decodes u, and reports whether it succeeded.
 func (m *Log[T]) event(u *Update) (Event[T], bool) {
 	v, err := decodeOf(m.codec, kindOf(m.codec), u)
 	if err != nil {
@@ -197,7 +197,7 @@ func (m *Log[T]) event(u *Update) (Event[T], bool) {
 	return Event[T]{v, u.Replica, u.Version, u.Time}, true
 }
 
-// snapshot returns all events, each of the lists in order; none is empty.
+// snapshot is like sortedChunks, but takes the lock.
 func (m *Log[T]) snapshot() [][]logEntry {
 	if m.host == nil {
 		return nil
@@ -215,7 +215,7 @@ func (m *Log[T]) Apply(u *Update) Effect {
 	m.last = m.last[:0]
 	effect := m.apply(u)
 	if cap(m.last) > reuse {
-		m.last = nil // the effect keeps it for as long as it is valid
+		m.last = nil // release a large buffer; the effect keeps it alive while needed
 	}
 	return effect
 }

@@ -9,25 +9,25 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// logChunkLen is the most events of one chunk. It bounds what a change in the middle of a
-// log copies, so that n of them cost O(n).
+// logChunkLen is the maximum number of events in a chunk. It bounds the copying for a change in the
+// middle of a log, so that n such changes take O(n) time.
 const logChunkLen = 256
 
-// logChunk is some events of one life, ascending by number.
+// logChunk holds some events of one incarnation, sorted by sequence number.
 type logChunk struct {
-	// events is not changed in place but behind its end: who has it may keep it.
+	// events is only appended to, never modified in place, so readers may keep it.
 	events []logEntry
-	mixed  bool // the times do not ascend: some were issued again
+	mixed  bool // timestamps are out of order, because some events were reissued
 }
 
-// newLogChunk returns a chunk with these events, which are its own.
+// newLogChunk returns a chunk that takes ownership of events.
 func newLogChunk(events []logEntry) logChunk {
 	return logChunk{events, !slices.IsSortedFunc(events, compareEntries)}
 }
 
 func compareEntries(a, b logEntry) int { return compare(a.update, b.update) }
 
-// sorted returns the events in order.
+// sorted returns the events in log order.
 func (c logChunk) sorted() []logEntry {
 	if !c.mixed {
 		return c.events
@@ -35,7 +35,7 @@ func (c logChunk) sorted() []logEntry {
 	return slices.SortedFunc(slices.Values(c.events), compareEntries)
 }
 
-// search returns where an event is, or belongs: chunk i, event j.
+// search returns the position at which seq is or would be inserted: event j of chunk i.
 func (l *lifeLog) search(seq uint64) (i, j int, ok bool) {
 	last := len(l.chunks) - 1
 	if last < 0 {
@@ -51,7 +51,7 @@ func (l *lifeLog) search(seq uint64) (i, j int, ok bool) {
 	return i, j, ok
 }
 
-// get returns the event with a number, nil if there is none.
+// get returns the event with sequence number seq, or nil if there is none.
 func (l *lifeLog) get(seq uint64) *Update {
 	if i, j, ok := l.search(seq); ok {
 		return l.chunks[i].events[j].update
@@ -59,7 +59,7 @@ func (l *lifeLog) get(seq uint64) *Update {
 	return nil
 }
 
-// next returns the number of the next event.
+// next returns the sequence number for a new event.
 func (l *lifeLog) next() uint64 {
 	if n := len(l.chunks); n > 0 {
 		last := l.chunks[n-1].events
@@ -68,8 +68,8 @@ func (l *lifeLog) next() uint64 {
 	return 1
 }
 
-// put enters an event, in the place of an earlier one with its number, and returns what
-// had that number before.
+// put adds e, unless a later update has the same sequence number. It returns the update that
+// previously had that number, if any.
 func (l *lifeLog) put(e logEntry) *Update {
 	i, j, ok := l.search(e.seq)
 	if ok {
@@ -96,7 +96,7 @@ func (l *lifeLog) put(e logEntry) *Update {
 	return nil
 }
 
-// insert enters an event between others.
+// insert inserts e before event j of chunk i, and splits the chunk if it overflows.
 func (l *lifeLog) insert(i, j int, e logEntry) {
 	events := slices.Insert(slices.Clone(l.chunks[i].events), j, e)
 	if len(events) <= logChunkLen {
@@ -108,7 +108,7 @@ func (l *lifeLog) insert(i, j int, e logEntry) {
 	l.chunks = slices.Insert(l.chunks, i+1, newLogChunk(slices.Clone(events[half:])))
 }
 
-// remove takes an event away and reports whether it was there.
+// remove removes an event and reports whether it was present.
 func (l *lifeLog) remove(seq uint64, dot clock.Dot) bool {
 	i, j, ok := l.search(seq)
 	if !ok || l.chunks[i].events[j].update.Dot != dot {
@@ -122,7 +122,7 @@ func (l *lifeLog) remove(seq uint64, dot clock.Dot) bool {
 	return true
 }
 
-// drop takes the events away that a truncation deletes, and appends them to gone.
+// truncate removes the events that the cutoff covers, and appends them to removed.
 func (l *lifeLog) drop(to cut, gone []*Update) []*Update {
 	var left []logChunk
 	for _, c := range l.chunks {
@@ -146,7 +146,8 @@ func (l *lifeLog) drop(to cut, gone []*Update) []*Update {
 	return gone
 }
 
-// merge iterates over the events of many lists, each in order and not empty, in order.
+// mergeEvents iterates in log order over the events in lists. Each list must be sorted and
+// nonempty.
 func merge(lists [][]logEntry) iter.Seq[*Update] {
 	return func(yield func(*Update) bool) {
 		h := chainsOf(lists)
@@ -166,14 +167,14 @@ func merge(lists [][]logEntry) iter.Seq[*Update] {
 	}
 }
 
-// chain is lists one after the other, in order.
+// chain is a series of lists whose concatenation is sorted.
 type chain struct {
-	events []logEntry // of the first list; not empty
+	events []logEntry // remainder of the first list; never empty
 	rest   [][]logEntry
 }
 
-// chainsOf joins lists to chains where one begins after the end of the one before: as do
-// the chunks of one life, nearly always.
+// chainsOf joins adjacent lists into a chain when one ends before the next begins, as the chunks of
+// one incarnation nearly always do.
 func chainsOf(lists [][]logEntry) chains {
 	var all chains
 	for begin, end := 0, 1; end <= len(lists); end++ {
@@ -188,7 +189,7 @@ func chainsOf(lists [][]logEntry) chains {
 	return all
 }
 
-// advance goes on to the next event; false if there is none.
+// advance moves to the next event and reports whether there is one.
 func (c *chain) advance() bool {
 	c.events = c.events[1:]
 	if len(c.events) == 0 && len(c.rest) > 0 {
@@ -197,11 +198,11 @@ func (c *chain) advance() bool {
 	return len(c.events) > 0
 }
 
-// chains are in the order of their first events: a heap.
+// chainHeap is a min-heap of chains, ordered by their first events.
 type chains []chain
 
 func (h chains) Len() int           { return len(h) }
 func (h chains) Less(i, j int) bool { return compareEntries(h[i].events[0], h[j].events[0]) < 0 }
 func (h chains) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *chains) Push(any)          {} // chains only go
+func (h *chains) Push(any)          {} // unused
 func (h *chains) Pop() any          { return nil }

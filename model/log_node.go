@@ -9,18 +9,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// nodeLog is what one node appended to a Log, in all its lives.
+// nodeLog holds the events that all incarnations of one node have appended.
 type nodeLog struct {
-	lives []*lifeLog // ascending by epoch, none empty
-	mark  *Update    // the latest truncation; nil: none
-	cut   cut        // of mark
+	lives []*lifeLog // sorted by epoch; none is empty
+	mark  *Update    // the latest truncation, or nil
+	cut   cut        // parsed from truncation
 }
 
-// lifeLog is what a node appended as one replica. Events are numbered, so that one that
-// is issued again by a later replica is known to be the same.
+// incarnationLog holds the events that one incarnation appended. Sequence numbers identify an event
+// even after a later incarnation has reissued it.
 type lifeLog struct {
 	epoch  uint64
-	chunks []logChunk // ascending by number, none empty
+	chunks []logChunk // sorted by sequence number; none is empty
 }
 
 type logEntry struct {
@@ -28,8 +28,8 @@ type logEntry struct {
 	update *Update
 }
 
-// An event's key is the epoch of the replica that appended it, and its number there; a
-// truncation's key is the name of the node whose events it deletes.
+// An event's key is the epoch of the incarnation that appended it, followed by its sequence number.
+// A truncation's key is the name of the node whose events it deletes.
 
 func eventKey(epoch, seq uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(nil, epoch), seq)
@@ -40,8 +40,8 @@ func eventID(u *Update) (epoch, seq uint64) {
 	return r.uint(), r.uint()
 }
 
-// cut is where a truncation ends: the place in the order, of one node's events, of the
-// last one that it deletes. The zero value is before all.
+// cutoff is the position, among one node's events, of the last event that a truncation deletes. The
+// zero value precedes all events.
 type cut struct {
 	time    clock.Timestamp
 	epoch   uint64
@@ -65,15 +65,15 @@ func (c cut) compare(o cut) int {
 	return cmp.Or(cmp.Compare(c.time, o.time), cmp.Compare(c.epoch, o.epoch), cmp.Compare(c.version, o.version))
 }
 
-// covers reports whether a truncation deletes an event of its node.
+// covers reports whether the event u is at or before c.
 func (c cut) covers(u *Update) bool { return cutAt(u).compare(c) <= 0 }
 
-// compareMarks tells which of two truncations of one node says more.
+// compareTruncations orders two truncations of one node's events by how much they delete.
 func compareMarks(a, b *Update) int {
 	return cmp.Or(cutOf(a).compare(cutOf(b)), compare(a, b))
 }
 
-// node returns what is known of a node, for reading.
+// node returns the named node's log, or a temporary empty one if it does not exist.
 func (m *Log[T]) node(name string) *nodeLog {
 	if n := m.nodes.get(name); n != nil {
 		return n
@@ -81,7 +81,7 @@ func (m *Log[T]) node(name string) *nodeLog {
 	return new(nodeLog)
 }
 
-// keep is node for what is to stay.
+// ensureNode returns the named node's log, and creates it if necessary.
 func (m *Log[T]) keep(name string) *nodeLog {
 	n := m.nodes.get(name)
 	if n == nil {
@@ -91,10 +91,10 @@ func (m *Log[T]) keep(name string) *nodeLog {
 	return n
 }
 
-// lists returns all events, each of the lists in order; none is empty.
+// sortedChunks returns all events, as lists that are each sorted and nonempty.
 func (m *Log[T]) lists() [][]logEntry {
 	all := make([][]logEntry, 0, m.nodes.len())
-	for _, n := range m.nodes.all() { // order: merge puts the events in order
+	for _, n := range m.nodes.all() { // order: mergeEvents sorts the events
 		for _, l := range n.lives {
 			for _, c := range l.chunks {
 				all = append(all, c.sorted())
@@ -104,7 +104,8 @@ func (m *Log[T]) lists() [][]logEntry {
 	return all
 }
 
-// search returns where the life of an epoch is, or belongs.
+// search returns the position at which the incarnation with the given epoch is or would be
+// inserted.
 func (n *nodeLog) search(epoch uint64) (int, bool) {
 	if last := len(n.lives) - 1; last >= 0 && n.lives[last].epoch == epoch {
 		return last, true
@@ -112,7 +113,7 @@ func (n *nodeLog) search(epoch uint64) (int, bool) {
 	return slices.BinarySearchFunc(n.lives, epoch, func(l *lifeLog, epoch uint64) int { return cmp.Compare(l.epoch, epoch) })
 }
 
-// life returns what is known of a life, for reading.
+// incarnation returns the log of an incarnation, or a temporary empty one if it does not exist.
 func (n *nodeLog) life(epoch uint64) *lifeLog {
 	if i, ok := n.search(epoch); ok {
 		return n.lives[i]
@@ -120,7 +121,7 @@ func (n *nodeLog) life(epoch uint64) *lifeLog {
 	return new(lifeLog)
 }
 
-// keep is life for what is to stay.
+// ensureIncarnation returns the log of an incarnation, and creates it if necessary.
 func (n *nodeLog) keep(epoch uint64) *lifeLog {
 	i, ok := n.search(epoch)
 	if !ok {
@@ -129,7 +130,7 @@ func (n *nodeLog) keep(epoch uint64) *lifeLog {
 	return n.lives[i]
 }
 
-// drop takes all events away that were truncated, and appends them to gone.
+// truncate removes the events that n.cutoff covers, and appends them to removed.
 func (n *nodeLog) drop(gone []*Update) []*Update {
 	n.lives = slices.DeleteFunc(n.lives, func(l *lifeLog) bool {
 		gone = l.drop(n.cut, gone)
@@ -138,7 +139,7 @@ func (n *nodeLog) drop(gone []*Update) []*Update {
 	return gone
 }
 
-// remove takes an event away and reports whether it was there.
+// remove removes an event and reports whether it was present.
 func (n *nodeLog) remove(epoch, seq uint64, dot clock.Dot) bool {
 	i, ok := n.search(epoch)
 	if !ok || !n.lives[i].remove(seq, dot) {

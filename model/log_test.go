@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// events are those of a log, in its order.
+// events returns the events of m in order.
 func events(m *model.Log[string]) []model.Event[string] { return slices.Collect(m.All()) }
 
 func isSorted(all []model.Event[string]) bool {
@@ -24,8 +24,8 @@ func isSorted(all []model.Event[string]) bool {
 	})
 }
 
-// Besides the laws: what was appended is the last, and a truncation leaves what it
-// should. Drafts are events that are issued again, of any life of a node.
+// Besides the laws, this checks that appended events come last and that Truncate keeps enough. The
+// drafts are reissued events of arbitrary incarnations.
 func TestLogKeepsTheLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*model.Log[string]]{
@@ -70,8 +70,7 @@ func TestLogKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// A log has what was appended and not truncated since by the same node, in whatever
-// life, all of it in order.
+// A log holds, in order, the events that no incarnation of their node has truncated.
 func TestLogAgainstObvious(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
@@ -93,7 +92,7 @@ func TestLogAgainstObvious(t *testing.T) {
 					written[u.Dot] = model.Event[string]{Value: string(u.Value), Replica: u.Replica, Version: u.Version, Time: u.Time}
 					return
 				}
-				for _, e := range had { // which of its own it deletes, it deletes everywhere
+				for _, e := range had { // the events that the writer dropped must be dropped everywhere
 					if !slices.Contains(events(c.at(u.Replica).model.(*model.Log[string])), e) {
 						cuts[u.Dot] = e
 					}
@@ -121,7 +120,7 @@ func TestLogAgainstObvious(t *testing.T) {
 	}
 }
 
-// Truncate counts events of all nodes, and deletes its own.
+// Truncate counts the events of all nodes, but deletes only the local node's.
 func TestLogTruncate(t *testing.T) {
 	t.Parallel()
 	var m, other model.Log[string]
@@ -181,7 +180,7 @@ func TestLogTruncate(t *testing.T) {
 	}
 }
 
-// What a node may delete that is gone for good, the first of those present deletes.
+// The first present node truncates the events of removed nodes.
 func TestLogTruncatesForTheDead(t *testing.T) {
 	t.Parallel()
 	for _, first := range []bool{true, false} {
@@ -201,7 +200,7 @@ func TestLogTruncatesForTheDead(t *testing.T) {
 	}
 }
 
-// An iteration shows what was there when it began, whatever happens meanwhile.
+// An iteration sees a snapshot, despite appends and truncations.
 func TestLogSnapshot(t *testing.T) {
 	t.Parallel()
 	var m model.Log[int]
@@ -226,7 +225,7 @@ func TestLogSnapshot(t *testing.T) {
 	}
 }
 
-// Nor does what takes the place of something that a repair removed.
+// An iteration does not see an event that takes the position of one that a repair removed.
 func TestLogSnapshotOfTheEnd(t *testing.T) {
 	t.Parallel()
 	var m model.Log[string]
@@ -267,7 +266,7 @@ func TestLogDetached(t *testing.T) {
 	}
 }
 
-// A watch shows each event once, and none that goes before it was its turn.
+// A watch yields each event once, and skips events that are removed before their turn.
 func TestLogWatch(t *testing.T) {
 	t.Parallel()
 	var m model.Log[string]

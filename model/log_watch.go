@@ -27,7 +27,7 @@ func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T
 		w := &logWatcher{lists: m.lists, count: func() int { return m.count }, supersedes: m.Supersedes, since: since}
 		for range m.host.Watch(ctx, w) {
 			for i, u := range w.taken {
-				w.taken[i] = nil // it may be garbage now
+				w.taken[i] = nil // release the update
 				if e, ok := m.event(u); ok && (ctx.Err() != nil || !yield(e)) {
 					return
 				}
@@ -36,21 +36,21 @@ func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T
 	}
 }
 
-// logWatcher gathers events that a watch has not shown yet. What is truncated meanwhile it
-// takes out of many at a time, so that its work grows as the number of events does.
+// logWatcher buffers the events that a watch has not yielded yet. It removes truncated events in
+// batches, so that its work stays linear in the number of events.
 type logWatcher struct {
 	lists      func() [][]logEntry
-	count      func() int // of events in the log
+	count      func() int // returns the number of events in the log
 	supersedes func(a, b *Update) bool
 	since      clock.Vector
 
-	pending []*Update            // nil: it is gone
-	places  map[clock.Dot]int    // of what is pending; nil until it is asked for
-	marks   map[string]logMarked // by node: its last truncation, if events may be pending that it deletes
+	pending []*Update            // a nil entry is a removed event
+	places  map[clock.Dot]int    // position of each event in pending; built on demand
+	marks   map[string]logMarked // by node: the latest truncation not yet applied to pending
 	taken   []*Update
 }
 
-// logMarked is a truncation, and how many events were pending then.
+// pendingTruncation is a truncation, and the number of events that were pending when it arrived.
 type logMarked struct {
 	mark   *Update
 	before int
@@ -69,11 +69,11 @@ func (w *logWatcher) Start() {
 // Note implements [Watcher].
 func (w *logWatcher) Note(c Change) {
 	switch u := c.New; {
-	case u == nil: // taken out by a repair
+	case u == nil: // removed by a repair
 		w.replace(c.Old, nil)
 	case u.IsTombstone():
 		w.marks[keyOf(u)] = logMarked{u, len(w.pending)}
-	case c.Old != nil: // it was issued again
+	case c.Old != nil: // reissued
 		w.replace(c.Old, u)
 	case !w.since.Covers(u.Dot):
 		if w.places != nil {
@@ -81,12 +81,12 @@ func (w *logWatcher) Note(c Change) {
 		}
 		w.pending = append(w.pending, u)
 	}
-	if len(w.pending) > 2*w.count()+reuse { // half of them are gone, or more
+	if len(w.pending) > 2*w.count()+reuse { // at least half are no longer in the log
 		w.settle()
 	}
 }
 
-// replace puts an event, or nil, in the place of one that may be pending.
+// replace replaces old, if it is pending, with u, which may be nil.
 func (w *logWatcher) replace(old, u *Update) {
 	if w.places == nil {
 		w.places = make(map[clock.Dot]int, len(w.pending))
@@ -106,7 +106,7 @@ func (w *logWatcher) replace(old, u *Update) {
 	}
 }
 
-// settle takes what is gone out of what is pending.
+// compact drops the removed and truncated events from pending.
 func (w *logWatcher) settle() {
 	kept := w.pending[:0]
 	for i, u := range w.pending {

@@ -6,9 +6,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// workOf returns how many times a watch, whose loop does not go on, looks at an event while n
-// are appended and truncated one by one, and how many it has pending at most for each event
-// in the log.
+// stalledLogWatch appends 2n events and truncates the first n one by one, while a watch takes
+// nothing. It returns the number of times that the watcher examined an event, and the most pending
+// events that it held beyond twice the length of the log.
 func workOf(n int) (looks, most int) {
 	var m Log[string]
 	w := &logWatcher{
@@ -39,8 +39,8 @@ func workOf(n int) (looks, most int) {
 	return looks, most
 }
 
-// Ten times the events make ten times the work for a slow watch, and what it keeps follows
-// what is in the log.
+// A stalled watch does work linear in the number of events, and its buffer is bounded by the length
+// of the log.
 func TestLogWatchWork(t *testing.T) {
 	few, _ := workOf(1_000)
 	many, most := workOf(10_000)

@@ -39,15 +39,15 @@ type Map[V any] struct {
 	Codec Codec[V]
 
 	host    Host
-	drafts  DraftHost // host, if it is one
+	drafts  DraftHost // host, if it implements DraftHost
 	codec   Codec[V]
-	plain   aliaser[V]      // codec, if it is one
-	kind    Kind            // of values
-	index   index           // the retained update of every key, tombstones included
-	live    int             // entries of index that show
-	past    clock.Timestamp // what expires up to here does not show
-	found   found           // by Find, until Apply is called
-	touched uint32          // nothing; who sets it has looked
+	plain   aliaser[V]      // codec, if it implements aliaser
+	kind    Kind            // kindOf(codec)
+	index   index           // the retained update of every key, including tombstones
+	live    int             // number of visible entries in index
+	past    clock.Timestamp // updates that expire at or before this time are hidden
+	found   found           // result of Find, cached until the next Apply
+	touched uint32          // never read; keeps the compiler from removing Prepare's load
 	last    [1]*Update      // backs the last Effect's Superseded
 }
 
@@ -155,7 +155,7 @@ func (m *Map[V]) Prefix(prefix string) iter.Seq2[string, V] {
 			if !ok {
 				continue
 			}
-			// A copy of the key: one that aliased the update would pin its value.
+			// Copy the key, because an alias would keep the update's value in memory.
 			if !yield(string(u.Key), v) {
 				return
 			}
@@ -190,10 +190,10 @@ func (m *Map[V]) Apply(u *Update) Effect {
 // Prepare implements [Preparer].
 func (m *Map[V]) Prepare(u *Update) { m.touched ^= m.index.touch(keyOf(u)) }
 
-// found is an update and its place in the index.
+// findResult is an update and its position in the index.
 type found struct {
 	place  uint32
-	update *Update // nil: none
+	update *Update // nil if the key was not found
 }
 
 // Find implements [Finder]. It caches the result to speed up a subsequent Apply for the same key.
@@ -202,8 +202,8 @@ func (m *Map[V]) Find(key []byte) *Update {
 	return m.found.update
 }
 
-// take returns the update with a key and its place, nil if there is none; and forgets what
-// Find has found.
+// findCached returns the update for key and its position, or nil if there is none. It uses the
+// cached result of Find if that is still valid, and clears the cache.
 func (m *Map[V]) take(key string) (place uint32, u *Update) {
 	f := m.found
 	m.found = found{}
@@ -263,7 +263,7 @@ func (m *Map[V]) set(ctx context.Context, wait bool, key string, value V, ttl ti
 	return m.host.Write(ctx, wait, putting(d))
 }
 
-// putting returns a function that puts a draft.
+// putDraft returns a write function that puts d.
 func putting(d Draft) func(*Tx) error {
 	return func(tx *Tx) error {
 		tx.Put(d)
@@ -271,7 +271,7 @@ func putting(d Draft) func(*Tx) error {
 	}
 }
 
-// encode returns the encoding of a value, which may be the value's own bytes.
+// encode returns the encoding of value, which may alias it.
 func (m *Map[V]) encode(key string, value V) ([]byte, error) {
 	if m.plain != nil {
 		return m.plain.alias(value), nil
@@ -283,10 +283,11 @@ func (m *Map[V]) encode(key string, value V) ([]byte, error) {
 	return b, nil
 }
 
-// lookup returns the update that gives a key its value, nil if it has none. It takes the
-// lock only if it finds none, or one that expires. It may miss one while entries are moved;
-// and an update that comes too late to be shown is hidden only later in the step that
-// brings it.
+// lookup returns the visible update for key, or nil if there is none.
+//
+// It takes the lock in two cases. A miss must be confirmed, because a lock-free read can miss an
+// entry that is being moved. An update with an expiry time may have arrived already expired, and is
+// then hidden only later in the same engine step.
 func (m *Map[V]) lookup(key string) *Update {
 	if m.host == nil {
 		return nil
@@ -301,7 +302,7 @@ func (m *Map[V]) lookup(key string) *Update {
 	return m.visible(key)
 }
 
-// visible is lookup for who has the lock.
+// lookupLocked is like lookup, but the caller holds the lock.
 func (m *Map[V]) visible(key string) *Update {
 	if u := m.index.get(key); m.shows(u) {
 		return u
@@ -309,13 +310,13 @@ func (m *Map[V]) visible(key string) *Update {
 	return nil
 }
 
-// value returns what an update shows, or did before it expired; none, a tombstone or
-// a value that does not decode show nothing.
+// value decodes u's value, even if it has expired. It returns false if u is nil, is a tombstone, or
+// cannot be decoded.
 func (m *Map[V]) value(u *Update) (v V, ok bool) {
 	if !isLive(u) {
 		return v, false
 	}
-	if u.Kind == m.kind { // as nearly always
+	if u.Kind == m.kind { // fast path
 		if v, err := m.codec.Decode(u.Value); err == nil {
 			return v, true
 		}
@@ -324,8 +325,8 @@ func (m *Map[V]) value(u *Update) (v V, ok bool) {
 	return v, err == nil
 }
 
-// snapshot returns the live updates of keys with a prefix, by key. Updates never
-// change, so they are sorted and read after the lock is gone.
+// snapshot returns the visible updates whose keys start with prefix, sorted by key. Updates are
+// immutable, so it sorts them after releasing the lock.
 func (m *Map[V]) snapshot(prefix string) []*Update {
 	if m.host == nil {
 		return nil
@@ -337,13 +338,13 @@ func (m *Map[V]) snapshot(prefix string) []*Update {
 	return found
 }
 
-// collect is snapshot without the order and the lock.
+// collect is like snapshot, but does not lock or sort.
 func (m *Map[V]) collect(prefix string) []*Update {
 	var found []*Update
 	if prefix == "" {
 		found = make([]*Update, 0, m.live)
 	}
-	for u := range m.index.all() { // order: whoever reads the result sorts it
+	for u := range m.index.all() { // order: the caller sorts the result
 		if m.shows(u) && strings.HasPrefix(keyOf(u), prefix) {
 			found = append(found, u)
 		}
@@ -351,23 +352,22 @@ func (m *Map[V]) collect(prefix string) []*Update {
 	return found
 }
 
-// count counts an update that comes (+1) or goes (-1), if it shows.
+// adjustLen adds sign, which is +1 or -1, to the number of keys if u is visible.
 func (m *Map[V]) count(u *Update, sign int) {
 	if m.shows(u) {
 		m.live += sign
 	}
 }
 
-// isLive reports whether there is an update, and it gives its key a value.
+// isLive reports whether u is neither nil nor a tombstone.
 func isLive(u *Update) bool { return u != nil && !u.IsTombstone() }
 
-// keyOf returns the key as a string without copying it. That is sound because
-// the bytes of an update never change once it is issued, and the string keeps
-// them alive.
+// keyOf returns u's key as a string without copying it. That is safe because updates are immutable.
+// The string keeps u in memory.
 func keyOf(u *Update) string { return unsafe.String(unsafe.SliceData(u.Key), len(u.Key)) }
 
-// compare orders updates by (timestamp, replica, version). The version matters
-// only for updates of one write, which may share a timestamp.
+// compareUpdates orders updates by (timestamp, replica, version). The version matters only for
+// joined updates, which share a timestamp.
 func compare(a, b *Update) int {
 	if c := cmp.Compare(a.Time, b.Time); c != 0 {
 		return c

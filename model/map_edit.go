@@ -21,7 +21,7 @@ var (
 // succeed, and the later write wins.
 func (m *Map[V]) Create(ctx context.Context, key string, value V) error {
 	return m.Edit(ctx, func(e *MapEdit[V]) error {
-		if _, ok, _ := e.Lookup(key); ok { // also if it does not decode
+		if _, ok, _ := e.Lookup(key); ok { // ok is true even if the value cannot be decoded
 			return ErrExists
 		}
 		return e.SetTTL(key, value, 0)
@@ -98,8 +98,8 @@ func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) erro
 	})
 }
 
-// isSame reports whether a draft would change nothing: what there is, nil for nothing, has its
-// value and expires when it does.
+// isNoOp reports whether d would change nothing, given the key's visible update u, which may be
+// nil.
 func isSame(d *Draft, u *Update) bool {
 	if u == nil || d.Kind == Tombstone {
 		return u == nil && d.Kind == Tombstone
@@ -111,9 +111,9 @@ func isSame(d *Draft, u *Update) bool {
 // Edit returns.
 type MapEdit[V any] struct {
 	m      *Map[V]
-	drafts []Draft        // one for each key
-	places map[string]int // in drafts, by key
-	err    error          // of a Get
+	drafts []Draft        // at most one per key
+	places map[string]int // index of each key in drafts
+	err    error          // first error from Get
 }
 
 // Get returns the value of key, including changes made earlier in this edit, and reports whether it
@@ -162,7 +162,7 @@ func (e *MapEdit[V]) set(key string, value V, d Draft) error {
 	if err != nil {
 		return err
 	}
-	d.Key, d.Kind, d.Value = bytesOf(key), e.m.kind, bytes.Clone(b) // b may be the caller's
+	d.Key, d.Kind, d.Value = bytesOf(key), e.m.kind, bytes.Clone(b) // b may alias the caller's value
 	e.put(d)
 	return nil
 }
@@ -183,7 +183,7 @@ func (e *MapEdit[V]) put(d Draft) {
 	e.drafts = append(e.drafts, d)
 }
 
-// draft returns what key has as a draft; false if it has no value.
+// draft returns the current state of key as a draft, and reports whether the key has a value.
 func (e *MapEdit[V]) draft(key string) (Draft, bool) {
 	if i, ok := e.places[key]; ok {
 		return e.drafts[i], e.drafts[i].Kind != Tombstone

@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Edit writes several keys in one step, or none.
+// Edit writes all of its keys or none.
 func TestEdit(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
@@ -68,7 +68,7 @@ func TestEdit(t *testing.T) {
 	}
 }
 
-// What one step writes has one timestamp, and GetAll reads it as it was at one moment.
+// The updates of one Edit share a timestamp, and GetAll reads them together.
 func TestEditIsOneMoment(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
@@ -100,7 +100,7 @@ func TestEditIsOneMoment(t *testing.T) {
 	}
 }
 
-// Of many who create a key, or change it from one value, one succeeds.
+// Of several concurrent calls to Create or CompareAndSet, exactly one succeeds.
 func TestCreateAndCompareAndSet(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]

@@ -39,8 +39,8 @@ func (m *Map[V]) Expire(u *Update) {
 	m.live--
 }
 
-// shows reports whether there is an update, and it gives its key a value now.
+// isVisible reports whether u is live and has not expired.
 func (m *Map[V]) shows(u *Update) bool { return isLive(u) && !u.expired(m.past) }
 
-// expired reports whether the update expires at a time or before it.
+// expired reports whether u expires at or before the given time.
 func (u *Update) expired(at clock.Timestamp) bool { return u.Expires != 0 && u.Expires <= at }

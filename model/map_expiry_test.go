@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// shown is all that a map shows, in each way that it has.
+// mapContents formats the contents of m, and checks that All, Get, and Len agree.
 func shown(t *testing.T, m *model.Map[string]) string {
 	t.Helper()
 	var all []string
@@ -27,7 +27,7 @@ func shown(t *testing.T, m *model.Map[string]) string {
 	return strings.Join(all, " ")
 }
 
-// A timeline of one map; times are milliseconds after its first write.
+// Times are in milliseconds after the first write.
 func TestMapExpiry(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
@@ -94,7 +94,7 @@ func TestMapExpiryTimes(t *testing.T) {
 		t.Errorf("written at %v: %q, %v, until %v", u.Time, v, ok, at)
 	}
 	_ = m.SetTTL(ctx, "l", "v", 1)
-	if u := h.log[1]; u.Expires != u.Time+1<<16 { // in the same millisecond as k
+	if u := h.log[1]; u.Expires != u.Time+1<<16 { // written in the same millisecond as k
 		t.Errorf("a nanosecond: from %v to %v, want a millisecond", u.Time, u.Expires)
 	} else if _, at, _ := m.GetWithExpiry("l"); !at.Equal(u.Time.Time().Add(2 * time.Millisecond)) {
 		t.Errorf("expires at %v, said to be %v", u.Expires, at)
@@ -108,7 +108,7 @@ func TestMapExpiryTimes(t *testing.T) {
 	}
 }
 
-// A watch shows what it has shown going once, and nothing of what it has not.
+// A watch reports an expiry once, and only for a value that it has reported.
 func TestWatchExpiry(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
@@ -122,7 +122,7 @@ func TestWatchExpiry(t *testing.T) {
 	h.expire(7)
 	steps := []func(){
 		func() { h.expire(20) },
-		func() { ttl("b", 100); h.expire(200); ttl("c", 300) }, // b came and went unseen
+		func() { ttl("b", 100); h.expire(200); ttl("c", 300) }, // b expires before it is reported
 		func() { _ = m.Set(ctx, "c", "stays"); h.expire(500) },
 		func() { ttl("a", 600); ttl("d", 600) },
 		func() { h.expire(700); _ = m.Set(ctx, "a", "new") },

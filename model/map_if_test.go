@@ -8,8 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A conditional write happens if its condition holds for what there is, and else leaves
-// everything as it is.
+// A conditional write takes effect only if its condition accepts the current value.
 func TestWriteIf(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
@@ -38,7 +37,7 @@ func TestWriteIf(t *testing.T) {
 	for i, tt := range []struct {
 		do      func() error
 		err     error
-		written int // so far
+		written int // total number of updates so far
 		value   string
 	}{
 		{set("1", 0, want("0", true)), errNo, 0, ""},

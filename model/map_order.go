@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Limits of what is read or sorted while writers wait.
+// These limits bound how long an ordered read blocks writers.
 const (
-	pieceKeys  = 128      // how many keys, those that were deleted included
-	pieceBytes = 64 << 10 // of values; one may be larger
+	pieceKeys  = 128      // keys per page, including deleted ones
+	pieceBytes = 64 << 10 // value bytes per page; the last value may exceed it
 	sortKeys   = 512
-	sortApart  = 8 * sortKeys // more than that is sorted while nobody waits
+	sortApart  = 8 * sortKeys // a larger backlog is sorted without the lock
 )
 
 // From returns an iterator over the keys that start with prefix and are greater than or equal to
@@ -38,12 +38,11 @@ func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
 	}
 }
 
-// inOrder calls f while the map stands still and its index is sorted, and all watches have
-// been given every change. It returns false when the map is not attached any more, or ctx is
-// done.
+// withSortedIndex brings the index's order up to date, and then calls f as whileFrozen does. It
+// returns false if the map is detached or ctx is done.
 func (m *Map[V]) inOrder(ctx context.Context, f func()) bool {
 	x := &m.index
-	for n := sortKeys; ; n *= 2 { // more and more, or who writes fast would always be ahead
+	for n := sortKeys; ; n *= 2 { // double the batch, or a fast writer could stay ahead forever
 		done, far := false, false
 		if !still(ctx, m.host, func() {
 			missing := x.updates.count - x.order().count
@@ -63,8 +62,8 @@ func (m *Map[V]) inOrder(ctx context.Context, f func()) bool {
 	}
 }
 
-// sortApart sorts the index while nobody waits. If something is taken out of it meanwhile
-// that was in vain.
+// sortUnlocked sorts a snapshot of the index without blocking writers. The result is discarded if a
+// key is removed in the meantime.
 func (m *Map[V]) sortApart(ctx context.Context) {
 	x := &m.index
 	var updates []*Update
@@ -81,9 +80,9 @@ func (m *Map[V]) sortApart(ctx context.Context) {
 	})
 }
 
-// read gives a watch the next piece of the state, under the rules of inOrder. With the last
-// one the watch takes what has changed of those before: all of them together are the state
-// as it is now.
+// readPage reads the next page of the initial state into w. It must run in withSortedIndex. With
+// the last page, w also takes the changes to earlier pages, so that together they add up to the
+// current state.
 func (m *Map[V]) read(w *mapWatcher) {
 	w.page = w.page[:0]
 	keys, bytes := 0, 0
@@ -105,8 +104,8 @@ func (m *Map[V]) read(w *mapWatcher) {
 	w.held += len(w.page)
 }
 
-// still calls f while the state stands still and all watches have been given every change.
-// It returns false when the space is not attached any more, or ctx is done.
+// whileFrozen calls f at a point where the model cannot change and every watch has received all
+// changes. It returns false if the space is detached or ctx is done.
 func still(ctx context.Context, h Host, f func()) bool {
 	for range h.Watch(ctx, &pause{f}) {
 		return true
@@ -114,7 +113,7 @@ func still(ctx context.Context, h Host, f func()) bool {
 	return false
 }
 
-// pause is a watcher that only wants to begin.
+// startHook is a Watcher that only calls a function from Start.
 type pause struct{ start func() }
 
 func (p *pause) Start()      { p.start() }

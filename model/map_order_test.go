@@ -13,9 +13,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A large state is read piece by piece while somebody writes before, behind and between
-// what was shown: all the same the changes add up to moments of the map, again and again,
-// and say what was shown before.
+// A watch reads a large initial state page by page, while keys before and after its position are
+// written. Each batch must still end in a state that the map had, and Old must be the value last
+// reported.
 func TestWatchLargeState(t *testing.T) {
 	t.Parallel()
 	const prefix, keys = "k1", 3000
@@ -24,8 +24,8 @@ func TestWatchLargeState(t *testing.T) {
 		rng := rand.New(rand.NewSource(seed))
 		var m model.Map[string]
 		h := attach(&m)
-		var now uint64                     // the hashes of all keys with the prefix, combined
-		states := map[uint64]bool{0: true} // that now has had
+		var now uint64                     // combined hash of the entries with the prefix
+		states := map[uint64]bool{0: true} // every value that now has had
 		write := func(n int) {
 			for range n {
 				key, value := fmt.Sprint("k", rng.Intn(keys)), fmt.Sprint(rng.Int63())
@@ -50,7 +50,7 @@ func TestWatchLargeState(t *testing.T) {
 		}
 		write(2 * keys)
 		shown := map[string]string{}
-		var sum uint64 // of what was shown
+		var sum uint64 // combined hash of the reported entries
 		changes, moments := 0, 0
 		for c := range m.Watch(t.Context(), model.WatchConfig{State: true, Prefix: prefix}) {
 			old, was := shown[c.Key]
@@ -82,8 +82,8 @@ func TestWatchLargeState(t *testing.T) {
 	}
 }
 
-// While a large state is shown, the watch keeps a piece of it and what has changed of the
-// keys before, not the rest.
+// While it reports a large initial state, a watch holds only one page and the changes to earlier
+// keys.
 func TestWatchKeepsNoState(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
@@ -121,7 +121,7 @@ func TestFrom(t *testing.T) {
 	for key, value := range want {
 		_ = m.Set(t.Context(), key, value)
 	}
-	for i := range 1000 { // what was deleted lies between
+	for i := range 1000 { // leave tombstones between the live keys
 		key := fmt.Sprint(1000 + i)
 		_ = m.Delete(t.Context(), key)
 		delete(want, key)
@@ -149,7 +149,7 @@ func TestFrom(t *testing.T) {
 	}
 }
 
-// BenchmarkFrom reads a page out of the middle.
+// BenchmarkFrom reads 100 keys from the middle of a map.
 func BenchmarkFrom(b *testing.B) {
 	for _, n := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
@@ -170,5 +170,5 @@ func BenchmarkFrom(b *testing.B) {
 	}
 }
 
-// A Map can be compared: programs may have one in a struct that is the key of a map.
+// Map must stay comparable, because programs may use it within a map key.
 var _ map[model.Map[int]]bool

@@ -13,8 +13,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// history draws the updates of a few replicas, each in the order of its
-// versions, with clocks that sometimes saw each other.
+// drawHistory returns the updates of a few replicas, each in version order. The replicas sometimes
+// observe each other's clocks.
 func history(t *rapid.T) [][]*model.Update {
 	replicas := make([][]*model.Update, rapid.IntRange(1, 4).Draw(t, "replicas"))
 	clocks := make([]clock.HLC, len(replicas))
@@ -35,7 +35,7 @@ func history(t *rapid.T) [][]*model.Update {
 	return replicas
 }
 
-// oracle is the slow obvious map.
+// referenceMap computes the contents and retained updates of a Map by brute force.
 func oracle(updates []*model.Update) (live map[string]string, retained map[clock.Dot]bool) {
 	live, retained = map[string]string{}, map[clock.Dot]bool{}
 	var m model.Map[string]
@@ -51,8 +51,8 @@ func oracle(updates []*model.Update) (live map[string]string, retained map[clock
 	return live, retained
 }
 
-// Any order that keeps each replica's order, any duplication, any compaction:
-// the same value and the same retained updates.
+// The contents and retained updates do not depend on the order of delivery, on duplicates, or on
+// whether superseded updates are delivered.
 func TestMapAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -106,7 +106,7 @@ func TestMapAgainstObvious(t *testing.T) {
 	})
 }
 
-// Removing and applying again gives the value of what is retained.
+// After any updates are discarded, the map holds exactly the remaining retained ones.
 func TestMapRemoveAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -120,7 +120,7 @@ func TestMapRemoveAgainstObvious(t *testing.T) {
 		}
 		for _, u := range all {
 			if rapid.Bool().Draw(t, "remove") {
-				m.Discard(u) // does nothing to those that are not retained
+				m.Discard(u) // has no effect unless u is retained
 			} else if retained[u.Dot] && !u.IsTombstone() {
 				want[string(u.Key)] = string(u.Value)
 			}

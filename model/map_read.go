@@ -48,7 +48,8 @@ func (m *Map[V]) GetAll(keys ...string) map[string]V {
 	return all
 }
 
-// entry returns what an update shows, or did before it expired.
+// entry returns the Entry for u, even if it has expired. The result ok is false if u is nil or a
+// tombstone.
 func (m *Map[V]) entry(u *Update) (e Entry[V], ok bool, err error) {
 	if !isLive(u) {
 		return e, false, nil
@@ -61,7 +62,7 @@ func (m *Map[V]) entry(u *Update) (e Entry[V], ok bool, err error) {
 	return e, true, err
 }
 
-// decode returns the value of an update that has one, or an error that wraps ErrUndecodable.
+// decode returns the value of the live update u, or an error that wraps ErrUndecodable.
 func (m *Map[V]) decode(u *Update) (V, error) {
 	v, err := decodeOf(m.codec, m.kind, u)
 	if err != nil {
@@ -71,8 +72,8 @@ func (m *Map[V]) decode(u *Update) (V, error) {
 	return v, nil
 }
 
-// current returns the value of a key for a write that depends on it. The error is that of a
-// value which does not decode: nothing may take its place then that is made of less.
+// current returns the value of key for a write that depends on it. It returns an error if the value
+// cannot be decoded, because overwriting it would lose data.
 func (m *Map[V]) current(key string) (v V, ok bool, err error) {
 	u := m.visible(key)
 	if u == nil {

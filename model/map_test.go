@@ -110,7 +110,7 @@ func TestMapWriteErrors(t *testing.T) {
 	}
 }
 
-// The body of a loop may write: the loop shows the keys as they were.
+// The loop body may write, and the loop still sees its snapshot.
 func TestMapWriteInLoop(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
@@ -135,7 +135,7 @@ func TestMapConflicts(t *testing.T) {
 	tests := []struct {
 		name  string
 		a, b  *model.Update
-		wins  *model.Update // nil: neither
+		wins  *model.Update
 		value string
 	}{
 		{name: "later time", a: update("z", 1, 10, "k", "old"), b: update("a", 1, 11, "k", "new"), value: "new"},
@@ -182,7 +182,7 @@ func TestMapEffects(t *testing.T) {
 		t.Errorf("first after second: %+v", e)
 	}
 	attach(&m)
-	m.Discard(first) // is not retained
+	m.Discard(first) // not retained
 	if m.Apply(first); m.Len() != 0 {
 		t.Error("removing a superseded update removed the one that is retained")
 	}
@@ -205,8 +205,8 @@ func TestMapApplyDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// Writers, readers, and watchers use a map at the same time. No write is lost, a writer reads its own
-// writes, values never go back, an Edit shows as a whole, and a watch adds up to the map.
+// Writers, readers, and watchers use a map at the same time. No write is lost, a writer reads its
+// own writes, values never decrease, an Edit is atomic, and a watch reproduces the map.
 func TestMapConcurrently(t *testing.T) {
 	t.Parallel()
 	const writers, rounds, readers, watchers = 4, 200, 2, 2
@@ -307,7 +307,7 @@ func TestMapConcurrently(t *testing.T) {
 			if err := checkState(state, seen); err != nil {
 				return err
 			}
-			// The test host ends a watch that has nothing to show. A write keeps it going.
+			// The test host ends a watch that has no changes, so write one to keep it going.
 			if !finished {
 				finished = done.Load()
 				if err := m.Set(ctx, key("tick", id), 0); err != nil {
@@ -360,7 +360,7 @@ func TestMapConcurrently(t *testing.T) {
 	}
 }
 
-// Find gives the update that a write would take the place of, a tombstone, too.
+// Find returns the update that a write would replace, even if it is a tombstone.
 func TestMapFind(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
@@ -380,8 +380,8 @@ func TestMapFind(t *testing.T) {
 	}
 }
 
-// A key that has a value all the time is found all the time, and never with an older value
-// than before, while other keys come and go and their entries are moved.
+// Get always finds a key that always has a value, and never returns an older value than before,
+// while the churn of other keys moves entries in the index.
 func TestMapGetWhileOthersComeAndGo(t *testing.T) {
 	t.Parallel()
 	const (
@@ -432,7 +432,7 @@ func TestMapGetWhileOthersComeAndGo(t *testing.T) {
 	}
 }
 
-// counting is a host that counts how often it is asked for its lock.
+// lockCountingHost counts the calls to RLock.
 type counting struct {
 	*host
 	locks int
@@ -440,7 +440,7 @@ type counting struct {
 
 func (c *counting) RLock() int { c.locks++; return c.host.RLock() }
 
-// Get takes the lock to be sure: of what is not there, or may just have expired.
+// Get takes the lock only for a key that is missing or may have expired.
 func TestMapGetLocks(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
@@ -465,7 +465,8 @@ func TestMapGetLocks(t *testing.T) {
 	}
 }
 
-// What Find has found may be gone, and its place another key's, before the key is written.
+// The cached result of Find is not used after its update is discarded and another key takes its
+// position.
 func TestMapFindBeforeDiscard(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]

@@ -9,16 +9,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// marks is a set of elements of a run, by their numbers.
+// bitset is a set of element offsets within a run.
 type marks [sequence.MaxCount / 64]uint64
 
-// marksTo returns the first n elements.
+// bitsetUpTo returns the set [0, n).
 func marksTo(n int) (m marks) {
 	m.set(0, n)
 	return m
 }
 
-// set adds the elements from one up to before another.
+// addRange adds the offsets [from, to).
 func (m *marks) set(from, to int) {
 	for begin := from / 64 * 64; begin < to; begin += 64 {
 		first, last := max(from-begin, 0), min(to-begin, 64)
@@ -40,7 +40,7 @@ func (m marks) without(o marks) marks {
 	return m
 }
 
-// spans iterates over the elements as ranges: from one up to before another.
+// ranges iterates over the maximal ranges [from, to) in the set.
 func (m marks) spans() iter.Seq2[int, int] {
 	return func(yield func(from, to int) bool) {
 		for from := m.next(0, 0); from < sequence.MaxCount; {
@@ -53,7 +53,8 @@ func (m marks) spans() iter.Seq2[int, int] {
 	}
 }
 
-// next returns the first number from i on that is in the set, or with ^0 that is not.
+// next returns the first offset at or after i that is in the set. If flip is all ones, it returns
+// the first one that is not.
 func (m marks) next(i int, flip uint64) int {
 	for ; i < sequence.MaxCount; i = (i/64 + 1) * 64 {
 		if word := (m[i/64] ^ flip) >> (i % 64); word != 0 {
@@ -63,7 +64,7 @@ func (m marks) next(i int, flip uint64) int {
 	return sequence.MaxCount
 }
 
-// bytes returns the set without the zeros at its end.
+// bytes returns the little-endian encoding of the set, without trailing zero bytes.
 func (m marks) bytes() []byte {
 	b := make([]byte, 0, sequence.MaxCount/8)
 	for _, word := range m {

@@ -5,14 +5,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// memberHost is a host that knows members.
+// memberHost is a model.MemberHost.
 type memberHost struct {
 	*host
-	standing map[string]model.Standing // of those that are not present
+	standing map[string]model.Standing // nodes without an entry are present
 	first    bool
 }
 
-// attachMember binds a handle to a new host that knows members and is not the first.
+// attachMember binds h to a new memberHost that is not the first member.
 func attachMember(h model.Handle) *memberHost {
 	n := &memberHost{host: attach(new(model.Map[int])), standing: map[string]model.Standing{}}
 	n.model = h
@@ -26,7 +26,7 @@ func (h *memberHost) Standing(node string, _ clock.Timestamp) model.Standing { r
 
 func (h *memberHost) First() bool { return h.first }
 
-// move changes what is known of a node.
+// setStanding changes the standing of node and notifies the watches.
 func (h *memberHost) move(node string, s model.Standing) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -39,7 +39,7 @@ type Update struct {
 	Value []byte
 	// Kind is the model's tag for the update.
 	Kind  Kind
-	proof uint16 // bytes after Value, in the same memory, or the number of its proof among proofs
+	proof uint16 // size of the proof stored after Value, or its index in proofs
 	// Context is an optional version vector of the updates to the same key that the writer had
 	// seen. [Set] and [Register] use it to detect concurrent writes.
 	Context clock.Vector
@@ -48,7 +48,7 @@ type Update struct {
 	Deps clock.Dots
 	// Expires is the time from which the update is hidden, or 0 if it never expires. See [Expirer].
 	Expires clock.Timestamp
-	proofs  *Proofs // nil: its proof, if there is one, is after Value
+	proofs  *Proofs // shared proofs; if nil, any proof is stored after Value
 }
 
 // IsTombstone reports whether u.Kind has the [Tombstone] bit set.
@@ -128,7 +128,7 @@ type Verifier interface {
 	Verify(u *Update) bool
 }
 
-// isHeld reports whether what a model holds is u, or a copy of it.
+// sameUpdate reports whether held, which may be nil, is u or a copy of u.
 func isHeld(held, u *Update) bool {
 	return held == u || held != nil && held.Dot == u.Dot && bytes.Equal(held.Key, u.Key) && bytes.Equal(held.Value, u.Value)
 }
@@ -172,7 +172,7 @@ func (d *Draft) Update(dot clock.Dot, at clock.Timestamp, space string) *Update 
 	case d.TTL > 0:
 		u.Expires = at.Add(d.TTL)
 	case d.Expires > 0:
-		u.Expires = max(d.Expires, at.Add(time.Millisecond)) // an update never expires before its time
+		u.Expires = max(d.Expires, at.Add(time.Millisecond)) // an update never expires before its timestamp
 	}
 	return u.Clone()
 }
@@ -188,7 +188,7 @@ type Change struct {
 	Old *Update
 }
 
-// update returns the update that came, or else the one that went.
+// latest returns c.New, or c.Old if there is no new update.
 func (c Change) update() *Update {
 	if c.New != nil {
 		return c.New
@@ -218,7 +218,7 @@ func (tx *Tx) Reset() {
 	}
 }
 
-// keptDrafts is of how many drafts a Tx keeps the memory.
+// maxReusedDrafts is the largest buffer that Tx.Reset keeps.
 const keptDrafts = 16
 
 // Drafts returns the drafts in the order in which they were added.

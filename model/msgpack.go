@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// maxDepth is how deep arrays and maps may nest in a value.
+	// maxDepth is the maximum nesting of arrays and maps in a value.
 	maxDepth = 100
-	// extensionDepth is how much of it an extension takes.
+	// extensionDepth is the number of nesting levels that one extension counts as.
 	extensionDepth = maxDepth / 4
-	// timeExtension is the type of the extension that stands for a time, -1.
+	// timeExtension is the extension type of a timestamp, -1.
 	timeExtension = 0xff
 )
 
-// unmarshal decodes what is well-formed, and nothing else. The msgpack package allocates
-// what a header announces and recurses as deep as the bytes say: five bytes from the
-// network could take all memory.
+// unmarshal validates b and then decodes it with the msgpack package into v, which points to a
+// value of shape s. The result hasTimes reports whether b contains a timestamp.
 //
-// The package also cuts off what is too large for a number. So a value is looked at with the
-// shape of what v points to. hasTimes says whether there are any.
+// The msgpack package allocates whatever size a header claims and recurses without limit, so five
+// bytes from the network could otherwise exhaust memory. It also silently truncates integers that
+// overflow their destination.
 func unmarshal(b []byte, v any, to *shape) (hasTimes bool, err error) {
 	s := scan{b: b}
 	if !to.numbers || to.several {
@@ -42,14 +42,15 @@ func unmarshal(b []byte, v any, to *shape) (hasTimes bool, err error) {
 	defer msgpack.PutDecoder(d)
 	d.Reset(r)
 	err = d.Decode(v)
-	if err == nil && r.Len() > 0 { // types that decode themselves may take several values
+	if err == nil && r.Len() > 0 { // a type that decodes itself may read several values
 		return false, errMalformed
 	}
 	return s.times, err
 }
 
-// guarded reads a value, but no code of a value where an extension's data begin that are
-// no values. Where it expects a map, the msgpack package takes an extension's data for one.
+// guardedReader refuses to read a type code at the start of an opaque extension payload. Where the
+// msgpack package expects a map and finds an extension, it parses the payload as a map, which would
+// bypass validation.
 type guarded struct {
 	*bytes.Reader
 	opaque []int
@@ -62,16 +63,16 @@ func (g *guarded) ReadByte() (byte, error) {
 	return g.Reader.ReadByte()
 }
 
-// scan finds where values end that do not nest too deep and have all the elements they
-// announce.
+// scanner validates msgpack: values must not nest too deeply, and must contain all the elements
+// that their headers claim.
 type scan struct {
 	b      []byte
-	opaque []int // where the data of extensions begin that are not values one after the other; ascending
-	unfit  error // a number is too large for its type
-	times  bool  // there is an extension that is a time
+	opaque []int // ascending offsets of extension payloads that are not valid msgpack
+	unfit  error // set if an integer overflows its destination
+	times  bool  // a timestamp extension was found
 }
 
-// all checks that s.b is one or more whole values, and returns how many.
+// all checks that s.b consists of one or more complete values, and returns their number.
 func (s *scan) all(to *shape) (values int, err error) {
 	for at := 0; at < len(s.b) || values == 0; values++ {
 		end, ok := s.value(at, len(s.b), 0, to)
@@ -83,13 +84,13 @@ func (s *scan) all(to *shape) (values int, err error) {
 	return values, nil
 }
 
-// value returns where the value at at ends, which is not after end. It is to be decoded into
-// something of a shape, nil if that does not matter.
+// value returns the end offset of the value at pos, and reports whether the value is valid and ends
+// by end. If to is not nil, integers must fit in that shape.
 func (s *scan) value(at, end, depth int, to *shape) (int, bool) {
 	if at >= end || depth > maxDepth {
 		return 0, false
 	}
-	switch c := s.b[at]; { // most are so short, and fit into everything that takes their kind
+	switch c := s.b[at]; { // fast path: these are common, and never overflow
 	case c <= msgpcode.PosFixedNumHigh:
 		return at + 1, true
 	case msgpcode.IsFixedString(c):
@@ -116,12 +117,12 @@ func (s *scan) value(at, end, depth int, to *shape) (int, bool) {
 	return at, ok
 }
 
-// values returns where the values of an array or a map end that begin at at.
+// values is like value for the elements of the array or map with header h, which start at pos.
 func (s *scan) values(at, end int, h head, depth int, to *shape) (int, bool) {
-	if h.values > end-at { // each takes a byte at least
+	if h.values > end-at { // each value takes at least one byte
 		return 0, false
 	}
-	var next *shape // of the value at at
+	var next *shape // shape of the value at pos
 	for i := range h.values {
 		if to != nil {
 			next = to.part(h, i, next)
@@ -138,8 +139,8 @@ func (s *scan) values(at, end int, h head, depth int, to *shape) (int, bool) {
 	return at, true
 }
 
-// extension returns where an extension ends of which type and data are at at, n bytes. Data
-// that are values one after the other can be read as such without harm.
+// extension is like value for the n bytes of an extension's type and payload. A payload that is
+// valid msgpack is safe to parse as such. Any other is recorded in s.opaque.
 func (s *scan) extension(at, end, n, depth int) (int, bool) {
 	end, ok := skip(at, end, n)
 	if !ok {
@@ -157,5 +158,5 @@ func (s *scan) extension(at, end, n, depth int) (int, bool) {
 	return end, true
 }
 
-// skip returns where n bytes end that begin at at.
+// skip returns pos+n and reports whether that is within end.
 func skip(at, end, n int) (int, bool) { return at + n, n <= end-at }

@@ -6,17 +6,17 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// head is what a msgpack value begins with.
+// header describes the start of a msgpack value.
 type head struct {
-	size        int  // bytes of its code and its length
-	data        int  // bytes that follow: of a number, a string, or an extension with its type
-	values      int  // values that follow: of an array or a map
-	isMap       bool // values are keys, each before what it has
-	isExtension bool // data are of one
+	size        int  // size in bytes of the type code and length
+	data        int  // number of payload bytes that follow, including an extension's type
+	values      int  // number of values that follow, for an array or map
+	isMap       bool // the values alternate between keys and elements
+	isExtension bool
 }
 
-// headOf returns the head of the value that b begins with; false if b ends within it, or
-// begins with no value.
+// parseHeader parses the header at the start of b. It returns false if the header is truncated or
+// invalid.
 func headOf(b []byte) (head, bool) {
 	if len(b) == 0 {
 		return head{}, false
@@ -49,7 +49,7 @@ func headOf(b []byte) (head, bool) {
 	return longHeadOf(b)
 }
 
-// longHeadOf is headOf for a value whose length follows its code.
+// parseLongHeader parses a header in which a length follows the type code.
 func longHeadOf(b []byte) (head, bool) {
 	size := 0
 	switch b[0] {

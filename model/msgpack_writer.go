@@ -3,30 +3,30 @@ package model
 import "fmt"
 
 const (
-	// maxEncoded is how many bytes of msgpack a value may have: more than any node takes.
+	// maxSize is the maximum size in bytes of an encoded value. It exceeds every node's limit.
 	maxEncoded = 16 << 20
-	// unchecked is how many bytes are written before their nesting is looked at: so the
-	// msgpack package recurses no deeper than that.
+	// depthCheckInterval is the number of bytes written between checks of the nesting depth. It
+	// bounds the recursion of the msgpack package.
 	unchecked = 4 << 10
 )
 
 var errDeep = fmt.Errorf("msgpack: arrays and maps nested deeper than %d", maxDepth)
 
-// tooLarge is gossip.ErrTooLarge to those who ask: this package cannot import that one.
+// tooLargeError is the error for a value that exceeds maxSize.
 type tooLarge struct{}
 
 func (tooLarge) Error() string { return "engine: update is larger than MaxUpdate" }
 
-// Is reports whether target says the same.
+// Is matches gossip.ErrTooLarge, which this package cannot import, by its text.
 func (t tooLarge) Is(target error) bool { return target.Error() == t.Error() }
 
-// valueWriter takes a value that is being encoded, and refuses one that could not be read
-// again, or that has no end: one that contains itself, say.
+// limitWriter collects the encoding of a value, and fails once it is too large or nested too deeply
+// to be read back. That also stops the encoding of a cyclic value.
 type valueWriter struct {
 	b     []byte
-	begin int   // of the value
-	at    int   // where the next part of it begins that was not looked at
-	open  []int // of each array or map around that, how many values are still to come
+	begin int   // offset in b of the value
+	at    int   // offset of the first header whose depth has not been checked
+	open  []int // number of values remaining in each array or map that encloses pos
 }
 
 // Write implements io.Writer.
@@ -51,8 +51,8 @@ func (w *valueWriter) check() error {
 	return nil
 }
 
-// field returns the name of the struct's field that is being written, if the value is one, and
-// a colon.
+// field returns the name of the top-level field that is being written, followed by a colon, or ""
+// if the value is not a struct or map.
 func (w *valueWriter) field() string {
 	h, _ := headOf(w.b[w.begin:])
 	if !h.isMap {
@@ -71,15 +71,15 @@ func (w *valueWriter) field() string {
 	}
 }
 
-// finish checks the rest.
+// finish checks the depth of the remaining bytes.
 func (w *valueWriter) finish() error {
-	if len(w.b)-w.begin <= maxDepth { // too short for that many
+	if len(w.b)-w.begin <= maxDepth { // too short to nest that deeply
 		return nil
 	}
 	return w.look()
 }
 
-// look looks at how deep the values nest that were written.
+// checkDepth checks the nesting depth of the bytes written since the last check.
 func (w *valueWriter) look() error {
 	for w.at < len(w.b) {
 		for len(w.open) > 0 && w.open[len(w.open)-1] == 0 {
@@ -90,7 +90,7 @@ func (w *valueWriter) look() error {
 		}
 		h, ok := headOf(w.b[w.at:])
 		if !ok {
-			break // the rest of it is not there yet
+			break // the header is incomplete
 		}
 		w.at += h.size + h.data
 		if n := len(w.open); n > 0 {

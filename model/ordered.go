@@ -10,17 +10,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// ordered is one sequence: what is left of its runs, in order.
+// sequenceState is the state of one list or text: its runs, and their visible elements in order.
 type ordered struct {
-	runs   table[*run]   // by place
-	moved  table[[]*run] // by origin: where one element was moved to, by several at the same time
-	away   table[marks]  // by place: the elements of a run that are origins in moved
+	runs   table[*run]   // by path
+	moved  table[[]*run] // by origin: the concurrent moves of one element
+	away   table[marks]  // by path: the elements of a run that are origins in moves
 	list   sequence.List[content]
-	copied atomic.Bool // list was copied since it has changed
+	copied atomic.Bool // a snapshot of list was taken since its last change
 }
 
-// copy returns the list as it is now; nil has none. The caller holds the host's lock, or another one
-// that keeps writers away.
+// snapshot returns a copy of the list that later changes do not affect. A nil receiver is empty.
+// The caller must exclude writers, usually by holding the host's lock.
 func (o *ordered) copy() sequence.List[content] {
 	if o == nil {
 		return sequence.List[content]{}
@@ -29,7 +29,7 @@ func (o *ordered) copy() sequence.List[content] {
 	return o.list
 }
 
-// change changes what a run shows.
+// updateRun calls f, which modifies rn, and then updates the list to match.
 func (o *ordered) change(g *run, f func()) {
 	was, shown, before := g.insert, g.shown, o.visible(g)
 	f()
@@ -37,7 +37,7 @@ func (o *ordered) change(g *run, f func()) {
 	case g.insert == was:
 	case g.insert == nil:
 		g.shown = nil
-	case was != nil && bytes.HasPrefix(g.insert.Value, was.Value): // its author went on with it
+	case was != nil && bytes.HasPrefix(g.insert.Value, was.Value): // the author extended the run
 		g.shown.Data.insert.Store(g.insert)
 	default:
 		g.shown = newContent(g.insert)
@@ -66,7 +66,7 @@ func (o *ordered) hide(run *sequence.Run[content], which marks) {
 	}
 }
 
-// visible returns which elements of a run are in the list.
+// visible returns the elements of rn that belong in the list.
 func (o *ordered) visible(g *run) marks {
 	if g.outdone || g.shown == nil {
 		return marks{}
@@ -74,8 +74,8 @@ func (o *ordered) visible(g *run) marks {
 	return g.left().without(o.away.get(g.shown.Place))
 }
 
-// settle decides where an element is that several have moved at the same time: where the latest of
-// them did. g shows something else than before.
+// resolveMoves updates the moves after rn's insert has changed from was. Of several concurrent
+// moves of one element, the latest wins.
 func (o *ordered) settle(g *run, was *Update) {
 	if isMoved(was) {
 		origin := originOf(was)
@@ -97,9 +97,9 @@ func (o *ordered) settle(g *run, was *Update) {
 	}
 }
 
-// setAway hides an element at its origin while a move of it is retained, or stops hiding it. The
-// first move also removes the element there, but another node's later move can arrive sooner, and
-// the list would show the element twice in the meantime.
+// setMovedAway hides an element at its origin while a move of it is retained, or stops hiding it.
+// The first move also removes the element there, but another node's later move can arrive sooner,
+// and the list would show the element twice in the meantime.
 func (o *ordered) setAway(origin string, away bool) {
 	element, size := utf8.DecodeLastRuneInString(origin)
 	if element >= sequence.MaxCount { // not a valid origin

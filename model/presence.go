@@ -40,11 +40,11 @@ type Presence[V any] struct {
 
 	host    Host
 	self    SelfHost
-	members MemberHost // nil: everybody is present
+	members MemberHost // if nil, every node is present
 	codec   Codec[V]
-	nodes   table[*Update]  // the retained update about each node
-	away    map[string]bool // nodes that have a value and are not present; nil: the host does not tell who is
-	own     *Update         // the value that this life set last; nil if none, or deleted
+	nodes   table[*Update]  // the retained update for each node
+	away    map[string]bool // nodes that have a value but are not present; nil without a StandingHost
+	own     *Update         // the last value that this incarnation set; nil if none or deleted
 	last    [1]*Update      // backs the last Effect's Superseded
 }
 
@@ -153,7 +153,8 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 	})
 }
 
-// tend writes what is due, and without a Tx says whether anything may be.
+// maintain puts the writes that are due into tx. If tx is nil, it only reports whether any may be
+// due.
 func (m *Presence[V]) tend(tx *Tx) (due bool) {
 	put := func(d Draft) {
 		if due = true; tx != nil {
@@ -162,7 +163,7 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 	}
 	self := m.self.Self()
 	switch u := m.nodes.get(self.Node); {
-	case u != nil && rankOf(u).epoch > self.Epoch: // a later life; this one is about to be another
+	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
 	case m.own != nil && !isLive(u):
 		put(Draft{Value: m.own.Value, Kind: m.own.Kind})
 	case m.own == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
@@ -184,7 +185,8 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 	return due
 }
 
-// candidates iterates over the nodes that may be gone for good, and their updates, in no order.
+// removalCandidates iterates over the nodes that may be Removed, and their updates, in no
+// particular order.
 func (m *Presence[V]) candidates(yield func(string, *Update) bool) {
 	if m.away == nil {
 		m.nodes.all()(yield)
@@ -197,7 +199,7 @@ func (m *Presence[V]) candidates(yield func(string, *Update) bool) {
 	}
 }
 
-// noteAway notes whether a node has a value and is not present, after either has changed.
+// updateAbsent updates m.absent after the value or standing of node has changed.
 func (m *Presence[V]) noteAway(node string) {
 	if m.away == nil {
 		return
@@ -278,7 +280,7 @@ func (m *Presence[V]) Bind(h Host) error {
 	return nil
 }
 
-// writer returns the replica that this node writes as; none while it is detached.
+// selfReplica returns the local replica, or zero if the handle is not attached.
 func (m *Presence[V]) writer() clock.Replica {
 	if m.self == nil {
 		return clock.Replica{}
@@ -286,7 +288,7 @@ func (m *Presence[V]) writer() clock.Replica {
 	return m.self.Self()
 }
 
-// shown returns what is shown of a node, nil if nothing is.
+// visible returns the update of node if it is present and has a value, and nil otherwise.
 func (m *Presence[V]) shown(node string) *Update {
 	u := m.nodes.get(node)
 	if !isLive(u) || m.members != nil && m.members.Standing(node, u.Time) != Present {
@@ -295,7 +297,7 @@ func (m *Presence[V]) shown(node string) *Update {
 	return u
 }
 
-// names returns the nodes with a prefix of which something is shown, in order.
+// names returns the sorted names of the visible nodes that start with prefix.
 func (m *Presence[V]) names(prefix string) []string {
 	var names []string
 	for name := range m.nodes.all() { // order: sorted below
@@ -307,8 +309,7 @@ func (m *Presence[V]) names(prefix string) []string {
 	return names
 }
 
-// value returns what an update shows; none, or a value that does not decode, shows
-// nothing.
+// value decodes u's value. It returns false if u is nil or cannot be decoded.
 func (m *Presence[V]) value(u *Update) (v V, ok bool) {
 	if u == nil {
 		return v, false
@@ -321,9 +322,9 @@ func (m *Presence[V]) value(u *Update) (v V, ok bool) {
 	return v, true
 }
 
-// A value has no key: it is about the node that wrote it. A withdrawal has the node as
-// its key, and as its value which of the node's updates is the last that it is about:
-// so any node may write it.
+// An update that sets a value has no key, and applies to the node that wrote it. A withdrawal is a
+// tombstone that any node may write. Its key is the node's name, and its value is the rank of the
+// last update that it withdraws.
 
 func withdrawal(u *Update) Draft {
 	r := rankOf(u)
@@ -331,7 +332,7 @@ func withdrawal(u *Update) Draft {
 	return Draft{Key: []byte(nodeOf(u)), Kind: Tombstone, Value: value}
 }
 
-// nodeOf returns the node that an update is about. It may alias the update.
+// nodeOf returns the node that u applies to. The result may alias u.
 func nodeOf(u *Update) string {
 	if u.IsTombstone() {
 		return keyOf(u)
@@ -339,7 +340,7 @@ func nodeOf(u *Update) string {
 	return u.Replica.Node
 }
 
-// rank is the place of an update among those about its node.
+// rank orders the updates that apply to one node.
 type rank struct {
 	epoch   uint64
 	version clock.Version
@@ -353,7 +354,7 @@ func rankOf(u *Update) rank {
 	return rank{r.uint(), clock.Version(r.uint())}
 }
 
-// compareRanks orders what is said about one node: a withdrawal comes just after the
+// compareRanks orders two updates that apply to the same node. A withdrawal comes just after the
 // value that it withdraws.
 func compareRanks(a, b *Update) int {
 	r, s := rankOf(a), rankOf(b)

@@ -14,7 +14,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// Drafts are withdrawals of anybody by anybody.
+// The drafts are withdrawals of arbitrary nodes' values.
 func TestPresenceKeepsTheLaws(t *testing.T) {
 	t.Parallel()
 	modeltest.Check(t, modeltest.Config[*model.Presence[int]]{
@@ -48,12 +48,12 @@ func TestPresenceKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// of is a value that another node sets.
+// presenceUpdate returns an update in which node sets its value.
 func of(node string, epoch uint64, v clock.Version, value string) *model.Update {
 	return &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: node, Epoch: epoch}, Version: v}, Time: clock.Timestamp(v), Value: []byte(value)}
 }
 
-// What a node does in a later life counts, whatever the clocks say.
+// A later incarnation's write wins, regardless of timestamps.
 func TestPresenceLaterLife(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
@@ -68,7 +68,7 @@ func TestPresenceLaterLife(t *testing.T) {
 	}
 }
 
-// A value is shown while its node is there.
+// A value is visible only while its node is present.
 func TestPresenceHides(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
@@ -87,8 +87,8 @@ func TestPresenceHides(t *testing.T) {
 	}
 }
 
-// Who is gone for good is withdrawn, once, by the first of those present; who returns
-// sets its value again.
+// The first present node withdraws a removed node's value, once. If the node returns, it restores
+// the value.
 func TestPresenceTend(t *testing.T) {
 	t.Parallel()
 	var m, other model.Presence[string]
@@ -98,7 +98,7 @@ func TestPresenceTend(t *testing.T) {
 	tend := func(m *model.Presence[string], h *memberHost, want int) {
 		t.Helper()
 		n := len(h.log)
-		for range 2 { // the second time there is nothing left to do
+		for range 2 { // the second call must write nothing
 			if err := m.Tend(ctx); err != nil {
 				t.Fatal(err)
 			}
@@ -116,7 +116,7 @@ func TestPresenceTend(t *testing.T) {
 	h.move("b", model.Absent)
 	tend(&m, h, 0)
 	h.move("b", model.Removed)
-	tend(&m, h, 0) // somebody else is the first
+	tend(&m, h, 0) // another node is first
 	h.first = true
 	tend(&m, h, 1)
 	h.move("b", model.Present)
@@ -135,7 +135,7 @@ func TestPresenceTend(t *testing.T) {
 	if v, ok := m.Get("b"); !ok || v != "x" {
 		t.Errorf("the node that returned is %q, %t", v, ok)
 	}
-	// It deletes its value: that stays so.
+	// A value that its own node deleted is not restored.
 	if err := errors.Join(other.Delete(ctx), other.Delete(ctx)); err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestPresenceTend(t *testing.T) {
 	}
 }
 
-// A node that starts again withdraws what it was, and sets nothing by itself.
+// A restarted node withdraws its previous incarnation's value, and does not set a new one.
 func TestPresenceNewLife(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
@@ -158,7 +158,7 @@ func TestPresenceNewLife(t *testing.T) {
 	if _, ok := m.Get("a"); ok || len(h.log) != 2 {
 		t.Errorf("shown: %t, %d updates", ok, len(h.log))
 	}
-	// A life that is later still is not withdrawn: this one is about to end.
+	// It does not withdraw the value of an incarnation later than itself.
 	h.receive(of("a", 6, 1, "newer"))
 	if err := m.Tend(t.Context()); err != nil || len(h.log) != 3 {
 		t.Errorf("Tend = %v, %d updates", err, len(h.log))
@@ -223,7 +223,7 @@ func TestPresenceWatch(t *testing.T) {
 	}
 }
 
-// tellingHost tells its model whose standing changes, and counts how often it is asked.
+// standingHost is a model.StandingHost that counts the calls to Standing.
 type tellingHost struct {
 	*memberHost
 	changed func(string)
@@ -237,8 +237,8 @@ func (h *tellingHost) Standing(node string, _ clock.Timestamp) model.Standing {
 	return h.standing[node]
 }
 
-// With a host that tells who comes and goes, Tend looks only at who is away: whether that was so when its value
-// came, or since.
+// With a StandingHost, Tend examines only absent nodes, whether they became absent before or after
+// their values arrived.
 func TestPresenceTendsWhoIsAway(t *testing.T) {
 	var m model.Presence[string]
 	h := &tellingHost{memberHost: attachMember(new(model.Map[int]))}
@@ -249,7 +249,7 @@ func TestPresenceTendsWhoIsAway(t *testing.T) {
 	for i := range 1000 {
 		m.Apply(of(fmt.Sprint(i), 1, 1, "v"))
 	}
-	h.standing["1"] = model.Removed // by time alone
+	h.standing["1"] = model.Removed // by timeout, without a notification
 	h.standing["2"], h.standing["3"] = model.Removed, model.Absent
 	h.changed("2")
 	h.changed("3")

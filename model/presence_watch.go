@@ -54,7 +54,7 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 	}
 }
 
-// change decodes what a change shows; false if that is nothing.
+// decodeChange converts c to a PresenceChange. It returns false if there is nothing to report.
 func (m *Presence[V]) change(c stateChange[*Update]) (shown PresenceChange[V], ok bool) {
 	shown.Node = c.key
 	shown.Old, shown.Existed = m.value(c.old)
@@ -65,7 +65,7 @@ func (m *Presence[V]) change(c stateChange[*Update]) (shown PresenceChange[V], o
 	return shown, ok || shown.Existed
 }
 
-// presenceWatcher is a watcher of values that members take along.
+// presenceWatcher extends stateWatcher to a MemberWatcher.
 type presenceWatcher struct {
 	stateWatcher[*Update]
 	prefix string

@@ -41,7 +41,7 @@ func (u *Update) ProofSize() int {
 	return len(u.ownProof())
 }
 
-// ownProof returns the proof if the update does not share it.
+// ownProof returns the proof that is stored after u.Value, or nil if there is none.
 func (u *Update) ownProof() []byte {
 	n := len(u.Value)
 	if u.proofs != nil || u.proof == 0 || cap(u.Value)-n < int(u.proof) {

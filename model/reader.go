@@ -2,8 +2,8 @@ package model
 
 import "encoding/binary"
 
-// reader reads what models of this package put into keys and values. From the first
-// thing that is cut off on it reads nothing but zeros, and its bytes are nil.
+// reader decodes the varints and length-prefixed strings in the keys and values of the built-in
+// models. After a truncated or malformed field, buf is nil and all reads return zero values.
 type reader struct{ bytes []byte }
 
 func (r *reader) uint() uint64 {
@@ -16,7 +16,7 @@ func (r *reader) uint() uint64 {
 	return n
 }
 
-// string reads what appendString wrote.
+// readString reads a string written by appendString.
 func (r *reader) string() string { return string(r.take()) }
 
 func (r *reader) take() []byte {

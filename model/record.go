@@ -1,7 +1,7 @@
 package model
 
-// record is an update and room for its key and value: one piece of memory instead of two
-// to get, and to look at when garbage is collected. They are needed for equally long.
+// record holds an update and the buffer for its key and value. They have the same lifetime, and a
+// single object is cheaper to allocate and to garbage-collect than two.
 type record[Room any] struct {
 	update Update
 	room   Room
@@ -27,8 +27,8 @@ func (u *Update) Clone() *Update {
 	return clone
 }
 
-// newRecord returns a zero update, and n bytes that live as long as it does. The rooms
-// are what fills the runtime's size classes beside an update of 144 bytes.
+// allocUpdate returns a zero update and an n-byte buffer, in one allocation if n is small. Together
+// with the 144 bytes of an Update, each buffer size fills one of the runtime's size classes.
 func newRecord(n int) (*Update, []byte) {
 	switch {
 	case n <= 16:
@@ -64,7 +64,7 @@ func newRecord(n int) (*Update, []byte) {
 	case n <= 240:
 		r := new(record[[240]byte])
 		return &r.update, r.room[:n:n]
-	case n <= 272: // from here on mostly with a proof
+	case n <= 272: // this size and the next mostly hold updates with a proof
 		r := new(record[[272]byte])
 		return &r.update, r.room[:n:n]
 	case n <= 336:

@@ -9,7 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Keys and values of all sizes have room, and take one allocation where they are small.
+// allocUpdate returns a buffer of exactly the requested size, in one allocation if it is small.
 func TestNewRecord(t *testing.T) {
 	if size := unsafe.Sizeof(Update{}); size != 144 {
 		t.Fatalf("an update has %d bytes: the rooms are for 144", size)
@@ -22,9 +22,9 @@ func TestNewRecord(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		above, most int
-		want        float64 // allocations of each
+		want        float64 // allocations per call
 	}{{-1, 336, 1}, {336, 400, 2}} {
-		got := testing.AllocsPerRun(5, func() { // each takes as many at least
+		got := testing.AllocsPerRun(5, func() { // no call can take fewer, so the total is enough to check
 			for n := tt.above + 1; n <= tt.most; n++ {
 				kept, keptRoom = newRecord(n)
 			}
@@ -35,14 +35,14 @@ func TestNewRecord(t *testing.T) {
 	}
 }
 
-// What an update was cloned from, or a draft that it comes of, may change afterwards.
+// An update does not alias the draft or update that it was copied from.
 func TestClone(t *testing.T) {
 	key, value := []byte("key"), []byte("value")
 	d := Draft{Key: key, Value: value, Kind: 3}
 	issued := d.Update(clock.Dot{Version: 7}, 9, "space")
 	clone := issued.Clone()
 	key[0], value[0], issued.Key[1], issued.Value[1] = 'K', 'V', 'E', 'A'
-	_ = append(clone.Key, 'x') // has no room beside the value
+	_ = append(clone.Key, 'x') // must not overwrite the value
 	if string(issued.Key) != "kEy" || string(issued.Value) != "vAlue" || string(clone.Key) != "key" || string(clone.Value) != "value" {
 		t.Errorf("issued %q = %q, its clone %q = %q", issued.Key, issued.Value, clone.Key, clone.Value)
 	}
@@ -51,7 +51,7 @@ func TestClone(t *testing.T) {
 	}
 }
 
-// A clone has everything that the update has, fields that are yet to be thought of included.
+// Clone copies every field, including any that are added later.
 func TestCloneIsWhole(t *testing.T) {
 	u := Update{
 		Dot:  clock.Dot{Replica: clock.Replica{Node: "n", Epoch: 1}, Version: 2},
@@ -71,7 +71,7 @@ func TestCloneIsWhole(t *testing.T) {
 	}
 }
 
-// An update, and what is cloned from it, has its proof beside the value, and neither is part of the other.
+// An update and its clone store the proof after the value, and keep the two separate.
 func TestProof(t *testing.T) {
 	var u Update
 	u.SetValue([]byte("valueproof"), 5)
@@ -92,12 +92,12 @@ func TestProof(t *testing.T) {
 	}
 }
 
-// numbers makes proofs that say which one they are.
+// numberedProofs generates proofs that contain their number.
 type numbers struct{}
 
 func (numbers) AppendProof(b []byte, number int) []byte { return fmt.Appendf(b, "no. %05d", number) }
 
-// Updates may share their proofs, and so do their clones. Another value has another proof, or none.
+// A clone shares the proofs of the original. SetValue drops a shared proof.
 func TestShareProofs(t *testing.T) {
 	var u Update
 	u.SetValue([]byte("valueproof"), 5)
@@ -112,7 +112,7 @@ func TestShareProofs(t *testing.T) {
 	}
 }
 
-// What escapes to the heap.
+// These sinks make allocations escape to the heap.
 var (
 	kept     *Update
 	keptRoom []byte

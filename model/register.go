@@ -161,7 +161,7 @@ func (m *Register[V]) All() iter.Seq2[string, []Sibling[V]] {
 	}
 }
 
-// snapshot returns what all registers show.
+// snapshot returns the distinct values of each nonempty register, sorted by name.
 func (m *Register[V]) snapshot() [][]*Update {
 	if m.host == nil {
 		return nil
@@ -252,11 +252,11 @@ func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable err
 	return all, undecodable
 }
 
-// distinct returns those of a group that are shown, the newest first: not tombstones,
-// and of equal values the newest.
+// distinctValues returns the live updates in group, newest first. Of updates with equal values, it
+// keeps the newest.
 func distinct(group []*Update) []*Update {
 	if len(group) == 1 && !group[0].IsTombstone() {
-		return group // as nearly always
+		return group // fast path
 	}
 	var shown []*Update
 	values := make(map[string]bool, len(group))

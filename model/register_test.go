@@ -51,7 +51,7 @@ func TestRegisterKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// The values are those that no write known has seen, directly or not.
+// A register's values are the writes that no known write has seen, directly or transitively.
 func TestRegisterAgainstObvious(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
@@ -88,7 +88,7 @@ func TestRegisterAgainstObvious(t *testing.T) {
 	}
 }
 
-// Values come with who wrote them and when, the newest first, equal ones once.
+// Values reports each sibling's writer and time, newest first, and merges equal values.
 func TestRegisterValues(t *testing.T) {
 	t.Parallel()
 	var m model.Register[string]

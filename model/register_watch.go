@@ -47,7 +47,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 	}
 }
 
-// names returns the names of all registers that have values, in order.
+// names returns the sorted names of the nonempty registers that start with prefix.
 func (m *Register[V]) names(prefix string) []string {
 	var names []string
 	for name, group := range m.all.groups.all() { // order: sorted below

@@ -50,7 +50,7 @@ func releasedValue() released {
 	}
 }
 
-// reads checks that bytes which a node of release a77ffdc stored are read as a value.
+// checkDecodes checks that the hex-encoded bytes, stored by a release, decode as want.
 func reads[V any](t *testing.T, stored string, want V) {
 	t.Helper()
 	b, err := hex.DecodeString(stored)
@@ -64,8 +64,8 @@ func reads[V any](t *testing.T, stored string, want V) {
 	}
 }
 
-// What nodes of the first release have stored stays readable: their maps are in any order, and
-// their integers as long as their types.
+// Values stored by release a77ffdc stay readable. Their maps are unsorted, and their integers have
+// the full width of their types.
 func TestWhatReleasesHaveStored(t *testing.T) {
 	t.Parallel()
 	reads(t, "de0015a142c3a149d1fed4a24938d0fba3493634d3ffffff0000000000a155ce00011170a3553634cf8000000000000000a3463332ca3fc00000"+
@@ -81,7 +81,7 @@ func TestWhatReleasesHaveStored(t *testing.T) {
 	reads[any](t, "81a16101", map[string]any{"a": int64(1)})
 
 	var s model.Set[int64]
-	attach(&s).receive(update("b", 1, 1, "\x01s\xd3\x00\x00\x00\x00\x00\x00\x00\x50", "-")) // the value means nothing
+	attach(&s).receive(update("b", 1, 1, "\x01s\xd3\x00\x00\x00\x00\x00\x00\x00\x50", "-")) // the value is ignored
 	if !s.Contains("s", 80) || !slices.Equal(slices.Collect(s.All("s")), []int64{80}) {
 		t.Errorf("the set has %v", slices.Collect(s.All("s")))
 	}

@@ -9,55 +9,56 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// runs are sequences by name: what List and Text have in common. Elements that are inserted at once
-// are a run. Its updates have one key, the name of the sequence and the place of the run, and are of
-// three kinds:
+// runStore holds named sequences, and is the state of a List or Text. Elements that are inserted
+// together form a run. All updates of a run have the same key, which consists of the sequence's
+// name and the run's path. There are three kinds:
 //
-//	insert     the elements; its author may go on with them in another one, which has all of them
-//	mark       which elements were removed, those included that were before
-//	tombstone  all are removed, and the author does not go on
+//	insert     holds the elements; the author may extend the run with a longer insert
+//	remove     holds the set of all elements removed so far
+//	tombstone  all elements are removed, and the author will not extend the run
 //
-// An update supersedes earlier ones that say no more than it does. So a tombstone leaves nothing of
-// the run, and is collected. It may be: no update needs another one to find its place.
+// An update supersedes earlier ones whose effect it includes. A tombstone therefore leaves nothing
+// of its run, and can be collected, because no update depends on another to find its position.
 //
-// A tombstone is written only by who knows that the author does not go on, or else an insert could
-// be later than it, and bring back what was removed. Others mark all elements, and tend writes the
-// tombstone.
+// Only a node that knows that the author will not extend the run may write a tombstone. Otherwise a
+// later insert could bring the removed elements back. Other nodes write a remove of all elements,
+// and tend adds the tombstone when that is safe.
 type runs struct {
 	names  table[*ordered]
-	odd    table[*run]            // updates whose keys make no sense; nobody looks at them
-	newest map[clock.Replica]*run // what each has inserted last: it may go on with that
-	idle   table[*run]            // by key: runs that show nothing, and are to get a tombstone
+	odd    table[*run]            // updates with malformed keys; retained, but never read
+	newest map[clock.Replica]*run // each replica's latest run, which it may still extend
+	idle   table[*run]            // by key: runs with no remaining elements that need a tombstone
 	last   []*Update              // backs the last Effect's Superseded
 
-	// own is the run that this handle wrote last; written is its update, which may be still to come.
+	// lastRun is the run that this handle wrote last. lastDot identifies that write, which may not
+	// have been applied yet.
 	own     *run
 	written clock.Dot
 }
 
-// run is what is retained of a run.
+// run holds the retained updates of one run.
 type run struct {
-	updates []*Update // never changed in place
-	insert  *Update   // that with the most elements; nil: none is retained
-	count   int       // of its elements
+	updates []*Update // never modified in place
+	insert  *Update   // the insert with the most elements, or nil
+	count   int       // number of elements in insert
 	shown   *sequence.Run[content]
-	outdone bool // its element was moved elsewhere later
+	outdone bool // a later move put its element elsewhere
 	idle    bool
 }
 
-// The Kind of an insert is that of its values, maybe with a bit more.
+// The Kind of an insert is the Kind of its elements' encoding, plus these flags.
 const (
-	kindText  Kind = 1 << 2 // its value is text
-	kindMark  Kind = 1 << 3 // it is no insert
-	kindMoved Kind = 1 << 4 // of one element, which has been elsewhere
+	kindText  Kind = 1 << 2 // the value is text
+	kindMark  Kind = 1 << 3 // the update is a remove, not an insert
+	kindMoved Kind = 1 << 4 // the insert moves one existing element
 )
 
 func isInsert(u *Update) bool { return u.Kind&(Tombstone|kindMark) == 0 }
 
-// isMoved reports whether an insert, or nil, is of an element that has been elsewhere.
+// isMoved reports whether the insert u, which may be nil, is a move.
 func isMoved(u *Update) bool { return u != nil && u.Kind&kindMoved != 0 }
 
-// supersedesRun is Model.Supersedes.
+// supersedesRun implements Model.Supersedes.
 func supersedesRun(a, b *Update) bool {
 	switch {
 	case compare(a, b) <= 0 || !bytes.Equal(a.Key, b.Key):
@@ -72,13 +73,13 @@ func supersedesRun(a, b *Update) bool {
 	return marksOf(b.Value).without(marksOf(a.Value)) == marks{}
 }
 
-// spot is what an update is about: the place of a run in the sequence of a name. They alias its key.
+// runKey is the parsed key of an update. Its strings alias the update.
 type spot struct {
 	name, place string
-	valid       bool // the key makes sense
+	valid       bool // the key is well formed
 }
 
-// find returns what an update is about, and what is retained of that run, nil if nothing is.
+// find parses u's key, and returns its run, or nil if no update of the run is retained.
 func (r *runs) find(u *Update) (spot, *run) {
 	name, place, ok := splitKey(u.Key)
 	s := spot{name, aliasOf(place), ok}
@@ -93,7 +94,7 @@ func (r *runs) find(u *Update) (spot, *run) {
 	return s, r.odd.get(keyOf(u))
 }
 
-// apply is Model.Apply.
+// apply implements Model.Apply.
 func (r *runs) apply(u *Update) Effect {
 	at, g := r.find(u)
 	if g == nil {
@@ -124,7 +125,7 @@ func (r *runs) apply(u *Update) Effect {
 	return Effect{Superseded: r.last}
 }
 
-// discard is Model.Discard.
+// discard implements Model.Discard.
 func (r *runs) discard(u *Update) {
 	at, g := r.find(u)
 	if g == nil {
@@ -136,13 +137,14 @@ func (r *runs) discard(u *Update) {
 	}
 }
 
-// holds is Verifier.Verify.
+// verify implements Verifier.Verify.
 func (r *runs) holds(u *Update) bool {
 	_, g := r.find(u)
 	return g != nil && slices.ContainsFunc(g.updates, func(held *Update) bool { return isHeld(held, u) })
 }
 
-// put gives the run that u is about other updates. The keys of tables alias one of these.
+// put replaces the updates of rn, the run that u belongs to. It also replaces the table keys, which
+// alias one of those updates.
 func (r *runs) put(at spot, u *Update, g *run, updates []*Update) {
 	if !at.valid {
 		r.odd.remove(keyOf(u))
@@ -183,8 +185,7 @@ func (r *runs) put(at spot, u *Update, g *run, updates []*Update) {
 	}
 }
 
-// follow takes notice that a run shows another insert than before: its author may go on with the
-// latest one.
+// trackLastInsert updates r.lastInsert after rn's insert has changed from was.
 func (r *runs) follow(g *run, was *Update) {
 	if was != nil && r.newest[was.Replica] == g {
 		delete(r.newest, was.Replica)
@@ -200,7 +201,7 @@ func (r *runs) follow(g *run, was *Update) {
 	}
 }
 
-// longest returns the insert with the most elements, the latest one of several.
+// longestInsert returns the insert with the most elements. The latest one wins a tie.
 func longest(updates []*Update) *Update {
 	var best *Update
 	for _, u := range updates {
@@ -211,7 +212,7 @@ func longest(updates []*Update) *Update {
 	return best
 }
 
-// removed returns which elements of a run are marked.
+// removed returns the elements that the run's removes cover.
 func (g *run) removed() (all marks) {
 	for _, u := range g.updates {
 		if u.Kind == kindMark {
@@ -221,12 +222,13 @@ func (g *run) removed() (all marks) {
 	return all
 }
 
-// left returns which elements of a run are not marked.
+// remaining returns the elements that have not been removed.
 func (g *run) left() marks {
 	return marksTo(g.count).without(g.removed())
 }
 
-// isIdle reports whether all of a run was removed, and something has to be superseded yet.
+// needsTombstone reports whether no elements remain, but the run still has updates that cannot be
+// collected.
 func (g *run) isIdle() bool {
 	return g.left() == marks{} && slices.ContainsFunc(g.updates, func(u *Update) bool { return !u.IsTombstone() })
 }

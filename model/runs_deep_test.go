@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// releasedRewrite is the length of a place beyond which release 81a32fe rewrites the elements
-// around an insert.
+// releasedRewrite is the length of a path beyond which release 81a32fe rewrites the elements around
+// an insert.
 const releasedRewrite = 512
 
 // editor is one node's view of a Text or List named "s" whose elements are runes.
@@ -48,7 +48,7 @@ var editorKinds = map[string]func() *editor{
 	},
 }
 
-// team is several editors of one sequence.
+// editorGroup is several editors of one sequence.
 type team struct {
 	t       *testing.T
 	editors []*editor
@@ -75,7 +75,7 @@ func (g *team) fresh(n int) []rune {
 	return elems
 }
 
-// did fails the test if a write of e failed, and otherwise queues its updates for the others.
+// commit fails the test if a write of e failed, and otherwise queues its updates for the others.
 func (g *team) did(e *editor, err error) {
 	g.t.Helper()
 	if err != nil {
@@ -84,7 +84,7 @@ func (g *team) did(e *editor, err error) {
 	e.written = append(e.written, e.log[len(e.log)-(int(e.version)-len(e.written)):]...)
 }
 
-// hear delivers the next n updates of another editor, and any that are joined to the last one.
+// pull delivers the next n updates of another editor, and any that are joined to the last one.
 func (e *editor) hear(from *editor, n int) {
 	all, i := from.written, e.heard[from]
 	for ; from != e && i < len(all) && (n > 0 || i > 0 && all[i].Time == all[i-1].Time); i, n = i+1, n-1 {
@@ -102,7 +102,7 @@ func (g *team) sync() {
 	}
 }
 
-// agreed delivers all updates and returns the sequence, which must be the same on all editors.
+// converge delivers all updates and returns the sequence, which must be the same on all editors.
 func (g *team) agreed() []rune {
 	g.t.Helper()
 	g.sync()

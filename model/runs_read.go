@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-// view calls f with a sequence while it does not change.
+// view calls f with the named sequence while holding the read lock.
 func (r *runs) view(h Host, name string, f func(list sequence.List[content])) {
 	if h == nil {
 		f(sequence.List[content]{})
@@ -22,26 +22,25 @@ func (r *runs) view(h Host, name string, f func(list sequence.List[content])) {
 	}
 }
 
-// length returns how many elements a sequence has.
 func (r *runs) length(h Host, name string) (n int) {
 	r.view(h, name, func(list sequence.List[content]) { n = list.Len() })
 	return n
 }
 
-// cursor returns the cursor before the element with an index; the nearest one if there is none.
+// cursor returns the cursor before index at, which is clamped to the sequence.
 func (r *runs) cursor(h Host, name string, at int) (c Cursor) {
 	r.view(h, name, func(list sequence.List[content]) { c.after = list.Position(min(at, list.Len()) - 1) })
 	return c
 }
 
-// index returns how many elements come before a cursor.
+// index returns the number of elements before c.
 func (r *runs) index(h Host, name string, c Cursor) (n int) {
 	r.view(h, name, func(list sequence.List[content]) { n = list.Through(c.after) })
 	return n
 }
 
-// copy returns a sequence as it is now. Unlike a view it may be kept, and costs the next write some
-// copies of what it changes.
+// snapshot returns a copy of the named sequence. Unlike a view, it may be kept, but the next write
+// has to copy the tree nodes that it changes.
 func (r *runs) copy(h Host, name string) sequence.List[content] {
 	if h == nil {
 		return sequence.List[content]{}
@@ -50,7 +49,7 @@ func (r *runs) copy(h Host, name string) sequence.List[content] {
 	return r.names.get(name).copy()
 }
 
-// named returns the names of all sequences that are not empty, in order.
+// names returns the sorted names of the nonempty sequences.
 func (r *runs) named(h Host) []string {
 	if h == nil {
 		return nil
@@ -59,7 +58,7 @@ func (r *runs) named(h Host) []string {
 	return r.sorted("")
 }
 
-// tendAll is Tender.Tend.
+// tend implements Tender.Tend.
 func (r *runs) tendAll(ctx context.Context, a author) error {
 	if a.host == nil {
 		return ErrDetached
@@ -76,7 +75,8 @@ func (r *runs) tendAll(ctx context.Context, a author) error {
 	})
 }
 
-// sorted returns the names of sequences that are not empty and begin with a prefix, in order.
+// sortedNames returns the sorted names of the nonempty sequences that start with prefix. The caller
+// holds the lock.
 func (r *runs) sorted(prefix string) []string {
 	var all []string
 	for name, o := range r.names.all() { // order: sorted below

@@ -16,10 +16,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-const kindMark = 8 // of an update that says which elements of a run were removed
+const kindMark = 8 // the Kind of an update that removes elements of a run
 
-// latecomer lets nodes edit texts, and returns an insert that is later than a tombstone of its run.
-// Such a one may arrive when the tombstone was collected, and bring back what was removed.
+// findLateInsert runs a random editing history, and returns an insert that is later than the
+// tombstone of its run, if there is one. Such an insert could arrive after the tombstone is
+// collected, and restore removed elements.
 func latecomer(t *testing.T, seed uint64, fresh func() model.Handle) (insert, tombstone *model.Update) {
 	c := newCrowd(t, seed, fresh)
 	for range 300 {
@@ -59,7 +60,8 @@ func latecomer(t *testing.T, seed uint64, fresh func() model.Handle) (insert, to
 	return nil, nil
 }
 
-// hasty writes a tombstone whenever all is removed that it knows of a run.
+// eagerText is a faulty Text that writes a tombstone as soon as all known elements of a run are
+// removed.
 type hasty struct{ *model.Text }
 
 func (m hasty) Bind(h model.Host) error { return m.Text.Bind(hastyHost{h.(*host)}) }
@@ -105,12 +107,12 @@ func TestNoInsertIsLaterThanItsTombstone(t *testing.T) {
 	}
 }
 
-// What other programs write, or faulty ones, may be anything: the laws hold all the same.
+// The laws hold even for arbitrary updates from other programs or faulty nodes.
 func TestAnyUpdatesKeepTheLaws(t *testing.T) {
 	t.Parallel()
-	const root = "\x01t\x01aaaaa" // a name, and the author of a place
+	const root = "\x01t\x01aaaaa" // a name, and the author of a path
 	keys := []string{
-		root + "\x81", root + "\x82", root + "\x7e", root + "\x81\x00\x01\x00\x81", root + "\x81\x01\x00\x00\x82", // right ones
+		root + "\x81", root + "\x82", root + "\x7e", root + "\x81\x00\x01\x00\x81", root + "\x81\x01\x00\x00\x82", // valid keys
 		"", "\x01", "\x01t", root, root + "\x81\x00", root + "\x81\x00\x07\x00\x81", "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
 	}
 	values := []string{
@@ -144,7 +146,7 @@ func TestAnyUpdatesKeepTheLaws(t *testing.T) {
 	})
 }
 
-// What a reader was given stays as it was, while others write: run it with -race.
+// Snapshots are unaffected by concurrent writes. Run this test with -race.
 func TestTextIsReadWhileItIsWritten(t *testing.T) {
 	t.Parallel()
 	var m model.Text

@@ -44,13 +44,13 @@ func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] 
 	}
 }
 
-// runsChange is what has changed in one sequence.
+// runsChange holds the edits to one sequence.
 type runsChange struct {
 	name  string
 	edits []sequence.Edit[content]
 }
 
-// watch is a loop that shows each edit, and whether another one of the same moment follows.
+// watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
 func (r *runs) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bool, show func(name string, e sequence.Edit[content], more bool) bool) {
 	if h == nil {
 		return
@@ -82,7 +82,7 @@ func (r *runs) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bo
 	})
 }
 
-// sameElements reports whether two inserts of one run have the same elements, as far as both go.
+// sameElements reports whether the elements of one insert are a prefix of the other's.
 func sameElements(a, b *sequence.Run[content]) bool {
 	if a == b {
 		return true

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Who makes the edits that a watch shows has the same texts. The loop is slow: its node and another one
-// write several times between two moments that it is shown.
+// Applying the edits that a watch reports reproduces the texts, even if both nodes write several
+// times between batches.
 func TestTextWatch(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {

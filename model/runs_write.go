@@ -21,25 +21,25 @@ var ErrIndex = errors.New("model: no such index")
 var ErrTooDeep = errors.New("model: inserts are nested too deeply")
 
 const (
-	// longPlace is the length in bytes beyond which an insert looks for a shorter place.
+	// longPath is the length in bytes beyond which an insert looks for a shorter path.
 	longPlace = 256
-	// maxPlace limits the length in bytes of a new place. Nested inserts take memory in proportion to
+	// maxPath limits the length in bytes of a new path. Nested inserts take memory in proportion to
 	// the square of their depth, so without a limit they could exhaust it.
 	maxPlace = 64 << 10
-	// runBytes is how long the value of an insert is at most, unless one element is longer.
+	// maxRunBytes limits the size of an insert's value, unless a single element is larger.
 	runBytes = 1 << 10
-	// ownBytes is up to which length a run goes on when its author inserts more behind it: all of
-	// it is sent again then.
+	// maxExtendBytes is the size up to which an author extends a run. Each extension sends the
+	// whole run again.
 	ownBytes = 256
 )
 
-// piece is elements that fit into one run.
+// chunk holds encoded elements that fit in one run.
 type piece struct {
 	value []byte
 	count int
 }
 
-// author writes runs for a host.
+// author holds the host interfaces that writing a run requires.
 type author struct {
 	host    Host
 	self    SelfHost
@@ -47,7 +47,7 @@ type author struct {
 	seed    uint64
 }
 
-// newAuthor returns the author that a host lets write.
+// newAuthor returns an error if h lacks one of those interfaces.
 func newAuthor(h Host) (author, error) {
 	a := author{host: h}
 	var ok bool
@@ -63,24 +63,24 @@ func newAuthor(h Host) (author, error) {
 	return a, nil
 }
 
-// name returns what stands for this node, in this life, in places.
+// id returns the identifier of the local incarnation in paths.
 func (a author) name() sequence.Author {
 	self, hash := a.self.Self(), fnv.New64a()
 	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64([]byte(self.Node), self.Epoch), a.seed)
-	_, _ = hash.Write(b) // it has no error
+	_, _ = hash.Write(b) // never fails
 	return sequence.AuthorOf(hash.Sum64())
 }
 
-// edit is one write to one sequence.
+// edit builds the drafts of one write to one sequence.
 type edit struct {
 	*runs
 	author
 	tx   *Tx
 	name string
-	in   *ordered // nil: it is empty
+	in   *ordered // nil if the sequence is empty
 }
 
-// list returns the sequence as it is before the write.
+// list returns the sequence as it was before the write.
 func (e edit) list() sequence.List[content] {
 	if e.in == nil {
 		return sequence.List[content]{}
@@ -88,7 +88,7 @@ func (e edit) list() sequence.List[content] {
 	return e.in.list
 }
 
-// replace removes n elements from an index on, and inserts others there.
+// replace replaces the n elements starting at index at with chunks.
 func (e edit) replace(at, n int, kind Kind, pieces []piece) error {
 	list := e.list()
 	if at < 0 || n < 0 || at > list.Len() || n > list.Len()-at {
@@ -104,7 +104,7 @@ func (e edit) replace(at, n int, kind Kind, pieces []piece) error {
 // insert inserts elements before an index of the sequence as it was before the write. mayExtend
 // allows it to add them to the run that was written last.
 //
-// An insert never rewrites existing elements to shorten their places. Two nodes could do so at the
+// An insert never rewrites existing elements to shorten their paths. Two nodes could do so at the
 // same time, and both copies would stay.
 func (e edit) insert(at int, mayExtend bool, kind Kind, pieces []piece) error {
 	after, before := e.list().Position(at-1), e.list().Position(at)
@@ -131,8 +131,8 @@ func (e edit) insert(at int, mayExtend bool, kind Kind, pieces []piece) error {
 	return nil
 }
 
-// slot chooses where to insert between two neighbors. It avoids a long place if it can, so that
-// places do not keep growing in a sequence that is edited for a long time. An insert next to this
+// slot chooses where to insert between two neighbors. It avoids a long path if it can, so that
+// paths do not keep growing in a sequence that is edited for a long time. An insert next to this
 // node's previous one is exempt, because the two must stay together.
 func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slot {
 	author := e.author.name()
@@ -143,13 +143,13 @@ func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slo
 	return slot.Shorten(after, before, author, version)
 }
 
-// isOwn reports whether p is in the run that this node wrote last.
+// inLastRun reports whether p is in the run that this node wrote last.
 func (e edit) isOwn(p sequence.Position) bool {
 	return e.own != nil && e.in != nil && e.in.runs.get(p.Place) == e.own
 }
 
-// extends returns the insert that this node wrote last, if it may go on with that between two
-// neighbours.
+// extendable returns this node's last insert if chunks can be appended to it between the two
+// neighbors, and nil otherwise.
 func (e edit) extends(after, before sequence.Position, kind Kind, pieces []piece) *Update {
 	g := e.own
 	if e.in == nil || g == nil || g.insert == nil || len(pieces) > 1 || e.in.runs.get(g.shown.Place) != g {
@@ -166,7 +166,7 @@ func (e edit) extends(after, before sequence.Position, kind Kind, pieces []piece
 	return own
 }
 
-// remove removes n elements from an index on, with one update for each run.
+// remove removes the n elements starting at index at, with one update per run.
 func (e edit) remove(at, n int) {
 	var all []*run
 	which := map[*run]marks{}
@@ -188,10 +188,10 @@ func (e edit) remove(at, n int) {
 	}
 }
 
-// drop removes elements of a run.
+// removeFromRun removes the given elements of rn.
 func (e edit) drop(g *run, which marks) {
 	u := g.insert
-	if isMoved(u) { // wherever it was moved to, as far as this node knows
+	if isMoved(u) { // remove every known move of the element
 		for _, other := range e.in.moved.get(originOf(u)) {
 			e.tx.Put(Draft{Key: other.insert.Key, Kind: Tombstone})
 		}
@@ -204,7 +204,8 @@ func (e edit) drop(g *run, which marks) {
 	e.tx.Put(Draft{Key: u.Key, Kind: kindMark, Value: g.removed().or(which).bytes()})
 }
 
-// move takes the element with an index to another one. All nodes show both halves at once.
+// move moves the element at index from to index to. The drafts are joined, so that every node sees
+// the removal and the insert together.
 func (e edit) move(from, to int) error {
 	list := e.list()
 	if n := list.Len(); from < 0 || from >= n || to < 0 || to >= n {
@@ -235,7 +236,7 @@ func (e edit) move(from, to int) error {
 	return nil
 }
 
-// cut takes n characters from an index on out, and inserts them where the first one has another index.
+// moveText removes the n runes starting at index at, and inserts a copy that starts at index to.
 func (e edit) cut(at, n, to int) error {
 	list := e.list()
 	if at < 0 || n < 0 || to < 0 || max(at, to) > list.Len() || n > list.Len()-max(at, to) {
@@ -252,14 +253,14 @@ func (e edit) cut(at, n, to int) error {
 	return e.insert(to, false, kindText, pieces)
 }
 
-// isOver reports whether the author of a run cannot go on with it any more: he has inserted something
-// else since.
+// isSealed reports whether the author can no longer extend rn, because the run is full or the
+// author has inserted another one since.
 func (r *runs) isOver(g *run) bool {
 	return r.newest[g.insert.Replica] != g || len(g.insert.Value) >= ownBytes
 }
 
-// tend writes tombstones for runs of which nothing is left but updates that cannot be collected. Of
-// several nodes that could do it those do that wrote some of these, and the first one of all.
+// putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
+// a node does so only if it wrote one of the run's updates or is the first member.
 func (r *runs) tend(a author, tx *Tx) {
 	members, _ := a.host.(MemberHost)
 	first, self := members == nil || members.First(), a.self.Self().Node
@@ -277,9 +278,9 @@ func (r *runs) tend(a author, tx *Tx) {
 	}
 }
 
-// mayGo reports whether no insert can come any more for a run of which nothing is left.
+// canTombstone reports whether no further insert can arrive for the empty run rn.
 func (r *runs) mayGo(g *run, self string, members MemberHost) bool {
-	if g.insert == nil { // there are marks: they came before it, or were written by who did not know that it is gone
+	if g.insert == nil { // only removes: they either preceded the insert, or raced with a tombstone
 		return slices.ContainsFunc(g.updates, (*Update).IsTombstone)
 	}
 	author := g.insert.Replica.Node

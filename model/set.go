@@ -42,11 +42,11 @@ type Set[T any] struct {
 
 	host  Host
 	codec Codec[T]
-	sets  table[*siblings] // by name; of each element those of its updates' key
-	odd   siblings         // updates whose keys make no sense; nobody looks at them
-	past  clock.Timestamp  // what expires up to here does not show
+	sets  table[*siblings] // by set name; the siblings are keyed by update key
+	odd   siblings         // updates with malformed keys; retained, but never read
+	past  clock.Timestamp  // updates that expire at or before this time are hidden
 
-	integers bool // elements are integers, of which each has several forms
+	integers bool // elements are integers, which have several encodings
 }
 
 // Add adds elems to the named set. Either all are added or none is. Adding an element that is
@@ -119,7 +119,7 @@ func (m *Set[T]) Clear(ctx context.Context, set string) error {
 	})
 }
 
-// write encodes elements and calls put for each of them, in order of keys.
+// write encodes elems and calls put once for each distinct key, in sorted order.
 func (m *Set[T]) write(ctx context.Context, wait bool, set string, elems []T, put func(tx *Tx, s *siblings, key []byte)) error {
 	if m.host == nil {
 		return ErrDetached
@@ -157,8 +157,8 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 	return s.anyLive(s.groups.get(aliasOf(key))) != nil || len(m.keysOf(s, key)) > 0
 }
 
-// keysOf returns under which keys the element with a key is in a set: under this one, and, if it
-// is an integer, under those by which programs with other types of integers write it.
+// presentKeys returns the keys under which the element with the given key is visible in s. Besides
+// key itself, an integer may be present in the encodings of programs that use other integer types.
 func (m *Set[T]) keysOf(s *siblings, key []byte) [][]byte {
 	var keys [][]byte
 	if s.anyLive(s.groups.get(aliasOf(key))) != nil {
@@ -198,7 +198,7 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 		found := m.set(set).collect()
 		m.host.RUnlock(reader)
 		sortByKey(found)
-		shown := map[any]bool{} // integers
+		shown := map[any]bool{} // integers already yielded
 		for _, u := range found {
 			elem, err := m.elem(u.Key)
 			if err != nil {
@@ -301,7 +301,7 @@ func (m *Set[T]) Bind(h Host) error {
 	return nil
 }
 
-// set returns the set of this name; an empty one if there is none.
+// set returns the named set, or a temporary empty one if it does not exist.
 func (m *Set[T]) set(name string) *siblings {
 	if s := m.sets.get(name); s != nil {
 		return s
@@ -309,7 +309,7 @@ func (m *Set[T]) set(name string) *siblings {
 	return new(siblings)
 }
 
-// of returns the set that an update is about, nil if there is none yet.
+// setFor returns the set that u belongs to, or nil if it does not exist yet.
 func (m *Set[T]) of(u *Update) *siblings {
 	name, _, ok := splitKey(u.Key)
 	if !ok {
@@ -318,13 +318,13 @@ func (m *Set[T]) of(u *Update) *siblings {
 	return m.sets.get(name)
 }
 
-// A key is the set's name, its length in front, and the encoded element.
+// An update's key is the set's length-prefixed name, followed by the encoded element.
 
 func (m *Set[T]) key(set string, elem T) ([]byte, error) {
 	return m.codec.Append(appendString(nil, set), elem)
 }
 
-// elem returns the element of a key, or why it does not decode.
+// elem decodes the element in key.
 func (m *Set[T]) elem(key []byte) (elem T, err error) {
 	_, b, ok := splitKey(key)
 	if !ok {
@@ -337,7 +337,7 @@ func (m *Set[T]) elem(key []byte) (elem T, err error) {
 	return elem, nil
 }
 
-// splitKey takes a key apart. The name aliases it.
+// splitKey splits key into a length-prefixed name and the rest. Both results alias key.
 func splitKey(key []byte) (name string, elem []byte, ok bool) {
 	n, size := binary.Uvarint(key)
 	if size <= 0 || n > uint64(len(key)-size) {

@@ -46,7 +46,7 @@ func TestSetKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// sets returns everything that a set shows.
+// setContents returns the contents of m, and checks that All, Len, and Contains agree.
 func sets(m *model.Set[string]) map[string][]string {
 	all := map[string][]string{}
 	for _, name := range slices.AppendSeq([]string{"", "a"}, m.Names()) {
@@ -63,7 +63,7 @@ func sets(m *model.Set[string]) map[string][]string {
 	return all
 }
 
-// An element is there if some add of it has been seen by no delete.
+// An element is present if no remove has seen one of its adds.
 func TestSetAgainstObvious(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
@@ -88,7 +88,7 @@ func TestSetAgainstObvious(t *testing.T) {
 	}
 }
 
-// Elements need not be strings; several are written in one step.
+// Elements can be structs, and one call can write several.
 func TestSetOfStructs(t *testing.T) {
 	t.Parallel()
 	type point struct{ X, Y int }
@@ -109,7 +109,7 @@ func TestSetOfStructs(t *testing.T) {
 	}
 }
 
-// What nobody writes may still arrive: it shows nothing, and stops nothing.
+// Malformed updates are retained, but yield no elements.
 func TestSetOddUpdates(t *testing.T) {
 	t.Parallel()
 	var m model.Set[int]
@@ -145,8 +145,8 @@ func TestSetDetached(t *testing.T) {
 	}
 }
 
-// A watch shows elements, not writes: what is added again, or deleted by one who has
-// not seen the latest add, is no change.
+// A watch reports changes of membership, not writes. A repeated add, or a remove that loses to a
+// concurrent add, is not a change.
 func TestSetWatch(t *testing.T) {
 	t.Parallel()
 	var m, other model.Set[string]
@@ -185,7 +185,7 @@ func TestSetWatch(t *testing.T) {
 	}
 }
 
-// stableHost is a host that knows what all have.
+// stableHost is a model.StableHost.
 type stableHost struct {
 	*host
 	stable clock.Timestamp
@@ -193,8 +193,8 @@ type stableHost struct {
 
 func (h *stableHost) Stable() clock.Timestamp { return h.stable }
 
-// What an update had seen is left out once everybody has the update, not before: until
-// then somebody may have what it replaced, and never get it.
+// An update's context is omitted from later contexts only once the update is stable. Until then, a
+// node may still hold the updates that it superseded, and never receive it.
 func TestSetLeavesOutWhatIsStable(t *testing.T) {
 	t.Parallel()
 	a, b := attach(new(model.Set[string])), attach(new(model.Set[string]))
@@ -226,11 +226,11 @@ func TestSetLeavesOutWhatIsStable(t *testing.T) {
 		if got := third.Context.String(); got != tt.want {
 			t.Errorf("stable up to %v: context %s, want %s", tt.stable, got, tt.want)
 		}
-		c.remove(third) // as it was
+		c.remove(third) // restore the previous state
 	}
 }
 
-// However often 10 nodes write to an element, its context has a component for each.
+// A context has one entry per writer, however often each one writes.
 func TestSetContextOfTenWriters(t *testing.T) {
 	t.Parallel()
 	var hosts []*host

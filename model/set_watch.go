@@ -55,7 +55,8 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 	}
 }
 
-// keys returns the keys of all elements of sets whose names have a prefix, in order.
+// sortedKeys returns the sorted keys of the visible elements in the sets whose names start with
+// prefix.
 func (m *Set[T]) keys(prefix string) []string {
 	var keys []string
 	for name, s := range m.sets.all() { // order: sorted below

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// settle gives what was decoded the form that it has on all nodes: times are in UTC, and in an
-// interface numbers are int64, uint64 or float64. v can be set, and has a shape.
+// normalize converts the decoded value v to the form that it has on every node: times are in UTC,
+// and numbers in interfaces are int64, uint64, or float64. v must be settable.
 func settle(v reflect.Value, s *shape) {
 	for v.Kind() == reflect.Pointer && !v.IsNil() {
 		v = v.Elem()
 	}
-	switch p := v.Addr().Interface().(type) { // without the cost of reflection
+	switch p := v.Addr().Interface().(type) { // fast paths that avoid reflection
 	case *time.Time:
 		*p = p.UTC()
 		return
@@ -45,12 +45,12 @@ func settle(v reflect.Value, s *shape) {
 	}
 }
 
-// settles reports whether settle may have to do something in what has this shape.
+// needsNormalizing reports whether normalize can change a value of this shape.
 func (s *shape) settles() bool { return s.interfaces || s.times }
 
 func settleMap(v reflect.Value, s *shape) {
 	all := reflect.MakeMapWithSize(v.Type(), v.Len())
-	for key, value := range v.Seq2() { // order: another map
+	for key, value := range v.Seq2() { // order: the entries go into another map
 		k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
 		k.Set(key)
 		e.Set(value)
@@ -61,7 +61,7 @@ func settleMap(v reflect.Value, s *shape) {
 	v.Set(all)
 }
 
-// settled is settle for what is in an interface.
+// normalizeAny is like normalize for the contents of an interface.
 func settled(v any) any {
 	switch v := v.(type) {
 	case int8:
@@ -89,15 +89,15 @@ func settled(v any) any {
 			v[i] = settled(v[i])
 		}
 	case map[string]any:
-		for key := range v { // order: each for itself
+		for key := range v { // order: the entries are independent
 			v[key] = settled(v[key])
 		}
 	}
 	return v
 }
 
-// isGeneric reports whether a value that is encoded has only types that always come back from an
-// interface, and one encoding each.
+// isGeneric reports whether v consists only of types that always read back from an interface and
+// have a single encoding.
 func isGeneric(v any) bool {
 	switch v := v.(type) {
 	case nil, bool, string, []byte, int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64, float32, float64,

@@ -14,16 +14,16 @@ import (
 type shape struct {
 	typ  reflect.Type
 	kind reflect.Kind
-	key  *shape // of a map
-	elem *shape // of a map, slice, or array
+	key  *shape // key of a map
+	elem *shape // element of a map, slice, or array
 
 	// How the msgpack package writes the type.
-	fields []shapeField      // of a struct, in order, with embedded structs flattened
-	names  map[string]*shape // of the fields, by stored name
+	fields []shapeField      // struct fields in order, with embedded structs flattened
+	names  map[string]*shape // struct fields by stored name
 	sorted bool              // the keys of this map are sorted
 
-	layout  layout  // of a struct
-	methods methods // of a type that has marshal methods
+	layout  layout  // set for a struct
+	methods methods // set for a type that has marshal methods
 
 	traits
 }
@@ -45,10 +45,10 @@ type shapeField struct {
 	shape  *shape
 }
 
-// shapes are those of types, and of all types in them.
+// shapeCache holds the shapes of some types and of all types that they contain.
 type shapes map[reflect.Type]*shape
 
-// generic are the shapes of what is in an interface most often. Nobody changes them.
+// commonShapes holds the shapes of the types most often found in interfaces. It is read-only.
 var generic = func() shapes {
 	all := make(shapes)
 	for _, v := range []any{"", []any{}, map[string]any{}, []byte{}, time.Time{}} {
@@ -59,7 +59,7 @@ var generic = func() shapes {
 
 func shapeOf(t reflect.Type) *shape { return make(shapes).of(t) }
 
-// of returns the shape of a type.
+// of returns the shape of t, and adds it to the cache if necessary.
 func (all shapes) of(t reflect.Type) *shape {
 	if s, ok := generic[t]; ok {
 		return s
@@ -70,7 +70,7 @@ func (all shapes) of(t reflect.Type) *shape {
 func (all shapes) add(t reflect.Type) *shape {
 	known := len(all)
 	s := newShape(t, all)
-	for changed := len(all) > known; changed; { // types may contain themselves
+	for changed := len(all) > known; changed; { // iterate to a fixed point, because types may be recursive
 		changed = false
 		for _, s := range all { // order: the result does not depend on it
 			changed = s.gather() || changed
@@ -151,7 +151,7 @@ func (s *shape) isUnsupported() bool {
 	return false
 }
 
-// gather adds the traits of the shapes directly inside s, and reports whether any was new.
+// propagateTraits adds the traits of the shapes directly inside s, and reports whether any was new.
 func (s *shape) gather() bool {
 	was := s.traits
 	add := func(in *shape) {
@@ -186,7 +186,7 @@ func (s *shape) check() error {
 	return nil
 }
 
-// addFields adds the fields of a struct that are stored, those of embedded structs included.
+// addFields adds the stored fields of a struct, including those of embedded structs.
 func (s *shape) addFields(all shapes) {
 	s.names = make(map[string]*shape)
 	for i := range s.typ.NumField() {
@@ -216,7 +216,7 @@ func (s *shape) addFields(all shapes) {
 	}
 }
 
-// clashes reports whether another struct has a field with the name of one of these.
+// clashes reports whether the structs s and in have a field name in common.
 func (s *shape) clashes(in *shape) bool {
 	for name := range in.names { // order: the result does not depend on it
 		if _, ok := s.names[name]; ok {

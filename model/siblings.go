@@ -8,26 +8,28 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// siblings are updates by key, of each key those that no other one has seen. What an
-// update has seen is its context: a version vector of its key. It has the dots that
-// its writer saw there, and what those had seen, so that "has seen" is transitive even
-// where what came in between is gone. The dots alone would not be enough; the engine's
-// vector would be too much, for it covers what came with other keys.
+// siblings holds, for each key, the updates that no other update has seen. It is the state of a Set
+// or Register.
+//
+// An update's context is a per-key version vector. It covers the updates that the writer saw for
+// that key, and everything that those had seen, so "has seen" stays transitive after the
+// intermediate updates are gone. The dots alone would not be enough. The engine's vector would be
+// too much, because it also covers updates that arrived for other keys.
 type siblings struct {
-	// groups are ascending by compare and never changed in place: who has one may keep
-	// it. Their keys alias the key of an update in the group.
+	// Each group is sorted by compareUpdates and never modified in place, so readers may keep it. A
+	// table key aliases the key of an update in its group.
 	groups table[[]*Update]
-	live   int              // groups that show something: that have more than what is dead
-	past   *clock.Timestamp // what expires up to here does not show; nil: nothing expires
+	live   int              // number of groups with a visible update
+	past   *clock.Timestamp // updates that expire at or before this time are hidden; may be nil
 	last   []*Update        // backs the last Effect's Superseded
 }
 
-// hasSeen is Supersedes of such models.
+// supersedesSibling implements Model.Supersedes: a supersedes b if it has seen b.
 func hasSeen(a, b *Update) bool {
 	return a.Dot != b.Dot && a.Context.Covers(b.Dot) && bytes.Equal(a.Key, b.Key)
 }
 
-// apply is Model.Apply.
+// apply implements Model.Apply.
 func (s *siblings) apply(u *Update) Effect {
 	group := s.groups.get(keyOf(u))
 	for _, old := range group {
@@ -53,7 +55,7 @@ func (s *siblings) apply(u *Update) Effect {
 	return Effect{Superseded: s.last}
 }
 
-// remove is Model.Discard.
+// discard implements Model.Discard.
 func (s *siblings) remove(u *Update) {
 	group := s.groups.get(keyOf(u))
 	i := slices.IndexFunc(group, func(o *Update) bool { return o.Dot == u.Dot })
@@ -63,13 +65,13 @@ func (s *siblings) remove(u *Update) {
 	s.put(u, group, slices.Delete(slices.Clone(group), i, i+1))
 }
 
-// holds is Verifier.Verify.
+// verify implements Verifier.Verify.
 func (s *siblings) holds(u *Update) bool {
 	return slices.ContainsFunc(s.groups.get(keyOf(u)), func(held *Update) bool { return isHeld(held, u) })
 }
 
-// put makes a group that of u's key, in the place of another one. An old key that may
-// alias an update which is garbage now goes.
+// put replaces old with group as the siblings of u's key. If any update was dropped, it also
+// replaces the table key, which may alias that update.
 func (s *siblings) put(u *Update, old, group []*Update) {
 	if s.anyLive(old) != nil {
 		s.live--
@@ -85,9 +87,9 @@ func (s *siblings) put(u *Update, old, group []*Update) {
 	}
 }
 
-// context returns the context of a new update of a key, which takes the place of all
-// that there is. What an update that every member has applied had seen is left out: no
-// member retains any of that. The update's own dot is not: members retain it.
+// context returns the context for a new update that supersedes all siblings of key. It omits the
+// context of a stable sibling, because no member retains those updates. It still includes the
+// sibling's own dot, because members do retain the sibling.
 func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
 	var entries []clock.Entry
 	for _, u := range s.groups.get(key) {
@@ -102,10 +104,10 @@ func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
 	return clock.NewVector(entries)
 }
 
-// collect returns the newest of what each group shows, in no order.
+// visibleUpdates returns the newest visible update of each key, in no particular order.
 func (s *siblings) collect() []*Update {
 	found := make([]*Update, 0, s.live)
-	for _, group := range s.groups.all() { // order: whoever reads the result sorts it
+	for _, group := range s.groups.all() { // order: the caller sorts the result
 		if u := s.anyLive(group); u != nil {
 			found = append(found, u)
 		}
@@ -113,7 +115,7 @@ func (s *siblings) collect() []*Update {
 	return found
 }
 
-// anyLive returns an update of a group that shows, the newest one; nil if there is none.
+// newestVisible returns the newest visible update in group, or nil if there is none.
 func (s *siblings) anyLive(group []*Update) *Update {
 	for _, u := range slices.Backward(group) {
 		if s.shows(u) {
@@ -123,13 +125,13 @@ func (s *siblings) anyLive(group []*Update) *Update {
 	return nil
 }
 
-// shows reports whether an update is no tombstone, and has not expired.
+// isVisible reports whether u is neither a tombstone nor expired.
 func (s *siblings) shows(u *Update) bool {
 	return !u.IsTombstone() && (s.past == nil || !u.expired(*s.past))
 }
 
-// expire is Expirer.Expire, after past was set to when u expires. Of several updates of a group
-// that expire at that time the first one counts.
+// expire implements Expirer.Expire. The caller has already advanced expiredThrough to u.Expires. If
+// several siblings expire at the same time, only the first one adjusts the count.
 func (s *siblings) expire(u *Update) {
 	group := s.groups.get(keyOf(u))
 	if s.anyLive(group) != nil {
@@ -141,7 +143,7 @@ func (s *siblings) expire(u *Update) {
 	}
 }
 
-// stableOf returns the host's stable time, 0 if it knows none.
+// stableTime returns the host's stable time, or 0 if it is unknown.
 func stableOf(h Host) clock.Timestamp {
 	if s, ok := h.(StableHost); ok {
 		return s.Stable()
@@ -149,13 +151,12 @@ func stableOf(h Host) clock.Timestamp {
 	return 0
 }
 
-// sortByKey sorts updates of different keys.
 func sortByKey(us []*Update) {
 	slices.SortFunc(us, func(a, b *Update) int { return bytes.Compare(a.Key, b.Key) })
 }
 
-// aliasOf returns bytes that never change as a string, without copying them.
+// unsafeString returns b as a string without copying it. The bytes must never change.
 func aliasOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// bytesOf returns a string as bytes without copying them: they must never change.
+// unsafeBytes returns the bytes of s without copying them. They must not be modified.
 func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Whatever comes and goes, and however little is sorted at a time: what is sorted are the
-// first updates of the roll, by key, in blocks that are not much larger than need be.
+// After any mix of adds, removes, and partial sorts, the sorted prefix is in key order and its
+// blocks are reasonably full.
 func TestSortedAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
@@ -98,7 +98,7 @@ func TestSortedOf(t *testing.T) {
 	checkSorted(t, &x)
 }
 
-// BenchmarkSorted sorts the keys of an index by and by.
+// BenchmarkSort sorts the keys of an index incrementally.
 func BenchmarkSorted(b *testing.B) {
 	for _, n := range []int{20_000, 200_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {

@@ -10,12 +10,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// ends shows a watch as the names of what changes, and "end" where the state ends.
+// watchNames returns the name of each change, or "end" for the StateEnd marker. It calls each after
+// every change.
 func ends[C any](changes iter.Seq[C], name func(C) (name string, end bool), each func()) (shown []string) {
 	for c := range changes {
 		name, end := name(c)
 		if end {
-			name = fmt.Sprintf("end%s", name) // it has none
+			name = fmt.Sprintf("end%s", name) // the marker's name must be empty
 		}
 		shown = append(shown, name)
 		each()
@@ -23,7 +24,7 @@ func ends[C any](changes iter.Seq[C], name func(C) (name string, end bool), each
 	return shown
 }
 
-// Whoever asks is told where the state ends, also when there is none, and nobody else is.
+// The StateEnd marker is sent if and only if it is requested, even if the initial state is empty.
 func TestStateEnd(t *testing.T) {
 	t.Parallel()
 	type watched struct {
@@ -78,7 +79,7 @@ func TestStateEnd(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			left := len(tt.want) - 1 // until the state and its end were shown
+			left := len(tt.want) - 1 // changes before the write of "new"
 			got := w.watch(t.Context(), tt.cfg, func() {
 				if left--; left == 0 {
 					if err := w.write(t.Context(), "new"); err != nil {
@@ -93,7 +94,7 @@ func TestStateEnd(t *testing.T) {
 	}
 }
 
-// Of a presence the state is who is there.
+// The initial state of a Presence consists of the present nodes.
 func TestPresenceStateEnd(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]

@@ -7,31 +7,31 @@ import (
 
 var _ Watcher = (*stateWatcher[int])(nil)
 
-// stateWatcher gathers what a watch has not shown yet, one entry per key, for models
-// where the update that changed a key does not tell what the key shows: after each
-// change it asks the model. What a watch has shown it remembers, so that it knows a
-// change from a write that changes nothing.
+// stateWatcher buffers the changes that a watch has not yielded yet, at most one per key. It serves
+// models in which a single update does not determine a key's state, so it reads the state from the
+// model after each change. It remembers the states that it has reported, in order to skip writes
+// that change nothing.
 type stateWatcher[S any] struct {
-	keys  func() []string               // all that show something, in order; called once, by Start
-	key   func(*Update) (string, bool)  // which one an update is about; false: none that is watched
-	read  func(key string) (S, bool)    // what it shows, if anything; neither locks nor writes
-	same  func(key string, a, b S) bool // whether two states show the same
-	state bool                          // what Start finds is shown, too
-	end   func() bool                   // tells the loop that this was all; nil: it is not to know, or does
+	keys  func() []string              // returns the sorted keys that have a state; called once, by Start
+	key   func(*Update) (string, bool) // returns an update's key, and whether it is watched
+	read  func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
+	same  func(key string, a, b S) bool
+	state bool        // whether to report the initial state
+	end   func() bool // yields the StateEnd marker; nil if unwanted or already sent
 
-	shown   table[S] // what the loop has been given, or found
+	shown   table[S] // states that were handed to the loop, or existed at Start
 	pending []stateChange[S]
-	index   map[string]int // the place of each key in pending
-	gaps    int            // of pending: keys that have a later place, or nothing to show
+	index   map[string]int // position of each key in pending
+	gaps    int            // number of gaps in pending
 	taken   []stateChange[S]
-	held    int // entries of taken that are no gaps
+	held    int // number of entries in taken, excluding gaps
 }
 
-// stateChange is what a key shows now, and what it was before.
+// stateChange is a key's current and previous state.
 type stateChange[S any] struct {
 	key      string
 	now, old S
-	is, was  bool // whether there is a state now, and was one; neither: a gap
+	is, was  bool // if both are false, the entry is a gap
 }
 
 // Start implements [Watcher].
@@ -55,7 +55,7 @@ func (w *stateWatcher[S]) Note(c Change) {
 	}
 }
 
-// look notes what a key shows now.
+// refresh records the current state of key.
 func (w *stateWatcher[S]) look(key string) {
 	c := stateChange[S]{key: key}
 	c.now, c.is = w.read(key)
@@ -63,7 +63,7 @@ func (w *stateWatcher[S]) look(key string) {
 	i, waits := w.index[key]
 	if waits && c.is == w.pending[i].is && (!c.is || w.same(key, c.now, w.pending[i].now)) {
 		w.pending[i].now = c.now
-		return // it waits already
+		return // an equal change is already pending
 	}
 	if waits {
 		delete(w.index, key)
@@ -83,7 +83,7 @@ func (w *stateWatcher[S]) look(key string) {
 func (w *stateWatcher[S]) Take() bool {
 	w.taken, w.held = w.pending, len(w.index)
 	w.pending, w.gaps = nil, 0
-	for key, i := range w.index { // order: all of them
+	for key, i := range w.index { // order: the keys are independent
 		if c := &w.taken[i]; c.is {
 			w.shown.set(key, c.now)
 		} else {
@@ -97,7 +97,7 @@ func (w *stateWatcher[S]) Take() bool {
 // Len implements [Watcher].
 func (w *stateWatcher[S]) Len() int { return len(w.index) + w.held }
 
-// compact closes the gaps.
+// compact removes the gaps.
 func (w *stateWatcher[S]) compact() {
 	w.pending = slices.DeleteFunc(w.pending, func(c stateChange[S]) bool { return !c.is && !c.was })
 	w.gaps = 0
@@ -106,9 +106,9 @@ func (w *stateWatcher[S]) compact() {
 	}
 }
 
-// watchStates is the loop of a watch that is told, or is, w: it gives show each change,
-// and whether another one of the same moment follows. show is given what convert makes
-// of a change, which says false for what users cannot see.
+// watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
+// change through convert to yield, along with whether the batch continues. It skips changes for
+// which convert returns false.
 func watchStates[S, C any](ctx context.Context, h Host, told Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), show func(c C, more bool) bool) {
 	if w.end != nil && !awaitSynced(ctx, h) {
 		return
@@ -119,7 +119,7 @@ func watchStates[S, C any](ctx context.Context, h Host, told Watcher, w *stateWa
 		found := false
 		for i := range changes {
 			c, ok := changes[i], changes[i].is || changes[i].was
-			changes[i] = stateChange[S]{} // what it refers to may be garbage now
+			changes[i] = stateChange[S]{} // release the states
 			if !ok {
 				continue
 			}

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A table against a map, under tides of keys that come and go; and no change moves more
-// than a few of them.
+// A table behaves like a Go map while ranges of keys are added and removed, and no change migrates
+// more than a few entries.
 func TestTableAgainstMap(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -42,8 +42,7 @@ func TestTableAgainstMap(t *testing.T) {
 	})
 }
 
-// What is left of many entries takes little memory: a few of them, one, or
-// none.
+// Removing most or all entries releases most of the memory.
 func TestTableGivesMemoryBack(t *testing.T) {
 	const n = 10_000
 	key := make([]string, n)
@@ -71,11 +70,11 @@ func TestTableGivesMemoryBack(t *testing.T) {
 	}
 }
 
-// reachable returns the size of the heap.
+// liveHeap returns the size in bytes of the reachable heap.
 func reachable() int64 {
 	var m runtime.MemStats
 	runtime.GC()
-	runtime.GC() // what pools hold goes at the second collection only
+	runtime.GC() // pools are emptied only by the second collection
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
 }

@@ -10,16 +10,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// tally is how much one replica has added to a counter, and taken from it, since it
-// began to count. Both only grow, so of two tallies of a replica the larger one knows
-// what the other does.
+// tally holds one replica's running totals of increments and decrements. Both only grow, so the
+// larger of two tallies from one replica includes the smaller.
 type tally struct {
 	by          clock.Replica
 	plus, minus uint64
-	update      *Update // that carries it; nil in what a reset has seen
+	update      *Update // the update that carries the tally; nil within a reset
 }
 
-// compare tells which of two tallies of one replica is the later one.
+// compare orders two tallies of the same replica by age.
 func (t tally) compare(o tally) int {
 	if t.plus != o.plus {
 		return cmp.Compare(t.plus, o.plus)
@@ -27,7 +26,7 @@ func (t tally) compare(o tally) int {
 	return cmp.Compare(t.minus, o.minus)
 }
 
-// add counts n; false if that is too much for one replica to count.
+// add adds n to t. It returns false, and leaves t unchanged, if a total would overflow.
 func (t *tally) add(n int64) bool {
 	side, by := &t.plus, uint64(n)
 	if n < 0 {
@@ -40,8 +39,7 @@ func (t *tally) add(n int64) bool {
 	return carry == 0
 }
 
-// find returns where in tallies, ascending by replica, that of a replica is, or
-// belongs.
+// findTally searches for a replica in tallies, which are sorted by replica.
 func find(tallies []tally, by clock.Replica) (int, bool) {
 	n := len(tallies)
 	if n > 0 && tallies[n-1].by.Compare(by) < 0 {
@@ -50,18 +48,18 @@ func find(tallies []tally, by clock.Replica) (int, bool) {
 	return slices.BinarySearchFunc(tallies, by, func(t tally, by clock.Replica) int { return t.by.Compare(by) })
 }
 
-// covers reports whether tallies know at least as much as one of them.
+// coversTally reports whether tallies includes t or a later tally of its replica.
 func covers(tallies []tally, t tally) bool {
 	i, ok := find(tallies, t.by)
 	return ok && tallies[i].compare(t) >= 0
 }
 
-// coversAll reports whether a know at least as much as b.
+// coversAll reports whether a covers every tally in b.
 func coversAll(a, b []tally) bool {
 	return !slices.ContainsFunc(b, func(t tally) bool { return !covers(a, t) })
 }
 
-// raise makes tallies know what one more knows.
+// mergeTally adds t to tallies, unless they already cover it.
 func raise(tallies []tally, t tally) []tally {
 	t.update = nil
 	i, ok := find(tallies, t.by)
@@ -74,8 +72,8 @@ func raise(tallies []tally, t tally) []tally {
 	return tallies
 }
 
-// A tally is written without its node: that is the node of the update, which may be
-// issued again by a later replica of it.
+// A tally is encoded without its node name, which comes from the update. The epoch is explicit,
+// because a later incarnation of the node may reissue the update.
 
 func (t tally) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, t.by.Epoch)
@@ -83,8 +81,7 @@ func (t tally) append(b []byte) []byte {
 	return binary.AppendUvarint(b, t.minus)
 }
 
-// tallyOf returns the tally in an update; one that counts nothing if the bytes make
-// no sense.
+// parseTally returns the tally in the add u. A malformed value counts as 0.
 func tallyOf(u *Update) tally {
 	r := reader{u.Value}
 	t := tally{by: clock.Replica{Node: u.Replica.Node, Epoch: r.uint()}, plus: r.uint(), minus: r.uint(), update: u}
@@ -94,7 +91,7 @@ func tallyOf(u *Update) tally {
 	return t
 }
 
-// appendTallies writes tallies with their nodes.
+// appendTallies encodes the value of a reset: each tally, preceded by its node name.
 func appendTallies(b []byte, tallies []tally) []byte {
 	for _, t := range tallies {
 		b = appendString(b, t.by.Node)
@@ -103,11 +100,11 @@ func appendTallies(b []byte, tallies []tally) []byte {
 	return b
 }
 
-// talliesOf returns the tallies in an update, as far as the bytes make sense.
+// parseTallies returns the tallies in the reset u, up to the first malformed one.
 func talliesOf(u *Update) []tally {
 	var all []tally
 	if u.Expires != 0 {
-		return nil // no reset does: what it has seen would count again one day
+		return nil // a reset must not expire, or the canceled adds would count again
 	}
 	for r := (reader{u.Value}); len(r.bytes) > 0; {
 		t := tally{by: clock.Replica{Node: r.string(), Epoch: r.uint()}, plus: r.uint(), minus: r.uint()}
@@ -119,16 +116,14 @@ func talliesOf(u *Update) []tally {
 	return all
 }
 
-// wide is a sum that does not overflow: 128 bits, in two's complement.
+// int128 is a two's complement integer that is large enough for any sum of tallies.
 type wide struct {
 	high int64
 	low  uint64
 }
 
-// add adds what a tally counts.
 func (w *wide) add(t tally) { w.shift(t.plus, t.minus) }
 
-// sub takes what a tally counts.
 func (w *wide) sub(t tally) { w.shift(t.minus, t.plus) }
 
 func (w *wide) shift(plus, minus uint64) {
@@ -138,10 +133,10 @@ func (w *wide) shift(plus, minus uint64) {
 	w.high += int64(carry) - int64(borrow)
 }
 
-// clamp returns the sum, or the nearest number that an int64 can be.
+// clamp returns the int64 that is closest to w.
 func (w wide) clamp() int64 {
 	switch {
-	case w.high == int64(w.low)>>63: // the upper bits only repeat the sign
+	case w.high == int64(w.low)>>63:
 		return int64(w.low)
 	case w.high < 0:
 		return math.MinInt64
@@ -150,5 +145,5 @@ func (w wide) clamp() int64 {
 	}
 }
 
-// isExact reports whether an int64 can be the sum.
+// fitsInt64 reports whether the upper bits of w only repeat the sign.
 func (w wide) isExact() bool { return w.high == int64(w.low)>>63 }

@@ -94,7 +94,7 @@ func (m *Text) edit(tx *Tx, name string) edit {
 	return edit{&m.runs, m.author, tx, name, m.runs.names.get(name)}
 }
 
-// textPieces cuts text into pieces that fit into runs.
+// textChunks splits text into chunks that each fit in a run.
 func textPieces(text string) []piece {
 	var all []piece
 	for begin := 0; begin < len(text); {

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// typist edits a text as people do: mostly the next character, sometimes back by one, now and then
-// elsewhere, and once in a while a paragraph.
+// typist edits a text like a person: it mostly types the next character, sometimes deletes one or
+// moves the cursor, and rarely pastes a paragraph.
 type typist struct {
 	rng    *rand.Rand
 	cursor model.Cursor
@@ -35,10 +35,10 @@ func (p *typist) edit(m *model.Text) error {
 	return err
 }
 
-// historyEdits is how many edits the history of a text has.
+// historyEdits is the number of edits in BenchmarkTextHistory.
 const historyEdits = 100_000
 
-// typed returns what two typists write who see each other's edits after 10 of their own.
+// typingHistory returns the updates of two typists that sync after every 10 edits.
 func typed(b *testing.B) []*model.Update {
 	var all []*model.Update
 	var hosts [2]*host
@@ -69,8 +69,8 @@ func typed(b *testing.B) []*model.Update {
 	return all
 }
 
-// How long it takes to apply 100,000 edits of a text, and what a character of it takes, with the
-// updates that are retained.
+// BenchmarkTextHistory measures the time to apply 100,000 edits, and the memory per character,
+// including retained updates.
 func BenchmarkTextHistory(b *testing.B) {
 	updates := typed(b)
 	heap := func() uint64 {
@@ -94,7 +94,7 @@ func BenchmarkTextHistory(b *testing.B) {
 	runtime.KeepAlive(updates)
 }
 
-// What calls take in a text of a million characters, in 20,000 pieces.
+// BenchmarkLargeText measures operations on a text of a million characters in 20,000 runs.
 func BenchmarkLargeText(b *testing.B) {
 	var m model.Text
 	attach(&m)

@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// editText makes a random edit, and checks what its writer reads then.
+// editText makes a random edit, and checks the text that the writer then reads.
 func editText(rng *rand.Rand, m *model.Text) error {
 	ctx, name := context.Background(), []string{"", "n"}[rng.IntN(2)]
 	before := []rune(m.Get(name))
@@ -76,7 +76,7 @@ func TestTextKeepsTheLaws(t *testing.T) {
 	})
 }
 
-// couple attaches two handles to nodes of their own, and returns what lets these hear of each other.
+// attachPair attaches two handles to separate nodes, and returns a function that syncs them.
 func couple(a, b model.Handle) (meet func()) {
 	hosts := [2]*host{attach(a), attach(b)}
 	hosts[1].replica.Node = "b"
@@ -94,7 +94,7 @@ func couple(a, b model.Handle) (meet func()) {
 	}
 }
 
-// texts returns two nodes with the same text.
+// textPair returns two replicas of the same text.
 func texts(t *testing.T, text string) (a, b *model.Text, meet func()) {
 	t.Helper()
 	a, b = new(model.Text), new(model.Text)
@@ -142,7 +142,7 @@ func TestTextsThatTwoEdit(t *testing.T) {
 	}
 }
 
-// typing inserts a text character by character.
+// typing returns a write that inserts text one character at a time.
 func typing(at int, text string) func(ctx context.Context, m *model.Text) error {
 	return func(ctx context.Context, m *model.Text) error {
 		for i, c := range text {
@@ -154,14 +154,13 @@ func typing(at int, text string) func(ctx context.Context, m *model.Text) error 
 	}
 }
 
-// What is typed on takes the place of the update before; what is inserted at once is cut only if it is
-// long.
+// Continued typing supersedes the previous update, and an insert is split only if it is long.
 func TestTextIsWrittenInRuns(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name  string
 		write func(ctx context.Context, m *model.Text) error
-		left  int // updates
+		left  int // number of retained updates
 	}{
 		{"typed", typing(0, strings.Repeat("typed ", 40)), 1},
 		{"typed, more than an update has", typing(0, strings.Repeat("typed ", 50)), 2},
@@ -234,7 +233,7 @@ func TestTextRefuses(t *testing.T) {
 	}
 }
 
-// A cursor stays between its neighbours, on each node, also when these are gone.
+// A cursor stays between its neighbors on every node, even after they are removed.
 func TestTextCursor(t *testing.T) {
 	t.Parallel()
 	a, b, meet := texts(t, "a tea cup")

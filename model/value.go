@@ -9,17 +9,6 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// The msgpack package silently loses parts of some values, such as the other fields of a struct that
-// embeds a time.Time, and rejects others that could be stored. But its output is what released nodes
-// read, and set elements are identified by their bytes. So a value is stored in the first of three
-// forms that reads back correctly:
-//
-//  1. The output of the msgpack package.
-//  2. The output of exactEncoder, if the msgpack package can decode it. Released nodes read it too.
-//  3. exactPrefix and the output of exactEncoder, which only exactDecoder reads.
-//
-// Most types are not irregular (see traits). Their values always take the first form, unchecked.
-
 // exactPrefix starts a value in the third form. It is the one code that msgpack never uses, so a
 // released node finds the value undecodable and cannot misread it.
 const exactPrefix = 0xc1
@@ -75,8 +64,8 @@ func encode(b []byte, v any) (_ []byte, err error) {
 	return w.b, w.finish()
 }
 
-// complete sorts the maps in b, the output of encode for v, so that equal values have equal bytes. It
-// returns an error if b would not read back as v.
+// sortAndVerify sorts the maps in b, the output of encode for v, so that equal values have equal
+// bytes. It returns an error if b would not read back as v.
 func complete(b []byte, v reflect.Value, s *shape) error {
 	if s.interfaces && (s.kind != reflect.Interface || s.typ.NumMethod() == 0) && isGeneric(v.Interface()) {
 		return nil
@@ -124,7 +113,7 @@ type panicError struct{ value any }
 
 func (p panicError) Error() string { return fmt.Sprintf("msgpack: %v", p.value) }
 
-// recovered turns a panic into an error: the bytes come from the network, and a method of a
+// recoverAsError converts a panic into an error. The bytes come from the network, and a method of a
 // user's type, or an unhashable key of a map[any]any, can panic.
 func recovered(err *error) {
 	if p := recover(); p != nil {
@@ -147,7 +136,7 @@ func (e *pathError) Error() string {
 
 func (e *pathError) Unwrap() error { return e.err }
 
-// within adds one step to the front of the path of err, which is not nil.
+// withPath adds one step to the front of the path of err, which is not nil.
 func within(err error, format string, step any) error {
 	const maxPath = 200
 	if exceedsLimit(err) { // not the fault of the part that was being written

@@ -28,7 +28,7 @@ func errHidden(t reflect.Type) error {
 type comparer struct {
 	// trustInterfaces is set for the output of exactEncoder, which checks interfaces itself.
 	trustInterfaces bool
-	dynamic         shapes // of the types found in interfaces
+	dynamic         shapes // shapes of the types found in interfaces
 }
 
 // readsBack returns an error unless b decodes as v.
@@ -185,7 +185,7 @@ func (c *comparer) sameMap(v, back reflect.Value, s *shape) error {
 	if !s.hasSimpleKeys() {
 		return c.sameEntries(v, back, s)
 	}
-	for key, value := range v.Seq2() { // order: any difference will do
+	for key, value := range v.Seq2() { // order: any difference is enough
 		valueBack := back.MapIndex(key)
 		if !valueBack.IsValid() {
 			return errKeys
@@ -208,7 +208,7 @@ func (c *comparer) sameEntries(v, back reflect.Value, s *shape) error {
 	for _, e := range unmatched {
 		byKey[string(e.encoded)] = append(byKey[string(e.encoded)], e)
 	}
-	for key, value := range v.Seq2() { // order: any difference will do
+	for key, value := range v.Seq2() { // order: any difference is enough
 		id, err := encodeAsRead(key, s.key)
 		if err != nil {
 			return err

@@ -91,7 +91,7 @@ func (d *exactDecoder) delegate(v reflect.Value, s *shape) (err error) {
 	return nil
 }
 
-// withMethods reads a value whose type has marshal methods. h is the head of its encoding.
+// withMethods reads a value whose type has marshal methods. h is the header of its encoding.
 func (d *exactDecoder) withMethods(v reflect.Value, s *shape, h head) error {
 	switch m := &s.methods; {
 	case m.trust == trustNever:

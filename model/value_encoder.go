@@ -270,10 +270,9 @@ func (e *exactEncoder) entries(v reflect.Value, s *shape) error {
 	return nil
 }
 
-// mapEntry is an entry of a map.
 type mapEntry struct {
 	key, value reflect.Value
-	encoded    []byte // the key
+	encoded    []byte // encoding of key
 }
 
 // sortedEntries returns the entries of the map v, sorted by the encodings of their keys. steps is the

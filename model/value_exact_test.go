@@ -73,7 +73,7 @@ var (
 	someAddr    = netip.MustParseAddr("127.0.0.2")
 )
 
-// storedByAllTypes checks that every data type that takes values reads v back.
+// checkAllTypesStore checks that every data type that takes values reads v back.
 func storedByAllTypes[V any](t *testing.T, v V) {
 	t.Helper()
 	var (
@@ -209,7 +209,7 @@ func TestUnstorableValuesNameTypeAndField(t *testing.T) {
 	refuses(t, endless, "deeper than 100")
 }
 
-// keepsBytes checks that v is stored with the bytes that release 81a32fe gives it.
+// checkEncoding checks that v is stored with the bytes that release 81a32fe gives it.
 func keepsBytes[V any](t *testing.T, v V, want string) {
 	t.Helper()
 	if got := hex.EncodeToString(stored(t, "k", v).Value); got != want {

@@ -17,8 +17,8 @@ type layout struct {
 
 // member is a stored field that a struct declares itself.
 type member struct {
-	name      string // in Go
-	stored    string // in msgpack; unique within the struct
+	name      string // name in Go
+	stored    string // name in msgpack; unique within the struct
 	alias     string // another name under which it is read
 	index     int
 	shape     *shape

@@ -24,7 +24,7 @@ func encodesItself(t reflect.Type) bool {
 	return t.Kind() != reflect.Interface && isAny(t, msgpackEncoders, msgpackDecoders, bytesEncoders, bytesDecoders)
 }
 
-// isAny reports whether a pointer to t implements one of the interfaces.
+// implementsAny reports whether a pointer to t implements one of the interfaces.
 func isAny(t reflect.Type, interfaces ...[]reflect.Type) bool {
 	p := reflect.PointerTo(t)
 	return slices.ContainsFunc(interfaces, func(some []reflect.Type) bool { return slices.ContainsFunc(some, p.Implements) })
@@ -41,7 +41,7 @@ type methods struct {
 	trust   trust
 	encodes bool   // there is a method that encodes
 	decodes bool   // there is a method that decodes
-	bare    *shape // of the type without its methods; nil for trustAlways and trustFloat
+	bare    *shape // the type without its methods; nil for trustAlways and trustFloat
 }
 
 // trust says when a type's marshal methods can be relied on to store a value.
@@ -111,7 +111,7 @@ func (m *methods) bareOf(v reflect.Value) reflect.Value {
 	return addressable(v).Addr().Convert(reflect.PointerTo(m.bare.typ)).Elem()
 }
 
-// carrierOf reports whether the struct v is zero except for at most one field, which promotes
+// promotingField reports whether the struct v is zero except for at most one field, which promotes
 // marshal methods. It returns the index of that field, or -1 if all are zero.
 //
 // Reflection cannot tell a promoted method from a declared one, but promoted methods can restore

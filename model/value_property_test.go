@@ -17,7 +17,7 @@ var scalars = []reflect.Type{
 	reflect.TypeFor[time.Duration](),
 }
 
-// drawType returns any type whose values can be stored.
+// drawType returns a random type whose values can be stored.
 func drawType(t *rapid.T, depth int) reflect.Type {
 	kind := rapid.IntRange(0, 9).Draw(t, "kind")
 	if depth == 0 {
@@ -31,7 +31,7 @@ func drawType(t *rapid.T, depth int) reflect.Type {
 	case 3, 4:
 		return reflect.MapOf(rapid.SampledFrom(scalars).Draw(t, "key"), drawType(t, depth-1))
 	case 5:
-		return reflect.PointerTo(rapid.SampledFrom(scalars).Draw(t, "to")) // one to something nil is nil itself
+		return reflect.PointerTo(rapid.SampledFrom(scalars).Draw(t, "to")) // only scalars: a pointer to a nil value reads back as nil
 	case 6, 7:
 		var fields []reflect.StructField
 		for i := range rapid.IntRange(1, 4).Draw(t, "fields") {
@@ -40,7 +40,7 @@ func drawType(t *rapid.T, depth int) reflect.Type {
 				tag = fmt.Sprintf(tag, i)
 			}
 			in := drawType(t, depth-1)
-			if tag != "" && tag[9] == ',' { // an empty one comes back as nil
+			if tag != "" && tag[9] == ',' { // only scalars: an empty slice or map reads back as nil
 				in = rapid.SampledFrom(scalars).Draw(t, "omitted")
 			}
 			fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", i), Type: in, Tag: reflect.StructTag(tag)})
@@ -52,9 +52,9 @@ func drawType(t *rapid.T, depth int) reflect.Type {
 	return rapid.SampledFrom(scalars).Draw(t, "scalar")
 }
 
-// drawValue sets v to any value of its type.
+// drawValue sets v to a random value of its type.
 func drawValue(t *rapid.T, v reflect.Value) {
-	some := func() int { return rapid.IntRange(-1, 4).Draw(t, "n") } // -1: nil
+	some := func() int { return rapid.IntRange(-1, 4).Draw(t, "n") } // -1 means nil
 	switch v.Kind() {
 	case reflect.Bool:
 		v.SetBool(rapid.Bool().Draw(t, "bool"))
@@ -113,7 +113,7 @@ func drawValue(t *rapid.T, v reflect.Value) {
 	}
 }
 
-// Whatever is stored comes back as it is, and what is equal to it has the same bytes.
+// Random values read back unchanged, and equal values have equal encodings.
 func TestValuesComeBack(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

@@ -27,7 +27,8 @@ type thread struct {
 
 type session struct{ user string }
 
-// refuses checks that Set refuses a value with an error that has some text, and writes nothing.
+// checkRejected checks that setting v fails with an error that contains all of texts, and writes
+// nothing.
 func refuses[V any](t *testing.T, v V, texts ...string) {
 	t.Helper()
 	var m model.Map[V]
@@ -43,7 +44,7 @@ func refuses[V any](t *testing.T, v V, texts ...string) {
 	}
 }
 
-// A value that would not come back is refused, and the error names the field.
+// A value that would not read back is rejected, and the error names the field.
 func TestSetRefusesWhatWouldNotComeBack(t *testing.T) {
 	t.Parallel()
 	var deep *thread
@@ -68,7 +69,7 @@ func TestSetRefusesWhatWouldNotComeBack(t *testing.T) {
 	}{}, "Done", "chan int")
 }
 
-// Attach refuses types none of whose values could be stored.
+// Bind rejects a type that has no storable values.
 func TestAttachRefusesTypes(t *testing.T) {
 	t.Parallel()
 	for _, h := range []model.Handle{
@@ -81,7 +82,7 @@ func TestAttachRefusesTypes(t *testing.T) {
 	}
 }
 
-// comesBack checks what Get returns for a value.
+// checkReadsAs checks that Get returns want after Set(v).
 func comesBack[V any](t *testing.T, v, want V) {
 	t.Helper()
 	var m model.Map[V]
@@ -107,7 +108,7 @@ func TestUnexportedFieldsAreNotStored(t *testing.T) {
 	comesBack(t, session{}, session{})
 }
 
-// Times are the same instant, in UTC whatever the zone of who wrote them and who reads them.
+// Times read back as the same instant in UTC, whatever their original zone.
 func TestTimesAreInUTC(t *testing.T) {
 	t.Parallel()
 	day := time.Date(2026, 12, 18, 0, 0, 0, 5, time.UTC)
@@ -124,7 +125,7 @@ func TestTimesAreInUTC(t *testing.T) {
 	}
 }
 
-// Nil and empty stay apart within a value.
+// Within a value, nil and empty remain distinct.
 func TestNilAndEmpty(t *testing.T) {
 	t.Parallel()
 	type all struct {
@@ -138,7 +139,7 @@ func TestNilAndEmpty(t *testing.T) {
 	comesBack(t, all{}, all{})
 	full := all{Bytes: []byte{}, Strings: []string{}, Ints: []int{}, Map: map[string]int{}, Any: []any{}, Pointer: new(int)}
 	comesBack(t, full, full)
-	comesBack(t, []byte(nil), []byte{}) // a value that is bytes is stored as it is
+	comesBack(t, []byte(nil), []byte{}) // a top-level []byte is stored raw
 	var inner *int
 	comesBack(t, &inner, nil)
 	type Base struct{ N int }
@@ -157,8 +158,8 @@ func TestNaN(t *testing.T) {
 	}
 }
 
-// In an interface, an integer is an int64, or a uint64 if it is too large for that; other
-// numbers are a float64; and what is made of them has the types that stand for any.
+// In an interface, an integer reads back as int64, or as uint64 if it is too large. Other numbers
+// read back as float64, and containers as []any or map[string]any.
 func TestAnyHasFewTypes(t *testing.T) {
 	t.Parallel()
 	for _, n := range []any{100, int8(100), int16(100), int32(100), int64(100), uint(100), uint8(100), uint16(100), uint32(100), uint64(100)} {
@@ -177,7 +178,7 @@ func TestAnyHasFewTypes(t *testing.T) {
 	comesBack(t, map[any]any{1: int8(2)}, map[any]any{int64(1): int64(2)})
 }
 
-// stored returns the update by which a map stores a value.
+// storedUpdate returns the update that a Map writes for v.
 func stored[V any](t *testing.T, key string, v V) *model.Update {
 	t.Helper()
 	var m model.Map[V]
@@ -190,7 +191,7 @@ func stored[V any](t *testing.T, key string, v V) *model.Update {
 
 func bytesOf[V any](t *testing.T, v V) string { return string(stored(t, "k", v).Value) }
 
-// Sets find elements that are, or contain, maps.
+// Maps are encoded in a canonical order, so a set can find elements that contain them.
 func TestEqualValuesHaveEqualBytes(t *testing.T) {
 	t.Parallel()
 	type name string
@@ -229,7 +230,7 @@ func TestEqualValuesHaveEqualBytes(t *testing.T) {
 	}
 }
 
-// reporter is a host that counts what does not decode.
+// reportHost is a model.ReportHost that records decoding errors.
 type reporter struct {
 	*host
 	reports []error
@@ -237,8 +238,8 @@ type reporter struct {
 
 func (r *reporter) Undecodable(_ *model.Update, err error) { r.reports = append(r.reports, err) }
 
-// What does not decode is told from what is not there, reported, and not overwritten by a write
-// that depends on it.
+// An undecodable value is distinct from a missing one. It is reported to the host, and a write that
+// depends on it fails.
 func TestUndecodableIsNotAbsent(t *testing.T) {
 	t.Parallel()
 	var m model.Map[struct{ Hits int }]
@@ -282,8 +283,8 @@ func TestUndecodableIsNotAbsent(t *testing.T) {
 	}
 }
 
-// becomes checks what a program reads of a value that one with another type wrote: want, or
-// nothing if that is nil.
+// checkConversion checks that a value written as type A reads as *want in a program that uses type
+// B. A nil want means that it must be undecodable.
 func becomes[A, B any](t *testing.T, a A, want *B) {
 	t.Helper()
 	var m model.Map[B]
@@ -294,8 +295,7 @@ func becomes[A, B any](t *testing.T, a A, want *B) {
 	}
 }
 
-// The table of changes in the package documentation, with both versions in one cluster: each
-// reads what the other one wrote.
+// Programs with different versions of a type read each other's values as the manual describes.
 func TestChangesOfAType(t *testing.T) {
 	t.Parallel()
 	type v1 struct{ Name string }
@@ -336,7 +336,7 @@ func TestChangesOfAType(t *testing.T) {
 	becomes[wide, list](t, wide{7}, nil)
 }
 
-// An integer that does not fit is an error, not another number, wherever it is.
+// An integer that overflows its destination, at any depth, is an error and is never truncated.
 func TestIntegersThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	becomes[int64, int32](t, 5_000_000_000, nil)

@@ -6,8 +6,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// What a model keeps beside the updates themselves may change, too: Verify tells, and
-// Discard and Apply mend it.
+// Verify detects corruption of the state that a model derives from an update, and Discard followed
+// by Apply repairs it.
 func TestVerifySeesWhatChanged(t *testing.T) {
 	t.Parallel()
 	dot := clock.Dot{Replica: clock.Replica{Node: "n", Epoch: 1}, Version: 1}

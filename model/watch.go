@@ -25,8 +25,7 @@ type WatchConfig struct {
 	StateEnd bool
 }
 
-// atEnd returns the function that tells a watch's loop that the state ends; nil if it is not
-// to know.
+// stateEndFunc returns yieldEnd if c asks for a StateEnd marker, and nil otherwise.
 func (c WatchConfig) atEnd(tell func() bool) func() bool {
 	if !c.State || !c.StateEnd {
 		return nil
@@ -102,8 +101,9 @@ func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[
 	}
 }
 
-// show yields the changes of one moment, or the state, which is read piece by piece, and
-// what has changed of it meanwhile. It reports whether to go on.
+// yieldBatch yields one batch of changes, and reports whether the watch should continue. The first
+// batch may be the initial state, which is read page by page and followed by the changes made to it
+// in the meantime.
 func (m *Map[V]) show(ctx context.Context, w *mapWatcher, yield func(MapChange[V]) bool) bool {
 	var next MapChange[V]
 	found := false
@@ -114,7 +114,7 @@ func (m *Map[V]) show(ctx context.Context, w *mapWatcher, yield func(MapChange[V
 		for _, changes := range [...][]Change{w.page, w.taken} {
 			for i := range changes {
 				c, ok := m.change(changes[i])
-				changes[i] = Change{} // its updates may be garbage now
+				changes[i] = Change{} // release the updates
 				if !ok {
 					continue
 				}
@@ -133,8 +133,8 @@ func (m *Map[V]) show(ctx context.Context, w *mapWatcher, yield func(MapChange[V
 	return !found || ctx.Err() == nil && yield(next)
 }
 
-// kept returns the update whose key an index may alias for as long as it has the
-// change.
+// oldest returns c.Old, or c.New if there is no old update. That update stays in a mapWatcher's
+// entry, so the watcher's index may alias its key.
 func (c Change) kept() *Update {
 	if c.Old != nil {
 		return c.Old
@@ -142,13 +142,13 @@ func (c Change) kept() *Update {
 	return c.New
 }
 
-// change decodes what a change shows; false if that is nothing.
+// decodeChange converts c to a MapChange. It returns false if there is nothing to report.
 func (m *Map[V]) change(c Change) (shown MapChange[V], ok bool) {
 	u := c.update()
 	if u == nil {
 		return shown, false
 	}
-	shown.Key = string(u.Key) // a copy: one that aliased the update would pin its value
+	shown.Key = string(u.Key) // copy: an alias would keep the update's value in memory
 	shown.Old, shown.Existed = m.value(c.Old)
 	shown.Value, ok = m.value(c.New)
 	shown.Deleted = !ok
@@ -158,30 +158,30 @@ func (m *Map[V]) change(c Change) (shown MapChange[V], ok bool) {
 	return shown, ok || shown.Existed
 }
 
-// reuse is how many entries the buffers of a watch have room for when they are
-// used again; larger ones are left to the garbage collector.
+// bufferSlack is the number of unused entries that a buffer may hold before it is worth compacting
+// or releasing.
 const reuse = 1024
 
-// mapWatcher gathers the changes that a watch has not shown yet, one per key. A
-// change that is noted while its key has no entry finds the watch up to date with
-// the key: then Old of the change is what the watch has shown.
+// mapWatcher buffers the changes that a watch has not yielded yet, at most one per key. If a key
+// has no entry, the watch is up to date for that key, so the Old of its next change is the value
+// that the watch last reported.
 type mapWatcher struct {
 	prefix string
 
-	// While the state is being read: keys before next were, and what changes of them is
-	// noted. Of all others only what they have when it is their turn matters.
+	// While the initial state is being read, only changes to keys before nextKey are recorded.
+	// Later keys get their current values when their page is read.
 	reading bool
 	next    string
-	page    []Change // the piece that was read last; the loop's
+	page    []Change // the last page read; owned by the loop
 
-	// noted is in the order of each key's latest change. Old is what the watch has
-	// shown of the key, New what there is now; at least one of them is live. The zero
-	// Change is a gap: the key has a later place, or nothing to show.
+	// pending is ordered by each key's latest change. Old is the update that the watch last
+	// reported, and New is the current one. At least one of them is live. A zero Change is a gap,
+	// left by a key that moved to the end or has nothing to report.
 	noted []Change
-	index map[string]int // the place of each key in noted; see key
+	index map[string]int // position of each key in pending; see Change.oldest
 
-	taken []Change // the loop's, gaps included
-	held  int      // entries of page and taken
+	taken []Change // owned by the loop; includes gaps
+	held  int      // number of changes in page and taken
 }
 
 // Start implements [Watcher].
@@ -195,8 +195,8 @@ func (w *mapWatcher) Note(c Change) {
 	}
 	if i, ok := w.index[keyOf(u)]; ok {
 		c.Old = w.noted[i].Old
-		// Not overwritten, but removed: the entry's key may alias an update that is
-		// garbage now.
+		// Delete the index entry instead of overwriting it, because its key may alias an update
+		// that is no longer needed.
 		delete(w.index, keyOf(u))
 		w.noted[i] = Change{}
 	} else if !isLive(c.Old) {
@@ -212,13 +212,13 @@ func (w *mapWatcher) Note(c Change) {
 	}
 }
 
-// Take implements [Watcher]. How long it takes does not depend on how much there is. While
-// the state is being read it leaves everything to the loop.
+// Take implements [Watcher]. Its running time does not grow with the number of changes. While the
+// initial state is being read, it leaves all work to the loop.
 func (w *mapWatcher) Take() bool {
 	if w.reading {
 		return true
 	}
-	spare := w.taken[:0] // the loop has emptied it
+	spare := w.taken[:0] // the loop has cleared it
 	if cap(spare) > 4*reuse {
 		spare = nil
 	}
@@ -235,7 +235,7 @@ func (w *mapWatcher) Take() bool {
 	return false
 }
 
-// renew empties the index, which was for at most so many changes.
+// resetIndex empties the index, which held at most size entries. It releases a large one.
 func (w *mapWatcher) renew(room int) {
 	if room > 4*reuse {
 		w.index = make(map[string]int)
@@ -246,8 +246,7 @@ func (w *mapWatcher) renew(room int) {
 // Len implements [Watcher].
 func (w *mapWatcher) Len() int { return len(w.index) + w.held }
 
-// compact closes the gaps, so that what is kept depends on the keys, not on how
-// often they changed.
+// compact removes the gaps, so that memory use depends on the number of keys, not of changes.
 func (w *mapWatcher) compact() {
 	n := 0
 	for _, c := range w.noted {

@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// line shows a change: "k: old → new", with a comma when more follows.
+// formatChange formats c as "k: old → new", with a trailing comma if c.More is set.
 func line[V any](c model.MapChange[V]) string {
 	s := c.Key + ":"
 	if c.Existed {
@@ -29,8 +29,7 @@ func line[V any](c model.MapChange[V]) string {
 	return s
 }
 
-// A timeline: each step happens in the body of the watch, once everything
-// before was shown.
+// Each step runs in the loop body, after all earlier changes have been reported.
 func TestWatchTimeline(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -69,7 +68,7 @@ func TestWatchTimeline(t *testing.T) {
 				}
 			}
 			write(tt.before)
-			if !tt.cfg.State { // something must begin
+			if !tt.cfg.State { // the test host ends a watch that has no changes
 				h.first = func() { write("x=0") }
 			}
 			var got, moment []string
@@ -112,7 +111,7 @@ func TestWatchSaysWhoAndWhen(t *testing.T) {
 	}
 }
 
-// What a repair removes is a delete that nobody wrote.
+// An update removed by a repair is reported as a delete with no writer.
 func TestWatchShowsWhatWasRemoved(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
@@ -130,7 +129,7 @@ func TestWatchShowsWhatWasRemoved(t *testing.T) {
 				t.Errorf("a removal has a writer: %+v", c)
 			}
 			h.receive(second)
-			h.remove(second) // never shown
+			h.remove(second) // never reported
 			h.receive(first)
 		case 3:
 			h.remove(first)
@@ -142,7 +141,7 @@ func TestWatchShowsWhatWasRemoved(t *testing.T) {
 	}
 }
 
-// Values that do not decode are absent, in a watch as everywhere.
+// A watch treats an undecodable value as absent.
 func TestWatchUndecodable(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
@@ -201,8 +200,7 @@ func TestWatchEnds(t *testing.T) {
 	}
 }
 
-// What a watch keeps depends on the keys that it has shown and those there are,
-// not on the number of writes.
+// A watch's memory use depends on the number of keys, not of writes.
 func TestWatchIsBounded(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]

@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// recorder is a test that keeps what it is told.
+// recorder is a testing.TB that records errors.
 type recorder struct {
 	testing.TB
 	told []string
@@ -42,8 +42,7 @@ func TestCheckReports(t *testing.T) {
 	}
 }
 
-// A panic of the model is reported with its history first, and then happens
-// again: only so is there a stack that shows where.
+// Check reports a panic with its history, and then repeats it to get a stack trace.
 func TestCheckPanics(t *testing.T) {
 	t.Parallel()
 	var r recorder
@@ -56,7 +55,7 @@ func TestCheckPanics(t *testing.T) {
 	modeltest.Check(&r, trees(false))
 }
 
-// The seed of a report runs that history alone, and it fails in the same way.
+// A failure's seed replays that history alone, with the same report.
 func TestSeedReplays(t *testing.T) {
 	t.Parallel()
 	cfg := tables(func() *sameNode { return &sameNode{ties{*newRegister()}} })
@@ -94,18 +93,18 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// A test that writes nothing tests nothing.
+// Run rejects a configuration that never writes, because it would test nothing.
 func TestNothingWritten(t *testing.T) {
 	t.Parallel()
 	cfg := tables(newRegister)
 	cfg.Drafts = func(*rand.Rand, *register) []model.Draft { return nil }
-	cfg.Cases = 10 // fewer prove nothing
+	cfg.Cases = 10 // the minimum for this check
 	if err := modeltest.Run(cfg); err == nil || !strings.Contains(err.Error(), "nothing was written") {
 		t.Errorf("Run = %v, want an error", err)
 	}
 }
 
-// Writes beyond what a history can hold are left out, whoever makes them.
+// Writes that exceed the size of a history are skipped, whether they come from Write or Drafts.
 func TestFullHistory(t *testing.T) {
 	t.Parallel()
 	many := func(rng *rand.Rand, _ *handle) []model.Draft {

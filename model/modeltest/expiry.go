@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// expiry: what has expired does not show, whether the model was told before others
-// came or after; so its removal does not show either.
+// checkExpiry checks that expired updates are hidden, whether Expire is called before or after
+// other updates arrive, and that discarding them does not change the value.
 func (s *sim[M]) expiry() *Failure {
 	if _, ok := any(s.arbiter).(model.Expirer); !ok {
 		return nil
@@ -62,7 +62,7 @@ func (s *sim[M]) expiry() *Failure {
 	return nil
 }
 
-// moment returns when one of some updates expires, 0 for one that does not.
+// randomExpiry returns the expiry time of a random update in ids, which may be 0.
 func (s *sim[M]) moment(ids set) clock.Timestamp {
 	if ids == 0 {
 		return 0
@@ -70,14 +70,14 @@ func (s *sim[M]) moment(ids set) clock.Timestamp {
 	return s.issued[s.pick(ids)].update.Expires
 }
 
-// expires reports whether an update does, after one time and up to another.
+// expires reports whether an update expires in the interval (after, at].
 func (s *sim[M]) expires(id int, after, at clock.Timestamp) bool {
 	u := s.issued[id].update
 	return !u.IsTombstone() && u.Expires > after && u.Expires <= at
 }
 
-// lapse tells a model what has expired at a time and is retained, unless it came when
-// the model had been told of something that expires later.
+// expireThrough calls Expire for the retained updates that expire by the time at. It skips updates
+// that had already expired when they arrived.
 func (s *sim[M]) lapse(sub *subject[M], at clock.Timestamp) *Failure {
 	s.current = sub
 	var due []int
@@ -97,7 +97,7 @@ func (s *sim[M]) lapse(sub *subject[M], at clock.Timestamp) *Failure {
 	return s.intact(sub, "Expire")
 }
 
-// showsLike compares what a model shows with what another one did.
+// checkSameValue checks that sub has the value want, which was read from other.
 func (s *sim[M]) showsLike(sub *subject[M], want any, other *subject[M]) *Failure {
 	v, f := s.value(sub)
 	if f != nil || reflect.DeepEqual(v, want) {

@@ -17,21 +17,20 @@ var (
 	errMisuse = errors.New("modeltest: the host was misused")
 )
 
-// host is the node of one handle: single-threaded, so what would be a deadlock
-// on a real node is noticed here.
+// host is the fake node of one handle. It is single-threaded, and records calls that would deadlock
+// a real node.
 type host struct {
-	model.Host // nil: for the methods of which the laws say nothing
+	model.Host // nil; provides the methods that the laws do not cover
 
-	self clock.Replica        // zero for models that are not written to
-	next func() clock.Version // of its next update
+	self clock.Replica        // zero for a model that never writes
+	next func() clock.Version // returns the version of the next update
 
-	// issue makes updates of drafts and applies them; nil while nothing may be
-	// written.
+	// issue turns drafts into updates and applies them. It is nil while writes are not allowed.
 	issue   func([]model.Draft) error
 	reading bool
-	reader  int // what the last RLock returned
+	reader  int // token returned by the last RLock
 	writing bool
-	misuse  string // the first broken rule of model.Host
+	misuse  string // the first violated rule of model.Host
 }
 
 // Next implements model.VersionHost.
@@ -90,7 +89,8 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 	return h.issue(tx.Drafts())
 }
 
-// check returns how the handle broke the rules in a call that has ended.
+// check returns a failure if the handle has violated the locking rules. Call it after each call to
+// the handle.
 func (h *host) check() *Failure {
 	if h.reading {
 		h.broke("RLock without RUnlock")

@@ -58,8 +58,8 @@ type Failure struct {
 	History []string // steps that led to the failure, one per line
 	Detail  string   // observed and expected behavior
 
-	steps int    // how many the case had before it was shrunk
-	rerun func() // panics as the model did; nil if it did not
+	steps int    // number of steps before shrinking
+	rerun func() // repeats the model's panic; nil if there was none
 }
 
 // Error returns a multiline report of the failure.
@@ -83,7 +83,7 @@ func failf(law Law, format string, args ...any) *Failure {
 	return &Failure{Law: law, Detail: fmt.Sprintf(format, args...)}
 }
 
-// show formats a value for a report.
+// formatValue formats v for a report.
 func show(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -93,7 +93,7 @@ func show(v any) string {
 	}
 }
 
-// gotWant formats two different values so that the difference shows.
+// gotWant formats two unequal values so that the difference is visible.
 func gotWant(got, want any) string {
 	g, w := show(got), show(want)
 	if g == w {

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// relate asks how a new update relates to all before, and checks that the
-// relation stays a strict partial order.
+// recordOrder records how a new update relates to all earlier ones, and checks that Supersedes is
+// still a strict partial order.
 func (s *sim[M]) relate(id int) *Failure {
 	u := &s.issued[id]
 	for i := range s.issued {
@@ -34,7 +34,7 @@ func (s *sim[M]) relate(id int) *Failure {
 	return s.transitive(id)
 }
 
-// transitive checks every c ▷ a ▷ b in which id is one of the three.
+// checkTransitive checks every chain of three updates, each superseding the next, that includes id.
 func (s *sim[M]) transitive(id int) *Failure {
 	check := func(c, a int) *Failure {
 		for b := range (s.issued[a].beats &^ s.issued[c].beats).all() {
@@ -63,8 +63,8 @@ func (s *sim[M]) transitive(id int) *Failure {
 	return nil
 }
 
-// laws checks everything that is about the updates of a history, not about
-// who wrote them when; last, what the replicas showed on the way.
+// checkLaws replays the history's updates into new models to check each law. Then it checks the
+// values that the replicas had while the history ran.
 func (s *sim[M]) laws() *Failure {
 	for range s.tries {
 		for _, law := range []func() *Failure{
@@ -83,8 +83,8 @@ func (s *sim[M]) laws() *Failure {
 	return nil
 }
 
-// blameWriter looks whether a replica showed what a model with the same calls
-// does not show: then it is the writing that left something behind.
+// checkWriter diagnoses the failure f of a replica's observed value. If a new model with the same
+// calls has a different value, then a write changed the model directly.
 func (s *sim[M]) blameWriter(r reading, f *Failure) *Failure {
 	sub, other := s.feed(r.calls)
 	if other != nil {
@@ -101,8 +101,7 @@ func (s *sim[M]) blameWriter(r reading, f *Failure) *Failure {
 		"a write must change the model only through the updates that it issues", s.story(r.calls), gotWant(r.value, v))
 }
 
-// determinism: two models with the same calls show the same, however often they
-// are read.
+// checkDeterminism checks that two models with the same calls have the same value on every read.
 func (s *sim[M]) determinism() *Failure {
 	var first any
 	for i := range 2 {
@@ -129,12 +128,12 @@ func (s *sim[M]) determinism() *Failure {
 	return nil
 }
 
-// convergence: any order that keeps each replica's own.
+// checkConvergence applies all updates in a random order that preserves each replica's order.
 func (s *sim[M]) convergence() *Failure {
 	return s.check(s.shuffled(s.everything()), Convergence)
 }
 
-// compaction: updates that something else in the set supersedes may be missing.
+// checkCompaction is like checkConvergence, but omits some superseded updates.
 func (s *sim[M]) compaction() *Failure {
 	kept := s.everything()
 	for id := range kept.all() {
@@ -145,14 +144,14 @@ func (s *sim[M]) compaction() *Failure {
 	return s.check(s.shuffled(kept), Convergence)
 }
 
-// truncation: of each replica any prefix, whatever its writers had seen; only
-// Deps are respected, as engines respect them.
+// checkTruncation applies a random prefix of each replica's updates. Like the engine, it respects
+// only Deps, not what each writer had seen.
 func (s *sim[M]) truncation() *Failure {
 	return s.blame(s.check(s.shuffled(s.prefix()), Truncation))
 }
 
-// blame looks for the same failure in a complete set: the law of truncation is
-// for models that need truncation to fail.
+// reclassify tries to reproduce a Truncation failure with the complete history. If it can, the
+// model violates a more basic law, and that failure is returned instead.
 func (s *sim[M]) blame(f *Failure) *Failure {
 	if f == nil || f.Law != Truncation {
 		return f
@@ -165,7 +164,8 @@ func (s *sim[M]) blame(f *Failure) *Failure {
 	return f
 }
 
-// idempotence: updates come again, at once or long after, retained or not.
+// checkIdempotence applies random updates again, immediately or later, whether or not they are
+// retained.
 func (s *sim[M]) idempotence() *Failure {
 	var calls []call
 	for _, c := range s.shuffled(s.prefix()) {
@@ -177,7 +177,7 @@ func (s *sim[M]) idempotence() *Failure {
 	return s.blame(s.check(calls, Truncation))
 }
 
-// removal: Discard undoes an update, and nothing else.
+// checkRemoval checks that Discard undoes exactly one update.
 func (s *sim[M]) removal() *Failure {
 	sub, f := s.feed(s.shuffled(s.everything()))
 	if f != nil || sub.retained == 0 {
@@ -215,7 +215,7 @@ func (s *sim[M]) removal() *Failure {
 	if f := s.shows(sub, Removal); f != nil {
 		return f
 	}
-	for _, c := range s.shuffled(s.everything()) { // nothing is left behind that this could hit
+	for _, c := range s.shuffled(s.everything()) { // detects state that Discard left behind
 		if f := s.apply(sub, c.id, clone(s.issued[c.id].update), applied); f != nil {
 			return f
 		}
@@ -223,8 +223,8 @@ func (s *sim[M]) removal() *Failure {
 	return s.shows(sub, Removal)
 }
 
-// collect checks that a tombstone's removal does not show: nodes collect it at
-// different times.
+// checkCollection checks that discarding the tombstone id does not change the value, because nodes
+// collect it at different times.
 func (s *sim[M]) collect(retained set, id int) *Failure {
 	with, f := s.want(retained)
 	if f != nil {
@@ -238,8 +238,8 @@ func (s *sim[M]) collect(retained set, id int) *Failure {
 		s.story(s.inOrder(retained)), s.issued[id].update.Dot, gotWant(without, with))
 }
 
-// check feeds a model and compares what it shows with what a fresh model shows
-// that was only given what this one retains.
+// checkCalls replays calls, and compares the value with that of a new model that was given only the
+// retained updates.
 func (s *sim[M]) check(calls []call, law Law) *Failure {
 	sub, f := s.feed(calls)
 	if f != nil {
@@ -252,9 +252,9 @@ func (s *sim[M]) check(calls []call, law Law) *Failure {
 	return s.compare(sub.calls, sub.retained, v, law)
 }
 
-// compare holds a value against that of the retained updates alone. If it
-// differs, the law to blame is the one whose disturbance makes the difference:
-// repetition, superseded updates, else order.
+// compare checks value against the value of the retained updates alone. If they differ, it blames
+// Idempotence if omitting the repeated calls removes the difference, Supersession if omitting the
+// superseded updates does, and law otherwise.
 func (s *sim[M]) compare(calls []call, retained set, value any, law Law) *Failure {
 	want, f := s.want(retained)
 	if f != nil || reflect.DeepEqual(value, want) {
@@ -283,7 +283,8 @@ func (s *sim[M]) compare(calls []call, retained set, value any, law Law) *Failur
 	return fail
 }
 
-// shows is compare for a model after Discard.
+// checkValue is like compare for the current value of sub. If law is Removal, sub's calls include
+// Discard and cannot be replayed, so that law takes the blame.
 func (s *sim[M]) shows(sub *subject[M], law Law) *Failure {
 	v, f := s.value(sub)
 	if f != nil {
@@ -299,7 +300,7 @@ func (s *sim[M]) shows(sub *subject[M], law Law) *Failure {
 	return failf(law, "%s\n%s, as in %s", s.story(sub.calls), gotWant(v, want), s.story(s.inOrder(sub.retained)))
 }
 
-// want returns the value of a fresh model that was given just these updates.
+// expectedValue returns the value of a new model that was given only the updates in ids.
 func (s *sim[M]) want(ids set) (any, *Failure) {
 	if v, ok := s.wants[ids]; ok {
 		return v, nil
@@ -313,7 +314,7 @@ func (s *sim[M]) want(ids set) (any, *Failure) {
 	return v, f
 }
 
-// feed returns a fresh model after some calls of Apply.
+// replay returns a new model to which the updates in calls have been applied.
 func (s *sim[M]) feed(calls []call) (*subject[M], *Failure) {
 	sub, f := s.subject()
 	if f != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Limits of one case: what its sets and its names of replicas can hold.
+// Limits of one history, set by the sizes of idSet and replicaIDs.
 const (
 	maxUpdates  = 64
 	maxReplicas = 8
@@ -142,7 +142,7 @@ func Run[M model.Model](cfg Config[M]) error {
 	return nil
 }
 
-// explain turns the failure of a plan into the report of a smaller one.
+// explain shrinks the plan p, which failed with f, and returns the failure to report.
 func explain[M model.Model](cfg Config[M], p plan, f *Failure) *Failure {
 	law := f.Law
 	for range 4 {
@@ -155,7 +155,7 @@ func explain[M model.Model](cfg Config[M], p plan, f *Failure) *Failure {
 		return f != nil && f.Law == law
 	}
 	small := p
-	if fails(p, shrinkTries) { // nondeterminism may not show again
+	if fails(p, shrinkTries) { // a nondeterministic failure may not recur
 		small = shrink(p, fails)
 	}
 	s, final := runPlan(cfg, small, shrinkTries, true)
@@ -177,7 +177,7 @@ func explain[M model.Model](cfg Config[M], p plan, f *Failure) *Failure {
 
 var replayed = regexp.MustCompile(`/\^?seed=([0-9]+)\$?$`)
 
-// replaySeed finds the seed in the pattern of a -run flag.
+// replaySeed extracts the seed from the pattern of a -run flag.
 func replaySeed(pattern string) (uint64, bool) {
 	m := replayed.FindStringSubmatch(pattern)
 	if m == nil {
@@ -187,7 +187,7 @@ func replaySeed(pattern string) (uint64, bool) {
 	return seed, err == nil
 }
 
-// replayPattern is the pattern of a -run flag that runs one case of a test.
+// replayPattern returns the -run pattern that replays one history of a test.
 func replayPattern(test string, seed uint64) string {
 	var b strings.Builder
 	for part := range strings.SplitSeq(test, "/") {

@@ -2,11 +2,11 @@ package modeltest
 
 import "github.com/insecure-scuttlebutt/scuttlebutt/model"
 
-// everything returns all that was written.
+// allUpdates returns the set of all issued updates.
 func (s *sim[M]) everything() set { return only(len(s.issued)) - 1 }
 
-// prefix returns a random prefix of every replica's updates, without those
-// whose Deps are missing.
+// prefix returns a random prefix of each replica's updates, excluding updates whose Deps are
+// missing.
 func (s *sim[M]) prefix() set {
 	var ids set
 	for _, r := range s.replicas {
@@ -14,7 +14,7 @@ func (s *sim[M]) prefix() set {
 			ids |= only(id)
 		}
 	}
-	for id := range ids.all() { // in order of issue, so that what is cut is cut before it is asked for
+	for id := range ids.all() { // in issue order, so that dependencies are removed before their dependents
 		u := s.issued[id].update
 		if u.Version > 1 && !ids.has(s.replicas[s.issued[id].author].own[u.Version-2]) || s.depends(u)&^ids != 0 {
 			ids &^= only(id)
@@ -31,8 +31,8 @@ func (s *sim[M]) depends(u *model.Update) set {
 	return ids
 }
 
-// leaves returns the members of a set that no member names in Deps: a causal
-// model need not make sense of a set that lacks what others refer to.
+// leaves returns the members of ids that no other member lists in Deps. Only those may be
+// discarded, because a causal model need not tolerate a missing dependency.
 func (s *sim[M]) leaves(ids set) set {
 	leaves := ids
 	for id := range ids.all() {
@@ -41,7 +41,7 @@ func (s *sim[M]) leaves(ids set) set {
 	return leaves
 }
 
-// inOrder returns a set in the order of issue.
+// inOrder returns calls that apply ids in the order in which they were issued.
 func (s *sim[M]) inOrder(ids set) []call {
 	calls := make([]call, 0, ids.len())
 	for id := range ids.all() {
@@ -50,12 +50,12 @@ func (s *sim[M]) inOrder(ids set) []call {
 	return calls
 }
 
-// shuffled returns a set in a random order that keeps each replica's own, and
-// Deps before what names them.
+// shuffled returns calls that apply ids in a random order that preserves each replica's order and
+// respects Deps.
 func (s *sim[M]) shuffled(ids set) []call {
 	calls := make([]call, 0, ids.len())
 	for left := ids; left != 0; {
-		var next set // the first of every replica that waits for nothing
+		var next set // each replica's first remaining update, if its Deps are met
 		var authors uint
 		for id := range left.all() {
 			is := &s.issued[id]
@@ -71,7 +71,7 @@ func (s *sim[M]) shuffled(ids set) []call {
 	return calls
 }
 
-// pick returns a random member.
+// pick returns a random member of ids.
 func (s *sim[M]) pick(ids set) int {
 	n := s.rng.IntN(ids.len())
 	for id := range ids.all() {

@@ -5,33 +5,32 @@ import (
 	"slices"
 )
 
-// plan is a history before it has run: which replica writes when, and who sends
-// what to whom. It does not say what is written, for that depends on what the
-// writer shows then; a step's own seed decides. So steps can be left out and the
-// others still mean the same.
+// plan is the schedule of a history: when each replica writes and receives updates. The content of
+// a write depends on the writer's state and on the step's own seed, so removing one step does not
+// change the meaning of the others.
 type plan struct {
 	seed     uint64
 	replicas int
 	steps    []step
 }
 
-// step is a write of one replica, or a batch that it receives.
+// step is either a write by one replica or the delivery of a batch to it.
 type step struct {
 	at    int // the replica that writes or receives
 	write bool
 
-	seed   uint64 // of the write
+	seed   uint64 // seed of the write
 	millis int64  // the writer's wall clock, which may step back
 
-	from    int    // whom the batch comes from
-	author  int    // whose updates it carries
-	through int    // the version that it ends with, if the sender knows so many
-	late    uint64 // bit v mod 64: version v was sent before its superseder was known
+	from    int    // the replica that sends the batch
+	author  int    // the replica whose updates the batch carries
+	through int    // the batch's last version, if the sender knows that many
+	late    uint64 // bit v%64 is set if version v is sent even though it is superseded
 }
 
 const everything = 1 << 30
 
-// newPlan draws a history.
+// newPlan generates a random plan.
 func newPlan(seed uint64, replicas, writes int) plan {
 	rng := rand.New(rand.NewPCG(mix(seed), 0))
 	p := plan{seed: seed, replicas: 1}
@@ -65,7 +64,7 @@ func newPlan(seed uint64, replicas, writes int) plan {
 	return p
 }
 
-// mix spreads neighbouring seeds (splitmix64).
+// mix decorrelates adjacent seeds (splitmix64).
 func mix(z uint64) uint64 {
 	z += 0x9e3779b97f4a7c15
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
@@ -74,12 +73,12 @@ func mix(z uint64) uint64 {
 }
 
 const (
-	shrinkTries = 8   // how many random orders a law is given while shrinking
-	shrinkRuns  = 800 // how many smaller plans are tried at most
+	shrinkTries = 8   // random orders tried per law while shrinking
+	shrinkRuns  = 800 // maximum number of smaller plans to try
 )
 
-// shrink returns a smaller plan that fails in the same way: it leaves out steps,
-// many at first, then makes those that stay simpler, until nothing helps.
+// shrink returns a smaller plan that fails in the same way. It removes steps, in large groups
+// first, and then simplifies the remaining ones, until it makes no progress.
 func shrink(p plan, fails func(plan, int) bool) plan {
 	runs := 0
 	try := func(steps []step) bool {
@@ -117,7 +116,7 @@ func shrink(p plan, fails func(plan, int) bool) plan {
 	return p
 }
 
-// simplify returns simpler forms of a step, the simplest first.
+// simplify returns simpler variants of s, simplest first.
 func simplify(s step) []step {
 	var forms []step
 	add := func(change func(*step)) {

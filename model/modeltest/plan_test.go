@@ -13,7 +13,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Laws are only checked where histories are eventful.
+// The laws are only tested if enough histories contain conflicts, reordering, and missing updates.
 func TestHistoriesAreEventful(t *testing.T) {
 	t.Parallel()
 	const cases = 120

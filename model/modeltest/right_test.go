@@ -17,9 +17,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// Models that keep the laws, each in its own way. The wrong ones are made of them.
+// The following models satisfy the laws. The faulty models are derived from them.
 
-// register is a map without a handle: the last writer of a key wins.
+// register is a last-writer-wins map that is not a handle.
 type register struct {
 	keys map[string]*model.Update
 }
@@ -67,7 +67,7 @@ func (m *register) show() any {
 	return b.String()
 }
 
-// table is what the models with keys have in common.
+// keyedModel is implemented by the test models that have keys.
 type table interface {
 	model.Model
 	retained(key string) *model.Update
@@ -91,9 +91,9 @@ func tables[M table](fresh func() M) modeltest.Config[M] {
 	return modeltest.Config[M]{New: fresh, Drafts: draftKey[M], Value: func(m M) any { return m.show() }}
 }
 
-// bag keeps every update; what it shows is up to those who embed it.
+// bag retains every update. Models that embed it can override its value.
 type bag struct {
-	all []*model.Update // in the order of arrival
+	all []*model.Update // in arrival order
 }
 
 func (m *bag) Apply(u *model.Update) model.Effect {
@@ -163,11 +163,11 @@ func (m *total) sum() any {
 	return n
 }
 
-// values is a register that shows all concurrent writes of a key. clip is what a
-// writer makes of the per-key vector of what it overwrites.
+// multiValue is a register that keeps all concurrent writes to a key. Its context function computes
+// the context of a write from the updates that it overwrites.
 type values struct {
 	keys map[string][]*model.Update
-	seen clock.Vector // everything ever applied, whatever its key
+	seen clock.Vector // covers every applied update, for all keys
 	clip func(m *values, overwritten []*model.Update) clock.Vector
 }
 
@@ -215,7 +215,7 @@ func (m *values) show() any {
 	return shown
 }
 
-// perKey is the right context: what was overwritten, and what that had overwritten.
+// perKey returns the correct context: the overwritten updates and their contexts.
 func perKey(_ *values, overwritten []*model.Update) clock.Vector {
 	var v clock.Vector
 	for _, u := range overwritten {
@@ -277,12 +277,12 @@ func counters[M model.Model](fresh func() M, value func(M) any, sum func(M) int)
 	}
 }
 
-// next is the sum of the next update. A draft does not know its replica, so
-// sums run ahead; the laws are about what is made of them.
+// next returns the sum for the next update. A draft does not know its replica, so the sums are too
+// high, which does not matter to the laws.
 func (m *total) next() int { return m.sum().(int) + 1 }
 
-// lease gives a key to the update that expires last; of equal ones, to the newest. It
-// counts the keys that are given to somebody.
+// lease assigns each key to the update that expires last, or to the newest in a tie. It also counts
+// the assigned keys.
 type lease struct {
 	register
 	past  clock.Timestamp
@@ -339,7 +339,7 @@ func (m *lease) show() any {
 	return []any{m.given, until}
 }
 
-// draftLease is draftKey with an expiry, or none.
+// draftLease is like draftKey, but adds a random TTL, which may be 0.
 func draftLease(rng *rand.Rand, m *lease) []model.Draft {
 	drafts := draftKey(rng, m)
 	for i := range drafts {
@@ -348,8 +348,7 @@ func draftLease(rng *rand.Rand, m *lease) []model.Draft {
 	return drafts
 }
 
-// cases is how many histories a right model is put through here; others find
-// their mistakes in fewer.
+// The default is low because the faulty models are all caught in fewer histories.
 var cases = flag.Int("cases", 25, "histories for each right model")
 
 var firstSeed = flag.Uint64("seed", 0, "seed of the first of these histories")
@@ -379,10 +378,10 @@ func TestRightModelsPass(t *testing.T) {
 	}
 }
 
-// An update expires when its draft says, at its writer and everywhere else.
+// An update has its draft's expiry time on its writer and on every other replica.
 func TestExpiryIsCarried(t *testing.T) {
 	t.Parallel()
-	written, received := map[clock.Timestamp]bool{}, map[clock.Timestamp]bool{} // times until then
+	written, received := map[clock.Timestamp]bool{}, map[clock.Timestamp]bool{} // sets of TTLs
 	note := func(seen map[clock.Timestamp]bool, u *model.Update) {
 		if u.Expires != 0 {
 			seen[u.Expires-u.Time] = true

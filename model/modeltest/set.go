@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// set is a set of updates, by the order in which they were issued.
+// idSet is a set of updates. An update's ID is its index in sim.issued.
 type set uint64
 
 func only(id int) set { return 1 << id }

@@ -12,64 +12,63 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// space is the name of the space that a history is about.
+// space is the space name of all updates.
 const space = "modeltest"
 
-// names of replicas; b has two incarnations, for a node's name does not tell
-// replicas apart.
+// replicaIDs includes two incarnations of node b, to catch models that identify replicas by name
+// alone.
 var names = [maxReplicas]clock.Replica{
 	{Node: "a", Epoch: 1}, {Node: "b", Epoch: 1}, {Node: "b", Epoch: 2}, {Node: "c", Epoch: 1},
 	{Node: "d", Epoch: 1}, {Node: "e", Epoch: 1}, {Node: "f", Epoch: 1}, {Node: "g", Epoch: 1},
 }
 
-// sim runs one history and checks the laws on what comes of it.
+// sim runs one history and checks the laws on its updates.
 type sim[M model.Model] struct {
 	cfg      Config[M]
 	plan     plan
-	tries    int // how many random orders each law is given
+	tries    int // random orders tried per law
 	rng      *rand.Rand
-	arbiter  M // fresh for ever: it is only asked what supersedes what
+	arbiter  M // stays empty; used only to call Supersedes
 	replicas []*replica[M]
-	issued   []issued // everything written, in that order
+	issued   []issued // all updates, in the order written
 	byDot    map[clock.Dot]int
-	wants    map[set]any // values of fresh models given just these updates
+	wants    map[set]any // cache for expectedValue
 	readings []reading
-	current  *subject[M] // which had the last call, for a panic
-	failed   *Failure    // of a write, which only its caller can return
+	current  *subject[M] // the model called last, for reporting a panic
+	failed   *Failure    // set by issue, which can return only an error
 	trace    bool
 	lines    []string
 }
 
-// replica is a writer: a model, and the part of a node that the laws need.
+// replica is a writer: a model, and as much of a node as the laws need.
 type replica[M model.Model] struct {
 	*subject[M]
 	id      clock.Replica
 	index   int
-	own     []int // what it wrote, by version - 1
+	own     []int // IDs of its updates, indexed by version - 1
 	known   [maxReplicas]int
 	clock   clock.HLC
 	now     time.Time
-	written []int // by the current step
+	written []int // IDs written in the current step
 }
 
-// issued is an update, and how it relates to the others.
+// issued is an update and its relation to the other updates.
 type issued struct {
-	update   *model.Update // as it was issued; no model gets hold of it
-	asked    *model.Update // the arbiter's copy
+	update   *model.Update // the original, which no model ever sees
+	asked    *model.Update
 	author   int
-	beats    set // what it supersedes
-	beatenBy set // what supersedes it
+	beats    set
+	beatenBy set
 }
 
-// reading is what a replica showed after a step.
+// observation is a replica's value after a step.
 type reading struct {
 	calls    []call
 	retained set
 	value    any
 }
 
-// runPlan runs one history and checks all laws; a panic of the model is a
-// failure like others.
+// runPlan runs one history and checks all laws. It reports a panic as a violation of Totality.
 func runPlan[M model.Model](cfg Config[M], p plan, tries int, trace bool) (s *sim[M], f *Failure) {
 	s = newSim(cfg, p, tries, trace)
 	defer func() {
@@ -121,7 +120,7 @@ func (s *sim[M]) run() *Failure {
 	return s.laws()
 }
 
-// write lets a replica write, and checks that the write shows there.
+// write performs a write step and checks it with Config.Written.
 func (s *sim[M]) write(r *replica[M], st step) *Failure {
 	rng := rand.New(rand.NewPCG(mix(st.seed), 2))
 	r.now, r.written = time.UnixMilli(st.millis), r.written[:0]
@@ -157,8 +156,8 @@ func (s *sim[M]) write(r *replica[M], st step) *Failure {
 	return r.host.check()
 }
 
-// issue makes updates of drafts as an engine does, and applies them at their
-// writer. What breaks a law is kept in failed.
+// issue turns drafts into updates, as the engine does, and applies them to the writer's model. It
+// stores any violation in s.failed.
 func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 	if len(s.issued)+len(drafts) > maxUpdates {
 		return errFull
@@ -193,8 +192,8 @@ func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 	return nil
 }
 
-// deliver gives a replica one batch: what the sender retains of an author up to
-// a version, and of what it does not retain whatever left in time.
+// deliver applies one batch to r: the author's updates up to a version that the sender retains, and
+// the superseded ones that st.lateMask selects.
 func (s *sim[M]) deliver(r *replica[M], st step) *Failure {
 	from := s.replicas[st.from]
 	r.clock.Observe(from.clock.Last())

@@ -9,14 +9,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// subject is a model under test, and what the laws say it must retain.
+// subject is a model under test, with the set of updates that the laws require it to retain.
 type subject[M model.Model] struct {
 	model    M
 	host     host
 	retained set
-	given    []given         // every update that the model was handed
-	calls    []call          // what was called, for reports
-	past     clock.Timestamp // it was told of what expires up to here
+	given    []given         // every update passed to the model
+	calls    []call          // for reports
+	past     clock.Timestamp // expiry time of the last update passed to Expire
 }
 
 type given struct {
@@ -33,12 +33,12 @@ type callKind uint8
 
 const (
 	applied callKind = iota
-	again            // applied once more
+	again
 	removed
-	lapsed // it was told that the update has expired
+	lapsed
 )
 
-// subject returns a fresh model, bound if it is a handle.
+// newSubject returns a new model, which is bound if it is a handle.
 func (s *sim[M]) subject() (*subject[M], *Failure) {
 	sub := &subject[M]{model: s.cfg.New()}
 	if h, ok := any(sub.model).(model.Handle); ok {
@@ -49,8 +49,7 @@ func (s *sim[M]) subject() (*subject[M], *Failure) {
 	return sub, sub.host.check()
 }
 
-// apply hands the model an update and holds its answer against what Supersedes
-// says: a law of its own for updates that it has had before.
+// apply applies u to the model, and checks the returned Effect against Supersedes.
 func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) *Failure {
 	law := Supersession
 	switch {
@@ -97,7 +96,7 @@ func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) 
 	return nil
 }
 
-// remove takes a retained update out of the model.
+// remove discards a retained update.
 func (s *sim[M]) remove(sub *subject[M], id int) *Failure {
 	s.current = sub
 	sub.calls = append(sub.calls, call{id, removed})
@@ -106,7 +105,7 @@ func (s *sim[M]) remove(sub *subject[M], id int) *Failure {
 	return s.intact(sub, "Discard")
 }
 
-// latest returns the update that the model was given last under an id.
+// latest returns the copy of update id that the model was given last.
 func (sub *subject[M]) latest(id int) *model.Update {
 	for i := len(sub.given) - 1; i >= 0; i-- {
 		if g := sub.given[i]; g.id == id {
@@ -116,8 +115,8 @@ func (sub *subject[M]) latest(id int) *model.Update {
 	panic("modeltest: an update that the model was never given")
 }
 
-// agree asks this model, with its own copies of the updates, what a fresh one
-// was asked when they were issued.
+// checkSupersedes checks that sub's Supersedes, called with its own copies of the updates, agrees
+// with the oracle's.
 func (s *sim[M]) agree(sub *subject[M], u *model.Update, id int) *Failure {
 	for _, g := range sub.given {
 		for _, q := range [2]struct{ a, b given }{{given{u, id}, g}, {g, given{u, id}}} {
@@ -130,7 +129,7 @@ func (s *sim[M]) agree(sub *subject[M], u *model.Update, id int) *Failure {
 	return s.intact(sub, "Supersedes")
 }
 
-// intact returns how a call changed an update.
+// checkUnmodified checks that the named method has not modified any update.
 func (s *sim[M]) intact(sub *subject[M], method string) *Failure {
 	for _, g := range sub.given {
 		if was := s.issued[g.id].update; !same(g.update, was) {
@@ -140,7 +139,7 @@ func (s *sim[M]) intact(sub *subject[M], method string) *Failure {
 	return nil
 }
 
-// value reads the model.
+// value returns the model's value, and checks the laws that apply to every read.
 func (s *sim[M]) value(sub *subject[M]) (any, *Failure) {
 	s.current = sub
 	v := s.cfg.Value(sub.model)
@@ -153,7 +152,7 @@ func (s *sim[M]) value(sub *subject[M]) (any, *Failure) {
 	return v, s.verified(sub)
 }
 
-// verified asks a model what it holds.
+// checkVerify checks that a Verifier accepts exactly the retained updates.
 func (s *sim[M]) verified(sub *subject[M]) *Failure {
 	v, ok := any(sub.model).(model.Verifier)
 	if !ok {
@@ -167,7 +166,7 @@ func (s *sim[M]) verified(sub *subject[M]) *Failure {
 	return s.intact(sub, "Verify")
 }
 
-// superseded returns what an effect names; false if it names something unknown.
+// superseded returns the set of updates in e.Superseded. It returns false if one is unknown.
 func (s *sim[M]) superseded(e model.Effect) (set, bool) {
 	var all set
 	for _, u := range e.Superseded {
@@ -183,7 +182,7 @@ func (s *sim[M]) superseded(e model.Effect) (set, bool) {
 	return all, true
 }
 
-// story says what was done with a model.
+// describeCalls formats calls for a report.
 func (s *sim[M]) story(calls []call) string {
 	if len(calls) == 0 {
 		return "a fresh model"
@@ -209,7 +208,7 @@ func (s *sim[M]) effect(e model.Effect) string {
 	return fmt.Sprintf("{Redundant: %t, Superseded: %v}", e.Redundant, dots)
 }
 
-// names lists the updates of a set.
+// describeSet formats the dots of ids for a report.
 func (s *sim[M]) names(ids set) string {
 	dots := make([]clock.Dot, 0, ids.len())
 	for id := range ids.all() {

@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// clone returns a copy of an update that shares nothing with it.
+// clone returns a deep copy of u.
 func clone(u *model.Update) *model.Update {
 	c := *u
 	buf := make([]byte, len(u.Key)+len(u.Value))
@@ -24,7 +24,7 @@ func clone(u *model.Update) *model.Update {
 	return &c
 }
 
-// same reports whether two updates say the same.
+// equalUpdates reports whether a and b have the same contents.
 func same(a, b *model.Update) bool {
 	return a.Dot == b.Dot && a.Time == b.Time && a.Kind == b.Kind && a.Expires == b.Expires && a.Space == b.Space &&
 		bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) &&
@@ -32,7 +32,7 @@ func same(a, b *model.Update) bool {
 		slices.Equal(a.Deps.All(), b.Deps.All())
 }
 
-// describe formats everything in an update.
+// describe formats u for a report.
 func describe(u *model.Update) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v at %dms+%d: key %q", u.Dot, u.Time.Time().UnixMilli(), u.Time.Logical(), u.Key)

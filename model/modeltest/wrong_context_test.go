@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// perishable hides what has expired by the time of day at which it is read.
+// wallClockExpiry hides updates according to the reader's clock.
 type perishable struct {
 	register
 	now func() clock.Timestamp
@@ -24,7 +24,7 @@ func (m *perishable) show() any {
 	return shown
 }
 
-// perishables have a clock that goes on while they are read.
+// wallClockExpiryConfig uses a clock that advances on every read.
 func perishables() modeltest.Config[*perishable] {
 	var now clock.Timestamp
 	tick := func() clock.Timestamp { now += 1 << 14; return now % (9 << 16) }

@@ -12,9 +12,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-// Wrong models, one mistake each.
+// Each of the following models has one defect.
 
-// arrival shows what came last.
+// arrivalOrder lets the update that arrived last win.
 type arrival struct{ bag }
 
 func (m *arrival) show() any {
@@ -25,8 +25,8 @@ func (m *arrival) show() any {
 	return shown
 }
 
-// ties is the original JavaScript module: of equal timestamps the last to
-// arrive wins.
+// ties behaves like the original JavaScript module: among equal timestamps, the last to arrive
+// wins.
 type ties struct{ register }
 
 func (m *ties) Apply(u *model.Update) model.Effect {
@@ -48,7 +48,7 @@ func (m *ties) Supersedes(a, b *model.Update) bool {
 	return bytes.Equal(a.Key, b.Key) && a.Time > b.Time
 }
 
-// mutual is ties with a Supersedes that agrees with its Apply.
+// mutualTies is like ties, but its Supersedes agrees with its Apply.
 type mutual struct{ ties }
 
 func (m *mutual) Supersedes(a, b *model.Update) bool {
@@ -69,8 +69,8 @@ func (m *sameNode) Supersedes(a, b *model.Update) bool {
 	return bytes.Equal(a.Key, b.Key) && (a.Time > b.Time || a.Time == b.Time && a.Replica.Node > b.Replica.Node)
 }
 
-// unsettled keeps every update, and for each key shows the newest; of equal
-// timestamps the one that came last.
+// silentTies retains every update and reads the newest for each key. Among equal timestamps, the
+// last to arrive wins.
 type unsettled struct{ bag }
 
 func (m *unsettled) show() any {
@@ -87,7 +87,7 @@ func (m *unsettled) show() any {
 	return shown
 }
 
-// forgetful deletes without a trace.
+// forgetsDeletes drops a tombstone without reporting that.
 type forgetful struct{ register }
 
 func (m *forgetful) Apply(u *model.Update) model.Effect {
@@ -98,7 +98,7 @@ func (m *forgetful) Apply(u *model.Update) model.Effect {
 	return effect
 }
 
-// traceless says so, too.
+// redundantDeletes drops a tombstone and reports it as redundant.
 type traceless struct{ forgetful }
 
 func (m *traceless) Apply(u *model.Update) model.Effect {
@@ -106,7 +106,7 @@ func (m *traceless) Apply(u *model.Update) model.Effect {
 	return model.Effect{Redundant: u.IsTombstone()}
 }
 
-// shadow hides what a tombstone deletes instead of superseding it.
+// hidingDeletes lets a tombstone hide updates instead of superseding them.
 type shadow struct{ bag }
 
 func (m *shadow) show() any {
@@ -122,7 +122,7 @@ func (m *shadow) show() any {
 	return shown
 }
 
-// wrecker calls a function in Apply.
+// applyHook calls a function that can corrupt the update or effect in Apply.
 type wrecker struct {
 	register
 	wreck func(u, old *model.Update, e *model.Effect)
@@ -141,7 +141,7 @@ func wreckers(wreck func(u, old *model.Update, e *model.Effect)) func() error {
 
 func newer(a, b *model.Update) bool { return bytes.Equal(a.Key, b.Key) && later(a, b) }
 
-// opinion has a Supersedes of its own, and an Apply that goes by it.
+// customOrder has a configurable Supersedes, and an Apply that agrees with it.
 type opinion struct {
 	bag
 	supersedes func(m *opinion, a, b *model.Update) bool
@@ -172,7 +172,7 @@ func opinions(supersedes func(m *opinion, a, b *model.Update) bool) func() error
 	return run(tables(func() *opinion { return &opinion{supersedes: supersedes} }))
 }
 
-// remover has a Discard of its own.
+// customDiscard has a configurable Discard.
 type remover struct {
 	register
 	remove func(m *register, u *model.Update)
@@ -184,7 +184,7 @@ func removers(remove func(m *register, u *model.Update)) func() error {
 	return run(tables(func() *remover { return &remover{*newRegister(), remove} }))
 }
 
-// grudge never takes back what was once removed.
+// remembersDiscards rejects updates that are older than a discarded one.
 type grudge struct {
 	register
 	gone map[string]clock.Timestamp
@@ -202,7 +202,7 @@ func (m *grudge) Discard(u *model.Update) {
 	m.register.Discard(u)
 }
 
-// naive counts whatever it is given.
+// countsCalls counts every call to Apply, including duplicates.
 type naive struct {
 	bag
 	n int
@@ -212,7 +212,7 @@ func (m *naive) Apply(u *model.Update) model.Effect { m.n++; return m.bag.Apply(
 func (m *naive) Discard(u *model.Update)            { m.n--; m.bag.Discard(u) }
 func (m *naive) show() any                          { return m.n }
 
-// trusting says that it holds whatever it is asked for, wary that it holds nothing.
+// alwaysVerifies accepts every update, and neverVerifies accepts none.
 type (
 	trusting struct{ register }
 	wary     struct{ register }
@@ -221,13 +221,14 @@ type (
 func (*trusting) Verify(*model.Update) bool { return true }
 func (*wary) Verify(*model.Update) bool     { return false }
 
-// mine counts its own writes when they are made, too.
+// countsOwnWrites also counts its local writes directly.
 type mine struct {
 	bag
 	n int
 }
 
-// running adds up increments, yet lets a replica's next supersede the last.
+// supersededIncrements sums increments, but lets a replica's next increment supersede the previous
+// one.
 type running struct {
 	total
 	n int
@@ -245,7 +246,7 @@ func (m *running) Discard(u *model.Update) {
 	m.total.Discard(u)
 }
 
-// patient shows arrival order until it has all that any writer had seen.
+// needsCausalHistory uses arrival order until it has every update that any writer had seen.
 type patient struct{ bag }
 
 func (m *patient) write() []model.Draft {
@@ -270,7 +271,7 @@ func (m *patient) show() any {
 	return dots
 }
 
-// handle is a register whose methods use the host in any way.
+// handle makes register a model.Handle, so that tests can misuse its host.
 type handle struct {
 	register
 	host model.Host
@@ -304,7 +305,7 @@ func run[M model.Model](cfg modeltest.Config[M]) func() error {
 
 var errAny = errors.New("any")
 
-// tenant is a lease that takes the news of an expiry in its own way.
+// customExpire is a lease with a configurable Expire.
 type tenant struct {
 	lease
 	expire func(*lease, *model.Update)

@@ -1,16 +1,16 @@
 package sequence
 
-// Edit is a difference between two lists: at an index some elements were removed, and others are
-// there.
+// Edit replaces Removed elements, starting at index At, with the elements in Added.
 type Edit[D any] struct {
 	At      int
 	Removed int
 	Added   []Span[D]
 }
 
-// Diff returns the edits that make one list of another, to be made in their order, from front to
-// back. It takes the longer the more has changed, and hardly depends on how much there is. same
-// reports whether two runs with one place have the same elements, as far as both go.
+// Diff returns the edits that turn old into now when they are applied in order, from front to back.
+// Its running time depends mainly on the amount of change, not on the length of the lists. The
+// function same reports whether, of two runs with the same path, one's elements are a prefix of the
+// other's.
 func Diff[D any](old, now List[D], same func(a, b *Run[D]) bool) []Edit[D] {
 	d := differ[D]{same: same}
 	d.compare(old.root, now.root)
@@ -20,10 +20,10 @@ func Diff[D any](old, now List[D], same func(a, b *Run[D]) bool) []Edit[D] {
 type differ[D any] struct {
 	same  func(a, b *Run[D]) bool
 	edits []Edit[D]
-	at    int // how much of the new list was dealt with
+	at    int // number of elements of the new list processed so far
 }
 
-// last returns the edit at this place, a new one if there is none.
+// last returns the edit that ends at the current index, and starts one if necessary.
 func (d *differ[D]) last() *Edit[D] {
 	if n := len(d.edits); n > 0 {
 		e := &d.edits[n-1]

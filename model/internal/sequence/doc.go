@@ -1,13 +1,14 @@
-// Package sequence keeps the order of elements that several nodes insert at once.
+// Package sequence orders the elements of a list that several nodes edit concurrently.
 //
-// An element has a place that never changes, and the order of places is that of the list. Places are
-// dense: there is always another one between two. Each is complete in itself. So no element needs
-// another one to find its place, and what was deleted may be forgotten.
+// Each element has an immutable path, and the list is sorted by path. Paths are dense: there is
+// always room for another between any two. They are also self-contained, so no element depends on
+// another to find its position, and deleted elements can be forgotten.
 //
-// Places form a tree, as in Fugue: M. Weidner, M. Kleppmann, "The Art of the Fugue: Minimizing
-// Interleaving in Collaborative Text Editing", 2025. What two authors insert between the same
-// neighbours hangs there in two subtrees, and stays apart. [Between] finds the place for what is new.
+// Paths form a tree, as in Fugue (M. Weidner and M. Kleppmann, "The Art of the Fugue: Minimizing
+// Interleaving in Collaborative Text Editing", 2025). Inserts by two authors between the same
+// neighbors go into separate subtrees, so they do not interleave. [Between] chooses the path for a
+// new insert.
 //
-// Elements that are inserted at once form a [Run] and share a place. [List] shows runs, or parts of
-// them, and finds elements by index and by position. [Diff] tells what has changed between two lists.
+// Elements that are inserted together form a [Run] and share a path. A [List] holds runs, or parts
+// of them, and finds elements by index or by position. [Diff] compares two lists.
 package sequence

@@ -2,43 +2,43 @@ package sequence
 
 import "iter"
 
-// Run is elements that belong to one place. It is not changed.
+// Run is an immutable group of consecutive elements that share a path.
 type Run[D any] struct {
 	Place string
-	Data  D // what the elements are
+	Data  D // the elements
 }
 
-// Span is the elements of a run from one up to before another.
+// Span is the elements [From, To) of a run.
 type Span[D any] struct {
 	Run      *Run[D]
 	From, To int
 }
 
-// Len returns how many elements a span has.
+// Len returns the number of elements in s.
 func (s Span[D]) Len() int { return s.To - s.From }
 
-// begin is the point before a span.
+// begin returns the boundary before s.
 func (s Span[D]) begin() cut { return cut{Position: Position{s.Run.Place, s.From}} }
 
-// end is the point after a span.
+// end returns the boundary after s.
 func (s Span[D]) end() cut { return cut{Position{s.Run.Place, s.To - 1}, true} }
 
-// at returns which is the first element of a span after a cut: To if none is.
+// at returns the offset of the first element of s after c, or s.To if there is none.
 func (s Span[D]) at(c cut) int { return min(max(c.in(s.Run.Place), s.From), s.To) }
 
-// List is the elements that are shown, in order. The zero value is empty.
+// List is an ordered list of spans, with cheap copy-on-write snapshots. The zero value is empty.
 type List[D any] struct {
 	root *node[D]
 	age  uint32
 	seed uint32
 }
 
-// Freeze must be called before the first change after the List was copied: the copy stays as it is,
-// and may be read meanwhile.
+// Freeze must be called after l is copied and before it is next changed. The copy is then
+// unaffected by changes to l, and may be read concurrently with them.
 func (l *List[D]) Freeze() { l.age++ }
 
-// Show adds elements that are not shown. Of two runs with one place the elements must be the same, as
-// far as both go.
+// Insert adds the elements of s, which must not be in the list yet. If two runs have the same path,
+// one's elements must be a prefix of the other's.
 func (l *List[D]) Show(s Span[D]) {
 	t := l.tree()
 	before, rest := t.split(l.root, s.begin())
@@ -52,7 +52,7 @@ func (l *List[D]) Show(s Span[D]) {
 		} else {
 			before = t.merge(before, t.node(part, l.nextRank(), nil, nil))
 		}
-		if s.From = part.To; s.From < s.To { // something hangs on an element in the middle
+		if s.From = part.To; s.From < s.To { // other runs lie between the elements of s
 			var between *node[D]
 			between, rest = t.split(rest, s.begin())
 			before = t.merge(before, between)
@@ -61,7 +61,7 @@ func (l *List[D]) Show(s Span[D]) {
 	l.root = t.merge(before, rest)
 }
 
-// Hide takes elements away, all of which are shown.
+// Remove removes the elements of s, which must all be in the list.
 func (l *List[D]) Hide(s Span[D]) {
 	t := l.tree()
 	for s.From < s.To {
@@ -72,10 +72,10 @@ func (l *List[D]) Hide(s Span[D]) {
 	}
 }
 
-// tree returns what changes the nodes that no copy of the list has.
+// mutator returns a mutator that modifies only nodes that no copy of l shares.
 func (l *List[D]) tree() tree[D] { return tree[D]{l.age + 1} }
 
-// nextRank returns a number that has nothing to do with places (xorshift).
+// nextPriority returns a pseudorandom treap priority (xorshift).
 func (l *List[D]) nextRank() uint32 {
 	if l.seed == 0 {
 		l.seed = 2463534242
@@ -86,13 +86,13 @@ func (l *List[D]) nextRank() uint32 {
 	return l.seed
 }
 
-// Is reports whether a list is a copy of another one, and neither has changed since.
+// Identical reports whether one list is a copy of the other and neither has changed since.
 func (l List[D]) Is(o List[D]) bool { return l.root == o.root }
 
-// Len returns how many elements are shown.
+// Len returns the number of elements.
 func (l List[D]) Len() int { return l.root.len() }
 
-// At returns the span that has the element with an index, from that on; there must be one.
+// At returns the span that starts with the element at index. It panics if index is out of range.
 func (l List[D]) At(index int) Span[D] {
 	for s := range l.From(index) {
 		return s
@@ -100,7 +100,8 @@ func (l List[D]) At(index int) Span[D] {
 	panic("sequence: index out of range")
 }
 
-// Position returns the position of the element with an index; none if there is no such element.
+// Position returns the position of the element at index, or the zero Position if index is out of
+// range.
 func (l List[D]) Position(index int) Position {
 	if index < 0 || index >= l.Len() {
 		return Position{}
@@ -109,7 +110,7 @@ func (l List[D]) Position(index int) Position {
 	return Position{s.Run.Place, s.From}
 }
 
-// Through returns how many elements there are up to a position, whether it shows one or not.
+// CountThrough returns the number of elements at or before p, which need not be in the list.
 func (l List[D]) Through(p Position) int {
 	if p == (Position{}) {
 		return 0
@@ -130,7 +131,7 @@ func (l List[D]) Through(p Position) int {
 	return count
 }
 
-// From iterates over what is shown from an index on.
+// From iterates over the spans, starting with the element at index.
 func (l List[D]) From(index int) iter.Seq[Span[D]] {
 	return func(yield func(Span[D]) bool) { l.root.walk(index, yield) }
 }

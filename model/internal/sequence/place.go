@@ -7,50 +7,50 @@ import (
 	"strings"
 )
 
-// MaxCount is how many elements a run has at most: a byte tells them apart.
+// MaxRunLen is the maximum number of elements in a run. An element's offset fits in a byte.
 const MaxCount = 256
 
-// A place is a path through a tree. Each of its levels says who inserted something, and with which
-// of his updates; all but the last one also which element of that run the next level hangs on, and
-// on which side:
+// A path leads from the root of the tree to a run. Each level identifies a run by its author and
+// the version of the update that inserted it. Every level but the last also names the element of
+// that run under which the next level lies, and on which side:
 //
-//	author update [element side] author update [element side] … author update
+//	author version [element side] author version [element side] … author version
 //
-// All parts are encoded such that the order of the bytes is the order in the list, and none is the
-// beginning of another.
+// The encoding of each part is prefix-free and preserves order, so byte order is list order.
 
-// Author stands for who inserts. Two that insert at one place at the same time must differ.
+// Author identifies a writer. Writers that insert concurrently at the same position must have
+// different Authors.
 type Author [authorSize]byte
 
 const authorSize = 6
 
-// AuthorOf returns the author with a number, which should be a good hash.
+// AuthorOf derives an Author from a well-distributed hash.
 func AuthorOf(hash uint64) Author {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], hash)
 	a := Author(b[:])
-	a[0] = max(a[0], 1) // 0 is for the author of the level before
+	a[0] = max(a[0], 1) // a 0 byte means "the same author as the previous level"
 	return a
 }
 
-// The sides of an element: what hangs on the left one comes before it.
+// The sides of an element. Its left descendants come before it.
 const (
 	left  byte = 0
 	right byte = 1
 )
 
-// ErrPlace says that bytes are no place.
+// ErrInvalidPath is returned by Check.
 var ErrPlace = errors.New("sequence: no place")
 
-// level is one level of a place.
+// level is one level of a path.
 type level struct {
 	author Author
-	begin  int // where its update begins
-	end    int // and ends
+	begin  int // offset at which the encoded version begins
+	end    int // offset at which it ends
 }
 
-// next returns the level that begins at a byte of a place, given the author of the one before; false
-// if there is none.
+// parseLevel parses the level at offset at, given the previous level's author. It returns false if
+// the level is missing or malformed.
 func next(place string, at int, before Author) (l level, ok bool) {
 	switch {
 	case at >= len(place):
@@ -70,7 +70,7 @@ func next(place string, at int, before Author) (l level, ok bool) {
 	return l, l.end <= len(place)
 }
 
-// levels returns the levels of a place.
+// parseLevels returns the levels of path.
 func levels(place string) []level {
 	var all []level
 	var l level
@@ -86,7 +86,7 @@ func levels(place string) []level {
 	return all
 }
 
-// Check returns an error if bytes are no place.
+// Check returns ErrInvalidPath if path is malformed.
 func Check(place string) error {
 	var l level
 	for at := 0; ; at = l.end + 2 {
@@ -103,8 +103,9 @@ func Check(place string) error {
 	}
 }
 
-// A number is an update's, or less than zero for what comes before all earlier ones. From 64 on it
-// has a byte more that says how long it is. That of a negative one is inverted.
+// A level's number is the update's version. It is negated if later updates must sort before earlier
+// ones. A number below 64 takes one byte, and a larger one starts with a byte that gives its
+// length. A negative number is the bitwise complement of its absolute value's encoding.
 
 func appendNumber(b []byte, n int64) []byte {
 	if n < 0 {
@@ -124,7 +125,7 @@ func appendNumber(b []byte, n int64) []byte {
 	return append(append(b, 0xc0+byte(size)), all[8-size:]...)
 }
 
-// numberSize returns how long a number is that begins with a byte.
+// numberSize returns the encoded length of a number, given its first byte.
 func numberSize(first byte) int {
 	if first < 0x80 {
 		first ^= 0xff
@@ -135,7 +136,7 @@ func numberSize(first byte) int {
 	return 1 + int(first-0xc0)
 }
 
-// number returns what was encoded, without its sign.
+// decodeNumber returns the absolute value of the number encoded in b.
 func number(b string) uint64 {
 	var flip byte
 	if b[0] < 0x80 {
@@ -151,20 +152,21 @@ func number(b string) uint64 {
 	return n
 }
 
-// Position is where an element is: the place of its run, and which of that it is. The zero value
-// is no element.
+// Position identifies an element by its run's path and its offset in that run. The zero value
+// identifies no element.
 type Position struct {
 	Place   string
 	Element int
 }
 
-// cut is a point between elements: before a position, or just after it.
+// boundary is a point between elements: just before a position, or just after it.
 type cut struct {
 	Position
 	after bool
 }
 
-// in returns which is the first element after a cut, of the run at a place: MaxCount if none is.
+// firstAfter returns the offset of the first element after c in the run with the given path, or
+// MaxRunLen if there is none.
 func (c cut) in(place string) int {
 	n := min(len(place), len(c.Place))
 	switch order := strings.Compare(place[:n], c.Place[:n]); {
@@ -177,7 +179,7 @@ func (c cut) in(place string) int {
 			return c.Element + 1
 		}
 		return c.Element
-	case len(place) < len(c.Place): // the position hangs on an element of the run
+	case len(place) < len(c.Place): // c lies under an element of the run
 		if c.Place[n+1] == left {
 			return int(c.Place[n])
 		}
@@ -189,10 +191,10 @@ func (c cut) in(place string) int {
 	return 0
 }
 
-// less reports whether p comes before o. Both are elements.
+// less reports whether p comes before o. Neither may be zero.
 func (p Position) less(o Position) bool { return cut{Position: o}.in(p.Place) > p.Element }
 
-// IsBetween reports whether an element is between two others, of which either may be none.
+// IsBetween reports whether p lies strictly between two positions. A zero position is unbounded.
 func (p Position) IsBetween(after, before Position) bool {
 	return (after == Position{} || after.less(p)) && (before == Position{} || p.less(before))
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// doc is a text that somebody edits, beside a slice that says what it should be.
+// doc is a text under test, with a slice that holds its expected contents.
 type doc struct {
 	t       *testing.T
 	between func(after, before Position, a Author, version uint64) Slot
@@ -25,7 +25,7 @@ func (d *doc) text() string {
 	return b.String()
 }
 
-// insert inserts text as one run, and returns that.
+// insert inserts text as one run, and returns the run.
 func (d *doc) insert(as Author, at int, text string) *Run[string] {
 	d.version++
 	slot := d.between(d.list.Position(at-1), d.list.Position(at), as, d.version)
@@ -57,8 +57,7 @@ func (d *doc) check() {
 
 var authors = []Author{AuthorOf(7 << 40), AuthorOf(1 << 60), AuthorOf(5 << 50), AuthorOf(0)}
 
-// A list is what a slice would be after the same edits, and its differences to what it was before
-// make the one of the other.
+// A list behaves like a slice under the same edits, and Diff's edits turn an earlier copy into it.
 func TestEdits(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
@@ -94,7 +93,7 @@ func TestEdits(t *testing.T) {
 	}
 }
 
-// A position is where its element is, or was.
+// A position keeps its meaning after its element is removed.
 func TestPositions(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -124,7 +123,8 @@ func TestPositions(t *testing.T) {
 	}
 }
 
-// Runs may be shown in any order, and a part of each: the order of the elements is the same.
+// The order of the elements does not depend on the order in which runs, or parts of them, are
+// added.
 func TestAnyOrder(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
@@ -147,8 +147,8 @@ func TestAnyOrder(t *testing.T) {
 	}
 }
 
-// interleaved lets authors insert between the same neighbours at the same time, each forwards,
-// backwards or in between, as between says. It returns what did not stay together.
+// interleaved makes several authors insert concurrently between the same neighbors, with between
+// choosing the slots. If an author's passage is split, it returns that passage and the merged text.
 func interleaved(t *testing.T, seed uint64, between func(after, before Position, a Author, version uint64) Slot) (passage, text string) {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	base := &doc{t: t, between: Between}
@@ -189,8 +189,8 @@ func TestNoInterleaving(t *testing.T) {
 	}
 }
 
-// An author who goes on at the left neighbour whenever that is his finds a place, too. But it may be
-// from before, and others have inserted something behind it since.
+// interleaved catches a faulty strategy that always continues beside the left neighbor if the
+// author wrote it. That neighbor may be old, and others may have inserted after it since.
 func TestInterleavingIsNoticed(t *testing.T) {
 	t.Parallel()
 	between := func(after, before Position, a Author, version uint64) Slot {
@@ -213,7 +213,7 @@ func TestInterleavingIsNoticed(t *testing.T) {
 	t.Error("nothing was found")
 }
 
-// Places stay short in the ways in which lists are used, whoever takes part.
+// Paths stay short under common editing patterns, with any number of authors.
 func TestPlacesStayShort(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(4, 4))
@@ -293,7 +293,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Places of updates are in the order of their numbers, in either direction.
+// Encoded numbers, both positive and negative, sort in numeric order.
 func TestNumbers(t *testing.T) {
 	t.Parallel()
 	numbers := []int64{-1 << 62, -1 << 40, -65536, -65535, -256, -255, -64, -63, -2, -1, 1, 2, 63, 64, 255, 256, 65535, 65536, 1 << 40, 1 << 62}

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Slot is where an author may insert between two neighbours. Each update gets a place of its own
-// there, and so do those that he makes later, as long as they belong next to each other.
+// Slot is a location at which one author can insert between two neighbors. Each of the author's
+// updates gets its own path there, and the paths of successive updates are adjacent.
 type Slot struct {
-	parent string // up to the number of the update
-	Before bool   // the place of a later update comes before that of an earlier one
+	parent string // the path without its final version
+	Before bool   // later updates sort before earlier ones
 }
 
-// Place returns the place of an update, of which an author has one with each version; from 1 on.
+// Path returns the path for the author's update with the given version, which is at least 1.
 func (s Slot) Place(version uint64) string {
 	n := int64(version)
 	if s.Before {
@@ -22,16 +22,17 @@ func (s Slot) Place(version uint64) string {
 	return string(appendNumber([]byte(s.parent), n))
 }
 
-// Len returns the length in bytes of the slot's places, not counting the version that ends them.
+// Len returns the length in bytes of the slot's paths, not counting the version that ends them.
 func (s Slot) Len() int { return len(s.parent) }
 
-// Between returns where an author inserts between two neighbours, of which either may be none.
-// version is that of his next update.
+// Between returns the slot in which author inserts between two neighbors, either of which may be
+// zero. version is the version of the author's next update.
 //
-// What one author inserts there, forwards or backwards, stays together: he goes on beside the later
-// one of his own elements, or hangs the new one on that. Next to those of others he hangs it where
-// nobody has hung anything yet, as Fugue does, unless there is room on a level above, where he has
-// inserted before. So places do not get longer when two append in turn.
+// One author's inserts stay together, whether typed forward or backward: a new run becomes a
+// sibling or a child of the more recent neighbor that the author wrote. Between the elements of
+// other authors, it becomes a child on a side that has no descendants yet, as in Fugue. But if
+// there is room beside an ancestor that the author wrote, it goes there, so that paths do not grow
+// when two authors take turns appending.
 func Between(after, before Position, author Author, version uint64) Slot {
 	lefts, rights := levels(after.Place), levels(before.Place)
 	mineLeft, mineRight := latest(after.Place, lefts, author), latest(before.Place, rights, author)
@@ -95,18 +96,18 @@ func (s Slot) Shorten(after, before Position, author Author, version uint64) Slo
 	return s
 }
 
-// fits reports whether the place of the update with a version is between two neighbors.
+// fits reports whether the slot's path for version lies between two neighbors.
 func (s Slot) fits(after, before Position, version uint64) bool {
 	return Position{Place: s.Place(version)}.IsBetween(after, before)
 }
 
-// sharedLevels returns how many of the levels of a place are also levels of another place. Nothing
-// beside those levels lies between the two places.
+// sharedLevels returns the number of levels that path has in common with other. No sibling of those
+// levels lies between the two paths.
 func sharedLevels(place string, levels []level, other string) int {
 	return sort.Search(len(levels), func(i int) bool { return !strings.HasPrefix(other, place[:levels[i].end]) })
 }
 
-// latest returns with which update an author inserted at a place; 0 if it is not his.
+// versionBy returns the version of the run at path if author inserted it, and 0 otherwise.
 func latest(place string, levels []level, author Author) uint64 {
 	if len(levels) == 0 || levels[len(levels)-1].author != author {
 		return 0
@@ -114,13 +115,13 @@ func latest(place string, levels []level, author Author) uint64 {
 	return number(place[levels[len(levels)-1].begin:])
 }
 
-// hangsOn reports whether an element is below another one, on a side.
+// isDescendant reports whether p lies under the given side of parent.
 func hangsOn(p, on Position, side byte) bool {
 	n := len(on.Place)
 	return n > 0 && len(p.Place) > n && p.Place[:n] == on.Place && int(p.Place[n]) == on.Element && p.Place[n+1] == side
 }
 
-// hang returns the slot on one side of an element.
+// childSlot returns author's slot under the given side of parent.
 func hang(on Position, levels []level, side byte, author Author) Slot {
 	if len(levels) == 0 {
 		return Slot{}

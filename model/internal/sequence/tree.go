@@ -1,12 +1,12 @@
 package sequence
 
-// node is a span in a treap: a search tree by place that is a heap by rank.
+// node holds one span in a treap: a search tree by position that is also a heap by priority.
 type node[D any] struct {
 	left, right *node[D]
 	run         *Run[D]
-	count       int // of elements, those below included
+	count       int // number of elements in the subtree
 	rank        uint32
-	age         uint32 // of the tree that made it
+	age         uint32 // generation of the mutator that created the node
 	from, last  uint8
 }
 
@@ -19,7 +19,7 @@ func (n *node[D]) len() int {
 
 func (n *node[D]) span() Span[D] { return Span[D]{n.run, int(n.from), int(n.last) + 1} }
 
-// first returns the first span; there must be one.
+// first returns the first span of a nonempty tree.
 func (n *node[D]) first() Span[D] {
 	for n.left != nil {
 		n = n.left
@@ -27,7 +27,8 @@ func (n *node[D]) first() Span[D] {
 	return n.span()
 }
 
-// walk yields what is in a tree from an index on; false if it was told to stop.
+// walk yields the spans of a tree, starting with the element at index. It returns false if yield
+// does.
 func (n *node[D]) walk(index int, yield func(Span[D]) bool) bool {
 	if n == nil || index >= n.count {
 		return true
@@ -43,15 +44,15 @@ func (n *node[D]) walk(index int, yield func(Span[D]) bool) bool {
 	return n.right.walk(max(index-s.Len(), 0), yield)
 }
 
-// tree changes nodes of its own age, and copies all others. One of age 0 has none.
+// mutator edits trees. It modifies the nodes of its own generation in place, and copies all others.
+// Generation 0 copies every node.
 type tree[D any] struct{ age uint32 }
 
-// node returns a new node.
 func (t tree[D]) node(s Span[D], rank uint32, left, right *node[D]) *node[D] {
 	return &node[D]{left, right, s.Run, left.len() + s.Len() + right.len(), rank, t.age, uint8(s.From), uint8(s.To - 1)}
 }
 
-// with returns a node with another span, and others below.
+// update returns n, or a copy of n, with the given span and children.
 func (t tree[D]) with(n *node[D], s Span[D], left, right *node[D]) *node[D] {
 	if n.age != t.age || t.age == 0 {
 		return t.node(s, n.rank, left, right)
@@ -61,7 +62,7 @@ func (t tree[D]) with(n *node[D], s Span[D], left, right *node[D]) *node[D] {
 	return n
 }
 
-// split returns what comes before a cut, and the rest. What is not cut stays as it is.
+// split returns the trees before and after c. It leaves subtrees that lie on one side unchanged.
 func (t tree[D]) split(n *node[D], c cut) (before, rest *node[D]) {
 	if n == nil {
 		return nil, nil
@@ -84,7 +85,7 @@ func (t tree[D]) split(n *node[D], c cut) (before, rest *node[D]) {
 	}
 }
 
-// merge joins two trees, of which the first comes first.
+// merge concatenates two trees.
 func (t tree[D]) merge(a, b *node[D]) *node[D] {
 	switch {
 	case a == nil:
@@ -97,7 +98,7 @@ func (t tree[D]) merge(a, b *node[D]) *node[D] {
 	return t.with(b, b.span(), t.merge(a, b.left), b.right)
 }
 
-// withoutFirst returns a tree without its first k elements, which are of its first span.
+// withoutFirst removes the first k elements, which must all be in the first span.
 func (t tree[D]) withoutFirst(n *node[D], k int) *node[D] {
 	s := n.span()
 	if n.left != nil {
@@ -109,7 +110,8 @@ func (t tree[D]) withoutFirst(n *node[D], k int) *node[D] {
 	return t.with(n, s, nil, n.right)
 }
 
-// extend lets the last span go on with one that follows it in its run; nil if it does not.
+// extend appends more to the last span of n. It returns nil unless more directly follows that span
+// in the same run.
 func (t tree[D]) extend(n *node[D], more Span[D]) *node[D] {
 	if n == nil {
 		return nil
