@@ -2,7 +2,8 @@ package model
 
 import (
 	"errors"
-	"reflect"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/value"
 )
 
 // Codec encodes and decodes the values of a handle. Implementations must be safe for concurrent
@@ -27,8 +28,7 @@ func codecOf[V any](own Codec[V]) (Codec[V], error) {
 			return c, nil
 		}
 	}
-	s := shapeOf(reflect.TypeFor[V]())
-	return msgpackCodec[V]{s}, s.check()
+	return value.NewCodec[V]()
 }
 
 // An update's Kind records how its value is encoded, so that a string is not mistaken for a number
@@ -40,9 +40,12 @@ const (
 )
 
 // kindOf returns the Kind of the values that codec encodes.
-func kindOf(codec any) Kind {
-	if c, ok := codec.(interface{ kind() Kind }); ok {
-		return c.kind()
+func kindOf[V any](codec Codec[V]) Kind {
+	switch any(codec).(type) {
+	case bytesCodec, stringCodec:
+		return kindPlain
+	case value.Codec[V]:
+		return kindMsgpack
 	}
 	return 0
 }
@@ -76,8 +79,6 @@ type aliaser[V any] interface {
 
 type bytesCodec struct{}
 
-func (bytesCodec) kind() Kind { return kindPlain }
-
 func (bytesCodec) alias(v []byte) []byte { return v }
 
 func (bytesCodec) Append(b []byte, v []byte) ([]byte, error) { return append(b, v...), nil }
@@ -86,48 +87,9 @@ func (bytesCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b..
 
 type stringCodec struct{}
 
-func (stringCodec) kind() Kind { return kindPlain }
-
 func (stringCodec) alias(v string) []byte { return bytesOf(v) }
 
 func (stringCodec) Append(b []byte, v string) ([]byte, error) { return append(b, v...), nil }
 
 // Decode returns a string that aliases b.
 func (stringCodec) Decode(b []byte) (string, error) { return aliasOf(b), nil }
-
-type msgpackCodec[V any] struct{ shape *shape }
-
-func (msgpackCodec[V]) kind() Kind { return kindMsgpack }
-
-// Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
-// v would not read back correctly.
-func (c msgpackCodec[V]) Append(b []byte, v V) ([]byte, error) {
-	if c.shape.isPlain() {
-		return encode(b, v)
-	}
-	return c.appendChecked(b, v)
-}
-
-// appendChecked is separate from Append so that v escapes to the heap only here.
-func (c msgpackCodec[V]) appendChecked(b []byte, v V) ([]byte, error) {
-	return appendValue(b, reflect.ValueOf(&v).Elem(), c.shape)
-}
-
-// Decode returns the value encoded in b. It has a fast path for integers, because the msgpack
-// package's overhead would otherwise dominate the cost of a read.
-func (c msgpackCodec[V]) Decode(b []byte) (V, error) {
-	var v V
-	if ok, err := decodeInteger(b, &v); ok {
-		return v, err
-	}
-	return c.decode(b)
-}
-
-func (c msgpackCodec[V]) decode(b []byte) (V, error) {
-	var v V
-	if err := decodeValue(b, &v, c.shape); err != nil {
-		var zero V
-		return zero, err
-	}
-	return v, nil
-}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
@@ -42,7 +44,7 @@ var ErrOverflow = errors.New("model: counter overflow")
 type Counter struct {
 	host  Host
 	self  SelfHost
-	index table[*count]
+	index index.Table[*count]
 	live  int             // number of counters that exist
 	past  clock.Timestamp // additions that expire at or before this time do not count
 	last  []*Update       // backs the last Effect's Superseded
@@ -94,7 +96,7 @@ func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(
 		return nil
 	}
 	var sum wide
-	c := m.index.get(name)
+	c := m.index.Get(name)
 	if c != nil {
 		sum = c.sum
 	}
@@ -154,7 +156,7 @@ func (m *Counter) snapshot() []namedValue {
 	}
 	reader := m.host.RLock()
 	all := make([]namedValue, 0, m.live)
-	for name, c := range m.index.all() { // order: sorted below
+	for name, c := range m.index.All() { // order: sorted below
 		if c.isThere() {
 			all = append(all, namedValue{name, c.sum.clamp()})
 		}
@@ -166,7 +168,7 @@ func (m *Counter) snapshot() []namedValue {
 
 // valueLocked is like Value, but the caller holds the lock.
 func (m *Counter) read(name string) int64 {
-	if c := m.index.get(name); c != nil {
+	if c := m.index.Get(name); c != nil {
 		return c.sum.clamp()
 	}
 	return 0
@@ -177,10 +179,10 @@ func (m *Counter) Type() string { return "counter" }
 
 // Apply implements [Model].
 func (m *Counter) Apply(u *Update) Effect {
-	c := m.index.get(keyOf(u))
+	c := m.index.Get(keyOf(u))
 	if c == nil {
 		c = new(count)
-		m.index.set(string(u.Key), c) // copy the key, which outlives u
+		m.index.Set(string(u.Key), c) // copy the key, which outlives u
 	}
 	clear(m.last)
 	m.last = m.last[:0]
@@ -217,7 +219,7 @@ func (m *Counter) Apply(u *Update) Effect {
 
 // Discard implements [Model].
 func (m *Counter) Discard(u *Update) {
-	c := m.index.get(keyOf(u))
+	c := m.index.Get(keyOf(u))
 	if c == nil {
 		return
 	}
@@ -230,13 +232,13 @@ func (m *Counter) Discard(u *Update) {
 		c.adds = slices.Delete(c.adds, i, i+1)
 	}
 	if len(c.adds) == 0 && len(c.resets) == 0 {
-		m.index.remove(keyOf(u))
+		m.index.Delete(keyOf(u))
 	}
 }
 
 // Verify implements [Verifier].
 func (m *Counter) Verify(u *Update) bool {
-	c := m.index.get(keyOf(u))
+	c := m.index.Get(keyOf(u))
 	if c == nil {
 		return false
 	}
@@ -311,7 +313,7 @@ func (c *count) seenOf(t tally) tally {
 // names returns the sorted names of the counters that start with prefix.
 func (m *Counter) names(prefix string) []string {
 	var names []string
-	for name, c := range m.index.all() { // order: sorted below
+	for name, c := range m.index.All() { // order: sorted below
 		if c.isThere() && strings.HasPrefix(name, prefix) {
 			names = append(names, name)
 		}

@@ -69,7 +69,7 @@ func (c *count) lasting(self clock.Replica, past clock.Timestamp) (tally, bool) 
 
 // Expire implements [Expirer].
 func (m *Counter) Expire(u *Update) {
-	if c := m.index.get(keyOf(u)); c != nil && u.Kind != kindReset {
+	if c := m.index.Get(keyOf(u)); c != nil && u.Kind != kindReset {
 		if i, ok := find(c.adds, tallyOf(u).by); ok && c.adds[i].update.Dot == u.Dot {
 			defer m.noteLife(c, c.isThere())
 			c.tell(c.adds[i], -1)

@@ -38,7 +38,7 @@ func (m *Counter) reset(ctx context.Context, name string, changes func(*count) b
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		c := m.index.get(name)
+		c := m.index.Get(name)
 		if c == nil || !changes(c) {
 			return nil
 		}

@@ -33,7 +33,7 @@ func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterCh
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
 			read: func(name string) (int64, bool) {
-				c := m.index.get(name)
+				c := m.index.Get(name)
 				return m.read(name), c != nil && c.isThere()
 			},
 			same:  func(_ string, a, b int64) bool { return a == b },

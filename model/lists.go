@@ -95,7 +95,7 @@ func (m *List[T]) write(ctx context.Context, wait bool, list string, elems []T, 
 }
 
 func (m *List[T]) edit(tx *Tx, list string) edit {
-	return edit{&m.runs, m.author, tx, list, m.runs.names.get(list)}
+	return edit{&m.runs, m.author, tx, list, m.runs.names.Get(list)}
 }
 
 // chunks encodes elems and packs them into as few runs as possible.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
@@ -36,7 +38,7 @@ type Log[T any] struct {
 	host  Host
 	self  SelfHost
 	codec Codec[T]
-	nodes table[*nodeLog]
+	nodes index.Table[*nodeLog]
 	count int
 	last  []*Update // backs the last Effect's Superseded
 }
@@ -139,7 +141,7 @@ func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Updat
 	slices.Sort(nodes)
 	return m.host.Write(ctx, true, func(tx *Tx) error {
 		for _, node := range nodes {
-			if n := m.nodes.get(node); n != nil && n.cut.compare(cuts[node]) < 0 && m.mayTruncate(node, cuts[node].time) {
+			if n := m.nodes.Get(node); n != nil && n.cut.compare(cuts[node]) < 0 && m.mayTruncate(node, cuts[node].time) {
 				tx.Put(Draft{Key: []byte(node), Kind: Tombstone, Value: cuts[node].append(nil)})
 			}
 		}
@@ -267,7 +269,7 @@ func (m *Log[T]) Discard(u *Update) {
 	if u.IsTombstone() {
 		name = keyOf(u)
 	}
-	n := m.nodes.get(name)
+	n := m.nodes.Get(name)
 	switch {
 	case n == nil:
 		return
@@ -279,7 +281,7 @@ func (m *Log[T]) Discard(u *Update) {
 		n.mark, n.cut = nil, cut{}
 	}
 	if n.mark == nil && len(n.lives) == 0 {
-		m.nodes.remove(name)
+		m.nodes.Delete(name)
 	}
 }
 

@@ -75,7 +75,7 @@ func compareMarks(a, b *Update) int {
 
 // node returns the named node's log, or a temporary empty one if it does not exist.
 func (m *Log[T]) node(name string) *nodeLog {
-	if n := m.nodes.get(name); n != nil {
+	if n := m.nodes.Get(name); n != nil {
 		return n
 	}
 	return new(nodeLog)
@@ -83,18 +83,18 @@ func (m *Log[T]) node(name string) *nodeLog {
 
 // ensureNode returns the named node's log, and creates it if necessary.
 func (m *Log[T]) keep(name string) *nodeLog {
-	n := m.nodes.get(name)
+	n := m.nodes.Get(name)
 	if n == nil {
 		n = new(nodeLog)
-		m.nodes.set(strings.Clone(name), n)
+		m.nodes.Set(strings.Clone(name), n)
 	}
 	return n
 }
 
 // sortedChunks returns all events, as lists that are each sorted and nonempty.
 func (m *Log[T]) lists() [][]logEntry {
-	all := make([][]logEntry, 0, m.nodes.len())
-	for _, n := range m.nodes.all() { // order: mergeEvents sorts the events
+	all := make([][]logEntry, 0, m.nodes.Len())
+	for _, n := range m.nodes.All() { // order: mergeEvents sorts the events
 		for _, l := range n.lives {
 			for _, c := range l.chunks {
 				all = append(all, c.sorted())

@@ -12,6 +12,8 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
@@ -41,15 +43,20 @@ type Map[V any] struct {
 	host    Host
 	drafts  DraftHost // host, if it implements DraftHost
 	codec   Codec[V]
-	plain   aliaser[V]      // codec, if it implements aliaser
-	kind    Kind            // kindOf(codec)
-	index   index           // the retained update of every key, including tombstones
-	live    int             // number of visible entries in index
-	past    clock.Timestamp // updates that expire at or before this time are hidden
-	found   found           // result of Find, cached until the next Apply
-	touched uint32          // never read; keeps the compiler from removing Prepare's load
-	last    [1]*Update      // backs the last Effect's Superseded
+	plain   aliaser[V]                     // codec, if it implements aliaser
+	kind    Kind                           // kindOf(codec)
+	index   index.Index[Update, updateKey] // the retained update of every key, including tombstones
+	live    int                            // number of visible entries in index
+	past    clock.Timestamp                // updates that expire at or before this time are hidden
+	found   found                          // result of Find, cached until the next Apply
+	touched uint32                         // never read; keeps the compiler from removing Prepare's load
+	last    [1]*Update                     // backs the last Effect's Superseded
 }
+
+// updateKey implements index.Keyer for updates.
+type updateKey struct{}
+
+func (updateKey) Key(u *Update) string { return keyOf(u) }
 
 // Set sets the value of key. The write is visible immediately on this node and eventually on all
 // others. Set encodes value before returning and does not retain it.
@@ -170,7 +177,7 @@ func (m *Map[V]) Type() string { return "map" }
 func (m *Map[V]) Apply(u *Update) Effect {
 	place, old := m.take(keyOf(u))
 	if old == nil {
-		m.index.add(u)
+		m.index.Add(u)
 		m.count(u, +1)
 		return Effect{}
 	}
@@ -180,7 +187,7 @@ func (m *Map[V]) Apply(u *Update) Effect {
 	case c == 0:
 		return Effect{}
 	}
-	m.index.replace(place, u)
+	m.index.Replace(place, u)
 	m.count(old, -1)
 	m.count(u, +1)
 	m.last[0] = old
@@ -188,7 +195,7 @@ func (m *Map[V]) Apply(u *Update) Effect {
 }
 
 // Prepare implements [Preparer].
-func (m *Map[V]) Prepare(u *Update) { m.touched ^= m.index.touch(keyOf(u)) }
+func (m *Map[V]) Prepare(u *Update) { m.touched ^= m.index.Prefetch(keyOf(u)) }
 
 // findResult is an update and its position in the index.
 type found struct {
@@ -198,7 +205,7 @@ type found struct {
 
 // Find implements [Finder]. It caches the result to speed up a subsequent Apply for the same key.
 func (m *Map[V]) Find(key []byte) *Update {
-	m.found.place, m.found.update = m.index.search(aliasOf(key))
+	m.found.place, m.found.update = m.index.Find(aliasOf(key))
 	return m.found.update
 }
 
@@ -207,22 +214,22 @@ func (m *Map[V]) Find(key []byte) *Update {
 func (m *Map[V]) take(key string) (place uint32, u *Update) {
 	f := m.found
 	m.found = found{}
-	if f.update != nil && keyOf(f.update) == key && m.index.updates.at(f.place) == f.update {
+	if f.update != nil && keyOf(f.update) == key && m.index.At(f.place) == f.update {
 		return f.place, f.update
 	}
-	return m.index.search(key)
+	return m.index.Find(key)
 }
 
 // Discard implements [Model].
 func (m *Map[V]) Discard(u *Update) {
-	if old := m.index.get(keyOf(u)); old != nil && old.Dot == u.Dot {
-		m.index.remove(keyOf(u))
+	if old := m.index.Get(keyOf(u)); old != nil && old.Dot == u.Dot {
+		m.index.Delete(keyOf(u))
 		m.count(old, -1)
 	}
 }
 
 // Verify implements [Verifier].
-func (m *Map[V]) Verify(u *Update) bool { return isHeld(m.index.get(keyOf(u)), u) }
+func (m *Map[V]) Verify(u *Update) bool { return isHeld(m.index.Get(keyOf(u)), u) }
 
 // Supersedes implements [Model]. It reports whether a is a later write to the same key as b.
 func (m *Map[V]) Supersedes(a, b *Update) bool {
@@ -241,7 +248,7 @@ func (m *Map[V]) Bind(h Host) error {
 	m.host, m.codec = h, codec
 	m.drafts, _ = h.(DraftHost)
 	if s, ok := h.(SeedHost); ok {
-		m.index.secret = secretOf(s.Seed())
+		m.index.Seed(s.Seed())
 	}
 	m.plain, _ = m.codec.(aliaser[V])
 	m.kind = kindOf(m.codec)
@@ -292,7 +299,7 @@ func (m *Map[V]) lookup(key string) *Update {
 	if m.host == nil {
 		return nil
 	}
-	if u := m.index.get(key); u != nil && u.Expires == 0 {
+	if u := m.index.Get(key); u != nil && u.Expires == 0 {
 		if !isLive(u) {
 			return nil
 		}
@@ -304,7 +311,7 @@ func (m *Map[V]) lookup(key string) *Update {
 
 // lookupLocked is like lookup, but the caller holds the lock.
 func (m *Map[V]) visible(key string) *Update {
-	if u := m.index.get(key); m.shows(u) {
+	if u := m.index.Get(key); m.shows(u) {
 		return u
 	}
 	return nil
@@ -344,7 +351,7 @@ func (m *Map[V]) collect(prefix string) []*Update {
 	if prefix == "" {
 		found = make([]*Update, 0, m.live)
 	}
-	for u := range m.index.all() { // order: the caller sorts the result
+	for u := range m.index.All() { // order: the caller sorts the result
 		if m.shows(u) && strings.HasPrefix(keyOf(u), prefix) {
 			found = append(found, u)
 		}

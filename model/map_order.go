@@ -3,8 +3,9 @@ package model
 import (
 	"context"
 	"iter"
-	"slices"
 	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 // These limits bound how long an ordered read blocks writers.
@@ -41,13 +42,12 @@ func (m *Map[V]) From(prefix, key string) iter.Seq2[string, V] {
 // withSortedIndex brings the index's order up to date, and then calls f as whileFrozen does. It
 // returns false if the map is detached or ctx is done.
 func (m *Map[V]) inOrder(ctx context.Context, f func()) bool {
-	x := &m.index
 	for n := sortKeys; ; n *= 2 { // double the batch, or a fast writer could stay ahead forever
 		done, far := false, false
 		if !still(ctx, m.host, func() {
-			missing := x.updates.count - x.order().count
-			far = missing > sortApart+x.order().count && n == sortKeys
-			if done = !far && x.order().grow(&x.updates, n); done {
+			sorted := m.index.SortedLen()
+			far = m.index.Len()-sorted > sortApart+sorted && n == sortKeys
+			if done = !far && m.index.Sort(n); done {
 				f()
 			}
 		}) {
@@ -65,19 +65,11 @@ func (m *Map[V]) inOrder(ctx context.Context, f func()) bool {
 // sortUnlocked sorts a snapshot of the index without blocking writers. The result is discarded if a
 // key is removed in the meantime.
 func (m *Map[V]) sortApart(ctx context.Context) {
-	x := &m.index
-	var updates []*Update
-	var removed uint64
-	still(ctx, m.host, func() {
-		updates, removed = slices.AppendSeq(make([]*Update, 0, x.updates.count), x.all()), x.order().removed
-	})
-	all := sortedOf(updates)
-	all.removed = removed
-	still(ctx, m.host, func() {
-		if x.order().removed == removed && x.order().count < all.count {
-			x.sorted = &all
-		}
-	})
+	var snapshot *index.Snapshot[Update, updateKey]
+	if still(ctx, m.host, func() { snapshot = m.index.Snapshot() }) {
+		snapshot.Sort()
+		still(ctx, m.host, func() { m.index.UseOrder(snapshot) })
+	}
 }
 
 // readPage reads the next page of the initial state into w. It must run in withSortedIndex. With
@@ -86,7 +78,7 @@ func (m *Map[V]) sortApart(ctx context.Context) {
 func (m *Map[V]) read(w *mapWatcher) {
 	w.page = w.page[:0]
 	keys, bytes := 0, 0
-	for u := range m.index.order().from(&m.index.updates, w.next) {
+	for u := range m.index.From(w.next) {
 		if !strings.HasPrefix(keyOf(u), w.prefix) {
 			break
 		}

@@ -7,14 +7,16 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
 // sequenceState is the state of one list or text: its runs, and their visible elements in order.
 type ordered struct {
-	runs   table[*run]   // by path
-	moved  table[[]*run] // by origin: the concurrent moves of one element
-	away   table[marks]  // by path: the elements of a run that are origins in moves
+	runs   index.Table[*run]   // by path
+	moved  index.Table[[]*run] // by origin: the concurrent moves of one element
+	away   index.Table[marks]  // by path: the elements of a run that are origins in moves
 	list   sequence.List[content]
 	copied atomic.Bool // a snapshot of list was taken since its last change
 }
@@ -71,7 +73,7 @@ func (o *ordered) visible(g *run) marks {
 	if g.outdone || g.shown == nil {
 		return marks{}
 	}
-	return g.left().without(o.away.get(g.shown.Place))
+	return g.left().without(o.away.Get(g.shown.Place))
 }
 
 // resolveMoves updates the moves after rn's insert has changed from was. Of several concurrent
@@ -79,9 +81,9 @@ func (o *ordered) visible(g *run) marks {
 func (o *ordered) settle(g *run, was *Update) {
 	if isMoved(was) {
 		origin := originOf(was)
-		others := slices.DeleteFunc(slices.Clone(o.moved.get(origin)), func(other *run) bool { return other == g })
-		if o.moved.remove(origin); len(others) > 0 {
-			o.moved.set(strings.Clone(origin), others)
+		others := slices.DeleteFunc(slices.Clone(o.moved.Get(origin)), func(other *run) bool { return other == g })
+		if o.moved.Delete(origin); len(others) > 0 {
+			o.moved.Set(strings.Clone(origin), others)
 			o.choose(others)
 		} else {
 			o.setAway(origin, false)
@@ -90,8 +92,8 @@ func (o *ordered) settle(g *run, was *Update) {
 	}
 	if isMoved(g.insert) {
 		origin := originOf(g.insert)
-		all := append(slices.Clone(o.moved.get(origin)), g)
-		o.moved.set(strings.Clone(origin), all)
+		all := append(slices.Clone(o.moved.Get(origin)), g)
+		o.moved.Set(strings.Clone(origin), all)
 		o.choose(all)
 		o.setAway(origin, true)
 	}
@@ -108,18 +110,18 @@ func (o *ordered) setAway(origin string, away bool) {
 	place := origin[:len(origin)-size]
 	var one marks
 	one.set(int(element), int(element)+1)
-	all := o.away.get(place).without(one)
+	all := o.away.Get(place).without(one)
 	if away {
 		all = all.or(one)
 	}
 	store := func() {
 		if all == (marks{}) {
-			o.away.remove(place)
+			o.away.Delete(place)
 		} else {
-			o.away.set(strings.Clone(place), all)
+			o.away.Set(strings.Clone(place), all)
 		}
 	}
-	if g := o.runs.get(place); g != nil {
+	if g := o.runs.Get(place); g != nil {
 		o.change(g, store)
 	} else {
 		store()

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
@@ -42,10 +44,10 @@ type Presence[V any] struct {
 	self    SelfHost
 	members MemberHost // if nil, every node is present
 	codec   Codec[V]
-	nodes   table[*Update]  // the retained update for each node
-	away    map[string]bool // nodes that have a value but are not present; nil without a StandingHost
-	own     *Update         // the last value that this incarnation set; nil if none or deleted
-	last    [1]*Update      // backs the last Effect's Superseded
+	nodes   index.Table[*Update] // the retained update for each node
+	away    map[string]bool      // nodes that have a value but are not present; nil without a StandingHost
+	own     *Update              // the last value that this incarnation set; nil if none or deleted
+	last    [1]*Update           // backs the last Effect's Superseded
 }
 
 // Set sets this node's value. It blocks and fails as [Map.Set] does.
@@ -76,7 +78,7 @@ func (m *Presence[V]) Delete(ctx context.Context) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if u := m.nodes.get(m.self.Self().Node); isLive(u) {
+		if u := m.nodes.Get(m.self.Self().Node); isLive(u) {
 			tx.Put(withdrawal(u))
 		}
 		return nil
@@ -107,7 +109,7 @@ func (m *Presence[V]) All() iter.Seq2[string, V] {
 		names := m.names("")
 		found := make([]*Update, len(names))
 		for i, name := range names {
-			found[i] = m.nodes.get(name)
+			found[i] = m.nodes.Get(name)
 		}
 		m.host.RUnlock(reader)
 		for i, u := range found {
@@ -126,7 +128,7 @@ func (m *Presence[V]) Len() int {
 	}
 	defer m.host.RUnlock(m.host.RLock())
 	n := 0
-	for name := range m.nodes.all() { // order: a sum
+	for name := range m.nodes.All() { // order: a sum
 		if m.shown(name) != nil {
 			n++
 		}
@@ -162,7 +164,7 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 		}
 	}
 	self := m.self.Self()
-	switch u := m.nodes.get(self.Node); {
+	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
 	case m.own != nil && !isLive(u):
 		put(Draft{Value: m.own.Value, Kind: m.own.Kind})
@@ -180,7 +182,7 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 	}
 	slices.Sort(gone)
 	for _, name := range gone {
-		put(withdrawal(m.nodes.get(name)))
+		put(withdrawal(m.nodes.Get(name)))
 	}
 	return due
 }
@@ -189,11 +191,11 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 // particular order.
 func (m *Presence[V]) candidates(yield func(string, *Update) bool) {
 	if m.away == nil {
-		m.nodes.all()(yield)
+		m.nodes.All()(yield)
 		return
 	}
 	for name := range m.away { // order: the caller sorts them
-		if !yield(name, m.nodes.get(name)) {
+		if !yield(name, m.nodes.Get(name)) {
 			return
 		}
 	}
@@ -204,7 +206,7 @@ func (m *Presence[V]) noteAway(node string) {
 	if m.away == nil {
 		return
 	}
-	if isLive(m.nodes.get(node)) && m.shown(node) == nil {
+	if isLive(m.nodes.Get(node)) && m.shown(node) == nil {
 		m.away[strings.Clone(node)] = true // the name may alias an update
 	} else {
 		delete(m.away, node)
@@ -217,7 +219,7 @@ func (m *Presence[V]) Type() string { return "presence" }
 // Apply implements [Model].
 func (m *Presence[V]) Apply(u *Update) Effect {
 	name := nodeOf(u)
-	old := m.nodes.get(name)
+	old := m.nodes.Get(name)
 	if old != nil {
 		switch c := compareRanks(u, old); {
 		case c < 0:
@@ -225,9 +227,9 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 		case c == 0:
 			return Effect{}
 		}
-		m.nodes.remove(name) // the key may alias the old update
+		m.nodes.Delete(name) // the key may alias the old update
 	}
-	m.nodes.set(name, u)
+	m.nodes.Set(name, u)
 	m.noteAway(name)
 	if self := m.writer(); self == u.Replica && self.Node == name {
 		if m.own = u; u.IsTombstone() {
@@ -243,14 +245,14 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 
 // Discard implements [Model].
 func (m *Presence[V]) Discard(u *Update) {
-	if old := m.nodes.get(nodeOf(u)); old != nil && old.Dot == u.Dot {
-		m.nodes.remove(nodeOf(u))
+	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
+		m.nodes.Delete(nodeOf(u))
 		m.noteAway(nodeOf(u))
 	}
 }
 
 // Verify implements [Verifier].
-func (m *Presence[V]) Verify(u *Update) bool { return isHeld(m.nodes.get(nodeOf(u)), u) }
+func (m *Presence[V]) Verify(u *Update) bool { return isHeld(m.nodes.Get(nodeOf(u)), u) }
 
 // Supersedes implements [Model]. It reports whether a and b concern the same node and a is the more
 // recent.
@@ -290,7 +292,7 @@ func (m *Presence[V]) writer() clock.Replica {
 
 // visible returns the update of node if it is present and has a value, and nil otherwise.
 func (m *Presence[V]) shown(node string) *Update {
-	u := m.nodes.get(node)
+	u := m.nodes.Get(node)
 	if !isLive(u) || m.members != nil && m.members.Standing(node, u.Time) != Present {
 		return nil
 	}
@@ -300,7 +302,7 @@ func (m *Presence[V]) shown(node string) *Update {
 // names returns the sorted names of the visible nodes that start with prefix.
 func (m *Presence[V]) names(prefix string) []string {
 	var names []string
-	for name := range m.nodes.all() { // order: sorted below
+	for name := range m.nodes.All() { // order: sorted below
 		if strings.HasPrefix(name, prefix) && m.shown(name) != nil {
 			names = append(names, strings.Clone(name))
 		}

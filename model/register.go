@@ -84,7 +84,7 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		shown := distinct(m.all.groups.get(name))
+		shown := distinct(m.all.groups.Get(name))
 		found, err := m.decode(shown)
 		if err != nil && len(shown) > 1 {
 			return err
@@ -112,7 +112,7 @@ func (m *Register[V]) Delete(ctx context.Context, name string) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if m.all.anyLive(m.all.groups.get(name)) != nil {
+		if m.all.anyLive(m.all.groups.Get(name)) != nil {
 			tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.all.context(name, stableOf(m.host))})
 		}
 		return nil
@@ -127,7 +127,7 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 		return nil
 	}
 	reader := m.host.RLock()
-	group := m.all.groups.get(name)
+	group := m.all.groups.Get(name)
 	m.host.RUnlock(reader)
 	return m.siblings(distinct(group))
 }
@@ -167,8 +167,8 @@ func (m *Register[V]) snapshot() [][]*Update {
 		return nil
 	}
 	reader := m.host.RLock()
-	groups := make([][]*Update, 0, m.all.groups.len())
-	for _, group := range m.all.groups.all() { // order: sorted below
+	groups := make([][]*Update, 0, m.all.groups.Len())
+	for _, group := range m.all.groups.All() { // order: sorted below
 		groups = append(groups, group)
 	}
 	m.host.RUnlock(reader)

@@ -31,7 +31,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
 			read: func(name string) ([]*Update, bool) {
-				shown := distinct(m.all.groups.get(name))
+				shown := distinct(m.all.groups.Get(name))
 				return shown, len(shown) > 0
 			},
 			same:  func(_ string, a, b []*Update) bool { return slices.Equal(a, b) },
@@ -50,7 +50,7 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 // names returns the sorted names of the nonempty registers that start with prefix.
 func (m *Register[V]) names(prefix string) []string {
 	var names []string
-	for name, group := range m.all.groups.all() { // order: sorted below
+	for name, group := range m.all.groups.All() { // order: sorted below
 		if strings.HasPrefix(name, prefix) && m.all.anyLive(group) != nil {
 			names = append(names, strings.Clone(name))
 		}

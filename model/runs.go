@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
@@ -24,10 +26,10 @@ import (
 // later insert could bring the removed elements back. Other nodes write a remove of all elements,
 // and tend adds the tombstone when that is safe.
 type runs struct {
-	names  table[*ordered]
-	odd    table[*run]            // updates with malformed keys; retained, but never read
+	names  index.Table[*ordered]
+	odd    index.Table[*run]      // updates with malformed keys; retained, but never read
 	newest map[clock.Replica]*run // each replica's latest run, which it may still extend
-	idle   table[*run]            // by key: runs with no remaining elements that need a tombstone
+	idle   index.Table[*run]      // by key: runs with no remaining elements that need a tombstone
 	last   []*Update              // backs the last Effect's Superseded
 
 	// lastRun is the run that this handle wrote last. lastDot identifies that write, which may not
@@ -83,15 +85,15 @@ type spot struct {
 func (r *runs) find(u *Update) (spot, *run) {
 	name, place, ok := splitKey(u.Key)
 	s := spot{name, aliasOf(place), ok}
-	if o := r.names.get(name); ok && o != nil {
-		if g := o.runs.get(s.place); g != nil {
+	if o := r.names.Get(name); ok && o != nil {
+		if g := o.runs.Get(s.place); g != nil {
 			return s, g
 		}
 	}
 	if s.valid = ok && sequence.Check(s.place) == nil; s.valid {
 		return s, nil
 	}
-	return s, r.odd.get(keyOf(u))
+	return s, r.odd.Get(keyOf(u))
 }
 
 // apply implements Model.Apply.
@@ -147,16 +149,16 @@ func (r *runs) holds(u *Update) bool {
 // alias one of those updates.
 func (r *runs) put(at spot, u *Update, g *run, updates []*Update) {
 	if !at.valid {
-		r.odd.remove(keyOf(u))
+		r.odd.Delete(keyOf(u))
 		if g.updates = updates; len(updates) > 0 {
-			r.odd.set(keyOf(updates[0]), g)
+			r.odd.Set(keyOf(updates[0]), g)
 		}
 		return
 	}
-	o := r.names.get(at.name)
+	o := r.names.Get(at.name)
 	if o == nil {
 		o = new(ordered)
-		r.names.set(strings.Clone(at.name), o)
+		r.names.Set(strings.Clone(at.name), o)
 	}
 	was := g.insert
 	o.change(g, func() {
@@ -165,12 +167,12 @@ func (r *runs) put(at spot, u *Update, g *run, updates []*Update) {
 			g.count = countOf(g.insert)
 		}
 	})
-	o.runs.remove(at.place)
+	o.runs.Delete(at.place)
 	if len(updates) > 0 {
 		_, place, _ := splitKey(updates[0].Key)
-		o.runs.set(aliasOf(place), g)
-	} else if o.runs.len() == 0 {
-		r.names.remove(at.name)
+		o.runs.Set(aliasOf(place), g)
+	} else if o.runs.Len() == 0 {
+		r.names.Delete(at.name)
 	}
 	if was != g.insert {
 		o.settle(g, was)
@@ -178,9 +180,9 @@ func (r *runs) put(at spot, u *Update, g *run, updates []*Update) {
 	}
 	if idle := g.isIdle(); idle != g.idle {
 		if g.idle = idle; idle {
-			r.idle.set(string(u.Key), g)
+			r.idle.Set(string(u.Key), g)
 		} else {
-			r.idle.remove(keyOf(u))
+			r.idle.Delete(keyOf(u))
 		}
 	}
 }

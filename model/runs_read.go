@@ -15,7 +15,7 @@ func (r *runs) view(h Host, name string, f func(list sequence.List[content])) {
 		return
 	}
 	defer h.RUnlock(h.RLock())
-	if o := r.names.get(name); o != nil {
+	if o := r.names.Get(name); o != nil {
 		f(o.list)
 	} else {
 		f(sequence.List[content]{})
@@ -46,7 +46,7 @@ func (r *runs) copy(h Host, name string) sequence.List[content] {
 		return sequence.List[content]{}
 	}
 	defer h.RUnlock(h.RLock())
-	return r.names.get(name).copy()
+	return r.names.Get(name).copy()
 }
 
 // names returns the sorted names of the nonempty sequences.
@@ -64,7 +64,7 @@ func (r *runs) tendAll(ctx context.Context, a author) error {
 		return ErrDetached
 	}
 	reader := a.host.RLock()
-	due := r.idle.len() > 0
+	due := r.idle.Len() > 0
 	a.host.RUnlock(reader)
 	if !due {
 		return nil
@@ -79,7 +79,7 @@ func (r *runs) tendAll(ctx context.Context, a author) error {
 // holds the lock.
 func (r *runs) sorted(prefix string) []string {
 	var all []string
-	for name, o := range r.names.all() { // order: sorted below
+	for name, o := range r.names.All() { // order: sorted below
 		if o.list.Len() > 0 && strings.HasPrefix(name, prefix) {
 			all = append(all, name)
 		}

@@ -62,7 +62,7 @@ func (r *runs) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bo
 			return strings.Clone(at.name), at.valid && strings.HasPrefix(at.name, cfg.Prefix)
 		},
 		read: func(name string) (sequence.List[content], bool) {
-			list := r.names.get(name).copy()
+			list := r.names.Get(name).copy()
 			return list, list.Len() > 0
 		},
 		same:  func(_ string, a, b sequence.List[content]) bool { return a.Is(b) },

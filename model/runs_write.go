@@ -145,14 +145,14 @@ func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slo
 
 // inLastRun reports whether p is in the run that this node wrote last.
 func (e edit) isOwn(p sequence.Position) bool {
-	return e.own != nil && e.in != nil && e.in.runs.get(p.Place) == e.own
+	return e.own != nil && e.in != nil && e.in.runs.Get(p.Place) == e.own
 }
 
 // extendable returns this node's last insert if chunks can be appended to it between the two
 // neighbors, and nil otherwise.
 func (e edit) extends(after, before sequence.Position, kind Kind, pieces []piece) *Update {
 	g := e.own
-	if e.in == nil || g == nil || g.insert == nil || len(pieces) > 1 || e.in.runs.get(g.shown.Place) != g {
+	if e.in == nil || g == nil || g.insert == nil || len(pieces) > 1 || e.in.runs.Get(g.shown.Place) != g {
 		return nil
 	}
 	own := g.insert
@@ -174,7 +174,7 @@ func (e edit) remove(at, n int) {
 		if n <= 0 {
 			break
 		}
-		g := e.in.runs.get(s.Run.Place)
+		g := e.in.runs.Get(s.Run.Place)
 		m, ok := which[g]
 		if !ok {
 			all = append(all, g)
@@ -192,7 +192,7 @@ func (e edit) remove(at, n int) {
 func (e edit) drop(g *run, which marks) {
 	u := g.insert
 	if isMoved(u) { // remove every known move of the element
-		for _, other := range e.in.moved.get(originOf(u)) {
+		for _, other := range e.in.moved.Get(originOf(u)) {
 			e.tx.Put(Draft{Key: other.insert.Key, Kind: Tombstone})
 		}
 		return
@@ -264,13 +264,13 @@ func (r *runs) isOver(g *run) bool {
 func (r *runs) tend(a author, tx *Tx) {
 	members, _ := a.host.(MemberHost)
 	first, self := members == nil || members.First(), a.self.Self().Node
-	keys := make([]string, 0, r.idle.len())
-	for key := range r.idle.all() { // order: sorted below
+	keys := make([]string, 0, r.idle.Len())
+	for key := range r.idle.All() { // order: sorted below
 		keys = append(keys, key)
 	}
 	slices.Sort(keys)
 	for _, key := range keys {
-		g := r.idle.get(key)
+		g := r.idle.Get(key)
 		mine := slices.ContainsFunc(g.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
 		if (mine || first) && r.mayGo(g, self, members) {
 			tx.Put(Draft{Key: bytesOf(key), Kind: Tombstone})

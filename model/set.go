@@ -10,6 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/value"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
@@ -42,9 +45,9 @@ type Set[T any] struct {
 
 	host  Host
 	codec Codec[T]
-	sets  table[*siblings] // by set name; the siblings are keyed by update key
-	odd   siblings         // updates with malformed keys; retained, but never read
-	past  clock.Timestamp  // updates that expire at or before this time are hidden
+	sets  index.Table[*siblings] // by set name; the siblings are keyed by update key
+	odd   siblings               // updates with malformed keys; retained, but never read
+	past  clock.Timestamp        // updates that expire at or before this time are hidden
 
 	integers bool // elements are integers, which have several encodings
 }
@@ -93,7 +96,7 @@ func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
 }
 
 func (m *Set[T]) drop(tx *Tx, s *siblings, key []byte) {
-	if s.anyLive(s.groups.get(string(key))) != nil {
+	if s.anyLive(s.groups.Get(string(key))) != nil {
 		tx.Put(Draft{Key: key, Kind: Tombstone, Context: s.context(aliasOf(key), stableOf(m.host))})
 	}
 }
@@ -154,23 +157,23 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 	}
 	defer m.host.RUnlock(m.host.RLock())
 	s := m.set(set)
-	return s.anyLive(s.groups.get(aliasOf(key))) != nil || len(m.keysOf(s, key)) > 0
+	return s.anyLive(s.groups.Get(aliasOf(key))) != nil || len(m.keysOf(s, key)) > 0
 }
 
 // presentKeys returns the keys under which the element with the given key is visible in s. Besides
 // key itself, an integer may be present in the encodings of programs that use other integer types.
 func (m *Set[T]) keysOf(s *siblings, key []byte) [][]byte {
 	var keys [][]byte
-	if s.anyLive(s.groups.get(aliasOf(key))) != nil {
+	if s.anyLive(s.groups.Get(aliasOf(key))) != nil {
 		keys = append(keys, key)
 	}
 	if !m.integers {
 		return keys
 	}
 	_, elem, _ := splitKey(key)
-	for _, form := range integerForms(elem) {
+	for _, form := range value.IntegerForms(elem) {
 		other := slices.Concat(key[:len(key)-len(elem)], form)
-		if !bytes.Equal(form, elem) && s.anyLive(s.groups.get(aliasOf(other))) != nil {
+		if !bytes.Equal(form, elem) && s.anyLive(s.groups.Get(aliasOf(other))) != nil {
 			keys = append(keys, other)
 		}
 	}
@@ -225,8 +228,8 @@ func (m *Set[T]) Names() iter.Seq[string] {
 			return
 		}
 		reader := m.host.RLock()
-		names := make([]string, 0, m.sets.len())
-		for name, s := range m.sets.all() { // order: sorted below
+		names := make([]string, 0, m.sets.Len())
+		for name, s := range m.sets.All() { // order: sorted below
 			if s.live > 0 {
 				names = append(names, name)
 			}
@@ -250,7 +253,7 @@ func (m *Set[T]) Apply(u *Update) Effect {
 	if s == nil {
 		name, _, _ := splitKey(u.Key)
 		s = &siblings{past: &m.past}
-		m.sets.set(strings.Clone(name), s)
+		m.sets.Set(strings.Clone(name), s)
 	}
 	return s.apply(u)
 }
@@ -262,8 +265,8 @@ func (m *Set[T]) Discard(u *Update) {
 		return
 	}
 	s.remove(u)
-	if name, _, ok := splitKey(u.Key); ok && s.groups.len() == 0 {
-		m.sets.remove(name)
+	if name, _, ok := splitKey(u.Key); ok && s.groups.Len() == 0 {
+		m.sets.Delete(name)
 	}
 }
 
@@ -295,15 +298,15 @@ func (m *Set[T]) Bind(h Host) error {
 		return err
 	}
 	m.host, m.codec = h, codec
-	if c, ok := codec.(msgpackCodec[T]); ok {
-		m.integers = c.shape.isInteger()
+	if c, ok := codec.(value.Codec[T]); ok {
+		m.integers = c.IsInteger()
 	}
 	return nil
 }
 
 // set returns the named set, or a temporary empty one if it does not exist.
 func (m *Set[T]) set(name string) *siblings {
-	if s := m.sets.get(name); s != nil {
+	if s := m.sets.Get(name); s != nil {
 		return s
 	}
 	return new(siblings)
@@ -315,7 +318,7 @@ func (m *Set[T]) of(u *Update) *siblings {
 	if !ok {
 		return &m.odd
 	}
-	return m.sets.get(name)
+	return m.sets.Get(name)
 }
 
 // An update's key is the set's length-prefixed name, followed by the encoded element.
@@ -328,7 +331,7 @@ func (m *Set[T]) key(set string, elem T) ([]byte, error) {
 func (m *Set[T]) elem(key []byte) (elem T, err error) {
 	_, b, ok := splitKey(key)
 	if !ok {
-		return elem, errMalformed
+		return elem, value.ErrMalformed
 	}
 	if elem, err = m.codec.Decode(b); err != nil {
 		var zero T

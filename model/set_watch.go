@@ -38,7 +38,7 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 			read: func(key string) (struct{}, bool) {
 				name, _, _ := splitKey([]byte(key))
 				s := m.set(name)
-				return struct{}{}, s.anyLive(s.groups.get(key)) != nil
+				return struct{}{}, s.anyLive(s.groups.Get(key)) != nil
 			},
 			same:  func(string, struct{}, struct{}) bool { return true },
 			state: cfg.State,
@@ -59,7 +59,7 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 // prefix.
 func (m *Set[T]) keys(prefix string) []string {
 	var keys []string
-	for name, s := range m.sets.all() { // order: sorted below
+	for name, s := range m.sets.All() { // order: sorted below
 		if !strings.HasPrefix(name, prefix) {
 			continue
 		}

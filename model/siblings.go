@@ -5,6 +5,8 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
@@ -18,7 +20,7 @@ import (
 type siblings struct {
 	// Each group is sorted by compareUpdates and never modified in place, so readers may keep it. A
 	// table key aliases the key of an update in its group.
-	groups table[[]*Update]
+	groups index.Table[[]*Update]
 	live   int              // number of groups with a visible update
 	past   *clock.Timestamp // updates that expire at or before this time are hidden; may be nil
 	last   []*Update        // backs the last Effect's Superseded
@@ -31,7 +33,7 @@ func hasSeen(a, b *Update) bool {
 
 // apply implements Model.Apply.
 func (s *siblings) apply(u *Update) Effect {
-	group := s.groups.get(keyOf(u))
+	group := s.groups.Get(keyOf(u))
 	for _, old := range group {
 		switch {
 		case old.Dot == u.Dot:
@@ -57,7 +59,7 @@ func (s *siblings) apply(u *Update) Effect {
 
 // discard implements Model.Discard.
 func (s *siblings) remove(u *Update) {
-	group := s.groups.get(keyOf(u))
+	group := s.groups.Get(keyOf(u))
 	i := slices.IndexFunc(group, func(o *Update) bool { return o.Dot == u.Dot })
 	if i < 0 {
 		return
@@ -67,7 +69,7 @@ func (s *siblings) remove(u *Update) {
 
 // verify implements Verifier.Verify.
 func (s *siblings) holds(u *Update) bool {
-	return slices.ContainsFunc(s.groups.get(keyOf(u)), func(held *Update) bool { return isHeld(held, u) })
+	return slices.ContainsFunc(s.groups.Get(keyOf(u)), func(held *Update) bool { return isHeld(held, u) })
 }
 
 // put replaces old with group as the siblings of u's key. If any update was dropped, it also
@@ -80,10 +82,10 @@ func (s *siblings) put(u *Update, old, group []*Update) {
 		s.live++
 	}
 	if len(old) > 0 && len(group) <= len(old) {
-		s.groups.remove(keyOf(u))
+		s.groups.Delete(keyOf(u))
 	}
 	if len(group) > 0 {
-		s.groups.set(keyOf(group[0]), group)
+		s.groups.Set(keyOf(group[0]), group)
 	}
 }
 
@@ -92,7 +94,7 @@ func (s *siblings) put(u *Update, old, group []*Update) {
 // sibling's own dot, because members do retain the sibling.
 func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
 	var entries []clock.Entry
-	for _, u := range s.groups.get(key) {
+	for _, u := range s.groups.Get(key) {
 		entries = append(entries, clock.Entry(u.Dot))
 		if u.Time <= stable {
 			continue
@@ -107,7 +109,7 @@ func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
 // visibleUpdates returns the newest visible update of each key, in no particular order.
 func (s *siblings) collect() []*Update {
 	found := make([]*Update, 0, s.live)
-	for _, group := range s.groups.all() { // order: the caller sorts the result
+	for _, group := range s.groups.All() { // order: the caller sorts the result
 		if u := s.anyLive(group); u != nil {
 			found = append(found, u)
 		}
@@ -133,7 +135,7 @@ func (s *siblings) shows(u *Update) bool {
 // expire implements Expirer.Expire. The caller has already advanced expiredThrough to u.Expires. If
 // several siblings expire at the same time, only the first one adjusts the count.
 func (s *siblings) expire(u *Update) {
-	group := s.groups.get(keyOf(u))
+	group := s.groups.Get(keyOf(u))
 	if s.anyLive(group) != nil {
 		return
 	}

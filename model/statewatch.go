@@ -3,6 +3,8 @@ package model
 import (
 	"context"
 	"slices"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 var _ Watcher = (*stateWatcher[int])(nil)
@@ -19,7 +21,7 @@ type stateWatcher[S any] struct {
 	state bool        // whether to report the initial state
 	end   func() bool // yields the StateEnd marker; nil if unwanted or already sent
 
-	shown   table[S] // states that were handed to the loop, or existed at Start
+	shown   index.Table[S] // states that were handed to the loop, or existed at Start
 	pending []stateChange[S]
 	index   map[string]int // position of each key in pending
 	gaps    int            // number of gaps in pending
@@ -41,7 +43,7 @@ func (w *stateWatcher[S]) Start() {
 		if w.state {
 			w.look(key)
 		} else if s, ok := w.read(key); ok {
-			w.shown.set(key, s)
+			w.shown.Set(key, s)
 		}
 	}
 }
@@ -59,7 +61,7 @@ func (w *stateWatcher[S]) Note(c Change) {
 func (w *stateWatcher[S]) look(key string) {
 	c := stateChange[S]{key: key}
 	c.now, c.is = w.read(key)
-	c.old, c.was = w.shown.find(key)
+	c.old, c.was = w.shown.Lookup(key)
 	i, waits := w.index[key]
 	if waits && c.is == w.pending[i].is && (!c.is || w.same(key, c.now, w.pending[i].now)) {
 		w.pending[i].now = c.now
@@ -85,9 +87,9 @@ func (w *stateWatcher[S]) Take() bool {
 	w.pending, w.gaps = nil, 0
 	for key, i := range w.index { // order: the keys are independent
 		if c := &w.taken[i]; c.is {
-			w.shown.set(key, c.now)
+			w.shown.Set(key, c.now)
 		} else {
-			w.shown.remove(key)
+			w.shown.Delete(key)
 		}
 	}
 	w.index = make(map[string]int)

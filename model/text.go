@@ -91,7 +91,7 @@ func (m *Text) Move(ctx context.Context, name string, at, n, to int) error {
 }
 
 func (m *Text) edit(tx *Tx, name string) edit {
-	return edit{&m.runs, m.author, tx, name, m.runs.names.get(name)}
+	return edit{&m.runs, m.author, tx, name, m.runs.names.Get(name)}
 }
 
 // textChunks splits text into chunks that each fit in a run.

@@ -36,16 +36,16 @@ func TestVerifySeesWhatChanged(t *testing.T) {
 		u     *Update
 		wreck func()
 	}{
-		{"a total of a counter", &counter, adds, func() { counter.index.get("k").adds[0].plus ^= 1 }},
-		{"what a reset has seen", &other, resets, func() { other.index.get("k").resets[0].seen[0].plus ^= 1 }},
-		{"a key of a map", &m, value, func() { m.index.remove("k") }},
-		{"an old copy in a map", &m, value, func() { m.index.set(&flipped) }},
-		{"an element of a set", &set, elem, func() { set.sets.remove("k") }},
-		{"a value of a register", &register, value, func() { register.all.groups.remove("k") }},
-		{"an event of a log", &log, event, func() { log.nodes.remove("n") }},
-		{"a truncation of a log", &cutLog, mark, func() { cutLog.nodes.get("n").cut.time++ }},
-		{"what is inserted into a text", &text, insert, func() { text.runs.names.remove("k") }},
-		{"a node's presence", &presence, value, func() { presence.nodes.remove(nodeOf(value)) }},
+		{"a total of a counter", &counter, adds, func() { counter.index.Get("k").adds[0].plus ^= 1 }},
+		{"what a reset has seen", &other, resets, func() { other.index.Get("k").resets[0].seen[0].plus ^= 1 }},
+		{"a key of a map", &m, value, func() { m.index.Delete("k") }},
+		{"an old copy in a map", &m, value, func() { m.index.Delete("k"); m.index.Add(&flipped) }},
+		{"an element of a set", &set, elem, func() { set.sets.Delete("k") }},
+		{"a value of a register", &register, value, func() { register.all.groups.Delete("k") }},
+		{"an event of a log", &log, event, func() { log.nodes.Delete("n") }},
+		{"a truncation of a log", &cutLog, mark, func() { cutLog.nodes.Get("n").cut.time++ }},
+		{"what is inserted into a text", &text, insert, func() { text.runs.names.Delete("k") }},
+		{"a node's presence", &presence, value, func() { presence.nodes.Delete(nodeOf(value)) }},
 	} {
 		if tt.model.Verify(tt.u) {
 			t.Errorf("%s: it is held before it is applied", tt.what)

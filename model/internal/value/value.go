@@ -1,4 +1,19 @@
-package model
+// Package value encodes Go values as msgpack, and guarantees that they read back as written. It is
+// the default codec of package model.
+//
+// The msgpack package silently loses parts of some values, such as the other fields of a struct that
+// embeds a time.Time, and rejects others that could be stored. But its output is what released nodes
+// read, and set elements are identified by their bytes. So a value is stored in the first of three
+// forms that reads back correctly:
+//
+//  1. The output of the msgpack package.
+//  2. The output of exactEncoder, if the msgpack package can decode it. Released nodes read it too.
+//  3. exactPrefix and the output of exactEncoder, which only exactDecoder reads.
+//
+// Most types are not irregular (see traits). Their values always take the first form, unchecked.
+//
+// Encoded values come from the network, so they are validated before they are decoded.
+package value
 
 import (
 	"errors"
@@ -13,7 +28,53 @@ import (
 // released node finds the value undecodable and cannot misread it.
 const exactPrefix = 0xc1
 
-var errMalformed = errors.New("msgpack: malformed value")
+// ErrMalformed indicates that bytes are not a valid encoding.
+var ErrMalformed = errors.New("msgpack: malformed value")
+
+// Codec encodes and decodes values of type V. It is safe for concurrent use.
+type Codec[V any] struct{ shape *shape }
+
+// NewCodec returns the codec for V, and an error if no value of that type can be stored.
+func NewCodec[V any]() (Codec[V], error) {
+	s := shapeOf(reflect.TypeFor[V]())
+	return Codec[V]{s}, s.check()
+}
+
+// IsInteger reports whether values are stored as integers. See [IntegerForms].
+func (c Codec[V]) IsInteger() bool { return c.shape.isInteger() }
+
+// Append appends the encoding of v to b. Equal values have equal encodings. It returns an error if
+// v would not read back correctly.
+func (c Codec[V]) Append(b []byte, v V) ([]byte, error) {
+	if c.shape.isPlain() {
+		return encode(b, v)
+	}
+	return c.appendChecked(b, v)
+}
+
+// appendChecked is separate from Append so that v escapes to the heap only here.
+func (c Codec[V]) appendChecked(b []byte, v V) ([]byte, error) {
+	return appendValue(b, reflect.ValueOf(&v).Elem(), c.shape)
+}
+
+// Decode returns the value encoded in b. It has a fast path for integers, because the msgpack
+// package's overhead would otherwise dominate the cost of a read.
+func (c Codec[V]) Decode(b []byte) (V, error) {
+	var v V
+	if ok, err := decodeInteger(b, &v); ok {
+		return v, err
+	}
+	return c.decode(b)
+}
+
+func (c Codec[V]) decode(b []byte) (V, error) {
+	var v V
+	if err := decodeValue(b, &v, c.shape); err != nil {
+		var zero V
+		return zero, err
+	}
+	return v, nil
+}
 
 // appendValue appends the encoding of v, whose shape is s, or returns why v would not read back.
 func appendValue(b []byte, v reflect.Value, s *shape) ([]byte, error) {

@@ -1,4 +1,4 @@
-package model
+package index
 
 import (
 	"fmt"
@@ -14,29 +14,29 @@ import (
 func TestTableAgainstMap(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		var fast table[int]
+		var fast Table[int]
 		slow := map[string]int{}
 		for step := range rapid.IntRange(1, 8).Draw(t, "steps") {
 			sets := rapid.Bool().Draw(t, "sets")
 			from := rapid.IntRange(0, 600).Draw(t, "from")
 			for i := range rapid.IntRange(0, 600).Draw(t, "changes") {
-				key, before := fmt.Sprint("key", from+i), len(fast.rest)
+				key, before := fmt.Sprint("key", from+i), len(fast.old)
 				if sets {
-					fast.set(key, step)
+					fast.Set(key, step)
 					slow[key] = step
 				} else {
-					fast.remove(key)
+					fast.Delete(key)
 					delete(slow, key)
 				}
-				if before-len(fast.rest) > tableStep+1 {
-					t.Fatalf("%d entries moved at once, at most %d", before-len(fast.rest), tableStep+1)
+				if before-len(fast.old) > migrateStep+1 {
+					t.Fatalf("%d entries moved at once, at most %d", before-len(fast.old), migrateStep+1)
 				}
-				if v, ok := fast.find(key); ok != sets || v != slow[key] || v != fast.get(key) {
+				if v, ok := fast.Lookup(key); ok != sets || v != slow[key] || v != fast.Get(key) {
 					t.Fatalf("find %q: got %d %t, want %d %t", key, v, ok, slow[key], sets)
 				}
 			}
-			if got := maps.Collect(fast.all()); !maps.Equal(got, slow) || fast.len() != len(slow) {
-				t.Fatalf("got %d entries %v, want %v", fast.len(), got, slow)
+			if got := maps.Collect(fast.All()); !maps.Equal(got, slow) || fast.Len() != len(slow) {
+				t.Fatalf("got %d entries %v, want %v", fast.Len(), got, slow)
 			}
 		}
 	})
@@ -50,18 +50,18 @@ func TestTableGivesMemoryBack(t *testing.T) {
 		key[i] = fmt.Sprint("key", i)
 	}
 	for _, stay := range []int{0, 1, n / 50} {
-		var held table[int]
-		before := reachable()
+		var held Table[int]
+		before := liveHeap()
 		for i := range n {
-			held.set(key[i], i)
+			held.Set(key[i], i)
 		}
-		full := reachable() - before
+		full := liveHeap() - before
 		for i := stay; i < n; i++ {
-			held.remove(key[i])
+			held.Delete(key[i])
 		}
-		left := reachable() - before
-		if held.len() != stay {
-			t.Fatalf("%d entries, want %d", held.len(), stay)
+		left := liveHeap() - before
+		if held.Len() != stay {
+			t.Fatalf("%d entries, want %d", held.Len(), stay)
 		}
 		if most := full / 10; full < n*24 || left > most {
 			t.Errorf("%d bytes with %d entries, %d when %d are left; at most %d", full, n, left, stay, most)
@@ -71,7 +71,7 @@ func TestTableGivesMemoryBack(t *testing.T) {
 }
 
 // liveHeap returns the size in bytes of the reachable heap.
-func reachable() int64 {
+func liveHeap() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.GC() // pools are emptied only by the second collection

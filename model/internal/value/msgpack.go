@@ -1,4 +1,4 @@
-package model
+package value
 
 import (
 	"bytes"
@@ -43,7 +43,7 @@ func unmarshal(b []byte, v any, to *shape) (hasTimes bool, err error) {
 	d.Reset(r)
 	err = d.Decode(v)
 	if err == nil && r.Len() > 0 { // a type that decodes itself may read several values
-		return false, errMalformed
+		return false, ErrMalformed
 	}
 	return s.times, err
 }
@@ -58,7 +58,7 @@ type guarded struct {
 
 func (g *guarded) ReadByte() (byte, error) {
 	if _, isOpaque := slices.BinarySearch(g.opaque, int(g.Size())-g.Len()); isOpaque {
-		return 0, errMalformed
+		return 0, ErrMalformed
 	}
 	return g.Reader.ReadByte()
 }
@@ -77,7 +77,7 @@ func (s *scan) all(to *shape) (values int, err error) {
 	for at := 0; at < len(s.b) || values == 0; values++ {
 		end, ok := s.value(at, len(s.b), 0, to)
 		if !ok {
-			return 0, cmp.Or(s.unfit, errMalformed)
+			return 0, cmp.Or(s.unfit, ErrMalformed)
 		}
 		at = end
 	}

@@ -1,4 +1,4 @@
-package model
+package value
 
 import (
 	"bytes"
@@ -392,7 +392,7 @@ func FuzzExactDecoder(f *testing.F) {
 	var v value
 	v.Events, v.Custom.A = map[TimeAndName][]*TimeAndName{{Name: "a"}: {{Name: "b"}}}, [2]any{1, "c"}
 	v.Float.SetPrec(200).SetInt64(3)
-	codec, _ := codecOf[value](nil)
+	codec, _ := NewCodec[value]()
 	b, err := codec.Append(nil, v)
 	if err != nil {
 		f.Fatal(err)

@@ -1,4 +1,4 @@
-package model
+package value
 
 import (
 	"encoding"
@@ -151,7 +151,7 @@ func (e exactFloat) set(f *big.Float) error {
 	// Parsing a decimal takes time that grows with the precision, which comes from the network.
 	digits := strings.TrimLeft(e.Value, "+-")
 	if digits != "0" && digits != "Inf" && !strings.HasPrefix(digits, "0x") || e.Mode > big.ToPositiveInf {
-		return errMalformed
+		return ErrMalformed
 	}
 	if _, _, err := f.SetPrec(uint(e.Prec)).Parse(e.Value, 0); err != nil {
 		return fmt.Errorf("msgpack: big.Float: %w", err)

@@ -1,4 +1,4 @@
-package model
+package value
 
 import (
 	"encoding/binary"
@@ -69,7 +69,7 @@ func integerBits(b []byte) (bits uint64, ok bool) {
 
 // IntegerForms returns every msgpack encoding of the integer encoded in b, shortest first. It
 // returns nil if b is not an integer.
-func integerForms(b []byte) [][]byte {
+func IntegerForms(b []byte) [][]byte {
 	bits, ok := integerBits(b)
 	if !ok {
 		return nil

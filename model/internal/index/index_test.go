@@ -1,40 +1,50 @@
-package model
+package index
 
 import (
 	"fmt"
 	"runtime"
 	"testing"
+	"unsafe"
 
 	"pgregory.net/rapid"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
+type item struct {
+	Key     []byte
+	Version uint64
+}
+
+type itemKey struct{}
+
+func (itemKey) Key(u *item) string { return unsafe.String(unsafe.SliceData(u.Key), len(u.Key)) }
+
+type testIndex = Index[item, itemKey]
+
 // set adds u, or replaces the item with the same key.
-func (x *index) set(u *Update) {
-	if place, old := x.search(keyOf(u)); old != nil {
-		x.replace(place, u)
+func (x *Index[T, K]) set(u *T) {
+	if pos, old := x.Find(x.key(u)); old != nil {
+		x.Replace(pos, u)
 	} else {
-		x.add(u)
+		x.Add(u)
 	}
 }
 
 // check verifies the invariants of the index: its counts, and the layout of its directory.
-func (x *index) check() error {
-	n, placed := 0, make([]bool, x.updates.count)
+func (x *Index[T, K]) check() error {
+	n, placed := 0, make([]bool, x.items.count)
 	var all directory
 	if d := x.segments.Load(); d != nil {
 		all = *d
 	}
 	for i := 0; i < len(all); {
 		s := all[i].Load()
-		places := len(all) >> s.depth
-		if s.depth < 0 || places == 0 || i%places != 0 {
-			return fmt.Errorf("a segment of depth %d at place %d of %d", s.depth, i, len(all))
+		slots := len(all) >> s.depth
+		if s.depth < 0 || slots == 0 || i%slots != 0 {
+			return fmt.Errorf("a segment of depth %d at pos %d of %d", s.depth, i, len(all))
 		}
-		for j := range places {
+		for j := range slots {
 			if all[i+j].Load() != s {
-				return fmt.Errorf("a segment of depth %d lacks one of its places from %d of %d on", s.depth, i, len(all))
+				return fmt.Errorf("a segment of depth %d lacks one of its slots from %d of %d on", s.depth, i, len(all))
 			}
 		}
 		count, passed := 0, make([]uint32, len(s.groups))
@@ -45,11 +55,11 @@ func (x *index) check() error {
 					continue
 				}
 				count++
-				h, place := uint32(e>>32), uint32(e)
-				if int(place) >= x.updates.count || placed[place] {
-					return fmt.Errorf("place %d of %d, twice: %v", place, x.updates.count, int(place) < x.updates.count)
+				h, pos := uint32(e>>32), uint32(e)
+				if int(pos) >= x.items.count || placed[pos] {
+					return fmt.Errorf("pos %d of %d, twice: %v", pos, x.items.count, int(pos) < x.items.count)
 				}
-				placed[place] = true
+				placed[pos] = true
 				if o := all.at(h); o != s {
 					return fmt.Errorf("hash %x is in another segment than its own", h)
 				}
@@ -59,7 +69,7 @@ func (x *index) check() error {
 			}
 		}
 		for j := range s.groups {
-			if got := s.groups[j].passed.Load(); got != passed[j] {
+			if got := s.groups[j].overflow.Load(); got != passed[j] {
 				return fmt.Errorf("group %d counts %d that passed, there are %d", j, got, passed[j])
 			}
 		}
@@ -67,10 +77,10 @@ func (x *index) check() error {
 			return fmt.Errorf("a segment counts %d entries, there are %d", s.count, count)
 		}
 		n += count
-		i += places
+		i += slots
 	}
-	if n != x.updates.count {
-		return fmt.Errorf("%d entries are counted, there are %d", x.updates.count, n)
+	if n != x.items.count {
+		return fmt.Errorf("%d entries are counted, there are %d", x.items.count, n)
 	}
 	return nil
 }
@@ -84,8 +94,8 @@ func TestIndexAgainstMap(t *testing.T) {
 		keys[i] = fmt.Sprint(i)
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		x := index{secret: secretOf(rapid.Uint64().Draw(t, "seed"))}
-		slow := make([]*Update, len(keys)) // indexed by the key's number, which is also the item's version
+		x := testIndex{hasher: newHasher(rapid.Uint64().Draw(t, "seed"))}
+		slow := make([]*item, len(keys)) // indexed by the key's number, which is also the item's version
 		count := 0
 		for range rapid.IntRange(1, 4).Draw(t, "steps") {
 			sets := rapid.Bool().Draw(t, "sets")
@@ -93,19 +103,19 @@ func TestIndexAgainstMap(t *testing.T) {
 			for i := range rapid.IntRange(0, most).Draw(t, "changes") {
 				i += from
 				key := keys[i]
-				x.touch(key)
+				x.Prefetch(key)
 				if slow[i] != nil {
 					count--
 				}
 				if sets {
-					slow[i] = &Update{Key: []byte(key), Dot: clock.Dot{Version: clock.Version(i)}}
+					slow[i] = &item{Key: []byte(key), Version: uint64(i)}
 					x.set(slow[i])
 					count++
 				} else {
-					x.remove(key)
+					x.Delete(key)
 					slow[i] = nil
 				}
-				if got := x.get(key); got != slow[i] {
+				if got := x.Get(key); got != slow[i] {
 					t.Fatalf("get %q: got %v, want %v", key, got, slow[i])
 				}
 			}
@@ -113,12 +123,12 @@ func TestIndexAgainstMap(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, u := range slow {
-				if u != nil && x.get(keys[i]) != u {
-					t.Fatalf("get %q: got %v, want %v", keys[i], x.get(keys[i]), u)
+				if u != nil && x.Get(keys[i]) != u {
+					t.Fatalf("get %q: got %v, want %v", keys[i], x.Get(keys[i]), u)
 				}
 			}
 			n, seen := 0, make([]bool, len(keys))
-			for u := range x.all() {
+			for u := range x.All() {
 				if n++; seen[u.Version] || slow[u.Version] != u {
 					t.Fatalf("all has %q twice, or another one than %v", u.Key, slow[u.Version])
 				}
@@ -140,10 +150,10 @@ func TestIndexOfLikeHashes(t *testing.T) {
 		"begin alike": func(i int) uint32 { return uint32(i) + 1 },
 		"end alike":   func(i int) uint32 { return uint32(i)<<16 | 1 },
 	} {
-		var x index
-		all := make([]*Update, n)
+		var x testIndex
+		all := make([]*item, n)
 		for i := range all {
-			all[i] = &Update{Key: fmt.Append(nil, i)}
+			all[i] = &item{Key: fmt.Append(nil, i)}
 			x.addHash(hash(i), all[i])
 		}
 		if err := x.check(); err != nil {
@@ -156,14 +166,14 @@ func TestIndexOfLikeHashes(t *testing.T) {
 				groups, last = groups+len(s.groups), s
 			}
 		}
-		if slots := groups * groupLen; slots > 8*n || len(segments) > n/8 {
-			t.Errorf("%s: room for %d entries in %d places, for %d", name, slots, len(segments), n)
+		if slots := groups * groupSize; slots > 8*n || len(segments) > n/8 {
+			t.Errorf("%s: room for %d entries in %d slots, for %d", name, slots, len(segments), n)
 		}
 		for i, u := range all {
-			if _, got := x.searchHash(hash(i), keyOf(u)); got != u {
+			if _, got := x.findHash(hash(i), string(u.Key)); got != u {
 				t.Fatalf("%s: %q is not found", name, u.Key)
 			}
-			if _, got := x.searchHash(hash(i), "x"+keyOf(u)); got != nil {
+			if _, got := x.findHash(hash(i), "x"+string(u.Key)); got != nil {
 				t.Fatalf("%s: another key than %q is found", name, u.Key)
 			}
 		}
@@ -173,8 +183,8 @@ func TestIndexOfLikeHashes(t *testing.T) {
 // For every key length, flipping one bit of a key flips each bit of its hash about half the time.
 func TestIndexHash(t *testing.T) {
 	t.Parallel()
-	c := secretOf(1)
-	other := secretOf(2)
+	c := newHasher(1)
+	other := newHasher(2)
 	for n := 1; n <= 40; n++ {
 		key := make([]byte, n)
 		const tries = 64
@@ -207,23 +217,23 @@ func TestIndexHash(t *testing.T) {
 // An entry takes about 20 bytes, and removing most or all entries releases most of the memory.
 func TestIndexGivesMemoryBack(t *testing.T) {
 	const n = 10_000
-	all := make([]Update, n)
+	all := make([]item, n)
 	for i := range all {
 		all[i].Key = fmt.Append(nil, "key", i)
 	}
 	for _, stay := range []int{0, 1, n / 50} {
-		var held index
-		before := reachable()
+		var held testIndex
+		before := liveHeap()
 		for i := range all {
 			held.set(&all[i])
 		}
-		full := reachable() - before
+		full := liveHeap() - before
 		for i := stay; i < n; i++ {
-			held.remove(keyOf(&all[i]))
+			held.Delete(string(all[i].Key))
 		}
-		left := reachable() - before
-		if held.updates.count != stay {
-			t.Fatalf("%d entries, want %d", held.updates.count, stay)
+		left := liveHeap() - before
+		if held.items.count != stay {
+			t.Fatalf("%d entries, want %d", held.items.count, stay)
 		}
 		if most := full / 10; full < n*12 || full > n*32 || left > most {
 			t.Errorf("%d bytes with %d entries, %d when %d are left; at most %d", full, n, left, stay, most)

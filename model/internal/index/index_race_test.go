@@ -1,4 +1,4 @@
-package model
+package index
 
 import (
 	"fmt"
@@ -6,8 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
 // A concurrent reader finds nothing, or an item that the key had at some point during the call. It
@@ -24,7 +22,7 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 		keys[i] = fmt.Sprint(i)
 	}
 	var (
-		x       = index{secret: secretOf(1)}
+		x       = testIndex{hasher: newHasher(1)}
 		written [n]atomic.Uint64 // the newest version stored for each key
 		stop    atomic.Bool
 		readers sync.WaitGroup
@@ -38,12 +36,12 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 			for random := rand.New(rand.NewPCG(1, r)); !stop.Load(); {
 				i := random.IntN(n)
 				least := written[i].Load()
-				u := x.get(keys[i])
+				u := x.Get(keys[i])
 				if u == nil {
 					continue
 				}
 				first()
-				if string(u.Key) != keys[i] || uint64(u.Version) < least {
+				if string(u.Key) != keys[i] || u.Version < least {
 					t.Errorf("get %q: got version %d of %q, at least %d was there", keys[i], u.Version, u.Key, least)
 					return
 				}
@@ -53,7 +51,7 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 	version, random := uint64(0), rand.New(rand.NewPCG(2, 2))
 	set := func(i int) {
 		version++
-		x.set(&Update{Key: []byte(keys[i]), Dot: clock.Dot{Version: clock.Version(version)}})
+		x.set(&item{Key: []byte(keys[i]), Version: version})
 		written[i].Store(version)
 	}
 	for tide := range tides {
@@ -70,7 +68,7 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 			found.Wait()         // the readers may start late
 		}
 		for _, i := range random.Perm(n)[:goes] {
-			x.remove(keys[i])
+			x.Delete(keys[i])
 		}
 	}
 	stop.Store(true)
@@ -80,19 +78,19 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 // A reader with a stale position gets nil.
 func TestRollOfWhatIsGone(t *testing.T) {
 	t.Parallel()
-	var r roll
+	var r array[item]
 	if r.at(0) != nil {
 		t.Error("an empty roll has an update")
 	}
 	const n = 2*pageLen + pageLen/2
 	for range n {
-		r.add(&Update{})
+		r.push(&item{})
 	}
 	for range n {
-		r.drop()
-		for place := uint32(r.count); place < n; place += pageLen / 4 {
-			if r.at(place) != nil {
-				t.Fatalf("there is an update at place %d of %d", place, r.count)
+		r.pop()
+		for pos := uint32(r.count); pos < n; pos += pageLen / 4 {
+			if r.at(pos) != nil {
+				t.Fatalf("there is an update at pos %d of %d", pos, r.count)
 			}
 		}
 	}
@@ -101,14 +99,14 @@ func TestRollOfWhatIsGone(t *testing.T) {
 // Adding a page never overwrites an entry in a page list that a reader may still hold.
 func TestRollKeepsOldLists(t *testing.T) {
 	t.Parallel()
-	var r roll
+	var r array[item]
 	for range pageLen + 1 {
-		r.add(&Update{})
+		r.push(&item{})
 	}
 	list := *r.pages.Load()
 	last := &list[1][0]
-	r.drop()
-	r.add(&Update{})
+	r.pop()
+	r.push(&item{})
 	if &list[1][0] != last {
 		t.Error("a page was put into a list that is in use")
 	}

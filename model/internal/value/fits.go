@@ -1,9 +1,10 @@
-package model
+package value
 
 import (
 	"fmt"
 	"math"
 	"reflect"
+	"unsafe"
 
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
@@ -36,14 +37,16 @@ func (s *shape) field(i int, name string) *shape {
 // a string.
 func nameOf(value []byte) string {
 	if msgpcode.IsFixedString(value[0]) {
-		return aliasOf(value[1:])
+		return unsafeString(value[1:])
 	}
 	h, ok := headOf(value)
 	if !ok || !isText(value[0]) {
 		return ""
 	}
-	return aliasOf(value[h.size:])
+	return unsafeString(value[h.size:])
 }
+
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 func isText(code byte) bool {
 	return msgpcode.IsString(code) || msgpcode.IsBin(code)

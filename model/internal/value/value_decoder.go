@@ -1,4 +1,4 @@
-package model
+package value
 
 import (
 	"bytes"
@@ -31,7 +31,7 @@ func decodeExact(b []byte, v reflect.Value, s *shape) error {
 		return err
 	}
 	if d.r.Len() > 0 {
-		return errMalformed
+		return ErrMalformed
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ func (d *exactDecoder) rest() []byte { return d.b[len(d.b)-d.r.Len():] }
 func (d *exactDecoder) value(v reflect.Value, s *shape) error {
 	h, ok := headOf(d.rest())
 	if !ok || h.values > d.r.Len() {
-		return errMalformed
+		return ErrMalformed
 	}
 	if d.rest()[0] == msgpcode.Nil {
 		v.SetZero()
@@ -79,7 +79,7 @@ func (d *exactDecoder) delegate(v reflect.Value, s *shape) (err error) {
 	if s.numbers {
 		check := scan{b: d.rest()}
 		if _, ok := check.value(0, len(check.b), 0, s); !ok {
-			return cmp.Or(check.unfit, errMalformed)
+			return cmp.Or(check.unfit, ErrMalformed)
 		}
 	}
 	if err := d.dec.DecodeValue(v); err != nil {

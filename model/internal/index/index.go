@@ -1,0 +1,375 @@
+// Package index provides the containers in which the data types look up their state by key. Both
+// grow and shrink incrementally, so that no single change takes long.
+//
+// [Index] is compact, allows lock-free reads, and can iterate in key order. [Table] is a plain map
+// that releases memory when it shrinks.
+package index
+
+import (
+	"encoding/binary"
+	"iter"
+	"math/bits"
+	"sync/atomic"
+	"unsafe"
+)
+
+// Keyer extracts the key of an item. It is called on its zero value.
+type Keyer[T any] interface {
+	Key(item *T) string
+}
+
+// Index is an extendible hash table of immutable items, at most one per key. It stores no keys of
+// its own, so an entry takes about 20 bytes. The zero value is empty.
+//
+// Get, Find, At, and Prefetch may run concurrently with one writer. An item that they return was in
+// the index at some point during the call. But they can miss an item that is being moved, so a
+// caller that needs to be sure of a miss must retry with writers excluded.
+//
+// The hash table holds positions in an array instead of pointers. The garbage collector scans that
+// array sequentially, and finds items that were allocated together next to each other. Pointers in
+// hash order would make it jump all over the heap.
+type Index[T any, K Keyer[T]] struct {
+	hasher   hasher
+	segments atomic.Pointer[directory] // nil until the first Add
+	items    array[T]
+	order    *order // allocated on demand; see sorted
+}
+
+// directory maps the top bits of a hash to a segment. Its length is a power of two, and adjacent
+// slots may share a segment. No slot is nil.
+type directory []atomic.Pointer[segment]
+
+// segment holds all entries whose hashes share their top depth bits. Readers use only groups.
+type segment struct {
+	groups []group // probed linearly, starting at an entry's home
+	count  int
+	depth  int
+}
+
+// group is a bucket that fills one cache line.
+type group struct {
+	entries  [groupSize]atomic.Uint64 // see entry; 0 is a free slot
+	overflow atomic.Uint32            // number of entries that probed past this group
+	_        uint32
+}
+
+// entry packs an item's hash and its position in the array.
+func entry(h, pos uint32) uint64 { return uint64(h)<<32 | uint64(pos) }
+
+const (
+	groupSize = 7
+	// minGroups is the initial size of the first segment.
+	minGroups = 3
+	// maxGroups is the size, 24 KiB, at which a segment is split. That takes about 10 µs.
+	maxGroups = 128 * minGroups
+)
+
+// capacity returns the maximum number of entries in a segment with the given number of groups.
+func capacity(groups int) int { return (groups*groupSize*7 + 7) / 8 }
+
+// Seed seeds the hash function, so that an attacker cannot choose keys that collide. The index must
+// be empty.
+func (x *Index[T, K]) Seed(seed uint64) { x.hasher = newHasher(seed) }
+
+// Len returns the number of items.
+func (x *Index[T, K]) Len() int { return x.items.count }
+
+// Get returns the item with the given key, or nil if there is none.
+func (x *Index[T, K]) Get(key string) *T {
+	_, item := x.findHash(x.hasher.hash(key), key)
+	return item
+}
+
+// Find is like Get, but also returns the item's position, which is valid until the next Delete.
+func (x *Index[T, K]) Find(key string) (pos uint32, item *T) {
+	return x.findHash(x.hasher.hash(key), key)
+}
+
+// At returns the item at pos, or nil if there is none.
+func (x *Index[T, K]) At(pos uint32) *T { return x.items.at(pos) }
+
+func (x *Index[T, K]) key(item *T) string {
+	var k K
+	return k.Key(item)
+}
+
+func (x *Index[T, K]) findHash(h uint32, key string) (pos uint32, item *T) {
+	dir := x.segments.Load()
+	if dir == nil {
+		return 0, nil
+	}
+	s := dir.at(h)
+	i := s.home(h)
+	for range s.groups {
+		g := &s.groups[i]
+		for j := range g.entries {
+			e := g.entries[j].Load()
+			if uint32(e>>32) != h {
+				continue
+			}
+			if item := x.items.at(uint32(e)); item != nil && x.key(item) == key {
+				return uint32(e), item
+			}
+		}
+		if g.overflow.Load() == 0 {
+			break
+		}
+		i = s.next(i)
+	}
+	return 0, nil
+}
+
+// Prefetch loads the cache line that a lookup of key reads first, so that the cache misses of
+// several lookups overlap. The caller must use the result, or the load may be optimized away.
+func (x *Index[T, K]) Prefetch(key string) uint32 {
+	dir := x.segments.Load()
+	if dir == nil {
+		return 0
+	}
+	h := x.hasher.hash(key)
+	s := dir.at(h)
+	return s.groups[s.home(h)].overflow.Load()
+}
+
+// Add adds an item, whose key must not be in the index.
+func (x *Index[T, K]) Add(item *T) { x.addHash(x.hasher.hash(x.key(item)), item) }
+
+func (x *Index[T, K]) addHash(h uint32, item *T) {
+	dir := x.segments.Load()
+	if dir == nil {
+		dir = newDirectory(&segment{groups: make([]group, minGroups)})
+		x.segments.Store(dir)
+	}
+	for {
+		s := dir.at(h)
+		if s.count < capacity(len(s.groups)) {
+			s.add(entry(h, x.items.push(item)))
+			return
+		}
+		dir = x.grow(s, h)
+	}
+}
+
+// Replace replaces the item at pos with one that has the same key.
+func (x *Index[T, K]) Replace(pos uint32, item *T) { x.items.set(pos, item) }
+
+// Delete removes the item with the given key, if there is one.
+func (x *Index[T, K]) Delete(key string) {
+	h := x.hasher.hash(key)
+	pos, item := x.findHash(h, key)
+	if item == nil {
+		return
+	}
+	x.removeSorted(pos)
+	dir := x.segments.Load()
+	s := dir.at(h)
+	s.remove(entry(h, pos))
+	if last, item := x.items.last(); last != pos { // fill the gap with the last item
+		x.items.set(pos, item)
+		lastHash := x.hasher.hash(x.key(item))
+		dir.at(lastHash).replace(entry(lastHash, last), entry(lastHash, pos))
+	}
+	x.items.pop()
+	if s.count < len(s.groups)*groupSize/4 {
+		x.shrink(s, h)
+	}
+}
+
+// All iterates over the items in no particular order. The index must not change meanwhile.
+func (x *Index[T, K]) All() iter.Seq[*T] { return x.items.all() }
+
+// grow makes room in the full segment s, to which hash h belongs, and returns the current directory.
+// It splits s if it has reached maxGroups, and otherwise doubles it. It also doubles s if a split
+// would make the directory too large for the number of items, which takes nearly equal hashes.
+func (x *Index[T, K]) grow(s *segment, h uint32) *directory {
+	dir := x.segments.Load()
+	n := len(s.groups)
+	if n < maxGroups || 1<<s.depth == len(*dir) && len(*dir) > x.items.count/64 {
+		dir.put(s.resized(2*n), h)
+		return dir
+	}
+	if 1<<s.depth == len(*dir) {
+		doubled := make(directory, 2*len(*dir))
+		for i := range doubled {
+			doubled[i].Store((*dir)[i/2].Load())
+		}
+		dir = &doubled
+		x.segments.Store(dir)
+	}
+	s.depth++
+	half := &segment{groups: make([]group, n), depth: s.depth}
+	bit := uint32(1) << (32 - s.depth)
+	for e := range s.all() {
+		if uint32(e>>32)&bit != 0 {
+			half.add(e)
+		}
+	}
+	dir.put(half, h|bit) // publish the entries before removing them from s
+	for e := range half.all() {
+		s.remove(e)
+	}
+	return dir
+}
+
+// shrink releases memory from the sparse segment s, to which hash h belongs. It merges s with its
+// buddy, or halves s if it is the only segment.
+func (x *Index[T, K]) shrink(s *segment, h uint32) {
+	dir := x.segments.Load()
+	n := len(s.groups)
+	if s.depth == 0 {
+		if n > minGroups && s.count < n*groupSize/8 {
+			dir.put(s.resized(n/2), h)
+		}
+		return
+	}
+	buddy := dir.at(h ^ 1<<(32-s.depth))
+	if buddy.depth != s.depth || s.count+buddy.count > capacity(n)/2 {
+		return
+	}
+	for e := range buddy.all() {
+		s.add(e)
+	}
+	if s.depth--; s.depth == 0 {
+		x.segments.Store(newDirectory(s))
+		return
+	}
+	dir.put(s, h)
+}
+
+func newDirectory(s *segment) *directory {
+	dir := make(directory, 1)
+	dir[0].Store(s)
+	return &dir
+}
+
+// at returns the segment for hash h.
+func (d *directory) at(h uint32) *segment { return (*d)[d.slot(h)].Load() }
+
+func (d *directory) slot(h uint32) uint32 { return h >> (33 - bits.Len(uint(len(*d)))) }
+
+// put stores s in all of its slots, which include the slot for hash h.
+func (d *directory) put(s *segment, h uint32) {
+	n := len(*d) >> s.depth
+	first := int(d.slot(h)) &^ (n - 1)
+	for i := range n {
+		(*d)[first+i].Store(s)
+	}
+}
+
+// home returns the first group to probe for hash h. It uses the low bits, because the top bits are
+// the same throughout a segment.
+func (s *segment) home(h uint32) int { return int(uint64(h&0xffff) * uint64(len(s.groups)) >> 16) }
+
+// next returns the group to probe after group i.
+func (s *segment) next(i int) int {
+	if i++; i < len(s.groups) {
+		return i
+	}
+	return 0
+}
+
+// add adds an entry. The segment must not be full.
+func (s *segment) add(e uint64) {
+	for i := s.home(uint32(e >> 32)); ; i = s.next(i) {
+		g := &s.groups[i]
+		if j := g.find(0); j < groupSize {
+			g.entries[j].Store(e)
+			s.count++
+			return
+		}
+		g.overflow.Add(1)
+	}
+}
+
+// replace replaces an existing entry with one that has the same hash.
+func (s *segment) replace(from, to uint64) {
+	for i := s.home(uint32(from >> 32)); ; i = s.next(i) {
+		g := &s.groups[i]
+		if j := g.find(from); j < groupSize {
+			g.entries[j].Store(to)
+			return
+		}
+	}
+}
+
+// remove removes an existing entry.
+func (s *segment) remove(e uint64) {
+	for i := s.home(uint32(e >> 32)); ; i = s.next(i) {
+		g := &s.groups[i]
+		if j := g.find(e); j < groupSize {
+			g.entries[j].Store(0)
+			s.count--
+			return
+		}
+		g.overflow.Add(^uint32(0))
+	}
+}
+
+func (s *segment) all() iter.Seq[uint64] {
+	return func(yield func(e uint64) bool) {
+		for i := range s.groups {
+			g := &s.groups[i]
+			for j := range g.entries {
+				if e := g.entries[j].Load(); e != 0 && !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// resized returns a copy of s with n groups.
+func (s *segment) resized(n int) *segment {
+	other := &segment{groups: make([]group, n), depth: s.depth}
+	for e := range s.all() {
+		other.add(e)
+	}
+	return other
+}
+
+// find returns the index of e in g, or groupSize if it is not there.
+func (g *group) find(e uint64) int {
+	for j := range g.entries {
+		if g.entries[j].Load() == e {
+			return j
+		}
+	}
+	return groupSize
+}
+
+// hasher is a keyed hash function. The zero value works, but is predictable.
+type hasher struct{ a, b uint64 }
+
+// Arbitrary constants with well-mixed bits.
+const (
+	mixA = 0x9e3779b97f4a7c15
+	mixB = 0xc2b2ae3d27d4eb4f
+)
+
+func newHasher(seed uint64) hasher { return hasher{fold(seed^mixA, mixB), fold(seed^mixB, mixA)} }
+
+// hash returns the hash of key. It is never 0, so that no entry looks like a free slot.
+func (c *hasher) hash(key string) uint32 {
+	b := unsafe.Slice(unsafe.StringData(key), len(key))
+	h, k := c.a^mixA^uint64(len(b)), c.b^mixB
+	for ; len(b) > 16; b = b[16:] {
+		h = fold(binary.LittleEndian.Uint64(b)^k, binary.LittleEndian.Uint64(b[8:])^h)
+	}
+	var first, last uint64
+	switch n := len(b); {
+	case n >= 8:
+		first, last = binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[n-8:])
+	case n >= 4:
+		first, last = uint64(binary.LittleEndian.Uint32(b)), uint64(binary.LittleEndian.Uint32(b[n-4:]))
+	case n > 0:
+		first, last = uint64(b[0]), uint64(b[n/2])<<8|uint64(b[n-1])
+	}
+	h = fold(fold(first^k, last^h)^mixA, k)
+	return max(uint32(h>>32), 1)
+}
+
+// fold returns the XOR of the two halves of the 128-bit product of a and b.
+func fold(a, b uint64) uint64 {
+	hi, lo := bits.Mul64(a, b)
+	return hi ^ lo
+}

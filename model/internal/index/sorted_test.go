@@ -1,0 +1,126 @@
+package index
+
+import (
+	"fmt"
+	"math/rand"
+	"slices"
+	"testing"
+)
+
+// After any mix of adds, removes, and partial sorts, the sorted prefix is in key order and its
+// blocks are reasonably full.
+func TestSortedAgainstObvious(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewSource(1))
+	for _, most := range []int{10, 5000} {
+		var x testIndex
+		var keys []string
+		for step := range 30_000 {
+			switch n := rng.Intn(100); {
+			case n < 2:
+				x.Sort(rng.Intn(2 * most))
+			case len(keys) > 0 && (len(keys) >= most || n < 40 || step > 20_000 && n < 80):
+				i := rng.Intn(len(keys))
+				x.Delete(keys[i])
+				keys[i] = keys[len(keys)-1]
+				keys = keys[:len(keys)-1]
+			default:
+				key := fmt.Sprint("k", rng.Int63())
+				x.Add(&item{Key: []byte(key)})
+				keys = append(keys, key)
+			}
+			if step%500 == 0 {
+				checkSorted(t, &x)
+			}
+		}
+		for !x.Sort(100) {
+		}
+		checkSorted(t, &x)
+		slices.Sort(keys)
+		for range 100 {
+			from := fmt.Sprint("k", rng.Int63())
+			var got []string
+			for u := range x.From(from) {
+				got = append(got, string(u.Key))
+			}
+			i, _ := slices.BinarySearch(keys, from)
+			if !slices.Equal(got, keys[i:]) {
+				t.Fatalf("from %s: %d keys, want %d", from, len(got), len(keys)-i)
+			}
+		}
+		for _, key := range keys {
+			x.Delete(key)
+		}
+		if x.sorted().count != 0 || len(x.sorted().blocks) != 0 {
+			t.Errorf("%d positions in %d blocks are left of nothing", x.sorted().count, len(x.sorted().blocks))
+		}
+	}
+}
+
+func checkSorted(t *testing.T, x *testIndex) {
+	t.Helper()
+	var positions []uint32
+	for _, b := range x.sorted().blocks {
+		positions = append(positions, b...)
+	}
+	if !slices.IsSortedFunc(positions, func(a, b uint32) int {
+		return slices.Compare(x.items.at(a).Key, x.items.at(b).Key)
+	}) {
+		t.Fatal("not in order")
+	}
+	if n, most := len(x.sorted().blocks), 2+len(positions)/(blockLen/16); n > most {
+		t.Errorf("%d blocks for %d positions, want at most %d", n, len(positions), most)
+	}
+	slices.Sort(positions)
+	for i, pos := range positions {
+		if int(pos) != i {
+			t.Fatalf("pos %d of %d is %d", i, len(positions), pos)
+		}
+	}
+	if len(positions) != x.sorted().count {
+		t.Errorf("%d positions, but it counts %d", len(positions), x.sorted().count)
+	}
+}
+
+func TestSortedOf(t *testing.T) {
+	t.Parallel()
+	var x testIndex
+	for i := range 5000 {
+		x.Add(&item{Key: fmt.Append(nil, i*7919%5000)})
+	}
+	stale := x.Snapshot()
+	x.Delete("0")
+	snapshot := x.Snapshot()
+	stale.Sort()
+	snapshot.Sort()
+	if x.UseOrder(stale); x.SortedLen() != 0 {
+		t.Errorf("SortedLen = %d after a snapshot that predates a Delete, want 0", x.SortedLen())
+	}
+	if x.UseOrder(snapshot); x.SortedLen() != x.Len() {
+		t.Errorf("SortedLen = %d after a current snapshot, want %d", x.SortedLen(), x.Len())
+	}
+	checkSorted(t, &x)
+	for i := range 5000 {
+		x.Add(&item{Key: fmt.Append(nil, "k", i)})
+		x.Delete(fmt.Sprint(i))
+	}
+	checkSorted(t, &x)
+}
+
+// BenchmarkSort sorts the keys of an index incrementally.
+func BenchmarkSorted(b *testing.B) {
+	for _, n := range []int{20_000, 200_000} {
+		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
+			var x testIndex
+			for _, i := range rand.Perm(n) {
+				x.Add(&item{Key: fmt.Appendf(nil, "some-key-%08d", i)})
+			}
+			for b.Loop() {
+				x.order = nil
+				for !x.Sort(512) {
+				}
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/key")
+		})
+	}
+}
