@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"bytes"
 	"cmp"
 	"context"
@@ -100,7 +101,7 @@ func TestRecordsKeepTheLaws(t *testing.T) {
 			}
 			return all
 		},
-		Cases: *lawCases, Seed: *lawSeed,
+		Cases: 50,
 	})
 }
 
@@ -108,7 +109,7 @@ func TestRecordsKeepTheLaws(t *testing.T) {
 // attached like a built-in one and tested with package modeltest.
 func Example_custom() {
 	var records Records
-	attach(&records) // in a real program: node.Attach("records", &records)
+	testhost.Attach(&records) // in a real program: node.Attach("records", &records)
 
 	ctx := context.Background()
 	for _, n := range []int{7, 9, 8} {

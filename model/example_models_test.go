@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,7 @@ import (
 
 func ExampleCounter() {
 	var hits model.Counter
-	attach(&hits) // in a real program: node.Attach("hits", &hits)
+	testhost.Attach(&hits) // in a real program: node.Attach("hits", &hits)
 
 	ctx := context.Background()
 	_ = hits.Add(ctx, "/home", 1)
@@ -29,7 +30,7 @@ func ExampleCounter() {
 
 func ExampleSet() {
 	var carts model.Set[string]
-	attach(&carts)
+	testhost.Attach(&carts)
 
 	ctx := context.Background()
 	_ = carts.Add(ctx, "amy", "tea", "rice")
@@ -48,13 +49,13 @@ func ExampleSet() {
 // Two nodes set a register concurrently. Both values are kept until Resolve merges them.
 func ExampleRegister_Resolve() {
 	var here, there model.Register[string]
-	a, b := attach(&here), attach(&there)
-	b.replica.Node = "b"
+	a, b := testhost.Attach(&here), testhost.Attach(&there)
+	b.Replica.Node = "b"
 
 	ctx := context.Background()
 	_ = here.Set(ctx, "title", "On gossip")
 	_ = there.Set(ctx, "title", "On rumours")
-	a.receive(b.log[0]) // in a real program, the nodes deliver updates
+	a.Receive(b.Log[0]) // in a real program, the nodes deliver updates
 
 	for _, s := range here.Values("title") {
 		fmt.Println(s.Replica.Node, s.Value)
@@ -72,7 +73,7 @@ func ExampleRegister_Resolve() {
 
 func ExampleLog() {
 	var audit model.Log[string]
-	attach(&audit)
+	testhost.Attach(&audit)
 
 	ctx := context.Background()
 	_ = audit.Append(ctx, "amy came", "amy went")
@@ -90,7 +91,7 @@ func ExampleLog() {
 func ExamplePresence() {
 	type role struct{ Name, Zone string }
 	var roles model.Presence[role]
-	attach(&roles) // as node a
+	testhost.Attach(&roles) // as node a
 
 	ctx := context.Background()
 	_ = roles.Set(ctx, role{"web", "north"})
@@ -104,7 +105,7 @@ func ExamplePresence() {
 
 func ExampleList() {
 	var tasks model.List[string]
-	attach(&tasks) // in a real program: node.Attach("tasks", &tasks)
+	testhost.Attach(&tasks) // in a real program: node.Attach("tasks", &tasks)
 
 	ctx := context.Background()
 	_ = tasks.Append(ctx, "today", "cook", "eat", "shop")
@@ -123,18 +124,18 @@ func ExampleList() {
 // Two nodes edit the same text concurrently, and a cursor keeps its place.
 func ExampleText() {
 	var here, there model.Text
-	a, b := attach(&here), attach(&there)
-	b.replica.Node = "b"
+	a, b := testhost.Attach(&here), testhost.Attach(&there)
+	b.Replica.Node = "b"
 
 	ctx := context.Background()
 	_ = here.Insert(ctx, "note", 0, "buy tea")
-	b.receive(a.log[0]) // in a real program, the nodes deliver updates
+	b.Receive(a.Log[0]) // in a real program, the nodes deliver updates
 
 	cursor := here.Cursor("note", 4) // before "tea"
 	_ = here.Insert(ctx, "note", 7, " and rice")
 	_ = there.Replace(ctx, "note", 0, 3, "do not buy")
-	for _, u := range b.log[1:] {
-		a.receive(u)
+	for _, u := range b.Log[1:] {
+		a.Receive(u)
 	}
 	fmt.Println(here.Get("note"))
 	fmt.Println(here.Slice("note", here.Index("note", cursor), 3))

@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"fmt"
 
@@ -9,7 +10,7 @@ import (
 
 func ExampleMap() {
 	var colours model.Map[string]
-	attach(&colours) // in a real program: node.Attach("colours", &colours)
+	testhost.Attach(&colours) // in a real program: node.Attach("colours", &colours)
 
 	ctx := context.Background()
 	_ = colours.Set(ctx, "sky", "blue")
@@ -24,7 +25,7 @@ func ExampleMap() {
 
 func ExampleMap_Update() {
 	var visits model.Map[int]
-	attach(&visits)
+	testhost.Attach(&visits)
 
 	ctx := context.Background()
 	for range 3 {
@@ -37,7 +38,7 @@ func ExampleMap_Update() {
 // A watch waits for changes until the loop exits or its context is done.
 func ExampleMap_Watch() {
 	var colours model.Map[string]
-	attach(&colours)
+	testhost.Attach(&colours)
 
 	ctx := context.Background()
 	_ = colours.Set(ctx, "sky", "blue")
@@ -62,7 +63,7 @@ func ExampleMap_Watch() {
 func ExampleMap_Prefix() {
 	type user struct{ Mail string }
 	var m model.Map[user]
-	attach(&m)
+	testhost.Attach(&m)
 
 	ctx := context.Background()
 	_ = m.Set(ctx, "user/bob", user{"bob@example.org"})

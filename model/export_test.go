@@ -1,7 +1,7 @@
 package model
 
 // BufferCap returns the total capacity of the buffers of a Map's watcher.
-func Room(w Watcher) int {
+func BufferCap(w Watcher) int {
 	m := w.(*mapWatcher)
 	return cap(m.noted) + cap(m.taken) + cap(m.page)
 }

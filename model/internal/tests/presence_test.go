@@ -1,0 +1,255 @@
+package tests
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
+)
+
+// The drafts are withdrawals of arbitrary nodes' values.
+func TestPresenceKeepsTheLaws(t *testing.T) {
+	t.Parallel()
+	modeltest.Check(t, modeltest.Config[*model.Presence[int]]{
+		New: func() *model.Presence[int] { return new(model.Presence[int]) },
+		Write: func(rng *rand.Rand, m *model.Presence[int]) error {
+			ctx, n := context.Background(), m.Len()
+			switch v := rng.IntN(9); v {
+			case 0:
+				if err := m.Delete(ctx); err != nil {
+					return err
+				}
+				if m.Len() > n {
+					return fmt.Errorf("%d nodes of %d after Delete", m.Len(), n)
+				}
+			case 1:
+				return m.Tend(ctx)
+			default:
+				if err := m.Set(ctx, v); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+		Drafts: func(rng *rand.Rand, _ *model.Presence[int]) []model.Draft {
+			return []model.Draft{{
+				Key: []byte{"ab"[rng.IntN(2)]}, Kind: model.Tombstone, Value: []byte{byte(rng.IntN(3)), byte(rng.IntN(4))},
+			}}
+		},
+		Value: func(m *model.Presence[int]) any { return []any{m.Len(), maps.Collect(m.All())} },
+		Cases: *lawCases, Seed: *lawSeed,
+	})
+}
+
+// presenceUpdate returns an update in which node sets its value.
+func of(node string, epoch uint64, v clock.Version, value string) *model.Update {
+	return &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: node, Epoch: epoch}, Version: v}, Time: clock.Timestamp(v), Value: []byte(value)}
+}
+
+// A later incarnation's write wins, regardless of timestamps.
+func TestPresenceLaterLife(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	h := testhost.Attach(&m)
+	h.Receive(of("b", 1, 900, "old"))
+	h.Receive(of("b", 2, 1, "new"))
+	if e := h.Receive(of("b", 1, 901, "older")); !e.Redundant {
+		t.Errorf("an update of an earlier life has the effect %+v", e)
+	}
+	if v, ok := m.Get("b"); !ok || v != "new" || m.Len() != 1 {
+		t.Errorf("b is %q, %t", v, ok)
+	}
+}
+
+// A value is visible only while its node is present.
+func TestPresenceHides(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	h := attachMember(&m)
+	h.Receive(of("b", 1, 1, "x"))
+	for _, tt := range []struct {
+		standing model.Standing
+		want     bool
+	}{{model.Present, true}, {model.Absent, false}, {model.Removed, false}, {model.Present, true}} {
+		h.move("b", tt.standing)
+		_, ok := m.Get("b")
+		all := maps.Collect(m.All())
+		if ok != tt.want || len(all) != m.Len() || m.Len() == 1 != tt.want {
+			t.Errorf("standing %d: shown: %t, all %v, Len %d", tt.standing, ok, all, m.Len())
+		}
+	}
+}
+
+// The first present node withdraws a removed node's value, once. If the node returns, it restores
+// the value.
+func TestPresenceTend(t *testing.T) {
+	t.Parallel()
+	var m, other model.Presence[string]
+	h, o := attachMember(&m), attachMember(&other)
+	o.Replica.Node = "b"
+	ctx := t.Context()
+	tend := func(m *model.Presence[string], h *memberHost, want int) {
+		t.Helper()
+		n := len(h.Log)
+		for range 2 { // the second call must write nothing
+			must(t, m.Tend(ctx))
+		}
+		if len(h.Log)-n != want {
+			t.Fatalf("%d updates written, want %d", len(h.Log)-n, want)
+		}
+	}
+	must(t, other.Set(ctx, "x"))
+	value := o.Log[0]
+	h.Receive(value)
+	tend(&m, h, 0)
+	h.move("b", model.Absent)
+	tend(&m, h, 0)
+	h.move("b", model.Removed)
+	tend(&m, h, 0) // another node is first
+	h.first = true
+	tend(&m, h, 1)
+	h.move("b", model.Present)
+	if _, ok := m.Get("b"); ok {
+		t.Error("a value is shown that was withdrawn")
+	}
+	if e := h.Receive(value); !e.Redundant {
+		t.Errorf("what was withdrawn comes back: %+v", e)
+	}
+	o.Receive(h.Log[len(h.Log)-2])
+	if _, ok := other.Get("b"); ok {
+		t.Error("a node shows its own value, which was withdrawn")
+	}
+	tend(&other, o, 1)
+	h.Receive(o.Log[len(o.Log)-1])
+	if v, ok := m.Get("b"); !ok || v != "x" {
+		t.Errorf("the node that returned is %q, %t", v, ok)
+	}
+	// A value that its own node deleted is not restored.
+	must(t, errors.Join(other.Delete(ctx), other.Delete(ctx)))
+	tend(&other, o, 0)
+	if _, ok := other.Get("b"); ok {
+		t.Error("shown after Delete")
+	}
+}
+
+// A restarted node withdraws its previous incarnation's value, and does not set a new one.
+func TestPresenceNewLife(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	h := attachMember(&m)
+	h.Replica.Epoch = 5
+	h.Receive(of("a", 4, 7, "old"))
+	must(t, m.Tend(t.Context()))
+	if _, ok := m.Get("a"); ok || len(h.Log) != 2 {
+		t.Errorf("shown: %t, %d updates", ok, len(h.Log))
+	}
+	// It does not withdraw the value of an incarnation later than itself.
+	h.Receive(of("a", 6, 1, "newer"))
+	if err := m.Tend(t.Context()); err != nil || len(h.Log) != 3 {
+		t.Errorf("Tend = %v, %d updates", err, len(h.Log))
+	}
+}
+
+func TestPresenceDetached(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	for _, err := range []error{m.Set(t.Context(), "x"), m.Delete(t.Context()), m.Tend(t.Context())} {
+		if !errors.Is(err, model.ErrDetached) {
+			t.Errorf("got %v", err)
+		}
+	}
+	for range m.Watch(t.Context(), model.WatchConfig{State: true}) {
+		t.Error("a detached presence shows a change")
+	}
+	if _, ok := m.Get("a"); ok || m.Len() != 0 || len(maps.Collect(m.All())) != 0 {
+		t.Error("a detached presence is not empty")
+	}
+	h := testhost.Attach(&m)
+	if err := m.TrySet(t.Context(), "x"); err != nil || h.Waits {
+		t.Errorf("TrySet = %v, waits: %t", err, h.Waits)
+	}
+	if m.Bind(h) == nil || new(model.Presence[int]).Bind(struct{ model.Host }{h}) == nil {
+		t.Error("bound twice, or to a host that is nobody")
+	}
+}
+
+func TestPresenceWatch(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	h := attachMember(&m)
+	must(t, m.Set(t.Context(), "me"))
+	h.move("c", model.Absent)
+	h.Receive(of("b", 1, 1, "x"))
+	h.Receive(of("c", 1, 1, "y"))
+	var got []string
+	for c := range m.Watch(t.Context(), model.WatchConfig{State: true}) {
+		got = append(got, fmt.Sprintf("%s %q %t, was %q %t, more %t", c.Node, c.Value, c.Gone, c.Old, c.Existed, c.More))
+		if len(got) == 2 {
+			h.move("c", model.Present)
+			h.move("b", model.Absent)
+			h.Receive(of("b", 1, 2, "z"))
+			h.move("a", model.Present)
+			h.Receive(of("d", 1, 1, "d"))
+			h.move("d", model.Removed)
+		}
+		if len(got) == 4 {
+			h.move("b", model.Present)
+		}
+	}
+	want := []string{
+		`a "me" false, was "" false, more true`, `b "x" false, was "" false, more false`,
+		`c "y" false, was "" false, more true`, `b "" true, was "x" true, more false`,
+		`b "z" false, was "" false, more false`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%q\nwant\n%q", got, want)
+	}
+}
+
+// standingHost is a model.StandingHost that counts the calls to Standing.
+type tellingHost struct {
+	*memberHost
+	changed func(string)
+	asked   int
+}
+
+func (h *tellingHost) OnStanding(changed func(string)) { h.changed = changed }
+
+func (h *tellingHost) Standing(node string, _ clock.Timestamp) model.Standing {
+	h.asked++
+	return h.standing[node]
+}
+
+// With a StandingHost, Tend examines only absent nodes, whether they became absent before or after
+// their values arrived.
+func TestPresenceTendsWhoIsAway(t *testing.T) {
+	var m model.Presence[string]
+	h := &tellingHost{memberHost: attachMember(new(model.Map[int]))}
+	h.Model, h.first, h.standing["1"] = &m, true, model.Absent
+	must(t, m.Bind(h))
+	for i := range 1000 {
+		m.Apply(of(fmt.Sprint(i), 1, 1, "v"))
+	}
+	h.standing["1"] = model.Removed // by timeout, without a notification
+	h.standing["2"], h.standing["3"] = model.Removed, model.Absent
+	h.changed("2")
+	h.changed("3")
+	h.asked = 0
+	if err := m.Tend(t.Context()); err != nil || h.asked > 10 {
+		t.Fatalf("Tend returns %v, and has asked %d times about 3 nodes that are away", err, h.asked)
+	}
+	clear(h.standing)
+	for node, want := range map[string]bool{"0": true, "1": false, "2": false, "3": true} {
+		if _, ok := m.Get(node); ok != want {
+			t.Errorf("node %s has a value: %t, want %t", node, ok, want)
+		}
+	}
+}

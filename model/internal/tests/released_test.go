@@ -1,0 +1,89 @@
+package tests
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"encoding/hex"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+)
+
+type releasedInner struct {
+	N  int
+	IP []byte
+}
+
+type released struct {
+	B     bool
+	I     int
+	I8    int8
+	I64   int64
+	U     uint
+	U64   uint64
+	F32   float32
+	F     float64
+	S     string
+	Bytes []byte
+	At    time.Time
+	TTL   time.Duration
+	Ptr   *int
+	Nil   *int
+	List  []releasedInner
+	Pair  [2]string
+	ByID  map[int]string
+	ByKey map[string]releasedInner
+	Any   any
+	Anys  map[string]any
+	Named string `msgpack:"n"`
+}
+
+func releasedValue() released {
+	seven := 7
+	return released{
+		true, -300, -5, -1 << 40, 70_000, 1 << 63, 1.5, 2.25, "text", []byte{0, 255},
+		time.Date(2026, 12, 18, 1, 2, 3, 4, time.UTC), time.Minute, &seven, nil,
+		[]releasedInner{{1, nil}, {2, []byte("x")}}, [2]string{"a", "b"},
+		map[int]string{1: "one", -1000: "less"}, map[string]releasedInner{"b": {3, nil}, "a": {4, nil}},
+		int64(200), map[string]any{"n": int64(-1), "l": []any{"x", 1.5, true, nil}}, "tagged",
+	}
+}
+
+// checkDecodes checks that the hex-encoded bytes, stored by a release, decode as want.
+func reads[V any](t *testing.T, stored string, want V) {
+	t.Helper()
+	b, err := hex.DecodeString(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m model.Map[V]
+	testhost.Attach(&m).Receive(update("b", 1, 1, "k", string(b)))
+	if got, _, err := m.Lookup("k"); err != nil || !reflect.DeepEqual(got.Value, want) {
+		t.Errorf("%s is read as %+v, %v, want %+v", stored, got.Value, err, want)
+	}
+}
+
+// Values stored by release a77ffdc stay readable. Their maps are unsorted, and their integers have
+// the full width of their types.
+func TestWhatReleasesHaveStored(t *testing.T) {
+	t.Parallel()
+	reads(t, "de0015a142c3a149d1fed4a24938d0fba3493634d3ffffff0000000000a155ce00011170a3553634cf8000000000000000a3463332ca3fc00000"+
+		"a146cb4002000000000000a153a474657874a54279746573c40200ffa24174d7ff000000106b24860ba354544cd30000000df8475800a350747207a34e696cc0"+
+		"a44c6973749282a14e01a24950c082a14e02a24950c40178a45061697292a161a162a44279494482d1fc18a46c65737301a36f6e65"+
+		"a542794b657982a16282a14e03a24950c0a16182a14e04a24950c0a3416e79d300000000000000c8a4416e797382a16c94a178cb3ff8000000000000c3c0"+
+		"a16ed3ffffffffffffffffa16ea6746167676564", releasedValue())
+	reads(t, "8403a16301a16102a162ce00011170a164", map[int]string{3: "c", 1: "a", 2: "b", 70000: "d"})
+	reads(t, "93d30000000000000001d300000000000000c8d3fffffffffffeee90", []int64{1, 200, -70000})
+	reads(t, "05", 5)
+	reads(t, "d30000000000000005", int64(5))
+	reads(t, "d7ff000000106b2477fb", time.Date(2026, 12, 18, 0, 2, 3, 4, time.UTC))
+	reads[any](t, "81a16101", map[string]any{"a": int64(1)})
+
+	var s model.Set[int64]
+	testhost.Attach(&s).Receive(update("b", 1, 1, "\x01s\xd3\x00\x00\x00\x00\x00\x00\x00\x50", "-")) // the value is ignored
+	if !s.Contains("s", 80) || !slices.Equal(slices.Collect(s.All("s")), []int64{80}) {
+		t.Errorf("the set has %v", slices.Collect(s.All("s")))
+	}
+}

@@ -1,0 +1,261 @@
+package tests
+
+import (
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
+)
+
+// editText makes a random edit, and checks the text that the writer then reads.
+func editText(rng *rand.Rand, m *model.Text) error {
+	ctx, name := context.Background(), []string{"", "n"}[rng.IntN(2)]
+	before := []rune(m.Get(name))
+	at, n, added := rng.IntN(len(before)+1), 0, ""
+	switch rng.IntN(8) {
+	case 0:
+		return m.Tend(ctx)
+	case 1:
+		at, n = 0, len(before)
+		if err := m.Delete(ctx, name); err != nil {
+			return err
+		}
+	case 2, 3:
+		n = rng.IntN(min(len(before)-at, 5) + 1)
+		if err := m.Remove(ctx, name, at, n); err != nil {
+			return err
+		}
+	case 4:
+		n = rng.IntN(len(before) - at + 1)
+		to := rng.IntN(len(before) - n + 1)
+		moved := string(before[at : at+n])
+		before = slices.Delete(before, at, at+n)
+		if err := m.Move(ctx, name, at, n, to); err != nil {
+			return err
+		}
+		at, n, added = to, 0, moved
+	default:
+		added = strings.Repeat(string([]rune("aäz世")[rng.IntN(4)]), 1+rng.IntN(3))
+		if rng.IntN(3) > 0 {
+			at = len(before)
+		}
+		if err := m.Insert(ctx, name, at, added); err != nil {
+			return err
+		}
+	}
+	want := string(before[:at]) + added + string(before[at+n:])
+	if got := m.Get(name); got != want {
+		return fmt.Errorf("%q is %q after %d were removed at %d and %q inserted, want %q", string(before), got, n, at, added, want)
+	}
+	return nil
+}
+
+func showTexts(m *model.Text) any {
+	all := []string{}
+	for name, text := range m.All() {
+		all = append(all, name, text, fmt.Sprint(m.Len(name)))
+	}
+	return all
+}
+
+func TestTextKeepsTheLaws(t *testing.T) {
+	t.Parallel()
+	modeltest.Check(t, modeltest.Config[*model.Text]{
+		New:   func() *model.Text { return new(model.Text) },
+		Write: editText,
+		Value: func(m *model.Text) any { return showTexts(m) },
+		Cases: *lawCases, Seed: *lawSeed,
+	})
+}
+
+// attachPair attaches two handles to separate nodes, and returns a function that syncs them.
+func couple(a, b model.Handle) (meet func()) {
+	hosts := [2]*testhost.Host{testhost.Attach(a), testhost.Attach(b)}
+	hosts[1].Replica.Node = "b"
+	heard := [2]int{}
+	return func() {
+		logs := [2][]*model.Update{hosts[0].Log, hosts[1].Log}
+		for i, h := range hosts {
+			for _, u := range logs[1-i][heard[i]:] {
+				if u.Replica != h.Replica {
+					h.Receive(u)
+				}
+			}
+		}
+		heard = [2]int{len(hosts[1].Log), len(hosts[0].Log)}
+	}
+}
+
+// textPair returns two replicas of the same text.
+func texts(t *testing.T, text string) (a, b *model.Text, meet func()) {
+	t.Helper()
+	a, b = new(model.Text), new(model.Text)
+	meet = couple(a, b)
+	must(t, a.Insert(t.Context(), "t", 0, text))
+	meet()
+	return a, b, meet
+}
+
+func TestTextsThatTwoEdit(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name       string
+		a, b       func(ctx context.Context, m *model.Text) error
+		text, want string
+	}{
+		{
+			"both type in one place", typing(5, " red"), typing(5, " big"), "a tea cup", "a tea red big cup",
+		}, {
+			"one removes what the other one types in",
+			func(ctx context.Context, m *model.Text) error { return m.Remove(ctx, "t", 1, 4) }, typing(3, "xy"), "a tea cup", "axy cup",
+		}, {
+			"both remove",
+			func(ctx context.Context, m *model.Text) error { return m.Remove(ctx, "t", 1, 4) },
+			func(ctx context.Context, m *model.Text) error { return m.Remove(ctx, "t", 3, 4) }, "a tea cup", "aup",
+		}, {
+			"both replace",
+			func(ctx context.Context, m *model.Text) error { return m.Replace(ctx, "t", 2, 3, "milk") },
+			func(ctx context.Context, m *model.Text) error { return m.Replace(ctx, "t", 6, 3, "pot") }, "a tea cup", "a milk pot",
+		},
+	} {
+		a, b, meet := texts(t, tt.text)
+		must(t, tt.a(t.Context(), a))
+		must(t, tt.b(t.Context(), b))
+		meet()
+		if got := a.Get("t"); got != tt.want || b.Get("t") != tt.want {
+			t.Errorf("%s: %q and %q, want %q", tt.name, got, b.Get("t"), tt.want)
+		}
+	}
+}
+
+// typing returns a write that inserts text one character at a time.
+func typing(at int, text string) func(ctx context.Context, m *model.Text) error {
+	return func(ctx context.Context, m *model.Text) error {
+		for i, c := range text {
+			if err := m.Insert(ctx, "t", at+i, string(c)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// Continued typing supersedes the previous update, and an insert is split only if it is long.
+func TestTextIsWrittenInRuns(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name  string
+		write func(ctx context.Context, m *model.Text) error
+		left  int // number of retained updates
+	}{
+		{"typed", typing(0, strings.Repeat("typed ", 40)), 1},
+		{"typed, more than an update has", typing(0, strings.Repeat("typed ", 50)), 2},
+		{"inserted at once", func(ctx context.Context, m *model.Text) error {
+			return m.Insert(ctx, "t", 0, strings.Repeat("世", 256))
+		}, 1},
+		{"long", func(ctx context.Context, m *model.Text) error {
+			return m.Insert(ctx, "t", 0, strings.Repeat("0123456789", 100_000))
+		}, 3907},
+		{"typed with mistakes", func(ctx context.Context, m *model.Text) error {
+			for i := range 40 {
+				if err := typing(2*i, "abc")(ctx, m); err != nil {
+					return err
+				}
+				if err := m.Remove(ctx, "t", 2*i+2, 1); err != nil {
+					return err
+				}
+			}
+			return nil
+		}, 2},
+		{"removed", func(ctx context.Context, m *model.Text) error {
+			return errors.Join(typing(0, "typed")(ctx, m), m.Insert(ctx, "t", 2, "more"), m.Remove(ctx, "t", 0, 9))
+		}, 2},
+	} {
+		var m model.Text
+		h := testhost.Attach(&m)
+		must(t, tt.write(t.Context(), &m))
+		if left := len(h.Log) - len(h.Superseded); left != tt.left {
+			t.Errorf("%s: %d updates are left, want %d", tt.name, left, tt.left)
+		}
+	}
+}
+
+func TestTextRefuses(t *testing.T) {
+	t.Parallel()
+	var m model.Text
+	ctx := t.Context()
+	if err := m.Insert(ctx, "t", 0, "x"); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("Insert before it is attached: %v", err)
+	}
+	h := testhost.Attach(&m)
+	must(t, m.Insert(ctx, "t", 0, "äöü"))
+	for name, tt := range map[string]struct {
+		err  error
+		want string
+	}{
+		"insert behind the end":     {m.Insert(ctx, "t", 4, "x"), `no such index: 4 to 4 of "t", whose length is 3`},
+		"insert before the start":   {m.Insert(ctx, "t", -1, "x"), "no such index: -1"},
+		"remove more than there is": {m.Remove(ctx, "t", 1, 3), "no such index: 1 to 4"},
+		"remove less than nothing":  {m.Remove(ctx, "t", 1, -1), "no such index"},
+		"remove very much":          {m.Remove(ctx, "t", 1, math.MaxInt), "no such index"},
+		"move behind the end":       {m.Move(ctx, "t", 0, 2, 2), "no such index: 0 to 2, moved to 2"},
+		"something that is no text": {m.Insert(ctx, "t", 0, "\xff"), "not valid UTF-8"},
+	} {
+		if tt.err == nil || !strings.Contains(tt.err.Error(), tt.want) {
+			t.Errorf("%s: %v, want an error with %q", name, tt.err, tt.want)
+		}
+	}
+	if len(h.Log) != 1 || m.Get("t") != "äöü" {
+		t.Errorf("something was written: %q", m.Get("t"))
+	}
+	for at, want := range map[int]string{-1: "äö", 0: "äö", 1: "öü", 2: "ü", 3: "", 9: ""} {
+		if got := m.Slice("t", at, 2); got != want {
+			t.Errorf("Slice from %d: %q, want %q", at, got, want)
+		}
+	}
+}
+
+// A cursor stays between its neighbors on every node, even after they are removed.
+func TestTextCursor(t *testing.T) {
+	t.Parallel()
+	a, b, meet := texts(t, "a tea cup")
+	ctx := t.Context()
+	begin, cursor, end := a.Cursor("t", 0), a.Cursor("t", 5), a.Cursor("t", 99)
+	text, err := json.Marshal(cursor)
+	var sent model.Cursor
+	if err := errors.Join(err, json.Unmarshal(text, &sent)); err != nil || sent != cursor {
+		t.Errorf("%v was sent as %s and is %v: %v", cursor, text, sent, err)
+	}
+	is := func(when string, want ...int) {
+		t.Helper()
+		meet()
+		for name, m := range map[string]*model.Text{"a": a, "b": b} {
+			if got := []int{m.Index("t", begin), m.Index("t", sent), m.Index("t", end)}; !slices.Equal(got, want) {
+				t.Errorf("%s, at %s: %v in %q, want %v", when, name, got, m.Get("t"), want)
+			}
+		}
+	}
+	is("at first", 0, 5, 9)
+	_ = b.Insert(ctx, "t", 0, "Now ")
+	is("something was inserted before it", 0, 9, 13)
+	_ = b.Insert(ctx, "t", 9, "pot, ")
+	is("something was inserted just there", 0, 9, 18)
+	_ = b.Remove(ctx, "t", 6, 10)
+	is("what is around it was removed", 0, 6, 8)
+	_ = b.Delete(ctx, "t")
+	is("all was removed", 0, 0, 0)
+	for _, text := range []string{`"!"`, `"AA"`, `"gQ"`, `7`} {
+		if err := json.Unmarshal([]byte(text), &sent); err == nil {
+			t.Errorf("%s is a cursor", text)
+		}
+	}
+}
