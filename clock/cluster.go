@@ -19,26 +19,26 @@ const Tolerance = time.Second
 //
 // The zero value represents a node with no peers, which uses its own clock.
 type Cluster struct {
-	clocks map[string]seen
-	offs   []time.Duration // offset of each entry in clocks, sorted
-	shift  time.Duration   // cluster time minus the local clock
-	begun  bool            // the node has a time that other nodes may adopt
-	off    time.Duration
-	unsure bool
+	clocks      map[string]sample
+	offsets     []time.Duration // offset of each entry in clocks, sorted
+	shift       time.Duration   // cluster time minus the local clock
+	established bool            // the node has a time that other nodes may adopt
+	off         time.Duration   // result of Off
+	ambiguous   bool            // the clocks are evenly split
 
-	last  time.Time     // timer time of the last call to Look
-	wall  int64         // wall time of that call, in Unix microseconds
-	slip  time.Duration // accumulated small steps of the wall clock relative to timers
-	leapt time.Duration // size of an unexplained forward jump, or 0
-	since time.Time     // when that jump happened
+	last     time.Time     // timer time of the last call to Look
+	wall     int64         // wall time of that call, in Unix microseconds
+	drift    time.Duration // accumulated small steps of the wall clock relative to timers
+	jump     time.Duration // size of an unexplained forward jump, or 0
+	jumpedAt time.Time     // when that jump happened
 }
 
 // sample is the part of a Reading that a Cluster keeps.
-type seen struct{ ahead, bound time.Duration }
+type sample struct{ ahead, bound time.Duration }
 
 // offset returns how far the clock is ahead of the local one, or 0 if that is within the error
 // bound.
-func (s seen) off() time.Duration {
+func (s sample) offset() time.Duration {
 	if s.ahead.Abs() <= s.bound {
 		return 0
 	}
@@ -47,30 +47,32 @@ func (s seen) off() time.Duration {
 
 // insertOffset adds s to offsets. Most offsets are equal, so it inserts after equal ones to avoid
 // moving them.
-func (c *Cluster) count(s seen) { c.offs = slices.Insert(c.offs, c.above(s.off()), s.off()) }
+func (c *Cluster) insertOffset(s sample) {
+	c.offsets = slices.Insert(c.offsets, c.upperBound(s.offset()), s.offset())
+}
 
 // removeOffset removes s from offsets.
-func (c *Cluster) uncount(s seen) {
-	i := c.above(s.off())
-	c.offs = slices.Delete(c.offs, i-1, i)
+func (c *Cluster) removeOffset(s sample) {
+	i := c.upperBound(s.offset())
+	c.offsets = slices.Delete(c.offsets, i-1, i)
 }
 
 // upperBound returns the index of the first offset greater than d.
-func (c *Cluster) above(d time.Duration) int {
-	if n := len(c.offs); n == 0 || c.offs[n-1] <= d {
+func (c *Cluster) upperBound(d time.Duration) int {
+	if n := len(c.offsets); n == 0 || c.offsets[n-1] <= d {
 		return n
 	}
-	return sort.Search(len(c.offs), func(i int) bool { return c.offs[i] > d })
+	return sort.Search(len(c.offsets), func(i int) bool { return c.offsets[i] > d })
 }
 
 // nth returns the n'th smallest offset, counting from 0 and including the local clock's offset of
 // 0.
 func (c *Cluster) nth(n int) time.Duration {
 	switch {
-	case n < len(c.offs) && c.offs[n] < 0:
-		return c.offs[n]
-	case n > 0 && c.offs[n-1] > 0:
-		return c.offs[n-1]
+	case n < len(c.offsets) && c.offsets[n] < 0:
+		return c.offsets[n]
+	case n > 0 && c.offsets[n-1] > 0:
+		return c.offsets[n-1]
 	}
 	return 0
 }
@@ -105,20 +107,20 @@ func (c *Cluster) Time(now time.Time) time.Time {
 //
 // If the clocks are evenly split and the local clock is on one side, sure is false, and ahead is
 // the offset from the other side.
-func (c *Cluster) Off() (ahead time.Duration, sure bool) { return c.off, !c.unsure }
+func (c *Cluster) Off() (ahead time.Duration, sure bool) { return c.off, !c.ambiguous }
 
 // Begin marks the node's time as established, because an update has been written with it. After
 // that, the node no longer simply adopts another member's time.
-func (c *Cluster) Begin() { c.begun = true }
+func (c *Cluster) Begin() { c.established = true }
 
 // HasBegun reports whether the node has an established time that other nodes may adopt.
-func (c *Cluster) HasBegun() bool { return c.begun }
+func (c *Cluster) HasBegun() bool { return c.established }
 
 // Doubts reports whether the local clock jumped forward within the timeout given by patience, and
 // the jump is still unexplained. Only a reading from another member can show whether time really
 // passed, as when a laptop sleeps, or the clock was changed.
 func (c *Cluster) Doubts(now time.Time, patience time.Duration) bool {
-	return c.leapt > 0 && now.Sub(c.since) < patience
+	return c.jump > 0 && now.Sub(c.jumpedAt) < patience
 }
 
 // Look samples the local clock in order to detect jumps. The argument now is the time that timers
@@ -127,101 +129,101 @@ func (c *Cluster) Doubts(now time.Time, patience time.Duration) bool {
 // Call Look whenever the node has work to do. The argument usual is the longest expected interval
 // between calls on a running node.
 func (c *Cluster) Look(now, wall time.Time, usual time.Duration) {
-	shows := wall.UnixMicro() // Sub would use the monotonic reading
-	passed, went := max(now.Sub(c.last), 0), time.Duration(shows-c.wall)*time.Microsecond
-	begins := c.last.IsZero()
-	c.last, c.wall = now, shows
-	if begins {
+	wallMicros := wall.UnixMicro() // Sub would use the monotonic reading
+	elapsed, wallElapsed := max(now.Sub(c.last), 0), time.Duration(wallMicros-c.wall)*time.Microsecond
+	first := c.last.IsZero()
+	c.last, c.wall = now, wallMicros
+	if first {
 		return
 	}
-	step := went - passed // 0 if timers follow the wall clock, unless it goes back
+	step := wallElapsed - elapsed // 0 if timers follow the wall clock, unless it goes back
 	switch {
-	case len(c.clocks) > 0 && (step > Tolerance || went > usual):
-		if c.leapt == 0 {
-			c.since = now
+	case len(c.clocks) > 0 && (step > Tolerance || wallElapsed > usual):
+		if c.jump == 0 {
+			c.jumpedAt = now
 		}
-		c.leapt += went
+		c.jump += wallElapsed
 	case step <= Tolerance:
-		if c.slip = min(c.slip+step, jitter); c.slip < -jitter {
-			c.step(c.slip)
-			c.slip = 0
+		if c.drift = min(c.drift+step, maxJitter); c.drift < -maxJitter {
+			c.applyStep(c.drift)
+			c.drift = 0
 		}
 	}
 }
 
 // maxJitter is how far the wall clock may appear to go back without having been set, because the
 // timer clock is read slightly later. A smaller real step is accepted as correct.
-const jitter = Tolerance / 10
+const maxJitter = Tolerance / 10
 
 // applyStep compensates for a step of d in the local clock, so that the cluster time is unchanged.
 // A node without peers follows its clock instead.
-func (c *Cluster) step(d time.Duration) {
-	c.offs = c.offs[:0]
+func (c *Cluster) applyStep(d time.Duration) {
+	c.offsets = c.offsets[:0]
 	for name, s := range c.clocks { // order: sorted below
 		s.ahead -= d
 		c.clocks[name] = s
-		c.offs = append(c.offs, s.off())
+		c.offsets = append(c.offsets, s.offset())
 	}
-	slices.Sort(c.offs)
+	slices.Sort(c.offsets)
 	c.shift -= d
-	c.settle(Reading{})
+	c.recompute(Reading{})
 }
 
 // Hear records a reading of a member's clock. The argument others is the number of members besides
 // the local node, whether or not they have been heard from.
 func (c *Cluster) Hear(member string, r Reading, others int) {
 	old, known := c.clocks[member]
-	if known && c.leapt > 0 {
-		if back := old.ahead - r.Ahead; back > c.leapt/2 { // the local clock was set, which affects all samples
-			c.step(back)
+	if known && c.jump > 0 {
+		if back := old.ahead - r.Ahead; back > c.jump/2 { // the local clock was set, which affects all samples
+			c.applyStep(back)
 			old = c.clocks[member]
 		}
-		c.leapt = 0
+		c.jump = 0
 	}
-	now := seen{r.Ahead, r.Bound}
+	now := sample{r.Ahead, r.Bound}
 	if known && old.bound <= now.bound && (now.ahead-old.ahead).Abs() <= now.bound+old.bound {
 		now = old // the old sample is consistent and more precise
 	}
-	if now == old && known && c.begun && (!r.Told || (r.Time-c.shift).Abs() <= Tolerance) {
+	if now == old && known && c.established && (!r.Told || (r.Time-c.shift).Abs() <= Tolerance) {
 		return
 	}
 	if c.clocks == nil {
-		c.clocks = map[string]seen{}
+		c.clocks = map[string]sample{}
 	}
 	if known {
-		c.uncount(old)
+		c.removeOffset(old)
 	}
-	c.count(now)
+	c.insertOffset(now)
 	c.clocks[member] = now
-	r.Told = r.Told && (!c.begun || len(c.clocks) >= others) // wait for the other members, which may break a tie
-	c.settle(r)
+	r.Told = r.Told && (!c.established || len(c.clocks) >= others) // wait for the other members, which may break a tie
+	c.recompute(r)
 }
 
 // Forget discards the reading of a member that is no longer in the cluster.
 func (c *Cluster) Forget(member string) {
 	if s, ok := c.clocks[member]; ok {
-		c.uncount(s)
+		c.removeOffset(s)
 		delete(c.clocks, member)
-		c.settle(Reading{})
+		c.recompute(Reading{})
 	}
 }
 
 // recompute updates the cluster time. If r.Told is set, it takes the member's cluster time into
 // account.
-func (c *Cluster) settle(told Reading) {
-	low, high := c.nth(len(c.offs)/2), c.nth((len(c.offs)+1)/2)
+func (c *Cluster) recompute(r Reading) {
+	low, high := c.nth(len(c.offsets)/2), c.nth((len(c.offsets)+1)/2)
 	want := c.shift
 	switch {
-	case !told.Told:
-	case !c.begun || told.Firm:
-		want = told.Time
-		c.begun = true
+	case !r.Told:
+	case !c.established || r.Firm:
+		want = r.Time
+		c.established = true
 	default:
-		want = max(want, told.Time)
+		want = max(want, r.Time)
 	}
 	want = min(max(want, low), high)
-	if len(c.offs) > 1 && low == high {
-		c.begun = true
+	if len(c.offsets) > 1 && low == high {
+		c.established = true
 	}
 	switch {
 	case want.Abs() <= Tolerance:
@@ -229,8 +231,8 @@ func (c *Cluster) settle(told Reading) {
 	case (want - c.shift).Abs() > Tolerance:
 		c.shift = want
 	}
-	c.off, c.unsure = -c.shift, false
+	c.off, c.ambiguous = -c.shift, false
 	if high-low > Tolerance && min(low.Abs(), high.Abs()) <= Tolerance {
-		c.off, c.unsure = -(low + high), true // the local clock is on one side of an even split
+		c.off, c.ambiguous = -(low + high), true // the local clock is on one side of an even split
 	}
 }

@@ -14,37 +14,37 @@ import (
 const usual = 8 * time.Second
 
 // testCluster is a group of members whose clocks are skewed from the true time, now.
-type town struct {
+type testCluster struct {
 	now     time.Time
-	members []*citizen
+	members []*testMember
 }
 
-type citizen struct {
+type testMember struct {
 	clock.Cluster
 	name string
 	skew time.Duration
 	down bool
 }
 
-func newTown(skews ...time.Duration) *town {
-	w := &town{now: time.UnixMilli(1_700_000_000_000)}
+func newTestCluster(skews ...time.Duration) *testCluster {
+	w := &testCluster{now: time.UnixMilli(1_700_000_000_000)}
 	for _, s := range skews {
 		w.join(s)
 	}
 	return w
 }
 
-func (w *town) join(skew time.Duration) *citizen {
-	c := &citizen{name: fmt.Sprint("m", len(w.members)), skew: skew}
+func (w *testCluster) join(skew time.Duration) *testMember {
+	c := &testMember{name: fmt.Sprint("m", len(w.members)), skew: skew}
 	w.members = append(w.members, c)
 	return c
 }
 
 // clock returns the reading of c's local clock.
-func (w *town) clock(c *citizen) time.Time { return w.now.Add(c.skew) }
+func (w *testCluster) clock(c *testMember) time.Time { return w.now.Add(c.skew) }
 
 // measure gives a a reading of b's clock, with a round-trip time of took.
-func (w *town) ask(a, b *citizen, took time.Duration) {
+func (w *testCluster) measure(a, b *testMember, took time.Duration) {
 	a.Look(w.now, w.clock(a), usual)
 	b.Look(w.now, w.clock(b), usual)
 	ahead := func(t time.Time) time.Duration { return t.Sub(w.clock(a)) }
@@ -54,27 +54,27 @@ func (w *town) ask(a, b *citizen, took time.Duration) {
 }
 
 // round advances time by a second and lets every member measure every other.
-func (w *town) round() {
+func (w *testCluster) round() {
 	w.now = w.now.Add(time.Second)
 	for _, a := range w.members {
 		for _, b := range w.members {
 			if a != b && !a.down && !b.down {
-				w.ask(a, b, 20*time.Millisecond)
+				w.measure(a, b, 20*time.Millisecond)
 			}
 		}
 	}
 }
 
 // off returns how far c's cluster time is ahead of the true time.
-func (w *town) off(c *citizen) time.Duration { return c.Time(w.clock(c)).Sub(w.now) }
+func (w *testCluster) off(c *testMember) time.Duration { return c.Time(w.clock(c)).Sub(w.now) }
 
 // checkOffset checks that every member's cluster time is want ahead of the true time, within the
 // tolerance.
-func (w *town) want(t *testing.T, when string, want time.Duration) {
+func (w *testCluster) checkOffset(t *testing.T, when string, want time.Duration) {
 	t.Helper()
 	for _, c := range w.members {
 		if got := w.off(c); !c.down && (got-want).Abs() > clock.Tolerance {
-			t.Errorf("%s: %s, whose clock is %v ahead, takes a time for the cluster's that is %v ahead, want %v", when, c.name, c.skew, got, want)
+			t.Errorf("%s: %s, with a skew of %v, has a cluster time offset of %v, want %v", when, c.name, c.skew, got, want)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestOneWrongClock(t *testing.T) {
 			s := rapid.SampledFrom([]time.Duration{time.Second, time.Minute, time.Hour, 50 * 365 * 24 * time.Hour}).Draw(r, "unit")
 			return s * time.Duration(rapid.IntRange(-3, 3).Draw(r, "times"))
 		})
-		w := newTown(make([]time.Duration, rapid.IntRange(3, 6).Draw(r, "members"))...)
+		w := newTestCluster(make([]time.Duration, rapid.IntRange(3, 6).Draw(r, "members"))...)
 		wrong := w.members[rapid.IntRange(0, len(w.members)-1).Draw(r, "wrong")]
 		wrong.skew = skew.Draw(r, "skew")
 		w.round()
@@ -96,14 +96,14 @@ func TestOneWrongClock(t *testing.T) {
 			w.round()
 			for _, c := range w.members {
 				if got := w.off(c); got.Abs() > clock.Tolerance {
-					r.Fatalf("%s is %v off, with one clock that is %v ahead", c.name, got, wrong.skew)
+					r.Fatalf("%s has a cluster time offset of %v with one clock %v ahead, want 0", c.name, got, wrong.skew)
 				}
 				want := c.skew
 				if want.Abs() <= clock.Tolerance {
 					want = 0
 				}
 				if got, sure := c.Off(); !sure || (got-want).Abs() > clock.Tolerance {
-					r.Fatalf("%s says that its clock is %v ahead (sure: %v), it is %v", c.name, got, sure, c.skew)
+					r.Fatalf("%s: Off = %v, %v; want %v, true", c.name, got, sure, c.skew)
 				}
 			}
 		}
@@ -113,66 +113,66 @@ func TestOneWrongClock(t *testing.T) {
 // Two members cannot tell which clock is right, so the established time continues.
 func TestTwoClocks(t *testing.T) {
 	for _, skew := range []time.Duration{-2 * time.Hour, -9 * time.Minute, 9 * time.Minute, time.Hour} {
-		w := newTown(0)
+		w := newTestCluster(0)
 		w.members[0].Begin()
 		b := w.join(skew) // has no established time
 		w.round()
-		w.want(t, "a newcomer", 0)
+		w.checkOffset(t, "a newcomer", 0)
 		b.Begin()
 		w.round()
-		w.want(t, "later", 0)
+		w.checkOffset(t, "later", 0)
 		for i, c := range w.members {
 			want := skew * time.Duration(2*i-1)
 			if got, sure := c.Off(); got != want || sure {
-				t.Errorf("%s: %v ahead of the other, sure: %v; want %v, and not sure", c.name, got, sure, want)
+				t.Errorf("%s: Off = %v, %v; want %v, false", c.name, got, sure, want)
 			}
 		}
 		w.members[0].skew = -skew
 		w.round()
-		w.want(t, "the first one's clock is set", 0)
+		w.checkOffset(t, "the first one's clock is set", 0)
 		w.members[0].skew, b.skew = 0, 0
 		w.round()
-		w.want(t, "both are set right", 0)
+		w.checkOffset(t, "both clocks are corrected", 0)
 		if got, sure := b.Off(); got != 0 || !sure {
-			t.Errorf("both are right: %v ahead, sure: %v", got, sure)
+			t.Errorf("Off with two correct clocks = %v, %v; want 0, true", got, sure)
 		}
 
-		w = newTown(0, skew)
+		w = newTestCluster(0, skew)
 		for _, c := range w.members {
 			c.Begin()
 		}
 		w.round()
-		w.want(t, "both had written before they met", max(skew, 0))
+		w.checkOffset(t, "both had written before they met", max(skew, 0))
 	}
 }
 
 // The cluster time follows the majority, and a lone node follows its own clock.
-func TestMajorityAndNobody(t *testing.T) {
-	w := newTown(0, 0, 0)
+func TestMajorityAndLoneNode(t *testing.T) {
+	w := newTestCluster(0, 0, 0)
 	w.round()
 	w.members[0].skew, w.members[1].skew = time.Hour, time.Hour
 	w.round()
 	w.round()
-	w.want(t, "two of three are set", time.Hour)
+	w.checkOffset(t, "two of three are set", time.Hour)
 	w.members[0].skew, w.members[1].skew = 0, 0
 	w.round()
 	w.round()
-	w.want(t, "they are set back", 0)
+	w.checkOffset(t, "they are set back", 0)
 
-	alone := newTown(time.Hour)
+	alone := newTestCluster(time.Hour)
 	c := alone.members[0]
 	c.Look(alone.now, alone.clock(c), usual)
-	alone.want(t, "alone", time.Hour)
+	alone.checkOffset(t, "alone", time.Hour)
 	c.skew = 0
 	c.Look(alone.now, alone.clock(c), usual)
-	alone.want(t, "alone, and set right", 0)
+	alone.checkOffset(t, "alone, and corrected", 0)
 }
 
 // A forward jump means that the clock was set or the node slept. The node is in doubt until it
 // hears from a member.
-func TestLeap(t *testing.T) {
+func TestForwardJump(t *testing.T) {
 	for _, slept := range []bool{false, true} {
-		w := newTown(0, 0, 0, 0, 0)
+		w := newTestCluster(0, 0, 0, 0, 0)
 		w.round()
 		c := w.members[0]
 		if slept {
@@ -182,11 +182,11 @@ func TestLeap(t *testing.T) {
 		}
 		c.Look(w.now, w.clock(c), usual)
 		if !c.Doubts(w.now, time.Second) || c.Doubts(w.now.Add(time.Second), time.Second) {
-			t.Errorf("slept: %v: it must be in doubt, for a second", slept)
+			t.Errorf("slept %v: want Doubts to be true for exactly the timeout", slept)
 		}
-		w.ask(c, w.members[1], 20*time.Millisecond)
+		w.measure(c, w.members[1], 20*time.Millisecond)
 		if got := w.off(c); got.Abs() > clock.Tolerance || c.Doubts(w.now, time.Second) {
-			t.Errorf("slept: %v: after it heard one, its time is %v off; in doubt: %v", slept, got, c.Doubts(w.now, time.Second))
+			t.Errorf("slept %v: after one reading, offset = %v and Doubts = %v; want 0, false", slept, got, c.Doubts(w.now, time.Second))
 		}
 	}
 }
@@ -195,28 +195,28 @@ func TestLeap(t *testing.T) {
 // adds up to a step, but repeated small backward steps do.
 func TestJitter(t *testing.T) {
 	for _, jitter := range []time.Duration{100 * time.Nanosecond, 5 * time.Millisecond} {
-		w := newTown(0, time.Hour, time.Hour)
+		w := newTestCluster(0, time.Hour, time.Hour)
 		w.round()
 		c := w.members[0]
 		for range 10_000 {
 			c.skew ^= jitter
 			c.Look(w.now, w.clock(c), usual)
 		}
-		w.want(t, fmt.Sprint("jitter of ", jitter), time.Hour)
+		w.checkOffset(t, fmt.Sprint("jitter of ", jitter), time.Hour)
 	}
-	w := newTown(0, 0, 0)
+	w := newTestCluster(0, 0, 0)
 	w.round()
 	c := w.members[0]
 	for range 10_000 {
 		c.skew -= 300 * time.Microsecond
 		c.Look(w.now, w.clock(c), usual)
 	}
-	w.want(t, "set back bit by bit", 0)
+	w.checkOffset(t, "set back bit by bit", 0)
 	if n := testing.AllocsPerRun(100, func() {
 		c.skew ^= 1
 		c.Look(w.now, w.clock(c), usual)
 	}); n > 0 {
-		t.Errorf("to look took %v allocations", n)
+		t.Errorf("Look makes %v allocations, want 0", n)
 	}
 }
 
@@ -232,17 +232,17 @@ func TestReadings(t *testing.T) {
 	hear("a", 4*time.Second, 5*time.Second)
 	hear("b", 4*time.Second, 5*time.Second)
 	if got := at(); got != 0 {
-		t.Errorf("nothing is certain: %v", got)
+		t.Errorf("offset with imprecise readings = %v, want 0", got)
 	}
 	hear("a", 4*time.Second, time.Millisecond)
 	hear("b", 4*time.Second, time.Millisecond)
 	hear("b", 0, 5*time.Second)
 	if got := at(); got != 4*time.Second {
-		t.Errorf("two are ahead by 4 s for certain: %v", got)
+		t.Errorf("offset with two precise readings = %v, want 4s", got)
 	}
 	c.Forget("a")
 	c.Forget("b")
 	if got := at(); got != 0 {
-		t.Errorf("alone again: %v, want its own clock", got)
+		t.Errorf("offset after Forget = %v, want 0", got)
 	}
 }

@@ -36,15 +36,15 @@ func TestClocksStaySorted(t *testing.T) {
 			}
 			want := []time.Duration{0} // the local clock
 			for _, s := range c.clocks {
-				want = append(want, s.off())
+				want = append(want, s.offset())
 			}
 			slices.Sort(want)
 			var got []time.Duration
-			for n := range len(c.offs) + 1 {
+			for n := range len(c.offsets) + 1 {
 				got = append(got, c.nth(n))
 			}
 			if !slices.Equal(got, want) {
-				t.Fatalf("the clocks are %v ahead, want %v", got, want)
+				t.Fatalf("offsets = %v, want %v", got, want)
 			}
 		}
 	})

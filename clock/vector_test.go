@@ -27,10 +27,10 @@ var entries = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) clock.Entry {
 }), 0, 12)
 
 // mapVector is a reference implementation of Vector.
-type plain map[clock.Replica]clock.Version
+type mapVector map[clock.Replica]clock.Version
 
-func plainOf(es []clock.Entry) plain {
-	p := plain{}
+func mapVectorOf(es []clock.Entry) mapVector {
+	p := mapVector{}
 	for _, e := range es {
 		if e.Version > 0 {
 			p[e.Replica] = max(p[e.Replica], e.Version)
@@ -39,8 +39,8 @@ func plainOf(es []clock.Entry) plain {
 	return p
 }
 
-func check(t interface{ Fatalf(string, ...any) }, v clock.Vector, want plain) {
-	if got := plain(maps.Collect(v.All())); !maps.Equal(got, want) || v.Len() != len(want) {
+func check(t interface{ Fatalf(string, ...any) }, v clock.Vector, want mapVector) {
+	if got := mapVector(maps.Collect(v.All())); !maps.Equal(got, want) || v.Len() != len(want) {
 		t.Fatalf("vector %v (%d), want %v", v, v.Len(), want)
 	}
 	for i := range v.Len() {
@@ -56,7 +56,7 @@ func check(t interface{ Fatalf(string, ...any) }, v clock.Vector, want plain) {
 func TestVectorAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		es := entries.Draw(t, "entries")
-		want := plainOf(es)
+		want := mapVectorOf(es)
 		v := clock.NewVector(slices.Clone(es))
 		check(t, v, want)
 		for range rapid.IntRange(0, 10).Draw(t, "steps") {
@@ -70,7 +70,7 @@ func TestVectorAgainstMap(t *testing.T) {
 			if rapid.Bool().Draw(t, "merge") {
 				o := entries.Draw(t, "other")
 				v.Merge(clock.NewVector(slices.Clone(o)))
-				for r, n := range plainOf(o) {
+				for r, n := range mapVectorOf(o) {
 					want[r] = max(want[r], n)
 				}
 			} else {
@@ -85,18 +85,18 @@ func TestVectorAgainstMap(t *testing.T) {
 	})
 }
 
-func TestMergeLeavesTheOther(t *testing.T) {
+func TestMergeDoesNotAlias(t *testing.T) {
 	a, b := clock.Replica{Node: "a"}, clock.Replica{Node: "b"}
 	v := clock.NewVector([]clock.Entry{{Replica: a, Version: 2}})
 	o := clock.NewVector([]clock.Entry{{Replica: a, Version: 1}, {Replica: b, Version: 1}})
 	v.Merge(o)
 	v.Set(b, 9)
 	v.Set(a, 9)
-	check(t, o, plain{a: 1, b: 1})
+	check(t, o, mapVector{a: 1, b: 1})
 	var none clock.Vector
 	none.Merge(o)
 	none.Set(a, 7)
-	check(t, o, plain{a: 1, b: 1})
+	check(t, o, mapVector{a: 1, b: 1})
 }
 
 func TestVectorCompare(t *testing.T) {
@@ -105,7 +105,7 @@ func TestVectorCompare(t *testing.T) {
 		if rapid.Bool().Draw(t, "related") {
 			eb = slices.Concat(ea, eb)
 		}
-		pa, pb := plainOf(ea), plainOf(eb)
+		pa, pb := mapVectorOf(ea), mapVectorOf(eb)
 		less, more := false, false
 		for r := range pa {
 			more = more || pa[r] > pb[r]
@@ -134,7 +134,7 @@ func TestVectorString(t *testing.T) {
 		t.Errorf("String = %q, want %q", got, want)
 	}
 	if got := (clock.Vector{}).String(); got != "{}" {
-		t.Errorf("String of the empty vector = %q", got)
+		t.Errorf("String of the empty vector = %q, want {}", got)
 	}
 	for range v.All() {
 		break // an iteration may end early
@@ -172,10 +172,10 @@ func ExampleVector() {
 // NewDots preserves order, and returns the zero value for an empty list without allocating.
 func TestDots(t *testing.T) {
 	if d := clock.NewDots(nil); d != (clock.Dots{}) || d != clock.NewDots([]clock.Dot{}) || d.Len() != 0 || d.All() != nil {
-		t.Errorf("of nothing: %v, %d dots", d.All(), d.Len())
+		t.Errorf("NewDots(nil) = %v with Len %d, want the zero value", d.All(), d.Len())
 	}
-	if n := testing.AllocsPerRun(10, func() { kept = clock.NewDots(nil) }); n != 0 {
-		t.Errorf("of nothing: %v allocations", n)
+	if n := testing.AllocsPerRun(10, func() { dotsSink = clock.NewDots(nil) }); n != 0 {
+		t.Errorf("NewDots(nil) makes %v allocations, want 0", n)
 	}
 	want := []clock.Dot{{Replica: clock.Replica{Node: "b"}, Version: 7}, {Replica: clock.Replica{Node: "a"}, Version: 9}}
 	if d := clock.NewDots(slices.Clone(want)); d.Len() != 2 || !slices.Equal(d.All(), want) {
@@ -183,4 +183,4 @@ func TestDots(t *testing.T) {
 	}
 }
 
-var kept clock.Dots // makes allocations escape to the heap
+var dotsSink clock.Dots // makes allocations escape to the heap

@@ -11,30 +11,30 @@ import (
 )
 
 // noopController leaves τ unchanged.
-type still struct{}
+type noopController struct{}
 
-func (still) Adapt(_ flowcontrol.Exchange, tau float64) float64 { return tau }
-func (still) Capacity() float64                                 { return 0 }
+func (noopController) Adapt(_ flowcontrol.Exchange, tau float64) float64 { return tau }
+func (noopController) Capacity() float64                                 { return 0 }
 
 // participantWith returns a participant with the given rates, whose controller has no further
 // effect.
-func with(desired, maximum float64) *flowcontrol.Participant {
+func participantWith(desired, maximum float64) *flowcontrol.Participant {
 	c := &settable{tau: maximum}
 	p := flowcontrol.NewParticipant(c)
 	p.SetDesired(desired)
 	p.Observe(flowcontrol.Exchange{})
-	c.still = true
+	c.frozen = true
 	return p
 }
 
 // settable is a controller that sets τ until it is frozen.
 type settable struct {
-	tau   float64
-	still bool
+	tau    float64
+	frozen bool
 }
 
 func (s *settable) Adapt(_ flowcontrol.Exchange, tau float64) float64 {
-	if s.still {
+	if s.frozen {
 		return tau
 	}
 	return s.tau
@@ -49,21 +49,21 @@ func TestOverlappingExchangesConserveTheSum(t *testing.T) {
 		sum := 0.0
 		for range n {
 			tau := rapid.Float64Range(1e6, 2e6).Draw(t, "τ")
-			nodes = append(nodes, with(rapid.Float64Range(0, 4e6).Draw(t, "ρ"), tau))
+			nodes = append(nodes, participantWith(rapid.Float64Range(0, 4e6).Draw(t, "ρ"), tau))
 			sum += tau
 		}
 		for range rapid.IntRange(1, 20).Draw(t, "times") {
 			// All of these nodes send their rates before any of them receives one.
-			type told struct {
+			type sent struct {
 				p    *flowcontrol.Participant
 				x, y flowcontrol.Rates
 			}
-			var all []told
+			var all []sent
 			for range rapid.IntRange(1, 2).Draw(t, "at once") {
 				i := rapid.IntRange(0, n-1).Draw(t, "p")
 				j := (i + rapid.IntRange(1, n-1).Draw(t, "q")) % n
 				p, q := nodes[i].Rates(), nodes[j].Rates()
-				all = append(all, told{nodes[i], p, q}, told{nodes[j], q, p})
+				all = append(all, sent{nodes[i], p, q}, sent{nodes[j], q, p})
 			}
 			clipped := false
 			for _, a := range all {
@@ -89,7 +89,7 @@ func TestOverlappingExchangesConserveTheSum(t *testing.T) {
 func TestSharingConverges(t *testing.T) {
 	var nodes []*flowcontrol.Participant
 	for i := range 10 {
-		nodes = append(nodes, with([]float64{3, math.Inf(1)}[i%2], float64(10*i)))
+		nodes = append(nodes, participantWith([]float64{3, math.Inf(1)}[i%2], float64(10*i)))
 	}
 	for k := range 1000 {
 		p, q := nodes[k%10], nodes[(k+1+k/10%9)%10]
@@ -99,14 +99,14 @@ func TestSharingConverges(t *testing.T) {
 	}
 	for i, p := range nodes {
 		if want := []float64{3, (450 - 5*3) / 5.}[i%2]; math.Abs(p.Rates().Maximum-want) > 1e-9 {
-			t.Errorf("node %d may %g, want %g", i, p.Rates().Maximum, want)
+			t.Errorf("node %d: maximum rate = %g, want %g", i, p.Rates().Maximum, want)
 		}
 	}
 }
 
 // Nothing is shared if either side does not use flow control.
-func TestNoPart(t *testing.T) {
-	p := with(1, 10)
+func TestNoSharingWithoutFlowControl(t *testing.T) {
+	p := participantWith(1, 10)
 	some := flowcontrol.Rates{Desired: 100, Maximum: 1}
 	p.Observe(flowcontrol.Exchange{Mine: p.Rates()})
 	p.Observe(flowcontrol.Exchange{Theirs: some})
@@ -121,26 +121,26 @@ func TestNoPart(t *testing.T) {
 
 // A participant's rates stay finite and nonnegative for any input.
 func TestRatesStayFinite(t *testing.T) {
-	any := rapid.OneOf(rapid.Float64(), rapid.Float64Range(0, 1e3), rapid.SampledFrom([]float64{
+	anyFloat := rapid.OneOf(rapid.Float64(), rapid.Float64Range(0, 1e3), rapid.SampledFrom([]float64{
 		0, math.Inf(1), math.Inf(-1), math.NaN(), math.MaxFloat64, math.SmallestNonzeroFloat64,
 	}))
 	anyRates := func(t *rapid.T) flowcontrol.Rates {
-		return flowcontrol.Rates{Desired: any.Draw(t, "ρ"), Maximum: any.Draw(t, "τ"), Capacity: any.Draw(t, "C")}
+		return flowcontrol.Rates{Desired: anyFloat.Draw(t, "ρ"), Maximum: anyFloat.Draw(t, "τ"), Capacity: anyFloat.Draw(t, "C")}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		p := flowcontrol.NewParticipant(rapid.SampledFrom([]flowcontrol.Controller{
-			still{}, flowcontrol.Fixed(any.Draw(t, "fixed")), &flowcontrol.AIMD{Patience: 1}, &flowcontrol.Quota{},
+			noopController{}, flowcontrol.Fixed(anyFloat.Draw(t, "fixed")), &flowcontrol.AIMD{Patience: 1}, &flowcontrol.Quota{},
 		}).Draw(t, "controller"))
 		for range rapid.IntRange(1, 30).Draw(t, "exchanges") {
-			p.SetDesired(any.Draw(t, "ρ"))
+			p.SetDesired(anyFloat.Draw(t, "ρ"))
 			p.Observe(flowcontrol.Exchange{
 				Time: time.Unix(1, 0), Initiated: rapid.Bool().Draw(t, "initiated"), Nodes: rapid.Int().Draw(t, "nodes"),
-				Pending: any.Draw(t, "pending"), Budget: any.Draw(t, "budget"), Mine: anyRates(t), Theirs: anyRates(t),
+				Pending: anyFloat.Draw(t, "pending"), Budget: anyFloat.Draw(t, "budget"), Mine: anyRates(t), Theirs: anyRates(t),
 			})
 			r := p.Rates()
 			for _, v := range []float64{r.Desired, r.Maximum, r.Capacity} {
 				if !(v >= 0 && v <= flowcontrol.MaxRate) {
-					t.Fatalf("rates %+v", r)
+					t.Fatalf("Rates = %+v, want each between 0 and MaxRate", r)
 				}
 			}
 		}

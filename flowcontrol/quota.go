@@ -30,23 +30,23 @@ type Quota struct {
 	// Low is the smallest fraction to which load can shrink the quota. The default is 0.3.
 	Low float64
 
-	budget  float64   // last budget that an exchange reported
-	at      time.Time // time of the last exchange
-	load    float64   // pending/budget, smoothed
-	refuted float64   // fraction of the nominal capacity that has proved unavailable
-	quota   float64   // quota after the last exchange; 0 before the first
+	budget   float64   // last budget that an exchange reported
+	lastTime time.Time // time of the last exchange
+	load     float64   // pending/budget, smoothed
+	discount float64   // fraction of the nominal capacity that has proved unavailable
+	quota    float64   // quota after the last exchange; 0 before the first
 }
 
 // These rates apply per nominal exchange interval, 1/Quota.Rate.
 const (
-	smoothing = 0.1  // weight of a new sample in the smoothed load
-	doubt     = 0.03 // fraction by which a heavy backlog lowers the capacity
-	trust     = 0.02 // fraction by which the capacity recovers without a backlog
+	smoothing    = 0.1  // weight of a new sample in the smoothed load
+	decayRate    = 0.03 // fraction by which a heavy backlog lowers the capacity
+	recoveryRate = 0.02 // fraction by which the capacity recovers without a backlog
 )
 
 const (
-	doubted = 0.99 // limit of Quota.discount
-	longest = 10   // maximum number of intervals that one sample counts for
+	maxDiscount  = 0.99 // limit of Quota.discount
+	maxIntervals = 10   // maximum number of intervals that one sample counts for
 )
 
 // Adapt implements [Controller]. When the quota changes, the maximum rate is scaled by the same
@@ -57,7 +57,7 @@ func (q *Quota) Adapt(x Exchange, tau float64) float64 {
 	if x.Budget > 0 && !math.IsInf(x.Budget, 1) {
 		q.budget = x.Budget
 	}
-	q.weigh(q.since(x.Time), clamp(x.Pending)/q.perExchange())
+	q.updateLoad(q.intervalsSince(x.Time), clamp(x.Pending)/q.perExchange())
 	was := q.quota
 	q.quota = cmp.Or(q.Use, 0.8) * q.Capacity() / float64(max(x.Nodes, 1))
 	if full := cmp.Or(q.Full, 1.5); q.load > full {
@@ -77,33 +77,33 @@ func (q *Quota) Adapt(x Exchange, tau float64) float64 {
 // Capacity implements [Controller]. It returns Rate times the budget, reduced if a persistent
 // backlog has shown that estimate to be too high.
 func (q *Quota) Capacity() float64 {
-	return clamp(cmp.Or(q.Rate, 2)*q.perExchange()) * (1 - q.refuted)
+	return clamp(cmp.Or(q.Rate, 2)*q.perExchange()) * (1 - q.discount)
 }
 
 func (q *Quota) perExchange() float64 { return cmp.Or(q.budget, q.Budget, 100) }
 
 // intervalsSince returns the number of nominal intervals since the last exchange, and records now
 // as the time of this one.
-func (q *Quota) since(now time.Time) float64 {
+func (q *Quota) intervalsSince(now time.Time) float64 {
 	n := 1.0
-	if !q.at.IsZero() {
-		n = max(0, now.Sub(q.at).Seconds()*cmp.Or(q.Rate, 2))
+	if !q.lastTime.IsZero() {
+		n = max(0, now.Sub(q.lastTime).Seconds()*cmp.Or(q.Rate, 2))
 	}
-	q.at = now
+	q.lastTime = now
 	return n
 }
 
 // updateLoad adds a load sample that covers n intervals. A sample can exceed the smoothed load only
 // by a limited amount, because one node that has been away has a large backlog that says nothing
 // about the others. It also has an absolute cap, so that its effect decays quickly.
-func (q *Quota) weigh(n, load float64) {
-	m := min(n, longest)
-	great := cmp.Or(q.Full, 1.5) / cmp.Or(q.Low, 0.3)
-	q.load += (1 - math.Pow(1-smoothing, m)) * (min(load, 2*q.load+1, 2*great) - q.load)
+func (q *Quota) updateLoad(n, load float64) {
+	m := min(n, maxIntervals)
+	heavy := cmp.Or(q.Full, 1.5) / cmp.Or(q.Low, 0.3)
+	q.load += (1 - math.Pow(1-smoothing, m)) * (min(load, 2*q.load+1, 2*heavy) - q.load)
 	switch {
-	case q.load > great: // the quota is at its floor, so the capacity is overestimated
-		q.refuted = min(1-(1-q.refuted)*math.Pow(1-doubt, m), doubted)
+	case q.load > heavy: // the quota is at its floor, so the capacity is overestimated
+		q.discount = min(1-(1-q.discount)*math.Pow(1-decayRate, m), maxDiscount)
 	case q.load < 1:
-		q.refuted = max(1-(1-q.refuted)*math.Pow(1+trust, n), 0)
+		q.discount = max(1-(1-q.discount)*math.Pow(1+recoveryRate, n), 0)
 	}
 }

@@ -26,10 +26,10 @@ func TestShare(t *testing.T) {
 		{"nothing to share", flowcontrol.Rates{Desired: 1}, flowcontrol.Rates{Desired: 2}, 0, 0},
 		{"all zero", flowcontrol.Rates{}, flowcontrol.Rates{}, 0, 0},
 		{"equal", flowcontrol.Rates{Desired: 1, Maximum: 0.25}, flowcontrol.Rates{Desired: 1, Maximum: 0.25}, 0.25, 0.25},
-		{"boundless desires", flowcontrol.Rates{Desired: huge, Maximum: 3}, flowcontrol.Rates{Desired: math.Inf(1), Maximum: 1}, 2, 2},
-		{"boundless maximum", flowcontrol.Rates{Desired: 1, Maximum: huge}, flowcontrol.Rates{Desired: 1, Maximum: huge}, flowcontrol.MaxRate, flowcontrol.MaxRate},
+		{"infinite desired rates", flowcontrol.Rates{Desired: huge, Maximum: 3}, flowcontrol.Rates{Desired: math.Inf(1), Maximum: 1}, 2, 2},
+		{"huge maximum rates", flowcontrol.Rates{Desired: 1, Maximum: huge}, flowcontrol.Rates{Desired: 1, Maximum: huge}, flowcontrol.MaxRate, flowcontrol.MaxRate},
 		{"negative", flowcontrol.Rates{Desired: -1, Maximum: -5}, flowcontrol.Rates{Desired: 1, Maximum: 2}, 0.5, 1.5},
-		{"no numbers", flowcontrol.Rates{Desired: math.NaN(), Maximum: 2}, flowcontrol.Rates{Desired: 4, Maximum: math.NaN()}, 0, 2},
+		{"NaN", flowcontrol.Rates{Desired: math.NaN(), Maximum: 2}, flowcontrol.Rates{Desired: 4, Maximum: math.NaN()}, 0, 2},
 	} {
 		p, q := flowcontrol.Share(tt.p, tt.q)
 		if p != tt.wantP || q != tt.wantQ {
@@ -66,17 +66,17 @@ func TestShareIsFair(t *testing.T) {
 			t.Fatalf("%g + %g, want the sum %g", newP, newQ, sum)
 		}
 		if q2, p2 := flowcontrol.Share(q, p); p2 != newP || q2 != newQ {
-			t.Fatalf("q computes %g, %g, p %g, %g", p2, q2, newP, newQ)
+			t.Fatalf("Share(q, p) gives %g, %g, but Share(p, q) gives %g, %g", p2, q2, newP, newQ)
 		}
 		for _, x := range []struct{ got, desired, other, otherDesired float64 }{
 			{newP, p.Desired, newQ, q.Desired}, {newQ, q.Desired, newP, p.Desired},
 		} {
 			lacks := x.got < x.desired && !near(x.got, x.desired, sum)
 			if lacks && x.got < sum/2 && !near(x.got, sum/2, sum) {
-				t.Fatalf("%g, %g: less than half, and than what it wants", newP, newQ)
+				t.Fatalf("Share = %g, %g: a node gets less than half, and less than it wants", newP, newQ)
 			}
 			if lacks && x.other > x.otherDesired && !near(x.other, x.otherDesired, sum) {
-				t.Fatalf("%g, %g: one lacks what the other one does not want", newP, newQ)
+				t.Fatalf("Share = %g, %g: one node falls short while the other has a surplus", newP, newQ)
 			}
 		}
 	})
@@ -84,14 +84,14 @@ func TestShareIsFair(t *testing.T) {
 
 // Rates come from the network, so the result must be finite and nonnegative for any input.
 func TestShareOfHostileRates(t *testing.T) {
-	any := func(t *rapid.T, label string) float64 {
+	anyFloat := func(t *rapid.T, label string) float64 {
 		return rapid.OneOf(rapid.Float64(), rapid.SampledFrom([]float64{
 			math.Inf(1), math.Inf(-1), math.NaN(), math.MaxFloat64, -math.MaxFloat64,
 		})).Draw(t, label)
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		p := flowcontrol.Rates{Desired: any(t, "ρp"), Maximum: any(t, "τp")}
-		q := flowcontrol.Rates{Desired: any(t, "ρq"), Maximum: any(t, "τq")}
+		p := flowcontrol.Rates{Desired: anyFloat(t, "ρp"), Maximum: anyFloat(t, "τp")}
+		q := flowcontrol.Rates{Desired: anyFloat(t, "ρq"), Maximum: anyFloat(t, "τq")}
 		newP, newQ := flowcontrol.Share(p, q)
 		for _, r := range []float64{newP, newQ} {
 			if !(r >= 0 && r <= 2*flowcontrol.MaxRate) {

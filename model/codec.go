@@ -19,9 +19,9 @@ type Codec[V any] interface {
 // the default codec cannot store any value of type V.
 //
 // A default codec may alias the bytes that it decodes, because updates are immutable.
-func codecOf[V any](own Codec[V]) (Codec[V], error) {
-	if own != nil {
-		return own, nil
+func resolveCodec[V any](custom Codec[V]) (Codec[V], error) {
+	if custom != nil {
+		return custom, nil
 	}
 	for _, c := range []any{bytesCodec{}, stringCodec{}} {
 		if c, ok := c.(Codec[V]); ok {
@@ -52,7 +52,7 @@ func kindOf[V any](codec Codec[V]) Kind {
 
 // decodeValue decodes u's value with a codec of the given kind. It returns an error if u was
 // written with a different encoding.
-func decodeOf[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {
+func decodeValue[V any](codec Codec[V], kind Kind, u *Update) (v V, err error) {
 	if u.Kind != kind && u.Kind != 0 && kind != 0 {
 		if kind == kindPlain {
 			return v, errNotPlain
@@ -87,9 +87,9 @@ func (bytesCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b..
 
 type stringCodec struct{}
 
-func (stringCodec) alias(v string) []byte { return bytesOf(v) }
+func (stringCodec) alias(v string) []byte { return unsafeBytes(v) }
 
 func (stringCodec) Append(b []byte, v string) ([]byte, error) { return append(b, v...), nil }
 
 // Decode returns a string that aliases b.
-func (stringCodec) Decode(b []byte) (string, error) { return aliasOf(b), nil }
+func (stringCodec) Decode(b []byte) (string, error) { return unsafeString(b), nil }

@@ -10,7 +10,7 @@ import (
 
 // runData holds the elements of a run. The value of a text insert is the text itself. In a list
 // insert, each element has a length prefix, and a moved element is preceded by its origin.
-type content struct {
+type runData struct {
 	// insert is only ever replaced by an update that extends it, so readers of a snapshot are
 	// unaffected by the change.
 	insert atomic.Pointer[Update]
@@ -18,23 +18,23 @@ type content struct {
 
 // newSequenceRun returns the sequence.Run for the insert u. It copies the path, so that the run
 // does not keep u alive after u is replaced.
-func newContent(u *Update) *sequence.Run[content] {
-	_, place, _ := splitKey(u.Key)
-	r := &sequence.Run[content]{Place: string(place)}
+func newSequenceRun(u *Update) *sequence.Run[runData] {
+	_, path, _ := splitKey(u.Key)
+	r := &sequence.Run[runData]{Path: string(path)}
 	r.Data.insert.Store(u)
 	return r
 }
 
 // elementCount returns the number of well-formed elements in the insert u, which may be nil.
-func countOf(u *Update) int {
+func elementCount(u *Update) int {
 	if u == nil {
 		return 0
 	}
 	if u.Kind&kindText != 0 {
-		return min(utf8.RuneCount(u.Value), sequence.MaxCount)
+		return min(utf8.RuneCount(u.Value), sequence.MaxRunLen)
 	}
 	n := 0
-	for range elementsOf(u, 0, sequence.MaxCount) {
+	for range encodedElements(u, 0, sequence.MaxRunLen) {
 		n++
 	}
 	return n
@@ -42,23 +42,23 @@ func countOf(u *Update) int {
 
 // moveOrigin returns where the element that u moves was first inserted: the path of that run,
 // followed by the element's offset encoded as a rune.
-func originOf(u *Update) string {
+func moveOrigin(u *Update) string {
 	r := reader{u.Value}
-	return aliasOf(r.take())
+	return unsafeString(r.readBytes())
 }
 
 // encodedElements iterates over the encodings of the elements [from, to) of the list insert u. It
 // stops at the first malformed element.
-func elementsOf(u *Update, from, to int) iter.Seq[[]byte] {
+func encodedElements(u *Update, from, to int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		r := reader{u.Value}
 		if u.Kind&kindMoved != 0 {
-			r.take()
+			r.readBytes()
 			to = min(to, 1)
 		}
-		for i := 0; i < to && len(r.bytes) > 0; i++ {
-			b := r.take()
-			if r.bytes == nil || i >= from && !yield(b) {
+		for i := 0; i < to && len(r.buf) > 0; i++ {
+			b := r.readBytes()
+			if r.buf == nil || i >= from && !yield(b) {
 				return
 			}
 		}
@@ -66,8 +66,8 @@ func elementsOf(u *Update, from, to int) iter.Seq[[]byte] {
 }
 
 // text returns the runes [from, to) of a text run.
-func (c *content) text(from, to int) string {
-	all := aliasOf(c.insert.Load().Value)
+func (c *runData) text(from, to int) string {
+	all := unsafeString(c.insert.Load().Value)
 	begin, i := len(all), 0
 	for at := range all {
 		if i == from {

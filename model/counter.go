@@ -42,21 +42,21 @@ var ErrOverflow = errors.New("model: counter overflow")
 // counter then reads as math.MaxInt64 or math.MinInt64. The exact sum is preserved, and is visible
 // again once it is back in range.
 type Counter struct {
-	host  Host
-	self  SelfHost
-	index index.Table[*count]
-	live  int             // number of counters that exist
-	past  clock.Timestamp // additions that expire at or before this time do not count
-	last  []*Update       // backs the last Effect's Superseded
+	host           Host
+	self           SelfHost
+	counters       index.Table[*counterState]
+	live           int             // number of counters that exist
+	expiredThrough clock.Timestamp // additions that expire at or before this time do not count
+	superseded     []*Update       // backs the last Effect's Superseded
 }
 
 // counterState is the state of one counter.
-type count struct {
-	adds   []tally // sorted by replica; excludes those that resetTotals covers
-	resets []reset // concurrent resets; there is rarely more than one
-	seen   []tally // union of the totals that the resets had seen
-	sum    wide    // the value: unexpired adds, minus the parts that were reset
-	shown  int     // number of adds that have not expired
+type counterState struct {
+	adds        []tally // sorted by replica; excludes those that resetTotals covers
+	resets      []reset // concurrent resets; there is rarely more than one
+	resetTotals []tally // union of the totals that the resets had seen
+	sum         int128  // the value: unexpired adds, minus the parts that were reset
+	visibleAdds int     // number of adds that have not expired
 }
 
 // Add adds n, which may be negative, to the named counter. Adding 0 writes nothing.
@@ -79,10 +79,10 @@ func (m *Counter) add(ctx context.Context, wait bool, name string, n int64) erro
 		return ErrDetached
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
-		return m.put(tx, name, n, 0, func(c *count) tally {
-			own := tally{by: m.self.Self()}
+		return m.put(tx, name, n, 0, func(c *counterState) tally {
+			own := tally{replica: m.self.Self()}
 			if c != nil {
-				own = c.own(own)
+				own = c.latestTally(own)
 			}
 			return own
 		})
@@ -91,23 +91,23 @@ func (m *Counter) add(ctx context.Context, wait bool, name string, n int64) erro
 
 // put writes the tally that own returns, increased by n. The argument of own is nil if the counter
 // does not exist.
-func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(c *count) tally) error {
+func (m *Counter) put(tx *Tx, name string, n int64, ttl time.Duration, own func(c *counterState) tally) error {
 	if n == 0 {
 		return nil
 	}
-	var sum wide
-	c := m.index.Get(name)
+	var sum int128
+	c := m.counters.Get(name)
 	if c != nil {
 		sum = c.sum
 	}
 	if n > 0 {
-		sum.shift(uint64(n), 0)
+		sum.addSub(uint64(n), 0)
 	} else {
-		sum.shift(0, -uint64(n))
+		sum.addSub(0, -uint64(n))
 	}
-	further := n > 0 == (sum.high >= 0)
+	awayFromZero := n > 0 == (sum.high >= 0)
 	t := own(c)
-	if !sum.isExact() && further || !t.add(n) {
+	if !sum.fitsInt64() && awayFromZero || !t.add(n) {
 		return fmt.Errorf("%w: add %d to %q", ErrOverflow, n, name)
 	}
 	tx.Put(Draft{Key: []byte(name), Value: t.append(nil), TTL: ttl})
@@ -120,7 +120,7 @@ func (m *Counter) Value(name string) int64 {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.read(name)
+	return m.valueLocked(name)
 }
 
 // Len returns the number of counters. It includes counters that were reset, but not those that were
@@ -156,8 +156,8 @@ func (m *Counter) snapshot() []namedValue {
 	}
 	reader := m.host.RLock()
 	all := make([]namedValue, 0, m.live)
-	for name, c := range m.index.All() { // order: sorted below
-		if c.isThere() {
+	for name, c := range m.counters.All() { // order: sorted below
+		if c.exists() {
 			all = append(all, namedValue{name, c.sum.clamp()})
 		}
 	}
@@ -167,8 +167,8 @@ func (m *Counter) snapshot() []namedValue {
 }
 
 // valueLocked is like Value, but the caller holds the lock.
-func (m *Counter) read(name string) int64 {
-	if c := m.index.Get(name); c != nil {
+func (m *Counter) valueLocked(name string) int64 {
+	if c := m.counters.Get(name); c != nil {
 		return c.sum.clamp()
 	}
 	return 0
@@ -179,24 +179,24 @@ func (m *Counter) Type() string { return "counter" }
 
 // Apply implements [Model].
 func (m *Counter) Apply(u *Update) Effect {
-	c := m.index.Get(keyOf(u))
+	c := m.counters.Get(keyOf(u))
 	if c == nil {
-		c = new(count)
-		m.index.Set(string(u.Key), c) // copy the key, which outlives u
+		c = new(counterState)
+		m.counters.Set(string(u.Key), c) // copy the key, which outlives u
 	}
-	clear(m.last)
-	m.last = m.last[:0]
+	clear(m.superseded)
+	m.superseded = m.superseded[:0]
 	if u.Kind == kindReset {
 		return m.applyReset(c, u)
 	}
-	t := tallyOf(u)
-	i, ok := find(c.adds, t.by)
+	t := parseTally(u)
+	i, ok := findTally(c.adds, t.replica)
 	switch {
-	case len(c.seen) > 0 && covers(c.seen, t):
+	case len(c.resetTotals) > 0 && coversTally(c.resetTotals, t):
 		return Effect{Redundant: true}
 	case !ok:
 		c.adds = slices.Insert(c.adds, i, t)
-		m.count(c, tally{}, t)
+		m.replaceAdd(c, tally{}, t)
 		return Effect{}
 	}
 	old := c.adds[i]
@@ -211,44 +211,44 @@ func (m *Counter) Apply(u *Update) Effect {
 		c.sum.add(t)
 		c.sum.sub(old)
 	} else {
-		m.count(c, old, t)
+		m.replaceAdd(c, old, t)
 	}
-	m.last = append(m.last, old.update)
-	return Effect{Superseded: m.last}
+	m.superseded = append(m.superseded, old.update)
+	return Effect{Superseded: m.superseded}
 }
 
 // Discard implements [Model].
 func (m *Counter) Discard(u *Update) {
-	c := m.index.Get(keyOf(u))
+	c := m.counters.Get(keyOf(u))
 	if c == nil {
 		return
 	}
-	defer m.noteLife(c, c.isThere())
+	defer m.updateLen(c, c.exists())
 	if u.Kind == kindReset {
 		c.resets = slices.DeleteFunc(c.resets, func(r reset) bool { return r.update.Dot == u.Dot })
-		m.see(c)
-	} else if i, ok := find(c.adds, tallyOf(u).by); ok && c.adds[i].update.Dot == u.Dot {
-		m.shift(c, c.adds[i], -1)
+		m.recompute(c)
+	} else if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
+		m.accountUnexpired(c, c.adds[i], -1)
 		c.adds = slices.Delete(c.adds, i, i+1)
 	}
 	if len(c.adds) == 0 && len(c.resets) == 0 {
-		m.index.Delete(keyOf(u))
+		m.counters.Delete(keyOf(u))
 	}
 }
 
 // Verify implements [Verifier].
 func (m *Counter) Verify(u *Update) bool {
-	c := m.index.Get(keyOf(u))
+	c := m.counters.Get(keyOf(u))
 	if c == nil {
 		return false
 	}
 	if u.Kind == kindReset {
 		i := slices.IndexFunc(c.resets, func(r reset) bool { return r.update.Dot == u.Dot })
-		return i >= 0 && isHeld(c.resets[i].update, u) && slices.Equal(c.resets[i].seen, talliesOf(u))
+		return i >= 0 && sameUpdate(c.resets[i].update, u) && slices.Equal(c.resets[i].seen, parseTallies(u))
 	}
-	t := tallyOf(u)
-	i, ok := find(c.adds, t.by)
-	return ok && isHeld(c.adds[i].update, u) && c.adds[i].compare(t) == 0
+	t := parseTally(u)
+	i, ok := findTally(c.adds, t.replica)
+	return ok && sameUpdate(c.adds[i].update, u) && c.adds[i].compare(t) == 0
 }
 
 // Supersedes implements [Model]. A replica's later total supersedes its earlier one. A reset
@@ -259,14 +259,14 @@ func (m *Counter) Supersedes(a, b *Update) bool {
 	}
 	switch {
 	case a.Kind != kindReset && b.Kind != kindReset:
-		s, t := tallyOf(a), tallyOf(b)
-		return s.by == t.by && compareAdds(s, t) > 0
+		s, t := parseTally(a), parseTally(b)
+		return s.replica == t.replica && compareAdds(s, t) > 0
 	case a.Kind != kindReset:
 		return false
 	case b.Kind != kindReset:
-		return covers(talliesOf(a), tallyOf(b))
+		return coversTally(parseTallies(a), parseTally(b))
 	}
-	return supersedesReset(reset{a, talliesOf(a)}, reset{b, talliesOf(b)})
+	return supersedesReset(reset{a, parseTallies(a)}, reset{b, parseTallies(b)})
 }
 
 // compareAdds orders the adds of one replica. Equal totals mean that a later incarnation of the
@@ -275,7 +275,7 @@ func compareAdds(s, t tally) int {
 	if d := s.compare(t); d != 0 {
 		return d
 	}
-	return compare(s.update, t.update)
+	return compareUpdates(s.update, t.update)
 }
 
 // Bind implements [Handle].
@@ -292,9 +292,9 @@ func (m *Counter) Bind(h Host) error {
 }
 
 // latestTally returns the largest known tally of t's replica, even if it has been reset.
-func (c *count) own(t tally) tally {
-	for _, known := range [][]tally{c.seen, c.adds} {
-		if i, ok := find(known, t.by); ok && known[i].compare(t) > 0 {
+func (c *counterState) latestTally(t tally) tally {
+	for _, known := range [][]tally{c.resetTotals, c.adds} {
+		if i, ok := findTally(known, t.replica); ok && known[i].compare(t) > 0 {
 			t = known[i]
 		}
 	}
@@ -303,9 +303,9 @@ func (c *count) own(t tally) tally {
 }
 
 // resetTally returns the part of t that resets have canceled.
-func (c *count) seenOf(t tally) tally {
-	if i, ok := find(c.seen, t.by); ok {
-		return c.seen[i]
+func (c *counterState) resetTally(t tally) tally {
+	if i, ok := findTally(c.resetTotals, t.replica); ok {
+		return c.resetTotals[i]
 	}
 	return tally{}
 }
@@ -313,8 +313,8 @@ func (c *count) seenOf(t tally) tally {
 // names returns the sorted names of the counters that start with prefix.
 func (m *Counter) names(prefix string) []string {
 	var names []string
-	for name, c := range m.index.All() { // order: sorted below
-		if c.isThere() && strings.HasPrefix(name, prefix) {
+	for name, c := range m.counters.All() { // order: sorted below
+		if c.exists() && strings.HasPrefix(name, prefix) {
 			names = append(names, name)
 		}
 	}

@@ -33,12 +33,12 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 		return errNoVersion
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		return m.put(tx, name, n, ttl, func(c *count) tally {
+		return m.put(tx, name, n, ttl, func(c *counterState) tally {
 			self := m.self.Self()
-			if own, ok := c.lasting(self, m.past); ok {
+			if own, ok := c.unexpiredTally(self, m.expiredThrough); ok {
 				return own
 			}
-			return tally{by: shareOf(self, versions.Next())}
+			return tally{replica: expiringReplica(self, versions.Next())}
 		})
 	})
 }
@@ -49,18 +49,18 @@ func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Dur
 // bits above.
 const epochBits = 42
 
-func shareOf(self clock.Replica, version clock.Version) clock.Replica {
+func expiringReplica(self clock.Replica, version clock.Version) clock.Replica {
 	return clock.Replica{Node: self.Node, Epoch: self.Epoch + uint64(version)<<epochBits}
 }
 
 // unexpiredTally returns self's expiring tally, if it has one that has not expired yet.
-func (c *count) lasting(self clock.Replica, past clock.Timestamp) (tally, bool) {
+func (c *counterState) unexpiredTally(self clock.Replica, past clock.Timestamp) (tally, bool) {
 	if c == nil {
 		return tally{}, false
 	}
-	for i, _ := find(c.adds, self); i < len(c.adds) && c.adds[i].by.Node == self.Node; i++ {
+	for i, _ := findTally(c.adds, self); i < len(c.adds) && c.adds[i].replica.Node == self.Node; i++ {
 		t := c.adds[i]
-		if t.by.Epoch != self.Epoch && (t.by.Epoch-self.Epoch)%(1<<epochBits) == 0 && t.update.Expires != 0 && !t.update.expired(past) {
+		if t.replica.Epoch != self.Epoch && (t.replica.Epoch-self.Epoch)%(1<<epochBits) == 0 && t.update.Expires != 0 && !t.update.expired(past) {
 			return t, true
 		}
 	}
@@ -69,52 +69,52 @@ func (c *count) lasting(self clock.Replica, past clock.Timestamp) (tally, bool) 
 
 // Expire implements [Expirer].
 func (m *Counter) Expire(u *Update) {
-	if c := m.index.Get(keyOf(u)); c != nil && u.Kind != kindReset {
-		if i, ok := find(c.adds, tallyOf(u).by); ok && c.adds[i].update.Dot == u.Dot {
-			defer m.noteLife(c, c.isThere())
-			c.tell(c.adds[i], -1)
+	if c := m.counters.Get(keyOf(u)); c != nil && u.Kind != kindReset {
+		if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
+			defer m.updateLen(c, c.exists())
+			c.account(c.adds[i], -1)
 		}
 	}
-	m.past = u.Expires
+	m.expiredThrough = u.Expires
 }
 
 // replaceAdd updates c's sum when t replaces old, which is zero if there was no previous tally.
-func (m *Counter) count(c *count, old, t tally) {
-	defer m.noteLife(c, c.isThere())
+func (m *Counter) replaceAdd(c *counterState, old, t tally) {
+	defer m.updateLen(c, c.exists())
 	if old.update != nil {
-		m.shift(c, old, -1)
+		m.accountUnexpired(c, old, -1)
 	}
-	m.shift(c, t, +1)
+	m.accountUnexpired(c, t, +1)
 }
 
 // accountUnexpired calls c.account unless t has expired.
-func (m *Counter) shift(c *count, t tally, sign int) {
-	if !t.update.expired(m.past) {
-		c.tell(t, sign)
+func (m *Counter) accountUnexpired(c *counterState, t tally, sign int) {
+	if !t.update.expired(m.expiredThrough) {
+		c.account(t, sign)
 	}
 }
 
 // account adds t to the counter if sign is +1, and removes it if sign is -1.
-func (c *count) tell(t tally, sign int) {
-	c.shown += sign
+func (c *counterState) account(t tally, sign int) {
+	c.visibleAdds += sign
 	if sign > 0 {
 		c.sum.add(t)
-		c.sum.sub(c.seenOf(t))
+		c.sum.sub(c.resetTally(t))
 	} else {
 		c.sum.sub(t)
-		c.sum.add(c.seenOf(t))
+		c.sum.add(c.resetTally(t))
 	}
 }
 
 // exists reports whether the counter has an unexpired add, or was reset and not deleted.
-func (c *count) isThere() bool {
-	return c.shown > 0 || !isGone(c.seen) &&
+func (c *counterState) exists() bool {
+	return c.visibleAdds > 0 || !isDeleted(c.resetTotals) &&
 		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
 }
 
 // updateLen updates the number of counters after a change to c.
-func (m *Counter) noteLife(c *count, was bool) {
-	switch is := c.isThere(); {
+func (m *Counter) updateLen(c *counterState, was bool) {
+	switch is := c.exists(); {
 	case is && !was:
 		m.live++
 	case was && !is:

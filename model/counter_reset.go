@@ -19,7 +19,7 @@ type reset struct {
 // Concurrent additions on other nodes still count. Reset writes nothing if nothing was added since
 // the last reset. It blocks and fails as [Map.Set] does.
 func (m *Counter) Reset(ctx context.Context, name string) error {
-	return m.reset(ctx, name, func(c *count) bool { return len(c.adds) > 0 }, false)
+	return m.reset(ctx, name, func(c *counterState) bool { return len(c.adds) > 0 }, false)
 }
 
 // Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]
@@ -29,24 +29,24 @@ func (m *Counter) Reset(ctx context.Context, name string) error {
 // replica's next addition would restore its entire total. If you create an unbounded number of
 // counters, use [Counter.AddTTL] instead.
 func (m *Counter) Delete(ctx context.Context, name string) error {
-	return m.reset(ctx, name, (*count).isThere, true)
+	return m.reset(ctx, name, (*counterState).exists, true)
 }
 
 // reset writes a reset, which may also delete the counter, if the counter satisfies needed.
-func (m *Counter) reset(ctx context.Context, name string, changes func(*count) bool, gone bool) error {
+func (m *Counter) reset(ctx context.Context, name string, needed func(*counterState) bool, deleted bool) error {
 	if m.host == nil {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		c := m.index.Get(name)
-		if c == nil || !changes(c) {
+		c := m.counters.Get(name)
+		if c == nil || !needed(c) {
 			return nil
 		}
-		seen := slices.Clone(c.seen)
+		seen := slices.Clone(c.resetTotals)
 		for _, t := range c.adds {
-			seen = raise(seen, t)
+			seen = mergeTally(seen, t)
 		}
-		tx.Put(Draft{Key: []byte(name), Kind: kindReset, Value: appendTallies(nil, markGone(seen, gone))})
+		tx.Put(Draft{Key: []byte(name), Kind: kindReset, Value: appendTallies(nil, setDeleted(seen, deleted))})
 		return nil
 	})
 }
@@ -55,13 +55,13 @@ func (m *Counter) reset(ctx context.Context, name string, changes func(*count) b
 // number of deletes, exceeds minus, the number of those that a later reset has undone. Releases
 // without Counter.Delete treat it as an ordinary replica that has added nothing.
 
-func markGone(seen []tally, gone bool) []tally {
+func setDeleted(seen []tally, deleted bool) []tally {
 	var t tally
-	if i, ok := find(seen, t.by); ok {
+	if i, ok := findTally(seen, t.replica); ok {
 		t = seen[i]
 	}
 	switch {
-	case !gone:
+	case !deleted:
 		t.minus = t.plus
 	case t.plus == t.minus:
 		t.plus++
@@ -69,17 +69,17 @@ func markGone(seen []tally, gone bool) []tally {
 	if t.plus == 0 {
 		return seen
 	}
-	return raise(seen, t)
+	return mergeTally(seen, t)
 }
 
-func isGone(seen []tally) bool {
-	i, ok := find(seen, clock.Replica{})
+func isDeleted(seen []tally) bool {
+	i, ok := findTally(seen, clock.Replica{})
 	return ok && seen[i].plus > seen[i].minus
 }
 
-func (m *Counter) applyReset(c *count, u *Update) Effect {
-	defer m.noteLife(c, c.isThere())
-	r := reset{u, talliesOf(u)}
+func (m *Counter) applyReset(c *counterState, u *Update) Effect {
+	defer m.updateLen(c, c.exists())
+	r := reset{u, parseTallies(u)}
 	for _, old := range c.resets {
 		switch {
 		case old.update.Dot == u.Dot:
@@ -89,47 +89,47 @@ func (m *Counter) applyReset(c *count, u *Update) Effect {
 		}
 	}
 	c.resets = slices.DeleteFunc(c.resets, func(old reset) bool {
-		gone := supersedesReset(r, old)
-		if gone {
-			m.last = append(m.last, old.update)
+		covered := supersedesReset(r, old)
+		if covered {
+			m.superseded = append(m.superseded, old.update)
 		}
-		return gone
+		return covered
 	})
 	c.adds = slices.DeleteFunc(c.adds, func(t tally) bool {
-		gone := covers(r.seen, t)
-		if gone {
-			m.last = append(m.last, t.update)
+		covered := coversTally(r.seen, t)
+		if covered {
+			m.superseded = append(m.superseded, t.update)
 		}
-		return gone
+		return covered
 	})
 	if len(c.adds) == 0 {
 		c.adds = nil // release the slice, which may be large
 	}
 	c.resets = append(c.resets, r)
-	m.see(c)
-	return Effect{Superseded: m.last}
+	m.recompute(c)
+	return Effect{Superseded: m.superseded}
 }
 
 // supersedesReset reports whether a has seen everything that b has. If they have seen the same, the
 // later one wins.
 func supersedesReset(a, b reset) bool {
-	return coversAll(a.seen, b.seen) && (!coversAll(b.seen, a.seen) || compare(a.update, b.update) > 0)
+	return coversAll(a.seen, b.seen) && (!coversAll(b.seen, a.seen) || compareUpdates(a.update, b.update) > 0)
 }
 
 // recompute rebuilds c's reset totals and sum after its resets have changed.
-func (m *Counter) see(c *count) {
-	c.seen = nil
+func (m *Counter) recompute(c *counterState) {
+	c.resetTotals = nil
 	if len(c.resets) == 1 {
-		c.seen = c.resets[0].seen
+		c.resetTotals = c.resets[0].seen
 	} else {
 		for _, r := range c.resets {
 			for _, t := range r.seen {
-				c.seen = raise(c.seen, t)
+				c.resetTotals = mergeTally(c.resetTotals, t)
 			}
 		}
 	}
-	c.sum, c.shown = wide{}, 0
+	c.sum, c.visibleAdds = int128{}, 0
 	for _, t := range c.adds {
-		m.shift(c, t, +1)
+		m.accountUnexpired(c, t, +1)
 	}
 }

@@ -33,15 +33,15 @@ func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterCh
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
 			read: func(name string) (int64, bool) {
-				c := m.index.Get(name)
-				return m.read(name), c != nil && c.isThere()
+				c := m.counters.Get(name)
+				return m.valueLocked(name), c != nil && c.exists()
 			},
-			same:  func(_ string, a, b int64) bool { return a == b },
-			state: cfg.State,
-			end:   cfg.atEnd(func() bool { return yield(CounterChange{StateEnd: true}) }),
+			equal:    func(_ string, a, b int64) bool { return a == b },
+			initial:  cfg.State,
+			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),
 		}
 		watchStates(ctx, m.host, w, w, func(c stateChange[int64]) (CounterChange, bool) {
-			return CounterChange{Name: c.key, Value: c.now, Old: c.old, Deleted: !c.is}, true
+			return CounterChange{Name: c.key, Value: c.current, Old: c.old, Deleted: !c.exists}, true
 		}, func(c CounterChange, more bool) bool {
 			c.More = more
 			return yield(c)

@@ -23,7 +23,7 @@ func (c Cursor) MarshalText() ([]byte, error) {
 	if c == (Cursor{}) {
 		return nil, nil
 	}
-	return base64.RawURLEncoding.AppendEncode(nil, append([]byte(c.after.Place), byte(c.after.Element))), nil
+	return base64.RawURLEncoding.AppendEncode(nil, append([]byte(c.after.Path), byte(c.after.Element))), nil
 }
 
 // UnmarshalText implements [encoding.TextUnmarshaler]. It returns an error if text is not a valid
@@ -37,10 +37,10 @@ func (c *Cursor) UnmarshalText(text []byte) error {
 		*c = Cursor{}
 		return nil
 	}
-	place := string(b[:len(b)-1])
-	if sequence.Check(place) != nil {
+	path := string(b[:len(b)-1])
+	if sequence.Check(path) != nil {
 		return errCursor
 	}
-	c.after = sequence.Position{Place: place, Element: int(b[len(b)-1])}
+	c.after = sequence.Position{Path: path, Element: int(b[len(b)-1])}
 	return nil
 }

@@ -1,9 +1,9 @@
 package model_test
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"slices"
 	"strings"
 
@@ -48,13 +48,13 @@ func ExampleSet() {
 
 // Two nodes set a register concurrently. Both values are kept until Resolve merges them.
 func ExampleRegister_Resolve() {
-	var here, there model.Register[string]
-	a, b := testhost.Attach(&here), testhost.Attach(&there)
+	var here, present model.Register[string]
+	a, b := testhost.Attach(&here), testhost.Attach(&present)
 	b.Replica.Node = "b"
 
 	ctx := context.Background()
 	_ = here.Set(ctx, "title", "On gossip")
-	_ = there.Set(ctx, "title", "On rumours")
+	_ = present.Set(ctx, "title", "On rumors")
 	a.Receive(b.Log[0]) // in a real program, the nodes deliver updates
 
 	for _, s := range here.Values("title") {
@@ -66,9 +66,9 @@ func ExampleRegister_Resolve() {
 	})
 	fmt.Println(here.Get("title"))
 	// Output:
-	// b On rumours
+	// b On rumors
 	// a On gossip
-	// On gossip / On rumours true
+	// On gossip / On rumors true
 }
 
 func ExampleLog() {
@@ -123,8 +123,8 @@ func ExampleList() {
 
 // Two nodes edit the same text concurrently, and a cursor keeps its place.
 func ExampleText() {
-	var here, there model.Text
-	a, b := testhost.Attach(&here), testhost.Attach(&there)
+	var here, present model.Text
+	a, b := testhost.Attach(&here), testhost.Attach(&present)
 	b.Replica.Node = "b"
 
 	ctx := context.Background()
@@ -133,7 +133,7 @@ func ExampleText() {
 
 	cursor := here.Cursor("note", 4) // before "tea"
 	_ = here.Insert(ctx, "note", 7, " and rice")
-	_ = there.Replace(ctx, "note", 0, 3, "do not buy")
+	_ = present.Replace(ctx, "note", 0, 3, "do not buy")
 	for _, u := range b.Log[1:] {
 		a.Receive(u)
 	}

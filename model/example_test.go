@@ -1,26 +1,26 @@
 package model_test
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 func ExampleMap() {
-	var colours model.Map[string]
-	testhost.Attach(&colours) // in a real program: node.Attach("colours", &colours)
+	var colors model.Map[string]
+	testhost.Attach(&colors) // in a real program: node.Attach("colors", &colors)
 
 	ctx := context.Background()
-	_ = colours.Set(ctx, "sky", "blue")
-	_ = colours.Set(ctx, "grass", "green")
-	_ = colours.Set(ctx, "sky", "grey")
-	_ = colours.Delete(ctx, "grass")
+	_ = colors.Set(ctx, "sky", "blue")
+	_ = colors.Set(ctx, "grass", "green")
+	_ = colors.Set(ctx, "sky", "gray")
+	_ = colors.Delete(ctx, "grass")
 
-	v, ok := colours.Get("sky")
-	fmt.Println(v, ok, colours.Len())
-	// Output: grey true 1
+	v, ok := colors.Get("sky")
+	fmt.Println(v, ok, colors.Len())
+	// Output: gray true 1
 }
 
 func ExampleMap_Update() {
@@ -37,21 +37,21 @@ func ExampleMap_Update() {
 
 // A watch waits for changes until the loop exits or its context is done.
 func ExampleMap_Watch() {
-	var colours model.Map[string]
-	testhost.Attach(&colours)
+	var colors model.Map[string]
+	testhost.Attach(&colors)
 
 	ctx := context.Background()
-	_ = colours.Set(ctx, "sky", "blue")
-	_ = colours.Set(ctx, "grass", "green")
+	_ = colors.Set(ctx, "sky", "blue")
+	_ = colors.Set(ctx, "grass", "green")
 
-	for c := range colours.Watch(ctx, model.WatchConfig{State: true}) {
+	for c := range colors.Watch(ctx, model.WatchConfig{State: true}) {
 		if c.Deleted {
 			fmt.Println(c.Key, "is gone, it was", c.Old)
 			break
 		}
 		fmt.Println(c.Key, "is", c.Value)
 		if !c.More { // the initial state is complete; now make a change
-			_ = colours.Delete(ctx, "grass")
+			_ = colors.Delete(ctx, "grass")
 		}
 	}
 	// Output:

@@ -73,7 +73,7 @@ type ReportHost interface {
 }
 
 // reportUndecodable tells h, if it is a ReportHost, that decoding u failed with err.
-func report(h Host, u *Update, err error) {
+func reportUndecodable(h Host, u *Update, err error) {
 	if r, ok := h.(ReportHost); ok {
 		r.Undecodable(u, err)
 	}

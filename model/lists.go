@@ -36,7 +36,7 @@ type List[T any] struct {
 
 	author author
 	codec  Codec[T]
-	runs   runs
+	runs   runStore
 }
 
 // Insert inserts elems into the named list before index at. If at equals the length of the list, it
@@ -83,34 +83,34 @@ func (m *List[T]) write(ctx context.Context, wait bool, list string, elems []T, 
 	if m.author.host == nil {
 		return ErrDetached
 	}
-	pieces, err := m.pieces(list, elems)
+	chunks, err := m.chunks(list, elems)
 	if err != nil {
 		return err
 	}
 	return m.author.host.Write(ctx, wait, func(tx *Tx) error {
 		e := m.edit(tx, list)
 		at, n := where(e.list().Len())
-		return e.replace(at, n, kindOf(m.codec), pieces)
+		return e.replace(at, n, kindOf(m.codec), chunks)
 	})
 }
 
 func (m *List[T]) edit(tx *Tx, list string) edit {
-	return edit{&m.runs, m.author, tx, list, m.runs.names.Get(list)}
+	return edit{&m.runs, m.author, tx, list, m.runs.byName.Get(list)}
 }
 
 // chunks encodes elems and packs them into as few runs as possible.
-func (m *List[T]) pieces(list string, elems []T) ([]piece, error) {
-	var all []piece
+func (m *List[T]) chunks(list string, elems []T) ([]chunk, error) {
+	var all []chunk
 	for i, elem := range elems {
 		b, err := m.codec.Append(nil, elem)
 		if err != nil {
 			return nil, fmt.Errorf("model: encode element %d for %q: %w", i, list, err)
 		}
-		if last := len(all) - 1; last < 0 || all[last].count == sequence.MaxCount || len(all[last].value)+len(b) > runBytes {
-			all = append(all, piece{})
+		if last := len(all) - 1; last < 0 || all[last].count == sequence.MaxRunLen || len(all[last].value)+len(b) > maxRunBytes {
+			all = append(all, chunk{})
 		}
 		p := &all[len(all)-1]
-		p.value = appendString(p.value, aliasOf(b))
+		p.value = appendString(p.value, unsafeString(b))
 		p.count++
 	}
 	return all, nil
@@ -131,8 +131,8 @@ func (m *List[T]) Len(list string) int { return m.runs.length(m.author.host, lis
 // Get returns the element of the named list at index at. The result ok is false if the index is out
 // of range or the element cannot be decoded.
 func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
-	var s sequence.Span[content]
-	m.runs.view(m.author.host, list, func(l sequence.List[content]) {
+	var s sequence.Span[runData]
+	m.runs.view(m.author.host, list, func(l sequence.List[runData]) {
 		if at >= 0 && at < l.Len() {
 			s = l.At(at)
 			s.To = s.From + 1
@@ -152,7 +152,7 @@ func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
 func (m *List[T]) All(list string) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		begin := 0
-		for s := range m.copy(list).From(0) {
+		for s := range m.snapshot(list).From(0) {
 			for i, elem := range m.elements(s) {
 				if !yield(begin+i, elem) {
 					return
@@ -164,17 +164,17 @@ func (m *List[T]) All(list string) iter.Seq2[int, T] {
 }
 
 // elements iterates over the decodable elements of s, with their offsets in s.
-func (m *List[T]) elements(s sequence.Span[content]) iter.Seq2[int, T] {
+func (m *List[T]) elements(s sequence.Span[runData]) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		i := 0
 		insert := s.Run.Data.insert.Load()
 		u := *insert
 		u.Kind &^= kindMoved
-		for b := range elementsOf(insert, s.From, s.To) {
+		for b := range encodedElements(insert, s.From, s.To) {
 			u.Value = b
-			elem, err := decodeOf(m.codec, kindOf(m.codec), &u)
+			elem, err := decodeValue(m.codec, kindOf(m.codec), &u)
 			if err != nil {
-				report(m.author.host, insert, err)
+				reportUndecodable(m.author.host, insert, err)
 			} else if !yield(i, elem) {
 				return
 			}
@@ -183,12 +183,14 @@ func (m *List[T]) elements(s sequence.Span[content]) iter.Seq2[int, T] {
 	}
 }
 
-func (m *List[T]) copy(list string) sequence.List[content] { return m.runs.copy(m.author.host, list) }
+func (m *List[T]) snapshot(list string) sequence.List[runData] {
+	return m.runs.snapshot(m.author.host, list)
+}
 
 // Names returns an iterator over the names of the nonempty lists, in sorted order.
 func (m *List[T]) Names() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, name := range m.runs.named(m.author.host) {
+		for _, name := range m.runs.names(m.author.host) {
 			if !yield(name) {
 				return
 			}
@@ -216,7 +218,7 @@ func (m *List[T]) Apply(u *Update) Effect { return m.runs.apply(u) }
 func (m *List[T]) Discard(u *Update) { m.runs.discard(u) }
 
 // Verify implements [Verifier].
-func (m *List[T]) Verify(u *Update) bool { return m.runs.holds(u) }
+func (m *List[T]) Verify(u *Update) bool { return m.runs.verify(u) }
 
 // Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
 // effect.
@@ -224,14 +226,14 @@ func (m *List[T]) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
 // Tend implements [Tender]. It writes tombstones for updates whose elements have all been removed,
 // so that they can be garbage-collected.
-func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tendAll(ctx, m.author) }
+func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tend(ctx, m.author) }
 
 // Bind implements [Handle].
 func (m *List[T]) Bind(h Host) error {
 	if m.author.host != nil {
 		return errBound
 	}
-	codec, err := codecOf(m.Codec)
+	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}

@@ -31,8 +31,8 @@ type ListChange[T any] struct {
 // list that it reported, sharing memory with the current version wherever the two agree.
 func (m *List[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[ListChange[T]] {
 	return func(yield func(ListChange[T]) bool) {
-		end := cfg.atEnd(func() bool { return yield(ListChange[T]{StateEnd: true}) })
-		m.runs.watch(ctx, m.author.host, cfg, end, func(list string, e sequence.Edit[content], more bool) bool {
+		end := cfg.stateEndFunc(func() bool { return yield(ListChange[T]{StateEnd: true}) })
+		m.runs.watch(ctx, m.author.host, cfg, end, func(list string, e sequence.Edit[runData], more bool) bool {
 			c := ListChange[T]{List: list, At: e.At, Removed: e.Removed, More: more}
 			for _, s := range e.Added {
 				some := make([]T, s.Len())

@@ -35,12 +35,12 @@ type Log[T any] struct {
 	// types are stored as msgpack. Set it before attaching the log.
 	Codec Codec[T]
 
-	host  Host
-	self  SelfHost
-	codec Codec[T]
-	nodes index.Table[*nodeLog]
-	count int
-	last  []*Update // backs the last Effect's Superseded
+	host       Host
+	self       SelfHost
+	codec      Codec[T]
+	nodes      index.Table[*nodeLog]
+	count      int
+	superseded []*Update // backs the last Effect's Superseded
 }
 
 // Event is an entry in a [Log].
@@ -75,7 +75,7 @@ func (m *Log[T]) append(ctx context.Context, wait bool, events []T) error {
 	}
 	return m.host.Write(ctx, wait, func(tx *Tx) error {
 		self := m.self.Self()
-		seq := m.node(self.Node).life(self.Epoch).next()
+		seq := m.node(self.Node).incarnation(self.Epoch).next()
 		for i, b := range values {
 			tx.Put(Draft{Key: eventKey(self.Epoch, seq+uint64(i)), Value: b, Kind: kindOf(m.codec)})
 		}
@@ -99,14 +99,14 @@ func (m *Log[T]) Truncate(ctx context.Context, keep int) error {
 		drop += len(events)
 	}
 	var first *Update // the oldest event to keep
-	for u := range merge(all) {
+	for u := range mergeEvents(all) {
 		if drop <= 0 {
 			first = u
 			break
 		}
 		drop--
 	}
-	return m.truncate(ctx, all, func(u *Update) bool { return first == nil || compare(u, first) < 0 })
+	return m.truncate(ctx, all, func(u *Update) bool { return first == nil || compareUpdates(u, first) < 0 })
 }
 
 // TruncateBefore is like [Log.Truncate], but keeps the events whose timestamps are at or after
@@ -121,7 +121,7 @@ func (m *Log[T]) TruncateBefore(ctx context.Context, since time.Time) error {
 // truncate deletes, for each node, the newest event for which old returns true and all earlier
 // ones.
 func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Update) bool) error {
-	cuts := map[string]cut{}
+	cuts := map[string]cutoff{}
 	var nodes []string
 	for _, events := range all {
 		for _, e := range events {
@@ -134,14 +134,14 @@ func (m *Log[T]) truncate(ctx context.Context, all [][]logEntry, old func(*Updat
 				nodes = append(nodes, node)
 			}
 			if !c.covers(e.update) {
-				cuts[node] = cutAt(e.update)
+				cuts[node] = cutoffAt(e.update)
 			}
 		}
 	}
 	slices.Sort(nodes)
 	return m.host.Write(ctx, true, func(tx *Tx) error {
 		for _, node := range nodes {
-			if n := m.nodes.Get(node); n != nil && n.cut.compare(cuts[node]) < 0 && m.mayTruncate(node, cuts[node].time) {
+			if n := m.nodes.Get(node); n != nil && n.cutoff.compare(cuts[node]) < 0 && m.mayTruncate(node, cuts[node].time) {
 				tx.Put(Draft{Key: []byte(node), Kind: Tombstone, Value: cuts[node].append(nil)})
 			}
 		}
@@ -178,7 +178,7 @@ func (m *Log[T]) All() iter.Seq[Event[T]] { return m.Since(clock.Vector{}) }
 // processed from each Replica.
 func (m *Log[T]) Since(v clock.Vector) iter.Seq[Event[T]] {
 	return func(yield func(Event[T]) bool) {
-		for u := range merge(m.snapshot()) {
+		for u := range mergeEvents(m.snapshot()) {
 			if v.Covers(u.Dot) {
 				continue
 			}
@@ -191,9 +191,9 @@ func (m *Log[T]) Since(v clock.Vector) iter.Seq[Event[T]] {
 
 // event decodes u, and reports whether it succeeded.
 func (m *Log[T]) event(u *Update) (Event[T], bool) {
-	v, err := decodeOf(m.codec, kindOf(m.codec), u)
+	v, err := decodeValue(m.codec, kindOf(m.codec), u)
 	if err != nil {
-		report(m.host, u, err)
+		reportUndecodable(m.host, u, err)
 		return Event[T]{}, false
 	}
 	return Event[T]{v, u.Replica, u.Version, u.Time}, true
@@ -205,7 +205,7 @@ func (m *Log[T]) snapshot() [][]logEntry {
 		return nil
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.lists()
+	return m.sortedChunks()
 }
 
 // Type implements [Typed].
@@ -213,54 +213,54 @@ func (m *Log[T]) Type() string { return "log" }
 
 // Apply implements [Model].
 func (m *Log[T]) Apply(u *Update) Effect {
-	clear(m.last)
-	m.last = m.last[:0]
+	clear(m.superseded)
+	m.superseded = m.superseded[:0]
 	effect := m.apply(u)
-	if cap(m.last) > reuse {
-		m.last = nil // release a large buffer; the effect keeps it alive while needed
+	if cap(m.superseded) > bufferSlack {
+		m.superseded = nil // release a large buffer; the effect keeps it alive while needed
 	}
 	return effect
 }
 
 func (m *Log[T]) apply(u *Update) Effect {
 	if u.IsTombstone() {
-		return m.applyMark(u)
+		return m.applyTruncation(u)
 	}
-	n := m.keep(u.Replica.Node)
-	if n.mark != nil && n.cut.covers(u) {
+	n := m.ensureNode(u.Replica.Node)
+	if n.truncation != nil && n.cutoff.covers(u) {
 		return Effect{Redundant: true}
 	}
 	epoch, seq := eventID(u)
-	switch old := n.keep(epoch).put(logEntry{seq, u}); {
+	switch old := n.ensureIncarnation(epoch).put(logEntry{seq, u}); {
 	case old == nil:
 		m.count++
 		return Effect{}
 	case old.Dot == u.Dot:
 		return Effect{}
-	case compare(old, u) > 0:
+	case compareUpdates(old, u) > 0:
 		return Effect{Redundant: true}
 	default:
-		m.last = append(m.last, old)
-		return Effect{Superseded: m.last}
+		m.superseded = append(m.superseded, old)
+		return Effect{Superseded: m.superseded}
 	}
 }
 
-func (m *Log[T]) applyMark(u *Update) Effect {
-	n := m.keep(keyOf(u))
-	if n.mark != nil {
-		switch c := compareMarks(u, n.mark); {
+func (m *Log[T]) applyTruncation(u *Update) Effect {
+	n := m.ensureNode(keyOf(u))
+	if n.truncation != nil {
+		switch c := compareTruncations(u, n.truncation); {
 		case c < 0:
 			return Effect{Redundant: true}
 		case c == 0:
 			return Effect{}
 		}
-		m.last = append(m.last, n.mark)
+		m.superseded = append(m.superseded, n.truncation)
 	}
-	n.mark, n.cut = u, cutOf(u)
-	begin := len(m.last)
-	m.last = n.drop(m.last)
-	m.count -= len(m.last) - begin
-	return Effect{Superseded: m.last}
+	n.truncation, n.cutoff = u, parseCutoff(u)
+	begin := len(m.superseded)
+	m.superseded = n.truncate(m.superseded)
+	m.count -= len(m.superseded) - begin
+	return Effect{Superseded: m.superseded}
 }
 
 // Discard implements [Model].
@@ -277,10 +277,10 @@ func (m *Log[T]) Discard(u *Update) {
 		if epoch, seq := eventID(u); n.remove(epoch, seq, u.Dot) {
 			m.count--
 		}
-	case n.mark != nil && n.mark.Dot == u.Dot:
-		n.mark, n.cut = nil, cut{}
+	case n.truncation != nil && n.truncation.Dot == u.Dot:
+		n.truncation, n.cutoff = nil, cutoff{}
 	}
-	if n.mark == nil && len(n.lives) == 0 {
+	if n.truncation == nil && len(n.incarnations) == 0 {
 		m.nodes.Delete(name)
 	}
 }
@@ -289,10 +289,10 @@ func (m *Log[T]) Discard(u *Update) {
 func (m *Log[T]) Verify(u *Update) bool {
 	if u.IsTombstone() {
 		n := m.node(keyOf(u))
-		return isHeld(n.mark, u) && n.cut == cutOf(u)
+		return sameUpdate(n.truncation, u) && n.cutoff == parseCutoff(u)
 	}
 	epoch, seq := eventID(u)
-	return isHeld(m.node(u.Replica.Node).life(epoch).get(seq), u)
+	return sameUpdate(m.node(u.Replica.Node).incarnation(epoch).get(seq), u)
 }
 
 // Supersedes implements [Model]. A truncation supersedes the events that it deletes and shorter
@@ -300,15 +300,15 @@ func (m *Log[T]) Verify(u *Update) bool {
 func (m *Log[T]) Supersedes(a, b *Update) bool {
 	switch {
 	case a.IsTombstone() && b.IsTombstone():
-		return string(a.Key) == string(b.Key) && compareMarks(a, b) > 0
+		return string(a.Key) == string(b.Key) && compareTruncations(a, b) > 0
 	case a.IsTombstone():
-		return string(a.Key) == b.Replica.Node && cutOf(a).covers(b)
+		return string(a.Key) == b.Replica.Node && parseCutoff(a).covers(b)
 	case b.IsTombstone():
 		return false
 	}
 	epochA, seqA := eventID(a)
 	epochB, seqB := eventID(b)
-	return a.Replica.Node == b.Replica.Node && epochA == epochB && seqA == seqB && compare(a, b) > 0
+	return a.Replica.Node == b.Replica.Node && epochA == epochB && seqA == seqB && compareUpdates(a, b) > 0
 }
 
 // Bind implements [Handle].
@@ -320,7 +320,7 @@ func (m *Log[T]) Bind(h Host) error {
 	if !ok {
 		return errNoSelf
 	}
-	codec, err := codecOf(m.Codec)
+	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ const logChunkLen = 256
 // logChunk holds some events of one incarnation, sorted by sequence number.
 type logChunk struct {
 	// events is only appended to, never modified in place, so readers may keep it.
-	events []logEntry
-	mixed  bool // timestamps are out of order, because some events were reissued
+	events   []logEntry
+	unsorted bool // timestamps are out of order, because some events were reissued
 }
 
 // newLogChunk returns a chunk that takes ownership of events.
@@ -25,18 +25,18 @@ func newLogChunk(events []logEntry) logChunk {
 	return logChunk{events, !slices.IsSortedFunc(events, compareEntries)}
 }
 
-func compareEntries(a, b logEntry) int { return compare(a.update, b.update) }
+func compareEntries(a, b logEntry) int { return compareUpdates(a.update, b.update) }
 
 // sorted returns the events in log order.
 func (c logChunk) sorted() []logEntry {
-	if !c.mixed {
+	if !c.unsorted {
 		return c.events
 	}
 	return slices.SortedFunc(slices.Values(c.events), compareEntries)
 }
 
 // search returns the position at which seq is or would be inserted: event j of chunk i.
-func (l *lifeLog) search(seq uint64) (i, j int, ok bool) {
+func (l *incarnationLog) search(seq uint64) (i, j int, ok bool) {
 	last := len(l.chunks) - 1
 	if last < 0 {
 		return 0, 0, false
@@ -52,7 +52,7 @@ func (l *lifeLog) search(seq uint64) (i, j int, ok bool) {
 }
 
 // get returns the event with sequence number seq, or nil if there is none.
-func (l *lifeLog) get(seq uint64) *Update {
+func (l *incarnationLog) get(seq uint64) *Update {
 	if i, j, ok := l.search(seq); ok {
 		return l.chunks[i].events[j].update
 	}
@@ -60,7 +60,7 @@ func (l *lifeLog) get(seq uint64) *Update {
 }
 
 // next returns the sequence number for a new event.
-func (l *lifeLog) next() uint64 {
+func (l *incarnationLog) next() uint64 {
 	if n := len(l.chunks); n > 0 {
 		last := l.chunks[n-1].events
 		return last[len(last)-1].seq + 1
@@ -70,11 +70,11 @@ func (l *lifeLog) next() uint64 {
 
 // put adds e, unless a later update has the same sequence number. It returns the update that
 // previously had that number, if any.
-func (l *lifeLog) put(e logEntry) *Update {
+func (l *incarnationLog) put(e logEntry) *Update {
 	i, j, ok := l.search(e.seq)
 	if ok {
 		old := l.chunks[i].events[j].update
-		if compare(e.update, old) > 0 {
+		if compareUpdates(e.update, old) > 0 {
 			events := slices.Clone(l.chunks[i].events)
 			events[j] = e
 			l.chunks[i] = newLogChunk(events)
@@ -88,7 +88,7 @@ func (l *lifeLog) put(e logEntry) *Update {
 		l.insert(i, j, e)
 	case j < logChunkLen:
 		c := &l.chunks[i]
-		c.mixed = c.mixed || compareEntries(c.events[j-1], e) > 0
+		c.unsorted = c.unsorted || compareEntries(c.events[j-1], e) > 0
 		c.events = append(c.events, e)
 	default:
 		l.chunks = append(l.chunks, newLogChunk(append(make([]logEntry, 0, logChunkLen), e)))
@@ -97,7 +97,7 @@ func (l *lifeLog) put(e logEntry) *Update {
 }
 
 // insert inserts e before event j of chunk i, and splits the chunk if it overflows.
-func (l *lifeLog) insert(i, j int, e logEntry) {
+func (l *incarnationLog) insert(i, j int, e logEntry) {
 	events := slices.Insert(slices.Clone(l.chunks[i].events), j, e)
 	if len(events) <= logChunkLen {
 		l.chunks[i] = newLogChunk(events)
@@ -109,7 +109,7 @@ func (l *lifeLog) insert(i, j int, e logEntry) {
 }
 
 // remove removes an event and reports whether it was present.
-func (l *lifeLog) remove(seq uint64, dot clock.Dot) bool {
+func (l *incarnationLog) remove(seq uint64, dot clock.Dot) bool {
 	i, j, ok := l.search(seq)
 	if !ok || l.chunks[i].events[j].update.Dot != dot {
 		return false
@@ -123,32 +123,32 @@ func (l *lifeLog) remove(seq uint64, dot clock.Dot) bool {
 }
 
 // truncate removes the events that the cutoff covers, and appends them to removed.
-func (l *lifeLog) drop(to cut, gone []*Update) []*Update {
+func (l *incarnationLog) truncate(to cutoff, removed []*Update) []*Update {
 	var left []logChunk
 	for _, c := range l.chunks {
-		if !c.mixed && !to.covers(c.events[0].update) {
+		if !c.unsorted && !to.covers(c.events[0].update) {
 			left = append(left, c)
 			continue
 		}
-		stay := make([]logEntry, 0, len(c.events))
+		kept := make([]logEntry, 0, len(c.events))
 		for _, e := range c.events {
 			if to.covers(e.update) {
-				gone = append(gone, e.update)
+				removed = append(removed, e.update)
 			} else {
-				stay = append(stay, e)
+				kept = append(kept, e)
 			}
 		}
-		if len(stay) > 0 {
-			left = append(left, newLogChunk(stay))
+		if len(kept) > 0 {
+			left = append(left, newLogChunk(kept))
 		}
 	}
 	l.chunks = left
-	return gone
+	return removed
 }
 
 // mergeEvents iterates in log order over the events in lists. Each list must be sorted and
 // nonempty.
-func merge(lists [][]logEntry) iter.Seq[*Update] {
+func mergeEvents(lists [][]logEntry) iter.Seq[*Update] {
 	return func(yield func(*Update) bool) {
 		h := chainsOf(lists)
 		heap.Init(&h)
@@ -175,8 +175,8 @@ type chain struct {
 
 // chainsOf joins adjacent lists into a chain when one ends before the next begins, as the chunks of
 // one incarnation nearly always do.
-func chainsOf(lists [][]logEntry) chains {
-	var all chains
+func chainsOf(lists [][]logEntry) chainHeap {
+	var all chainHeap
 	for begin, end := 0, 1; end <= len(lists); end++ {
 		if end < len(lists) {
 			if last := lists[end-1]; compareEntries(last[len(last)-1], lists[end][0]) < 0 {
@@ -199,10 +199,10 @@ func (c *chain) advance() bool {
 }
 
 // chainHeap is a min-heap of chains, ordered by their first events.
-type chains []chain
+type chainHeap []chain
 
-func (h chains) Len() int           { return len(h) }
-func (h chains) Less(i, j int) bool { return compareEntries(h[i].events[0], h[j].events[0]) < 0 }
-func (h chains) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *chains) Push(any)          {} // unused
-func (h *chains) Pop() any          { return nil }
+func (h chainHeap) Len() int           { return len(h) }
+func (h chainHeap) Less(i, j int) bool { return compareEntries(h[i].events[0], h[j].events[0]) < 0 }
+func (h chainHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *chainHeap) Push(any)          {} // unused
+func (h *chainHeap) Pop() any          { return nil }

@@ -24,7 +24,7 @@ func (m *Log[T]) Watch(ctx context.Context, since clock.Vector) iter.Seq[Event[T
 		if m.host == nil {
 			return
 		}
-		w := &logWatcher{lists: m.lists, count: func() int { return m.count }, supersedes: m.Supersedes, since: since}
+		w := &logWatcher{lists: m.sortedChunks, count: func() int { return m.count }, supersedes: m.Supersedes, since: since}
 		for range m.host.Watch(ctx, w) {
 			for i, u := range w.taken {
 				w.taken[i] = nil // release the update
@@ -44,22 +44,22 @@ type logWatcher struct {
 	supersedes func(a, b *Update) bool
 	since      clock.Vector
 
-	pending []*Update            // a nil entry is a removed event
-	places  map[clock.Dot]int    // position of each event in pending; built on demand
-	marks   map[string]logMarked // by node: the latest truncation not yet applied to pending
-	taken   []*Update
+	pending     []*Update                    // a nil entry is a removed event
+	positions   map[clock.Dot]int            // position of each event in pending; built on demand
+	truncations map[string]pendingTruncation // by node: the latest truncation not yet applied to pending
+	taken       []*Update
 }
 
 // pendingTruncation is a truncation, and the number of events that were pending when it arrived.
-type logMarked struct {
-	mark   *Update
+type pendingTruncation struct {
+	update *Update
 	before int
 }
 
 // Start implements [Watcher].
 func (w *logWatcher) Start() {
-	w.marks = make(map[string]logMarked)
-	for u := range merge(w.lists()) {
+	w.truncations = make(map[string]pendingTruncation)
+	for u := range mergeEvents(w.lists()) {
 		if !w.since.Covers(u.Dot) {
 			w.pending = append(w.pending, u)
 		}
@@ -72,59 +72,59 @@ func (w *logWatcher) Note(c Change) {
 	case u == nil: // removed by a repair
 		w.replace(c.Old, nil)
 	case u.IsTombstone():
-		w.marks[keyOf(u)] = logMarked{u, len(w.pending)}
+		w.truncations[keyOf(u)] = pendingTruncation{u, len(w.pending)}
 	case c.Old != nil: // reissued
 		w.replace(c.Old, u)
 	case !w.since.Covers(u.Dot):
-		if w.places != nil {
-			w.places[u.Dot] = len(w.pending)
+		if w.positions != nil {
+			w.positions[u.Dot] = len(w.pending)
 		}
 		w.pending = append(w.pending, u)
 	}
-	if len(w.pending) > 2*w.count()+reuse { // at least half are no longer in the log
-		w.settle()
+	if len(w.pending) > 2*w.count()+bufferSlack { // at least half are no longer in the log
+		w.compact()
 	}
 }
 
 // replace replaces old, if it is pending, with u, which may be nil.
 func (w *logWatcher) replace(old, u *Update) {
-	if w.places == nil {
-		w.places = make(map[clock.Dot]int, len(w.pending))
+	if w.positions == nil {
+		w.positions = make(map[clock.Dot]int, len(w.pending))
 		for i, u := range w.pending {
 			if u != nil {
-				w.places[u.Dot] = i
+				w.positions[u.Dot] = i
 			}
 		}
 	}
-	i, ok := w.places[old.Dot]
+	i, ok := w.positions[old.Dot]
 	if !ok {
 		return
 	}
-	delete(w.places, old.Dot)
+	delete(w.positions, old.Dot)
 	if w.pending[i] = u; u != nil {
-		w.places[u.Dot] = i
+		w.positions[u.Dot] = i
 	}
 }
 
 // compact drops the removed and truncated events from pending.
-func (w *logWatcher) settle() {
+func (w *logWatcher) compact() {
 	kept := w.pending[:0]
 	for i, u := range w.pending {
 		if u == nil {
 			continue
 		}
-		if m, ok := w.marks[u.Replica.Node]; !ok || i >= m.before || !w.supersedes(m.mark, u) {
+		if m, ok := w.truncations[u.Replica.Node]; !ok || i >= m.before || !w.supersedes(m.update, u) {
 			kept = append(kept, u)
 		}
 	}
 	clear(w.pending[len(kept):])
-	w.pending, w.places = kept, nil
-	clear(w.marks)
+	w.pending, w.positions = kept, nil
+	clear(w.truncations)
 }
 
 // Take implements [Watcher].
 func (w *logWatcher) Take() bool {
-	w.settle()
+	w.compact()
 	w.taken, w.pending = w.pending, nil
 	return len(w.taken) > 0
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -9,12 +10,12 @@ import (
 // stalledLogWatch appends 2n events and truncates the first n one by one, while a watch takes
 // nothing. It returns the number of times that the watcher examined an event, and the most pending
 // events that it held beyond twice the length of the log.
-func workOf(n int) (looks, most int) {
+func stalledLogWatch(n int) (examined, excess int) {
 	var m Log[string]
 	w := &logWatcher{
-		lists: m.lists, count: func() int { return m.count },
+		lists: m.sortedChunks, count: func() int { return m.count },
 		supersedes: func(a, b *Update) bool {
-			looks++
+			examined++
 			return m.Supersedes(a, b)
 		},
 	}
@@ -22,7 +23,7 @@ func workOf(n int) (looks, most int) {
 	note := func(u *Update) {
 		m.Apply(u)
 		w.Note(Change{New: u})
-		most = max(most, len(w.pending)-2*m.count)
+		excess = max(excess, len(w.pending)-2*m.count)
 	}
 	a := clock.Replica{Node: "a", Epoch: 1}
 	at := func(v int) clock.Dot { return clock.Dot{Replica: a, Version: clock.Version(v)} }
@@ -30,21 +31,21 @@ func workOf(n int) (looks, most int) {
 		note(&Update{Dot: at(i), Time: clock.Timestamp(i), Key: eventKey(1, uint64(i))})
 		if i > n {
 			old := &Update{Dot: at(i - n), Time: clock.Timestamp(i - n)}
-			note(&Update{Dot: at(3*n + i), Time: clock.Timestamp(3*n + i), Kind: Tombstone, Key: []byte("a"), Value: cutAt(old).append(nil)})
+			note(&Update{Dot: at(3*n + i), Time: clock.Timestamp(3*n + i), Kind: Tombstone, Key: []byte("a"), Value: cutoffAt(old).append(nil)})
 		}
 	}
 	if w.Take(); len(w.taken) != n || w.taken[0].Version != clock.Version(n+1) {
-		panic(len(w.taken))
+		panic(fmt.Sprintf("Take gives %d events, want the last %d", len(w.taken), n))
 	}
-	return looks, most
+	return examined, excess
 }
 
 // A stalled watch does work linear in the number of events, and its buffer is bounded by the length
 // of the log.
 func TestLogWatchWork(t *testing.T) {
-	few, _ := workOf(1_000)
-	many, most := workOf(10_000)
-	if few == 0 || many > 12*few || most > reuse {
-		t.Errorf("%d looks at 1,000 events, %d at 10,000; %d too many are pending", few, many, most)
+	few, _ := stalledLogWatch(1_000)
+	many, excess := stalledLogWatch(10_000)
+	if few == 0 || many > 12*few || excess > bufferSlack {
+		t.Errorf("examined %d events with n=1,000 and %d with n=10,000, with %d excess pending; want linear work and a bounded buffer", few, many, excess)
 	}
 }

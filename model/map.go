@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 	"time"
 	"unsafe"
@@ -40,17 +39,17 @@ type Map[V any] struct {
 	// types are stored as msgpack. Set it before attaching the map.
 	Codec Codec[V]
 
-	host    Host
-	drafts  DraftHost // host, if it implements DraftHost
-	codec   Codec[V]
-	plain   aliaser[V]                     // codec, if it implements aliaser
-	kind    Kind                           // kindOf(codec)
-	index   index.Index[Update, updateKey] // the retained update of every key, including tombstones
-	live    int                            // number of visible entries in index
-	past    clock.Timestamp                // updates that expire at or before this time are hidden
-	found   found                          // result of Find, cached until the next Apply
-	touched uint32                         // never read; keeps the compiler from removing Prepare's load
-	last    [1]*Update                     // backs the last Effect's Superseded
+	host           Host
+	draftHost      DraftHost // host, if it implements DraftHost
+	codec          Codec[V]
+	aliaser        aliaser[V]                     // codec, if it implements aliaser
+	kind           Kind                           // kindOf(codec)
+	index          index.Index[Update, updateKey] // the retained update of every key, including tombstones
+	live           int                            // number of visible entries in index
+	expiredThrough clock.Timestamp                // updates that expire at or before this time are hidden
+	lastFind       findResult                     // result of Find, cached until the next Apply
+	prefetchSink   uint32                         // never read; keeps the compiler from removing Prepare's load
+	superseded     [1]*Update                     // backs the last Effect's Superseded
 }
 
 // updateKey implements index.Keyer for updates.
@@ -107,7 +106,7 @@ func (m *Map[V]) Update(ctx context.Context, key string, f func(old V, ok bool) 
 		if err != nil {
 			return err
 		}
-		tx.Put(Draft{Key: bytesOf(key), Value: b, Kind: m.kind})
+		tx.Put(Draft{Key: unsafeBytes(key), Value: b, Kind: m.kind})
 		return nil
 	})
 }
@@ -132,8 +131,8 @@ func (m *Map[V]) Delete(ctx context.Context, key string) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if m.visible(key) != nil {
-			tx.Put(Draft{Key: bytesOf(key), Kind: Tombstone})
+		if m.lookupLocked(key) != nil {
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
 		}
 		return nil
 	})
@@ -175,47 +174,47 @@ func (m *Map[V]) Type() string { return "map" }
 
 // Apply implements [Model]. It retains the newest update for each key.
 func (m *Map[V]) Apply(u *Update) Effect {
-	place, old := m.take(keyOf(u))
+	pos, old := m.findCached(keyOf(u))
 	if old == nil {
 		m.index.Add(u)
-		m.count(u, +1)
+		m.adjustLen(u, +1)
 		return Effect{}
 	}
-	switch c := compare(u, old); {
+	switch c := compareUpdates(u, old); {
 	case c < 0:
 		return Effect{Redundant: true}
 	case c == 0:
 		return Effect{}
 	}
-	m.index.Replace(place, u)
-	m.count(old, -1)
-	m.count(u, +1)
-	m.last[0] = old
-	return Effect{Superseded: m.last[:]}
+	m.index.Replace(pos, u)
+	m.adjustLen(old, -1)
+	m.adjustLen(u, +1)
+	m.superseded[0] = old
+	return Effect{Superseded: m.superseded[:]}
 }
 
 // Prepare implements [Preparer].
-func (m *Map[V]) Prepare(u *Update) { m.touched ^= m.index.Prefetch(keyOf(u)) }
+func (m *Map[V]) Prepare(u *Update) { m.prefetchSink ^= m.index.Prefetch(keyOf(u)) }
 
 // findResult is an update and its position in the index.
-type found struct {
-	place  uint32
+type findResult struct {
+	pos    uint32
 	update *Update // nil if the key was not found
 }
 
 // Find implements [Finder]. It caches the result to speed up a subsequent Apply for the same key.
 func (m *Map[V]) Find(key []byte) *Update {
-	m.found.place, m.found.update = m.index.Find(aliasOf(key))
-	return m.found.update
+	m.lastFind.pos, m.lastFind.update = m.index.Find(unsafeString(key))
+	return m.lastFind.update
 }
 
 // findCached returns the update for key and its position, or nil if there is none. It uses the
 // cached result of Find if that is still valid, and clears the cache.
-func (m *Map[V]) take(key string) (place uint32, u *Update) {
-	f := m.found
-	m.found = found{}
-	if f.update != nil && keyOf(f.update) == key && m.index.At(f.place) == f.update {
-		return f.place, f.update
+func (m *Map[V]) findCached(key string) (pos uint32, u *Update) {
+	f := m.lastFind
+	m.lastFind = findResult{}
+	if f.update != nil && keyOf(f.update) == key && m.index.At(f.pos) == f.update {
+		return f.pos, f.update
 	}
 	return m.index.Find(key)
 }
@@ -224,16 +223,16 @@ func (m *Map[V]) take(key string) (place uint32, u *Update) {
 func (m *Map[V]) Discard(u *Update) {
 	if old := m.index.Get(keyOf(u)); old != nil && old.Dot == u.Dot {
 		m.index.Delete(keyOf(u))
-		m.count(old, -1)
+		m.adjustLen(old, -1)
 	}
 }
 
 // Verify implements [Verifier].
-func (m *Map[V]) Verify(u *Update) bool { return isHeld(m.index.Get(keyOf(u)), u) }
+func (m *Map[V]) Verify(u *Update) bool { return sameUpdate(m.index.Get(keyOf(u)), u) }
 
 // Supersedes implements [Model]. It reports whether a is a later write to the same key as b.
 func (m *Map[V]) Supersedes(a, b *Update) bool {
-	return compare(a, b) > 0 && bytes.Equal(a.Key, b.Key)
+	return compareUpdates(a, b) > 0 && bytes.Equal(a.Key, b.Key)
 }
 
 // Bind implements [Handle].
@@ -241,16 +240,16 @@ func (m *Map[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
 	}
-	codec, err := codecOf(m.Codec)
+	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
 	m.host, m.codec = h, codec
-	m.drafts, _ = h.(DraftHost)
+	m.draftHost, _ = h.(DraftHost)
 	if s, ok := h.(SeedHost); ok {
 		m.index.Seed(s.Seed())
 	}
-	m.plain, _ = m.codec.(aliaser[V])
+	m.aliaser, _ = m.codec.(aliaser[V])
 	m.kind = kindOf(m.codec)
 	return nil
 }
@@ -263,15 +262,15 @@ func (m *Map[V]) set(ctx context.Context, wait bool, key string, value V, ttl ti
 	if err != nil {
 		return err
 	}
-	d := Draft{Key: bytesOf(key), Value: b, Kind: m.kind, TTL: ttl}
-	if m.drafts != nil {
-		return m.drafts.WriteDraft(ctx, wait, d)
+	d := Draft{Key: unsafeBytes(key), Value: b, Kind: m.kind, TTL: ttl}
+	if m.draftHost != nil {
+		return m.draftHost.WriteDraft(ctx, wait, d)
 	}
-	return m.host.Write(ctx, wait, putting(d))
+	return m.host.Write(ctx, wait, putDraft(d))
 }
 
 // putDraft returns a write function that puts d.
-func putting(d Draft) func(*Tx) error {
+func putDraft(d Draft) func(*Tx) error {
 	return func(tx *Tx) error {
 		tx.Put(d)
 		return nil
@@ -280,8 +279,8 @@ func putting(d Draft) func(*Tx) error {
 
 // encode returns the encoding of value, which may alias it.
 func (m *Map[V]) encode(key string, value V) ([]byte, error) {
-	if m.plain != nil {
-		return m.plain.alias(value), nil
+	if m.aliaser != nil {
+		return m.aliaser.alias(value), nil
 	}
 	b, err := m.codec.Append(nil, value)
 	if err != nil {
@@ -306,12 +305,12 @@ func (m *Map[V]) lookup(key string) *Update {
 		return u
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.visible(key)
+	return m.lookupLocked(key)
 }
 
 // lookupLocked is like lookup, but the caller holds the lock.
-func (m *Map[V]) visible(key string) *Update {
-	if u := m.index.Get(key); m.shows(u) {
+func (m *Map[V]) lookupLocked(key string) *Update {
+	if u := m.index.Get(key); m.isVisible(u) {
 		return u
 	}
 	return nil
@@ -341,7 +340,7 @@ func (m *Map[V]) snapshot(prefix string) []*Update {
 	reader := m.host.RLock()
 	found := m.collect(prefix)
 	m.host.RUnlock(reader)
-	slices.SortFunc(found, func(a, b *Update) int { return bytes.Compare(a.Key, b.Key) })
+	sortByKey(found)
 	return found
 }
 
@@ -352,7 +351,7 @@ func (m *Map[V]) collect(prefix string) []*Update {
 		found = make([]*Update, 0, m.live)
 	}
 	for u := range m.index.All() { // order: the caller sorts the result
-		if m.shows(u) && strings.HasPrefix(keyOf(u), prefix) {
+		if m.isVisible(u) && strings.HasPrefix(keyOf(u), prefix) {
 			found = append(found, u)
 		}
 	}
@@ -360,8 +359,8 @@ func (m *Map[V]) collect(prefix string) []*Update {
 }
 
 // adjustLen adds sign, which is +1 or -1, to the number of keys if u is visible.
-func (m *Map[V]) count(u *Update, sign int) {
-	if m.shows(u) {
+func (m *Map[V]) adjustLen(u *Update, sign int) {
+	if m.isVisible(u) {
 		m.live += sign
 	}
 }
@@ -375,7 +374,7 @@ func keyOf(u *Update) string { return unsafe.String(unsafe.SliceData(u.Key), len
 
 // compareUpdates orders updates by (timestamp, replica, version). The version matters only for
 // joined updates, which share a timestamp.
-func compare(a, b *Update) int {
+func compareUpdates(a, b *Update) int {
 	if c := cmp.Compare(a.Time, b.Time); c != 0 {
 		return c
 	}

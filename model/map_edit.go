@@ -89,7 +89,7 @@ func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) erro
 			return e.err
 		}
 		for _, d := range e.drafts {
-			if old := m.visible(aliasOf(d.Key)); !isSame(&d, old) {
+			if old := m.lookupLocked(unsafeString(d.Key)); !isNoOp(&d, old) {
 				d.Joined = len(tx.Drafts()) > 0
 				tx.Put(d)
 			}
@@ -100,7 +100,7 @@ func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) erro
 
 // isNoOp reports whether d would change nothing, given the key's visible update u, which may be
 // nil.
-func isSame(d *Draft, u *Update) bool {
+func isNoOp(d *Draft, u *Update) bool {
 	if u == nil || d.Kind == Tombstone {
 		return u == nil && d.Kind == Tombstone
 	}
@@ -112,7 +112,7 @@ func isSame(d *Draft, u *Update) bool {
 type MapEdit[V any] struct {
 	m      *Map[V]
 	drafts []Draft        // at most one per key
-	places map[string]int // index of each key in drafts
+	byKey  map[string]int // index of each key in drafts
 	err    error          // first error from Get
 }
 
@@ -130,9 +130,9 @@ func (e *MapEdit[V]) Get(key string) (V, bool) {
 // Lookup is like [Map.Lookup], but includes changes made earlier in this edit. For a key that was
 // set in this edit, only the entry's Value is filled in.
 func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
-	i, ok := e.places[key]
+	i, ok := e.byKey[key]
 	if !ok {
-		return e.m.entry(e.m.visible(key))
+		return e.m.entry(e.m.lookupLocked(key))
 	}
 	if e.drafts[i].Kind == Tombstone {
 		return found, false, nil
@@ -162,33 +162,33 @@ func (e *MapEdit[V]) set(key string, value V, d Draft) error {
 	if err != nil {
 		return err
 	}
-	d.Key, d.Kind, d.Value = bytesOf(key), e.m.kind, bytes.Clone(b) // b may alias the caller's value
+	d.Key, d.Kind, d.Value = unsafeBytes(key), e.m.kind, bytes.Clone(b) // b may alias the caller's value
 	e.put(d)
 	return nil
 }
 
 // Delete removes key.
-func (e *MapEdit[V]) Delete(key string) { e.put(Draft{Key: bytesOf(key), Kind: Tombstone}) }
+func (e *MapEdit[V]) Delete(key string) { e.put(Draft{Key: unsafeBytes(key), Kind: Tombstone}) }
 
 func (e *MapEdit[V]) put(d Draft) {
-	key := aliasOf(d.Key)
-	if i, ok := e.places[key]; ok {
+	key := unsafeString(d.Key)
+	if i, ok := e.byKey[key]; ok {
 		e.drafts[i] = d
 		return
 	}
-	if e.places == nil {
-		e.places = make(map[string]int)
+	if e.byKey == nil {
+		e.byKey = make(map[string]int)
 	}
-	e.places[key] = len(e.drafts)
+	e.byKey[key] = len(e.drafts)
 	e.drafts = append(e.drafts, d)
 }
 
 // draft returns the current state of key as a draft, and reports whether the key has a value.
 func (e *MapEdit[V]) draft(key string) (Draft, bool) {
-	if i, ok := e.places[key]; ok {
+	if i, ok := e.byKey[key]; ok {
 		return e.drafts[i], e.drafts[i].Kind != Tombstone
 	}
-	u := e.m.visible(key)
+	u := e.m.lookupLocked(key)
 	if u == nil {
 		return Draft{}, false
 	}

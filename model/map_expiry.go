@@ -35,12 +35,12 @@ func (m *Map[V]) GetWithExpiry(key string) (value V, expires time.Time, ok bool)
 
 // Expire implements [Expirer].
 func (m *Map[V]) Expire(u *Update) {
-	m.past = u.Expires
+	m.expiredThrough = u.Expires
 	m.live--
 }
 
 // isVisible reports whether u is live and has not expired.
-func (m *Map[V]) shows(u *Update) bool { return isLive(u) && !u.expired(m.past) }
+func (m *Map[V]) isVisible(u *Update) bool { return isLive(u) && !u.expired(m.expiredThrough) }
 
 // expired reports whether u expires at or before the given time.
 func (u *Update) expired(at clock.Timestamp) bool { return u.Expires != 0 && u.Expires <= at }

@@ -35,7 +35,7 @@ func (m *Map[V]) SetIf(ctx context.Context, key string, value V, ttl time.Durati
 		if err != nil {
 			return err
 		}
-		tx.Put(Draft{Key: bytesOf(key), Value: b, Kind: m.kind, TTL: ttl})
+		tx.Put(Draft{Key: unsafeBytes(key), Value: b, Kind: m.kind, TTL: ttl})
 		return nil
 	})
 }
@@ -55,7 +55,7 @@ func (m *Map[V]) DeleteIf(ctx context.Context, key string, f func(old V, ok bool
 			return err
 		}
 		if ok {
-			tx.Put(Draft{Key: bytesOf(key), Kind: Tombstone})
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
 		}
 		return nil
 	})

@@ -35,7 +35,7 @@ func (m *Map[V]) GetAll(keys ...string) map[string]V {
 	if m.host != nil {
 		reader := m.host.RLock()
 		for i, key := range keys {
-			found[i] = m.visible(key)
+			found[i] = m.lookupLocked(key)
 		}
 		m.host.RUnlock(reader)
 	}
@@ -64,9 +64,9 @@ func (m *Map[V]) entry(u *Update) (e Entry[V], ok bool, err error) {
 
 // decode returns the value of the live update u, or an error that wraps ErrUndecodable.
 func (m *Map[V]) decode(u *Update) (V, error) {
-	v, err := decodeOf(m.codec, m.kind, u)
+	v, err := decodeValue(m.codec, m.kind, u)
 	if err != nil {
-		report(m.host, u, err)
+		reportUndecodable(m.host, u, err)
 		return v, fmt.Errorf("%w: %q: %w", ErrUndecodable, keyOf(u), err)
 	}
 	return v, nil
@@ -75,7 +75,7 @@ func (m *Map[V]) decode(u *Update) (V, error) {
 // current returns the value of key for a write that depends on it. It returns an error if the value
 // cannot be decoded, because overwriting it would lose data.
 func (m *Map[V]) current(key string) (v V, ok bool, err error) {
-	u := m.visible(key)
+	u := m.lookupLocked(key)
 	if u == nil {
 		return v, false, nil
 	}

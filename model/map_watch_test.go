@@ -10,7 +10,7 @@ import (
 
 // While it reports a large initial state, a watch holds only one page and the changes to earlier
 // keys.
-func TestWatchKeepsNoState(t *testing.T) {
+func TestWatchBuffersOnePage(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
 	h := testhost.Attach(&m)
@@ -25,7 +25,7 @@ func TestWatchKeepsNoState(t *testing.T) {
 			_ = m.Set(t.Context(), "k19999", "changed")
 		}
 		if got, room := h.Watches[0].Len(), model.BufferCap(h.Watches[0]); got > 200 || room > 300 {
-			t.Fatalf("after %d keys the watch keeps %d entries and has room for %d", n, got, room)
+			t.Fatalf("after %d keys, the watch holds %d entries with capacity %d; want at most 200 and 300", n, got, room)
 		}
 	}
 	if n != keys+1 {
@@ -60,7 +60,7 @@ func TestWatchIsBounded(t *testing.T) {
 				t.Errorf("the watch keeps %d entries, want %d", got, want)
 			}
 			if got := model.BufferCap(w); got > 2048 {
-				t.Errorf("the watch has room for %d entries after 6,000 writes to 10 keys", got)
+				t.Errorf("the watch has capacity %d after 6,000 writes to 10 keys, want at most 2048", got)
 			}
 		}
 	}

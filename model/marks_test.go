@@ -8,25 +8,25 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
-func TestMarks(t *testing.T) {
+func TestBitset(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range 500 {
-		var m marks
-		want := make([]bool, sequence.MaxCount)
+		var m bitset
+		want := make([]bool, sequence.MaxRunLen)
 		for range rng.IntN(4) {
-			from := rng.IntN(sequence.MaxCount + 1)
-			to := from + rng.IntN(sequence.MaxCount+1-from)
-			m.set(from, to)
+			from := rng.IntN(sequence.MaxRunLen + 1)
+			to := from + rng.IntN(sequence.MaxRunLen+1-from)
+			m.addRange(from, to)
 			for i := from; i < to; i++ {
 				want[i] = true
 			}
 		}
-		got := make([]bool, sequence.MaxCount)
+		got := make([]bool, sequence.MaxRunLen)
 		last := -1
-		for from, to := range marksOf(m.bytes()).spans() {
+		for from, to := range parseBitset(m.bytes()).ranges() {
 			if from <= last || to <= from {
-				t.Fatalf("a span from %d to %d after %d", from, to, last)
+				t.Fatalf("range [%d, %d) follows one that ends at %d, want nonempty and separate ranges", from, to, last)
 			}
 			for last = from; last < to; last++ {
 				got[last] = true

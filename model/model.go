@@ -129,7 +129,7 @@ type Verifier interface {
 }
 
 // sameUpdate reports whether held, which may be nil, is u or a copy of u.
-func isHeld(held, u *Update) bool {
+func sameUpdate(held, u *Update) bool {
 	return held == u || held != nil && held.Dot == u.Dot && bytes.Equal(held.Key, u.Key) && bytes.Equal(held.Value, u.Value)
 }
 
@@ -189,7 +189,7 @@ type Change struct {
 }
 
 // latest returns c.New, or c.Old if there is no new update.
-func (c Change) update() *Update {
+func (c Change) latest() *Update {
 	if c.New != nil {
 		return c.New
 	}
@@ -213,13 +213,13 @@ func (tx *Tx) Put(d Draft) { tx.drafts = append(tx.drafts, d) }
 // Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.
 func (tx *Tx) Reset() {
 	clear(tx.drafts)
-	if tx.drafts = tx.drafts[:0]; cap(tx.drafts) > keptDrafts {
+	if tx.drafts = tx.drafts[:0]; cap(tx.drafts) > maxReusedDrafts {
 		tx.drafts = nil
 	}
 }
 
 // maxReusedDrafts is the largest buffer that Tx.Reset keeps.
-const keptDrafts = 16
+const maxReusedDrafts = 16
 
 // Drafts returns the drafts in the order in which they were added.
 func (tx *Tx) Drafts() []Draft { return tx.drafts }

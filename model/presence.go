@@ -40,14 +40,14 @@ type Presence[V any] struct {
 	// types are stored as msgpack. Set it before attaching the handle.
 	Codec Codec[V]
 
-	host    Host
-	self    SelfHost
-	members MemberHost // if nil, every node is present
-	codec   Codec[V]
-	nodes   index.Table[*Update] // the retained update for each node
-	away    map[string]bool      // nodes that have a value but are not present; nil without a StandingHost
-	own     *Update              // the last value that this incarnation set; nil if none or deleted
-	last    [1]*Update           // backs the last Effect's Superseded
+	host       Host
+	self       SelfHost
+	members    MemberHost // if nil, every node is present
+	codec      Codec[V]
+	nodes      index.Table[*Update] // the retained update for each node
+	absent     map[string]bool      // nodes that have a value but are not present; nil without a StandingHost
+	ownValue   *Update              // the last value that this incarnation set; nil if none or deleted
+	superseded [1]*Update           // backs the last Effect's Superseded
 }
 
 // Set sets this node's value. It blocks and fails as [Map.Set] does.
@@ -92,7 +92,7 @@ func (m *Presence[V]) Get(node string) (value V, ok bool) {
 		return value, false
 	}
 	reader := m.host.RLock()
-	u := m.shown(node)
+	u := m.visible(node)
 	m.host.RUnlock(reader)
 	return m.value(u)
 }
@@ -129,7 +129,7 @@ func (m *Presence[V]) Len() int {
 	defer m.host.RUnlock(m.host.RLock())
 	n := 0
 	for name := range m.nodes.All() { // order: a sum
-		if m.shown(name) != nil {
+		if m.visible(name) != nil {
 			n++
 		}
 	}
@@ -144,20 +144,20 @@ func (m *Presence[V]) Tend(ctx context.Context) error {
 		return ErrDetached
 	}
 	reader := m.host.RLock()
-	due := m.tend(nil)
+	due := m.maintain(nil)
 	m.host.RUnlock(reader)
 	if !due {
 		return nil
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		m.tend(tx)
+		m.maintain(tx)
 		return nil
 	})
 }
 
 // maintain puts the writes that are due into tx. If tx is nil, it only reports whether any may be
 // due.
-func (m *Presence[V]) tend(tx *Tx) (due bool) {
+func (m *Presence[V]) maintain(tx *Tx) (due bool) {
 	put := func(d Draft) {
 		if due = true; tx != nil {
 			tx.Put(d)
@@ -166,16 +166,16 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 	self := m.self.Self()
 	switch u := m.nodes.Get(self.Node); {
 	case u != nil && rankOf(u).epoch > self.Epoch: // a later incarnation exists, so this one is about to end
-	case m.own != nil && !isLive(u):
-		put(Draft{Value: m.own.Value, Kind: m.own.Kind})
-	case m.own == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
+	case m.ownValue != nil && !isLive(u):
+		put(Draft{Value: m.ownValue.Value, Kind: m.ownValue.Kind})
+	case m.ownValue == nil && isLive(u) && u.Replica.Epoch < self.Epoch:
 		put(withdrawal(u))
 	}
 	if m.members == nil || tx != nil && !m.members.First() {
 		return due
 	}
 	var gone []string
-	for name, u := range m.candidates {
+	for name, u := range m.removalCandidates {
 		if isLive(u) && name != self.Node && m.members.Standing(name, u.Time) == Removed {
 			gone = append(gone, name)
 		}
@@ -189,12 +189,12 @@ func (m *Presence[V]) tend(tx *Tx) (due bool) {
 
 // removalCandidates iterates over the nodes that may be Removed, and their updates, in no
 // particular order.
-func (m *Presence[V]) candidates(yield func(string, *Update) bool) {
-	if m.away == nil {
+func (m *Presence[V]) removalCandidates(yield func(string, *Update) bool) {
+	if m.absent == nil {
 		m.nodes.All()(yield)
 		return
 	}
-	for name := range m.away { // order: the caller sorts them
+	for name := range m.absent { // order: the caller sorts them
 		if !yield(name, m.nodes.Get(name)) {
 			return
 		}
@@ -202,14 +202,14 @@ func (m *Presence[V]) candidates(yield func(string, *Update) bool) {
 }
 
 // updateAbsent updates m.absent after the value or standing of node has changed.
-func (m *Presence[V]) noteAway(node string) {
-	if m.away == nil {
+func (m *Presence[V]) updateAbsent(node string) {
+	if m.absent == nil {
 		return
 	}
-	if isLive(m.nodes.Get(node)) && m.shown(node) == nil {
-		m.away[strings.Clone(node)] = true // the name may alias an update
+	if isLive(m.nodes.Get(node)) && m.visible(node) == nil {
+		m.absent[strings.Clone(node)] = true // the name may alias an update
 	} else {
-		delete(m.away, node)
+		delete(m.absent, node)
 	}
 }
 
@@ -230,29 +230,29 @@ func (m *Presence[V]) Apply(u *Update) Effect {
 		m.nodes.Delete(name) // the key may alias the old update
 	}
 	m.nodes.Set(name, u)
-	m.noteAway(name)
-	if self := m.writer(); self == u.Replica && self.Node == name {
-		if m.own = u; u.IsTombstone() {
-			m.own = nil
+	m.updateAbsent(name)
+	if self := m.selfReplica(); self == u.Replica && self.Node == name {
+		if m.ownValue = u; u.IsTombstone() {
+			m.ownValue = nil
 		}
 	}
 	if old == nil {
 		return Effect{}
 	}
-	m.last[0] = old
-	return Effect{Superseded: m.last[:]}
+	m.superseded[0] = old
+	return Effect{Superseded: m.superseded[:]}
 }
 
 // Discard implements [Model].
 func (m *Presence[V]) Discard(u *Update) {
 	if old := m.nodes.Get(nodeOf(u)); old != nil && old.Dot == u.Dot {
 		m.nodes.Delete(nodeOf(u))
-		m.noteAway(nodeOf(u))
+		m.updateAbsent(nodeOf(u))
 	}
 }
 
 // Verify implements [Verifier].
-func (m *Presence[V]) Verify(u *Update) bool { return isHeld(m.nodes.Get(nodeOf(u)), u) }
+func (m *Presence[V]) Verify(u *Update) bool { return sameUpdate(m.nodes.Get(nodeOf(u)), u) }
 
 // Supersedes implements [Model]. It reports whether a and b concern the same node and a is the more
 // recent.
@@ -270,20 +270,20 @@ func (m *Presence[V]) Bind(h Host) error {
 		return errNoSelf
 	}
 	m.members, _ = h.(MemberHost)
-	codec, err := codecOf(m.Codec)
+	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
 	m.host, m.self, m.codec = h, self, codec
 	if s, ok := h.(StandingHost); ok {
-		m.away = map[string]bool{}
-		s.OnStanding(m.noteAway)
+		m.absent = map[string]bool{}
+		s.OnStanding(m.updateAbsent)
 	}
 	return nil
 }
 
 // selfReplica returns the local replica, or zero if the handle is not attached.
-func (m *Presence[V]) writer() clock.Replica {
+func (m *Presence[V]) selfReplica() clock.Replica {
 	if m.self == nil {
 		return clock.Replica{}
 	}
@@ -291,7 +291,7 @@ func (m *Presence[V]) writer() clock.Replica {
 }
 
 // visible returns the update of node if it is present and has a value, and nil otherwise.
-func (m *Presence[V]) shown(node string) *Update {
+func (m *Presence[V]) visible(node string) *Update {
 	u := m.nodes.Get(node)
 	if !isLive(u) || m.members != nil && m.members.Standing(node, u.Time) != Present {
 		return nil
@@ -303,7 +303,7 @@ func (m *Presence[V]) shown(node string) *Update {
 func (m *Presence[V]) names(prefix string) []string {
 	var names []string
 	for name := range m.nodes.All() { // order: sorted below
-		if strings.HasPrefix(name, prefix) && m.shown(name) != nil {
+		if strings.HasPrefix(name, prefix) && m.visible(name) != nil {
 			names = append(names, strings.Clone(name))
 		}
 	}
@@ -316,9 +316,9 @@ func (m *Presence[V]) value(u *Update) (v V, ok bool) {
 	if u == nil {
 		return v, false
 	}
-	v, err := decodeOf(m.codec, kindOf(m.codec), u)
+	v, err := decodeValue(m.codec, kindOf(m.codec), u)
 	if err != nil {
-		report(m.host, u, err)
+		reportUndecodable(m.host, u, err)
 		return v, false
 	}
 	return v, true
@@ -353,7 +353,7 @@ func rankOf(u *Update) rank {
 		return rank{u.Replica.Epoch, u.Version}
 	}
 	r := reader{u.Value}
-	return rank{r.uint(), clock.Version(r.uint())}
+	return rank{r.readUvarint(), clock.Version(r.readUvarint())}
 }
 
 // compareRanks orders two updates that apply to the same node. A withdrawal comes just after the
@@ -369,5 +369,5 @@ func compareRanks(a, b *Update) int {
 		}
 		return -1
 	}
-	return compare(a, b)
+	return compareUpdates(a, b)
 }

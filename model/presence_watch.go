@@ -40,14 +40,14 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 				return strings.Clone(nodeOf(u)), strings.HasPrefix(nodeOf(u), cfg.Prefix)
 			},
 			read: func(node string) (*Update, bool) {
-				u := m.shown(node)
+				u := m.visible(node)
 				return u, u != nil
 			},
-			same:  func(_ string, a, b *Update) bool { return a == b },
-			state: cfg.State,
-			end:   cfg.atEnd(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
+			equal:    func(_ string, a, b *Update) bool { return a == b },
+			initial:  cfg.State,
+			yieldEnd: cfg.stateEndFunc(func() bool { return yield(PresenceChange[V]{StateEnd: true}) }),
 		}, cfg.Prefix}
-		watchStates(ctx, m.host, w, &w.stateWatcher, m.change, func(c PresenceChange[V], more bool) bool {
+		watchStates(ctx, m.host, w, &w.stateWatcher, m.decodeChange, func(c PresenceChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
 		})
@@ -55,14 +55,14 @@ func (m *Presence[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Prese
 }
 
 // decodeChange converts c to a PresenceChange. It returns false if there is nothing to report.
-func (m *Presence[V]) change(c stateChange[*Update]) (shown PresenceChange[V], ok bool) {
-	shown.Node = c.key
-	shown.Old, shown.Existed = m.value(c.old)
-	if shown.Value, ok = m.value(c.now); ok {
-		shown.Replica, shown.Time = c.now.Replica, c.now.Time
+func (m *Presence[V]) decodeChange(c stateChange[*Update]) (change PresenceChange[V], ok bool) {
+	change.Node = c.key
+	change.Old, change.Existed = m.value(c.old)
+	if change.Value, ok = m.value(c.current); ok {
+		change.Replica, change.Time = c.current.Replica, c.current.Time
 	}
-	shown.Gone = !ok
-	return shown, ok || shown.Existed
+	change.Gone = !ok
+	return change, ok || change.Existed
 }
 
 // presenceWatcher extends stateWatcher to a MemberWatcher.
@@ -74,6 +74,6 @@ type presenceWatcher struct {
 // NoteMember implements [MemberWatcher].
 func (w *presenceWatcher) NoteMember(node string) {
 	if strings.HasPrefix(node, w.prefix) {
-		w.look(node)
+		w.refresh(node)
 	}
 }

@@ -4,29 +4,29 @@ import "encoding/binary"
 
 // reader decodes the varints and length-prefixed strings in the keys and values of the built-in
 // models. After a truncated or malformed field, buf is nil and all reads return zero values.
-type reader struct{ bytes []byte }
+type reader struct{ buf []byte }
 
-func (r *reader) uint() uint64 {
-	n, size := binary.Uvarint(r.bytes)
+func (r *reader) readUvarint() uint64 {
+	n, size := binary.Uvarint(r.buf)
 	if size <= 0 {
-		r.bytes = nil
+		r.buf = nil
 		return 0
 	}
-	r.bytes = r.bytes[size:]
+	r.buf = r.buf[size:]
 	return n
 }
 
 // readString reads a string written by appendString.
-func (r *reader) string() string { return string(r.take()) }
+func (r *reader) readString() string { return string(r.readBytes()) }
 
-func (r *reader) take() []byte {
-	n := r.uint()
-	if n > uint64(len(r.bytes)) {
-		r.bytes = nil
+func (r *reader) readBytes() []byte {
+	n := r.readUvarint()
+	if n > uint64(len(r.buf)) {
+		r.buf = nil
 		return nil
 	}
-	s := r.bytes[:n]
-	r.bytes = r.bytes[n:]
+	s := r.buf[:n]
+	r.buf = r.buf[n:]
 	return s
 }
 

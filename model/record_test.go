@@ -10,27 +10,27 @@ import (
 )
 
 // allocUpdate returns a buffer of exactly the requested size, in one allocation if it is small.
-func TestNewRecord(t *testing.T) {
+func TestAllocUpdate(t *testing.T) {
 	if size := unsafe.Sizeof(Update{}); size != 144 {
-		t.Fatalf("an update has %d bytes: the rooms are for 144", size)
+		t.Fatalf("Update is %d bytes, but the buffer sizes in allocUpdate assume 144", size)
 	}
 	for n := range 400 {
-		u, room := newRecord(n)
-		if len(room) != n || cap(room) != n || u == nil {
-			t.Fatalf("%d bytes: got %d of %d", n, len(room), cap(room))
+		u, buf := allocUpdate(n)
+		if len(buf) != n || cap(buf) != n || u == nil {
+			t.Fatalf("allocUpdate(%d) returns length %d and capacity %d, want both to match", n, len(buf), cap(buf))
 		}
 	}
 	for _, tt := range []struct {
-		above, most int
+		above, upTo int
 		want        float64 // allocations per call
 	}{{-1, 336, 1}, {336, 400, 2}} {
 		got := testing.AllocsPerRun(5, func() { // no call can take fewer, so the total is enough to check
-			for n := tt.above + 1; n <= tt.most; n++ {
-				kept, keptRoom = newRecord(n)
+			for n := tt.above + 1; n <= tt.upTo; n++ {
+				updateSink, bufSink = allocUpdate(n)
 			}
 		})
-		if n := tt.most - tt.above; got != tt.want*float64(n) {
-			t.Errorf("%d records of up to %d bytes: %v allocations, want %v for each", n, tt.most, got, tt.want)
+		if n := tt.upTo - tt.above; got != tt.want*float64(n) {
+			t.Errorf("%d records of up to %d bytes: %v allocations, want %v for each", n, tt.upTo, got, tt.want)
 		}
 	}
 }
@@ -44,15 +44,15 @@ func TestClone(t *testing.T) {
 	key[0], value[0], issued.Key[1], issued.Value[1] = 'K', 'V', 'E', 'A'
 	_ = append(clone.Key, 'x') // must not overwrite the value
 	if string(issued.Key) != "kEy" || string(issued.Value) != "vAlue" || string(clone.Key) != "key" || string(clone.Value) != "value" {
-		t.Errorf("issued %q = %q, its clone %q = %q", issued.Key, issued.Value, clone.Key, clone.Value)
+		t.Errorf("update is %q=%q and clone is %q=%q, want kEy=vAlue and key=value", issued.Key, issued.Value, clone.Key, clone.Value)
 	}
 	if clone.Dot != issued.Dot || clone.Time != 9 || clone.Space != "space" || clone.Kind != 3 {
-		t.Errorf("the clone is %+v, of %+v", clone, issued)
+		t.Errorf("Clone = %+v, want %+v", clone, issued)
 	}
 }
 
 // Clone copies every field, including any that are added later.
-func TestCloneIsWhole(t *testing.T) {
+func TestCloneCopiesAllFields(t *testing.T) {
 	u := Update{
 		Dot:  clock.Dot{Replica: clock.Replica{Node: "n", Epoch: 1}, Version: 2},
 		Time: 3, Space: "s", Key: []byte("k"), Value: []byte("v"), Kind: 4,
@@ -67,7 +67,7 @@ func TestCloneIsWhole(t *testing.T) {
 		}
 	}
 	if clone := u.Clone(); !reflect.DeepEqual(*clone, u) {
-		t.Errorf("the clone of %+v is %+v", u, *clone)
+		t.Errorf("Clone of %+v = %+v, want an equal update", u, *clone)
 	}
 }
 
@@ -77,43 +77,45 @@ func TestProof(t *testing.T) {
 	u.SetValue([]byte("valueproof"), 5)
 	for _, u := range []*Update{&u, u.Clone()} {
 		if string(u.Value) != "value" || string(u.Proof()) != "proof" || cap(u.Proof()) != 5 {
-			t.Errorf("got %q and %q", u.Value, u.Proof())
+			t.Errorf("Value = %q and Proof = %q, want value and proof", u.Value, u.Proof())
 		}
 	}
 	if u.SetValue(u.Value, 0); string(u.Value) != "value" || cap(u.Value) != 5 || u.Proof() != nil {
-		t.Errorf("without a proof: %q, of %d bytes, and %q", u.Value, cap(u.Value), u.Proof())
+		t.Errorf("without a proof: Value = %q with capacity %d, Proof = %q; want value, 5, none", u.Value, cap(u.Value), u.Proof())
 	}
 	if u.SetValue([]byte("proof"), 5); len(u.Value) != 0 || string(u.Proof()) != "proof" {
-		t.Errorf("without a value: %q and %q", u.Value, u.Proof())
+		t.Errorf("without a value: Value = %q and Proof = %q, want none and proof", u.Value, u.Proof())
 	}
 	u.SetValue([]byte("valueproof"), 5)
 	if u.Value = []byte("other"); u.Proof() != nil {
-		t.Errorf("another value has the proof %q", u.Proof())
+		t.Errorf("Proof after the value is replaced = %q, want none", u.Proof())
 	}
 }
 
 // numberedProofs generates proofs that contain their number.
-type numbers struct{}
+type numberedProofs struct{}
 
-func (numbers) AppendProof(b []byte, number int) []byte { return fmt.Appendf(b, "no. %05d", number) }
+func (numberedProofs) AppendProof(b []byte, number int) []byte {
+	return fmt.Appendf(b, "no. %05d", number)
+}
 
 // A clone shares the proofs of the original. SetValue drops a shared proof.
 func TestShareProofs(t *testing.T) {
 	var u Update
 	u.SetValue([]byte("valueproof"), 5)
-	u.ShareProofs(&Proofs{Size: 9, Maker: numbers{}}, 65_535)
+	u.ShareProofs(&Proofs{Size: 9, Maker: numberedProofs{}}, 65_535)
 	for _, u := range []*Update{&u, u.Clone()} {
 		if got := u.AppendProof([]byte("is ")); string(u.Value) != "value" || string(u.Proof()) != "no. 65535" || string(got) != "is no. 65535" || u.ProofSize() != 9 || !u.SharesProofs() {
-			t.Errorf("got %q, and %q of %d bytes", u.Value, u.Proof(), u.ProofSize())
+			t.Errorf("Value = %q, Proof = %q, ProofSize = %d; want value, no. 65535, 9", u.Value, u.Proof(), u.ProofSize())
 		}
 	}
 	if u.SetValue(u.Value, 0); u.Proof() != nil || u.SharesProofs() {
-		t.Errorf("another value has the proof %q", u.Proof())
+		t.Errorf("Proof after the value is replaced = %q, want none", u.Proof())
 	}
 }
 
 // These sinks make allocations escape to the heap.
 var (
-	kept     *Update
-	keptRoom []byte
+	updateSink *Update
+	bufSink    []byte
 )

@@ -31,7 +31,7 @@ type Register[V any] struct {
 
 	host  Host
 	codec Codec[V]
-	all   siblings
+	state siblings
 }
 
 // Sibling is one of the concurrent values in a [Register], with details of the write that set it.
@@ -84,7 +84,7 @@ func (m *Register[V]) Resolve(ctx context.Context, name string, f func(values []
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		shown := distinct(m.all.groups.Get(name))
+		shown := distinctValues(m.state.groups.Get(name))
 		found, err := m.decode(shown)
 		if err != nil && len(shown) > 1 {
 			return err
@@ -112,8 +112,8 @@ func (m *Register[V]) Delete(ctx context.Context, name string) error {
 		return ErrDetached
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
-		if m.all.anyLive(m.all.groups.Get(name)) != nil {
-			tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.all.context(name, stableOf(m.host))})
+		if m.state.newestVisible(m.state.groups.Get(name)) != nil {
+			tx.Put(Draft{Key: []byte(name), Kind: Tombstone, Context: m.state.context(name, stableTime(m.host))})
 		}
 		return nil
 	})
@@ -127,9 +127,9 @@ func (m *Register[V]) Values(name string) []Sibling[V] {
 		return nil
 	}
 	reader := m.host.RLock()
-	group := m.all.groups.Get(name)
+	group := m.state.groups.Get(name)
 	m.host.RUnlock(reader)
-	return m.siblings(distinct(group))
+	return m.siblings(distinctValues(group))
 }
 
 // Get returns the newest value of the named register and reports whether there is one.
@@ -146,7 +146,7 @@ func (m *Register[V]) Len() int {
 		return 0
 	}
 	defer m.host.RUnlock(m.host.RLock())
-	return m.all.live
+	return m.state.live
 }
 
 // All returns an iterator over the nonempty registers and their values, sorted by name. It reads a
@@ -167,14 +167,14 @@ func (m *Register[V]) snapshot() [][]*Update {
 		return nil
 	}
 	reader := m.host.RLock()
-	groups := make([][]*Update, 0, m.all.groups.Len())
-	for _, group := range m.all.groups.All() { // order: sorted below
+	groups := make([][]*Update, 0, m.state.groups.Len())
+	for _, group := range m.state.groups.All() { // order: sorted below
 		groups = append(groups, group)
 	}
 	m.host.RUnlock(reader)
 	shown := groups[:0]
 	for _, group := range groups {
-		if group = distinct(group); len(group) > 0 {
+		if group = distinctValues(group); len(group) > 0 {
 			shown = append(shown, group)
 		}
 	}
@@ -186,24 +186,24 @@ func (m *Register[V]) snapshot() [][]*Update {
 func (m *Register[V]) Type() string { return "register" }
 
 // Apply implements [Model].
-func (m *Register[V]) Apply(u *Update) Effect { return m.all.apply(u) }
+func (m *Register[V]) Apply(u *Update) Effect { return m.state.apply(u) }
 
 // Discard implements [Model].
-func (m *Register[V]) Discard(u *Update) { m.all.remove(u) }
+func (m *Register[V]) Discard(u *Update) { m.state.discard(u) }
 
 // Verify implements [Verifier].
-func (m *Register[V]) Verify(u *Update) bool { return m.all.holds(u) }
+func (m *Register[V]) Verify(u *Update) bool { return m.state.verify(u) }
 
 // Supersedes implements [Model]. It reports whether a and b have the same key and a's writer had
 // seen b.
-func (m *Register[V]) Supersedes(a, b *Update) bool { return hasSeen(a, b) }
+func (m *Register[V]) Supersedes(a, b *Update) bool { return supersedesSibling(a, b) }
 
 // Bind implements [Handle].
 func (m *Register[V]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
 	}
-	codec, err := codecOf(m.Codec)
+	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (m *Register[V]) Bind(h Host) error {
 }
 
 func (m *Register[V]) put(tx *Tx, name string, value []byte) {
-	tx.Put(Draft{Key: []byte(name), Value: value, Kind: kindOf(m.codec), Context: m.all.context(name, stableOf(m.host))})
+	tx.Put(Draft{Key: []byte(name), Value: value, Kind: kindOf(m.codec), Context: m.state.context(name, stableTime(m.host))})
 }
 
 func (m *Register[V]) encode(name string, value V) ([]byte, error) {
@@ -234,9 +234,9 @@ func (m *Register[V]) siblings(shown []*Update) []Sibling[V] {
 func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable error) {
 	forms := map[string]bool{}
 	for _, u := range shown {
-		v, err := decodeOf(m.codec, kindOf(m.codec), u)
+		v, err := decodeValue(m.codec, kindOf(m.codec), u)
 		if err != nil {
-			report(m.host, u, err)
+			reportUndecodable(m.host, u, err)
 			undecodable = fmt.Errorf("%w: %q: %w", ErrUndecodable, u.Key, err)
 			continue
 		}
@@ -254,14 +254,14 @@ func (m *Register[V]) decode(shown []*Update) (all []Sibling[V], undecodable err
 
 // distinctValues returns the live updates in group, newest first. Of updates with equal values, it
 // keeps the newest.
-func distinct(group []*Update) []*Update {
+func distinctValues(group []*Update) []*Update {
 	if len(group) == 1 && !group[0].IsTombstone() {
 		return group // fast path
 	}
 	var shown []*Update
 	values := make(map[string]bool, len(group))
 	for _, u := range slices.Backward(group) {
-		if value := aliasOf(u.Value); !u.IsTombstone() && !values[value] {
+		if value := unsafeString(u.Value); !u.IsTombstone() && !values[value] {
 			values[value] = true
 			shown = append(shown, u)
 		}

@@ -31,15 +31,15 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
 			},
 			read: func(name string) ([]*Update, bool) {
-				shown := distinct(m.all.groups.Get(name))
+				shown := distinctValues(m.state.groups.Get(name))
 				return shown, len(shown) > 0
 			},
-			same:  func(_ string, a, b []*Update) bool { return slices.Equal(a, b) },
-			state: cfg.State,
-			end:   cfg.atEnd(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
+			equal:    func(_ string, a, b []*Update) bool { return slices.Equal(a, b) },
+			initial:  cfg.State,
+			yieldEnd: cfg.stateEndFunc(func() bool { return yield(RegisterChange[V]{StateEnd: true}) }),
 		}
 		watchStates(ctx, m.host, w, w, func(c stateChange[[]*Update]) (RegisterChange[V], bool) {
-			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.now)}, true
+			return RegisterChange[V]{Name: c.key, Values: m.siblings(c.current)}, true
 		}, func(c RegisterChange[V], more bool) bool {
 			c.More = more
 			return yield(c)
@@ -50,8 +50,8 @@ func (m *Register[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[Regis
 // names returns the sorted names of the nonempty registers that start with prefix.
 func (m *Register[V]) names(prefix string) []string {
 	var names []string
-	for name, group := range m.all.groups.All() { // order: sorted below
-		if strings.HasPrefix(name, prefix) && m.all.anyLive(group) != nil {
+	for name, group := range m.state.groups.All() { // order: sorted below
+		if strings.HasPrefix(name, prefix) && m.state.newestVisible(group) != nil {
 			names = append(names, strings.Clone(name))
 		}
 	}

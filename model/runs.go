@@ -25,37 +25,37 @@ import (
 // Only a node that knows that the author will not extend the run may write a tombstone. Otherwise a
 // later insert could bring the removed elements back. Other nodes write a remove of all elements,
 // and tend adds the tombstone when that is safe.
-type runs struct {
-	names  index.Table[*ordered]
-	odd    index.Table[*run]      // updates with malformed keys; retained, but never read
-	newest map[clock.Replica]*run // each replica's latest run, which it may still extend
-	idle   index.Table[*run]      // by key: runs with no remaining elements that need a tombstone
-	last   []*Update              // backs the last Effect's Superseded
+type runStore struct {
+	byName     index.Table[*sequenceState]
+	malformed  index.Table[*run]      // updates with malformed keys; retained, but never read
+	lastInsert map[clock.Replica]*run // each replica's latest run, which it may still extend
+	empty      index.Table[*run]      // by key: runs with no remaining elements that need a tombstone
+	superseded []*Update              // backs the last Effect's Superseded
 
 	// lastRun is the run that this handle wrote last. lastDot identifies that write, which may not
 	// have been applied yet.
-	own     *run
-	written clock.Dot
+	lastRun *run
+	lastDot clock.Dot
 }
 
 // run holds the retained updates of one run.
 type run struct {
-	updates []*Update // never modified in place
-	insert  *Update   // the insert with the most elements, or nil
-	count   int       // number of elements in insert
-	shown   *sequence.Run[content]
-	outdone bool // a later move put its element elsewhere
-	idle    bool
+	updates  []*Update              // never modified in place
+	insert   *Update                // the insert with the most elements, or nil
+	count    int                    // number of elements in insert
+	listed   *sequence.Run[runData] // insert, as it appears in the list
+	lostMove bool                   // a later move put its element elsewhere
+	queued   bool                   // the run is in runStore.empty
 }
 
 // The Kind of an insert is the Kind of its elements' encoding, plus these flags.
 const (
-	kindText  Kind = 1 << 2 // the value is text
-	kindMark  Kind = 1 << 3 // the update is a remove, not an insert
-	kindMoved Kind = 1 << 4 // the insert moves one existing element
+	kindText   Kind = 1 << 2 // the value is text
+	kindRemove Kind = 1 << 3 // the update is a remove, not an insert
+	kindMoved  Kind = 1 << 4 // the insert moves one existing element
 )
 
-func isInsert(u *Update) bool { return u.Kind&(Tombstone|kindMark) == 0 }
+func isInsert(u *Update) bool { return u.Kind&(Tombstone|kindRemove) == 0 }
 
 // isMoved reports whether the insert u, which may be nil, is a move.
 func isMoved(u *Update) bool { return u != nil && u.Kind&kindMoved != 0 }
@@ -63,7 +63,7 @@ func isMoved(u *Update) bool { return u != nil && u.Kind&kindMoved != 0 }
 // supersedesRun implements Model.Supersedes.
 func supersedesRun(a, b *Update) bool {
 	switch {
-	case compare(a, b) <= 0 || !bytes.Equal(a.Key, b.Key):
+	case compareUpdates(a, b) <= 0 || !bytes.Equal(a.Key, b.Key):
 		return false
 	case a.IsTombstone():
 		return true
@@ -72,37 +72,37 @@ func supersedesRun(a, b *Update) bool {
 	case isInsert(a):
 		return bytes.HasPrefix(a.Value, b.Value)
 	}
-	return marksOf(b.Value).without(marksOf(a.Value)) == marks{}
+	return parseBitset(b.Value).without(parseBitset(a.Value)) == bitset{}
 }
 
 // runKey is the parsed key of an update. Its strings alias the update.
-type spot struct {
-	name, place string
-	valid       bool // the key is well formed
+type runKey struct {
+	name, path string
+	valid      bool // the key is well formed
 }
 
 // find parses u's key, and returns its run, or nil if no update of the run is retained.
-func (r *runs) find(u *Update) (spot, *run) {
-	name, place, ok := splitKey(u.Key)
-	s := spot{name, aliasOf(place), ok}
-	if o := r.names.Get(name); ok && o != nil {
-		if g := o.runs.Get(s.place); g != nil {
-			return s, g
+func (r *runStore) find(u *Update) (runKey, *run) {
+	name, path, ok := splitKey(u.Key)
+	s := runKey{name, unsafeString(path), ok}
+	if o := r.byName.Get(name); ok && o != nil {
+		if rn := o.runs.Get(s.path); rn != nil {
+			return s, rn
 		}
 	}
-	if s.valid = ok && sequence.Check(s.place) == nil; s.valid {
+	if s.valid = ok && sequence.Check(s.path) == nil; s.valid {
 		return s, nil
 	}
-	return s, r.odd.Get(keyOf(u))
+	return s, r.malformed.Get(keyOf(u))
 }
 
 // apply implements Model.Apply.
-func (r *runs) apply(u *Update) Effect {
-	at, g := r.find(u)
-	if g == nil {
-		g = new(run)
+func (r *runStore) apply(u *Update) Effect {
+	at, rn := r.find(u)
+	if rn == nil {
+		rn = new(run)
 	}
-	for _, old := range g.updates {
+	for _, old := range rn.updates {
 		switch {
 		case old.Dot == u.Dot:
 			return Effect{}
@@ -110,104 +110,104 @@ func (r *runs) apply(u *Update) Effect {
 			return Effect{Redundant: true}
 		}
 	}
-	clear(r.last)
-	r.last = r.last[:0]
-	stay := make([]*Update, 0, len(g.updates)+1)
-	for _, old := range g.updates {
+	clear(r.superseded)
+	r.superseded = r.superseded[:0]
+	kept := make([]*Update, 0, len(rn.updates)+1)
+	for _, old := range rn.updates {
 		if supersedesRun(u, old) {
-			r.last = append(r.last, old)
+			r.superseded = append(r.superseded, old)
 		} else {
-			stay = append(stay, old)
+			kept = append(kept, old)
 		}
 	}
-	r.put(at, u, g, append(stay, u))
-	if u.Dot == r.written {
-		r.own = g
+	r.put(at, u, rn, append(kept, u))
+	if u.Dot == r.lastDot {
+		r.lastRun = rn
 	}
-	return Effect{Superseded: r.last}
+	return Effect{Superseded: r.superseded}
 }
 
 // discard implements Model.Discard.
-func (r *runs) discard(u *Update) {
-	at, g := r.find(u)
-	if g == nil {
+func (r *runStore) discard(u *Update) {
+	at, rn := r.find(u)
+	if rn == nil {
 		return
 	}
-	stay := slices.DeleteFunc(slices.Clone(g.updates), func(o *Update) bool { return o.Dot == u.Dot })
-	if len(stay) < len(g.updates) {
-		r.put(at, u, g, stay)
+	kept := slices.DeleteFunc(slices.Clone(rn.updates), func(o *Update) bool { return o.Dot == u.Dot })
+	if len(kept) < len(rn.updates) {
+		r.put(at, u, rn, kept)
 	}
 }
 
 // verify implements Verifier.Verify.
-func (r *runs) holds(u *Update) bool {
-	_, g := r.find(u)
-	return g != nil && slices.ContainsFunc(g.updates, func(held *Update) bool { return isHeld(held, u) })
+func (r *runStore) verify(u *Update) bool {
+	_, rn := r.find(u)
+	return rn != nil && slices.ContainsFunc(rn.updates, func(held *Update) bool { return sameUpdate(held, u) })
 }
 
 // put replaces the updates of rn, the run that u belongs to. It also replaces the table keys, which
 // alias one of those updates.
-func (r *runs) put(at spot, u *Update, g *run, updates []*Update) {
+func (r *runStore) put(at runKey, u *Update, rn *run, updates []*Update) {
 	if !at.valid {
-		r.odd.Delete(keyOf(u))
-		if g.updates = updates; len(updates) > 0 {
-			r.odd.Set(keyOf(updates[0]), g)
+		r.malformed.Delete(keyOf(u))
+		if rn.updates = updates; len(updates) > 0 {
+			r.malformed.Set(keyOf(updates[0]), rn)
 		}
 		return
 	}
-	o := r.names.Get(at.name)
+	o := r.byName.Get(at.name)
 	if o == nil {
-		o = new(ordered)
-		r.names.Set(strings.Clone(at.name), o)
+		o = new(sequenceState)
+		r.byName.Set(strings.Clone(at.name), o)
 	}
-	was := g.insert
-	o.change(g, func() {
-		g.updates = updates
-		if g.insert = longest(updates); g.insert != was {
-			g.count = countOf(g.insert)
+	was := rn.insert
+	o.updateRun(rn, func() {
+		rn.updates = updates
+		if rn.insert = longestInsert(updates); rn.insert != was {
+			rn.count = elementCount(rn.insert)
 		}
 	})
-	o.runs.Delete(at.place)
+	o.runs.Delete(at.path)
 	if len(updates) > 0 {
-		_, place, _ := splitKey(updates[0].Key)
-		o.runs.Set(aliasOf(place), g)
+		_, path, _ := splitKey(updates[0].Key)
+		o.runs.Set(unsafeString(path), rn)
 	} else if o.runs.Len() == 0 {
-		r.names.Delete(at.name)
+		r.byName.Delete(at.name)
 	}
-	if was != g.insert {
-		o.settle(g, was)
-		r.follow(g, was)
+	if was != rn.insert {
+		o.resolveMoves(rn, was)
+		r.trackLastInsert(rn, was)
 	}
-	if idle := g.isIdle(); idle != g.idle {
-		if g.idle = idle; idle {
-			r.idle.Set(string(u.Key), g)
+	if idle := rn.needsTombstone(); idle != rn.queued {
+		if rn.queued = idle; idle {
+			r.empty.Set(string(u.Key), rn)
 		} else {
-			r.idle.Delete(keyOf(u))
+			r.empty.Delete(keyOf(u))
 		}
 	}
 }
 
 // trackLastInsert updates r.lastInsert after rn's insert has changed from was.
-func (r *runs) follow(g *run, was *Update) {
-	if was != nil && r.newest[was.Replica] == g {
-		delete(r.newest, was.Replica)
+func (r *runStore) trackLastInsert(rn *run, was *Update) {
+	if was != nil && r.lastInsert[was.Replica] == rn {
+		delete(r.lastInsert, was.Replica)
 	}
-	if g.insert == nil || isMoved(g.insert) {
+	if rn.insert == nil || isMoved(rn.insert) {
 		return
 	}
-	if last := r.newest[g.insert.Replica]; last == nil || last.insert.Version < g.insert.Version {
-		if r.newest == nil {
-			r.newest = make(map[clock.Replica]*run)
+	if last := r.lastInsert[rn.insert.Replica]; last == nil || last.insert.Version < rn.insert.Version {
+		if r.lastInsert == nil {
+			r.lastInsert = make(map[clock.Replica]*run)
 		}
-		r.newest[g.insert.Replica] = g
+		r.lastInsert[rn.insert.Replica] = rn
 	}
 }
 
 // longestInsert returns the insert with the most elements. The latest one wins a tie.
-func longest(updates []*Update) *Update {
+func longestInsert(updates []*Update) *Update {
 	var best *Update
 	for _, u := range updates {
-		if isInsert(u) && (best == nil || len(u.Value) > len(best.Value) || len(u.Value) == len(best.Value) && compare(u, best) > 0) {
+		if isInsert(u) && (best == nil || len(u.Value) > len(best.Value) || len(u.Value) == len(best.Value) && compareUpdates(u, best) > 0) {
 			best = u
 		}
 	}
@@ -215,22 +215,22 @@ func longest(updates []*Update) *Update {
 }
 
 // removed returns the elements that the run's removes cover.
-func (g *run) removed() (all marks) {
-	for _, u := range g.updates {
-		if u.Kind == kindMark {
-			all = all.or(marksOf(u.Value))
+func (rn *run) removed() (all bitset) {
+	for _, u := range rn.updates {
+		if u.Kind == kindRemove {
+			all = all.union(parseBitset(u.Value))
 		}
 	}
 	return all
 }
 
 // remaining returns the elements that have not been removed.
-func (g *run) left() marks {
-	return marksTo(g.count).without(g.removed())
+func (rn *run) remaining() bitset {
+	return bitsetUpTo(rn.count).without(rn.removed())
 }
 
 // needsTombstone reports whether no elements remain, but the run still has updates that cannot be
 // collected.
-func (g *run) isIdle() bool {
-	return g.left() == marks{} && slices.ContainsFunc(g.updates, func(u *Update) bool { return !u.IsTombstone() })
+func (rn *run) needsTombstone() bool {
+	return rn.remaining() == bitset{} && slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() })
 }

@@ -33,8 +33,8 @@ type TextChange struct {
 // the current version wherever the two agree.
 func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] {
 	return func(yield func(TextChange) bool) {
-		end := cfg.atEnd(func() bool { return yield(TextChange{StateEnd: true}) })
-		m.runs.watch(ctx, m.author.host, cfg, end, func(name string, e sequence.Edit[content], more bool) bool {
+		end := cfg.stateEndFunc(func() bool { return yield(TextChange{StateEnd: true}) })
+		m.runs.watch(ctx, m.author.host, cfg, end, func(name string, e sequence.Edit[runData], more bool) bool {
 			var b strings.Builder
 			for _, s := range e.Added {
 				b.WriteString(s.Run.Data.text(s.From, s.To))
@@ -47,34 +47,34 @@ func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] 
 // runsChange holds the edits to one sequence.
 type runsChange struct {
 	name  string
-	edits []sequence.Edit[content]
+	edits []sequence.Edit[runData]
 }
 
 // watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
-func (r *runs) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bool, show func(name string, e sequence.Edit[content], more bool) bool) {
+func (r *runStore) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
 	if h == nil {
 		return
 	}
-	w := &stateWatcher[sequence.List[content]]{
-		keys: func() []string { return r.sorted(cfg.Prefix) },
+	w := &stateWatcher[sequence.List[runData]]{
+		keys: func() []string { return r.sortedNames(cfg.Prefix) },
 		key: func(u *Update) (string, bool) {
 			at, _ := r.find(u)
 			return strings.Clone(at.name), at.valid && strings.HasPrefix(at.name, cfg.Prefix)
 		},
-		read: func(name string) (sequence.List[content], bool) {
-			list := r.names.Get(name).copy()
+		read: func(name string) (sequence.List[runData], bool) {
+			list := r.byName.Get(name).snapshot()
 			return list, list.Len() > 0
 		},
-		same:  func(_ string, a, b sequence.List[content]) bool { return a.Is(b) },
-		state: cfg.State,
-		end:   end,
+		equal:    func(_ string, a, b sequence.List[runData]) bool { return a.Identical(b) },
+		initial:  cfg.State,
+		yieldEnd: end,
 	}
-	watchStates(ctx, h, w, w, func(c stateChange[sequence.List[content]]) (runsChange, bool) {
-		edits := sequence.Diff(c.old, c.now, sameElements)
+	watchStates(ctx, h, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
+		edits := sequence.Diff(c.old, c.current, sameElements)
 		return runsChange{c.key, edits}, len(edits) > 0
 	}, func(c runsChange, more bool) bool {
 		for i, e := range c.edits {
-			if !show(c.name, e, more || i < len(c.edits)-1) {
+			if !yield(c.name, e, more || i < len(c.edits)-1) {
 				return false
 			}
 		}
@@ -83,7 +83,7 @@ func (r *runs) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bo
 }
 
 // sameElements reports whether the elements of one insert are a prefix of the other's.
-func sameElements(a, b *sequence.Run[content]) bool {
+func sameElements(a, b *sequence.Run[runData]) bool {
 	if a == b {
 		return true
 	}

@@ -22,19 +22,19 @@ var ErrTooDeep = errors.New("model: inserts are nested too deeply")
 
 const (
 	// longPath is the length in bytes beyond which an insert looks for a shorter path.
-	longPlace = 256
+	longPath = 256
 	// maxPath limits the length in bytes of a new path. Nested inserts take memory in proportion to
 	// the square of their depth, so without a limit they could exhaust it.
-	maxPlace = 64 << 10
+	maxPath = 64 << 10
 	// maxRunBytes limits the size of an insert's value, unless a single element is larger.
-	runBytes = 1 << 10
+	maxRunBytes = 1 << 10
 	// maxExtendBytes is the size up to which an author extends a run. Each extension sends the
 	// whole run again.
-	ownBytes = 256
+	maxExtendBytes = 256
 )
 
 // chunk holds encoded elements that fit in one run.
-type piece struct {
+type chunk struct {
 	value []byte
 	count int
 }
@@ -64,7 +64,7 @@ func newAuthor(h Host) (author, error) {
 }
 
 // id returns the identifier of the local incarnation in paths.
-func (a author) name() sequence.Author {
+func (a author) id() sequence.Author {
 	self, hash := a.self.Self(), fnv.New64a()
 	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64([]byte(self.Node), self.Epoch), a.seed)
 	_, _ = hash.Write(b) // never fails
@@ -73,32 +73,32 @@ func (a author) name() sequence.Author {
 
 // edit builds the drafts of one write to one sequence.
 type edit struct {
-	*runs
-	author
-	tx   *Tx
-	name string
-	in   *ordered // nil if the sequence is empty
+	runs   *runStore
+	author author
+	tx     *Tx
+	name   string
+	seq    *sequenceState // nil if the sequence is empty
 }
 
 // list returns the sequence as it was before the write.
-func (e edit) list() sequence.List[content] {
-	if e.in == nil {
-		return sequence.List[content]{}
+func (e edit) list() sequence.List[runData] {
+	if e.seq == nil {
+		return sequence.List[runData]{}
 	}
-	return e.in.list
+	return e.seq.list
 }
 
 // replace replaces the n elements starting at index at with chunks.
-func (e edit) replace(at, n int, kind Kind, pieces []piece) error {
+func (e edit) replace(at, n int, kind Kind, chunks []chunk) error {
 	list := e.list()
 	if at < 0 || n < 0 || at > list.Len() || n > list.Len()-at {
 		return fmt.Errorf("%w: %d to %d of %q, whose length is %d", ErrIndex, at, at+n, e.name, list.Len())
 	}
 	e.remove(at, n)
-	if len(pieces) == 0 {
+	if len(chunks) == 0 {
 		return nil
 	}
-	return e.insert(at, n == 0, kind, pieces)
+	return e.insert(at, n == 0, kind, chunks)
 }
 
 // insert inserts elements before an index of the sequence as it was before the write. mayExtend
@@ -106,26 +106,26 @@ func (e edit) replace(at, n int, kind Kind, pieces []piece) error {
 //
 // An insert never rewrites existing elements to shorten their paths. Two nodes could do so at the
 // same time, and both copies would stay.
-func (e edit) insert(at int, mayExtend bool, kind Kind, pieces []piece) error {
+func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
 	after, before := e.list().Position(at-1), e.list().Position(at)
-	self := e.self.Self()
-	next := func() clock.Version { return e.version.Next() + clock.Version(len(e.tx.drafts)) }
-	if own := e.extends(after, before, kind, pieces); mayExtend && own != nil {
-		e.written = clock.Dot{Replica: self, Version: next()}
-		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, pieces[0].value), Kind: kind})
+	self := e.author.self.Self()
+	next := func() clock.Version { return e.author.version.Next() + clock.Version(len(e.tx.drafts)) }
+	if own := e.extendable(after, before, kind, chunks); mayExtend && own != nil {
+		e.runs.lastDot = clock.Dot{Replica: self, Version: next()}
+		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, chunks[0].value), Kind: kind})
 		return nil
 	}
 	slot := e.slot(after, before, uint64(next()))
-	if slot.Len() > maxPlace {
-		return fmt.Errorf("%w: index %d of %q needs a path of %d bytes, and the limit is %d", ErrTooDeep, at, e.name, slot.Len(), maxPlace)
+	if slot.Len() > maxPath {
+		return fmt.Errorf("%w: index %d of %q needs a path of %d bytes, and the limit is %d", ErrTooDeep, at, e.name, slot.Len(), maxPath)
 	}
-	if slot.Before {
-		pieces = slices.Clone(pieces)
-		slices.Reverse(pieces)
+	if slot.Backward {
+		chunks = slices.Clone(chunks)
+		slices.Reverse(chunks)
 	}
-	for _, p := range pieces {
-		e.written = clock.Dot{Replica: self, Version: next()}
-		key := append(appendString(nil, e.name), slot.Place(uint64(next()))...)
+	for _, p := range chunks {
+		e.runs.lastDot = clock.Dot{Replica: self, Version: next()}
+		key := append(appendString(nil, e.name), slot.Path(uint64(next()))...)
 		e.tx.Put(Draft{Key: key, Value: p.value, Kind: kind})
 	}
 	return nil
@@ -135,32 +135,32 @@ func (e edit) insert(at int, mayExtend bool, kind Kind, pieces []piece) error {
 // paths do not keep growing in a sequence that is edited for a long time. An insert next to this
 // node's previous one is exempt, because the two must stay together.
 func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slot {
-	author := e.author.name()
+	author := e.author.id()
 	slot := sequence.Between(after, before, author, version)
-	if slot.Len() <= longPlace || e.isOwn(after) || e.isOwn(before) {
+	if slot.Len() <= longPath || e.inLastRun(after) || e.inLastRun(before) {
 		return slot
 	}
 	return slot.Shorten(after, before, author, version)
 }
 
 // inLastRun reports whether p is in the run that this node wrote last.
-func (e edit) isOwn(p sequence.Position) bool {
-	return e.own != nil && e.in != nil && e.in.runs.Get(p.Place) == e.own
+func (e edit) inLastRun(p sequence.Position) bool {
+	return e.runs.lastRun != nil && e.seq != nil && e.seq.runs.Get(p.Path) == e.runs.lastRun
 }
 
 // extendable returns this node's last insert if chunks can be appended to it between the two
 // neighbors, and nil otherwise.
-func (e edit) extends(after, before sequence.Position, kind Kind, pieces []piece) *Update {
-	g := e.own
-	if e.in == nil || g == nil || g.insert == nil || len(pieces) > 1 || e.in.runs.Get(g.shown.Place) != g {
+func (e edit) extendable(after, before sequence.Position, kind Kind, chunks []chunk) *Update {
+	rn := e.runs.lastRun
+	if e.seq == nil || rn == nil || rn.insert == nil || len(chunks) > 1 || e.seq.runs.Get(rn.listed.Path) != rn {
 		return nil
 	}
-	own := g.insert
-	if own.Kind != kind || own.Dot != e.written || own.Replica != e.self.Self() ||
-		g.count+pieces[0].count > sequence.MaxCount || len(own.Value)+len(pieces[0].value) > ownBytes {
+	own := rn.insert
+	if own.Kind != kind || own.Dot != e.runs.lastDot || own.Replica != e.author.self.Self() ||
+		rn.count+chunks[0].count > sequence.MaxRunLen || len(own.Value)+len(chunks[0].value) > maxExtendBytes {
 		return nil
 	}
-	if !(sequence.Position{Place: g.shown.Place, Element: g.count}).IsBetween(after, before) {
+	if !(sequence.Position{Path: rn.listed.Path, Element: rn.count}).IsBetween(after, before) {
 		return nil
 	}
 	return own
@@ -169,39 +169,39 @@ func (e edit) extends(after, before sequence.Position, kind Kind, pieces []piece
 // remove removes the n elements starting at index at, with one update per run.
 func (e edit) remove(at, n int) {
 	var all []*run
-	which := map[*run]marks{}
+	which := map[*run]bitset{}
 	for s := range e.list().From(at) {
 		if n <= 0 {
 			break
 		}
-		g := e.in.runs.Get(s.Run.Place)
-		m, ok := which[g]
+		rn := e.seq.runs.Get(s.Run.Path)
+		m, ok := which[rn]
 		if !ok {
-			all = append(all, g)
+			all = append(all, rn)
 		}
-		m.set(s.From, min(s.To, s.From+n))
-		which[g] = m
+		m.addRange(s.From, min(s.To, s.From+n))
+		which[rn] = m
 		n -= s.Len()
 	}
-	for _, g := range all {
-		e.drop(g, which[g])
+	for _, rn := range all {
+		e.removeFromRun(rn, which[rn])
 	}
 }
 
 // removeFromRun removes the given elements of rn.
-func (e edit) drop(g *run, which marks) {
-	u := g.insert
+func (e edit) removeFromRun(rn *run, which bitset) {
+	u := rn.insert
 	if isMoved(u) { // remove every known move of the element
-		for _, other := range e.in.moved.Get(originOf(u)) {
+		for _, other := range e.seq.moves.Get(moveOrigin(u)) {
 			e.tx.Put(Draft{Key: other.insert.Key, Kind: Tombstone})
 		}
 		return
 	}
-	if g.left().without(which) == (marks{}) && (u.Replica == e.self.Self() || e.isOver(g)) {
+	if rn.remaining().without(which) == (bitset{}) && (u.Replica == e.author.self.Self() || e.runs.isSealed(rn)) {
 		e.tx.Put(Draft{Key: u.Key, Kind: Tombstone})
 		return
 	}
-	e.tx.Put(Draft{Key: u.Key, Kind: kindMark, Value: g.removed().or(which).bytes()})
+	e.tx.Put(Draft{Key: u.Key, Kind: kindRemove, Value: rn.removed().union(which).bytes()})
 }
 
 // move moves the element at index from to index to. The drafts are joined, so that every node sees
@@ -218,16 +218,16 @@ func (e edit) move(from, to int) error {
 	u := s.Run.Data.insert.Load()
 	value, kind := u.Value, u.Kind|kindMoved
 	if !isMoved(u) {
-		value = appendString(nil, s.Run.Place+string(byte(s.From)))
-		for b := range elementsOf(u, s.From, s.From+1) {
-			value = appendString(value, aliasOf(b))
+		value = appendString(nil, s.Run.Path+string(byte(s.From)))
+		for b := range encodedElements(u, s.From, s.From+1) {
+			value = appendString(value, unsafeString(b))
 		}
 	}
 	e.remove(from, 1)
 	if to > from {
 		to++
 	}
-	if err := e.insert(to, false, kind, []piece{{value, 1}}); err != nil {
+	if err := e.insert(to, false, kind, []chunk{{value, 1}}); err != nil {
 		return err
 	}
 	for i := range e.tx.drafts[1:] {
@@ -237,7 +237,7 @@ func (e edit) move(from, to int) error {
 }
 
 // moveText removes the n runes starting at index at, and inserts a copy that starts at index to.
-func (e edit) cut(at, n, to int) error {
+func (e edit) moveText(at, n, to int) error {
 	list := e.list()
 	if at < 0 || n < 0 || to < 0 || max(at, to) > list.Len() || n > list.Len()-max(at, to) {
 		return fmt.Errorf("%w: %d to %d, moved to %d, of %q, whose length is %d", ErrIndex, at, at+n, to, e.name, list.Len())
@@ -245,44 +245,44 @@ func (e edit) cut(at, n, to int) error {
 	if n == 0 || at == to {
 		return nil
 	}
-	pieces := textPieces(sliceOf(list, at, n))
+	chunks := textChunks(sliceOf(list, at, n))
 	e.remove(at, n)
 	if to > at {
 		to += n
 	}
-	return e.insert(to, false, kindText, pieces)
+	return e.insert(to, false, kindText, chunks)
 }
 
 // isSealed reports whether the author can no longer extend rn, because the run is full or the
 // author has inserted another one since.
-func (r *runs) isOver(g *run) bool {
-	return r.newest[g.insert.Replica] != g || len(g.insert.Value) >= ownBytes
+func (r *runStore) isSealed(rn *run) bool {
+	return r.lastInsert[rn.insert.Replica] != rn || len(rn.insert.Value) >= maxExtendBytes
 }
 
 // putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
 // a node does so only if it wrote one of the run's updates or is the first member.
-func (r *runs) tend(a author, tx *Tx) {
+func (r *runStore) putTombstones(a author, tx *Tx) {
 	members, _ := a.host.(MemberHost)
 	first, self := members == nil || members.First(), a.self.Self().Node
-	keys := make([]string, 0, r.idle.Len())
-	for key := range r.idle.All() { // order: sorted below
+	keys := make([]string, 0, r.empty.Len())
+	for key := range r.empty.All() { // order: sorted below
 		keys = append(keys, key)
 	}
 	slices.Sort(keys)
 	for _, key := range keys {
-		g := r.idle.Get(key)
-		mine := slices.ContainsFunc(g.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
-		if (mine || first) && r.mayGo(g, self, members) {
-			tx.Put(Draft{Key: bytesOf(key), Kind: Tombstone})
+		rn := r.empty.Get(key)
+		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
+		if (mine || first) && r.canTombstone(rn, self, members) {
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
 		}
 	}
 }
 
 // canTombstone reports whether no further insert can arrive for the empty run rn.
-func (r *runs) mayGo(g *run, self string, members MemberHost) bool {
-	if g.insert == nil { // only removes: they either preceded the insert, or raced with a tombstone
-		return slices.ContainsFunc(g.updates, (*Update).IsTombstone)
+func (r *runStore) canTombstone(rn *run, self string, members MemberHost) bool {
+	if rn.insert == nil { // only removes: they either preceded the insert, or raced with a tombstone
+		return slices.ContainsFunc(rn.updates, (*Update).IsTombstone)
 	}
-	author := g.insert.Replica.Node
-	return author == self || r.isOver(g) || members != nil && members.Standing(author, g.insert.Time) == Removed
+	author := rn.insert.Replica.Node
+	return author == self || r.isSealed(rn) || members != nil && members.Standing(author, rn.insert.Time) == Removed
 }

@@ -43,11 +43,11 @@ type Set[T any] struct {
 	// attaching the set.
 	Codec Codec[T]
 
-	host  Host
-	codec Codec[T]
-	sets  index.Table[*siblings] // by set name; the siblings are keyed by update key
-	odd   siblings               // updates with malformed keys; retained, but never read
-	past  clock.Timestamp        // updates that expire at or before this time are hidden
+	host           Host
+	codec          Codec[T]
+	sets           index.Table[*siblings] // by set name; the siblings are keyed by update key
+	malformed      siblings               // updates with malformed keys; retained, but never read
+	expiredThrough clock.Timestamp        // updates that expire at or before this time are hidden
 
 	integers bool // elements are integers, which have several encodings
 }
@@ -78,10 +78,10 @@ func (m *Set[T]) TryAdd(ctx context.Context, set string, elems ...T) error {
 
 func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Duration, elems []T) error {
 	return m.write(ctx, wait, set, elems, func(tx *Tx, s *siblings, key []byte) {
-		if there := m.keysOf(s, key); len(there) > 0 {
-			key = there[0]
+		if present := m.presentKeys(s, key); len(present) > 0 {
+			key = present[0]
 		}
-		tx.Put(Draft{Key: key, Context: s.context(aliasOf(key), stableOf(m.host)), TTL: ttl})
+		tx.Put(Draft{Key: key, Context: s.context(unsafeString(key), stableTime(m.host)), TTL: ttl})
 	})
 }
 
@@ -89,15 +89,15 @@ func (m *Set[T]) add(ctx context.Context, wait bool, set string, ttl time.Durati
 // [Map.Set] does.
 func (m *Set[T]) Remove(ctx context.Context, set string, elems ...T) error {
 	return m.write(ctx, true, set, elems, func(tx *Tx, s *siblings, key []byte) {
-		for _, key := range m.keysOf(s, key) {
-			m.drop(tx, s, key)
+		for _, key := range m.presentKeys(s, key) {
+			m.putTombstone(tx, s, key)
 		}
 	})
 }
 
-func (m *Set[T]) drop(tx *Tx, s *siblings, key []byte) {
-	if s.anyLive(s.groups.Get(string(key))) != nil {
-		tx.Put(Draft{Key: key, Kind: Tombstone, Context: s.context(aliasOf(key), stableOf(m.host))})
+func (m *Set[T]) putTombstone(tx *Tx, s *siblings, key []byte) {
+	if s.newestVisible(s.groups.Get(string(key))) != nil {
+		tx.Put(Draft{Key: key, Kind: Tombstone, Context: s.context(unsafeString(key), stableTime(m.host))})
 	}
 }
 
@@ -113,10 +113,10 @@ func (m *Set[T]) Clear(ctx context.Context, set string) error {
 	}
 	return m.host.Write(ctx, true, func(tx *Tx) error {
 		s := m.set(set)
-		found := s.collect()
+		found := s.visibleUpdates()
 		sortByKey(found)
 		for _, u := range found {
-			m.drop(tx, s, bytes.Clone(u.Key))
+			m.putTombstone(tx, s, bytes.Clone(u.Key))
 		}
 		return nil
 	})
@@ -157,14 +157,14 @@ func (m *Set[T]) Contains(set string, elem T) bool {
 	}
 	defer m.host.RUnlock(m.host.RLock())
 	s := m.set(set)
-	return s.anyLive(s.groups.Get(aliasOf(key))) != nil || len(m.keysOf(s, key)) > 0
+	return s.newestVisible(s.groups.Get(unsafeString(key))) != nil || len(m.presentKeys(s, key)) > 0
 }
 
 // presentKeys returns the keys under which the element with the given key is visible in s. Besides
 // key itself, an integer may be present in the encodings of programs that use other integer types.
-func (m *Set[T]) keysOf(s *siblings, key []byte) [][]byte {
+func (m *Set[T]) presentKeys(s *siblings, key []byte) [][]byte {
 	var keys [][]byte
-	if s.anyLive(s.groups.Get(aliasOf(key))) != nil {
+	if s.newestVisible(s.groups.Get(unsafeString(key))) != nil {
 		keys = append(keys, key)
 	}
 	if !m.integers {
@@ -173,7 +173,7 @@ func (m *Set[T]) keysOf(s *siblings, key []byte) [][]byte {
 	_, elem, _ := splitKey(key)
 	for _, form := range value.IntegerForms(elem) {
 		other := slices.Concat(key[:len(key)-len(elem)], form)
-		if !bytes.Equal(form, elem) && s.anyLive(s.groups.Get(aliasOf(other))) != nil {
+		if !bytes.Equal(form, elem) && s.newestVisible(s.groups.Get(unsafeString(other))) != nil {
 			keys = append(keys, other)
 		}
 	}
@@ -198,14 +198,14 @@ func (m *Set[T]) All(set string) iter.Seq[T] {
 			return
 		}
 		reader := m.host.RLock()
-		found := m.set(set).collect()
+		found := m.set(set).visibleUpdates()
 		m.host.RUnlock(reader)
 		sortByKey(found)
 		shown := map[any]bool{} // integers already yielded
 		for _, u := range found {
 			elem, err := m.elem(u.Key)
 			if err != nil {
-				report(m.host, u, err)
+				reportUndecodable(m.host, u, err)
 				continue
 			}
 			if m.integers {
@@ -249,10 +249,10 @@ func (m *Set[T]) Type() string { return "set" }
 
 // Apply implements [Model].
 func (m *Set[T]) Apply(u *Update) Effect {
-	s := m.of(u)
+	s := m.setFor(u)
 	if s == nil {
 		name, _, _ := splitKey(u.Key)
-		s = &siblings{past: &m.past}
+		s = &siblings{expiredThrough: &m.expiredThrough}
 		m.sets.Set(strings.Clone(name), s)
 	}
 	return s.apply(u)
@@ -260,11 +260,11 @@ func (m *Set[T]) Apply(u *Update) Effect {
 
 // Discard implements [Model].
 func (m *Set[T]) Discard(u *Update) {
-	s := m.of(u)
+	s := m.setFor(u)
 	if s == nil {
 		return
 	}
-	s.remove(u)
+	s.discard(u)
 	if name, _, ok := splitKey(u.Key); ok && s.groups.Len() == 0 {
 		m.sets.Delete(name)
 	}
@@ -272,28 +272,28 @@ func (m *Set[T]) Discard(u *Update) {
 
 // Expire implements [Expirer].
 func (m *Set[T]) Expire(u *Update) {
-	m.past = u.Expires
-	if s := m.of(u); s != nil {
+	m.expiredThrough = u.Expires
+	if s := m.setFor(u); s != nil {
 		s.expire(u)
 	}
 }
 
 // Verify implements [Verifier].
 func (m *Set[T]) Verify(u *Update) bool {
-	s := m.of(u)
-	return s != nil && s.holds(u)
+	s := m.setFor(u)
+	return s != nil && s.verify(u)
 }
 
 // Supersedes implements [Model]. It reports whether a and b concern the same element of the same
 // set and a's writer had seen b.
-func (m *Set[T]) Supersedes(a, b *Update) bool { return hasSeen(a, b) }
+func (m *Set[T]) Supersedes(a, b *Update) bool { return supersedesSibling(a, b) }
 
 // Bind implements [Handle].
 func (m *Set[T]) Bind(h Host) error {
 	if m.host != nil {
 		return errBound
 	}
-	codec, err := codecOf(m.Codec)
+	codec, err := resolveCodec(m.Codec)
 	if err != nil {
 		return err
 	}
@@ -313,10 +313,10 @@ func (m *Set[T]) set(name string) *siblings {
 }
 
 // setFor returns the set that u belongs to, or nil if it does not exist yet.
-func (m *Set[T]) of(u *Update) *siblings {
+func (m *Set[T]) setFor(u *Update) *siblings {
 	name, _, ok := splitKey(u.Key)
 	if !ok {
-		return &m.odd
+		return &m.malformed
 	}
 	return m.sets.Get(name)
 }
@@ -347,5 +347,5 @@ func splitKey(key []byte) (name string, elem []byte, ok bool) {
 		return "", nil, false
 	}
 	end := size + int(n)
-	return aliasOf(key[size:end]), key[end:], true
+	return unsafeString(key[size:end]), key[end:], true
 }

@@ -30,7 +30,7 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 			return
 		}
 		w := &stateWatcher[struct{}]{
-			keys: func() []string { return m.keys(cfg.Prefix) },
+			keys: func() []string { return m.sortedKeys(cfg.Prefix) },
 			key: func(u *Update) (string, bool) {
 				name, _, ok := splitKey(u.Key)
 				return string(u.Key), ok && strings.HasPrefix(name, cfg.Prefix)
@@ -38,16 +38,16 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 			read: func(key string) (struct{}, bool) {
 				name, _, _ := splitKey([]byte(key))
 				s := m.set(name)
-				return struct{}{}, s.anyLive(s.groups.Get(key)) != nil
+				return struct{}{}, s.newestVisible(s.groups.Get(key)) != nil
 			},
-			same:  func(string, struct{}, struct{}) bool { return true },
-			state: cfg.State,
-			end:   cfg.atEnd(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
+			equal:    func(string, struct{}, struct{}) bool { return true },
+			initial:  cfg.State,
+			yieldEnd: cfg.stateEndFunc(func() bool { return yield(SetChange[T]{StateEnd: true}) }),
 		}
 		watchStates(ctx, m.host, w, w, func(c stateChange[struct{}]) (SetChange[T], bool) {
 			name, _, _ := splitKey([]byte(c.key))
 			elem, err := m.elem([]byte(c.key))
-			return SetChange[T]{Set: name, Elem: elem, Deleted: !c.is}, err == nil
+			return SetChange[T]{Set: name, Elem: elem, Deleted: !c.exists}, err == nil
 		}, func(c SetChange[T], more bool) bool {
 			c.More = more
 			return yield(c)
@@ -57,13 +57,13 @@ func (m *Set[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[SetChange[
 
 // sortedKeys returns the sorted keys of the visible elements in the sets whose names start with
 // prefix.
-func (m *Set[T]) keys(prefix string) []string {
+func (m *Set[T]) sortedKeys(prefix string) []string {
 	var keys []string
 	for name, s := range m.sets.All() { // order: sorted below
 		if !strings.HasPrefix(name, prefix) {
 			continue
 		}
-		for _, u := range s.collect() {
+		for _, u := range s.visibleUpdates() {
 			keys = append(keys, string(u.Key))
 		}
 	}

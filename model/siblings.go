@@ -20,14 +20,14 @@ import (
 type siblings struct {
 	// Each group is sorted by compareUpdates and never modified in place, so readers may keep it. A
 	// table key aliases the key of an update in its group.
-	groups index.Table[[]*Update]
-	live   int              // number of groups with a visible update
-	past   *clock.Timestamp // updates that expire at or before this time are hidden; may be nil
-	last   []*Update        // backs the last Effect's Superseded
+	groups         index.Table[[]*Update]
+	live           int              // number of groups with a visible update
+	expiredThrough *clock.Timestamp // updates that expire at or before this time are hidden; may be nil
+	superseded     []*Update        // backs the last Effect's Superseded
 }
 
 // supersedesSibling implements Model.Supersedes: a supersedes b if it has seen b.
-func hasSeen(a, b *Update) bool {
+func supersedesSibling(a, b *Update) bool {
 	return a.Dot != b.Dot && a.Context.Covers(b.Dot) && bytes.Equal(a.Key, b.Key)
 }
 
@@ -42,23 +42,23 @@ func (s *siblings) apply(u *Update) Effect {
 			return Effect{Redundant: true}
 		}
 	}
-	clear(s.last)
-	s.last = s.last[:0]
-	stay := make([]*Update, 0, len(group)+1)
+	clear(s.superseded)
+	s.superseded = s.superseded[:0]
+	kept := make([]*Update, 0, len(group)+1)
 	for _, old := range group {
 		if u.Context.Covers(old.Dot) {
-			s.last = append(s.last, old)
+			s.superseded = append(s.superseded, old)
 		} else {
-			stay = append(stay, old)
+			kept = append(kept, old)
 		}
 	}
-	i, _ := slices.BinarySearchFunc(stay, u, compare)
-	s.put(u, group, slices.Insert(stay, i, u))
-	return Effect{Superseded: s.last}
+	i, _ := slices.BinarySearchFunc(kept, u, compareUpdates)
+	s.put(u, group, slices.Insert(kept, i, u))
+	return Effect{Superseded: s.superseded}
 }
 
 // discard implements Model.Discard.
-func (s *siblings) remove(u *Update) {
+func (s *siblings) discard(u *Update) {
 	group := s.groups.Get(keyOf(u))
 	i := slices.IndexFunc(group, func(o *Update) bool { return o.Dot == u.Dot })
 	if i < 0 {
@@ -68,17 +68,17 @@ func (s *siblings) remove(u *Update) {
 }
 
 // verify implements Verifier.Verify.
-func (s *siblings) holds(u *Update) bool {
-	return slices.ContainsFunc(s.groups.Get(keyOf(u)), func(held *Update) bool { return isHeld(held, u) })
+func (s *siblings) verify(u *Update) bool {
+	return slices.ContainsFunc(s.groups.Get(keyOf(u)), func(held *Update) bool { return sameUpdate(held, u) })
 }
 
 // put replaces old with group as the siblings of u's key. If any update was dropped, it also
 // replaces the table key, which may alias that update.
 func (s *siblings) put(u *Update, old, group []*Update) {
-	if s.anyLive(old) != nil {
+	if s.newestVisible(old) != nil {
 		s.live--
 	}
-	if s.anyLive(group) != nil {
+	if s.newestVisible(group) != nil {
 		s.live++
 	}
 	if len(old) > 0 && len(group) <= len(old) {
@@ -107,10 +107,10 @@ func (s *siblings) context(key string, stable clock.Timestamp) clock.Vector {
 }
 
 // visibleUpdates returns the newest visible update of each key, in no particular order.
-func (s *siblings) collect() []*Update {
+func (s *siblings) visibleUpdates() []*Update {
 	found := make([]*Update, 0, s.live)
 	for _, group := range s.groups.All() { // order: the caller sorts the result
-		if u := s.anyLive(group); u != nil {
+		if u := s.newestVisible(group); u != nil {
 			found = append(found, u)
 		}
 	}
@@ -118,9 +118,9 @@ func (s *siblings) collect() []*Update {
 }
 
 // newestVisible returns the newest visible update in group, or nil if there is none.
-func (s *siblings) anyLive(group []*Update) *Update {
+func (s *siblings) newestVisible(group []*Update) *Update {
 	for _, u := range slices.Backward(group) {
-		if s.shows(u) {
+		if s.isVisible(u) {
 			return u
 		}
 	}
@@ -128,15 +128,15 @@ func (s *siblings) anyLive(group []*Update) *Update {
 }
 
 // isVisible reports whether u is neither a tombstone nor expired.
-func (s *siblings) shows(u *Update) bool {
-	return !u.IsTombstone() && (s.past == nil || !u.expired(*s.past))
+func (s *siblings) isVisible(u *Update) bool {
+	return !u.IsTombstone() && (s.expiredThrough == nil || !u.expired(*s.expiredThrough))
 }
 
 // expire implements Expirer.Expire. The caller has already advanced expiredThrough to u.Expires. If
 // several siblings expire at the same time, only the first one adjusts the count.
 func (s *siblings) expire(u *Update) {
 	group := s.groups.Get(keyOf(u))
-	if s.anyLive(group) != nil {
+	if s.newestVisible(group) != nil {
 		return
 	}
 	first := slices.IndexFunc(group, func(o *Update) bool { return !o.IsTombstone() && o.Expires == u.Expires })
@@ -146,7 +146,7 @@ func (s *siblings) expire(u *Update) {
 }
 
 // stableTime returns the host's stable time, or 0 if it is unknown.
-func stableOf(h Host) clock.Timestamp {
+func stableTime(h Host) clock.Timestamp {
 	if s, ok := h.(StableHost); ok {
 		return s.Stable()
 	}
@@ -158,7 +158,7 @@ func sortByKey(us []*Update) {
 }
 
 // unsafeString returns b as a string without copying it. The bytes must never change.
-func aliasOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 // unsafeBytes returns the bytes of s without copying them. They must not be modified.
-func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
+func unsafeBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

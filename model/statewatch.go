@@ -14,94 +14,94 @@ var _ Watcher = (*stateWatcher[int])(nil)
 // model after each change. It remembers the states that it has reported, in order to skip writes
 // that change nothing.
 type stateWatcher[S any] struct {
-	keys  func() []string              // returns the sorted keys that have a state; called once, by Start
-	key   func(*Update) (string, bool) // returns an update's key, and whether it is watched
-	read  func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
-	same  func(key string, a, b S) bool
-	state bool        // whether to report the initial state
-	end   func() bool // yields the StateEnd marker; nil if unwanted or already sent
+	keys     func() []string              // returns the sorted keys that have a state; called once, by Start
+	key      func(*Update) (string, bool) // returns an update's key, and whether it is watched
+	read     func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
+	equal    func(key string, a, b S) bool
+	initial  bool        // whether to report the initial state
+	yieldEnd func() bool // yields the StateEnd marker; nil if unwanted or already sent
 
-	shown   index.Table[S] // states that were handed to the loop, or existed at Start
-	pending []stateChange[S]
-	index   map[string]int // position of each key in pending
-	gaps    int            // number of gaps in pending
-	taken   []stateChange[S]
-	held    int // number of entries in taken, excluding gaps
+	reported index.Table[S] // states that were handed to the loop, or existed at Start
+	pending  []stateChange[S]
+	index    map[string]int // position of each key in pending
+	gaps     int            // number of gaps in pending
+	taken    []stateChange[S]
+	takenLen int // number of entries in taken, excluding gaps
 }
 
 // stateChange is a key's current and previous state.
 type stateChange[S any] struct {
-	key      string
-	now, old S
-	is, was  bool // if both are false, the entry is a gap
+	key             string
+	current, old    S
+	exists, existed bool // if both are false, the entry is a gap
 }
 
 // Start implements [Watcher].
 func (w *stateWatcher[S]) Start() {
 	w.index = make(map[string]int)
 	for _, key := range w.keys() {
-		if w.state {
-			w.look(key)
+		if w.initial {
+			w.refresh(key)
 		} else if s, ok := w.read(key); ok {
-			w.shown.Set(key, s)
+			w.reported.Set(key, s)
 		}
 	}
 }
 
 // Note implements [Watcher].
 func (w *stateWatcher[S]) Note(c Change) {
-	if u := c.update(); u != nil {
+	if u := c.latest(); u != nil {
 		if key, ok := w.key(u); ok {
-			w.look(key)
+			w.refresh(key)
 		}
 	}
 }
 
 // refresh records the current state of key.
-func (w *stateWatcher[S]) look(key string) {
+func (w *stateWatcher[S]) refresh(key string) {
 	c := stateChange[S]{key: key}
-	c.now, c.is = w.read(key)
-	c.old, c.was = w.shown.Lookup(key)
-	i, waits := w.index[key]
-	if waits && c.is == w.pending[i].is && (!c.is || w.same(key, c.now, w.pending[i].now)) {
-		w.pending[i].now = c.now
+	c.current, c.exists = w.read(key)
+	c.old, c.existed = w.reported.Lookup(key)
+	i, isPending := w.index[key]
+	if isPending && c.exists == w.pending[i].exists && (!c.exists || w.equal(key, c.current, w.pending[i].current)) {
+		w.pending[i].current = c.current
 		return // an equal change is already pending
 	}
-	if waits {
+	if isPending {
 		delete(w.index, key)
 		w.pending[i] = stateChange[S]{}
 		w.gaps++
 	}
-	if c.is != c.was || c.is && !w.same(key, c.now, c.old) {
+	if c.exists != c.existed || c.exists && !w.equal(key, c.current, c.old) {
 		w.index[key] = len(w.pending)
 		w.pending = append(w.pending, c)
 	}
-	if w.gaps > len(w.index)+reuse {
+	if w.gaps > len(w.index)+bufferSlack {
 		w.compact()
 	}
 }
 
 // Take implements [Watcher].
 func (w *stateWatcher[S]) Take() bool {
-	w.taken, w.held = w.pending, len(w.index)
+	w.taken, w.takenLen = w.pending, len(w.index)
 	w.pending, w.gaps = nil, 0
 	for key, i := range w.index { // order: the keys are independent
-		if c := &w.taken[i]; c.is {
-			w.shown.Set(key, c.now)
+		if c := &w.taken[i]; c.exists {
+			w.reported.Set(key, c.current)
 		} else {
-			w.shown.Delete(key)
+			w.reported.Delete(key)
 		}
 	}
 	w.index = make(map[string]int)
-	return w.held > 0 || w.end != nil
+	return w.takenLen > 0 || w.yieldEnd != nil
 }
 
 // Len implements [Watcher].
-func (w *stateWatcher[S]) Len() int { return len(w.index) + w.held }
+func (w *stateWatcher[S]) Len() int { return len(w.index) + w.takenLen }
 
 // compact removes the gaps.
 func (w *stateWatcher[S]) compact() {
-	w.pending = slices.DeleteFunc(w.pending, func(c stateChange[S]) bool { return !c.is && !c.was })
+	w.pending = slices.DeleteFunc(w.pending, func(c stateChange[S]) bool { return !c.exists && !c.existed })
 	w.gaps = 0
 	for i := range w.pending {
 		w.index[w.pending[i].key] = i
@@ -111,35 +111,35 @@ func (w *stateWatcher[S]) compact() {
 // watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
 // change through convert to yield, along with whether the batch continues. It skips changes for
 // which convert returns false.
-func watchStates[S, C any](ctx context.Context, h Host, told Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), show func(c C, more bool) bool) {
-	if w.end != nil && !awaitSynced(ctx, h) {
+func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), yield func(c C, more bool) bool) {
+	if w.yieldEnd != nil && !awaitSynced(ctx, h) {
 		return
 	}
-	for range h.Watch(ctx, told) {
+	for range h.Watch(ctx, watcher) {
 		changes := w.taken
 		var next C
 		found := false
 		for i := range changes {
-			c, ok := changes[i], changes[i].is || changes[i].was
+			c, ok := changes[i], changes[i].exists || changes[i].existed
 			changes[i] = stateChange[S]{} // release the states
 			if !ok {
 				continue
 			}
-			shown, ok := convert(c)
+			converted, ok := convert(c)
 			if !ok {
 				continue
 			}
-			if found && (ctx.Err() != nil || !show(next, true)) {
+			if found && (ctx.Err() != nil || !yield(next, true)) {
 				return
 			}
-			next, found = shown, true
+			next, found = converted, true
 		}
-		if found && (ctx.Err() != nil || !show(next, false)) {
+		if found && (ctx.Err() != nil || !yield(next, false)) {
 			return
 		}
-		if w.end != nil && (ctx.Err() != nil || !w.end()) {
+		if w.yieldEnd != nil && (ctx.Err() != nil || !w.yieldEnd()) {
 			return
 		}
-		w.end = nil
+		w.yieldEnd = nil
 	}
 }

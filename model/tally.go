@@ -13,7 +13,7 @@ import (
 // tally holds one replica's running totals of increments and decrements. Both only grow, so the
 // larger of two tallies from one replica includes the smaller.
 type tally struct {
-	by          clock.Replica
+	replica     clock.Replica
 	plus, minus uint64
 	update      *Update // the update that carries the tally; nil within a reset
 }
@@ -40,29 +40,29 @@ func (t *tally) add(n int64) bool {
 }
 
 // findTally searches for a replica in tallies, which are sorted by replica.
-func find(tallies []tally, by clock.Replica) (int, bool) {
+func findTally(tallies []tally, by clock.Replica) (int, bool) {
 	n := len(tallies)
-	if n > 0 && tallies[n-1].by.Compare(by) < 0 {
+	if n > 0 && tallies[n-1].replica.Compare(by) < 0 {
 		return n, false
 	}
-	return slices.BinarySearchFunc(tallies, by, func(t tally, by clock.Replica) int { return t.by.Compare(by) })
+	return slices.BinarySearchFunc(tallies, by, func(t tally, by clock.Replica) int { return t.replica.Compare(by) })
 }
 
 // coversTally reports whether tallies includes t or a later tally of its replica.
-func covers(tallies []tally, t tally) bool {
-	i, ok := find(tallies, t.by)
+func coversTally(tallies []tally, t tally) bool {
+	i, ok := findTally(tallies, t.replica)
 	return ok && tallies[i].compare(t) >= 0
 }
 
 // coversAll reports whether a covers every tally in b.
 func coversAll(a, b []tally) bool {
-	return !slices.ContainsFunc(b, func(t tally) bool { return !covers(a, t) })
+	return !slices.ContainsFunc(b, func(t tally) bool { return !coversTally(a, t) })
 }
 
 // mergeTally adds t to tallies, unless they already cover it.
-func raise(tallies []tally, t tally) []tally {
+func mergeTally(tallies []tally, t tally) []tally {
 	t.update = nil
-	i, ok := find(tallies, t.by)
+	i, ok := findTally(tallies, t.replica)
 	switch {
 	case !ok:
 		return slices.Insert(tallies, i, t)
@@ -76,16 +76,16 @@ func raise(tallies []tally, t tally) []tally {
 // because a later incarnation of the node may reissue the update.
 
 func (t tally) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, t.by.Epoch)
+	b = binary.AppendUvarint(b, t.replica.Epoch)
 	b = binary.AppendUvarint(b, t.plus)
 	return binary.AppendUvarint(b, t.minus)
 }
 
 // parseTally returns the tally in the add u. A malformed value counts as 0.
-func tallyOf(u *Update) tally {
+func parseTally(u *Update) tally {
 	r := reader{u.Value}
-	t := tally{by: clock.Replica{Node: u.Replica.Node, Epoch: r.uint()}, plus: r.uint(), minus: r.uint(), update: u}
-	if r.bytes == nil {
+	t := tally{replica: clock.Replica{Node: u.Replica.Node, Epoch: r.readUvarint()}, plus: r.readUvarint(), minus: r.readUvarint(), update: u}
+	if r.buf == nil {
 		t.plus, t.minus = 0, 0
 	}
 	return t
@@ -94,39 +94,39 @@ func tallyOf(u *Update) tally {
 // appendTallies encodes the value of a reset: each tally, preceded by its node name.
 func appendTallies(b []byte, tallies []tally) []byte {
 	for _, t := range tallies {
-		b = appendString(b, t.by.Node)
+		b = appendString(b, t.replica.Node)
 		b = t.append(b)
 	}
 	return b
 }
 
 // parseTallies returns the tallies in the reset u, up to the first malformed one.
-func talliesOf(u *Update) []tally {
+func parseTallies(u *Update) []tally {
 	var all []tally
 	if u.Expires != 0 {
 		return nil // a reset must not expire, or the canceled adds would count again
 	}
-	for r := (reader{u.Value}); len(r.bytes) > 0; {
-		t := tally{by: clock.Replica{Node: r.string(), Epoch: r.uint()}, plus: r.uint(), minus: r.uint()}
-		if r.bytes == nil {
+	for r := (reader{u.Value}); len(r.buf) > 0; {
+		t := tally{replica: clock.Replica{Node: r.readString(), Epoch: r.readUvarint()}, plus: r.readUvarint(), minus: r.readUvarint()}
+		if r.buf == nil {
 			break
 		}
-		all = raise(all, t)
+		all = mergeTally(all, t)
 	}
 	return all
 }
 
 // int128 is a two's complement integer that is large enough for any sum of tallies.
-type wide struct {
+type int128 struct {
 	high int64
 	low  uint64
 }
 
-func (w *wide) add(t tally) { w.shift(t.plus, t.minus) }
+func (w *int128) add(t tally) { w.addSub(t.plus, t.minus) }
 
-func (w *wide) sub(t tally) { w.shift(t.minus, t.plus) }
+func (w *int128) sub(t tally) { w.addSub(t.minus, t.plus) }
 
-func (w *wide) shift(plus, minus uint64) {
+func (w *int128) addSub(plus, minus uint64) {
 	var carry, borrow uint64
 	w.low, carry = bits.Add64(w.low, plus, 0)
 	w.low, borrow = bits.Sub64(w.low, minus, 0)
@@ -134,7 +134,7 @@ func (w *wide) shift(plus, minus uint64) {
 }
 
 // clamp returns the int64 that is closest to w.
-func (w wide) clamp() int64 {
+func (w int128) clamp() int64 {
 	switch {
 	case w.high == int64(w.low)>>63:
 		return int64(w.low)
@@ -146,4 +146,4 @@ func (w wide) clamp() int64 {
 }
 
 // fitsInt64 reports whether the upper bits of w only repeat the sign.
-func (w wide) isExact() bool { return w.high == int64(w.low)>>63 }
+func (w int128) fitsInt64() bool { return w.high == int64(w.low)>>63 }

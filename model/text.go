@@ -35,7 +35,7 @@ var (
 // the cost of deeply nested inserts.
 type Text struct {
 	author author
-	runs   runs
+	runs   runStore
 }
 
 // Insert inserts text into the named text before rune index at. If at equals the length of the
@@ -73,9 +73,9 @@ func (m *Text) replace(ctx context.Context, wait bool, name string, at, n int, t
 	case !utf8.ValidString(text):
 		return errNotText
 	}
-	pieces := textPieces(text)
+	chunks := textChunks(text)
 	return m.author.host.Write(ctx, wait, func(tx *Tx) error {
-		return m.edit(tx, name).replace(at, n, kindText, pieces)
+		return m.edit(tx, name).replace(at, n, kindText, chunks)
 	})
 }
 
@@ -87,24 +87,24 @@ func (m *Text) Move(ctx context.Context, name string, at, n, to int) error {
 	if m.author.host == nil {
 		return ErrDetached
 	}
-	return m.author.host.Write(ctx, true, func(tx *Tx) error { return m.edit(tx, name).cut(at, n, to) })
+	return m.author.host.Write(ctx, true, func(tx *Tx) error { return m.edit(tx, name).moveText(at, n, to) })
 }
 
 func (m *Text) edit(tx *Tx, name string) edit {
-	return edit{&m.runs, m.author, tx, name, m.runs.names.Get(name)}
+	return edit{&m.runs, m.author, tx, name, m.runs.byName.Get(name)}
 }
 
 // textChunks splits text into chunks that each fit in a run.
-func textPieces(text string) []piece {
-	var all []piece
+func textChunks(text string) []chunk {
+	var all []chunk
 	for begin := 0; begin < len(text); {
-		p := piece{count: 0}
+		var p chunk
 		end := begin
-		for ; end < len(text) && p.count < sequence.MaxCount; p.count++ {
+		for ; end < len(text) && p.count < sequence.MaxRunLen; p.count++ {
 			_, size := utf8.DecodeRuneInString(text[end:])
 			end += size
 		}
-		p.value = bytesOf(text[begin:end])
+		p.value = unsafeBytes(text[begin:end])
 		all = append(all, p)
 		begin = end
 	}
@@ -125,13 +125,13 @@ func (m *Text) Delete(ctx context.Context, name string) error {
 }
 
 // Get returns the contents of the named text.
-func (m *Text) Get(name string) string { return textOf(m.copy(name)) }
+func (m *Text) Get(name string) string { return textOf(m.snapshot(name)) }
 
 // Slice returns up to n runes of the named text, starting at index at.
-func (m *Text) Slice(name string, at, n int) string { return sliceOf(m.copy(name), max(at, 0), n) }
+func (m *Text) Slice(name string, at, n int) string { return sliceOf(m.snapshot(name), max(at, 0), n) }
 
 // sliceOf returns up to n runes of a text, starting at index at.
-func sliceOf(list sequence.List[content], at, n int) string {
+func sliceOf(list sequence.List[runData], at, n int) string {
 	var b strings.Builder
 	for s := range list.From(at) {
 		if n <= 0 {
@@ -144,7 +144,7 @@ func sliceOf(list sequence.List[content], at, n int) string {
 }
 
 // textOf returns all of a text.
-func textOf(list sequence.List[content]) string {
+func textOf(list sequence.List[runData]) string {
 	var b strings.Builder
 	b.Grow(list.Len())
 	for s := range list.From(0) {
@@ -156,14 +156,16 @@ func textOf(list sequence.List[content]) string {
 // Len returns the number of runes in the named text.
 func (m *Text) Len(name string) int { return m.runs.length(m.author.host, name) }
 
-func (m *Text) copy(name string) sequence.List[content] { return m.runs.copy(m.author.host, name) }
+func (m *Text) snapshot(name string) sequence.List[runData] {
+	return m.runs.snapshot(m.author.host, name)
+}
 
 // All returns an iterator over the names and contents of the nonempty texts, sorted by name. Each
 // text is read when the iteration reaches it. The loop body may write to m.
 func (m *Text) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
-		for _, name := range m.runs.named(m.author.host) {
-			if list := m.copy(name); list.Len() > 0 && !yield(name, textOf(list)) {
+		for _, name := range m.runs.names(m.author.host) {
+			if list := m.snapshot(name); list.Len() > 0 && !yield(name, textOf(list)) {
 				return
 			}
 		}
@@ -187,7 +189,7 @@ func (m *Text) Apply(u *Update) Effect { return m.runs.apply(u) }
 func (m *Text) Discard(u *Update) { m.runs.discard(u) }
 
 // Verify implements [Verifier].
-func (m *Text) Verify(u *Update) bool { return m.runs.holds(u) }
+func (m *Text) Verify(u *Update) bool { return m.runs.verify(u) }
 
 // Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
 // effect.
@@ -195,7 +197,7 @@ func (m *Text) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
 
 // Tend implements [Tender]. It writes tombstones for updates whose runes have all been removed, so
 // that they can be garbage-collected.
-func (m *Text) Tend(ctx context.Context) error { return m.runs.tendAll(ctx, m.author) }
+func (m *Text) Tend(ctx context.Context) error { return m.runs.tend(ctx, m.author) }
 
 // Bind implements [Handle].
 func (m *Text) Bind(h Host) (err error) {

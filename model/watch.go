@@ -26,11 +26,11 @@ type WatchConfig struct {
 }
 
 // stateEndFunc returns yieldEnd if c asks for a StateEnd marker, and nil otherwise.
-func (c WatchConfig) atEnd(tell func() bool) func() bool {
+func (c WatchConfig) stateEndFunc(yieldEnd func() bool) func() bool {
 	if !c.State || !c.StateEnd {
 		return nil
 	}
-	return tell
+	return yieldEnd
 }
 
 // MapChange describes a local or remote change to one key of a [Map]. The receiver owns its values.
@@ -87,13 +87,13 @@ func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[
 		if m.host == nil {
 			return
 		}
-		w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, next: cfg.Prefix}
-		end := cfg.atEnd(func() bool { return yield(MapChange[V]{StateEnd: true}) })
+		w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, nextKey: cfg.Prefix}
+		end := cfg.stateEndFunc(func() bool { return yield(MapChange[V]{StateEnd: true}) })
 		if end != nil && !awaitSynced(ctx, m.host) {
 			return
 		}
 		for range m.host.Watch(ctx, w) {
-			if !m.show(ctx, w, yield) || end != nil && (ctx.Err() != nil || !end()) {
+			if !m.yieldBatch(ctx, w, yield) || end != nil && (ctx.Err() != nil || !end()) {
 				return
 			}
 			end = nil
@@ -104,16 +104,16 @@ func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[
 // yieldBatch yields one batch of changes, and reports whether the watch should continue. The first
 // batch may be the initial state, which is read page by page and followed by the changes made to it
 // in the meantime.
-func (m *Map[V]) show(ctx context.Context, w *mapWatcher, yield func(MapChange[V]) bool) bool {
+func (m *Map[V]) yieldBatch(ctx context.Context, w *mapWatcher, yield func(MapChange[V]) bool) bool {
 	var next MapChange[V]
 	found := false
 	for more := true; more; more = w.reading {
-		if w.reading && !m.inOrder(ctx, func() { m.read(w) }) {
+		if w.reading && !m.withSortedIndex(ctx, func() { m.readPage(w) }) {
 			return false
 		}
 		for _, changes := range [...][]Change{w.page, w.taken} {
 			for i := range changes {
-				c, ok := m.change(changes[i])
+				c, ok := m.decodeChange(changes[i])
 				changes[i] = Change{} // release the updates
 				if !ok {
 					continue
@@ -135,7 +135,7 @@ func (m *Map[V]) show(ctx context.Context, w *mapWatcher, yield func(MapChange[V
 
 // oldest returns c.Old, or c.New if there is no old update. That update stays in a mapWatcher's
 // entry, so the watcher's index may alias its key.
-func (c Change) kept() *Update {
+func (c Change) oldest() *Update {
 	if c.Old != nil {
 		return c.Old
 	}
@@ -143,24 +143,24 @@ func (c Change) kept() *Update {
 }
 
 // decodeChange converts c to a MapChange. It returns false if there is nothing to report.
-func (m *Map[V]) change(c Change) (shown MapChange[V], ok bool) {
-	u := c.update()
+func (m *Map[V]) decodeChange(c Change) (change MapChange[V], ok bool) {
+	u := c.latest()
 	if u == nil {
-		return shown, false
+		return change, false
 	}
-	shown.Key = string(u.Key) // copy: an alias would keep the update's value in memory
-	shown.Old, shown.Existed = m.value(c.Old)
-	shown.Value, ok = m.value(c.New)
-	shown.Deleted = !ok
+	change.Key = string(u.Key) // copy: an alias would keep the update's value in memory
+	change.Old, change.Existed = m.value(c.Old)
+	change.Value, ok = m.value(c.New)
+	change.Deleted = !ok
 	if c.New != nil {
-		shown.Replica, shown.Time = c.New.Replica, c.New.Time
+		change.Replica, change.Time = c.New.Replica, c.New.Time
 	}
-	return shown, ok || shown.Existed
+	return change, ok || change.Existed
 }
 
 // bufferSlack is the number of unused entries that a buffer may hold before it is worth compacting
 // or releasing.
-const reuse = 1024
+const bufferSlack = 1024
 
 // mapWatcher buffers the changes that a watch has not yielded yet, at most one per key. If a key
 // has no entry, the watch is up to date for that key, so the Old of its next change is the value
@@ -171,17 +171,17 @@ type mapWatcher struct {
 	// While the initial state is being read, only changes to keys before nextKey are recorded.
 	// Later keys get their current values when their page is read.
 	reading bool
-	next    string
+	nextKey string
 	page    []Change // the last page read; owned by the loop
 
 	// pending is ordered by each key's latest change. Old is the update that the watch last
 	// reported, and New is the current one. At least one of them is live. A zero Change is a gap,
 	// left by a key that moved to the end or has nothing to report.
-	noted []Change
-	index map[string]int // position of each key in pending; see Change.oldest
+	pending []Change
+	index   map[string]int // position of each key in pending; see Change.oldest
 
-	taken []Change // owned by the loop; includes gaps
-	held  int      // number of changes in page and taken
+	taken    []Change // owned by the loop; includes gaps
+	takenLen int      // number of changes in page and taken
 }
 
 // Start implements [Watcher].
@@ -189,25 +189,25 @@ func (w *mapWatcher) Start() { w.index = make(map[string]int) }
 
 // Note implements [Watcher].
 func (w *mapWatcher) Note(c Change) {
-	u := c.update()
-	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) || w.reading && keyOf(u) >= w.next {
+	u := c.latest()
+	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) || w.reading && keyOf(u) >= w.nextKey {
 		return
 	}
 	if i, ok := w.index[keyOf(u)]; ok {
-		c.Old = w.noted[i].Old
+		c.Old = w.pending[i].Old
 		// Delete the index entry instead of overwriting it, because its key may alias an update
 		// that is no longer needed.
 		delete(w.index, keyOf(u))
-		w.noted[i] = Change{}
+		w.pending[i] = Change{}
 	} else if !isLive(c.Old) {
 		c.Old = nil
 	}
 	if c.Old == nil && !isLive(c.New) {
 		return
 	}
-	w.index[keyOf(c.kept())] = len(w.noted)
-	w.noted = append(w.noted, c)
-	if len(w.noted) > 2*len(w.index)+reuse {
+	w.index[keyOf(c.oldest())] = len(w.pending)
+	w.pending = append(w.pending, c)
+	if len(w.pending) > 2*len(w.index)+bufferSlack {
 		w.compact()
 	}
 }
@@ -219,44 +219,44 @@ func (w *mapWatcher) Take() bool {
 		return true
 	}
 	spare := w.taken[:0] // the loop has cleared it
-	if cap(spare) > 4*reuse {
+	if cap(spare) > 4*bufferSlack {
 		spare = nil
 	}
 	if len(w.index) > 0 {
-		w.taken, w.held, w.noted = w.noted, len(w.index), spare
-		w.renew(cap(w.taken))
+		w.taken, w.takenLen, w.pending = w.pending, len(w.index), spare
+		w.resetIndex(cap(w.taken))
 		return true
 	}
-	w.taken, w.held, w.noted = spare, 0, w.noted[:0]
-	if room := cap(w.noted); room > 4*reuse {
-		w.noted = nil
-		w.renew(room)
+	w.taken, w.takenLen, w.pending = spare, 0, w.pending[:0]
+	if size := cap(w.pending); size > 4*bufferSlack {
+		w.pending = nil
+		w.resetIndex(size)
 	}
 	return false
 }
 
 // resetIndex empties the index, which held at most size entries. It releases a large one.
-func (w *mapWatcher) renew(room int) {
-	if room > 4*reuse {
+func (w *mapWatcher) resetIndex(size int) {
+	if size > 4*bufferSlack {
 		w.index = make(map[string]int)
 	}
 	clear(w.index)
 }
 
 // Len implements [Watcher].
-func (w *mapWatcher) Len() int { return len(w.index) + w.held }
+func (w *mapWatcher) Len() int { return len(w.index) + w.takenLen }
 
 // compact removes the gaps, so that memory use depends on the number of keys, not of changes.
 func (w *mapWatcher) compact() {
 	n := 0
-	for _, c := range w.noted {
-		if c.update() == nil {
+	for _, c := range w.pending {
+		if c.latest() == nil {
 			continue
 		}
-		w.noted[n] = c
-		w.index[keyOf(c.kept())] = n
+		w.pending[n] = c
+		w.index[keyOf(c.oldest())] = n
 		n++
 	}
-	clear(w.noted[n:])
-	w.noted = w.noted[:n]
+	clear(w.pending[n:])
+	w.pending = w.pending[:n]
 }

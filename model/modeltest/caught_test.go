@@ -23,29 +23,29 @@ func TestWrongModelsAreCaught(t *testing.T) {
 		law  modeltest.Law
 		run  func() error
 	}{
-		{"arrival order wins", modeltest.Convergence, run(tables(func() *arrival { return new(arrival) }))},
-		{"arrival order wins a tie that nobody reports", modeltest.Convergence, run(tables(func() *unsettled { return new(unsettled) }))},
-		{"equal timestamps without a tie-break", modeltest.Supersession, run(tables(func() *ties { return &ties{*newRegister()} }))},
-		{"equal timestamps supersede each other", modeltest.StrictOrder, run(tables(func() *mutual { return &mutual{ties{*newRegister()}} }))},
-		{"ties broken by node name", modeltest.Supersession, run(tables(func() *sameNode { return &sameNode{ties{*newRegister()}} }))},
+		{"arrival order wins", modeltest.Convergence, run(keyedConfig(func() *arrivalOrder { return new(arrivalOrder) }))},
+		{"arrival order breaks ties", modeltest.Convergence, run(keyedConfig(func() *silentTies { return new(silentTies) }))},
+		{"equal timestamps without a tie-break", modeltest.Supersession, run(keyedConfig(func() *ties { return &ties{*newRegister()} }))},
+		{"equal timestamps supersede each other", modeltest.StrictOrder, run(keyedConfig(func() *mutualTies { return &mutualTies{ties{*newRegister()}} }))},
+		{"ties broken by node name", modeltest.Supersession, run(keyedConfig(func() *sameNode { return &sameNode{ties{*newRegister()}} }))},
 
-		{"delete that forgets", modeltest.Supersession, run(tables(func() *forgetful { return &forgetful{*newRegister()} }))},
-		{"delete that is not retained", modeltest.Supersession, run(tables(func() *traceless { return &traceless{forgetful{*newRegister()}} }))},
-		{"delete that hides", modeltest.Removal, run(tables(func() *shadow { return new(shadow) }))},
+		{"delete is silently dropped", modeltest.Supersession, run(keyedConfig(func() *forgetsDeletes { return &forgetsDeletes{*newRegister()} }))},
+		{"delete that is not retained", modeltest.Supersession, run(keyedConfig(func() *redundantDeletes { return &redundantDeletes{forgetsDeletes{*newRegister()}} }))},
+		{"delete hides instead of superseding", modeltest.Removal, run(keyedConfig(func() *hidingDeletes { return new(hidingDeletes) }))},
 
-		{"Apply writes into its update", modeltest.Immutability, wreckers(func(u, _ *model.Update, _ *model.Effect) { u.Value = append(u.Value, '!') })},
-		{"Apply writes into bytes", modeltest.Immutability, wreckers(func(u, _ *model.Update, _ *model.Effect) { u.Key[0] = 'K' })},
-		{"Apply writes into what it drops", modeltest.Immutability, wreckers(func(_, old *model.Update, _ *model.Effect) {
+		{"Apply writes into its update", modeltest.Immutability, withApplyHook(func(u, _ *model.Update, _ *model.Effect) { u.Value = append(u.Value, '!') })},
+		{"Apply modifies a key in place", modeltest.Immutability, withApplyHook(func(u, _ *model.Update, _ *model.Effect) { u.Key[0] = 'K' })},
+		{"Apply modifies a superseded update", modeltest.Immutability, withApplyHook(func(_, old *model.Update, _ *model.Effect) {
 			if old != nil {
 				old.Time = 0
 			}
 		})},
-		{"Supersedes writes into an update", modeltest.Immutability, opinions(func(m *opinion, a, b *model.Update) bool {
+		{"Supersedes writes into an update", modeltest.Immutability, withSupersedes(func(m *customOrder, a, b *model.Update) bool {
 			a.Kind |= 1
 			return newer(a, b)
 		})},
 		{"Value writes into an update", modeltest.Immutability, run(func() modeltest.Config[*register] {
-			cfg := tables(newRegister)
+			cfg := keyedConfig(newRegister)
 			cfg.Value = func(m *register) any {
 				for _, u := range m.keys {
 					u.Expires = 1
@@ -55,64 +55,64 @@ func TestWrongModelsAreCaught(t *testing.T) {
 			return cfg
 		}())},
 
-		{"Superseded reports too little", modeltest.Supersession, wreckers(func(_, _ *model.Update, e *model.Effect) { e.Superseded = nil })},
-		{"Superseded reports the update itself", modeltest.Supersession, wreckers(func(u, _ *model.Update, e *model.Effect) {
+		{"Superseded reports too little", modeltest.Supersession, withApplyHook(func(_, _ *model.Update, e *model.Effect) { e.Superseded = nil })},
+		{"Superseded reports the update itself", modeltest.Supersession, withApplyHook(func(u, _ *model.Update, e *model.Effect) {
 			if !e.Redundant {
 				e.Superseded = []*model.Update{u}
 			}
 		})},
-		{"Superseded reports twice", modeltest.Supersession, wreckers(func(_, _ *model.Update, e *model.Effect) { e.Superseded = append(e.Superseded, e.Superseded...) })},
-		{"Superseded reports nil", modeltest.Supersession, wreckers(func(_, _ *model.Update, e *model.Effect) { e.Superseded = []*model.Update{nil} })},
-		{"Superseded reports what nobody wrote", modeltest.Supersession, wreckers(func(_, _ *model.Update, e *model.Effect) { e.Superseded = []*model.Update{{}} })},
-		{"everything is Redundant", modeltest.Supersession, wreckers(func(_, _ *model.Update, e *model.Effect) { *e = model.Effect{Redundant: true} })},
-		{"nothing is Redundant", modeltest.Supersession, wreckers(func(_, _ *model.Update, e *model.Effect) { e.Redundant = false })},
-		{"increments supersede", modeltest.Supersession, run(counters(func() *running { return &running{total: *newTotal()} },
-			func(m *running) any { return m.n }, func(m *running) int { return 1 }))},
+		{"Superseded reports twice", modeltest.Supersession, withApplyHook(func(_, _ *model.Update, e *model.Effect) { e.Superseded = append(e.Superseded, e.Superseded...) })},
+		{"Superseded reports nil", modeltest.Supersession, withApplyHook(func(_, _ *model.Update, e *model.Effect) { e.Superseded = []*model.Update{nil} })},
+		{"Superseded reports an unknown update", modeltest.Supersession, withApplyHook(func(_, _ *model.Update, e *model.Effect) { e.Superseded = []*model.Update{{}} })},
+		{"everything is Redundant", modeltest.Supersession, withApplyHook(func(_, _ *model.Update, e *model.Effect) { *e = model.Effect{Redundant: true} })},
+		{"nothing is Redundant", modeltest.Supersession, withApplyHook(func(_, _ *model.Update, e *model.Effect) { e.Redundant = false })},
+		{"increments supersede", modeltest.Supersession, run(counterConfig(func() *supersededIncrements { return &supersededIncrements{total: *newTotal()} },
+			func(m *supersededIncrements) any { return m.n }, func(m *supersededIncrements) int { return 1 }))},
 
-		{"not transitive: a bounded distance", modeltest.StrictOrder, opinions(func(m *opinion, a, b *model.Update) bool {
+		{"not transitive: a bounded distance", modeltest.StrictOrder, withSupersedes(func(m *customOrder, a, b *model.Update) bool {
 			return newer(a, b) && a.Time-b.Time <= 1<<16
 		})},
-		{"not transitive: overwritten dots only", modeltest.StrictOrder, run(multi(func(_ *values, overwritten []*model.Update) clock.Vector {
+		{"not transitive: overwritten dots only", modeltest.StrictOrder, run(multiValueConfig(func(_ *multiValue, overwritten []*model.Update) clock.Vector {
 			var v clock.Vector
 			for _, u := range overwritten {
 				v.Merge(clock.NewVector([]clock.Entry{clock.Entry(u.Dot)}))
 			}
 			return v
 		}))},
-		{"the engine's vector as a context", modeltest.StrictOrder, run(multi(func(m *values, _ []*model.Update) clock.Vector { return m.seen.Clone() }))},
-		{"Supersedes itself", modeltest.StrictOrder, opinions(func(m *opinion, a, b *model.Update) bool { return a.Dot == b.Dot || newer(a, b) })},
-		{"Supersedes by pointer", modeltest.StrictOrder, opinions(func(m *opinion, a, b *model.Update) bool { return a != b && (a.Dot == b.Dot || newer(a, b)) })},
-		{"Supersedes asks the state", modeltest.StrictOrder, opinions(func(m *opinion, a, b *model.Update) bool { return len(m.all) < 2 && newer(a, b) })},
+		{"the engine's vector as a context", modeltest.StrictOrder, run(multiValueConfig(func(m *multiValue, _ []*model.Update) clock.Vector { return m.seen.Clone() }))},
+		{"Supersedes itself", modeltest.StrictOrder, withSupersedes(func(m *customOrder, a, b *model.Update) bool { return a.Dot == b.Dot || newer(a, b) })},
+		{"Supersedes by pointer", modeltest.StrictOrder, withSupersedes(func(m *customOrder, a, b *model.Update) bool { return a != b && (a.Dot == b.Dot || newer(a, b)) })},
+		{"Supersedes depends on the state", modeltest.StrictOrder, withSupersedes(func(m *customOrder, a, b *model.Update) bool { return len(m.all) < 2 && newer(a, b) })},
 
-		{"duplicates count", modeltest.Idempotence, run(tables(func() *naive { return new(naive) }))},
-		{"duplicates are Redundant", modeltest.Idempotence, wreckers(func(u, old *model.Update, e *model.Effect) {
+		{"duplicates count", modeltest.Idempotence, run(keyedConfig(func() *countsCalls { return new(countsCalls) }))},
+		{"duplicates are Redundant", modeltest.Idempotence, withApplyHook(func(u, old *model.Update, e *model.Effect) {
 			e.Redundant = e.Redundant || old != nil && old.Dot == u.Dot
 		})},
 
-		{"Discard does nothing", modeltest.Removal, removers(func(*register, *model.Update) {})},
-		{"Discard takes more", modeltest.Removal, removers(func(m *register, u *model.Update) { clear(m.keys) })},
-		{"Discard has a memory", modeltest.Removal, run(tables(func() *grudge { return &grudge{*newRegister(), map[string]clock.Timestamp{}} }))},
+		{"Discard does nothing", modeltest.Removal, withDiscard(func(*register, *model.Update) {})},
+		{"Discard removes other updates", modeltest.Removal, withDiscard(func(m *register, u *model.Update) { clear(m.keys) })},
+		{"Discard affects later updates", modeltest.Removal, run(keyedConfig(func() *remembersDiscards { return &remembersDiscards{*newRegister(), map[string]clock.Timestamp{}} }))},
 
-		{"what has expired shows", modeltest.Expiry, leases(func(m *lease, u *model.Update) {})},
-		{"Expire forgets", modeltest.Supersession, leases(func(m *lease, u *model.Update) { m.Expire(u); delete(m.keys, string(u.Key)) })},
-		{"Expire does not count", modeltest.Expiry, leases(func(m *lease, u *model.Update) { m.past = u.Expires })},
+		{"expired updates stay visible", modeltest.Expiry, withExpire(func(m *lease, u *model.Update) {})},
+		{"Expire drops the update", modeltest.Supersession, withExpire(func(m *lease, u *model.Update) { m.Expire(u); delete(m.keys, string(u.Key)) })},
+		{"Expire leaves a stale count", modeltest.Expiry, withExpire(func(m *lease, u *model.Update) { m.expiredThrough = u.Expires })},
 
-		{"a truncated set in order of arrival", modeltest.Truncation, run(modeltest.Config[*patient]{
-			New:    func() *patient { return new(patient) },
-			Drafts: func(_ *rand.Rand, m *patient) []model.Draft { return m.write() },
-			Value:  func(m *patient) any { return m.show() },
+		{"a truncated set in order of arrival", modeltest.Truncation, run(modeltest.Config[*needsCausalHistory]{
+			New:    func() *needsCausalHistory { return new(needsCausalHistory) },
+			Drafts: func(_ *rand.Rand, m *needsCausalHistory) []model.Draft { return m.write() },
+			Value:  func(m *needsCausalHistory) any { return m.contents() },
 		})},
 
-		{"Verify takes all on trust", modeltest.Verification, run(tables(func() *trusting { return &trusting{*newRegister()} }))},
-		{"Verify trusts nothing", modeltest.Verification, run(tables(func() *wary { return &wary{*newRegister()} }))},
+		{"Verify accepts everything", modeltest.Verification, run(keyedConfig(func() *alwaysVerifies { return &alwaysVerifies{*newRegister()} }))},
+		{"Verify accepts nothing", modeltest.Verification, run(keyedConfig(func() *neverVerifies { return &neverVerifies{*newRegister()} }))},
 
 		{"Value reads a clock", modeltest.Determinism, run(func() modeltest.Config[*register] {
-			cfg := tables(newRegister)
+			cfg := keyedConfig(newRegister)
 			cfg.Value = func(*register) any { return time.Now() }
 			return cfg
 		}())},
 		{"Value depends on the order of a map", modeltest.Determinism, run(func() modeltest.Config[*register] {
-			cfg := tables(newRegister)
+			cfg := keyedConfig(newRegister)
 			cfg.Value = func(m *register) any {
 				for key := range m.keys {
 					return key
@@ -121,37 +121,37 @@ func TestWrongModelsAreCaught(t *testing.T) {
 			}
 			return cfg
 		}())},
-		{"what has expired is hidden by the clock of its reader", modeltest.Determinism, run(perishables())},
-		{"models have numbers", modeltest.Determinism, run(func() modeltest.Config[*naive] {
-			cfg := tables(func() *naive { built++; return &naive{n: built} })
+		{"expiry depends on the reader's clock", modeltest.Determinism, run(wallClockExpiryConfig())},
+		{"each model starts in a different state", modeltest.Determinism, run(func() modeltest.Config[*countsCalls] {
+			cfg := keyedConfig(func() *countsCalls { built++; return &countsCalls{n: built} })
 			return cfg
 		}())},
-		{"a failure that comes and goes", modeltest.Determinism, wreckers(func(_, _ *model.Update, e *model.Effect) {
+		{"an intermittent failure", modeltest.Determinism, withApplyHook(func(_, _ *model.Update, e *model.Effect) {
 			if applied++; applied%331 == 0 {
 				e.Redundant = !e.Redundant
 			}
 		})},
 
-		{"a write counts twice at its writer", modeltest.Convergence, run(modeltest.Config[*mine]{
-			New:    func() *mine { return new(mine) },
-			Drafts: func(_ *rand.Rand, m *mine) []model.Draft { m.n++; return []model.Draft{{}} },
-			Value:  func(m *mine) any { return m.n + len(m.all) },
+		{"a write counts twice at its writer", modeltest.Convergence, run(modeltest.Config[*countsOwnWrites]{
+			New:    func() *countsOwnWrites { return new(countsOwnWrites) },
+			Drafts: func(_ *rand.Rand, m *countsOwnWrites) []model.Draft { m.n++; return []model.Draft{{}} },
+			Value:  func(m *countsOwnWrites) any { return m.n + len(m.all) },
 		})},
-		{"a write that fails", modeltest.Writing, misuse(func(model.Host, *handle) error { return errAny })},
-		{"a function of a write that fails", modeltest.Writing, misuse(func(h model.Host, _ *handle) error {
+		{"a write that fails", modeltest.Writing, withWrite(func(model.Host, *handle) error { return errAny })},
+		{"a write function that fails", modeltest.Writing, withWrite(func(h model.Host, _ *handle) error {
 			return h.Write(context.Background(), true, func(*model.Tx) error { return errAny })
 		})},
-		{"a write with a context that is done", modeltest.Writing, misuse(func(h model.Host, _ *handle) error {
+		{"a write with a context that is done", modeltest.Writing, withWrite(func(h model.Host, _ *handle) error {
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
 			return h.Write(ctx, true, func(*model.Tx) error { return nil })
 		})},
-		{"a write that does not show", modeltest.Writing, run(func() modeltest.Config[*register] {
-			cfg := tables(newRegister)
+		{"a write that Written rejects", modeltest.Writing, run(func() modeltest.Config[*register] {
+			cfg := keyedConfig(newRegister)
 			cfg.Written = func(*register, []*model.Update) error { return errAny }
 			return cfg
 		}())},
-		{"a draft that depends on what its writer lacks", modeltest.Writing, run(modeltest.Config[*bag]{
+		{"a draft with an unknown dependency", modeltest.Writing, run(modeltest.Config[*bag]{
 			New: func() *bag { return new(bag) },
 			Drafts: func(*rand.Rand, *bag) []model.Draft {
 				return []model.Draft{{Deps: []clock.Dot{{Replica: clock.Replica{Node: "a", Epoch: 1}, Version: 9}}}}
@@ -167,51 +167,51 @@ func TestWrongModelsAreCaught(t *testing.T) {
 			}
 		}())},
 
-		{"RLock twice", modeltest.Locking, misuse(func(h model.Host, m *handle) error {
+		{"RLock twice", modeltest.Locking, withWrite(func(h model.Host, m *handle) error {
 			h.RLock()
 			reader := h.RLock()
-			m.show()
+			m.contents()
 			h.RUnlock(reader)
 			return nil
 		})},
-		{"RLock for ever", modeltest.Locking, misuse(func(h model.Host, _ *handle) error { h.RLock(); return nil })},
-		{"RUnlock alone", modeltest.Locking, misuse(func(h model.Host, _ *handle) error { h.RUnlock(0); return nil })},
-		{"RUnlock of another", modeltest.Locking, misuse(func(h model.Host, _ *handle) error { h.RUnlock(h.RLock() + 1); return nil })},
-		{"RLock in a write", modeltest.Locking, misuse(func(h model.Host, _ *handle) error {
+		{"RLock without RUnlock", modeltest.Locking, withWrite(func(h model.Host, _ *handle) error { h.RLock(); return nil })},
+		{"RUnlock alone", modeltest.Locking, withWrite(func(h model.Host, _ *handle) error { h.RUnlock(0); return nil })},
+		{"RUnlock with the wrong token", modeltest.Locking, withWrite(func(h model.Host, _ *handle) error { h.RUnlock(h.RLock() + 1); return nil })},
+		{"RLock in a write", modeltest.Locking, withWrite(func(h model.Host, _ *handle) error {
 			return h.Write(context.Background(), true, func(*model.Tx) error { defer h.RUnlock(h.RLock()); return nil })
 		})},
-		{"a write in a write", modeltest.Locking, misuse(func(h model.Host, m *handle) error {
+		{"a write in a write", modeltest.Locking, withWrite(func(h model.Host, m *handle) error {
 			return h.Write(context.Background(), true, func(*model.Tx) error { return m.set(h, "x") })
 		})},
-		{"a write under RLock", modeltest.Locking, misuse(func(h model.Host, m *handle) error {
+		{"a write under RLock", modeltest.Locking, withWrite(func(h model.Host, m *handle) error {
 			defer h.RUnlock(h.RLock())
 			return m.set(h, "x")
 		})},
 		{"a read that keeps the lock", modeltest.Locking, run(func() modeltest.Config[*handle] {
-			cfg := handles(func(h model.Host, m *handle) error { return m.set(h, "x") })
+			cfg := handleConfig(func(h model.Host, m *handle) error { return m.set(h, "x") })
 			cfg.Value = func(m *handle) any { m.host.RLock(); return nil }
 			return cfg
 		}())},
 		{"a read that writes", modeltest.Locking, run(func() modeltest.Config[*handle] {
-			cfg := handles(func(h model.Host, m *handle) error { return m.set(h, "x") })
+			cfg := handleConfig(func(h model.Host, m *handle) error { return m.set(h, "x") })
 			cfg.Value = func(m *handle) any { return m.set(m.host, "y") }
 			return cfg
 		}())},
 
-		{"an update before its parent", modeltest.Totality, run(trees(false))},
+		{"an update before its parent", modeltest.Totality, run(treeConfig(false))},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			err := tt.run()
 			var f *modeltest.Failure
 			if !errors.As(err, &f) {
-				t.Fatalf("got %v, want the law of %s broken", err, tt.law)
+				t.Fatalf("got %v, want a violation of %s", err, tt.law)
 			}
 			if f.Law != tt.law {
-				t.Errorf("got the law of %s broken, want %s", f.Law, tt.law)
+				t.Errorf("got a violation of %s, want %s", f.Law, tt.law)
 			}
 			if len(f.History) > 7 && f.Law != modeltest.Determinism || f.Detail == "" || strings.Contains(f.Error(), "%!") {
-				t.Errorf("poor report:\n%v", f)
+				t.Errorf("report is too long, has no detail, or is misformatted:\n%v", f)
 			}
 			t.Log(f)
 		})

@@ -14,31 +14,31 @@ import (
 // recorder is a testing.TB that records errors.
 type recorder struct {
 	testing.TB
-	told []string
+	errors []string
 }
 
 func (r *recorder) Helper()                           {}
 func (r *recorder) Name() string                      { return "TestCart/of+amy" }
-func (r *recorder) Error(args ...any)                 { r.told = append(r.told, fmt.Sprint(args...)) }
+func (r *recorder) Error(args ...any)                 { r.errors = append(r.errors, fmt.Sprint(args...)) }
 func (r *recorder) Errorf(format string, args ...any) { r.Error(fmt.Sprintf(format, args...)) }
 
 func TestCheckReports(t *testing.T) {
 	t.Parallel()
 	var r recorder
-	right := tables(newRegister)
+	right := keyedConfig(newRegister)
 	right.Cases = 1
 	modeltest.Check(&r, right)
-	if len(r.told) > 0 {
-		t.Errorf("a right model is reported: %q", r.told)
+	if len(r.errors) > 0 {
+		t.Errorf("Check of a correct model reports %q, want nothing", r.errors)
 	}
-	modeltest.Check(&r, tables(func() *arrival { return new(arrival) }))
-	if want := `replay: go test -run '^TestCart$/^of\+amy$/^seed=0$'`; len(r.told) != 1 || !strings.HasSuffix(r.told[0], want) {
-		t.Errorf("got %q, want one report that ends with %q", r.told, want)
+	modeltest.Check(&r, keyedConfig(func() *arrivalOrder { return new(arrivalOrder) }))
+	if want := `replay: go test -run '^TestCart$/^of\+amy$/^seed=0$'`; len(r.errors) != 1 || !strings.HasSuffix(r.errors[0], want) {
+		t.Errorf("got %q, want one report that ends with %q", r.errors, want)
 	}
-	r.told = nil
+	r.errors = nil
 	modeltest.Check(&r, modeltest.Config[*register]{})
-	if len(r.told) != 1 || !strings.Contains(r.told[0], "Config.New") {
-		t.Errorf("got %q, want the field that is missing", r.told)
+	if len(r.errors) != 1 || !strings.Contains(r.errors[0], "Config.New") {
+		t.Errorf("got %q, want one error that names Config.New", r.errors)
 	}
 }
 
@@ -48,17 +48,17 @@ func TestCheckPanics(t *testing.T) {
 	var r recorder
 	defer func() {
 		p := recover()
-		if p == nil || len(r.told) != 1 || !strings.Contains(r.told[0], fmt.Sprint(p)) {
-			t.Errorf("panic %v, reported %q", p, r.told)
+		if p == nil || len(r.errors) != 1 || !strings.Contains(r.errors[0], fmt.Sprint(p)) {
+			t.Errorf("got panic %v and reports %q, want one report that contains the panic", p, r.errors)
 		}
 	}()
-	modeltest.Check(&r, trees(false))
+	modeltest.Check(&r, treeConfig(false))
 }
 
 // A failure's seed replays that history alone, with the same report.
 func TestSeedReplays(t *testing.T) {
 	t.Parallel()
-	cfg := tables(func() *sameNode { return &sameNode{ties{*newRegister()}} })
+	cfg := keyedConfig(func() *sameNode { return &sameNode{ties{*newRegister()}} })
 	var first, again *modeltest.Failure
 	if !errors.As(modeltest.Run(cfg), &first) || first.Seed == 0 {
 		t.Fatalf("got %v, want a failure after some cases", first)
@@ -85,7 +85,7 @@ func TestValidate(t *testing.T) {
 		{"Config.Writes", func(c *modeltest.Config[*register]) { c.Writes = -1 }},
 		{"Config.Replicas", func(c *modeltest.Config[*register]) { c.Replicas = 9 }},
 	} {
-		cfg := tables(newRegister)
+		cfg := keyedConfig(newRegister)
 		tt.change(&cfg)
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), tt.field) {
 			t.Errorf("Validate = %v, want an error that names %s", err, tt.field)
@@ -96,7 +96,7 @@ func TestValidate(t *testing.T) {
 // Run rejects a configuration that never writes, because it would test nothing.
 func TestNothingWritten(t *testing.T) {
 	t.Parallel()
-	cfg := tables(newRegister)
+	cfg := keyedConfig(newRegister)
 	cfg.Drafts = func(*rand.Rand, *register) []model.Draft { return nil }
 	cfg.Cases = 10 // the minimum for this check
 	if err := modeltest.Run(cfg); err == nil || !strings.Contains(err.Error(), "nothing was written") {
@@ -114,7 +114,7 @@ func TestFullHistory(t *testing.T) {
 		}
 		return drafts
 	}
-	cfg := handles(func(h model.Host, m *handle) error { return m.set(h, "x") })
+	cfg := handleConfig(func(h model.Host, m *handle) error { return m.set(h, "x") })
 	cfg.Drafts, cfg.Writes, cfg.Replicas, cfg.Cases = many, 40, 8, 10
 	modeltest.Check(t, cfg)
 }

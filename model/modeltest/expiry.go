@@ -11,17 +11,17 @@ import (
 
 // checkExpiry checks that expired updates are hidden, whether Expire is called before or after
 // other updates arrive, and that discarding them does not change the value.
-func (s *sim[M]) expiry() *Failure {
-	if _, ok := any(s.arbiter).(model.Expirer); !ok {
+func (s *sim[M]) checkExpiry() *Failure {
+	if _, ok := any(s.oracle).(model.Expirer); !ok {
 		return nil
 	}
 	ids := s.prefix()
-	at := s.moment(ids)
-	last, f := s.feed(s.inOrder(ids))
+	at := s.randomExpiry(ids)
+	last, f := s.replay(s.inOrder(ids))
 	if f != nil {
 		return f
 	}
-	if f := s.lapse(last, at); f != nil {
+	if f := s.expireThrough(last, at); f != nil {
 		return f
 	}
 	want, f := s.value(last)
@@ -30,11 +30,11 @@ func (s *sim[M]) expiry() *Failure {
 	}
 	calls := s.shuffled(ids)
 	n := s.rng.IntN(len(calls) + 1)
-	sub, f := s.feed(calls[:n])
+	sub, f := s.replay(calls[:n])
 	if f != nil {
 		return f
 	}
-	if f := s.lapse(sub, min(at, s.moment(ids))); f != nil {
+	if f := s.expireThrough(sub, min(at, s.randomExpiry(ids))); f != nil {
 		return f
 	}
 	for _, c := range calls[n:] {
@@ -42,10 +42,10 @@ func (s *sim[M]) expiry() *Failure {
 			return f
 		}
 	}
-	if f := s.lapse(sub, at); f != nil {
+	if f := s.expireThrough(sub, at); f != nil {
 		return f
 	}
-	if f := s.showsLike(sub, want, last); f != nil {
+	if f := s.checkSameValue(sub, want, last); f != nil {
 		return f
 	}
 	for id := range s.leaves(sub.retained).all() {
@@ -55,7 +55,7 @@ func (s *sim[M]) expiry() *Failure {
 		if f := s.remove(sub, id); f != nil {
 			return f
 		}
-		if f := s.showsLike(sub, want, last); f != nil {
+		if f := s.checkSameValue(sub, want, last); f != nil {
 			return f
 		}
 	}
@@ -63,7 +63,7 @@ func (s *sim[M]) expiry() *Failure {
 }
 
 // randomExpiry returns the expiry time of a random update in ids, which may be 0.
-func (s *sim[M]) moment(ids set) clock.Timestamp {
+func (s *sim[M]) randomExpiry(ids idSet) clock.Timestamp {
 	if ids == 0 {
 		return 0
 	}
@@ -78,11 +78,11 @@ func (s *sim[M]) expires(id int, after, at clock.Timestamp) bool {
 
 // expireThrough calls Expire for the retained updates that expire by the time at. It skips updates
 // that had already expired when they arrived.
-func (s *sim[M]) lapse(sub *subject[M], at clock.Timestamp) *Failure {
+func (s *sim[M]) expireThrough(sub *subject[M], at clock.Timestamp) *Failure {
 	s.current = sub
 	var due []int
 	for id := range sub.retained.all() {
-		if s.expires(id, sub.past, at) {
+		if s.expires(id, sub.expiredThrough, at) {
 			due = append(due, id)
 		}
 	}
@@ -90,18 +90,18 @@ func (s *sim[M]) lapse(sub *subject[M], at clock.Timestamp) *Failure {
 		return cmp.Compare(s.issued[a].update.Expires, s.issued[b].update.Expires)
 	})
 	for _, id := range due {
-		sub.calls = append(sub.calls, call{id, lapsed})
-		sub.past = s.issued[id].update.Expires
+		sub.calls = append(sub.calls, call{id, expired})
+		sub.expiredThrough = s.issued[id].update.Expires
 		any(sub.model).(model.Expirer).Expire(sub.latest(id))
 	}
-	return s.intact(sub, "Expire")
+	return s.checkUnmodified(sub, "Expire")
 }
 
 // checkSameValue checks that sub has the value want, which was read from other.
-func (s *sim[M]) showsLike(sub *subject[M], want any, other *subject[M]) *Failure {
+func (s *sim[M]) checkSameValue(sub *subject[M], want any, other *subject[M]) *Failure {
 	v, f := s.value(sub)
 	if f != nil || reflect.DeepEqual(v, want) {
 		return f
 	}
-	return failf(Expiry, "%s\n%s, as in %s", s.story(sub.calls), gotWant(v, want), s.story(other.calls))
+	return failf(Expiry, "%s\n%s, as in %s", s.describeCalls(sub.calls), gotWant(v, want), s.describeCalls(other.calls))
 }

@@ -43,9 +43,9 @@ func (h *host) Self() clock.Replica { return h.self }
 func (h *host) RLock() (reader int) {
 	switch {
 	case h.writing:
-		h.broke("RLock called inside a function passed to Write")
+		h.recordMisuse("RLock called inside a function passed to Write")
 	case h.reading:
-		h.broke("nested calls to RLock")
+		h.recordMisuse("nested calls to RLock")
 	}
 	h.reading = true
 	h.reader++
@@ -56,9 +56,9 @@ func (h *host) RLock() (reader int) {
 func (h *host) RUnlock(reader int) {
 	switch {
 	case !h.reading:
-		h.broke("RUnlock without RLock")
+		h.recordMisuse("RUnlock without RLock")
 	case reader != h.reader:
-		h.broke("RUnlock called with the token of a different RLock")
+		h.recordMisuse("RUnlock called with the token of a different RLock")
 	}
 	h.reading = false
 }
@@ -67,13 +67,13 @@ func (h *host) RUnlock(reader int) {
 func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error {
 	switch {
 	case h.writing:
-		h.broke("Write called inside a function passed to Write")
+		h.recordMisuse("Write called inside a function passed to Write")
 		return errMisuse
 	case h.reading:
-		h.broke("Write called between RLock and RUnlock")
+		h.recordMisuse("Write called between RLock and RUnlock")
 		return errMisuse
 	case h.issue == nil:
-		h.broke("Write called outside Config.Write")
+		h.recordMisuse("Write called outside Config.Write")
 		return errMisuse
 	}
 	if err := ctx.Err(); err != nil {
@@ -93,7 +93,7 @@ func (h *host) Write(ctx context.Context, _ bool, f func(*model.Tx) error) error
 // the handle.
 func (h *host) check() *Failure {
 	if h.reading {
-		h.broke("RLock without RUnlock")
+		h.recordMisuse("RLock without RUnlock")
 		h.reading = false
 	}
 	if h.misuse == "" {
@@ -102,7 +102,7 @@ func (h *host) check() *Failure {
 	return failf(Locking, "the handle breaks the locking rules of model.Host: %s", h.misuse)
 }
 
-func (h *host) broke(rule string) {
+func (h *host) recordMisuse(rule string) {
 	if h.misuse == "" {
 		h.misuse = rule
 	}

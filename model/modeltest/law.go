@@ -84,7 +84,7 @@ func failf(law Law, format string, args ...any) *Failure {
 }
 
 // formatValue formats v for a report.
-func show(v any) string {
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case string:
 		return fmt.Sprintf("%q", v)
@@ -95,7 +95,7 @@ func show(v any) string {
 
 // gotWant formats two unequal values so that the difference is visible.
 func gotWant(got, want any) string {
-	g, w := show(got), show(want)
+	g, w := formatValue(got), formatValue(want)
 	if g == w {
 		g, w = fmt.Sprintf("%#v", got), fmt.Sprintf("%#v", want)
 	}

@@ -175,11 +175,11 @@ func explain[M model.Model](cfg Config[M], p plan, f *Failure) *Failure {
 	return final
 }
 
-var replayed = regexp.MustCompile(`/\^?seed=([0-9]+)\$?$`)
+var seedPattern = regexp.MustCompile(`/\^?seed=([0-9]+)\$?$`)
 
 // replaySeed extracts the seed from the pattern of a -run flag.
 func replaySeed(pattern string) (uint64, bool) {
-	m := replayed.FindStringSubmatch(pattern)
+	m := seedPattern.FindStringSubmatch(pattern)
 	if m == nil {
 		return 0, false
 	}

@@ -22,13 +22,13 @@ type step struct {
 	seed   uint64 // seed of the write
 	millis int64  // the writer's wall clock, which may step back
 
-	from    int    // the replica that sends the batch
-	author  int    // the replica whose updates the batch carries
-	through int    // the batch's last version, if the sender knows that many
-	late    uint64 // bit v%64 is set if version v is sent even though it is superseded
+	from     int    // the replica that sends the batch
+	author   int    // the replica whose updates the batch carries
+	through  int    // the batch's last version, if the sender knows that many
+	lateMask uint64 // bit v%64 is set if version v is sent even though it is superseded
 }
 
-const everything = 1 << 30
+const allVersions = 1 << 30
 
 // newPlan generates a random plan.
 func newPlan(seed uint64, replicas, writes int) plan {
@@ -38,26 +38,26 @@ func newPlan(seed uint64, replicas, writes int) plan {
 		p.replicas = 2 + rng.IntN(replicas-1)
 	}
 	writes = 1 + rng.IntN(writes)
-	chatter := 1 + rng.IntN(4)
+	deliveriesPerWrite := 1 + rng.IntN(4)
 	for writes > 0 {
 		at := rng.IntN(p.replicas)
-		if p.replicas == 1 || rng.IntN(chatter+1) == 0 {
+		if p.replicas == 1 || rng.IntN(deliveriesPerWrite+1) == 0 {
 			writes--
 			p.steps = append(p.steps, step{at: at, write: true, seed: rng.Uint64(), millis: 1 + rng.Int64N(3)})
 			continue
 		}
 		s := step{
 			at: at, from: (at + 1 + rng.IntN(p.replicas-1)) % p.replicas,
-			author: rng.IntN(p.replicas), through: everything,
+			author: rng.IntN(p.replicas), through: allVersions,
 		}
 		if rng.IntN(3) == 0 {
 			s.through = 1 + rng.IntN(6)
 		}
 		switch rng.IntN(4) {
 		case 0:
-			s.late = rng.Uint64()
+			s.lateMask = rng.Uint64()
 		case 1:
-			s.late = ^s.late
+			s.lateMask = ^s.lateMask
 		}
 		p.steps = append(p.steps, s)
 	}
@@ -133,7 +133,7 @@ func simplify(s step) []step {
 		}
 		return forms
 	}
-	add(func(s *step) { s.late = ^uint64(0) })
-	add(func(s *step) { s.through = everything })
+	add(func(s *step) { s.lateMask = ^uint64(0) })
+	add(func(s *step) { s.through = allVersions })
 	return forms
 }

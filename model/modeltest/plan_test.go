@@ -14,7 +14,7 @@ import (
 )
 
 // The laws are only tested if enough histories contain conflicts, reordering, and missing updates.
-func TestHistoriesAreEventful(t *testing.T) {
+func TestHistoryCoverage(t *testing.T) {
 	t.Parallel()
 	const cases = 120
 	cfg := Config[*model.Map[string]]{
@@ -39,19 +39,19 @@ func TestHistoriesAreEventful(t *testing.T) {
 				t.Fatalf("seed %d: %s after %v of the same replica", seed, describe(u), last[is.author])
 			}
 			happened["equal timestamps"] = happened["equal timestamps"] || times[u.Time]
-			happened["something superseded"] = happened["something superseded"] || is.beatenBy != 0
+			happened["something superseded"] = happened["something superseded"] || is.supersededBy != 0
 			times[u.Time], last[is.author] = true, u.Time
 		}
 		for _, line := range s.lines {
 			happened["holes"] = happened["holes"] || strings.Contains(line, "skips superseded")
 		}
 		for _, r := range s.replicas {
-			inOrder := slices.IsSortedFunc(r.calls, func(a, b call) int { return a.id - b.id })
+			inOrder := slices.IsSortedFunc(r.subject.calls, func(a, b call) int { return a.id - b.id })
 			happened["another order"] = happened["another order"] || !inOrder
 			for author, known := range r.known[:len(s.replicas)] {
 				behind := known < len(s.replicas[author].own)
 				happened["truncation"] = happened["truncation"] || behind && known > 0
-				happened["ignorance"] = happened["ignorance"] || behind && known == 0
+				happened["unknown replica"] = happened["unknown replica"] || behind && known == 0
 			}
 		}
 		for what, yes := range happened { // order: a count
@@ -62,7 +62,7 @@ func TestHistoriesAreEventful(t *testing.T) {
 	}
 	for what, least := range map[string]int{
 		"several replicas": 80, "equal timestamps": 35, "something superseded": 75, "another order": 30,
-		"holes": 15, "truncation": 30, "ignorance": 40,
+		"holes": 15, "truncation": 30, "unknown replica": 40,
 	} {
 		if got := count[what] * 100 / cases; got < least {
 			t.Errorf("%s in %d %% of the histories, want %d %% at least", what, got, least)
@@ -105,8 +105,8 @@ func TestDescribe(t *testing.T) {
 	if got := describe(u); got != want {
 		t.Errorf("describe = %s\nwant       %s", got, want)
 	}
-	if c := clone(u); !same(c, u) || &c.Key[0] == &u.Key[0] {
-		t.Errorf("a clone is %s", describe(c))
+	if c := clone(u); !equalUpdates(c, u) || &c.Key[0] == &u.Key[0] {
+		t.Errorf("clone = %s, want an equal update that shares no memory", describe(c))
 	}
 	if got, want := gotWant([]string(nil), []string{}), "got  []string(nil)\nwant []string{}"; got != want {
 		t.Errorf("gotWant = %q, want %q", got, want)

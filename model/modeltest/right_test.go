@@ -57,7 +57,7 @@ func (m *register) Supersedes(a, b *model.Update) bool {
 
 func (m *register) retained(key string) *model.Update { return m.keys[key] }
 
-func (m *register) show() any {
+func (m *register) contents() any {
 	var b bytes.Buffer
 	for _, key := range slices.Sorted(maps.Keys(m.keys)) {
 		if u := m.keys[key]; !u.IsTombstone() {
@@ -68,14 +68,14 @@ func (m *register) show() any {
 }
 
 // keyedModel is implemented by the test models that have keys.
-type table interface {
+type keyedModel interface {
 	model.Model
 	retained(key string) *model.Update
-	show() any
+	contents() any
 }
 
 // draftKey sets or deletes one of two keys.
-func draftKey[M table](rng *rand.Rand, m M) []model.Draft {
+func draftKey[M keyedModel](rng *rand.Rand, m M) []model.Draft {
 	key := []string{"k", "l"}[rng.IntN(2)]
 	if u := m.retained(key); u != nil && rng.IntN(3) == 0 {
 		return []model.Draft{{Key: []byte(key), Kind: model.Tombstone}}
@@ -87,8 +87,8 @@ func draftKey[M table](rng *rand.Rand, m M) []model.Draft {
 	return drafts
 }
 
-func tables[M table](fresh func() M) modeltest.Config[M] {
-	return modeltest.Config[M]{New: fresh, Drafts: draftKey[M], Value: func(m M) any { return m.show() }}
+func keyedConfig[M keyedModel](fresh func() M) modeltest.Config[M] {
+	return modeltest.Config[M]{New: fresh, Drafts: draftKey[M], Value: func(m M) any { return m.contents() }}
 }
 
 // bag retains every update. Models that embed it can override its value.
@@ -118,7 +118,7 @@ func (m *bag) retained(key string) *model.Update {
 	return nil
 }
 
-func (m *bag) show() any {
+func (m *bag) contents() any {
 	var dots []string
 	for _, u := range m.all {
 		if !u.IsTombstone() {
@@ -165,13 +165,13 @@ func (m *total) sum() any {
 
 // multiValue is a register that keeps all concurrent writes to a key. Its context function computes
 // the context of a write from the updates that it overwrites.
-type values struct {
-	keys map[string][]*model.Update
-	seen clock.Vector // covers every applied update, for all keys
-	clip func(m *values, overwritten []*model.Update) clock.Vector
+type multiValue struct {
+	keys    map[string][]*model.Update
+	seen    clock.Vector // covers every applied update, for all keys
+	context func(m *multiValue, overwritten []*model.Update) clock.Vector
 }
 
-func (m *values) Apply(u *model.Update) model.Effect {
+func (m *multiValue) Apply(u *model.Update) model.Effect {
 	m.seen.Set(u.Replica, max(u.Version, m.seen.Version(u.Replica)))
 	var effect model.Effect
 	var kept []*model.Update
@@ -191,20 +191,20 @@ func (m *values) Apply(u *model.Update) model.Effect {
 	return effect
 }
 
-func (m *values) Discard(u *model.Update) {
+func (m *multiValue) Discard(u *model.Update) {
 	m.keys[string(u.Key)] = slices.DeleteFunc(m.keys[string(u.Key)], func(o *model.Update) bool { return o.Dot == u.Dot })
 }
 
-func (m *values) Supersedes(a, b *model.Update) bool {
+func (m *multiValue) Supersedes(a, b *model.Update) bool {
 	return bytes.Equal(a.Key, b.Key) && a.Context.Covers(b.Dot)
 }
 
-func (m *values) write(rng *rand.Rand) []model.Draft {
+func (m *multiValue) write(rng *rand.Rand) []model.Draft {
 	key := []string{"k", "l"}[rng.IntN(2)]
-	return []model.Draft{{Key: []byte(key), Value: []byte("v"), Context: m.clip(m, m.keys[key])}}
+	return []model.Draft{{Key: []byte(key), Value: []byte("v"), Context: m.context(m, m.keys[key])}}
 }
 
-func (m *values) show() any {
+func (m *multiValue) contents() any {
 	shown := map[string][]string{}
 	for key, us := range m.keys {
 		for _, u := range us {
@@ -216,7 +216,7 @@ func (m *values) show() any {
 }
 
 // perKey returns the correct context: the overwritten updates and their contexts.
-func perKey(_ *values, overwritten []*model.Update) clock.Vector {
+func perKey(_ *multiValue, overwritten []*model.Update) clock.Vector {
 	var v clock.Vector
 	for _, u := range overwritten {
 		v.Merge(u.Context)
@@ -225,12 +225,12 @@ func perKey(_ *values, overwritten []*model.Update) clock.Vector {
 	return v
 }
 
-func multi(clip func(*values, []*model.Update) clock.Vector) modeltest.Config[*values] {
-	return modeltest.Config[*values]{
-		New:    func() *values { return &values{keys: map[string][]*model.Update{}, clip: clip} },
-		Drafts: func(rng *rand.Rand, m *values) []model.Draft { return m.write(rng) },
-		Value:  func(m *values) any { return m.show() },
-		Written: func(m *values, updates []*model.Update) error {
+func multiValueConfig(context func(*multiValue, []*model.Update) clock.Vector) modeltest.Config[*multiValue] {
+	return modeltest.Config[*multiValue]{
+		New:    func() *multiValue { return &multiValue{keys: map[string][]*model.Update{}, context: context} },
+		Drafts: func(rng *rand.Rand, m *multiValue) []model.Draft { return m.write(rng) },
+		Value:  func(m *multiValue) any { return m.contents() },
+		Written: func(m *multiValue, updates []*model.Update) error {
 			if n := len(m.keys[string(updates[0].Key)]); n != 1 {
 				return fmt.Errorf("%d values after a write that has seen all, want 1", n)
 			}
@@ -261,15 +261,15 @@ func (m *tree) grow(rng *rand.Rand, deps bool) []model.Draft {
 	return []model.Draft{d}
 }
 
-func trees(deps bool) modeltest.Config[*tree] {
+func treeConfig(deps bool) modeltest.Config[*tree] {
 	return modeltest.Config[*tree]{
 		New:    func() *tree { return new(tree) },
 		Drafts: func(rng *rand.Rand, m *tree) []model.Draft { return m.grow(rng, deps) },
-		Value:  func(m *tree) any { return m.show() },
+		Value:  func(m *tree) any { return m.contents() },
 	}
 }
 
-func counters[M model.Model](fresh func() M, value func(M) any, sum func(M) int) modeltest.Config[M] {
+func counterConfig[M model.Model](fresh func() M, value func(M) any, sum func(M) int) modeltest.Config[M] {
 	return modeltest.Config[M]{
 		New:    fresh,
 		Drafts: func(rng *rand.Rand, m M) []model.Draft { return []model.Draft{{Value: []byte{byte(sum(m))}}} },
@@ -285,24 +285,24 @@ func (m *total) next() int { return m.sum().(int) + 1 }
 // the assigned keys.
 type lease struct {
 	register
-	past  clock.Timestamp
-	given int
+	expiredThrough clock.Timestamp
+	assigned       int
 }
 
 func newLease() *lease { return &lease{register: *newRegister()} }
 
-func (m *lease) shows(u *model.Update) bool {
-	return !u.IsTombstone() && (u.Expires == 0 || u.Expires > m.past)
+func (m *lease) isVisible(u *model.Update) bool {
+	return !u.IsTombstone() && (u.Expires == 0 || u.Expires > m.expiredThrough)
 }
 
 func (m *lease) Expire(u *model.Update) {
-	m.past = u.Expires
-	m.given--
+	m.expiredThrough = u.Expires
+	m.assigned--
 }
 
 func (m *lease) Discard(u *model.Update) {
-	if m.shows(u) {
-		m.given--
+	if m.isVisible(u) {
+		m.assigned--
 	}
 	m.register.Discard(u)
 }
@@ -318,8 +318,8 @@ func (m *lease) Apply(u *model.Update) model.Effect {
 		m.Discard(old)
 		e.Superseded = []*model.Update{old}
 	}
-	if m.shows(u) {
-		m.given++
+	if m.isVisible(u) {
+		m.assigned++
 	}
 	m.register.Apply(u)
 	return e
@@ -329,14 +329,14 @@ func (m *lease) Supersedes(a, b *model.Update) bool {
 	return bytes.Equal(a.Key, b.Key) && (a.Expires > b.Expires || a.Expires == b.Expires && later(a, b))
 }
 
-func (m *lease) show() any {
+func (m *lease) contents() any {
 	until := map[string]clock.Timestamp{}
 	for key, u := range m.keys {
-		if m.shows(u) {
+		if m.isVisible(u) {
 			until[key] = u.Expires
 		}
 	}
-	return []any{m.given, until}
+	return []any{m.assigned, until}
 }
 
 // draftLease is like draftKey, but adds a random TTL, which may be 0.
@@ -349,7 +349,7 @@ func draftLease(rng *rand.Rand, m *lease) []model.Draft {
 }
 
 // The default is low because the faulty models are all caught in fewer histories.
-var cases = flag.Int("cases", 25, "histories for each right model")
+var cases = flag.Int("cases", 25, "histories for each correct model")
 
 var firstSeed = flag.Uint64("seed", 0, "seed of the first of these histories")
 
@@ -363,15 +363,15 @@ func check[M model.Model](cfg modeltest.Config[M]) func(*testing.T) {
 
 func TestRightModelsPass(t *testing.T) {
 	t.Parallel()
-	right := tables(newLease)
+	right := keyedConfig(newLease)
 	right.Drafts = draftLease
 	for name, run := range map[string]func(*testing.T){
-		"register": check(tables(newRegister)),
-		"bag":      check(tables(func() *bag { return new(bag) })),
-		"total":    check(counters(newTotal, (*total).sum, (*total).next)),
-		"values":   check(multi(perKey)),
-		"tree":     check(trees(true)),
-		"handle":   check(handles(func(h model.Host, m *handle) error { return m.set(h, "x") })),
+		"register": check(keyedConfig(newRegister)),
+		"bag":      check(keyedConfig(func() *bag { return new(bag) })),
+		"total":    check(counterConfig(newTotal, (*total).sum, (*total).next)),
+		"values":   check(multiValueConfig(perKey)),
+		"tree":     check(treeConfig(true)),
+		"handle":   check(handleConfig(func(h model.Host, m *handle) error { return m.set(h, "x") })),
 		"lease":    check(right),
 	} {
 		t.Run(name, run)
@@ -387,7 +387,7 @@ func TestExpiryIsCarried(t *testing.T) {
 			seen[u.Expires-u.Time] = true
 		}
 	}
-	cfg := tables(newLease)
+	cfg := keyedConfig(newLease)
 	cfg.Drafts = draftLease
 	cfg.Cases = 20
 	cfg.Written = func(m *lease, updates []*model.Update) error {
@@ -400,7 +400,7 @@ func TestExpiryIsCarried(t *testing.T) {
 		for _, u := range m.keys {
 			note(received, u)
 		}
-		return m.show()
+		return m.contents()
 	}
 	modeltest.Check(t, cfg)
 	if want := map[clock.Timestamp]bool{1 << 16: true, 2 << 16: true, 3 << 16: true}; !maps.Equal(written, want) || !maps.Equal(received, want) {

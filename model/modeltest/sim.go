@@ -17,32 +17,32 @@ const space = "modeltest"
 
 // replicaIDs includes two incarnations of node b, to catch models that identify replicas by name
 // alone.
-var names = [maxReplicas]clock.Replica{
+var replicaIDs = [maxReplicas]clock.Replica{
 	{Node: "a", Epoch: 1}, {Node: "b", Epoch: 1}, {Node: "b", Epoch: 2}, {Node: "c", Epoch: 1},
 	{Node: "d", Epoch: 1}, {Node: "e", Epoch: 1}, {Node: "f", Epoch: 1}, {Node: "g", Epoch: 1},
 }
 
 // sim runs one history and checks the laws on its updates.
 type sim[M model.Model] struct {
-	cfg      Config[M]
-	plan     plan
-	tries    int // random orders tried per law
-	rng      *rand.Rand
-	arbiter  M // stays empty; used only to call Supersedes
-	replicas []*replica[M]
-	issued   []issued // all updates, in the order written
-	byDot    map[clock.Dot]int
-	wants    map[set]any // cache for expectedValue
-	readings []reading
-	current  *subject[M] // the model called last, for reporting a panic
-	failed   *Failure    // set by issue, which can return only an error
-	trace    bool
-	lines    []string
+	cfg          Config[M]
+	plan         plan
+	tries        int // random orders tried per law
+	rng          *rand.Rand
+	oracle       M // stays empty; used only to call Supersedes
+	replicas     []*replica[M]
+	issued       []issued // all updates, in the order written
+	byDot        map[clock.Dot]int
+	expected     map[idSet]any // cache for expectedValue
+	observations []observation
+	current      *subject[M] // the model called last, for reporting a panic
+	failed       *Failure    // set by issue, which can return only an error
+	trace        bool
+	lines        []string
 }
 
 // replica is a writer: a model, and as much of a node as the laws need.
 type replica[M model.Model] struct {
-	*subject[M]
+	subject *subject[M]
 	id      clock.Replica
 	index   int
 	own     []int // IDs of its updates, indexed by version - 1
@@ -54,17 +54,17 @@ type replica[M model.Model] struct {
 
 // issued is an update and its relation to the other updates.
 type issued struct {
-	update   *model.Update // the original, which no model ever sees
-	asked    *model.Update
-	author   int
-	beats    set
-	beatenBy set
+	update       *model.Update // the original, which no model ever sees
+	oracleCopy   *model.Update
+	author       int
+	supersedes   idSet
+	supersededBy idSet
 }
 
 // observation is a replica's value after a step.
-type reading struct {
+type observation struct {
 	calls    []call
-	retained set
+	retained idSet
 	value    any
 }
 
@@ -75,7 +75,7 @@ func runPlan[M model.Model](cfg Config[M], p plan, tries int, trace bool) (s *si
 		if v := recover(); v != nil {
 			f = failf(Totality, "panic: %v", v)
 			if s.current != nil {
-				f.Detail = s.story(s.current.calls) + "\n" + f.Detail
+				f.Detail = s.describeCalls(s.current.calls) + "\n" + f.Detail
 			}
 		}
 	}()
@@ -86,19 +86,19 @@ func newSim[M model.Model](cfg Config[M], p plan, tries int, trace bool) *sim[M]
 	return &sim[M]{
 		cfg: cfg, plan: p, tries: tries, trace: trace,
 		rng:   rand.New(rand.NewPCG(mix(p.seed), 1)),
-		byDot: make(map[clock.Dot]int), wants: make(map[set]any),
+		byDot: make(map[clock.Dot]int), expected: make(map[idSet]any),
 	}
 }
 
 func (s *sim[M]) run() *Failure {
-	s.arbiter = s.cfg.New()
+	s.oracle = s.cfg.New()
 	for i := range s.plan.replicas {
-		sub, f := s.subject()
+		sub, f := s.newSubject()
 		if f != nil {
 			return f
 		}
-		sub.host.self = names[i]
-		r := &replica[M]{subject: sub, id: names[i], index: i}
+		sub.host.self = replicaIDs[i]
+		r := &replica[M]{subject: sub, id: replicaIDs[i], index: i}
 		sub.host.next = func() clock.Version { return clock.Version(len(r.own) + 1) }
 		s.replicas = append(s.replicas, r)
 	}
@@ -115,33 +115,33 @@ func (s *sim[M]) run() *Failure {
 		if f != nil {
 			return f
 		}
-		s.readings = append(s.readings, reading{r.calls[:len(r.calls):len(r.calls)], r.retained, v})
+		s.observations = append(s.observations, observation{r.subject.calls[:len(r.subject.calls):len(r.subject.calls)], r.subject.retained, v})
 	}
-	return s.laws()
+	return s.checkLaws()
 }
 
 // write performs a write step and checks it with Config.Written.
 func (s *sim[M]) write(r *replica[M], st step) *Failure {
 	rng := rand.New(rand.NewPCG(mix(st.seed), 2))
 	r.now, r.written = time.UnixMilli(st.millis), r.written[:0]
-	r.host.issue = func(d []model.Draft) error { return s.issue(r, d) }
+	r.subject.host.issue = func(d []model.Draft) error { return s.issue(r, d) }
 	var err error
 	if s.cfg.Write == nil || s.cfg.Drafts != nil && rng.IntN(2) == 0 {
-		if drafts := s.cfg.Drafts(rng, r.model); len(drafts) > 0 {
+		if drafts := s.cfg.Drafts(rng, r.subject.model); len(drafts) > 0 {
 			err = s.issue(r, drafts)
 		}
 	} else {
-		err = s.cfg.Write(rng, r.model)
+		err = s.cfg.Write(rng, r.subject.model)
 	}
-	r.host.issue = nil
+	r.subject.host.issue = nil
 	if s.failed != nil {
 		return s.failed
 	}
-	if f := r.host.check(); f != nil {
+	if f := r.subject.host.check(); f != nil {
 		return f
 	}
 	if err != nil && !errors.Is(err, errFull) {
-		return failf(Writing, "%s\nWrite: %v", s.story(r.calls), err)
+		return failf(Writing, "%s\nWrite: %v", s.describeCalls(r.subject.calls), err)
 	}
 	if s.cfg.Written == nil || len(r.written) == 0 {
 		return nil
@@ -150,10 +150,10 @@ func (s *sim[M]) write(r *replica[M], st step) *Failure {
 	for i, id := range r.written {
 		updates[i] = clone(s.issued[id].update)
 	}
-	if err := s.cfg.Written(r.model, updates); err != nil {
-		return failf(Writing, "%s\nWritten: %v", s.story(r.calls), err)
+	if err := s.cfg.Written(r.subject.model, updates); err != nil {
+		return failf(Writing, "%s\nWritten: %v", s.describeCalls(r.subject.calls), err)
 	}
-	return r.host.check()
+	return r.subject.host.check()
 }
 
 // issue turns drafts into updates, as the engine does, and applies them to the writer's model. It
@@ -167,7 +167,7 @@ func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 		u := d.Update(clock.Dot{Replica: r.id, Version: clock.Version(len(r.own) + 1)}, r.clock.Next(r.now), space)
 		for _, dep := range d.Deps {
 			if !s.knows(r, dep) {
-				s.failed = failf(Writing, "%s\na draft depends on an update that its writer has not seen: %s", s.story(r.calls), describe(u))
+				s.failed = failf(Writing, "%s\na draft depends on an update that its writer has not seen: %s", s.describeCalls(r.subject.calls), describe(u))
 				return errMisuse
 			}
 		}
@@ -177,9 +177,9 @@ func (s *sim[M]) issue(r *replica[M], drafts []model.Draft) error {
 		r.written = append(r.written, id)
 		r.known[r.index] = len(r.own)
 		s.byDot[u.Dot] = id
-		s.issued = append(s.issued, issued{update: clone(u), asked: clone(u), author: r.index})
-		s.note("%v writes %s", r.id, describe(u))
-		if s.failed = s.relate(id); s.failed != nil {
+		s.issued = append(s.issued, issued{update: clone(u), oracleCopy: clone(u), author: r.index})
+		s.tracef("%v writes %s", r.id, describe(u))
+		if s.failed = s.recordOrder(id); s.failed != nil {
 			return errMisuse
 		}
 	}
@@ -205,13 +205,13 @@ func (s *sim[M]) deliver(r *replica[M], st step) *Failure {
 			break
 		}
 		r.known[st.author]++
-		if !from.retained.has(id) && st.late>>(u.Version%64)&1 == 0 {
+		if !from.subject.retained.has(id) && st.lateMask>>(u.Version%64)&1 == 0 {
 			holes = append(holes, u.Dot.String())
 			continue
 		}
 		got = append(got, u.Dot.String())
 		if f := s.apply(r.subject, id, clone(u), applied); f != nil {
-			s.note("%v receives from %v: %s", r.id, from.id, strings.Join(got, " "))
+			s.tracef("%v receives from %v: %s", r.id, from.id, strings.Join(got, " "))
 			return f
 		}
 	}
@@ -219,7 +219,7 @@ func (s *sim[M]) deliver(r *replica[M], st step) *Failure {
 		got = append(got, "and skips superseded "+strings.Join(holes, " "))
 	}
 	if len(got) > 0 {
-		s.note("%v receives from %v: %s", r.id, from.id, strings.Join(got, " "))
+		s.tracef("%v receives from %v: %s", r.id, from.id, strings.Join(got, " "))
 	}
 	return nil
 }
@@ -229,7 +229,7 @@ func (s *sim[M]) knows(r *replica[M], d clock.Dot) bool {
 	return ok && clock.Version(r.known[s.issued[id].author]) >= d.Version
 }
 
-func (s *sim[M]) note(format string, args ...any) {
+func (s *sim[M]) tracef(format string, args ...any) {
 	if s.trace {
 		s.lines = append(s.lines, fmt.Sprintf(format, args...))
 	}

@@ -11,12 +11,12 @@ import (
 
 // subject is a model under test, with the set of updates that the laws require it to retain.
 type subject[M model.Model] struct {
-	model    M
-	host     host
-	retained set
-	given    []given         // every update passed to the model
-	calls    []call          // for reports
-	past     clock.Timestamp // expiry time of the last update passed to Expire
+	model          M
+	host           host
+	retained       idSet
+	given          []given         // every update passed to the model
+	calls          []call          // for reports
+	expiredThrough clock.Timestamp // expiry time of the last update passed to Expire
 }
 
 type given struct {
@@ -33,13 +33,13 @@ type callKind uint8
 
 const (
 	applied callKind = iota
-	again
+	reapplied
 	removed
-	lapsed
+	expired
 )
 
 // newSubject returns a new model, which is bound if it is a handle.
-func (s *sim[M]) subject() (*subject[M], *Failure) {
+func (s *sim[M]) newSubject() (*subject[M], *Failure) {
 	sub := &subject[M]{model: s.cfg.New()}
 	if h, ok := any(sub.model).(model.Handle); ok {
 		if err := h.Bind(&sub.host); err != nil {
@@ -53,14 +53,14 @@ func (s *sim[M]) subject() (*subject[M], *Failure) {
 func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) *Failure {
 	law := Supersession
 	switch {
-	case kind == again:
+	case kind == reapplied:
 		law = Idempotence
 	case slices.ContainsFunc(sub.calls, func(c call) bool { return c.kind == removed }):
 		law = Removal
 	}
 	s.current = sub
 	sub.given = append(sub.given, given{u, id})
-	if f := s.agree(sub, u, id); f != nil {
+	if f := s.checkSupersedes(sub, u, id); f != nil {
 		return f
 	}
 	sub.calls = append(sub.calls, call{id, kind})
@@ -68,30 +68,30 @@ func (s *sim[M]) apply(sub *subject[M], id int, u *model.Update, kind callKind) 
 		p.Prepare(u)
 	}
 	effect := sub.model.Apply(u)
-	if f := s.intact(sub, "Apply"); f != nil {
+	if f := s.checkUnmodified(sub, "Apply"); f != nil {
 		return f
 	}
 	wrong := func(want string) *Failure {
-		return failf(law, "%s\nthe last Apply returned %s\nwant %s", s.story(sub.calls), s.effect(effect), want)
+		return failf(law, "%s\nthe last Apply returned %s\nwant %s", s.describeCalls(sub.calls), s.describeEffect(effect), want)
 	}
 	switch is := &s.issued[id]; {
 	case sub.retained.has(id):
 		if effect.Redundant || len(effect.Superseded) > 0 {
 			return wrong("the zero Effect: the update is already retained")
 		}
-	case sub.retained&is.beatenBy != 0:
+	case sub.retained&is.supersededBy != 0:
 		if !effect.Redundant || len(effect.Superseded) > 0 {
-			return wrong("only Redundant to be set: the update is superseded by " + s.names(sub.retained&is.beatenBy))
+			return wrong("only Redundant to be set: the update is superseded by " + s.describeSet(sub.retained&is.supersededBy))
 		}
 	case effect.Redundant:
 		return wrong("Redundant to be false: nothing retained supersedes the update")
 	default:
-		want := sub.retained & is.beats
+		want := sub.retained & is.supersedes
 		got, ok := s.superseded(effect)
 		if !ok || got != want || len(effect.Superseded) != want.len() {
-			return wrong("just these Superseded, each once: " + s.names(want))
+			return wrong("just these Superseded, each once: " + s.describeSet(want))
 		}
-		sub.retained = sub.retained&^want | only(id)
+		sub.retained = sub.retained&^want | singleton(id)
 	}
 	return nil
 }
@@ -101,8 +101,8 @@ func (s *sim[M]) remove(sub *subject[M], id int) *Failure {
 	s.current = sub
 	sub.calls = append(sub.calls, call{id, removed})
 	sub.model.Discard(sub.latest(id))
-	sub.retained &^= only(id)
-	return s.intact(sub, "Discard")
+	sub.retained &^= singleton(id)
+	return s.checkUnmodified(sub, "Discard")
 }
 
 // latest returns the copy of update id that the model was given last.
@@ -117,23 +117,23 @@ func (sub *subject[M]) latest(id int) *model.Update {
 
 // checkSupersedes checks that sub's Supersedes, called with its own copies of the updates, agrees
 // with the oracle's.
-func (s *sim[M]) agree(sub *subject[M], u *model.Update, id int) *Failure {
+func (s *sim[M]) checkSupersedes(sub *subject[M], u *model.Update, id int) *Failure {
 	for _, g := range sub.given {
 		for _, q := range [2]struct{ a, b given }{{given{u, id}, g}, {g, given{u, id}}} {
-			if got := sub.model.Supersedes(q.a.update, q.b.update); got != s.issued[q.a.id].beats.has(q.b.id) {
+			if got := sub.model.Supersedes(q.a.update, q.b.update); got != s.issued[q.a.id].supersedes.has(q.b.id) {
 				return failf(StrictOrder, "%s\nSupersedes(%v, %v) = %t here, %t on a fresh model: the result must depend only on the two updates",
-					s.story(sub.calls), q.a.update.Dot, q.b.update.Dot, got, !got)
+					s.describeCalls(sub.calls), q.a.update.Dot, q.b.update.Dot, got, !got)
 			}
 		}
 	}
-	return s.intact(sub, "Supersedes")
+	return s.checkUnmodified(sub, "Supersedes")
 }
 
 // checkUnmodified checks that the named method has not modified any update.
-func (s *sim[M]) intact(sub *subject[M], method string) *Failure {
+func (s *sim[M]) checkUnmodified(sub *subject[M], method string) *Failure {
 	for _, g := range sub.given {
-		if was := s.issued[g.id].update; !same(g.update, was) {
-			return failf(Immutability, "%s\nthen %s changed an update\ngot  %s\nwant %s", s.story(sub.calls), method, describe(g.update), describe(was))
+		if was := s.issued[g.id].update; !equalUpdates(g.update, was) {
+			return failf(Immutability, "%s\nthen %s changed an update\ngot  %s\nwant %s", s.describeCalls(sub.calls), method, describe(g.update), describe(was))
 		}
 	}
 	return nil
@@ -146,29 +146,29 @@ func (s *sim[M]) value(sub *subject[M]) (any, *Failure) {
 	if f := sub.host.check(); f != nil {
 		return nil, f
 	}
-	if f := s.intact(sub, "Value"); f != nil {
+	if f := s.checkUnmodified(sub, "Value"); f != nil {
 		return v, f
 	}
-	return v, s.verified(sub)
+	return v, s.checkVerify(sub)
 }
 
 // checkVerify checks that a Verifier accepts exactly the retained updates.
-func (s *sim[M]) verified(sub *subject[M]) *Failure {
+func (s *sim[M]) checkVerify(sub *subject[M]) *Failure {
 	v, ok := any(sub.model).(model.Verifier)
 	if !ok {
 		return nil
 	}
 	for _, g := range sub.given {
 		if got := v.Verify(g.update); got != sub.retained.has(g.id) {
-			return failf(Verification, "%s\nVerify(%v) = %t, want %t", s.story(sub.calls), g.update.Dot, got, !got)
+			return failf(Verification, "%s\nVerify(%v) = %t, want %t", s.describeCalls(sub.calls), g.update.Dot, got, !got)
 		}
 	}
-	return s.intact(sub, "Verify")
+	return s.checkUnmodified(sub, "Verify")
 }
 
 // superseded returns the set of updates in e.Superseded. It returns false if one is unknown.
-func (s *sim[M]) superseded(e model.Effect) (set, bool) {
-	var all set
+func (s *sim[M]) superseded(e model.Effect) (idSet, bool) {
+	var all idSet
 	for _, u := range e.Superseded {
 		if u == nil {
 			return all, false
@@ -177,26 +177,26 @@ func (s *sim[M]) superseded(e model.Effect) (set, bool) {
 		if !ok {
 			return all, false
 		}
-		all |= only(id)
+		all |= singleton(id)
 	}
 	return all, true
 }
 
 // describeCalls formats calls for a report.
-func (s *sim[M]) story(calls []call) string {
+func (s *sim[M]) describeCalls(calls []call) string {
 	if len(calls) == 0 {
 		return "a fresh model"
 	}
 	var b strings.Builder
 	b.WriteString("a model with the calls")
 	for _, c := range calls {
-		verb := [...]string{applied: "Apply", again: "Apply", removed: "Discard", lapsed: "Expire"}[c.kind]
+		verb := [...]string{applied: "Apply", reapplied: "Apply", removed: "Discard", expired: "Expire"}[c.kind]
 		fmt.Fprintf(&b, " %s(%v)", verb, s.issued[c.id].update.Dot)
 	}
 	return b.String()
 }
 
-func (s *sim[M]) effect(e model.Effect) string {
+func (s *sim[M]) describeEffect(e model.Effect) string {
 	dots := make([]string, len(e.Superseded))
 	for i, u := range e.Superseded {
 		if u == nil {
@@ -209,7 +209,7 @@ func (s *sim[M]) effect(e model.Effect) string {
 }
 
 // describeSet formats the dots of ids for a report.
-func (s *sim[M]) names(ids set) string {
+func (s *sim[M]) describeSet(ids idSet) string {
 	dots := make([]clock.Dot, 0, ids.len())
 	for id := range ids.all() {
 		dots = append(dots, s.issued[id].update.Dot)

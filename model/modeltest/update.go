@@ -25,7 +25,7 @@ func clone(u *model.Update) *model.Update {
 }
 
 // equalUpdates reports whether a and b have the same contents.
-func same(a, b *model.Update) bool {
+func equalUpdates(a, b *model.Update) bool {
 	return a.Dot == b.Dot && a.Time == b.Time && a.Kind == b.Kind && a.Expires == b.Expires && a.Space == b.Space &&
 		bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value) &&
 		(a.Context.Len() == 0 && b.Context.Len() == 0 || a.Context.Compare(b.Context) == clock.Equal) &&

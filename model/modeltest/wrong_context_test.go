@@ -9,12 +9,12 @@ import (
 )
 
 // wallClockExpiry hides updates according to the reader's clock.
-type perishable struct {
+type wallClockExpiry struct {
 	register
 	now func() clock.Timestamp
 }
 
-func (m *perishable) show() any {
+func (m *wallClockExpiry) contents() any {
 	shown := map[string]string{}
 	for key, u := range m.keys {
 		if u.Time+3<<16 > m.now() {
@@ -25,11 +25,11 @@ func (m *perishable) show() any {
 }
 
 // wallClockExpiryConfig uses a clock that advances on every read.
-func perishables() modeltest.Config[*perishable] {
+func wallClockExpiryConfig() modeltest.Config[*wallClockExpiry] {
 	var now clock.Timestamp
 	tick := func() clock.Timestamp { now += 1 << 14; return now % (9 << 16) }
-	cfg := tables(func() *perishable { return &perishable{*newRegister(), tick} })
-	cfg.Drafts = func(rng *rand.Rand, _ *perishable) []model.Draft {
+	cfg := keyedConfig(func() *wallClockExpiry { return &wallClockExpiry{*newRegister(), tick} })
+	cfg.Drafts = func(rng *rand.Rand, _ *wallClockExpiry) []model.Draft {
 		return []model.Draft{{Key: []byte("k"), Value: []byte{'a' + byte(rng.IntN(26))}}}
 	}
 	return cfg

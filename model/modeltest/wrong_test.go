@@ -15,9 +15,9 @@ import (
 // Each of the following models has one defect.
 
 // arrivalOrder lets the update that arrived last win.
-type arrival struct{ bag }
+type arrivalOrder struct{ bag }
 
-func (m *arrival) show() any {
+func (m *arrivalOrder) contents() any {
 	shown := map[string]string{}
 	for _, u := range m.all {
 		shown[string(u.Key)] = string(u.Value)
@@ -49,9 +49,9 @@ func (m *ties) Supersedes(a, b *model.Update) bool {
 }
 
 // mutualTies is like ties, but its Supersedes agrees with its Apply.
-type mutual struct{ ties }
+type mutualTies struct{ ties }
 
-func (m *mutual) Supersedes(a, b *model.Update) bool {
+func (m *mutualTies) Supersedes(a, b *model.Update) bool {
 	return bytes.Equal(a.Key, b.Key) && a.Time >= b.Time && a.Dot != b.Dot
 }
 
@@ -71,9 +71,9 @@ func (m *sameNode) Supersedes(a, b *model.Update) bool {
 
 // silentTies retains every update and reads the newest for each key. Among equal timestamps, the
 // last to arrive wins.
-type unsettled struct{ bag }
+type silentTies struct{ bag }
 
-func (m *unsettled) show() any {
+func (m *silentTies) contents() any {
 	newest := map[string]*model.Update{}
 	for _, u := range m.all {
 		if old := newest[string(u.Key)]; old == nil || u.Time >= old.Time {
@@ -88,9 +88,9 @@ func (m *unsettled) show() any {
 }
 
 // forgetsDeletes drops a tombstone without reporting that.
-type forgetful struct{ register }
+type forgetsDeletes struct{ register }
 
-func (m *forgetful) Apply(u *model.Update) model.Effect {
+func (m *forgetsDeletes) Apply(u *model.Update) model.Effect {
 	effect := m.register.Apply(u)
 	if u.IsTombstone() {
 		delete(m.keys, string(u.Key))
@@ -99,17 +99,17 @@ func (m *forgetful) Apply(u *model.Update) model.Effect {
 }
 
 // redundantDeletes drops a tombstone and reports it as redundant.
-type traceless struct{ forgetful }
+type redundantDeletes struct{ forgetsDeletes }
 
-func (m *traceless) Apply(u *model.Update) model.Effect {
-	m.forgetful.Apply(u)
+func (m *redundantDeletes) Apply(u *model.Update) model.Effect {
+	m.forgetsDeletes.Apply(u)
 	return model.Effect{Redundant: u.IsTombstone()}
 }
 
 // hidingDeletes lets a tombstone hide updates instead of superseding them.
-type shadow struct{ bag }
+type hidingDeletes struct{ bag }
 
-func (m *shadow) show() any {
+func (m *hidingDeletes) contents() any {
 	shown := map[string]bool{}
 	for _, u := range m.all {
 		shown[string(u.Key)] = true
@@ -123,31 +123,31 @@ func (m *shadow) show() any {
 }
 
 // applyHook calls a function that can corrupt the update or effect in Apply.
-type wrecker struct {
+type applyHook struct {
 	register
-	wreck func(u, old *model.Update, e *model.Effect)
+	hook func(u, old *model.Update, e *model.Effect)
 }
 
-func (m *wrecker) Apply(u *model.Update) model.Effect {
+func (m *applyHook) Apply(u *model.Update) model.Effect {
 	old := m.keys[string(u.Key)]
 	effect := m.register.Apply(u)
-	m.wreck(u, old, &effect)
+	m.hook(u, old, &effect)
 	return effect
 }
 
-func wreckers(wreck func(u, old *model.Update, e *model.Effect)) func() error {
-	return run(tables(func() *wrecker { return &wrecker{*newRegister(), wreck} }))
+func withApplyHook(hook func(u, old *model.Update, e *model.Effect)) func() error {
+	return run(keyedConfig(func() *applyHook { return &applyHook{*newRegister(), hook} }))
 }
 
 func newer(a, b *model.Update) bool { return bytes.Equal(a.Key, b.Key) && later(a, b) }
 
 // customOrder has a configurable Supersedes, and an Apply that agrees with it.
-type opinion struct {
+type customOrder struct {
 	bag
-	supersedes func(m *opinion, a, b *model.Update) bool
+	supersedes func(m *customOrder, a, b *model.Update) bool
 }
 
-func (m *opinion) Apply(u *model.Update) model.Effect {
+func (m *customOrder) Apply(u *model.Update) model.Effect {
 	var effect model.Effect
 	for _, o := range m.all {
 		switch {
@@ -166,90 +166,90 @@ func (m *opinion) Apply(u *model.Update) model.Effect {
 	return effect
 }
 
-func (m *opinion) Supersedes(a, b *model.Update) bool { return m.supersedes(m, a, b) }
+func (m *customOrder) Supersedes(a, b *model.Update) bool { return m.supersedes(m, a, b) }
 
-func opinions(supersedes func(m *opinion, a, b *model.Update) bool) func() error {
-	return run(tables(func() *opinion { return &opinion{supersedes: supersedes} }))
+func withSupersedes(supersedes func(m *customOrder, a, b *model.Update) bool) func() error {
+	return run(keyedConfig(func() *customOrder { return &customOrder{supersedes: supersedes} }))
 }
 
 // customDiscard has a configurable Discard.
-type remover struct {
+type customDiscard struct {
 	register
 	remove func(m *register, u *model.Update)
 }
 
-func (m *remover) Discard(u *model.Update) { m.remove(&m.register, u) }
+func (m *customDiscard) Discard(u *model.Update) { m.remove(&m.register, u) }
 
-func removers(remove func(m *register, u *model.Update)) func() error {
-	return run(tables(func() *remover { return &remover{*newRegister(), remove} }))
+func withDiscard(remove func(m *register, u *model.Update)) func() error {
+	return run(keyedConfig(func() *customDiscard { return &customDiscard{*newRegister(), remove} }))
 }
 
 // remembersDiscards rejects updates that are older than a discarded one.
-type grudge struct {
+type remembersDiscards struct {
 	register
 	gone map[string]clock.Timestamp
 }
 
-func (m *grudge) Apply(u *model.Update) model.Effect {
+func (m *remembersDiscards) Apply(u *model.Update) model.Effect {
 	if u.Time < m.gone[string(u.Key)] {
 		return model.Effect{Redundant: true}
 	}
 	return m.register.Apply(u)
 }
 
-func (m *grudge) Discard(u *model.Update) {
+func (m *remembersDiscards) Discard(u *model.Update) {
 	m.gone[string(u.Key)] = u.Time
 	m.register.Discard(u)
 }
 
 // countsCalls counts every call to Apply, including duplicates.
-type naive struct {
+type countsCalls struct {
 	bag
 	n int
 }
 
-func (m *naive) Apply(u *model.Update) model.Effect { m.n++; return m.bag.Apply(u) }
-func (m *naive) Discard(u *model.Update)            { m.n--; m.bag.Discard(u) }
-func (m *naive) show() any                          { return m.n }
+func (m *countsCalls) Apply(u *model.Update) model.Effect { m.n++; return m.bag.Apply(u) }
+func (m *countsCalls) Discard(u *model.Update)            { m.n--; m.bag.Discard(u) }
+func (m *countsCalls) contents() any                      { return m.n }
 
 // alwaysVerifies accepts every update, and neverVerifies accepts none.
 type (
-	trusting struct{ register }
-	wary     struct{ register }
+	alwaysVerifies struct{ register }
+	neverVerifies  struct{ register }
 )
 
-func (*trusting) Verify(*model.Update) bool { return true }
-func (*wary) Verify(*model.Update) bool     { return false }
+func (*alwaysVerifies) Verify(*model.Update) bool { return true }
+func (*neverVerifies) Verify(*model.Update) bool  { return false }
 
 // countsOwnWrites also counts its local writes directly.
-type mine struct {
+type countsOwnWrites struct {
 	bag
 	n int
 }
 
 // supersededIncrements sums increments, but lets a replica's next increment supersede the previous
 // one.
-type running struct {
+type supersededIncrements struct {
 	total
 	n int
 }
 
-func (m *running) Apply(u *model.Update) model.Effect {
+func (m *supersededIncrements) Apply(u *model.Update) model.Effect {
 	if old := m.sums[u.Replica]; old == nil || old.Version < u.Version {
 		m.n++
 	}
 	return m.total.Apply(u)
 }
 
-func (m *running) Discard(u *model.Update) {
+func (m *supersededIncrements) Discard(u *model.Update) {
 	m.n--
 	m.total.Discard(u)
 }
 
 // needsCausalHistory uses arrival order until it has every update that any writer had seen.
-type patient struct{ bag }
+type needsCausalHistory struct{ bag }
 
-func (m *patient) write() []model.Draft {
+func (m *needsCausalHistory) write() []model.Draft {
 	var seen clock.Vector
 	for _, u := range m.all {
 		seen.Set(u.Replica, max(seen.Version(u.Replica), u.Version))
@@ -257,7 +257,7 @@ func (m *patient) write() []model.Draft {
 	return []model.Draft{{Context: seen}}
 }
 
-func (m *patient) show() any {
+func (m *needsCausalHistory) contents() any {
 	var have, need clock.Vector
 	dots := []string{}
 	for _, u := range m.all {
@@ -286,18 +286,20 @@ func (m *handle) set(h model.Host, value string) error {
 	})
 }
 
-func handles(write func(h model.Host, m *handle) error) modeltest.Config[*handle] {
+func handleConfig(write func(h model.Host, m *handle) error) modeltest.Config[*handle] {
 	return modeltest.Config[*handle]{
 		New:   func() *handle { return &handle{register: *newRegister()} },
 		Write: func(_ *rand.Rand, m *handle) error { return write(m.host, m) },
 		Value: func(m *handle) any {
 			defer m.host.RUnlock(m.host.RLock())
-			return m.show()
+			return m.contents()
 		},
 	}
 }
 
-func misuse(write func(h model.Host, m *handle) error) func() error { return run(handles(write)) }
+func withWrite(write func(h model.Host, m *handle) error) func() error {
+	return run(handleConfig(write))
+}
 
 func run[M model.Model](cfg modeltest.Config[M]) func() error {
 	return func() error { return modeltest.Run(cfg) }
@@ -306,17 +308,17 @@ func run[M model.Model](cfg modeltest.Config[M]) func() error {
 var errAny = errors.New("any")
 
 // customExpire is a lease with a configurable Expire.
-type tenant struct {
+type customExpire struct {
 	lease
 	expire func(*lease, *model.Update)
 }
 
-func (m *tenant) Expire(u *model.Update) { m.expire(&m.lease, u) }
+func (m *customExpire) Expire(u *model.Update) { m.expire(&m.lease, u) }
 
-func leases(expire func(*lease, *model.Update)) func() error {
-	return run(modeltest.Config[*tenant]{
-		New:    func() *tenant { return &tenant{*newLease(), expire} },
-		Drafts: func(rng *rand.Rand, m *tenant) []model.Draft { return draftLease(rng, &m.lease) },
-		Value:  func(m *tenant) any { return m.lease.show() },
+func withExpire(expire func(*lease, *model.Update)) func() error {
+	return run(modeltest.Config[*customExpire]{
+		New:    func() *customExpire { return &customExpire{*newLease(), expire} },
+		Drafts: func(rng *rand.Rand, m *customExpire) []model.Draft { return draftLease(rng, &m.lease) },
+		Value:  func(m *customExpire) any { return m.lease.contents() },
 	})
 }

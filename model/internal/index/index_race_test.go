@@ -11,11 +11,11 @@ import (
 // A concurrent reader finds nothing, or an item that the key had at some point during the call. It
 // never finds an older item or another key's. Meanwhile, the index grows to several segments and
 // pages, and shrinks again.
-func TestIndexReadWhileItChanges(t *testing.T) {
+func TestIndexConcurrentReads(t *testing.T) {
 	t.Parallel()
 	const (
-		n     = 2 * pageLen
-		tides = 3
+		n      = 2 * pageLen
+		cycles = 3
 	)
 	keys := make([]string, n)
 	for i := range keys {
@@ -35,14 +35,14 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 			defer first()
 			for random := rand.New(rand.NewPCG(1, r)); !stop.Load(); {
 				i := random.IntN(n)
-				least := written[i].Load()
+				minVersion := written[i].Load()
 				u := x.Get(keys[i])
 				if u == nil {
 					continue
 				}
 				first()
-				if string(u.Key) != keys[i] || u.Version < least {
-					t.Errorf("get %q: got version %d of %q, at least %d was there", keys[i], u.Version, u.Key, least)
+				if string(u.Key) != keys[i] || u.Version < minVersion {
+					t.Errorf("Get(%q) = version %d of %q, want at least version %d", keys[i], u.Version, u.Key, minVersion)
 					return
 				}
 			}
@@ -54,7 +54,7 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 		x.set(&item{Key: []byte(keys[i]), Version: version})
 		written[i].Store(version)
 	}
-	for tide := range tides {
+	for cycle := range cycles {
 		for _, i := range random.Perm(n) {
 			set(i)
 			set(random.IntN(n))
@@ -62,12 +62,12 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 		if err := x.check(); err != nil {
 			t.Error(err)
 		}
-		goes := n
-		if tide == 0 {
-			goes = pageLen + 100 // leave one page, almost full
-			found.Wait()         // the readers may start late
+		removals := n
+		if cycle == 0 {
+			removals = pageLen + 100 // leave one page, almost full
+			found.Wait()             // the readers may start late
 		}
-		for _, i := range random.Perm(n)[:goes] {
+		for _, i := range random.Perm(n)[:removals] {
 			x.Delete(keys[i])
 		}
 	}
@@ -76,11 +76,11 @@ func TestIndexReadWhileItChanges(t *testing.T) {
 }
 
 // A reader with a stale position gets nil.
-func TestRollOfWhatIsGone(t *testing.T) {
+func TestArrayStalePosition(t *testing.T) {
 	t.Parallel()
 	var r array[item]
 	if r.at(0) != nil {
-		t.Error("an empty roll has an update")
+		t.Error("at(0) of an empty array is not nil")
 	}
 	const n = 2*pageLen + pageLen/2
 	for range n {
@@ -90,14 +90,14 @@ func TestRollOfWhatIsGone(t *testing.T) {
 		r.pop()
 		for pos := uint32(r.count); pos < n; pos += pageLen / 4 {
 			if r.at(pos) != nil {
-				t.Fatalf("there is an update at pos %d of %d", pos, r.count)
+				t.Fatalf("at(%d) of an array of length %d is not nil", pos, r.count)
 			}
 		}
 	}
 }
 
 // Adding a page never overwrites an entry in a page list that a reader may still hold.
-func TestRollKeepsOldLists(t *testing.T) {
+func TestArrayKeepsOldPageLists(t *testing.T) {
 	t.Parallel()
 	var r array[item]
 	for range pageLen + 1 {
@@ -108,6 +108,6 @@ func TestRollKeepsOldLists(t *testing.T) {
 	r.pop()
 	r.push(&item{})
 	if &list[1][0] != last {
-		t.Error("a page was put into a list that is in use")
+		t.Error("push overwrote a page list that is still in use")
 	}
 }

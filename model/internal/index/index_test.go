@@ -40,14 +40,14 @@ func (x *Index[T, K]) check() error {
 		s := all[i].Load()
 		slots := len(all) >> s.depth
 		if s.depth < 0 || slots == 0 || i%slots != 0 {
-			return fmt.Errorf("a segment of depth %d at pos %d of %d", s.depth, i, len(all))
+			return fmt.Errorf("segment of depth %d is misaligned at slot %d of %d", s.depth, i, len(all))
 		}
 		for j := range slots {
 			if all[i+j].Load() != s {
-				return fmt.Errorf("a segment of depth %d lacks one of its slots from %d of %d on", s.depth, i, len(all))
+				return fmt.Errorf("segment of depth %d does not fill its slots, from %d of %d", s.depth, i, len(all))
 			}
 		}
-		count, passed := 0, make([]uint32, len(s.groups))
+		count, overflow := 0, make([]uint32, len(s.groups))
 		for j := range s.groups {
 			for k := range s.groups[j].entries {
 				e := s.groups[j].entries[k].Load()
@@ -57,30 +57,30 @@ func (x *Index[T, K]) check() error {
 				count++
 				h, pos := uint32(e>>32), uint32(e)
 				if int(pos) >= x.items.count || placed[pos] {
-					return fmt.Errorf("pos %d of %d, twice: %v", pos, x.items.count, int(pos) < x.items.count)
+					return fmt.Errorf("position %d of %d is out of range or repeated (repeated: %v)", pos, x.items.count, int(pos) < x.items.count)
 				}
 				placed[pos] = true
 				if o := all.at(h); o != s {
-					return fmt.Errorf("hash %x is in another segment than its own", h)
+					return fmt.Errorf("hash %x is in the wrong segment", h)
 				}
 				for at := s.home(h); at != j; at = s.next(at) {
-					passed[at]++
+					overflow[at]++
 				}
 			}
 		}
 		for j := range s.groups {
-			if got := s.groups[j].overflow.Load(); got != passed[j] {
-				return fmt.Errorf("group %d counts %d that passed, there are %d", j, got, passed[j])
+			if got := s.groups[j].overflow.Load(); got != overflow[j] {
+				return fmt.Errorf("group %d has overflow %d, want %d", j, got, overflow[j])
 			}
 		}
 		if count != s.count {
-			return fmt.Errorf("a segment counts %d entries, there are %d", s.count, count)
+			return fmt.Errorf("segment has count %d, want %d", s.count, count)
 		}
 		n += count
 		i += slots
 	}
 	if n != x.items.count {
-		return fmt.Errorf("%d entries are counted, there are %d", x.items.count, n)
+		return fmt.Errorf("index has length %d, want %d", x.items.count, n)
 	}
 	return nil
 }
@@ -88,67 +88,67 @@ func (x *Index[T, K]) check() error {
 // An index behaves like a Go map while ranges of keys are added and removed.
 func TestIndexAgainstMap(t *testing.T) {
 	t.Parallel()
-	const most = 4000
-	keys := make([]string, 2*most)
+	const limit = 4000
+	keys := make([]string, 2*limit)
 	for i := range keys {
 		keys[i] = fmt.Sprint(i)
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		x := testIndex{hasher: newHasher(rapid.Uint64().Draw(t, "seed"))}
-		slow := make([]*item, len(keys)) // indexed by the key's number, which is also the item's version
+		want := make([]*item, len(keys)) // indexed by the key's number, which is also the item's version
 		count := 0
 		for range rapid.IntRange(1, 4).Draw(t, "steps") {
 			sets := rapid.Bool().Draw(t, "sets")
-			from := rapid.IntRange(0, most).Draw(t, "from")
-			for i := range rapid.IntRange(0, most).Draw(t, "changes") {
+			from := rapid.IntRange(0, limit).Draw(t, "from")
+			for i := range rapid.IntRange(0, limit).Draw(t, "changes") {
 				i += from
 				key := keys[i]
 				x.Prefetch(key)
-				if slow[i] != nil {
+				if want[i] != nil {
 					count--
 				}
 				if sets {
-					slow[i] = &item{Key: []byte(key), Version: uint64(i)}
-					x.set(slow[i])
+					want[i] = &item{Key: []byte(key), Version: uint64(i)}
+					x.set(want[i])
 					count++
 				} else {
 					x.Delete(key)
-					slow[i] = nil
+					want[i] = nil
 				}
-				if got := x.Get(key); got != slow[i] {
-					t.Fatalf("get %q: got %v, want %v", key, got, slow[i])
+				if got := x.Get(key); got != want[i] {
+					t.Fatalf("get %q: got %v, want %v", key, got, want[i])
 				}
 			}
 			if err := x.check(); err != nil {
 				t.Fatal(err)
 			}
-			for i, u := range slow {
+			for i, u := range want {
 				if u != nil && x.Get(keys[i]) != u {
 					t.Fatalf("get %q: got %v, want %v", keys[i], x.Get(keys[i]), u)
 				}
 			}
 			n, seen := 0, make([]bool, len(keys))
 			for u := range x.All() {
-				if n++; seen[u.Version] || slow[u.Version] != u {
-					t.Fatalf("all has %q twice, or another one than %v", u.Key, slow[u.Version])
+				if n++; seen[u.Version] || want[u.Version] != u {
+					t.Fatalf("All yields %q twice, or an item other than %v", u.Key, want[u.Version])
 				}
 				seen[u.Version] = true
 			}
 			if n != count {
-				t.Fatalf("all has %d updates, want %d", n, count)
+				t.Fatalf("All yields %d items, want %d", n, count)
 			}
 		}
 	})
 }
 
 // Keys whose hashes are equal, or share a prefix or suffix, are found and take no extra memory.
-func TestIndexOfLikeHashes(t *testing.T) {
+func TestIndexCollisions(t *testing.T) {
 	t.Parallel()
 	const n = 3000
 	for name, hash := range map[string]func(i int) uint32{
 		"equal":       func(int) uint32 { return 1 },
-		"begin alike": func(i int) uint32 { return uint32(i) + 1 },
-		"end alike":   func(i int) uint32 { return uint32(i)<<16 | 1 },
+		"same prefix": func(i int) uint32 { return uint32(i) + 1 },
+		"same suffix": func(i int) uint32 { return uint32(i)<<16 | 1 },
 	} {
 		var x testIndex
 		all := make([]*item, n)
@@ -167,14 +167,14 @@ func TestIndexOfLikeHashes(t *testing.T) {
 			}
 		}
 		if slots := groups * groupSize; slots > 8*n || len(segments) > n/8 {
-			t.Errorf("%s: room for %d entries in %d slots, for %d", name, slots, len(segments), n)
+			t.Errorf("%s: capacity %d and %d directory slots are too many for %d items", name, slots, len(segments), n)
 		}
 		for i, u := range all {
 			if _, got := x.findHash(hash(i), string(u.Key)); got != u {
 				t.Fatalf("%s: %q is not found", name, u.Key)
 			}
 			if _, got := x.findHash(hash(i), "x"+string(u.Key)); got != nil {
-				t.Fatalf("%s: another key than %q is found", name, u.Key)
+				t.Fatalf("%s: a lookup of another key with the hash of %q found an item", name, u.Key)
 			}
 		}
 	}
@@ -204,18 +204,18 @@ func TestIndexHash(t *testing.T) {
 			}
 		}
 		for bit, k := range flips {
-			if most := tries * n; k < most/5 || k > most*4/5 {
-				t.Errorf("%d bytes: bit %d flips %d times of %d", n, bit, k, most)
+			if limit := tries * n; k < limit/5 || k > limit*4/5 {
+				t.Errorf("%d bytes: bit %d flips %d times of %d", n, bit, k, limit)
 			}
 		}
 		if same > 0 {
-			t.Errorf("%d bytes: another secret, the same hash", n)
+			t.Errorf("%d bytes: different seeds give the same hash", n)
 		}
 	}
 }
 
 // An entry takes about 20 bytes, and removing most or all entries releases most of the memory.
-func TestIndexGivesMemoryBack(t *testing.T) {
+func TestIndexReleasesMemory(t *testing.T) {
 	const n = 10_000
 	all := make([]item, n)
 	for i := range all {
@@ -235,8 +235,8 @@ func TestIndexGivesMemoryBack(t *testing.T) {
 		if held.items.count != stay {
 			t.Fatalf("%d entries, want %d", held.items.count, stay)
 		}
-		if most := full / 10; full < n*12 || full > n*32 || left > most {
-			t.Errorf("%d bytes with %d entries, %d when %d are left; at most %d", full, n, left, stay, most)
+		if limit := full / 10; full < n*12 || full > n*32 || left > limit {
+			t.Errorf("got %d bytes with %d entries and %d bytes with %d; want at most %d after the deletes", full, n, left, stay, limit)
 		}
 		if err := held.check(); err != nil {
 			t.Error(err)

@@ -9,17 +9,17 @@ import (
 
 // After any mix of adds, removes, and partial sorts, the sorted prefix is in key order and its
 // blocks are reasonably full.
-func TestSortedAgainstObvious(t *testing.T) {
+func TestOrderMatchesReference(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
-	for _, most := range []int{10, 5000} {
+	for _, limit := range []int{10, 5000} {
 		var x testIndex
 		var keys []string
 		for step := range 30_000 {
 			switch n := rng.Intn(100); {
 			case n < 2:
-				x.Sort(rng.Intn(2 * most))
-			case len(keys) > 0 && (len(keys) >= most || n < 40 || step > 20_000 && n < 80):
+				x.Sort(rng.Intn(2 * limit))
+			case len(keys) > 0 && (len(keys) >= limit || n < 40 || step > 20_000 && n < 80):
 				i := rng.Intn(len(keys))
 				x.Delete(keys[i])
 				keys[i] = keys[len(keys)-1]
@@ -52,7 +52,7 @@ func TestSortedAgainstObvious(t *testing.T) {
 			x.Delete(key)
 		}
 		if x.sorted().count != 0 || len(x.sorted().blocks) != 0 {
-			t.Errorf("%d positions in %d blocks are left of nothing", x.sorted().count, len(x.sorted().blocks))
+			t.Errorf("empty index has %d positions in %d blocks, want none", x.sorted().count, len(x.sorted().blocks))
 		}
 	}
 }
@@ -66,23 +66,23 @@ func checkSorted(t *testing.T, x *testIndex) {
 	if !slices.IsSortedFunc(positions, func(a, b uint32) int {
 		return slices.Compare(x.items.at(a).Key, x.items.at(b).Key)
 	}) {
-		t.Fatal("not in order")
+		t.Fatal("positions are not sorted by key")
 	}
-	if n, most := len(x.sorted().blocks), 2+len(positions)/(blockLen/16); n > most {
-		t.Errorf("%d blocks for %d positions, want at most %d", n, len(positions), most)
+	if n, limit := len(x.sorted().blocks), 2+len(positions)/(blockLen/16); n > limit {
+		t.Errorf("%d blocks for %d positions, want at most %d", n, len(positions), limit)
 	}
 	slices.Sort(positions)
 	for i, pos := range positions {
 		if int(pos) != i {
-			t.Fatalf("pos %d of %d is %d", i, len(positions), pos)
+			t.Fatalf("position %d of %d is %d; want each position once", i, len(positions), pos)
 		}
 	}
 	if len(positions) != x.sorted().count {
-		t.Errorf("%d positions, but it counts %d", len(positions), x.sorted().count)
+		t.Errorf("blocks hold %d positions, want %d", len(positions), x.sorted().count)
 	}
 }
 
-func TestSortedOf(t *testing.T) {
+func TestSnapshotSort(t *testing.T) {
 	t.Parallel()
 	var x testIndex
 	for i := range 5000 {
@@ -108,7 +108,7 @@ func TestSortedOf(t *testing.T) {
 }
 
 // BenchmarkSort sorts the keys of an index incrementally.
-func BenchmarkSorted(b *testing.B) {
+func BenchmarkSort(b *testing.B) {
 	for _, n := range []int{20_000, 200_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
 			var x testIndex

@@ -14,36 +14,36 @@ import (
 func TestTableAgainstMap(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		var fast Table[int]
-		slow := map[string]int{}
+		var table Table[int]
+		want := map[string]int{}
 		for step := range rapid.IntRange(1, 8).Draw(t, "steps") {
 			sets := rapid.Bool().Draw(t, "sets")
 			from := rapid.IntRange(0, 600).Draw(t, "from")
 			for i := range rapid.IntRange(0, 600).Draw(t, "changes") {
-				key, before := fmt.Sprint("key", from+i), len(fast.old)
+				key, before := fmt.Sprint("key", from+i), len(table.old)
 				if sets {
-					fast.Set(key, step)
-					slow[key] = step
+					table.Set(key, step)
+					want[key] = step
 				} else {
-					fast.Delete(key)
-					delete(slow, key)
+					table.Delete(key)
+					delete(want, key)
 				}
-				if before-len(fast.old) > migrateStep+1 {
-					t.Fatalf("%d entries moved at once, at most %d", before-len(fast.old), migrateStep+1)
+				if before-len(table.old) > migrateStep+1 {
+					t.Fatalf("%d entries moved at once, at most %d", before-len(table.old), migrateStep+1)
 				}
-				if v, ok := fast.Lookup(key); ok != sets || v != slow[key] || v != fast.Get(key) {
-					t.Fatalf("find %q: got %d %t, want %d %t", key, v, ok, slow[key], sets)
+				if v, ok := table.Lookup(key); ok != sets || v != want[key] || v != table.Get(key) {
+					t.Fatalf("find %q: got %d %t, want %d %t", key, v, ok, want[key], sets)
 				}
 			}
-			if got := maps.Collect(fast.All()); !maps.Equal(got, slow) || fast.Len() != len(slow) {
-				t.Fatalf("got %d entries %v, want %v", fast.Len(), got, slow)
+			if got := maps.Collect(table.All()); !maps.Equal(got, want) || table.Len() != len(want) {
+				t.Fatalf("got %d entries %v, want %v", table.Len(), got, want)
 			}
 		}
 	})
 }
 
 // Removing most or all entries releases most of the memory.
-func TestTableGivesMemoryBack(t *testing.T) {
+func TestTableReleasesMemory(t *testing.T) {
 	const n = 10_000
 	key := make([]string, n)
 	for i := range key {
@@ -63,8 +63,8 @@ func TestTableGivesMemoryBack(t *testing.T) {
 		if held.Len() != stay {
 			t.Fatalf("%d entries, want %d", held.Len(), stay)
 		}
-		if most := full / 10; full < n*24 || left > most {
-			t.Errorf("%d bytes with %d entries, %d when %d are left; at most %d", full, n, left, stay, most)
+		if limit := full / 10; full < n*24 || left > limit {
+			t.Errorf("got %d bytes with %d entries and %d bytes with %d; want at most %d after the deletes", full, n, left, stay, limit)
 		}
 		runtime.KeepAlive(&held)
 	}

@@ -66,12 +66,12 @@ func (d *differ[D]) compare(old, now *node[D]) {
 		return
 	}
 	s := old.span()
-	var t tree[D]
+	var t mutator[D]
 	before, rest := t.split(now, s.begin())
-	there, after := t.split(rest, s.end())
+	overlap, after := t.split(rest, s.end())
 	d.compare(old.left, before)
-	there.walk(0, func(n Span[D]) bool {
-		if n.Run.Place != s.Run.Place || !d.same(s.Run, n.Run) {
+	overlap.walk(0, func(n Span[D]) bool {
+		if n.Run.Path != s.Run.Path || !d.same(s.Run, n.Run) {
 			d.add(n)
 			return true
 		}

@@ -4,8 +4,8 @@ import "iter"
 
 // Run is an immutable group of consecutive elements that share a path.
 type Run[D any] struct {
-	Place string
-	Data  D // the elements
+	Path string
+	Data D // the elements
 }
 
 // Span is the elements [From, To) of a run.
@@ -18,29 +18,29 @@ type Span[D any] struct {
 func (s Span[D]) Len() int { return s.To - s.From }
 
 // begin returns the boundary before s.
-func (s Span[D]) begin() cut { return cut{Position: Position{s.Run.Place, s.From}} }
+func (s Span[D]) begin() boundary { return boundary{pos: Position{s.Run.Path, s.From}} }
 
 // end returns the boundary after s.
-func (s Span[D]) end() cut { return cut{Position{s.Run.Place, s.To - 1}, true} }
+func (s Span[D]) end() boundary { return boundary{Position{s.Run.Path, s.To - 1}, true} }
 
 // at returns the offset of the first element of s after c, or s.To if there is none.
-func (s Span[D]) at(c cut) int { return min(max(c.in(s.Run.Place), s.From), s.To) }
+func (s Span[D]) at(c boundary) int { return min(max(c.firstAfter(s.Run.Path), s.From), s.To) }
 
 // List is an ordered list of spans, with cheap copy-on-write snapshots. The zero value is empty.
 type List[D any] struct {
-	root *node[D]
-	age  uint32
-	seed uint32
+	root       *node[D]
+	generation uint32
+	seed       uint32
 }
 
 // Freeze must be called after l is copied and before it is next changed. The copy is then
 // unaffected by changes to l, and may be read concurrently with them.
-func (l *List[D]) Freeze() { l.age++ }
+func (l *List[D]) Freeze() { l.generation++ }
 
 // Insert adds the elements of s, which must not be in the list yet. If two runs have the same path,
 // one's elements must be a prefix of the other's.
-func (l *List[D]) Show(s Span[D]) {
-	t := l.tree()
+func (l *List[D]) Insert(s Span[D]) {
+	t := l.mutator()
 	before, rest := t.split(l.root, s.begin())
 	for s.From < s.To {
 		part := s
@@ -50,7 +50,7 @@ func (l *List[D]) Show(s Span[D]) {
 		if longer := t.extend(before, part); longer != nil {
 			before = longer
 		} else {
-			before = t.merge(before, t.node(part, l.nextRank(), nil, nil))
+			before = t.merge(before, t.node(part, l.nextPriority(), nil, nil))
 		}
 		if s.From = part.To; s.From < s.To { // other runs lie between the elements of s
 			var between *node[D]
@@ -62,8 +62,8 @@ func (l *List[D]) Show(s Span[D]) {
 }
 
 // Remove removes the elements of s, which must all be in the list.
-func (l *List[D]) Hide(s Span[D]) {
-	t := l.tree()
+func (l *List[D]) Remove(s Span[D]) {
+	t := l.mutator()
 	for s.From < s.To {
 		before, rest := t.split(l.root, s.begin())
 		k := min(rest.first().Len(), s.Len())
@@ -73,10 +73,10 @@ func (l *List[D]) Hide(s Span[D]) {
 }
 
 // mutator returns a mutator that modifies only nodes that no copy of l shares.
-func (l *List[D]) tree() tree[D] { return tree[D]{l.age + 1} }
+func (l *List[D]) mutator() mutator[D] { return mutator[D]{l.generation + 1} }
 
 // nextPriority returns a pseudorandom treap priority (xorshift).
-func (l *List[D]) nextRank() uint32 {
+func (l *List[D]) nextPriority() uint32 {
 	if l.seed == 0 {
 		l.seed = 2463534242
 	}
@@ -87,7 +87,7 @@ func (l *List[D]) nextRank() uint32 {
 }
 
 // Identical reports whether one list is a copy of the other and neither has changed since.
-func (l List[D]) Is(o List[D]) bool { return l.root == o.root }
+func (l List[D]) Identical(o List[D]) bool { return l.root == o.root }
 
 // Len returns the number of elements.
 func (l List[D]) Len() int { return l.root.len() }
@@ -107,15 +107,15 @@ func (l List[D]) Position(index int) Position {
 		return Position{}
 	}
 	s := l.At(index)
-	return Position{s.Run.Place, s.From}
+	return Position{s.Run.Path, s.From}
 }
 
 // CountThrough returns the number of elements at or before p, which need not be in the list.
-func (l List[D]) Through(p Position) int {
+func (l List[D]) CountThrough(p Position) int {
 	if p == (Position{}) {
 		return 0
 	}
-	c, count := cut{p, true}, 0
+	c, count := boundary{p, true}, 0
 	for n := l.root; n != nil; {
 		s := n.span()
 		switch at := s.at(c); at {

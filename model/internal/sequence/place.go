@@ -8,7 +8,7 @@ import (
 )
 
 // MaxRunLen is the maximum number of elements in a run. An element's offset fits in a byte.
-const MaxCount = 256
+const MaxRunLen = 256
 
 // A path leads from the root of the tree to a run. Each level identifies a run by its author and
 // the version of the update that inserted it. Every level but the last also names the element of
@@ -40,7 +40,7 @@ const (
 )
 
 // ErrInvalidPath is returned by Check.
-var ErrPlace = errors.New("sequence: no place")
+var ErrInvalidPath = errors.New("sequence: invalid path")
 
 // level is one level of a path.
 type level struct {
@@ -51,35 +51,35 @@ type level struct {
 
 // parseLevel parses the level at offset at, given the previous level's author. It returns false if
 // the level is missing or malformed.
-func next(place string, at int, before Author) (l level, ok bool) {
+func parseLevel(path string, at int, before Author) (l level, ok bool) {
 	switch {
-	case at >= len(place):
+	case at >= len(path):
 		return l, false
-	case place[at] == 0:
+	case path[at] == 0:
 		l.author, l.begin = before, at+1
-	case at+authorSize <= len(place):
-		copy(l.author[:], place[at:])
+	case at+authorSize <= len(path):
+		copy(l.author[:], path[at:])
 		l.begin = at + authorSize
 	default:
 		return l, false
 	}
-	if l.begin >= len(place) || l.author == (Author{}) {
+	if l.begin >= len(path) || l.author == (Author{}) {
 		return l, false
 	}
-	l.end = l.begin + numberSize(place[l.begin])
-	return l, l.end <= len(place)
+	l.end = l.begin + numberSize(path[l.begin])
+	return l, l.end <= len(path)
 }
 
 // parseLevels returns the levels of path.
-func levels(place string) []level {
+func parseLevels(path string) []level {
 	var all []level
 	var l level
-	for ok := true; ok && l.end < len(place); {
+	for ok := true; ok && l.end < len(path); {
 		at := l.end
 		if at > 0 {
 			at += 2
 		}
-		if l, ok = next(place, at, l.author); ok {
+		if l, ok = parseLevel(path, at, l.author); ok {
 			all = append(all, l)
 		}
 	}
@@ -87,18 +87,18 @@ func levels(place string) []level {
 }
 
 // Check returns ErrInvalidPath if path is malformed.
-func Check(place string) error {
+func Check(path string) error {
 	var l level
 	for at := 0; ; at = l.end + 2 {
 		var ok bool
-		if l, ok = next(place, at, l.author); !ok {
-			return ErrPlace
+		if l, ok = parseLevel(path, at, l.author); !ok {
+			return ErrInvalidPath
 		}
-		if l.end == len(place) {
+		if l.end == len(path) {
 			return nil
 		}
-		if l.end+2 > len(place) || place[l.end+1] != left && place[l.end+1] != right {
-			return ErrPlace
+		if l.end+2 > len(path) || path[l.end+1] != left && path[l.end+1] != right {
+			return ErrInvalidPath
 		}
 	}
 }
@@ -137,7 +137,7 @@ func numberSize(first byte) int {
 }
 
 // decodeNumber returns the absolute value of the number encoded in b.
-func number(b string) uint64 {
+func decodeNumber(b string) uint64 {
 	var flip byte
 	if b[0] < 0x80 {
 		flip = 0xff
@@ -155,44 +155,44 @@ func number(b string) uint64 {
 // Position identifies an element by its run's path and its offset in that run. The zero value
 // identifies no element.
 type Position struct {
-	Place   string
+	Path    string
 	Element int
 }
 
 // boundary is a point between elements: just before a position, or just after it.
-type cut struct {
-	Position
+type boundary struct {
+	pos   Position
 	after bool
 }
 
 // firstAfter returns the offset of the first element after c in the run with the given path, or
 // MaxRunLen if there is none.
-func (c cut) in(place string) int {
-	n := min(len(place), len(c.Place))
-	switch order := strings.Compare(place[:n], c.Place[:n]); {
+func (c boundary) firstAfter(path string) int {
+	n := min(len(path), len(c.pos.Path))
+	switch order := strings.Compare(path[:n], c.pos.Path[:n]); {
 	case order < 0:
-		return MaxCount
+		return MaxRunLen
 	case order > 0:
 		return 0
-	case len(place) == len(c.Place):
+	case len(path) == len(c.pos.Path):
 		if c.after {
-			return c.Element + 1
+			return c.pos.Element + 1
 		}
-		return c.Element
-	case len(place) < len(c.Place): // c lies under an element of the run
-		if c.Place[n+1] == left {
-			return int(c.Place[n])
+		return c.pos.Element
+	case len(path) < len(c.pos.Path): // c lies under an element of the run
+		if c.pos.Path[n+1] == left {
+			return int(c.pos.Path[n])
 		}
-		return int(c.Place[n]) + 1
+		return int(c.pos.Path[n]) + 1
 	}
-	if on := int(place[n]); on < c.Element || on == c.Element && place[n+1] == left {
-		return MaxCount
+	if on := int(path[n]); on < c.pos.Element || on == c.pos.Element && path[n+1] == left {
+		return MaxRunLen
 	}
 	return 0
 }
 
 // less reports whether p comes before o. Neither may be zero.
-func (p Position) less(o Position) bool { return cut{Position: o}.in(p.Place) > p.Element }
+func (p Position) less(o Position) bool { return boundary{pos: o}.firstAfter(p.Path) > p.Element }
 
 // IsBetween reports whether p lies strictly between two positions. A zero position is unbounded.
 func (p Position) IsBetween(after, before Position) bool {

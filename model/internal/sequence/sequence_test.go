@@ -29,11 +29,11 @@ func (d *doc) text() string {
 func (d *doc) insert(as Author, at int, text string) *Run[string] {
 	d.version++
 	slot := d.between(d.list.Position(at-1), d.list.Position(at), as, d.version)
-	r := &Run[string]{slot.Place(d.version), text}
-	if err := Check(r.Place); err != nil {
-		d.t.Fatalf("%x: %v", r.Place, err)
+	r := &Run[string]{slot.Path(d.version), text}
+	if err := Check(r.Path); err != nil {
+		d.t.Fatalf("%x: %v", r.Path, err)
 	}
-	d.list.Show(Span[string]{r, 0, len(text)})
+	d.list.Insert(Span[string]{r, 0, len(text)})
 	d.want = slices.Insert(d.want, at, []rune(text)...)
 	return r
 }
@@ -42,7 +42,7 @@ func (d *doc) remove(at, n int) {
 	for n > 0 {
 		s := d.list.At(at)
 		s.To = min(s.To, s.From+n)
-		d.list.Hide(s)
+		d.list.Remove(s)
 		d.want = slices.Delete(d.want, at, at+s.Len())
 		n -= s.Len()
 	}
@@ -85,7 +85,7 @@ func TestEdits(t *testing.T) {
 				got = slices.Replace(got, e.At, e.At+e.Removed, added...)
 			}
 			if string(got) != d.text() {
-				t.Fatalf("seed %d: %q changed to %q, the edits make it %q", seed, was, d.text(), string(got))
+				t.Fatalf("seed %d: %q changed to %q, but Diff's edits produce %q", seed, was, d.text(), string(got))
 			}
 			old, was = d.list, d.text()
 			d.list.Freeze()
@@ -102,24 +102,24 @@ func TestPositions(t *testing.T) {
 		d.insert(authors[rng.IntN(4)], rng.IntN(len(d.want)+1), "abcd"[:1+rng.IntN(4)])
 	}
 	for i := range d.want {
-		if got := d.list.Through(d.list.Position(i)); got != i+1 {
-			t.Fatalf("%d elements up to that with index %d", got, i)
+		if got := d.list.CountThrough(d.list.Position(i)); got != i+1 {
+			t.Fatalf("CountThrough = %d for index %d, want the index plus 1", got, i)
 		}
 	}
 	p, before := d.list.Position(200), d.list
 	d.list.Freeze()
 	d.remove(150, 100)
-	if got := d.list.Through(p); got != 150 {
-		t.Errorf("an element with index 200 is gone, and 50 before it: %d elements up to there, want 150", got)
+	if got := d.list.CountThrough(p); got != 150 {
+		t.Errorf("CountThrough of a removed element = %d, want 150", got)
 	}
-	if got := before.Through(p); got != 201 {
-		t.Errorf("a copy of the list has changed: %d elements up to there", got)
+	if got := before.CountThrough(p); got != 201 {
+		t.Errorf("CountThrough in an earlier copy = %d, want 201", got)
 	}
-	if got := d.list.Through(Position{}); got != 0 {
-		t.Errorf("%d elements up to the beginning", got)
+	if got := d.list.CountThrough(Position{}); got != 0 {
+		t.Errorf("CountThrough of the zero Position = %d, want 0", got)
 	}
 	if d.list.Position(-1) != (Position{}) || d.list.Position(len(d.want)) != (Position{}) {
-		t.Error("there are positions beside the list")
+		t.Error("Position of an index out of range is not zero")
 	}
 }
 
@@ -138,8 +138,8 @@ func TestAnyOrder(t *testing.T) {
 		rng.Shuffle(len(runs), func(i, j int) { runs[i], runs[j] = runs[j], runs[i] })
 		for _, r := range runs {
 			k := rng.IntN(len(r.Data) + 1)
-			other.list.Show(Span[string]{r, k, len(r.Data)})
-			other.list.Show(Span[string]{r, 0, k})
+			other.list.Insert(Span[string]{r, k, len(r.Data)})
+			other.list.Insert(Span[string]{r, 0, k})
 		}
 		if got, want := other.text(), d.text(); got != want {
 			t.Fatalf("seed %d: got  %q\nwant %q", seed, got, want)
@@ -167,7 +167,7 @@ func interleaved(t *testing.T, seed uint64, between func(after, before Position,
 			text := strings.Repeat(string(rune('a'+i)), 1+rng.IntN(3))
 			r := d.insert(a, at+rng.IntN(n+1), text)
 			n += len(text)
-			merged.list.Show(Span[string]{r, 0, len(text)})
+			merged.list.Insert(Span[string]{r, 0, len(text)})
 		}
 		passages = append(passages, string(d.want[at:at+n]))
 	}
@@ -191,18 +191,18 @@ func TestNoInterleaving(t *testing.T) {
 
 // interleaved catches a faulty strategy that always continues beside the left neighbor if the
 // author wrote it. That neighbor may be old, and others may have inserted after it since.
-func TestInterleavingIsNoticed(t *testing.T) {
+func TestInterleavingIsDetected(t *testing.T) {
 	t.Parallel()
 	between := func(after, before Position, a Author, version uint64) Slot {
-		lefts := levels(after.Place)
-		if latest(after.Place, lefts, a) == 0 || hangsOn(before, after, right) {
+		lefts := parseLevels(after.Path)
+		if versionBy(after.Path, lefts, a) == 0 || isDescendant(before, after, right) {
 			return Between(after, before, a, version)
 		}
-		beside := Slot{parent: after.Place[:lefts[len(lefts)-1].begin]}
-		if (Position{Place: beside.Place(version)}).IsBetween(after, before) {
-			return beside
+		siblings := Slot{prefix: after.Path[:lefts[len(lefts)-1].begin]}
+		if (Position{Path: siblings.Path(version)}).IsBetween(after, before) {
+			return siblings
 		}
-		return hang(after, lefts, right, a)
+		return childSlot(after, lefts, right, a)
 	}
 	for seed := range uint64(2000) {
 		if passage, text := interleaved(t, seed, between); passage != "" {
@@ -210,18 +210,18 @@ func TestInterleavingIsNoticed(t *testing.T) {
 			return
 		}
 	}
-	t.Error("nothing was found")
+	t.Error("no interleaving was found, want the faulty strategy to be caught")
 }
 
 // Paths stay short under common editing patterns, with any number of authors.
-func TestPlacesStayShort(t *testing.T) {
+func TestPathsStayShort(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(4, 4))
 	const n = 3000
 	for _, tt := range []struct {
-		name string
-		at   func(i, length int) int
-		most int // bytes
+		name   string
+		at     func(i, length int) int
+		maxLen int // bytes
 	}{
 		{"append", func(_, length int) int { return length }, 60},
 		{"prepend", func(int, int) int { return 0 }, 60},
@@ -229,15 +229,15 @@ func TestPlacesStayShort(t *testing.T) {
 		{"before the last ones", func(i, length int) int { return max(length-9, 0) }, 80},
 		{"anywhere", func(_, length int) int { return rng.IntN(length + 1) }, 400},
 	} {
-		for _, who := range []int{1, 2, 4} {
+		for _, numAuthors := range []int{1, 2, 4} {
 			d := &doc{t: t, between: Between}
 			longest := 0
 			for i := range n {
-				longest = max(longest, len(d.insert(authors[i%who], tt.at(i, len(d.want)), "x").Place))
+				longest = max(longest, len(d.insert(authors[i%numAuthors], tt.at(i, len(d.want)), "x").Path))
 			}
-			t.Logf("%s, %d authors: the longest of %d places has %d bytes", tt.name, who, n, longest)
-			if longest > tt.most {
-				t.Errorf("%s, %d authors: a place has %d bytes, want at most %d", tt.name, who, longest, tt.most)
+			t.Logf("%s, %d authors: the longest of %d paths has %d bytes", tt.name, numAuthors, n, longest)
+			if longest > tt.maxLen {
+				t.Errorf("%s, %d authors: a path has %d bytes, want at most %d", tt.name, numAuthors, longest, tt.maxLen)
 			}
 		}
 	}
@@ -260,7 +260,7 @@ func TestShorten(t *testing.T) {
 			after, before, version := d.list.Position(at-1), d.list.Position(at), d.version+1
 			long, short := Between(after, before, author, version), shortened(after, before, author, version)
 			if short.Len() > long.Len() || !short.fits(after, before, version) || !short.fits(after, before, version+1000) {
-				t.Fatalf("seed %d: between %x and %x, slot %x was shortened to %x", seed, after, before, long.parent, short.parent)
+				t.Fatalf("seed %d: between %x and %x, slot %x was shortened to %x", seed, after, before, long.prefix, short.prefix)
 			}
 			if short.Len() < long.Len() {
 				shorter++
@@ -268,7 +268,7 @@ func TestShorten(t *testing.T) {
 			if d.between = Between; rng.IntN(3) == 0 {
 				d.between = shortened
 			}
-			d.insert(author, at, strings.Repeat(string(rune('a'+rng.IntN(26))), []int{1, 1, 1, 2, 3, MaxCount}[rng.IntN(6)]))
+			d.insert(author, at, strings.Repeat(string(rune('a'+rng.IntN(26))), []int{1, 1, 1, 2, 3, MaxRunLen}[rng.IntN(6)]))
 			at = rng.IntN(len(d.want))
 			d.remove(at, rng.IntN(len(d.want)-at)/2)
 			d.check()
@@ -282,13 +282,13 @@ func TestShorten(t *testing.T) {
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	a := string(authors[0][:])
-	one := Slot{parent: a}.Place(1)
-	for place, ok := range map[string]bool{
+	one := Slot{prefix: a}.Path(1)
+	for path, ok := range map[string]bool{
 		"": false, a: false, one: true, "\x00\x81": false, one + "\x00": false, one + "\x00\x01": false, one + "\x05\x01\x00\x81": true,
 		one + "\x05\x02\x00\x81": false, one + "\x05\x00\x00\xc2\x01": false, one + "\x05\x00\x00\xff": false, one + "\x05\x00" + a[:3]: false,
 	} {
-		if got := Check(place) == nil; got != ok {
-			t.Errorf("Check(%x) = %v, want ok %v", place, Check(place), ok)
+		if got := Check(path) == nil; got != ok {
+			t.Errorf("Check(%x) = %v, want ok %v", path, Check(path), ok)
 		}
 	}
 }
@@ -299,13 +299,13 @@ func TestNumbers(t *testing.T) {
 	numbers := []int64{-1 << 62, -1 << 40, -65536, -65535, -256, -255, -64, -63, -2, -1, 1, 2, 63, 64, 255, 256, 65535, 65536, 1 << 40, 1 << 62}
 	for i, n := range numbers[1:] {
 		a, b := appendNumber(nil, numbers[i]), appendNumber(nil, n)
-		if string(a) >= string(b) || numberSize(b[0]) != len(b) || number(string(b)) != uint64(max(n, -n)) {
-			t.Errorf("%d is %x, %d is %x", numbers[i], a, n, b)
+		if string(a) >= string(b) || numberSize(b[0]) != len(b) || decodeNumber(string(b)) != uint64(max(n, -n)) {
+			t.Errorf("%d encodes as %x and %d as %x, want ascending order and a round trip", numbers[i], a, n, b)
 		}
 	}
 }
 
-func BenchmarkShow(b *testing.B) {
+func BenchmarkInsert(b *testing.B) {
 	for _, n := range []int{1_000, 100_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			rng := rand.New(rand.NewPCG(1, 1))
@@ -314,12 +314,12 @@ func BenchmarkShow(b *testing.B) {
 				d.version++
 				at := rng.IntN(d.list.Len() + 1)
 				slot := Between(d.list.Position(at-1), d.list.Position(at), authors[0], d.version)
-				d.list.Show(Span[string]{&Run[string]{slot.Place(d.version), "xy"}, 0, 2})
+				d.list.Insert(Span[string]{&Run[string]{slot.Path(d.version), "xy"}, 0, 2})
 			}
 			for b.Loop() {
 				s := d.list.At(rng.IntN(d.list.Len()))
-				d.list.Hide(s)
-				d.list.Show(s)
+				d.list.Remove(s)
+				d.list.Insert(s)
 			}
 		})
 	}

@@ -5,8 +5,8 @@ type node[D any] struct {
 	left, right *node[D]
 	run         *Run[D]
 	count       int // number of elements in the subtree
-	rank        uint32
-	age         uint32 // generation of the mutator that created the node
+	priority    uint32
+	generation  uint32 // generation of the mutator that created the node
 	from, last  uint8
 }
 
@@ -46,16 +46,16 @@ func (n *node[D]) walk(index int, yield func(Span[D]) bool) bool {
 
 // mutator edits trees. It modifies the nodes of its own generation in place, and copies all others.
 // Generation 0 copies every node.
-type tree[D any] struct{ age uint32 }
+type mutator[D any] struct{ generation uint32 }
 
-func (t tree[D]) node(s Span[D], rank uint32, left, right *node[D]) *node[D] {
-	return &node[D]{left, right, s.Run, left.len() + s.Len() + right.len(), rank, t.age, uint8(s.From), uint8(s.To - 1)}
+func (t mutator[D]) node(s Span[D], priority uint32, left, right *node[D]) *node[D] {
+	return &node[D]{left, right, s.Run, left.len() + s.Len() + right.len(), priority, t.generation, uint8(s.From), uint8(s.To - 1)}
 }
 
 // update returns n, or a copy of n, with the given span and children.
-func (t tree[D]) with(n *node[D], s Span[D], left, right *node[D]) *node[D] {
-	if n.age != t.age || t.age == 0 {
-		return t.node(s, n.rank, left, right)
+func (t mutator[D]) update(n *node[D], s Span[D], left, right *node[D]) *node[D] {
+	if n.generation != t.generation || t.generation == 0 {
+		return t.node(s, n.priority, left, right)
 	}
 	n.left, n.right, n.run, n.from, n.last = left, right, s.Run, uint8(s.From), uint8(s.To-1)
 	n.count = left.len() + s.Len() + right.len()
@@ -63,7 +63,7 @@ func (t tree[D]) with(n *node[D], s Span[D], left, right *node[D]) *node[D] {
 }
 
 // split returns the trees before and after c. It leaves subtrees that lie on one side unchanged.
-func (t tree[D]) split(n *node[D], c cut) (before, rest *node[D]) {
+func (t mutator[D]) split(n *node[D], c boundary) (before, rest *node[D]) {
 	if n == nil {
 		return nil, nil
 	}
@@ -73,58 +73,58 @@ func (t tree[D]) split(n *node[D], c cut) (before, rest *node[D]) {
 		if before, rest = t.split(n.left, c); before == nil {
 			return nil, n
 		}
-		return before, t.with(n, s, rest, n.right)
+		return before, t.update(n, s, rest, n.right)
 	case s.To:
 		if before, rest = t.split(n.right, c); rest == nil {
 			return n, nil
 		}
-		return t.with(n, s, n.left, before), rest
+		return t.update(n, s, n.left, before), rest
 	default:
-		rest = t.node(Span[D]{s.Run, at, s.To}, n.rank, nil, n.right)
-		return t.with(n, Span[D]{s.Run, s.From, at}, n.left, nil), rest
+		rest = t.node(Span[D]{s.Run, at, s.To}, n.priority, nil, n.right)
+		return t.update(n, Span[D]{s.Run, s.From, at}, n.left, nil), rest
 	}
 }
 
 // merge concatenates two trees.
-func (t tree[D]) merge(a, b *node[D]) *node[D] {
+func (t mutator[D]) merge(a, b *node[D]) *node[D] {
 	switch {
 	case a == nil:
 		return b
 	case b == nil:
 		return a
-	case a.rank >= b.rank:
-		return t.with(a, a.span(), a.left, t.merge(a.right, b))
+	case a.priority >= b.priority:
+		return t.update(a, a.span(), a.left, t.merge(a.right, b))
 	}
-	return t.with(b, b.span(), t.merge(a, b.left), b.right)
+	return t.update(b, b.span(), t.merge(a, b.left), b.right)
 }
 
 // withoutFirst removes the first k elements, which must all be in the first span.
-func (t tree[D]) withoutFirst(n *node[D], k int) *node[D] {
+func (t mutator[D]) withoutFirst(n *node[D], k int) *node[D] {
 	s := n.span()
 	if n.left != nil {
-		return t.with(n, s, t.withoutFirst(n.left, k), n.right)
+		return t.update(n, s, t.withoutFirst(n.left, k), n.right)
 	}
 	if s.From += k; s.From == s.To {
 		return n.right
 	}
-	return t.with(n, s, nil, n.right)
+	return t.update(n, s, nil, n.right)
 }
 
 // extend appends more to the last span of n. It returns nil unless more directly follows that span
 // in the same run.
-func (t tree[D]) extend(n *node[D], more Span[D]) *node[D] {
+func (t mutator[D]) extend(n *node[D], more Span[D]) *node[D] {
 	if n == nil {
 		return nil
 	}
 	s := n.span()
 	if n.right != nil {
 		if longer := t.extend(n.right, more); longer != nil {
-			return t.with(n, s, n.left, longer)
+			return t.update(n, s, n.left, longer)
 		}
 		return nil
 	}
-	if s.To != more.From || s.Run.Place != more.Run.Place {
+	if s.To != more.From || s.Run.Path != more.Run.Path {
 		return nil
 	}
-	return t.with(n, Span[D]{more.Run, s.From, more.To}, n.left, nil)
+	return t.update(n, Span[D]{more.Run, s.From, more.To}, n.left, nil)
 }

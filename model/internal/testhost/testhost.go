@@ -15,19 +15,19 @@ import (
 // Host is a [model.Host] for one space, without a network. It issues updates and applies them to
 // its model immediately.
 type Host struct {
-	Mu      sync.RWMutex
-	Model   model.Model
-	Replica clock.Replica
-	Version clock.Version
-	HLC     clock.HLC
-	Log     []*model.Update // all updates issued or received
-	expiredThrough    clock.Timestamp // expiry time of the last update passed to Expire
+	Mu             sync.RWMutex
+	Model          model.Model
+	Replica        clock.Replica
+	Version        clock.Version
+	HLC            clock.HLC
+	Log            []*model.Update // all updates issued or received
+	expiredThrough clock.Timestamp // expiry time of the last update passed to Expire
 
 	Superseded map[*model.Update]bool
 	Err        error // if not nil, Write fails with this error
 	Waits      bool  // the wait argument of the last Write
 	Watches    []model.Watcher
-	OnWatch      func() // if not nil, called after a watch has started
+	OnWatch    func() // if not nil, called after a watch has started
 }
 
 // New returns a host for m that writes as replica a/1. It does not bind m.

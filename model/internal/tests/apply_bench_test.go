@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"encoding/binary"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -20,20 +20,20 @@ func BenchmarkApply(b *testing.B) {
 		write func(m model.Handle, i int) error
 	}{
 		{"Map", func() model.Handle { return new(model.Map[[]byte]) }, func(m model.Handle, i int) error {
-			return m.(*model.Map[[]byte]).Set(ctx, key(i), binary.BigEndian.AppendUint64(nil, uint64(i)))
+			return m.(*model.Map[[]byte]).Set(ctx, benchKey(i), binary.BigEndian.AppendUint64(nil, uint64(i)))
 		}},
 		{"Counter", func() model.Handle { return new(model.Counter) }, func(m model.Handle, i int) error {
-			return m.(*model.Counter).Add(ctx, key(i), int64(i%7)-2)
+			return m.(*model.Counter).Add(ctx, benchKey(i), int64(i%7)-2)
 		}},
 		{"Set", func() model.Handle { return new(model.Set[string]) }, func(m model.Handle, i int) error {
 			if s := m.(*model.Set[string]); i%5 == 0 {
-				return s.Remove(ctx, "set", key(i))
+				return s.Remove(ctx, "set", benchKey(i))
 			} else {
-				return s.Add(ctx, "set", key(i))
+				return s.Add(ctx, "set", benchKey(i))
 			}
 		}},
 		{"Register", func() model.Handle { return new(model.Register[int]) }, func(m model.Handle, i int) error {
-			return m.(*model.Register[int]).Set(ctx, key(i), i)
+			return m.(*model.Register[int]).Set(ctx, benchKey(i), i)
 		}},
 		{"Log", func() model.Handle { return new(model.Log[int]) }, func(m model.Handle, i int) error {
 			if l := m.(*model.Log[int]); i%5000 == 0 {
@@ -47,7 +47,7 @@ func BenchmarkApply(b *testing.B) {
 		}},
 	} {
 		b.Run(bb.name, func(b *testing.B) {
-			updates := written(b, bb.fresh, bb.write)
+			updates := benchUpdates(b, bb.fresh, bb.write)
 			b.ReportAllocs()
 			for n := 0; b.Loop(); n++ {
 				b.StopTimer()
@@ -71,11 +71,11 @@ const (
 
 var ctx = context.Background()
 
-func key(i int) string { return fmt.Sprint("key/", i%benchKeys) }
+func benchKey(i int) string { return fmt.Sprint("key/", i%benchKeys) }
 
 // benchUpdates returns the updates of nodes that occasionally sync with each other, in the order in
 // which another node receives them.
-func written(b *testing.B, fresh func() model.Handle, write func(m model.Handle, i int) error) []*model.Update {
+func benchUpdates(b *testing.B, fresh func() model.Handle, write func(m model.Handle, i int) error) []*model.Update {
 	b.Helper()
 	var hosts [benchNodes]*testhost.Host
 	for i := range hosts {

@@ -1,9 +1,9 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"encoding/json"
 	"errors"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"reflect"
 	"slices"
@@ -48,25 +48,25 @@ func TestDefaultCodec(t *testing.T) {
 
 // Where a map is expected, an extension with an invalid payload is rejected, because the payload
 // could claim any size.
-func TestExtensionsAreNoMaps(t *testing.T) {
+func TestExtensionIsNotReadAsMap(t *testing.T) {
 	t.Parallel()
 	const (
-		vast = "\xd7\x30\x8ed\x00\xdd\xdd\xdd\xdd\xdd" // a map that holds an array of 3.7 billion elements
-		deep = "\xc7\x0d\x05\x81\xa1a" + vast
+		huge = "\xd7\x30\x8ed\x00\xdd\xdd\xdd\xdd\xdd" // a map that holds an array of 3.7 billion elements
+		deep = "\xc7\x0d\x05\x81\xa1a" + huge
 	)
-	refused[map[string]any](t, vast)
-	refused[map[string]map[string]any](t, "\x81\xa1a"+vast)
-	refused[[]map[any]any](t, "\x91"+vast)
-	refused[order](t, "\x81\xa5Lines"+vast)
-	refused[map[string]map[string]any](t, deep)
+	checkUndecodable[map[string]any](t, huge)
+	checkUndecodable[map[string]map[string]any](t, "\x81\xa1a"+huge)
+	refused[[]map[any]any](t, "\x91"+huge)
+	checkUndecodable[order](t, "\x81\xa5Lines"+huge)
+	checkUndecodable[map[string]map[string]any](t, deep)
 }
 
-func refused[V any](t *testing.T, stored string) {
+func checkUndecodable[V any](t *testing.T, stored string) {
 	t.Helper()
 	var m model.Map[V]
 	testhost.Attach(&m).Receive(update("b", 1, 1, "k", stored))
 	if v, ok := m.Get("k"); ok {
-		t.Errorf("%x is %v", stored, v)
+		t.Errorf("%x decodes as %v, want an error", stored, v)
 	}
 }
 
@@ -84,7 +84,7 @@ func roundTrip[V any](t *testing.T, v V) {
 	}
 }
 
-func TestBytesAndStringsAreStoredAsTheyAre(t *testing.T) {
+func TestBytesAndStringsAreStoredRaw(t *testing.T) {
 	t.Parallel()
 	var s model.Map[string]
 	var b model.Map[[]byte]
@@ -104,7 +104,7 @@ func TestBytesAndStringsAreStoredAsTheyAre(t *testing.T) {
 	}
 	got[0] = 'X'
 	if again, _ := b.Get("k"); string(again) != "plain" {
-		t.Errorf("Get gave away the stored bytes: %q", again)
+		t.Errorf("modifying the result of Get changed the value to %q", again)
 	}
 }
 
@@ -166,7 +166,7 @@ func (jsonCodec) Decode(b []byte) (v order, err error) { return v, json.Unmarsha
 
 var errNegative = errors.New("negative")
 
-func TestOwnCodec(t *testing.T) {
+func TestCustomCodec(t *testing.T) {
 	t.Parallel()
 	m := model.Map[order]{Codec: jsonCodec{}}
 	h := testhost.Attach(&m)
@@ -175,12 +175,12 @@ func TestOwnCodec(t *testing.T) {
 	}
 	_ = m.Set(t.Context(), "k", order{ID: 3})
 	if v, ok := m.Get("k"); !ok || v.ID != 3 || h.Log[0].Value[0] != '{' {
-		t.Errorf("Get = %v, %v, stored %q", v, ok, h.Log[0].Value)
+		t.Errorf("Get = %v, %v, stored as %q; want ID 3, stored as JSON", v, ok, h.Log[0].Value)
 	}
 }
 
 // Every msgpack format passes validation, unless it is truncated or has trailing bytes.
-func TestEveryFormOfMsgpack(t *testing.T) {
+func TestAllMsgpackFormats(t *testing.T) {
 	t.Parallel()
 	values := []any{
 		nil, true, false, int8(-1), int16(-300), int32(-70000), int64(-1 << 40),
@@ -203,7 +203,7 @@ func TestEveryFormOfMsgpack(t *testing.T) {
 			u.Kind = 0
 			h.Receive(u)
 			if _, ok := m.Get("k"); ok != (j == 0) {
-				t.Errorf("value %d, variant %d: decoded is %v", i, j, ok)
+				t.Errorf("value %d, variant %d: decodes: %v, want %v", i, j, ok, j == 0)
 			}
 		}
 	}
@@ -211,7 +211,7 @@ func TestEveryFormOfMsgpack(t *testing.T) {
 		var m model.Map[msgpack.RawMessage]
 		testhost.Attach(&m).Receive(update("b", 1, 1, "k", ext))
 		if v, ok := m.Get("k"); !ok || string(v) != ext {
-			t.Errorf("extension %x: %x, %v", ext, v, ok)
+			t.Errorf("extension %x: Get = %x, %v; want the same bytes", ext, v, ok)
 		}
 	}
 	var m model.Map[any]

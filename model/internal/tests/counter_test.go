@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -31,7 +31,7 @@ func TestCounterKeepsTheLaws(t *testing.T) {
 					return err
 				}
 				if _, ok := maps.Collect(m.All())[name]; ok && reset == 1 {
-					return fmt.Errorf("%q was deleted, and is there", name)
+					return fmt.Errorf("%q still exists after Delete", name)
 				}
 			} else if ttl := rng.IntN(6); ttl > 0 && ttl < 4 && n != 0 {
 				if err := m.AddTTL(ctx, name, n, time.Duration(ttl)*time.Millisecond); err != nil {
@@ -56,10 +56,10 @@ func TestCounterKeepsTheLaws(t *testing.T) {
 
 // A reset cancels exactly the additions that its writer had seen, despite concurrent additions and
 // restarts.
-func TestCounterAgainstObvious(t *testing.T) {
+func TestCounterMatchesReference(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
-		c := newCrowd(t, seed, func() model.Handle { return new(model.Counter) })
+		c := newCluster(t, seed, func() model.Handle { return new(model.Counter) })
 		added, n := map[clock.Dot]int64{}, int64(0)
 		c.carries = func(d clock.Dot) bool { return added[d] == 0 } // only resets
 		for step := range 40 {
@@ -71,7 +71,7 @@ func TestCounterAgainstObvious(t *testing.T) {
 				}
 				return m.Add(t.Context(), "c", n)
 			}, func(u *model.Update) { added[u.Dot] = n })
-			gone, want := c.gone(h, c.carries), int64(0)
+			gone, want := c.seenBy(h, c.carries), int64(0)
 			for dot := range c.known[h] {
 				if !gone[dot] {
 					want += added[dot]
@@ -93,7 +93,7 @@ func TestCounterOverflow(t *testing.T) {
 	add := func(m *model.Counter, n int64, overflows bool) {
 		t.Helper()
 		if err := m.Add(ctx, "c", n); errors.Is(err, model.ErrOverflow) != overflows {
-			t.Fatalf("Add(%d) = %v, overflow: %t", n, err, overflows)
+			t.Fatalf("Add(%d) = %v, want overflow: %t", n, err, overflows)
 		}
 	}
 	add(&here, math.MaxInt64, false)
@@ -137,7 +137,7 @@ func TestCounterTotalOverflow(t *testing.T) {
 	}
 }
 
-func TestCounterWritesNothingNew(t *testing.T) {
+func TestCounterSkipsNoOpWrites(t *testing.T) {
 	t.Parallel()
 	var m model.Counter
 	h := testhost.Attach(&m)
@@ -150,7 +150,7 @@ func TestCounterWritesNothingNew(t *testing.T) {
 		}
 	}
 	if err := m.TryAdd(t.Context(), "c", 1); err != nil || h.Waits {
-		t.Errorf("TryAdd = %v, waits: %t", err, h.Waits)
+		t.Errorf("TryAdd = %v with wait %t, want nil with false", err, h.Waits)
 	}
 	for range 2 {
 		if err := m.Reset(t.Context(), "c"); err != nil || len(h.Log) != 2 {
@@ -163,10 +163,10 @@ func TestCounterDetached(t *testing.T) {
 	t.Parallel()
 	var m model.Counter
 	if err := m.Add(t.Context(), "c", 1); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("Add = %v", err)
+		t.Errorf("Add = %v, want ErrDetached", err)
 	}
 	if err := m.Reset(t.Context(), "c"); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("Reset = %v", err)
+		t.Errorf("Reset = %v, want ErrDetached", err)
 	}
 	for range m.Watch(t.Context(), model.WatchConfig{State: true}) {
 		t.Error("a detached counter shows a change")
@@ -176,10 +176,10 @@ func TestCounterDetached(t *testing.T) {
 	}
 	h := testhost.Attach(&m)
 	if err := m.Bind(h); err == nil {
-		t.Error("bound twice")
+		t.Error("second Bind succeeded, want an error")
 	}
 	if err := new(model.Counter).Bind(struct{ model.Host }{h}); err == nil {
-		t.Error("bound to a host that is nobody")
+		t.Error("Bind to a host without Self succeeded, want an error")
 	}
 }
 
@@ -192,16 +192,12 @@ func TestCounterDelete(t *testing.T) {
 	ctx := t.Context()
 	want := func(when string, want map[string]int64) {
 		t.Helper()
-		both(ha, hb)
+		exchange(ha, hb)
 		for _, m := range []*model.Counter{&a, &b} {
 			if got := maps.Collect(m.All()); !maps.Equal(got, want) || m.Len() != len(want) {
 				t.Errorf("%s: %v, %d counters, want %v", when, got, m.Len(), want)
 			}
 		}
-	}
-	write := func(errs ...error) {
-		t.Helper()
-		must(t, errors.Join(errs...))
 	}
 	must(t, a.Add(ctx, "x", 5), b.Add(ctx, "x", 2), a.Add(ctx, "y", 1))
 	want("at first", map[string]int64{"x": 7, "y": 1})
@@ -216,7 +212,7 @@ func TestCounterDelete(t *testing.T) {
 	must(t, b.Reset(ctx, "x"))
 	want("reset", map[string]int64{"x": 0, "y": 1})
 	must(t, a.Delete(ctx, "x"), b.Add(ctx, "x", 4))
-	want("deleted, and added to elsewhere", map[string]int64{"x": 4, "y": 1})
+	want("deleted, with a concurrent add", map[string]int64{"x": 4, "y": 1})
 }
 
 func TestCounterWatch(t *testing.T) {
@@ -240,7 +236,7 @@ func TestCounterWatch(t *testing.T) {
 			add("x/a", -1)
 			add("x/c", 4)
 			add("y", 1)
-			must(t, errors.Join(m.Reset(ctx, "x/b"), m.Delete(ctx, "x/a")))
+			must(t, m.Reset(ctx, "x/b"), m.Delete(ctx, "x/a"))
 		}
 	}
 	want := []model.CounterChange{
@@ -251,6 +247,6 @@ func TestCounterWatch(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 	if len(h.Watches) != 0 {
-		t.Error("the watch left something behind")
+		t.Error("the watch is still registered after its loop ended")
 	}
 }

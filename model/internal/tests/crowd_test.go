@@ -12,53 +12,53 @@ import (
 )
 
 // dotSet is a set of updates.
-type dots map[clock.Dot]bool
+type dotSet map[clock.Dot]bool
 
 // cluster simulates a few nodes that write, restart, and exchange updates at random. It tracks
 // which updates each node knows, so that a test can compute the expected value independently.
-type crowd struct {
+type cluster struct {
 	t     *testing.T
 	rng   *rand.Rand
 	fresh func() model.Handle
 	nodes []*testhost.Host
-	lives uint64
-	known map[*testhost.Host]dots
+	epoch uint64
+	known map[*testhost.Host]dotSet
 	all   map[clock.Replica][]*model.Update
 	// seen holds, for each update, the updates that its writer had seen, transitively. A node can
 	// know an update without knowing those.
-	seen    map[clock.Dot]dots
+	seen    map[clock.Dot]dotSet
 	carries func(clock.Dot) bool // reports whether an update passes on what it has seen; nil means always
 }
 
-func newCrowd(t *testing.T, seed uint64, fresh func() model.Handle) *crowd {
-	c := &crowd{
+func newCluster(t *testing.T, seed uint64, fresh func() model.Handle) *cluster {
+	c := &cluster{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), fresh: fresh,
-		known: map[*testhost.Host]dots{}, all: map[clock.Replica][]*model.Update{}, seen: map[clock.Dot]dots{},
+		known: map[*testhost.Host]dotSet{}, all: map[clock.Replica][]*model.Update{}, seen: map[clock.Dot]dotSet{},
 	}
 	for i := range 3 {
 		c.nodes = append(c.nodes, nil)
-		c.begin(i)
+		c.start(i)
 	}
 	return c
 }
 
 // start starts or restarts node i with empty state.
-func (c *crowd) begin(i int) {
-	c.lives++
+func (c *cluster) start(i int) {
+	c.epoch++
 	h := testhost.Attach(c.fresh())
-	h.Replica = clock.Replica{Node: string(rune('a' + i)), Epoch: c.lives}
-	c.nodes[i], c.known[h] = h, dots{}
+	h.Replica = clock.Replica{Node: string(rune('a' + i)), Epoch: c.epoch}
+	c.nodes[i], c.known[h] = h, dotSet{}
 }
 
 // step makes a random node restart, receive updates, or write by calling do, and returns that node.
 // It calls did for each update written.
-func (c *crowd) step(do func(h *testhost.Host) error, did func(u *model.Update)) *testhost.Host {
+func (c *cluster) step(do func(h *testhost.Host) error, did func(u *model.Update)) *testhost.Host {
 	i := c.rng.IntN(len(c.nodes))
 	switch h := c.nodes[i]; c.rng.IntN(16) {
 	case 0:
-		c.begin(i)
+		c.start(i)
 	case 1, 2, 3, 4, 5:
-		c.hear(h)
+		c.deliver(h)
 	default:
 		seen := maps.Clone(c.known[h])
 		for dot := range c.known[h] {
@@ -80,7 +80,7 @@ func (c *crowd) step(do func(h *testhost.Host) error, did func(u *model.Update))
 }
 
 // deliver gives h a random prefix of each replica's updates that it lacks.
-func (c *crowd) hear(h *testhost.Host) {
+func (c *cluster) deliver(h *testhost.Host) {
 	for _, r := range slices.SortedFunc(maps.Keys(c.all), clock.Replica.Compare) {
 		us, have := c.all[r], 0
 		for have < len(us) && c.known[h][us[have].Dot] {
@@ -93,10 +93,10 @@ func (c *crowd) hear(h *testhost.Host) {
 	}
 }
 
-// seenBy returns the union of what h's updates have seen, counting only those for which include
+// seenBy returns the union of what h's updates have seen, lockCountingHost only those for which include
 // returns true.
-func (c *crowd) gone(h *testhost.Host, do func(clock.Dot) bool) dots {
-	gone := dots{}
+func (c *cluster) seenBy(h *testhost.Host, do func(clock.Dot) bool) dotSet {
+	gone := dotSet{}
 	for dot := range c.known[h] {
 		if do(dot) {
 			maps.Copy(gone, c.seen[dot])
@@ -106,6 +106,6 @@ func (c *crowd) gone(h *testhost.Host, do func(clock.Dot) bool) dots {
 }
 
 // node returns the node that writes as r.
-func (c *crowd) at(r clock.Replica) *testhost.Host {
+func (c *cluster) node(r clock.Replica) *testhost.Host {
 	return c.nodes[slices.IndexFunc(c.nodes, func(h *testhost.Host) bool { return h.Replica == r })]
 }

@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"

@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math"
 	"testing"
 
@@ -17,15 +17,15 @@ import (
 // except that it rejects overflow.
 func TestIntegersReadAsMsgpackDoes(t *testing.T) {
 	t.Parallel()
-	like[int](t)
-	like[int32](t)
-	like[int64](t)
-	like[uint](t)
-	like[uint32](t)
-	like[uint64](t)
+	checkIntegerDecoding[int](t)
+	checkIntegerDecoding[int32](t)
+	checkIntegerDecoding[int64](t)
+	checkIntegerDecoding[uint](t)
+	checkIntegerDecoding[uint32](t)
+	checkIntegerDecoding[uint64](t)
 }
 
-func like[V comparable](t *testing.T) {
+func checkIntegerDecoding[V comparable](t *testing.T) {
 	var m model.Map[V]
 	h := testhost.Attach(&m)
 	n := clock.Version(0)

@@ -2,8 +2,8 @@
 package tests
 
 import (
-	"errors"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"

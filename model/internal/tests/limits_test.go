@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math"
 	"math/rand/v2"
 	"reflect"
@@ -36,35 +36,35 @@ func nested(depth int) any {
 
 // A value that exceeds a limit is rejected cheaply, with an error that names the limit, and nothing
 // is written.
-func TestValuesPastALimitAreRefused(t *testing.T) {
+func TestOversizedValuesAreRejected(t *testing.T) {
 	endless := map[string]any{}
 	endless["self"] = endless
-	var vast any = strings.Repeat("x", 64)
+	var huge any = strings.Repeat("x", 64)
 	for range 60 {
-		vast = []any{vast, vast} // 2^60 strings
+		huge = []any{huge, huge} // 2^60 strings
 	}
 	for name, tt := range map[string]struct {
-		value any
-		limit string
-		most  uint64 // bytes allocated
+		value      any
+		limit      string
+		maxAllowed uint64 // bytes allocated
 	}{
-		"a level too deep":      {nested(101), "deeper than 100", 64 << 10},
-		"100,000 levels":        {nested(100_000), "deeper than 100", 64 << 10},
-		"one with itself in it": {endless, "deeper than 100", 1 << 20},
-		"without end":           {vast, "more than 16777216 bytes", 128 << 20},
+		"a level too deep":    {nested(101), "deeper than 100", 64 << 10},
+		"100,000 levels":      {nested(100_000), "deeper than 100", 64 << 10},
+		"cyclic":              {endless, "deeper than 100", 1 << 20},
+		"exponentially large": {huge, "more than 16777216 bytes", 128 << 20},
 	} {
 		var m model.Map[any]
 		h := testhost.Attach(&m)
 		var err error
 		used := allocated(func() { err = m.Set(t.Context(), "k", tt.value) })
 		if err == nil || !strings.Contains(err.Error(), tt.limit) || !strings.Contains(err.Error(), `"k"`) {
-			t.Errorf("%s: error %v, want one of key and limit: %s", name, err, tt.limit)
+			t.Errorf("%s: Set = %v, want an error with the key and %q", name, err, tt.limit)
 		}
-		if used > tt.most {
-			t.Errorf("%s: refusing it took %d bytes, want at most %d", name, used, tt.most)
+		if used > tt.maxAllowed {
+			t.Errorf("%s: Set allocated %d bytes, want at most %d", name, used, tt.maxAllowed)
 		}
 		if len(h.Log) > 0 {
-			t.Errorf("%s: something was written", name)
+			t.Errorf("%s: Set wrote an update, want none", name)
 		}
 	}
 	roundTrip(t, nested(100))
@@ -72,7 +72,7 @@ func TestValuesPastALimitAreRefused(t *testing.T) {
 }
 
 // A received value that exceeds a limit is rejected without allocating the size that it claims.
-func TestValuesFromPeersPastALimitAreNotShown(t *testing.T) {
+func TestOversizedRemoteValuesAreUndecodable(t *testing.T) {
 	for name, stored := range map[string]string{
 		"array of 4 billion":       "\xdd\xff\xff\xff\xff",
 		"map of 4 billion":         "\xdf\xff\xff\xff\xff",
@@ -84,11 +84,11 @@ func TestValuesFromPeersPastALimitAreNotShown(t *testing.T) {
 		testhost.Attach(&m).Receive(update("b", 1, 1, "k", stored))
 		used := allocated(func() {
 			if v, ok := m.Get("k"); ok {
-				t.Errorf("%s: shown as %v", name, v)
+				t.Errorf("%s: Get = %v, want no value", name, v)
 			}
 		})
 		if used > 64<<10 {
-			t.Errorf("%s: reading it took %d bytes", name, used)
+			t.Errorf("%s: Get allocated %d bytes, want at most 64 KiB", name, used)
 		}
 	}
 }
@@ -99,14 +99,14 @@ type pair struct{ A, B int }
 func (p pair) EncodeMsgpack(e *msgpack.Encoder) error  { return e.EncodeMulti(p.A, p.B) }
 func (p *pair) DecodeMsgpack(d *msgpack.Decoder) error { return d.DecodeMulti(&p.A, &p.B) }
 
-func TestTypesOfSeveralValues(t *testing.T) {
+func TestMultiValueEncoders(t *testing.T) {
 	t.Parallel()
 	roundTrip(t, pair{1, 2})
 	roundTrip(t, []pair{{1, 2}, {3, 4}})
 	roundTrip(t, map[string]pair{"a": {1, 2}, "b": {3, 4}})
-	refused[pair](t, "\x01")
-	refused[pair](t, "\x01\x02\x03")
-	refused[pair](t, "\x01\xdd\xff\xff\xff\xff")
+	checkUndecodable[pair](t, "\x01")
+	checkUndecodable[pair](t, "\x01\x02\x03")
+	checkUndecodable[pair](t, "\x01\xdd\xff\xff\xff\xff")
 }
 
 func TestNamesAreAnyString(t *testing.T) {
@@ -119,16 +119,16 @@ func TestNamesAreAnyString(t *testing.T) {
 		testhost.Attach(&sets)
 		testhost.Attach(&registers)
 		if err := counters.Add(t.Context(), name, 1); err != nil || counters.Value(name) != 1 {
-			t.Errorf("counter %.9q: %v, %d", name, err, counters.Value(name))
+			t.Errorf("counter %.9q: Add = %v, Value = %d; want nil, 1", name, err, counters.Value(name))
 		}
 		if err := sets.Add(t.Context(), name, name); err != nil || !sets.Contains(name, name) || sets.Contains(name, name+"x") {
-			t.Errorf("set %.9q: %v", name, err)
+			t.Errorf("set %.9q: Add = %v, want nil and exactly that element", name, err)
 		}
 		if err := registers.Set(t.Context(), name, name); err != nil {
-			t.Errorf("register %.9q: %v", name, err)
+			t.Errorf("register %.9q: Set = %v, want nil", name, err)
 		}
 		if v, ok := registers.Get(name); !ok || v != name {
-			t.Errorf("register %.9q: %.9q, %v", name, v, ok)
+			t.Errorf("register %.9q: Get = %.9q, %v; want the name", name, v, ok)
 		}
 	}
 }
@@ -139,24 +139,24 @@ func TestLongestTTL(t *testing.T) {
 	testhost.Attach(&m)
 	must(t, m.SetTTL(t.Context(), "k", "v", math.MaxInt64))
 	if v, expires, ok := m.GetWithExpiry("k"); !ok || v != "v" || expires.Year() < 2200 {
-		t.Errorf("%q, %v, until %v", v, ok, expires)
+		t.Errorf("GetWithExpiry = %q, %v, %v; want v, true, and a year after 2200", v, ok, expires)
 	}
 }
 
 // checkLinear checks that run(10*n) allocates about ten times as much as run(n). It catches
 // quadratic allocation; only the benchmarks catch other quadratic work.
-func proportional(t *testing.T, n int, run func(n int)) {
+func checkLinear(t *testing.T, n int, run func(n int)) {
 	t.Helper()
-	const most = 20 // buffers grow in steps
-	run(n)          // warm up one-time allocations
+	const maxAllowed = 20 // buffers grow in steps
+	run(n)                // warm up one-time allocations
 	few, many := allocated(func() { run(n) }), allocated(func() { run(10 * n) })
-	if many > most*few {
-		t.Errorf("%d allocate %d bytes, %d allocate %d", n, few, 10*n, many)
+	if many > maxAllowed*few {
+		t.Errorf("n=%d allocates %d bytes and n=%d allocates %d, want linear growth", n, few, 10*n, many)
 	}
 }
 
 // benchmarkPerItem reports the time per item for n and 10*n items, which should be equal.
-func perItem(b *testing.B, n int, run func(n int)) {
+func benchmarkPerItem(b *testing.B, n int, run func(n int)) {
 	for _, n := range []int{n, 10 * n} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			for b.Loop() {
@@ -167,20 +167,20 @@ func perItem(b *testing.B, n int, run func(n int)) {
 	}
 }
 
-func TestTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
-	for name, run := range manyOf(t) {
-		t.Run(name, func(t *testing.T) { proportional(t, 2_000, run) })
+func TestAllocationIsLinear(t *testing.T) {
+	for name, run := range linearWorkloads(t) {
+		t.Run(name, func(t *testing.T) { checkLinear(t, 2_000, run) })
 	}
 }
 
-func BenchmarkTenTimesTheData(b *testing.B) {
-	for name, run := range manyOf(b) {
-		b.Run(name, func(b *testing.B) { perItem(b, 2_000, run) })
+func BenchmarkLinearWorkloads(b *testing.B) {
+	for name, run := range linearWorkloads(b) {
+		b.Run(name, func(b *testing.B) { benchmarkPerItem(b, 2_000, run) })
 	}
 }
 
 // linearWorkloads returns workloads whose cost should be linear in n.
-func manyOf(t testing.TB) map[string]func(n int) {
+func linearWorkloads(t testing.TB) map[string]func(n int) {
 	ctx := t.Context()
 	newLog := func(n int) (*model.Log[string], *testhost.Host) {
 		m := new(model.Log[string])
@@ -238,7 +238,7 @@ func manyOf(t testing.TB) map[string]func(n int) {
 				_ = m.Add(ctx, "c", 1)
 			}
 		},
-		"counter: add to one that as many nodes add to": func(n int) {
+		"counter: add to one with n writers": func(n int) {
 			var m model.Counter
 			h := testhost.Attach(&m)
 			for i := range n {
@@ -280,13 +280,13 @@ func manyOf(t testing.TB) map[string]func(n int) {
 			m, _ := newLog(n)
 			_ = m.Truncate(ctx, n/2)
 		},
-		"log: events are taken out, the oldest first": func(n int) {
+		"log: discard, oldest first": func(n int) {
 			m, h := newLog(n)
 			for _, u := range h.Log {
 				m.Discard(u)
 			}
 		},
-		"log: events are taken out, from the middle on": func(n int) {
+		"log: discard, from the middle": func(n int) {
 			m, h := newLog(n)
 			for _, u := range h.Log[n/2:] {
 				m.Discard(u)
@@ -299,7 +299,7 @@ func manyOf(t testing.TB) map[string]func(n int) {
 				m.Apply(from.Log[i])
 			}
 		},
-		"log: events are issued again": func(n int) {
+		"log: reissue": func(n int) {
 			m, h := newLog(n)
 			again(h, ascending(n))
 			if m.Len() != n {
@@ -310,7 +310,7 @@ func manyOf(t testing.TB) map[string]func(n int) {
 }
 
 // readSiblings returns a function that reads a register with n concurrent values.
-func valuesOfOneRegister(t testing.TB) func(n int) {
+func readSiblings(t testing.TB) func(n int) {
 	full := map[int]*model.Register[string]{}
 	for _, n := range []int{300, 3_000} {
 		full[n] = new(model.Register[string])
@@ -326,10 +326,10 @@ func valuesOfOneRegister(t testing.TB) func(n int) {
 	}
 }
 
-func BenchmarkValuesOfOneRegister(b *testing.B) { perItem(b, 300, valuesOfOneRegister(b)) }
+func BenchmarkRegisterSiblings(b *testing.B) { benchmarkPerItem(b, 300, readSiblings(b)) }
 
-func TestValuesOfOneRegister(t *testing.T) {
-	proportional(t, 300, valuesOfOneRegister(t))
+func TestRegisterManySiblings(t *testing.T) {
+	checkLinear(t, 300, readSiblings(t))
 	var m model.Register[string]
 	h := testhost.Attach(&m)
 	for i, v := range []string{"a", "b", "a"} {
@@ -340,6 +340,6 @@ func TestValuesOfOneRegister(t *testing.T) {
 		got = append(got, s.Value)
 	}
 	if !reflect.DeepEqual(got, []string{"a", "b"}) {
-		t.Errorf("values %q, want the newest of equal ones, newest first", got)
+		t.Errorf("Values = %q, want [a b]: newest first, without duplicates", got)
 	}
 }

@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand/v2"
 	"reflect"
@@ -69,7 +69,7 @@ func TestListKeepsTheLaws(t *testing.T) {
 }
 
 // A move wins over a concurrent remove, and the later of two moves wins.
-func TestListMovesThatMeet(t *testing.T) {
+func TestListConcurrentMoves(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name string
@@ -77,30 +77,30 @@ func TestListMovesThatMeet(t *testing.T) {
 		want string
 	}{
 		{
-			"both move one", func(ctx context.Context, m *model.List[string]) error { return m.Move(ctx, "l", 0, 3) },
+			"two moves of one element", func(ctx context.Context, m *model.List[string]) error { return m.Move(ctx, "l", 0, 3) },
 			func(ctx context.Context, m *model.List[string]) error {
 				return errors.Join(m.Append(ctx, "l", "e"), m.Move(ctx, "l", 0, 1))
 			}, "[b a c d e]",
 		}, {
-			"one moves what the other one removes", func(ctx context.Context, m *model.List[string]) error { return m.Move(ctx, "l", 0, 3) },
+			"move and remove", func(ctx context.Context, m *model.List[string]) error { return m.Move(ctx, "l", 0, 3) },
 			func(ctx context.Context, m *model.List[string]) error { return m.Remove(ctx, "l", 0, 2) }, "[c d a]",
 		}, {
-			"one moves what the other one deletes", func(ctx context.Context, m *model.List[string]) error { return m.Move(ctx, "l", 3, 0) },
+			"move and delete", func(ctx context.Context, m *model.List[string]) error { return m.Move(ctx, "l", 3, 0) },
 			func(ctx context.Context, m *model.List[string]) error { return m.Delete(ctx, "l") }, "[d]",
 		},
 	} {
 		for _, moved := range []bool{false, true} {
 			var a, b model.List[string]
-			meet := couple(&a, &b)
+			sync := attachPair(&a, &b)
 			err := a.Append(t.Context(), "l", "a", "b", "c", "d")
 			for _, m := range [][2]int{{1, 0}, {1, 0}, {3, 2}, {3, 2}} { // each pair of moves cancels out
 				if moved {
 					err = errors.Join(err, a.Move(t.Context(), "l", m[0], m[1]))
 				}
 			}
-			meet()
-			must(t, errors.Join(err, tt.a(t.Context(), &a), tt.b(t.Context(), &b)))
-			meet()
+			sync()
+			must(t, err, tt.a(t.Context(), &a), tt.b(t.Context(), &b))
+			sync()
 			if gotA, gotB := fmt.Sprint(listOf(&a, "l")), fmt.Sprint(listOf(&b, "l")); gotA != tt.want || gotB != tt.want {
 				t.Errorf("%s, moved before %v: %s and %s, want %s", tt.name, moved, gotA, gotB, tt.want)
 			}
@@ -113,21 +113,21 @@ func TestListMovesArriveOutOfOrder(t *testing.T) {
 	t.Parallel()
 	for _, from := range []int{0, 127, 128, 149} {
 		for _, insertFirst := range []bool{true, false} {
-			g := newTeam(t, "list", 4)
+			g := newEditorGroup(t, "list", 4)
 			a, b, c, late := g.editors[0], g.editors[1], g.editors[2], g.editors[3]
-			g.did(a, a.replace(0, 0, g.fresh(150)...)) // one run
-			b.hear(a, 1)
-			g.did(b, b.move(from, 50))
-			c.hear(a, 1)
-			c.hear(b, len(b.written))
-			g.did(c, c.move(50, 60))
+			g.commit(a, a.replace(0, 0, g.fresh(150)...)) // one run
+			b.pull(a, 1)
+			g.commit(b, b.move(from, 50))
+			c.pull(a, 1)
+			c.pull(b, len(b.written))
+			g.commit(c, c.move(50, 60))
 
 			order := []*editor{c, a, b}
 			if insertFirst {
 				order = []*editor{a, c, b}
 			}
 			for i, e := range order {
-				late.hear(e, len(e.written))
+				late.pull(e, len(e.written))
 				if got, want := late.read(), c.read(); i > 0 && !slices.Equal(got, want) {
 					t.Errorf("moved from %d, after the updates of %v: got %x, want %x", from, e.Replica, got, want)
 				}
@@ -151,18 +151,18 @@ func TestListElements(t *testing.T) {
 	for len(want) < 600 {
 		want = append(want, task{Name: fmt.Sprint(len(want))})
 	}
-	must(t, errors.Join(m.Insert(ctx, "l", 0, want[2:]...), m.TryInsert(ctx, "l", 0, want[:2]...)))
+	must(t, m.Insert(ctx, "l", 0, want[2:]...), m.TryInsert(ctx, "l", 0, want[:2]...))
 	for i := range want {
 		if got, ok := m.Get("l", i); !ok || !reflect.DeepEqual(got, want[i]) {
 			t.Errorf("element %d is %+v, %v, want %+v", i, got, ok, want[i])
 		}
 	}
 	if got := listOf(&m, "l"); !reflect.DeepEqual(got, want) {
-		t.Errorf("All has %d elements, which are others", len(got))
+		t.Errorf("All yields %d elements that differ from the inserted ones", len(got))
 	}
 	for _, at := range []int{-1, len(want)} {
 		if _, ok := m.Get("l", at); ok {
-			t.Errorf("there is an element %d", at)
+			t.Errorf("Get(%d) succeeded, want no element", at)
 		}
 	}
 
@@ -178,13 +178,13 @@ func TestListElements(t *testing.T) {
 	}
 	must(t, other.Insert(ctx, "l", 1, 7))
 	if got := maps.Collect(other.All("l")); !maps.Equal(got, map[int]int{1: 7}) || other.Len("l") != 203 {
-		t.Errorf("%d elements, of which decode: %v", other.Len("l"), got)
+		t.Errorf("Len = %d and All = %v, want 203 and only 7 at index 1", other.Len("l"), got)
 	}
 	for name, err := range map[string]error{
-		"move from nowhere": m.Move(ctx, "l", 202, 0), "move to nowhere": m.Move(ctx, "l", 0, 202), "insert behind the end": m.Insert(ctx, "l", 203, task{}),
+		"move from past the end": m.Move(ctx, "l", 202, 0), "move past the end": m.Move(ctx, "l", 0, 202), "insert past the end": m.Insert(ctx, "l", 203, task{}),
 	} {
 		if !errors.Is(err, model.ErrIndex) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s = %v, want ErrIndex", name, err)
 		}
 	}
 }

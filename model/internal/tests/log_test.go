@@ -1,11 +1,11 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -72,10 +72,10 @@ func TestLogKeepsTheLaws(t *testing.T) {
 }
 
 // A log holds, in order, the events that no incarnation of their node has truncated.
-func TestLogAgainstObvious(t *testing.T) {
+func TestLogMatchesReference(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
-		c := newCrowd(t, seed, func() model.Handle { return new(model.Log[string]) })
+		c := newCluster(t, seed, func() model.Handle { return new(model.Log[string]) })
 		written, cuts := map[clock.Dot]model.Event[string]{}, map[clock.Dot]model.Event[string]{}
 		before := func(a, b model.Event[string]) bool {
 			return cmp.Or(cmp.Compare(a.Time, b.Time), a.Replica.Compare(b.Replica)) < 0
@@ -94,7 +94,7 @@ func TestLogAgainstObvious(t *testing.T) {
 					return
 				}
 				for _, e := range had { // the events that the writer dropped must be dropped everywhere
-					if !slices.Contains(events(c.at(u.Replica).Model.(*model.Log[string])), e) {
+					if !slices.Contains(events(c.node(u.Replica).Model.(*model.Log[string])), e) {
 						cuts[u.Dot] = e
 					}
 				}
@@ -151,32 +151,32 @@ func TestLogTruncate(t *testing.T) {
 		since += e.Value
 	}
 	if since != "b4" || show(&m) != "12ab34" {
-		t.Errorf("%q since %v, of %q", since, seen, show(&m))
+		t.Errorf("got %q since %v and %q in all, want b4 and 12ab34", since, seen, show(&m))
 	}
 	must(t, m.Truncate(ctx, 2))
 	if show(&m) != "ab34" || m.Len() != 4 {
-		t.Errorf("%q, %d events, want a's own and old ones to be gone", show(&m), m.Len())
+		t.Errorf("log = %q with Len %d, want ab34 and 4", show(&m), m.Len())
 	}
 	pass(h, o, 1)
 	must(t, other.Truncate(ctx, 3))
 	if show(&other) != "b34" {
-		t.Errorf("%q, want the oldest of b's to be gone", show(&other))
+		t.Errorf("log = %q, want b34", show(&other))
 	}
 	n := len(o.Log)
 	must(t, other.Truncate(ctx, 3))
 	must(t, other.TruncateBefore(ctx, time.Unix(0, 0)))
 	if len(o.Log) != n {
-		t.Error("a truncation of nothing was written")
+		t.Error("a truncation with nothing to delete wrote an update")
 	}
 	must(t, other.TruncateBefore(ctx, time.Unix(2, 0)))
 	pass(o, h, 1)
 	if show(&other) != "34" || show(&m) != "34" {
-		t.Errorf("%q and %q, want b's to be gone at both", show(&other), show(&m))
+		t.Errorf("logs = %q and %q, want 34 for both", show(&other), show(&m))
 	}
 }
 
 // The first present node truncates the events of removed nodes.
-func TestLogTruncatesForTheDead(t *testing.T) {
+func TestLogTruncatesRemovedNodes(t *testing.T) {
 	t.Parallel()
 	for _, first := range []bool{true, false} {
 		var m model.Log[string]
@@ -207,15 +207,15 @@ func TestLogSnapshot(t *testing.T) {
 			t.Fatalf("event %d is %d", next, e.Value)
 		}
 		next++
-		must(t, errors.Join(m.Append(t.Context(), -e.Value), m.Truncate(t.Context(), 30)))
+		must(t, m.Append(t.Context(), -e.Value), m.Truncate(t.Context(), 30))
 	}
 	if next != 100 || m.Len() != 30 {
-		t.Errorf("%d events shown, %d left, want 100 and 30", next, m.Len())
+		t.Errorf("the loop saw %d events and left %d, want 100 and 30", next, m.Len())
 	}
 }
 
 // An iteration does not see an event that takes the position of one that a repair removed.
-func TestLogSnapshotOfTheEnd(t *testing.T) {
+func TestLogSnapshotAfterRepair(t *testing.T) {
 	t.Parallel()
 	var m model.Log[string]
 	h := testhost.Attach(&m)
@@ -237,7 +237,7 @@ func TestLogDetached(t *testing.T) {
 	var m model.Log[string]
 	for _, err := range []error{m.Append(t.Context(), "x"), m.Truncate(t.Context(), 1), m.TruncateBefore(t.Context(), time.Now())} {
 		if !errors.Is(err, model.ErrDetached) {
-			t.Errorf("got %v", err)
+			t.Errorf("write to a detached handle = %v, want ErrDetached", err)
 		}
 	}
 	for range m.Watch(t.Context(), clock.Vector{}) {
@@ -247,7 +247,7 @@ func TestLogDetached(t *testing.T) {
 		t.Error("a detached log is not empty")
 	}
 	if h := testhost.Attach(&m); m.Bind(h) == nil || new(model.Log[string]).Bind(struct{ model.Host }{h}) == nil {
-		t.Error("bound twice, or to a host that is nobody")
+		t.Error("second Bind, or Bind to a host without Self, succeeded; want errors")
 	}
 }
 

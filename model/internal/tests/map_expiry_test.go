@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +13,7 @@ import (
 )
 
 // mapContents formats the contents of m, and checks that All, Get, and Len agree.
-func shown(t *testing.T, m *model.Map[string]) string {
+func mapContents(t *testing.T, m *model.Map[string]) string {
 	t.Helper()
 	var all []string
 	for key, value := range m.All() {
@@ -51,24 +51,24 @@ func TestMapExpiry(t *testing.T) {
 				t.Errorf("Prefix has %q", key)
 			}
 		}, "b=ttl c=ttl d=v"},
-		{"deleted before it is due, and one that does not expire any more", func() { _ = m.Delete(ctx, "b"); _ = m.Set(ctx, "c", "v") }, "c=v d=v"},
+		{"delete one key and make another permanent", func() { _ = m.Delete(ctx, "b"); _ = m.Set(ctx, "c", "v") }, "c=v d=v"},
 		{"nothing is left to expire", func() { h.Expire(1000) }, "c=v d=v"},
-		{"older than what has expired", func() { h.Receive(update("0", 1, 1, "a", "old")) }, "c=v d=v"},
-		{"a delete of what has expired writes nothing", func() {
+		{"receive a write older than an expired one", func() { h.Receive(update("0", 1, 1, "a", "old")) }, "c=v d=v"},
+		{"deleting an expired key writes nothing", func() {
 			before := len(h.Log)
 			if err := m.Delete(ctx, "a"); err != nil || len(h.Log) != before {
-				t.Errorf("%v, %d updates", err, len(h.Log)-before)
+				t.Errorf("Delete = %v with %d updates, want nil with 0", err, len(h.Log)-before)
 			}
 		}, "c=v d=v"},
 		{"set again", func() { ttl("a", 2000) }, "a=ttl c=v d=v"},
-		{"an update finds it, and does not expire", func() {
+		{"Update removes the expiry", func() {
 			_ = m.Update(ctx, "a", func(old string, ok bool) string { return fmt.Sprint(old, "+") })
 			h.Expire(3000)
 		}, "a=ttl+ c=v d=v"},
 	} {
 		step.do()
-		if got := shown(t, &m); got != step.want {
-			t.Fatalf("%s: shows %q, want %q", step.name, got, step.want)
+		if got := mapContents(t, &m); got != step.want {
+			t.Fatalf("%s: got %q, want %q", step.name, got, step.want)
 		}
 	}
 }
@@ -78,32 +78,32 @@ func TestMapExpiryTimes(t *testing.T) {
 	ctx := context.Background()
 	var m model.Map[string]
 	if err := m.SetTTL(ctx, "k", "v", time.Second); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("detached: %v", err)
+		t.Errorf("write to a detached map = %v, want ErrDetached", err)
 	}
 	h := testhost.Attach(&m)
 	for _, ttl := range []time.Duration{0, -1} {
 		if err := m.SetTTL(ctx, "k", "v", ttl); err == nil || !strings.Contains(err.Error(), "TTL") || len(h.Log) > 0 {
-			t.Errorf("TTL %v: %v", ttl, err)
+			t.Errorf("SetTTL with TTL %v = %v, want a TTL error and no write", ttl, err)
 		}
 	}
 	_ = m.SetTTL(ctx, "k", "v", 90*time.Second)
 	u := h.Log[0]
 	v, at, ok := m.GetWithExpiry("k")
 	if v != "v" || !ok || !at.Equal(u.Time.Time().Add(90*time.Second)) {
-		t.Errorf("written at %v: %q, %v, until %v", u.Time, v, ok, at)
+		t.Errorf("written at %v: GetWithExpiry = %q, %v, %v; want v, true, 90s later", u.Time, v, ok, at)
 	}
 	_ = m.SetTTL(ctx, "l", "v", 1)
 	if u := h.Log[1]; u.Expires != u.Time+1<<16 { // written in the same millisecond as k
-		t.Errorf("a nanosecond: from %v to %v, want a millisecond", u.Time, u.Expires)
+		t.Errorf("TTL of 1ns: written at %v, expires at %v, want 1ms later", u.Time, u.Expires)
 	} else if _, at, _ := m.GetWithExpiry("l"); !at.Equal(u.Time.Time().Add(2 * time.Millisecond)) {
-		t.Errorf("expires at %v, said to be %v", u.Expires, at)
+		t.Errorf("update expires at %v: GetWithExpiry reports %v, want the next whole millisecond", u.Expires, at)
 	}
 	_ = m.Set(ctx, "k", "v")
 	if _, at, ok := m.GetWithExpiry("k"); !ok || !at.IsZero() {
-		t.Errorf("without a TTL: %v, until %v", ok, at)
+		t.Errorf("GetWithExpiry without a TTL = %v, %v; want true and the zero time", ok, at)
 	}
 	if v, at, ok := m.GetWithExpiry("absent"); v != "" || !at.IsZero() || ok {
-		t.Errorf("absent: %q, until %v, %v", v, at, ok)
+		t.Errorf("GetWithExpiry of a missing key = %q, %v, %v; want zero values", v, at, ok)
 	}
 }
 
@@ -128,9 +128,9 @@ func TestWatchExpiry(t *testing.T) {
 	}
 	var got []string
 	for c := range m.Watch(ctx, model.WatchConfig{State: true}) {
-		got = append(got, line(c))
+		got = append(got, formatChange(c))
 		if c.Deleted && c.Time != 0 {
-			t.Errorf("%s has expired, and was written at %v", c.Key, c.Time)
+			t.Errorf("expiry of %s has time %v, want 0", c.Key, c.Time)
 		}
 		for !c.More && len(steps) > 0 {
 			steps[0]()
@@ -140,6 +140,6 @@ func TestWatchExpiry(t *testing.T) {
 	}
 	want := []string{"a: → ttl", "a: ttl →", "c: → ttl", "c: ttl → stays", "a: → ttl,", "d: → ttl", "d: ttl →,", "a: ttl → new"}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("shows\n%q, want\n%q", got, want)
+		t.Errorf("got\n%q\nwant\n%q", got, want)
 	}
 }

@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"errors"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"testing"
 	"time"
 
@@ -58,9 +58,9 @@ func TestWriteIf(t *testing.T) {
 	}
 	h.Expire(5000)
 	if err := set("4", 0, want("", false))(); err != nil {
-		t.Errorf("what has expired counts as there: %v", err)
+		t.Errorf("SetIf on an expired key = %v, want nil", err)
 	}
 	if err := set("5", -1, want("4", true))(); err == nil || len(h.Log) != 5 {
-		t.Errorf("a negative TTL: %v, %d updates", err, len(h.Log))
+		t.Errorf("SetIf with a negative TTL = %v with %d updates in all, want an error with 5", err, len(h.Log))
 	}
 }

@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand"
 	"slices"
@@ -52,11 +52,11 @@ func TestWatchLargeState(t *testing.T) {
 		write(2 * keys)
 		shown := map[string]string{}
 		var sum uint64 // combined hash of the reported entries
-		changes, moments := 0, 0
+		changes, batches := 0, 0
 		for c := range m.Watch(t.Context(), model.WatchConfig{State: true, Prefix: prefix}) {
 			old, was := shown[c.Key]
 			if was != c.Existed || old != c.Old {
-				t.Fatalf("seed %d: %+v, but %q was shown, %v", seed, c, old, was)
+				t.Fatalf("seed %d: got %+v, want Old %q and Existed %v", seed, c, old, was)
 			}
 			if was {
 				sum ^= hash(c.Key, old)
@@ -66,8 +66,8 @@ func TestWatchLargeState(t *testing.T) {
 				sum ^= hash(c.Key, c.Value)
 			}
 			if !c.More {
-				if moments++; !states[sum] {
-					t.Fatalf("seed %d: after %d changes the watch shows what never was", seed, changes)
+				if batches++; !states[sum] {
+					t.Fatalf("seed %d: after %d changes, the watch reports a state that the map never had", seed, changes)
 				}
 			}
 			if changes++; changes < keys {
@@ -77,12 +77,11 @@ func TestWatchLargeState(t *testing.T) {
 				t.Fatalf("seed %d: the watch keeps %d entries of %d keys", seed, n, keys)
 			}
 		}
-		if want := maps.Collect(m.Prefix(prefix)); !maps.Equal(shown, want) || moments < 3 {
-			t.Errorf("seed %d: %d keys shown at last, want %d; %d moments", seed, len(shown), len(want), moments)
+		if want := maps.Collect(m.Prefix(prefix)); !maps.Equal(shown, want) || batches < 3 {
+			t.Errorf("seed %d: the watch ends with %d keys, want %d; got %d batches, want at least 3", seed, len(shown), len(want), batches)
 		}
 	}
 }
-
 
 func TestFrom(t *testing.T) {
 	t.Parallel()
@@ -112,7 +111,7 @@ func TestFrom(t *testing.T) {
 		}
 		for key, value := range m.From(tt.prefix, tt.from) {
 			if got = append(got, key); value != want[key] {
-				t.Errorf("%s = %s", key, value)
+				t.Errorf("From yields the wrong value for %s: %s", key, value)
 			}
 		}
 		if slices.Sort(keys); !slices.Equal(got, keys) {

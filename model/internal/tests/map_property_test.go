@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"slices"
 	"testing"
@@ -16,7 +16,7 @@ import (
 
 // drawHistory returns the updates of a few replicas, each in version order. The replicas sometimes
 // observe each other's clocks.
-func history(t *rapid.T) [][]*model.Update {
+func drawHistory(t *rapid.T) [][]*model.Update {
 	replicas := make([][]*model.Update, rapid.IntRange(1, 4).Draw(t, "replicas"))
 	clocks := make([]clock.HLC, len(replicas))
 	for i := range rapid.IntRange(0, 30).Draw(t, "updates") {
@@ -37,7 +37,7 @@ func history(t *rapid.T) [][]*model.Update {
 }
 
 // referenceMap computes the contents and retained updates of a Map by brute force.
-func oracle(updates []*model.Update) (live map[string]string, retained map[clock.Dot]bool) {
+func referenceMap(updates []*model.Update) (live map[string]string, retained map[clock.Dot]bool) {
 	live, retained = map[string]string{}, map[clock.Dot]bool{}
 	var m model.Map[string]
 	for _, u := range updates {
@@ -54,12 +54,12 @@ func oracle(updates []*model.Update) (live map[string]string, retained map[clock
 
 // The contents and retained updates do not depend on the order of delivery, on duplicates, or on
 // whether superseded updates are delivered.
-func TestMapAgainstObvious(t *testing.T) {
+func TestMapMatchesReference(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		replicas := history(t)
+		replicas := drawHistory(t)
 		all := slices.Concat(replicas...)
-		wantLive, wantRetained := oracle(all)
+		wantLive, wantRetained := referenceMap(all)
 
 		var m model.Map[string]
 		h := testhost.Attach(&m)
@@ -108,11 +108,11 @@ func TestMapAgainstObvious(t *testing.T) {
 }
 
 // After any updates are discarded, the map holds exactly the remaining retained ones.
-func TestMapRemoveAgainstObvious(t *testing.T) {
+func TestMapDiscardMatchesReference(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		all := slices.Concat(history(t)...)
-		_, retained := oracle(all)
+		all := slices.Concat(drawHistory(t)...)
+		_, retained := referenceMap(all)
 		var m model.Map[string]
 		h := testhost.Attach(&m)
 		want := map[string]string{}

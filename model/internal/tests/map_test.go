@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"runtime"
 	"strings"
@@ -77,7 +77,7 @@ func TestMapReadsAndWrites(t *testing.T) {
 		t.Errorf("Len = %d, want 4", m.Len())
 	}
 	if got := maps.Collect(m.Prefix("a")); !maps.Equal(got, map[string]int{"a": 1, "ab": 2}) {
-		t.Errorf("Prefix(a) = %v", got)
+		t.Errorf("Prefix(a) = %v, want a=1 and ab=2", got)
 	}
 	for range m.All() {
 		break
@@ -121,7 +121,7 @@ func TestMapWriteInLoop(t *testing.T) {
 		_ = m.Set(ctx, "new"+key, "v")
 	}
 	if n != 10 || m.Len() != 10 || len(maps.Collect(m.Prefix("new"))) != 10 {
-		t.Errorf("saw %d keys, %d left, want 10, 10", n, m.Len())
+		t.Errorf("the loop saw %d keys and left %d, want 10 and 10", n, m.Len())
 	}
 }
 
@@ -165,16 +165,16 @@ func TestMapEffects(t *testing.T) {
 	var m model.Map[string]
 	first, second := update("a", 1, 10, "k", "1"), update("b", 1, 20, "k", "")
 	if e := m.Apply(first); e.Redundant || len(e.Superseded) != 0 {
-		t.Errorf("first: %+v", e)
+		t.Errorf("Apply(first) = %+v, want the zero Effect", e)
 	}
 	if e := m.Apply(first); e.Redundant || len(e.Superseded) != 0 {
-		t.Errorf("first again: %+v", e)
+		t.Errorf("Apply(first) again = %+v, want the zero Effect", e)
 	}
 	if e := m.Apply(second); e.Redundant || len(e.Superseded) != 1 || e.Superseded[0] != first {
-		t.Errorf("second: %+v", e)
+		t.Errorf("Apply(second) = %+v, want first to be superseded", e)
 	}
 	if e := m.Apply(first); !e.Redundant || len(e.Superseded) != 0 {
-		t.Errorf("first after second: %+v", e)
+		t.Errorf("Apply(first) after second = %+v, want Redundant", e)
 	}
 	testhost.Attach(&m)
 	m.Discard(first) // not retained
@@ -260,8 +260,8 @@ func TestMapConcurrently(t *testing.T) {
 					return fmt.Errorf("All yields %q after %q", k, last)
 				}
 				state[k], last = v, k
-				if n, most := m.Len(), 1+3*writers+watchers; n < 0 || n > most {
-					return fmt.Errorf("Len = %d, want 0 to %d", n, most)
+				if n, maxAllowed := m.Len(), 1+3*writers+watchers; n < 0 || n > maxAllowed {
+					return fmt.Errorf("Len = %d, want 0 to %d", n, maxAllowed)
 				}
 			}
 			if err := checkState(state, seen); err != nil {
@@ -360,7 +360,7 @@ func TestMapFind(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
 	if u := m.Find([]byte("k")); u != nil {
-		t.Errorf("an empty map has %+v", u)
+		t.Errorf("Find in an empty map = %+v, want nil", u)
 	}
 	first, gone := update("a", 1, 1, "k", "v"), update("a", 2, 2, "k", "")
 	for _, u := range []*model.Update{first, gone} {
@@ -371,18 +371,18 @@ func TestMapFind(t *testing.T) {
 	}
 	m.Discard(gone)
 	if u := m.Find([]byte("k")); u != nil {
-		t.Errorf("found %+v, which was removed", u)
+		t.Errorf("Find after Discard = %+v, want nil", u)
 	}
 }
 
 // Get always finds a key that always has a value, and never returns an older value than before,
 // while the churn of other keys moves entries in the index.
-func TestMapGetWhileOthersComeAndGo(t *testing.T) {
+func TestMapGetDuringChurn(t *testing.T) {
 	t.Parallel()
 	const (
 		steady = 50
 		others = 3000
-		tides  = 3
+		cycles = 3
 	)
 	var m model.Map[int]
 	n := testhost.Attach(&m)
@@ -403,9 +403,9 @@ func TestMapGetWhileOthersComeAndGo(t *testing.T) {
 			last[i%steady] = v
 		}
 	})
-	for tide := range tides {
+	for cycle := range cycles {
 		for i := range others {
-			if err := errors.Join(m.Set(ctx, fmt.Sprint(i), i), m.Set(ctx, name(i), tide*others+i)); err != nil {
+			if err := errors.Join(m.Set(ctx, fmt.Sprint(i), i), m.Set(ctx, name(i), cycle*others+i)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -426,18 +426,18 @@ func TestMapGetWhileOthersComeAndGo(t *testing.T) {
 }
 
 // lockCountingHost counts the calls to RLock.
-type counting struct {
+type lockCountingHost struct {
 	*testhost.Host
 	locks int
 }
 
-func (c *counting) RLock() int { c.locks++; return c.Host.RLock() }
+func (c *lockCountingHost) RLock() int { c.locks++; return c.Host.RLock() }
 
 // Get takes the lock only for a key that is missing or may have expired.
 func TestMapGetLocks(t *testing.T) {
 	t.Parallel()
 	var m model.Map[int]
-	n := &counting{Host: testhost.New(&m)}
+	n := &lockCountingHost{Host: testhost.New(&m)}
 	must(t, m.Bind(n))
 	if err := errors.Join(
 		m.Set(ctx, "plain", 1), m.Set(ctx, "deleted", 1), m.Delete(ctx, "deleted"), m.SetTTL(ctx, "expires", 1, time.Hour),

@@ -1,9 +1,9 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
 // memberHost is a model.MemberHost.
@@ -27,7 +27,7 @@ func (h *memberHost) Standing(node string, _ clock.Timestamp) model.Standing { r
 func (h *memberHost) First() bool { return h.first }
 
 // setStanding changes the standing of node and notifies the watches.
-func (h *memberHost) move(node string, s model.Standing) {
+func (h *memberHost) setStanding(node string, s model.Standing) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	h.standing[node] = s

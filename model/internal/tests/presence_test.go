@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -50,40 +50,40 @@ func TestPresenceKeepsTheLaws(t *testing.T) {
 }
 
 // presenceUpdate returns an update in which node sets its value.
-func of(node string, epoch uint64, v clock.Version, value string) *model.Update {
+func presenceUpdate(node string, epoch uint64, v clock.Version, value string) *model.Update {
 	return &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: node, Epoch: epoch}, Version: v}, Time: clock.Timestamp(v), Value: []byte(value)}
 }
 
 // A later incarnation's write wins, regardless of timestamps.
-func TestPresenceLaterLife(t *testing.T) {
+func TestPresenceLaterIncarnationWins(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
 	h := testhost.Attach(&m)
-	h.Receive(of("b", 1, 900, "old"))
-	h.Receive(of("b", 2, 1, "new"))
-	if e := h.Receive(of("b", 1, 901, "older")); !e.Redundant {
-		t.Errorf("an update of an earlier life has the effect %+v", e)
+	h.Receive(presenceUpdate("b", 1, 900, "old"))
+	h.Receive(presenceUpdate("b", 2, 1, "new"))
+	if e := h.Receive(presenceUpdate("b", 1, 901, "older")); !e.Redundant {
+		t.Errorf("Apply for an earlier incarnation = %+v, want Redundant", e)
 	}
 	if v, ok := m.Get("b"); !ok || v != "new" || m.Len() != 1 {
-		t.Errorf("b is %q, %t", v, ok)
+		t.Errorf("Get(b) = %q, %t; want new, true", v, ok)
 	}
 }
 
 // A value is visible only while its node is present.
-func TestPresenceHides(t *testing.T) {
+func TestPresenceHidesAbsentNodes(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
 	h := attachMember(&m)
-	h.Receive(of("b", 1, 1, "x"))
+	h.Receive(presenceUpdate("b", 1, 1, "x"))
 	for _, tt := range []struct {
 		standing model.Standing
 		want     bool
 	}{{model.Present, true}, {model.Absent, false}, {model.Removed, false}, {model.Present, true}} {
-		h.move("b", tt.standing)
+		h.setStanding("b", tt.standing)
 		_, ok := m.Get("b")
 		all := maps.Collect(m.All())
 		if ok != tt.want || len(all) != m.Len() || m.Len() == 1 != tt.want {
-			t.Errorf("standing %d: shown: %t, all %v, Len %d", tt.standing, ok, all, m.Len())
+			t.Errorf("standing %d: Get finds it: %t, All = %v, Len = %d; want visible: %t", tt.standing, ok, all, m.Len(), tt.want)
 		}
 	}
 }
@@ -110,51 +110,51 @@ func TestPresenceTend(t *testing.T) {
 	value := o.Log[0]
 	h.Receive(value)
 	tend(&m, h, 0)
-	h.move("b", model.Absent)
+	h.setStanding("b", model.Absent)
 	tend(&m, h, 0)
-	h.move("b", model.Removed)
+	h.setStanding("b", model.Removed)
 	tend(&m, h, 0) // another node is first
 	h.first = true
 	tend(&m, h, 1)
-	h.move("b", model.Present)
+	h.setStanding("b", model.Present)
 	if _, ok := m.Get("b"); ok {
-		t.Error("a value is shown that was withdrawn")
+		t.Error("Get finds a withdrawn value")
 	}
 	if e := h.Receive(value); !e.Redundant {
-		t.Errorf("what was withdrawn comes back: %+v", e)
+		t.Errorf("Apply of a withdrawn value = %+v, want Redundant", e)
 	}
 	o.Receive(h.Log[len(h.Log)-2])
 	if _, ok := other.Get("b"); ok {
-		t.Error("a node shows its own value, which was withdrawn")
+		t.Error("Get finds the node's own withdrawn value")
 	}
 	tend(&other, o, 1)
 	h.Receive(o.Log[len(o.Log)-1])
 	if v, ok := m.Get("b"); !ok || v != "x" {
-		t.Errorf("the node that returned is %q, %t", v, ok)
+		t.Errorf("Get after the node returned = %q, %t; want x, true", v, ok)
 	}
 	// A value that its own node deleted is not restored.
-	must(t, errors.Join(other.Delete(ctx), other.Delete(ctx)))
+	must(t, other.Delete(ctx), other.Delete(ctx))
 	tend(&other, o, 0)
 	if _, ok := other.Get("b"); ok {
-		t.Error("shown after Delete")
+		t.Error("Get finds a value after Delete")
 	}
 }
 
 // A restarted node withdraws its previous incarnation's value, and does not set a new one.
-func TestPresenceNewLife(t *testing.T) {
+func TestPresenceRestart(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
 	h := attachMember(&m)
 	h.Replica.Epoch = 5
-	h.Receive(of("a", 4, 7, "old"))
+	h.Receive(presenceUpdate("a", 4, 7, "old"))
 	must(t, m.Tend(t.Context()))
 	if _, ok := m.Get("a"); ok || len(h.Log) != 2 {
-		t.Errorf("shown: %t, %d updates", ok, len(h.Log))
+		t.Errorf("after Tend: Get finds a value: %t, %d updates in all; want false, 2", ok, len(h.Log))
 	}
 	// It does not withdraw the value of an incarnation later than itself.
-	h.Receive(of("a", 6, 1, "newer"))
+	h.Receive(presenceUpdate("a", 6, 1, "newer"))
 	if err := m.Tend(t.Context()); err != nil || len(h.Log) != 3 {
-		t.Errorf("Tend = %v, %d updates", err, len(h.Log))
+		t.Errorf("Tend = %v with %d updates in all, want nil with 3", err, len(h.Log))
 	}
 }
 
@@ -163,7 +163,7 @@ func TestPresenceDetached(t *testing.T) {
 	var m model.Presence[string]
 	for _, err := range []error{m.Set(t.Context(), "x"), m.Delete(t.Context()), m.Tend(t.Context())} {
 		if !errors.Is(err, model.ErrDetached) {
-			t.Errorf("got %v", err)
+			t.Errorf("write to a detached handle = %v, want ErrDetached", err)
 		}
 	}
 	for range m.Watch(t.Context(), model.WatchConfig{State: true}) {
@@ -174,10 +174,10 @@ func TestPresenceDetached(t *testing.T) {
 	}
 	h := testhost.Attach(&m)
 	if err := m.TrySet(t.Context(), "x"); err != nil || h.Waits {
-		t.Errorf("TrySet = %v, waits: %t", err, h.Waits)
+		t.Errorf("TrySet = %v with wait %t, want nil with false", err, h.Waits)
 	}
 	if m.Bind(h) == nil || new(model.Presence[int]).Bind(struct{ model.Host }{h}) == nil {
-		t.Error("bound twice, or to a host that is nobody")
+		t.Error("second Bind, or Bind to a host without Self, succeeded; want errors")
 	}
 }
 
@@ -186,22 +186,22 @@ func TestPresenceWatch(t *testing.T) {
 	var m model.Presence[string]
 	h := attachMember(&m)
 	must(t, m.Set(t.Context(), "me"))
-	h.move("c", model.Absent)
-	h.Receive(of("b", 1, 1, "x"))
-	h.Receive(of("c", 1, 1, "y"))
+	h.setStanding("c", model.Absent)
+	h.Receive(presenceUpdate("b", 1, 1, "x"))
+	h.Receive(presenceUpdate("c", 1, 1, "y"))
 	var got []string
 	for c := range m.Watch(t.Context(), model.WatchConfig{State: true}) {
 		got = append(got, fmt.Sprintf("%s %q %t, was %q %t, more %t", c.Node, c.Value, c.Gone, c.Old, c.Existed, c.More))
 		if len(got) == 2 {
-			h.move("c", model.Present)
-			h.move("b", model.Absent)
-			h.Receive(of("b", 1, 2, "z"))
-			h.move("a", model.Present)
-			h.Receive(of("d", 1, 1, "d"))
-			h.move("d", model.Removed)
+			h.setStanding("c", model.Present)
+			h.setStanding("b", model.Absent)
+			h.Receive(presenceUpdate("b", 1, 2, "z"))
+			h.setStanding("a", model.Present)
+			h.Receive(presenceUpdate("d", 1, 1, "d"))
+			h.setStanding("d", model.Removed)
 		}
 		if len(got) == 4 {
-			h.move("b", model.Present)
+			h.setStanding("b", model.Present)
 		}
 	}
 	want := []string{
@@ -215,28 +215,28 @@ func TestPresenceWatch(t *testing.T) {
 }
 
 // standingHost is a model.StandingHost that counts the calls to Standing.
-type tellingHost struct {
+type standingHost struct {
 	*memberHost
 	changed func(string)
 	asked   int
 }
 
-func (h *tellingHost) OnStanding(changed func(string)) { h.changed = changed }
+func (h *standingHost) OnStanding(changed func(string)) { h.changed = changed }
 
-func (h *tellingHost) Standing(node string, _ clock.Timestamp) model.Standing {
+func (h *standingHost) Standing(node string, _ clock.Timestamp) model.Standing {
 	h.asked++
 	return h.standing[node]
 }
 
 // With a StandingHost, Tend examines only absent nodes, whether they became absent before or after
 // their values arrived.
-func TestPresenceTendsWhoIsAway(t *testing.T) {
+func TestPresenceTendChecksOnlyAbsentNodes(t *testing.T) {
 	var m model.Presence[string]
-	h := &tellingHost{memberHost: attachMember(new(model.Map[int]))}
+	h := &standingHost{memberHost: attachMember(new(model.Map[int]))}
 	h.Model, h.first, h.standing["1"] = &m, true, model.Absent
 	must(t, m.Bind(h))
 	for i := range 1000 {
-		m.Apply(of(fmt.Sprint(i), 1, 1, "v"))
+		m.Apply(presenceUpdate(fmt.Sprint(i), 1, 1, "v"))
 	}
 	h.standing["1"] = model.Removed // by timeout, without a notification
 	h.standing["2"], h.standing["3"] = model.Removed, model.Absent
@@ -244,7 +244,7 @@ func TestPresenceTendsWhoIsAway(t *testing.T) {
 	h.changed("3")
 	h.asked = 0
 	if err := m.Tend(t.Context()); err != nil || h.asked > 10 {
-		t.Fatalf("Tend returns %v, and has asked %d times about 3 nodes that are away", err, h.asked)
+		t.Fatalf("Tend = %v after %d calls to Standing for 3 absent nodes, want nil after at most 10", err, h.asked)
 	}
 	clear(h.standing)
 	for node, want := range map[string]bool{"0": true, "1": false, "2": false, "3": true} {

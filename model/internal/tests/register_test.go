@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -53,10 +53,10 @@ func TestRegisterKeepsTheLaws(t *testing.T) {
 }
 
 // A register's values are the writes that no known write has seen, directly or transitively.
-func TestRegisterAgainstObvious(t *testing.T) {
+func TestRegisterMatchesReference(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
-		c := newCrowd(t, seed, func() model.Handle { return new(model.Register[int]) })
+		c := newCluster(t, seed, func() model.Handle { return new(model.Register[int]) })
 		value, next := map[clock.Dot]int{}, 0
 		for step := range 40 {
 			h := c.step(func(h *testhost.Host) error {
@@ -70,7 +70,7 @@ func TestRegisterAgainstObvious(t *testing.T) {
 					value[u.Dot] = 0
 				}
 			})
-			gone := c.gone(h, func(clock.Dot) bool { return true })
+			gone := c.seenBy(h, func(clock.Dot) bool { return true })
 			var want, got []int
 			for dot := range c.known[h] {
 				if !gone[dot] && value[dot] > 0 {
@@ -106,20 +106,20 @@ func TestRegisterValues(t *testing.T) {
 	}
 	join := func(all []string) string {
 		if !slices.Equal(all, []string{"same", "new", "old"}) {
-			t.Errorf("Resolve of %q", all)
+			t.Errorf("Resolve passed %q, want [same new old]", all)
 		}
 		return "joined"
 	}
 	must(t, m.Resolve(ctx, "r", join))
 	n := len(h.Log)
 	if v, ok := m.Get("r"); !ok || v != "joined" || len(m.Values("r")) != 1 {
-		t.Errorf("got %v after Resolve", m.Values("r"))
+		t.Errorf("Values after Resolve = %v, want only the joined value", m.Values("r"))
 	}
 	if err := m.Resolve(ctx, "r", join); err != nil || len(h.Log) != n {
-		t.Errorf("Resolve of one value: %v, %d writes", err, len(h.Log)-n)
+		t.Errorf("Resolve of one value = %v with %d writes, want nil with 0", err, len(h.Log)-n)
 	}
 	if err := m.TrySet(ctx, "q", "x"); err != nil || h.Waits || m.Len() != 2 {
-		t.Errorf("TrySet = %v, waits: %t, %d registers", err, h.Waits, m.Len())
+		t.Errorf("TrySet = %v with wait %t and Len %d; want nil, false, 2", err, h.Waits, m.Len())
 	}
 }
 
@@ -131,7 +131,7 @@ func TestRegisterDetached(t *testing.T) {
 		m.Resolve(t.Context(), "r", func([]string) string { return "" }),
 	} {
 		if !errors.Is(err, model.ErrDetached) {
-			t.Errorf("got %v", err)
+			t.Errorf("write to a detached handle = %v, want ErrDetached", err)
 		}
 	}
 	for range m.Watch(t.Context(), model.WatchConfig{State: true}) {
@@ -141,7 +141,7 @@ func TestRegisterDetached(t *testing.T) {
 		t.Error("a detached register is not empty")
 	}
 	if h := testhost.Attach(&m); m.Bind(h) == nil {
-		t.Error("bound twice")
+		t.Error("second Bind succeeded, want an error")
 	}
 }
 

@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"encoding/hex"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"reflect"
 	"slices"
 	"testing"
@@ -52,7 +52,7 @@ func releasedValue() released {
 }
 
 // checkDecodes checks that the hex-encoded bytes, stored by a release, decode as want.
-func reads[V any](t *testing.T, stored string, want V) {
+func checkDecodes[V any](t *testing.T, stored string, want V) {
 	t.Helper()
 	b, err := hex.DecodeString(stored)
 	if err != nil {
@@ -67,23 +67,23 @@ func reads[V any](t *testing.T, stored string, want V) {
 
 // Values stored by release a77ffdc stay readable. Their maps are unsorted, and their integers have
 // the full width of their types.
-func TestWhatReleasesHaveStored(t *testing.T) {
+func TestReleasedValuesDecode(t *testing.T) {
 	t.Parallel()
-	reads(t, "de0015a142c3a149d1fed4a24938d0fba3493634d3ffffff0000000000a155ce00011170a3553634cf8000000000000000a3463332ca3fc00000"+
+	checkDecodes(t, "de0015a142c3a149d1fed4a24938d0fba3493634d3ffffff0000000000a155ce00011170a3553634cf8000000000000000a3463332ca3fc00000"+
 		"a146cb4002000000000000a153a474657874a54279746573c40200ffa24174d7ff000000106b24860ba354544cd30000000df8475800a350747207a34e696cc0"+
 		"a44c6973749282a14e01a24950c082a14e02a24950c40178a45061697292a161a162a44279494482d1fc18a46c65737301a36f6e65"+
 		"a542794b657982a16282a14e03a24950c0a16182a14e04a24950c0a3416e79d300000000000000c8a4416e797382a16c94a178cb3ff8000000000000c3c0"+
 		"a16ed3ffffffffffffffffa16ea6746167676564", releasedValue())
-	reads(t, "8403a16301a16102a162ce00011170a164", map[int]string{3: "c", 1: "a", 2: "b", 70000: "d"})
-	reads(t, "93d30000000000000001d300000000000000c8d3fffffffffffeee90", []int64{1, 200, -70000})
-	reads(t, "05", 5)
-	reads(t, "d30000000000000005", int64(5))
-	reads(t, "d7ff000000106b2477fb", time.Date(2026, 12, 18, 0, 2, 3, 4, time.UTC))
-	reads[any](t, "81a16101", map[string]any{"a": int64(1)})
+	checkDecodes(t, "8403a16301a16102a162ce00011170a164", map[int]string{3: "c", 1: "a", 2: "b", 70000: "d"})
+	checkDecodes(t, "93d30000000000000001d300000000000000c8d3fffffffffffeee90", []int64{1, 200, -70000})
+	checkDecodes(t, "05", 5)
+	checkDecodes(t, "d30000000000000005", int64(5))
+	checkDecodes(t, "d7ff000000106b2477fb", time.Date(2026, 12, 18, 0, 2, 3, 4, time.UTC))
+	checkDecodes[any](t, "81a16101", map[string]any{"a": int64(1)})
 
 	var s model.Set[int64]
 	testhost.Attach(&s).Receive(update("b", 1, 1, "\x01s\xd3\x00\x00\x00\x00\x00\x00\x00\x50", "-")) // the value is ignored
 	if !s.Contains("s", 80) || !slices.Equal(slices.Collect(s.All("s")), []int64{80}) {
-		t.Errorf("the set has %v", slices.Collect(s.All("s")))
+		t.Errorf("set = %v, want [80]", slices.Collect(s.All("s")))
 	}
 }

@@ -1,9 +1,9 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -50,14 +50,14 @@ var editorKinds = map[string]func() *editor{
 }
 
 // editorGroup is several editors of one sequence.
-type team struct {
+type editorGroup struct {
 	t       *testing.T
 	editors []*editor
 	last    rune // the element that was created last
 }
 
-func newTeam(t *testing.T, kind string, size int) *team {
-	g := &team{t: t, last: 0x10000}
+func newEditorGroup(t *testing.T, kind string, size int) *editorGroup {
+	g := &editorGroup{t: t, last: 0x10000}
 	for i := range size {
 		e := editorKinds[kind]()
 		e.Replica.Node, e.heard = string(rune('a'+i)), map[*editor]int{}
@@ -67,7 +67,7 @@ func newTeam(t *testing.T, kind string, size int) *team {
 }
 
 // fresh returns n elements that differ from all earlier ones.
-func (g *team) fresh(n int) []rune {
+func (g *editorGroup) fresh(n int) []rune {
 	elems := make([]rune, n)
 	for i := range elems {
 		g.last++
@@ -77,7 +77,7 @@ func (g *team) fresh(n int) []rune {
 }
 
 // commit fails the test if a write of e failed, and otherwise queues its updates for the others.
-func (g *team) did(e *editor, err error) {
+func (g *editorGroup) commit(e *editor, err error) {
 	g.t.Helper()
 	if err != nil {
 		g.t.Fatal(err)
@@ -86,7 +86,7 @@ func (g *team) did(e *editor, err error) {
 }
 
 // pull delivers the next n updates of another editor, and any that are joined to the last one.
-func (e *editor) hear(from *editor, n int) {
+func (e *editor) pull(from *editor, n int) {
 	all, i := from.written, e.heard[from]
 	for ; from != e && i < len(all) && (n > 0 || i > 0 && all[i].Time == all[i-1].Time); i, n = i+1, n-1 {
 		e.Receive(all[i])
@@ -95,16 +95,16 @@ func (e *editor) hear(from *editor, n int) {
 }
 
 // sync delivers all updates to all editors.
-func (g *team) sync() {
+func (g *editorGroup) sync() {
 	for _, e := range g.editors {
 		for _, from := range g.editors {
-			e.hear(from, len(from.written))
+			e.pull(from, len(from.written))
 		}
 	}
 }
 
 // converge delivers all updates and returns the sequence, which must be the same on all editors.
-func (g *team) agreed() []rune {
+func (g *editorGroup) converge() []rune {
 	g.t.Helper()
 	g.sync()
 	want := g.editors[0].read()
@@ -117,16 +117,16 @@ func (g *team) agreed() []rune {
 }
 
 // nest fills an empty sequence with n pairs, each inside the previous one. The editors take turns.
-func (g *team) nest(n int) {
+func (g *editorGroup) nest(n int) {
 	for i := range n {
 		e := g.editors[i%len(g.editors)]
-		g.did(e, e.replace(i, 0, g.fresh(2)...))
+		g.commit(e, e.replace(i, 0, g.fresh(2)...))
 		g.sync()
 	}
 }
 
 // longestKey returns the length of the longest key that was written.
-func (g *team) longestKey() (n int) {
+func (g *editorGroup) longestKey() (n int) {
 	for _, e := range g.editors {
 		for _, u := range e.written {
 			n = max(n, len(u.Key))
@@ -148,7 +148,7 @@ func TestConcurrentEditsKeepEachElementOnce(t *testing.T) {
 
 func editConcurrently(t *testing.T, kind string, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 7))
-	g := newTeam(t, kind, 3)
+	g := newEditorGroup(t, kind, 3)
 	first := g.last + 1
 	g.nest([]int{58, 120}[seed%2]) // just beyond releasedRewrite, or far beyond it
 	if n := g.longestKey(); n <= releasedRewrite {
@@ -162,13 +162,13 @@ func editConcurrently(t *testing.T, kind string, seed uint64) {
 		at := nearMiddle()
 		switch k := rng.IntN(12); {
 		case k < 3:
-			e.hear(g.editors[rng.IntN(len(g.editors))], rng.IntN(20))
+			e.pull(g.editors[rng.IntN(len(g.editors))], rng.IntN(20))
 			want = e.read()
 		case k == 3:
-			g.did(e, e.tend())
+			g.commit(e, e.tend())
 		case k < 6 && e.move != nil:
 			to, elem := nearMiddle(), want[at]
-			g.did(e, e.move(at, to))
+			g.commit(e, e.move(at, to))
 			moved[elem] = true
 			want = slices.Insert(slices.Delete(want, at, at+1), to, elem)
 		default:
@@ -176,7 +176,7 @@ func editConcurrently(t *testing.T, kind string, seed uint64) {
 			if rng.IntN(2) == 0 { // keep typing
 				at, n = min(cursors[e], len(want)), 0
 			}
-			g.did(e, e.replace(at, n, added...))
+			g.commit(e, e.replace(at, n, added...))
 			for _, elem := range want[at : at+n] {
 				removed[elem] = true
 			}
@@ -190,7 +190,7 @@ func editConcurrently(t *testing.T, kind string, seed uint64) {
 		}
 	}
 	count := map[rune]int{}
-	for _, elem := range g.agreed() {
+	for _, elem := range g.converge() {
 		count[elem]++
 	}
 	for elem := first; elem <= g.last; elem++ {
@@ -206,21 +206,21 @@ func TestDeepTypingStaysTogether(t *testing.T) {
 	t.Parallel()
 	for at := 68; at <= 77; at++ {
 		for _, backward := range []bool{false, true} {
-			g := newTeam(t, "text", 3)
+			g := newEditorGroup(t, "text", 3)
 			g.nest(70)
-			g.did(g.editors[0], g.editors[0].replace(75, 60)) // leaves a deep element next to a shallow one
-			before, words := g.agreed(), []string{"red", "GREEN", "12345"}
+			g.commit(g.editors[0], g.editors[0].replace(75, 60)) // leaves a deep element next to a shallow one
+			before, words := g.converge(), []string{"red", "GREEN", "12345"}
 			for i, word := range words {
 				e := g.editors[i]
 				for j := range word {
 					if backward {
-						g.did(e, e.replace(at, 0, rune(word[len(word)-1-j])))
+						g.commit(e, e.replace(at, 0, rune(word[len(word)-1-j])))
 					} else {
-						g.did(e, e.replace(at+j, 0, rune(word[j])))
+						g.commit(e, e.replace(at+j, 0, rune(word[j])))
 					}
 				}
 			}
-			got := string(g.agreed())
+			got := string(g.converge())
 			rest := got
 			for _, word := range words {
 				rest = strings.Replace(rest, word, "", 1)
@@ -246,15 +246,15 @@ func TestKeysOfRepeatedInserts(t *testing.T) {
 		{"in the middle", func(n int) int { return n / 2 }, inserts * level},
 	} {
 		for _, turn := range []int{1, 7, inserts} { // the number of inserts before the other node's turn
-			g := newTeam(t, "text", 2)
+			g := newEditorGroup(t, "text", 2)
 			var want []rune
 			for i := range inserts {
 				e, at, elem := g.editors[i/turn%2], tt.at(i), g.fresh(1)
-				g.did(e, e.replace(at, 0, elem...))
+				g.commit(e, e.replace(at, 0, elem...))
 				g.sync()
 				want = slices.Insert(want, at, elem...)
 			}
-			if got := g.agreed(); !slices.Equal(got, want) {
+			if got := g.converge(); !slices.Equal(got, want) {
 				t.Errorf("%s, in turns of %d: got %x, want %x", tt.name, turn, got, want)
 			}
 			if updates, key := len(g.editors[0].Log), g.longestKey(); updates != inserts || key > tt.maxKey {
@@ -269,20 +269,20 @@ func TestKeysOfRepeatedInserts(t *testing.T) {
 func TestKeysStayShortInALongHistory(t *testing.T) {
 	t.Parallel()
 	const size = 10
-	for name, edit := range map[string]func(g *team, e *editor, from, to int) error{
-		"move": func(_ *team, e *editor, from, to int) error { return e.move(from, to) },
-		"remove and insert": func(g *team, e *editor, from, to int) error {
+	for name, edit := range map[string]func(g *editorGroup, e *editor, from, to int) error{
+		"move": func(_ *editorGroup, e *editor, from, to int) error { return e.move(from, to) },
+		"remove and insert": func(g *editorGroup, e *editor, from, to int) error {
 			return errors.Join(e.replace(from, 1), e.replace(to, 0, g.fresh(1)...))
 		},
 	} {
 		for _, writers := range []int{1, 2} {
 			rng := rand.New(rand.NewPCG(1, 8))
-			g := newTeam(t, "list", writers)
-			g.did(g.editors[0], g.editors[0].replace(0, 0, g.fresh(size)...))
+			g := newEditorGroup(t, "list", writers)
+			g.commit(g.editors[0], g.editors[0].replace(0, 0, g.fresh(size)...))
 			for range 4000 {
 				g.sync()
 				e := g.editors[rng.IntN(writers)]
-				g.did(e, edit(g, e, 1+rng.IntN(size-2), 1+rng.IntN(size-2))) // both ends stay
+				g.commit(e, edit(g, e, 1+rng.IntN(size-2), 1+rng.IntN(size-2))) // both ends stay
 			}
 			if n := g.longestKey(); n > releasedRewrite {
 				t.Errorf("%s, %d writers: the longest key has %d bytes, want at most %d", name, writers, n, releasedRewrite)
@@ -295,9 +295,9 @@ func TestKeysStayShortInALongHistory(t *testing.T) {
 func TestTooDeep(t *testing.T) {
 	t.Parallel()
 	for kind := range editorKinds {
-		g := newTeam(t, kind, 2)
+		g := newEditorGroup(t, kind, 2)
 		a, b := g.editors[0], g.editors[1]
-		g.did(b, b.replace(0, 0, '(', ')'))
+		g.commit(b, b.replace(0, 0, '(', ')'))
 		deep := *b.written[0] // the same pair, as if it were inside 16,000 others
 		deep.Key = slices.Concat(deep.Key, []byte(strings.Repeat("\x00\x01\x00\x81", 16_000)))
 		a.Receive(&deep)

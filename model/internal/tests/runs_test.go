@@ -1,9 +1,9 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 
 	"maps"
 	"math/bits"
@@ -17,13 +17,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-const kindMark = 8 // the Kind of an update that removes elements of a run
+const kindRemove = 8 // the Kind of an update that removes elements of a run
 
 // findLateInsert runs a random editing history, and returns an insert that is later than the
 // tombstone of its run, if there is one. Such an insert could arrive after the tombstone is
 // collected, and restore removed elements.
-func latecomer(t *testing.T, seed uint64, fresh func() model.Handle) (insert, tombstone *model.Update) {
-	c := newCrowd(t, seed, fresh)
+func findLateInsert(t *testing.T, seed uint64, fresh func() model.Handle) (insert, tombstone *model.Update) {
+	c := newCluster(t, seed, fresh)
 	for range 300 {
 		c.step(func(h *testhost.Host) error {
 			m := h.Model.(interface {
@@ -53,7 +53,7 @@ func latecomer(t *testing.T, seed uint64, fresh func() model.Handle) (insert, to
 	}
 	for _, us := range c.all {
 		for _, u := range us {
-			if dead := last[string(u.Key)]; dead != nil && !u.IsTombstone() && u.Kind != kindMark && u.Time > dead.Time {
+			if dead := last[string(u.Key)]; dead != nil && !u.IsTombstone() && u.Kind != kindRemove && u.Time > dead.Time {
 				return u, dead
 			}
 		}
@@ -63,27 +63,27 @@ func latecomer(t *testing.T, seed uint64, fresh func() model.Handle) (insert, to
 
 // eagerText is a faulty Text that writes a tombstone as soon as all known elements of a run are
 // removed.
-type hasty struct{ *model.Text }
+type eagerText struct{ *model.Text }
 
-func (m hasty) Bind(h model.Host) error { return m.Text.Bind(hastyHost{h.(*testhost.Host)}) }
+func (m eagerText) Bind(h model.Host) error { return m.Text.Bind(eagerHost{h.(*testhost.Host)}) }
 
-type hastyHost struct{ *testhost.Host }
+type eagerHost struct{ *testhost.Host }
 
-func (h hastyHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
+func (h eagerHost) Write(ctx context.Context, wait bool, f func(*model.Tx) error) error {
 	return h.Host.Write(ctx, wait, func(tx *model.Tx) error {
 		err := f(tx)
 		drafts := tx.Drafts()
 		for i, d := range drafts {
 			length, removed := 0, 0
 			for _, u := range h.Log {
-				if string(u.Key) == string(d.Key) && u.Kind != kindMark {
+				if string(u.Key) == string(d.Key) && u.Kind != kindRemove {
 					length = max(length, utf8.RuneCount(u.Value))
 				}
 			}
 			for _, b := range d.Value {
 				removed += bits.OnesCount8(b)
 			}
-			if d.Kind == kindMark && removed == length {
+			if d.Kind == kindRemove && removed == length {
 				drafts[i].Kind, drafts[i].Value = model.Tombstone, nil
 			}
 		}
@@ -95,16 +95,16 @@ func TestNoInsertIsLaterThanItsTombstone(t *testing.T) {
 	t.Parallel()
 	found := false
 	for seed := range uint64(max(*lawCases/10, 5)) {
-		if insert, dead := latecomer(t, seed, func() model.Handle { return new(model.Text) }); insert != nil {
+		if insert, dead := findLateInsert(t, seed, func() model.Handle { return new(model.Text) }); insert != nil {
 			t.Fatalf("seed %d: %v inserts %q after %v has removed it", seed, insert.Dot, insert.Value, dead.Dot)
 		}
 	}
 	for seed := uint64(20); seed > 0 && !found; seed-- {
-		insert, _ := latecomer(t, seed-1, func() model.Handle { return hasty{new(model.Text)} })
+		insert, _ := findLateInsert(t, seed-1, func() model.Handle { return eagerText{new(model.Text)} })
 		found = insert != nil
 	}
 	if !found {
-		t.Error("a text that writes tombstones too early is not noticed")
+		t.Error("no late insert was found for eagerText, want one")
 	}
 }
 
@@ -134,7 +134,7 @@ func TestAnyUpdatesKeepTheLaws(t *testing.T) {
 		modeltest.Check(t, modeltest.Config[*model.Text]{
 			New:    func() *model.Text { return new(model.Text) },
 			Drafts: func(rng *rand.Rand, _ *model.Text) []model.Draft { return drafts(rng) },
-			Write:  editText, Value: showTexts, Cases: 10 * *lawCases, Seed: *lawSeed,
+			Write:  editText, Value: textContents, Cases: 10 * *lawCases, Seed: *lawSeed,
 		})
 	})
 	t.Run("list", func(t *testing.T) {
@@ -148,7 +148,7 @@ func TestAnyUpdatesKeepTheLaws(t *testing.T) {
 }
 
 // Snapshots are unaffected by concurrent writes. Run this test with -race.
-func TestTextIsReadWhileItIsWritten(t *testing.T) {
+func TestTextConcurrentReads(t *testing.T) {
 	t.Parallel()
 	var m model.Text
 	testhost.Attach(&m)
@@ -164,7 +164,7 @@ func TestTextIsReadWhileItIsWritten(t *testing.T) {
 				}
 				for name, text := range m.All() {
 					if strings.Trim(text, "ab") != "" {
-						t.Errorf("%q is %q", name, text)
+						t.Errorf("text %q = %q, want only a and b", name, text)
 					}
 				}
 				_ = m.Index("t", m.Cursor("t", m.Len("t")/2))

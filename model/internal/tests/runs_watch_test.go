@@ -1,9 +1,9 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -18,14 +18,14 @@ func TestTextWatch(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		a, b, meet := texts(t, "what was there")
-		mine, moments := map[string][]rune{}, 0
+		a, b, sync := textPair(t, "what was there")
+		mine, batches := map[string][]rune{}, 0
 		for c := range a.Watch(t.Context(), model.WatchConfig{State: true}) {
 			mine[c.Text] = slices.Replace(mine[c.Text], c.At, c.At+c.Removed, []rune(c.Added)...)
 			if c.More {
 				continue
 			}
-			if moments++; moments > 10 {
+			if batches++; batches > 10 {
 				continue
 			}
 			for range 1 + rng.IntN(5) {
@@ -35,7 +35,7 @@ func TestTextWatch(t *testing.T) {
 					}
 				}
 			}
-			meet()
+			sync()
 		}
 		got := map[string]string{}
 		for name, text := range mine {
@@ -44,7 +44,7 @@ func TestTextWatch(t *testing.T) {
 			}
 		}
 		if want := maps.Collect(a.All()); !maps.Equal(got, want) {
-			t.Fatalf("seed %d: the edits of %d moments make %q, want %q", seed, moments, got, want)
+			t.Fatalf("seed %d: the edits of %d batches produce %q, want %q", seed, batches, got, want)
 		}
 	}
 }

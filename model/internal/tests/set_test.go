@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -42,13 +42,13 @@ func TestSetKeepsTheLaws(t *testing.T) {
 			}
 			return nil
 		},
-		Value: func(m *model.Set[string]) any { return sets(m) },
+		Value: func(m *model.Set[string]) any { return setContents(m) },
 		Cases: *lawCases, Seed: *lawSeed,
 	})
 }
 
 // setContents returns the contents of m, and checks that All, Len, and Contains agree.
-func sets(m *model.Set[string]) map[string][]string {
+func setContents(m *model.Set[string]) map[string][]string {
 	all := map[string][]string{}
 	for _, name := range slices.AppendSeq([]string{"", "a"}, m.Names()) {
 		all[name] = slices.Collect(m.All(name))
@@ -65,10 +65,10 @@ func sets(m *model.Set[string]) map[string][]string {
 }
 
 // An element is present if no remove has seen one of its adds.
-func TestSetAgainstObvious(t *testing.T) {
+func TestSetMatchesReference(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
-		c := newCrowd(t, seed, func() model.Handle { return new(model.Set[string]) })
+		c := newCluster(t, seed, func() model.Handle { return new(model.Set[string]) })
 		adds := map[clock.Dot]bool{}
 		for step := range 40 {
 			h := c.step(func(h *testhost.Host) error {
@@ -78,7 +78,7 @@ func TestSetAgainstObvious(t *testing.T) {
 				}
 				return m.Add(t.Context(), "s", "x")
 			}, func(u *model.Update) { adds[u.Dot] = !u.IsTombstone() })
-			gone, want := c.gone(h, func(d clock.Dot) bool { return !adds[d] }), false
+			gone, want := c.seenBy(h, func(d clock.Dot) bool { return !adds[d] }), false
 			for dot := range c.known[h] {
 				want = want || adds[dot] && !gone[dot]
 			}
@@ -97,33 +97,33 @@ func TestSetOfStructs(t *testing.T) {
 	h := testhost.Attach(&m)
 	ctx := t.Context()
 	if err := m.TryAdd(ctx, "p", point{1, 2}, point{3, 4}, point{1, 2}); err != nil || h.Waits {
-		t.Fatalf("TryAdd = %v, waits: %t", err, h.Waits)
+		t.Fatalf("TryAdd = %v with wait %t, want nil with false", err, h.Waits)
 	}
 	if len(h.Log) != 2 || m.Len("p") != 2 || !m.Contains("p", point{3, 4}) || m.Contains("p", point{4, 3}) || m.Contains("q", point{1, 2}) {
-		t.Errorf("%d updates, %d elements", len(h.Log), m.Len("p"))
+		t.Errorf("got %d updates and %d elements, want 2 of each, with only the added points", len(h.Log), m.Len("p"))
 	}
 	if err := m.Remove(ctx, "p", point{4, 3}); err != nil || len(h.Log) != 2 {
-		t.Errorf("Remove of nothing = %v, %d updates", err, len(h.Log))
+		t.Errorf("Remove of a missing element = %v with %d updates in all, want nil with 2", err, len(h.Log))
 	}
 	if err := m.Delete(ctx, "p"); err != nil || len(h.Log) != 4 || m.Len("p") != 0 || len(slices.Collect(m.Names())) != 0 {
-		t.Errorf("Clear = %v, %d updates, %d elements", err, len(h.Log), m.Len("p"))
+		t.Errorf("Delete = %v with %d updates in all and %d elements, want nil, 4, 0", err, len(h.Log), m.Len("p"))
 	}
 }
 
 // Malformed updates are retained, but yield no elements.
-func TestSetOddUpdates(t *testing.T) {
+func TestSetMalformedUpdates(t *testing.T) {
 	t.Parallel()
 	var m model.Set[int]
 	h := testhost.Attach(&m)
 	for i, key := range [][]byte{nil, {5}, {0x80}, {1, 'p', 0xc1}, {0}} {
 		u := &model.Update{Dot: clock.Dot{Replica: clock.Replica{Node: "b"}, Version: clock.Version(i + 1)}, Key: key}
 		if e := h.Receive(u); e.Redundant || len(e.Superseded) > 0 {
-			t.Errorf("Apply(%x) = %+v", key, e)
+			t.Errorf("Apply(%x) = %+v, want the zero Effect", key, e)
 		}
 		defer m.Discard(u)
 	}
 	if got := slices.Collect(m.All("p")); len(got) != 0 || m.Len("p") != 1 {
-		t.Errorf("got %v, %d elements", got, m.Len("p"))
+		t.Errorf("All = %v and Len = %d, want no elements and 1", got, m.Len("p"))
 	}
 }
 
@@ -132,7 +132,7 @@ func TestSetDetached(t *testing.T) {
 	var m model.Set[string]
 	for _, err := range []error{m.Add(t.Context(), "s", "x"), m.Remove(t.Context(), "s", "x"), m.Clear(t.Context(), "s")} {
 		if !errors.Is(err, model.ErrDetached) {
-			t.Errorf("got %v", err)
+			t.Errorf("write to a detached handle = %v, want ErrDetached", err)
 		}
 	}
 	for range m.Watch(t.Context(), model.WatchConfig{State: true}) {
@@ -142,7 +142,7 @@ func TestSetDetached(t *testing.T) {
 		t.Error("a detached set is not empty")
 	}
 	if h := testhost.Attach(&m); m.Bind(h) == nil {
-		t.Error("bound twice")
+		t.Error("second Bind succeeded, want an error")
 	}
 }
 
@@ -190,7 +190,7 @@ func (h *stableHost) Stable() clock.Timestamp { return h.stable }
 
 // An update's context is omitted from later contexts only once the update is stable. Until then, a
 // node may still hold the updates that it superseded, and never receive it.
-func TestSetLeavesOutWhatIsStable(t *testing.T) {
+func TestSetOmitsStableContext(t *testing.T) {
 	t.Parallel()
 	a, b := testhost.Attach(new(model.Set[string])), testhost.Attach(new(model.Set[string]))
 	b.Replica.Node = "b"
@@ -239,7 +239,7 @@ func TestSetContextOfTenWriters(t *testing.T) {
 			}
 			u := h.Log[len(h.Log)-1]
 			if n := u.Context.Len(); n > 10 || u.Version > 1 && n != 10 {
-				t.Fatalf("context %v, want the 10 that wrote", u.Context)
+				t.Fatalf("context = %v, want one entry for each of 10 writers", u.Context)
 			}
 			for _, o := range hosts {
 				if o != h {

@@ -1,9 +1,9 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"iter"
 	"slices"
 	"testing"
@@ -13,7 +13,7 @@ import (
 
 // watchNames returns the name of each change, or "end" for the StateEnd marker. It calls each after
 // every change.
-func ends[C any](changes iter.Seq[C], name func(C) (name string, end bool), each func()) (shown []string) {
+func watchNames[C any](changes iter.Seq[C], name func(C) (name string, end bool), each func()) (shown []string) {
 	for c := range changes {
 		name, end := name(c)
 		if end {
@@ -38,28 +38,28 @@ func TestStateEnd(t *testing.T) {
 			var m model.Map[string]
 			return watched{&m, func(ctx context.Context, k string) error { return m.Set(ctx, k, "v") },
 				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
-					return ends(m.Watch(ctx, cfg), func(c model.MapChange[string]) (string, bool) { return c.Key, c.StateEnd }, each)
+					return watchNames(m.Watch(ctx, cfg), func(c model.MapChange[string]) (string, bool) { return c.Key, c.StateEnd }, each)
 				}}
 		},
 		"set": func() watched {
 			var m model.Set[string]
 			return watched{&m, func(ctx context.Context, k string) error { return m.Add(ctx, k, "v") },
 				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
-					return ends(m.Watch(ctx, cfg), func(c model.SetChange[string]) (string, bool) { return c.Set, c.StateEnd }, each)
+					return watchNames(m.Watch(ctx, cfg), func(c model.SetChange[string]) (string, bool) { return c.Set, c.StateEnd }, each)
 				}}
 		},
 		"register": func() watched {
 			var m model.Register[string]
 			return watched{&m, func(ctx context.Context, k string) error { return m.Set(ctx, k, "v") },
 				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
-					return ends(m.Watch(ctx, cfg), func(c model.RegisterChange[string]) (string, bool) { return c.Name, c.StateEnd }, each)
+					return watchNames(m.Watch(ctx, cfg), func(c model.RegisterChange[string]) (string, bool) { return c.Name, c.StateEnd }, each)
 				}}
 		},
 		"counter": func() watched {
 			var m model.Counter
 			return watched{&m, func(ctx context.Context, k string) error { return m.Add(ctx, k, 1) },
 				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
-					return ends(m.Watch(ctx, cfg), func(c model.CounterChange) (string, bool) { return c.Name, c.StateEnd }, each)
+					return watchNames(m.Watch(ctx, cfg), func(c model.CounterChange) (string, bool) { return c.Name, c.StateEnd }, each)
 				}}
 		},
 	} {
@@ -89,7 +89,7 @@ func TestStateEnd(t *testing.T) {
 				}
 			})
 			if !slices.Equal(got, tt.want) {
-				t.Errorf("%s with %q, %+v: shows %q, want %q", name, tt.had, tt.cfg, got, tt.want)
+				t.Errorf("%s with keys %q and %+v: got %q, want %q", name, tt.had, tt.cfg, got, tt.want)
 			}
 		}
 	}
@@ -100,12 +100,12 @@ func TestPresenceStateEnd(t *testing.T) {
 	t.Parallel()
 	var m model.Presence[string]
 	h := attachMember(&m)
-	h.Receive(of("b", 1, 1, "x"))
+	h.Receive(presenceUpdate("b", 1, 1, "x"))
 	for prefix, want := range map[string][]string{"": {"b", "end"}, "c": {"end"}} {
 		cfg := model.WatchConfig{State: true, StateEnd: true, Prefix: prefix}
-		got := ends(m.Watch(t.Context(), cfg), func(c model.PresenceChange[string]) (string, bool) { return c.Node, c.StateEnd }, func() {})
+		got := watchNames(m.Watch(t.Context(), cfg), func(c model.PresenceChange[string]) (string, bool) { return c.Node, c.StateEnd }, func() {})
 		if !slices.Equal(got, want) {
-			t.Errorf("with prefix %q: shows %q, want %q", prefix, got, want)
+			t.Errorf("prefix %q: got %q, want %q", prefix, got, want)
 		}
 	}
 }

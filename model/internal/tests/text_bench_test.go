@@ -40,7 +40,7 @@ func (p *typist) edit(m *model.Text) error {
 const historyEdits = 100_000
 
 // typingHistory returns the updates of two typists that sync after every 10 edits.
-func typed(b *testing.B) []*model.Update {
+func typingHistory(b *testing.B) []*model.Update {
 	var all []*model.Update
 	var hosts [2]*testhost.Host
 	var typists [2]typist
@@ -73,7 +73,7 @@ func typed(b *testing.B) []*model.Update {
 // BenchmarkTextHistory measures the time to apply 100,000 edits, and the memory per character,
 // including retained updates.
 func BenchmarkTextHistory(b *testing.B) {
-	updates := typed(b)
+	updates := typingHistory(b)
 	heap := func() uint64 {
 		runtime.GC()
 		var s runtime.MemStats

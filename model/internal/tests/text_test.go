@@ -1,11 +1,11 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -59,7 +59,7 @@ func editText(rng *rand.Rand, m *model.Text) error {
 	return nil
 }
 
-func showTexts(m *model.Text) any {
+func textContents(m *model.Text) any {
 	all := []string{}
 	for name, text := range m.All() {
 		all = append(all, name, text, fmt.Sprint(m.Len(name)))
@@ -72,13 +72,13 @@ func TestTextKeepsTheLaws(t *testing.T) {
 	modeltest.Check(t, modeltest.Config[*model.Text]{
 		New:   func() *model.Text { return new(model.Text) },
 		Write: editText,
-		Value: func(m *model.Text) any { return showTexts(m) },
+		Value: func(m *model.Text) any { return textContents(m) },
 		Cases: *lawCases, Seed: *lawSeed,
 	})
 }
 
 // attachPair attaches two handles to separate nodes, and returns a function that syncs them.
-func couple(a, b model.Handle) (meet func()) {
+func attachPair(a, b model.Handle) (sync func()) {
 	hosts := [2]*testhost.Host{testhost.Attach(a), testhost.Attach(b)}
 	hosts[1].Replica.Node = "b"
 	heard := [2]int{}
@@ -96,16 +96,16 @@ func couple(a, b model.Handle) (meet func()) {
 }
 
 // textPair returns two replicas of the same text.
-func texts(t *testing.T, text string) (a, b *model.Text, meet func()) {
+func textPair(t *testing.T, text string) (a, b *model.Text, sync func()) {
 	t.Helper()
 	a, b = new(model.Text), new(model.Text)
-	meet = couple(a, b)
+	sync = attachPair(a, b)
 	must(t, a.Insert(t.Context(), "t", 0, text))
-	meet()
-	return a, b, meet
+	sync()
+	return a, b, sync
 }
 
-func TestTextsThatTwoEdit(t *testing.T) {
+func TestTextConcurrentEdits(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name       string
@@ -115,7 +115,7 @@ func TestTextsThatTwoEdit(t *testing.T) {
 		{
 			"both type in one place", typing(5, " red"), typing(5, " big"), "a tea cup", "a tea red big cup",
 		}, {
-			"one removes what the other one types in",
+			"one types inside a range that the other removes",
 			func(ctx context.Context, m *model.Text) error { return m.Remove(ctx, "t", 1, 4) }, typing(3, "xy"), "a tea cup", "axy cup",
 		}, {
 			"both remove",
@@ -127,10 +127,10 @@ func TestTextsThatTwoEdit(t *testing.T) {
 			func(ctx context.Context, m *model.Text) error { return m.Replace(ctx, "t", 6, 3, "pot") }, "a tea cup", "a milk pot",
 		},
 	} {
-		a, b, meet := texts(t, tt.text)
+		a, b, sync := textPair(t, tt.text)
 		must(t, tt.a(t.Context(), a))
 		must(t, tt.b(t.Context(), b))
-		meet()
+		sync()
 		if got := a.Get("t"); got != tt.want || b.Get("t") != tt.want {
 			t.Errorf("%s: %q and %q, want %q", tt.name, got, b.Get("t"), tt.want)
 		}
@@ -158,7 +158,7 @@ func TestTextIsWrittenInRuns(t *testing.T) {
 		left  int // number of retained updates
 	}{
 		{"typed", typing(0, strings.Repeat("typed ", 40)), 1},
-		{"typed, more than an update has", typing(0, strings.Repeat("typed ", 50)), 2},
+		{"typed, longer than one run", typing(0, strings.Repeat("typed ", 50)), 2},
 		{"inserted at once", func(ctx context.Context, m *model.Text) error {
 			return m.Insert(ctx, "t", 0, strings.Repeat("世", 256))
 		}, 1},
@@ -189,12 +189,12 @@ func TestTextIsWrittenInRuns(t *testing.T) {
 	}
 }
 
-func TestTextRefuses(t *testing.T) {
+func TestTextRejectsInvalidEdits(t *testing.T) {
 	t.Parallel()
 	var m model.Text
 	ctx := t.Context()
 	if err := m.Insert(ctx, "t", 0, "x"); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("Insert before it is attached: %v", err)
+		t.Errorf("Insert before Bind = %v, want ErrDetached", err)
 	}
 	h := testhost.Attach(&m)
 	must(t, m.Insert(ctx, "t", 0, "äöü"))
@@ -202,20 +202,20 @@ func TestTextRefuses(t *testing.T) {
 		err  error
 		want string
 	}{
-		"insert behind the end":     {m.Insert(ctx, "t", 4, "x"), `no such index: 4 to 4 of "t", whose length is 3`},
-		"insert before the start":   {m.Insert(ctx, "t", -1, "x"), "no such index: -1"},
-		"remove more than there is": {m.Remove(ctx, "t", 1, 3), "no such index: 1 to 4"},
-		"remove less than nothing":  {m.Remove(ctx, "t", 1, -1), "no such index"},
-		"remove very much":          {m.Remove(ctx, "t", 1, math.MaxInt), "no such index"},
-		"move behind the end":       {m.Move(ctx, "t", 0, 2, 2), "no such index: 0 to 2, moved to 2"},
-		"something that is no text": {m.Insert(ctx, "t", 0, "\xff"), "not valid UTF-8"},
+		"insert past the end":           {m.Insert(ctx, "t", 4, "x"), `no such index: 4 to 4 of "t", whose length is 3`},
+		"insert before the start":       {m.Insert(ctx, "t", -1, "x"), "no such index: -1"},
+		"remove past the end":           {m.Remove(ctx, "t", 1, 3), "no such index: 1 to 4"},
+		"remove a negative count":       {m.Remove(ctx, "t", 1, -1), "no such index"},
+		"remove a count that overflows": {m.Remove(ctx, "t", 1, math.MaxInt), "no such index"},
+		"move past the end":             {m.Move(ctx, "t", 0, 2, 2), "no such index: 0 to 2, moved to 2"},
+		"insert invalid UTF-8":          {m.Insert(ctx, "t", 0, "\xff"), "not valid UTF-8"},
 	} {
 		if tt.err == nil || !strings.Contains(tt.err.Error(), tt.want) {
 			t.Errorf("%s: %v, want an error with %q", name, tt.err, tt.want)
 		}
 	}
 	if len(h.Log) != 1 || m.Get("t") != "äöü" {
-		t.Errorf("something was written: %q", m.Get("t"))
+		t.Errorf("text after failed edits = %q, want it unchanged, with no writes", m.Get("t"))
 	}
 	for at, want := range map[int]string{-1: "äö", 0: "äö", 1: "öü", 2: "ü", 3: "", 9: ""} {
 		if got := m.Slice("t", at, 2); got != want {
@@ -227,17 +227,17 @@ func TestTextRefuses(t *testing.T) {
 // A cursor stays between its neighbors on every node, even after they are removed.
 func TestTextCursor(t *testing.T) {
 	t.Parallel()
-	a, b, meet := texts(t, "a tea cup")
+	a, b, sync := textPair(t, "a tea cup")
 	ctx := t.Context()
 	begin, cursor, end := a.Cursor("t", 0), a.Cursor("t", 5), a.Cursor("t", 99)
 	text, err := json.Marshal(cursor)
 	var sent model.Cursor
 	if err := errors.Join(err, json.Unmarshal(text, &sent)); err != nil || sent != cursor {
-		t.Errorf("%v was sent as %s and is %v: %v", cursor, text, sent, err)
+		t.Errorf("cursor %v marshals as %s and unmarshals as %v, %v; want the same cursor", cursor, text, sent, err)
 	}
 	is := func(when string, want ...int) {
 		t.Helper()
-		meet()
+		sync()
 		for name, m := range map[string]*model.Text{"a": a, "b": b} {
 			if got := []int{m.Index("t", begin), m.Index("t", sent), m.Index("t", end)}; !slices.Equal(got, want) {
 				t.Errorf("%s, at %s: %v in %q, want %v", when, name, got, m.Get("t"), want)
@@ -246,16 +246,16 @@ func TestTextCursor(t *testing.T) {
 	}
 	is("at first", 0, 5, 9)
 	_ = b.Insert(ctx, "t", 0, "Now ")
-	is("something was inserted before it", 0, 9, 13)
+	is("after an insert before it", 0, 9, 13)
 	_ = b.Insert(ctx, "t", 9, "pot, ")
-	is("something was inserted just there", 0, 9, 18)
+	is("after an insert at it", 0, 9, 18)
 	_ = b.Remove(ctx, "t", 6, 10)
-	is("what is around it was removed", 0, 6, 8)
+	is("after its neighbors are removed", 0, 6, 8)
 	_ = b.Delete(ctx, "t")
-	is("all was removed", 0, 0, 0)
+	is("after Delete", 0, 0, 0)
 	for _, text := range []string{`"!"`, `"AA"`, `"gQ"`, `7`} {
 		if err := json.Unmarshal([]byte(text), &sent); err == nil {
-			t.Errorf("%s is a cursor", text)
+			t.Errorf("Unmarshal(%s) succeeded, want an error", text)
 		}
 	}
 }

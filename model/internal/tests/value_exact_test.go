@@ -1,11 +1,11 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"bytes"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"io/fs"
 	"math/big"
 	"net"
@@ -75,7 +75,7 @@ var (
 )
 
 // checkAllTypesStore checks that every data type that takes values reads v back.
-func storedByAllTypes[V any](t *testing.T, v V) {
+func checkAllTypesStore[V any](t *testing.T, v V) {
 	t.Helper()
 	var (
 		m        model.Map[V]
@@ -115,26 +115,26 @@ func storedByAllTypes[V any](t *testing.T, v V) {
 func TestAwkwardValuesAreStored(t *testing.T) {
 	t.Parallel()
 	event, link := signedTime{someInstant, "amy"}, url.URL{Scheme: "https", User: url.User("amy"), Host: "h", Path: "/a"}
-	storedByAllTypes(t, event)
-	storedByAllTypes(t, &event)
-	storedByAllTypes(t, map[signedTime][]signedTime{event: {event, {Time: someInstant}}, {someInstant, "bob"}: nil})
-	storedByAllTypes(t, omittedField[signedTime]{signedTime{Who: "amy"}})
-	storedByAllTypes(t, omittedField[netip.Addr]{someAddr})
-	storedByAllTypes(t, omittedField[big.Int]{*big.NewInt(5)})
-	storedByAllTypes(t, shadowsID{IDBase{1}, 2})
-	storedByAllTypes(t, link)
-	storedByAllTypes(t, new(url.URL))
-	storedByAllTypes(t, map[string][1]url.URL{"a": {link}})
-	storedByAllTypes(t, &url.URL{Path: "//not-a-host", RawQuery: "a#b"})
-	storedByAllTypes(t, fieldOf[big.Int]{*big.NewInt(5)})
-	storedByAllTypes(t, fieldOf[big.Rat]{*big.NewRat(1, 3)})
-	storedByAllTypes(t, fieldOf[error]{errors.New("failed")})
-	storedByAllTypes(t, errors.New("failed"))
-	storedByAllTypes(t, struct {
+	checkAllTypesStore(t, event)
+	checkAllTypesStore(t, &event)
+	checkAllTypesStore(t, map[signedTime][]signedTime{event: {event, {Time: someInstant}}, {someInstant, "bob"}: nil})
+	checkAllTypesStore(t, omittedField[signedTime]{signedTime{Who: "amy"}})
+	checkAllTypesStore(t, omittedField[netip.Addr]{someAddr})
+	checkAllTypesStore(t, omittedField[big.Int]{*big.NewInt(5)})
+	checkAllTypesStore(t, shadowsID{IDBase{1}, 2})
+	checkAllTypesStore(t, link)
+	checkAllTypesStore(t, new(url.URL))
+	checkAllTypesStore(t, map[string][1]url.URL{"a": {link}})
+	checkAllTypesStore(t, &url.URL{Path: "//not-a-host", RawQuery: "a#b"})
+	checkAllTypesStore(t, fieldOf[big.Int]{*big.NewInt(5)})
+	checkAllTypesStore(t, fieldOf[big.Rat]{*big.NewRat(1, 3)})
+	checkAllTypesStore(t, fieldOf[error]{errors.New("failed")})
+	checkAllTypesStore(t, errors.New("failed"))
+	checkAllTypesStore(t, struct {
 		netip.AddrPort
 		Name string
 	}{netip.AddrPortFrom(someAddr, 80), "web"})
-	storedByAllTypes(t, &struct { // the promoted method returns nil
+	checkAllTypesStore(t, &struct { // the promoted method returns nil
 		net.IP
 		Port int
 	}{nil, 80})
@@ -148,12 +148,12 @@ func TestAwkwardValuesAreStored(t *testing.T) {
 
 func TestAwkwardValuesInInterfaces(t *testing.T) {
 	t.Parallel()
-	comesBack[any](t, signedTime{someInstant, "amy"}, map[string]any{"Time": someInstant, "Who": "amy"})
-	comesBack[any](t, []any{*big.NewInt(5)}, []any{[]byte("5")})
-	comesBack[any](t, shadowsID{IDBase{1}, 2}, map[string]any{"IDBase": map[string]any{"ID": int64(1)}, "ID": int64(2)})
-	comesBack[any](t, omittedField[netip.Addr]{someAddr}, map[string]any{"F": someAddr.AsSlice()})
-	comesBack[any](t, struct{ *big.Int }{big.NewInt(5)}, []byte("5"))
-	comesBack(t, []error{fmt.Errorf("open: %w", fs.ErrNotExist), nil}, []error{errors.New("open: file does not exist"), nil})
+	checkReadsAs[any](t, signedTime{someInstant, "amy"}, map[string]any{"Time": someInstant, "Who": "amy"})
+	checkReadsAs[any](t, []any{*big.NewInt(5)}, []any{[]byte("5")})
+	checkReadsAs[any](t, shadowsID{IDBase{1}, 2}, map[string]any{"IDBase": map[string]any{"ID": int64(1)}, "ID": int64(2)})
+	checkReadsAs[any](t, omittedField[netip.Addr]{someAddr}, map[string]any{"F": someAddr.AsSlice()})
+	checkReadsAs[any](t, struct{ *big.Int }{big.NewInt(5)}, []byte("5"))
+	checkReadsAs(t, []error{fmt.Errorf("open: %w", fs.ErrNotExist), nil}, []error{errors.New("open: file does not exist"), nil})
 }
 
 func TestBigFloatIsExact(t *testing.T) {
@@ -175,8 +175,8 @@ func TestBigFloatIsExact(t *testing.T) {
 // Methods that a struct declares itself decide what is stored, even if it embeds other methods.
 func TestDeclaredMethodsAreUsed(t *testing.T) {
 	t.Parallel()
-	comesBack(t, calendarDay{someInstant}, calendarDay{someInstant.Truncate(24 * time.Hour)})
-	comesBack(t, labeledAddr{someAddr, "home", 7}, labeledAddr{someAddr, "home", 0})
+	checkReadsAs(t, calendarDay{someInstant}, calendarDay{someInstant.Truncate(24 * time.Hour)})
+	checkReadsAs(t, labeledAddr{someAddr, "home", 7}, labeledAddr{someAddr, "home", 0})
 	var m model.Map[fieldOf[calendarDay]]
 	testhost.Attach(&m)
 	if err := m.Set(t.Context(), "k", fieldOf[calendarDay]{calendarDay{someInstant.AddDate(9000, 0, 0)}}); !errors.Is(err, errFarFuture) {
@@ -190,30 +190,30 @@ func TestUnstorableValuesNameTypeAndField(t *testing.T) {
 		bytes.Buffer
 		Name string
 	}
-	refuses(t, withBuffer{*bytes.NewBufferString("x"), "a"}, "withBuffer", "field Buffer", "no exported fields")
-	refuses(t, struct{ session }{session{"amy"}}, "no exported fields")
+	checkRejected(t, withBuffer{*bytes.NewBufferString("x"), "a"}, "withBuffer", "field Buffer", "no exported fields")
+	checkRejected(t, struct{ session }{session{"amy"}}, "no exported fields")
 	type timed struct {
 		time.Time
 		Session session
 	}
-	refuses(t, []timed{{someInstant, session{"amy"}}}, "timed", "[0].Session", "no exported fields")
+	checkRejected(t, []timed{{someInstant, session{"amy"}}}, "timed", "[0].Session", "no exported fields")
 	sameInstant := map[time.Time]int{someInstant: 1, someInstant.In(time.FixedZone("", 3600)): 2}
-	refuses(t, fieldOf[map[time.Time]int]{sameInstant}, "fieldOf", "field F", "distinct keys")
-	refuses(t, map[any]int{int8(1): 1, int64(1): 2}, "distinct keys")
-	refuses[fmt.Stringer](t, time.Second, "time.Duration", "fmt.Stringer")
+	checkRejected(t, fieldOf[map[time.Time]int]{sameInstant}, "fieldOf", "field F", "distinct keys")
+	checkRejected(t, map[any]int{int8(1): 1, int64(1): 2}, "distinct keys")
+	checkRejected[fmt.Stringer](t, time.Second, "time.Duration", "fmt.Stringer")
 	type ring struct {
 		time.Time
 		Next *ring
 	}
 	endless := &ring{Time: someInstant}
 	endless.Next = endless
-	refuses(t, endless, "deeper than 100")
+	checkRejected(t, endless, "deeper than 100")
 }
 
 // checkEncoding checks that v is stored with the bytes that release 81a32fe gives it.
-func keepsBytes[V any](t *testing.T, v V, want string) {
+func checkEncoding[V any](t *testing.T, v V, want string) {
 	t.Helper()
-	if got := hex.EncodeToString(stored(t, "k", v).Value); got != want {
+	if got := hex.EncodeToString(storedUpdate(t, "k", v).Value); got != want {
 		t.Errorf("%#v is stored as %q, want %q", v, got, want)
 	}
 }
@@ -225,32 +225,32 @@ func TestCorrectEncodingsKeepTheirBytes(t *testing.T) {
 		N int
 	}
 	link, _ := url.Parse("https://h/é")
-	keepsBytes(t, signedTime{Time: someInstant}, "c40f010000000eb32cc10000000000ffff")
-	keepsBytes[any](t, signedTime{Time: someInstant}, "c40f010000000eb32cc10000000000ffff")
-	keepsBytes(t, shadowsID{ID: 2}, "82a2494400a2494402")
-	keepsBytes(t, omittedField[netip.Addr]{}, "80")
-	keepsBytes(t, &omittedField[big.Int]{*new(big.Int).Sub(big.NewInt(5), big.NewInt(5))}, "80")
-	keepsBytes(t, omittedField[*time.Time]{new(time.Time)}, "80")
-	keepsBytes(t, omittedField[any]{[]int{}}, "80")
-	keepsBytes(t, big.NewFloat(1.5), "c403312e35")
-	keepsBytes(t, link, "c41068747470733a2f2f682f254333254139")
-	keepsBytes(t, fieldOf[net.IP]{net.IP{127, 0, 0, 2}}, "81a146c4093132372e302e302e32")
-	keepsBytes(t, fieldOf[net.IP]{net.IP{}}, "81a146c400")
-	keepsBytes(t, calendarDay{someInstant}, "c40a323030312d30392d3039")
-	keepsBytes(t, struct{ *IDBase }{}, "81a24944c0")
-	keepsBytes(t, &locked{N: 1}, "81a14e01")
-	keepsBytes(t, map[netip.Addr]any{someAddr: square{2}, {}: nil}, "82c400c0c4047f00000281a453696465cb4000000000000000")
+	checkEncoding(t, signedTime{Time: someInstant}, "c40f010000000eb32cc10000000000ffff")
+	checkEncoding[any](t, signedTime{Time: someInstant}, "c40f010000000eb32cc10000000000ffff")
+	checkEncoding(t, shadowsID{ID: 2}, "82a2494400a2494402")
+	checkEncoding(t, omittedField[netip.Addr]{}, "80")
+	checkEncoding(t, &omittedField[big.Int]{*new(big.Int).Sub(big.NewInt(5), big.NewInt(5))}, "80")
+	checkEncoding(t, omittedField[*time.Time]{new(time.Time)}, "80")
+	checkEncoding(t, omittedField[any]{[]int{}}, "80")
+	checkEncoding(t, big.NewFloat(1.5), "c403312e35")
+	checkEncoding(t, link, "c41068747470733a2f2f682f254333254139")
+	checkEncoding(t, fieldOf[net.IP]{net.IP{127, 0, 0, 2}}, "81a146c4093132372e302e302e32")
+	checkEncoding(t, fieldOf[net.IP]{net.IP{}}, "81a146c400")
+	checkEncoding(t, calendarDay{someInstant}, "c40a323030312d30392d3039")
+	checkEncoding(t, struct{ *IDBase }{}, "81a24944c0")
+	checkEncoding(t, &locked{N: 1}, "81a14e01")
+	checkEncoding(t, map[netip.Addr]any{someAddr: square{2}, {}: nil}, "82c400c0c4047f00000281a453696465cb4000000000000000")
 }
 
 // The parts that release 81a32fe stored of a value still read as they did.
 func TestIncompleteValuesOfReleasesStillDecode(t *testing.T) {
 	t.Parallel()
-	reads(t, "c40f010000000eb32cc10000000000ffff", signedTime{Time: someInstant})
-	reads(t, "82a2494401a2494402", shadowsID{ID: 2})
+	checkDecodes(t, "c40f010000000eb32cc10000000000ffff", signedTime{Time: someInstant})
+	checkDecodes(t, "82a2494401a2494402", shadowsID{ID: 2})
 }
 
 // Programs with different versions of a type read each other's values in the extended encoding too.
-func TestChangesOfAnAwkwardType(t *testing.T) {
+func TestAwkwardTypeEvolution(t *testing.T) {
 	t.Parallel()
 	type v1 struct{ N int8 }
 	type v2 struct {
@@ -258,19 +258,19 @@ func TestChangesOfAnAwkwardType(t *testing.T) {
 		N     int
 	}
 	event := signedTime{someInstant, "amy"}
-	becomes(t, v2{event, 7}, &v1{7})
-	becomes(t, v1{7}, &v2{N: 7})
-	becomes[v2, v1](t, v2{event, 300}, nil)
+	checkConversion(t, v2{event, 7}, &v1{7})
+	checkConversion(t, v1{7}, &v2{N: 7})
+	checkConversion[v2, v1](t, v2{event, 300}, nil)
 	type named struct {
 		Time time.Time
 		Who  string
 	}
-	becomes(t, event, &named{someInstant, "amy"})
+	checkConversion(t, event, &named{someInstant, "amy"})
 	type narrow struct {
 		Event signedTime
 		N     int8
 	}
-	becomes[v2, narrow](t, v2{event, 300}, nil)
+	checkConversion[v2, narrow](t, v2{event, 300}, nil)
 }
 
 func TestResolveKeepsUndecodableSiblings(t *testing.T) {

@@ -1,8 +1,8 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"errors"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"math"
 	"reflect"
 	"slices"
@@ -30,7 +30,7 @@ type session struct{ user string }
 
 // checkRejected checks that setting v fails with an error that contains all of texts, and writes
 // nothing.
-func refuses[V any](t *testing.T, v V, texts ...string) {
+func checkRejected[V any](t *testing.T, v V, texts ...string) {
 	t.Helper()
 	var m model.Map[V]
 	h := testhost.Attach(&m)
@@ -41,50 +41,50 @@ func refuses[V any](t *testing.T, v V, texts ...string) {
 		}
 	}
 	if len(h.Log) > 0 {
-		t.Errorf("Set(%T) wrote something", v)
+		t.Errorf("Set(%T) wrote an update, want none", v)
 	}
 }
 
 // A value that would not read back is rejected, and the error names the field.
-func TestSetRefusesWhatWouldNotComeBack(t *testing.T) {
+func TestLossyValuesAreRejected(t *testing.T) {
 	t.Parallel()
 	var deep *thread
 	for range 120 {
 		deep = &thread{"re", deep}
 	}
-	refuses(t, deep, "Reply", "deeper than 100")
-	refuses(t, struct {
+	checkRejected(t, deep, "Reply", "deeper than 100")
+	checkRejected(t, struct {
 		Name  string
 		Shape shape
 	}{"d", square{2}}, "Shape", "square")
-	refuses(t, map[string][]shape{"a": {nil, square{2}}}, "[a][1]", "square")
-	refuses(t, map[string]any{"by size": map[int]string{1: "a"}}, "[by size]", "map[int]string")
-	refuses(t, session{"amy"}, "session", "no exported field")
-	refuses(t, []any{1, session{"amy"}}, "[1]", "session")
+	checkRejected(t, map[string][]shape{"a": {nil, square{2}}}, "[a][1]", "square")
+	checkRejected(t, map[string]any{"by size": map[int]string{1: "a"}}, "[by size]", "map[int]string")
+	checkRejected(t, session{"amy"}, "session", "no exported field")
+	checkRejected(t, []any{1, session{"amy"}}, "[1]", "session")
 	counted := new(struct{ Hits atomic.Int64 })
 	counted.Hits.Store(3)
-	refuses(t, counted, "Hits", "no exported field")
-	refuses(t, &struct {
+	checkRejected(t, counted, "Hits", "no exported field")
+	checkRejected(t, &struct {
 		N    int
 		Done chan int
 	}{}, "Done", "chan int")
 }
 
 // Bind rejects a type that has no storable values.
-func TestAttachRefusesTypes(t *testing.T) {
+func TestBindRejectsUnsupportedTypes(t *testing.T) {
 	t.Parallel()
 	for _, h := range []model.Handle{
 		new(model.Map[chan int]), new(model.Map[func()]), new(model.Map[[]func()]), new(model.Map[map[string]*chan int]), new(model.Map[complex128]),
 		new(model.Map[uintptr]), new(model.Set[func()]), new(model.Register[func()]), new(model.Log[func()]), new(model.Presence[func()]), new(model.List[func()]),
 	} {
 		if err := h.Bind(testhost.New(h)); err == nil || !strings.Contains(err.Error(), "cannot be stored") {
-			t.Errorf("%T: %v", h, err)
+			t.Errorf("Bind of %T = %v, want an error that it cannot be stored", h, err)
 		}
 	}
 }
 
 // checkReadsAs checks that Get returns want after Set(v).
-func comesBack[V any](t *testing.T, v, want V) {
+func checkReadsAs[V any](t *testing.T, v, want V) {
 	t.Helper()
 	var m model.Map[V]
 	testhost.Attach(&m)
@@ -92,7 +92,7 @@ func comesBack[V any](t *testing.T, v, want V) {
 		t.Errorf("Set(%#v): %v", v, err)
 	}
 	if got, ok := m.Get("k"); !ok || !reflect.DeepEqual(got, want) {
-		t.Errorf("%#v comes back as %#v, %v, want %#v", v, got, ok, want)
+		t.Errorf("%#v reads back as %#v, %v; want %#v", v, got, ok, want)
 	}
 }
 
@@ -105,8 +105,8 @@ func TestUnexportedFieldsAreNotStored(t *testing.T) {
 	}
 	v := &cached{N: 1, cache: "x"}
 	v.Mu.Lock()
-	comesBack(t, v, &cached{N: 1})
-	comesBack(t, session{}, session{})
+	checkReadsAs(t, v, &cached{N: 1})
+	checkReadsAs(t, session{}, session{})
 }
 
 // Times read back as the same instant in UTC, whatever their original zone.
@@ -114,15 +114,15 @@ func TestTimesAreInUTC(t *testing.T) {
 	t.Parallel()
 	day := time.Date(2026, 12, 18, 0, 0, 0, 5, time.UTC)
 	for _, at := range []time.Time{day, day.Local(), day.In(time.FixedZone("New York", -5*3600))} {
-		comesBack(t, at, day)
-		comesBack(t, &at, &day)
-		comesBack(t, map[time.Time][]time.Time{at: {at}}, map[time.Time][]time.Time{day: {day}})
-		comesBack[any](t, map[string]any{"at": []any{at}}, map[string]any{"at": []any{day}})
-		comesBack(t, struct{ From, To any }{at, &at}, struct{ From, To any }{day, day})
+		checkReadsAs(t, at, day)
+		checkReadsAs(t, &at, &day)
+		checkReadsAs(t, map[time.Time][]time.Time{at: {at}}, map[time.Time][]time.Time{day: {day}})
+		checkReadsAs[any](t, map[string]any{"at": []any{at}}, map[string]any{"at": []any{day}})
+		checkReadsAs(t, struct{ From, To any }{at, &at}, struct{ From, To any }{day, day})
 	}
-	comesBack(t, time.Time{}, time.Time{})
+	checkReadsAs(t, time.Time{}, time.Time{})
 	if now := time.Now(); true {
-		comesBack(t, now, now.Round(0).UTC()) // without the monotonic clock
+		checkReadsAs(t, now, now.Round(0).UTC()) // without the monotonic clock
 	}
 }
 
@@ -137,14 +137,14 @@ func TestNilAndEmpty(t *testing.T) {
 		Any     any
 		Pointer *int
 	}
-	comesBack(t, all{}, all{})
+	checkReadsAs(t, all{}, all{})
 	full := all{Bytes: []byte{}, Strings: []string{}, Ints: []int{}, Map: map[string]int{}, Any: []any{}, Pointer: new(int)}
-	comesBack(t, full, full)
-	comesBack(t, []byte(nil), []byte{}) // a top-level []byte is stored raw
+	checkReadsAs(t, full, full)
+	checkReadsAs(t, []byte(nil), []byte{}) // a top-level []byte is stored raw
 	var inner *int
-	comesBack(t, &inner, nil)
+	checkReadsAs(t, &inner, nil)
 	type Base struct{ N int }
-	comesBack(t, struct{ *Base }{}, struct{ *Base }{&Base{}})
+	checkReadsAs(t, struct{ *Base }{}, struct{ *Base }{&Base{}})
 }
 
 func TestNaN(t *testing.T) {
@@ -153,32 +153,32 @@ func TestNaN(t *testing.T) {
 	testhost.Attach(&m)
 	must(t, m.Set(t.Context(), "k", []float64{math.NaN(), math.Inf(-1)}))
 	if got, ok := m.Get("k"); !ok || !math.IsNaN(got[0]) || !math.IsInf(got[1], -1) {
-		t.Errorf("%v, %v", got, ok)
+		t.Errorf("Get = %v, %v; want [NaN -Inf], true", got, ok)
 	}
 }
 
 // In an interface, an integer reads back as int64, or as uint64 if it is too large. Other numbers
 // read back as float64, and containers as []any or map[string]any.
-func TestAnyHasFewTypes(t *testing.T) {
+func TestInterfaceValuesAreNormalized(t *testing.T) {
 	t.Parallel()
 	for _, n := range []any{100, int8(100), int16(100), int32(100), int64(100), uint(100), uint8(100), uint16(100), uint32(100), uint64(100)} {
-		comesBack[any](t, n, int64(100))
+		checkReadsAs[any](t, n, int64(100))
 	}
 	for _, n := range []int64{-1, 200, 70_000, -70_000, 1 << 40, math.MaxInt64, math.MinInt64} {
-		comesBack[any](t, n, n)
-		comesBack[any](t, int(n), n)
+		checkReadsAs[any](t, n, n)
+		checkReadsAs[any](t, int(n), n)
 	}
-	comesBack[any](t, uint64(math.MaxUint64), uint64(math.MaxUint64))
-	comesBack[any](t, float32(1.5), 1.5)
-	comesBack[any](t, []byte("b"), []byte("b"))
-	comesBack[any](t, []string{"a"}, []any{"a"})
-	comesBack[any](t, map[string]int{"a": 1}, map[string]any{"a": int64(1)})
-	comesBack[any](t, square{2}, map[string]any{"Side": 2.0})
-	comesBack(t, map[any]any{1: int8(2)}, map[any]any{int64(1): int64(2)})
+	checkReadsAs[any](t, uint64(math.MaxUint64), uint64(math.MaxUint64))
+	checkReadsAs[any](t, float32(1.5), 1.5)
+	checkReadsAs[any](t, []byte("b"), []byte("b"))
+	checkReadsAs[any](t, []string{"a"}, []any{"a"})
+	checkReadsAs[any](t, map[string]int{"a": 1}, map[string]any{"a": int64(1)})
+	checkReadsAs[any](t, square{2}, map[string]any{"Side": 2.0})
+	checkReadsAs(t, map[any]any{1: int8(2)}, map[any]any{int64(1): int64(2)})
 }
 
 // storedUpdate returns the update that a Map writes for v.
-func stored[V any](t *testing.T, key string, v V) *model.Update {
+func storedUpdate[V any](t *testing.T, key string, v V) *model.Update {
 	t.Helper()
 	var m model.Map[V]
 	h := testhost.Attach(&m)
@@ -186,7 +186,7 @@ func stored[V any](t *testing.T, key string, v V) *model.Update {
 	return h.Log[0]
 }
 
-func bytesOf[V any](t *testing.T, v V) string { return string(stored(t, "k", v).Value) }
+func storedBytes[V any](t *testing.T, v V) string { return string(storedUpdate(t, "k", v).Value) }
 
 // Maps are encoded in a canonical order, so a set can find elements that contain them.
 func TestEqualValuesHaveEqualBytes(t *testing.T) {
@@ -208,11 +208,11 @@ func TestEqualValuesHaveEqualBytes(t *testing.T) {
 		return n
 	}
 	order := []int{1, 2, 3, 4, 5, 6, 7, 8, 9, 1000, 100_000}
-	first := bytesOf(t, make(order))
+	first := storedBytes(t, make(order))
 	for range 20 {
 		slices.Reverse(order)
-		if bytesOf(t, make(order)) != first {
-			t.Fatal("two encodings of one value")
+		if storedBytes(t, make(order)) != first {
+			t.Fatal("equal values have different encodings")
 		}
 	}
 	var m model.Set[map[int]bool]
@@ -221,35 +221,35 @@ func TestEqualValuesHaveEqualBytes(t *testing.T) {
 		must(t, m.Add(t.Context(), "s", map[int]bool{1: true, 2: true, 3: false, 4: true}))
 	}
 	if n := m.Len("s"); n != 1 || !m.Contains("s", map[int]bool{4: true, 3: false, 2: true, 1: true}) {
-		t.Errorf("one element is there %d times", n)
+		t.Errorf("Len after adding one map repeatedly = %d, want 1 and Contains to find it", n)
 	}
 }
 
 // reportHost is a model.ReportHost that records decoding errors.
-type reporter struct {
+type reportHost struct {
 	*testhost.Host
 	reports []error
 }
 
-func (r *reporter) Undecodable(_ *model.Update, err error) { r.reports = append(r.reports, err) }
+func (r *reportHost) Undecodable(_ *model.Update, err error) { r.reports = append(r.reports, err) }
 
 // An undecodable value is distinct from a missing one. It is reported to the host, and a write that
 // depends on it fails.
 func TestUndecodableIsNotAbsent(t *testing.T) {
 	t.Parallel()
 	var m model.Map[struct{ Hits int }]
-	h := &reporter{Host: testhost.New(&m)}
+	h := &reportHost{Host: testhost.New(&m)}
 	must(t, m.Bind(h))
-	h.Receive(stored(t, "home", struct{ Hits string }{"1000"}))
+	h.Receive(storedUpdate(t, "home", struct{ Hits string }{"1000"}))
 	if _, ok := m.Get("home"); ok || len(h.reports) != 1 {
-		t.Errorf("Get = %v, %d reports", ok, len(h.reports))
+		t.Errorf("Get finds a value: %v, with %d reports; want false with 1", ok, len(h.reports))
 	}
 	e, ok, err := m.Lookup("home")
 	if !ok || !errors.Is(err, model.ErrUndecodable) || !strings.Contains(err.Error(), `"home"`) || e.Replica.Node != "a" {
-		t.Errorf("Lookup = %+v, %v, %v", e, ok, err)
+		t.Errorf("Lookup = %+v, %v, %v; want the writer, true, and ErrUndecodable with the key", e, ok, err)
 	}
 	if _, ok, err := m.Lookup("away"); ok || err != nil {
-		t.Errorf("Lookup of nothing = %v, %v", ok, err)
+		t.Errorf("Lookup of a missing key = %v, %v; want false, nil", ok, err)
 	}
 	type page = struct{ Hits int }
 	ctx := t.Context()
@@ -265,88 +265,88 @@ func TestUndecodableIsNotAbsent(t *testing.T) {
 		},
 	} {
 		if err := write(); !errors.Is(err, model.ErrUndecodable) || len(h.Log) != 1 {
-			t.Errorf("%s: %v, %d writes", name, err, len(h.Log)-1)
+			t.Errorf("%s = %v with %d writes, want ErrUndecodable with 0", name, err, len(h.Log)-1)
 		}
 	}
 	if err := m.Create(ctx, "home", page{}); !errors.Is(err, model.ErrExists) {
-		t.Errorf("Create: %v", err)
+		t.Errorf("Create = %v, want ErrExists", err)
 	}
 	if err := m.Set(ctx, "home", page{1}); err != nil || len(h.Log) != 2 {
-		t.Errorf("Set, which depends on nothing: %v", err)
+		t.Errorf("Set over an undecodable value = %v, want it to succeed", err)
 	}
 }
 
 // checkConversion checks that a value written as type A reads as *want in a program that uses type
 // B. A nil want means that it must be undecodable.
-func becomes[A, B any](t *testing.T, a A, want *B) {
+func checkConversion[A, B any](t *testing.T, a A, want *B) {
 	t.Helper()
 	var m model.Map[B]
-	testhost.Attach(&m).Receive(stored(t, "k", a))
+	testhost.Attach(&m).Receive(storedUpdate(t, "k", a))
 	e, ok, err := m.Lookup("k")
 	if !ok || (err == nil) != (want != nil) || want != nil && !reflect.DeepEqual(e.Value, *want) {
-		t.Errorf("%T %+v is read as %T %+v, %v", a, a, e.Value, e.Value, err)
+		t.Errorf("%T %+v reads as %T %+v, %v; want %+v", a, a, e.Value, e.Value, err, want)
 	}
 }
 
 // Programs with different versions of a type read each other's values as the manual describes.
-func TestChangesOfAType(t *testing.T) {
+func TestTypeEvolution(t *testing.T) {
 	t.Parallel()
 	type v1 struct{ Name string }
 	type added struct {
 		Name string
 		Age  int
 	}
-	becomes(t, v1{"amy"}, &added{"amy", 0})
-	becomes(t, added{"amy", 7}, &v1{"amy"})
+	checkConversion(t, v1{"amy"}, &added{"amy", 0})
+	checkConversion(t, added{"amy", 7}, &v1{"amy"})
 	type renamed struct {
 		Title string `msgpack:"Name"`
 	}
-	becomes(t, v1{"amy"}, &renamed{"amy"})
-	becomes(t, renamed{"amy"}, &v1{"amy"})
+	checkConversion(t, v1{"amy"}, &renamed{"amy"})
+	checkConversion(t, renamed{"amy"}, &v1{"amy"})
 	type json struct {
 		Title string `json:"Name"`
 	}
-	becomes(t, v1{"amy"}, &json{})
+	checkConversion(t, v1{"amy"}, &json{})
 	type narrow struct{ N int32 }
 	type wide struct{ N int64 }
-	becomes(t, narrow{-5}, &wide{-5})
-	becomes(t, wide{-5}, &narrow{-5})
-	becomes[wide, narrow](t, wide{5_000_000_000}, nil)
+	checkConversion(t, narrow{-5}, &wide{-5})
+	checkConversion(t, wide{-5}, &narrow{-5})
+	checkConversion[wide, narrow](t, wide{5_000_000_000}, nil)
 	type text struct{ N string }
-	becomes[wide, text](t, wide{7}, nil)
-	becomes[text, wide](t, text{"7"}, nil)
+	checkConversion[wide, text](t, wide{7}, nil)
+	checkConversion[text, wide](t, text{"7"}, nil)
 	type pointer struct{ N *int64 }
 	seven := int64(7)
-	becomes(t, wide{7}, &pointer{&seven})
-	becomes(t, pointer{&seven}, &wide{7})
-	becomes(t, pointer{}, &wide{})
-	becomes[string, int](t, "7", nil)
-	becomes[struct{ S string }, string](t, struct{ S string }{"x"}, nil)
-	becomes[int, []byte](t, 7, nil)
+	checkConversion(t, wide{7}, &pointer{&seven})
+	checkConversion(t, pointer{&seven}, &wide{7})
+	checkConversion(t, pointer{}, &wide{})
+	checkConversion[string, int](t, "7", nil)
+	checkConversion[struct{ S string }, string](t, struct{ S string }{"x"}, nil)
+	checkConversion[int, []byte](t, 7, nil)
 	same := []byte("7")
-	becomes(t, "7", &same)
+	checkConversion(t, "7", &same)
 	type list struct{ N []int64 }
-	becomes[wide, list](t, wide{7}, nil)
+	checkConversion[wide, list](t, wide{7}, nil)
 }
 
 // An integer that overflows its destination, at any depth, is an error and is never truncated.
-func TestIntegersThatDoNotFit(t *testing.T) {
+func TestIntegerOverflow(t *testing.T) {
 	t.Parallel()
-	becomes[int64, int32](t, 5_000_000_000, nil)
-	becomes[int, uint](t, -1, nil)
-	becomes[int, int8](t, 300, nil)
-	becomes[uint64, int64](t, math.MaxUint64, nil)
-	becomes[uint64, float64](t, math.MaxUint64, nil)
-	becomes[int64, float64](t, 1<<53+1, nil)
-	becomes[int64, float32](t, 1<<24+1, nil)
+	checkConversion[int64, int32](t, 5_000_000_000, nil)
+	checkConversion[int, uint](t, -1, nil)
+	checkConversion[int, int8](t, 300, nil)
+	checkConversion[uint64, int64](t, math.MaxUint64, nil)
+	checkConversion[uint64, float64](t, math.MaxUint64, nil)
+	checkConversion[int64, float64](t, 1<<53+1, nil)
+	checkConversion[int64, float32](t, 1<<24+1, nil)
 	becomes[[]int, []uint16](t, []int{1, -1}, nil)
 	becomes[[]int, [2]uint16](t, []int{1, 70_000}, nil)
-	becomes[map[string]int, map[string]int8](t, map[string]int{"a": 128}, nil)
-	becomes[map[int]string, map[int8]string](t, map[int]string{128: "a"}, nil)
+	checkConversion[map[string]int, map[string]int8](t, map[string]int{"a": 128}, nil)
+	checkConversion[map[int]string, map[int8]string](t, map[int]string{128: "a"}, nil)
 	type in struct{ N int16 }
-	becomes[map[string]any, struct{ In []*in }](t, map[string]any{"In": []any{map[string]any{"N": 1}, map[string]any{"N": 40_000}}}, nil)
-	becomes(t, map[string]any{"In": []any{map[string]any{"N": 1, "other": 40_000}}}, &struct{ In []*in }{[]*in{{1}}})
+	checkConversion[map[string]any, struct{ In []*in }](t, map[string]any{"In": []any{map[string]any{"N": 1}, map[string]any{"N": 40_000}}}, nil)
+	checkConversion(t, map[string]any{"In": []any{map[string]any{"N": 1, "other": 40_000}}}, &struct{ In []*in }{[]*in{{1}}})
 	f, n := 3.0, int16(-5)
-	becomes(t, 3, &f)
-	becomes(t, int64(-5), &n)
+	checkConversion(t, 3, &f)
+	checkConversion(t, int64(-5), &n)
 }

@@ -1,10 +1,10 @@
 package tests
 
 import (
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"context"
 	"errors"
 	"fmt"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
 	"slices"
 	"strings"
@@ -15,7 +15,7 @@ import (
 )
 
 // formatChange formats c as "k: old → new", with a trailing comma if c.More is set.
-func line[V any](c model.MapChange[V]) string {
+func formatChange[V any](c model.MapChange[V]) string {
 	s := c.Key + ":"
 	if c.Existed {
 		s += fmt.Sprintf(" %v", c.Old)
@@ -45,11 +45,11 @@ func TestWatchTimeline(t *testing.T) {
 			want:  []string{"a: → 1, b: → 1", "a: 1 → 2", "b: 1 →", "c: → 2"}},
 		{name: "no state", before: "a=1 b=1", steps: []string{"a=2", "a", "a=3"},
 			want: []string{"x: → 0", "a: 1 → 2", "a: 2 →", "a: → 3"}},
-		{name: "only the last of each key, in the place of that", steps: []string{"a=1 b=1 a=2 c=1", "a=3 c b=2 c=2 a=4"},
+		{name: "latest change per key, in order", steps: []string{"a=1 b=1 a=2 c=1", "a=3 c b=2 c=2 a=4"},
 			want: []string{"x: → 0", "b: → 1, a: → 2, c: → 1", "b: 1 → 2, c: 1 → 2, a: 2 → 4"}},
-		{name: "gone again", steps: []string{"a=1 b=1 a", "b=2 b", "c=1 c", "d=1"},
+		{name: "set and deleted before being reported", steps: []string{"a=1 b=1 a", "b=2 b", "c=1 c", "d=1"},
 			want: []string{"x: → 0", "b: → 1", "b: 1 →", "d: → 1"}},
-		{name: "deleted and back", steps: []string{"a=1", "a a=2", "a a=3 a"},
+		{name: "deleted and set again", steps: []string{"a=1", "a a=2", "a a=3 a"},
 			want: []string{"x: → 0", "a: → 1", "a: 1 → 2", "a: 2 →"}},
 		{name: "prefix", cfg: model.WatchConfig{Prefix: "a", State: true}, before: "b=1 ab=1 a=1",
 			steps: []string{"b=2 aa=1 c=1", "ab c", "b"}, want: []string{"a: → 1, ab: → 1", "aa: → 1", "ab: 1 →"}},
@@ -72,27 +72,27 @@ func TestWatchTimeline(t *testing.T) {
 			if !tt.cfg.State { // the test host ends a watch that has no changes
 				h.OnWatch = func() { write("x=0") }
 			}
-			var got, moment []string
+			var got, batch []string
 			steps := tt.steps
 			for c := range m.Watch(t.Context(), tt.cfg) {
-				moment = append(moment, line(c))
+				batch = append(batch, formatChange(c))
 				if c.More {
 					continue
 				}
-				got, moment = append(got, strings.Join(moment, " ")), nil
+				got, batch = append(got, strings.Join(batch, " ")), nil
 				for idle := h.Watches[0].Len(); len(steps) > 0 && h.Watches[0].Len() == idle; {
 					write(steps[0])
 					steps = steps[1:]
 				}
 			}
-			if !slices.Equal(got, tt.want) || len(moment) > 0 || len(h.Watches) > 0 {
-				t.Errorf("got %q and %q, want %q; %d watches left", got, moment, tt.want, len(h.Watches))
+			if !slices.Equal(got, tt.want) || len(batch) > 0 || len(h.Watches) > 0 {
+				t.Errorf("got %q and %q, want %q; %d watches left", got, batch, tt.want, len(h.Watches))
 			}
 		})
 	}
 }
 
-func TestWatchSaysWhoAndWhen(t *testing.T) {
+func TestWatchReportsWriterAndTime(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
 	h := testhost.Attach(&m)
@@ -113,7 +113,7 @@ func TestWatchSaysWhoAndWhen(t *testing.T) {
 }
 
 // An update removed by a repair is reported as a delete with no writer.
-func TestWatchShowsWhatWasRemoved(t *testing.T) {
+func TestWatchReportsRepairs(t *testing.T) {
 	t.Parallel()
 	var m model.Map[string]
 	h := testhost.Attach(&m)
@@ -121,13 +121,13 @@ func TestWatchShowsWhatWasRemoved(t *testing.T) {
 	h.Receive(first)
 	var got []string
 	for c := range m.Watch(t.Context(), model.WatchConfig{State: true}) {
-		got = append(got, line(c))
+		got = append(got, formatChange(c))
 		switch len(got) {
 		case 1:
 			h.Discard(first)
 		case 2:
 			if c.Replica != (clock.Replica{}) || c.Time != 0 {
-				t.Errorf("a removal has a writer: %+v", c)
+				t.Errorf("change for a repair = %+v, want zero Replica and Time", c)
 			}
 			h.Receive(second)
 			h.Discard(second) // never reported
@@ -156,7 +156,7 @@ func TestWatchUndecodable(t *testing.T) {
 	receive(3, "c", "bad")
 	var got []string
 	for c := range m.Watch(t.Context(), model.WatchConfig{State: true}) {
-		got = append(got, line(c))
+		got = append(got, formatChange(c))
 		switch len(got) {
 		case 1:
 			receive(4, "b", good)
@@ -191,7 +191,7 @@ func TestWatchEnds(t *testing.T) {
 		}
 	}
 	if n != 3 {
-		t.Errorf("%d changes, want none after the context was done in the third", n)
+		t.Errorf("got %d changes, want 3: none after the context is canceled", n)
 	}
 	for range m.Watch(t.Context(), model.WatchConfig{State: true}) {
 		break
@@ -200,7 +200,6 @@ func TestWatchEnds(t *testing.T) {
 		t.Errorf("%d watches are left", len(h.Watches))
 	}
 }
-
 
 func TestUpdate(t *testing.T) {
 	t.Parallel()
@@ -229,7 +228,7 @@ func TestUpdate(t *testing.T) {
 	h.Receive(update("z", 1, clock.TimestampOf(h.HLC.Last().Time())+1000, "k", "\xc1"))
 	written = len(h.Log)
 	if err := m.Update(ctx, "k", next); !errors.Is(err, model.ErrUndecodable) || len(h.Log) != written {
-		t.Errorf("Update of what does not decode: %v, %d writes", err, len(h.Log)-written)
+		t.Errorf("Update of an undecodable value = %v with %d writes, want ErrUndecodable with 0", err, len(h.Log)-written)
 	}
 	_ = m.Delete(ctx, "k")
 	h.Err = errors.New("full")

@@ -12,7 +12,7 @@ import (
 // childShape returns the shape of the i'th value in an array or map with header h that is decoded
 // into shape s, or nil if it is unknown. A struct field's shape depends on its name, so the caller
 // passes it as field.
-func (s *shape) part(h head, i int, field *shape) *shape {
+func (s *shape) childShape(h header, i int, field *shape) *shape {
 	switch {
 	case h.isMap && i%2 == 0:
 		return s.key
@@ -35,12 +35,12 @@ func (s *shape) field(i int, name string) *shape {
 
 // stringValue returns the contents of an encoded string without copying them, or "" if value is not
 // a string.
-func nameOf(value []byte) string {
+func stringValue(value []byte) string {
 	if msgpcode.IsFixedString(value[0]) {
 		return unsafeString(value[1:])
 	}
-	h, ok := headOf(value)
-	if !ok || !isText(value[0]) {
+	h, ok := parseHeader(value)
+	if !ok || !isStringOrBinary(value[0]) {
 		return ""
 	}
 	return unsafeString(value[h.size:])
@@ -48,12 +48,12 @@ func nameOf(value []byte) string {
 
 func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-func isText(code byte) bool {
+func isStringOrBinary(code byte) bool {
 	return msgpcode.IsString(code) || msgpcode.IsBin(code)
 }
 
 // checkRange returns an error if value encodes an integer that shape s cannot represent exactly.
-func (s *shape) fits(value []byte) error {
+func (s *shape) checkRange(value []byte) error {
 	if s.kind < reflect.Int || s.kind > reflect.Float64 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (s *shape) fits(value []byte) error {
 		fits = !negative && !s.typ.OverflowUint(bits)
 	}
 	if !fits {
-		return unfit(value[0], bits, s.typ)
+		return rangeError(value[0], bits, s.typ)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (s *shape) fits(value []byte) error {
 // isNegative reports whether the integer with the given type code and bits is negative.
 func isNegative(code byte, bits uint64) bool { return code != msgpcode.Uint64 && int64(bits) < 0 }
 
-func unfit(code byte, bits uint64, t reflect.Type) error {
+func rangeError(code byte, bits uint64, t reflect.Type) error {
 	if isNegative(code, bits) {
 		return fmt.Errorf("msgpack: %d does not fit in %v", int64(bits), t)
 	}

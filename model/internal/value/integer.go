@@ -34,7 +34,7 @@ func setInteger[N int | int32 | int64 | uint | uint32 | uint64](v *N, b []byte) 
 	}
 	n := N(bits)
 	if uint64(n) != bits || (n < 0) != isNegative(b[0], bits) {
-		return true, unfit(b[0], bits, reflect.TypeFor[N]())
+		return true, rangeError(b[0], bits, reflect.TypeFor[N]())
 	}
 	*v = n
 	return true, nil

@@ -25,19 +25,19 @@ const (
 // The msgpack package allocates whatever size a header claims and recurses without limit, so five
 // bytes from the network could otherwise exhaust memory. It also silently truncates integers that
 // overflow their destination.
-func unmarshal(b []byte, v any, to *shape) (hasTimes bool, err error) {
-	s := scan{b: b}
-	if !to.numbers || to.several {
-		to = nil
+func unmarshal(b []byte, v any, dst *shape) (hasTimes bool, err error) {
+	s := scanner{b: b}
+	if !dst.has.numbers || dst.has.multiValue {
+		dst = nil
 	}
-	values, err := s.all(to)
+	values, err := s.all(dst)
 	if err != nil {
 		return false, err
 	}
 	if values == 1 && len(s.opaque) == 0 {
-		return s.times, msgpack.Unmarshal(b, v)
+		return s.hasTimes, msgpack.Unmarshal(b, v)
 	}
-	r := &guarded{Reader: bytes.NewReader(b), opaque: s.opaque}
+	r := &guardedReader{Reader: bytes.NewReader(b), opaque: s.opaque}
 	d := msgpack.GetDecoder()
 	defer msgpack.PutDecoder(d)
 	d.Reset(r)
@@ -45,18 +45,18 @@ func unmarshal(b []byte, v any, to *shape) (hasTimes bool, err error) {
 	if err == nil && r.Len() > 0 { // a type that decodes itself may read several values
 		return false, ErrMalformed
 	}
-	return s.times, err
+	return s.hasTimes, err
 }
 
 // guardedReader refuses to read a type code at the start of an opaque extension payload. Where the
 // msgpack package expects a map and finds an extension, it parses the payload as a map, which would
 // bypass validation.
-type guarded struct {
+type guardedReader struct {
 	*bytes.Reader
 	opaque []int
 }
 
-func (g *guarded) ReadByte() (byte, error) {
+func (g *guardedReader) ReadByte() (byte, error) {
 	if _, isOpaque := slices.BinarySearch(g.opaque, int(g.Size())-g.Len()); isOpaque {
 		return 0, ErrMalformed
 	}
@@ -65,98 +65,98 @@ func (g *guarded) ReadByte() (byte, error) {
 
 // scanner validates msgpack: values must not nest too deeply, and must contain all the elements
 // that their headers claim.
-type scan struct {
-	b      []byte
-	opaque []int // ascending offsets of extension payloads that are not valid msgpack
-	unfit  error // set if an integer overflows its destination
-	times  bool  // a timestamp extension was found
+type scanner struct {
+	b        []byte
+	opaque   []int // ascending offsets of extension payloads that are not valid msgpack
+	rangeErr error // set if an integer overflows its destination
+	hasTimes bool  // a timestamp extension was found
 }
 
 // all checks that s.b consists of one or more complete values, and returns their number.
-func (s *scan) all(to *shape) (values int, err error) {
-	for at := 0; at < len(s.b) || values == 0; values++ {
-		end, ok := s.value(at, len(s.b), 0, to)
+func (s *scanner) all(to *shape) (values int, err error) {
+	for pos := 0; pos < len(s.b) || values == 0; values++ {
+		end, ok := s.value(pos, len(s.b), 0, to)
 		if !ok {
-			return 0, cmp.Or(s.unfit, ErrMalformed)
+			return 0, cmp.Or(s.rangeErr, ErrMalformed)
 		}
-		at = end
+		pos = end
 	}
 	return values, nil
 }
 
 // value returns the end offset of the value at pos, and reports whether the value is valid and ends
 // by end. If to is not nil, integers must fit in that shape.
-func (s *scan) value(at, end, depth int, to *shape) (int, bool) {
-	if at >= end || depth > maxDepth {
+func (s *scanner) value(pos, end, depth int, to *shape) (int, bool) {
+	if pos >= end || depth > maxDepth {
 		return 0, false
 	}
-	switch c := s.b[at]; { // fast path: these are common, and never overflow
+	switch c := s.b[pos]; { // fast path: these are common, and never overflow
 	case c <= msgpcode.PosFixedNumHigh:
-		return at + 1, true
+		return pos + 1, true
 	case msgpcode.IsFixedString(c):
-		return skip(at+1, end, int(c&msgpcode.FixedStrMask))
+		return skip(pos+1, end, int(c&msgpcode.FixedStrMask))
 	}
-	h, ok := headOf(s.b[at:end])
+	h, ok := parseHeader(s.b[pos:end])
 	if !ok {
 		return 0, false
 	}
-	code := at
-	at += h.size
+	code := pos
+	pos += h.size
 	switch {
 	case h.isExtension:
-		return s.extension(at, end, h.data, depth)
+		return s.extension(pos, end, h.data, depth)
 	case h.values > 0:
-		return s.values(at, end, h, depth, to)
+		return s.values(pos, end, h, depth, to)
 	}
-	at, ok = skip(at, end, h.data)
+	pos, ok = skip(pos, end, h.data)
 	if ok && to != nil {
-		if s.unfit = to.fits(s.b[code:at]); s.unfit != nil {
+		if s.rangeErr = to.checkRange(s.b[code:pos]); s.rangeErr != nil {
 			return 0, false
 		}
 	}
-	return at, ok
+	return pos, ok
 }
 
 // values is like value for the elements of the array or map with header h, which start at pos.
-func (s *scan) values(at, end int, h head, depth int, to *shape) (int, bool) {
-	if h.values > end-at { // each value takes at least one byte
+func (s *scanner) values(pos, end int, h header, depth int, to *shape) (int, bool) {
+	if h.values > end-pos { // each value takes at least one byte
 		return 0, false
 	}
 	var next *shape // shape of the value at pos
 	for i := range h.values {
 		if to != nil {
-			next = to.part(h, i, next)
+			next = to.childShape(h, i, next)
 		}
-		begin := at
+		begin := pos
 		var ok bool
-		if at, ok = s.value(at, end, depth+1, next); !ok {
+		if pos, ok = s.value(pos, end, depth+1, next); !ok {
 			return 0, false
 		}
 		if to != nil && h.isMap && i%2 == 0 && to.kind == reflect.Struct {
-			next = to.field(i/2, nameOf(s.b[begin:at]))
+			next = to.field(i/2, stringValue(s.b[begin:pos]))
 		}
 	}
-	return at, true
+	return pos, true
 }
 
 // extension is like value for the n bytes of an extension's type and payload. A payload that is
 // valid msgpack is safe to parse as such. Any other is recorded in s.opaque.
-func (s *scan) extension(at, end, n, depth int) (int, bool) {
-	end, ok := skip(at, end, n)
+func (s *scanner) extension(pos, end, n, depth int) (int, bool) {
+	end, ok := skip(pos, end, n)
 	if !ok {
 		return 0, false
 	}
-	s.times = s.times || s.b[at] == timeExtension
-	at++
+	s.hasTimes = s.hasTimes || s.b[pos] == timeExtension
+	pos++
 	known := len(s.opaque)
-	for next := at; ok && next < end; {
+	for next := pos; ok && next < end; {
 		next, ok = s.value(next, end, depth+extensionDepth, nil)
 	}
 	if !ok {
-		s.opaque = append(s.opaque[:known], at)
+		s.opaque = append(s.opaque[:known], pos)
 	}
 	return end, true
 }
 
 // skip returns pos+n and reports whether that is within end.
-func skip(at, end, n int) (int, bool) { return at + n, n <= end-at }
+func skip(pos, end, n int) (int, bool) { return pos + n, n <= end-pos }

@@ -7,7 +7,7 @@ import (
 
 // normalize converts the decoded value v to the form that it has on every node: times are in UTC,
 // and numbers in interfaces are int64, uint64, or float64. v must be settable.
-func settle(v reflect.Value, s *shape) {
+func normalize(v reflect.Value, s *shape) {
 	for v.Kind() == reflect.Pointer && !v.IsNil() {
 		v = v.Elem()
 	}
@@ -16,53 +16,53 @@ func settle(v reflect.Value, s *shape) {
 		*p = p.UTC()
 		return
 	case *any:
-		*p = settled(*p)
+		*p = normalizeAny(*p)
 		return
 	case *map[string]any:
-		settled(*p)
+		normalizeAny(*p)
 		return
 	}
 	switch {
 	case v.Kind() != s.kind: // nil, or a type that decodes itself
 	case s.kind == reflect.Interface && !v.IsNil():
-		v.Set(reflect.ValueOf(settled(v.Interface())))
+		v.Set(reflect.ValueOf(normalizeAny(v.Interface())))
 	case s.kind == reflect.Slice || s.kind == reflect.Array:
-		if s.elem.settles() {
+		if s.elem.needsNormalizing() {
 			for i := range v.Len() {
-				settle(v.Index(i), s.elem)
+				normalize(v.Index(i), s.elem)
 			}
 		}
 	case s.kind == reflect.Map && !v.IsNil():
-		if s.key.settles() || s.elem.settles() {
-			settleMap(v, s)
+		if s.key.needsNormalizing() || s.elem.needsNormalizing() {
+			normalizeMap(v, s)
 		}
 	case s.kind == reflect.Struct:
 		for _, f := range s.fields {
-			if in, err := v.FieldByIndexErr(f.index); err == nil && f.shape.settles() {
-				settle(in, f.shape)
+			if in, err := v.FieldByIndexErr(f.index); err == nil && f.shape.needsNormalizing() {
+				normalize(in, f.shape)
 			}
 		}
 	}
 }
 
 // needsNormalizing reports whether normalize can change a value of this shape.
-func (s *shape) settles() bool { return s.interfaces || s.times }
+func (s *shape) needsNormalizing() bool { return s.has.interfaces || s.has.times }
 
-func settleMap(v reflect.Value, s *shape) {
+func normalizeMap(v reflect.Value, s *shape) {
 	all := reflect.MakeMapWithSize(v.Type(), v.Len())
 	for key, value := range v.Seq2() { // order: the entries go into another map
 		k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
 		k.Set(key)
 		e.Set(value)
-		settle(k, s.key)
-		settle(e, s.elem)
+		normalize(k, s.key)
+		normalize(e, s.elem)
 		all.SetMapIndex(k, e)
 	}
 	v.Set(all)
 }
 
 // normalizeAny is like normalize for the contents of an interface.
-func settled(v any) any {
+func normalizeAny(v any) any {
 	switch v := v.(type) {
 	case int8:
 		return int64(v)
@@ -86,11 +86,11 @@ func settled(v any) any {
 		return v.UTC()
 	case []any:
 		for i := range v {
-			v[i] = settled(v[i])
+			v[i] = normalizeAny(v[i])
 		}
 	case map[string]any:
 		for key := range v { // order: the entries are independent
-			v[key] = settled(v[key])
+			v[key] = normalizeAny(v[key])
 		}
 	}
 	return v

@@ -25,7 +25,7 @@ type shape struct {
 	layout  layout  // set for a struct
 	methods methods // set for a type that has marshal methods
 
-	traits
+	has traits
 }
 
 // traits records what a type contains, at any depth.
@@ -34,7 +34,7 @@ type traits struct {
 	unordered  bool // maps whose keys the msgpack package does not sort
 	interfaces bool
 	times      bool
-	several    bool // types that may encode themselves as more than one value
+	multiValue bool // types that may encode themselves as more than one value
 	irregular  bool // types of which the msgpack package may lose or reject some values
 	recursive  bool // structs that embed themselves, on which the msgpack package overflows the stack
 }
@@ -46,40 +46,40 @@ type shapeField struct {
 }
 
 // shapeCache holds the shapes of some types and of all types that they contain.
-type shapes map[reflect.Type]*shape
+type shapeCache map[reflect.Type]*shape
 
 // commonShapes holds the shapes of the types most often found in interfaces. It is read-only.
-var generic = func() shapes {
-	all := make(shapes)
+var commonShapes = func() shapeCache {
+	all := make(shapeCache)
 	for _, v := range []any{"", []any{}, map[string]any{}, []byte{}, time.Time{}} {
 		all.add(reflect.TypeOf(v))
 	}
 	return all
 }()
 
-func shapeOf(t reflect.Type) *shape { return make(shapes).of(t) }
+func shapeOf(t reflect.Type) *shape { return make(shapeCache).of(t) }
 
 // of returns the shape of t, and adds it to the cache if necessary.
-func (all shapes) of(t reflect.Type) *shape {
-	if s, ok := generic[t]; ok {
+func (all shapeCache) of(t reflect.Type) *shape {
+	if s, ok := commonShapes[t]; ok {
 		return s
 	}
 	return all.add(t)
 }
 
-func (all shapes) add(t reflect.Type) *shape {
+func (all shapeCache) add(t reflect.Type) *shape {
 	known := len(all)
 	s := newShape(t, all)
 	for changed := len(all) > known; changed; { // iterate to a fixed point, because types may be recursive
 		changed = false
 		for _, s := range all { // order: the result does not depend on it
-			changed = s.gather() || changed
+			changed = s.propagateTraits() || changed
 		}
 	}
 	return s
 }
 
-func newShape(t reflect.Type, all shapes) *shape {
+func newShape(t reflect.Type, all shapeCache) *shape {
 	t = pointee(t)
 	if s, ok := all[t]; ok {
 		return s
@@ -87,9 +87,9 @@ func newShape(t reflect.Type, all shapes) *shape {
 	s := &shape{typ: t, kind: t.Kind()}
 	all[t] = s
 	if encodesItself(t) {
-		s.kind, s.times = reflect.Invalid, t == reflect.TypeFor[time.Time]()
-		s.irregular = !s.times
-		s.several = isAny(t, msgpackEncoders, msgpackDecoders)
+		s.kind, s.has.times = reflect.Invalid, t == reflect.TypeFor[time.Time]()
+		s.has.irregular = !s.has.times
+		s.has.multiValue = implementsAny(t, msgpackEncoders, msgpackDecoders)
 		s.methods = methodsOf(t, all)
 		return s
 	}
@@ -98,22 +98,22 @@ func newShape(t reflect.Type, all shapes) *shape {
 		s.key, s.elem = newShape(t.Key(), all), newShape(t.Elem(), all)
 		s.sorted = t.Key() == reflect.TypeFor[string]() &&
 			(t.Elem() == t.Key() || t.Elem() == reflect.TypeFor[bool]() || t.Elem() == reflect.TypeFor[any]())
-		s.unordered = !s.sorted
-		s.irregular = !s.hasSimpleKeys() // distinct keys may read back as equal
+		s.has.unordered = !s.sorted
+		s.has.irregular = !s.hasSimpleKeys() // distinct keys may read back as equal
 	case reflect.Slice, reflect.Array:
 		s.elem = newShape(t.Elem(), all)
 		// The msgpack package needs the address of an array of a named byte type.
-		s.irregular = s.kind == reflect.Array && s.isBytes() && t.Elem() != reflect.TypeFor[byte]()
+		s.has.irregular = s.kind == reflect.Array && s.isBytes() && t.Elem() != reflect.TypeFor[byte]()
 	case reflect.Struct:
 		s.addFields(all)
 		s.addLayout(all)
 	case reflect.Interface:
-		s.interfaces, s.unordered, s.irregular = true, true, true
+		s.has.interfaces, s.has.unordered, s.has.irregular = true, true, true
 	case reflect.Float32, reflect.Float64, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		s.numbers = true
+		s.has.numbers = true
 	default:
-		s.irregular = s.isUnsupported()
+		s.has.irregular = s.isUnsupported()
 	}
 	return s
 }
@@ -141,7 +141,7 @@ func (s *shape) hasSimpleKeys() bool {
 
 // isPlain reports whether the msgpack package stores every value of this shape correctly, and gives
 // equal values equal bytes.
-func (s *shape) isPlain() bool { return !s.unordered && !s.irregular }
+func (s *shape) isPlain() bool { return !s.has.unordered && !s.has.irregular }
 
 func (s *shape) isUnsupported() bool {
 	switch s.kind {
@@ -152,17 +152,17 @@ func (s *shape) isUnsupported() bool {
 }
 
 // propagateTraits adds the traits of the shapes directly inside s, and reports whether any was new.
-func (s *shape) gather() bool {
-	was := s.traits
+func (s *shape) propagateTraits() bool {
+	was := s.has
 	add := func(in *shape) {
 		if in != nil {
-			s.numbers = s.numbers || in.numbers
-			s.unordered = s.unordered || in.unordered
-			s.interfaces = s.interfaces || in.interfaces
-			s.times = s.times || in.times
-			s.several = s.several || in.several
-			s.irregular = s.irregular || in.irregular
-			s.recursive = s.recursive || in.recursive
+			s.has.numbers = s.has.numbers || in.has.numbers
+			s.has.unordered = s.has.unordered || in.has.unordered
+			s.has.interfaces = s.has.interfaces || in.has.interfaces
+			s.has.times = s.has.times || in.has.times
+			s.has.multiValue = s.has.multiValue || in.has.multiValue
+			s.has.irregular = s.has.irregular || in.has.irregular
+			s.has.recursive = s.has.recursive || in.has.recursive
 		}
 	}
 	add(s.key)
@@ -170,7 +170,7 @@ func (s *shape) gather() bool {
 	for _, m := range s.layout.members {
 		add(m.shape)
 	}
-	return s.traits != was
+	return s.has != was
 }
 
 // check returns an error if no value with this shape can be stored.
@@ -187,7 +187,7 @@ func (s *shape) check() error {
 }
 
 // addFields adds the stored fields of a struct, including those of embedded structs.
-func (s *shape) addFields(all shapes) {
+func (s *shape) addFields(all shapeCache) {
 	s.names = make(map[string]*shape)
 	for i := range s.typ.NumField() {
 		f := s.typ.Field(i)

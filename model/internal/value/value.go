@@ -10,7 +10,7 @@
 //  2. The output of exactEncoder, if the msgpack package can decode it. Released nodes read it too.
 //  3. exactPrefix and the output of exactEncoder, which only exactDecoder reads.
 //
-// Most types are not irregular (see traits). Their values always take the first form, unchecked.
+// Most types are regular (see traits). Their values always take the first form, unchecked.
 //
 // Encoded values come from the network, so they are validated before they are decoded.
 package value
@@ -78,12 +78,12 @@ func (c Codec[V]) decode(b []byte) (V, error) {
 
 // appendValue appends the encoding of v, whose shape is s, or returns why v would not read back.
 func appendValue(b []byte, v reflect.Value, s *shape) ([]byte, error) {
-	if !s.recursive {
+	if !s.has.recursive {
 		all, err := encode(b, v.Interface())
 		if exceedsLimit(err) {
 			return nil, err
 		}
-		if err == nil && complete(all[len(b):], v, s) == nil {
+		if err == nil && sortAndVerify(all[len(b):], v, s) == nil {
 			return all, nil
 		}
 	}
@@ -94,7 +94,7 @@ func appendValue(b []byte, v reflect.Value, s *shape) ([]byte, error) {
 	return append(b, exact...), nil
 }
 
-func exceedsLimit(err error) bool { return errors.Is(err, tooLarge{}) || errors.Is(err, errDeep) }
+func exceedsLimit(err error) bool { return errors.Is(err, tooLargeError{}) || errors.Is(err, errDeep) }
 
 // exactForm returns v in the second or third form.
 func exactForm(v reflect.Value, s *shape) ([]byte, error) {
@@ -104,7 +104,7 @@ func exactForm(v reflect.Value, s *shape) ([]byte, error) {
 	}
 	sortMaps(b, s)
 	c := comparer{trustInterfaces: true}
-	if !needsPrefix && !s.recursive && c.readsBack(b, v, s) == nil {
+	if !needsPrefix && !s.has.recursive && c.readsBack(b, v, s) == nil {
 		return b, nil
 	}
 	b = slices.Insert(b, 0, exactPrefix)
@@ -113,8 +113,8 @@ func exactForm(v reflect.Value, s *shape) ([]byte, error) {
 
 // encode appends the msgpack package's encoding of v. The keys of maps may be in any order.
 func encode(b []byte, v any) (_ []byte, err error) {
-	defer recovered(&err)
-	w := valueWriter{b: b, begin: len(b), at: len(b)}
+	defer recoverAsError(&err)
+	w := limitWriter{b: b, begin: len(b), pos: len(b)}
 	enc := msgpack.GetEncoder()
 	defer msgpack.PutEncoder(enc)
 	enc.Reset(&w)
@@ -127,12 +127,12 @@ func encode(b []byte, v any) (_ []byte, err error) {
 
 // sortAndVerify sorts the maps in b, the output of encode for v, so that equal values have equal
 // bytes. It returns an error if b would not read back as v.
-func complete(b []byte, v reflect.Value, s *shape) error {
-	if s.interfaces && (s.kind != reflect.Interface || s.typ.NumMethod() == 0) && isGeneric(v.Interface()) {
+func sortAndVerify(b []byte, v reflect.Value, s *shape) error {
+	if s.has.interfaces && (s.kind != reflect.Interface || s.typ.NumMethod() == 0) && isGeneric(v.Interface()) {
 		return nil
 	}
 	sortMaps(b, s)
-	if !s.irregular {
+	if !s.has.irregular {
 		return nil
 	}
 	return new(comparer).readsBack(b, v, s)
@@ -140,31 +140,31 @@ func complete(b []byte, v reflect.Value, s *shape) error {
 
 // sortMaps sorts the entries of the maps in b, the encoding of a value with shape s.
 func sortMaps(b []byte, s *shape) {
-	if !s.unordered {
+	if !s.has.unordered {
 		return
 	}
-	if s.several {
+	if s.has.multiValue {
 		// The entries can be found only if each method wrote one value. In an interface, sorting would
 		// also move struct fields, which released nodes leave in place for these types.
-		if values, _ := (&scan{b: b}).all(nil); values != 1 || s.interfaces {
+		if values, _ := (&scanner{b: b}).all(nil); values != 1 || s.has.interfaces {
 			return
 		}
 	}
-	arranger{b: b}.value(0, s)
+	mapSorter{b: b}.value(0, s)
 }
 
 // decodeValue decodes a value in any form into the variable that v points to, whose shape is s.
 func decodeValue(b []byte, v any, s *shape) (err error) {
-	defer recovered(&err)
+	defer recoverAsError(&err)
 	if len(b) > 0 && b[0] == exactPrefix {
 		return decodeExact(b[1:], reflect.ValueOf(v).Elem(), s)
 	}
-	if s.recursive {
+	if s.has.recursive {
 		return decodeExact(b, reflect.ValueOf(v).Elem(), s)
 	}
 	hasTimes, err := unmarshal(b, v, s)
-	if err == nil && (hasTimes && s.times || s.interfaces) {
-		settle(reflect.ValueOf(v).Elem(), s)
+	if err == nil && (hasTimes && s.has.times || s.has.interfaces) {
+		normalize(reflect.ValueOf(v).Elem(), s)
 	}
 	return err
 }
@@ -176,7 +176,7 @@ func (p panicError) Error() string { return fmt.Sprintf("msgpack: %v", p.value) 
 
 // recoverAsError converts a panic into an error. The bytes come from the network, and a method of a
 // user's type, or an unhashable key of a map[any]any, can panic.
-func recovered(err *error) {
+func recoverAsError(err *error) {
 	if p := recover(); p != nil {
 		*err = panicError{p}
 	}
@@ -198,7 +198,7 @@ func (e *pathError) Error() string {
 func (e *pathError) Unwrap() error { return e.err }
 
 // withPath adds one step to the front of the path of err, which is not nil.
-func within(err error, format string, step any) error {
+func withPath(err error, format string, step any) error {
 	const maxPath = 200
 	if exceedsLimit(err) { // not the fault of the part that was being written
 		return err

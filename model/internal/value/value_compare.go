@@ -28,12 +28,12 @@ func errHidden(t reflect.Type) error {
 type comparer struct {
 	// trustInterfaces is set for the output of exactEncoder, which checks interfaces itself.
 	trustInterfaces bool
-	dynamic         shapes // shapes of the types found in interfaces
+	dynamic         shapeCache // shapes of the types found in interfaces
 }
 
 // readsBack returns an error unless b decodes as v.
 func (c *comparer) readsBack(b []byte, v reflect.Value, s *shape) (err error) {
-	defer recovered(&err)
+	defer recoverAsError(&err)
 	back := reflect.New(v.Type())
 	if err := decodeValue(b, back.Interface(), s); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (c *comparer) readsBack(b []byte, v reflect.Value, s *shape) (err error) {
 // shapeOf returns the shape of a value in an interface.
 func (c *comparer) shapeOf(v reflect.Value) *shape {
 	if c.dynamic == nil {
-		c.dynamic = make(shapes)
+		c.dynamic = make(shapeCache)
 	}
 	return c.dynamic.of(v.Type())
 }
@@ -129,7 +129,7 @@ func (c *comparer) sameInterface(v, back reflect.Value) error {
 	}
 	in := v.Elem()
 	s := c.shapeOf(in)
-	if !s.irregular {
+	if !s.has.irregular {
 		return nil
 	}
 	b, err := encode(nil, in.Interface())
@@ -154,7 +154,7 @@ func (c *comparer) sameStruct(v, back reflect.Value, s *shape, skip func(*member
 			field = reflect.New(m.shape.typ) // reads back as a pointer to the zero value
 		}
 		if err := c.same(field, fieldBack, m.shape, m.omitEmpty); err != nil {
-			return within(err, ".%s", m.name)
+			return withPath(err, ".%s", m.name)
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func (c *comparer) sameElements(v, back reflect.Value, s *shape) error {
 	}
 	for i := range v.Len() {
 		if err := c.same(v.Index(i), back.Index(i), s.elem, false); err != nil {
-			return within(err, "[%d]", i)
+			return withPath(err, "[%d]", i)
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func (c *comparer) sameMap(v, back reflect.Value, s *shape) error {
 			return errKeys
 		}
 		if err := c.same(value, valueBack, s.elem, false); err != nil {
-			return within(err, "[%v]", key)
+			return withPath(err, "[%v]", key)
 		}
 	}
 	return nil
@@ -222,7 +222,7 @@ func (c *comparer) sameEntries(v, back reflect.Value, s *shape) error {
 			return err == nil
 		})
 		if i < 0 {
-			return within(err, "[%v]", key)
+			return withPath(err, "[%v]", key)
 		}
 		byKey[string(id)] = slices.Delete(candidates, i, i+1)
 	}
@@ -259,7 +259,7 @@ func (c *comparer) sameByMethods(v, back reflect.Value, s *shape) error {
 	case trustURL:
 		return c.sameURL(v, back, m.bare)
 	case trustEmbedding:
-		if carrier, ok := carrierOf(back); ok {
+		if carrier, ok := promotingField(back); ok {
 			// The struct may declare methods that round an embedded time, as a date type does.
 			skip := func(in *member) bool { return in.index == carrier && in.shape.typ == reflect.TypeFor[time.Time]() }
 			if err := c.sameStruct(v, back, m.bare, skip); err != nil {
@@ -304,5 +304,5 @@ func (c *comparer) sameURL(v, back reflect.Value, bare *shape) error {
 // marshal returns the msgpack package's encoding of v. Unlike encode, it can call the methods of a
 // pointer to v.
 func marshal(v reflect.Value) ([]byte, error) {
-	return write(func(_ *valueWriter, enc *msgpack.Encoder) error { return enc.EncodeValue(addressable(v)) })
+	return write(func(_ *limitWriter, enc *msgpack.Encoder) error { return enc.EncodeValue(addressable(v)) })
 }

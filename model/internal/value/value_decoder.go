@@ -14,17 +14,17 @@ import (
 // and reads nil as the zero value, so that the reader's type can differ from the writer's.
 type exactDecoder struct {
 	b   []byte
-	r   *guarded // reads b
+	r   *guardedReader // reads b
 	dec *msgpack.Decoder
 }
 
 // decodeExact decodes b into v, which is zero and has shape s.
 func decodeExact(b []byte, v reflect.Value, s *shape) error {
-	check := scan{b: b}
+	check := scanner{b: b}
 	if _, err := check.all(nil); err != nil {
 		return err
 	}
-	d := exactDecoder{b, &guarded{bytes.NewReader(b), check.opaque}, msgpack.GetDecoder()}
+	d := exactDecoder{b, &guardedReader{bytes.NewReader(b), check.opaque}, msgpack.GetDecoder()}
 	defer msgpack.PutDecoder(d.dec)
 	d.dec.Reset(d.r)
 	if err := d.value(v, s); err != nil {
@@ -40,7 +40,7 @@ func decodeExact(b []byte, v reflect.Value, s *shape) error {
 func (d *exactDecoder) rest() []byte { return d.b[len(d.b)-d.r.Len():] }
 
 func (d *exactDecoder) value(v reflect.Value, s *shape) error {
-	h, ok := headOf(d.rest())
+	h, ok := parseHeader(d.rest())
 	if !ok || h.values > d.r.Len() {
 		return ErrMalformed
 	}
@@ -50,12 +50,12 @@ func (d *exactDecoder) value(v reflect.Value, s *shape) error {
 	}
 	v = allocate(v)
 	switch {
-	case !s.irregular || s.isBytes() || s.isUnsupported() || s.kind == reflect.Interface:
+	case !s.has.irregular || s.isBytes() || s.isUnsupported() || s.kind == reflect.Interface:
 		return d.delegate(v, s)
 	case s.kind == reflect.Invalid:
 		return d.withMethods(v, s, h)
 	case s.kind == reflect.Struct:
-		return d.structure(v, s, h)
+		return d.structValue(v, s, h)
 	case s.kind == reflect.Map:
 		return d.entries(v, s, h)
 	}
@@ -75,24 +75,24 @@ func allocate(v reflect.Value) reflect.Value {
 
 // delegate leaves the next value to the msgpack package.
 func (d *exactDecoder) delegate(v reflect.Value, s *shape) (err error) {
-	defer recovered(&err)
-	if s.numbers {
-		check := scan{b: d.rest()}
+	defer recoverAsError(&err)
+	if s.has.numbers {
+		check := scanner{b: d.rest()}
 		if _, ok := check.value(0, len(check.b), 0, s); !ok {
-			return cmp.Or(check.unfit, ErrMalformed)
+			return cmp.Or(check.rangeErr, ErrMalformed)
 		}
 	}
 	if err := d.dec.DecodeValue(v); err != nil {
 		return err
 	}
-	if s.settles() {
-		settle(v, s)
+	if s.needsNormalizing() {
+		normalize(v, s)
 	}
 	return nil
 }
 
 // withMethods reads a value whose type has marshal methods. h is the header of its encoding.
-func (d *exactDecoder) withMethods(v reflect.Value, s *shape, h head) error {
+func (d *exactDecoder) withMethods(v reflect.Value, s *shape, h header) error {
 	switch m := &s.methods; {
 	case m.trust == trustNever:
 		return d.value(m.bareOf(v), m.bare)
@@ -103,13 +103,13 @@ func (d *exactDecoder) withMethods(v reflect.Value, s *shape, h head) error {
 		}
 		return exact.set(floatOf(v))
 	case m.bare != nil && h.isMap && bytes.HasPrefix(d.rest()[h.size:], []byte{msgpcode.FixedStrLow, msgpcode.Nil}): // bareKey
-		return d.structure(v, m.bare, h)
+		return d.structValue(v, m.bare, h)
 	}
 	return d.delegate(v, s)
 }
 
-func (d *exactDecoder) structure(v reflect.Value, s *shape, h head) error {
-	if !h.isMap && !s.recursive && !encodesItself(s.typ) {
+func (d *exactDecoder) structValue(v reflect.Value, s *shape, h header) error {
+	if !h.isMap && !s.has.recursive && !encodesItself(s.typ) {
 		return d.delegate(v, s) // an array, if the writer's version of the struct is regular
 	}
 	n, err := d.mapLen(h, s)
@@ -138,19 +138,19 @@ func (d *exactDecoder) field(v reflect.Value, path []*member) error {
 	}
 	m := path[len(path)-1]
 	if err := d.value(m.of(v), m.shape); err != nil {
-		return within(err, ".%s", m.name)
+		return withPath(err, ".%s", m.name)
 	}
 	return nil
 }
 
-func (d *exactDecoder) mapLen(h head, s *shape) (int, error) {
+func (d *exactDecoder) mapLen(h header, s *shape) (int, error) {
 	if !h.isMap {
 		return 0, fmt.Errorf("msgpack: the stored value is not a map, which %v needs", s.typ)
 	}
 	return d.dec.DecodeMapLen()
 }
 
-func (d *exactDecoder) entries(v reflect.Value, s *shape, h head) error {
+func (d *exactDecoder) entries(v reflect.Value, s *shape, h header) error {
 	n, err := d.mapLen(h, s)
 	if err != nil {
 		return err
@@ -159,10 +159,10 @@ func (d *exactDecoder) entries(v reflect.Value, s *shape, h head) error {
 	for range n {
 		key, value := reflect.New(s.typ.Key()).Elem(), reflect.New(s.typ.Elem()).Elem()
 		if err := d.value(key, s.key); err != nil {
-			return within(err, "%s", "[key]")
+			return withPath(err, "%s", "[key]")
 		}
 		if err := d.value(value, s.elem); err != nil {
-			return within(err, "[%v]", key)
+			return withPath(err, "[%v]", key)
 		}
 		v.SetMapIndex(key, value)
 	}
@@ -181,7 +181,7 @@ func (d *exactDecoder) elements(v reflect.Value, s *shape) error {
 	}
 	for i := range n {
 		if err := d.value(v.Index(i), s.elem); err != nil {
-			return within(err, "[%d]", i)
+			return withPath(err, "[%d]", i)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ const maxSteps = 10 * maxDepth
 // exactEncoder writes the values that the msgpack package would change or reject. It walks the
 // irregular parts of a value itself, and leaves the other parts to that package.
 type exactEncoder struct {
-	w       *valueWriter
+	w       *limitWriter
 	enc     *msgpack.Encoder
 	compare comparer
 	steps   int  // depth of the recursion
@@ -37,16 +37,16 @@ func encodeExact(v reflect.Value, s *shape) (b []byte, needsPrefix bool, err err
 }
 
 func (e *exactEncoder) run(v reflect.Value, s *shape) ([]byte, error) {
-	return write(func(w *valueWriter, enc *msgpack.Encoder) error {
+	return write(func(w *limitWriter, enc *msgpack.Encoder) error {
 		e.w, e.enc = w, enc
 		return e.value(v, s)
 	})
 }
 
 // write returns the bytes that f writes, within the limits of a value.
-func write(f func(*valueWriter, *msgpack.Encoder) error) (_ []byte, err error) {
-	defer recovered(&err)
-	w := new(valueWriter)
+func write(f func(*limitWriter, *msgpack.Encoder) error) (_ []byte, err error) {
+	defer recoverAsError(&err)
+	w := new(limitWriter)
 	enc := msgpack.GetEncoder()
 	defer msgpack.PutEncoder(enc)
 	enc.Reset(w)
@@ -81,7 +81,7 @@ func (e *exactEncoder) value(v reflect.Value, s *shape) error {
 	case s.kind == reflect.Interface:
 		return e.dynamic(v, s)
 	case s.kind == reflect.Struct:
-		return e.structure(v, s, false)
+		return e.structValue(v, s, false)
 	case s.kind == reflect.Map:
 		return e.entries(v, s)
 	}
@@ -98,7 +98,7 @@ func (e *exactEncoder) pointee(v reflect.Value, s *shape) error {
 
 // delegate leaves v to the msgpack package.
 func (e *exactEncoder) delegate(v reflect.Value) (err error) {
-	defer recovered(&err)
+	defer recoverAsError(&err)
 	return e.enc.EncodeValue(addressable(v))
 }
 
@@ -115,7 +115,7 @@ func (e *exactEncoder) withMethods(v reflect.Value, s *shape) error {
 	case trustNever:
 		return e.value(m.bareOf(v), m.bare)
 	}
-	return e.structure(v, m.bare, !e.generic)
+	return e.structValue(v, m.bare, !e.generic)
 }
 
 // usesMethods reports whether v is left to its marshal methods. That includes values for which they
@@ -148,7 +148,7 @@ func losesFields(v reflect.Value, s *shape) bool {
 	if bare == nil || !slices.ContainsFunc(bare.layout.members, func(m member) bool { return promotesMethods(s.typ.Field(m.index)) }) {
 		return false
 	}
-	carrier, ok := carrierOf(v)
+	carrier, ok := promotingField(v)
 	i := slices.IndexFunc(bare.layout.members, func(m member) bool { return m.index == carrier })
 	if !ok || i < 0 {
 		return true
@@ -166,7 +166,7 @@ func (e *exactEncoder) dynamic(v reflect.Value, s *shape) error {
 		return err
 	}
 	if err := decodeValue(e.w.b[begin:], reflect.New(s.typ).Interface(), s); err != nil {
-		if deep := e.w.look(); deep != nil {
+		if deep := e.w.checkDepth(); deep != nil {
 			return deep
 		}
 		return fmt.Errorf("a value of type %v stored in interface type %v cannot be decoded again: %w", in.Type(), s.typ, err)
@@ -176,12 +176,12 @@ func (e *exactEncoder) dynamic(v reflect.Value, s *shape) error {
 
 // storedField is a field of a struct, or of a struct that it embeds.
 type storedField struct {
-	*member
-	value reflect.Value
+	member *member
+	value  reflect.Value
 }
 
-// structure writes a struct. If bare is set, it writes bareKey first.
-func (e *exactEncoder) structure(v reflect.Value, s *shape, bare bool) error {
+// structValue writes a struct. If bare is set, it writes bareKey first.
+func (e *exactEncoder) structValue(v reflect.Value, s *shape, bare bool) error {
 	if s.layout.hidden && !v.IsZero() {
 		return errHidden(s.typ)
 	}
@@ -202,12 +202,12 @@ func (e *exactEncoder) structure(v reflect.Value, s *shape, bare bool) error {
 	}
 	for _, f := range fields {
 		if !asArray {
-			if err := e.enc.EncodeString(f.stored); err != nil {
+			if err := e.enc.EncodeString(f.member.stored); err != nil {
 				return err
 			}
 		}
-		if err := e.value(f.value, f.shape); err != nil {
-			return within(err, ".%s", f.name)
+		if err := e.value(f.value, f.member.shape); err != nil {
+			return withPath(err, ".%s", f.member.name)
 		}
 	}
 	return nil
@@ -245,7 +245,7 @@ func (e *exactEncoder) elements(v reflect.Value, s *shape) error {
 	}
 	for i := range v.Len() {
 		if err := e.value(v.Index(i), s.elem); err != nil {
-			return within(err, "[%d]", i)
+			return withPath(err, "[%d]", i)
 		}
 	}
 	return nil
@@ -264,7 +264,7 @@ func (e *exactEncoder) entries(v reflect.Value, s *shape) error {
 			err = e.value(entry.value, s.elem)
 		}
 		if err != nil {
-			return within(err, "[%v]", entry.key)
+			return withPath(err, "[%v]", entry.key)
 		}
 	}
 	return nil
@@ -283,7 +283,7 @@ func sortedEntries(v reflect.Value, s *shape, steps int) ([]mapEntry, error) {
 	for key, value := range v.Seq2() { // order: sorted below
 		b, err := keys.run(key, s.key)
 		if err != nil {
-			return nil, within(err, "%s", "[key]")
+			return nil, withPath(err, "%s", "[key]")
 		}
 		entries = append(entries, mapEntry{key, value, b})
 	}

@@ -120,12 +120,12 @@ func hasIsZero(t reflect.Type) bool {
 }
 
 // addLayout sets the layout of a struct, and the traits that follow from it.
-func (s *shape) addLayout(all shapes) {
+func (s *shape) addLayout(all shapeCache) {
 	l := &s.layout
 	l.hidden = isHidden(s.typ)
 	names := make(map[string]bool)
 	l.clashes = s.addNames(names, []reflect.Type{s.typ})
-	s.irregular = l.hidden || l.clashes
+	s.has.irregular = l.hidden || l.clashes
 	omitAll := false
 	for f := range s.typ.Fields() {
 		tag := tagOf(f)
@@ -136,7 +136,7 @@ func (s *shape) addLayout(all shapes) {
 			continue
 		}
 		m := member{f.Name, tag.name, tag.alias(), f.Index[0], newShape(f.Type, all), omitAll || tag.has("omitempty"), isEmbedded(f, tag)}
-		s.irregular = s.irregular || tag.unusual ||
+		s.has.irregular = s.has.irregular || tag.unusual ||
 			m.embedded && f.Type.Kind() == reflect.Pointer ||
 			!m.embedded && !f.IsExported() ||
 			m.omitEmpty && hasIsZero(f.Type) && m.shape.typ != reflect.TypeFor[time.Time]()
@@ -169,7 +169,7 @@ func (s *shape) addNames(names map[string]bool, path []reflect.Type) (clashes bo
 		switch t := pointee(f.Type); {
 		case !isEmbedded(f, tag):
 		case slices.Contains(path, t):
-			s.recursive, clashes = true, true
+			s.has.recursive, clashes = true, true
 		default:
 			clashes = s.addNames(names, append(path, t)) || clashes
 		}
@@ -187,7 +187,7 @@ func (s *shape) find(name string) []*member {
 	if i >= 0 {
 		return []*member{&members[i]}
 	}
-	if s.recursive && s.layout.clashes { // the search would not end
+	if s.has.recursive && s.layout.clashes { // the search would not end
 		return nil
 	}
 	for i := range members {

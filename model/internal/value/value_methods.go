@@ -21,11 +21,11 @@ var (
 
 // encodesItself reports whether the msgpack package encodes or decodes t by calling its methods.
 func encodesItself(t reflect.Type) bool {
-	return t.Kind() != reflect.Interface && isAny(t, msgpackEncoders, msgpackDecoders, bytesEncoders, bytesDecoders)
+	return t.Kind() != reflect.Interface && implementsAny(t, msgpackEncoders, msgpackDecoders, bytesEncoders, bytesDecoders)
 }
 
 // implementsAny reports whether a pointer to t implements one of the interfaces.
-func isAny(t reflect.Type, interfaces ...[]reflect.Type) bool {
+func implementsAny(t reflect.Type, interfaces ...[]reflect.Type) bool {
 	p := reflect.PointerTo(t)
 	return slices.ContainsFunc(interfaces, func(some []reflect.Type) bool { return slices.ContainsFunc(some, p.Implements) })
 }
@@ -33,7 +33,7 @@ func isAny(t reflect.Type, interfaces ...[]reflect.Type) bool {
 // isBytesStruct reports whether this is a struct that is stored by binary or text methods. If they
 // return nil, as for an empty URL, that means no bytes, not a nil pointer to the struct.
 func (s *shape) isBytesStruct() bool {
-	return s.methods.encodes && !s.several && s.typ.Kind() == reflect.Struct
+	return s.methods.encodes && !s.has.multiValue && s.typ.Kind() == reflect.Struct
 }
 
 // methods describes the marshal methods of a type.
@@ -55,15 +55,15 @@ const (
 	trustFloat                  // big.Float, whose text form is read with a 64-bit mantissa
 )
 
-func methodsOf(t reflect.Type, all shapes) methods {
-	m := methods{encodes: isAny(t, msgpackEncoders, bytesEncoders), decodes: isAny(t, msgpackDecoders, bytesDecoders)}
+func methodsOf(t reflect.Type, all shapeCache) methods {
+	m := methods{encodes: implementsAny(t, msgpackEncoders, bytesEncoders), decodes: implementsAny(t, msgpackDecoders, bytesDecoders)}
 	switch {
 	case t == reflect.TypeFor[big.Float]():
 		m.trust = trustFloat
 		return m
 	case t.PkgPath() == "net/url" && t.Name() == "URL": // this package does not import net
 		m.trust = trustURL
-	case !m.decodes || !m.encodes && !isAny(t, msgpackDecoders): // a msgpack decoder can read the default encoding
+	case !m.decodes || !m.encodes && !implementsAny(t, msgpackDecoders): // a msgpack decoder can read the default encoding
 		m.trust = trustNever
 	case t.Kind() == reflect.Struct && slices.ContainsFunc(slices.Collect(t.Fields()), promotesMethods):
 		m.trust = trustEmbedding
@@ -73,7 +73,7 @@ func methodsOf(t reflect.Type, all shapes) methods {
 	if t.Kind() == reflect.Struct {
 		m.bare = &shape{typ: t, kind: reflect.Struct}
 		m.bare.addLayout(all)
-		m.bare.irregular = true // the msgpack package would call the methods
+		m.bare.has.irregular = true // the msgpack package would call the methods
 	} else if u := underlying(t); u != nil {
 		m.bare = newShape(u, all)
 	} else {
@@ -116,7 +116,7 @@ func (m *methods) bareOf(v reflect.Value) reflect.Value {
 //
 // Reflection cannot tell a promoted method from a declared one, but promoted methods can restore
 // only such a value.
-func carrierOf(v reflect.Value) (index int, ok bool) {
+func promotingField(v reflect.Value) (index int, ok bool) {
 	index = -1
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() {

@@ -114,7 +114,7 @@ func drawValue(t *rapid.T, v reflect.Value) {
 }
 
 // Random values read back unchanged, and equal values have equal encodings.
-func TestValuesComeBack(t *testing.T) {
+func TestRandomValuesReadBack(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		typ := drawType(t, 3)
@@ -124,7 +124,7 @@ func TestValuesComeBack(t *testing.T) {
 		store := func(v reflect.Value) []byte {
 			b, err := encode(nil, v.Interface())
 			if err == nil {
-				err = complete(b, v, s)
+				err = sortAndVerify(b, v, s)
 			}
 			if err != nil {
 				t.Fatalf("%v of type %v: %v", v, typ, err)
@@ -134,11 +134,11 @@ func TestValuesComeBack(t *testing.T) {
 		b := store(v)
 		got := reflect.New(typ)
 		if err := decodeValue(b, got.Interface(), s); err != nil || !reflect.DeepEqual(got.Elem().Interface(), v.Interface()) {
-			t.Fatalf("%#v of type %v comes back as %#v, %v", v, typ, got.Elem(), err)
+			t.Fatalf("%#v of type %v reads back as %#v, %v", v, typ, got.Elem(), err)
 		}
 		for range 3 {
 			if again := store(got.Elem()); !bytes.Equal(again, b) {
-				t.Fatalf("%#v of type %v is %x and %x", v, typ, b, again)
+				t.Fatalf("%#v of type %v has two encodings, %x and %x", v, typ, b, again)
 			}
 		}
 	})

@@ -333,10 +333,10 @@ func readsAs(v, back reflect.Value) bool {
 
 // releasedRead decodes b as release 81a32fe does.
 func releasedRead(b []byte, typ reflect.Type, s *shape) (back reflect.Value, err error) {
-	defer recovered(&err)
+	defer recoverAsError(&err)
 	back = reflect.New(typ).Elem()
-	if _, err = unmarshal(b, back.Addr().Interface(), s); err == nil && s.settles() {
-		settle(back, s)
+	if _, err = unmarshal(b, back.Addr().Interface(), s); err == nil && s.needsNormalizing() {
+		normalize(back, s)
 	}
 	return back, err
 }
@@ -358,11 +358,11 @@ func TestGeneratedShapesReadBack(t *testing.T) {
 			if err := decodeValue(b, back.Addr().Interface(), s); err != nil || !readsAs(v, back) {
 				t.Fatalf("%#v is stored as %x and read as %#v, %v", v, b, back, err)
 			}
-			ordered := !s.several || !s.interfaces // see sortMaps
+			ordered := !s.has.multiValue || !s.has.interfaces // see sortMaps
 			if again, err := appendValue([]byte("x"), v, s); err != nil || ordered && !bytes.Equal(again, slices.Concat([]byte("x"), b)) {
 				t.Fatalf("%#v is stored as %x, and after \"x\" as %x, %v", v, b, again, err)
 			}
-			if s.recursive { // crashes a released node
+			if s.has.recursive { // crashes a released node
 				continue
 			}
 			if old, err := releasedRead(b, typ, s); err == nil && !readsAs(v, old) {
