@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"encoding/json"
 	"iter"
 	"slices"
 	"strings"
@@ -205,3 +206,12 @@ func (v Vector) search(r Replica) (int, bool) {
 }
 
 func compareEntries(a, b Entry) int { return a.Replica.Compare(b.Replica) }
+
+// MarshalJSON encodes v as a JSON object that maps "node/epoch" to a version.
+func (v Vector) MarshalJSON() ([]byte, error) {
+	versions := make(map[string]Version, v.Len())
+	for r, version := range v.All() {
+		versions[r.String()] = version
+	}
+	return json.Marshal(versions)
+}

@@ -10,14 +10,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
-
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 var (
 	_ Handle   = (*Counter)(nil)
 	_ Typed    = (*Counter)(nil)
+	_ Lister   = (*Counter)(nil)
+	_ Expirer  = (*Counter)(nil)
 	_ Verifier = (*Counter)(nil)
 )
 
@@ -48,15 +49,6 @@ type Counter struct {
 	live           int             // number of counters that exist
 	expiredThrough clock.Timestamp // additions that expire at or before this time do not count
 	superseded     []*Update       // backs the last Effect's Superseded
-}
-
-// counterState is the state of one counter.
-type counterState struct {
-	adds        []tally // sorted by replica; excludes those that resetTotals covers
-	resets      []reset // concurrent resets; there is rarely more than one
-	resetTotals []tally // union of the totals that the resets had seen
-	sum         int128  // the value: unexpired adds, minus the parts that were reset
-	visibleAdds int     // number of adds that have not expired
 }
 
 // Add adds n, which may be negative, to the named counter. Adding 0 writes nothing.
@@ -269,15 +261,6 @@ func (m *Counter) Supersedes(a, b *Update) bool {
 	return supersedesReset(reset{a, parseTallies(a)}, reset{b, parseTallies(b)})
 }
 
-// compareAdds orders the adds of one replica. Equal totals mean that a later incarnation of the
-// node reissued the update.
-func compareAdds(s, t tally) int {
-	if d := s.compare(t); d != 0 {
-		return d
-	}
-	return compareUpdates(s.update, t.update)
-}
-
 // Bind implements [Handle].
 func (m *Counter) Bind(h Host) error {
 	if m.host != nil {
@@ -291,25 +274,6 @@ func (m *Counter) Bind(h Host) error {
 	return nil
 }
 
-// latestTally returns the largest known tally of t's replica, even if it has been reset.
-func (c *counterState) latestTally(t tally) tally {
-	for _, known := range [][]tally{c.resetTotals, c.adds} {
-		if i, ok := findTally(known, t.replica); ok && known[i].compare(t) > 0 {
-			t = known[i]
-		}
-	}
-	t.update = nil
-	return t
-}
-
-// resetTally returns the part of t that resets have canceled.
-func (c *counterState) resetTally(t tally) tally {
-	if i, ok := findTally(c.resetTotals, t.replica); ok {
-		return c.resetTotals[i]
-	}
-	return tally{}
-}
-
 // names returns the sorted names of the counters that start with prefix.
 func (m *Counter) names(prefix string) []string {
 	var names []string
@@ -320,4 +284,129 @@ func (m *Counter) names(prefix string) []string {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// AddTTL is like [Counter.Add], but the amount expires. Use it for short-lived counters, such as
+// one per minute for a rate limit. It returns an error if ttl is not positive.
+//
+// Everything that this node has added to the counter with AddTTL expires together, ttl after its
+// most recent call. It expires on all nodes at the same time, to the extent that their clocks
+// agree. Amounts added with Add are unaffected. A counter disappears if nothing else remains in it.
+//
+// Each node's amount takes one update, which is garbage-collected some time after it expires.
+// [Counter.Reset] keeps a permanent record of each amount, so let these counters expire instead of
+// resetting them.
+func (m *Counter) AddTTL(ctx context.Context, name string, n int64, ttl time.Duration) error {
+	if ttl <= 0 {
+		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
+	}
+	if m.host == nil {
+		return ErrDetached
+	}
+	versions, ok := m.host.(VersionHost)
+	if !ok {
+		return errNoVersion
+	}
+	return m.host.Write(ctx, true, func(tx *Tx) error {
+		return m.put(tx, name, n, ttl, func(c *counterState) tally {
+			self := m.self.Self()
+			if own, ok := c.unexpiredTally(self, m.expiredThrough); ok {
+				return own
+			}
+			return tally{replica: expiringReplica(self, versions.Next())}
+		})
+	})
+}
+
+// Reset sets the named counter to 0 by subtracting every addition that this node has seen.
+// Concurrent additions on other nodes still count. Reset writes nothing if nothing was added since
+// the last reset. It blocks and fails as [Map.Set] does.
+func (m *Counter) Reset(ctx context.Context, name string) error {
+	return m.reset(ctx, name, func(c *counterState) bool { return len(c.adds) > 0 }, false)
+}
+
+// Delete is like [Counter.Reset], but also removes the counter from [Counter.All] and [Counter.Len]
+// until it is added to again. A concurrent addition on another node keeps the counter in existence.
+//
+// Like Reset, Delete leaves one permanent update that records each replica's total. Without it, a
+// replica's next addition would restore its entire total. If you create an unbounded number of
+// counters, use [Counter.AddTTL] instead.
+func (m *Counter) Delete(ctx context.Context, name string) error {
+	return m.reset(ctx, name, (*counterState).exists, true)
+}
+
+// reset writes a reset, which may also delete the counter, if the counter satisfies needed.
+func (m *Counter) reset(ctx context.Context, name string, needed func(*counterState) bool, deleted bool) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	return m.host.Write(ctx, true, func(tx *Tx) error {
+		c := m.counters.Get(name)
+		if c == nil || !needed(c) {
+			return nil
+		}
+		seen := slices.Clone(c.resetTotals)
+		for _, t := range c.adds {
+			seen = mergeTally(seen, t)
+		}
+		tx.Put(Draft{Key: []byte(name), Kind: kindReset, Value: appendTallies(nil, setDeleted(seen, deleted))})
+		return nil
+	})
+}
+
+// Expire implements [Expirer].
+func (m *Counter) Expire(u *Update) {
+	if c := m.counters.Get(keyOf(u)); c != nil && u.Kind != kindReset {
+		if i, ok := findTally(c.adds, parseTally(u).replica); ok && c.adds[i].update.Dot == u.Dot {
+			defer m.updateLen(c, c.exists())
+			c.account(c.adds[i], -1)
+		}
+	}
+	m.expiredThrough = u.Expires
+}
+
+// List implements [Lister]. It yields each counter's name and int64 value.
+func (m *Counter) List() iter.Seq2[string, any] { return anyOf(m.All()) }
+
+// CounterChange describes a change to one counter in a [Counter].
+type CounterChange struct {
+	Name  string // name of the counter
+	Value int64  // new value
+	Old   int64  // previous value known to this watch; 0 for a new counter
+	// More reports that another change in the same batch follows. See [MapChange].
+	More bool
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
+	StateEnd bool
+	// Deleted reports that the counter was deleted or has expired.
+	Deleted bool
+}
+
+// Watch returns an iterator over changes to the counters' values, whether made locally or remotely.
+// It behaves like [Map.Watch]: a slow loop may skip intermediate values, but always receives the
+// latest. The watch keeps one number per counter in memory.
+func (m *Counter) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[CounterChange] {
+	return func(yield func(CounterChange) bool) {
+		if m.host == nil {
+			return
+		}
+		w := &stateWatcher[int64]{
+			keys: func() []string { return m.names(cfg.Prefix) },
+			key: func(u *Update) (string, bool) {
+				return string(u.Key), strings.HasPrefix(keyOf(u), cfg.Prefix)
+			},
+			read: func(name string) (int64, bool) {
+				c := m.counters.Get(name)
+				return m.valueLocked(name), c != nil && c.exists()
+			},
+			equal:    func(_ string, a, b int64) bool { return a == b },
+			initial:  cfg.State,
+			yieldEnd: cfg.stateEndFunc(func() bool { return yield(CounterChange{StateEnd: true}) }),
+		}
+		watchStates(ctx, m.host, w, w, func(c stateChange[int64]) (CounterChange, bool) {
+			return CounterChange{Name: c.key, Value: c.current, Old: c.old, Deleted: !c.exists}, true
+		}, func(c CounterChange, more bool) bool {
+			c.More = more
+			return yield(c)
+		})
+	}
 }

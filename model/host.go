@@ -7,6 +7,114 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
+// Host gives a [Handle] access to one space of the node that it is attached to. Package gossip
+// implements Host and passes it to the handle's Bind method.
+//
+// A host may implement optional interfaces, such as [SelfHost] and [MemberHost]. A handle detects
+// them with type assertions.
+type Host interface {
+	// RLock locks the model for reading, which blocks local writes and remote updates. It returns a
+	// token that must be passed to RUnlock:
+	//
+	//	defer h.RUnlock(h.RLock())
+	//
+	// RLock never waits for the network. Hold the lock briefly, and do not nest calls.
+	RLock() (reader int)
+	// RUnlock releases the lock. Its argument is the token that RLock returned.
+	RUnlock(reader int)
+	// Write calls f with exclusive access to the model, then atomically issues the drafts that f
+	// added to the transaction. The function sees the state before those drafts, and must not call
+	// the host. If f returns an error, Write issues nothing and returns that error unchanged.
+	//
+	// If local writes are throttled and wait is true, Write blocks until it can proceed or ctx is
+	// done. It may then call f twice, in which case only the drafts of the second call are issued.
+	// If wait is false, a throttled write fails immediately.
+	Write(ctx context.Context, wait bool, f func(*Tx) error) error
+	// Watch returns an iterator that passes w every change made to the space after iteration
+	// starts. It yields, with no lock held, each time w.Take returns true.
+	//
+	// Iteration ends when ctx is done, or when the node is closed or the space is detached and w
+	// has no changes left. Breaking out of the loop releases the watch. Each loop needs its own
+	// Watcher.
+	Watch(ctx context.Context, w Watcher) func(yield func() bool)
+}
+
+// Tx collects the drafts of one write. Either all of them are issued, with consecutive versions, or
+// none is.
+//
+// A draft with Joined set forms a group with the draft before it. The updates in a group share one
+// timestamp and become visible together on other nodes. If two groups write the same keys, the same
+// group is the later one for every key. A group may hold at most 2,048 drafts, and its total size
+// must be within the limit for one update. [Map.Edit] writes one group.
+type Tx struct {
+	drafts []Draft
+}
+
+// Put adds d to the transaction.
+func (tx *Tx) Put(d Draft) { tx.drafts = append(tx.drafts, d) }
+
+// Reset removes all drafts so that tx can be reused. It keeps its buffer if the buffer is small.
+func (tx *Tx) Reset() {
+	clear(tx.drafts)
+	if tx.drafts = tx.drafts[:0]; cap(tx.drafts) > maxReusedDrafts {
+		tx.drafts = nil
+	}
+}
+
+// maxReusedDrafts is the largest buffer that Tx.Reset keeps.
+const maxReusedDrafts = 16
+
+// Drafts returns the drafts in the order in which they were added.
+func (tx *Tx) Drafts() []Draft { return tx.drafts }
+
+// Watcher buffers and coalesces changes for one watch until the watch's loop is ready for them. The
+// [Host] does the waiting.
+//
+// The host calls one method at a time. Methods must return quickly, because they delay replication.
+type Watcher interface {
+	// Start is called once, before any other method. The model does not change during the call, and
+	// its state is the one that precedes the first change passed to Note.
+	Start()
+	// Note records a change. Changes arrive in the order in which they happened. The model does not
+	// change during the call, so Note may read it without locking. The model already reflects every
+	// change in the same batch as c.
+	Note(c Change)
+	// Take hands the recorded changes to the loop and reports whether there were any. The loop owns
+	// them until the next call to Take. The model may change during the call, so Take must not read
+	// it.
+	Take() bool
+	// Len returns the number of buffered entries, including those from the last Take.
+	Len() int
+}
+
+// Change describes one local or remote change to a model's state: an update was added, replaced, or
+// removed. Expired updates are not part of the state.
+type Change struct {
+	// New is the update that is now retained. It is nil if Old expired or was removed without a
+	// replacement.
+	New *Update
+	// Old is the update that was replaced or removed, or nil if there was none. If New replaced
+	// several updates, Old is the first.
+	Old *Update
+}
+
+// latest returns c.New, or c.Old if there is no new update.
+func (c Change) latest() *Update {
+	if c.New != nil {
+		return c.New
+	}
+	return c.Old
+}
+
+// oldest returns c.Old, or c.New if there is no old update. That update stays in a mapWatcher's
+// entry, so the watcher's index may alias its key.
+func (c Change) oldest() *Update {
+	if c.Old != nil {
+		return c.Old
+	}
+	return c.New
+}
+
 // errNoSelf is returned by Bind if the handle requires a SelfHost.
 var errNoSelf = errors.New("model: the host does not implement SelfHost, which this model requires")
 
@@ -129,12 +237,10 @@ type MemberWatcher interface {
 	NoteMember(node string)
 }
 
-// Tender is a [Handle] that performs background maintenance on its space. The host calls Tend
-// shortly after the membership or the space changes, and may cover several changes with one call.
-// Calls never overlap, and no lock is held.
-type Tender interface {
-	Handle
-	// Tend performs any maintenance that is due. Usually there is none. If Tend returns an error,
-	// the host calls it again later.
-	Tend(ctx context.Context) error
+// stableTime returns the host's stable time, or 0 if it is unknown.
+func stableTime(h Host) clock.Timestamp {
+	if s, ok := h.(StableHost); ok {
+		return s.Stable()
+	}
+	return 0
 }

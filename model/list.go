@@ -1,80 +1,247 @@
 package model
 
 import (
+	"context"
 	"fmt"
 	"iter"
-	"slices"
-)
 
-// Lister is a [Model] whose contents can be listed without knowing its value type, for example by a
-// debug page. All models in this package implement it.
-type Lister interface {
-	Model
-	// List returns an iterator over the model's names and values. No lock is held while the loop
-	// body runs, so it may write to the model. A value that cannot be decoded may be yielded as an
-	// error.
-	List() iter.Seq2[string, any]
-}
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
+)
 
 var (
-	_ Lister = (*Map[int])(nil)
-	_ Lister = (*Counter)(nil)
-	_ Lister = (*Set[int])(nil)
-	_ Lister = (*Register[int])(nil)
-	_ Lister = (*Log[int])(nil)
-	_ Lister = (*Presence[int])(nil)
-	_ Lister = (*List[int])(nil)
-	_ Lister = (*Text)(nil)
+	_ Handle   = (*List[int])(nil)
+	_ Typed    = (*List[int])(nil)
+	_ Lister   = (*List[int])(nil)
+	_ Verifier = (*List[int])(nil)
+	_ Tender   = (*List[int])(nil)
 )
 
-// List implements [Lister]. It yields each key with its value, or with an error if the value cannot
-// be decoded.
-func (m *Map[V]) List() iter.Seq2[string, any] {
-	return func(yield func(string, any) bool) {
-		for _, u := range m.snapshot("") {
-			var v any
-			if e, _, err := m.entry(u); err != nil {
-				v = err
-			} else {
-				v = e.Value
+// List is a replicated collection of named lists that several nodes can edit concurrently.
+// Concurrent inserts are all kept, and elements that one node inserts at one position stay
+// together. A removal is final, except that a concurrent move wins over it. If two nodes move the
+// same element, the later move wins. Any string is a valid name, and an unused list is empty.
+//
+//	var tasks model.List[Task]
+//	err := node.Attach("tasks", &tasks)
+//
+// The zero value is ready to attach. Once attached, a List is safe for concurrent use.
+//
+// An insert writes one update per 256 elements or 1 KiB. If the same node keeps inserting right
+// after those elements, it extends its last update, up to 256 bytes. An update's memory is freed
+// only when all of its elements have been removed. See gossip/docs/data-types.md for the cost of
+// deeply nested inserts.
+type List[T any] struct {
+	// Codec encodes elements. If it is nil, []byte and string elements are stored unchanged and
+	// other types are stored as msgpack. Set it before attaching the list.
+	Codec Codec[T]
+
+	author author
+	codec  Codec[T]
+	runs   runStore
+}
+
+// Insert inserts elems into the named list before index at. If at equals the length of the list, it
+// appends them. Either all elements are inserted or none is.
+//
+// Insert returns an error wrapping [ErrIndex] if at is out of range, and one wrapping [ErrTooDeep]
+// if the position is nested too deeply. Otherwise it blocks and fails as [Map.Set] does.
+func (m *List[T]) Insert(ctx context.Context, list string, at int, elems ...T) error {
+	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, 0 })
+}
+
+// TryInsert is like [List.Insert], but returns gossip.ErrThrottled instead of waiting when writes
+// are throttled.
+func (m *List[T]) TryInsert(ctx context.Context, list string, at int, elems ...T) error {
+	return m.write(ctx, false, list, elems, func(int) (int, int) { return at, 0 })
+}
+
+// Append adds elems to the end of the named list. It blocks and fails as [Map.Set] does.
+func (m *List[T]) Append(ctx context.Context, list string, elems ...T) error {
+	return m.write(ctx, true, list, elems, func(length int) (int, int) { return length, 0 })
+}
+
+// Remove removes n elements from the named list, starting at index at. It blocks and fails as
+// [List.Insert] does.
+func (m *List[T]) Remove(ctx context.Context, list string, at, n int) error {
+	return m.write(ctx, true, list, nil, func(int) (int, int) { return at, n })
+}
+
+// Replace replaces the n elements starting at index at with elems. The change is atomic on this
+// node only. Replace blocks and fails as [List.Insert] does.
+func (m *List[T]) Replace(ctx context.Context, list string, at, n int, elems ...T) error {
+	return m.write(ctx, true, list, elems, func(int) (int, int) { return at, n })
+}
+
+// Delete removes every element that this node sees in the named list. It blocks and fails as
+// [Map.Set] does.
+func (m *List[T]) Delete(ctx context.Context, list string) error {
+	return m.write(ctx, true, list, nil, func(length int) (int, int) { return 0, length })
+}
+
+// write replaces a range of the list with elems. Given the list's length, where returns the start
+// and size of that range.
+func (m *List[T]) write(ctx context.Context, wait bool, list string, elems []T, where func(length int) (at, n int)) error {
+	if m.author.host == nil {
+		return ErrDetached
+	}
+	chunks, err := m.chunks(list, elems)
+	if err != nil {
+		return err
+	}
+	return m.author.host.Write(ctx, wait, func(tx *Tx) error {
+		e := m.edit(tx, list)
+		at, n := where(e.list().Len())
+		return e.replace(at, n, kindOf(m.codec), chunks)
+	})
+}
+
+func (m *List[T]) edit(tx *Tx, list string) edit {
+	return edit{&m.runs, m.author, tx, list, m.runs.byName.Get(list)}
+}
+
+// chunks encodes elems and packs them into as few runs as possible.
+func (m *List[T]) chunks(list string, elems []T) ([]chunk, error) {
+	var all []chunk
+	for i, elem := range elems {
+		b, err := m.codec.Append(nil, elem)
+		if err != nil {
+			return nil, fmt.Errorf("model: encode element %d for %q: %w", i, list, err)
+		}
+		if last := len(all) - 1; last < 0 || all[last].count == sequence.MaxRunLen || len(all[last].value)+len(b) > maxRunBytes {
+			all = append(all, chunk{})
+		}
+		p := &all[len(all)-1]
+		p.value = appendString(p.value, unsafeString(b))
+		p.count++
+	}
+	return all, nil
+}
+
+// Move moves the element at index from so that it ends up at index to. It blocks and fails as
+// [List.Insert] does.
+func (m *List[T]) Move(ctx context.Context, list string, from, to int) error {
+	if m.author.host == nil {
+		return ErrDetached
+	}
+	return m.author.host.Write(ctx, true, func(tx *Tx) error { return m.edit(tx, list).move(from, to) })
+}
+
+// Len returns the number of elements in the named list, including any that cannot be decoded.
+func (m *List[T]) Len(list string) int { return m.runs.length(m.author.host, list) }
+
+// Get returns the element of the named list at index at. The result ok is false if the index is out
+// of range or the element cannot be decoded.
+func (m *List[T]) Get(list string, at int) (elem T, ok bool) {
+	var s sequence.Span[runData]
+	m.runs.view(m.author.host, list, func(l sequence.List[runData]) {
+		if at >= 0 && at < l.Len() {
+			s = l.At(at)
+			s.To = s.From + 1
+		}
+	})
+	if s.Run != nil {
+		for _, elem := range m.elements(s) {
+			return elem, true
+		}
+	}
+	return elem, false
+}
+
+// All returns an iterator over the indexes and elements of the named list, skipping elements that
+// cannot be decoded. It reads a snapshot taken when iteration starts, so the loop body may write to
+// m.
+func (m *List[T]) All(list string) iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		begin := 0
+		for s := range m.snapshot(list).From(0) {
+			for i, elem := range m.elements(s) {
+				if !yield(begin+i, elem) {
+					return
+				}
 			}
-			if !yield(string(u.Key), v) {
+			begin += s.Len()
+		}
+	}
+}
+
+// elements iterates over the decodable elements of s, with their offsets in s.
+func (m *List[T]) elements(s sequence.Span[runData]) iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		i := 0
+		insert := s.Run.Data.insert.Load()
+		u := *insert
+		u.Kind &^= kindMoved
+		for b := range encodedElements(insert, s.From, s.To) {
+			u.Value = b
+			elem, err := decodeValue(m.codec, kindOf(m.codec), &u)
+			if err != nil {
+				reportUndecodable(m.author.host, insert, err)
+			} else if !yield(i, elem) {
+				return
+			}
+			i++
+		}
+	}
+}
+
+func (m *List[T]) snapshot(list string) sequence.List[runData] {
+	return m.runs.snapshot(m.author.host, list)
+}
+
+// Names returns an iterator over the names of the nonempty lists, in sorted order.
+func (m *List[T]) Names() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, name := range m.runs.names(m.author.host) {
+			if !yield(name) {
 				return
 			}
 		}
 	}
 }
 
-// List implements [Lister]. It yields each counter's name and int64 value.
-func (m *Counter) List() iter.Seq2[string, any] { return anyOf(m.All()) }
-
-// List implements [Lister]. It yields each set's name and its elements as a []T.
-func (m *Set[T]) List() iter.Seq2[string, any] {
-	return func(yield func(string, any) bool) {
-		for name := range m.Names() {
-			if !yield(name, slices.Collect(m.All(name))) {
-				return
-			}
-		}
-	}
+// Cursor returns a cursor just before index at in the named list. An index that is out of range
+// gives the start or the end of the list.
+func (m *List[T]) Cursor(list string, at int) Cursor {
+	return m.runs.cursor(m.author.host, list, at)
 }
 
-// List implements [Lister]. It yields each register's name and its values as a slice of [Sibling].
-func (m *Register[V]) List() iter.Seq2[string, any] { return anyOf(m.All()) }
+// Index returns the current index of c in the named list, which is the number of elements before
+// it.
+func (m *List[T]) Index(list string, c Cursor) int { return m.runs.index(m.author.host, list, c) }
 
-// List implements [Lister]. It yields each [Event] under the name "node/epoch:version".
-func (m *Log[T]) List() iter.Seq2[string, any] {
-	return func(yield func(string, any) bool) {
-		for e := range m.All() {
-			if !yield(fmt.Sprintf("%v:%d", e.Replica, e.Version), e) {
-				return
-			}
-		}
+// Type implements [Typed].
+func (m *List[T]) Type() string { return "list" }
+
+// Apply implements [Model].
+func (m *List[T]) Apply(u *Update) Effect { return m.runs.apply(u) }
+
+// Discard implements [Model].
+func (m *List[T]) Discard(u *Update) { m.runs.discard(u) }
+
+// Verify implements [Verifier].
+func (m *List[T]) Verify(u *Update) bool { return m.runs.verify(u) }
+
+// Supersedes implements [Model]. It reports whether a is later than b and includes all of b's
+// effect.
+func (m *List[T]) Supersedes(a, b *Update) bool { return supersedesRun(a, b) }
+
+// Tend implements [Tender]. It writes tombstones for updates whose elements have all been removed,
+// so that they can be garbage-collected.
+func (m *List[T]) Tend(ctx context.Context) error { return m.runs.tend(ctx, m.author) }
+
+// Bind implements [Handle].
+func (m *List[T]) Bind(h Host) error {
+	if m.author.host != nil {
+		return errBound
 	}
+	codec, err := resolveCodec(m.Codec)
+	if err != nil {
+		return err
+	}
+	m.author, err = newAuthor(h)
+	m.codec = codec
+	return err
 }
-
-// List implements [Lister]. It yields each node's name and value.
-func (m *Presence[V]) List() iter.Seq2[string, any] { return anyOf(m.All()) }
 
 // List implements [Lister]. It yields each list's name and its elements as a []T.
 func (m *List[T]) List() iter.Seq2[string, any] {
@@ -91,15 +258,41 @@ func (m *List[T]) List() iter.Seq2[string, any] {
 	}
 }
 
-// List implements [Lister]. It yields each text's name and its contents as a string.
-func (m *Text) List() iter.Seq2[string, any] { return anyOf(m.All()) }
+// ListChange describes a local or remote edit to one list in a [List].
+type ListChange[T any] struct {
+	List    string // name of the list
+	At      int    // index at which the edit starts
+	Removed int    // number of elements removed
+	Added   []T    // elements inserted; an undecodable element is the zero value
+	// More reports that another change in the same batch follows. See [MapChange].
+	More bool
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
+	StateEnd bool
+}
 
-func anyOf[V any](all iter.Seq2[string, V]) iter.Seq2[string, any] {
-	return func(yield func(string, any) bool) {
-		for name, v := range all {
-			if !yield(name, v) {
-				return
+// Watch returns an iterator over local and remote edits to the lists. With [WatchConfig].State set,
+// applying the edits in order reproduces the lists:
+//
+//	for c := range tasks.Watch(ctx, model.WatchConfig{State: true}) {
+//		mine[c.List] = slices.Replace(mine[c.List], c.At, c.At+c.Removed, c.Added...)
+//	}
+//
+// A move appears as a removal and an insertion. A slow loop receives the net effect of several
+// edits. In other respects Watch behaves like [Map.Watch]. The watch keeps the last version of each
+// list that it reported, sharing memory with the current version wherever the two agree.
+func (m *List[T]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[ListChange[T]] {
+	return func(yield func(ListChange[T]) bool) {
+		end := cfg.stateEndFunc(func() bool { return yield(ListChange[T]{StateEnd: true}) })
+		m.runs.watch(ctx, m.author.host, cfg, end, func(list string, e sequence.Edit[runData], more bool) bool {
+			c := ListChange[T]{List: list, At: e.At, Removed: e.Removed, More: more}
+			for _, s := range e.Added {
+				some := make([]T, s.Len())
+				for i, elem := range m.elements(s) {
+					some[i] = elem
+				}
+				c.Added = append(c.Added, some...)
 			}
-		}
+			return yield(c)
+		})
 	}
 }

@@ -2,28 +2,25 @@ package model
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"strings"
 	"time"
-	"unsafe"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 var (
 	_ Handle   = (*Map[int])(nil)
 	_ Typed    = (*Map[int])(nil)
+	_ Lister   = (*Map[int])(nil)
+	_ Expirer  = (*Map[int])(nil)
 	_ Preparer = (*Map[int])(nil)
 	_ Finder   = (*Map[int])(nil)
 	_ Verifier = (*Map[int])(nil)
-
-	errBound = errors.New("model: handle is already attached; use a new handle for each call to Attach")
 )
 
 // Map is a replicated last-writer-wins map from strings to values of type V. Of all writes to a
@@ -365,18 +362,364 @@ func (m *Map[V]) adjustLen(u *Update, sign int) {
 	}
 }
 
-// isLive reports whether u is neither nil nor a tombstone.
-func isLive(u *Update) bool { return u != nil && !u.IsTombstone() }
-
-// keyOf returns u's key as a string without copying it. That is safe because updates are immutable.
-// The string keeps u in memory.
-func keyOf(u *Update) string { return unsafe.String(unsafe.SliceData(u.Key), len(u.Key)) }
-
-// compareUpdates orders updates by (timestamp, replica, version). The version matters only for
-// joined updates, which share a timestamp.
-func compareUpdates(a, b *Update) int {
-	if c := cmp.Compare(a.Time, b.Time); c != 0 {
-		return c
+// SetTTL is like [Map.Set], but the value expires ttl after the write, rounded up to a whole
+// millisecond. It expires on all nodes at the same time, to the extent that their clocks agree.
+// SetTTL returns an error if ttl is not positive.
+//
+// An expired value still wins over older writes, so a write delayed by a partition cannot take its
+// place. Any later write replaces it. A value written by Set or Update does not expire.
+func (m *Map[V]) SetTTL(ctx context.Context, key string, value V, ttl time.Duration) error {
+	if ttl <= 0 {
+		return fmt.Errorf("model: invalid TTL %v: must be positive", ttl)
 	}
-	return a.Dot.Compare(b.Dot)
+	return m.set(ctx, true, key, value, ttl)
+}
+
+// GetWithExpiry is like [Map.Get], but also returns the value's expiry time, or the zero time if
+// the value does not expire.
+func (m *Map[V]) GetWithExpiry(key string) (value V, expires time.Time, ok bool) {
+	u := m.lookup(key)
+	if value, ok = m.value(u); ok && u.Expires != 0 {
+		expires = u.Expires.Reached()
+	}
+	return value, expires, ok
+}
+
+// Expire implements [Expirer].
+func (m *Map[V]) Expire(u *Update) {
+	m.expiredThrough = u.Expires
+	m.live--
+}
+
+// isVisible reports whether u is live and has not expired.
+func (m *Map[V]) isVisible(u *Update) bool { return isLive(u) && !u.expired(m.expiredThrough) }
+
+// Entry is a value in a [Map], with details of the write that set it.
+type Entry[V any] struct {
+	Value   V               // decoded value
+	Replica clock.Replica   // replica that wrote the value
+	Time    clock.Timestamp // timestamp of the write
+	Expires time.Time       // expiry time; zero if the value does not expire
+}
+
+// Lookup returns the entry for key and reports whether it exists. If the value exists but cannot be
+// decoded, ok is true and err wraps [ErrUndecodable].
+func (m *Map[V]) Lookup(key string) (e Entry[V], ok bool, err error) {
+	return m.entry(m.lookup(key))
+}
+
+// GetAll returns a consistent snapshot of the given keys: it reflects all of a [Map.Edit] or none
+// of it. Keys that are missing or whose values cannot be decoded are omitted. Unlike [Map.Get],
+// GetAll always takes the node's read lock.
+func (m *Map[V]) GetAll(keys ...string) map[string]V {
+	found := make([]*Update, len(keys))
+	if m.host != nil {
+		reader := m.host.RLock()
+		for i, key := range keys {
+			found[i] = m.lookupLocked(key)
+		}
+		m.host.RUnlock(reader)
+	}
+	all := make(map[string]V, len(keys))
+	for i, u := range found {
+		if v, ok := m.value(u); ok {
+			all[keys[i]] = v
+		}
+	}
+	return all
+}
+
+// entry returns the Entry for u, even if it has expired. The result ok is false if u is nil or a
+// tombstone.
+func (m *Map[V]) entry(u *Update) (e Entry[V], ok bool, err error) {
+	if !isLive(u) {
+		return e, false, nil
+	}
+	e = Entry[V]{Replica: u.Replica, Time: u.Time}
+	if u.Expires != 0 {
+		e.Expires = u.Expires.Reached()
+	}
+	e.Value, err = m.decode(u)
+	return e, true, err
+}
+
+// decode returns the value of the live update u, or an error that wraps ErrUndecodable.
+func (m *Map[V]) decode(u *Update) (V, error) {
+	v, err := decodeValue(m.codec, m.kind, u)
+	if err != nil {
+		reportUndecodable(m.host, u, err)
+		return v, fmt.Errorf("%w: %q: %w", ErrUndecodable, keyOf(u), err)
+	}
+	return v, nil
+}
+
+// current returns the value of key for a write that depends on it. It returns an error if the value
+// cannot be decoded, because overwriting it would lose data.
+func (m *Map[V]) current(key string) (v V, ok bool, err error) {
+	u := m.lookupLocked(key)
+	if u == nil {
+		return v, false, nil
+	}
+	v, err = m.decode(u)
+	return v, err == nil, err
+}
+
+// List implements [Lister]. It yields each key with its value, or with an error if the value cannot
+// be decoded.
+func (m *Map[V]) List() iter.Seq2[string, any] {
+	return func(yield func(string, any) bool) {
+		for _, u := range m.snapshot("") {
+			var v any
+			if e, _, err := m.entry(u); err != nil {
+				v = err
+			} else {
+				v = e.Value
+			}
+			if !yield(string(u.Key), v) {
+				return
+			}
+		}
+	}
+}
+
+// SetIf calls f with the current value of key, and sets key to value if f returns nil. If f returns
+// an error, SetIf writes nothing and returns that error unchanged. If the current value cannot be
+// decoded, SetIf returns an error wrapping [ErrUndecodable] without calling f.
+//
+// If ttl is positive, the value expires as with [Map.SetTTL]. If ttl is 0, it never expires. A
+// negative ttl is an error.
+//
+// The check is atomic on this node only: concurrent calls on two nodes can both succeed, and the
+// later write wins. As with [Map.Update], f runs with the whole node locked, must not call the node
+// or its handles, and may run twice.
+func (m *Map[V]) SetIf(ctx context.Context, key string, value V, ttl time.Duration, f func(old V, ok bool) error) error {
+	if ttl < 0 {
+		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
+	}
+	if m.host == nil {
+		return ErrDetached
+	}
+	b, err := m.encode(key, value)
+	if err != nil {
+		return err
+	}
+	return m.host.Write(ctx, true, func(tx *Tx) error {
+		old, ok, err := m.current(key)
+		if err == nil {
+			err = f(old, ok)
+		}
+		if err != nil {
+			return err
+		}
+		tx.Put(Draft{Key: unsafeBytes(key), Value: b, Kind: m.kind, TTL: ttl})
+		return nil
+	})
+}
+
+// DeleteIf is like [Map.SetIf], but deletes key if f returns nil. It writes nothing if key has no
+// value.
+func (m *Map[V]) DeleteIf(ctx context.Context, key string, f func(old V, ok bool) error) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	return m.host.Write(ctx, true, func(tx *Tx) error {
+		old, ok, err := m.current(key)
+		if err == nil {
+			err = f(old, ok)
+		}
+		if err != nil {
+			return err
+		}
+		if ok {
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
+		}
+		return nil
+	})
+}
+
+// Errors returned by conditional writes.
+var (
+	// ErrExists is returned by [Map.Create] if the key already has a value.
+	ErrExists = errors.New("model: the key has a value")
+	// ErrChanged is returned by [Map.CompareAndSet] if the key does not have the expected value.
+	ErrChanged = errors.New("model: the key has another value")
+)
+
+// Create is like [Map.Set], but returns [ErrExists] if key already has a value, even one that
+// cannot be decoded. The check is atomic on this node only: concurrent calls on two nodes can both
+// succeed, and the later write wins.
+func (m *Map[V]) Create(ctx context.Context, key string, value V) error {
+	return m.Edit(ctx, func(e *MapEdit[V]) error {
+		if _, ok, _ := e.Lookup(key); ok { // ok is true even if the value cannot be decoded
+			return ErrExists
+		}
+		return e.SetTTL(key, value, 0)
+	})
+}
+
+// CompareAndSet sets key to value if its current value equals old, and otherwise returns
+// [ErrChanged]. It compares the values' encodings. The new value keeps the old value's expiry time.
+//
+// The check is atomic on this node only: concurrent calls on two nodes can both succeed, and the
+// later write wins. CompareAndSet blocks and fails as [Map.Set] does.
+func (m *Map[V]) CompareAndSet(ctx context.Context, key string, old, value V) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	want, err := m.encode(key, old)
+	if err != nil {
+		return err
+	}
+	return m.Edit(ctx, func(e *MapEdit[V]) error {
+		if d, ok := e.draft(key); !ok || !bytes.Equal(d.Value, want) {
+			return ErrChanged
+		}
+		return e.Set(key, value)
+	})
+}
+
+// Edit calls f to read and write several keys atomically. Keys that f does not set or delete are
+// not written. If f returns an error, Edit writes nothing and returns that error. As with
+// [Map.Update], f runs with the whole node locked, must not call the node or its handles, and may
+// run twice.
+//
+// The writes become visible together on every node, to [Map.All], [Map.GetAll], and watches (see
+// [MapChange].More). Successive calls to [Map.Get] may see the state before the edit and then the
+// state after it.
+//
+// Edits on different nodes are not isolated from each other. If two run concurrently, the later one
+// wins for every key that both write, so keys that are always written together stay consistent. If
+// a key is overwritten after the edit, other nodes may show its value from before the edit until
+// the overwrite arrives. Nodes running release a77ffdc may show and forward part of an edit.
+//
+// An edit can write at most 2,048 keys, and its total size must be within the limit for one update.
+// Otherwise Edit writes nothing and returns gossip.ErrTooLarge. In other respects it blocks and
+// fails as [Map.Set] does.
+func (m *Map[V]) Edit(ctx context.Context, f func(e *MapEdit[V]) error) error {
+	return m.edit(ctx, true, f)
+}
+
+// TryEdit is like [Map.Edit], but returns gossip.ErrThrottled instead of waiting when writes are
+// throttled.
+func (m *Map[V]) TryEdit(ctx context.Context, f func(e *MapEdit[V]) error) error {
+	return m.edit(ctx, false, f)
+}
+
+func (m *Map[V]) edit(ctx context.Context, wait bool, f func(e *MapEdit[V]) error) error {
+	if m.host == nil {
+		return ErrDetached
+	}
+	return m.host.Write(ctx, wait, func(tx *Tx) error {
+		e := MapEdit[V]{m: m}
+		if err := f(&e); err != nil {
+			return err
+		}
+		if e.err != nil {
+			return e.err
+		}
+		for _, d := range e.drafts {
+			if old := m.lookupLocked(unsafeString(d.Key)); !isNoOp(&d, old) {
+				d.Joined = len(tx.Drafts()) > 0
+				tx.Put(d)
+			}
+		}
+		return nil
+	})
+}
+
+// isNoOp reports whether d would change nothing, given the key's visible update u, which may be
+// nil.
+func isNoOp(d *Draft, u *Update) bool {
+	if u == nil || d.Kind == Tombstone {
+		return u == nil && d.Kind == Tombstone
+	}
+	return d.TTL == 0 && d.Expires == u.Expires && bytes.Equal(d.Value, u.Value)
+}
+
+// MapEdit reads and writes a [Map] within [Map.Edit]. It is valid only until the function passed to
+// Edit returns.
+type MapEdit[V any] struct {
+	m      *Map[V]
+	drafts []Draft        // at most one per key
+	byKey  map[string]int // index of each key in drafts
+	err    error          // first error from Get
+}
+
+// Get returns the value of key, including changes made earlier in this edit, and reports whether it
+// exists. If the value cannot be decoded, the whole edit fails with that error. Use
+// [MapEdit.Lookup] to handle the error instead.
+func (e *MapEdit[V]) Get(key string) (V, bool) {
+	found, ok, err := e.Lookup(key)
+	if err != nil && e.err == nil {
+		e.err = err
+	}
+	return found.Value, ok && err == nil
+}
+
+// Lookup is like [Map.Lookup], but includes changes made earlier in this edit. For a key that was
+// set in this edit, only the entry's Value is filled in.
+func (e *MapEdit[V]) Lookup(key string) (found Entry[V], ok bool, err error) {
+	i, ok := e.byKey[key]
+	if !ok {
+		return e.m.entry(e.m.lookupLocked(key))
+	}
+	if e.drafts[i].Kind == Tombstone {
+		return found, false, nil
+	}
+	found.Value, err = e.m.codec.Decode(e.drafts[i].Value)
+	return found, true, err
+}
+
+// Set sets the value of key and keeps the key's expiry time, if any. An unchanged value is not
+// written again. Set returns an error if value cannot be encoded.
+func (e *MapEdit[V]) Set(key string, value V) error {
+	old, _ := e.draft(key)
+	return e.set(key, value, Draft{TTL: old.TTL, Expires: old.Expires})
+}
+
+// SetTTL sets key to a value that expires ttl after the edit, or never if ttl is 0. It returns an
+// error if ttl is negative or value cannot be encoded.
+func (e *MapEdit[V]) SetTTL(key string, value V, ttl time.Duration) error {
+	if ttl < 0 {
+		return fmt.Errorf("model: invalid TTL %v: must not be negative", ttl)
+	}
+	return e.set(key, value, Draft{TTL: ttl})
+}
+
+func (e *MapEdit[V]) set(key string, value V, d Draft) error {
+	b, err := e.m.encode(key, value)
+	if err != nil {
+		return err
+	}
+	d.Key, d.Kind, d.Value = unsafeBytes(key), e.m.kind, bytes.Clone(b) // b may alias the caller's value
+	e.put(d)
+	return nil
+}
+
+// Delete removes key.
+func (e *MapEdit[V]) Delete(key string) { e.put(Draft{Key: unsafeBytes(key), Kind: Tombstone}) }
+
+func (e *MapEdit[V]) put(d Draft) {
+	key := unsafeString(d.Key)
+	if i, ok := e.byKey[key]; ok {
+		e.drafts[i] = d
+		return
+	}
+	if e.byKey == nil {
+		e.byKey = make(map[string]int)
+	}
+	e.byKey[key] = len(e.drafts)
+	e.drafts = append(e.drafts, d)
+}
+
+// draft returns the current state of key as a draft, and reports whether the key has a value.
+func (e *MapEdit[V]) draft(key string) (Draft, bool) {
+	if i, ok := e.byKey[key]; ok {
+		return e.drafts[i], e.drafts[i].Kind != Tombstone
+	}
+	u := e.m.lookupLocked(key)
+	if u == nil {
+		return Draft{}, false
+	}
+	return Draft{Kind: u.Kind, Value: u.Value, Expires: u.Expires}, true
 }

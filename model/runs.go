@@ -2,12 +2,16 @@ package model
 
 import (
 	"bytes"
+	"encoding/binary"
+	"iter"
+	"math/bits"
 	"slices"
 	"strings"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
+	"sync/atomic"
+	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
 )
 
@@ -233,4 +237,275 @@ func (rn *run) remaining() bitset {
 // collected.
 func (rn *run) needsTombstone() bool {
 	return rn.remaining() == bitset{} && slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() })
+}
+
+// runData holds the elements of a run. The value of a text insert is the text itself. In a list
+// insert, each element has a length prefix, and a moved element is preceded by its origin.
+type runData struct {
+	// insert is only ever replaced by an update that extends it, so readers of a snapshot are
+	// unaffected by the change.
+	insert atomic.Pointer[Update]
+}
+
+// newSequenceRun returns the sequence.Run for the insert u. It copies the path, so that the run
+// does not keep u alive after u is replaced.
+func newSequenceRun(u *Update) *sequence.Run[runData] {
+	_, path, _ := splitKey(u.Key)
+	r := &sequence.Run[runData]{Path: string(path)}
+	r.Data.insert.Store(u)
+	return r
+}
+
+// elementCount returns the number of well-formed elements in the insert u, which may be nil.
+func elementCount(u *Update) int {
+	if u == nil {
+		return 0
+	}
+	if u.Kind&kindText != 0 {
+		return min(utf8.RuneCount(u.Value), sequence.MaxRunLen)
+	}
+	n := 0
+	for range encodedElements(u, 0, sequence.MaxRunLen) {
+		n++
+	}
+	return n
+}
+
+// moveOrigin returns where the element that u moves was first inserted: the path of that run,
+// followed by the element's offset encoded as a rune.
+func moveOrigin(u *Update) string {
+	r := reader{u.Value}
+	return unsafeString(r.readBytes())
+}
+
+// encodedElements iterates over the encodings of the elements [from, to) of the list insert u. It
+// stops at the first malformed element.
+func encodedElements(u *Update, from, to int) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		r := reader{u.Value}
+		if u.Kind&kindMoved != 0 {
+			r.readBytes()
+			to = min(to, 1)
+		}
+		for i := 0; i < to && len(r.buf) > 0; i++ {
+			b := r.readBytes()
+			if r.buf == nil || i >= from && !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// text returns the runes [from, to) of a text run.
+func (c *runData) text(from, to int) string {
+	all := unsafeString(c.insert.Load().Value)
+	begin, i := len(all), 0
+	for at := range all {
+		if i == from {
+			begin = at
+		}
+		if i == to {
+			return all[begin:at]
+		}
+		i++
+	}
+	return all[begin:]
+}
+
+// sequenceState is the state of one list or text: its runs, and their visible elements in order.
+type sequenceState struct {
+	runs      index.Table[*run]   // by path
+	moves     index.Table[[]*run] // by origin: the concurrent moves of one element
+	movedAway index.Table[bitset] // by path: the elements of a run that are origins in moves
+	list      sequence.List[runData]
+	shared    atomic.Bool // a snapshot of list was taken since its last change
+}
+
+// snapshot returns a copy of the list that later changes do not affect. A nil receiver is empty.
+// The caller must exclude writers, usually by holding the host's lock.
+func (s *sequenceState) snapshot() sequence.List[runData] {
+	if s == nil {
+		return sequence.List[runData]{}
+	}
+	s.shared.Store(true)
+	return s.list
+}
+
+// updateRun calls f, which modifies rn, and then updates the list to match.
+func (s *sequenceState) updateRun(rn *run, f func()) {
+	was, shown, before := rn.insert, rn.listed, s.visible(rn)
+	f()
+	switch {
+	case rn.insert == was:
+	case rn.insert == nil:
+		rn.listed = nil
+	case was != nil && bytes.HasPrefix(rn.insert.Value, was.Value): // the author extended the run
+		rn.listed.Data.insert.Store(rn.insert)
+	default:
+		rn.listed = newSequenceRun(rn.insert)
+	}
+	now := s.visible(rn)
+	if rn.listed == shown && now == before {
+		return
+	}
+	if s.shared.Load() {
+		s.list.Freeze()
+		s.shared.Store(false)
+	}
+	if rn.listed != shown {
+		s.hide(shown, before)
+		before = bitset{}
+	}
+	s.hide(shown, before.without(now))
+	for from, to := range now.without(before).ranges() {
+		s.list.Insert(sequence.Span[runData]{Run: rn.listed, From: from, To: to})
+	}
+}
+
+func (s *sequenceState) hide(run *sequence.Run[runData], which bitset) {
+	for from, to := range which.ranges() {
+		s.list.Remove(sequence.Span[runData]{Run: run, From: from, To: to})
+	}
+}
+
+// visible returns the elements of rn that belong in the list.
+func (s *sequenceState) visible(rn *run) bitset {
+	if rn.lostMove || rn.listed == nil {
+		return bitset{}
+	}
+	return rn.remaining().without(s.movedAway.Get(rn.listed.Path))
+}
+
+// resolveMoves updates the moves after rn's insert has changed from was. Of several concurrent
+// moves of one element, the latest wins.
+func (s *sequenceState) resolveMoves(rn *run, was *Update) {
+	if isMoved(was) {
+		origin := moveOrigin(was)
+		others := slices.DeleteFunc(slices.Clone(s.moves.Get(origin)), func(other *run) bool { return other == rn })
+		if s.moves.Delete(origin); len(others) > 0 {
+			s.moves.Set(strings.Clone(origin), others)
+			s.pickLatestMove(others)
+		} else {
+			s.setMovedAway(origin, false)
+		}
+		s.updateRun(rn, func() { rn.lostMove = false })
+	}
+	if isMoved(rn.insert) {
+		origin := moveOrigin(rn.insert)
+		all := append(slices.Clone(s.moves.Get(origin)), rn)
+		s.moves.Set(strings.Clone(origin), all)
+		s.pickLatestMove(all)
+		s.setMovedAway(origin, true)
+	}
+}
+
+// setMovedAway hides an element at its origin while a move of it is retained, or stops hiding it.
+// The first move also removes the element there, but another node's later move can arrive sooner,
+// and the list would show the element twice in the meantime.
+func (s *sequenceState) setMovedAway(origin string, away bool) {
+	element, size := utf8.DecodeLastRuneInString(origin)
+	if element >= sequence.MaxRunLen { // not a valid origin
+		return
+	}
+	path := origin[:len(origin)-size]
+	var one bitset
+	one.addRange(int(element), int(element)+1)
+	all := s.movedAway.Get(path).without(one)
+	if away {
+		all = all.union(one)
+	}
+	store := func() {
+		if all == (bitset{}) {
+			s.movedAway.Delete(path)
+		} else {
+			s.movedAway.Set(strings.Clone(path), all)
+		}
+	}
+	if rn := s.runs.Get(path); rn != nil {
+		s.updateRun(rn, store)
+	} else {
+		store()
+	}
+}
+
+func (s *sequenceState) pickLatestMove(all []*run) {
+	best := slices.MaxFunc(all, func(a, b *run) int { return compareUpdates(a.insert, b.insert) })
+	for _, rn := range all {
+		if outdone := rn != best; outdone != rn.lostMove {
+			s.updateRun(rn, func() { rn.lostMove = outdone })
+		}
+	}
+}
+
+// bitset is a set of element offsets within a run.
+type bitset [sequence.MaxRunLen / 64]uint64
+
+// bitsetUpTo returns the set [0, n).
+func bitsetUpTo(n int) (m bitset) {
+	m.addRange(0, n)
+	return m
+}
+
+// addRange adds the offsets [from, to).
+func (m *bitset) addRange(from, to int) {
+	for begin := from / 64 * 64; begin < to; begin += 64 {
+		first, last := max(from-begin, 0), min(to-begin, 64)
+		m[begin/64] |= ^uint64(0) >> (64 - (last - first)) << first
+	}
+}
+
+func (m bitset) union(o bitset) bitset {
+	for i := range m {
+		m[i] |= o[i]
+	}
+	return m
+}
+
+func (m bitset) without(o bitset) bitset {
+	for i := range m {
+		m[i] &^= o[i]
+	}
+	return m
+}
+
+// ranges iterates over the maximal ranges [from, to) in the set.
+func (m bitset) ranges() iter.Seq2[int, int] {
+	return func(yield func(from, to int) bool) {
+		for from := m.next(0, 0); from < sequence.MaxRunLen; {
+			to := m.next(from, ^uint64(0))
+			if !yield(from, to) {
+				return
+			}
+			from = m.next(to, 0)
+		}
+	}
+}
+
+// next returns the first offset at or after i that is in the set. If flip is all ones, it returns
+// the first one that is not.
+func (m bitset) next(i int, flip uint64) int {
+	for ; i < sequence.MaxRunLen; i = (i/64 + 1) * 64 {
+		if word := (m[i/64] ^ flip) >> (i % 64); word != 0 {
+			return i + bits.TrailingZeros64(word)
+		}
+	}
+	return sequence.MaxRunLen
+}
+
+// bytes returns the little-endian encoding of the set, without trailing zero bytes.
+func (m bitset) bytes() []byte {
+	b := make([]byte, 0, sequence.MaxRunLen/8)
+	for _, word := range m {
+		b = binary.LittleEndian.AppendUint64(b, word)
+	}
+	return bytes.TrimRight(b, "\x00")
+}
+
+func parseBitset(b []byte) (m bitset) {
+	var all [sequence.MaxRunLen / 8]byte
+	copy(all[:], b)
+	for i := range m {
+		m[i] = binary.LittleEndian.Uint64(all[8*i:])
+	}
+	return m
 }

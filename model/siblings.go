@@ -3,11 +3,9 @@ package model
 import (
 	"bytes"
 	"slices"
-	"unsafe"
-
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
 
 // siblings holds, for each key, the updates that no other update has seen. It is the state of a Set
@@ -144,21 +142,3 @@ func (s *siblings) expire(u *Update) {
 		s.live--
 	}
 }
-
-// stableTime returns the host's stable time, or 0 if it is unknown.
-func stableTime(h Host) clock.Timestamp {
-	if s, ok := h.(StableHost); ok {
-		return s.Stable()
-	}
-	return 0
-}
-
-func sortByKey(us []*Update) {
-	slices.SortFunc(us, func(a, b *Update) int { return bytes.Compare(a.Key, b.Key) })
-}
-
-// unsafeString returns b as a string without copying it. The bytes must never change.
-func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
-
-// unsafeBytes returns the bytes of s without copying them. They must not be modified.
-func unsafeBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

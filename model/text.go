@@ -13,6 +13,7 @@ import (
 var (
 	_ Handle   = (*Text)(nil)
 	_ Typed    = (*Text)(nil)
+	_ Lister   = (*Text)(nil)
 	_ Verifier = (*Text)(nil)
 	_ Tender   = (*Text)(nil)
 
@@ -206,4 +207,42 @@ func (m *Text) Bind(h Host) (err error) {
 	}
 	m.author, err = newAuthor(h)
 	return err
+}
+
+// List implements [Lister]. It yields each text's name and its contents as a string.
+func (m *Text) List() iter.Seq2[string, any] { return anyOf(m.All()) }
+
+// TextChange describes a local or remote edit to one text in a [Text].
+type TextChange struct {
+	Text    string // name of the text
+	At      int    // rune index at which the edit starts
+	Removed int    // number of runes removed
+	Added   string // text inserted
+	// More reports that another change in the same batch follows. See [MapChange].
+	More bool
+	// StateEnd marks the end of the initial state and is not a change. See [WatchConfig].
+	StateEnd bool
+}
+
+// Watch returns an iterator over local and remote edits to the texts. With [WatchConfig].State set,
+// applying the edits in order reproduces the texts:
+//
+//	for c := range notes.Watch(ctx, model.WatchConfig{State: true}) {
+//		mine[c.Text] = slices.Replace(mine[c.Text], c.At, c.At+c.Removed, []rune(c.Added)...)
+//	}
+//
+// A slow loop receives the net effect of several edits. In other respects Watch behaves like
+// [Map.Watch]. The watch keeps the last version of each text that it reported, sharing memory with
+// the current version wherever the two agree.
+func (m *Text) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[TextChange] {
+	return func(yield func(TextChange) bool) {
+		end := cfg.stateEndFunc(func() bool { return yield(TextChange{StateEnd: true}) })
+		m.runs.watch(ctx, m.author.host, cfg, end, func(name string, e sequence.Edit[runData], more bool) bool {
+			var b strings.Builder
+			for _, s := range e.Added {
+				b.WriteString(s.Run.Data.text(s.From, s.To))
+			}
+			return yield(TextChange{Text: name, At: e.At, Removed: e.Removed, Added: b.String(), More: more})
+		})
+	}
 }

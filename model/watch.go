@@ -2,13 +2,10 @@ package model
 
 import (
 	"context"
-	"iter"
-	"strings"
+	"slices"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/index"
 )
-
-var _ Watcher = (*mapWatcher)(nil)
 
 // WatchConfig configures a watch. The zero value reports every change made after iteration starts.
 type WatchConfig struct {
@@ -33,230 +30,143 @@ func (c WatchConfig) stateEndFunc(yieldEnd func() bool) func() bool {
 	return yieldEnd
 }
 
-// MapChange describes a local or remote change to one key of a [Map]. The receiver owns its values.
-type MapChange[V any] struct {
-	Key     string // key that changed
-	Value   V      // new value; zero if Deleted
-	Deleted bool   // whether the key no longer has a value
-	Old     V      // value last reported, or held when the watch began; zero unless Existed
-	Existed bool   // whether there was a previous value; false in the initial state
-	// Replica is the replica that made the write or delete. It is zero if the value expired or was
-	// removed by a repair.
-	Replica clock.Replica
-	// Time is the timestamp of the write or delete. It is zero whenever Replica is.
-	Time clock.Timestamp
-	// More reports that another change in the same batch follows immediately. When More is false,
-	// the changes received so far add up to a state that the map actually had.
-	More bool
-	// StateEnd marks the end of the initial state and is not a change. It is sent only if
-	// [WatchConfig].StateEnd is set.
-	StateEnd bool
-}
-
-// Watch returns an iterator over local and remote changes to the map. Each range loop over the
-// iterator starts a separate watch. The loop body may block and may write to m:
-//
-//	for c := range colors.Watch(ctx, model.WatchConfig{State: true}) {
-//		if c.Deleted {
-//			delete(mine, c.Key)
-//		} else {
-//			mine[c.Key] = c.Value
-//		}
-//	}
-//
-// Iteration ends when ctx is done, when the node is closed or the space is detached and all changes
-// have been yielded, or immediately if the map is not attached. Breaking out of the loop releases
-// the watch.
-//
-// With [WatchConfig].State set, no change is lost or repeated between the initial state and the
-// changes that follow. Applying the changes in order reproduces the map at the end of each batch
-// (see [MapChange].More). The initial state is read one page at a time, as the loop consumes it.
-// Changes to keys that were already yielded follow the last page, in the same batch.
-//
-// A slow loop never delays writes. It receives only the latest change to each key, at that change's
-// position in the sequence. The watch holds at most two entries per changed key: one in the batch
-// being yielded and one in the next. Each entry keeps its updates in memory. A key that is set and
-// deleted before being reported needs no entry.
-//
-// Writing the value that a key already has counts as a change. A value that cannot be decoded is
-// reported as a delete, or not at all if the key had no decodable value. An expiry is reported when
-// it happens, as a delete with zero Replica and Time. So is a repair that removes a write because
-// it was deleted on other nodes or corrupted on this one.
-func (m *Map[V]) Watch(ctx context.Context, cfg WatchConfig) iter.Seq[MapChange[V]] {
-	return func(yield func(MapChange[V]) bool) {
-		if m.host == nil {
-			return
-		}
-		w := &mapWatcher{prefix: cfg.Prefix, reading: cfg.State, nextKey: cfg.Prefix}
-		end := cfg.stateEndFunc(func() bool { return yield(MapChange[V]{StateEnd: true}) })
-		if end != nil && !awaitSynced(ctx, m.host) {
-			return
-		}
-		for range m.host.Watch(ctx, w) {
-			if !m.yieldBatch(ctx, w, yield) || end != nil && (ctx.Err() != nil || !end()) {
-				return
-			}
-			end = nil
-		}
-	}
-}
-
-// yieldBatch yields one batch of changes, and reports whether the watch should continue. The first
-// batch may be the initial state, which is read page by page and followed by the changes made to it
-// in the meantime.
-func (m *Map[V]) yieldBatch(ctx context.Context, w *mapWatcher, yield func(MapChange[V]) bool) bool {
-	var next MapChange[V]
-	found := false
-	for more := true; more; more = w.reading {
-		if w.reading && !m.withSortedIndex(ctx, func() { m.readPage(w) }) {
-			return false
-		}
-		for _, changes := range [...][]Change{w.page, w.taken} {
-			for i := range changes {
-				c, ok := m.decodeChange(changes[i])
-				changes[i] = Change{} // release the updates
-				if !ok {
-					continue
-				}
-				if found {
-					next.More = true
-					if ctx.Err() != nil || !yield(next) {
-						return false
-					}
-				}
-				next, found = c, true
-			}
-		}
-		w.page = w.page[:0]
-	}
-	w.page = nil
-	return !found || ctx.Err() == nil && yield(next)
-}
-
-// oldest returns c.Old, or c.New if there is no old update. That update stays in a mapWatcher's
-// entry, so the watcher's index may alias its key.
-func (c Change) oldest() *Update {
-	if c.Old != nil {
-		return c.Old
-	}
-	return c.New
-}
-
-// decodeChange converts c to a MapChange. It returns false if there is nothing to report.
-func (m *Map[V]) decodeChange(c Change) (change MapChange[V], ok bool) {
-	u := c.latest()
-	if u == nil {
-		return change, false
-	}
-	change.Key = string(u.Key) // copy: an alias would keep the update's value in memory
-	change.Old, change.Existed = m.value(c.Old)
-	change.Value, ok = m.value(c.New)
-	change.Deleted = !ok
-	if c.New != nil {
-		change.Replica, change.Time = c.New.Replica, c.New.Time
-	}
-	return change, ok || change.Existed
-}
-
 // bufferSlack is the number of unused entries that a buffer may hold before it is worth compacting
 // or releasing.
 const bufferSlack = 1024
 
-// mapWatcher buffers the changes that a watch has not yielded yet, at most one per key. If a key
-// has no entry, the watch is up to date for that key, so the Old of its next change is the value
-// that the watch last reported.
-type mapWatcher struct {
-	prefix string
+var _ Watcher = (*stateWatcher[int])(nil)
 
-	// While the initial state is being read, only changes to keys before nextKey are recorded.
-	// Later keys get their current values when their page is read.
-	reading bool
-	nextKey string
-	page    []Change // the last page read; owned by the loop
+// stateWatcher buffers the changes that a watch has not yielded yet, at most one per key. It serves
+// models in which a single update does not determine a key's state, so it reads the state from the
+// model after each change. It remembers the states that it has reported, in order to skip writes
+// that change nothing.
+type stateWatcher[S any] struct {
+	keys     func() []string              // returns the sorted keys that have a state; called once, by Start
+	key      func(*Update) (string, bool) // returns an update's key, and whether it is watched
+	read     func(key string) (S, bool)   // returns a key's state, if any; must not lock or write
+	equal    func(key string, a, b S) bool
+	initial  bool        // whether to report the initial state
+	yieldEnd func() bool // yields the StateEnd marker; nil if unwanted or already sent
 
-	// pending is ordered by each key's latest change. Old is the update that the watch last
-	// reported, and New is the current one. At least one of them is live. A zero Change is a gap,
-	// left by a key that moved to the end or has nothing to report.
-	pending []Change
-	index   map[string]int // position of each key in pending; see Change.oldest
+	reported index.Table[S] // states that were handed to the loop, or existed at Start
+	pending  []stateChange[S]
+	index    map[string]int // position of each key in pending
+	gaps     int            // number of gaps in pending
+	taken    []stateChange[S]
+	takenLen int // number of entries in taken, excluding gaps
+}
 
-	taken    []Change // owned by the loop; includes gaps
-	takenLen int      // number of changes in page and taken
+// stateChange is a key's current and previous state.
+type stateChange[S any] struct {
+	key             string
+	current, old    S
+	exists, existed bool // if both are false, the entry is a gap
 }
 
 // Start implements [Watcher].
-func (w *mapWatcher) Start() { w.index = make(map[string]int) }
+func (w *stateWatcher[S]) Start() {
+	w.index = make(map[string]int)
+	for _, key := range w.keys() {
+		if w.initial {
+			w.refresh(key)
+		} else if s, ok := w.read(key); ok {
+			w.reported.Set(key, s)
+		}
+	}
+}
 
 // Note implements [Watcher].
-func (w *mapWatcher) Note(c Change) {
-	u := c.latest()
-	if u == nil || !strings.HasPrefix(keyOf(u), w.prefix) || w.reading && keyOf(u) >= w.nextKey {
-		return
+func (w *stateWatcher[S]) Note(c Change) {
+	if u := c.latest(); u != nil {
+		if key, ok := w.key(u); ok {
+			w.refresh(key)
+		}
 	}
-	if i, ok := w.index[keyOf(u)]; ok {
-		c.Old = w.pending[i].Old
-		// Delete the index entry instead of overwriting it, because its key may alias an update
-		// that is no longer needed.
-		delete(w.index, keyOf(u))
-		w.pending[i] = Change{}
-	} else if !isLive(c.Old) {
-		c.Old = nil
+}
+
+// refresh records the current state of key.
+func (w *stateWatcher[S]) refresh(key string) {
+	c := stateChange[S]{key: key}
+	c.current, c.exists = w.read(key)
+	c.old, c.existed = w.reported.Lookup(key)
+	i, isPending := w.index[key]
+	if isPending && c.exists == w.pending[i].exists && (!c.exists || w.equal(key, c.current, w.pending[i].current)) {
+		w.pending[i].current = c.current
+		return // an equal change is already pending
 	}
-	if c.Old == nil && !isLive(c.New) {
-		return
+	if isPending {
+		delete(w.index, key)
+		w.pending[i] = stateChange[S]{}
+		w.gaps++
 	}
-	w.index[keyOf(c.oldest())] = len(w.pending)
-	w.pending = append(w.pending, c)
-	if len(w.pending) > 2*len(w.index)+bufferSlack {
+	if c.exists != c.existed || c.exists && !w.equal(key, c.current, c.old) {
+		w.index[key] = len(w.pending)
+		w.pending = append(w.pending, c)
+	}
+	if w.gaps > len(w.index)+bufferSlack {
 		w.compact()
 	}
 }
 
-// Take implements [Watcher]. Its running time does not grow with the number of changes. While the
-// initial state is being read, it leaves all work to the loop.
-func (w *mapWatcher) Take() bool {
-	if w.reading {
-		return true
+// Take implements [Watcher].
+func (w *stateWatcher[S]) Take() bool {
+	w.taken, w.takenLen = w.pending, len(w.index)
+	w.pending, w.gaps = nil, 0
+	for key, i := range w.index { // order: the keys are independent
+		if c := &w.taken[i]; c.exists {
+			w.reported.Set(key, c.current)
+		} else {
+			w.reported.Delete(key)
+		}
 	}
-	spare := w.taken[:0] // the loop has cleared it
-	if cap(spare) > 4*bufferSlack {
-		spare = nil
-	}
-	if len(w.index) > 0 {
-		w.taken, w.takenLen, w.pending = w.pending, len(w.index), spare
-		w.resetIndex(cap(w.taken))
-		return true
-	}
-	w.taken, w.takenLen, w.pending = spare, 0, w.pending[:0]
-	if size := cap(w.pending); size > 4*bufferSlack {
-		w.pending = nil
-		w.resetIndex(size)
-	}
-	return false
-}
-
-// resetIndex empties the index, which held at most size entries. It releases a large one.
-func (w *mapWatcher) resetIndex(size int) {
-	if size > 4*bufferSlack {
-		w.index = make(map[string]int)
-	}
-	clear(w.index)
+	w.index = make(map[string]int)
+	return w.takenLen > 0 || w.yieldEnd != nil
 }
 
 // Len implements [Watcher].
-func (w *mapWatcher) Len() int { return len(w.index) + w.takenLen }
+func (w *stateWatcher[S]) Len() int { return len(w.index) + w.takenLen }
 
-// compact removes the gaps, so that memory use depends on the number of keys, not of changes.
-func (w *mapWatcher) compact() {
-	n := 0
-	for _, c := range w.pending {
-		if c.latest() == nil {
-			continue
-		}
-		w.pending[n] = c
-		w.index[keyOf(c.oldest())] = n
-		n++
+// compact removes the gaps.
+func (w *stateWatcher[S]) compact() {
+	w.pending = slices.DeleteFunc(w.pending, func(c stateChange[S]) bool { return !c.exists && !c.existed })
+	w.gaps = 0
+	for i := range w.pending {
+		w.index[w.pending[i].key] = i
 	}
-	clear(w.pending[n:])
-	w.pending = w.pending[:n]
+}
+
+// watchStates runs a watch loop. It registers watcher, which is w or wraps it, and passes each
+// change through convert to yield, along with whether the batch continues. It skips changes for
+// which convert returns false.
+func watchStates[S, C any](ctx context.Context, h Host, watcher Watcher, w *stateWatcher[S], convert func(stateChange[S]) (C, bool), yield func(c C, more bool) bool) {
+	if w.yieldEnd != nil && !awaitSynced(ctx, h) {
+		return
+	}
+	for range h.Watch(ctx, watcher) {
+		changes := w.taken
+		var next C
+		found := false
+		for i := range changes {
+			c, ok := changes[i], changes[i].exists || changes[i].existed
+			changes[i] = stateChange[S]{} // release the states
+			if !ok {
+				continue
+			}
+			converted, ok := convert(c)
+			if !ok {
+				continue
+			}
+			if found && (ctx.Err() != nil || !yield(next, true)) {
+				return
+			}
+			next, found = converted, true
+		}
+		if found && (ctx.Err() != nil || !yield(next, false)) {
+			return
+		}
+		if w.yieldEnd != nil && (ctx.Err() != nil || !w.yieldEnd()) {
+			return
+		}
+		w.yieldEnd = nil
+	}
 }

@@ -3,6 +3,8 @@ package modeltest
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -232,5 +234,25 @@ func (s *sim[M]) knows(r *replica[M], d clock.Dot) bool {
 func (s *sim[M]) tracef(format string, args ...any) {
 	if s.trace {
 		s.lines = append(s.lines, fmt.Sprintf(format, args...))
+	}
+}
+
+// idSet is a set of updates. An update's ID is its index in sim.issued.
+type idSet uint64
+
+func singleton(id int) idSet { return 1 << id }
+
+func (s idSet) has(id int) bool { return s&singleton(id) != 0 }
+
+func (s idSet) len() int { return bits.OnesCount64(uint64(s)) }
+
+// all iterates in ascending order.
+func (s idSet) all() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for ; s != 0; s &= s - 1 {
+			if !yield(bits.TrailingZeros64(uint64(s))) {
+				return
+			}
+		}
 	}
 }

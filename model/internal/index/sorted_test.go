@@ -2,7 +2,7 @@ package index
 
 import (
 	"fmt"
-	"math/rand"
+	"math/rand/v2"
 	"slices"
 	"testing"
 )
@@ -11,21 +11,21 @@ import (
 // blocks are reasonably full.
 func TestOrderMatchesReference(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewSource(1))
+	rng := rand.New(rand.NewPCG(1, 1))
 	for _, limit := range []int{10, 5000} {
 		var x testIndex
 		var keys []string
 		for step := range 30_000 {
-			switch n := rng.Intn(100); {
+			switch n := rng.IntN(100); {
 			case n < 2:
-				x.Sort(rng.Intn(2 * limit))
+				x.Sort(rng.IntN(2 * limit))
 			case len(keys) > 0 && (len(keys) >= limit || n < 40 || step > 20_000 && n < 80):
-				i := rng.Intn(len(keys))
+				i := rng.IntN(len(keys))
 				x.Delete(keys[i])
 				keys[i] = keys[len(keys)-1]
 				keys = keys[:len(keys)-1]
 			default:
-				key := fmt.Sprint("k", rng.Int63())
+				key := fmt.Sprint("k", rng.Int64())
 				x.Add(&item{Key: []byte(key)})
 				keys = append(keys, key)
 			}
@@ -38,7 +38,7 @@ func TestOrderMatchesReference(t *testing.T) {
 		checkSorted(t, &x)
 		slices.Sort(keys)
 		for range 100 {
-			from := fmt.Sprint("k", rng.Int63())
+			from := fmt.Sprint("k", rng.Int64())
 			var got []string
 			for u := range x.From(from) {
 				got = append(got, string(u.Key))

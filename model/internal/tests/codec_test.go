@@ -1,10 +1,12 @@
 package tests
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -13,9 +15,11 @@ import (
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
+	"pgregory.net/rapid"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
 type order struct {
@@ -250,4 +254,185 @@ func FuzzDefaultCodec(f *testing.F) {
 		c.Get("k")
 		d.Get("k")
 	})
+}
+
+// The fast path for integers agrees with the msgpack package for every integer type and encoding,
+// except that it rejects overflow.
+func TestIntegersReadAsMsgpackDoes(t *testing.T) {
+	t.Parallel()
+	checkIntegerDecoding[int](t)
+	checkIntegerDecoding[int32](t)
+	checkIntegerDecoding[int64](t)
+	checkIntegerDecoding[uint](t)
+	checkIntegerDecoding[uint32](t)
+	checkIntegerDecoding[uint64](t)
+}
+
+func checkIntegerDecoding[V comparable](t *testing.T) {
+	var m model.Map[V]
+	h := testhost.Attach(&m)
+	n := clock.Version(0)
+	check := func(t interface{ Errorf(string, ...any) }, b []byte) {
+		n++
+		h.Receive(update("b", n, 1<<60+clock.Timestamp(n), "k", string(b)))
+		var want V
+		err := msgpack.Unmarshal(b, &want)
+		var exact any // decodes without truncation
+		if err == nil && msgpack.Unmarshal(b, &exact) == nil && exact != nil && fmt.Sprint(exact) != fmt.Sprint(want) {
+			err = fmt.Errorf("%v does not fit", exact)
+		}
+		if got, ok := m.Get("k"); ok != (err == nil) || ok && got != want {
+			t.Errorf("%x as %T reads as %v, %v, msgpack says %v, %v", b, want, got, ok, want, err)
+		}
+	}
+	for _, v := range []any{
+		0, -1, 127, 128, -32, -33, -128, -129, 1 << 15, 1 << 16, math.MaxInt32, math.MinInt32, int64(math.MaxUint32), int64(math.MaxInt64), int64(math.MinInt64),
+		uint64(math.MaxUint64), int8(-1), int16(-1), int32(-1), int64(-1), uint8(255), uint16(255), uint32(255), uint64(255), "text", nil, 1.5, true,
+	} {
+		b, err := msgpack.Marshal(v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		check(t, b)
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		code := rapid.OneOf(rapid.ByteRange(0xcc, 0xd3), rapid.Byte().Filter(func(c byte) bool { return c < 0x80 || c >= 0xe0 })).Draw(t, "code")
+		size := map[bool]int{true: 1 << ((code - 0xcc) & 3)}[code >= 0xcc && code <= 0xd3]
+		check(t, append([]byte{code}, rapid.SliceOfN(rapid.Byte(), size, size).Draw(t, "bytes")...))
+	})
+}
+
+// checkIntegerSets checks that replicas of a set with element types A and B agree on its elements.
+func checkIntegerSets[A, B int | int8 | int16 | int64 | uint16 | uint64](t *testing.T, elems ...int) {
+	t.Helper()
+	var old model.Set[A]
+	var now model.Set[B]
+	a, b := testhost.Attach(&old), testhost.Attach(&now)
+	b.Replica.Node = "b"
+	ctx := t.Context()
+	for _, e := range elems {
+		_ = old.Add(ctx, "s", A(e))
+		_ = now.Add(ctx, "s", B(e)) // concurrently
+	}
+	exchange(a, b)
+	for _, e := range elems {
+		if !old.Contains("s", A(e)) || !now.Contains("s", B(e)) {
+			t.Errorf("%T and %T: %d is missing", A(0), B(0), e)
+		}
+	}
+	if got := slices.Collect(now.All("s")); len(got) != len(elems) {
+		t.Errorf("%T and %T: %v, want %v", A(0), B(0), got, elems)
+	}
+	if err := now.Remove(ctx, "s", B(elems[0])); err != nil || now.Contains("s", B(elems[0])) || now.Len("s") > 2*len(elems)-1 {
+		t.Errorf("%T and %T: %d is still present after Remove", A(0), B(0), elems[0])
+	}
+	exchange(a, b)
+	if old.Contains("s", A(elems[0])) || slices.Contains(slices.Collect(old.All("s")), A(elems[0])) {
+		t.Errorf("%T and %T: %d is still present on the other replica", A(0), B(0), elems[0])
+	}
+	before := now.Len("s")
+	if err := now.Add(ctx, "s", B(elems[1])); err != nil || now.Len("s") != before {
+		t.Errorf("%T and %T: adding %d again changed Len", A(0), B(0), elems[1])
+	}
+}
+
+// An integer is the same set element in programs that use different integer types.
+func TestSetAcrossIntegerTypes(t *testing.T) {
+	t.Parallel()
+	checkIntegerSets[int, int64](t, 80, 443, -1, math.MaxInt)
+	checkIntegerSets[int64, int](t, 80, 443, -1, math.MinInt)
+	checkIntegerSets[uint16, int64](t, 80, 443, 65535)
+	checkIntegerSets[int16, uint64](t, 80, 443, 32767)
+	checkIntegerSets[int8, int](t, 80, -33, -32, 127, -128)
+}
+
+func TestRegisterAcrossIntegerTypes(t *testing.T) {
+	t.Parallel()
+	var old model.Register[struct{ N int }]
+	var now model.Register[struct{ N int64 }]
+	a, b := testhost.Attach(&old), testhost.Attach(&now)
+	b.Replica.Node = "b"
+	_ = old.Set(t.Context(), "r", struct{ N int }{7})
+	_ = now.Set(t.Context(), "r", struct{ N int64 }{7})
+	exchange(a, b)
+	if got := now.Values("r"); len(got) != 1 || got[0].Value.N != 7 {
+		t.Errorf("%v, want one value", got)
+	}
+}
+
+type releasedInner struct {
+	N  int
+	IP []byte
+}
+
+type released struct {
+	B     bool
+	I     int
+	I8    int8
+	I64   int64
+	U     uint
+	U64   uint64
+	F32   float32
+	F     float64
+	S     string
+	Bytes []byte
+	At    time.Time
+	TTL   time.Duration
+	Ptr   *int
+	Nil   *int
+	List  []releasedInner
+	Pair  [2]string
+	ByID  map[int]string
+	ByKey map[string]releasedInner
+	Any   any
+	Anys  map[string]any
+	Named string `msgpack:"n"`
+}
+
+func releasedValue() released {
+	seven := 7
+	return released{
+		true, -300, -5, -1 << 40, 70_000, 1 << 63, 1.5, 2.25, "text", []byte{0, 255},
+		time.Date(2026, 12, 18, 1, 2, 3, 4, time.UTC), time.Minute, &seven, nil,
+		[]releasedInner{{1, nil}, {2, []byte("x")}}, [2]string{"a", "b"},
+		map[int]string{1: "one", -1000: "less"}, map[string]releasedInner{"b": {3, nil}, "a": {4, nil}},
+		int64(200), map[string]any{"n": int64(-1), "l": []any{"x", 1.5, true, nil}}, "tagged",
+	}
+}
+
+// checkDecodes checks that the hex-encoded bytes, stored by a release, decode as want.
+func checkDecodes[V any](t *testing.T, stored string, want V) {
+	t.Helper()
+	b, err := hex.DecodeString(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m model.Map[V]
+	testhost.Attach(&m).Receive(update("b", 1, 1, "k", string(b)))
+	if got, _, err := m.Lookup("k"); err != nil || !reflect.DeepEqual(got.Value, want) {
+		t.Errorf("%s is read as %+v, %v, want %+v", stored, got.Value, err, want)
+	}
+}
+
+// Values stored by release a77ffdc stay readable. Their maps are unsorted, and their integers have
+// the full width of their types.
+func TestReleasedValuesDecode(t *testing.T) {
+	t.Parallel()
+	checkDecodes(t, "de0015a142c3a149d1fed4a24938d0fba3493634d3ffffff0000000000a155ce00011170a3553634cf8000000000000000a3463332ca3fc00000"+
+		"a146cb4002000000000000a153a474657874a54279746573c40200ffa24174d7ff000000106b24860ba354544cd30000000df8475800a350747207a34e696cc0"+
+		"a44c6973749282a14e01a24950c082a14e02a24950c40178a45061697292a161a162a44279494482d1fc18a46c65737301a36f6e65"+
+		"a542794b657982a16282a14e03a24950c0a16182a14e04a24950c0a3416e79d300000000000000c8a4416e797382a16c94a178cb3ff8000000000000c3c0"+
+		"a16ed3ffffffffffffffffa16ea6746167676564", releasedValue())
+	checkDecodes(t, "8403a16301a16102a162ce00011170a164", map[int]string{3: "c", 1: "a", 2: "b", 70000: "d"})
+	checkDecodes(t, "93d30000000000000001d300000000000000c8d3fffffffffffeee90", []int64{1, 200, -70000})
+	checkDecodes(t, "05", 5)
+	checkDecodes(t, "d30000000000000005", int64(5))
+	checkDecodes(t, "d7ff000000106b2477fb", time.Date(2026, 12, 18, 0, 2, 3, 4, time.UTC))
+	checkDecodes[any](t, "81a16101", map[string]any{"a": int64(1)})
+
+	var s model.Set[int64]
+	testhost.Attach(&s).Receive(update("b", 1, 1, "\x01s\xd3\x00\x00\x00\x00\x00\x00\x00\x50", "-")) // the value is ignored
+	if !s.Contains("s", 80) || !slices.Equal(slices.Collect(s.All("s")), []int64{80}) {
+		t.Errorf("set = %v, want [80]", slices.Collect(s.All("s")))
+	}
 }

@@ -4,28 +4,179 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"maps"
+	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
-func update(node string, v clock.Version, t clock.Timestamp, key, value string) *model.Update {
-	u := &model.Update{
-		Dot: clock.Dot{Replica: clock.Replica{Node: node, Epoch: 1}, Version: v}, Time: t,
-		Key: []byte(key), Value: []byte(value),
+// Besides the laws, this checks that a node reads its own writes.
+func TestMapKeepsTheLaws(t *testing.T) {
+	t.Parallel()
+	keys := []string{"", "a", "b"}
+	modeltest.Check(t, modeltest.Config[*model.Map[string]]{
+		New: func() *model.Map[string] { return new(model.Map[string]) },
+		Write: func(rng *rand.Rand, m *model.Map[string]) error {
+			ctx, key := context.Background(), keys[rng.IntN(len(keys))]
+			if rng.IntN(3) == 0 {
+				if err := m.Delete(ctx, key); err != nil {
+					return err
+				}
+				if v, ok := m.Get(key); ok {
+					return fmt.Errorf("%q is %q after Delete", key, v)
+				}
+				return nil
+			}
+			want := fmt.Sprint("v", rng.IntN(100))
+			var err error
+			if rng.IntN(3) == 0 {
+				err = m.SetTTL(ctx, key, want, time.Duration(1+rng.IntN(3))*time.Millisecond)
+			} else {
+				err = m.Set(ctx, key, want)
+			}
+			if err != nil {
+				return err
+			}
+			if v, ok := m.Get(key); !ok || v != want {
+				return fmt.Errorf("%q is %q, %t after Set to %q", key, v, ok, want)
+			}
+			return nil
+		},
+		Value: func(m *model.Map[string]) any {
+			return []any{m.Len(), maps.Collect(m.All())}
+		},
+		Cases: *lawCases, Seed: *lawSeed,
+	})
+}
+
+// drawHistory returns the updates of a few replicas, each in version order. The replicas sometimes
+// observe each other's clocks.
+func drawHistory(t *rapid.T) [][]*model.Update {
+	replicas := make([][]*model.Update, rapid.IntRange(1, 4).Draw(t, "replicas"))
+	clocks := make([]clock.HLC, len(replicas))
+	for i := range rapid.IntRange(0, 30).Draw(t, "updates") {
+		r := rapid.IntRange(0, len(replicas)-1).Draw(t, "replica")
+		if rapid.Bool().Draw(t, "saw") {
+			clocks[r].Observe(clocks[rapid.IntRange(0, len(replicas)-1).Draw(t, "peer")].Last())
+		}
+		now := time.UnixMilli(int64(rapid.IntRange(1, 5).Draw(t, "now")))
+		value := fmt.Sprint("v", i)
+		if rapid.IntRange(0, 3).Draw(t, "delete") == 0 {
+			value = ""
+		}
+		key := rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "key")
+		u := update(string(rune('a'+r)), clock.Version(len(replicas[r])+1), clocks[r].Next(now), key, value)
+		replicas[r] = append(replicas[r], u)
 	}
-	if value == "" {
-		u.Kind = model.Tombstone
+	return replicas
+}
+
+// referenceMap computes the contents and retained updates of a Map by brute force.
+func referenceMap(updates []*model.Update) (live map[string]string, retained map[clock.Dot]bool) {
+	live, retained = map[string]string{}, map[clock.Dot]bool{}
+	var m model.Map[string]
+	for _, u := range updates {
+		if slices.ContainsFunc(updates, func(o *model.Update) bool { return m.Supersedes(o, u) }) {
+			continue
+		}
+		retained[u.Dot] = true
+		if !u.IsTombstone() {
+			live[string(u.Key)] = string(u.Value)
+		}
 	}
-	return u
+	return live, retained
+}
+
+// The contents and retained updates do not depend on the order of delivery, on duplicates, or on
+// whether superseded updates are delivered.
+func TestMapMatchesReference(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		replicas := drawHistory(t)
+		all := slices.Concat(replicas...)
+		wantLive, wantRetained := referenceMap(all)
+
+		var m model.Map[string]
+		h := testhost.Attach(&m)
+		got := map[clock.Dot]bool{}
+		apply := func(u *model.Update) {
+			effect := h.Receive(u)
+			if !effect.Redundant {
+				got[u.Dot] = true
+			}
+			for _, old := range effect.Superseded {
+				if !got[old.Dot] {
+					t.Fatalf("%v superseded %v, which is not retained", u.Dot, old.Dot)
+				}
+				delete(got, old.Dot)
+			}
+		}
+		for next := make([]int, len(replicas)); ; {
+			var open []int
+			for r := range replicas {
+				if next[r] < len(replicas[r]) {
+					open = append(open, r)
+				}
+			}
+			if len(open) == 0 {
+				break
+			}
+			r := rapid.SampledFrom(open).Draw(t, "from")
+			u := replicas[r][next[r]]
+			next[r]++
+			dead := !wantRetained[u.Dot]
+			if dead && rapid.Bool().Draw(t, "compacted") {
+				continue
+			}
+			apply(u)
+			if i := rapid.IntRange(0, 2*next[r]).Draw(t, "again"); i < next[r] {
+				apply(replicas[r][i])
+			}
+		}
+		if live := maps.Collect(m.All()); !maps.Equal(live, wantLive) || m.Len() != len(wantLive) {
+			t.Fatalf("value %v (%d), want %v", live, m.Len(), wantLive)
+		}
+		if !maps.Equal(got, wantRetained) {
+			t.Fatalf("retained %v, want %v", got, wantRetained)
+		}
+	})
+}
+
+// After any updates are discarded, the map holds exactly the remaining retained ones.
+func TestMapDiscardMatchesReference(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		all := slices.Concat(drawHistory(t)...)
+		_, retained := referenceMap(all)
+		var m model.Map[string]
+		h := testhost.Attach(&m)
+		want := map[string]string{}
+		for _, u := range all {
+			h.Receive(u)
+		}
+		for _, u := range all {
+			if rapid.Bool().Draw(t, "remove") {
+				m.Discard(u) // has no effect unless u is retained
+			} else if retained[u.Dot] && !u.IsTombstone() {
+				want[string(u.Key)] = string(u.Value)
+			}
+		}
+		if got := maps.Collect(m.All()); !maps.Equal(got, want) || m.Len() != len(want) {
+			t.Fatalf("value %v (%d), want %v", got, m.Len(), want)
+		}
+	})
 }
 
 func TestMapDetached(t *testing.T) {
@@ -476,3 +627,378 @@ func TestMapFindBeforeDiscard(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdate(t *testing.T) {
+	t.Parallel()
+	var m model.Map[any]
+	h := testhost.Attach(&m)
+	ctx := t.Context()
+	next := func(old any, ok bool) any {
+		n, _ := old.(int64)
+		if ok != (n > 0) {
+			t.Errorf("old value %v, %v", old, ok)
+		}
+		return n + 1
+	}
+	for range 3 {
+		must(t, m.Update(ctx, "k", next))
+	}
+	written := len(h.Log)
+	if err := m.Update(ctx, "k", func(any, bool) any { return func() {} }); err == nil || !strings.Contains(err.Error(), `"k"`) {
+		t.Errorf("Update to a func: %v, want an error that names the key", err)
+	}
+	if v, ok := m.Get("k"); v != int64(3) || !ok || len(h.Log) != written {
+		t.Errorf("Get = %v, %v after %d writes, want 3 after 3", v, ok, len(h.Log))
+	}
+	_ = m.Delete(ctx, "k")
+	must(t, m.Update(ctx, "k", next))
+	h.Receive(update("z", 1, clock.TimestampOf(h.HLC.Last().Time())+1000, "k", "\xc1"))
+	written = len(h.Log)
+	if err := m.Update(ctx, "k", next); !errors.Is(err, model.ErrUndecodable) || len(h.Log) != written {
+		t.Errorf("Update of an undecodable value = %v with %d writes, want ErrUndecodable with 0", err, len(h.Log)-written)
+	}
+	_ = m.Delete(ctx, "k")
+	h.Err = errors.New("full")
+	if err := m.Update(ctx, "k", func(old any, ok bool) any { return old }); !errors.Is(err, h.Err) {
+		t.Errorf("Update: %v, want the host's error", err)
+	}
+	if err := new(model.Map[any]).Update(ctx, "k", next); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("Update: %v, want ErrDetached", err)
+	}
+}
+
+func TestTrySet(t *testing.T) {
+	t.Parallel()
+	var m model.Map[int]
+	if err := m.TrySet(t.Context(), "k", 1); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("TrySet: %v, want ErrDetached", err)
+	}
+	h := testhost.Attach(&m)
+	for _, tt := range []struct {
+		set  func(context.Context, string, int) error
+		wait bool
+	}{{m.TrySet, false}, {m.Set, true}} {
+		if err := tt.set(t.Context(), "k", 1); err != nil || h.Waits != tt.wait {
+			t.Errorf("error %v, wait %v, want %v", err, h.Waits, tt.wait)
+		}
+	}
+	if !maps.Equal(maps.Collect(m.All()), map[string]int{"k": 1}) {
+		t.Error("nothing was set")
+	}
+}
+
+// Edit writes all of its keys or none.
+func TestEdit(t *testing.T) {
+	t.Parallel()
+	var m model.Map[int]
+	h := testhost.Attach(&m)
+	ctx := t.Context()
+	_ = m.SetTTL(ctx, "amy", 10, time.Minute)
+	_ = m.Set(ctx, "ben", 5)
+	_, expires, _ := m.GetWithExpiry("amy")
+	before := len(h.Log)
+	move := func(n int) error {
+		return m.Edit(ctx, func(e *model.MapEdit[int]) error {
+			from, _ := e.Get("amy")
+			to, _ := e.Get("ben")
+			_ = e.Set("amy", from-n)
+			if left, ok := e.Get("amy"); !ok || left < 0 {
+				return errNegative
+			}
+			return e.Set("ben", to+n)
+		})
+	}
+	if err := move(11); !errors.Is(err, errNegative) || len(h.Log) != before {
+		t.Errorf("Edit that fails = %v with %d writes, want errNegative with 0", err, len(h.Log)-before)
+	}
+	if err := move(3); err != nil || !maps.Equal(maps.Collect(m.All()), map[string]int{"amy": 7, "ben": 8}) {
+		t.Errorf("after moving 3: map = %v, error %v; want amy=7 and ben=8", maps.Collect(m.All()), err)
+	}
+	if _, now, _ := m.GetWithExpiry("amy"); !now.Equal(expires) {
+		t.Errorf("expiry after Edit = %v, want the original %v", now, expires)
+	}
+	if _, now, _ := m.GetWithExpiry("ben"); !now.IsZero() {
+		t.Errorf("expiry of a permanent key after Edit = %v, want none", now)
+	}
+	before = len(h.Log)
+	if err := move(0); err != nil || len(h.Log) != before {
+		t.Errorf("Edit with unchanged values = %v with %d writes, want nil with 0", err, len(h.Log)-before)
+	}
+	err := m.Edit(ctx, func(e *model.MapEdit[int]) error {
+		e.Delete("ben")
+		e.Delete("nobody")
+		if _, ok := e.Get("ben"); ok {
+			t.Error("Get finds a key that was deleted in the same edit")
+		}
+		return e.SetTTL("amy", 7, 0)
+	})
+	if _, ok := m.Get("ben"); err != nil || ok || len(h.Log) != before+2 {
+		t.Errorf("Edit = %v, ben exists: %v, %d writes; want nil, false, 2", err, ok, len(h.Log)-before)
+	}
+	if _, now, ok := m.GetWithExpiry("amy"); !ok || !now.IsZero() {
+		t.Errorf("expiry after SetTTL with 0 = %v, want none", now)
+	}
+	if err := m.TryEdit(ctx, func(e *model.MapEdit[int]) error { return e.Set("cat", 1) }); err != nil || h.Waits {
+		t.Errorf("TryEdit = %v with wait %v, want nil with false", err, h.Waits)
+	}
+}
+
+// The updates of one Edit share a timestamp, and GetAll reads them together.
+func TestEditIsAtomic(t *testing.T) {
+	t.Parallel()
+	var m model.Map[int]
+	if got := m.GetAll("a"); len(got) > 0 {
+		t.Errorf("GetAll on a detached map = %v, want nothing", got)
+	}
+	h := testhost.Attach(&m)
+	ctx := t.Context()
+	_ = m.Set(ctx, "same", 0)
+	set := func(value int) error {
+		return m.Edit(ctx, func(e *model.MapEdit[int]) error {
+			return errors.Join(e.Set("same", 0), e.Set("a", value), e.Set("b", value), e.Set("c", value))
+		})
+	}
+	must(t, set(1), set(2))
+	first, second := h.Log[1:4], h.Log[4:]
+	for _, step := range [][]*model.Update{first, second} {
+		if len(step) != 3 || step[1].Time != step[0].Time || step[2].Time != step[0].Time {
+			t.Errorf("Edit wrote %+v, want 3 updates with one timestamp", step)
+		}
+	}
+	if first[0].Time >= second[0].Time {
+		t.Error("the second Edit is not later than the first")
+	}
+	if got := m.GetAll("b", "nobody", "a", "a"); !maps.Equal(got, map[string]int{"a": 2, "b": 2}) {
+		t.Errorf("GetAll = %v, want a=2 and b=2", got)
+	}
+}
+
+// Of several concurrent calls to Create or CompareAndSet, exactly one succeeds.
+func TestCreateAndCompareAndSet(t *testing.T) {
+	t.Parallel()
+	var m model.Map[string]
+	testhost.Attach(&m)
+	race := func(write func(context.Context, string) error, lost error) (won string) {
+		var wg sync.WaitGroup
+		var winner atomic.Pointer[string]
+		for _, name := range []string{"a", "b", "c", "d"} {
+			wg.Go(func() {
+				if err := write(t.Context(), name); err == nil && !winner.CompareAndSwap(nil, &name) || err != nil && !errors.Is(err, lost) {
+					t.Errorf("%s: %v", name, err)
+				}
+			})
+		}
+		wg.Wait()
+		return *winner.Load()
+	}
+	first := race(func(ctx context.Context, name string) error { return m.Create(ctx, "k", name) }, model.ErrExists)
+	if got, _ := m.Get("k"); got != first {
+		t.Errorf("Get = %q, want the value of the winner %q", got, first)
+	}
+	second := race(func(ctx context.Context, name string) error { return m.CompareAndSet(ctx, "k", first, name+name) }, model.ErrChanged)
+	if got, _ := m.Get("k"); got != second+second {
+		t.Errorf("Get = %q, want the value of the winner %q", got, second)
+	}
+	if err := m.CompareAndSet(t.Context(), "none", "", ""); !errors.Is(err, model.ErrChanged) {
+		t.Errorf("CompareAndSet of a missing key = %v, want ErrChanged", err)
+	}
+	if err := new(model.Map[string]).CompareAndSet(t.Context(), "k", "", ""); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("write to a detached map = %v, want ErrDetached", err)
+	}
+}
+
+// A conditional write takes effect only if its condition accepts the current value.
+func TestWriteIf(t *testing.T) {
+	t.Parallel()
+	var m model.Map[string]
+	errNo := errors.New("no")
+	want := func(value string, exists bool) func(string, bool) error {
+		return func(old string, ok bool) error {
+			if old != value || ok != exists {
+				return errNo
+			}
+			return nil
+		}
+	}
+	if err := m.SetIf(t.Context(), "k", "v", 0, want("", false)); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("SetIf: %v, want ErrDetached", err)
+	}
+	if err := m.DeleteIf(t.Context(), "k", want("", false)); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("DeleteIf: %v, want ErrDetached", err)
+	}
+	h := testhost.Attach(&m)
+	set := func(value string, ttl time.Duration, f func(string, bool) error) func() error {
+		return func() error { return m.SetIf(t.Context(), "k", value, ttl, f) }
+	}
+	del := func(f func(string, bool) error) func() error {
+		return func() error { return m.DeleteIf(t.Context(), "k", f) }
+	}
+	for i, tt := range []struct {
+		do      func() error
+		err     error
+		written int // total number of updates so far
+		value   string
+	}{
+		{set("1", 0, want("0", true)), errNo, 0, ""},
+		{del(want("0", true)), errNo, 0, ""},
+		{del(want("", false)), nil, 0, ""},
+		{set("1", 0, want("", false)), nil, 1, "1"},
+		{set("2", 0, want("", false)), errNo, 1, "1"},
+		{set("2", time.Second, want("1", true)), nil, 2, "2"},
+		{del(want("1", true)), errNo, 2, "2"},
+		{del(want("2", true)), nil, 3, ""},
+		{set("3", time.Second, want("", false)), nil, 4, "3"},
+	} {
+		err := tt.do()
+		if value, _ := m.Get("k"); !errors.Is(err, tt.err) || len(h.Log) != tt.written || value != tt.value {
+			t.Errorf("step %d: %v, %d updates, value %q; want %v, %d, %q", i, err, len(h.Log), value, tt.err, tt.written, tt.value)
+		}
+	}
+	h.Expire(5000)
+	if err := set("4", 0, want("", false))(); err != nil {
+		t.Errorf("SetIf on an expired key = %v, want nil", err)
+	}
+	if err := set("5", -1, want("4", true))(); err == nil || len(h.Log) != 5 {
+		t.Errorf("SetIf with a negative TTL = %v with %d updates in all, want an error with 5", err, len(h.Log))
+	}
+}
+
+// mapContents formats the contents of m, and checks that All, Get, and Len agree.
+func mapContents(t *testing.T, m *model.Map[string]) string {
+	t.Helper()
+	var all []string
+	for key, value := range m.All() {
+		all = append(all, key+"="+value)
+		if v, ok := m.Get(key); !ok || v != value {
+			t.Errorf("All has %s=%s, Get %q, %v", key, value, v, ok)
+		}
+	}
+	if m.Len() != len(all) {
+		t.Errorf("Len is %d, All has %v", m.Len(), all)
+	}
+	return strings.Join(all, " ")
+}
+
+// Times are in milliseconds after the first write.
+func TestMapExpiry(t *testing.T) {
+	t.Parallel()
+	ctx := context.Background()
+	var m model.Map[string]
+	h := testhost.Attach(&m)
+	ttl := func(key string, ms int) {
+		t.Helper()
+		must(t, m.SetTTL(ctx, key, "ttl", time.Duration(ms)*time.Millisecond))
+	}
+	for _, step := range []struct {
+		name string
+		do   func()
+		want string
+	}{
+		{"set", func() { ttl("a", 10); ttl("b", 20); ttl("c", 30); _ = m.Set(ctx, "d", "v") }, "a=ttl b=ttl c=ttl d=v"},
+		{"too early", func() { h.Expire(9) }, "a=ttl b=ttl c=ttl d=v"},
+		{"one", func() { h.Expire(11) }, "b=ttl c=ttl d=v"},
+		{"prefix", func() {
+			for key := range m.Prefix("a") {
+				t.Errorf("Prefix has %q", key)
+			}
+		}, "b=ttl c=ttl d=v"},
+		{"delete one key and make another permanent", func() { _ = m.Delete(ctx, "b"); _ = m.Set(ctx, "c", "v") }, "c=v d=v"},
+		{"nothing is left to expire", func() { h.Expire(1000) }, "c=v d=v"},
+		{"receive a write older than an expired one", func() { h.Receive(update("0", 1, 1, "a", "old")) }, "c=v d=v"},
+		{"deleting an expired key writes nothing", func() {
+			before := len(h.Log)
+			if err := m.Delete(ctx, "a"); err != nil || len(h.Log) != before {
+				t.Errorf("Delete = %v with %d updates, want nil with 0", err, len(h.Log)-before)
+			}
+		}, "c=v d=v"},
+		{"set again", func() { ttl("a", 2000) }, "a=ttl c=v d=v"},
+		{"Update removes the expiry", func() {
+			_ = m.Update(ctx, "a", func(old string, ok bool) string { return fmt.Sprint(old, "+") })
+			h.Expire(3000)
+		}, "a=ttl+ c=v d=v"},
+	} {
+		step.do()
+		if got := mapContents(t, &m); got != step.want {
+			t.Fatalf("%s: got %q, want %q", step.name, got, step.want)
+		}
+	}
+}
+
+func TestMapExpiryTimes(t *testing.T) {
+	t.Parallel()
+	ctx := context.Background()
+	var m model.Map[string]
+	if err := m.SetTTL(ctx, "k", "v", time.Second); !errors.Is(err, model.ErrDetached) {
+		t.Errorf("write to a detached map = %v, want ErrDetached", err)
+	}
+	h := testhost.Attach(&m)
+	for _, ttl := range []time.Duration{0, -1} {
+		if err := m.SetTTL(ctx, "k", "v", ttl); err == nil || !strings.Contains(err.Error(), "TTL") || len(h.Log) > 0 {
+			t.Errorf("SetTTL with TTL %v = %v, want a TTL error and no write", ttl, err)
+		}
+	}
+	_ = m.SetTTL(ctx, "k", "v", 90*time.Second)
+	u := h.Log[0]
+	v, at, ok := m.GetWithExpiry("k")
+	if v != "v" || !ok || !at.Equal(u.Time.Time().Add(90*time.Second)) {
+		t.Errorf("written at %v: GetWithExpiry = %q, %v, %v; want v, true, 90s later", u.Time, v, ok, at)
+	}
+	_ = m.SetTTL(ctx, "l", "v", 1)
+	if u := h.Log[1]; u.Expires != u.Time+1<<16 { // written in the same millisecond as k
+		t.Errorf("TTL of 1ns: written at %v, expires at %v, want 1ms later", u.Time, u.Expires)
+	} else if _, at, _ := m.GetWithExpiry("l"); !at.Equal(u.Time.Time().Add(2 * time.Millisecond)) {
+		t.Errorf("update expires at %v: GetWithExpiry reports %v, want the next whole millisecond", u.Expires, at)
+	}
+	_ = m.Set(ctx, "k", "v")
+	if _, at, ok := m.GetWithExpiry("k"); !ok || !at.IsZero() {
+		t.Errorf("GetWithExpiry without a TTL = %v, %v; want true and the zero time", ok, at)
+	}
+	if v, at, ok := m.GetWithExpiry("absent"); v != "" || !at.IsZero() || ok {
+		t.Errorf("GetWithExpiry of a missing key = %q, %v, %v; want zero values", v, at, ok)
+	}
+}
+
+func TestFrom(t *testing.T) {
+	t.Parallel()
+	var m model.Map[string]
+	for range m.From("", "") {
+		t.Error("a detached map has keys")
+	}
+	testhost.Attach(&m)
+	want := map[string]string{"": "empty"}
+	for i := range 3000 {
+		want[fmt.Sprint(i)] = fmt.Sprint("v", i)
+	}
+	for key, value := range want {
+		_ = m.Set(t.Context(), key, value)
+	}
+	for i := range 1000 { // leave tombstones between the live keys
+		key := fmt.Sprint(1000 + i)
+		_ = m.Delete(t.Context(), key)
+		delete(want, key)
+	}
+	for _, tt := range []struct{ prefix, from string }{{"", ""}, {"", "2"}, {"1", ""}, {"1", "12"}, {"1", "2"}, {"2", "1"}, {"x", ""}, {"", "x"}} {
+		var keys, got []string
+		for key := range want {
+			if strings.HasPrefix(key, tt.prefix) && key >= tt.from {
+				keys = append(keys, key)
+			}
+		}
+		for key, value := range m.From(tt.prefix, tt.from) {
+			if got = append(got, key); value != want[key] {
+				t.Errorf("From yields the wrong value for %s: %s", key, value)
+			}
+		}
+		if slices.Sort(keys); !slices.Equal(got, keys) {
+			t.Errorf("From(%q, %q): %d keys, want %d", tt.prefix, tt.from, len(got), len(keys))
+		}
+	}
+	for key := range m.From("", "5") {
+		if _ = m.Delete(t.Context(), key); key != "5" {
+			break
+		}
+	}
+}
+
+// Map must stay comparable, because programs may use it within a map key.
+var _ map[model.Map[int]]bool

@@ -3,17 +3,18 @@ package tests
 import (
 	"context"
 	"errors"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
-
+	"fmt"
 	"maps"
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
@@ -183,4 +184,322 @@ func TestTextConcurrentReads(t *testing.T) {
 	}
 	close(done)
 	readers.Wait()
+}
+
+// releasedRewrite is the length of a path beyond which release 81a32fe rewrites the elements around
+// an insert.
+const releasedRewrite = 512
+
+// editor is one node's view of a Text or List named "s" whose elements are runes.
+type editor struct {
+	*testhost.Host
+	read    func() []rune
+	replace func(at, n int, elems ...rune) error
+	move    func(from, to int) error // nil for Text, whose Move inserts a copy
+	tend    func() error
+	written []*model.Update
+	heard   map[*editor]int // how many updates of each other editor have arrived
+}
+
+var editorKinds = map[string]func() *editor{
+	"text": func() *editor {
+		m := new(model.Text)
+		return &editor{
+			Host:    testhost.Attach(m),
+			read:    func() []rune { return []rune(m.Get("s")) },
+			replace: func(at, n int, elems ...rune) error { return m.Replace(ctx, "s", at, n, string(elems)) },
+			tend:    func() error { return m.Tend(ctx) },
+		}
+	},
+	"list": func() *editor {
+		m := new(model.List[rune])
+		return &editor{
+			Host:    testhost.Attach(m),
+			read:    func() []rune { return listOf(m, "s") },
+			replace: func(at, n int, elems ...rune) error { return m.Replace(ctx, "s", at, n, elems...) },
+			move:    func(from, to int) error { return m.Move(ctx, "s", from, to) },
+			tend:    func() error { return m.Tend(ctx) },
+		}
+	},
+}
+
+// editorGroup is several editors of one sequence.
+type editorGroup struct {
+	t       *testing.T
+	editors []*editor
+	last    rune // the element that was created last
+}
+
+func newEditorGroup(t *testing.T, kind string, size int) *editorGroup {
+	g := &editorGroup{t: t, last: 0x10000}
+	for i := range size {
+		e := editorKinds[kind]()
+		e.Replica.Node, e.heard = string(rune('a'+i)), map[*editor]int{}
+		g.editors = append(g.editors, e)
+	}
+	return g
+}
+
+// fresh returns n elements that differ from all earlier ones.
+func (g *editorGroup) fresh(n int) []rune {
+	elems := make([]rune, n)
+	for i := range elems {
+		g.last++
+		elems[i] = g.last
+	}
+	return elems
+}
+
+// commit fails the test if a write of e failed, and otherwise queues its updates for the others.
+func (g *editorGroup) commit(e *editor, err error) {
+	g.t.Helper()
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	e.written = append(e.written, e.Log[len(e.Log)-(int(e.Version)-len(e.written)):]...)
+}
+
+// pull delivers the next n updates of another editor, and any that are joined to the last one.
+func (e *editor) pull(from *editor, n int) {
+	all, i := from.written, e.heard[from]
+	for ; from != e && i < len(all) && (n > 0 || i > 0 && all[i].Time == all[i-1].Time); i, n = i+1, n-1 {
+		e.Receive(all[i])
+	}
+	e.heard[from] = i
+}
+
+// sync delivers all updates to all editors.
+func (g *editorGroup) sync() {
+	for _, e := range g.editors {
+		for _, from := range g.editors {
+			e.pull(from, len(from.written))
+		}
+	}
+}
+
+// converge delivers all updates and returns the sequence, which must be the same on all editors.
+func (g *editorGroup) converge() []rune {
+	g.t.Helper()
+	g.sync()
+	want := g.editors[0].read()
+	for _, e := range g.editors[1:] {
+		if got := e.read(); !slices.Equal(got, want) {
+			g.t.Fatalf("%v has %x, and a has %x", e.Replica, got, want)
+		}
+	}
+	return want
+}
+
+// nest fills an empty sequence with n pairs, each inside the previous one. The editors take turns.
+func (g *editorGroup) nest(n int) {
+	for i := range n {
+		e := g.editors[i%len(g.editors)]
+		g.commit(e, e.replace(i, 0, g.fresh(2)...))
+		g.sync()
+	}
+}
+
+// longestKey returns the length of the longest key that was written.
+func (g *editorGroup) longestKey() (n int) {
+	for _, e := range g.editors {
+		for _, u := range e.written {
+			n = max(n, len(u.Key))
+		}
+	}
+	return n
+}
+
+// Several nodes edit deeply nested positions and receive each other's updates in any order. No node
+// ever shows an element twice, and in the end each element is there unless it was removed.
+func TestConcurrentEditsKeepEachElementOnce(t *testing.T) {
+	t.Parallel()
+	for kind := range editorKinds {
+		for seed := *lawSeed; seed < *lawSeed+uint64(max(*lawCases/10, 10)); seed++ {
+			t.Run(fmt.Sprintf("%s/seed=%d", kind, seed), func(t *testing.T) { editConcurrently(t, kind, seed) })
+		}
+	}
+}
+
+func editConcurrently(t *testing.T, kind string, seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 7))
+	g := newEditorGroup(t, kind, 3)
+	first := g.last + 1
+	g.nest([]int{58, 120}[seed%2]) // just beyond releasedRewrite, or far beyond it
+	if n := g.longestKey(); n <= releasedRewrite {
+		t.Fatalf("the longest key has only %d bytes", n)
+	}
+	removed, moved, cursors := map[rune]bool{}, map[rune]bool{}, map[*editor]int{}
+	for range 200 {
+		e := g.editors[rng.IntN(len(g.editors))]
+		want := e.read()
+		nearMiddle := func() int { return min(max(len(want)/2+rng.IntN(21)-10, 0), len(want)-1) }
+		at := nearMiddle()
+		switch k := rng.IntN(12); {
+		case k < 3:
+			e.pull(g.editors[rng.IntN(len(g.editors))], rng.IntN(20))
+			want = e.read()
+		case k == 3:
+			g.commit(e, e.tend())
+		case k < 6 && e.move != nil:
+			to, elem := nearMiddle(), want[at]
+			g.commit(e, e.move(at, to))
+			moved[elem] = true
+			want = slices.Insert(slices.Delete(want, at, at+1), to, elem)
+		default:
+			n, added := rng.IntN(min(4, len(want)-at)), g.fresh(rng.IntN(4))
+			if rng.IntN(2) == 0 { // keep typing
+				at, n = min(cursors[e], len(want)), 0
+			}
+			g.commit(e, e.replace(at, n, added...))
+			for _, elem := range want[at : at+n] {
+				removed[elem] = true
+			}
+			want, cursors[e] = slices.Replace(want, at, at+n, added...), at+len(added)
+		}
+		if got := e.read(); !slices.Equal(got, want) {
+			t.Fatalf("after its own write, %v has %x, want %x", e.Replica, got, want)
+		}
+		if slices.Sort(want); len(slices.Compact(want)) < len(want) {
+			t.Fatalf("%v shows an element twice: %x", e.Replica, e.read())
+		}
+	}
+	count := map[rune]int{}
+	for _, elem := range g.converge() {
+		count[elem]++
+	}
+	for elem := first; elem <= g.last; elem++ {
+		// An element that was both moved and removed may stay, because a concurrent move wins.
+		if n := count[elem]; n > 1 || n == 0 && !removed[elem] || n == 1 && removed[elem] && !moved[elem] {
+			t.Errorf("element %x appears %d times; removed: %v, moved: %v", elem, n, removed[elem], moved[elem])
+		}
+	}
+}
+
+// Words that nodes type at one deep position stay whole, whether typed forward or backward.
+func TestDeepTypingStaysTogether(t *testing.T) {
+	t.Parallel()
+	for at := 68; at <= 77; at++ {
+		for _, backward := range []bool{false, true} {
+			g := newEditorGroup(t, "text", 3)
+			g.nest(70)
+			g.commit(g.editors[0], g.editors[0].replace(75, 60)) // leaves a deep element next to a shallow one
+			before, words := g.converge(), []string{"red", "GREEN", "12345"}
+			for i, word := range words {
+				e := g.editors[i]
+				for j := range word {
+					if backward {
+						g.commit(e, e.replace(at, 0, rune(word[len(word)-1-j])))
+					} else {
+						g.commit(e, e.replace(at+j, 0, rune(word[j])))
+					}
+				}
+			}
+			got := string(g.converge())
+			rest := got
+			for _, word := range words {
+				rest = strings.Replace(rest, word, "", 1)
+			}
+			if rest != string(before) {
+				t.Errorf("at %d, backward %v: got %q, want %q added to %q", at, backward, got, words, string(before))
+			}
+		}
+	}
+}
+
+// An insert writes one update, however deep it is, and adds at most one level to the keys.
+func TestKeysOfRepeatedInserts(t *testing.T) {
+	t.Parallel()
+	const inserts, level = 600, 11 // a level has an element, a side, an author, and a version
+	for _, tt := range []struct {
+		name   string
+		at     func(length int) int
+		maxKey int
+	}{
+		{"forward", func(n int) int { return max(n-3, 0) }, 6 * level},
+		{"backward", func(n int) int { return min(n, 3) }, 6 * level},
+		{"in the middle", func(n int) int { return n / 2 }, inserts * level},
+	} {
+		for _, turn := range []int{1, 7, inserts} { // the number of inserts before the other node's turn
+			g := newEditorGroup(t, "text", 2)
+			var want []rune
+			for i := range inserts {
+				e, at, elem := g.editors[i/turn%2], tt.at(i), g.fresh(1)
+				g.commit(e, e.replace(at, 0, elem...))
+				g.sync()
+				want = slices.Insert(want, at, elem...)
+			}
+			if got := g.converge(); !slices.Equal(got, want) {
+				t.Errorf("%s, in turns of %d: got %x, want %x", tt.name, turn, got, want)
+			}
+			if updates, key := len(g.editors[0].Log), g.longestKey(); updates != inserts || key > tt.maxKey {
+				t.Errorf("%s, in turns of %d: %d updates with keys of up to %d bytes, want %d and at most %d",
+					tt.name, turn, updates, key, inserts, tt.maxKey)
+			}
+		}
+	}
+}
+
+// The keys of a short list do not keep growing while its elements are moved or replaced.
+func TestKeysStayShortInALongHistory(t *testing.T) {
+	t.Parallel()
+	const size = 10
+	for name, edit := range map[string]func(g *editorGroup, e *editor, from, to int) error{
+		"move": func(_ *editorGroup, e *editor, from, to int) error { return e.move(from, to) },
+		"remove and insert": func(g *editorGroup, e *editor, from, to int) error {
+			return errors.Join(e.replace(from, 1), e.replace(to, 0, g.fresh(1)...))
+		},
+	} {
+		for _, writers := range []int{1, 2} {
+			rng := rand.New(rand.NewPCG(1, 8))
+			g := newEditorGroup(t, "list", writers)
+			g.commit(g.editors[0], g.editors[0].replace(0, 0, g.fresh(size)...))
+			for range 4000 {
+				g.sync()
+				e := g.editors[rng.IntN(writers)]
+				g.commit(e, edit(g, e, 1+rng.IntN(size-2), 1+rng.IntN(size-2))) // both ends stay
+			}
+			if n := g.longestKey(); n > releasedRewrite {
+				t.Errorf("%s, %d writers: the longest key has %d bytes, want at most %d", name, writers, n, releasedRewrite)
+			}
+		}
+	}
+}
+
+// At the limit of nesting, an insert or move fails and changes nothing. Other edits still work.
+func TestTooDeep(t *testing.T) {
+	t.Parallel()
+	for kind := range editorKinds {
+		g := newEditorGroup(t, kind, 2)
+		a, b := g.editors[0], g.editors[1]
+		g.commit(b, b.replace(0, 0, '(', ')'))
+		deep := *b.written[0] // the same pair, as if it were inside 16,000 others
+		deep.Key = slices.Concat(deep.Key, []byte(strings.Repeat("\x00\x01\x00\x81", 16_000)))
+		a.Receive(&deep)
+
+		at := 1
+		for ; at < 1000 && a.replace(at, 0, '(', ')') == nil; at++ {
+		}
+		before, updates := a.read(), len(a.Log)
+		failed := map[string]error{"insert": a.replace(at, 0, 'x'), "replace": a.replace(at, 1, 'x')}
+		if m, ok := a.Model.(*model.Text); ok {
+			failed["move"] = m.Move(ctx, "s", 0, 1, at-1)
+		} else {
+			failed["move"] = a.move(0, at-1)
+		}
+		for name, err := range failed {
+			if !errors.Is(err, model.ErrTooDeep) || !strings.Contains(err.Error(), fmt.Sprintf(`index %d of "s"`, at)) {
+				t.Errorf("%s: %s at %d returned %v, want ErrTooDeep with the index", kind, name, at, err)
+			}
+		}
+		if got := a.read(); !slices.Equal(got, before) || len(a.Log) != updates {
+			t.Errorf("%s: failed writes issued %d updates and left %q", kind, len(a.Log)-updates, string(got))
+		}
+
+		if err := a.replace(0, len(before), before...); err != nil {
+			t.Fatalf("%s: replacing everything: %v", kind, err)
+		}
+		if err := a.replace(at, 0, 'x'); err != nil || len(a.Log[len(a.Log)-1].Key) > releasedRewrite {
+			t.Errorf("%s: after everything was replaced, an insert wrote a key of %d bytes: %v", kind, len(a.Log[len(a.Log)-1].Key), err)
+		}
+	}
 }

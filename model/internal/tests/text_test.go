@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model/modeltest"
 )
 
@@ -75,24 +76,6 @@ func TestTextKeepsTheLaws(t *testing.T) {
 		Value: func(m *model.Text) any { return textContents(m) },
 		Cases: *lawCases, Seed: *lawSeed,
 	})
-}
-
-// attachPair attaches two handles to separate nodes, and returns a function that syncs them.
-func attachPair(a, b model.Handle) (sync func()) {
-	hosts := [2]*testhost.Host{testhost.Attach(a), testhost.Attach(b)}
-	hosts[1].Replica.Node = "b"
-	heard := [2]int{}
-	return func() {
-		logs := [2][]*model.Update{hosts[0].Log, hosts[1].Log}
-		for i, h := range hosts {
-			for _, u := range logs[1-i][heard[i]:] {
-				if u.Replica != h.Replica {
-					h.Receive(u)
-				}
-			}
-		}
-		heard = [2]int{len(hosts[1].Log), len(hosts[0].Log)}
-	}
 }
 
 // textPair returns two replicas of the same text.
@@ -256,6 +239,43 @@ func TestTextCursor(t *testing.T) {
 	for _, text := range []string{`"!"`, `"AA"`, `"gQ"`, `7`} {
 		if err := json.Unmarshal([]byte(text), &sent); err == nil {
 			t.Errorf("Unmarshal(%s) succeeded, want an error", text)
+		}
+	}
+}
+
+// Applying the edits that a watch reports reproduces the texts, even if both nodes write several
+// times between batches.
+func TestTextWatch(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		a, b, sync := textPair(t, "what was there")
+		mine, batches := map[string][]rune{}, 0
+		for c := range a.Watch(t.Context(), model.WatchConfig{State: true}) {
+			mine[c.Text] = slices.Replace(mine[c.Text], c.At, c.At+c.Removed, []rune(c.Added)...)
+			if c.More {
+				continue
+			}
+			if batches++; batches > 10 {
+				continue
+			}
+			for range 1 + rng.IntN(5) {
+				for _, m := range []*model.Text{a, b} {
+					if err := editText(rng, m); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			sync()
+		}
+		got := map[string]string{}
+		for name, text := range mine {
+			if len(text) > 0 {
+				got[name] = string(text)
+			}
+		}
+		if want := maps.Collect(a.All()); !maps.Equal(got, want) {
+			t.Fatalf("seed %d: the edits of %d batches produce %q, want %q", seed, batches, got, want)
 		}
 	}
 }

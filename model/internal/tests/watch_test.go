@@ -2,16 +2,20 @@ package tests
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
+	"iter"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/testhost"
 )
 
 // formatChange formats c as "k: old → new", with a trailing comma if c.More is set.
@@ -201,61 +205,207 @@ func TestWatchEnds(t *testing.T) {
 	}
 }
 
-func TestUpdate(t *testing.T) {
+// A watch reports an expiry once, and only for a value that it has reported.
+func TestWatchExpiry(t *testing.T) {
 	t.Parallel()
-	var m model.Map[any]
+	ctx := context.Background()
+	var m model.Map[string]
 	h := testhost.Attach(&m)
-	ctx := t.Context()
-	next := func(old any, ok bool) any {
-		n, _ := old.(int64)
-		if ok != (n > 0) {
-			t.Errorf("old value %v, %v", old, ok)
+	ttl := func(key string, ms int) {
+		_ = m.SetTTL(ctx, key, "ttl", time.Duration(ms)*time.Millisecond)
+	}
+	ttl("a", 10)
+	ttl("gone", 5)
+	h.Expire(7)
+	steps := []func(){
+		func() { h.Expire(20) },
+		func() { ttl("b", 100); h.Expire(200); ttl("c", 300) }, // b expires before it is reported
+		func() { _ = m.Set(ctx, "c", "stays"); h.Expire(500) },
+		func() { ttl("a", 600); ttl("d", 600) },
+		func() { h.Expire(700); _ = m.Set(ctx, "a", "new") },
+	}
+	var got []string
+	for c := range m.Watch(ctx, model.WatchConfig{State: true}) {
+		got = append(got, formatChange(c))
+		if c.Deleted && c.Time != 0 {
+			t.Errorf("expiry of %s has time %v, want 0", c.Key, c.Time)
 		}
-		return n + 1
+		for !c.More && len(steps) > 0 {
+			steps[0]()
+			steps = steps[1:]
+			break
+		}
 	}
-	for range 3 {
-		must(t, m.Update(ctx, "k", next))
-	}
-	written := len(h.Log)
-	if err := m.Update(ctx, "k", func(any, bool) any { return func() {} }); err == nil || !strings.Contains(err.Error(), `"k"`) {
-		t.Errorf("Update to a func: %v, want an error that names the key", err)
-	}
-	if v, ok := m.Get("k"); v != int64(3) || !ok || len(h.Log) != written {
-		t.Errorf("Get = %v, %v after %d writes, want 3 after 3", v, ok, len(h.Log))
-	}
-	_ = m.Delete(ctx, "k")
-	must(t, m.Update(ctx, "k", next))
-	h.Receive(update("z", 1, clock.TimestampOf(h.HLC.Last().Time())+1000, "k", "\xc1"))
-	written = len(h.Log)
-	if err := m.Update(ctx, "k", next); !errors.Is(err, model.ErrUndecodable) || len(h.Log) != written {
-		t.Errorf("Update of an undecodable value = %v with %d writes, want ErrUndecodable with 0", err, len(h.Log)-written)
-	}
-	_ = m.Delete(ctx, "k")
-	h.Err = errors.New("full")
-	if err := m.Update(ctx, "k", func(old any, ok bool) any { return old }); !errors.Is(err, h.Err) {
-		t.Errorf("Update: %v, want the host's error", err)
-	}
-	if err := new(model.Map[any]).Update(ctx, "k", next); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("Update: %v, want ErrDetached", err)
+	want := []string{"a: → ttl", "a: ttl →", "c: → ttl", "c: ttl → stays", "a: → ttl,", "d: → ttl", "d: ttl →,", "a: ttl → new"}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got\n%q\nwant\n%q", got, want)
 	}
 }
 
-func TestTrySet(t *testing.T) {
+// A watch reads a large initial state page by page, while keys before and after its position are
+// written. Each batch must still end in a state that the map had, and Old must be the value last
+// reported.
+func TestWatchLargeState(t *testing.T) {
 	t.Parallel()
-	var m model.Map[int]
-	if err := m.TrySet(t.Context(), "k", 1); !errors.Is(err, model.ErrDetached) {
-		t.Errorf("TrySet: %v, want ErrDetached", err)
-	}
-	h := testhost.Attach(&m)
-	for _, tt := range []struct {
-		set  func(context.Context, string, int) error
-		wait bool
-	}{{m.TrySet, false}, {m.Set, true}} {
-		if err := tt.set(t.Context(), "k", 1); err != nil || h.Waits != tt.wait {
-			t.Errorf("error %v, wait %v, want %v", err, h.Waits, tt.wait)
+	const prefix, keys = "k1", 3000
+	hash := func(key, value string) uint64 { return xxh3.HashString(key + "=" + value) }
+	for seed := range uint64(4) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		var m model.Map[string]
+		h := testhost.Attach(&m)
+		var now uint64                     // combined hash of the entries with the prefix
+		states := map[uint64]bool{0: true} // every value that now has had
+		write := func(n int) {
+			for range n {
+				key, value := fmt.Sprint("k", rng.IntN(keys)), fmt.Sprint(rng.Int64())
+				old, was := m.Get(key)
+				is := rng.IntN(3) > 0
+				if is {
+					_ = m.Set(t.Context(), key, value)
+				} else {
+					_ = m.Delete(t.Context(), key)
+				}
+				if !strings.HasPrefix(key, prefix) {
+					continue
+				}
+				if was {
+					now ^= hash(key, old)
+				}
+				if is {
+					now ^= hash(key, value)
+				}
+				states[now] = true
+			}
+		}
+		write(2 * keys)
+		shown := map[string]string{}
+		var sum uint64 // combined hash of the reported entries
+		changes, batches := 0, 0
+		for c := range m.Watch(t.Context(), model.WatchConfig{State: true, Prefix: prefix}) {
+			old, was := shown[c.Key]
+			if was != c.Existed || old != c.Old {
+				t.Fatalf("seed %d: got %+v, want Old %q and Existed %v", seed, c, old, was)
+			}
+			if was {
+				sum ^= hash(c.Key, old)
+			}
+			if delete(shown, c.Key); !c.Deleted {
+				shown[c.Key] = c.Value
+				sum ^= hash(c.Key, c.Value)
+			}
+			if !c.More {
+				if batches++; !states[sum] {
+					t.Fatalf("seed %d: after %d changes, the watch reports a state that the map never had", seed, changes)
+				}
+			}
+			if changes++; changes < keys {
+				write(rng.IntN(4))
+			}
+			if n := h.Watches[0].Len(); n > 2*keys {
+				t.Fatalf("seed %d: the watch keeps %d entries of %d keys", seed, n, keys)
+			}
+		}
+		if want := maps.Collect(m.Prefix(prefix)); !maps.Equal(shown, want) || batches < 3 {
+			t.Errorf("seed %d: the watch ends with %d keys, want %d; got %d batches, want at least 3", seed, len(shown), len(want), batches)
 		}
 	}
-	if !maps.Equal(maps.Collect(m.All()), map[string]int{"k": 1}) {
-		t.Error("nothing was set")
+}
+
+// watchNames returns the name of each change, or "end" for the StateEnd marker. It calls each after
+// every change.
+func watchNames[C any](changes iter.Seq[C], name func(C) (name string, end bool), each func()) (shown []string) {
+	for c := range changes {
+		name, end := name(c)
+		if end {
+			name = fmt.Sprintf("end%s", name) // the marker's name must be empty
+		}
+		shown = append(shown, name)
+		each()
+	}
+	return shown
+}
+
+// The StateEnd marker is sent if and only if it is requested, even if the initial state is empty.
+func TestStateEnd(t *testing.T) {
+	t.Parallel()
+	type watched struct {
+		handle model.Handle
+		write  func(context.Context, string) error
+		watch  func(context.Context, model.WatchConfig, func()) []string
+	}
+	for name, open := range map[string]func() watched{
+		"map": func() watched {
+			var m model.Map[string]
+			return watched{&m, func(ctx context.Context, k string) error { return m.Set(ctx, k, "v") },
+				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
+					return watchNames(m.Watch(ctx, cfg), func(c model.MapChange[string]) (string, bool) { return c.Key, c.StateEnd }, each)
+				}}
+		},
+		"set": func() watched {
+			var m model.Set[string]
+			return watched{&m, func(ctx context.Context, k string) error { return m.Add(ctx, k, "v") },
+				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
+					return watchNames(m.Watch(ctx, cfg), func(c model.SetChange[string]) (string, bool) { return c.Set, c.StateEnd }, each)
+				}}
+		},
+		"register": func() watched {
+			var m model.Register[string]
+			return watched{&m, func(ctx context.Context, k string) error { return m.Set(ctx, k, "v") },
+				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
+					return watchNames(m.Watch(ctx, cfg), func(c model.RegisterChange[string]) (string, bool) { return c.Name, c.StateEnd }, each)
+				}}
+		},
+		"counter": func() watched {
+			var m model.Counter
+			return watched{&m, func(ctx context.Context, k string) error { return m.Add(ctx, k, 1) },
+				func(ctx context.Context, cfg model.WatchConfig, each func()) []string {
+					return watchNames(m.Watch(ctx, cfg), func(c model.CounterChange) (string, bool) { return c.Name, c.StateEnd }, each)
+				}}
+		},
+	} {
+		for _, tt := range []struct {
+			cfg  model.WatchConfig
+			had  []string
+			want []string
+		}{
+			{model.WatchConfig{State: true, StateEnd: true}, nil, []string{"end", "new"}},
+			{model.WatchConfig{State: true, StateEnd: true}, []string{"a", "b"}, []string{"a", "b", "end", "new"}},
+			{model.WatchConfig{State: true, StateEnd: true, Prefix: "n"}, []string{"a"}, []string{"end", "new"}},
+			{model.WatchConfig{State: true}, []string{"a", "b"}, []string{"a", "b", "new"}},
+		} {
+			w := open()
+			testhost.Attach(w.handle)
+			for _, key := range tt.had {
+				if err := w.write(t.Context(), key); err != nil {
+					t.Fatal(err)
+				}
+			}
+			left := len(tt.want) - 1 // changes before the write of "new"
+			got := w.watch(t.Context(), tt.cfg, func() {
+				if left--; left == 0 {
+					if err := w.write(t.Context(), "new"); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("%s with keys %q and %+v: got %q, want %q", name, tt.had, tt.cfg, got, tt.want)
+			}
+		}
+	}
+}
+
+// The initial state of a Presence consists of the present nodes.
+func TestPresenceStateEnd(t *testing.T) {
+	t.Parallel()
+	var m model.Presence[string]
+	h := attachMember(&m)
+	h.Receive(presenceUpdate("b", 1, 1, "x"))
+	for prefix, want := range map[string][]string{"": {"b", "end"}, "c": {"end"}} {
+		cfg := model.WatchConfig{State: true, StateEnd: true, Prefix: prefix}
+		got := watchNames(m.Watch(t.Context(), cfg), func(c model.PresenceChange[string]) (string, bool) { return c.Node, c.StateEnd }, func() {})
+		if !slices.Equal(got, want) {
+			t.Errorf("prefix %q: got %q, want %q", prefix, got, want)
+		}
 	}
 }

@@ -2,6 +2,8 @@ package value
 
 import (
 	"encoding/binary"
+	"fmt"
+	"math"
 	"reflect"
 
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
@@ -88,4 +90,41 @@ func IntegerForms(b []byte) [][]byte {
 		}
 	}
 	return all
+}
+
+// checkRange returns an error if value encodes an integer that shape s cannot represent exactly.
+func (s *shape) checkRange(value []byte) error {
+	if s.kind < reflect.Int || s.kind > reflect.Float64 {
+		return nil
+	}
+	bits, ok := integerBits(value)
+	if !ok {
+		return nil
+	}
+	n, negative := int64(bits), isNegative(value[0], bits)
+	fits := negative == (n < 0)
+	switch s.kind {
+	case reflect.Float32:
+		fits = fits && int64(float32(n)) == n && n != math.MaxInt64
+	case reflect.Float64:
+		fits = fits && int64(float64(n)) == n && n != math.MaxInt64
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		fits = fits && !s.typ.OverflowInt(n)
+	default:
+		fits = !negative && !s.typ.OverflowUint(bits)
+	}
+	if !fits {
+		return rangeError(value[0], bits, s.typ)
+	}
+	return nil
+}
+
+// isNegative reports whether the integer with the given type code and bits is negative.
+func isNegative(code byte, bits uint64) bool { return code != msgpcode.Uint64 && int64(bits) < 0 }
+
+func rangeError(code byte, bits uint64, t reflect.Type) error {
+	if isNegative(code, bits) {
+		return fmt.Errorf("msgpack: %d does not fit in %v", int64(bits), t)
+	}
+	return fmt.Errorf("msgpack: %d does not fit in %v", bits, t)
 }

@@ -225,3 +225,27 @@ func (s *shape) clashes(in *shape) bool {
 	}
 	return false
 }
+
+// childShape returns the shape of the i'th value in an array or map with header h that is decoded
+// into shape s, or nil if it is unknown. A struct field's shape depends on its name, so the caller
+// passes it as field.
+func (s *shape) childShape(h header, i int, field *shape) *shape {
+	switch {
+	case h.isMap && i%2 == 0:
+		return s.key
+	case s.kind == reflect.Struct && h.isMap:
+		return field
+	case s.kind == reflect.Struct && i < len(s.fields):
+		return s.fields[i].shape // as_array
+	}
+	return s.elem
+}
+
+// field returns the shape of the named struct field, or nil if there is none. It tries the i'th
+// field first, because fields are usually stored in order.
+func (s *shape) field(i int, name string) *shape {
+	if i < len(s.fields) && s.fields[i].stored == name {
+		return s.fields[i].shape
+	}
+	return s.names[name]
+}

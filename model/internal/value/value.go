@@ -138,21 +138,6 @@ func sortAndVerify(b []byte, v reflect.Value, s *shape) error {
 	return new(comparer).readsBack(b, v, s)
 }
 
-// sortMaps sorts the entries of the maps in b, the encoding of a value with shape s.
-func sortMaps(b []byte, s *shape) {
-	if !s.has.unordered {
-		return
-	}
-	if s.has.multiValue {
-		// The entries can be found only if each method wrote one value. In an interface, sorting would
-		// also move struct fields, which released nodes leave in place for these types.
-		if values, _ := (&scanner{b: b}).all(nil); values != 1 || s.has.interfaces {
-			return
-		}
-	}
-	mapSorter{b: b}.value(0, s)
-}
-
 // decodeValue decodes a value in any form into the variable that v points to, whose shape is s.
 func decodeValue(b []byte, v any, s *shape) (err error) {
 	defer recoverAsError(&err)

@@ -1,0 +1,352 @@
+package model
+
+import (
+	"cmp"
+	"container/heap"
+	"encoding/binary"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+)
+
+// nodeLog holds the events that all incarnations of one node have appended.
+type nodeLog struct {
+	incarnations []*incarnationLog // sorted by epoch; none is empty
+	truncation   *Update           // the latest truncation, or nil
+	cutoff       cutoff            // parsed from truncation
+}
+
+// incarnationLog holds the events that one incarnation appended. Sequence numbers identify an event
+// even after a later incarnation has reissued it.
+type incarnationLog struct {
+	epoch  uint64
+	chunks []logChunk // sorted by sequence number; none is empty
+}
+
+type logEntry struct {
+	seq    uint64
+	update *Update
+}
+
+// An event's key is the epoch of the incarnation that appended it, followed by its sequence number.
+// A truncation's key is the name of the node whose events it deletes.
+
+func eventKey(epoch, seq uint64) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(nil, epoch), seq)
+}
+
+func eventID(u *Update) (epoch, seq uint64) {
+	r := reader{u.Key}
+	return r.readUvarint(), r.readUvarint()
+}
+
+// cutoff is the position, among one node's events, of the last event that a truncation deletes. The
+// zero value precedes all events.
+type cutoff struct {
+	time    clock.Timestamp
+	epoch   uint64
+	version clock.Version
+}
+
+func cutoffAt(u *Update) cutoff { return cutoff{u.Time, u.Replica.Epoch, u.Version} }
+
+func parseCutoff(mark *Update) cutoff {
+	r := reader{mark.Value}
+	return cutoff{clock.Timestamp(r.readUvarint()), r.readUvarint(), clock.Version(r.readUvarint())}
+}
+
+func (c cutoff) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(c.time))
+	b = binary.AppendUvarint(b, c.epoch)
+	return binary.AppendUvarint(b, uint64(c.version))
+}
+
+func (c cutoff) compare(o cutoff) int {
+	return cmp.Or(cmp.Compare(c.time, o.time), cmp.Compare(c.epoch, o.epoch), cmp.Compare(c.version, o.version))
+}
+
+// covers reports whether the event u is at or before c.
+func (c cutoff) covers(u *Update) bool { return cutoffAt(u).compare(c) <= 0 }
+
+// compareTruncations orders two truncations of one node's events by how much they delete.
+func compareTruncations(a, b *Update) int {
+	return cmp.Or(parseCutoff(a).compare(parseCutoff(b)), compareUpdates(a, b))
+}
+
+// node returns the named node's log, or a temporary empty one if it does not exist.
+func (m *Log[T]) node(name string) *nodeLog {
+	if n := m.nodes.Get(name); n != nil {
+		return n
+	}
+	return new(nodeLog)
+}
+
+// ensureNode returns the named node's log, and creates it if necessary.
+func (m *Log[T]) ensureNode(name string) *nodeLog {
+	n := m.nodes.Get(name)
+	if n == nil {
+		n = new(nodeLog)
+		m.nodes.Set(strings.Clone(name), n)
+	}
+	return n
+}
+
+// sortedChunks returns all events, as lists that are each sorted and nonempty.
+func (m *Log[T]) sortedChunks() [][]logEntry {
+	all := make([][]logEntry, 0, m.nodes.Len())
+	for _, n := range m.nodes.All() { // order: mergeEvents sorts the events
+		for _, l := range n.incarnations {
+			for _, c := range l.chunks {
+				all = append(all, c.sorted())
+			}
+		}
+	}
+	return all
+}
+
+// search returns the position at which the incarnation with the given epoch is or would be
+// inserted.
+func (n *nodeLog) search(epoch uint64) (int, bool) {
+	if last := len(n.incarnations) - 1; last >= 0 && n.incarnations[last].epoch == epoch {
+		return last, true
+	}
+	return slices.BinarySearchFunc(n.incarnations, epoch, func(l *incarnationLog, epoch uint64) int { return cmp.Compare(l.epoch, epoch) })
+}
+
+// incarnation returns the log of an incarnation, or a temporary empty one if it does not exist.
+func (n *nodeLog) incarnation(epoch uint64) *incarnationLog {
+	if i, ok := n.search(epoch); ok {
+		return n.incarnations[i]
+	}
+	return new(incarnationLog)
+}
+
+// ensureIncarnation returns the log of an incarnation, and creates it if necessary.
+func (n *nodeLog) ensureIncarnation(epoch uint64) *incarnationLog {
+	i, ok := n.search(epoch)
+	if !ok {
+		n.incarnations = slices.Insert(n.incarnations, i, &incarnationLog{epoch: epoch})
+	}
+	return n.incarnations[i]
+}
+
+// truncate removes the events that n.cutoff covers, and appends them to removed.
+func (n *nodeLog) truncate(removed []*Update) []*Update {
+	n.incarnations = slices.DeleteFunc(n.incarnations, func(l *incarnationLog) bool {
+		removed = l.truncate(n.cutoff, removed)
+		return len(l.chunks) == 0
+	})
+	return removed
+}
+
+// remove removes an event and reports whether it was present.
+func (n *nodeLog) remove(epoch, seq uint64, dot clock.Dot) bool {
+	i, ok := n.search(epoch)
+	if !ok || !n.incarnations[i].remove(seq, dot) {
+		return false
+	}
+	if len(n.incarnations[i].chunks) == 0 {
+		n.incarnations = slices.Delete(n.incarnations, i, i+1)
+	}
+	return true
+}
+
+// logChunkLen is the maximum number of events in a chunk. It bounds the copying for a change in the
+// middle of a log, so that n such changes take O(n) time.
+const logChunkLen = 256
+
+// logChunk holds some events of one incarnation, sorted by sequence number.
+type logChunk struct {
+	// events is only appended to, never modified in place, so readers may keep it.
+	events   []logEntry
+	unsorted bool // timestamps are out of order, because some events were reissued
+}
+
+// newLogChunk returns a chunk that takes ownership of events.
+func newLogChunk(events []logEntry) logChunk {
+	return logChunk{events, !slices.IsSortedFunc(events, compareEntries)}
+}
+
+func compareEntries(a, b logEntry) int { return compareUpdates(a.update, b.update) }
+
+// sorted returns the events in log order.
+func (c logChunk) sorted() []logEntry {
+	if !c.unsorted {
+		return c.events
+	}
+	return slices.SortedFunc(slices.Values(c.events), compareEntries)
+}
+
+// search returns the position at which seq is or would be inserted: event j of chunk i.
+func (l *incarnationLog) search(seq uint64) (i, j int, ok bool) {
+	last := len(l.chunks) - 1
+	if last < 0 {
+		return 0, 0, false
+	}
+	if c := l.chunks[last].events; c[len(c)-1].seq < seq {
+		return last, len(c), false
+	}
+	i, _ = slices.BinarySearchFunc(l.chunks, seq, func(c logChunk, seq uint64) int {
+		return cmp.Compare(c.events[len(c.events)-1].seq, seq)
+	})
+	j, ok = slices.BinarySearchFunc(l.chunks[i].events, seq, func(e logEntry, seq uint64) int { return cmp.Compare(e.seq, seq) })
+	return i, j, ok
+}
+
+// get returns the event with sequence number seq, or nil if there is none.
+func (l *incarnationLog) get(seq uint64) *Update {
+	if i, j, ok := l.search(seq); ok {
+		return l.chunks[i].events[j].update
+	}
+	return nil
+}
+
+// next returns the sequence number for a new event.
+func (l *incarnationLog) next() uint64 {
+	if n := len(l.chunks); n > 0 {
+		last := l.chunks[n-1].events
+		return last[len(last)-1].seq + 1
+	}
+	return 1
+}
+
+// put adds e, unless a later update has the same sequence number. It returns the update that
+// previously had that number, if any.
+func (l *incarnationLog) put(e logEntry) *Update {
+	i, j, ok := l.search(e.seq)
+	if ok {
+		old := l.chunks[i].events[j].update
+		if compareUpdates(e.update, old) > 0 {
+			events := slices.Clone(l.chunks[i].events)
+			events[j] = e
+			l.chunks[i] = newLogChunk(events)
+		}
+		return old
+	}
+	switch {
+	case len(l.chunks) == 0:
+		l.chunks = append(l.chunks, newLogChunk([]logEntry{e}))
+	case j < len(l.chunks[i].events):
+		l.insert(i, j, e)
+	case j < logChunkLen:
+		c := &l.chunks[i]
+		c.unsorted = c.unsorted || compareEntries(c.events[j-1], e) > 0
+		c.events = append(c.events, e)
+	default:
+		l.chunks = append(l.chunks, newLogChunk(append(make([]logEntry, 0, logChunkLen), e)))
+	}
+	return nil
+}
+
+// insert inserts e before event j of chunk i, and splits the chunk if it overflows.
+func (l *incarnationLog) insert(i, j int, e logEntry) {
+	events := slices.Insert(slices.Clone(l.chunks[i].events), j, e)
+	if len(events) <= logChunkLen {
+		l.chunks[i] = newLogChunk(events)
+		return
+	}
+	half := len(events) / 2
+	l.chunks[i] = newLogChunk(slices.Clone(events[:half]))
+	l.chunks = slices.Insert(l.chunks, i+1, newLogChunk(slices.Clone(events[half:])))
+}
+
+// remove removes an event and reports whether it was present.
+func (l *incarnationLog) remove(seq uint64, dot clock.Dot) bool {
+	i, j, ok := l.search(seq)
+	if !ok || l.chunks[i].events[j].update.Dot != dot {
+		return false
+	}
+	if len(l.chunks[i].events) == 1 {
+		l.chunks = slices.Delete(l.chunks, i, i+1)
+	} else {
+		l.chunks[i] = newLogChunk(slices.Delete(slices.Clone(l.chunks[i].events), j, j+1))
+	}
+	return true
+}
+
+// truncate removes the events that the cutoff covers, and appends them to removed.
+func (l *incarnationLog) truncate(to cutoff, removed []*Update) []*Update {
+	var left []logChunk
+	for _, c := range l.chunks {
+		if !c.unsorted && !to.covers(c.events[0].update) {
+			left = append(left, c)
+			continue
+		}
+		kept := make([]logEntry, 0, len(c.events))
+		for _, e := range c.events {
+			if to.covers(e.update) {
+				removed = append(removed, e.update)
+			} else {
+				kept = append(kept, e)
+			}
+		}
+		if len(kept) > 0 {
+			left = append(left, newLogChunk(kept))
+		}
+	}
+	l.chunks = left
+	return removed
+}
+
+// mergeEvents iterates in log order over the events in lists. Each list must be sorted and
+// nonempty.
+func mergeEvents(lists [][]logEntry) iter.Seq[*Update] {
+	return func(yield func(*Update) bool) {
+		h := chainsOf(lists)
+		heap.Init(&h)
+		for len(h) > 0 {
+			if !yield(h[0].events[0].update) {
+				return
+			}
+			if !h[0].advance() {
+				h[0] = h[len(h)-1]
+				h = h[:len(h)-1]
+			}
+			if len(h) > 1 {
+				heap.Fix(&h, 0)
+			}
+		}
+	}
+}
+
+// chain is a series of lists whose concatenation is sorted.
+type chain struct {
+	events []logEntry // remainder of the first list; never empty
+	rest   [][]logEntry
+}
+
+// chainsOf joins adjacent lists into a chain when one ends before the next begins, as the chunks of
+// one incarnation nearly always do.
+func chainsOf(lists [][]logEntry) chainHeap {
+	var all chainHeap
+	for begin, end := 0, 1; end <= len(lists); end++ {
+		if end < len(lists) {
+			if last := lists[end-1]; compareEntries(last[len(last)-1], lists[end][0]) < 0 {
+				continue
+			}
+		}
+		all = append(all, chain{lists[begin], lists[begin+1 : end]})
+		begin = end
+	}
+	return all
+}
+
+// advance moves to the next event and reports whether there is one.
+func (c *chain) advance() bool {
+	c.events = c.events[1:]
+	if len(c.events) == 0 && len(c.rest) > 0 {
+		c.events, c.rest = c.rest[0], c.rest[1:]
+	}
+	return len(c.events) > 0
+}
+
+// chainHeap is a min-heap of chains, ordered by their first events.
+type chainHeap []chain
+
+func (h chainHeap) Len() int           { return len(h) }
+func (h chainHeap) Less(i, j int) bool { return compareEntries(h[i].events[0], h[j].events[0]) < 0 }
+func (h chainHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *chainHeap) Push(any)          {} // unused
+func (h *chainHeap) Pop() any          { return nil }

@@ -1,0 +1,457 @@
+package model
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/model/internal/sequence"
+)
+
+// Cursor is a position between two elements of a [List] or [Text]. Unlike an index, it keeps its
+// place when elements are inserted or removed around it. Elements inserted exactly at the cursor
+// come after it. The zero value is the start of the sequence.
+//
+// A Cursor means the same on every node and stays valid even if its neighbors are removed. It can
+// be compared with ==, stored, and sent to other nodes.
+type Cursor struct{ after sequence.Position }
+
+var errCursor = errors.New("model: invalid cursor: the text was not produced by Cursor.MarshalText")
+
+// MarshalText implements [encoding.TextMarshaler]. The text is URL-safe base64, typically 10
+// characters or more. It is empty for the zero Cursor.
+func (c Cursor) MarshalText() ([]byte, error) {
+	if c == (Cursor{}) {
+		return nil, nil
+	}
+	return base64.RawURLEncoding.AppendEncode(nil, append([]byte(c.after.Path), byte(c.after.Element))), nil
+}
+
+// UnmarshalText implements [encoding.TextUnmarshaler]. It returns an error if text is not a valid
+// cursor in the format of [Cursor.MarshalText].
+func (c *Cursor) UnmarshalText(text []byte) error {
+	b, err := base64.RawURLEncoding.AppendDecode(nil, text)
+	switch {
+	case err != nil:
+		return errCursor
+	case len(b) == 0:
+		*c = Cursor{}
+		return nil
+	}
+	path := string(b[:len(b)-1])
+	if sequence.Check(path) != nil {
+		return errCursor
+	}
+	c.after = sequence.Position{Path: path, Element: int(b[len(b)-1])}
+	return nil
+}
+
+// view calls f with the named sequence while holding the read lock.
+func (r *runStore) view(h Host, name string, f func(list sequence.List[runData])) {
+	if h == nil {
+		f(sequence.List[runData]{})
+		return
+	}
+	defer h.RUnlock(h.RLock())
+	if o := r.byName.Get(name); o != nil {
+		f(o.list)
+	} else {
+		f(sequence.List[runData]{})
+	}
+}
+
+func (r *runStore) length(h Host, name string) (n int) {
+	r.view(h, name, func(list sequence.List[runData]) { n = list.Len() })
+	return n
+}
+
+// cursor returns the cursor before index at, which is clamped to the sequence.
+func (r *runStore) cursor(h Host, name string, at int) (c Cursor) {
+	r.view(h, name, func(list sequence.List[runData]) { c.after = list.Position(min(at, list.Len()) - 1) })
+	return c
+}
+
+// index returns the number of elements before c.
+func (r *runStore) index(h Host, name string, c Cursor) (n int) {
+	r.view(h, name, func(list sequence.List[runData]) { n = list.CountThrough(c.after) })
+	return n
+}
+
+// snapshot returns a copy of the named sequence. Unlike a view, it may be kept, but the next write
+// has to copy the tree nodes that it changes.
+func (r *runStore) snapshot(h Host, name string) sequence.List[runData] {
+	if h == nil {
+		return sequence.List[runData]{}
+	}
+	defer h.RUnlock(h.RLock())
+	return r.byName.Get(name).snapshot()
+}
+
+// names returns the sorted names of the nonempty sequences.
+func (r *runStore) names(h Host) []string {
+	if h == nil {
+		return nil
+	}
+	defer h.RUnlock(h.RLock())
+	return r.sortedNames("")
+}
+
+// tend implements Tender.Tend.
+func (r *runStore) tend(ctx context.Context, a author) error {
+	if a.host == nil {
+		return ErrDetached
+	}
+	reader := a.host.RLock()
+	due := r.empty.Len() > 0
+	a.host.RUnlock(reader)
+	if !due {
+		return nil
+	}
+	return a.host.Write(ctx, true, func(tx *Tx) error {
+		r.putTombstones(a, tx)
+		return nil
+	})
+}
+
+// sortedNames returns the sorted names of the nonempty sequences that start with prefix. The caller
+// holds the lock.
+func (r *runStore) sortedNames(prefix string) []string {
+	var all []string
+	for name, o := range r.byName.All() { // order: sorted below
+		if o.list.Len() > 0 && strings.HasPrefix(name, prefix) {
+			all = append(all, name)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// runsChange holds the edits to one sequence.
+type runsChange struct {
+	name  string
+	edits []sequence.Edit[runData]
+}
+
+// watch runs a watch loop. It passes each edit to yield, along with whether the batch continues.
+func (r *runStore) watch(ctx context.Context, h Host, cfg WatchConfig, end func() bool, yield func(name string, e sequence.Edit[runData], more bool) bool) {
+	if h == nil {
+		return
+	}
+	w := &stateWatcher[sequence.List[runData]]{
+		keys: func() []string { return r.sortedNames(cfg.Prefix) },
+		key: func(u *Update) (string, bool) {
+			at, _ := r.find(u)
+			return strings.Clone(at.name), at.valid && strings.HasPrefix(at.name, cfg.Prefix)
+		},
+		read: func(name string) (sequence.List[runData], bool) {
+			list := r.byName.Get(name).snapshot()
+			return list, list.Len() > 0
+		},
+		equal:    func(_ string, a, b sequence.List[runData]) bool { return a.Identical(b) },
+		initial:  cfg.State,
+		yieldEnd: end,
+	}
+	watchStates(ctx, h, w, w, func(c stateChange[sequence.List[runData]]) (runsChange, bool) {
+		edits := sequence.Diff(c.old, c.current, sameElements)
+		return runsChange{c.key, edits}, len(edits) > 0
+	}, func(c runsChange, more bool) bool {
+		for i, e := range c.edits {
+			if !yield(c.name, e, more || i < len(c.edits)-1) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// sameElements reports whether the elements of one insert are a prefix of the other's.
+func sameElements(a, b *sequence.Run[runData]) bool {
+	if a == b {
+		return true
+	}
+	u, v := a.Data.insert.Load(), b.Data.insert.Load()
+	return u.Kind == v.Kind && (bytes.HasPrefix(u.Value, v.Value) || bytes.HasPrefix(v.Value, u.Value))
+}
+
+// ErrIndex indicates that an index or range is outside a [List] or [Text]. This can happen to an
+// index that was just valid, if another node has since removed elements.
+var ErrIndex = errors.New("model: no such index")
+
+// ErrTooDeep indicates that a position in a [List] or [Text] is nested too deeply to insert or move
+// anything there. It takes thousands of inserts, each in the middle of the previous ones, to reach
+// this limit. The write changes nothing. Removals, and inserts at other positions, still work.
+var ErrTooDeep = errors.New("model: inserts are nested too deeply")
+
+const (
+	// longPath is the length in bytes beyond which an insert looks for a shorter path.
+	longPath = 256
+	// maxPath limits the length in bytes of a new path. Nested inserts take memory in proportion to
+	// the square of their depth, so without a limit they could exhaust it.
+	maxPath = 64 << 10
+	// maxRunBytes limits the size of an insert's value, unless a single element is larger.
+	maxRunBytes = 1 << 10
+	// maxExtendBytes is the size up to which an author extends a run. Each extension sends the
+	// whole run again.
+	maxExtendBytes = 256
+)
+
+// chunk holds encoded elements that fit in one run.
+type chunk struct {
+	value []byte
+	count int
+}
+
+// author holds the host interfaces that writing a run requires.
+type author struct {
+	host    Host
+	self    SelfHost
+	version VersionHost
+	seed    uint64
+}
+
+// newAuthor returns an error if h lacks one of those interfaces.
+func newAuthor(h Host) (author, error) {
+	a := author{host: h}
+	var ok bool
+	if a.self, ok = h.(SelfHost); !ok {
+		return author{}, errNoSelf
+	}
+	if a.version, ok = h.(VersionHost); !ok {
+		return author{}, errNoVersion
+	}
+	if s, ok := h.(SeedHost); ok {
+		a.seed = s.Seed()
+	}
+	return a, nil
+}
+
+// id returns the identifier of the local incarnation in paths.
+func (a author) id() sequence.Author {
+	self, hash := a.self.Self(), fnv.New64a()
+	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64([]byte(self.Node), self.Epoch), a.seed)
+	_, _ = hash.Write(b) // never fails
+	return sequence.AuthorOf(hash.Sum64())
+}
+
+// edit builds the drafts of one write to one sequence.
+type edit struct {
+	runs   *runStore
+	author author
+	tx     *Tx
+	name   string
+	seq    *sequenceState // nil if the sequence is empty
+}
+
+// list returns the sequence as it was before the write.
+func (e edit) list() sequence.List[runData] {
+	if e.seq == nil {
+		return sequence.List[runData]{}
+	}
+	return e.seq.list
+}
+
+// replace replaces the n elements starting at index at with chunks.
+func (e edit) replace(at, n int, kind Kind, chunks []chunk) error {
+	list := e.list()
+	if at < 0 || n < 0 || at > list.Len() || n > list.Len()-at {
+		return fmt.Errorf("%w: %d to %d of %q, whose length is %d", ErrIndex, at, at+n, e.name, list.Len())
+	}
+	e.remove(at, n)
+	if len(chunks) == 0 {
+		return nil
+	}
+	return e.insert(at, n == 0, kind, chunks)
+}
+
+// insert inserts elements before an index of the sequence as it was before the write. mayExtend
+// allows it to add them to the run that was written last.
+//
+// An insert never rewrites existing elements to shorten their paths. Two nodes could do so at the
+// same time, and both copies would stay.
+func (e edit) insert(at int, mayExtend bool, kind Kind, chunks []chunk) error {
+	after, before := e.list().Position(at-1), e.list().Position(at)
+	self := e.author.self.Self()
+	next := func() clock.Version { return e.author.version.Next() + clock.Version(len(e.tx.drafts)) }
+	if own := e.extendable(after, before, kind, chunks); mayExtend && own != nil {
+		e.runs.lastDot = clock.Dot{Replica: self, Version: next()}
+		e.tx.Put(Draft{Key: own.Key, Value: slices.Concat(own.Value, chunks[0].value), Kind: kind})
+		return nil
+	}
+	slot := e.slot(after, before, uint64(next()))
+	if slot.Len() > maxPath {
+		return fmt.Errorf("%w: index %d of %q needs a path of %d bytes, and the limit is %d", ErrTooDeep, at, e.name, slot.Len(), maxPath)
+	}
+	if slot.Backward {
+		chunks = slices.Clone(chunks)
+		slices.Reverse(chunks)
+	}
+	for _, p := range chunks {
+		e.runs.lastDot = clock.Dot{Replica: self, Version: next()}
+		key := append(appendString(nil, e.name), slot.Path(uint64(next()))...)
+		e.tx.Put(Draft{Key: key, Value: p.value, Kind: kind})
+	}
+	return nil
+}
+
+// slot chooses where to insert between two neighbors. It avoids a long path if it can, so that
+// paths do not keep growing in a sequence that is edited for a long time. An insert next to this
+// node's previous one is exempt, because the two must stay together.
+func (e edit) slot(after, before sequence.Position, version uint64) sequence.Slot {
+	author := e.author.id()
+	slot := sequence.Between(after, before, author, version)
+	if slot.Len() <= longPath || e.inLastRun(after) || e.inLastRun(before) {
+		return slot
+	}
+	return slot.Shorten(after, before, author, version)
+}
+
+// inLastRun reports whether p is in the run that this node wrote last.
+func (e edit) inLastRun(p sequence.Position) bool {
+	return e.runs.lastRun != nil && e.seq != nil && e.seq.runs.Get(p.Path) == e.runs.lastRun
+}
+
+// extendable returns this node's last insert if chunks can be appended to it between the two
+// neighbors, and nil otherwise.
+func (e edit) extendable(after, before sequence.Position, kind Kind, chunks []chunk) *Update {
+	rn := e.runs.lastRun
+	if e.seq == nil || rn == nil || rn.insert == nil || len(chunks) > 1 || e.seq.runs.Get(rn.listed.Path) != rn {
+		return nil
+	}
+	own := rn.insert
+	if own.Kind != kind || own.Dot != e.runs.lastDot || own.Replica != e.author.self.Self() ||
+		rn.count+chunks[0].count > sequence.MaxRunLen || len(own.Value)+len(chunks[0].value) > maxExtendBytes {
+		return nil
+	}
+	if !(sequence.Position{Path: rn.listed.Path, Element: rn.count}).IsBetween(after, before) {
+		return nil
+	}
+	return own
+}
+
+// remove removes the n elements starting at index at, with one update per run.
+func (e edit) remove(at, n int) {
+	var all []*run
+	which := map[*run]bitset{}
+	for s := range e.list().From(at) {
+		if n <= 0 {
+			break
+		}
+		rn := e.seq.runs.Get(s.Run.Path)
+		m, ok := which[rn]
+		if !ok {
+			all = append(all, rn)
+		}
+		m.addRange(s.From, min(s.To, s.From+n))
+		which[rn] = m
+		n -= s.Len()
+	}
+	for _, rn := range all {
+		e.removeFromRun(rn, which[rn])
+	}
+}
+
+// removeFromRun removes the given elements of rn.
+func (e edit) removeFromRun(rn *run, which bitset) {
+	u := rn.insert
+	if isMoved(u) { // remove every known move of the element
+		for _, other := range e.seq.moves.Get(moveOrigin(u)) {
+			e.tx.Put(Draft{Key: other.insert.Key, Kind: Tombstone})
+		}
+		return
+	}
+	if rn.remaining().without(which) == (bitset{}) && (u.Replica == e.author.self.Self() || e.runs.isSealed(rn)) {
+		e.tx.Put(Draft{Key: u.Key, Kind: Tombstone})
+		return
+	}
+	e.tx.Put(Draft{Key: u.Key, Kind: kindRemove, Value: rn.removed().union(which).bytes()})
+}
+
+// move moves the element at index from to index to. The drafts are joined, so that every node sees
+// the removal and the insert together.
+func (e edit) move(from, to int) error {
+	list := e.list()
+	if n := list.Len(); from < 0 || from >= n || to < 0 || to >= n {
+		return fmt.Errorf("%w: from %d to %d in %q, whose length is %d", ErrIndex, from, to, e.name, n)
+	}
+	if from == to {
+		return nil
+	}
+	s := list.At(from)
+	u := s.Run.Data.insert.Load()
+	value, kind := u.Value, u.Kind|kindMoved
+	if !isMoved(u) {
+		value = appendString(nil, s.Run.Path+string(byte(s.From)))
+		for b := range encodedElements(u, s.From, s.From+1) {
+			value = appendString(value, unsafeString(b))
+		}
+	}
+	e.remove(from, 1)
+	if to > from {
+		to++
+	}
+	if err := e.insert(to, false, kind, []chunk{{value, 1}}); err != nil {
+		return err
+	}
+	for i := range e.tx.drafts[1:] {
+		e.tx.drafts[1+i].Joined = true
+	}
+	return nil
+}
+
+// moveText removes the n runes starting at index at, and inserts a copy that starts at index to.
+func (e edit) moveText(at, n, to int) error {
+	list := e.list()
+	if at < 0 || n < 0 || to < 0 || max(at, to) > list.Len() || n > list.Len()-max(at, to) {
+		return fmt.Errorf("%w: %d to %d, moved to %d, of %q, whose length is %d", ErrIndex, at, at+n, to, e.name, list.Len())
+	}
+	if n == 0 || at == to {
+		return nil
+	}
+	chunks := textChunks(sliceOf(list, at, n))
+	e.remove(at, n)
+	if to > at {
+		to += n
+	}
+	return e.insert(to, false, kindText, chunks)
+}
+
+// isSealed reports whether the author can no longer extend rn, because the run is full or the
+// author has inserted another one since.
+func (r *runStore) isSealed(rn *run) bool {
+	return r.lastInsert[rn.insert.Replica] != rn || len(rn.insert.Value) >= maxExtendBytes
+}
+
+// putTombstones writes tombstones for the empty runs that are safe to collect. To limit duplicates,
+// a node does so only if it wrote one of the run's updates or is the first member.
+func (r *runStore) putTombstones(a author, tx *Tx) {
+	members, _ := a.host.(MemberHost)
+	first, self := members == nil || members.First(), a.self.Self().Node
+	keys := make([]string, 0, r.empty.Len())
+	for key := range r.empty.All() { // order: sorted below
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		rn := r.empty.Get(key)
+		mine := slices.ContainsFunc(rn.updates, func(u *Update) bool { return !u.IsTombstone() && u.Replica.Node == self })
+		if (mine || first) && r.canTombstone(rn, self, members) {
+			tx.Put(Draft{Key: unsafeBytes(key), Kind: Tombstone})
+		}
+	}
+}
+
+// canTombstone reports whether no further insert can arrive for the empty run rn.
+func (r *runStore) canTombstone(rn *run, self string, members MemberHost) bool {
+	if rn.insert == nil { // only removes: they either preceded the insert, or raced with a tombstone
+		return slices.ContainsFunc(rn.updates, (*Update).IsTombstone)
+	}
+	author := rn.insert.Replica.Node
+	return author == self || r.isSealed(rn) || members != nil && members.Standing(author, rn.insert.Time) == Removed
+}
