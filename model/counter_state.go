@@ -19,6 +19,21 @@ type counterState struct {
 	visibleAdds int     // number of adds that have not expired
 }
 
+// reset is a reset update, with the totals that its writer had seen.
+type reset struct {
+	update *Update
+	seen   []tally
+}
+
+// kindReset marks a Counter update as a reset. All other updates are adds.
+const kindReset Kind = 1
+
+// exists reports whether the counter has an unexpired add, or was reset and not deleted.
+func (c *counterState) exists() bool {
+	return c.visibleAdds > 0 || !isDeleted(c.resetTotals) &&
+		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
+}
+
 // latestTally returns the largest known tally of t's replica, even if it has been reset.
 func (c *counterState) latestTally(t tally) tally {
 	for _, known := range [][]tally{c.resetTotals, c.adds} {
@@ -38,46 +53,6 @@ func (c *counterState) resetTally(t tally) tally {
 	return tally{}
 }
 
-// Each time a replica starts an expiring tally from zero, it uses a fresh epoch. Otherwise nodes
-// would consider the new tally older than the expired one. That epoch is the replica's own, a time
-// in milliseconds that fits in epochBits bits, with the version of the tally's first update in the
-// bits above.
-const epochBits = 42
-
-func expiringReplica(self clock.Replica, version clock.Version) clock.Replica {
-	return clock.Replica{Node: self.Node, Epoch: self.Epoch + uint64(version)<<epochBits}
-}
-
-// unexpiredTally returns self's expiring tally, if it has one that has not expired yet.
-func (c *counterState) unexpiredTally(self clock.Replica, past clock.Timestamp) (tally, bool) {
-	if c == nil {
-		return tally{}, false
-	}
-	for i, _ := findTally(c.adds, self); i < len(c.adds) && c.adds[i].replica.Node == self.Node; i++ {
-		t := c.adds[i]
-		if t.replica.Epoch != self.Epoch && (t.replica.Epoch-self.Epoch)%(1<<epochBits) == 0 && t.update.Expires != 0 && !t.update.expired(past) {
-			return t, true
-		}
-	}
-	return tally{}, false
-}
-
-// replaceAdd updates c's sum when t replaces old, which is zero if there was no previous tally.
-func (m *Counter) replaceAdd(c *counterState, old, t tally) {
-	defer m.updateLen(c, c.exists())
-	if old.update != nil {
-		m.accountUnexpired(c, old, -1)
-	}
-	m.accountUnexpired(c, t, +1)
-}
-
-// accountUnexpired calls c.account unless t has expired.
-func (m *Counter) accountUnexpired(c *counterState, t tally, sign int) {
-	if !t.update.expired(m.expiredThrough) {
-		c.account(t, sign)
-	}
-}
-
 // account adds t to the counter if sign is +1, and removes it if sign is -1.
 func (c *counterState) account(t tally, sign int) {
 	c.visibleAdds += sign
@@ -90,28 +65,63 @@ func (c *counterState) account(t tally, sign int) {
 	}
 }
 
-// exists reports whether the counter has an unexpired add, or was reset and not deleted.
-func (c *counterState) exists() bool {
-	return c.visibleAdds > 0 || !isDeleted(c.resetTotals) &&
-		slices.ContainsFunc(c.resets, func(r reset) bool { return r.update.Expires == 0 })
+// accountUnexpired calls c.account unless t has expired.
+func (m *Counter) accountUnexpired(c *counterState, t tally, sign int) {
+	if !t.update.expired(m.expiredThrough) {
+		c.account(t, sign)
+	}
+}
+
+// replaceAdd updates c's sum when t replaces old, which is zero if there was no previous tally.
+func (m *Counter) replaceAdd(c *counterState, old, t tally) {
+	defer m.updateLen(c, c.exists())
+	if old.update != nil {
+		m.accountUnexpired(c, old, -1)
+	}
+	m.accountUnexpired(c, t, +1)
 }
 
 // updateLen updates the number of counters after a change to c.
-func (m *Counter) updateLen(c *counterState, was bool) {
-	switch is := c.exists(); {
-	case is && !was:
+func (m *Counter) updateLen(c *counterState, existed bool) {
+	switch exists := c.exists(); {
+	case exists && !existed:
 		m.live++
-	case was && !is:
+	case existed && !exists:
 		m.live--
 	}
 }
 
-// kindReset marks a Counter update as a reset. All other updates are adds.
-const kindReset Kind = 1
+// compareAdds orders the adds of one replica. Equal totals mean that a later incarnation of the
+// node reissued the update.
+func compareAdds(s, t tally) int {
+	if d := s.compare(t); d != 0 {
+		return d
+	}
+	return compareUpdates(s.update, t.update)
+}
 
-type reset struct {
-	update *Update
-	seen   []tally
+// Each time a replica starts an expiring tally from zero, it uses a fresh epoch. Otherwise nodes
+// would consider the new tally older than the expired one. That epoch is the replica's own, a time
+// in milliseconds that fits in epochBits bits, with the version of the tally's first update in the
+// bits above.
+const epochBits = 42
+
+func expiringReplica(self clock.Replica, version clock.Version) clock.Replica {
+	return clock.Replica{Node: self.Node, Epoch: self.Epoch + uint64(version)<<epochBits}
+}
+
+// unexpiredTally returns self's expiring tally, if it has one that has not expired yet.
+func (c *counterState) unexpiredTally(self clock.Replica, expiredThrough clock.Timestamp) (tally, bool) {
+	if c == nil {
+		return tally{}, false
+	}
+	for i, _ := findTally(c.adds, self); i < len(c.adds) && c.adds[i].replica.Node == self.Node; i++ {
+		t := c.adds[i]
+		if t.replica.Epoch != self.Epoch && (t.replica.Epoch-self.Epoch)%(1<<epochBits) == 0 && t.update.Expires != 0 && !t.update.expired(expiredThrough) {
+			return t, true
+		}
+	}
+	return tally{}, false
 }
 
 // A reset records deletion in the tally of the zero replica: the counter is deleted if plus, the
@@ -197,15 +207,6 @@ func (m *Counter) recompute(c *counterState) {
 	}
 }
 
-// compareAdds orders the adds of one replica. Equal totals mean that a later incarnation of the
-// node reissued the update.
-func compareAdds(s, t tally) int {
-	if d := s.compare(t); d != 0 {
-		return d
-	}
-	return compareUpdates(s.update, t.update)
-}
-
 // tally holds one replica's running totals of increments and decrements. Both only grow, so the
 // larger of two tallies from one replica includes the smaller.
 type tally struct {
@@ -224,24 +225,24 @@ func (t tally) compare(o tally) int {
 
 // add adds n to t. It returns false, and leaves t unchanged, if a total would overflow.
 func (t *tally) add(n int64) bool {
-	side, by := &t.plus, uint64(n)
+	total, amount := &t.plus, uint64(n)
 	if n < 0 {
-		side, by = &t.minus, -uint64(n)
+		total, amount = &t.minus, -uint64(n)
 	}
-	sum, carry := bits.Add64(*side, by, 0)
+	sum, carry := bits.Add64(*total, amount, 0)
 	if carry == 0 {
-		*side = sum
+		*total = sum
 	}
 	return carry == 0
 }
 
 // findTally searches for a replica in tallies, which are sorted by replica.
-func findTally(tallies []tally, by clock.Replica) (int, bool) {
+func findTally(tallies []tally, replica clock.Replica) (int, bool) {
 	n := len(tallies)
-	if n > 0 && tallies[n-1].replica.Compare(by) < 0 {
+	if n > 0 && tallies[n-1].replica.Compare(replica) < 0 {
 		return n, false
 	}
-	return slices.BinarySearchFunc(tallies, by, func(t tally, by clock.Replica) int { return t.replica.Compare(by) })
+	return slices.BinarySearchFunc(tallies, replica, func(t tally, replica clock.Replica) int { return t.replica.Compare(replica) })
 }
 
 // coversTally reports whether tallies includes t or a later tally of its replica.
@@ -332,7 +333,7 @@ func (w *int128) addSub(plus, minus uint64) {
 // clamp returns the int64 that is closest to w.
 func (w int128) clamp() int64 {
 	switch {
-	case w.high == int64(w.low)>>63:
+	case w.fitsInt64():
 		return int64(w.low)
 	case w.high < 0:
 		return math.MinInt64

@@ -88,21 +88,21 @@ type runKey struct {
 // find parses u's key, and returns its run, or nil if no update of the run is retained.
 func (r *runStore) find(u *Update) (runKey, *run) {
 	name, path, ok := splitKey(u.Key)
-	s := runKey{name, unsafeString(path), ok}
-	if o := r.byName.Get(name); ok && o != nil {
-		if rn := o.runs.Get(s.path); rn != nil {
-			return s, rn
+	key := runKey{name, unsafeString(path), ok}
+	if seq := r.byName.Get(name); ok && seq != nil {
+		if rn := seq.runs.Get(key.path); rn != nil {
+			return key, rn
 		}
 	}
-	if s.valid = ok && sequence.Check(s.path) == nil; s.valid {
-		return s, nil
+	if key.valid = ok && sequence.Check(key.path) == nil; key.valid {
+		return key, nil
 	}
-	return s, r.malformed.Get(keyOf(u))
+	return key, r.malformed.Get(keyOf(u))
 }
 
 // apply implements Model.Apply.
 func (r *runStore) apply(u *Update) Effect {
-	at, rn := r.find(u)
+	key, rn := r.find(u)
 	if rn == nil {
 		rn = new(run)
 	}
@@ -124,7 +124,7 @@ func (r *runStore) apply(u *Update) Effect {
 			kept = append(kept, old)
 		}
 	}
-	r.put(at, u, rn, append(kept, u))
+	r.put(key, u, rn, append(kept, u))
 	if u.Dot == r.lastDot {
 		r.lastRun = rn
 	}
@@ -133,13 +133,13 @@ func (r *runStore) apply(u *Update) Effect {
 
 // discard implements Model.Discard.
 func (r *runStore) discard(u *Update) {
-	at, rn := r.find(u)
+	key, rn := r.find(u)
 	if rn == nil {
 		return
 	}
 	kept := slices.DeleteFunc(slices.Clone(rn.updates), func(o *Update) bool { return o.Dot == u.Dot })
 	if len(kept) < len(rn.updates) {
-		r.put(at, u, rn, kept)
+		r.put(key, u, rn, kept)
 	}
 }
 
@@ -151,39 +151,39 @@ func (r *runStore) verify(u *Update) bool {
 
 // put replaces the updates of rn, the run that u belongs to. It also replaces the table keys, which
 // alias one of those updates.
-func (r *runStore) put(at runKey, u *Update, rn *run, updates []*Update) {
-	if !at.valid {
+func (r *runStore) put(key runKey, u *Update, rn *run, updates []*Update) {
+	if !key.valid {
 		r.malformed.Delete(keyOf(u))
 		if rn.updates = updates; len(updates) > 0 {
 			r.malformed.Set(keyOf(updates[0]), rn)
 		}
 		return
 	}
-	o := r.byName.Get(at.name)
-	if o == nil {
-		o = new(sequenceState)
-		r.byName.Set(strings.Clone(at.name), o)
+	seq := r.byName.Get(key.name)
+	if seq == nil {
+		seq = new(sequenceState)
+		r.byName.Set(strings.Clone(key.name), seq)
 	}
 	was := rn.insert
-	o.updateRun(rn, func() {
+	seq.updateRun(rn, func() {
 		rn.updates = updates
 		if rn.insert = longestInsert(updates); rn.insert != was {
 			rn.count = elementCount(rn.insert)
 		}
 	})
-	o.runs.Delete(at.path)
+	seq.runs.Delete(key.path)
 	if len(updates) > 0 {
 		_, path, _ := splitKey(updates[0].Key)
-		o.runs.Set(unsafeString(path), rn)
-	} else if o.runs.Len() == 0 {
-		r.byName.Delete(at.name)
+		seq.runs.Set(unsafeString(path), rn)
+	} else if seq.runs.Len() == 0 {
+		r.byName.Delete(key.name)
 	}
 	if was != rn.insert {
-		o.resolveMoves(rn, was)
+		seq.resolveMoves(rn, was)
 		r.trackLastInsert(rn, was)
 	}
-	if idle := rn.needsTombstone(); idle != rn.queued {
-		if rn.queued = idle; idle {
+	if needed := rn.needsTombstone(); needed != rn.queued {
+		if rn.queued = needed; needed {
 			r.empty.Set(string(u.Key), rn)
 		} else {
 			r.empty.Delete(keyOf(u))

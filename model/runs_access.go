@@ -60,8 +60,8 @@ func (r *runStore) view(h Host, name string, f func(list sequence.List[runData])
 		return
 	}
 	defer h.RUnlock(h.RLock())
-	if o := r.byName.Get(name); o != nil {
-		f(o.list)
+	if seq := r.byName.Get(name); seq != nil {
+		f(seq.list)
 	} else {
 		f(sequence.List[runData]{})
 	}
@@ -124,8 +124,8 @@ func (r *runStore) tend(ctx context.Context, a author) error {
 // holds the lock.
 func (r *runStore) sortedNames(prefix string) []string {
 	var all []string
-	for name, o := range r.byName.All() { // order: sorted below
-		if o.list.Len() > 0 && strings.HasPrefix(name, prefix) {
+	for name, seq := range r.byName.All() { // order: sorted below
+		if seq.list.Len() > 0 && strings.HasPrefix(name, prefix) {
 			all = append(all, name)
 		}
 	}

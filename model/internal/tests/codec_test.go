@@ -60,7 +60,7 @@ func TestExtensionIsNotReadAsMap(t *testing.T) {
 	)
 	checkUndecodable[map[string]any](t, huge)
 	checkUndecodable[map[string]map[string]any](t, "\x81\xa1a"+huge)
-	refused[[]map[any]any](t, "\x91"+huge)
+	checkUndecodable[[]map[any]any](t, "\x91"+huge)
 	checkUndecodable[order](t, "\x81\xa5Lines"+huge)
 	checkUndecodable[map[string]map[string]any](t, deep)
 }

@@ -186,7 +186,7 @@ func (c *cluster) deliver(h *testhost.Host) {
 	}
 }
 
-// seenBy returns the union of what h's updates have seen, lockCountingHost only those for which include
+// seenBy returns the union of what h's updates have seen, counting only those for which include
 // returns true.
 func (c *cluster) seenBy(h *testhost.Host, do func(clock.Dot) bool) dotSet {
 	gone := dotSet{}

@@ -99,7 +99,9 @@ func TestRegisterValues(t *testing.T) {
 		h.Receive(update(string(rune('b'+i)), 1, clock.Timestamp(i+1), "r", v))
 	}
 	want := []model.Sibling[string]{
-		{"same", clock.Replica{Node: "e", Epoch: 1}, 4}, {"new", clock.Replica{Node: "d", Epoch: 1}, 3}, {"old", clock.Replica{Node: "b", Epoch: 1}, 1},
+		{Value: "same", Replica: clock.Replica{Node: "e", Epoch: 1}, Time: 4},
+		{Value: "new", Replica: clock.Replica{Node: "d", Epoch: 1}, Time: 3},
+		{Value: "old", Replica: clock.Replica{Node: "b", Epoch: 1}, Time: 1},
 	}
 	if got := m.Values("r"); !slices.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)

@@ -347,8 +347,8 @@ func TestIntegerOverflow(t *testing.T) {
 	checkConversion[uint64, float64](t, math.MaxUint64, nil)
 	checkConversion[int64, float64](t, 1<<53+1, nil)
 	checkConversion[int64, float32](t, 1<<24+1, nil)
-	becomes[[]int, []uint16](t, []int{1, -1}, nil)
-	becomes[[]int, [2]uint16](t, []int{1, 70_000}, nil)
+	checkConversion[[]int, []uint16](t, []int{1, -1}, nil)
+	checkConversion[[]int, [2]uint16](t, []int{1, 70_000}, nil)
 	checkConversion[map[string]int, map[string]int8](t, map[string]int{"a": 128}, nil)
 	checkConversion[map[int]string, map[int8]string](t, map[int]string{128: "a"}, nil)
 	type in struct{ N int16 }
