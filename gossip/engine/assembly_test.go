@@ -9,15 +9,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// part returns one part of a SYN of peer.
+// synPart returns part i of a SYN from "peer" whose digest has the given number of parts.
 func part(exchange uint64, i, of int, entries ...engine.DigestEntry) *engine.Message {
 	m := syn(exchange, entries...)
 	m.Digest.Part, m.Digest.Parts = uint16(i), uint16(of)
 	return m
 }
 
-// The parts of a digest come in any order and more than once; they are answered
-// when all are there, and only if they are parts of one snapshot.
+// The parts of a digest may arrive in any order and more than once. The digest is answered when all
+// parts have arrived, and only if they belong to the same vector.
 func TestAssembly(t *testing.T) {
 	t.Parallel()
 	a, b := clock.Replica{Node: "a", Epoch: 1}, clock.Replica{Node: "b", Epoch: 1}
@@ -25,7 +25,7 @@ func TestAssembly(t *testing.T) {
 	other.Digest.Base++
 	for name, tt := range map[string]struct {
 		parts []*engine.Message
-		want  int // which of them is answered; as many as there are: none
+		want  int // index of the part that is answered, or len(parts) if none is
 	}{
 		"in order":             {[]*engine.Message{part(7, 0, 3, known(a, 1)), part(7, 1, 3, known(b, 2)), part(7, 2, 3)}, 2},
 		"backwards":            {[]*engine.Message{part(7, 2, 3), part(7, 1, 3, known(b, 2)), part(7, 0, 3, known(a, 1))}, 2},
@@ -54,13 +54,12 @@ func TestAssembly(t *testing.T) {
 	}
 }
 
-// Half a digest is forgotten after Timeout: what comes then is the half of
-// another.
+// An incomplete digest is discarded after Timeout. A part that arrives later starts a new one.
 func TestHalfADigestTimesOut(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	n.e.SetPeer(w.now, "peer", engine.PeerAlive) // or all of it is forgotten
+	n.e.SetPeer(w.now, "peer", engine.PeerAlive) // otherwise the whole peer is forgotten
 	give(t, w, n, part(7, 0, 2, known(writer, 1)))
 	w.now = w.now.Add(5 * time.Second)
 	n.e.Tick(w.now)
@@ -72,8 +71,8 @@ func TestHalfADigestTimesOut(t *testing.T) {
 	}
 }
 
-// A dirty node whose exceptions, untold so far, leave no room for updates sends
-// those before its first hole; one whose digest leaves none sends nothing (R4).
+// If a dirty node's unsent exceptions leave no room for updates, it sends only the updates before
+// its first hole. If its digest leaves no room, it sends none (R4).
 func TestExceptionsBeforeUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, tiny)
@@ -120,7 +119,7 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 			t.Errorf("%+v, want what is before a hole", b)
 		}
 	}
-	for i, r := range many { // now the vector has changed at many places, too
+	for i, r := range many { // change many entries of the vector as well
 		give(t, w, n, message(engine.Push, 3, batch(r, updateOf(r, 1, string(rune('A'+i))))))
 	}
 	if push := pull(); len(push.Batches) != 0 {
@@ -128,8 +127,8 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 	}
 }
 
-// Exceptions that fill messages of their own travel with the digest; from then on
-// the exchange carries what is new of them (R4).
+// Exceptions that fill whole messages are sent with the digest. The rest of the exchange carries
+// only the exceptions that have changed since (R4).
 func TestExceptionsAreToldOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, tiny)

@@ -13,7 +13,7 @@ import (
 
 func TestAttachRefuses(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, engine.Config{MaxSpaces: 2}) // it has s
+	w := newWorld(t, 1, 1, engine.Config{MaxSpaces: 2}) // the world attaches "s"
 	e := w.nodes[0].e
 	for _, name := range []string{"", strings.Repeat("x", engine.MaxName+1)} {
 		if err := e.Attach(name, newRegister()); err == nil || !strings.Contains(err.Error(), "space name") {
@@ -34,8 +34,8 @@ func TestAttachRefuses(t *testing.T) {
 	}
 }
 
-// Of what was relayed, a late model keeps what counts, whether the later update is
-// of a replica before or after the earlier one's (R14).
+// Attaching a model to a relayed space drops the superseded updates, regardless of how their
+// replicas sort (R14).
 func TestLateAttachDropsWhatIsSuperseded(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -95,7 +95,7 @@ func TestLateAttachFollowsContexts(t *testing.T) {
 	}
 }
 
-// stubborn is a model that supersedes what it is told to.
+// faultyModel is a model that reports a fixed list of updates as superseded.
 type stubborn struct {
 	register
 	superseded []*model.Update
@@ -105,8 +105,8 @@ func (m *stubborn) Apply(*model.Update) model.Effect {
 	return model.Effect{Superseded: m.superseded}
 }
 
-// A model that supersedes what is not retained is our bug or its author's: the
-// panic names the update.
+// A model that supersedes an update that is not retained indicates a bug in the engine or in the
+// model. The panic names the update.
 func TestWrongModelPanics(t *testing.T) {
 	t.Parallel()
 	known, unknown := update(1, "k"), update(1, "k")
@@ -139,7 +139,7 @@ func TestWrongModelPanics(t *testing.T) {
 	}
 }
 
-// A write of no drafts is none.
+// A write without drafts has no effect.
 func TestEmptyWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})

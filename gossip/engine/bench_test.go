@@ -14,13 +14,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// bare is an engine with one map, and nothing that checks it.
+// bareEngine is an engine with one map and none of a world's checks.
 type bare struct {
 	*engine.Engine
 	m *model.Map[[]byte]
 }
 
-// noHost is a host for one goroutine that only reads.
+// noHost is a model.Host for a single goroutine that only reads.
 type noHost struct{ model.Host }
 
 func (noHost) RLock() int  { return 0 }
@@ -45,7 +45,7 @@ func newBare(b testing.TB, name string, codec *wire.Codec) bare {
 	return bare{e, m}
 }
 
-// fill writes n keys of 20 bytes with values of 100.
+// fill writes n keys of 20 bytes with values of 100 bytes.
 func (e bare) fill(b testing.TB, now time.Time, n int) {
 	for i := range n {
 		d := model.Draft{Key: fmt.Appendf(nil, "key-%016d", i), Value: make([]byte, 100)}
@@ -56,9 +56,8 @@ func (e bare) fill(b testing.TB, now time.Time, n int) {
 	}
 }
 
-// BenchmarkPipeline brings 100,000 updates from one engine to an empty one over
-// the codec: delta, encode, decode, apply, on one core. Buffers are used again, as a node
-// does.
+// BenchmarkPipeline transfers 100,000 updates to an empty engine on one core: it builds, encodes,
+// decodes, and applies the delta. Like a node, it reuses buffers.
 func BenchmarkPipeline(b *testing.B) {
 	const n = 100_000
 	codec := wire.New("bench")
@@ -108,7 +107,7 @@ func BenchmarkPipeline(b *testing.B) {
 	b.ReportMetric(float64(after.Mallocs-before.Mallocs)/updates, "allocs/update")
 }
 
-// BenchmarkWrite is a local write of a new key.
+// BenchmarkWrite measures a local write of a new key.
 func BenchmarkWrite(b *testing.B) {
 	e := newBare(b, "n", wire.New("bench"))
 	b.ReportAllocs()
@@ -124,8 +123,8 @@ func BenchmarkWrite(b *testing.B) {
 	}
 }
 
-// BenchmarkHeapPerKey tells what a key costs beyond its key and value when there
-// are a million of them.
+// BenchmarkHeapPerKey measures the memory overhead per key, excluding the key and value, with a
+// million keys.
 func BenchmarkHeapPerKey(b *testing.B) {
 	const n = 1_000_000
 	for b.Loop() {
@@ -141,8 +140,8 @@ func BenchmarkHeapPerKey(b *testing.B) {
 	}
 }
 
-// BenchmarkCollect collects a million tombstones. ms/call is how long one call takes,
-// during which readers wait; ns/tombstone is without the waiting between calls.
+// BenchmarkCollect collects a million tombstones. ms/call is the duration of one call, which blocks
+// readers. ns/tombstone excludes the pauses between calls.
 func BenchmarkCollect(b *testing.B) {
 	const n = 1_000_000
 	now := time.UnixMilli(1_700_000_000_000)
@@ -173,8 +172,7 @@ func BenchmarkCollect(b *testing.B) {
 	b.ReportMetric(longest.Seconds()*1e3, "ms/longest-call")
 }
 
-// BenchmarkScrub is what a node with so many keys looks at again in each exchange that
-// finds equal vectors.
+// BenchmarkScrub measures the scrub that runs in each exchange that finds equal vectors.
 func BenchmarkScrub(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {

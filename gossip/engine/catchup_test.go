@@ -16,8 +16,8 @@ const (
 	catchUpKeys   = 240
 )
 
-// newcomers returns a world in which the first node, or the first two, have many keys,
-// and others come that have none. Links take 5 ms. Budgets are far too small for it.
+// newCatchUpWorld returns a world with servers that hold catchUpKeys keys and newcomers that hold
+// none. Messages take 5 ms, and the budget is far too small for the keys.
 func newcomers(t *testing.T, servers, others int) (w *world, old, young []*node) {
 	w = newWorld(t, 1, servers, engine.Config{Budget: 100, Window: catchUpWindow, MaxUpdate: 500, MaxStream: 2000})
 	w.mustIssue(w.nodes[0], "s", drafts(catchUpKeys, func(i int) model.Draft {
@@ -34,7 +34,7 @@ func newcomers(t *testing.T, servers, others int) (w *world, old, young []*node)
 	return w, old, young
 }
 
-// bytesOf is the length of a message's batches.
+// batchBytes returns the encoded size of a message's batches.
 func (w *world) bytesOf(m *engine.Message) int {
 	alone := *m
 	alone.Batches = nil
@@ -45,8 +45,8 @@ func (w *world) knowAll(n *node) bool {
 	return n.e.Vector().Version(w.nodes[0].e.Self()) == catchUpKeys
 }
 
-// Several messages are under way, in one exchange and outside of its budget, but never
-// more than the window and the last message that it let begin. Nothing comes twice.
+// A catch-up keeps several messages in flight, in one exchange and outside its budget. They never
+// exceed the window by more than the last message, and updates are not sent twice.
 func TestCatchUpFillsAWindow(t *testing.T) {
 	t.Parallel()
 	w, old, young := newcomers(t, 1, 1)
@@ -58,7 +58,7 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 			upper = max(upper, under)
 			pushes++
 			exchanges[m.Exchange] = true
-		} else if m.Kind == engine.Pull { // what came before it is not under way any more
+		} else if m.Kind == engine.Pull { // earlier messages are no longer in flight
 			got := young[0].e.Stats().UpdatesApplied
 			under = int(old[0].e.Stats().UpdatesSent-got) * w.bytesPerUpdate()
 		}
@@ -77,10 +77,10 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 	}
 }
 
-// bytesPerUpdate is about what one of the updates takes in a message.
+// bytesPerUpdate is the approximate encoded size of an update of newCatchUpWorld.
 func (w *world) bytesPerUpdate() int { return 55 }
 
-// How far a newcomer is.
+// CatchUp reports a newcomer's progress.
 func TestCatchUpProgress(t *testing.T) {
 	t.Parallel()
 	w, old, young := newcomers(t, 1, 1)
@@ -104,7 +104,7 @@ func TestCatchUpProgress(t *testing.T) {
 	}
 }
 
-// A message is lost: the newcomer asks anew from where it is, once.
+// After a lost message, the newcomer resumes from its current vector, and asks only once.
 func TestCatchUpAfterALoss(t *testing.T) {
 	t.Parallel()
 	for lost := range 6 {
@@ -130,8 +130,8 @@ func TestCatchUpAfterALoss(t *testing.T) {
 	}
 }
 
-// The peer dies half-way, and membership says so, or does not yet: another one goes on
-// from there.
+// If the server dies halfway, another one continues from that point, whether or not membership has
+// noticed the failure.
 func TestCatchUpServerDies(t *testing.T) {
 	t.Parallel()
 	for _, noticed := range []bool{true, false} {
@@ -165,9 +165,9 @@ func TestCatchUpServerDies(t *testing.T) {
 	}
 }
 
-// Rounds of the server do not break off the exchange in which a newcomer is about to catch
-// up. If its first PULL takes very long they do: then the newcomer goes on in the next one, and
-// does not wait for what will never come.
+// The server's rounds do not abort the exchange in which a newcomer is about to catch up, unless
+// its first PULL is very slow. In that case the newcomer continues in the next exchange instead of
+// waiting for the aborted one.
 func TestCatchUpBesideRounds(t *testing.T) {
 	t.Parallel()
 	for lag, exchanges := range map[time.Duration]int{10 * time.Millisecond: 1, 100 * time.Millisecond: 2} {
@@ -191,7 +191,7 @@ func TestCatchUpBesideRounds(t *testing.T) {
 				}
 				return 10 * time.Millisecond
 			}
-			server.SetPeer(w.now, young[0].name, engine.PeerAlive) // only the server begins exchanges
+			server.SetPeer(w.now, young[0].name, engine.PeerAlive) // only the server starts exchanges
 			w.until(time.Minute, "the newcomer catches up", func() bool { return n.CatchUp(w.now) != engine.CatchUp{} })
 			start := w.now
 			w.until(time.Minute, "the newcomer has everything", func() bool { return w.knowAll(young[0]) })
@@ -205,7 +205,7 @@ func TestCatchUpBesideRounds(t *testing.T) {
 	}
 }
 
-// Who serves several newcomers gives each of them a part in turn.
+// A node that serves several newcomers alternates between them.
 func TestCatchUpIsFair(t *testing.T) {
 	t.Parallel()
 	w, _, young := newcomers(t, 1, 4)
@@ -239,7 +239,7 @@ func TestCatchUpIsFair(t *testing.T) {
 	}
 }
 
-// One call sends one message of a catch-up, whatever was granted.
+// One call sends one catch-up message, regardless of the credit.
 func TestCatchUpHoldsTheLockForOneMessage(t *testing.T) {
 	t.Parallel()
 	w, old, _ := newcomers(t, 1, 0)
@@ -271,7 +271,7 @@ func TestCatchUpHoldsTheLockForOneMessage(t *testing.T) {
 	}
 }
 
-// A node whose links carry what others write sends smaller messages of a catch-up, and pauses
+// While its links carry other nodes' writes, a node sends smaller catch-up messages and pauses
 // after each.
 func TestCatchUpGivesWay(t *testing.T) {
 	t.Parallel()
@@ -331,15 +331,15 @@ func TestCatchUpGivesWay(t *testing.T) {
 	}
 }
 
-// feedTo has the first node write something and send it to a peer.
+// feedTo makes the first node write a key and send it to peer over a link.
 func (w *world) feedTo(peer string) {
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "0", "v")
 	n.e.Feed(w.now, []string{peer})
 }
 
-// However small updates are, a message has no more than some: who receives it waits for no
-// more.
+// The number of updates in a message is limited even if they are small, which bounds the time that
+// the receiver needs to apply it.
 func TestCatchUpOfSmallUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{Window: 1 << 20})
@@ -367,7 +367,7 @@ func TestCatchUpOfSmallUpdates(t *testing.T) {
 	}
 }
 
-// A server makes the next messages of those that were given back, and all of them are right.
+// A server builds new messages from those passed to Reuse, without corrupting their contents.
 func TestCatchUpReusesMessages(t *testing.T) {
 	t.Parallel()
 	const updates = 8_000
@@ -398,7 +398,7 @@ func TestCatchUpReusesMessages(t *testing.T) {
 	}
 }
 
-// What makes no sense in a catch-up does no harm.
+// Invalid catch-up requests do no harm.
 func TestCatchUpNonsense(t *testing.T) {
 	t.Parallel()
 	w, old, _ := newcomers(t, 1, 0)
@@ -409,7 +409,7 @@ func TestCatchUpNonsense(t *testing.T) {
 		return give(t, w, n, m)
 	}
 	all := known(n.e.Self(), 0)
-	// Of an exchange that is not there: nothing more comes.
+	// A PULL of an unknown exchange is told that the catch-up is over.
 	if out := pull(7, 1000, all); len(out.Send) != 1 || out.Send[0].Message.CatchUp || len(out.Send[0].Message.Batches) > 0 {
 		t.Errorf("%d answers to a pull of no exchange", len(out.Send))
 	}
@@ -424,7 +424,7 @@ func TestCatchUpNonsense(t *testing.T) {
 			t.Errorf("%s: %d messages", what, len(out.Send))
 		}
 	}
-	// More credit without an end is no more than all of it.
+	// Unlimited credit yields each update once.
 	out := pull(8, 1<<31-1, all)
 	for range 1000 {
 		tick := n.e.Tick(w.now)

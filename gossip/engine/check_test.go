@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Check sees every invariant that it names broken, and nothing in an engine that
-// is whole: what simulations rely on.
+// Check detects a violation of each of its invariants, and accepts an intact engine. The
+// simulations rely on both.
 func TestCheckSees(t *testing.T) {
 	t.Parallel()
 	for word, want := range map[string]string{

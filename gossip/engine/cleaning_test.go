@@ -12,8 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// overloaded returns a world in which the budget of the first thin nodes is so
-// small that every delta for them is cut off, while the others keep up.
+// newOverloadedWorld returns a world of n nodes. The first thin nodes have slow links and a budget
+// so small that every delta for them is truncated. The others keep up.
 func overloaded(t testing.TB, seed int64, n, thin int, cfg engine.Config) *world {
 	w := newWorld(t, seed, 0, cfg)
 	for i := range n {
@@ -34,16 +34,14 @@ func overloaded(t testing.TB, seed int64, n, thin int, cfg engine.Config) *world
 	return w
 }
 
-// slow makes rounds so rare that a node behind a slow link stays dirty, and tiny
-// makes messages as small as can be.
 var (
 	slow = engine.Config{MinInterval: 250 * time.Millisecond, Interval: 500 * time.Millisecond}
 	tiny = engine.Config{MaxUpdate: 300, MaxStream: 812, MaxDatagram: 512}
 )
 
-// load makes nodes overwrite each other's keys for a while, a write every so
-// often. It returns how often the watched nodes became clean, and the longest time
-// that each was dirty.
+// load makes the writers overwrite each other's keys for the duration d, at the given interval. For
+// each watched node, it returns how often the node became clean and the longest time that it was
+// dirty.
 func (w *world) load(d, every time.Duration, writers, watched []*node) (times []int, longest []time.Duration) {
 	times, longest = make([]int, len(watched)), make([]time.Duration, len(watched))
 	since := make([]time.Time, len(watched))
@@ -70,7 +68,7 @@ func (w *world) load(d, every time.Duration, writers, watched []*node) (times []
 	return times, longest
 }
 
-// countSnapshots counts the cleaning exchanges that are served from now on.
+// countSnapshots returns a counter of the snapshots that are served from now on.
 func (w *world) countSnapshots() *int {
 	served := new(int)
 	w.spy = func(m *engine.Message, _ *delivery) bool {
@@ -82,9 +80,8 @@ func (w *world) countSnapshots() *int {
 	return served
 }
 
-// A node that gets every delta cut off, from peers that never stop writing,
-// becomes clean again and again, each time within ten seconds: after three it asks
-// for a snapshot (R5).
+// A node whose deltas are all truncated, and whose peers never stop writing, repeatedly becomes
+// clean within ten seconds, because it requests a snapshot after three (R5).
 func TestCleaningUnderLoad(t *testing.T) {
 	t.Parallel()
 	for _, every := range []time.Duration{25 * time.Millisecond, 100 * time.Millisecond} {
@@ -97,7 +94,7 @@ func TestCleaningUnderLoad(t *testing.T) {
 	}
 }
 
-// Two of five are dirty all the time; both get their turn (R5).
+// If two of five nodes keep getting dirty, both are served (R5).
 func TestTwoDirtyNodes(t *testing.T) {
 	t.Parallel()
 	w := overloaded(t, 2, 5, 2, slow)
@@ -113,8 +110,8 @@ func TestTwoDirtyNodes(t *testing.T) {
 	}
 }
 
-// dirtyFor returns a node that has been dirty for so long, beside a clean one with
-// many updates of its own; they cannot hear each other.
+// newDirtyWorld returns a clean node p that has written the given number of updates, and a node x
+// that has been dirty and cut off from p for the duration d.
 func dirtyFor(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w *world, p, x *node) {
 	w = newWorld(t, 1, 0, cfg)
 	p, x = w.add("p"), w.add("x")
@@ -139,9 +136,8 @@ func dirtyFor(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w 
 	return w, p, x
 }
 
-// A snapshot is what its server knew when it was taken, though all of it is
-// overwritten before it is sent, and in the smallest messages that there can be
-// (R5; I3 and I11 are checked by the world).
+// A snapshot contains the server's state at the time it was taken, even if all of it is overwritten
+// before it is sent in the smallest possible messages (R5). The world checks I3 and I11.
 func TestSnapshotHolds(t *testing.T) {
 	t.Parallel()
 	const updates = 60
@@ -176,8 +172,8 @@ func TestSnapshotHolds(t *testing.T) {
 	w.converge(time.Minute)
 }
 
-// While a cleaning exchange is under way, open holes of others are not applied;
-// when its server is silent for a second they are, and another is asked (R5).
+// While a node receives a snapshot, it refuses open holes from other exchanges. If the server is
+// silent for a second, the node accepts them again and asks another peer (R5).
 func TestCleaningRefusesOthers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -190,7 +186,7 @@ func TestCleaningRefusesOthers(t *testing.T) {
 		m.From.Node, m.Digest.Base = from, exchange
 		give(t, w, n, m)
 	}
-	exchange := func() *engine.Message { // the next round's SYN
+	exchange := func() *engine.Message { // returns the next round's SYN
 		t.Helper()
 		if next := n.e.Next(); next.After(w.now) {
 			w.now = next
@@ -225,7 +221,7 @@ func TestCleaningRefusesOthers(t *testing.T) {
 	give(t, w, n, other)
 	hole("other", engine.Fin, 77, 3, 20)
 	knows(3)
-	give(t, w, n, syn(78, known(r, 20), known(writer, 2))) // nor those of any other exchange, by whomever
+	give(t, w, n, syn(78, known(r, 20), known(writer, 2))) // any other exchange is refused too
 	hole("peer", engine.Fin, 78, 3, 20)
 	knows(3)
 	hole("server", engine.Push, ask.Exchange, 3, 6)
@@ -249,7 +245,7 @@ func TestCleaningRefusesOthers(t *testing.T) {
 	}
 }
 
-// The server dies half-way: another one does it (R5).
+// If the server dies halfway through a snapshot, another node serves one (R5).
 func TestCleaningServerDies(t *testing.T) {
 	t.Parallel()
 	w, p, x := dirtyFor(t, 4*time.Second, 60, tiny)
@@ -266,7 +262,7 @@ func TestCleaningServerDies(t *testing.T) {
 		}
 		return true
 	}
-	p.e.SetPeer(w.now, "x", engine.PeerRemoved) // they only answer
+	p.e.SetPeer(w.now, "x", engine.PeerRemoved) // p and q only answer
 	q.e.SetPeer(w.now, "x", engine.PeerRemoved)
 	x.e.SetPeer(w.now, "q", engine.PeerRemoved) // p is asked first
 	w.until(10*time.Second, "p has served half of it", func() bool { return x.e.Vector().Version(self) > 30 })
@@ -283,7 +279,7 @@ func TestCleaningServerDies(t *testing.T) {
 	}
 }
 
-// A dirty node serves no snapshot; the exchange goes on as any other (R5).
+// A dirty node serves no snapshot, and continues with an ordinary exchange instead (R5).
 func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 	t.Parallel()
 	for _, dirty := range []bool{false, true} {
@@ -313,8 +309,8 @@ func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 	}
 }
 
-// A snapshot arrives whole, in messages within their limit, however large the
-// updates of its replicas are (R5, I11).
+// A snapshot arrives completely, in messages within the size limit, for any size of updates (R5,
+// I11).
 func TestSnapshotOfAllSizes(t *testing.T) {
 	t.Parallel()
 	for size := range 60 {
@@ -369,8 +365,7 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 	}
 }
 
-// The server of a snapshot says which spaces it can vouch for, if that leaves room
-// for updates.
+// The server of a snapshot sends the hashes of its spaces if they leave room for updates.
 func TestSnapshotVouchesWhereThereIsRoom(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ spaces, want int }{{1, 1}, {60, 0}} {

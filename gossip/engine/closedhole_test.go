@@ -10,9 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// A closed hole is nothing without its successor: where the successor's replica does not
-// fit the table, the hole stays unapplied, whether or not the sender's vector is
-// known (R3, R4).
+// A closed hole is only valid together with its successor. If the successor's replica does not fit
+// in the table, the hole is not applied, whether or not the sender's vector is known (R3, R4).
 func TestClosedHoleWhoseHeirHasNoRoom(t *testing.T) {
 	t.Parallel()
 	for _, inExchange := range []bool{false, true} {
@@ -35,15 +34,15 @@ func TestClosedHoleWhoseHeirHasNoRoom(t *testing.T) {
 	}
 }
 
-// What superseded a closed hole may have been in an earlier message of the exchange, which was lost: the
-// batch that follows on that does not fit, and the node is dirty until it has both.
+// The successor of a closed hole may have been in an earlier message of the exchange that was lost.
+// The next batch then leaves a gap, and the node is dirty until it has both.
 func TestClosedHoleWhoseHeirWasLost(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	r1, r2 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}
 	give(t, w, n, syn(1, known(r1, 2), known(r2, 2)))
-	hole, next := batch(r1, updateOf(r1, 2, "j")), engine.Batch{Replica: r2, From: 1, Through: 2} // r2's first update wrote r1's key, and its second one went
+	hole, next := batch(r1, updateOf(r1, 2, "j")), engine.Batch{Replica: r2, From: 1, Through: 2} // r2:1 overwrote r1's key, and r2:2 is a hole
 	hole.Closed = true
 	give(t, w, n, fin(1, hole, next))
 	if v := n.e.Vector(); v.Version(r1) != 2 || v.Version(r2) != 0 || n.e.Clean() {
@@ -55,8 +54,8 @@ func TestClosedHoleWhoseHeirWasLost(t *testing.T) {
 	}
 }
 
-// A repair that makes a node clean has brought everything by then, however often
-// and in which order its messages came (R12).
+// A repair makes a node clean only after all updates have arrived, even if its messages are
+// duplicated and reordered (R12).
 func TestRepeatedRepairMessages(t *testing.T) {
 	t.Parallel()
 	cleaned := 0
@@ -83,13 +82,13 @@ func TestRepeatedRepairMessages(t *testing.T) {
 			w.step()
 		}
 		if x.e.Clean() || x.e.Vector().Compare(a.e.Vector()) != clock.Equal {
-			continue // it got the others first
+			continue // x got b's updates first
 		}
 		w.crash(b)
 		w.queue, w.cut = nil, nil
 		w.announce()
 		w.faults = faults{duplicate: 0.5, delay: 30 * time.Millisecond}
-		w.converge(time.Minute) // I3 is checked at the moment it becomes clean
+		w.converge(time.Minute) // checks I3 at the moment x becomes clean
 		if got := len(x.models["s"].byKey); got != 9 {
 			t.Errorf("seed %d: %d keys, want 9", seed, got)
 		}

@@ -10,10 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// collecting is a configuration in which tombstones are soon collected.
+// collecting is a configuration that collects tombstones within seconds.
 var collecting = engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second}
 
-// tombstones counts what waits to be collected at living nodes.
+// tombstones counts the tombstones on all running nodes.
 func (w *world) tombstones() int {
 	n := 0
 	for _, m := range w.nodes {
@@ -26,7 +26,7 @@ func (w *world) tombstones() int {
 	return n
 }
 
-// fill lets the nodes in turn write keys.
+// fill writes the given number of keys, rotating through the nodes.
 func (w *world) fill(keys int, value string) {
 	w.t.Helper()
 	for i := range keys {
@@ -34,8 +34,8 @@ func (w *world) fill(keys int, value string) {
 	}
 }
 
-// Tombstones are gone three report intervals and a convergence after everybody is
-// quiet, and then no report is written any more (R6–R8).
+// Once writes stop, tombstones are collected within three report intervals plus the time to
+// converge. After that, no more reports are written (R6–R8).
 func TestTombstonesAreCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
@@ -63,8 +63,8 @@ func TestTombstonesAreCollected(t *testing.T) {
 	}
 }
 
-// A node that was away while its peers deleted and collected resyncs when it comes
-// back: what it still shows goes everywhere, and what it wrote alone stays (R9, I7).
+// A node that was partitioned while its peers deleted and collected keys resyncs when it returns.
+// The deleted keys stay deleted, and its own writes survive (R9, I7).
 func TestReturnAfterCollection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
@@ -106,7 +106,8 @@ func TestReturnAfterCollection(t *testing.T) {
 	}
 }
 
-// A minority collects nothing, however long the others are gone; and it says why (R7).
+// A minority never collects, however long the other nodes are gone, and Stable gives the reason
+// (R7).
 func TestMinorityCollectsNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
@@ -126,8 +127,8 @@ func TestMinorityCollectsNothing(t *testing.T) {
 	}
 }
 
-// A node that joins a cluster writes when a member has admitted it; one that finds
-// nobody writes after JoinTimeout (R11).
+// A joining node can write once a member has admitted it, or after JoinTimeout if it finds none
+// (R11).
 func TestJoiningNodeWaits(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)
@@ -148,7 +149,7 @@ func TestJoiningNodeWaits(t *testing.T) {
 	w.mustWrite(alone, "s", "k", "v")
 }
 
-// A member that does not collect holds up all others, and nobody reports for nothing.
+// A member that does not collect prevents collection on all others.
 func TestOneThatDoesNotCollect(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)
@@ -165,8 +166,8 @@ func TestOneThatDoesNotCollect(t *testing.T) {
 	}
 }
 
-// What is stable goes soon, however much it is, and no Tick collects so much that
-// readers wait: between rounds there are Ticks that do nothing else.
+// Stable tombstones are collected quickly, in small chunks so that readers are not blocked. Extra
+// Ticks between rounds do this work.
 func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
 	t.Parallel()
 	const keys, upper = 600, 256
@@ -184,7 +185,7 @@ func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
 			t.Fatalf("%d tombstones at once, at most %d", got, upper)
 		}
 		if before.Collected == 0 {
-			took = 0 // that was the wait for reports
+			took = 0 // don't count the wait for reports
 		}
 	}
 	if limit := time.Millisecond; took > limit {

@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// inquire begins to wait for copies of what a node has written.
+// requestAcks starts to wait for copies of n's writes.
 func (w *world) inquire(n *node, copies engine.Copies) *engine.Inquiry {
 	before := w.vector(n)
 	q, out := n.e.Inquire(w.clock(n), copies)
@@ -19,8 +19,8 @@ func (w *world) inquire(n *node, copies engine.Copies) *engine.Inquiry {
 	return q
 }
 
-// confirm waits until a node is told that there are enough copies, or a time has passed. It fails if
-// there are not so many.
+// confirm runs until n reports that its writes have enough copies, or until limit has passed. It
+// fails the test if n reports copies that do not exist.
 func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (took time.Duration, ok bool) {
 	w.t.Helper()
 	begin, written := w.now, n.e.Written()
@@ -53,7 +53,7 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 	return w.now.Sub(begin), true
 }
 
-// Over links a write is confirmed after one message each way, whoever is asked for.
+// Over links, a write is confirmed after one round trip, for any number of copies.
 func TestConfirmOverLinks(t *testing.T) {
 	t.Parallel()
 	for _, copies := range []engine.Copies{1, 2, 5, 8, engine.Majority, engine.All} {
@@ -73,7 +73,7 @@ func TestConfirmOverLinks(t *testing.T) {
 	}
 }
 
-// What a member says late, of a write that nobody waits for any more, is no reason for exchanges.
+// A late acknowledgment of a write that is no longer awaited does not trigger an exchange.
 func TestConfirmLateAnswers(t *testing.T) {
 	t.Parallel()
 	w := linked(t, 1, 4, lazy)
@@ -97,12 +97,12 @@ func TestConfirmLateAnswers(t *testing.T) {
 	}
 }
 
-// Where messages are lost, late and repeated, and nodes write all the time, what is confirmed is so
-// (confirm), and all is in time.
+// With lost, delayed, and duplicated messages and constant writes, confirmations arrive in time and
+// are correct. The confirm method checks the latter.
 func TestConfirmFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {
-		w := newWorld(t, seed, 5, engine.Config{Interval: 100 * time.Millisecond, Mesh: 4 + int(seed%3)}) // or not all have links
+		w := newWorld(t, seed, 5, engine.Config{Interval: 100 * time.Millisecond, Mesh: 4 + int(seed%3)}) // in some runs, not all pairs have links
 		w.faults = faults{loss: 0.3, duplicate: 0.2, delay: 20 * time.Millisecond}
 		if seed%2 == 0 {
 			w.connect()
@@ -120,14 +120,14 @@ func TestConfirmFaults(t *testing.T) {
 	}
 }
 
-// A member that has failed counts until it is removed or declared lost: it may live on behind a cut.
-// One that leaves does not count from then on.
+// A failed member counts until it is removed or retired, because it may be alive behind a
+// partition. A member that leaves stops counting at once.
 func TestConfirmCountsMembers(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		what string
 		goes func(w *world, n *node)
-		all  bool // the others are all
+		all  bool // whether the remaining nodes satisfy All
 	}{
 		{"failed", func(w *world, n *node) { w.announce() }, false},
 		{"failed and removed", func(w *world, n *node) { w.announce(); w.remove(n.name) }, true},
@@ -159,14 +159,15 @@ func TestConfirmCountsMembers(t *testing.T) {
 	}
 }
 
-// remove tells all that a node is none any more.
+// remove reports to all nodes that the named node was removed.
 func (w *world) remove(name string) {
 	for _, n := range w.nodes {
 		n.e.SetPeer(w.clock(n), name, engine.PeerRemoved)
 	}
 }
 
-// Behind a cut the smaller part has no majority, until the cut is over. The larger part has one.
+// During a partition, only the larger side can confirm a majority. The smaller side can once the
+// partition heals.
 func TestConfirmBehindCut(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, engine.Config{Interval: 100 * time.Millisecond})
@@ -190,8 +191,8 @@ func TestConfirmBehindCut(t *testing.T) {
 	}
 }
 
-// A member that begins again without its state has to get it anew; a writer that does waits for what
-// others have of its earlier life, too.
+// A member that restarts without its state must receive a write again. A writer that restarts also
+// waits for the writes of its earlier incarnation that other nodes hold.
 func TestConfirmAfterRestarts(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{Interval: 100 * time.Millisecond})
@@ -222,7 +223,7 @@ func TestConfirmAfterRestarts(t *testing.T) {
 	}
 }
 
-// A member that has no room for a write, or waits for its time, does not have it.
+// A member that has no room for a write does not acknowledge it.
 func TestConfirmNeedsWhatIsTaken(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
@@ -241,7 +242,7 @@ func TestConfirmNeedsWhatIsTaken(t *testing.T) {
 	}
 }
 
-// Behind an open hole a node may show neither a write nor what took its place: it has not seen it.
+// Behind an open hole, a node may have neither a write nor its successor, so HasSeen is false.
 func TestHasSeenNothingBehindHoles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -259,13 +260,14 @@ func TestHasSeenNothingBehindHoles(t *testing.T) {
 	}
 }
 
-// What a node issues again, in another life, is confirmed when others have that.
+// A write that is reissued in a new incarnation is confirmed once other nodes have the reissued
+// update.
 func TestConfirmWhatIsIssuedAgain(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
 	a, b := w.add("a"), w.add("b")
 	w.add("c")
-	a.skew = time.Hour // it was alone, and corrects its clock when it hears the others
+	a.skew = time.Hour // a corrects its clock when it hears from the others
 	w.lax = true
 	w.mustWrite(a, "s", "k", "v")
 	life := a.e.Self()
@@ -281,7 +283,7 @@ func TestConfirmWhatIsIssuedAgain(t *testing.T) {
 	}
 }
 
-// Nodes of earlier releases answer at once with what they know, or tell it in exchanges.
+// Nodes of earlier releases confirm writes too, either in a direct answer or through exchanges.
 func TestConfirmByEarlierReleases(t *testing.T) {
 	t.Parallel()
 	for _, way := range []string{"links", "streams", "datagrams"} {

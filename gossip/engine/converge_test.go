@@ -23,8 +23,8 @@ func randomSeeds(yield func(int64) bool) {
 	}
 }
 
-// A random cluster under loss, duplication, reordering, tiny budgets and
-// concurrent overwrites keeps every invariant on the way and ends equal.
+// A random cluster with loss, duplication, reordering, tiny budgets, and concurrent overwrites
+// keeps every invariant and converges.
 func TestRandomRuns(t *testing.T) {
 	t.Parallel()
 	sometimes := map[string]uint64{}
@@ -47,7 +47,7 @@ func TestRandomRuns(t *testing.T) {
 		for range 60 {
 			n := w.nodes[w.rng.Intn(len(w.nodes))]
 			key := fmt.Sprint("k", w.rng.Intn(6))
-			value := strings.Repeat("v", w.rng.Intn(300)) // sometimes empty: a delete
+			value := strings.Repeat("v", w.rng.Intn(300)) // an empty value is a delete
 			w.mustWrite(n, w.spaces[w.rng.Intn(len(w.spaces))], key, value)
 			w.run(time.Duration(w.rng.Intn(300)) * time.Millisecond)
 			for _, n := range w.nodes {
@@ -81,8 +81,8 @@ func TestRandomRuns(t *testing.T) {
 	}
 }
 
-// replay delivers all messages of the past once more, in random order, and
-// checks that no replicated state changed (I13).
+// replay delivers all past messages again, in random order, and checks that no replicated state
+// changes (I13).
 func (w *world) replay() {
 	w.t.Helper()
 	type state struct{ vector, hashes string }
@@ -112,8 +112,8 @@ func (w *world) replay() {
 	}
 }
 
-// 20 nodes, 50 updates each, 30 % loss: all equal within the bound of I10 once
-// they are quiet, counted from the end of the writes with a bound widened for loss.
+// Twenty nodes that write 50 updates each converge within the bound of I10, counted from the last
+// write.
 func TestTwentyNodes(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 20, engine.Config{MinInterval: time.Second, MaxInterval: time.Second})
@@ -135,7 +135,7 @@ func TestTwentyNodes(t *testing.T) {
 	t.Logf("equal %.1f rounds after the last write", rounds)
 }
 
-// One seed gives one trace, byte for byte.
+// The same seed produces the same trace, byte for byte.
 func TestDeterministic(t *testing.T) {
 	t.Parallel()
 	run := func() string {
@@ -158,8 +158,8 @@ func TestDeterministic(t *testing.T) {
 	}
 }
 
-// News spreads in milliseconds: with a millisecond of delay, the write of one
-// node is everywhere long before the next regular round.
+// With a network delay of one millisecond, a write reaches all nodes long before the next regular
+// round.
 func TestNewsTravelsFast(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, 8, engine.Config{})
@@ -178,8 +178,8 @@ func TestNewsTravelsFast(t *testing.T) {
 	}
 }
 
-// A newcomer that is far behind gets all of it in its first exchange, message
-// after message, while the budget lasts; a smaller budget takes more exchanges.
+// A newcomer that is far behind gets all updates in its first exchange if the budget allows. A
+// smaller budget takes more exchanges.
 func TestCatchUp(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -193,7 +193,7 @@ func TestCatchUp(t *testing.T) {
 			return draft(fmt.Sprintf("key-%016d", i), strings.Repeat("v", 150))
 		})...)
 		n := w.add("newcomer")
-		n.e.SetPeer(w.now, "n00", engine.PeerAlive) // the other one does not start any
+		n.e.SetPeer(w.now, "n00", engine.PeerAlive) // n00 starts no exchanges
 		w.run(n.e.Next().Sub(w.now))
 		for n.e.Vector().Version(w.nodes[0].e.Self()) < keys {
 			w.step()

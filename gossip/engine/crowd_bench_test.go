@@ -12,8 +12,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// BenchmarkCrowd measures what a node does in clusters of 1,000 and 10,000 in which all have written. None of
-// it may grow with the cluster: .ci/growth counts the statements of each case.
+// BenchmarkCrowd measures one node's work in clusters of 1,000 and 10,000 nodes that have all
+// written. The work must not grow with the cluster: .ci/growth counts the statements of each case.
 func BenchmarkCrowd(b *testing.B) {
 	for _, tt := range crowdCases {
 		for _, n := range []int{1000, 10_000} {
@@ -82,7 +82,7 @@ var crowdCases = []struct {
 	}},
 }
 
-// A scrub passes a bounded number of replicas that retain nothing, and still comes to every update.
+// One scrub skips a bounded number of empty replicas, and a whole pass still reaches every update.
 func TestScrubAmongEmptyReplicas(t *testing.T) {
 	t.Parallel()
 	c := newPeerTable(t, 1000)
@@ -101,7 +101,8 @@ func TestScrubAmongEmptyReplicas(t *testing.T) {
 	}
 }
 
-// peerTable is a node of a large cluster, and a twin that answers for whomever the node turns to.
+// largeCluster simulates a large cluster with two engines: the node under test, and a twin that
+// answers for every peer.
 type peerTable struct {
 	b          testing.TB
 	now        time.Time
@@ -147,7 +148,7 @@ func (c *peerTable) must(err error) {
 
 func (c *peerTable) any() clock.Replica { return c.others[c.rng.Intn(len(c.others))] }
 
-// tell gives engines a message of one of the others.
+// inject delivers a message from a simulated peer to the given engines.
 func (c *peerTable) tell(m engine.Message, to ...*engine.Engine) {
 	m.Format, m.To, m.HLC = engine.FormatProofs, 1, max(m.HLC, clock.TimestampOf(c.now))
 	for _, e := range to {
@@ -156,7 +157,8 @@ func (c *peerTable) tell(m engine.Message, to ...*engine.Engine) {
 	}
 }
 
-// news lets one of the others write at a time, and engines hear of it.
+// remoteWrite delivers a new update of a simulated peer, written at the given time, to the given
+// engines.
 func (c *peerTable) news(of clock.Replica, at time.Time, to ...*engine.Engine) clock.Dot {
 	c.versions[of]++
 	dot := clock.Dot{Replica: of, Version: c.versions[of]}
@@ -185,7 +187,7 @@ func (c *peerTable) allReport() {
 	c.now = c.now.Add(time.Second)
 }
 
-// empty leaves nothing of what the others wrote, as if it had been replaced.
+// empty drops the simulated peers' updates, as if they had been superseded.
 func (c *peerTable) empty() {
 	for _, id := range c.others {
 		c.node.Lose(clock.Dot{Replica: id, Version: 1})
@@ -193,17 +195,17 @@ func (c *peerTable) empty() {
 	}
 }
 
-// follow makes the twin a leader that has collected something.
+// follow makes the twin an upstream that has collected tombstones.
 func (c *peerTable) follow() {
 	c.twin.SetFollower("node", true)
 	c.twin.SetCollected(clock.TimestampOf(c.now))
 	c.node.SetGuest(c.now, "twin", true)
 	c.node.Follow(c.now, "twin")
-	c.now = c.now.Add(time.Minute) // the first synchronisation is over
+	c.now = c.now.Add(time.Minute) // the initial sync is over
 	c.visit()
 }
 
-// visit lets the node fetch news from the twin, under the twin's own name.
+// fetchFromTwin makes the node fetch a new update from the twin, under the twin's own name.
 func (c *peerTable) visit() {
 	dot := c.news(c.any(), c.now, c.twin)
 	c.carry(c.node.Begin(c.now, "twin").Send)
@@ -212,7 +214,7 @@ func (c *peerTable) visit() {
 	}
 }
 
-// confirm writes, and lets two others confirm that.
+// confirm writes a key and has two peers acknowledge it.
 func (c *peerTable) confirm() {
 	c.write(model.Draft{Value: []byte("v")})
 	q, out := c.node.Inquire(c.now, 3)
@@ -225,7 +227,7 @@ func (c *peerTable) confirm() {
 	c.node.EndInquiries()
 }
 
-// round lets a second or more pass, until the node begins a round, and carries all of that.
+// round advances the clock by at least a second, to the node's next round, and runs that round.
 func (c *peerTable) round() {
 	if c.now = c.now.Add(time.Second); c.node.Next().After(c.now) {
 		c.now = c.node.Next()
@@ -233,7 +235,7 @@ func (c *peerTable) round() {
 	c.carry(c.node.Tick(c.now).Send)
 }
 
-// carry takes messages of the node to the twin, and its answers back.
+// deliver passes the node's messages to the twin, and the twin's answers back.
 func (c *peerTable) carry(all []engine.Envelope) {
 	for _, env := range all {
 		answers, err := c.twin.Step(c.now, env.Message)

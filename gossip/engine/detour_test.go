@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// A node takes an update from one peer soon if it has refused what another one makes of it, also where
-// datagrams to the first do not arrive, or none do, and there is only the link between the two.
+// A node that refuses an update from one peer soon gets it from another, even if datagrams to or
+// from that peer are lost and only the link works.
 func TestUpdateRefusedFromOne(t *testing.T) {
 	t.Parallel()
 	const interval = 200 * time.Millisecond

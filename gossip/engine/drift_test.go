@@ -9,9 +9,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// What a node covers without having seen it is not later than what it believes of clocks:
-// so its own writes are later. Messages are of a peer whose clock is an hour
-// ahead; V is what a batch of one replica, from 0 through 5, leads to.
+// A node accepts a hole only if the hole's time is within the tolerated drift, so that its own
+// writes are later than every version that it covers. In each case, a peer whose clock is an hour
+// ahead sends a batch of versions 1 through 5.
 func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 	t.Parallel()
 	start := time.UnixMilli(1_700_000_000_000)
@@ -24,8 +24,8 @@ func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 	for what, tt := range map[string]struct {
 		updates []*model.Update
 		closed  bool
-		want    clock.Version // at once
-		later   clock.Version // when this clock is past what the message showed, less MaxDrift
+		want    clock.Version // the version that is covered at once
+		later   clock.Version // the version that is covered once the message's time is within MaxDrift
 	}{
 		"holes at the end":             {[]*model.Update{at(1, 0), at(3, 0)}, false, 3, 5},
 		"closed ones":                  {[]*model.Update{at(1, 0), at(3, 0)}, true, 3, 5},
@@ -68,8 +68,8 @@ func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 	}
 }
 
-// What is held is not tried again within the millisecond in which its time is reached but
-// for its counter: peers would be asked for it again and again.
+// A held update is not retried in the millisecond in which only its logical counter is still ahead.
+// Otherwise the node would request it over and over.
 func TestHeldUntilItsCounterIsReached(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -90,8 +90,9 @@ func TestHeldUntilItsCounterIsReached(t *testing.T) {
 	}
 }
 
-// What a node writes is later than the updates that a member has, also if that member has nobody to
-// compare its clock with, and sends the updates later. What only its clock shows says nothing.
+// A node's writes are later than the updates that a member holds, even if the member has no peer to
+// compare its clock with and sends those updates later. The member's clock reading alone has no
+// such effect.
 func TestWritesAreLaterThanWhatAMemberHas(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})

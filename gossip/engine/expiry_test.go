@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// set writes a key with a TTL.
+// writeTTL writes a key with a TTL and returns the update.
 func (w *world) set(n *node, key string, ttl time.Duration) *model.Update {
 	w.t.Helper()
 	if err := w.issue(n, "s", model.Draft{Key: []byte(key), Value: []byte("v"), TTL: ttl}); err != nil {
@@ -19,10 +19,10 @@ func (w *world) set(n *node, key string, ttl time.Duration) *model.Update {
 	return n.models["s"].byKey[key]
 }
 
-// status returns what a node says of the space.
+// status returns the status of the node's first space.
 func (n *node) status() engine.SpaceStatus { return n.e.Spaces()[0] }
 
-// expired counts what has expired and is retained, at living nodes.
+// expired counts the expired updates that running nodes retain.
 func (w *world) expired() int {
 	n := 0
 	for _, m := range w.nodes {
@@ -33,7 +33,7 @@ func (w *world) expired() int {
 	return n
 }
 
-// changes says what an output shows.
+// changes describes an output's changes: +key is added, -key is removed, and ~key is replaced.
 func changes(out engine.Output) string {
 	s := ""
 	for _, c := range out.Changed {
@@ -49,9 +49,8 @@ func changes(out engine.Output) string {
 	return s
 }
 
-// An update expires its TTL after its own time, to the millisecond, though no round is
-// due; the engine asks to be called then, and says it once. What was overwritten does
-// not expire.
+// An update expires exactly one TTL after its timestamp, even between rounds. The engine asks for a
+// Tick at that time and reports the change once. An overwritten update does not expire.
 func TestExpiryIsDue(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -93,8 +92,8 @@ func TestExpiryIsDue(t *testing.T) {
 	}
 }
 
-// What has expired beats what is older, whenever that comes, and does not show when
-// it comes late itself: not even for a moment.
+// An expired update still supersedes older ones, whenever they arrive. An update that arrives after
+// its expiry is never visible.
 func TestExpiredUpdatesStillCount(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -107,7 +106,7 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 	}
 	second := clock.Replica{Node: "second", Epoch: 1}
 	out := give(t, w, n, message(engine.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
-	if got := changes(out); got != "+k +l -k " { // watchers are given these at once
+	if got := changes(out); got != "+k +l -k " { // watchers receive these together
 		t.Errorf("one that has expired and one that will: %q", got)
 	}
 	out = give(t, w, n, message(engine.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
@@ -127,8 +126,8 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 	}
 }
 
-// What has expired is collected like tombstones; what will expire is no reason to
-// report anything (R6, R8).
+// Expired updates are collected like tombstones. Updates that have not expired yet cause no reports
+// (R6, R8).
 func TestExpiredUpdatesAreCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
@@ -162,9 +161,8 @@ func TestExpiredUpdatesAreCollected(t *testing.T) {
 	}
 }
 
-// An update that has not expired stays though later ones of its replica were
-// collected: also in a repair, which adopts floors, and when it has to be brought back
-// (R8, R12).
+// An unexpired update survives the collection of later updates of its replica. It also survives a
+// repair that adopts floors, and a repair can restore it (R8, R12).
 func TestFloorAboveWhatHasNotExpired(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
@@ -193,8 +191,8 @@ func TestFloorAboveWhatHasNotExpired(t *testing.T) {
 	}
 }
 
-// A node that missed the collection of what had expired is reset, so that what that
-// had overwritten does not come back (R9).
+// A node that missed the collection of an expired update resyncs, so the value that the update
+// overwrote does not return (R9).
 func TestReturnAfterExpiry(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
@@ -248,8 +246,7 @@ func TestRepairRemovesWhatExpiryHides(t *testing.T) {
 	}
 }
 
-// A clock that steps back brings nothing back, and new writes live as long as theirs
-// says.
+// A clock that steps back revives no expired update, and new writes still last for their TTL.
 func TestExpiryAndClockThatStepsBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -269,7 +266,7 @@ func TestExpiryAndClockThatStepsBack(t *testing.T) {
 	}
 }
 
-// Models that do not hide what has expired get no TTL.
+// A write with a TTL is rejected if the model does not support expiry, or if the TTL is negative.
 func TestNoTTLWithoutExpirer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -284,7 +281,7 @@ func TestNoTTLWithoutExpirer(t *testing.T) {
 	}
 }
 
-// Many updates that expire together do so a part at a time: nobody waits for long.
+// Updates that expire at the same time are processed in chunks, so that no call takes long.
 func TestManyExpireTogether(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})

@@ -25,8 +25,8 @@ func (e *Engine) Lose(d clock.Dot) bool {
 	return ok
 }
 
-// Replace puts another content under a retained dot and makes the books right, as
-// a second writer under the same identity would.
+// Replace changes the value of a retained update and keeps the hashes consistent, as a second
+// writer with the same replica ID would.
 func (e *Engine) Replace(d clock.Dot, value string) {
 	r := e.state.lookup(d.Replica)
 	en, _ := r.log.Get(d.Version)
@@ -37,10 +37,10 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 	e.state.integrate(r, e.state.spaces[u.Space], e.hasher.Own(&u), &out)
 }
 
-// BecomeUnsure makes the engine look for a resync.
+// RequireResync marks the engine as needing a resync.
 func (e *Engine) BecomeUnsure(time.Time) { e.state.requireResync() }
 
-// Flip changes the value of a retained update behind the engine's back.
+// Flip corrupts the value of a retained update without updating any hash.
 func (e *Engine) Flip(d clock.Dot) {
 	en, _ := e.state.lookup(d.Replica).log.Get(d.Version)
 	en.Update.Value[0] ^= 0xff
@@ -57,8 +57,8 @@ func (e *Engine) Retained(id clock.Replica) []*model.Update {
 	return all
 }
 
-// Break breaks an invariant behind the engine's back, at a replica with several
-// retained updates. The word says which; Check must see all of them.
+// Break violates the named invariant, for a replica with several retained updates. Check must
+// detect each violation.
 func (e *Engine) Break(id clock.Replica, word string) {
 	r := e.state.lookup(id)
 	first, last := r.log.Next(0), r.log.Latest()
@@ -100,25 +100,25 @@ func (e *Engine) Break(id clock.Replica, word string) {
 	}
 }
 
-// CollectSome collects what one Tick does, as if a time were stable, and reports whether
-// some is left.
+// CollectSome collects as much as one Tick would at the given stable time, and reports whether more
+// remains.
 func (e *Engine) CollectSome(stable clock.Timestamp) bool { return e.state.collect(stable) }
 
-// ScrubMost is how many updates Scrub looks at.
+// MaxScrubUpdates is the maximum number of updates that one Scrub verifies.
 const ScrubMost = maxScrubUpdates
 
-// ScrubPass is how long it takes to look at all again.
+// ScrubPeriod is the duration of one scrub pass over all updates.
 const ScrubPass = scrubPeriod
 
-// SetScrub sets how many updates, and bytes of them, are looked at again at a time.
+// SetScrub limits the number of updates and bytes that one scrub verifies.
 func (e *Engine) SetScrub(updates, bytes int) {
 	e.scrubber.limits = scrubLimits{updates, updates, bytes}
 }
 
-// Scrubbed returns the update that was looked at last.
+// Scrubbed returns the update that was verified last.
 func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.last }
 
-// CorruptAt flips a bit of an update's value, and reports whether it is there.
+// CorruptAt flips a bit of an update's value, and reports whether the update is retained.
 func (e *Engine) CorruptAt(d clock.Dot) bool {
 	en, ok := e.state.lookup(d.Replica).log.Get(d.Version)
 	if ok {
@@ -127,30 +127,31 @@ func (e *Engine) CorruptAt(d clock.Dot) bool {
 	return ok
 }
 
-// Scrub looks at some of what is retained, as an exchange does that finds equal vectors.
+// Scrub verifies some of the retained updates, as an exchange that finds equal vectors does.
 func (e *Engine) Scrub() {
 	e.scrubber.lastAt = time.Time{}
 	e.scrubber.scrub(time.UnixMilli(1), new(Output))
 }
 
-// Scheduled returns the peer whom the schedule has for a round at now.
+// Scheduled returns the partner that the schedule selects for a round at now.
 func (e *Engine) Scheduled(now time.Time) string { return e.scheduledPartner(now, 0).name }
 
-// Window returns the weight that the link to a peer carries without a receipt.
+// Window returns the size of the send window of the link to peer.
 func (e *Engine) Window(peer string) int { return e.broadcast.links.To(peer).Size() }
 
-// FindDead has a resync with a peer that has this vector find retained updates to be dead.
+// FindDead starts a resync that has found the given dots to be dead, and waits to reach the peer's
+// vector at.
 func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
 	e.recovery.resync = resync{stage: waiting, end: at, dead: dots, peer: new(peer), grade: adopts}
 }
 
-// Raise raises the horizon of a replica, as an open hole does.
+// RaiseHorizon raises the horizon of a replica, as an open hole does.
 func (e *Engine) Raise(now time.Time, d clock.Dot) {
 	e.state.dirtySince = now
 	e.state.raiseHorizon(e.state.lookup(d.Replica), d.Version)
 }
 
-// Report returns a report of a member that has this node's view, and knows everything up to now.
+// Report returns the report of a member that shares this node's view and has all updates up to now.
 func (e *Engine) Report(now time.Time, of clock.Replica) Report {
 	v, at := e.roster.view(now), e.Now(now)
 	return Report{Member: of, HLC: at, Safe: at, View: v.Hash, Outside: v.Outside, Waits: true}
@@ -159,13 +160,13 @@ func (e *Engine) Report(now time.Time, of clock.Replica) Report {
 // ForgetHoles makes the next open hole the first one.
 func (e *Engine) ForgetHoles() { e.state.horizonBase = nil }
 
-// ActAsEarliest sets Config.Formats to 1.
+// UseFirstFormat sets Config.Formats to 1.
 func (e *Engine) ActAsEarliest() { e.cfg.Formats = 1 }
 
-// SetCollected sets up to when something was collected.
+// SetCollected sets the time up to which tombstones have been collected.
 func (e *Engine) SetCollected(t clock.Timestamp) { e.state.collected = t }
 
-// Begin begins an exchange with a peer.
+// StartExchange starts an exchange with peer.
 func (e *Engine) Begin(now time.Time, peer string) (out Output) {
 	e.startExchange(now, e.peers.byName[peer], &out)
 	return out

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// ledger is a Flow that writes down what it is told.
+// flowRecorder is a Flow that records the exchanges reported to it.
 type ledger struct {
 	rates engine.Rates
 	told  []engine.Exchanged
@@ -17,8 +17,8 @@ type ledger struct {
 func (l *ledger) Rates(time.Time) engine.Rates              { return l.rates }
 func (l *ledger) Exchanged(_ time.Time, x engine.Exchanged) { l.told = append(l.told, x) }
 
-// Each exchange tells both sides once what the rates of both were, and how much
-// was pending (Paper §4).
+// Each exchange reports the rates of both nodes and the number of pending updates, once on each
+// side (Paper §4).
 func TestRatesRideInExchanges(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 100})
@@ -65,8 +65,8 @@ func TestRatesRideInExchanges(t *testing.T) {
 	}
 }
 
-// The budget is infinite until the first update is written, and known from then on:
-// what a controller took infinity for would not be forgotten soon.
+// The budget is infinite until the first write and finite from then on. A controller would take
+// long to recover from an infinite estimate.
 func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 1000})
@@ -91,7 +91,7 @@ func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 	}
 }
 
-// A pair of which one takes no part in flow control tells the other so.
+// A peer without flow control is reported with zero rates.
 func TestPeerWithoutFlow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})

@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 )
 
-// Nodes with the same seed number their exchanges differently: one that each has begun with the other
-// would be taken for one and the same.
+// Nodes with the same seed number their exchanges differently. Otherwise two exchanges that they
+// start with each other would be mistaken for one.
 func TestExchangesOfOneSeed(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_700_000_000_000)

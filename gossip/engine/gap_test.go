@@ -11,13 +11,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// However many batches of a message leave something out, one pull asks for it, of
-// 256 replicas at most, in order, and none more until that one timed out (R3).
+// A message with any number of gaps triggers one PULL for at most 256 replicas, in order. No
+// further PULL is sent until that one times out (R3).
 func TestManyGaps(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	n.e.SetPeer(w.now, "peer", engine.PeerFailed) // or it is forgotten, and its pulls with it
+	n.e.SetPeer(w.now, "peer", engine.PeerFailed) // otherwise the peer and its pulls are forgotten
 	gaps := func() *engine.Message {
 		m := message(engine.Push, 1)
 		for i := range 300 {
@@ -49,8 +49,7 @@ func TestManyGaps(t *testing.T) {
 	}
 }
 
-// Updates farther apart than a batch may span go in two batches, also those of a
-// snapshot.
+// Updates that are more than MaxSpan versions apart are sent in two batches, in a snapshot too.
 func TestVersionsFarApart(t *testing.T) {
 	t.Parallel()
 	for _, cleaning := range []bool{false, true} {

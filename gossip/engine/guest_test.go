@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// While this node lacks what somebody had whom it has met, each round turns to that one, and not only to
-// those whose turn it is.
+// Until a node has caught up with a peer passed to Meet, every round contacts that peer in addition
+// to the scheduled one.
 func TestRoundsPursueWhomOneHasMet(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -19,7 +19,7 @@ func TestRoundsPursueWhomOneHasMet(t *testing.T) {
 		e.SetPeer(w.now, fmt.Sprint("member", i), engine.PeerAlive)
 	}
 	e.SetGuest(w.now, "guest", true)
-	e.Meet(w.now, "guest") // the exchange comes to nothing
+	e.Meet(w.now, "guest") // the exchange gets no answer
 	for i := range 5 {
 		w.now = w.now.Add(time.Minute)
 		if !slices.ContainsFunc(e.Tick(w.now).Send, func(to engine.Envelope) bool { return to.To == "guest" }) {

@@ -10,10 +10,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// The crash of R4, after the paper's Figure 1: b overwrites a key of a; x gets
-// from b a truncated delta in which a's update is missing, because what replaced
-// it comes later; b dies. Then x and a know the same and disagree. Classic
-// scuttlebutt never notices; the engine does and ends with one state.
+// This is the crash scenario of R4, based on the paper's Figure 1. Node b overwrites a key of a,
+// and sends x a truncated delta that has neither a's update nor its successor. Then b dies, leaving
+// x and a with equal vectors and different states. Classic Scuttlebutt never notices, but the
+// engine converges.
 func TestHolderOfSuccessorDies(t *testing.T) {
 	t.Parallel()
 	run := func(classic bool) (equal bool, ax, xx string) {
@@ -64,8 +64,8 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 	}
 }
 
-// The same at random: small budgets, overwrites, and three of six nodes that die
-// at the end of the writes. Survivors end equal and show the same.
+// This is a randomized version of TestHolderOfSuccessorDies, with small budgets, overwrites, and
+// three of six nodes dying after the last write. The survivors must converge.
 func TestSurvivorsAgree(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {

@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Nothing is sent over MaxStream (I11), which the world checks: not a PULL for a
-// hundred replicas, nor an ACK that says Same for forty spaces.
+// No message exceeds MaxStream, not even a PULL for a hundred replicas or an ACK with the hashes of
+// forty spaces. The world checks this (I11).
 func TestSmallMessages(t *testing.T) {
 	t.Parallel()
 	cfg := engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}
@@ -41,9 +41,9 @@ func TestSmallMessages(t *testing.T) {
 	same.run(10 * time.Second)
 }
 
-// A digest in parts has at most MaxReplicas entries and as many exceptions, and no
-// more parts than that; of each peer only the newest one is kept, of those that ask and of those
-// that answer. What comes of others meanwhile does not harm it.
+// A digest in parts has at most MaxReplicas entries and as many exceptions, which also limits the
+// number of parts. A node keeps only the newest incomplete SYN and the newest incomplete ACK of
+// each peer, and one does not disturb the other.
 func TestAssemblyHasAnEnd(t *testing.T) {
 	t.Parallel()
 	const upper = 10
@@ -66,7 +66,7 @@ func TestAssemblyHasAnEnd(t *testing.T) {
 		}
 	}
 	give(t, w, n, part(3, 0, 2, 1))
-	give(t, w, n, part(4, 0, 2, 1)) // the peer has given up the other
+	give(t, w, n, part(4, 0, 2, 1)) // the peer has abandoned exchange 3
 	if out := give(t, w, n, part(3, 1, 2, 0)); len(out.Send) != 0 {
 		t.Errorf("parts of two digests were answered: %+v", out.Send)
 	}
@@ -78,9 +78,8 @@ func TestAssemblyHasAnEnd(t *testing.T) {
 	}
 }
 
-// A repair is served to a peer that has shown in an exchange that the vectors are
-// equal, at most every second, and each of its messages of hashes once: each costs
-// a walk over everything retained (R12).
+// A repair scans all retained updates, so it is rate limited. It is served at most once a second,
+// only after an exchange found equal vectors, and each message of hashes is answered once (R12).
 func TestRepairsAreRationed(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -117,8 +116,8 @@ func TestRepairsAreRationed(t *testing.T) {
 	}
 }
 
-// Strangers that fill the table of peers make room for members, those that were
-// silent for longest first (MaxPeers).
+// When the peer table is full (MaxPeers), a member evicts the non-member that has been silent the
+// longest.
 func TestMembersDisplaceStrangers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxPeers: 3})
@@ -135,7 +134,7 @@ func TestMembersDisplaceStrangers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 2 { // the second time it is heard of again
+	for range 2 { // the second time, the member is already known
 		n.e.SetPeer(w.now, "member", engine.PeerAlive)
 		if err := hear("s3"); err != nil {
 			t.Errorf("the stranger heard last is gone: %v", err)

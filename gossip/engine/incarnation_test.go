@@ -11,26 +11,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// known returns a component of a digest.
+// entry returns a digest entry.
 func known(r clock.Replica, v clock.Version) engine.DigestEntry {
 	return engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}}
 }
 
-// syn returns a SYN of peer, whose digest has these entries, in replica order.
+// syn returns a SYN from "peer" with the given entries, which must be in replica order.
 func syn(exchange uint64, entries ...engine.DigestEntry) *engine.Message {
 	m := message(engine.Syn, exchange)
 	m.Digest = engine.Digest{Full: true, Base: exchange, Entries: entries}
 	return m
 }
 
-// fin returns the FIN of the exchange that syn began.
+// fin returns the FIN of an exchange that was started with syn.
 func fin(exchange uint64, batches ...engine.Batch) *engine.Message {
 	m := message(engine.Fin, exchange, batches...)
 	m.Digest.Base = exchange
 	return m
 }
 
-// updateOf returns an update of any replica.
+// updateOf returns an update of replica r.
 func updateOf(r clock.Replica, v clock.Version, key string) *model.Update {
 	u := update(v, key)
 	u.Replica = r
@@ -42,7 +42,8 @@ func batch(r clock.Replica, updates ...*model.Update) engine.Batch {
 	return engine.Batch{Replica: r, Through: updates[len(updates)-1].Version, Updates: updates}
 }
 
-// give hands a message to a node as meant for its present life, and checks the node.
+// inject delivers a message to the node's current incarnation, checks the node, and returns the
+// output without sending it.
 func give(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
 	t.Helper()
 	m.To, m.MaxUpdate = n.e.Self().Epoch, uint32(n.cfg.MaxUpdate)
@@ -59,8 +60,8 @@ func give(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
 	return out
 }
 
-// soiled makes a node dirty for good: a node that died since told it of an update
-// that nobody has. It leaves the node with version 2 of r, and a hole before it.
+// makeDirty gives n version 2 of r behind an open hole. The sender has since died with an update
+// that no other node has, so n can never reach its horizon.
 func soiled(t *testing.T, w *world, n *node, r clock.Replica, second *model.Update) {
 	t.Helper()
 	dead := clock.Replica{Node: "dead", Epoch: 1}
@@ -77,8 +78,7 @@ func soiled(t *testing.T, w *world, n *node, r clock.Replica, second *model.Upda
 	}
 }
 
-// Where there is no room for another replica, a node keeps the identity that it
-// has, and all that it wrote under it (R1).
+// If there is no room for another replica, a node keeps its current replica ID and its writes (R1).
 func TestNewEpochNeedsRoom(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 1})
@@ -87,15 +87,15 @@ func TestNewEpochNeedsRoom(t *testing.T) {
 	w.mustWrite(n, "s", "k", "v")
 	later := clock.Replica{Node: self.Node, Epoch: self.Epoch + 5}
 	give(t, w, n, syn(1, known(later, 1)))
-	give(t, w, n, syn(2, known(self, 9))) // and somebody else writes under it
+	give(t, w, n, syn(2, known(self, 9))) // another process writes with the same ID
 	if n.e.Self() != self || n.e.Stats().Epochs != 0 || len(n.e.Retained(self)) != 1 {
 		t.Errorf("writes as %v, was %v; retains %v", n.e.Self(), self, n.e.Retained(self))
 	}
 	w.mustWrite(n, "s", "k", "again")
 }
 
-// However many later lives a digest shows, one new epoch follows, later than all
-// of them, and no other before Timeout is over (R1).
+// A digest with many later incarnations of the node causes one new epoch, later than all of them.
+// No further epoch starts until Timeout has passed (R1).
 func TestOneNewEpochPerTimeout(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -131,9 +131,8 @@ func TestOneNewEpochPerTimeout(t *testing.T) {
 	}
 }
 
-// A node whose identity was stolen no longer knows what it told others: it is
-// dirty until the thief's updates have come, also when its horizon named that
-// replica before (R1, R4).
+// After a replica ID conflict, a node is dirty until it has the other writer's updates, even if its
+// horizon already included that replica (R1, R4).
 func TestStolenIdentityIsDirtyUntilKnown(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -158,8 +157,8 @@ func TestStolenIdentityIsDirtyUntilKnown(t *testing.T) {
 	}
 }
 
-// What was superseded under a stolen identity is not explained by the thief's
-// update of the same dot: such a hole is open (R3).
+// After a replica ID conflict, the other writer's update with the same dot is not the successor of
+// the updates that this node superseded, so their holes are open (R3).
 func TestStolenIdentityClosesNoHole(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -185,9 +184,8 @@ func TestStolenIdentityClosesNoHole(t *testing.T) {
 	}
 }
 
-// A writer that sees its own dot with another content writes under a new epoch
-// from then on, and issues its own write again, not the thief's, whichever content
-// wins (R1).
+// A writer that sees one of its dots with different contents starts a new epoch. It reissues its
+// own write and not the other writer's, whichever wins the fork (R1).
 func TestWriterSeesItsFork(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"a", "b", "c", "d"} {
@@ -212,8 +210,8 @@ func TestWriterSeesItsFork(t *testing.T) {
 	}
 }
 
-// A fork stops nobody: what the replica writes later arrives, also where the
-// vectors differed when the fork was found, and all end with the same (R1, R12).
+// A fork does not block replication. The replica's later writes arrive, even if the vectors
+// differed when the fork was found, and all nodes converge (R1, R12).
 func TestForkStopsNobody(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
@@ -239,8 +237,8 @@ func TestForkStopsNobody(t *testing.T) {
 	}
 }
 
-// Two processes of one name both take new epochs for ever; the others have to
-// keep one replica per Timeout at most (R1).
+// Two processes with the same name keep starting new epochs, but each adds at most one replica per
+// Timeout (R1).
 func TestTwoLiveNodesOfOneName(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
@@ -253,7 +251,7 @@ func TestTwoLiveNodesOfOneName(t *testing.T) {
 	const seconds = 30
 	for range seconds {
 		w.run(time.Second)
-		w.nodes[0], w.nodes[3] = w.nodes[3], w.nodes[0] // both hear what is sent to the name
+		w.nodes[0], w.nodes[3] = w.nodes[3], w.nodes[0] // both receive messages sent to the name
 	}
 	for _, n := range []*node{w.nodes[0], w.nodes[3]} {
 		if got := n.e.Stats().Epochs; got == 0 || got > seconds/5+1 {
@@ -265,8 +263,8 @@ func TestTwoLiveNodesOfOneName(t *testing.T) {
 	}
 }
 
-// A hole that what the receiver knew has closed is open to a later life of the
-// receiver, which knows nothing: the message names the life it is for (R4).
+// A hole that is closed for the receiver is open for its next incarnation, which starts empty. A
+// message therefore names the incarnation that it is for (R4).
 func TestMessageForAnEarlierLife(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
@@ -311,7 +309,7 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 	}
 }
 
-// It does so, too, where the life that sent it is over as well (R4).
+// A message for an earlier incarnation is also ignored if its sender has restarted since (R4).
 func TestLateMessageForAnEarlierLife(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -334,8 +332,8 @@ func TestLateMessageForAnEarlierLife(t *testing.T) {
 	}
 }
 
-// A batch of one's own identity that goes beyond what one wrote shows the thief as
-// a digest does: a new epoch follows, and one's own writes under it (R1).
+// A batch of the node's own replica that goes beyond its last write reveals a replica ID conflict,
+// as a digest does. The node starts a new epoch and reissues its writes (R1).
 func TestStolenIdentityInABatch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -354,8 +352,7 @@ func TestStolenIdentityInABatch(t *testing.T) {
 	}
 }
 
-// Of two contents of one dot the same one stays, whichever came first, and the
-// loser changes nothing (R1).
+// The same side of a fork wins in either order of arrival, and the loser changes nothing (R1).
 func TestForkEndsTheSameWay(t *testing.T) {
 	t.Parallel()
 	var stays []string
@@ -381,7 +378,7 @@ func TestForkEndsTheSameWay(t *testing.T) {
 	}
 }
 
-// replicas returns as many replicas, in order.
+// replicas returns n replicas in sorted order.
 func replicas(n int) []clock.Replica {
 	all := make([]clock.Replica, n)
 	for i := range all {
@@ -390,8 +387,8 @@ func replicas(n int) []clock.Replica {
 	return all
 }
 
-// Two nodes whose wall clocks stepped back are both taken for earlier lives by each other.
-// Each learns from the other's answer that it needs a new epoch (R1).
+// Two nodes whose wall clocks stepped back each mistake the other for an earlier incarnation. Each
+// learns from the other's answer that it needs a new epoch (R1).
 func TestTwoEarlierLives(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
@@ -404,7 +401,7 @@ func TestTwoEarlierLives(t *testing.T) {
 		w.restart(n, n.e.Self().Epoch-1000)
 	}
 	w.announce()
-	for i, n := range w.nodes { // it was late
+	for i, n := range w.nodes { // a delayed SYN of the peer's previous incarnation
 		m := syn(1000)
 		m.From, m.HLC = lives[1-i], clock.TimestampOf(w.now)
 		give(t, w, n, m)

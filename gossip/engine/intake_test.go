@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// What an intake has prepared is retained as what comes without one, also what somebody
-// changes in the message afterwards, and nothing of its buffer.
+// A message that passed through an Intake has the same effect as one that did not, even if it is
+// modified afterward. The engine keeps no reference to the message's buffer.
 func TestIntake(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
@@ -46,7 +46,7 @@ func TestIntake(t *testing.T) {
 		give(t, w, prepared, syn(m.Exchange))
 		give(t, w, prepared, got)
 	}
-	if _, err := decoder.Decode(w.codec.Encode(fin(3))); err != nil { // it uses its memory again
+	if _, err := decoder.Decode(w.codec.Encode(fin(3))); err != nil { // makes the decoder reuse its memory
 		t.Fatal(err)
 	}
 	prepared.e.Scrub()

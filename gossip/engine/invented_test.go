@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A member that invents thousands of replicas takes no more room than there is, and holds up
-// neither the node itself nor the replicas that it has.
+// A member that invents thousands of replicas cannot exceed MaxReplicas, and blocks neither local
+// writes nor known replicas.
 func TestInventedReplicas(t *testing.T) {
 	t.Parallel()
 	const upper = 100

@@ -9,10 +9,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// lazy lets rounds play no part.
+// noRounds is a configuration in which rounds are too rare to matter.
 var lazy = engine.Config{Interval: time.Hour}
 
-// linked returns nodes that have links to each other and know the same.
+// newLinkedWorld returns a world of n idle nodes that are connected by links.
 func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
 	w := newWorld(t, seed, n, cfg)
 	w.connect()
@@ -20,8 +20,8 @@ func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
 	return w
 }
 
-// A write is on all nodes after one message over each link, without a round; nothing
-// that it has is sent to anybody twice.
+// A write reaches all nodes with one message per link and without a round. No node receives it
+// twice.
 func TestLiveCrossesAPairOnce(t *testing.T) {
 	t.Parallel()
 	const nodes, writes = 8, 120
@@ -51,8 +51,8 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 	}
 }
 
-// What nodes write to the same keys at the same time leaves holes that the others close;
-// no live message makes a node dirty (checkLive), and nothing is left behind.
+// Concurrent writes to the same keys leave holes that other writers close. No live message makes a
+// node dirty (see checkLive), and the nodes converge.
 func TestLiveContention(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {
@@ -66,8 +66,8 @@ func TestLiveContention(t *testing.T) {
 	}
 }
 
-// A link that breaks takes with it what was under way; the exchange that begins the next
-// one brings it.
+// A broken link loses the messages in flight. The exchange at the start of the next link recovers
+// them.
 func TestLiveBrokenLink(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {
@@ -85,7 +85,7 @@ func TestLiveBrokenLink(t *testing.T) {
 	}
 }
 
-// Without a link to some living peer, rounds carry updates as soon as without links.
+// If a live peer has no link, rounds deliver updates as quickly as in a cluster without links.
 func TestLiveUncovered(t *testing.T) {
 	t.Parallel()
 	w := linked(t, 1, 3, engine.Config{})
@@ -99,9 +99,8 @@ func TestLiveUncovered(t *testing.T) {
 	}
 }
 
-// A far end that does not read gets no more than the window. What waits for it waits in
-// the log, where it is superseded; when it reads again the latest values arrive, in
-// messages without open holes.
+// A peer that does not read is sent at most one window. Further updates wait in the log, where they
+// can be superseded. When the peer reads again, it receives the latest values without open holes.
 func TestLiveWindow(t *testing.T) {
 	t.Parallel()
 	const keys, writes = 100, 1_500
@@ -131,8 +130,8 @@ func TestLiveWindow(t *testing.T) {
 	}
 }
 
-// In a large cluster nodes pass on what is new over the links that they have; of those
-// over which it comes twice little is left after a while. All have it without a round.
+// In a large cluster, nodes forward new updates over their links and soon prune most links that
+// deliver duplicates. Updates reach all nodes without a round.
 func TestLiveTree(t *testing.T) {
 	t.Parallel()
 	const nodes = 20
@@ -172,7 +171,7 @@ func TestLiveTree(t *testing.T) {
 		t.Errorf("there were %d exchanges", n)
 	}
 
-	// A node with many links dies: what came over them comes over others.
+	// When a node dies, other links take over its traffic.
 	w.crash(w.nodes[3])
 	for _, n := range w.nodes {
 		if w.lanes[[2]string{n.name, w.nodes[3].name}] != nil {
@@ -193,9 +192,9 @@ func TestLiveTree(t *testing.T) {
 	}
 }
 
-// The first updates of a new writer take the trees of others: they come to each node a few times at most, and are
-// everywhere as soon as those that follow. Those of the first writers, for whom there is no tree yet, go over
-// all links. A writer that has restarted is a new one.
+// The first update of a new writer follows other writers' trees. It causes few duplicates and
+// spreads as fast as later updates. Only the very first writers, which find no tree, flood all
+// links. A restarted writer counts as new.
 func TestFirstUpdateOfWriter(t *testing.T) {
 	t.Parallel()
 	const nodes, old = 60, 4
@@ -211,7 +210,7 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 				t.Fatalf("%s of %s is not everywhere after %v", key, n.name, took)
 			}
 		}
-		w.pass(200 * time.Millisecond) // what comes again
+		w.pass(200 * time.Millisecond) // let duplicates arrive
 		return took, w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }) - before
 	}
 	_, flood := write(w.nodes[0], "first")
@@ -245,8 +244,8 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 	}
 }
 
-// Links that nobody wants any more are closed at any time, while most writers are silent. Their trees find other
-// ways at once: a new writer that follows them is heard everywhere without a round.
+// Unwanted links can close at any time, while most writers are silent. Their trees heal at once, so
+// a new writer that follows them reaches all nodes without a round.
 func TestTreesFindOtherWays(t *testing.T) {
 	t.Parallel()
 	const nodes, rounds = 60, 5
@@ -276,7 +275,7 @@ func TestTreesFindOtherWays(t *testing.T) {
 			w.link(p[0], p[1], true)
 		}
 		w.pass(3 * time.Second)
-		for i, n := range w.nodes[:3] { // the first two are those that others follow
+		for i, n := range w.nodes[:3] { // new writers follow the trees of the first two
 			write(n, fmt.Sprint("old", round, i))
 		}
 		for _, p := range more {
@@ -294,7 +293,8 @@ func TestTreesFindOtherWays(t *testing.T) {
 	}
 }
 
-// In a ring each node has one other way. When a link breaks, all behind it must find theirs, not only the next.
+// In a ring, each node has exactly one alternative path. When a link breaks, all nodes behind it
+// must switch, not only the nearest one.
 func TestRingFindsOtherWay(t *testing.T) {
 	t.Parallel()
 	const nodes = 9

@@ -8,17 +8,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// lane is one direction of a link. What goes over it arrives in order, one message at a
-// time, or is lost when it breaks.
+// pipe is one direction of a link. It delivers messages in order, one at a time, and loses them if
+// it breaks.
 type lane struct {
 	from, to string
 	life     int
 	busy     bool
-	stuck    bool // the far end does not read
-	passed   int  // messages that arrived
+	stuck    bool // the receiver does not read
+	passed   int  // number of messages that arrived
 }
 
-// connect makes the links that nodes want.
+// connect creates the links that the nodes ask for.
 func (w *world) connect() {
 	w.lanes = map[[2]string]*lane{}
 	for _, n := range w.nodes {
@@ -39,13 +39,13 @@ func (w *world) connect() {
 	}
 }
 
-// link tells a node of a link.
+// link reports to n that its link to peer is up or down.
 func (w *world) link(n, peer *node, up bool) {
 	before := w.vector(n)
 	w.after(n, before, nil, n.e.SetLink(w.clock(n), peer.name, up))
 }
 
-// snap breaks the link of two nodes and makes another: what was under way is lost.
+// reconnect replaces the link between a and b with a new one. Messages in flight are lost.
 func (w *world) snap(a, b *node) {
 	for _, p := range [][2]*node{{a, b}, {b, a}} {
 		x := w.lanes[[2]string{p[0].name, p[1].name}]
@@ -56,7 +56,7 @@ func (w *world) snap(a, b *node) {
 	w.link(b, a, true)
 }
 
-// feed gives a node's links what they can take.
+// feed sends n's live updates over its idle links.
 func (w *world) feed(n *node) {
 	for more := w.lanes != nil; more; {
 		var ready []string
@@ -84,8 +84,7 @@ func (w *world) feed(n *node) {
 	}
 }
 
-// arrive reports whether a message that went over a link arrives; then the link can take
-// more.
+// arrive reports whether a message on a link arrives now. If so, the link is fed again.
 func (w *world) arrive(d delivery) bool {
 	switch {
 	case d.lane.life != d.life:
@@ -103,7 +102,8 @@ func (w *world) arrive(d delivery) bool {
 	return true
 }
 
-// pass lets a time pass, and no more: run goes on to the end of what it has begun.
+// advance runs the world for exactly d. Unlike run, it stops before the first event after that
+// time.
 func (w *world) pass(d time.Duration) {
 	for end := w.now.Add(d); ; w.step() {
 		next := end.Add(1)
@@ -124,8 +124,7 @@ func (w *world) pass(d time.Duration) {
 	}
 }
 
-// checkLive compares a horizon with what it was before a live message: it is not raised
-// above what is known.
+// checkLive checks that a live message did not raise n's horizon above its vector.
 func (w *world) checkLive(n *node, before clock.Vector) {
 	v := n.e.Vector()
 	for r, version := range n.e.Horizon().All() {
@@ -135,7 +134,7 @@ func (w *world) checkLive(n *node, before clock.Vector) {
 	}
 }
 
-// sum adds up a figure of all nodes.
+// sum adds up a statistic over all nodes.
 func (w *world) sum(of func(engine.Stats) uint64) uint64 {
 	n := uint64(0)
 	for _, x := range w.nodes {

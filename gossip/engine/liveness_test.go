@@ -11,7 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// until goes on until something holds; it fails after limit.
+// until runs the world until the condition holds, and returns the elapsed time. It fails the test
+// after limit.
 func (w *world) until(limit time.Duration, what string, holds func() bool) time.Duration {
 	w.t.Helper()
 	start := w.now
@@ -27,12 +28,12 @@ func (w *world) until(limit time.Duration, what string, holds func() bool) time.
 	return w.now.Sub(start)
 }
 
-// Thousands of updates that wait for one do not keep that one away: they are
-// held, and peers send others first (R3).
+// Many updates that wait for one dependency do not crowd it out. They are held, and peers send
+// other updates first (R3).
 func TestDependenciesComeFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{Budget: 4000})
-	w.lax = true // too many to check everything after every event
+	w.lax = true // too many updates to check after every event
 	a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.cut = func(from, to string) bool { return from == x.name || to == x.name }
 	w.mustWrite(b, "s", "referent", "1")
@@ -48,7 +49,7 @@ func TestDependenciesComeFirst(t *testing.T) {
 	w.converge(time.Minute)
 }
 
-// What a node has no room for holds up its own replica and no other (MaxSpaces).
+// An update whose space exceeds MaxSpaces blocks only its own replica.
 func TestNoRoomForASpaceHoldsUpNobodyElse(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 2000})
@@ -68,8 +69,8 @@ func TestNoRoomForASpaceHoldsUpNobodyElse(t *testing.T) {
 	}
 }
 
-// With a round trip far above MinInterval a node catches up while it writes: the
-// next round does not break the exchange off.
+// A node catches up while it writes, even if the round trip is far above MinInterval: the next
+// round does not abort the exchange.
 func TestLongRoundTrip(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
@@ -92,8 +93,8 @@ func TestLongRoundTrip(t *testing.T) {
 	}
 }
 
-// A dirty node whose exceptions leave no room for open holes still passes on what
-// has none (R4).
+// A dirty node whose exceptions leave no room for open holes still sends batches without holes
+// (R4).
 func TestManyExceptionsDoNotMute(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512})
@@ -116,7 +117,7 @@ func TestManyExceptionsDoNotMute(t *testing.T) {
 	w.until(10*time.Second, "p has what x wrote", func() bool { return p.models["s"].byKey["k"] != nil })
 }
 
-// A tick between the parts of a digest does not lose them.
+// A Tick between the parts of a digest does not discard them.
 func TestTickBetweenParts(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -138,8 +139,8 @@ func TestTickBetweenParts(t *testing.T) {
 	}
 }
 
-// A dirty node becomes clean by a union with a clean one also when it has a space
-// of its own that holds nothing (R12).
+// A dirty node becomes clean through a clean peer, even if it has an empty space that the peer
+// lacks (R12).
 func TestSpaceOfOneSideDoesNotKeepANodeDirty(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -156,8 +157,8 @@ func TestSpaceOfOneSideDoesNotKeepANodeDirty(t *testing.T) {
 	}
 }
 
-// A node whose horizon names what died with its holders becomes clean while others
-// write, if now and then a round trip passes without a write (R12).
+// A node whose horizon includes lost updates becomes clean while other nodes write, provided that a
+// round trip occasionally passes without a write (R12).
 func TestDirtyNodeUnderWrites(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})

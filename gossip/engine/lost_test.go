@@ -9,9 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// A node whose horizon names what died with its holders becomes clean within ten
-// seconds though the clean others write all the time, so that vectors are never
-// equal (R5).
+// A node whose horizon includes lost updates becomes clean within ten seconds, even if its peers
+// write so often that vectors are never equal (R5).
 func TestLostHorizonUnderConstantWrites(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{20 * time.Millisecond, 100 * time.Millisecond} {
@@ -35,8 +34,8 @@ func TestLostHorizonUnderConstantWrites(t *testing.T) {
 	}
 }
 
-// A dirty node whose exceptions do not fit beside the largest update passes on
-// what it alone knows also where there are holes (R4).
+// A dirty node whose exceptions do not fit beside the largest update still sends its own updates,
+// even those behind holes (R4).
 func TestManyExceptionsAndAHole(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512})

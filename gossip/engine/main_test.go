@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The tests allocate much and keep little: with the default, collecting garbage takes
-// as long as a third of them.
+// The tests allocate a lot and retain little. With the default setting, garbage collection would
+// take a third of their time.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
 	os.Exit(m.Run())

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A ring is as long as what it remembers needs, and forgets nothing on the way to its
-// full length; where there are many replicas that is shorter.
+// The ring of replacements grows as needed and loses no entry until it reaches its maximum length,
+// which is smaller if there are many replicas.
 func TestReplacementsGrow(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ replicas, drops, length, known int }{
@@ -47,8 +47,8 @@ func TestReplacementsGrow(t *testing.T) {
 	}
 }
 
-// In a large cluster each node keeps a peer and a replica for each other one: they fill size classes of the
-// allocator.
+// In a large cluster, each node keeps a peer and a replica for every other node, so both must stay
+// within their allocator size classes.
 func TestPeersAndReplicasAreSmall(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -64,7 +64,7 @@ func TestPeersAndReplicasAreSmall(t *testing.T) {
 	}
 }
 
-// What is kept of a guest goes with it.
+// Removing a stream peer removes all of its state.
 func TestGuestIsForgotten(t *testing.T) {
 	t.Parallel()
 	p := &peer{name: "a", state: PeerRemoved}
@@ -77,7 +77,7 @@ func TestGuestIsForgotten(t *testing.T) {
 	}
 }
 
-// What is rare is only changed where it is kept.
+// A lazy value is allocated on the first edit, not on reads.
 func TestRare(t *testing.T) {
 	t.Parallel()
 	var r lazy[peerProblems]

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A peer may name any number of spaces: the types of no more than MaxSpaces are kept.
+// A peer may name any number of spaces, but the model types of at most MaxSpaces are kept.
 func TestTypesOfAPeerAreLimited(t *testing.T) {
 	t.Parallel()
 	e := &Engine{}

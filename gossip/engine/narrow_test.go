@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Where nothing larger than a datagram arrives, all that fits into some is everywhere all
-// the same; and when streams do arrive again they are used again.
+// If only datagrams arrive, updates that fit in datagrams still reach all nodes. Streams are used
+// again once they work.
 func TestStreamsThatDoNotArrive(t *testing.T) {
 	t.Parallel()
 	for _, loss := range []float64{0, 0.2} {

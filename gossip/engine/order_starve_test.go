@@ -11,11 +11,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// overload runs nodes that gossip once a second, of which the first writes 100
-// updates a second and the others one each, with a budget of a tenth of what is
-// written in a second. Each overwrites this many keys at random; 0 means that all
-// keys are new. It returns the worst staleness, after ten seconds, of the others' updates
-// and of the first one's.
+// overloadStaleness runs nodes that gossip once a second, with a budget of a tenth of the bytes
+// written per second. The first node writes 100 updates a second, and the others one each. Each
+// node overwrites the given number of keys at random, or writes only new keys if that is 0. The
+// results are the worst staleness, after ten seconds, of the other nodes' updates and of the first
+// node's.
 func overload(t *testing.T, seed int64, order engine.Order, nodes, keys int) (others, first time.Duration) {
 	const heavy, size = 100, 115
 	value := strings.Repeat("v", 100)
@@ -70,10 +70,9 @@ func overload(t *testing.T, seed int64, order engine.Order, nodes, keys int) (ot
 	return others, first
 }
 
-// One replica that writes far more than can be carried does not make the others
-// wait for ever: with Hybrid they are less than 10 rounds behind, and always less
-// than with Depth. Every 10 seeds asked for are one here; with the first of them 16
-// nodes are tried, too.
+// A replica that writes far more than the budget does not starve the others. With Hybrid they are
+// less than 10 rounds behind, and always less than with Depth. The test runs one seed for every 10
+// in -seeds, and adds a cluster of 16 nodes if -seeds is at least 10.
 func TestNoStarvation(t *testing.T) {
 	t.Parallel()
 	clusters := []struct{ nodes, keys int }{{8, 64}, {8, 0}}
@@ -98,10 +97,10 @@ func TestNoStarvation(t *testing.T) {
 	}
 }
 
-// skewed lets 10 replicas write 2 new keys a second each, which arrive at an
-// engine a second later; a peer asks it every second and has budget for this part
-// of that. The first replica's clock is wrong by skew. It returns the mean
-// staleness at the peer, over 40 seconds, of that replica and of the others.
+// skewedStaleness simulates 10 replicas that each write 2 new keys a second, which reach an engine
+// one second later. A peer pulls from the engine every second, with a budget for the given fraction
+// of the load. The first replica's clock is off by skew. The results are the mean staleness at the
+// peer, over 40 seconds, of that replica and of the others.
 func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.Duration) {
 	const replicas, rate, seconds = 10, 2, 40
 	const size = 85 // bytes of an update, with its share of headers
@@ -156,7 +155,7 @@ func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.
 	return staleness[0] / seconds, others
 }
 
-// Who has a clock that is wrong by an hour takes little from the others.
+// A replica whose clock is off by an hour takes little bandwidth from the others.
 func TestWrongClockTakesLittle(t *testing.T) {
 	t.Parallel()
 	for _, part := range []float64{0.9, 0.5} {

@@ -11,15 +11,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// For every small budget, and every fiftieth more, an ACK carries as much as fits of what the order
-// puts first, and no message is over its limit (I11).
+// For any budget, an ACK carries as many updates as fit, in the configured order, and stays within
+// the size limit (I11).
 func TestBudgetIsFilled(t *testing.T) {
 	t.Parallel()
 	const limit = 4000
 	w := newWorld(t, 11, 1, engine.Config{Order: engine.Span, MaxUpdate: 400, MaxStream: limit})
 	n := w.nodes[0]
-	var first []*model.Update // in the order in which they are to go
-	for r := range 6 {        // no two with as many versions: there are no ties
+	var first []*model.Update // in the expected order
+	for r := range 6 {        // each has a different number of versions, to avoid ties
 		id := clock.Replica{Node: fmt.Sprint("writer", r), Epoch: 1}
 		var us []*model.Update
 		for v := range clock.Version(10 * (r + 1)) {
@@ -55,15 +55,15 @@ func TestBudgetIsFilled(t *testing.T) {
 		if len(got) > 1 && used > room {
 			t.Fatalf("budget %d: %d bytes of batches", budget, used)
 		}
-		const header = 40 // of another batch
+		const header = 40 // size of another batch's header
 		if len(got) < len(first) && used+w.codec.UpdateSize(first[len(got)])+header <= room {
 			t.Fatalf("budget %d: only %d bytes of batches, and the next update has %d", budget, used, w.codec.UpdateSize(first[len(got)]))
 		}
 	}
 }
 
-// A sender knows that a hole is closed when what replaced the update is in the
-// same message, or known to the receiver; else the hole is open (R3).
+// A hole is closed if its successor is in the same message or known to the receiver. Otherwise it
+// is open (R3).
 func TestClosedHoles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -79,8 +79,8 @@ func TestClosedHoles(t *testing.T) {
 	if b := ask(1); len(b) != 1 || !b[0].Closed || len(b[0].Updates) != 2 {
 		t.Fatalf("own overwrites: %+v, want one batch with closed holes", b)
 	}
-	// Another replica overwrites j: its hole is closed by the batch that carries
-	// that, or by the receiver's digest.
+	// Another replica overwrites j. The hole is closed by the batch with that update, or by the
+	// receiver's digest.
 	other := update(1, "j")
 	other.Time = clock.TimestampOf(w.now.Add(time.Second))
 	if _, err := n.e.Step(w.now, message(engine.Push, 1, engine.Batch{Replica: writer, Through: 1, Updates: []*model.Update{other}})); err != nil {

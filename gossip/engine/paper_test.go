@@ -11,9 +11,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// One test for each claim of the paper about reconciliation.
+// This file has one test for each of the paper's claims about reconciliation.
 
-// ask gives n a SYN with this digest and returns its ACK.
+// ackFor delivers a SYN with the given digest to n and returns the ACK.
 func ask(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.DigestEntry) *engine.Message {
 	t.Helper()
 	out := give(t, w, n, syn(exchange, digest...))
@@ -154,9 +154,8 @@ func TestPaperExchangeReconciles(t *testing.T) {
 	w.checkOracle(b, b.e.Vector())
 }
 
-// Paper §3: what is exchanged does not depend on how many keys there are, but on
-// how many are new: nothing new, nothing but the digest; equal vectors, not even
-// that.
+// Paper §3: the cost of an exchange depends on the number of new keys, not on the total. Without
+// new keys only the digest is sent, and with equal vectors not even that.
 func TestPaperCostFollowsWhatIsNew(t *testing.T) {
 	t.Parallel()
 	size := func(keys int) (equal, one int) {
@@ -169,7 +168,7 @@ func TestPaperCostFollowsWhatIsNew(t *testing.T) {
 	}
 	equal, one := size(10)
 	manyEqual, manyOne := size(10_000)
-	if manyEqual > equal+4 || manyOne > one+16 { // numbers are a little longer
+	if manyEqual > equal+4 || manyOne > one+16 { // larger versions take a few more bytes
 		t.Errorf("10 keys: %d and %d bytes; 10,000 keys: %d and %d", equal, one, manyEqual, manyOne)
 	}
 	t.Logf("an ACK takes %d bytes when nothing is new, %d with one update", manyEqual, manyOne)

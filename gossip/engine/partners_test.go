@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// In each round each node turns to one and is turned to by one, and three times as many
-// know what was new to one; a cycle of log3 N rounds, begun anywhere in it, is enough.
+// In each round, every node contacts one peer and is contacted by one, which triples the number of
+// nodes that have an update. A cycle of log3 N rounds therefore reaches all nodes.
 func TestScheduleSpreads(t *testing.T) {
 	t.Parallel()
 	for n, rounds := range map[int]int{2: 1, 3: 1, 4: 2, 9: 2, 10: 3, 27: 3, 40: 4} {
@@ -18,8 +18,8 @@ func TestScheduleSpreads(t *testing.T) {
 		for i, m := range w.nodes {
 			index[m.name] = i
 		}
-		first := w.now.Truncate(time.Duration(rounds) * time.Second) // a cycle begins
-		knows := make([]map[int]bool, n)                             // of each node, whose updates
+		first := w.now.Truncate(time.Duration(rounds) * time.Second) // the start of a cycle
+		knows := make([]map[int]bool, n)                             // for each node, the writers whose updates it has
 		for i := range knows {
 			knows[i] = map[int]bool{i: true}
 		}
@@ -53,8 +53,8 @@ func TestScheduleSpreads(t *testing.T) {
 	}
 }
 
-// The order changes with every cycle: sooner or later each node turns to each other one,
-// and never to one that has failed.
+// The order changes with every cycle, so a node eventually contacts every peer, except those that
+// have failed.
 func TestScheduleChanges(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 10, engine.Config{MinInterval: time.Second})
@@ -74,8 +74,8 @@ func TestScheduleChanges(t *testing.T) {
 	}
 }
 
-// Without links, a node that hurries turns to two at a time, and so do those that hear of it:
-// nine know what is new at the latest when the first of them turns to others once more.
+// Without links, a node with new updates contacts two peers at a time, and so does each receiver.
+// Nine nodes converge by the writer's second round.
 func TestHurriedRoundsTurnToTwo(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 9, engine.Config{})

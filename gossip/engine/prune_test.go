@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// A node that is in none of the trees that a new writer takes gets its first update in a round. It asks for what
-// follows, so the next one comes over a link.
+// A node outside all trees that a new writer follows gets the writer's first update in a round. It
+// then grafts, so the next update arrives over a link.
 func TestLeftOutByTrees(t *testing.T) {
 	t.Parallel()
 	const nodes = 40

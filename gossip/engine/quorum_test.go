@@ -15,7 +15,7 @@ import (
 func TestVotersSurviveRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
-		before, after []PeerState // what membership reports, before and after the first restart
+		before, after []PeerState // the states that membership reports before and after the first restart
 		left          uint64      // the epoch of the incarnation that has left
 		wantMajority  bool
 	}{

@@ -9,13 +9,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// only lets two nodes hear each other, and nobody else.
+// connectOnly drops all messages in flight and cuts every connection except the one between a and
+// b.
 func (w *world) only(a, b *node) {
 	w.queue = nil
 	w.cut = func(from, to string) bool { return from != a.name && from != b.name || to != a.name && to != b.name }
 }
 
-// tell reports a change in the membership state of one node to some others.
+// setPeerState reports the membership state of one node to some others.
 func (w *world) tell(of *node, state engine.PeerState, nodes ...*node) {
 	for _, n := range nodes {
 		n.e.SetPeer(w.clock(n), of.name, state)
@@ -30,7 +31,7 @@ func (n *node) valueOf(key string) string {
 	return ""
 }
 
-// wantEverywhere checks that all running nodes are clean, and show a value for a key.
+// wantEverywhere checks that all running nodes are clean and have the given value for key.
 func (w *world) wantEverywhere(key, want string) {
 	w.t.Helper()
 	for _, n := range w.nodes {
@@ -40,7 +41,8 @@ func (w *world) wantEverywhere(key, want string) {
 	}
 }
 
-// collectedWorld returns a world that has collected a delete, so that absence counts as evidence.
+// newCollectedWorld returns a world that has collected a tombstone, so that the absence of an
+// update counts as evidence of a delete.
 func collectedWorld(t *testing.T, seed int64, nodes int) *world {
 	w := newWorld(t, seed, nodes, collecting)
 	w.mustWrite(w.nodes[0], "s", "gone", "")
@@ -81,7 +83,8 @@ func TestRecoveryWithoutCleanNode(t *testing.T) {
 	}
 }
 
-// A minority stays unsure however long it waits. It becomes clean when it meets the others.
+// A minority that needs a resync stays dirty however long it waits. It becomes clean when it
+// reaches the other nodes.
 func TestMinorityStaysUnsure(t *testing.T) {
 	t.Parallel()
 	w := collectedWorld(t, 1, 5)
@@ -129,7 +132,7 @@ func TestSurveyRestartsWhenMemberDeparts(t *testing.T) {
 	}
 }
 
-// A survey needs no quiet moment.
+// A survey completes even if writes never pause.
 func TestSurveyUnderConstantWrites(t *testing.T) {
 	t.Parallel()
 	w := collectedWorld(t, 1, 4)
@@ -145,8 +148,8 @@ func TestSurveyUnderConstantWrites(t *testing.T) {
 	}
 }
 
-// A damaged update is not taken for deleted: not by its node, not by a newcomer that gets a hole in its
-// place, and not if no node is clean.
+// A damaged update is not mistaken for a deleted one, neither by its node nor by a newcomer that
+// receives a hole in its place, even if no node is clean.
 func TestDamageIsNoDelete(t *testing.T) {
 	t.Parallel()
 	w := collectedWorld(t, 1, 3)
@@ -172,7 +175,7 @@ func TestDamageIsNoDelete(t *testing.T) {
 	w.wantEverywhere("k", "value")
 }
 
-// An update that is lost without a trace looks like a delete, once something was collected.
+// Once a tombstone has been collected, an update that is lost without a trace looks like a delete.
 func TestSilentLossLooksLikeDelete(t *testing.T) {
 	t.Parallel()
 	w := collectedWorld(t, 1, 2)
@@ -184,7 +187,7 @@ func TestSilentLossLooksLikeDelete(t *testing.T) {
 	w.wantEverywhere("k", "")
 }
 
-// A write of a node that is declared lost stays, even if the declaring node never got it.
+// A write of a retired node survives, even if the node that called Retire never received it.
 func TestRetireKeepsWhatOthersHold(t *testing.T) {
 	t.Parallel()
 	w := collectedWorld(t, 1, 3)
@@ -202,15 +205,16 @@ func TestRetireKeepsWhatOthersHold(t *testing.T) {
 	w.wantEverywhere("k", "value")
 }
 
-// A late write of a vanished replica overwrites a live value on one node. When the node drops the late
-// write, it takes the value back. If A applied to that key, the value would be deleted everywhere.
+// A late write of a pruned replica overwrites a live value on one node. When the node withdraws the
+// late write, it fetches the value again. If the accounted vector applied to that key, the value
+// would be deleted everywhere.
 func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 	t.Parallel()
 	for unsafe, want := range map[engine.Unsafe]string{{}: "value", {NoReopen: true}: ""} {
 		cfg := collecting
 		cfg.Unsafe = unsafe
 		w := newWorld(t, 1, 4, cfg)
-		w.lax = true // the late write is not one of the world's
+		w.lax = true // the oracle does not know the late write
 		former := w.nodes[3].e.Self()
 		w.mustWrite(w.nodes[3], "s", "other", "of the former incarnation")
 		w.mustWrite(w.nodes[0], "s", "k", "value")

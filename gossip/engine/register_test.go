@@ -6,10 +6,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// register is the smallest last-writer-wins model: it needs no host.
+// register is a minimal last-writer-wins model that needs no host.
 type register struct {
 	byKey   map[string]*model.Update
-	expired []*model.Update // of which it was told
+	expired []*model.Update // updates passed to Expire
 }
 
 func newRegister() *register { return &register{byKey: map[string]*model.Update{}} }

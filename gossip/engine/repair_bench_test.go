@@ -10,9 +10,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// BenchmarkMend loses one update of many at one of two nodes, which then find and mend that:
-// how much they send for it, and how long a call of an engine takes at most. So long those
-// wait who read or write meanwhile.
+// BenchmarkRepair drops one of many updates on one of two nodes, which then detect and repair the
+// loss. It reports the bytes sent and the longest engine call, which is how long readers and
+// writers are blocked.
 func BenchmarkMend(b *testing.B) {
 	for _, n := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint("updates=", n), func(b *testing.B) {

@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// damaged returns a converged world of three nodes with a few thousand updates,
-// tombstones among them.
+// newFilledWorld returns three converged nodes with the given number of keys, a tenth of them
+// deleted.
 func damaged(t *testing.T, keys int, cfg engine.Config) *world {
 	w := newWorld(t, 1, 3, cfg)
 	w.lax = true // too many updates to check everything after every event
@@ -28,7 +28,7 @@ func damaged(t *testing.T, keys int, cfg engine.Config) *world {
 	return w
 }
 
-// healed runs until all nodes have equal hashes again and checks them.
+// waitHealed runs until the first three nodes have equal hashes, and then checks all nodes.
 func (w *world) healed() {
 	w.t.Helper()
 	hash := func(n *node) string { return fmt.Sprint(n.e.Spaces()) }
@@ -46,8 +46,7 @@ func (w *world) healed() {
 	}
 }
 
-// A node that lost most of what it retained gets it back, in chunks, and nobody
-// else loses anything (R12).
+// A node that lost most of its updates gets them back in chunks, and no other node loses any (R12).
 func TestRepairBringsLostUpdatesBack(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []engine.Config{{}, {MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}} {
@@ -79,8 +78,7 @@ func TestRepairBringsLostUpdatesBack(t *testing.T) {
 	}
 }
 
-// A node that shows a value that all others know to be overwritten learns it
-// again.
+// A node that lost the update that overwrote a value gets it back.
 func TestRepairOverwritesStaleValue(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
@@ -99,8 +97,7 @@ func TestRepairOverwritesStaleValue(t *testing.T) {
 	w.healed()
 }
 
-// A fork: two contents of one dot. The larger hash ends up everywhere, it is
-// counted, and nobody crashes (R1, R12).
+// The side of a fork with the larger hash wins on all nodes, and the fork is counted (R1, R12).
 func TestRepairSettlesFork(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
@@ -131,11 +128,11 @@ func TestRepairSettlesFork(t *testing.T) {
 	}
 }
 
-// A node that lacks updates and has a fork of a later one gets all of them in the order in which a message
-// can name them.
+// A node that lacks updates and has a fork of a later one receives all of them, in the order that
+// the message format requires.
 func TestForkBesideLostUpdates(t *testing.T) {
 	t.Parallel()
-	for i := range 8 { // the larger content is on either side
+	for i := range 8 { // so that each side has the larger hash in some run
 		c := newCouple(t)
 		c.nodes[0].fill(t, c.now, 10)
 		c.agree(t)
@@ -151,8 +148,7 @@ func TestForkBesideLostUpdates(t *testing.T) {
 	}
 }
 
-// A copy that no longer has the content that was retained is dropped when a
-// repair looks at it, and comes back whole.
+// A repair drops a corrupted copy when it reads it, and fetches an intact one.
 func TestRepairDropsFlippedCopy(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
@@ -163,14 +159,14 @@ func TestRepairDropsFlippedCopy(t *testing.T) {
 	w.lax = true
 	id := w.nodes[0].e.Self()
 	w.nodes[1].e.Flip(clock.Dot{Replica: id, Version: 2})
-	w.nodes[1].e.Lose(clock.Dot{Replica: id, Version: 4}) // what makes the hashes differ
+	w.nodes[1].e.Lose(clock.Dot{Replica: id, Version: 4}) // makes the hashes differ
 	w.healed()
 	if u := w.nodes[1].e.Retained(id)[1]; string(u.Value) != "value" {
 		t.Errorf("the flipped copy reads %q", u.Value)
 	}
 }
 
-// Steps of a repair nobody drives, or that is over, change nothing.
+// Messages of an unknown or finished repair change nothing.
 func TestStrayRepairSteps(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -197,8 +193,7 @@ func TestStrayRepairSteps(t *testing.T) {
 	}
 }
 
-// A repair of one space leaves the others alone, also where they are in the same
-// log (R12).
+// A repair of one space does not affect other spaces in the same log (R12).
 func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
@@ -207,7 +202,7 @@ func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 		w.add(fmt.Sprint("n", i))
 	}
 	w.announce()
-	w.lax = true // a node loses what it knew
+	w.lax = true // a node loses updates on purpose
 	first, victim := w.nodes[0], w.nodes[1]
 	for i := range 40 {
 		w.mustWrite(first, w.spaces[i%2], fmt.Sprint("k", i), "v")
@@ -229,8 +224,8 @@ func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 	}
 }
 
-// What a peer asks, tells or wishes in a repair that it may drive, and this node
-// cannot know, is passed over.
+// In a valid repair, a node ignores requests and updates for unknown spaces, replicas, and
+// versions.
 func TestRepairPassesOverTheUnknown(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -280,8 +275,8 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 	}
 }
 
-// A clean peer that only relays a space, or has one that is not known here, cannot
-// vouch for a dirty node's state (R14).
+// A clean peer that only relays a space, or that has a space unknown to this node, cannot vouch for
+// a dirty node's state (R14).
 func TestRelayVouchesForNobody(t *testing.T) {
 	t.Parallel()
 	for what, tt := range map[string]struct {

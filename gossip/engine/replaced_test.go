@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The successors of a hot key form a chain; one walk along it shortens it for all, so
-// that looking at each of its holes costs no more than the chain is long (R3).
+// The successors of a hot key form a chain. One lookup compresses the path, so looking up all of
+// its holes takes linear time (R3).
 func TestSuccessorShortensItsWay(t *testing.T) {
 	t.Parallel()
 	r := &replica{}
@@ -30,8 +30,8 @@ func TestSuccessorShortensItsWay(t *testing.T) {
 	}
 }
 
-// Replacements that lead back to where they began, as after a model's mistake,
-// have no successor, and end.
+// A cycle of replacements, which a faulty model can cause, has no successor, and the lookup
+// terminates.
 func TestSuccessorInACircle(t *testing.T) {
 	t.Parallel()
 	a, b := &replica{}, &replica{}
@@ -42,7 +42,7 @@ func TestSuccessorInACircle(t *testing.T) {
 	}
 }
 
-// What replaced an update in one era is not known in the next, also after more was replaced.
+// A successor that was recorded in one era is unknown in the next, even after further replacements.
 func TestSuccessorsAreForgotten(t *testing.T) {
 	t.Parallel()
 	r := &replica{}

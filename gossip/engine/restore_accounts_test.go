@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// What a node can prove dead is the same after a restart. A store of an earlier release proves
+// A node can prove the same updates dead after a restart. A store of an earlier release proves
 // nothing, unless the node was clean.
 func TestAccountsSurviveRestart(t *testing.T) {
 	asEarlierRelease := func(c *record.Changes) {
@@ -21,7 +21,7 @@ func TestAccountsSurviveRestart(t *testing.T) {
 		name                          string
 		unsure                        bool
 		store                         func(*record.Changes)
-		accounted, reopened, received bool // which of three missing updates are dead afterward
+		accounted, reopened, received bool // whether each of three missing updates is dead afterward
 	}{
 		{"unsure", true, func(*record.Changes) {}, true, false, false},
 		{"unsure, earlier release", true, asEarlierRelease, false, false, false},

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// What must hold at each step of a resync matters in a large cluster once in a thousand runs. So
-// each condition is shown here by itself, on a node that knows one peer, and one replica of it.
+// Each precondition of a resync matters only once in a thousand runs of a large cluster. This file
+// therefore tests each one in isolation, on a node with one peer and one remote replica.
 
 type resyncing struct {
 	*Engine
@@ -20,7 +20,7 @@ type resyncing struct {
 	m     model.Map[string]
 	now   time.Time
 	peer  *peer
-	other clock.Replica // the peer's
+	other clock.Replica // the peer's replica
 }
 
 func newResyncing(t *testing.T, cfg Config) *resyncing {
@@ -41,7 +41,8 @@ func newResyncing(t *testing.T, cfg Config) *resyncing {
 	return n
 }
 
-// start begins a resync with the peer, which can tell what is dead unless change says otherwise.
+// start begins a resync with the peer, which can prove updates dead unless change modifies its
+// message.
 func (n *resyncing) start(change func(m *Message)) bool {
 	m := &Message{Exchange: 1, Hashes: n.state.hashes(), RetiredSum: n.state.retired.Sum()}
 	if change != nil {
@@ -50,7 +51,7 @@ func (n *resyncing) start(change func(m *Message)) bool {
 	return n.recovery.startResync(n.now, n.peer, comparing, vector.Of(n.knows(5)), m)
 }
 
-// settles lets the peer show what it knows when all was compared.
+// settle delivers the peer's final vector, after the comparison.
 func (n *resyncing) settles(version clock.Version, more ...DigestEntry) {
 	n.recovery.resync.stage, n.recovery.resync.reasons = asking, n.state.need.reasons
 	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(append(n.knows(version), more...)))
@@ -67,7 +68,8 @@ func (n *resyncing) want(horizon clock.Version, clean bool) {
 	}
 }
 
-// Who has not heard which lives are over may retain what went with them.
+// A peer that has missed a retirement may retain updates that were dropped with it, so it cannot
+// serve a resync.
 func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.state.requireResync()
@@ -79,10 +81,10 @@ func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 	}
 }
 
-// The horizon falls to what the peer knew at the end, and no lower.
+// The horizon falls to the peer's final vector, and no lower.
 func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
 	n := newResyncing(t, Config{})
-	n.state.raiseHorizon(n.state.lookup(n.other), 9) // by an open hole: what explains it died
+	n.state.raiseHorizon(n.state.lookup(n.other), 9) // an open hole whose successor is lost
 	n.start(nil)
 	n.settles(7)
 	n.want(7, false)
@@ -105,7 +107,7 @@ func TestResyncThatCannotSettle(t *testing.T) {
 	}
 }
 
-// A peer that becomes unsure during a resync vouches for nothing.
+// A peer that starts to need a resync while it serves one vouches for nothing.
 func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.state.raiseHorizon(n.state.lookup(n.other), 9)
@@ -118,7 +120,8 @@ func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 	}
 }
 
-// What the peer knows must fit into this node's tables: else it would be clean too early.
+// The peer's vector must fit in this node's tables. Otherwise the node would become clean too
+// early.
 func TestResyncNeedsRoom(t *testing.T) {
 	n := newResyncing(t, Config{MaxReplicas: 2})
 	n.state.raiseHorizon(n.state.lookup(n.other), 9)
@@ -127,8 +130,8 @@ func TestResyncNeedsRoom(t *testing.T) {
 	n.want(9, false)
 }
 
-// While something waits to be removed as dead, or this node has become unsure once more, it is
-// not clean.
+// A node is not clean while dead updates wait to be removed, or if it has found a new reason for a
+// resync.
 func TestResyncLeavesNoDoubt(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.start(nil)
@@ -146,7 +149,8 @@ func TestResyncLeavesNoDoubt(t *testing.T) {
 	n.want(5, false)
 }
 
-// Who had the rest of what this node has may have died: then the others know enough.
+// A resync can start below the node's floor, because the only holder of the missing versions may
+// have died.
 func TestResyncBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.state.liftFloor(n.state.lookup(n.other), 9)
@@ -156,8 +160,8 @@ func TestResyncBelowAFloor(t *testing.T) {
 	}
 }
 
-// What makes a node unsure while it waits to know all that its peer knew may be why it never does: it
-// begins anew.
+// A node that waits to reach its peer's vector starts over if it finds a new reason for a resync,
+// because that reason may prevent it from ever getting there.
 func TestResyncWaitsInVain(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.state.requireResync()
@@ -172,8 +176,8 @@ func TestResyncWaitsInVain(t *testing.T) {
 	}
 }
 
-// An open hole below the sender's floor is applied only while the peer sends what is lacking, if
-// the two will compare what they have.
+// An open hole below the sender's floor is applied only in the fetch stage of a resync that goes on
+// to compare states.
 func TestHoleBelowAFloor(t *testing.T) {
 	n := newResyncing(t, Config{})
 	m, r := &Message{Exchange: 1}, n.state.lookup(n.other)

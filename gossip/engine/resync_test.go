@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// What a resync finds to be dead goes when this node knows all that its peer knew, and not
-// before: until then what took its place may be missing (R9).
+// Updates that a resync finds dead are removed only once the node has reached the peer's vector.
+// Until then, their successors may be missing (R9).
 func TestDeadWaitsForWhatThePeerKnew(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -17,7 +17,7 @@ func TestDeadWaitsForWhatThePeerKnew(t *testing.T) {
 	w.mustWrite(n, "s", "second", "value")
 	self, other := n.e.Self(), clock.Replica{Node: "other", Epoch: 1}
 	n.e.FindDead([]engine.DigestEntry{known(other, 2)}, clock.Dot{Replica: self, Version: 1})
-	for v, want := range []clock.Version{1, 1, 2} { // the first that is retained
+	for v, want := range []clock.Version{1, 1, 2} { // the first retained version
 		if v > 0 {
 			u := updateOf(other, clock.Version(v), "k")
 			w.all[clock.Dot{Replica: other, Version: clock.Version(v)}] = u

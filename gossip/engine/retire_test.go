@@ -11,7 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// longest returns the length of the longest vector of a living node.
+// maxVectorLen returns the length of the longest vector of a running node.
 func (w *world) longest() int {
 	n := 0
 	for _, m := range w.nodes {
@@ -22,7 +22,7 @@ func (w *world) longest() int {
 	return n
 }
 
-// fail makes a node and the others take each other for failed.
+// markFailed makes lost and all other nodes consider each other failed.
 func (w *world) fail(lost *node) {
 	for _, n := range w.nodes {
 		if n != lost {
@@ -32,8 +32,8 @@ func (w *world) fail(lost *node) {
 	}
 }
 
-// Of a node's many lives only the present one is in vectors, and one entry for the name
-// tells of all others (R13, I14).
+// Only the current incarnation of a node stays in vectors. One retirement record covers all earlier
+// ones (R13, I14).
 func TestEarlierLivesVanish(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
@@ -62,7 +62,7 @@ func TestEarlierLivesVanish(t *testing.T) {
 	}
 }
 
-// A node that says goodbye counts no more for the majority, and what it deleted last goes.
+// A node that departs no longer counts toward the majority, and its last tombstones are collected.
 func TestDepart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
@@ -92,7 +92,7 @@ func TestDepart(t *testing.T) {
 	}
 }
 
-// A node that took its goodbye back goes on as a new replica.
+// A node that rejoins after departing continues as a new replica.
 func TestRejoin(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)
@@ -111,8 +111,8 @@ func TestRejoin(t *testing.T) {
 	}
 }
 
-// What a node wrote stays when it is declared lost, and what it wrote alone comes with it
-// when it returns; what was deleted and collected meanwhile does not (R9, R13, I7).
+// A retired node's writes survive, and its unpublished writes arrive when it returns. Keys that
+// were deleted and collected in the meantime stay deleted (R9, R13, I7).
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
@@ -151,6 +151,6 @@ func TestRetire(t *testing.T) {
 		t.Errorf("it began anew %d times", got)
 	}
 	w.mustWrite(lost, "s", "its", "")
-	w.mustWrite(lost, "s", "alone", "") // the last of its first life
+	w.mustWrite(lost, "s", "alone", "") // the last update of its first incarnation
 	w.until(time.Minute, "its first life has vanished", func() bool { return w.longest() <= 3 })
 }

@@ -25,7 +25,7 @@ func update(version clock.Version, key string) *model.Update {
 	}
 }
 
-// message returns a message from peer with batches.
+// message returns a message from "peer" with the given batches.
 func message(kind engine.Kind, exchange uint64, batches ...engine.Batch) *engine.Message {
 	return &engine.Message{
 		Kind: kind, From: clock.Replica{Node: "peer", Epoch: 1}, To: 1_700_000_000_000, Exchange: exchange,
@@ -33,7 +33,7 @@ func message(kind engine.Kind, exchange uint64, batches ...engine.Batch) *engine
 	}
 }
 
-// A single engine that is handed batches by hand (R3).
+// This test feeds batches to a single engine and checks each rule of R3.
 func TestBatchRules(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -54,16 +54,16 @@ func TestBatchRules(t *testing.T) {
 		}
 		return all
 	}
-	// Gapless: applied without any exchange.
+	// A gapless batch is applied without an exchange.
 	give(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
 	knows(2)
-	// Repeated: nothing happens.
+	// A duplicate has no effect.
 	give(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
 	knows(2)
-	// From below V: the known part is skipped.
+	// If a batch starts below the vector, the known part is skipped.
 	give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 1, Through: 3, Updates: u(2, 3)}))
 	knows(3)
-	// From above V: one pull, and no second one while it is under way.
+	// A batch that starts above the vector triggers one PULL, and no other while that is in flight.
 	out := give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)}))
 	knows(3)
 	if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull || out.Send[0].Message.Digest.Entries[0].Version != 3 {
@@ -72,13 +72,13 @@ func TestBatchRules(t *testing.T) {
 	if out := give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)})); len(out.Send) != 0 {
 		t.Fatalf("a second pull: %+v", out.Send)
 	}
-	// An open hole in a message of an unknown exchange: V_p is not known (R4).
+	// An open hole in an unknown exchange is refused, because the sender's vector is unknown (R4).
 	give(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Updates: u(6)}))
 	knows(3)
 	if s := n.e.Stats(); s.BatchesRefused != 1 || s.Gaps != 2 || s.Pulls != 1 {
 		t.Fatalf("stats %+v", s)
 	}
-	// A closed hole is welcome, and leaves the node clean.
+	// A closed hole is accepted and leaves the node clean.
 	give(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Closed: true, Updates: u(6)}))
 	knows(6)
 	if !n.e.Clean() {
@@ -86,7 +86,7 @@ func TestBatchRules(t *testing.T) {
 	}
 }
 
-// A closed hole whose batch of explanation was not applied leaves the node dirty.
+// A closed hole leaves the node dirty if the batch with its successor was not applied.
 func TestClosedHoleWithoutItsSuccessor(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -105,7 +105,7 @@ func TestClosedHoleWithoutItsSuccessor(t *testing.T) {
 	}
 }
 
-// Too large is refused when written, and blocks nothing (R2).
+// A write that is too large is rejected and does not block later writes (R2).
 func TestTooLarge(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 1000})
@@ -127,8 +127,7 @@ func TestTooLarge(t *testing.T) {
 	}
 }
 
-// The largest update goes through the smallest stream, and several replicas
-// behind it do too.
+// The largest update fits in the smallest stream message, and does not block other replicas.
 func TestLargestUpdateFits(t *testing.T) {
 	t.Parallel()
 	cfg := engine.Config{MaxUpdate: 1000, MaxStream: 1512, MaxDatagram: 512, Budget: 1}
@@ -146,8 +145,8 @@ func TestLargestUpdateFits(t *testing.T) {
 	}
 }
 
-// A space without a model is relayed as it is; attaching it late shows all of
-// it (R14).
+// A space without a model is relayed unchanged. A model that is attached later receives all of it
+// (R14).
 func TestRelayAndLateAttach(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
@@ -187,9 +186,8 @@ func TestRelayAndLateAttach(t *testing.T) {
 	}
 }
 
-// A restart that came up with an earlier epoch than the cluster knows takes a
-// later one and issues its writes again; so does one whose identity was used by
-// somebody else (R1).
+// A node that restarts with an earlier epoch than the cluster knows, or with a replica ID that was
+// used before, starts a new epoch and reissues its writes (R1).
 func TestNewEpoch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
@@ -199,7 +197,7 @@ func TestNewEpoch(t *testing.T) {
 	old := a.e.Self()
 	start := w.now
 	w.nodes = w.nodes[1:]
-	for _, back := range []time.Duration{time.Hour, 0} { // the wall clock stepped back; and a twin of the same epoch
+	for _, back := range []time.Duration{time.Hour, 0} { // first the wall clock steps back, then an epoch is reused
 		real := w.now
 		w.now = start.Add(-back)
 		if back == 0 {
@@ -207,7 +205,7 @@ func TestNewEpoch(t *testing.T) {
 		}
 		n := w.add("n00")
 		w.now = real
-		w.lax = back == 0 // the twin's first dot has two contents: that is what it must get out of
+		w.lax = back == 0 // a reused epoch causes a fork, which the node must resolve
 		w.mustWrite(n, "s", "again", fmt.Sprint("later", back))
 		w.announce()
 		w.converge(time.Minute)
@@ -233,7 +231,7 @@ func TestNewEpoch(t *testing.T) {
 	}
 }
 
-// A message that breaks the protocol is refused, and nothing changes.
+// A message that violates the protocol is rejected and changes nothing.
 func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 500})
@@ -264,8 +262,8 @@ func TestBadMessages(t *testing.T) {
 	}
 }
 
-// A clock that runs far ahead poisons nobody: its updates are held until time
-// catches up, other replicas go on, and its HLC is not believed.
+// A clock that runs far ahead does not affect other nodes. They hold its updates until their time
+// catches up, keep replicating other writers, and do not adopt its HLC.
 func TestHeldUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, subtract)
@@ -292,10 +290,11 @@ func TestHeldUpdates(t *testing.T) {
 	w.converge(time.Minute)
 }
 
-// subtract is the configuration of nodes that know no clocks but their own, as earlier releases.
+// ownClockOnly is a configuration without cluster time, as in earlier releases.
 var subtract = engine.Config{Formats: int(engine.FormatClocks)}
 
-// A node whose clock is far ahead of most peers refuses its own writes if it cannot correct it.
+// A node whose clock is far ahead of most peers rejects local writes if it cannot correct the
+// clock.
 func TestClockAheadOfPeers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, subtract)
@@ -316,7 +315,7 @@ func TestClockAheadOfPeers(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k", "v")
 }
 
-// What the network can make grow has an end.
+// The tables that messages can grow are bounded.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxPeers: 3, MaxReplicas: 4, MaxSpaces: 2})

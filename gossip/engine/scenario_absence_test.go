@@ -7,12 +7,12 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// While nothing is collected, an update that a clean peer does not have was lost there. The
-// node that resyncs with that peer keeps its copy, and the peer gets one.
+// Without collection, an update that a clean peer lacks must have been lost there. The node that
+// resyncs with that peer keeps its copy, and the peer gets one.
 func TestAbsenceSaysNothingWithoutCollect(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
-	w.lax = true // a node loses what it knew
+	w.lax = true // a node loses updates on purpose
 	p, x := w.nodes[0], w.nodes[1]
 	w.cut = func(string, string) bool { return true }
 	w.mustWrite(p, "s", "j", "value")

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A node that may show what was deleted waits for somebody who can tell. One that is alone,
-// and knows of nobody else, is clean without, and goes on collecting.
+// A node that may retain deleted values normally waits for a peer to resync with. A node without
+// peers becomes clean by itself and continues to collect.
 func TestAloneNobodyIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, collecting)
@@ -16,7 +16,7 @@ func TestAloneNobodyIsWaitedFor(t *testing.T) {
 	w.mustWrite(n, "s", "deleted", "")
 	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
 	w.relay(n)
-	w.attach(n) // what it retains may be dead, for all it can tell
+	w.attach(n) // its updates may be dead, as far as it can tell
 	if n.e.Clean() {
 		t.Fatal("clean after it has attached a space of which something was collected")
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// quickly collects within a fraction of a second, while a repair is under way.
+// fastCollect is a configuration that collects tombstones faster than a repair completes.
 var quickly = engine.Config{Collect: true, Interval: 20 * time.Millisecond, ReportInterval: 20 * time.Millisecond}
 
-// A repair brings back an update that a node lost. While that is on its way the update is
-// deleted, and the tombstone collected: nothing is left that would hide it, so it comes too late.
+// While a repair message with a lost update is in flight, the key is deleted and its tombstone is
+// collected. The late update must be refused, because no tombstone is left to hide it.
 func TestRepairIsOvertakenByCollection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, quickly)
-	w.lax = true // a node loses what it knew
+	w.lax = true // a node loses updates on purpose
 	x, y := w.nodes[0], w.nodes[1]
 	w.mustWrite(y, "s", "k", "value")
 	w.converge(time.Minute)

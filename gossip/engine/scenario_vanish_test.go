@@ -9,9 +9,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// All members agree that a former life of a node has nothing left, and forget it. Then a late
-// message brings one of them another update of that life, before it hears of the agreement.
-// Nobody else will ever take that update, so this node must not show it either.
+// All members agree to prune an earlier incarnation. Before one of them learns of the agreement, a
+// late message brings it another update of that incarnation. No other node will accept that update,
+// so this node must drop it too.
 func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 4, collecting)
@@ -43,9 +43,9 @@ func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
 	}
 }
 
-// From a node that was declared lost nobody takes anything, not even what it says it knows. One
-// that knows nothing itself must not take that for agreement: the lost node would go on repairing
-// a difference that no repair removes.
+// A node ignores a retired peer's updates and digest. An empty node must not answer that their
+// vectors are equal, or the retired peer would keep repairing a difference that no repair can
+// remove.
 func TestNobodyAgreesWithWhoIsLost(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -60,9 +60,9 @@ func TestNobodyAgreesWithWhoIsLost(t *testing.T) {
 	}
 }
 
-// An update of a former life that has vanished comes late to a node that has not heard of that, and
-// supersedes a write of today there. Who has forgotten the life must not take that for a hole: the
-// write would be missing on a clean node, and nothing in its place.
+// A late update of a pruned incarnation supersedes a recent write on a node that has not learned of
+// the pruning. A node that has pruned the incarnation must not accept the resulting hole, or it
+// would be clean with neither the write nor its successor.
 func TestHoleOfAVanishedLife(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 4, collecting)
@@ -85,7 +85,7 @@ func TestHoleOfAVanishedLife(t *testing.T) {
 
 	w.mustWrite(knows, "s", "today", "value")
 	late := updateOf(former, 2, "today")
-	late.Time = knows.models["s"].byKey["today"].Time + 1 // the clock of that life was ahead
+	late.Time = knows.models["s"].byKey["today"].Time + 1 // that incarnation's clock was ahead
 	w.know(late)
 	m := message(engine.Push, 1, engine.Batch{Replica: former, From: 1, Through: 2, Updates: []*model.Update{late}})
 	m.From = former
@@ -93,5 +93,5 @@ func TestHoleOfAVanishedLife(t *testing.T) {
 	if got := knows.models["s"].byKey["today"]; got == nil || got.Dot != late.Dot {
 		t.Fatalf("it shows %v, not the late update", got)
 	}
-	w.until(time.Minute, "the one who knows has heard", func() bool { return forgotten(knows) }) // I3 holds meanwhile
+	w.until(time.Minute, "the one who knows has heard", func() bool { return forgotten(knows) }) // the world checks I3 meanwhile
 }

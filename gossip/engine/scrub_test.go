@@ -12,16 +12,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// couple is two engines that know of each other, and a network that loses nothing.
+// enginePair is two engines that are each other's peers on a lossless network.
 type couple struct {
 	codec *wire.Codec
 	now   time.Time
-	step  time.Duration // from one round to the next
+	step  time.Duration // time between rounds
 	nodes [2]bare
-	equal int // answers that found equal vectors
+	equal int // number of answers that found equal vectors
 
 	sent    int           // bytes
-	longest time.Duration // of the calls of an engine that messages and rounds made
+	longest time.Duration // duration of the longest Tick or Step
 }
 
 func newCouple(t testing.TB) *couple {
@@ -33,7 +33,7 @@ func newCouple(t testing.TB) *couple {
 	return c
 }
 
-// round lets a node begin a round, and delivers all that follows from it.
+// round starts a round on node i and delivers all resulting messages.
 func (c *couple) round(t testing.TB, i int) {
 	t.Helper()
 	c.now = c.now.Add(c.step)
@@ -65,13 +65,13 @@ func (c *couple) round(t testing.TB, i int) {
 	}
 }
 
-// same reports whether both know and retain the same.
+// same reports whether both nodes have the same vector and state.
 func (c *couple) same() bool {
 	a, b := c.nodes[0], c.nodes[1]
 	return a.Vector().Compare(b.Vector()) == clock.Equal && a.Spaces()[0] == b.Spaces()[0]
 }
 
-// agree lets both know all, and fails unless they show the same soon.
+// converge runs rounds until both nodes have the same state, and fails the test after six.
 func (c *couple) agree(t testing.TB) {
 	t.Helper()
 	for i := 0; i < 6 && !c.same(); i++ {
@@ -82,9 +82,9 @@ func (c *couple) agree(t testing.TB) {
 	}
 }
 
-// Damage to a small store, of which one exchange looks at everything, or to what its model shows,
-// is found at the next exchange that finds equal vectors, whoever begins it, and counted.
-// The first exchange that the damaged node begins heals it.
+// In a store that one scrub covers completely, damage to an update or to the model is found and
+// counted in the next exchange with equal vectors, whichever node starts it. The first exchange
+// that the damaged node starts repairs it.
 func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 	t.Parallel()
 	c := newCouple(t)
@@ -125,8 +125,8 @@ func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 	}
 }
 
-// In a larger store it takes as many exchanges as there are parts, of so many updates, or
-// bytes of them, at most.
+// A larger store is scrubbed in parts with a limited number of updates and bytes. Finding damage
+// takes at most one exchange per part.
 func TestDamageInLargeStore(t *testing.T) {
 	t.Parallel()
 	many := func(c *couple) { c.nodes[0].fill(t, c.now, 1500) }
@@ -153,7 +153,7 @@ func TestDamageInLargeStore(t *testing.T) {
 		rng := rand.New(rand.NewSource(1))
 		for _, how := range []engine.Corruption{engine.CorruptFlip, engine.CorruptModel} {
 			longest, parts := 0, 2
-			for try := 0; try < max(1, *seeds/10) || longest < 2 && try < 9; try++ { // until one is not in the next part
+			for try := 0; try < max(1, *seeds/10) || longest < 2 && try < 9; try++ { // until the damage is not in the next part
 				if _, ok := c.nodes[1].Corrupt(how, rng); !ok {
 					t.Fatal("nothing to damage")
 				}
@@ -162,7 +162,7 @@ func TestDamageInLargeStore(t *testing.T) {
 					c.round(t, took%2)
 				}
 				longest = max(longest, took)
-				c.round(t, 0) // it is repaired, at the latest
+				c.round(t, 0) // repaired by now
 			}
 			if longest < 2 || longest > parts {
 				t.Errorf("%s, corruption %d: found after %d exchanges at most, want 2 to %d", what, how, longest, parts)
@@ -174,20 +174,21 @@ func TestDamageInLargeStore(t *testing.T) {
 	}
 }
 
-// However often two meet, and however much there is, damage is found after ScrubPass, or soon after that.
+// Damage is found after about ScrubPeriod, regardless of the store's size and the frequency of
+// exchanges.
 func TestPassOverLargeStore(t *testing.T) {
 	t.Parallel()
 	for _, step := range []time.Duration{500 * time.Millisecond, 10 * time.Second} {
 		c := newCouple(t)
 		c.nodes[0].fill(t, c.now, 100_000)
-		c.nodes[0].SetScrub(1, 1) // only the other one looks
+		c.nodes[0].SetScrub(1, 1) // only the other node scrubs
 		c.agree(t)
 		victim := c.nodes[1]
 		c.step = step
 		for victim.Scrubbed() == (clock.Dot{}) {
 			c.round(t, 0)
 		}
-		last, looked := victim.Scrubbed(), c.now // and damage behind it is found a pass later
+		last, looked := victim.Scrubbed(), c.now // damage here is found one pass later
 		if !victim.CorruptAt(last) {
 			t.Fatalf("%v is not there", last)
 		}
@@ -200,7 +201,7 @@ func TestPassOverLargeStore(t *testing.T) {
 	}
 }
 
-// What no state hash shows comes back, too: an update that expires.
+// A damaged update with a TTL is repaired too, although state hashes exclude it.
 func TestFlipOfWhatExpires(t *testing.T) {
 	t.Parallel()
 	c := newCouple(t)
@@ -214,8 +215,8 @@ func TestFlipOfWhatExpires(t *testing.T) {
 		if _, ok := victim.Corrupt(engine.CorruptFlip, rand.New(rand.NewSource(1))); !ok {
 			t.Fatal("nothing to flip")
 		}
-		c.round(t, 0) // whoever it is looks
-		c.round(t, i) // and fetches it again
+		c.round(t, 0) // both nodes scrub
+		c.round(t, i) // the victim fetches the update again
 		if v, ok := victim.m.Get("k"); string(v) != "value" || victim.Stats().Damaged != 1 {
 			t.Errorf("n%d shows %q, %t; %d damaged", i, v, ok, victim.Stats().Damaged)
 		}
@@ -226,8 +227,7 @@ func TestFlipOfWhatExpires(t *testing.T) {
 	}
 }
 
-// A damaged copy is never passed on: a node that gets everything from its owner lacks it,
-// and so does the owner, who has noticed. The others' copies come back to both.
+// A damaged update is never sent. The sender detects the damage and sends an open hole instead.
 func TestDamageIsNotPassedOn(t *testing.T) {
 	t.Parallel()
 	for _, cleaning := range []bool{false, true} {

@@ -12,13 +12,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// sketches are those of small clusters that use them all the same.
+// alwaysSketch makes even small clusters use sketches.
 var sketches = engine.Sketches{From: 1, Cells: 16}
 
-// crowded returns two nodes that know so many other replicas, and how to read each other's messages.
+// newSketchWorld returns two converged nodes that have one update from each of the given number of
+// replicas.
 func crowded(t *testing.T, replicas int, cfg engine.Config) *world {
 	w := newWorld(t, 1, 2, cfg)
-	w.lax = true // nobody has written what they know
+	w.lax = true // the oracle does not know these updates
 	for _, n := range w.nodes {
 		news(t, w, n, replicas, 1)
 	}
@@ -27,7 +28,7 @@ func crowded(t *testing.T, replicas int, cfg engine.Config) *world {
 	return w
 }
 
-// drain delivers what is on its way, and what is sent because of that.
+// drain delivers all messages in flight, and all messages that they cause.
 func (w *world) drain() {
 	for len(w.queue) > 0 {
 		d := w.queue[0]
@@ -36,7 +37,7 @@ func (w *world) drain() {
 	}
 }
 
-// news tells a node of the next update of each of so many replicas.
+// injectUpdates gives n the update with the given version for each of the first replicas.
 func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) {
 	t.Helper()
 	m := fin(uint64(version))
@@ -48,7 +49,8 @@ func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) 
 	give(t, w, n, m)
 }
 
-// exchanged lets the first node begin an exchange, and returns all messages until nothing is on its way.
+// runExchange starts an exchange on the first node, runs it to completion, and returns its messages
+// and their total size.
 func exchanged(w *world) (all []*engine.Message, bytes int) {
 	passes := w.spy
 	w.spy = func(m *engine.Message, d *delivery) bool {
@@ -64,8 +66,8 @@ func exchanged(w *world) (all []*engine.Message, bytes int) {
 	return all, bytes
 }
 
-// An exchange between nodes that know the same takes as many bytes in a cluster of any size. One that
-// finds ten replicas to differ takes some more.
+// An exchange between converged nodes has the same size in any cluster. One with ten differences is
+// only slightly larger.
 func TestExchangeBytesFollowDifferences(t *testing.T) {
 	t.Parallel()
 	var equal [2]int
@@ -90,8 +92,8 @@ func TestExchangeBytesFollowDifferences(t *testing.T) {
 	}
 }
 
-// A node that has heard of nothing for a while gets what it lacks in the answer to a sketch of two cells,
-// whatever that is: the other one knows its vector again.
+// A node whose vector has not changed for a while gets any number of missing updates in answer to a
+// sketch of two cells, because the peer recognizes the vector.
 func TestSketchOfFormerVector(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 2000, engine.Config{})
@@ -105,8 +107,8 @@ func TestSketchOfFormerVector(t *testing.T) {
 	}
 }
 
-// A node that has heard something new after a while says in its first sketch how many replicas that may
-// concern: its peer, which lacks it, need not ask for a longer one.
+// A node whose vector has just changed sizes its first sketch for those changes, so the peer need
+// not ask for a longer one.
 func TestSketchOfNews(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 2000, engine.Config{})
@@ -120,7 +122,7 @@ func TestSketchOfNews(t *testing.T) {
 	}
 }
 
-// kinds describes messages in the order in which they went.
+// kinds describes each message by its kind and the form of its digest.
 func kinds(all []*engine.Message) (s []string) {
 	for _, m := range all {
 		how := m.Kind.String()
@@ -140,8 +142,8 @@ func kinds(all []*engine.Message) (s []string) {
 	return s
 }
 
-// A replica of which only one of two nodes has heard is a difference, though the other one cannot name
-// it; and it is named before any updates come, whose holes may have to do with it.
+// A replica that only one node knows counts as a difference, although the other node cannot name
+// it. It is named before any updates arrive, because their holes may depend on it.
 func TestSketchWithUnknownReplica(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 20, engine.Config{Sketches: sketches})
@@ -158,8 +160,8 @@ func TestSketchWithUnknownReplica(t *testing.T) {
 	}
 }
 
-// A replica that has vanished for one node is still in the other one's vector, held even: the answer
-// says how the two vectors differ as they are.
+// If one node has pruned a replica that the other still has in its vector, with a held update, the
+// answer to a sketch describes the difference between the actual vectors.
 func TestSketchWithVanishedReplica(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 20, engine.Config{Sketches: sketches})
@@ -184,8 +186,8 @@ func TestSketchWithVanishedReplica(t *testing.T) {
 	}
 }
 
-// The sketch of a node that is taken for an earlier life is read, too: it may show that this node's own
-// life is one (R1).
+// A sketch from a node that appears to be an earlier incarnation is still decoded, because it may
+// show that this node needs a new epoch (R1).
 func TestSketchOfEarlierLife(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 20, engine.Config{Sketches: sketches})
@@ -198,14 +200,14 @@ func TestSketchOfEarlierLife(t *testing.T) {
 	late := syn(1)
 	late.From = later(a)
 	give(t, w, b, late)
-	w.spy = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Fin } // it would tell, too
+	w.spy = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Fin } // a FIN would reveal it too
 	all, _ := exchanged(w)
 	if got := kinds(all); got[0] != "syn sketch" || b.e.Self().Epoch <= other.Epoch {
 		t.Errorf("%q: the node goes on as %v, want a life after %v", got, b.e.Self(), other)
 	}
 }
 
-// What does not fit into one message goes in parts, as the whole vector.
+// An answer that does not fit in one message is sent in parts, as a full vector.
 func TestAnswerInPartsIsWhole(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 60, engine.Config{MaxUpdate: 300, MaxStream: 1300, MaxDatagram: 512, Sketches: engine.Sketches{From: 1, Cells: 52}})
@@ -225,8 +227,8 @@ func TestAnswerInPartsIsWhole(t *testing.T) {
 	}
 }
 
-// A node that has been replaced by one of an earlier release cannot read sketches, and says nothing: it
-// gets the whole vector before long.
+// A peer that was downgraded to an earlier release ignores sketches. It soon gets the full vector
+// instead.
 func TestSketchToEarlierRelease(t *testing.T) {
 	t.Parallel()
 	w := crowded(t, 20, engine.Config{Sketches: sketches})
@@ -241,7 +243,8 @@ func TestSketchToEarlierRelease(t *testing.T) {
 	}
 }
 
-// An ACK that goes by a sketch, though the SYN had the whole vector, does not say what the peer lacks.
+// An ACK that answers a full vector with a sketch does not reveal which updates the peer lacks, so
+// none are sent.
 func TestAnswerToNoSketch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})

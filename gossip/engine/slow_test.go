@@ -10,8 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// Where every round trip takes longer than an Interval nodes agree all the same: an answer is waited
-// for as long as answers take.
+// Nodes converge even if every round trip takes longer than Interval, because the wait for an
+// answer adapts to the round-trip time.
 func TestRoundTripsLongerThanInterval(t *testing.T) {
 	t.Parallel()
 	for _, lag := range []time.Duration{600 * time.Millisecond, time.Second, 2 * time.Second} {
@@ -22,7 +22,7 @@ func TestRoundTripsLongerThanInterval(t *testing.T) {
 				w.lax = true
 				w.lag = func(string, string, bool) time.Duration { return lag }
 				a, x := w.nodes[0], w.nodes[1]
-				for i := range 3000 { // most of them overwritten: open holes
+				for i := range 3000 { // most are overwritten, which leaves open holes
 					w.mustWrite(a, "s", fmt.Sprint("k", i%700), strings.Repeat("v", 150))
 					w.mustWrite(x, "s", fmt.Sprint("j", i%100), "mine")
 				}

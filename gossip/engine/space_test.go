@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// relay takes space s from a node: it relays it from now on.
+// detach detaches space "s" from n, which relays it from then on.
 func (w *world) relay(n *node) {
 	for _, u := range n.e.Detach("s") {
 		n.models["s"].Discard(u)
@@ -16,7 +16,7 @@ func (w *world) relay(n *node) {
 	delete(n.models, "s")
 }
 
-// attach gives space s to a node that has relayed it.
+// attach attaches space "s" to a node that has relayed it.
 func (w *world) attach(n *node) {
 	w.t.Helper()
 	n.models["s"] = newRegister()
@@ -26,9 +26,9 @@ func (w *world) attach(n *node) {
 	w.after(n, n.e.Vector(), nil, n.e.Expire(w.clock(n)))
 }
 
-// A node that attaches a space after deletes in it were collected shows nothing that
-// was deleted, whether it relayed the space all the time or came late; and it collects
-// what it had to keep meanwhile (R14).
+// A node that attaches a space after its tombstones were collected shows no deleted keys, whether
+// it relayed the space or joined late. It then collects the tombstones that it had to keep as a
+// relay (R14).
 func TestAttachAfterCollection(t *testing.T) {
 	t.Parallel()
 	for _, what := range []string{"relayed all the time", "detached in between", "joined late"} {
@@ -81,8 +81,8 @@ func TestAttachAfterCollection(t *testing.T) {
 	}
 }
 
-// Floors that are adopted in the repair of one space drop nothing of another that is
-// only relayed: the tombstones there hide what the node may still retain (R12, R14).
+// Floors adopted in the repair of one space drop nothing from a relayed space, whose tombstones
+// hide values that the node may still retain (R12, R14).
 func TestRepairLeavesRelayedTombstones(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, collecting)
@@ -119,8 +119,8 @@ func TestRepairLeavesRelayedTombstones(t *testing.T) {
 	}
 }
 
-// What a space counts stays right through detaching and attaching, with tombstones and
-// expired updates in it, and through writes that limits refuse.
+// A space's counters stay correct across detaching, attaching, and rejected writes, with tombstones
+// and expired updates present.
 func TestDetachedSpaceIsCounted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -145,7 +145,7 @@ func TestDetachedSpaceIsCounted(t *testing.T) {
 	want := engine.SpaceStatus{Space: "s", Attached: true, Updates: 7, Tombstones: 1, Expired: 1, DeadBytes: int64(len("k1") + len("short") + len("v"))}
 	check("attached", want)
 	w.relay(n)
-	want.Attached, want.Expired, want.DeadBytes = false, 0, int64(len("k1")) // nobody knows what has expired
+	want.Attached, want.Expired, want.DeadBytes = false, 0, int64(len("k1")) // a relay does not track expiry
 	check("detached", want)
 	w.now = w.now.Add(time.Minute)
 	w.attach(n)

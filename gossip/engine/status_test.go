@@ -19,8 +19,8 @@ func TestKindString(t *testing.T) {
 	}
 }
 
-// Published follows what peers show to know of this node, and never falls:
-// digests may be older than those before. A new identity has shown nothing yet.
+// Published follows the highest version of this node in any peer's digest. It does not fall when an
+// older digest arrives, but restarts at zero in a new incarnation.
 func TestPublished(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -44,7 +44,7 @@ func TestPublished(t *testing.T) {
 	}
 }
 
-// An ACK that says Same shows that the peer knows all of this node's digest.
+// An ACK with Same set shows that the peer has all updates in this node's digest.
 func TestPublishedBySame(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
@@ -53,7 +53,7 @@ func TestPublishedBySame(t *testing.T) {
 	w.until(time.Minute, "the peer has shown it", func() bool { return a.e.Published() == 1 })
 }
 
-// Pending is what the peer that is furthest ahead was last seen to know more.
+// Pending is the number of versions by which the most advanced peer was last seen to be ahead.
 func TestPending(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -83,7 +83,7 @@ func TestPending(t *testing.T) {
 	}
 }
 
-// A Tick before its time does nothing; Hurry brings the time forward.
+// An early Tick does nothing. Hurry makes the next round due at once.
 func TestHurry(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})

@@ -8,18 +8,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// rewound says how a machine is restored with its memory.
+// vmRestore describes how a machine is restored from a snapshot that includes its memory.
 type rewound struct {
-	wrote     bool // its node had written more after the moment to which it goes back …
-	restarted bool // … and had begun another life
-	late      bool // nobody knew its last write of before then
-	frozen    bool // its clock goes on from that moment
-	alone     bool // it writes before it hears of anybody
+	wrote     bool // the node wrote more after the snapshot
+	restarted bool // the node restarted after the snapshot
+	late      bool // its last write before the snapshot was unpublished
+	frozen    bool // its clock resumes from the time of the snapshot
+	alone     bool // it writes before it hears from any peer
 }
 
-// A machine is restored with its memory, and its node goes on in the middle of a life that others
-// know to have gone further. What was deleted meanwhile stays deleted everywhere, what was written
-// over stays so, and what it writes from then on is kept.
+// A machine is restored with its memory, so its node resumes an incarnation that other nodes know
+// to have advanced. Keys that were deleted or overwritten in the meantime stay that way, and the
+// node's new writes are kept.
 func TestRestoredWithItsMemory(t *testing.T) {
 	t.Parallel()
 	for i := range 1 << 5 {
@@ -31,7 +31,7 @@ func TestRestoredWithItsMemory(t *testing.T) {
 	}
 }
 
-// confirmed waits until all are said to have what a node has written, and looks whether they show a key.
+// mustConfirmKey waits until all nodes have confirmed n's writes, and checks that they have key.
 func (w *world) confirmed(n *node, key string) {
 	w.t.Helper()
 	q := w.inquire(n, engine.All)
@@ -45,7 +45,7 @@ func (w *world) confirmed(n *node, key string) {
 }
 
 func (how rewound) run(t *testing.T) {
-	begin := func() *world { // it is the same each time
+	begin := func() *world { // deterministic, so two calls give identical worlds
 		w := newWorld(t, 1, 3, collecting)
 		w.lax = true // one dot may have two contents
 		a, b := w.nodes[0], w.nodes[1]
@@ -90,7 +90,7 @@ func (how rewound) run(t *testing.T) {
 	w.nodes[0] = a
 	if how.alone {
 		w.mustWrite(a, "s", "alone", "v")
-		if !how.wrote || !how.frozen || how.restarted { // else nothing tells it from what was written after that moment, and deleted
+		if !how.wrote || !how.frozen || how.restarted { // otherwise it looks like a later write that was deleted
 			want["alone"] = "v"
 			w.confirmed(a, "alone")
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// overwrite lets all nodes overwrite few keys of their own each millisecond, for a while.
+// overwrite makes every node overwrite one of its ten keys each millisecond, for the duration d.
 func (w *world) overwrite(d time.Duration) {
 	for i := range int(d / time.Millisecond) {
 		for _, n := range w.nodes {
@@ -18,7 +18,7 @@ func (w *world) overwrite(d time.Duration) {
 	}
 }
 
-// What links bring is not brought by rounds as well, nor are there open holes for want of it.
+// Rounds do not resend updates that links deliver, and leaving them out causes no open holes.
 func TestRoundsLeaveStreamsOut(t *testing.T) {
 	t.Parallel()
 	w := linked(t, 1, 4, engine.Config{Interval: 200 * time.Millisecond})
@@ -44,8 +44,8 @@ func TestRoundsLeaveStreamsOut(t *testing.T) {
 	w.converge(time.Second)
 }
 
-// What a link has lost without a word is missed when its writer says no more: from then on
-// rounds bring it, from anybody.
+// If a link silently loses a writer's last update, rounds deliver it once the writer has gone
+// quiet.
 func TestRoundsBringWhatStreamsLose(t *testing.T) {
 	t.Parallel()
 	const interval = 50 * time.Millisecond
@@ -55,7 +55,7 @@ func TestRoundsBringWhatStreamsLose(t *testing.T) {
 	w.overwrite(100 * time.Millisecond)
 	x := w.lanes[[2]string{a.name, b.name}]
 	w.mustWrite(a, "s", "last", "v")
-	x.life++ // what is under way is lost, and nobody is told
+	x.life++ // silently lose the message in flight
 	x.busy = true
 	w.pass(10 * time.Millisecond)
 	if w.equal() {

@@ -8,10 +8,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// A node starts beside peer and other, and then these things happen.
+// In each case, a node starts with the members "peer" and "other" and goes through a sequence of
+// events.
 func TestSynced(t *testing.T) {
 	t.Parallel()
-	const never = -1 // time alone does not make it synced
+	const never = -1 // no timeout will make the node synced
 	other := clock.Replica{Node: "other", Epoch: 5}
 	says := func(from clock.Replica, exchange uint64, entries ...engine.DigestEntry) func(*testing.T, *world, *node) {
 		return func(t *testing.T, w *world, n *node) {
@@ -34,7 +35,7 @@ func TestSynced(t *testing.T) {
 	ahead.Time = clock.TimestampOf(time.UnixMilli(1_700_000_000_000).Add(time.Hour))
 	type step struct {
 		does func(*testing.T, *world, *node)
-		due  time.Duration // after the start; 0: it is synced
+		due  time.Duration // deadline relative to the start, or 0 if synced
 	}
 	for _, tt := range []struct {
 		name  string
@@ -43,7 +44,7 @@ func TestSynced(t *testing.T) {
 		{"nothing to get", []step{{says(peer, 1), 5 * time.Second}, {says(other, 1), 0}}},
 		{"what each had at first", []step{
 			{says(peer, 1, known(writer, 1)), never}, {says(other, 1), never},
-			{says(peer, 2, known(writer, 2)), never}, // what comes later is not waited for
+			{says(peer, 2, known(writer, 2)), never}, // later writes are not awaited
 			{brings(batch(writer, update(1, "k"))), 0},
 		}},
 		{"one is silent", []step{{says(peer, 1), 5 * time.Second}, {passes(5*time.Second - 1), 5 * time.Second}, {passes(1), 0}}},
@@ -91,8 +92,8 @@ func TestSynced(t *testing.T) {
 			{says(other, 1), 5 * time.Second}, {says(peer, 1, known(writer, 1)), never}, {passes(10 * time.Second), never},
 			{func(t *testing.T, w *world, n *node) {
 				m := fin(1, batch(writer, update(1, "k")))
-				m.Exceptions = []clock.Entry{{Replica: other, Version: 9}} // nobody has these
-				m.Batches[0].From, m.Batches[0].Through = 0, 2             // 2 was superseded by one of them
+				m.Exceptions = []clock.Entry{{Replica: other, Version: 9}} // no node has these updates
+				m.Batches[0].From, m.Batches[0].Through = 0, 2             // one of them superseded version 2
 				give(t, w, n, m)
 			}, 15 * time.Second}, {passes(5 * time.Second), 0},
 		}},

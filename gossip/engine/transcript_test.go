@@ -18,15 +18,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// stage is a few engines whose messages a transcript delivers by hand.
+// transcript holds a few engines whose messages a test script delivers one by one.
 type stage struct {
 	now       time.Time
 	codec     *wire.Codec
 	engines   map[string]*engine.Engine
 	models    map[string]*register
 	queue     []queued
-	exchanges map[uint64]int // in order of appearance
-	formats   bool           // messages are described with their formats
+	exchanges map[uint64]int // numbers exchanges in order of appearance
+	formats   bool           // whether to print the format of each message
 }
 
 type queued struct {
@@ -167,7 +167,7 @@ func (s *stage) step(t *testing.T, q queued) string {
 	return head + s.sent(q.to, out)
 }
 
-// push queues a batch that nobody asked for.
+// push queues an unsolicited batch.
 func (s *stage) push(args []string) string {
 	from, to := s.engines[args[0]], s.engines[args[1]]
 	n, _ := strconv.Atoi(args[3])

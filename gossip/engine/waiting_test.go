@@ -10,9 +10,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// An update that must wait stops V just before it: what is before it,
-// holes included, is known. So one that depends on a superseded one of its own
-// replica, or two replicas that depend on superseded ones of each other, go on.
+// When an update must wait for a dependency, the vector advances to just before it, including
+// holes. This avoids a deadlock if an update depends on a superseded update of its own replica, or
+// if two replicas depend on each other's superseded updates.
 func TestWaitingUpdateStopsJustBeforeIt(t *testing.T) {
 	t.Parallel()
 	r1, r2 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}
@@ -35,8 +35,7 @@ func TestWaitingUpdateStopsJustBeforeIt(t *testing.T) {
 	}
 }
 
-// One cleaning exchange brings a snapshot of many replicas: what arrived whole is
-// not sent again (R5).
+// One exchange transfers a snapshot of many replicas, without resending completed ones (R5).
 func TestSnapshotOfManyReplicas(t *testing.T) {
 	t.Parallel()
 	w, p, x := dirtyFor(t, 4*time.Second, 2, tiny)
@@ -56,8 +55,8 @@ func TestSnapshotOfManyReplicas(t *testing.T) {
 	}
 }
 
-// Two lives of a node whose wall clock stepped back take different epochs: the
-// first one's updates may be on their way to others (R1).
+// Two incarnations of a node whose wall clock stepped back choose different epochs, because the
+// first one's updates may still be in flight (R1).
 func TestNewEpochsOfTwoLivesDiffer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -76,8 +75,8 @@ func TestNewEpochsOfTwoLivesDiffer(t *testing.T) {
 	}
 }
 
-// Nor do lives whose wall clock stepped back to the same millisecond, and of which nobody
-// told the next one, mostly take the same epoch (R1).
+// Incarnations whose wall clock stepped back to the same millisecond usually choose different
+// epochs, even if they never learn of each other (R1).
 func TestNewEpochIsNotTheClocks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
@@ -95,8 +94,8 @@ func TestNewEpochIsNotTheClocks(t *testing.T) {
 	}
 }
 
-// An update that waits for another does not take the room of that one again and
-// again, however small the budget: it is held until the other is known.
+// An update that waits for a dependency is held until that arrives, so it cannot use up a small
+// budget again and again.
 func TestWaitingUpdateMakesRoom(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{Budget: 1, Order: engine.Span})
@@ -115,8 +114,8 @@ func TestWaitingUpdateMakesRoom(t *testing.T) {
 	w.converge(20 * time.Second)
 }
 
-// What was written in a life that is over may be gone, so it is awaited for a Timeout only. Each
-// update waits for its own: that the one before it has waited says nothing.
+// A dependency on a retired incarnation may be gone, so it is awaited only for Timeout. Each update
+// gets its own timeout, regardless of how long earlier updates waited.
 func TestEachUpdateWaitsForWhatItBuildsOn(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})

@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// together returns drafts that belong together.
+// joinedDrafts returns drafts that form one atomic group.
 func together(keys int, value string) []model.Draft {
 	all := make([]model.Draft, keys)
 	for i := range all {
@@ -21,8 +21,8 @@ func together(keys int, value string) []model.Draft {
 	return all
 }
 
-// What belongs together has one timestamp, which nothing else has; and it may have the size of one
-// update (R15).
+// The updates of a group share a unique timestamp, and their total size is limited to MaxUpdate
+// (R15).
 func TestJoinedUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 1 << 16})
@@ -45,7 +45,7 @@ func TestJoinedUpdates(t *testing.T) {
 	}{
 		{2, strings.Repeat("x", 20_000), nil},
 		{4, strings.Repeat("x", 20_000), engine.ErrTooLarge},
-		{engine.MaxJoined, "", engine.ErrTooLarge}, // in bytes
+		{engine.MaxJoined, "", engine.ErrTooLarge}, // too many bytes
 	} {
 		if err := w.issue(a, "s", together(tt.keys, tt.value)...); !errors.Is(err, tt.want) {
 			t.Errorf("%d keys of %d bytes: %v, want %v", tt.keys, len(tt.value), err, tt.want)
@@ -63,7 +63,7 @@ func TestJoinedUpdates(t *testing.T) {
 	}
 }
 
-// A node that begins a new life issues what belongs together as that.
+// A node that starts a new incarnation reissues a group as a group.
 func TestIssuedAnewTogether(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
@@ -71,7 +71,7 @@ func TestIssuedAnewTogether(t *testing.T) {
 	w.converge(10 * time.Second)
 	w.nodes = w.nodes[1:]
 	real := w.now
-	w.now = w.now.Add(-time.Hour) // its clock stepped back: others know of a later life
+	w.now = w.now.Add(-time.Hour) // its clock stepped back, so peers know a later incarnation
 	n := w.add("n00")
 	w.now = real
 	w.mustIssue(n, "s", together(3, "v")...)

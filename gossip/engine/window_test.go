@@ -10,7 +10,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// flood lets a node write an update of so many kilobytes each millisecond.
+// flood makes n write an update of the given number of kilobytes every millisecond, for the
+// duration d.
 func (w *world) flood(n *node, each int, d time.Duration) {
 	value := strings.Repeat("x", 1000*each)
 	for end := w.now.Add(d); w.now.Before(end); {
@@ -19,7 +20,7 @@ func (w *world) flood(n *node, each int, d time.Duration) {
 	}
 }
 
-// A window grows while it is full and receipts come soon, and shrinks while they come late.
+// A window grows while it is full and receipts are prompt, and shrinks while they are late.
 func TestWindowFollowsReceipts(t *testing.T) {
 	t.Parallel()
 	w := linked(t, 1, 2, lazy)
@@ -38,7 +39,7 @@ func TestWindowFollowsReceipts(t *testing.T) {
 	if soon < 3*first/2 || late > soon*2/3 || again < 3*late/2 {
 		t.Errorf("a window of %d was %d while receipts came soon, %d while they came late, and then %d", first, soon, late, again)
 	}
-	w.mustWrite(a, "s", "last", strings.Repeat("x", again/4)) // so much asks for a receipt
+	w.mustWrite(a, "s", "last", strings.Repeat("x", again/4)) // large enough to request a receipt
 	w.converge(5 * time.Second)
 	w.pass(time.Second)
 	if room, all := a.e.Room(), a.e.Window(b.name); room != all {
@@ -46,8 +47,7 @@ func TestWindowFollowsReceipts(t *testing.T) {
 	}
 }
 
-// Receipts that are never soon, even if they are not equally late, make a window larger,
-// until it is full no more.
+// If receipts are always slow, even with jitter, the window grows until it is no longer full.
 func TestWindowOfDistantPeer(t *testing.T) {
 	t.Parallel()
 	for _, jitter := range []time.Duration{0, 8 * time.Millisecond} {
@@ -69,8 +69,8 @@ func TestWindowOfDistantPeer(t *testing.T) {
 	}
 }
 
-// There is no room for more while more than a third of the links are full; one that is stuck does not count,
-// after a second not even if it is the only one.
+// Room is zero while more than a third of the links are full. A single stalled link does not count,
+// and after a second no stalled link does.
 func TestRoom(t *testing.T) {
 	t.Parallel()
 	w := linked(t, 1, 4, lazy)
@@ -100,8 +100,8 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// What a new write takes the place of counts as unsent until most links have been sent
-// it, and for ever if all of it is little.
+// An update counts as unsent until it was sent over most links, or indefinitely if little has been
+// written.
 func TestUnsent(t *testing.T) {
 	t.Parallel()
 	w := linked(t, 1, 4, lazy)
@@ -122,7 +122,7 @@ func TestUnsent(t *testing.T) {
 	for i, p := range w.nodes[1:] {
 		w.lanes[[2]string{a.name, p.name}].stuck = i > 0
 	}
-	w.flood(a, 5, 300*time.Millisecond) // fills the windows of two
+	w.flood(a, 5, 300*time.Millisecond) // fills the two stalled windows
 	w.mustWrite(a, "s", "after", "v")
 	w.pass(10 * time.Millisecond)
 	if unsent("other") || unsent("before") || !unsent("after") {
@@ -130,8 +130,8 @@ func TestUnsent(t *testing.T) {
 	}
 }
 
-// lagging returns two linked nodes. Receipts of the second came soon; now each of its messages
-// takes as long as late says.
+// newLaggingWorld returns two linked nodes. Receipts from b were prompt at first, but from now on
+// late determines the delay of its messages.
 func lagging(t *testing.T, late func() time.Duration) (w *world, a, b *node) {
 	w = linked(t, 1, 2, lazy)
 	w.lax = true // for speed
@@ -146,8 +146,8 @@ func lagging(t *testing.T, late func() time.Duration) (w *world, a, b *node) {
 	return w, a, b
 }
 
-// A link whose receipts are late rests, if what is written is superseded before it is sent
-// anyway, and goes on by itself.
+// A link with late receipts pauses if updates are superseded before they are sent anyway. It
+// resumes by itself.
 func TestLinkRests(t *testing.T) {
 	t.Parallel()
 	w, a, b := lagging(t, func() time.Duration { return 50 * time.Millisecond })
@@ -162,14 +162,14 @@ func TestLinkRests(t *testing.T) {
 	if !w.equal() {
 		t.Error("not all has arrived when the rest must be over")
 	}
-	// A receipt takes 50 ms, a rest 350, and there are up to two times all keys under way.
+	// A receipt takes 50 ms and a pause 350 ms, and each key is in flight at most twice.
 	if limit := uint64(2 * keys * 1000 / 400); applied > limit {
 		t.Errorf("in a second %d updates came over the link, want at most %d", applied, limit)
 	}
 }
 
-// A link rests as long after a receipt that came soon as after one that came late, if many
-// come late; and not at all for what was late long ago.
+// If many receipts are late, a link pauses as long after a prompt receipt as after a late one.
+// Receipts that were late long ago cause no pause.
 func TestLinkRestsEvenly(t *testing.T) {
 	t.Parallel()
 	late := []time.Duration{60 * time.Millisecond}

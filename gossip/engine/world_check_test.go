@@ -10,23 +10,23 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// checkAllEvery is after how many events per node a world checks all nodes,
-// touched or not.
+// checkAllEvery is the number of events per node after which a world checks all nodes, including
+// unchanged ones.
 const checkAllEvery = 64
 
-// looks is what tells whether an event changed a node.
+// nodeSummary is the part of a node's state that reveals whether an event changed it.
 type looks struct {
 	clean  bool
 	spaces []engine.SpaceStatus
 }
 
-// state is what a clean node showed.
+// cleanState holds the state hashes of a clean node.
 type state struct {
 	by     string
-	spaces map[string]engine.Hash // attached ones
+	spaces map[string]engine.Hash // attached spaces only
 }
 
-// after checks a node that an event touched and sends its output.
+// finishEvent sends the output of an event on n, and checks n.
 func (w *world) after(n *node, before clock.Vector, m *engine.Message, out engine.Output) {
 	w.send(n, out)
 	if out.Fresh {
@@ -55,8 +55,8 @@ func (w *world) after(n *node, before clock.Vector, m *engine.Message, out engin
 	}
 }
 
-// isExcused reports whether a vector fell by what is over only: a replica has vanished,
-// or what one wrote after it was declared lost was taken away (R13).
+// fellByRetirement reports whether retirements explain every entry by which the vector fell: either
+// the replica was pruned, or its writes after its retirement were removed (R13).
 func (n *node) isExcused(before, now clock.Vector) bool {
 	for id, version := range before.All() {
 		gone := n.e.IsVanished(id) || slices.ContainsFunc(n.e.Retired(), func(t engine.Retirement) bool {
@@ -69,7 +69,7 @@ func (n *node) isExcused(before, now clock.Vector) bool {
 	return true
 }
 
-// checkAll checks all nodes, without what earlier checks left.
+// checkAll checks all nodes against freshly computed oracles.
 func (w *world) checkAll() {
 	for _, n := range w.nodes {
 		n.oracle = oracle{}
@@ -77,24 +77,24 @@ func (w *world) checkAll() {
 	}
 }
 
-// checkNode checks all that must hold of a node with this vector at any time.
+// checkNode checks the invariants that must always hold for a node with vector v.
 func (w *world) checkNode(n *node, v clock.Vector) {
 	if err := n.e.Check(); err != nil {
 		w.t.Fatalf("%s: %v", n.name, err)
 	}
 	if n.e.Clean() {
 		w.givenUp = w.givenUp || n.e.Stats().GivenUp > 0
-		if !w.givenUp && !w.checkOracle(n, v) { // what superseded something may be lost for good
+		if !w.givenUp && !w.checkOracle(n, v) { // a successor may be lost permanently
 			w.checkAgreed(n, v)
 		}
 	}
 }
 
-// checkBatches looks for the batches behind every move of a vector (I8).
+// checkBatches checks that a batch accounts for every advance of the vector (I8).
 func (w *world) checkBatches(n *node, before, now clock.Vector, m *engine.Message) {
 	batches := m.Batches
-	if m.Digest.Parts > 1 { // the part that came last need not be the one with the batches
-		id := fmt.Sprintf("%p %v %v %d", n, m.From, m.Kind, m.Exchange) // of this life of the node
+	if m.Digest.Parts > 1 { // the batches may have been in an earlier part
+		id := fmt.Sprintf("%p %v %v %d", n, m.From, m.Kind, m.Exchange) // the pointer identifies the incarnation
 		batches = append(w.parts[id], batches...)
 		w.parts[id] = batches
 	}
@@ -115,14 +115,14 @@ func (w *world) checkBatches(n *node, before, now clock.Vector, m *engine.Messag
 	}
 }
 
-// oracle is the value of all updates that a vector covers. It follows a vector
-// that grows, so that a check costs what is new.
+// oracle computes the expected value of each key from all updates that a vector covers. It is
+// incremental, so a check costs only as much as the new updates.
 type oracle struct {
 	vector clock.Vector
 	value  map[string]map[string]*model.Update // by space and key
 }
 
-// follow goes on to v.
+// follow advances the oracle to v.
 func (o *oracle) follow(w *world, v clock.Vector) {
 	if c := v.Compare(o.vector); o.value == nil || c != clock.After && c != clock.Equal {
 		o.vector, o.value = clock.Vector{}, map[string]map[string]*model.Update{}
@@ -131,7 +131,7 @@ func (o *oracle) follow(w *world, v clock.Vector) {
 	for r, version := range v.All() {
 		fresh += int(version - o.vector.Version(r))
 	}
-	if fresh > len(w.all) { // an invented vector
+	if fresh > len(w.all) { // the vector covers versions that were never written
 		for d, u := range w.all {
 			if v.Covers(d) {
 				o.add(u)
@@ -149,7 +149,7 @@ func (o *oracle) follow(w *world, v clock.Vector) {
 	o.vector = v
 }
 
-// add takes an update into account.
+// add applies an update.
 func (o *oracle) add(u *model.Update) {
 	s := o.value[u.Space]
 	if s == nil {
@@ -161,8 +161,8 @@ func (o *oracle) add(u *model.Update) {
 	}
 }
 
-// know takes down what was written. A vector that covers it already was judged
-// without it.
+// recordUpdate adds u to the updates that were written, and resets the oracles that already covered
+// its dot.
 func (w *world) know(u *model.Update) {
 	w.all[u.Dot] = u
 	for _, n := range w.nodes {
@@ -172,9 +172,9 @@ func (w *world) know(u *model.Update) {
 	}
 }
 
-// checkOracle compares a clean node's state with the value of all updates that
-// its vector covers (I3). It reports whether the node shows something that is older than a tombstone
-// that it has collected: others need not.
+// checkOracle compares a clean node's state with the oracle for its vector (I3). It reports whether
+// the node has a value that is older than a tombstone that it collected, in which case other nodes
+// may differ.
 func (w *world) checkOracle(n *node, v clock.Vector) (late bool) {
 	n.oracle.follow(w, v)
 	got, want := 0, 0
@@ -203,8 +203,8 @@ func (w *world) checkOracle(n *node, v clock.Vector) (late bool) {
 	return late
 }
 
-// checkAgreed compares the state hashes of a clean node with those of all others
-// that were clean with this vector, then or now (I4).
+// checkAgreed compares a clean node's state hashes with those of every node that has ever been
+// clean with the same vector (I4).
 func (w *world) checkAgreed(n *node, v clock.Vector) {
 	id := make([]byte, 0, 32*v.Len())
 	for r, version := range v.All() {
@@ -228,10 +228,10 @@ func (w *world) checkAgreed(n *node, v clock.Vector) {
 	}
 }
 
-// deleted reports whether a vector covers a delete of u whose writer had seen u: then
-// it must never be shown again (I7).
+// deleted reports whether v covers a delete whose writer had seen u. If so, u must never be visible
+// again (I7).
 func (w *world) deleted(u *model.Update, v clock.Vector) bool {
-	for d, saw := range w.saw { // any order: it only asks whether there is one
+	for d, saw := range w.saw { // iteration order does not affect the result
 		t := w.all[d]
 		if t.IsTombstone() && t.Space == u.Space && string(t.Key) == string(u.Key) && v.Covers(d) && saw.Covers(u.Dot) {
 			return true

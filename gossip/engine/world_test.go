@@ -15,14 +15,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// faults are what the network of a world does to messages.
+// faults configures the network of a world.
 type faults struct {
 	loss, duplicate float64
-	delay           time.Duration // uniformly up to this: reorders
-	keep            bool          // remember all messages, to replay them
+	delay           time.Duration // maximum of a uniform random delay, which reorders messages
+	keep            bool          // keep all messages for replay
 }
 
-// delivery is a message on its way, and what its sender knew when it encoded it.
+// delivery is a message in flight, with the sender's vector and horizon at the time it was sent.
 type delivery struct {
 	at      time.Time
 	seq     int
@@ -30,8 +30,8 @@ type delivery struct {
 	bytes   []byte
 	vector  clock.Vector
 	horizon clock.Vector
-	lane    *lane // that it goes over; nil: none
-	life    int   // of that
+	lane    *lane // the link that carries it, or nil
+	life    int   // the pipe's generation when it was sent
 }
 
 // node is one engine of a world.
@@ -42,20 +42,20 @@ type node struct {
 	models map[string]*register
 	up     bool
 	skew   time.Duration // how far its clock is ahead of the world's
-	seen   looks         // what it was when it was last checked
+	seen   looks         // its state at the last check
 	exact  clock.Vector  // its vector when it was last clean
 	oracle oracle
 }
 
-// clock returns what a node takes for the time.
+// clock returns the time on n's clock.
 func (w *world) clock(n *node) time.Time { return w.now.Add(n.skew) }
 
-// due returns when, in the world's time, a node wants its Tick.
+// due returns the world's time at which n needs its next Tick.
 func (n *node) due() time.Time { return n.e.Next().Add(-n.skew) }
 
-// world drives engines over a faulty network and a virtual clock, through the
-// real codec, and checks the invariants after every event: of the node that it
-// touched if it changed anything there, and now and then of all.
+// world runs engines on a virtual clock, over a faulty network, with the real codec. After every
+// event, it checks the invariants of the affected node if that changed, and it periodically checks
+// all nodes.
 type world struct {
 	t       testing.TB
 	rng     *rand.Rand
@@ -67,21 +67,21 @@ type world struct {
 	queue   []delivery
 	seq     int
 	cut     func(from, to string) bool
-	lag     func(from, to string, stream bool) time.Duration // on top of the faults' delay
-	served  map[string]delivery                              // by exchange, what a server of R5 knew when it took its snapshot
-	spy     func(m *engine.Message, d *delivery) bool        // false drops it
-	parts   map[string][]engine.Batch                        // of messages in parts, by receiver and exchange
-	closed  int                                              // batches with closed holes that were applied
-	all     map[clock.Dot]*model.Update                      // everything ever written; see know
-	agreed  map[string]state                                 // what clean nodes showed, by vector
+	lag     func(from, to string, stream bool) time.Duration // added to faults.delay
+	served  map[string]delivery                              // the server's state when it took a snapshot (R5), by exchange
+	spy     func(m *engine.Message, d *delivery) bool        // sees every message, and drops it by returning false
+	parts   map[string][]engine.Batch                        // batches of multipart messages, by receiver and exchange
+	closed  int                                              // number of applied batches with closed holes
+	all     map[clock.Dot]*model.Update                      // every update ever written; see recordUpdate
+	agreed  map[string]state                                 // hashes of clean nodes, by vector
 	events  int
 	past    []delivery
 	spaces  []string
-	saw     map[clock.Dot]clock.Vector // what the writer of an update knew
+	saw     map[clock.Dot]clock.Vector // the writer's vector before each update
 	givenUp bool
-	lax     bool // no invariants: for engines that are weakened on purpose
+	lax     bool // disables the invariant checks
 	trace   *strings.Builder
-	lanes   map[[2]string]*lane // by from and to; nil: there are no links
+	lanes   map[[2]string]*lane // by sender and receiver; nil if there are no links
 }
 
 func newWorld(t testing.TB, seed int64, n int, cfg engine.Config) *world {
@@ -97,14 +97,14 @@ func newWorld(t testing.TB, seed int64, n int, cfg engine.Config) *world {
 	return w
 }
 
-// add starts a node that knows nothing.
+// add starts an empty node and adds it to the world.
 func (w *world) add(name string) *node {
 	n := w.start(name, uint64(w.now.UnixMilli()), w.cfg)
 	w.nodes = append(w.nodes, n)
 	return n
 }
 
-// start makes a node that knows nothing, with an epoch of the caller's choice.
+// start returns an empty node with the given epoch, without adding it to the world.
 func (w *world) start(name string, epoch uint64, cfg engine.Config) *node {
 	n := &node{name: name, up: true, models: map[string]*register{}}
 	cfg.Self = clock.Replica{Node: name, Epoch: epoch}
@@ -126,19 +126,18 @@ func (w *world) start(name string, epoch uint64, cfg engine.Config) *node {
 	return n
 }
 
-// restart replaces a node by one of the same name and configuration that knows
-// nothing; messages to the earlier life are still on their way.
+// restart replaces n with an empty node of the same name and configuration. Messages to the old
+// incarnation stay in flight.
 func (w *world) restart(n *node, epoch uint64) *node {
 	i := slices.Index(w.nodes, n)
 	w.nodes[i] = w.start(n.name, epoch, n.cfg)
 	return w.nodes[i]
 }
 
-// crash takes a node down for good, with all it knows. What it sent still
-// arrives.
+// crash stops a node permanently. Messages that it has sent still arrive.
 func (w *world) crash(n *node) { n.up = false }
 
-// announce tells all nodes of each other.
+// announce reports every node to every other as alive or failed.
 func (w *world) announce() {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
@@ -151,7 +150,7 @@ func (w *world) announce() {
 	}
 }
 
-// draft sets a key; an empty value makes it a tombstone.
+// draft returns a draft that sets key, or deletes it if value is empty.
 func draft(key, value string) model.Draft {
 	d := model.Draft{Key: []byte(key), Value: []byte(value)}
 	if value == "" {
@@ -160,12 +159,12 @@ func draft(key, value string) model.Draft {
 	return d
 }
 
-// write sets a key of a space at a node; an empty value writes a tombstone.
+// write sets a key on n, or deletes it if value is empty.
 func (w *world) write(n *node, space, key, value string) error {
 	return w.issue(n, space, draft(key, value))
 }
 
-// issue writes drafts.
+// writeDrafts writes drafts on n in one call.
 func (w *world) issue(n *node, space string, drafts ...model.Draft) error {
 	before := w.vector(n)
 	out, err := n.e.Write(w.clock(n), space, drafts)
@@ -180,8 +179,7 @@ func (w *world) issue(n *node, space string, drafts ...model.Draft) error {
 	return nil
 }
 
-// drafts makes some drafts. What is written at one time is written in one go: so it is
-// checked once.
+// drafts returns n drafts. Writing them in one call is faster, because the world checks only once.
 func drafts(n int, of func(i int) model.Draft) []model.Draft {
 	all := make([]model.Draft, n)
 	for i := range all {
@@ -202,7 +200,7 @@ func (w *world) mustIssue(n *node, space string, drafts ...model.Draft) {
 	}
 }
 
-// record keeps what was written first and checks that one dot has one content (I2).
+// record records new updates and checks that each dot has only one content (I2).
 func (w *world) record(out engine.Output) {
 	for _, c := range out.Changed {
 		if c.New == nil {
@@ -225,7 +223,7 @@ func (w *world) send(n *node, out engine.Output) {
 	vector, horizon := clock.Vector{}, clock.Vector{}
 	if !w.lax {
 		vector = n.e.Vector()
-		if !n.e.Clean() { // of a clean node it is below the vector
+		if !n.e.Clean() { // a clean node's horizon is below its vector
 			horizon = n.e.Horizon()
 		}
 	}
@@ -246,7 +244,7 @@ func (w *world) send(n *node, out engine.Output) {
 			w.served[snapshotID(m.From, env.To, m.Exchange)] = d
 		} else if m.Kind == engine.Push {
 			if taken, ok := w.served[snapshotID(m.From, env.To, m.Exchange)]; ok {
-				d.vector, d.horizon = taken.vector, taken.horizon // it speaks for then (R5)
+				d.vector, d.horizon = taken.vector, taken.horizon // the message belongs to the snapshot (R5)
 			}
 		}
 		if w.spy != nil && !w.spy(env.Message, &d) {
@@ -274,7 +272,7 @@ func (w *world) send(n *node, out engine.Output) {
 	}
 }
 
-// snapshotID names a cleaning exchange by its server, its receiver and its id.
+// snapshotID identifies a snapshot by its server, receiver, and exchange.
 func snapshotID(from clock.Replica, to string, exchange uint64) string {
 	return fmt.Sprint(from, ">", to, "#", exchange)
 }
@@ -316,8 +314,7 @@ func (w *world) deliver(d delivery) {
 	w.after(n, before, m, out)
 }
 
-// vector returns what a node knows, to compare with later; nothing where nothing
-// is checked.
+// vector returns n's vector for a later comparison, or an empty vector if checks are disabled.
 func (w *world) vector(n *node) clock.Vector {
 	if w.lax {
 		return clock.Vector{}
@@ -325,7 +322,7 @@ func (w *world) vector(n *node) clock.Vector {
 	return n.e.Vector()
 }
 
-// step does the next thing that is due, and reports its time.
+// step runs the next event, which is a delivery or a Tick.
 func (w *world) step() {
 	next := -1
 	for i := range w.queue {
@@ -360,14 +357,14 @@ func (w *world) step() {
 	w.after(ticker, before, nil, out)
 }
 
-// run goes on for a while.
+// run runs the world until at least d has passed.
 func (w *world) run(d time.Duration) {
 	for end := w.now.Add(d); w.now.Before(end); {
 		w.step()
 	}
 }
 
-// equal reports whether all living nodes know the same and are clean.
+// equal reports whether all running nodes are clean and have the same vector.
 func (w *world) equal() bool {
 	var first *node
 	for _, n := range w.nodes {
@@ -384,8 +381,8 @@ func (w *world) equal() bool {
 	return true
 }
 
-// converge runs until all living nodes know the same; it returns how long that
-// took and fails when it takes longer than limit.
+// converge runs the world until equal is true, and returns the elapsed time. It fails the test
+// after limit.
 func (w *world) converge(limit time.Duration) time.Duration {
 	w.t.Helper()
 	start := w.now
