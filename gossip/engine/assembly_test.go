@@ -44,12 +44,12 @@ func TestAssembly(t *testing.T) {
 				continue
 			}
 			if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Ack || answered < i {
-				t.Errorf("%s: part %d of them is answered by %+v", name, i, out.Send)
+				t.Errorf("%s: message %d was answered with %+v, want one ACK in all", name, i, out.Send)
 			}
 			answered = i
 		}
 		if answered != tt.want {
-			t.Errorf("%s: number %d of %d is answered, want %d", name, answered, len(tt.parts), tt.want)
+			t.Errorf("%s: answered message %d of %d, want %d", name, answered, len(tt.parts), tt.want)
 		}
 	}
 }
@@ -64,10 +64,10 @@ func TestHalfADigestTimesOut(t *testing.T) {
 	w.now = w.now.Add(5 * time.Second)
 	n.e.Tick(w.now)
 	if out := give(t, w, n, part(7, 1, 2)); len(out.Send) != 0 {
-		t.Errorf("a half after the time-out was answered: %+v", out.Send)
+		t.Errorf("a part that arrived after the timeout was answered with %+v, want no answer", out.Send)
 	}
 	if out := give(t, w, n, part(7, 0, 2, known(writer, 1))); len(out.Send) != 1 {
-		t.Errorf("both halves got %d answers", len(out.Send))
+		t.Errorf("got %d answers to a complete digest, want 1", len(out.Send))
 	}
 }
 
@@ -95,35 +95,35 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 		give(t, w, n, m)
 	}
 	if n.e.Clean() {
-		t.Fatal("clean after an open hole")
+		t.Fatal("the node is clean after an open hole, want dirty")
 	}
 	pull := func() *engine.Message {
 		m := message(engine.Pull, 7)
 		m.Digest.Entries = []engine.DigestEntry{known(lost, 0), known(found, 0), known(self, 0)}
 		out := give(t, w, n, m)
 		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Push {
-			t.Fatalf("a pull is answered by %+v", out.Send)
+			t.Fatalf("PULL was answered with %+v, want one PUSH", out.Send)
 		}
 		push := out.Send[0].Message
 		if size := len(w.codec.Encode(push)); size > n.cfg.MaxStream {
-			t.Errorf("a push of %d bytes (I11)", size)
+			t.Errorf("PUSH has %d bytes, want at most %d (I11)", size, n.cfg.MaxStream)
 		}
 		return push
 	}
 	push := pull()
 	if len(push.Exceptions) != 0 || len(push.Batches) != 2 {
-		t.Fatalf("a push with %d exceptions and the batches %+v, want none and two", len(push.Exceptions), push.Batches)
+		t.Fatalf("PUSH has %d exceptions and batches %+v, want no exceptions and 2 batches", len(push.Exceptions), push.Batches)
 	}
 	for _, b := range push.Batches {
 		if b.From != 0 || b.Through != 1 || len(b.Updates) != 1 || b.Closed || b.Replica == lost {
-			t.Errorf("%+v, want what is before a hole", b)
+			t.Errorf("got batch %+v, want only the update before the first hole", b)
 		}
 	}
 	for i, r := range many { // change many entries of the vector as well
 		give(t, w, n, message(engine.Push, 3, batch(r, updateOf(r, 1, string(rune('A'+i))))))
 	}
 	if push := pull(); len(push.Batches) != 0 {
-		t.Errorf("a push with the batches %+v, want none: the digest fills it", push.Batches)
+		t.Errorf("PUSH has batches %+v, want none, because the digest fills it", push.Batches)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestExceptionsAreToldOnce(t *testing.T) {
 		}
 	}
 	if len(sent) != 50 || sent[all[0]] != 9 {
-		t.Errorf("the ACK tells of %d exceptions, %d of the first; want 50, 9", len(sent), sent[all[0]])
+		t.Errorf("ACK has %d exceptions, the first at version %d; want 50 and 9", len(sent), sent[all[0]])
 	}
 	soil(2, clock.Replica{Node: "b", Epoch: 1}, []clock.Replica{all[0], all[1], all[55]}, 10)
 	pull := message(engine.Pull, 7)
@@ -163,6 +163,6 @@ func TestExceptionsAreToldOnce(t *testing.T) {
 	push := give(t, w, n, pull).Send[0].Message
 	want := []clock.Entry{{Replica: all[0], Version: 10}, {Replica: all[1], Version: 10}, {Replica: all[55], Version: 10}}
 	if !slices.Equal(push.Exceptions, want) || len(push.Batches) != 1 {
-		t.Errorf("the PUSH has the batches %+v and the exceptions %v, want %v", push.Batches, push.Exceptions, want)
+		t.Errorf("PUSH has batches %+v and exceptions %v, want one batch and %v", push.Batches, push.Exceptions, want)
 	}
 }

@@ -17,20 +17,20 @@ func TestAttachRefuses(t *testing.T) {
 	e := w.nodes[0].e
 	for _, name := range []string{"", strings.Repeat("x", engine.MaxName+1)} {
 		if err := e.Attach(name, newRegister()); err == nil || !strings.Contains(err.Error(), "space name") {
-			t.Errorf("a name of %d bytes: got %v", len(name), err)
+			t.Errorf("Attach with a name of %d bytes = %v, want an error about the space name", len(name), err)
 		}
 	}
 	if err := e.Attach("s", newRegister()); !errors.Is(err, engine.ErrAttached) {
-		t.Errorf("twice: got %v, want ErrAttached", err)
+		t.Errorf("second Attach of a space = %v, want ErrAttached", err)
 	}
 	if err := e.Attach("second", newRegister()); err != nil {
-		t.Errorf("the second of two: %v", err)
+		t.Errorf("Attach of the second space = %v, want nil", err)
 	}
 	if err := e.Attach("third", newRegister()); err == nil || !strings.Contains(err.Error(), "2 spaces") {
-		t.Errorf("the third of two: got %v", err)
+		t.Errorf("Attach beyond MaxSpaces = %v, want an error that names the limit", err)
 	}
 	if got := len(e.Spaces()); got != 2 {
-		t.Errorf("%d spaces", got)
+		t.Errorf("got %d spaces, want 2", got)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestWrongModelPanics(t *testing.T) {
 		func() {
 			defer func() {
 				if got := fmt.Sprint(recover()); !strings.Contains(got, tt.want) || !strings.Contains(got, `"`) || !strings.Contains(got, "is not retained") {
-					t.Errorf("panics with %q, want one that names %s, its space and what is wrong", got, tt.want)
+					t.Errorf("got panic %q, want one that names %s, its space, and the problem", got, tt.want)
 				}
 			}()
 			_ = w.write(n, "wrong", "k", "v")
@@ -147,6 +147,6 @@ func TestEmptyWrite(t *testing.T) {
 	next := n.e.Next()
 	out, err := n.e.Write(w.now, "s", nil)
 	if err != nil || len(out.Send)+len(out.Changed) > 0 || n.e.Vector().Len() != 0 || n.e.Next() != next {
-		t.Errorf("%v, %+v, at %v; the next round moved by %v", err, out, n.e.Vector(), n.e.Next().Sub(next))
+		t.Errorf("empty Write = %v, output %+v, vector %v, next round moved by %v; want no effect", err, out, n.e.Vector(), n.e.Next().Sub(next))
 	}
 }

@@ -184,7 +184,7 @@ func BenchmarkScrub(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*min(n, engine.ScrubMost)), "ns/update")
 			if e.Stats().Damaged > 0 {
-				b.Fatal("something is damaged")
+				b.Fatal("Scrub found damage in an intact store")
 			}
 		})
 	}

@@ -65,15 +65,15 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 		return true
 	}
 	w.announce()
-	w.until(time.Minute, "the newcomer has everything", func() bool { return w.knowAll(young[0]) })
+	w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
 	if limit := catchUpWindow + catchUpWindow/4 + 500; upper > limit || upper < catchUpWindow/2 {
-		t.Errorf("up to %d bytes were under way, want about %d, at most %d", upper, catchUpWindow, limit)
+		t.Errorf("up to %d bytes were in flight, want about %d and at most %d", upper, catchUpWindow, limit)
 	}
 	if len(exchanges) != 1 || pushes < 10 {
-		t.Errorf("%d messages in %d exchanges", pushes, len(exchanges))
+		t.Errorf("got %d PUSHes in %d exchanges, want at least 10 in one", pushes, len(exchanges))
 	}
 	if s := young[0].e.Stats(); s.CatchUps != 1 || s.UpdatesRedundant > 10 || s.Pulls > uint64(pushes) {
-		t.Errorf("%d catch-ups, %d updates came twice, %d pulls for %d messages", s.CatchUps, s.UpdatesRedundant, s.Pulls, pushes)
+		t.Errorf("got %d catch-ups, %d duplicate updates, and %d PULLs for %d PUSHes; want 1, at most 10, and at most one per PUSH", s.CatchUps, s.UpdatesRedundant, s.Pulls, pushes)
 	}
 }
 
@@ -86,21 +86,21 @@ func TestCatchUpProgress(t *testing.T) {
 	w, old, young := newcomers(t, 1, 1)
 	n, last := young[0], engine.CatchUp{}
 	w.announce()
-	w.until(time.Minute, "the newcomer has everything", func() bool {
+	w.until(time.Minute, "the newcomer has caught up", func() bool {
 		c := n.e.CatchUp(w.now)
 		if c != (engine.CatchUp{}) {
 			if here := n.e.Vector().Version(old[0].e.Self()); c.From != old[0].name || c.Have < last.Have || uint64(here) < c.Have || c.Want > catchUpKeys {
-				t.Fatalf("%+v, after %+v; %d of %d versions are here", c, last, here, catchUpKeys)
+				t.Fatalf("CatchUp = %+v after %+v, with %d of %d versions received; want steady progress", c, last, here, catchUpKeys)
 			}
 			last = c
 		}
 		return w.knowAll(n)
 	})
 	if last.Have < catchUpKeys/2 {
-		t.Errorf("%+v was the last", last)
+		t.Errorf("last CatchUp = %+v, want at least half of the keys", last)
 	}
 	if c := n.e.CatchUp(w.now); c != (engine.CatchUp{}) {
-		t.Errorf("%+v at the end", c)
+		t.Errorf("CatchUp = %+v after catching up, want zero", c)
 	}
 }
 
@@ -119,12 +119,12 @@ func TestCatchUpAfterALoss(t *testing.T) {
 			}
 			w.announce()
 			start := w.now
-			w.until(time.Minute, "the newcomer has everything", func() bool { return w.knowAll(young[0]) })
+			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
 			if s := young[0].e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/55 {
-				t.Errorf("%d updates came twice", s.UpdatesRedundant)
+				t.Errorf("got %d duplicate updates, want at most two windows", s.UpdatesRedundant)
 			}
 			if d := w.now.Sub(start); d > 3*time.Second {
-				t.Errorf("it took %v", d)
+				t.Errorf("the catch-up took %v, want at most 3s", d)
 			}
 		})
 	}
@@ -140,7 +140,7 @@ func TestCatchUpServerDies(t *testing.T) {
 			n, self := young[0], old[0].e.Self()
 			w.announce()
 			from := ""
-			w.until(time.Minute, "half of it is there", func() bool {
+			w.until(time.Minute, "the newcomer has half of the keys", func() bool {
 				from = n.e.CatchUp(w.now).From
 				return n.e.Vector().Version(self) > catchUpKeys/2
 			})
@@ -154,12 +154,12 @@ func TestCatchUpServerDies(t *testing.T) {
 				w.announce()
 			}
 			start := w.now
-			w.until(time.Minute, "the newcomer has everything", func() bool { return w.knowAll(n) })
+			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(n) })
 			if d, limit := w.now.Sub(start), 3*time.Second; d > limit || noticed && d > time.Second {
-				t.Errorf("it took %v", d)
+				t.Errorf("the catch-up took %v, want at most %v, or 1s if the failure was noticed", d, limit)
 			}
 			if s := n.e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/55 {
-				t.Errorf("%d updates came twice; %d were there when the peer died", s.UpdatesRedundant, here)
+				t.Errorf("got %d duplicate updates, want at most two windows; %d had arrived when the server died", s.UpdatesRedundant, here)
 			}
 		})
 	}
@@ -194,12 +194,12 @@ func TestCatchUpBesideRounds(t *testing.T) {
 			server.SetPeer(w.now, young[0].name, engine.PeerAlive) // only the server starts exchanges
 			w.until(time.Minute, "the newcomer catches up", func() bool { return n.CatchUp(w.now) != engine.CatchUp{} })
 			start := w.now
-			w.until(time.Minute, "the newcomer has everything", func() bool { return w.knowAll(young[0]) })
+			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
 			if len(pulls) != exchanges {
 				t.Errorf("it caught up in %d exchanges, want %d", len(pulls), exchanges)
 			}
 			if d := w.now.Sub(start); d > 500*time.Millisecond {
-				t.Errorf("it took %v", d)
+				t.Errorf("the catch-up took %v, want at most 500ms", d)
 			}
 		})
 	}
@@ -214,7 +214,7 @@ func TestCatchUpIsFair(t *testing.T) {
 		w.nodes[0].e.SetPeer(w.now, n.name, engine.PeerAlive)
 	}
 	done := map[string]time.Time{}
-	w.until(time.Minute, "all have everything", func() bool {
+	w.until(time.Minute, "all newcomers have caught up", func() bool {
 		least, upper := clock.Version(catchUpKeys), clock.Version(0)
 		for _, n := range young {
 			v := n.e.Vector().Version(w.nodes[0].e.Self())
@@ -235,7 +235,7 @@ func TestCatchUpIsFair(t *testing.T) {
 		}
 	}
 	if d := last.Sub(first); d > 100*time.Millisecond {
-		t.Errorf("the last one was done %v after the first", d)
+		t.Errorf("the last newcomer finished %v after the first, want at most 100ms", d)
 	}
 }
 
@@ -252,22 +252,22 @@ func TestCatchUpHoldsTheLockForOneMessage(t *testing.T) {
 	sent := 0
 	for len(out.Send) > 0 {
 		if len(out.Send) > 1 {
-			t.Fatalf("%d messages at once", len(out.Send))
+			t.Fatalf("one call sent %d messages, want 1", len(out.Send))
 		}
 		m := out.Send[0].Message
 		if sent++; m.Kind != engine.Push || len(m.Batches) == 0 {
-			t.Fatalf("%v with %d batches", m.Kind, len(m.Batches))
+			t.Fatalf("got %v with %d batches, want a PUSH with updates", m.Kind, len(m.Batches))
 		}
 		if !m.CatchUp {
 			break
 		}
 		if n.e.Next().After(w.now) {
-			t.Fatalf("the next one is due in %v", n.e.Next().Sub(w.now))
+			t.Fatalf("the next message is due in %v, want now", n.e.Next().Sub(w.now))
 		}
 		out = n.e.Tick(w.now)
 	}
 	if sent < 5 {
-		t.Errorf("%d messages", sent)
+		t.Errorf("sent %d messages, want at least 5", sent)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestCatchUpGivesWay(t *testing.T) {
 		before func(t *testing.T, w *world)
 		want   []int
 	}{
-		"nobody writes":         {func(*testing.T, *world) {}, whole},
+		"no writes":             {func(*testing.T, *world) {}, whole},
 		"only the newcomer":     {func(t *testing.T, w *world) { live(t, w, "peer") }, whole},
 		"another node":          {func(t *testing.T, w *world) { live(t, w, "other") }, small},
 		"this node, to another": {func(_ *testing.T, w *world) { w.feedTo("other") }, small},
@@ -325,7 +325,7 @@ func TestCatchUpGivesWay(t *testing.T) {
 				pauses = time.Duration(len(small)-1) * time.Millisecond
 			}
 			if d := w.now.Sub(begun); d < pauses || d > pauses+time.Millisecond {
-				t.Errorf("it took %v, want %v", d, pauses)
+				t.Errorf("the catch-up took %v, want %v", d, pauses)
 			}
 		})
 	}
@@ -394,7 +394,7 @@ func TestCatchUpReusesMessages(t *testing.T) {
 		n.e.Reuse(m)
 	}
 	if next != updates+1 || len(slices) > 2 {
-		t.Errorf("%d updates in %d slices", next-1, len(slices))
+		t.Errorf("sent %d updates in %d distinct slices, want %d in at most 2", next-1, len(slices), updates)
 	}
 }
 
@@ -411,7 +411,7 @@ func TestCatchUpNonsense(t *testing.T) {
 	all := known(n.e.Self(), 0)
 	// A PULL of an unknown exchange is told that the catch-up is over.
 	if out := pull(7, 1000, all); len(out.Send) != 1 || out.Send[0].Message.CatchUp || len(out.Send[0].Message.Batches) > 0 {
-		t.Errorf("%d answers to a pull of no exchange", len(out.Send))
+		t.Errorf("got %d answers to a PULL of an unknown exchange, want one empty message", len(out.Send))
 	}
 	give(t, w, n, syn(8))
 	for what, out := range map[string]engine.Output{
@@ -421,7 +421,7 @@ func TestCatchUpNonsense(t *testing.T) {
 		"no digest":        pull(8, 1000),
 	} {
 		if len(out.Send) > 0 {
-			t.Errorf("%s: %d messages", what, len(out.Send))
+			t.Errorf("%s: got %d messages, want 0", what, len(out.Send))
 		}
 	}
 	// Unlimited credit yields each update once.

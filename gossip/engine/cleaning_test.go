@@ -89,7 +89,7 @@ func TestCleaningUnderLoad(t *testing.T) {
 		served := w.countSnapshots()
 		times, longest := w.load(25*time.Second, every, w.nodes[1:], w.nodes[:1])
 		if times[0] < 3 || longest[0] > 10*time.Second || *served < 3 {
-			t.Errorf("a write every %v: clean again %d times, dirty for at most %v, %d snapshots", every, times[0], longest[0], *served)
+			t.Errorf("a write every %v: became clean %d times, dirty for up to %v, %d snapshots; want at least 3, at most 10s, at least 3", every, times[0], longest[0], *served)
 		}
 	}
 }
@@ -102,11 +102,11 @@ func TestTwoDirtyNodes(t *testing.T) {
 	times, longest := w.load(25*time.Second, 50*time.Millisecond, w.nodes[2:], w.nodes[:2])
 	for i := range 2 {
 		if times[i] < 3 || longest[i] > 10*time.Second {
-			t.Errorf("%s became clean %d times and was dirty for at most %v", w.nodes[i].name, times[i], longest[i])
+			t.Errorf("%s became clean %d times and was dirty for up to %v, want at least 3 and at most 10s", w.nodes[i].name, times[i], longest[i])
 		}
 	}
 	if *served < 6 {
-		t.Errorf("%d snapshots", *served)
+		t.Errorf("got %d snapshots, want at least 6", *served)
 	}
 }
 
@@ -128,7 +128,7 @@ func dirtyFor(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w 
 		give(t, w, x, m)
 	}
 	if x.e.Clean() {
-		t.Fatal("clean after an open hole")
+		t.Fatal("the node is clean after an open hole, want dirty")
 	}
 	w.cut = func(string, string) bool { return true }
 	w.run(d)
@@ -150,7 +150,7 @@ func TestSnapshotHolds(t *testing.T) {
 			pushed++
 			for _, b := range m.Batches {
 				if b.Replica == self && b.Through > updates {
-					t.Errorf("%+v is of after the snapshot", b)
+					t.Errorf("batch %+v has updates from after the snapshot", b)
 				}
 			}
 		}
@@ -166,7 +166,7 @@ func TestSnapshotHolds(t *testing.T) {
 		return x.e.Clean()
 	})
 	if got := x.e.Vector().Version(self); *served != 1 || pushed < 5 || got != updates {
-		t.Errorf("%d snapshots, %d pushes, x knows %d of p; want 1, many and the %d of then", *served, pushed, got, updates)
+		t.Errorf("got %d snapshots, %d PUSHes, and version %d of p at x; want 1, at least 5, and %d", *served, pushed, got, updates)
 	}
 	w.spy = nil
 	w.converge(time.Minute)
@@ -193,24 +193,24 @@ func TestCleaningRefusesOthers(t *testing.T) {
 		}
 		out := n.e.Tick(w.now)
 		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
-			t.Fatalf("a round sent %+v", out.Send)
+			t.Fatalf("the round sent %+v, want one SYN", out.Send)
 		}
 		return out.Send[0].Message
 	}
 	knows := func(want clock.Version) {
 		t.Helper()
 		if got := n.e.Vector().Version(r); got != want {
-			t.Fatalf("knows %d of %v, want %d", got, r, want)
+			t.Fatalf("got version %d of %v, want %d", got, r, want)
 		}
 	}
 	n.e.SetPeer(w.now, "server", engine.PeerAlive)
 	if exchange().Cleaning {
-		t.Fatal("asked for a snapshot at once")
+		t.Fatal("the node requested a snapshot at once, want it to wait")
 	}
 	w.now = w.now.Add(3 * time.Second)
 	ask := exchange()
 	if !ask.Cleaning {
-		t.Fatal("dirty for three seconds, and did not ask for a snapshot")
+		t.Fatal("the node did not request a snapshot after three seconds of being dirty")
 	}
 	ack := message(engine.Ack, ask.Exchange, engine.Batch{Replica: r, Through: 3, Updates: []*model.Update{updateOf(r, 3, "k3")}})
 	ack.From.Node, ack.Cleaning, ack.Digest = "server", true, engine.Digest{Full: true, Base: ask.Exchange, Entries: []engine.DigestEntry{known(r, 9), known(writer, 2)}}
@@ -241,7 +241,7 @@ func TestCleaningRefusesOthers(t *testing.T) {
 	n.e.SetPeer(w.now, "server", engine.PeerRemoved)
 	n.e.SetPeer(w.now, "other", engine.PeerAlive)
 	if !exchange().Cleaning {
-		t.Error("did not ask another")
+		t.Error("the node did not request a snapshot from another peer")
 	}
 }
 
@@ -253,7 +253,7 @@ func TestCleaningServerDies(t *testing.T) {
 	self := p.e.Self()
 	w.cut = func(from, to string) bool { return from == "x" || to == "x" }
 	w.announce()
-	w.until(time.Minute, "q knows what p knows", func() bool { return q.e.Vector().Compare(p.e.Vector()) == clock.Equal && q.e.Clean() })
+	w.until(time.Minute, "q has caught up with p", func() bool { return q.e.Vector().Compare(p.e.Vector()) == clock.Equal && q.e.Clean() })
 	w.cut, w.queue = nil, nil
 	servers := map[string]int{}
 	w.spy = func(m *engine.Message, d *delivery) bool {
@@ -269,13 +269,13 @@ func TestCleaningServerDies(t *testing.T) {
 	w.crash(p)
 	w.queue = nil
 	if x.e.Clean() {
-		t.Fatal("clean already")
+		t.Fatal("x is clean after half a snapshot, want dirty")
 	}
 	x.e.SetPeer(w.now, "p", engine.PeerFailed)
 	x.e.SetPeer(w.now, "q", engine.PeerAlive)
 	w.until(10*time.Second, "x is clean", x.e.Clean)
 	if servers["p"] != 1 || servers["q"] == 0 {
-		t.Errorf("snapshots were taken by %v", servers)
+		t.Errorf("snapshots by server = %v, want one by p and at least one by q", servers)
 	}
 }
 
@@ -296,7 +296,7 @@ func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 		ask.Cleaning = true
 		out := give(t, w, n, ask)
 		if len(out.Send) != 1 {
-			t.Fatalf("sends %+v", out.Send)
+			t.Fatalf("sent %+v, want one ACK", out.Send)
 		}
 		ack := out.Send[0].Message
 		updates := 0
@@ -304,7 +304,7 @@ func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 			updates += len(b.Updates)
 		}
 		if want := map[bool]int{false: 4, true: 1}[dirty]; ack.Cleaning == dirty || updates != want {
-			t.Errorf("dirty %t: cleaning %t with %d updates, want %d", dirty, ack.Cleaning, updates, want)
+			t.Errorf("dirty %t: ACK has Cleaning %t and %d updates, want %d updates, and Cleaning only if clean", dirty, ack.Cleaning, updates, want)
 		}
 	}
 }
@@ -339,15 +339,15 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 		for m := ask; len(got) < len(want); {
 			out := give(t, w, n, m)
 			if len(out.Send) == 0 {
-				t.Fatalf("size %d: nothing more after %d of %d updates", size, len(got), len(want))
+				t.Fatalf("size %d: the snapshot ended after %d of %d updates", size, len(got), len(want))
 			}
 			for _, env := range out.Send {
 				if b := len(w.codec.Encode(env.Message)); b > n.cfg.MaxStream || !env.Stream && b > n.cfg.MaxDatagram {
-					t.Fatalf("size %d: %v of %d bytes, stream %t", size, env.Message.Kind, b, env.Stream)
+					t.Fatalf("size %d: %v of %d bytes (stream %t) exceeds its limit", size, env.Message.Kind, b, env.Stream)
 				}
 				for _, b := range env.Message.Batches {
 					if b.From != have.Version(b.Replica) || len(b.Updates) == 0 {
-						t.Fatalf("size %d: %+v after %v", size, b, have)
+						t.Fatalf("size %d: got batch %+v, want a nonempty one that continues %v", size, b, have)
 					}
 					have.Set(b.Replica, b.Through)
 					for _, u := range b.Updates {

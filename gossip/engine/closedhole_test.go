@@ -26,10 +26,10 @@ func TestClosedHoleWhoseHeirHasNoRoom(t *testing.T) {
 		hole.Closed = true
 		give(t, w, n, fin(1, hole, batch(r3, updateOf(r3, 9, "k"))))
 		if v := n.e.Vector(); n.e.Clean() && v.Version(r1) > 0 || v.Version(r3) > 0 {
-			t.Errorf("in an exchange %t: clean %t at %v", inExchange, n.e.Clean(), v)
+			t.Errorf("in an exchange %t: clean %t at %v, want neither batch applied to a clean node", inExchange, n.e.Clean(), v)
 		}
 		if n.e.Stats().BatchesRefused == 0 {
-			t.Errorf("in an exchange %t: nothing was refused", inExchange)
+			t.Errorf("in an exchange %t: BatchesRefused = 0, want more", inExchange)
 		}
 	}
 }
@@ -46,11 +46,11 @@ func TestClosedHoleWhoseHeirWasLost(t *testing.T) {
 	hole.Closed = true
 	give(t, w, n, fin(1, hole, next))
 	if v := n.e.Vector(); v.Version(r1) != 2 || v.Version(r2) != 0 || n.e.Clean() {
-		t.Fatalf("clean %t at %v", n.e.Clean(), v)
+		t.Fatalf("clean %t at %v, want dirty with only r1:2", n.e.Clean(), v)
 	}
 	give(t, w, n, fin(1, batch(r2, updateOf(r2, 1, "k"), updateOf(r2, 2, "l"))))
 	if !n.e.Clean() {
-		t.Errorf("dirty at %v, with all that there is", n.e.Vector())
+		t.Errorf("dirty at %v after all updates arrived, want clean", n.e.Vector())
 	}
 }
 

@@ -59,7 +59,7 @@ func TestTombstonesAreCollected(t *testing.T) {
 	before := reports()
 	w.run(time.Minute)
 	if got := reports(); got != before {
-		t.Errorf("%d reports without a tombstone", got-before)
+		t.Errorf("got %d reports without any tombstone, want 0", got-before)
 	}
 }
 
@@ -84,25 +84,25 @@ func TestReturnAfterCollection(t *testing.T) {
 	}
 	w.run(10 * time.Second)
 	if w.tombstones() == 0 {
-		t.Fatal("collected while a node that failed just now was away (R10)")
+		t.Fatal("tombstones were collected right after a node failed (R10)")
 	}
 	w.until(2*time.Minute, "the others have collected", func() bool { return w.tombstones() == 0 })
 	if len(away.models["s"].byKey) != 21 {
-		t.Fatalf("the node that was away shows %d keys, want 21", len(away.models["s"].byKey))
+		t.Fatalf("the partitioned node has %d keys, want 21", len(away.models["s"].byKey))
 	}
 	w.cut = nil
 	w.announce()
 	w.converge(time.Minute)
 	for _, n := range w.nodes {
 		if m := n.models["s"].byKey; len(m) != 1 || m["unpublished"] == nil {
-			t.Errorf("%s shows %v, want what was unpublished and nothing else", n.name, m)
+			t.Errorf("%s has %v, want only the key unpublished", n.name, m)
 		}
 		if got := n.e.Stats().Mismatches; got != 0 {
-			t.Errorf("%s counts %d mismatches, though nothing broke", n.name, got)
+			t.Errorf("%s counts %d mismatches, want 0", n.name, got)
 		}
 	}
 	if away.e.Stats().Resets == 0 {
-		t.Error("the node that was away was not reset")
+		t.Error("the partitioned node did not resync")
 	}
 }
 
@@ -120,10 +120,10 @@ func TestMinorityCollectsNothing(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k1", "")
 	w.run(2 * time.Minute)
 	if w.tombstones() != 2 {
-		t.Errorf("%d tombstones are left of two", w.tombstones())
+		t.Errorf("%d tombstones are left, want 2", w.tombstones())
 	}
 	if at, why := w.nodes[0].e.Stable(); at != 0 || !slices.Contains(why, "2 of 5 known nodes are members: no majority") {
-		t.Errorf("stable up to %v, %q", at, why)
+		t.Errorf("Stable = %v, %q; want 0 for lack of a majority", at, why)
 	}
 }
 
@@ -137,13 +137,13 @@ func TestJoiningNodeWaits(t *testing.T) {
 	w.cut = func(from, to string) bool { return from == alone.name || to == alone.name }
 	for _, n := range []*node{late, alone} {
 		if err := w.write(n, "s", "k", "v"); !errors.Is(err, engine.ErrJoining) {
-			t.Errorf("%s wrote before it was a member: %v", n.name, err)
+			t.Errorf("%s: Write before admission = %v, want ErrJoining", n.name, err)
 		}
 	}
 	w.announce()
-	w.until(2*time.Second, "it may write", func() bool { return w.write(late, "s", "k", "v") == nil })
+	w.until(2*time.Second, "the joining node can write", func() bool { return w.write(late, "s", "k", "v") == nil })
 	if err := w.write(alone, "s", "k", "v"); !errors.Is(err, engine.ErrJoining) {
-		t.Errorf("alone, before the time-out: %v", err)
+		t.Errorf("Write of an isolated node before JoinTimeout = %v, want ErrJoining", err)
 	}
 	w.run(5 * time.Second)
 	w.mustWrite(alone, "s", "k", "v")
@@ -159,10 +159,10 @@ func TestOneThatDoesNotCollect(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k", "")
 	w.run(time.Minute)
 	if w.tombstones() != 3 {
-		t.Errorf("%d tombstones are left of three", w.tombstones())
+		t.Errorf("%d tombstones are left, want 3", w.tombstones())
 	}
 	if _, why := w.nodes[0].e.Stable(); !slices.Contains(why, "without has not reported") {
-		t.Errorf("what stands against it: %q", why)
+		t.Errorf("Stable gives the reasons %q, want the missing report", why)
 	}
 }
 
@@ -182,13 +182,13 @@ func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
 		before := n.e.Stats()
 		took += w.until(time.Minute, "more is collected", func() bool { return n.e.Stats().Collected > before.Collected })
 		if got := n.e.Stats().Collected - before.Collected; got > upper {
-			t.Fatalf("%d tombstones at once, at most %d", got, upper)
+			t.Fatalf("one Tick collected %d tombstones, want at most %d", got, upper)
 		}
 		if before.Collected == 0 {
 			took = 0 // don't count the wait for reports
 		}
 	}
 	if limit := time.Millisecond; took > limit {
-		t.Errorf("%d tombstones took %v, at most %v", keys, took, limit)
+		t.Errorf("collecting %d tombstones took %v, want at most %v", keys, took, limit)
 	}
 }

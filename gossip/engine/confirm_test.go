@@ -48,7 +48,7 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 		want = len(w.nodes)
 	}
 	if have < want {
-		w.t.Fatalf("%s: confirmed, and %d nodes have it, want %d", n.name, have, want)
+		w.t.Fatalf("%s: confirmed with %d copies, want %d", n.name, have, want)
 	}
 	return w.now.Sub(begin), true
 }
@@ -67,7 +67,7 @@ func TestConfirmOverLinks(t *testing.T) {
 				want = 0
 			}
 			if took, ok := w.confirm(n, copies, time.Second); !ok || took > want {
-				t.Errorf("%d copies: %t after %v, want %v", copies, ok, took, want)
+				t.Errorf("%d copies: confirmed %t after %v, want true within %v", copies, ok, took, want)
 			}
 		}
 	}
@@ -89,11 +89,11 @@ func TestConfirmLateAnswers(t *testing.T) {
 	for i := range 20 {
 		w.mustWrite(n, "s", fmt.Sprint("k", i), "v")
 		if took, ok := w.confirm(n, engine.Copies(3+i%2), time.Second); !ok || took > time.Duration(2+i%2*80)*time.Millisecond {
-			t.Errorf("write %d: %t after %v", i, ok, took)
+			t.Errorf("write %d: confirmed %t after %v, want true within one round trip", i, ok, took)
 		}
 	}
 	if got := begun(); got != before {
-		t.Errorf("%d exchanges", got-before)
+		t.Errorf("got %d exchanges, want 0", got-before)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestConfirmCountsMembers(t *testing.T) {
 		{"failed", func(w *world, n *node) { w.announce() }, false},
 		{"failed and removed", func(w *world, n *node) { w.announce(); w.remove(n.name) }, true},
 		{"left", func(w *world, n *node) { w.remove(n.name) }, true},
-		{"failed and declared lost", func(w *world, n *node) {
+		{"failed and retired", func(w *world, n *node) {
 			w.announce()
 			if err := w.nodes[0].e.Retire(w.now, n.name); err != nil {
 				w.t.Fatal(err)
@@ -147,14 +147,14 @@ func TestConfirmCountsMembers(t *testing.T) {
 		q := w.inquire(n, engine.All)
 		w.pass(time.Second)
 		if names, have := n.e.Lacking(w.now, q); have != 2 || len(names) != 1 || names[0] != gone.name || n.e.IsConfirmed(w.now, q) {
-			t.Errorf("%s is down: %d have it, not %q; want 2, and %q", gone.name, have, names, gone.name)
+			t.Errorf("%s is down: Lacking = %d copies, missing on %q; want 2, missing on %q", gone.name, have, names, gone.name)
 		}
 		tt.goes(w, gone)
 		if ok := n.e.IsConfirmed(w.now, q); ok != tt.all {
-			t.Errorf("%s: all have it: %t, want %t", tt.what, ok, tt.all)
+			t.Errorf("%s: IsConfirmed(All) = %t, want %t", tt.what, ok, tt.all)
 		}
 		if _, ok := w.confirm(n, 2, time.Second); !ok {
-			t.Errorf("%s: two do not have it", tt.what)
+			t.Errorf("%s: two copies were not confirmed", tt.what)
 		}
 	}
 }
@@ -177,17 +177,17 @@ func TestConfirmBehindCut(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k", "few")
 	w.mustWrite(w.nodes[4], "s", "k", "many")
 	if took, ok := w.confirm(w.nodes[4], engine.Majority, 5*time.Second); !ok || took > time.Second {
-		t.Errorf("three of five: %t after %v", ok, took)
+		t.Errorf("majority side: confirmed %t after %v, want true within 1s", ok, took)
 	}
 	q := w.inquire(w.nodes[0], engine.Majority)
 	w.pass(5 * time.Second)
 	if _, have := w.nodes[0].e.Lacking(w.now, q); have != 2 || w.nodes[0].e.IsConfirmed(w.now, q) {
-		t.Errorf("two of five: %d have it", have)
+		t.Errorf("minority side: got %d copies, want 2 and no confirmation", have)
 	}
 	w.cut = nil
 	w.pass(2 * time.Second)
 	if !w.nodes[0].e.IsConfirmed(w.now, q) {
-		t.Error("after the cut no majority has it")
+		t.Error("no majority was confirmed after the partition healed")
 	}
 }
 
@@ -204,22 +204,22 @@ func TestConfirmAfterRestarts(t *testing.T) {
 	q := w.inquire(a, engine.All)
 	b = w.restart(b, uint64(w.now.UnixMilli())+1)
 	w.announce()
-	w.until(time.Minute, "it hears of the new life", func() bool { return !a.e.IsConfirmed(w.now, q) })
+	w.until(time.Minute, "a learns of the new incarnation", func() bool { return !a.e.IsConfirmed(w.now, q) })
 	if w.confirm(a, engine.All, 5*time.Second); b.models["s"].byKey["k"] == nil {
-		t.Error("all have it, but not who began again")
+		t.Error("All was confirmed, but the restarted node lacks the key")
 	}
 	a = w.restart(a, uint64(w.now.UnixMilli())+1)
 	w.announce()
 	w.mustWrite(a, "s", "l", "v")
 	if _, ok := w.confirm(a, engine.All, 5*time.Second); !ok {
-		t.Error("not confirmed in the next life")
+		t.Error("the write of the new incarnation was not confirmed")
 	}
 	w.converge(5 * time.Second)
 	if got := a.e.Written(); len(got) != 2 {
-		t.Errorf("%v was written, want something of two lives", got)
+		t.Errorf("Written = %v, want two incarnations", got)
 	}
 	if _, ok := w.confirm(a, engine.All, 5*time.Second); !ok {
-		t.Error("two lives are not confirmed")
+		t.Error("the writes of both incarnations were not confirmed")
 	}
 }
 
@@ -238,7 +238,7 @@ func TestConfirmNeedsWhatIsTaken(t *testing.T) {
 	q := w.inquire(a, engine.All)
 	w.pass(10 * time.Second)
 	if names, have := a.e.Lacking(w.now, q); have != 2 || !slices.Equal(names, []string{"full"}) {
-		t.Errorf("%d have it, not %q, want 2, and one that is full", have, names)
+		t.Errorf("Lacking = %d copies, missing on %q; want 2, missing on the full node", have, names)
 	}
 }
 
@@ -251,12 +251,12 @@ func TestHasSeenNothingBehindHoles(t *testing.T) {
 	give(t, w, n, syn(1, known(writer, 3)))
 	give(t, w, n, fin(1, engine.Batch{Replica: writer, Through: 2, Updates: []*model.Update{update(2, "k")}}))
 	if n.e.Vector().Version(writer) != 2 || seen(2) {
-		t.Errorf("V is %v, and 2 was seen: %t; want 2, and not seen", n.e.Vector(), seen(2))
+		t.Errorf("vector = %v, HasSeen(2) = %t; want version 2 and false", n.e.Vector(), seen(2))
 	}
 	give(t, w, n, syn(2, known(writer, 3)))
 	give(t, w, n, fin(2, engine.Batch{Replica: writer, From: 2, Through: 3, Updates: []*model.Update{update(3, "l")}}))
 	if !seen(3) || seen(4) {
-		t.Errorf("without holes: 3 was seen: %t, 4: %t", seen(3), seen(4))
+		t.Errorf("without holes: HasSeen(3) = %t, HasSeen(4) = %t; want true and false", seen(3), seen(4))
 	}
 }
 
@@ -279,7 +279,7 @@ func TestConfirmWhatIsIssuedAgain(t *testing.T) {
 		}
 	}
 	if u := b.models["s"].byKey["k"]; u == nil || u.Replica != a.e.Self() || u.Replica == life {
-		t.Errorf("b has %v, want what %v wrote again", u, a.e.Self())
+		t.Errorf("b has %v, want the update reissued by %v", u, a.e.Self())
 	}
 }
 
@@ -303,7 +303,7 @@ func TestConfirmByEarlierReleases(t *testing.T) {
 		for i := range 10 {
 			w.mustWrite(w.nodes[0], "s", fmt.Sprint("k", i), "v")
 			if took, ok := w.confirm(w.nodes[0], engine.All, 5*time.Second); !ok || way == "links" && took > 20*time.Millisecond {
-				t.Errorf("%s: %t after %v", way, ok, took)
+				t.Errorf("%s: confirmed %t after %v, want true, and within 20ms over links", way, ok, took)
 			}
 		}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 5, "how many seeds the random runs of the engine try")
-	firstSeed = flag.Int64("first", 0, "the first of these seeds")
+	seeds     = flag.Int("seeds", 5, "number of seeds for the randomized tests")
+	firstSeed = flag.Int64("first", 0, "first seed for the randomized tests")
 )
 
 // randomSeeds yields the seeds that the flags select.
@@ -65,7 +65,7 @@ func TestRandomRuns(t *testing.T) {
 			sometimes["pull sent"] += s.Pulls
 			sometimes["equal exchange"] += s.Exchanges.Equal
 			sometimes["partial exchange"] += s.Exchanges.Partial
-			sometimes["time-out"] += s.Exchanges.Timeout
+			sometimes["timeout"] += s.Exchanges.Timeout
 			sometimes["redundant update"] += s.UpdatesRedundant
 			if s.Mismatches+s.Forks+s.Epochs > 0 {
 				t.Fatalf("seed %d: %s counted %+v without any damage", seed, n.name, s)
@@ -130,7 +130,7 @@ func TestTwentyNodes(t *testing.T) {
 	took := w.converge(time.Minute)
 	rounds := took.Seconds()
 	if bound := 4*math.Log(20) + 10; rounds > bound {
-		t.Errorf("equal after %.1f rounds, at most %.1f (I10)", rounds, bound)
+		t.Errorf("converged after %.1f rounds, want at most %.1f (I10)", rounds, bound)
 	}
 	t.Logf("equal %.1f rounds after the last write", rounds)
 }
@@ -167,12 +167,12 @@ func TestNewsTravelsFast(t *testing.T) {
 	w.run(20 * time.Second) // idle: rounds are rare now
 	for _, n := range w.nodes {
 		if gap := n.e.Next().Sub(w.now); gap > 4*time.Second {
-			t.Fatalf("%s: next round in %v", n.name, gap)
+			t.Fatalf("%s: next round in %v, want at most 4s", n.name, gap)
 		}
 	}
 	w.mustWrite(w.nodes[0], "s", "k", "v")
 	if took := w.converge(10 * time.Second); took > 500*time.Millisecond {
-		t.Errorf("one write took %v", took)
+		t.Errorf("one write took %v, want at most 500ms", took)
 	} else {
 		t.Logf("one write took %v", took)
 	}

@@ -27,7 +27,7 @@ func BenchmarkCrowd(b *testing.B) {
 					tt.each(c)
 				}
 				if tt.reached != nil && !tt.reached(c.node) {
-					b.Fatalf("the node has not done what the case is about: %+v", c.node.Stats())
+					b.Fatalf("the case did not reach the state that it measures: %+v", c.node.Stats())
 				}
 			})
 		}
@@ -97,7 +97,7 @@ func TestScrubAmongEmptyReplicas(t *testing.T) {
 		c.node.Scrub()
 	}
 	if all := c.node.Stats().Damaged; first == 5 || all != 5 {
-		t.Errorf("of 5 damaged updates one part finds %d, and a whole pass %d", first, all)
+		t.Errorf("one scrub found %d of 5 damaged updates and a whole pass %d, want fewer than 5 and 5", first, all)
 	}
 }
 
@@ -210,7 +210,7 @@ func (c *peerTable) visit() {
 	dot := c.news(c.any(), c.now, c.twin)
 	c.carry(c.node.Begin(c.now, "twin").Send)
 	if seen, _ := c.node.HasSeen(dot); !seen {
-		c.b.Fatalf("the node has not got %v", dot)
+		c.b.Fatalf("the node did not receive %v", dot)
 	}
 }
 
@@ -221,7 +221,7 @@ func (c *peerTable) confirm() {
 	for i, env := range out.Send[:2] {
 		c.tell(engine.Message{Kind: engine.Receipt, From: clock.Replica{Node: env.To, Epoch: 1}, Digest: env.Message.Digest}, c.node)
 		if got := c.node.IsConfirmed(c.now, q); got != (i == 1) {
-			c.b.Fatalf("confirmed after %d answers: %t", i+1, got)
+			c.b.Fatalf("IsConfirmed after %d answers = %t, want true only after 2", i+1, got)
 		}
 	}
 	c.node.EndInquiries()

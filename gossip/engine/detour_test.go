@@ -14,7 +14,7 @@ func TestUpdateRefusedFromOne(t *testing.T) {
 	t.Parallel()
 	const interval = 200 * time.Millisecond
 	for what, isLost := range map[string]func(from, to string) bool{
-		"all arrives":              func(_, _ string) bool { return false },
+		"no loss":                  func(_, _ string) bool { return false },
 		"datagrams to it are lost": func(_, to string) bool { return to == "n01" },
 		"datagrams are lost":       func(from, to string) bool { return from == "n01" || to == "n01" },
 	} {
@@ -47,7 +47,7 @@ func TestUpdateRefusedFromOne(t *testing.T) {
 				w.step()
 			}
 			if took := w.now.Sub(begin); took > 5*interval {
-				t.Errorf("%s, seed %d: %s has it from %s after %v", what, seed, carol.name, bob.name, took)
+				t.Errorf("%s, seed %d: %s got the update from %s after %v, want at most %v", what, seed, carol.name, bob.name, took, 5*interval)
 			}
 		}
 	}

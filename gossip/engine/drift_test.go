@@ -27,13 +27,13 @@ func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 		want    clock.Version // the version that is covered at once
 		later   clock.Version // the version that is covered once the message's time is within MaxDrift
 	}{
-		"holes at the end":             {[]*model.Update{at(1, 0), at(3, 0)}, false, 3, 5},
-		"closed ones":                  {[]*model.Update{at(1, 0), at(3, 0)}, true, 3, 5},
-		"nothing else":                 {nil, false, 0, 5},
-		"a hole, and then an update":   {[]*model.Update{at(1, 0), at(5, 0)}, false, 5, 5},
-		"a hole before what is held":   {[]*model.Update{at(1, 0), at(4, ahead), at(5, ahead)}, false, 1, 5},
-		"no hole before what is held":  {[]*model.Update{at(1, 0), at(2, 0), at(3, ahead)}, false, 2, 5},
-		"an update, and what is held ": {[]*model.Update{at(1, 0), at(3, 0), at(5, ahead)}, false, 3, 5},
+		"holes at the end":              {[]*model.Update{at(1, 0), at(3, 0)}, false, 3, 5},
+		"closed holes":                  {[]*model.Update{at(1, 0), at(3, 0)}, true, 3, 5},
+		"only holes":                    {nil, false, 0, 5},
+		"a hole, and then an update":    {[]*model.Update{at(1, 0), at(5, 0)}, false, 5, 5},
+		"a hole before a held update":   {[]*model.Update{at(1, 0), at(4, ahead), at(5, ahead)}, false, 1, 5},
+		"no hole before a held update":  {[]*model.Update{at(1, 0), at(2, 0), at(3, ahead)}, false, 2, 5},
+		"an update, then a held update": {[]*model.Update{at(1, 0), at(3, 0), at(5, ahead)}, false, 3, 5},
 	} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
@@ -52,7 +52,7 @@ func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 			t.Errorf("%s: V is %d, want %d", what, got, tt.want)
 		}
 		if tt.closed && !n.e.Clean() {
-			t.Errorf("%s: the node is dirty, for the sake of nothing", what)
+			t.Errorf("%s: the node is dirty, want clean", what)
 		}
 		w.now = w.now.Add(ahead - 10*time.Minute - time.Second)
 		if got := send(); got != tt.want {
@@ -81,12 +81,12 @@ func TestHeldUntilItsCounterIsReached(t *testing.T) {
 		give(t, w, n, message(engine.Push, 1, b))
 	}
 	if s := n.e.Stats(); s.Held != 1 || n.e.Vector().Version(writer) != 0 {
-		t.Errorf("held %d times, V is %v; want once, and nothing known", s.Held, n.e.Vector())
+		t.Errorf("Held = %d, vector = %v; want 1 and empty", s.Held, n.e.Vector())
 	}
 	w.now = w.now.Add(time.Millisecond)
 	give(t, w, n, message(engine.Push, 1, b))
 	if got := n.e.Vector().Version(writer); got != 1 {
-		t.Errorf("a millisecond later V is %d", got)
+		t.Errorf("version a millisecond later = %d, want 1", got)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestWritesAreLaterThanWhatAMemberHas(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, later := out.Changed[0].New.Time, i == 1; (got > has) != later {
-			t.Errorf("written at %v, when the member's time was %v and its clock showed %v", got, has, shows)
+			t.Errorf("wrote at %v with the member's HLC at %v and its clock at %v; want a later time only if the HLC is ahead", got, has, shows)
 		}
 	}
 }

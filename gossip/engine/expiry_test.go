@@ -59,33 +59,33 @@ func TestExpiryIsDue(t *testing.T) {
 	w.set(n, "overwritten", 1200*time.Millisecond)
 	w.mustWrite(n, "s", "overwritten", "stays")
 	if u.Expires != u.Time.Add(1500*time.Millisecond) {
-		t.Fatalf("written at %v, expires at %v", u.Time, u.Expires)
+		t.Fatalf("written at %v, expires at %v, want 1.5s later", u.Time, u.Expires)
 	}
 	due := w.now.Add(1500 * time.Millisecond)
 	for n.e.Next().Before(due) {
 		w.now = n.e.Next()
 		if out := n.e.Tick(w.now); len(out.Changed) > 0 {
-			t.Fatalf("%v before it is due: %s", due.Sub(w.now), changes(out))
+			t.Fatalf("%v before the expiry: got changes %q, want none", due.Sub(w.now), changes(out))
 		}
 	}
 	if got := n.e.Next(); !got.Equal(due) {
-		t.Fatalf("wants to be called at %v, due at %v", got, due)
+		t.Fatalf("Next = %v, want %v", got, due)
 	}
 	if out := n.e.Expire(due.Add(-time.Millisecond)); len(out.Changed) > 0 {
-		t.Errorf("a millisecond early: %s", changes(out))
+		t.Errorf("a millisecond before the expiry: got changes %q, want none", changes(out))
 	}
 	if got := changes(n.e.Tick(due)); got != "-k " {
-		t.Errorf("at its time: %q, want -k", got)
+		t.Errorf("at the expiry: got changes %q, want -k", got)
 	}
 	if got := n.models["s"].expired; len(got) != 1 || got[0] != u {
-		t.Errorf("the model was told of %v", got)
+		t.Errorf("the model's Expire got %v, want %v", got, u)
 	}
 	if s := n.status(); s.Expired != 1 || s.Updates != 2 {
 		t.Errorf("%d of %d updates have expired, want 1 of 2", s.Expired, s.Updates)
 	}
 	w.now = due.Add(time.Hour)
 	if got := changes(n.e.Tick(w.now)); got != "" {
-		t.Errorf("later: %q", got)
+		t.Errorf("an hour later: got changes %q, want none", got)
 	}
 	if err := n.e.Check(); err != nil {
 		t.Error(err)
@@ -107,19 +107,19 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 	second := clock.Replica{Node: "second", Epoch: 1}
 	out := give(t, w, n, message(engine.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
 	if got := changes(out); got != "+k +l -k " { // watchers receive these together
-		t.Errorf("one that has expired and one that will: %q", got)
+		t.Errorf("an expired and an unexpired update: got changes %q, want +k +l -k", got)
 	}
 	out = give(t, w, n, message(engine.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
 	if got := changes(out); got != "" {
-		t.Errorf("one that expired before another that did: %q", got)
+		t.Errorf("an update that expired even earlier: got changes %q, want none", got)
 	}
 	out = give(t, w, n, message(engine.Push, 3, batch(second, at(second, 1, "k", now-2000, 0), at(second, 2, "m", now-2000, 0))))
 	if got := changes(out); got != "" {
-		t.Errorf("older writes show: %q", got)
+		t.Errorf("older writes: got changes %q, want none", got)
 	}
 	out = give(t, w, n, message(engine.Push, 4, batch(second, at(second, 3, "k", now-10, 0), at(second, 4, "m", now-10, 0))))
 	if got := changes(out); got != "+k +m " {
-		t.Errorf("newer writes show as %q, want as if there was nothing before", got)
+		t.Errorf("newer writes: got changes %q, want +k +m", got)
 	}
 	if err := n.e.Check(); err != nil {
 		t.Error(err)
@@ -144,10 +144,10 @@ func TestExpiredUpdatesAreCollected(t *testing.T) {
 	w.converge(10 * time.Second)
 	w.run(30 * time.Second)
 	if got := reports(); got != 0 {
-		t.Fatalf("%d reports before anything has expired", got)
+		t.Fatalf("got %d reports before any expiry, want 0", got)
 	}
 	w.run(31 * time.Second)
-	w.until(40*time.Second, "all that has expired is collected", func() bool { return w.expired() == 0 })
+	w.until(40*time.Second, "all expired updates are collected", func() bool { return w.expired() == 0 })
 	for _, n := range w.nodes {
 		if s := n.status(); s.Updates != 1 || n.models["s"].byKey["far"] == nil {
 			t.Errorf("%s retains %d updates, want the one that has not expired", n.name, s.Updates)
@@ -157,7 +157,7 @@ func TestExpiredUpdatesAreCollected(t *testing.T) {
 	before := reports()
 	w.run(time.Minute)
 	if got := reports(); got != before {
-		t.Errorf("%d reports while one waits to expire at %v", got-before, far.Expires)
+		t.Errorf("got %d reports with only an update that expires at %v, want 0", got-before, far.Expires)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestFloorAboveWhatHasNotExpired(t *testing.T) {
 	w.until(time.Minute, "the damage is repaired", func() bool { return damaged.e.Stats().Repaired == 2 })
 	for _, n := range w.nodes {
 		if n.models["s"].byKey["lasting"] == nil {
-			t.Errorf("%s lost what has not expired", n.name)
+			t.Errorf("%s lost the unexpired update", n.name)
 		}
 	}
 }
@@ -212,11 +212,11 @@ func TestReturnAfterExpiry(t *testing.T) {
 	w.converge(time.Minute)
 	for _, n := range w.nodes {
 		if u := n.models["s"].byKey["k"]; u != nil {
-			t.Errorf("%s shows %q, written before what expired", n.name, u.Value)
+			t.Errorf("%s has the overwritten value %q, want none", n.name, u.Value)
 		}
 	}
 	if away.e.Stats().Resets == 0 {
-		t.Error("the node that was away was not reset")
+		t.Error("the partitioned node did not resync")
 	}
 }
 
@@ -237,10 +237,10 @@ func TestRepairRemovesWhatExpiryHides(t *testing.T) {
 		give(t, w, n, message(engine.Push, 1, batch(writer, late)))
 	}
 	if a.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"].Dot != u.Dot {
-		t.Fatal("a should show the late write, b hide it behind what has expired")
+		t.Fatal("want the late write visible on a, and hidden by the expired update on b")
 	}
 	b.e.CollectSome(u.Expires)
-	w.until(time.Minute, "a does not show it either", func() bool { return a.models["s"].byKey["k"] == nil })
+	w.until(time.Minute, "a drops the late write", func() bool { return a.models["s"].byKey["k"] == nil })
 	if a.status().Hash != b.status().Hash {
 		t.Error("the state hashes differ after the repair")
 	}
@@ -254,15 +254,15 @@ func TestExpiryAndClockThatStepsBack(t *testing.T) {
 	w.set(n, "k", time.Second)
 	w.now = w.now.Add(time.Hour)
 	if got := changes(n.e.Tick(w.now)); got != "-k " {
-		t.Fatalf("after an hour: %q", got)
+		t.Fatalf("after an hour: got changes %q, want -k", got)
 	}
 	w.now = w.now.Add(-time.Hour)
 	u := w.set(n, "l", 10*time.Second)
 	if got := changes(n.e.Expire(w.now.Add(9 * time.Second))); got != "" {
-		t.Errorf("too early: %q", got)
+		t.Errorf("after 9s of a TTL of 10s: got changes %q, want none", got)
 	}
 	if got := changes(n.e.Expire(w.now.Add(12 * time.Second))); got != "-l " {
-		t.Errorf("written at %v, then, 12 s later: %q", u.Time, got)
+		t.Errorf("12s after a write at %v: got changes %q, want -l", u.Time, got)
 	}
 }
 
@@ -276,7 +276,7 @@ func TestNoTTLWithoutExpirer(t *testing.T) {
 	}
 	for space, ttl := range map[string]time.Duration{"plain": time.Second, "s": -1} {
 		if _, err := n.e.Write(w.now, space, []model.Draft{{Key: []byte("k"), TTL: ttl}}); err == nil || n.e.Vector().Len() > 0 {
-			t.Errorf("TTL %v in %q: %v", ttl, space, err)
+			t.Errorf("Write with TTL %v in %q = %v, want an error and no update", ttl, space, err)
 		}
 	}
 }
@@ -298,10 +298,10 @@ func TestManyExpireTogether(t *testing.T) {
 	w.now = w.now.Add(2 * time.Second)
 	for calls := 1; n.status().Expired < many; calls++ {
 		if n.e.Next().After(w.now) {
-			t.Fatalf("%d of %d have expired, and it does not want to be called", n.status().Expired, many)
+			t.Fatalf("%d of %d updates have expired, but no Tick is due", n.status().Expired, many)
 		}
 		if out := n.e.Tick(w.now); len(out.Changed) == 0 || len(out.Changed) > many/2 {
-			t.Fatalf("call %d: %d expired at once", calls, len(out.Changed))
+			t.Fatalf("Tick %d expired %d updates, want 1 to %d", calls, len(out.Changed), many/2)
 		}
 	}
 	if err := n.e.Check(); err != nil {

@@ -41,7 +41,7 @@ func TestRatesRideInExchanges(t *testing.T) {
 	for _, x := range flows[0].told {
 		x.Mine.Pending, x.Theirs.Pending = 0, 0
 		if x.Mine != mine || x.Theirs != theirs || x.Peers != 1 || x.Peer != "n1" {
-			t.Fatalf("n0 was told %+v, want mine %+v, theirs %+v", x, mine, theirs)
+			t.Fatalf("n0 recorded %+v, want Mine %+v and Theirs %+v", x, mine, theirs)
 		}
 		if x.Pending > 0 && float64(x.Pending) > x.Budget && x.Budget < 20 {
 			overflows++
@@ -61,7 +61,7 @@ func TestRatesRideInExchanges(t *testing.T) {
 		asked += int(n.e.Stats().Exchanges.Answered)
 	}
 	if sent := len(flows[0].told) + len(flows[1].told); sent != 2*asked {
-		t.Errorf("%d exchanges were told %d times, want twice each", asked, sent)
+		t.Errorf("%d exchanges were reported %d times, want twice each", asked, sent)
 	}
 }
 
@@ -83,11 +83,11 @@ func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 	w.run(time.Second)
 	for i, x := range l.told {
 		if known := x.Budget > 1 && x.Budget < 1000; known != (i >= quiet) {
-			t.Errorf("exchange %d of %d, %d before the first write: budget %g", i, len(l.told), quiet, x.Budget)
+			t.Errorf("exchange %d of %d, with %d before the first write: budget = %g, want it finite only after the write", i, len(l.told), quiet, x.Budget)
 		}
 	}
 	if quiet == 0 || quiet == len(l.told) {
-		t.Errorf("%d of %d exchanges before the first write", quiet, len(l.told))
+		t.Errorf("%d of %d exchanges were before the first write, want some before and some after", quiet, len(l.told))
 	}
 }
 
@@ -102,10 +102,10 @@ func TestPeerWithoutFlow(t *testing.T) {
 	w.run(10 * time.Second)
 	for _, x := range l.told {
 		if x.Theirs != (engine.Rates{}) {
-			t.Fatalf("told %+v, want no rates of the peer", x)
+			t.Fatalf("recorded %+v, want zero rates for the peer", x)
 		}
 	}
 	if len(l.told) == 0 {
-		t.Error("told nothing")
+		t.Error("no exchange was recorded")
 	}
 }

@@ -31,6 +31,6 @@ func TestExchangesOfOneSeed(t *testing.T) {
 	}
 	a, b := first("a", "b"), first("b", "a")
 	if distance := max(a, b) - min(a, b); distance < 1<<20 {
-		t.Errorf("the exchanges of a begin at %d and those of b at %d", a, b)
+		t.Errorf("the first exchanges of a and b are %d and %d, want them far apart", a, b)
 	}
 }

@@ -29,7 +29,7 @@ func TestManyGaps(t *testing.T) {
 	for i, want := range []int{1, 0} {
 		out := give(t, w, n, gaps())
 		if len(out.Send) != want {
-			t.Fatalf("the %d. time: %d answers, want %d", i+1, len(out.Send), want)
+			t.Fatalf("message %d: got %d answers, want %d", i+1, len(out.Send), want)
 		}
 		if want == 0 {
 			continue
@@ -37,15 +37,15 @@ func TestManyGaps(t *testing.T) {
 		m := out.Send[0].Message
 		sorted := slices.IsSortedFunc(m.Digest.Entries, func(a, b engine.DigestEntry) int { return a.Replica.Compare(b.Replica) })
 		if m.Kind != engine.Pull || len(m.Digest.Entries) != 256 || !sorted {
-			t.Errorf("the answer is %v of %d replicas, in order %t", m.Kind, len(m.Digest.Entries), sorted)
+			t.Errorf("got %v for %d replicas, sorted %t; want a sorted PULL for 256", m.Kind, len(m.Digest.Entries), sorted)
 		}
 	}
 	w.now = w.now.Add(5 * time.Second)
 	if out := give(t, w, n, gaps()); len(out.Send) != 1 {
-		t.Errorf("after the time-out: %d answers, want another pull", len(out.Send))
+		t.Errorf("after the timeout: got %d answers, want another PULL", len(out.Send))
 	}
 	if got := n.e.Vector().Len(); got != 0 {
-		t.Errorf("%d replicas are kept of which nothing is known", got)
+		t.Errorf("the vector has %d replicas, want 0", got)
 	}
 }
 

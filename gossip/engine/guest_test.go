@@ -23,7 +23,7 @@ func TestRoundsPursueWhomOneHasMet(t *testing.T) {
 	for i := range 5 {
 		w.now = w.now.Add(time.Minute)
 		if !slices.ContainsFunc(e.Tick(w.now).Send, func(to engine.Envelope) bool { return to.To == "guest" }) {
-			t.Errorf("round %d does not turn to the guest", i+1)
+			t.Errorf("round %d did not contact the stream peer", i+1)
 		}
 	}
 }

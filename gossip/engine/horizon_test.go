@@ -30,7 +30,7 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 		w.cut = apart(a, b)
 		w.run(20 * time.Second)
 		if b.e.Vector().Compare(a.e.Vector()) != clock.Equal {
-			t.Fatalf("b knows %v, a %v", b.e.Vector(), a.e.Vector())
+			t.Fatalf("b's vector = %v, want a's, %v", b.e.Vector(), a.e.Vector())
 		}
 		w.mustWrite(b, "s", "k", "second")
 		w.cut = apart(b, x)
@@ -52,12 +52,12 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 			return ""
 		}
 		if !classic && (!a.e.Clean() || !x.e.Clean()) {
-			t.Errorf("ten minutes later: a clean %t, x clean %t", a.e.Clean(), x.e.Clean())
+			t.Errorf("after ten minutes: a clean %t, x clean %t; want both", a.e.Clean(), x.e.Clean())
 		}
 		return a.e.Vector().Compare(x.e.Vector()) == clock.Equal, value(a), value(x)
 	}
 	if equal, a, x := run(true); !equal || a == x {
-		t.Errorf("classic: vectors equal %t, a has %q, x has %q; want equal vectors and different values for ever", equal, a, x)
+		t.Errorf("classic: vectors equal %t, a has %q, x has %q; want equal vectors and different values", equal, a, x)
 	}
 	if equal, a, x := run(false); !equal || a != x || a != "first" {
 		t.Errorf("vectors equal %t, a has %q, x has %q; want equal vectors and the value that survived", equal, a, x)

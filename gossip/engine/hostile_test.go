@@ -62,19 +62,19 @@ func TestAssemblyHasAnEnd(t *testing.T) {
 	}
 	for i := range 3 {
 		if out := give(t, w, n, part(2, i, 3, 4)); len(out.Send) != 0 {
-			t.Errorf("a digest of 12 entries was answered: %+v", out.Send)
+			t.Errorf("a digest of 12 entries was answered with %+v, want no answer", out.Send)
 		}
 	}
 	give(t, w, n, part(3, 0, 2, 1))
 	give(t, w, n, part(4, 0, 2, 1)) // the peer has abandoned exchange 3
 	if out := give(t, w, n, part(3, 1, 2, 0)); len(out.Send) != 0 {
-		t.Errorf("parts of two digests were answered: %+v", out.Send)
+		t.Errorf("parts of two digests were answered with %+v, want no answer", out.Send)
 	}
 	answer := part(9, 0, 2, 1)
 	answer.Kind = engine.Ack
 	give(t, w, n, answer)
 	if out := give(t, w, n, part(4, 1, 2, 0)); len(out.Send) != 1 {
-		t.Errorf("a whole digest got %d answers", len(out.Send))
+		t.Errorf("got %d answers to a complete digest, want 1", len(out.Send))
 	}
 }
 
@@ -95,24 +95,24 @@ func TestRepairsAreRationed(t *testing.T) {
 	}
 	for _, exchange := range []uint64{0, 5} {
 		if got := hashes(exchange, 1); got != 0 {
-			t.Errorf("%d answers for exchange %d, which there is not", got, exchange)
+			t.Errorf("got %d answers in the unknown exchange %d, want 0", got, exchange)
 		}
 	}
 	give(t, w, n, syn(6, known(n.e.Self(), 1)))
 	for i, want := range []int{1, 0, 0} {
 		if got := hashes(6, 1); got != want {
-			t.Errorf("hashes for the %d. time: %d answers, want %d", i+1, got, want)
+			t.Errorf("copy %d of the hashes: got %d answers, want %d", i+1, got, want)
 		}
 	}
 	w.now = w.now.Add(100 * time.Millisecond)
 	give(t, w, n, syn(7, known(n.e.Self(), 1)))
 	if got := hashes(7, 1); got != 0 {
-		t.Errorf("a second repair within a second: %d answers", got)
+		t.Errorf("second repair within a second: got %d answers, want 0", got)
 	}
 	w.now = w.now.Add(2 * time.Second)
 	give(t, w, n, syn(8, known(n.e.Self(), 1)))
 	if got := hashes(8, 1); got != 1 {
-		t.Errorf("a second repair after two seconds: %d answers", got)
+		t.Errorf("second repair after two seconds: got %d answers, want 1", got)
 	}
 }
 
@@ -137,11 +137,11 @@ func TestMembersDisplaceStrangers(t *testing.T) {
 	for range 2 { // the second time, the member is already known
 		n.e.SetPeer(w.now, "member", engine.PeerAlive)
 		if err := hear("s3"); err != nil {
-			t.Errorf("the stranger heard last is gone: %v", err)
+			t.Errorf("Step from the most recent non-member = %v, want nil", err)
 		}
 	}
 	if err := hear("s1"); !errors.Is(err, engine.ErrMessage) {
-		t.Errorf("the one silent for longest is still there: %v", err)
+		t.Errorf("Step from the evicted non-member = %v, want ErrMessage", err)
 	}
 	w.now = n.e.Next()
 	if out := n.e.Tick(w.now); len(out.Send) != 1 || out.Send[0].To != "member" {

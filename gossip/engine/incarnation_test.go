@@ -89,7 +89,7 @@ func TestNewEpochNeedsRoom(t *testing.T) {
 	give(t, w, n, syn(1, known(later, 1)))
 	give(t, w, n, syn(2, known(self, 9))) // another process writes with the same ID
 	if n.e.Self() != self || n.e.Stats().Epochs != 0 || len(n.e.Retained(self)) != 1 {
-		t.Errorf("writes as %v, was %v; retains %v", n.e.Self(), self, n.e.Retained(self))
+		t.Errorf("Self = %v, want %v with its one update; it retains %v", n.e.Self(), self, n.e.Retained(self))
 	}
 	w.mustWrite(n, "s", "k", "again")
 }
@@ -114,20 +114,20 @@ func TestOneNewEpochPerTimeout(t *testing.T) {
 	give(t, w, n, syn(1, lives...))
 	first := n.e.Self()
 	if first.Epoch <= last.Epoch || n.e.Stats().Epochs != 1 {
-		t.Fatalf("writes as %v after %d new epochs; seen up to %v", first, n.e.Stats().Epochs, last)
+		t.Fatalf("Self = %v after %d new epochs, want one new epoch after %v", first, n.e.Stats().Epochs, last)
 	}
 	if got := len(n.e.Retained(first)); got != 2 {
-		t.Errorf("%d updates issued again, want the 2 that count", got)
+		t.Errorf("reissued %d updates, want the 2 live ones", got)
 	}
 	last.Epoch = first.Epoch + 1
 	give(t, w, n, syn(2, known(last, 1)))
 	if n.e.Self() != first {
-		t.Errorf("a second new epoch at once: %v", n.e.Self())
+		t.Errorf("Self = %v, want no second epoch before the timeout", n.e.Self())
 	}
 	w.now = w.now.Add(5 * time.Second)
 	give(t, w, n, syn(3, known(last, 1)))
 	if n.e.Self().Epoch <= last.Epoch {
-		t.Errorf("still %v after the time-out; seen %v", n.e.Self(), last)
+		t.Errorf("Self = %v after the timeout, want an epoch after %v", n.e.Self(), last)
 	}
 }
 
@@ -142,18 +142,18 @@ func TestStolenIdentityIsDirtyUntilKnown(t *testing.T) {
 	give(t, w, n, syn(7, known(old, 1), known(writer, 2)))
 	give(t, w, n, fin(7, batch(writer, update(2, "j"))))
 	if !n.e.Clean() || n.e.Horizon().Version(old) != 1 {
-		t.Fatalf("clean %t, horizon %v", n.e.Clean(), n.e.Horizon())
+		t.Fatalf("clean %t, horizon %v; want clean, with the node's own write in the horizon", n.e.Clean(), n.e.Horizon())
 	}
 	give(t, w, n, syn(8, known(old, 2), known(writer, 2)))
 	if n.e.Clean() || n.e.Self() == old {
-		t.Fatalf("clean %t as %v after its identity was used by another", n.e.Clean(), n.e.Self())
+		t.Fatalf("clean %t as %v after a replica ID conflict, want dirty with a new epoch", n.e.Clean(), n.e.Self())
 	}
 	give(t, w, n, message(engine.Push, 9, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if v := n.e.Vector(); v.Version(old) != 2 || v.Version(old) < n.e.Horizon().Version(old) || !n.e.IsUnsure() {
-		t.Errorf("unsure %t at %v, want the thief's two, and doubt about what its own update had superseded", n.e.IsUnsure(), v)
+		t.Errorf("IsUnsure = %t at %v, want true with both updates of the other writer", n.e.IsUnsure(), v)
 	}
 	if u := n.models["s"].byKey["k"]; u == nil || u.Replica != n.e.Self() {
-		t.Errorf("k is %v, want it issued again by %v", u, n.e.Self())
+		t.Errorf("k = %v, want it reissued by %v", u, n.e.Self())
 	}
 }
 
@@ -172,14 +172,14 @@ func TestStolenIdentityClosesNoHole(t *testing.T) {
 	give(t, w, n, syn(5, known(old, 2)))
 	give(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if got := n.e.Vector().Version(old); got != 2 {
-		t.Fatalf("knows %d of its old identity, want 2", got)
+		t.Fatalf("got version %d of the old replica, want 2", got)
 	}
 	ask := syn(6, known(old, 2))
 	ask.Credit = 1
 	out := give(t, w, n, ask)
 	for _, b := range out.Send[0].Message.Batches {
 		if b.Replica == writer && b.Closed {
-			t.Errorf("%+v: the peer covers %v, but that is not what superseded version 1", b, old)
+			t.Errorf("batch %+v is closed, want open: the peer's update of %v is not the successor", b, old)
 		}
 	}
 }
@@ -195,17 +195,17 @@ func TestWriterSeesItsFork(t *testing.T) {
 		old := n.e.Self()
 		give(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, key))))
 		if n.e.Self() == old || n.e.Stats().Forks != 1 {
-			t.Fatalf("writes as %v, was %v; %d forks", n.e.Self(), old, n.e.Stats().Forks)
+			t.Fatalf("Self = %v (was %v) with %d forks, want a new epoch and 1 fork", n.e.Self(), old, n.e.Stats().Forks)
 		}
 		if u := n.models["s"].byKey["k"]; u == nil || string(u.Value) != "one" || u.Replica != n.e.Self() {
-			t.Errorf("thief wrote %q: k is %v, want it issued again by %v", key, u, n.e.Self())
+			t.Errorf("other writer set %q: k = %v, want it reissued by %v", key, u, n.e.Self())
 		}
 		if u := n.models["s"].byKey[key]; u != nil && u.Replica == n.e.Self() {
-			t.Errorf("thief wrote %q: issued as own, with a time of now: %v", key, u.Dot)
+			t.Errorf("other writer set %q: the node reissued that write as %v", key, u.Dot)
 		}
 		w.mustWrite(n, "s", "k", "two")
 		if got := n.e.Vector().Version(old); got > 1 {
-			t.Errorf("its old identity went on to %d", got)
+			t.Errorf("the old replica is at version %d, want 1", got)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func TestForkStopsNobody(t *testing.T) {
 	for _, n := range w.nodes {
 		forks += n.e.Stats().Forks
 		if n.models["s"].byKey["later"] == nil {
-			t.Errorf("%s has not got what was written later", n.name)
+			t.Errorf("%s lacks the later write", n.name)
 		}
 	}
 	if forks == 0 {
@@ -255,11 +255,11 @@ func TestTwoLiveNodesOfOneName(t *testing.T) {
 	}
 	for _, n := range []*node{w.nodes[0], w.nodes[3]} {
 		if got := n.e.Stats().Epochs; got == 0 || got > seconds/5+1 {
-			t.Errorf("%d new epochs in %d seconds, at most one in 5", got, seconds)
+			t.Errorf("got %d new epochs in %d seconds, want at least one, and at most one per 5 seconds", got, seconds)
 		}
 	}
 	if got := w.nodes[1].e.Vector().Len(); got > 2*(seconds/5+2) {
-		t.Errorf("%d replicas of one name", got)
+		t.Errorf("got %d replicas of one name, want at most one per process and Timeout", got)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 	x = w.restart(x, uint64(w.now.UnixMilli()))
 	w.deliver(late[0])
 	if x.e.Vector().Len() != 0 {
-		t.Errorf("a new life took %v from a message to an earlier one", x.e.Vector())
+		t.Errorf("the new incarnation applied %v from a message to the old one, want nothing", x.e.Vector())
 	}
 }
 
@@ -327,7 +327,7 @@ func TestLateMessageForAnEarlierLife(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := n.e.Vector().Version(r); got != tt.want {
-			t.Errorf("a message of an earlier life to epoch %d: version %d is known, want %d", tt.to, got, tt.want)
+			t.Errorf("message to epoch %d: got version %d, want %d", tt.to, got, tt.want)
 		}
 	}
 }
@@ -342,13 +342,13 @@ func TestStolenIdentityInABatch(t *testing.T) {
 	old := n.e.Self()
 	give(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if n.e.Self() == old || n.e.Stats().Epochs != 1 {
-		t.Fatalf("writes as %v, was %v; %d new epochs", n.e.Self(), old, n.e.Stats().Epochs)
+		t.Fatalf("Self = %v (was %v) after %d new epochs, want 1", n.e.Self(), old, n.e.Stats().Epochs)
 	}
 	if u := n.models["s"].byKey["k"]; u == nil || u.Replica != n.e.Self() || string(u.Value) != "mine" {
-		t.Errorf("k is %v, want it issued again by %v", u, n.e.Self())
+		t.Errorf("k = %v, want it reissued by %v", u, n.e.Self())
 	}
 	if u := n.models["s"].byKey["r"]; u != nil {
-		t.Errorf("the thief's %v was applied on the way", u.Dot)
+		t.Errorf("the other writer's update %v was applied", u.Dot)
 	}
 }
 
@@ -362,19 +362,19 @@ func TestForkEndsTheSameWay(t *testing.T) {
 		give(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[0]))))
 		out := give(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[1]))))
 		if got := n.e.Stats().Forks; got != 1 {
-			t.Errorf("%v: %d forks", keys, got)
+			t.Errorf("order %v: got %d forks, want 1", keys, got)
 		}
 		key := string(n.e.Retained(writer)[0].Key)
 		if len(n.e.Retained(writer)) != 1 || n.models["s"].byKey[key] == nil || len(n.models["s"].byKey) != 1 {
-			t.Errorf("%v: retains %v, shows %v", keys, n.e.Retained(writer), n.models["s"].byKey)
+			t.Errorf("order %v: the node retains %v and the model has %v, want the same single update", keys, n.e.Retained(writer), n.models["s"].byKey)
 		}
 		if changed := len(out.Changed) > 0; changed != (key == keys[1]) {
-			t.Errorf("%v: %s stays, and the second one changed %v", keys, key, out.Changed)
+			t.Errorf("order %v: %s won and the second update changed %v, want changes only if it won", keys, key, out.Changed)
 		}
 		stays = append(stays, key)
 	}
 	if stays[0] != stays[1] {
-		t.Errorf("%v stay", stays)
+		t.Errorf("the winners are %v, want the same in both orders", stays)
 	}
 }
 

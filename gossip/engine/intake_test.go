@@ -55,6 +55,6 @@ func TestIntake(t *testing.T) {
 		t.Errorf("%d damaged of %d updates, want 0 of 6", s.Damaged, s.UpdatesApplied)
 	}
 	if a != b || a.Updates != 6 || a.Tombstones != 1 {
-		t.Errorf("with an intake %+v\nwithout     %+v", b, a)
+		t.Errorf("space with an Intake = %+v, want %+v with 6 updates and 1 tombstone", b, a)
 	}
 }

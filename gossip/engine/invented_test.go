@@ -26,13 +26,13 @@ func TestInventedReplicas(t *testing.T) {
 		t.Errorf("%d replicas, want at most %d", got, upper)
 	}
 	if n.e.Stats().BatchesRefused == 0 {
-		t.Error("nothing was refused")
+		t.Error("BatchesRefused = 0, want more")
 	}
 	give(t, w, n, message(engine.Push, 6000, batch(good, updateOf(good, 2, "second"))))
 	if got := n.e.Vector().Version(good); got != 2 {
-		t.Errorf("the replica that was there is at version %d, want 2", got)
+		t.Errorf("the known replica is at version %d, want 2", got)
 	}
 	if _, err := n.e.Write(w.now, "s", []model.Draft{{Key: []byte("own"), Value: []byte("v")}}); err != nil {
-		t.Errorf("its own write: %v", err)
+		t.Errorf("local Write = %v, want nil", err)
 	}
 }

@@ -34,7 +34,7 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 	}
 	w.pass(50 * time.Millisecond)
 	if !w.equal() {
-		t.Error("not all know the same")
+		t.Error("the nodes did not converge")
 	}
 	for _, f := range []struct {
 		what string
@@ -42,8 +42,8 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 		want uint64
 	}{
 		{"exchanges", w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) - rounds, 0},
-		{"updates that were new", w.sum(func(s engine.Stats) uint64 { return s.LiveApplied }), writes * (nodes - 1)},
-		{"updates that were known", w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }), 0},
+		{"new updates", w.sum(func(s engine.Stats) uint64 { return s.LiveApplied }), writes * (nodes - 1)},
+		{"duplicate updates", w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }), 0},
 	} {
 		if f.got != f.want {
 			t.Errorf("%d %s, want %d", f.got, f.what, f.want)
@@ -95,7 +95,7 @@ func TestLiveUncovered(t *testing.T) {
 	w.link(b, a, false)
 	w.mustWrite(a, "s", "k", "v")
 	if took := w.converge(time.Second); took > 200*time.Millisecond {
-		t.Errorf("it took %v", took)
+		t.Errorf("converged after %v, want at most 200ms", took)
 	}
 }
 
@@ -115,18 +115,18 @@ func TestLiveWindow(t *testing.T) {
 		w.pass(10 * time.Microsecond)
 	}
 	if c.e.Vector().Compare(a.e.Vector()) != clock.Equal {
-		t.Error("another link was held up")
+		t.Error("the stalled link blocked another link")
 	}
 	x.stuck = false
 	w.pass(3 * time.Second)
 	if !w.equal() {
-		t.Fatalf("not equal: %v, %v", a.e.Vector(), b.e.Vector())
+		t.Fatalf("vectors differ: %v and %v", a.e.Vector(), b.e.Vector())
 	}
 	if got := x.passed - before; got > 4 {
-		t.Errorf("it took %d messages, want 4 at most", got)
+		t.Errorf("the link carried %d messages, want at most 4", got)
 	}
 	if got := b.e.Stats().LiveApplied; got > 2*keys+10 {
-		t.Errorf("%d updates arrived, want the latest of each of %d keys, and what was under way", got, keys)
+		t.Errorf("%d updates arrived, want the latest for each of %d keys, plus those in flight", got, keys)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestLiveTree(t *testing.T) {
 		}
 		w.pass(100 * time.Millisecond)
 		if !w.equal() {
-			t.Fatalf("after %d writes of each not all know the same", i+1)
+			t.Fatalf("not converged after %d writes per node", i+1)
 		}
 		return w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }) - before
 	}
@@ -162,13 +162,13 @@ func TestLiveTree(t *testing.T) {
 	for i := range 4 {
 		twice = append(twice, round(i))
 	}
-	t.Log("came again:", twice)
+	t.Log("duplicates per pass:", twice)
 	const once = nodes * (nodes - 1)
 	if last := twice[len(twice)-1]; last > once/20 || twice[0] < once/2 {
-		t.Errorf("so many updates came again: %v, of %d that came", twice, once)
+		t.Errorf("duplicates per pass = %v for %d deliveries, want many at first and at most 5%% in the end", twice, once)
 	}
 	if n := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) - exchanges; n > 0 {
-		t.Errorf("there were %d exchanges", n)
+		t.Errorf("got %d exchanges, want 0", n)
 	}
 
 	// When a node dies, other links take over its traffic.
@@ -187,7 +187,7 @@ func TestLiveTree(t *testing.T) {
 		}
 		w.pass(100 * time.Millisecond)
 		if !w.equal() {
-			t.Fatalf("without one node, after %d writes of each not all know the same", i+1)
+			t.Fatalf("after a crash: not converged after %d writes per node", i+1)
 		}
 	}
 }
@@ -207,7 +207,7 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 		w.mustWrite(n, "s", key, "v")
 		for ; !w.equal(); took += time.Millisecond {
 			if w.pass(time.Millisecond); took > 300*time.Millisecond {
-				t.Fatalf("%s of %s is not everywhere after %v", key, n.name, took)
+				t.Fatalf("key %s of %s has not reached all nodes after %v", key, n.name, took)
 			}
 		}
 		w.pass(200 * time.Millisecond) // let duplicates arrive
@@ -238,9 +238,9 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 		later += took
 	}
 	first, later, twice = first/(nodes-old), later/(nodes-old), twice/(nodes-old)
-	t.Logf("first updates of new writers are everywhere after %v, and come again %d times, over all links %d times; later ones take %v", first, twice, flood, later)
+	t.Logf("first updates of new writers take %v with %d duplicates (%d when flooding); later updates take %v", first, twice, flood, later)
 	if twice > flood/2 || first > later*5/4 {
-		t.Error("want half the copies at most, and no more time")
+		t.Error("want at most half the duplicates of flooding, and at most 25% more time than later updates")
 	}
 }
 
@@ -257,7 +257,7 @@ func TestTreesFindOtherWays(t *testing.T) {
 		w.mustWrite(n, "s", key, "v")
 		w.pass(100 * time.Millisecond)
 		if !w.equal() {
-			t.Errorf("%s is not everywhere", key)
+			t.Errorf("key %s has not reached all nodes", key)
 			w.pass(10 * time.Second)
 		}
 	}
@@ -288,7 +288,7 @@ func TestTreesFindOtherWays(t *testing.T) {
 			write(n, fmt.Sprint("new", round, i))
 		}
 		if n := w.sum(byExchange) - slow; n > 0 {
-			t.Errorf("%d updates came by exchanges", n)
+			t.Errorf("%d updates arrived in exchanges, want 0", n)
 		}
 	}
 }

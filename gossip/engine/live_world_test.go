@@ -129,7 +129,7 @@ func (w *world) checkLive(n *node, before clock.Vector) {
 	v := n.e.Vector()
 	for r, version := range n.e.Horizon().All() {
 		if version > v.Version(r) && version > before.Version(r) {
-			w.t.Fatalf("%s: a live message raised the horizon of %v to %d, it knows %d", n.name, r, version, v.Version(r))
+			w.t.Fatalf("%s: a live message raised the horizon of %v to %d, above the vector's %d", n.name, r, version, v.Version(r))
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (w *world) until(limit time.Duration, what string, holds func() bool) time.
 			for _, n := range w.nodes {
 				w.t.Logf("%s up=%t clean=%t V=%v H=%v %+v", n.name, n.up, n.e.Clean(), n.e.Vector(), n.e.Horizon(), n.e.Stats())
 			}
-			w.t.Fatalf("%v later still not: %s", limit, what)
+			w.t.Fatalf("timed out after %v waiting until %s", limit, what)
 		}
 		w.step()
 	}
@@ -65,7 +65,7 @@ func TestNoRoomForASpaceHoldsUpNobodyElse(t *testing.T) {
 	w.until(20*time.Second, "x knows all of b", func() bool { return x.e.Vector().Version(b.e.Self()) == 300 })
 	w.until(20*time.Second, "a knows all of b", func() bool { return a.e.Vector().Version(b.e.Self()) == 300 })
 	if got := x.e.Vector().Version(a.e.Self()); got != 0 {
-		t.Errorf("x took %d versions of a replica whose first space has no room", got)
+		t.Errorf("x has version %d of the replica whose space has no room, want 0", got)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestLongRoundTrip(t *testing.T) {
 		return x.e.Vector().Version(a.e.Self()) == many
 	})
 	if s := x.e.Stats().Exchanges; s.Timeout+s.Partial > s.Started/2 {
-		t.Errorf("after %v: %+v", took, s)
+		t.Errorf("after %v: exchanges = %+v, want at most half of them partial or timed out", took, s)
 	}
 }
 
@@ -110,11 +110,11 @@ func TestManyExceptionsDoNotMute(t *testing.T) {
 		give(t, w, x, m)
 	}
 	if x.e.Clean() {
-		t.Fatal("clean after an open hole")
+		t.Fatal("the node is clean after an open hole, want dirty")
 	}
 	w.know(updateOf(first, 2, "j"))
 	w.mustWrite(x, "s", "k", "mine")
-	w.until(10*time.Second, "p has what x wrote", func() bool { return p.models["s"].byKey["k"] != nil })
+	w.until(10*time.Second, "p has x's write", func() bool { return p.models["s"].byKey["k"] != nil })
 }
 
 // A Tick between the parts of a digest does not discard them.
@@ -129,7 +129,7 @@ func TestTickBetweenParts(t *testing.T) {
 		return m
 	}
 	if out := give(t, w, n, part(0, known(writer, 1))); len(out.Send) != 0 {
-		t.Fatalf("half a digest was answered: %+v", out.Send)
+		t.Fatalf("an incomplete digest was answered with %+v, want no answer", out.Send)
 	}
 	w.now = n.e.Next()
 	n.e.Tick(w.now)
@@ -166,7 +166,7 @@ func TestDirtyNodeUnderWrites(t *testing.T) {
 	w.cut = func(from, to string) bool { return from == x.name || to == x.name }
 	w.mustWrite(a, "s", "k", "first")
 	w.mustWrite(a, "s", "j", "other")
-	w.until(time.Minute, "b knows a's", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
+	w.until(time.Minute, "b has a's writes", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
 	soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 	w.cut, w.queue = nil, nil
 	w.faults.delay = 20 * time.Millisecond

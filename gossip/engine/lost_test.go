@@ -20,7 +20,7 @@ func TestLostHorizonUnderConstantWrites(t *testing.T) {
 		w.cut = func(from, to string) bool { return from == x.name || to == x.name }
 		w.mustWrite(a, "s", "k", "first")
 		w.mustWrite(a, "s", "j", "other")
-		w.until(time.Minute, "b knows a's", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
+		w.until(time.Minute, "b has a's writes", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
 		soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 		w.cut, w.queue = nil, nil
 		w.faults.delay = delay
@@ -29,7 +29,7 @@ func TestLostHorizonUnderConstantWrites(t *testing.T) {
 			w.run(10 * time.Millisecond)
 		}
 		if !x.e.Clean() || x.models["s"].byKey["k"] == nil {
-			t.Errorf("delay %v: after 10 s clean %t, others %t and %t, k at x: %t", delay, x.e.Clean(), a.e.Clean(), b.e.Clean(), x.models["s"].byKey["k"] != nil)
+			t.Errorf("delay %v: after 10s, x clean %t, peers clean %t and %t, x has k %t; want x clean with k", delay, x.e.Clean(), a.e.Clean(), b.e.Clean(), x.models["s"].byKey["k"] != nil)
 		}
 	}
 }
@@ -52,5 +52,5 @@ func TestManyExceptionsAndAHole(t *testing.T) {
 	w.all[clock.Dot{Replica: first, Version: 2}] = updateOf(first, 2, "j")
 	w.mustWrite(x, "s", "k", "one")
 	w.mustWrite(x, "s", "k", "two")
-	w.until(time.Minute, "p has what x wrote", func() bool { return p.models["s"].byKey["k"] != nil })
+	w.until(time.Minute, "p has x's write", func() bool { return p.models["s"].byKey["k"] != nil })
 }

@@ -82,12 +82,12 @@ func TestRare(t *testing.T) {
 	t.Parallel()
 	var r lazy[peerProblems]
 	if r.get().modelTypes["space"] != "" || r.ptr != nil {
-		t.Error("to look at it keeps something")
+		t.Error("get allocated the value")
 	}
 	at := time.Unix(1, 0)
 	r.edit().failedAt = at
 	r.edit().gapRepairAt = at
 	if got := r.get(); got.failedAt != at || got.gapRepairAt != at {
-		t.Errorf("it is %+v after two changes", got)
+		t.Errorf("got %+v after two edits, want both applied", got)
 	}
 }

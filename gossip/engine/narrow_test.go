@@ -35,10 +35,10 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 			write(n, n.name)
 		}
 		if took := w.converge(10 * time.Second); took > 5*time.Second {
-			t.Errorf("loss %v: %d updates were everywhere after %v", loss, each*len(w.nodes), took)
+			t.Errorf("loss %v: %d updates converged after %v, want at most 5s", loss, each*len(w.nodes), took)
 		}
 		if datagrams < 4*streams {
-			t.Errorf("loss %v: %d datagrams, and still %d streams", loss, datagrams, streams)
+			t.Errorf("loss %v: sent %d datagrams and %d streams, want at least four datagrams per stream", loss, datagrams, streams)
 		}
 		w.faults.loss, lost = 0, false
 		w.pass(3 * time.Minute)
@@ -46,7 +46,7 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 		write(w.nodes[0], "again")
 		w.converge(5 * time.Second)
 		if streams == 0 {
-			t.Errorf("loss %v: streams arrive, and are not used: %d datagrams", loss, datagrams)
+			t.Errorf("loss %v: sent %d datagrams and no streams after streams recovered", loss, datagrams)
 		}
 	}
 }

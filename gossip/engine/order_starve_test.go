@@ -165,7 +165,7 @@ func TestWrongClockTakesLittle(t *testing.T) {
 			t.Logf("%2.0f %% of the load, wrong by %5v: %4.1f s stale; the others %4.1f s, without it %4.1f s",
 				100*part, skew, own.Seconds(), others.Seconds(), right.Seconds())
 			if others > right*5/4 {
-				t.Errorf("wrong by %v: the others are %v stale, without it %v", skew, others, right)
+				t.Errorf("skew %v: the other replicas are %v stale, want at most 25%% more than %v", skew, others, right)
 			}
 		}
 	}

@@ -35,29 +35,29 @@ func TestBudgetIsFilled(t *testing.T) {
 		ask.Credit = uint32(budget)
 		out := give(t, w, n, ask)
 		if len(out.Send) != 1 {
-			t.Fatalf("budget %d: sends %v", budget, out.Send)
+			t.Fatalf("budget %d: sent %v, want one ACK", budget, out.Send)
 		}
 		ack := out.Send[0].Message
 		size := len(w.codec.Encode(ack))
 		if size > limit || !out.Send[0].Stream && size > 1400 {
-			t.Fatalf("budget %d: %d bytes, stream %t (I11)", budget, size, out.Send[0].Stream)
+			t.Fatalf("budget %d: ACK of %d bytes (stream %t) exceeds its limit (I11)", budget, size, out.Send[0].Stream)
 		}
 		var got []*model.Update
 		for _, b := range ack.Batches {
 			got = append(got, b.Updates...)
 		}
 		if !slices.Equal(got, first[:len(got)]) {
-			t.Fatalf("budget %d: %d updates, not those that come first", budget, len(got))
+			t.Fatalf("budget %d: the %d updates are not a prefix of the expected order", budget, len(got))
 		}
 		empty := *ack
 		empty.Batches = nil
 		used, room := size-w.codec.Size(&empty), min(budget, limit-w.codec.Size(&empty))
 		if len(got) > 1 && used > room {
-			t.Fatalf("budget %d: %d bytes of batches", budget, used)
+			t.Fatalf("budget %d: batches take %d bytes, want at most %d", budget, used, room)
 		}
 		const header = 40 // size of another batch's header
 		if len(got) < len(first) && used+w.codec.UpdateSize(first[len(got)])+header <= room {
-			t.Fatalf("budget %d: only %d bytes of batches, and the next update has %d", budget, used, w.codec.UpdateSize(first[len(got)]))
+			t.Fatalf("budget %d: batches take only %d bytes, although the next update of %d bytes fits", budget, used, w.codec.UpdateSize(first[len(got)]))
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestClosedHoles(t *testing.T) {
 	}
 	for _, b := range ask(2) {
 		if holes := int(b.Through-b.From) - len(b.Updates); holes > 0 && !b.Closed {
-			t.Errorf("%+v is open, and its successor is beside it", b)
+			t.Errorf("batch %+v is open, want closed: its successor is in the same message", b)
 		}
 	}
 	if b := ask(3, engine.DigestEntry{Entry: clock.Entry{Replica: writer, Version: 1}}); len(b) != 1 || !b[0].Closed {

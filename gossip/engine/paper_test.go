@@ -18,7 +18,7 @@ func ask(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.Dige
 	t.Helper()
 	out := give(t, w, n, syn(exchange, digest...))
 	if len(out.Send) != 1 {
-		t.Fatalf("sends %v", out.Send)
+		t.Fatalf("sent %v, want one ACK", out.Send)
 	}
 	return out.Send[0].Message
 }
@@ -148,7 +148,7 @@ func TestPaperExchangeReconciles(t *testing.T) {
 	before := a.e.Stats().Exchanges.Started + b.e.Stats().Exchanges.Started
 	w.converge(time.Minute)
 	if n := a.e.Stats().Exchanges.Started + b.e.Stats().Exchanges.Started - before; n > 2 {
-		t.Errorf("%d exchanges", n)
+		t.Errorf("converged after %d exchanges, want at most 2", n)
 	}
 	w.checkOracle(a, a.e.Vector())
 	w.checkOracle(b, b.e.Vector())
@@ -169,7 +169,7 @@ func TestPaperCostFollowsWhatIsNew(t *testing.T) {
 	equal, one := size(10)
 	manyEqual, manyOne := size(10_000)
 	if manyEqual > equal+4 || manyOne > one+16 { // larger versions take a few more bytes
-		t.Errorf("10 keys: %d and %d bytes; 10,000 keys: %d and %d", equal, one, manyEqual, manyOne)
+		t.Errorf("ACK sizes are %d and %d bytes with 10 keys, but %d and %d with 10,000; want about the same", equal, one, manyEqual, manyOne)
 	}
 	t.Logf("an ACK takes %d bytes when nothing is new, %d with one update", manyEqual, manyOne)
 }

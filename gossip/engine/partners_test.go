@@ -32,7 +32,7 @@ func TestScheduleSpreads(t *testing.T) {
 			for i, m := range w.nodes {
 				p := index[m.e.Scheduled(now)]
 				if p == i || turned[p] {
-					t.Fatalf("%d nodes, round %d: two turn to %d, or it to itself", n, round, p)
+					t.Fatalf("%d nodes, round %d: node %d is contacted twice or by itself", n, round, p)
 				}
 				turned[p] = true
 				for _, of := range []int{i, p} {
@@ -47,7 +47,7 @@ func TestScheduleSpreads(t *testing.T) {
 		}
 		for i, k := range knows {
 			if len(k) != n {
-				t.Errorf("%d nodes: after %d rounds node %d knows of %d", n, rounds, i, len(k))
+				t.Errorf("%d nodes: after %d rounds, node %d has updates of %d nodes, want all", n, rounds, i, len(k))
 			}
 		}
 	}
@@ -66,11 +66,11 @@ func TestScheduleChanges(t *testing.T) {
 	}
 	for i, m := range w.nodes[1:] {
 		if n := met[m.name]; (n > 10) != (i != 4) || n > 80 {
-			t.Errorf("%s was turned to %d times of 300", m.name, n)
+			t.Errorf("%s was contacted in %d of 300 rounds, want 11 to 80 unless it has failed", m.name, n)
 		}
 	}
 	if len(met) != 8 {
-		t.Errorf("turned to %v", met)
+		t.Errorf("contacted %v, want 8 peers", met)
 	}
 }
 
@@ -88,12 +88,12 @@ func TestHurriedRoundsTurnToTwo(t *testing.T) {
 		w.mustWrite(w.nodes[i], "s", "k", fmt.Sprint(i))
 		w.step()
 		if n := exchanges() - before; n != 2 {
-			t.Fatalf("the writer turned to %d", n)
+			t.Fatalf("the writer contacted %d peers, want 2", n)
 		}
 		longest = max(longest, w.converge(time.Second))
 		w.pass(5 * time.Second)
 	}
 	if longest > 25*time.Millisecond {
-		t.Errorf("it took up to %v until all knew", longest)
+		t.Errorf("convergence took up to %v, want at most 25ms", longest)
 	}
 }

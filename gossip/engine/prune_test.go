@@ -42,16 +42,16 @@ func TestLeftOutByTrees(t *testing.T) {
 	w.mustWrite(writer, "s", "first", "v")
 	for begin := w.now; !w.equal(); w.pass(10 * time.Millisecond) {
 		if w.now.Sub(begin) > time.Minute {
-			t.Fatal("the first update is not everywhere after a minute")
+			t.Fatal("the first update has not reached all nodes after a minute")
 		}
 	}
 	if left.e.Stats().LiveApplied > before {
-		t.Fatal("the first update has come over a link")
+		t.Fatal("the first update arrived over a link, want it in a round")
 	}
 	w.pass(100 * time.Millisecond)
 	w.mustWrite(writer, "s", "second", "v")
 	w.pass(100 * time.Millisecond)
 	if !w.equal() || left.e.Stats().LiveApplied == before {
-		t.Errorf("the second update did not come over a link; all know the same: %t", w.equal())
+		t.Errorf("the second update did not arrive over a link; converged: %t", w.equal())
 	}
 }

@@ -47,7 +47,7 @@ func collectedWorld(t *testing.T, seed int64, nodes int) *world {
 	w := newWorld(t, seed, nodes, collecting)
 	w.mustWrite(w.nodes[0], "s", "gone", "")
 	w.converge(time.Minute)
-	w.until(time.Minute, "it is collected", func() bool { return w.tombstones() == 0 })
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
 	return w
 }
 
@@ -119,7 +119,7 @@ func TestSurveyRestartsWhenMemberDeparts(t *testing.T) {
 		w.only(surveyor, surveyed)
 		w.run(30 * time.Second)
 		w.only(surveyed, knower)
-		w.until(time.Minute, "the verdict is passed on", func() bool { return surveyed.e.Clean() && surveyed.valueOf("k") == "" })
+		w.until(time.Minute, "the surveyed node has dropped the key", func() bool { return surveyed.e.Clean() && surveyed.valueOf("k") == "" })
 
 		w.crash(knower)
 		w.tell(knower, departure, surveyor, surveyed)
@@ -143,7 +143,7 @@ func TestSurveyUnderConstantWrites(t *testing.T) {
 	times, _ := w.load(15*time.Second, 25*time.Millisecond, w.nodes, w.nodes)
 	for i, n := range w.nodes {
 		if times[i] == 0 || n.e.IsUnsure() {
-			t.Errorf("%s became clean %d times, and is unsure: %t", n.name, times[i], n.e.IsUnsure())
+			t.Errorf("%s became clean %d times and IsUnsure = %t, want at least once and false", n.name, times[i], n.e.IsUnsure())
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestDamageIsNoDelete(t *testing.T) {
 	w.only(x, newcomer)
 	w.until(time.Minute, "the newcomer has the hole", func() bool { return newcomer.valueOf("later") != "" })
 	if w.run(time.Minute); x.e.Clean() || newcomer.e.Clean() {
-		t.Fatalf("clean without the value: %t and %t", x.e.Clean(), newcomer.e.Clean())
+		t.Fatalf("clean without the value: x %t, newcomer %t; want neither", x.e.Clean(), newcomer.e.Clean())
 	}
 	w.cut = nil
 	w.run(time.Minute)
@@ -194,7 +194,7 @@ func TestRetireKeepsWhatOthersHold(t *testing.T) {
 	declares, holder, lost := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.only(holder, lost)
 	w.mustWrite(lost, "s", "k", "value")
-	w.until(time.Minute, "one node has it", func() bool { return holder.valueOf("k") != "" })
+	w.until(time.Minute, "the holder has the key", func() bool { return holder.valueOf("k") != "" })
 	w.crash(lost)
 	w.fail(lost)
 	if err := declares.e.Retire(w.now, lost.name); err != nil {
@@ -224,7 +224,7 @@ func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 		w.converge(time.Minute)
 		w.mustWrite(w.nodes[0], "s", "other", "newer")
 		vanished := func(n *node) bool { return n.e.IsVanished(former) }
-		w.until(time.Minute, "it has vanished somewhere", func() bool { return slices.ContainsFunc(w.nodes, vanished) })
+		w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, vanished) })
 
 		n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !vanished(n) })]
 		late := updateOf(former, 2, "k")

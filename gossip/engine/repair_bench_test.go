@@ -28,7 +28,7 @@ func BenchmarkMend(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
 				if _, ok := c.nodes[0].Corrupt(engine.CorruptDrop, rng); !ok {
-					b.Fatal("nothing is lost")
+					b.Fatal("no update to drop")
 				}
 				b.StartTimer()
 				c.sent, c.longest = 0, 0

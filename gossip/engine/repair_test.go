@@ -34,7 +34,7 @@ func (w *world) healed() {
 	hash := func(n *node) string { return fmt.Sprint(n.e.Spaces()) }
 	for end := w.now.Add(5 * time.Minute); hash(w.nodes[0]) != hash(w.nodes[1]) || hash(w.nodes[0]) != hash(w.nodes[2]); {
 		if w.now.After(end) {
-			w.t.Fatalf("not healed: %v, %v, %v", hash(w.nodes[0]), hash(w.nodes[1]), hash(w.nodes[2]))
+			w.t.Fatalf("spaces still differ: %v, %v, %v", hash(w.nodes[0]), hash(w.nodes[1]), hash(w.nodes[2]))
 		}
 		w.step()
 	}
@@ -61,7 +61,7 @@ func TestRepairBringsLostUpdatesBack(t *testing.T) {
 			}
 		}
 		if lost < 400 {
-			t.Fatalf("lost only %d", lost)
+			t.Fatalf("dropped only %d updates, want at least 400", lost)
 		}
 		w.faults = faults{loss: 0.01, duplicate: 0.2, delay: 20 * time.Millisecond}
 		w.healed()
@@ -73,7 +73,7 @@ func TestRepairBringsLostUpdatesBack(t *testing.T) {
 			sum.Repaired += s.Repaired
 		}
 		if sum.Mismatches == 0 || sum.Repairs == 0 || sum.Repaired < uint64(lost) {
-			t.Errorf("lost %d; counted %d mismatches, %d repairs, %d updates", lost, sum.Mismatches, sum.Repairs, sum.Repaired)
+			t.Errorf("dropped %d updates; got %d mismatches, %d repairs, and %d repaired updates, want all repaired", lost, sum.Mismatches, sum.Repairs, sum.Repaired)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestRepairSettlesFork(t *testing.T) {
 	}
 	for end := w.now.Add(time.Minute); !same(); w.step() {
 		if w.now.After(end) {
-			t.Fatal("two contents of one dot for ever")
+			t.Fatal("the fork was not resolved within a minute")
 		}
 	}
 	var forks uint64
@@ -143,7 +143,7 @@ func TestForkBesideLostUpdates(t *testing.T) {
 			c.round(t, i%2)
 		}
 		if !c.same() {
-			t.Errorf("after a repair they retain %v and %v", c.nodes[0].Spaces(), c.nodes[1].Spaces())
+			t.Errorf("spaces after a repair = %v and %v, want equal", c.nodes[0].Spaces(), c.nodes[1].Spaces())
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestRepairDropsFlippedCopy(t *testing.T) {
 	w.nodes[1].e.Lose(clock.Dot{Replica: id, Version: 4}) // makes the hashes differ
 	w.healed()
 	if u := w.nodes[1].e.Retained(id)[1]; string(u.Value) != "value" {
-		t.Errorf("the flipped copy reads %q", u.Value)
+		t.Errorf("the corrupted update has the value %q, want it restored", u.Value)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestStrayRepairSteps(t *testing.T) {
 		}
 		out, err := n.e.Step(w.now, m)
 		if err != nil || len(out.Send) > 0 || len(out.Changed) > 0 {
-			t.Errorf("phase %d: %v, sends %v, changes %v", phase, err, out.Send, out.Changed)
+			t.Errorf("phase %d: Step = %v, sent %v, changed %v; want no effect", phase, err, out.Send, out.Changed)
 		}
 	}
 }
@@ -220,7 +220,7 @@ func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 		sent += n.e.Stats().Repaired
 	}
 	if lost == 0 || sent != uint64(lost) {
-		t.Errorf("%d updates were repaired, %d lost", sent, lost)
+		t.Errorf("repaired %d updates, want the %d that were dropped", sent, lost)
 	}
 }
 
@@ -239,7 +239,7 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 		m.Repair = &s
 		out := give(t, w, n, m)
 		if len(out.Changed) > 0 {
-			t.Errorf("%+v changed %+v", s, out.Changed)
+			t.Errorf("step %+v changed %+v, want no change", s, out.Changed)
 		}
 		return out.Send
 	}
@@ -248,7 +248,7 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 		{Replica: self, Through: 2, Hash: wrong}, {Replica: self, Through: 1, Hash: wrong}, {Replica: nobody, Through: 1, Hash: wrong},
 	}})
 	if len(out) != 1 || out[0].Message.Repair.Phase != engine.RepairDiffer || len(out[0].Message.Repair.Hashes) != 0 {
-		t.Errorf("hashes of what it does not know, or out of order, were answered by %+v, want that none differs", out)
+		t.Errorf("unknown or unordered hashes were answered with %+v, want no differences", out)
 	}
 	of := func(r clock.Replica, v clock.Version, space string) *model.Update {
 		u := updateOf(r, v, "planted")
@@ -256,22 +256,22 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 		return u
 	}
 	for what, s := range map[string]engine.RepairStep{
-		"another space":      {Phase: engine.RepairUpdates, Space: "other", Range: engine.Range{Replica: self, Through: 1}, Dots: []engine.RepairDot{{Version: 1}}},
-		"nobody's dots":      {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: nobody, Through: 1}},
-		"dots of the future": {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, Through: 2}},
-		"an empty range":     {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, From: 1, Through: 1}},
-		"nobody's updates":   {Phase: engine.RepairUpdates, Space: "s", Range: engine.Range{Replica: nobody, Through: 1}, Dots: []engine.RepairDot{{Version: 1}}},
-		"an unknown dot":     {Phase: engine.RepairUpdates, Space: "s", Range: engine.Range{Replica: self, Through: 2}, Dots: []engine.RepairDot{{Version: 2}}},
+		"another space":                 {Phase: engine.RepairUpdates, Space: "other", Range: engine.Range{Replica: self, Through: 1}, Dots: []engine.RepairDot{{Version: 1}}},
+		"dots of an unknown replica":    {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: nobody, Through: 1}},
+		"dots of the future":            {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, Through: 2}},
+		"an empty range":                {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, From: 1, Through: 1}},
+		"updates of an unknown replica": {Phase: engine.RepairUpdates, Space: "s", Range: engine.Range{Replica: nobody, Through: 1}, Dots: []engine.RepairDot{{Version: 1}}},
+		"an unknown dot":                {Phase: engine.RepairUpdates, Space: "s", Range: engine.Range{Replica: self, Through: 2}, Dots: []engine.RepairDot{{Version: 2}}},
 		"planted updates": {Phase: engine.RepairUpdates, Space: "s", Updates: []*model.Update{
 			of(nobody, 1, "s"), of(self, 1, "other"), of(self, 2, "s"),
 		}},
 	} {
 		if out := step(s); len(out) != 0 {
-			t.Errorf("%s: answered by %+v", what, out)
+			t.Errorf("%s: answered with %+v, want no answer", what, out)
 		}
 	}
 	if got := len(n.e.Retained(self)); got != 1 {
-		t.Errorf("%d updates, want its own one", got)
+		t.Errorf("the node retains %d of its updates, want 1", got)
 	}
 }
 
@@ -283,10 +283,10 @@ func TestRelayVouchesForNobody(t *testing.T) {
 		hashes []engine.SpaceHash
 		want   int // repair messages
 	}{
-		"a relay":               {[]engine.SpaceHash{{Space: "s", Relayed: true}}, 0},
-		"one with another":      {[]engine.SpaceHash{{Space: "s"}, {Space: "unknown here"}}, 1},
-		"one without its space": {nil, 0},
-		"one with the same":     {[]engine.SpaceHash{{Space: "s"}}, 1},
+		"a relay":                    {[]engine.SpaceHash{{Space: "s", Relayed: true}}, 0},
+		"a peer with an extra space": {[]engine.SpaceHash{{Space: "s"}, {Space: "unknown here"}}, 1},
+		"a peer without the space":   {nil, 0},
+		"a peer with the same space": {[]engine.SpaceHash{{Space: "s"}}, 1},
 	} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]

@@ -24,7 +24,7 @@ func TestSuccessorShortensItsWay(t *testing.T) {
 		}
 		for w := v; w < last; w++ {
 			if got := r.replaced.at(w).version; got != last {
-				t.Fatalf("after the successor of %d was asked for, %d points to %d; want %d", v, w, got, last)
+				t.Fatalf("after looking up the successor of %d, %d points to %d, want %d", v, w, got, last)
 			}
 		}
 	}
@@ -38,7 +38,7 @@ func TestSuccessorInACircle(t *testing.T) {
 	a.replacedIn(0).add(1, b, 1, 2)
 	b.replacedIn(0).add(1, a, 1, 2)
 	if by, version, ok := a.successor(0, 1); ok {
-		t.Errorf("successor is %p:%d", by, version)
+		t.Errorf("successor = %p:%d, want none", by, version)
 	}
 }
 
@@ -52,6 +52,6 @@ func TestSuccessorsAreForgotten(t *testing.T) {
 	r.replacedIn(1).add(2, r, 3, 1)
 	_, _, later := r.successor(1, 1)
 	if _, _, newer := r.successor(1, 2); atOnce || later || !newer {
-		t.Errorf("the old successor is known: %t, and later: %t; the new one: %t", atOnce, later, newer)
+		t.Errorf("old successor known: %t, and after another replacement: %t; new successor known: %t; want false, false, true", atOnce, later, newer)
 	}
 }

@@ -74,10 +74,10 @@ func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 	n := newResyncing(t, Config{})
 	n.state.requireResync()
 	if n.start(func(m *Message) { m.RetiredSum++ }) {
-		t.Error("it compares with one that has not")
+		t.Error("a resync started with a peer that has missed a retirement")
 	}
 	if !n.start(nil) {
-		t.Error("it does not compare with one that has")
+		t.Error("no resync started with a peer that knows all retirements")
 	}
 }
 
@@ -100,7 +100,7 @@ func TestResyncThatCannotSettle(t *testing.T) {
 		func(*Message) { n.state.setBounds(n.state.lookup(n.other), 6, 9) }, // a hole above the peer's vector
 	} {
 		if n.recovery.endResync(); !n.start(change) {
-			t.Fatal("the two do not compare what they have")
+			t.Fatal("the resync did not start")
 		}
 		n.settles(7)
 		n.want(9, false)
@@ -116,7 +116,7 @@ func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 	n.settles(5)
 	n.recovery.finishResync(new(Output))
 	if n.want(9, false); n.state.lookup(n.other).accounted != 0 {
-		t.Error("it has adopted the peer's vector")
+		t.Error("the node adopted the peer's vector as accounted")
 	}
 }
 
@@ -156,7 +156,7 @@ func TestResyncBelowAFloor(t *testing.T) {
 	n.state.liftFloor(n.state.lookup(n.other), 9)
 	n.state.requireResync()
 	if !n.start(nil) {
-		t.Error("nobody can help it, though the peer knows the same")
+		t.Error("no resync started, although the peer has the same vector")
 	}
 }
 
@@ -168,11 +168,11 @@ func TestResyncWaitsInVain(t *testing.T) {
 	n.start(nil)
 	n.settles(7)
 	if n.wantsResync(n.now) {
-		t.Error("it does not wait for what it lacks")
+		t.Error("the node wants another resync while it waits for missing updates")
 	}
 	n.recovery.acceptBelowFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
 	if !n.wantsResync(n.now) {
-		t.Error("it waits for what it has refused")
+		t.Error("the node does not want another resync after refusing a hole")
 	}
 }
 
@@ -187,7 +187,7 @@ func TestHoleBelowAFloor(t *testing.T) {
 		return n.recovery.acceptBelowFloor(n.now, n.peer, m, r, 4)
 	}
 	if pass(resync{stage: comparing, grade: merges}) || pass(resync{stage: fetching}) || !pass(resync{stage: fetching, grade: merges}) {
-		t.Error("it is applied when nothing finds out what else is dead, or not when that is so")
+		t.Error("want the hole accepted only in the fetch stage of a merging resync")
 	}
 }
 

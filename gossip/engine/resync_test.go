@@ -26,7 +26,7 @@ func TestDeadWaitsForWhatThePeerKnew(t *testing.T) {
 			give(t, w, n, m)
 		}
 		if got := n.e.Retained(self); len(got) != 3-int(want) || got[0].Version != want {
-			t.Errorf("with version %d of the other: %d updates are retained, want those from %d on", v, len(got), want)
+			t.Errorf("at version %d of the other replica: %d updates are retained, want those from version %d on", v, len(got), want)
 		}
 	}
 }

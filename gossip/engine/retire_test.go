@@ -46,18 +46,18 @@ func TestEarlierLivesVanish(t *testing.T) {
 		w.converge(time.Minute)
 	}
 	w.mustWrite(n, "s", "k", "last")
-	w.until(time.Minute, "earlier lives are gone", func() bool { return w.longest() == 1 })
+	w.until(time.Minute, "earlier incarnations are pruned", func() bool { return w.longest() == 1 })
 	w.run(5 * time.Second)
 	for _, m := range w.nodes {
 		all := m.e.Retired()
 		if len(all) != 1 || all[0].Node != n.name || len(all[0].Vanished) > 64 || all[0].Before == 0 {
-			t.Errorf("%s keeps %+v", m.name, all)
+			t.Errorf("%s: Retired = %+v, want one compacted record", m.name, all)
 		}
 		if first := (clock.Replica{Node: n.name, Epoch: n.e.Self().Epoch - 70}); !m.e.IsVanished(first) || m.e.IsVanished(n.e.Self()) {
-			t.Errorf("%s: the first of %+v has not vanished, or the present one has", m.name, all)
+			t.Errorf("%s: Retired = %+v, want the first incarnation pruned and the current one not", m.name, all)
 		}
 		if got := string(m.models["s"].byKey["k"].Value); got != "last" {
-			t.Errorf("%s shows %q", m.name, got)
+			t.Errorf("%s has k = %q, want last", m.name, got)
 		}
 	}
 }
@@ -72,12 +72,12 @@ func TestDepart(t *testing.T) {
 	w.mustWrite(leaver, "s", "k0", "")
 	leaver.e.Depart(w.clock(leaver))
 	if !leaver.e.IsDeparting() || leaver.e.HasDeparted() {
-		t.Fatal("it has departed before anybody knows, or does not at all")
+		t.Fatal("right after Depart, want IsDeparting and not HasDeparted")
 	}
 	if err := w.write(leaver, "s", "late", "v"); !errors.Is(err, engine.ErrJoining) {
-		t.Errorf("it writes after its last word: %v", err)
+		t.Errorf("Write after Depart = %v, want ErrJoining", err)
 	}
-	w.until(5*time.Second, "a peer knows", leaver.e.HasDeparted)
+	w.until(5*time.Second, "the node has departed", leaver.e.HasDeparted)
 	w.crash(leaver)
 	for _, n := range w.nodes[:2] {
 		n.e.SetPeer(w.clock(n), leaver.name, engine.PeerRemoved)
@@ -88,7 +88,7 @@ func TestDepart(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k1", "")
 	w.run(30 * time.Second)
 	if _, why := w.nodes[0].e.Stable(); !slices.Contains(why, "1 of 2 known nodes are members: no majority") {
-		t.Errorf("what stands against it: %q", why)
+		t.Errorf("Stable gives the reasons %q, want no majority among 2 known nodes", why)
 	}
 }
 
@@ -101,13 +101,13 @@ func TestRejoin(t *testing.T) {
 	w.converge(time.Minute)
 	self := n.e.Self()
 	n.e.Depart(w.clock(n))
-	w.until(5*time.Second, "a peer knows", n.e.HasDeparted)
+	w.until(5*time.Second, "the node has departed", n.e.HasDeparted)
 	n.e.Rejoin()
-	w.until(5*time.Second, "it has a new epoch", func() bool { return n.e.Self().Epoch > self.Epoch })
+	w.until(5*time.Second, "the node has a new epoch", func() bool { return n.e.Self().Epoch > self.Epoch })
 	w.mustWrite(n, "s", "k", "again")
 	w.converge(time.Minute)
 	if got := string(w.nodes[0].models["s"].byKey["k"].Value); got != "again" {
-		t.Errorf("the other shows %q", got)
+		t.Errorf("the peer has k = %q, want again", got)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestRetire(t *testing.T) {
 	self := lost.e.Self()
 	for name, want := range map[string]error{"n01": engine.ErrAlive, at.name: engine.ErrAlive, "nobody": engine.ErrUnknownNode} {
 		if err := at.e.Retire(w.now, name); !errors.Is(err, want) {
-			t.Errorf("Retire(%s): %v", name, err)
+			t.Errorf("Retire(%s) = %v, want %v", name, err, want)
 		}
 	}
 	w.cut = func(from, to string) bool { return from == lost.name || to == lost.name }
@@ -132,7 +132,7 @@ func TestRetire(t *testing.T) {
 	if err := at.e.Retire(w.now, lost.name); err != nil {
 		t.Fatal(err)
 	}
-	w.until(5*time.Second, "the other knows", func() bool { return len(w.nodes[1].e.Retired()) == 1 })
+	w.until(5*time.Second, "the other node knows of the retirement", func() bool { return len(w.nodes[1].e.Retired()) == 1 })
 	for i := range 9 {
 		w.mustWrite(at, "s", fmt.Sprint("k", i), "")
 	}
@@ -140,17 +140,17 @@ func TestRetire(t *testing.T) {
 	w.until(time.Minute, "two of two have collected", func() bool { return gone(at) && gone(w.nodes[1]) })
 	w.cut = nil
 	w.announce()
-	w.until(time.Minute, "it is new", func() bool { return lost.e.Self().Epoch > self.Epoch })
+	w.until(time.Minute, "the retired node has a new epoch", func() bool { return lost.e.Self().Epoch > self.Epoch })
 	w.converge(time.Minute)
 	for _, n := range w.nodes {
 		if m := n.models["s"].byKey; len(m) != 2 || m["its"] == nil || m["alone"] == nil || m["alone"].Replica != self {
-			t.Errorf("%s shows %v", n.name, m)
+			t.Errorf("%s has %v, want only the retired node's two keys", n.name, m)
 		}
 	}
 	if got := lost.e.Stats().Anew; got != 1 {
-		t.Errorf("it began anew %d times", got)
+		t.Errorf("Anew = %d, want 1", got)
 	}
 	w.mustWrite(lost, "s", "its", "")
 	w.mustWrite(lost, "s", "alone", "") // the last update of its first incarnation
-	w.until(time.Minute, "its first life has vanished", func() bool { return w.longest() <= 3 })
+	w.until(time.Minute, "its first incarnation is pruned", func() bool { return w.longest() <= 3 })
 }

@@ -70,19 +70,19 @@ func TestBatchRules(t *testing.T) {
 		t.Fatalf("a gap was answered with %+v, want one pull from 3 on", out.Send)
 	}
 	if out := give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)})); len(out.Send) != 0 {
-		t.Fatalf("a second pull: %+v", out.Send)
+		t.Fatalf("got a second PULL %+v, want none", out.Send)
 	}
 	// An open hole in an unknown exchange is refused, because the sender's vector is unknown (R4).
 	give(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Updates: u(6)}))
 	knows(3)
 	if s := n.e.Stats(); s.BatchesRefused != 1 || s.Gaps != 2 || s.Pulls != 1 {
-		t.Fatalf("stats %+v", s)
+		t.Fatalf("Stats = %+v, want 1 refused batch, 2 gaps, and 1 pull", s)
 	}
 	// A closed hole is accepted and leaves the node clean.
 	give(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Closed: true, Updates: u(6)}))
 	knows(6)
 	if !n.e.Clean() {
-		t.Fatal("dirty after a closed hole")
+		t.Fatal("the node is dirty after a closed hole, want clean")
 	}
 }
 
@@ -115,12 +115,12 @@ func TestTooLarge(t *testing.T) {
 		t.Fatalf("got %v, want ErrTooLarge", err)
 	}
 	if a.e.Vector().Len() != 0 {
-		t.Fatalf("vector %v after a refused write", a.e.Vector())
+		t.Fatalf("vector = %v after a rejected write, want empty", a.e.Vector())
 	}
 	w.mustWrite(a, "s", "k", strings.Repeat("x", 800))
 	w.converge(10 * time.Second)
 	if u := b.models["s"].byKey["k"]; u == nil || len(u.Value) != 800 {
-		t.Fatalf("b has %v", u)
+		t.Fatalf("b has %v, want a value of 800 bytes", u)
 	}
 	if err := w.write(a, "nowhere", "k", "v"); !errors.Is(err, engine.ErrNotAttached) {
 		t.Fatalf("got %v, want ErrNotAttached", err)
@@ -141,7 +141,7 @@ func TestLargestUpdateFits(t *testing.T) {
 	}
 	w.converge(time.Minute)
 	if size < 850 {
-		t.Errorf("largest value that fits into an update of 1000 bytes has %d", size)
+		t.Errorf("the largest value in an update of 1000 bytes has %d bytes, want at least 850", size)
 	}
 }
 
@@ -167,11 +167,11 @@ func TestRelayAndLateAttach(t *testing.T) {
 	w.converge(time.Minute)
 	for _, s := range relay.e.Spaces() {
 		if s.Attached || s.Updates == 0 {
-			t.Fatalf("relay: %+v", s)
+			t.Fatalf("the relay's space = %+v, want it unattached and not empty", s)
 		}
 	}
 	if got, want := last.models["a"].byKey["k2"].Value, first.models["a"].byKey["k2"].Value; string(got) != string(want) {
-		t.Fatalf("over the relay came %q, want %q", got, want)
+		t.Fatalf("got %q through the relay, want %q", got, want)
 	}
 	relay.models["a"] = newRegister()
 	if err := relay.e.Attach("a", relay.models["a"]); err != nil {
@@ -211,14 +211,14 @@ func TestNewEpoch(t *testing.T) {
 		w.converge(time.Minute)
 		w.run(5 * time.Second)
 		if n.e.Self().Epoch <= old.Epoch || n.e.Stats().Epochs == 0 {
-			t.Fatalf("writes as %v, the cluster knew %v; %d new epochs", n.e.Self(), old, n.e.Stats().Epochs)
+			t.Fatalf("Self = %v, want an epoch after %v; %d new epochs", n.e.Self(), old, n.e.Stats().Epochs)
 		}
 		for _, m := range w.nodes {
 			if u := m.models["s"].byKey["again"]; u == nil || string(u.Value) != fmt.Sprint("later", back) {
-				t.Fatalf("%s has %v", m.name, u)
+				t.Fatalf("%s has %v, want the write from after the restart", m.name, u)
 			}
 			if m.models["s"].byKey["before"] == nil {
-				t.Fatalf("%s lost what was written before the restart", m.name)
+				t.Fatalf("%s lost the write from before the restart", m.name)
 			}
 			if err := m.e.Check(); err != nil {
 				t.Fatal(err)
@@ -258,7 +258,7 @@ func TestBadMessages(t *testing.T) {
 		}
 	}
 	if e.Vector().Len() != 0 {
-		t.Errorf("vector %v", e.Vector())
+		t.Errorf("vector = %v, want empty", e.Vector())
 	}
 }
 
@@ -276,15 +276,15 @@ func TestHeldUpdates(t *testing.T) {
 	w.run(20 * time.Second)
 	for _, n := range w.nodes[:2] {
 		if n.models["s"].byKey["k"] != nil || n.models["s"].byKey["j"] == nil {
-			t.Fatalf("%s has k %v, j %v", n.name, n.models["s"].byKey["k"], n.models["s"].byKey["j"])
+			t.Fatalf("%s has k = %v and j = %v, want only j", n.name, n.models["s"].byKey["k"], n.models["s"].byKey["j"])
 		}
 	}
 	if w.nodes[0].e.Stats().Held+w.nodes[1].e.Stats().Held == 0 {
-		t.Error("nothing was counted as held")
+		t.Error("Held = 0, want more")
 	}
 	w.mustWrite(w.nodes[1], "s", "i", "still now")
 	if u := w.nodes[1].models["s"].byKey["i"]; u.Time.Time().After(w.now.Add(time.Minute)) {
-		t.Errorf("a write at %v got the time %v", w.now, u.Time)
+		t.Errorf("a write at %v got the timestamp %v, want the local time", w.now, u.Time)
 	}
 	w.run(11 * time.Minute)
 	w.converge(time.Minute)
@@ -328,14 +328,14 @@ func TestLimits(t *testing.T) {
 		m.Batches = []engine.Batch{{Replica: u.Replica, Through: 1, Updates: []*model.Update{u}}}
 		_, err := e.Step(w.now, m)
 		if got, want := err != nil, i%4 == 3; got != want {
-			t.Errorf("message %d: %v", i, err)
+			t.Errorf("message %d: Step = %v, want an error: %t", i, err, want)
 		}
 	}
 	if got := len(e.Spaces()); got != 2 {
-		t.Errorf("%d spaces", got)
+		t.Errorf("got %d spaces, want 2", got)
 	}
 	if got := e.Vector().Len(); got > 4 {
-		t.Errorf("%d replicas", got)
+		t.Errorf("got %d replicas, want at most 4", got)
 	}
 	if err := e.Check(); err != nil {
 		t.Error(err)
@@ -375,10 +375,10 @@ func TestConfigValidate(t *testing.T) {
 		c := good
 		tt.spoil(&c)
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "Config."+tt.field) {
-			t.Errorf("%s: got %v", tt.field, err)
+			t.Errorf("invalid %s: Validate = %v, want an error that names the field", tt.field, err)
 		}
 		if _, err := engine.New(time.Now(), c); err == nil {
-			t.Errorf("%s: New accepted it", tt.field)
+			t.Errorf("invalid %s: New succeeded, want an error", tt.field)
 		}
 	}
 }

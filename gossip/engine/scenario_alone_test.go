@@ -18,9 +18,9 @@ func TestAloneNobodyIsWaitedFor(t *testing.T) {
 	w.relay(n)
 	w.attach(n) // its updates may be dead, as far as it can tell
 	if n.e.Clean() {
-		t.Fatal("clean after it has attached a space of which something was collected")
+		t.Fatal("the node is clean after attaching a space with collected tombstones, want dirty")
 	}
-	w.until(time.Minute, "it is clean", n.e.Clean)
+	w.until(time.Minute, "the node is clean", n.e.Clean)
 	w.mustWrite(n, "s", "kept", "")
 	w.until(time.Minute, "the other tombstone is collected", func() bool { return w.tombstones() == 0 })
 }

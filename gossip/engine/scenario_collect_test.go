@@ -39,7 +39,7 @@ func TestRepairIsOvertakenByCollection(t *testing.T) {
 	w.run(5 * time.Second)
 	for _, n := range w.nodes {
 		if n.models["s"].byKey["k"] != nil {
-			t.Errorf("%s shows what was deleted", n.name)
+			t.Errorf("%s has the deleted key", n.name)
 		}
 	}
 }

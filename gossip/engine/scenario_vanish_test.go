@@ -17,7 +17,7 @@ func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
 	w := newWorld(t, 1, 4, collecting)
 	x := w.nodes[3]
 	former := x.e.Self()
-	w.mustWrite(x, "s", "k", "of the former life")
+	w.mustWrite(x, "s", "k", "of the former incarnation")
 	w.converge(time.Minute)
 	w.cut = func(from, _ string) bool { return from == x.name }
 	w.mustWrite(x, "s", "late", "value")
@@ -28,18 +28,18 @@ func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
 	w.converge(time.Minute)
 	w.mustWrite(w.nodes[0], "s", "k", "of another node")
 	forgotten := func(who *node) bool { return who.e.IsVanished(former) }
-	w.until(time.Minute, "one has found out that all agree", func() bool { return slices.ContainsFunc(w.nodes, forgotten) })
+	w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, forgotten) })
 	n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !forgotten(n) })]
 	m := message(engine.Push, 1, late)
 	m.From = former
 	give(t, w, n, m)
 	if n.models["s"].byKey["late"] == nil {
-		t.Fatal("it did not take the late update")
+		t.Fatal("the node did not apply the late update")
 	}
-	w.until(time.Minute, "it has heard of the agreement", func() bool { return forgotten(n) })
+	w.until(time.Minute, "the node has pruned the incarnation", func() bool { return forgotten(n) })
 	w.run(30 * time.Second)
 	if !n.e.Clean() || n.models["s"].byKey["late"] != nil {
-		t.Errorf("clean %t, shows the late update: %t", n.e.Clean(), n.models["s"].byKey["late"] != nil)
+		t.Errorf("clean %t, has the late update %t; want true, false", n.e.Clean(), n.models["s"].byKey["late"] != nil)
 	}
 }
 
@@ -56,7 +56,7 @@ func TestNobodyAgreesWithWhoIsLost(t *testing.T) {
 		t.Fatalf("sends %+v, want one answer", out.Send)
 	}
 	if ack := out.Send[0].Message; ack.Same || ack.Credit > 0 || len(ack.Retired) == 0 && ack.RetiredSum == 0 {
-		t.Errorf("answers with same %t, credit %d and %v", ack.Same, ack.Credit, ack.Retired)
+		t.Errorf("ACK has Same %t, Credit %d, and Retired %v; want false, 0, and the retirement", ack.Same, ack.Credit, ack.Retired)
 	}
 }
 
@@ -68,14 +68,14 @@ func TestHoleOfAVanishedLife(t *testing.T) {
 	w := newWorld(t, 1, 4, collecting)
 	x := w.nodes[3]
 	former := x.e.Self()
-	w.mustWrite(x, "s", "k", "of the former life")
+	w.mustWrite(x, "s", "k", "of the former incarnation")
 	w.converge(time.Minute)
 	w.restart(x, former.Epoch+1)
 	w.announce()
 	w.converge(time.Minute)
 	w.mustWrite(w.nodes[0], "s", "k", "of another node")
 	forgotten := func(who *node) bool { return who.e.IsVanished(former) }
-	w.until(time.Minute, "one has found out that all agree", func() bool { return slices.ContainsFunc(w.nodes, forgotten) })
+	w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, forgotten) })
 	knows, asks := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !forgotten(n) })], w.nodes[slices.IndexFunc(w.nodes, forgotten)]
 	w.queue = nil
 	w.cut = func(from, to string) bool {
@@ -91,7 +91,7 @@ func TestHoleOfAVanishedLife(t *testing.T) {
 	m.From = former
 	give(t, w, knows, m)
 	if got := knows.models["s"].byKey["today"]; got == nil || got.Dot != late.Dot {
-		t.Fatalf("it shows %v, not the late update", got)
+		t.Fatalf("the node has %v, want the late update", got)
 	}
-	w.until(time.Minute, "the one who knows has heard", func() bool { return forgotten(knows) }) // the world checks I3 meanwhile
+	w.until(time.Minute, "the node with the late update has pruned the incarnation", func() bool { return forgotten(knows) }) // the world checks I3 meanwhile
 }

@@ -78,7 +78,7 @@ func (c *couple) agree(t testing.TB) {
 		c.round(t, i%2)
 	}
 	if a, b := c.nodes[0], c.nodes[1]; !c.same() {
-		t.Fatalf("they know %v and %v, and retain %v and %v", a.Vector(), b.Vector(), a.Spaces(), b.Spaces())
+		t.Fatalf("vectors = %v and %v, spaces = %v and %v; want them equal", a.Vector(), b.Vector(), a.Spaces(), b.Spaces())
 	}
 }
 
@@ -101,16 +101,16 @@ func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 		}
 		c.round(t, beginner)
 		if got := victim.Stats().Damaged - before; got != 1 || c.equal == equal {
-			t.Fatalf("%v was damaged at %v; %d were found damaged after %d exchanges, n%d began", d, victim.Self(), got, c.equal-equal, beginner)
+			t.Fatalf("damaged %v on %v: found %d damaged updates after %d equal exchanges started by n%d, want 1", d, victim.Self(), got, c.equal-equal, beginner)
 		}
 		if !victim.Clean() {
 			c.round(t, i%2)
 		}
 		if victim.m.Len() != 60 {
-			t.Fatalf("%d keys show", victim.m.Len())
+			t.Fatalf("the model has %d keys, want 60", victim.m.Len())
 		}
 		if a, b := c.nodes[0].Spaces()[0], c.nodes[1].Spaces()[0]; a != b || a.Updates != 60 {
-			t.Fatalf("%v was damaged; after a repair they retain %v and %v", d, a, b)
+			t.Fatalf("damaged %v: spaces after a repair = %v and %v, want them equal with 60 updates", d, a, b)
 		}
 		if err := victim.Check(); err != nil {
 			t.Fatal(err)
@@ -120,7 +120,7 @@ func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 		key := fmt.Sprintf("key-%016d", i)
 		a, _ := c.nodes[0].m.Get(key)
 		if b, ok := c.nodes[1].m.Get(key); !ok || string(a) != string(b) {
-			t.Errorf("%s is %x and %x", key, a, b)
+			t.Errorf("%s = %x and %x, want equal values", key, a, b)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func TestDamageInLargeStore(t *testing.T) {
 			}
 		}
 		if !c.same() {
-			t.Errorf("%s: after the repairs they retain %v and %v", what, c.nodes[0].Spaces(), c.nodes[1].Spaces())
+			t.Errorf("%s: spaces after the repairs = %v and %v, want them equal", what, c.nodes[0].Spaces(), c.nodes[1].Spaces())
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestPassOverLargeStore(t *testing.T) {
 		}
 		last, looked := victim.Scrubbed(), c.now // damage here is found one pass later
 		if !victim.CorruptAt(last) {
-			t.Fatalf("%v is not there", last)
+			t.Fatalf("%v is not retained", last)
 		}
 		for i := 0; victim.Stats().Damaged == 0 && c.now.Sub(looked) < 2*engine.ScrubPass; i++ {
 			c.round(t, i%2)
@@ -218,11 +218,11 @@ func TestFlipOfWhatExpires(t *testing.T) {
 		c.round(t, 0) // both nodes scrub
 		c.round(t, i) // the victim fetches the update again
 		if v, ok := victim.m.Get("k"); string(v) != "value" || victim.Stats().Damaged != 1 {
-			t.Errorf("n%d shows %q, %t; %d damaged", i, v, ok, victim.Stats().Damaged)
+			t.Errorf("n%d: Get = %q, %t with %d damaged; want the original value and 1", i, v, ok, victim.Stats().Damaged)
 		}
 		before := victim.Stats().Repairs
 		if c.round(t, i); victim.Stats().Repairs != before {
-			t.Errorf("n%d repairs again", i)
+			t.Errorf("n%d started a second repair", i)
 		}
 	}
 }
@@ -246,7 +246,7 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 			}
 			for _, b := range env.Message.Batches {
 				if b.Closed || b.Through != 5 {
-					t.Errorf("cleaning %t: a batch up to %d of 5, closed %t", cleaning, b.Through, b.Closed)
+					t.Errorf("cleaning %t: batch through %d, closed %t; want an open one through 5", cleaning, b.Through, b.Closed)
 				}
 				for _, u := range b.Updates {
 					got = append(got, u.Version)
@@ -257,7 +257,7 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 			t.Errorf("cleaning %t: versions %v were passed on, want all but the third", cleaning, got)
 		}
 		if damaged := n.e.Stats().Damaged; !cleaning && damaged != 1 {
-			t.Errorf("%d counted", damaged)
+			t.Errorf("Damaged = %d, want 1", damaged)
 		}
 	}
 }

@@ -74,13 +74,13 @@ func TestExchangeBytesFollowDifferences(t *testing.T) {
 	for i, replicas := range []int{50, 2000} {
 		w := crowded(t, replicas, engine.Config{})
 		if _, equal[i] = exchanged(w); equal[i] > 330 {
-			t.Errorf("%d replicas: an exchange without news takes %d bytes", replicas, equal[i])
+			t.Errorf("%d replicas: an exchange without updates takes %d bytes, want at most 330", replicas, equal[i])
 		}
 		for version := clock.Version(2); version <= 12; version++ {
 			news(t, w, w.nodes[1], 10, version)
 			all, bytes := exchanged(w)
 			if replicas == 2000 && (bytes > 3000 || version == 12 && len(all) > 2) {
-				t.Errorf("%d replicas: 10 updates take %d messages of %d bytes", replicas, len(all), bytes)
+				t.Errorf("%d replicas: 10 updates take %d messages and %d bytes, want at most 3000 bytes, and 2 messages in the end", replicas, len(all), bytes)
 			}
 		}
 		if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
@@ -88,7 +88,7 @@ func TestExchangeBytesFollowDifferences(t *testing.T) {
 		}
 	}
 	if equal[1] > equal[0]+8 {
-		t.Errorf("an exchange without news takes %d bytes with 50 replicas and %d with 2000", equal[0], equal[1])
+		t.Errorf("an exchange without updates takes %d bytes with 50 replicas and %d with 2000, want about the same", equal[0], equal[1])
 	}
 }
 
@@ -100,7 +100,7 @@ func TestSketchOfFormerVector(t *testing.T) {
 	news(t, w, w.nodes[1], 100, 2)
 	all, _ := exchanged(w)
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("messages = %q, want %q", got, want)
 	}
 	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
 		t.Errorf("the vectors differ: %v, %v", a, b)
@@ -115,7 +115,7 @@ func TestSketchOfNews(t *testing.T) {
 	news(t, w, w.nodes[0], 100, 2)
 	all, _ := exchanged(w)
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch", "fin"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("messages = %q, want %q", got, want)
 	}
 	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
 		t.Errorf("the vectors differ: %v, %v", a, b)
@@ -150,10 +150,10 @@ func TestSketchWithUnknownReplica(t *testing.T) {
 	news(t, w, w.nodes[0], 22, 1)
 	all, _ := exchanged(w)
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch", "fin"}; !slices.Equal(got, want) {
-		t.Fatalf("%q, want %q", got, want)
+		t.Fatalf("messages = %q, want %q", got, want)
 	}
 	if ack, fin := all[1].Digest, all[2].Digest; len(ack.Sketch.Unknown) != 2 || len(fin.Entries) != 2 {
-		t.Errorf("%d replicas are not known, and %v are named", len(ack.Sketch.Unknown), fin.Entries)
+		t.Errorf("the ACK has %d unknown replicas and the FIN names %v, want 2 each", len(ack.Sketch.Unknown), fin.Entries)
 	}
 	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
 		t.Errorf("the vectors differ: %v, %v", a, b)
@@ -174,15 +174,15 @@ func TestSketchWithVanishedReplica(t *testing.T) {
 	gone.Retired = []engine.Retirement{{Node: r.Node, Gone: 1, Final: 1, Vanished: []uint64{1}}}
 	give(t, w, b, gone)
 	if !b.e.IsVanished(r) {
-		t.Fatalf("%v has not vanished", r)
+		t.Fatalf("%v was not pruned", r)
 	}
 	news(t, w, b, 3, 2)
 	all, _ := exchanged(w)
 	if got := kinds(all); got[0] != "syn sketch" || got[1] != "ack sketch" || slices.Contains(got[2:], "syn whole") {
-		t.Errorf("%q, want a sketch and its answer", got)
+		t.Errorf("messages = %q, want a sketch and its answer", got)
 	}
 	if !a.e.IsVanished(r) {
-		t.Errorf("%v has not vanished for the other node", r)
+		t.Errorf("%v was not pruned on the other node", r)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestSketchOfEarlierLife(t *testing.T) {
 	w.spy = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Fin } // a FIN would reveal it too
 	all, _ := exchanged(w)
 	if got := kinds(all); got[0] != "syn sketch" || b.e.Self().Epoch <= other.Epoch {
-		t.Errorf("%q: the node goes on as %v, want a life after %v", got, b.e.Self(), other)
+		t.Errorf("messages = %q and Self = %v, want a sketch and an epoch after %v", got, b.e.Self(), other)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestAnswerInPartsIsWhole(t *testing.T) {
 	news(t, w, w.nodes[1], 25, 2)
 	all, _ := exchanged(w)
 	if all[0].Digest.Sketch == nil || all[1].Digest.Parts < 2 {
-		t.Fatalf("%q: the answer to a sketch has %d parts", kinds(all), all[1].Digest.Parts)
+		t.Fatalf("messages = %q with an answer in %d parts, want a sketch and at least 2 parts", kinds(all), all[1].Digest.Parts)
 	}
 	for _, m := range all[1:] {
 		if m.Digest.Sketch != nil {
@@ -239,7 +239,7 @@ func TestSketchToEarlierRelease(t *testing.T) {
 		got = append(got, kinds(all)...)
 	}
 	if i := slices.Index(got, "syn whole"); i < 1 || i > 3 {
-		t.Errorf("%q, want a whole SYN after some with sketches", got)
+		t.Errorf("messages = %q, want a full SYN after one to three with sketches", got)
 	}
 }
 
@@ -258,6 +258,6 @@ func TestAnswerToNoSketch(t *testing.T) {
 	ack.From, ack.Format = w.nodes[1].e.Self(), engine.FormatSketch
 	ack.Digest.Sketch = &msg.Sketch{}
 	if out := give(t, w, n, ack); len(out.Send) > 0 {
-		t.Errorf("it is sent %+v", out.Send[0].Message)
+		t.Errorf("sent %+v, want nothing", out.Send[0].Message)
 	}
 }

@@ -26,7 +26,7 @@ func TestRoundTripsLongerThanInterval(t *testing.T) {
 					w.mustWrite(a, "s", fmt.Sprint("k", i%700), strings.Repeat("v", 150))
 					w.mustWrite(x, "s", fmt.Sprint("j", i%100), "mine")
 				}
-				w.until(time.Minute, "both know the same and are clean", func() bool {
+				w.until(time.Minute, "both nodes are clean and converged", func() bool {
 					return a.e.Clean() && x.e.Clean() && a.e.Vector().Compare(x.e.Vector()) == clock.Equal
 				})
 			})

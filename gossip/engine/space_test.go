@@ -68,14 +68,14 @@ func TestAttachAfterCollection(t *testing.T) {
 			}
 			w.attach(n)
 			if m := n.models["s"].byKey; m["last"] == nil {
-				t.Error("it lacks the key that is there")
+				t.Error("the node lacks the live key")
 			}
 			for key, u := range n.models["s"].byKey {
 				if key != "last" && !u.IsTombstone() && key != "short" {
-					t.Errorf("it shows %s", key)
+					t.Errorf("the node has the deleted key %s", key)
 				}
 			}
-			w.until(time.Minute, "it has collected, too", func() bool { return n.status().Updates == 1 })
+			w.until(time.Minute, "the node has collected too", func() bool { return n.status().Updates == 1 })
 			w.converge(time.Minute)
 		})
 	}
@@ -114,7 +114,7 @@ func TestRepairLeavesRelayedTombstones(t *testing.T) {
 	w.attach(n)
 	for key, u := range n.models["s"].byKey {
 		if !u.IsTombstone() {
-			t.Errorf("it shows %s, which was deleted", key)
+			t.Errorf("the node has the deleted key %s", key)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestDetachedSpaceIsCounted(t *testing.T) {
 	check("attached again", want)
 	n.e.SetLimits("s", engine.Limits{MaxKeys: 5})
 	if err := w.write(n, "s", "more", "v"); err == nil {
-		t.Error("a full space takes another key")
+		t.Error("a write beyond MaxKeys succeeded")
 	}
 	w.mustWrite(n, "s", "k2", "other value")
 	want.Limits.MaxKeys, want.Refused = 5, 1

@@ -40,7 +40,7 @@ func TestPublished(t *testing.T) {
 	}
 	give(t, w, n, syn(9, known(self, 4)))
 	if got := n.e.Published(); n.e.Self() == self || got != 0 {
-		t.Errorf("as %v, was %v: published %d", n.e.Self(), self, got)
+		t.Errorf("Self = %v (was %v), Published = %d; want a new epoch and 0", n.e.Self(), self, got)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestPublishedBySame(t *testing.T) {
 	w := newWorld(t, 1, 2, engine.Config{})
 	a := w.nodes[0]
 	w.mustWrite(a, "s", "k", "v")
-	w.until(time.Minute, "the peer has shown it", func() bool { return a.e.Published() == 1 })
+	w.until(time.Minute, "the write is published", func() bool { return a.e.Published() == 1 })
 }
 
 // Pending is the number of versions by which the most advanced peer was last seen to be ahead.
@@ -79,7 +79,7 @@ func TestPending(t *testing.T) {
 	push.From.Node, push.Digest.Base = "q", 3
 	give(t, w, n, push)
 	if got := n.e.Pending(); got > 1 {
-		t.Errorf("%d pending, and all that q knew is known", got)
+		t.Errorf("Pending = %d after receiving all of q's updates, want at most 1", got)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestHurry(t *testing.T) {
 	next := n.e.Next()
 	w.now = next.Add(-time.Millisecond)
 	if out := n.e.Tick(w.now); len(out.Send) > 0 || n.e.Next() != next {
-		t.Errorf("a Tick before its time sent %v, the next one is due at %v, was %v", out.Send, n.e.Next(), next)
+		t.Errorf("an early Tick sent %v and left Next = %v, want no messages and %v", out.Send, n.e.Next(), next)
 	}
 	w.now = next.Add(-time.Second)
 	n.e.Hurry(w.now)

@@ -39,7 +39,7 @@ func (w *world) confirmed(n *node, key string) {
 	n.e.EndInquiries()
 	for _, m := range w.nodes {
 		if m.models["s"].byKey[key] == nil {
-			w.t.Errorf("%s is confirmed, and %s does not show it", key, m.name)
+			w.t.Errorf("%s is confirmed, but %s lacks it", key, m.name)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (how rewound) run(t *testing.T) {
 		}
 		want["more"] = "4"
 	}
-	w.until(time.Minute, "what was deleted is collected", func() bool { return w.equal() && w.tombstones() == 0 })
+	w.until(time.Minute, "the tombstones are collected", func() bool { return w.equal() && w.tombstones() == 0 })
 	w.run(time.Minute)
 
 	a := earlier.nodes[0]

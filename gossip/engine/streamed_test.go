@@ -39,7 +39,7 @@ func TestRoundsLeaveStreamsOut(t *testing.T) {
 		t.Errorf("%d updates came over links, want at least 1000", n)
 	}
 	if n := w.sum(others) - more; n > 0 {
-		t.Errorf("rounds have brought %d updates and open holes", n)
+		t.Errorf("rounds delivered %d updates and open holes, want 0", n)
 	}
 	w.converge(time.Second)
 }
@@ -59,10 +59,10 @@ func TestRoundsBringWhatStreamsLose(t *testing.T) {
 	x.busy = true
 	w.pass(10 * time.Millisecond)
 	if w.equal() {
-		t.Fatal("the link has brought what was to be lost")
+		t.Fatal("the link delivered the message that should have been lost")
 	}
 	w.pass(8 * interval)
 	if !w.equal() {
-		t.Error("rounds have not brought what the link has lost")
+		t.Error("rounds did not deliver the update that the link lost")
 	}
 }

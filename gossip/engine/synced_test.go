@@ -42,7 +42,7 @@ func TestSynced(t *testing.T) {
 		steps []step
 	}{
 		{"nothing to get", []step{{says(peer, 1), 5 * time.Second}, {says(other, 1), 0}}},
-		{"what each had at first", []step{
+		{"the first vector of each member", []step{
 			{says(peer, 1, known(writer, 1)), never}, {says(other, 1), never},
 			{says(peer, 2, known(writer, 2)), never}, // later writes are not awaited
 			{brings(batch(writer, update(1, "k"))), 0},
@@ -64,14 +64,14 @@ func TestSynced(t *testing.T) {
 			{brings(batch(writer, update(1, "k"))), 0},
 		}},
 		{"one fails", []step{{says(peer, 1), 5 * time.Second}, {becomes("other", engine.PeerFailed), 0}}},
-		{"who has more leaves", []step{
+		{"the member that is ahead leaves", []step{
 			{says(other, 1, known(writer, 1)), never}, {says(peer, 1), never}, {becomes("other", engine.PeerRemoved), 0},
 		}},
-		{"who has more restarts without it", []step{
+		{"the member that is ahead restarts empty", []step{
 			{says(other, 1, known(writer, 1)), never}, {says(peer, 1), never},
 			{says(clock.Replica{Node: "other", Epoch: 6}, 1), 0},
 		}},
-		{"who comes later is not waited for", []step{
+		{"a later member is not awaited", []step{
 			{becomes("late", engine.PeerAlive), never}, {says(clock.Replica{Node: "late", Epoch: 1}, 1, known(writer, 1)), never},
 			{says(peer, 1), 5 * time.Second}, {says(other, 1), 0},
 		}},
@@ -88,7 +88,7 @@ func TestSynced(t *testing.T) {
 			{func(_ *testing.T, _ *world, n *node) { n.e.Refused(clock.Dot{Replica: writer, Version: 1}) }, 5 * time.Second},
 			{brings(batch(writer, update(1, "k"))), never}, {passes(10 * time.Second), never},
 		}},
-		{"not exact for long", []step{
+		{"dirty for long", []step{
 			{says(other, 1), 5 * time.Second}, {says(peer, 1, known(writer, 1)), never}, {passes(10 * time.Second), never},
 			{func(t *testing.T, w *world, n *node) {
 				m := fin(1, batch(writer, update(1, "k")))

@@ -51,7 +51,7 @@ func TestSnapshotOfManyReplicas(t *testing.T) {
 	x.e.SetPeer(w.now, "p", engine.PeerAlive)
 	w.until(10*time.Second, "x knows all", func() bool { return x.e.Vector().Compare(p.e.Vector()) == clock.Equal })
 	if s := x.e.Stats(); s.Exchanges.Started != 1 || s.UpdatesRedundant > 10 {
-		t.Errorf("%d redundant updates, want one exchange; %+v", s.UpdatesRedundant, s.Exchanges)
+		t.Errorf("got %d duplicate updates and exchanges %+v, want at most 10 in one exchange", s.UpdatesRedundant, s.Exchanges)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestNewEpochsOfTwoLivesDiffer(t *testing.T) {
 	for i := range 3 {
 		give(t, w, n, syn(uint64(i+1), known(later, 5)))
 		if taken[n.e.Self()] {
-			t.Errorf("life %d writes as %v, as an earlier one did", i+1, n.e.Self())
+			t.Errorf("incarnation %d reuses the ID %v", i+1, n.e.Self())
 		}
 		taken[n.e.Self()] = true
 		w.mustWrite(n, "s", "k", fmt.Sprint(i))
@@ -90,7 +90,7 @@ func TestNewEpochIsNotTheClocks(t *testing.T) {
 		n = w.restart(n, first)
 	}
 	if len(taken) < 10 {
-		t.Errorf("20 lives took %d epochs: %v", len(taken), taken)
+		t.Errorf("20 incarnations chose %d distinct epochs, want at least 10: %v", len(taken), taken)
 	}
 }
 
@@ -132,14 +132,14 @@ func TestEachUpdateWaitsForWhatItBuildsOn(t *testing.T) {
 		m.Retired = []engine.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
 		give(t, w, n, m)
 		if got := n.e.Vector().Version(r); got != want {
-			t.Fatalf("%s: it knows %d of the updates, want %d", why, got, want)
+			t.Fatalf("%s: got version %d, want %d", why, got, want)
 		}
 	}
 	knows(0, "the first one waits", batch(r, one, two))
 	w.now = w.now.Add(2 * time.Second)
-	knows(1, "what the first one builds on has come", batch(living, updateOf(living, 1, "j")), batch(r, one, two))
+	knows(1, "the first dependency has arrived", batch(living, updateOf(living, 1, "j")), batch(r, one, two))
 	w.now = w.now.Add(time.Second / 2)
 	knows(1, "the second one waits", batch(r, one, two))
 	w.now = w.now.Add(time.Second)
-	knows(2, "what the second one builds on seems gone", batch(r, one, two))
+	knows(2, "the second dependency has timed out", batch(r, one, two))
 }

@@ -35,7 +35,7 @@ func TestJoinedUpdates(t *testing.T) {
 		times[key] = u.Time
 	}
 	if times["k0"] != times["k1"] || times["k2"] >= times["k0"] || times["k9"] <= times["k0"] {
-		t.Errorf("timestamps: %v", times)
+		t.Errorf("timestamps = %v, want one per group, in increasing order", times)
 	}
 	before := a.e.Vector()
 	for _, tt := range []struct {
@@ -52,14 +52,14 @@ func TestJoinedUpdates(t *testing.T) {
 		}
 	}
 	if now := a.e.Vector().Version(a.e.Self()); now != before.Version(a.e.Self())+2 {
-		t.Errorf("version %d after %v: a write that is refused issues nothing", now, before)
+		t.Errorf("version = %d after %v, want 2 more, because rejected writes issue nothing", now, before)
 	}
 	w = newWorld(t, 1, 1, engine.Config{})
 	if err := w.issue(w.nodes[0], "s", together(engine.MaxJoined, "")...); err != nil {
-		t.Errorf("%d small updates: %v", engine.MaxJoined, err)
+		t.Errorf("a group of %d small updates: got %v, want nil", engine.MaxJoined, err)
 	}
 	if err := w.issue(w.nodes[0], "s", together(engine.MaxJoined+1, "")...); !errors.Is(err, engine.ErrTooLarge) {
-		t.Errorf("%d small updates: %v", engine.MaxJoined+1, err)
+		t.Errorf("a group of %d small updates: got %v, want ErrTooLarge", engine.MaxJoined+1, err)
 	}
 }
 
@@ -80,6 +80,6 @@ func TestIssuedAnewTogether(t *testing.T) {
 	w.converge(time.Minute)
 	all := n.models["s"].byKey
 	if u := all["k0"]; n.e.Stats().Epochs == 0 || u.Replica != n.e.Self() || all["k1"].Time != u.Time || all["k2"].Time != u.Time || all["alone"].Time == u.Time {
-		t.Errorf("%d new epochs, %v", n.e.Stats().Epochs, all)
+		t.Errorf("got %d new epochs and %v, want the group reissued with its own timestamp", n.e.Stats().Epochs, all)
 	}
 }

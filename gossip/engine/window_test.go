@@ -37,13 +37,13 @@ func TestWindowFollowsReceipts(t *testing.T) {
 	late := phase(80*time.Millisecond, 5, 300*time.Millisecond)
 	again := phase(time.Millisecond, 25, 100*time.Millisecond)
 	if soon < 3*first/2 || late > soon*2/3 || again < 3*late/2 {
-		t.Errorf("a window of %d was %d while receipts came soon, %d while they came late, and then %d", first, soon, late, again)
+		t.Errorf("the window went from %d to %d with prompt receipts, %d with late ones, and %d with prompt ones; want it to grow, shrink, and grow", first, soon, late, again)
 	}
 	w.mustWrite(a, "s", "last", strings.Repeat("x", again/4)) // large enough to request a receipt
 	w.converge(5 * time.Second)
 	w.pass(time.Second)
 	if room, all := a.e.Room(), a.e.Window(b.name); room != all {
-		t.Errorf("there is room for %d, want all of the window's %d", room, all)
+		t.Errorf("Room = %d, want the whole window of %d", room, all)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestWindowOfDistantPeer(t *testing.T) {
 		first := a.e.Window(b.name)
 		w.flood(a, 2, time.Second)
 		if last := a.e.Window(b.name); last < 2*first || last > 8*first {
-			t.Errorf("the window was %d, and is %d with a jitter of %v; 200 kilobytes are written before a receipt comes", first, last, jitter)
+			t.Errorf("the window went from %d to %d with a jitter of %v, want 2 to 8 times as large", first, last, jitter)
 		}
 	}
 }
@@ -82,21 +82,21 @@ func TestRoom(t *testing.T) {
 		}
 	}
 	if alone := newWorld(t, 1, 1, lazy).nodes[0].e.Room(); alone != math.MaxInt {
-		t.Errorf("without links there is room for %d", alone)
+		t.Errorf("no links: Room = %d, want MaxInt", alone)
 	}
 	stick(w.nodes[1])
 	w.flood(a, 5, 300*time.Millisecond)
 	if room := a.e.Room(); room <= 0 {
-		t.Errorf("one of three links is stuck: room for %d", room)
+		t.Errorf("one of three links stalled: Room = %d, want more than 0", room)
 	}
 	stick(w.nodes[2:]...)
 	w.flood(a, 5, 300*time.Millisecond)
 	if room := a.e.Room(); room > 0 {
-		t.Errorf("all links are stuck: room for %d", room)
+		t.Errorf("all links stalled: Room = %d, want at most 0", room)
 	}
 	w.flood(a, 1, 1500*time.Millisecond)
 	if room := a.e.Room(); room <= 0 {
-		t.Errorf("all links have been stuck for long: room for %d", room)
+		t.Errorf("all links stalled for over a second: Room = %d, want more than 0", room)
 	}
 }
 
@@ -111,13 +111,13 @@ func TestUnsent(t *testing.T) {
 	w.mustWrite(a, "s", "k", "v")
 	w.pass(time.Second)
 	if unsent("other") || !unsent("k") {
-		t.Errorf("of a single update: another key %v, this one %v", unsent("other"), unsent("k"))
+		t.Errorf("after one update: Unsent = %v for another key and %v for its key, want false and true", unsent("other"), unsent("k"))
 	}
 	w.flood(a, 5, 300*time.Millisecond)
 	w.mustWrite(a, "s", "before", "v")
 	w.pass(time.Second)
 	if unsent("k") || unsent("before") {
-		t.Errorf("of much that was sent: an old key %v, a new one %v", unsent("k"), unsent("before"))
+		t.Errorf("after much was sent: Unsent = %v for an old key and %v for a new one, want both false", unsent("k"), unsent("before"))
 	}
 	for i, p := range w.nodes[1:] {
 		w.lanes[[2]string{a.name, p.name}].stuck = i > 0
@@ -126,7 +126,7 @@ func TestUnsent(t *testing.T) {
 	w.mustWrite(a, "s", "after", "v")
 	w.pass(10 * time.Millisecond)
 	if unsent("other") || unsent("before") || !unsent("after") {
-		t.Errorf("two of three do not read: another key %v, one from before %v, one from after %v", unsent("other"), unsent("before"), unsent("after"))
+		t.Errorf("two of three links stalled: Unsent = %v for another key, %v for an earlier one, and %v for a later one; want false, false, true", unsent("other"), unsent("before"), unsent("after"))
 	}
 }
 
@@ -160,7 +160,7 @@ func TestLinkRests(t *testing.T) {
 	applied := b.e.Stats().LiveApplied - before
 	w.pass(400 * time.Millisecond)
 	if !w.equal() {
-		t.Error("not all has arrived when the rest must be over")
+		t.Error("the nodes have not converged after the pause")
 	}
 	// A receipt takes 50 ms and a pause 350 ms, and each key is in flight at most twice.
 	if limit := uint64(2 * keys * 1000 / 400); applied > limit {
@@ -192,11 +192,11 @@ func TestLinkRestsEvenly(t *testing.T) {
 		}
 	}
 	if len(added) < 5 {
-		t.Fatalf("in three seconds messages came at %v", added)
+		t.Fatalf("messages arrived at %v, want at least 5 in three seconds", added)
 	}
 	for i := 1; i < len(added); i++ {
 		if gap := added[i].Sub(added[i-1]); gap < 300*time.Millisecond {
-			t.Errorf("a message came %v after the last one", gap)
+			t.Errorf("a message arrived %v after the previous one, want at least 300ms", gap)
 		}
 	}
 	w.lag = nil
@@ -208,7 +208,7 @@ func TestLinkRestsEvenly(t *testing.T) {
 	for range 2 {
 		w.mustIssue(a, "s", drafts...)
 		if w.pass(20 * time.Millisecond); !w.equal() {
-			t.Error("what was written is not there at once, though no receipt has been late lately")
+			t.Error("the writes were delayed, although no recent receipt was late")
 		}
 	}
 }

@@ -289,7 +289,7 @@ func (w *world) deliver(d delivery) {
 	n := w.nodes[i]
 	m, err := w.codec.Decode(slices.Clone(d.bytes))
 	if err != nil {
-		w.t.Fatalf("decode what was encoded: %v", err)
+		w.t.Fatalf("decoding an encoded message: %v", err)
 	}
 	before, holes := w.vector(n), n.e.Stats().OpenHoles
 	var horizon clock.Vector
