@@ -1,10 +1,10 @@
 package engine_test
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math/rand"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,48 +13,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// bareEngine is an engine with one map and none of a world's checks.
-type bare struct {
-	*engine.Engine
-	m *model.Map[[]byte]
-}
-
-// noHost is a model.Host for a single goroutine that only reads.
-type noHost struct{ model.Host }
-
-func (noHost) RLock() int  { return 0 }
-func (noHost) RUnlock(int) {}
-
-func newBare(b testing.TB, name string, codec *wire.Codec) bare {
-	now := time.UnixMilli(1_700_000_000_000)
-	e, err := engine.New(now, engine.Config{
-		Self: clock.Replica{Node: name, Epoch: uint64(now.UnixMilli())}, Cluster: "bench", Codec: codec,
-		Rand: rand.New(rand.NewSource(1)), Budget: 1 << 30,
-	})
-	if err != nil {
-		b.Fatal(err)
-	}
-	m := &model.Map[[]byte]{}
-	if err := m.Bind(noHost{}); err != nil {
-		b.Fatal(err)
-	}
-	if err := e.Attach("map", m); err != nil {
-		b.Fatal(err)
-	}
-	return bare{e, m}
-}
-
-// fill writes n keys of 20 bytes with values of 100 bytes.
-func (e bare) fill(b testing.TB, now time.Time, n int) {
-	for i := range n {
-		d := model.Draft{Key: fmt.Appendf(nil, "key-%016d", i), Value: make([]byte, 100)}
-		binary.LittleEndian.PutUint64(d.Value, uint64(i))
-		if _, err := e.Write(now.Add(time.Duration(i)*10*time.Microsecond), "map", []model.Draft{d}); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
 
 // BenchmarkPipeline transfers 100,000 updates to an empty engine on one core: it builds, encodes,
 // decodes, and applies the delta. Like a node, it reuses buffers.
@@ -186,6 +144,39 @@ func BenchmarkScrub(b *testing.B) {
 			if e.Stats().Damaged > 0 {
 				b.Fatal("Scrub found damage in an intact store")
 			}
+		})
+	}
+}
+
+// BenchmarkRepair drops one of many updates on one of two nodes, which then detect and repair the
+// loss. It reports the bytes sent and the longest engine call, which is how long readers and
+// writers are blocked.
+func BenchmarkMend(b *testing.B) {
+	for _, n := range []int{100_000, 1_000_000} {
+		b.Run(fmt.Sprint("updates=", n), func(b *testing.B) {
+			c := newCouple(b)
+			c.nodes[0].fill(b, c.now, n)
+			c.now = c.now.Add(time.Hour)
+			for i := 0; !c.same(); i++ {
+				c.round(b, i%2)
+			}
+			rng := rand.New(rand.NewSource(1))
+			var bytes int
+			var longest []time.Duration
+			for b.Loop() {
+				b.StopTimer()
+				if _, ok := c.nodes[0].Corrupt(engine.CorruptDrop, rng); !ok {
+					b.Fatal("no update to drop")
+				}
+				b.StartTimer()
+				c.sent, c.longest = 0, 0
+				c.agree(b)
+				bytes += c.sent
+				longest = append(longest, c.longest)
+			}
+			slices.Sort(longest)
+			b.ReportMetric(float64(bytes)/float64(b.N), "B/mend")
+			b.ReportMetric(float64(longest[len(longest)/2].Microseconds())/1000, "ms/longest-call")
 		})
 	}
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -438,5 +439,34 @@ func TestCatchUpNonsense(t *testing.T) {
 	}
 	if updates != catchUpKeys {
 		t.Errorf("%d updates, want %d", updates, catchUpKeys)
+	}
+}
+
+// A newcomer that is far behind gets all updates in its first exchange if the budget allows. A
+// smaller budget takes more exchanges.
+func TestCatchUp(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		budget    int
+		exchanges uint64
+	}{{10 << 20, 1}, {150 << 10, 3}} {
+		w := newWorld(t, 1, 1, engine.Config{Budget: tt.budget})
+		const keys = 2000
+		w.lax = true // O(updates) after each event is too slow
+		w.mustIssue(w.nodes[0], "s", drafts(keys, func(i int) model.Draft {
+			return draft(fmt.Sprintf("key-%016d", i), strings.Repeat("v", 150))
+		})...)
+		n := w.add("newcomer")
+		n.e.SetPeer(w.now, "n00", engine.PeerAlive) // n00 starts no exchanges
+		w.run(n.e.Next().Sub(w.now))
+		for n.e.Vector().Version(w.nodes[0].e.Self()) < keys {
+			w.step()
+		}
+		if got := n.e.Stats().Exchanges.Started; got != tt.exchanges {
+			t.Errorf("budget %d: %d exchanges, want %d", tt.budget, got, tt.exchanges)
+		}
+		if err := n.e.Check(); err != nil {
+			t.Error(err)
+		}
 	}
 }

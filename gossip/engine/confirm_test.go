@@ -11,14 +11,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// requestAcks starts to wait for copies of n's writes.
-func (w *world) inquire(n *node, copies engine.Copies) *engine.Inquiry {
-	before := w.vector(n)
-	q, out := n.e.Inquire(w.clock(n), copies)
-	w.after(n, before, nil, out)
-	return q
-}
-
 // confirm runs until n reports that its writes have enough copies, or until limit has passed. It
 // fails the test if n reports copies that do not exist.
 func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (took time.Duration, ok bool) {
@@ -156,13 +148,6 @@ func TestConfirmCountsMembers(t *testing.T) {
 		if _, ok := w.confirm(n, 2, time.Second); !ok {
 			t.Errorf("%s: two copies were not confirmed", tt.what)
 		}
-	}
-}
-
-// remove reports to all nodes that the named node was removed.
-func (w *world) remove(name string) {
-	for _, n := range w.nodes {
-		n.e.SetPeer(w.clock(n), name, engine.PeerRemoved)
 	}
 }
 

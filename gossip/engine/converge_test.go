@@ -1,7 +1,6 @@
 package engine_test
 
 import (
-	"flag"
 	"fmt"
 	"math"
 	"strings"
@@ -11,17 +10,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-var (
-	seeds     = flag.Int("seeds", 5, "number of seeds for the randomized tests")
-	firstSeed = flag.Int64("first", 0, "first seed for the randomized tests")
-)
-
-// randomSeeds yields the seeds that the flags select.
-func randomSeeds(yield func(int64) bool) {
-	for seed := *firstSeed; seed < *firstSeed+int64(*seeds) && yield(seed); seed++ {
-	}
-}
 
 // A random cluster with loss, duplication, reordering, tiny budgets, and concurrent overwrites
 // keeps every invariant and converges.
@@ -77,37 +65,6 @@ func TestRandomRuns(t *testing.T) {
 	for what, n := range sometimes {
 		if n == 0 && *firstSeed == 0 && (*seeds >= 100 || what != "batch refused") { // other seeds may miss it by chance
 			t.Errorf("never happened: %s", what)
-		}
-	}
-}
-
-// replay delivers all past messages again, in random order, and checks that no replicated state
-// changes (I13).
-func (w *world) replay() {
-	w.t.Helper()
-	type state struct{ vector, hashes string }
-	look := func(n *node) state { // tombstones may be collected meanwhile
-		hashes := ""
-		for _, s := range n.e.Spaces() {
-			hashes += fmt.Sprint(s.Space, s.Attached, s.Updates-s.Tombstones, s.Hash)
-		}
-		return state{n.e.Vector().String(), hashes}
-	}
-	before := map[string]state{}
-	for _, n := range w.nodes {
-		before[n.name] = look(n)
-	}
-	w.rng.Shuffle(len(w.past), func(i, j int) { w.past[i], w.past[j] = w.past[j], w.past[i] })
-	w.faults.keep = false
-	for _, d := range w.past {
-		w.deliver(d)
-	}
-	for range len(w.queue) {
-		w.step()
-	}
-	for _, n := range w.nodes {
-		if got := look(n); got != before[n.name] {
-			w.t.Fatalf("%s: replayed messages changed %v to %v (I13)", n.name, before[n.name], got)
 		}
 	}
 }
@@ -175,34 +132,5 @@ func TestNewsTravelsFast(t *testing.T) {
 		t.Errorf("one write took %v, want at most 500ms", took)
 	} else {
 		t.Logf("one write took %v", took)
-	}
-}
-
-// A newcomer that is far behind gets all updates in its first exchange if the budget allows. A
-// smaller budget takes more exchanges.
-func TestCatchUp(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct {
-		budget    int
-		exchanges uint64
-	}{{10 << 20, 1}, {150 << 10, 3}} {
-		w := newWorld(t, 1, 1, engine.Config{Budget: tt.budget})
-		const keys = 2000
-		w.lax = true // O(updates) after each event is too slow
-		w.mustIssue(w.nodes[0], "s", drafts(keys, func(i int) model.Draft {
-			return draft(fmt.Sprintf("key-%016d", i), strings.Repeat("v", 150))
-		})...)
-		n := w.add("newcomer")
-		n.e.SetPeer(w.now, "n00", engine.PeerAlive) // n00 starts no exchanges
-		w.run(n.e.Next().Sub(w.now))
-		for n.e.Vector().Version(w.nodes[0].e.Self()) < keys {
-			w.step()
-		}
-		if got := n.e.Stats().Exchanges.Started; got != tt.exchanges {
-			t.Errorf("budget %d: %d exchanges, want %d", tt.budget, got, tt.exchanges)
-		}
-		if err := n.e.Check(); err != nil {
-			t.Error(err)
-		}
 	}
 }

@@ -82,25 +82,6 @@ var crowdCases = []struct {
 	}},
 }
 
-// One scrub skips a bounded number of empty replicas, and a whole pass still reaches every update.
-func TestScrubAmongEmptyReplicas(t *testing.T) {
-	t.Parallel()
-	c := newPeerTable(t, 1000)
-	c.empty()
-	c.node.SetScrub(64, 1<<20)
-	for _, i := range []int{0, 65, 66, 500, 998} {
-		c.node.Flip(c.news(c.others[i], c.now, c.node))
-	}
-	c.node.Scrub()
-	first := c.node.Stats().Damaged
-	for range 1000 / 64 {
-		c.node.Scrub()
-	}
-	if all := c.node.Stats().Damaged; first == 5 || all != 5 {
-		t.Errorf("one scrub found %d of 5 damaged updates and a whole pass %d, want fewer than 5 and 5", first, all)
-	}
-}
-
 // largeCluster simulates a large cluster with two engines: the node under test, and a twin that
 // answers for every peer.
 type peerTable struct {

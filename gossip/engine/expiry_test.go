@@ -10,29 +10,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// writeTTL writes a key with a TTL and returns the update.
-func (w *world) set(n *node, key string, ttl time.Duration) *model.Update {
-	w.t.Helper()
-	if err := w.issue(n, "s", model.Draft{Key: []byte(key), Value: []byte("v"), TTL: ttl}); err != nil {
-		w.t.Fatal(err)
-	}
-	return n.models["s"].byKey[key]
-}
-
-// status returns the status of the node's first space.
-func (n *node) status() engine.SpaceStatus { return n.e.Spaces()[0] }
-
-// expired counts the expired updates that running nodes retain.
-func (w *world) expired() int {
-	n := 0
-	for _, m := range w.nodes {
-		if m.up {
-			n += m.status().Expired
-		}
-	}
-	return n
-}
-
 // changes describes an output's changes: +key is added, -key is removed, and ~key is replaced.
 func changes(out engine.Output) string {
 	s := ""

@@ -8,75 +8,7 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// entry returns a digest entry.
-func known(r clock.Replica, v clock.Version) engine.DigestEntry {
-	return engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}}
-}
-
-// syn returns a SYN from "peer" with the given entries, which must be in replica order.
-func syn(exchange uint64, entries ...engine.DigestEntry) *engine.Message {
-	m := message(engine.Syn, exchange)
-	m.Digest = engine.Digest{Full: true, Base: exchange, Entries: entries}
-	return m
-}
-
-// fin returns the FIN of an exchange that was started with syn.
-func fin(exchange uint64, batches ...engine.Batch) *engine.Message {
-	m := message(engine.Fin, exchange, batches...)
-	m.Digest.Base = exchange
-	return m
-}
-
-// updateOf returns an update of replica r.
-func updateOf(r clock.Replica, v clock.Version, key string) *model.Update {
-	u := update(v, key)
-	u.Replica = r
-	return u
-}
-
-// batch returns a batch that starts at 0 and ends with its last update.
-func batch(r clock.Replica, updates ...*model.Update) engine.Batch {
-	return engine.Batch{Replica: r, Through: updates[len(updates)-1].Version, Updates: updates}
-}
-
-// inject delivers a message to the node's current incarnation, checks the node, and returns the
-// output without sending it.
-func give(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
-	t.Helper()
-	m.To, m.MaxUpdate = n.e.Self().Epoch, uint32(n.cfg.MaxUpdate)
-	if m.MaxUpdate == 0 {
-		m.MaxUpdate = 1 << 20
-	}
-	out, err := n.e.Step(w.now, m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.e.Check(); err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
-// makeDirty gives n version 2 of r behind an open hole. The sender has since died with an update
-// that no other node has, so n can never reach its horizon.
-func soiled(t *testing.T, w *world, n *node, r clock.Replica, second *model.Update) {
-	t.Helper()
-	dead := clock.Replica{Node: "dead", Epoch: 1}
-	entries := []engine.DigestEntry{known(dead, 1), known(r, 2)}
-	if r.Compare(dead) < 0 {
-		entries[0], entries[1] = entries[1], entries[0]
-	}
-	for _, m := range []*engine.Message{syn(1, entries...), fin(1, batch(r, second))} {
-		m.From = dead
-		give(t, w, n, m)
-	}
-	if n.e.Clean() || n.e.Vector().Version(r) != 2 {
-		t.Fatalf("clean %t at %v, want dirty with version 2 of %v", n.e.Clean(), n.e.Vector(), r)
-	}
-}
 
 // If there is no room for another replica, a node keeps its current replica ID and its writes (R1).
 func TestNewEpochNeedsRoom(t *testing.T) {
@@ -378,15 +310,6 @@ func TestForkEndsTheSameWay(t *testing.T) {
 	}
 }
 
-// replicas returns n replicas in sorted order.
-func replicas(n int) []clock.Replica {
-	all := make([]clock.Replica, n)
-	for i := range all {
-		all[i] = clock.Replica{Node: fmt.Sprintf("replica-number-%04d", i), Epoch: 1_700_000_000_000}
-	}
-	return all
-}
-
 // Two nodes whose wall clocks stepped back each mistake the other for an earlier incarnation. Each
 // learns from the other's answer that it needs a new epoch (R1).
 func TestTwoEarlierLives(t *testing.T) {
@@ -410,4 +333,194 @@ func TestTwoEarlierLives(t *testing.T) {
 		w.mustWrite(n, "s", n.name, "second")
 	}
 	w.converge(20 * time.Second)
+}
+
+// A node that restarts with an earlier epoch than the cluster knows, or with a replica ID that was
+// used before, starts a new epoch and reissues its writes (R1).
+func TestNewEpoch(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, engine.Config{})
+	a := w.nodes[0]
+	w.mustWrite(a, "s", "before", "crash")
+	w.converge(10 * time.Second)
+	old := a.e.Self()
+	start := w.now
+	w.nodes = w.nodes[1:]
+	for _, back := range []time.Duration{time.Hour, 0} { // first the wall clock steps back, then an epoch is reused
+		real := w.now
+		w.now = start.Add(-back)
+		if back == 0 {
+			w.now = time.UnixMilli(int64(old.Epoch))
+		}
+		n := w.add("n00")
+		w.now = real
+		w.lax = back == 0 // a reused epoch causes a fork, which the node must resolve
+		w.mustWrite(n, "s", "again", fmt.Sprint("later", back))
+		w.announce()
+		w.converge(time.Minute)
+		w.run(5 * time.Second)
+		if n.e.Self().Epoch <= old.Epoch || n.e.Stats().Epochs == 0 {
+			t.Fatalf("Self = %v, want an epoch after %v; %d new epochs", n.e.Self(), old, n.e.Stats().Epochs)
+		}
+		for _, m := range w.nodes {
+			if u := m.models["s"].byKey["again"]; u == nil || string(u.Value) != fmt.Sprint("later", back) {
+				t.Fatalf("%s has %v, want the write from after the restart", m.name, u)
+			}
+			if m.models["s"].byKey["before"] == nil {
+				t.Fatalf("%s lost the write from before the restart", m.name)
+			}
+			if err := m.e.Check(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.mustWrite(n, "s", "more", "than the twin will have")
+		w.converge(time.Minute)
+		old = n.e.Self()
+		w.nodes = w.nodes[:1]
+	}
+}
+
+// Two incarnations of a node whose wall clock stepped back choose different epochs, because the
+// first one's updates may still be in flight (R1).
+func TestNewEpochsOfTwoLivesDiffer(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	later := clock.Replica{Node: n.name, Epoch: n.e.Self().Epoch + 60_000}
+	taken := map[clock.Replica]bool{}
+	for i := range 3 {
+		give(t, w, n, syn(uint64(i+1), known(later, 5)))
+		if taken[n.e.Self()] {
+			t.Errorf("incarnation %d reuses the ID %v", i+1, n.e.Self())
+		}
+		taken[n.e.Self()] = true
+		w.mustWrite(n, "s", "k", fmt.Sprint(i))
+		w.now = w.now.Add(time.Second)
+		n = w.restart(n, uint64(w.now.UnixMilli()))
+	}
+}
+
+// Incarnations whose wall clock stepped back to the same millisecond usually choose different
+// epochs, even if they never learn of each other (R1).
+func TestNewEpochIsNotTheClocks(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	first := n.e.Self().Epoch
+	w.now = w.now.Add(time.Minute)
+	taken := map[uint64]bool{}
+	for i := range 20 {
+		give(t, w, n, syn(uint64(i+1), known(n.e.Self(), 5)))
+		taken[n.e.Self().Epoch] = true
+		n = w.restart(n, first)
+	}
+	if len(taken) < 10 {
+		t.Errorf("20 incarnations chose %d distinct epochs, want at least 10: %v", len(taken), taken)
+	}
+}
+
+// vmRestore describes how a machine is restored from a snapshot that includes its memory.
+type rewound struct {
+	wrote     bool // the node wrote more after the snapshot
+	restarted bool // the node restarted after the snapshot
+	late      bool // its last write before the snapshot was unpublished
+	frozen    bool // its clock resumes from the time of the snapshot
+	alone     bool // it writes before it hears from any peer
+}
+
+// A machine is restored with its memory, so its node resumes an incarnation that other nodes know
+// to have advanced. Keys that were deleted or overwritten in the meantime stay that way, and the
+// node's new writes are kept.
+func TestRestoredWithItsMemory(t *testing.T) {
+	t.Parallel()
+	for i := range 1 << 5 {
+		how := rewound{i&1 > 0, i&2 > 0, i&4 > 0, i&8 > 0, i&16 > 0}
+		t.Run(fmt.Sprintf("%+v", how), func(t *testing.T) {
+			t.Parallel()
+			how.run(t)
+		})
+	}
+}
+
+// mustConfirmKey waits until all nodes have confirmed n's writes, and checks that they have key.
+func (w *world) confirmed(n *node, key string) {
+	w.t.Helper()
+	q := w.inquire(n, engine.All)
+	w.until(time.Minute, key+" is confirmed", func() bool { return n.e.IsConfirmed(w.clock(n), q) })
+	n.e.EndInquiries()
+	for _, m := range w.nodes {
+		if m.models["s"].byKey[key] == nil {
+			w.t.Errorf("%s is confirmed, but %s lacks it", key, m.name)
+		}
+	}
+}
+
+func (how rewound) run(t *testing.T) {
+	begin := func() *world { // deterministic, so two calls give identical worlds
+		w := newWorld(t, 1, 3, collecting)
+		w.lax = true // one dot may have two contents
+		a, b := w.nodes[0], w.nodes[1]
+		w.mustWrite(a, "s", "kept", "v")
+		w.mustWrite(a, "s", "deleted", "v")
+		w.mustWrite(a, "s", "changed", "old")
+		w.mustWrite(b, "s", "deleted, too", "v")
+		w.converge(time.Minute)
+		w.run(5 * time.Second)
+		if how.late {
+			w.mustWrite(a, "s", "late", "v")
+		}
+		return w
+	}
+	w, earlier := begin(), begin()
+	want := map[string]string{"kept": "v", "changed": "new", "new": "v"}
+	w.converge(time.Minute)
+	b := w.nodes[1]
+	for _, key := range []string{"deleted", "deleted, too", "late"} {
+		w.mustWrite(b, "s", key, "")
+	}
+	w.mustWrite(b, "s", "changed", "new")
+	w.converge(time.Minute)
+	if how.restarted {
+		w.restart(w.nodes[0], w.nodes[0].e.Self().Epoch+1000)
+		w.announce()
+		w.converge(time.Minute)
+	}
+	if how.wrote {
+		for i := range 5 {
+			w.mustWrite(w.nodes[0], "s", "more", fmt.Sprint(i))
+		}
+		want["more"] = "4"
+	}
+	w.until(time.Minute, "the tombstones are collected", func() bool { return w.equal() && w.tombstones() == 0 })
+	w.run(time.Minute)
+
+	a := earlier.nodes[0]
+	if how.frozen {
+		a.skew = earlier.now.Sub(w.now)
+	}
+	w.nodes[0] = a
+	if how.alone {
+		w.mustWrite(a, "s", "alone", "v")
+		if !how.wrote || !how.frozen || how.restarted { // otherwise it looks like a later write that was deleted
+			want["alone"] = "v"
+			w.confirmed(a, "alone")
+		}
+	}
+	w.run(10 * time.Second)
+	w.mustWrite(a, "s", "new", "v")
+	w.converge(time.Minute)
+	w.run(time.Minute)
+	for _, n := range w.nodes {
+		shown := n.models["s"].byKey
+		for key, u := range shown {
+			if !u.IsTombstone() && want[key] != string(u.Value) {
+				t.Errorf("%s shows %q = %q, want %q", n.name, key, u.Value, want[key])
+			}
+		}
+		for key := range want {
+			if u := shown[key]; u == nil || u.IsTombstone() {
+				t.Errorf("%s does not show %q", n.name, key)
+			}
+		}
+	}
 }

@@ -9,17 +9,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// noRounds is a configuration in which rounds are too rare to matter.
-var lazy = engine.Config{Interval: time.Hour}
-
-// newLinkedWorld returns a world of n idle nodes that are connected by links.
-func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
-	w := newWorld(t, seed, n, cfg)
-	w.connect()
-	w.pass(4 * max(cfg.Interval, time.Second)) // until rounds are rare
-	return w
-}
-
 // A write reaches all nodes with one message per link and without a round. No node receives it
 // twice.
 func TestLiveCrossesAPairOnce(t *testing.T) {
@@ -130,205 +119,61 @@ func TestLiveWindow(t *testing.T) {
 	}
 }
 
-// In a large cluster, nodes forward new updates over their links and soon prune most links that
-// deliver duplicates. Updates reach all nodes without a round.
-func TestLiveTree(t *testing.T) {
-	t.Parallel()
-	const nodes = 20
-	w := linked(t, 1, nodes, lazy)
-	w.lax = true // for speed
-	w.faults.delay = 5 * time.Millisecond
-	links := 0
-	for _, n := range w.nodes {
-		links += n.e.Links()
-	}
-	if links > 10*nodes || links < 2*nodes {
-		t.Errorf("%d ends of links, want about 8 for each of %d nodes", links, nodes)
-	}
-	round := func(i int) (twice uint64) {
-		before := w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant })
-		for j, n := range w.nodes {
-			w.mustWrite(n, "s", fmt.Sprint(i, j), "v")
-			w.pass(time.Millisecond)
+// overwrite makes every node overwrite one of its ten keys each millisecond, for the duration d.
+func (w *world) overwrite(d time.Duration) {
+	for i := range int(d / time.Millisecond) {
+		for _, n := range w.nodes {
+			w.mustWrite(n, "s", fmt.Sprint(n.name, i%10), fmt.Sprint(i))
 		}
-		w.pass(100 * time.Millisecond)
-		if !w.equal() {
-			t.Fatalf("not converged after %d writes per node", i+1)
-		}
-		return w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }) - before
-	}
-	exchanges := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started })
-	var twice []uint64
-	for i := range 4 {
-		twice = append(twice, round(i))
-	}
-	t.Log("duplicates per pass:", twice)
-	const once = nodes * (nodes - 1)
-	if last := twice[len(twice)-1]; last > once/20 || twice[0] < once/2 {
-		t.Errorf("duplicates per pass = %v for %d deliveries, want many at first and at most 5%% in the end", twice, once)
-	}
-	if n := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) - exchanges; n > 0 {
-		t.Errorf("got %d exchanges, want 0", n)
-	}
-
-	// When a node dies, other links take over its traffic.
-	w.crash(w.nodes[3])
-	for _, n := range w.nodes {
-		if w.lanes[[2]string{n.name, w.nodes[3].name}] != nil {
-			w.link(n, w.nodes[3], false)
-		}
-	}
-	w.pass(100 * time.Millisecond)
-	for i := range 2 {
-		for j, n := range w.nodes {
-			if n.up {
-				w.mustWrite(n, "s", fmt.Sprint("after", i, j), "v")
-			}
-		}
-		w.pass(100 * time.Millisecond)
-		if !w.equal() {
-			t.Fatalf("after a crash: not converged after %d writes per node", i+1)
-		}
+		w.pass(time.Millisecond)
 	}
 }
 
-// The first update of a new writer follows other writers' trees. It causes few duplicates and
-// spreads as fast as later updates. Only the very first writers, which find no tree, flood all
-// links. A restarted writer counts as new.
-func TestFirstUpdateOfWriter(t *testing.T) {
+// Rounds do not resend updates that links deliver, and leaving them out causes no open holes.
+func TestRoundsLeaveStreamsOut(t *testing.T) {
 	t.Parallel()
-	const nodes, old = 60, 4
-	w := linked(t, 1, nodes, lazy)
+	w := linked(t, 1, 4, engine.Config{Interval: 200 * time.Millisecond})
 	w.lax = true // for speed
-	w.faults.delay = 20 * time.Millisecond
-	write := func(n *node, key string) (took time.Duration, twice uint64) {
-		t.Helper()
-		before := w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant })
-		w.mustWrite(n, "s", key, "v")
-		for ; !w.equal(); took += time.Millisecond {
-			if w.pass(time.Millisecond); took > 300*time.Millisecond {
-				t.Fatalf("key %s of %s has not reached all nodes after %v", key, n.name, took)
-			}
-		}
-		w.pass(200 * time.Millisecond) // let duplicates arrive
-		return took, w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }) - before
+	w.faults.delay = 10 * time.Millisecond
+	w.overwrite(300 * time.Millisecond)
+	exchanges := func(s engine.Stats) uint64 { return s.Exchanges.Started }
+	live := func(s engine.Stats) uint64 { return s.LiveApplied }
+	others := func(s engine.Stats) uint64 {
+		return s.OpenHoles + s.UpdatesRedundant + s.UpdatesApplied - s.LiveApplied
 	}
-	_, flood := write(w.nodes[0], "first")
-	for _, n := range w.nodes[1:old] {
-		write(n, "early")
+	rounds, added, more := w.sum(exchanges), w.sum(live), w.sum(others)
+	w.overwrite(500 * time.Millisecond)
+	if n := w.sum(exchanges) - rounds; n < 8 {
+		t.Errorf("there were %d rounds, want at least 8", n)
 	}
-	w.nodes[old] = w.restart(w.nodes[old], 2)
-	w.announce()
-	for _, p := range w.nodes {
-		if w.lanes[[2]string{p.name, w.nodes[old].name}] != nil {
-			w.link(w.nodes[old], p, true)
-			w.snap(w.nodes[old], p)
-		}
+	if n := w.sum(live) - added; n < 1000 {
+		t.Errorf("%d updates came over links, want at least 1000", n)
 	}
-	w.pass(3 * time.Second)
-	var first, later time.Duration
-	var twice uint64
-	for _, n := range w.nodes[old:] {
-		took, again := write(n, "late")
-		first += took
-		twice += again
+	if n := w.sum(others) - more; n > 0 {
+		t.Errorf("rounds delivered %d updates and open holes, want 0", n)
 	}
-	for _, n := range w.nodes[old:] {
-		took, _ := write(n, "later")
-		later += took
-	}
-	first, later, twice = first/(nodes-old), later/(nodes-old), twice/(nodes-old)
-	t.Logf("first updates of new writers take %v with %d duplicates (%d when flooding); later updates take %v", first, twice, flood, later)
-	if twice > flood/2 || first > later*5/4 {
-		t.Error("want at most half the duplicates of flooding, and at most 25% more time than later updates")
-	}
+	w.converge(time.Second)
 }
 
-// Unwanted links can close at any time, while most writers are silent. Their trees heal at once, so
-// a new writer that follows them reaches all nodes without a round.
-func TestTreesFindOtherWays(t *testing.T) {
+// If a link silently loses a writer's last update, rounds deliver it once the writer has gone
+// quiet.
+func TestRoundsBringWhatStreamsLose(t *testing.T) {
 	t.Parallel()
-	const nodes, rounds = 60, 5
-	w := linked(t, 1, nodes, lazy)
-	w.lax = true // for speed
-	w.faults.delay = 5 * time.Millisecond
-	write := func(n *node, key string) {
-		t.Helper()
-		w.mustWrite(n, "s", key, "v")
-		w.pass(100 * time.Millisecond)
-		if !w.equal() {
-			t.Errorf("key %s has not reached all nodes", key)
-			w.pass(10 * time.Second)
-		}
+	const interval = 50 * time.Millisecond
+	w := linked(t, 1, 3, engine.Config{Interval: interval})
+	w.faults.delay = 2 * time.Millisecond
+	a, b := w.nodes[0], w.nodes[1]
+	w.overwrite(100 * time.Millisecond)
+	x := w.lanes[[2]string{a.name, b.name}]
+	w.mustWrite(a, "s", "last", "v")
+	x.life++ // silently lose the message in flight
+	x.busy = true
+	w.pass(10 * time.Millisecond)
+	if w.equal() {
+		t.Fatal("the link delivered the message that should have been lost")
 	}
-	byExchange := func(s engine.Stats) uint64 { return s.UpdatesApplied - s.LiveApplied }
-	for round := range rounds {
-		var more [][2]*node
-		for i, n := range w.nodes {
-			p := w.nodes[(i+7+round*10)%nodes]
-			if w.lanes[[2]string{n.name, p.name}] == nil {
-				more = append(more, [2]*node{n, p}, [2]*node{p, n})
-			}
-		}
-		for _, p := range more {
-			w.lanes[[2]string{p[0].name, p[1].name}] = &lane{from: p[0].name, to: p[1].name}
-			w.link(p[0], p[1], true)
-		}
-		w.pass(3 * time.Second)
-		for i, n := range w.nodes[:3] { // new writers follow the trees of the first two
-			write(n, fmt.Sprint("old", round, i))
-		}
-		for _, p := range more {
-			delete(w.lanes, [2]string{p[0].name, p[1].name})
-			w.link(p[0], p[1], false)
-		}
-		w.pass(3 * time.Second)
-		slow := w.sum(byExchange)
-		for i, n := range w.nodes[3+round*10:][:10] {
-			write(n, fmt.Sprint("new", round, i))
-		}
-		if n := w.sum(byExchange) - slow; n > 0 {
-			t.Errorf("%d updates arrived in exchanges, want 0", n)
-		}
-	}
-}
-
-// In a ring, each node has exactly one alternative path. When a link breaks, all nodes behind it
-// must switch, not only the nearest one.
-func TestRingFindsOtherWay(t *testing.T) {
-	t.Parallel()
-	const nodes = 9
-	w := newWorld(t, 1, nodes, engine.Config{Interval: time.Hour, MinInterval: time.Hour, Mesh: 2})
-	w.pass(10 * time.Second)
-	w.lanes = map[[2]string]*lane{}
-	link := func(a, b *node, up bool) {
-		for _, p := range [][2]*node{{a, b}, {b, a}} {
-			name := [2]string{p[0].name, p[1].name}
-			if delete(w.lanes, name); up {
-				w.lanes[name] = &lane{from: name[0], to: name[1]}
-			}
-		}
-		w.link(a, b, up)
-		w.link(b, a, up)
-	}
-	for i, n := range w.nodes {
-		link(n, w.nodes[(i+1)%nodes], true)
-	}
-	w.pass(10 * time.Second)
-	for i := range nodes {
-		a, b := w.nodes[i], w.nodes[(i+1)%nodes]
-		for _, cut := range []bool{false, true} {
-			if cut {
-				link(a, b, false)
-			}
-			before := w.sum(func(s engine.Stats) uint64 { return s.LiveApplied })
-			w.mustWrite(w.nodes[0], "s", fmt.Sprint(i, cut), "v")
-			w.pass(100 * time.Millisecond)
-			if got := w.sum(func(s engine.Stats) uint64 { return s.LiveApplied }) - before; got != nodes-1 || !w.equal() {
-				t.Errorf("link %d cut: %t: a write came over links to %d nodes, want %d", i, cut, got, nodes-1)
-			}
-		}
-		link(a, b, true)
-		w.pass(10 * time.Second)
+	w.pass(8 * interval)
+	if !w.equal() {
+		t.Error("rounds did not deliver the update that the link lost")
 	}
 }

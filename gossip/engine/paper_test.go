@@ -11,18 +11,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// This file has one test for each of the paper's claims about reconciliation.
-
-// ackFor delivers a SYN with the given digest to n and returns the ACK.
-func ask(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.DigestEntry) *engine.Message {
-	t.Helper()
-	out := give(t, w, n, syn(exchange, digest...))
-	if len(out.Send) != 1 {
-		t.Fatalf("sent %v, want one ACK", out.Send)
-	}
-	return out.Send[0].Message
-}
-
 func knows(n *node, version clock.Version) engine.DigestEntry {
 	return engine.DigestEntry{Entry: clock.Entry{Replica: n.e.Self(), Version: version}}
 }

@@ -5,41 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// connectOnly drops all messages in flight and cuts every connection except the one between a and
-// b.
-func (w *world) only(a, b *node) {
-	w.queue = nil
-	w.cut = func(from, to string) bool { return from != a.name && from != b.name || to != a.name && to != b.name }
-}
-
-// setPeerState reports the membership state of one node to some others.
-func (w *world) tell(of *node, state engine.PeerState, nodes ...*node) {
-	for _, n := range nodes {
-		n.e.SetPeer(w.clock(n), of.name, state)
-	}
-}
-
-// valueOf returns the value of a key, or "" if there is none.
-func (n *node) valueOf(key string) string {
-	if u := n.models["s"].byKey[key]; u != nil {
-		return string(u.Value)
-	}
-	return ""
-}
-
-// wantEverywhere checks that all running nodes are clean and have the given value for key.
-func (w *world) wantEverywhere(key, want string) {
-	w.t.Helper()
-	for _, n := range w.nodes {
-		if got := n.valueOf(key); n.up && (got != want || !n.e.Clean()) {
-			w.t.Errorf("%s: %s is %q, clean %t; want %q, and clean", n.name, key, got, n.e.Clean(), want)
-		}
-	}
-}
 
 // newCollectedWorld returns a world that has collected a tombstone, so that the absence of an
 // update counts as evidence of a delete.
@@ -237,4 +206,71 @@ func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 		w.run(time.Minute)
 		w.wantEverywhere("k", want)
 	}
+}
+
+// Updates that a resync finds dead are removed only once the node has reached the peer's vector.
+// Until then, their successors may be missing (R9).
+func TestDeadWaitsForWhatThePeerKnew(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	w.mustWrite(n, "s", "first", "value")
+	w.mustWrite(n, "s", "second", "value")
+	self, other := n.e.Self(), clock.Replica{Node: "other", Epoch: 1}
+	n.e.FindDead([]engine.DigestEntry{known(other, 2)}, clock.Dot{Replica: self, Version: 1})
+	for v, want := range []clock.Version{1, 1, 2} { // the first retained version
+		if v > 0 {
+			u := updateOf(other, clock.Version(v), "k")
+			w.all[clock.Dot{Replica: other, Version: clock.Version(v)}] = u
+			m := fin(7, batch(other, u))
+			m.From = other
+			give(t, w, n, m)
+		}
+		if got := n.e.Retained(self); len(got) != 3-int(want) || got[0].Version != want {
+			t.Errorf("at version %d of the other replica: %d updates are retained, want those from version %d on", v, len(got), want)
+		}
+	}
+}
+
+// Without collection, an update that a clean peer lacks must have been lost there. The node that
+// resyncs with that peer keeps its copy, and the peer gets one.
+func TestAbsenceSaysNothingWithoutCollect(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, engine.Config{})
+	w.lax = true // a node loses updates on purpose
+	p, x := w.nodes[0], w.nodes[1]
+	w.cut = func(string, string) bool { return true }
+	w.mustWrite(p, "s", "j", "value")
+	w.mustWrite(p, "s", "k", "value")
+	last := p.e.Retained(p.e.Self())[1]
+	soiled(t, w, x, p.e.Self(), last)
+	p.e.Lose(last.Dot)
+	w.cut, w.queue = nil, nil
+	w.until(time.Minute, "x is clean", x.e.Clean)
+	w.run(5 * time.Second)
+	for _, n := range w.nodes {
+		if m := n.models["s"].byKey; m["j"] == nil || m["k"] == nil {
+			t.Errorf("%s shows %v, want both keys", n.name, m)
+		}
+	}
+}
+
+// A node that may retain deleted values normally waits for a peer to resync with. A node without
+// peers becomes clean by itself and continues to collect.
+func TestAloneNobodyIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, collecting)
+	n := w.nodes[0]
+	w.mustWrite(n, "s", "deleted", "value")
+	w.mustWrite(n, "s", "kept", "value")
+	w.mustWrite(n, "s", "deleted", "")
+	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
+	w.relay(n)
+	w.attach(n) // its updates may be dead, as far as it can tell
+	if n.e.Clean() {
+		t.Fatal("the node is clean after attaching a space with collected tombstones, want dirty")
+	}
+	w.until(time.Minute, "the node is clean", n.e.Clean)
+	w.mustWrite(n, "s", "kept", "")
+	w.until(time.Minute, "the other tombstone is collected", func() bool { return w.tombstones() == 0 })
 }

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,24 +27,6 @@ func damaged(t *testing.T, keys int, cfg engine.Config) *world {
 	w.converge(time.Minute)
 	w.run(time.Second)
 	return w
-}
-
-// waitHealed runs until the first three nodes have equal hashes, and then checks all nodes.
-func (w *world) healed() {
-	w.t.Helper()
-	hash := func(n *node) string { return fmt.Sprint(n.e.Spaces()) }
-	for end := w.now.Add(5 * time.Minute); hash(w.nodes[0]) != hash(w.nodes[1]) || hash(w.nodes[0]) != hash(w.nodes[2]); {
-		if w.now.After(end) {
-			w.t.Fatalf("spaces still differ: %v, %v, %v", hash(w.nodes[0]), hash(w.nodes[1]), hash(w.nodes[2]))
-		}
-		w.step()
-	}
-	for _, n := range w.nodes {
-		if err := n.e.Check(); err != nil {
-			w.t.Fatal(err)
-		}
-		w.checkOracle(n, n.e.Vector())
-	}
 }
 
 // A node that lost most of its updates gets them back in chunks, and no other node loses any (R12).
@@ -308,5 +291,193 @@ func TestRelayVouchesForNobody(t *testing.T) {
 		if repairs != tt.want || n.e.Clean() {
 			t.Errorf("%s: %d repair messages, clean %t; want %d, dirty", what, repairs, n.e.Clean(), tt.want)
 		}
+	}
+}
+
+// A repair scans all retained updates, so it is rate limited. It is served at most once a second,
+// only after an exchange found equal vectors, and each message of hashes is answered once (R12).
+func TestRepairsAreRationed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	w.mustWrite(n, "s", "k", "v")
+	hashes := func(exchange uint64, number clock.Version) int {
+		m := message(engine.Repair, exchange)
+		m.Repair = &engine.RepairStep{
+			Phase: engine.RepairHashes, Space: "s", Range: engine.Range{Through: number},
+			Hashes: []engine.ReplicaHash{{Replica: n.e.Self(), Through: 1}},
+		}
+		return len(give(t, w, n, m).Send)
+	}
+	for _, exchange := range []uint64{0, 5} {
+		if got := hashes(exchange, 1); got != 0 {
+			t.Errorf("got %d answers in the unknown exchange %d, want 0", got, exchange)
+		}
+	}
+	give(t, w, n, syn(6, known(n.e.Self(), 1)))
+	for i, want := range []int{1, 0, 0} {
+		if got := hashes(6, 1); got != want {
+			t.Errorf("copy %d of the hashes: got %d answers, want %d", i+1, got, want)
+		}
+	}
+	w.now = w.now.Add(100 * time.Millisecond)
+	give(t, w, n, syn(7, known(n.e.Self(), 1)))
+	if got := hashes(7, 1); got != 0 {
+		t.Errorf("second repair within a second: got %d answers, want 0", got)
+	}
+	w.now = w.now.Add(2 * time.Second)
+	give(t, w, n, syn(8, known(n.e.Self(), 1)))
+	if got := hashes(8, 1); got != 1 {
+		t.Errorf("second repair after two seconds: got %d answers, want 1", got)
+	}
+}
+
+// A repair makes a node clean only after all updates have arrived, even if its messages are
+// duplicated and reordered (R12).
+func TestRepeatedRepairMessages(t *testing.T) {
+	t.Parallel()
+	cleaned := 0
+	for seed := range int64(10) {
+		w := newWorld(t, seed, 3, engine.Config{Budget: 1, MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512})
+		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
+		pair := func(one, other *node) {
+			w.cut = func(from, to string) bool {
+				return !(from == one.name && to == other.name || from == other.name && to == one.name)
+			}
+		}
+		value := strings.Repeat("v", 200)
+		for i := range 8 {
+			w.mustWrite(a, "s", fmt.Sprint("k", i), value)
+		}
+		w.mustWrite(a, "s", "j", "other")
+		for pair(a, b); a.e.Vector().Compare(b.e.Vector()) != clock.Equal; {
+			w.step()
+		}
+		for i := range 8 {
+			w.mustWrite(b, "s", fmt.Sprint("k", i), value+"2")
+		}
+		for pair(b, x); x.e.Vector().Len() == 0; {
+			w.step()
+		}
+		if x.e.Clean() || x.e.Vector().Compare(a.e.Vector()) != clock.Equal {
+			continue // x got b's updates first
+		}
+		w.crash(b)
+		w.queue, w.cut = nil, nil
+		w.announce()
+		w.faults = faults{duplicate: 0.5, delay: 30 * time.Millisecond}
+		w.converge(time.Minute) // checks I3 at the moment x becomes clean
+		if got := len(x.models["s"].byKey); got != 9 {
+			t.Errorf("seed %d: %d keys, want 9", seed, got)
+		}
+		cleaned++
+	}
+	if cleaned == 0 {
+		t.Error("no seed made x dirty")
+	}
+}
+
+// A dirty node becomes clean through a clean peer, even if it has an empty space that the peer
+// lacks (R12).
+func TestSpaceOfOneSideDoesNotKeepANodeDirty(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	a := w.nodes[0]
+	w.spaces = []string{"s", "only-here"}
+	x := w.add("x")
+	w.mustWrite(a, "s", "k", "first")
+	w.mustWrite(a, "s", "j", "other")
+	soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
+	w.announce()
+	w.until(20*time.Second, "x is clean", x.e.Clean)
+	if x.models["s"].byKey["k"] == nil {
+		t.Error("x is clean and lacks k")
+	}
+}
+
+// A node whose horizon includes lost updates becomes clean while other nodes write, provided that a
+// round trip occasionally passes without a write (R12).
+func TestDirtyNodeUnderWrites(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 3, engine.Config{})
+	a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.cut = func(from, to string) bool { return from == x.name || to == x.name }
+	w.mustWrite(a, "s", "k", "first")
+	w.mustWrite(a, "s", "j", "other")
+	w.until(time.Minute, "b has a's writes", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
+	soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
+	w.cut, w.queue = nil, nil
+	w.faults.delay = 20 * time.Millisecond
+	start := w.now
+	writes := 0
+	w.until(10*time.Second, "x is clean", func() bool {
+		if due := int(w.now.Sub(start) / (30 * time.Millisecond)); writes < due {
+			writes++
+			w.mustWrite([]*node{a, b}[writes%2], "s", fmt.Sprint("w", writes%5), fmt.Sprint(writes))
+		}
+		return x.e.Clean()
+	})
+	if x.models["s"].byKey["k"] == nil {
+		t.Error("x is clean and lacks k")
+	}
+}
+
+// While a repair message with a lost update is in flight, the key is deleted and its tombstone is
+// collected. The late update must be refused, because no tombstone is left to hide it.
+func TestRepairIsOvertakenByCollection(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, quickly)
+	w.lax = true // a node loses updates on purpose
+	x, y := w.nodes[0], w.nodes[1]
+	w.mustWrite(y, "s", "k", "value")
+	w.converge(time.Minute)
+	var late *delivery
+	w.spy = func(m *engine.Message, d *delivery) bool {
+		if late != nil || m.Kind != engine.Repair || len(m.Repair.Updates) == 0 {
+			return true
+		}
+		late = d
+		return false
+	}
+	x.e.Lose(y.models["s"].byKey["k"].Dot)
+	w.until(time.Minute, "a repair brings the update", func() bool { return late != nil })
+	w.mustWrite(y, "s", "k", "")
+	w.until(time.Second, "the delete is known and collected", func() bool {
+		return x.e.Vector().Version(y.e.Self()) == 2 && w.tombstones() == 0
+	})
+	w.deliver(*late)
+	w.run(5 * time.Second)
+	for _, n := range w.nodes {
+		if n.models["s"].byKey["k"] != nil {
+			t.Errorf("%s has the deleted key", n.name)
+		}
+	}
+}
+
+// A peer that is not clean offers a value whose tombstone this node has collected. The node refuses it.
+func TestDeletedValueIsRefused(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, quickly)
+	x, y := w.nodes[0], w.nodes[1]
+	w.mustWrite(y, "s", "k", "value")
+	deleted := y.models["s"].byKey["k"]
+	w.converge(time.Minute)
+	w.mustWrite(y, "s", "k", "")
+	w.until(time.Minute, "both have collected", func() bool {
+		return w.tombstones() == 0 && x.e.Vector().Covers(clock.Dot{Replica: deleted.Replica, Version: 2})
+	})
+	give(t, w, x, syn(6, known(deleted.Replica, deleted.Version)))
+	for _, step := range []engine.RepairStep{
+		{Phase: engine.RepairHashes, Hashes: []engine.ReplicaHash{{Replica: deleted.Replica, Through: deleted.Version, Hash: engine.Hash{Lo: 1}}}},
+		{Phase: engine.RepairUpdates, Updates: []*model.Update{deleted}},
+	} {
+		m := message(engine.Repair, 6)
+		m.Repair, step.Space = &step, "s"
+		if out := give(t, w, x, m); step.Phase == engine.RepairHashes && len(out.Send) == 0 {
+			t.Fatal("the node takes no part in the repair")
+		}
+	}
+	if u := x.models["s"].byKey["k"]; u != nil || !x.e.Clean() {
+		t.Errorf("the node shows %v, clean %t; want nothing, and clean", u, x.e.Clean())
 	}
 }

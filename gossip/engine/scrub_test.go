@@ -8,79 +8,8 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
-
-// enginePair is two engines that are each other's peers on a lossless network.
-type couple struct {
-	codec *wire.Codec
-	now   time.Time
-	step  time.Duration // time between rounds
-	nodes [2]bare
-	equal int // number of answers that found equal vectors
-
-	sent    int           // bytes
-	longest time.Duration // duration of the longest Tick or Step
-}
-
-func newCouple(t testing.TB) *couple {
-	c := &couple{codec: wire.New("bench"), now: time.UnixMilli(1_700_000_000_000), step: 10 * time.Second}
-	for i := range c.nodes {
-		c.nodes[i] = newBare(t, fmt.Sprint("n", i), c.codec)
-		c.nodes[i].SetPeer(c.now, fmt.Sprint("n", 1-i), engine.PeerAlive)
-	}
-	return c
-}
-
-// round starts a round on node i and delivers all resulting messages.
-func (c *couple) round(t testing.TB, i int) {
-	t.Helper()
-	c.now = c.now.Add(c.step)
-	at := func(i int) string { return fmt.Sprint("n", i) }
-	begin := time.Now()
-	queue := c.nodes[i].Tick(c.now).Send
-	c.longest = max(c.longest, time.Since(begin))
-	for ; len(queue) > 0; queue = queue[1:] {
-		encoded := c.codec.Encode(queue[0].Message)
-		c.sent += len(encoded)
-		m, err := c.codec.Decode(encoded)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m.SaysEqual() {
-			c.equal++
-		}
-		to := c.nodes[0]
-		if queue[0].To == at(1) {
-			to = c.nodes[1]
-		}
-		begin := time.Now()
-		out, err := to.Step(c.now, m)
-		c.longest = max(c.longest, time.Since(begin))
-		if err != nil {
-			t.Fatal(err)
-		}
-		queue = append(queue, out.Send...)
-	}
-}
-
-// same reports whether both nodes have the same vector and state.
-func (c *couple) same() bool {
-	a, b := c.nodes[0], c.nodes[1]
-	return a.Vector().Compare(b.Vector()) == clock.Equal && a.Spaces()[0] == b.Spaces()[0]
-}
-
-// converge runs rounds until both nodes have the same state, and fails the test after six.
-func (c *couple) agree(t testing.TB) {
-	t.Helper()
-	for i := 0; i < 6 && !c.same(); i++ {
-		c.round(t, i%2)
-	}
-	if a, b := c.nodes[0], c.nodes[1]; !c.same() {
-		t.Fatalf("vectors = %v and %v, spaces = %v and %v; want them equal", a.Vector(), b.Vector(), a.Spaces(), b.Spaces())
-	}
-}
 
 // In a store that one scrub covers completely, damage to an update or to the model is found and
 // counted in the next exchange with equal vectors, whichever node starts it. The first exchange
@@ -259,5 +188,24 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 		if damaged := n.e.Stats().Damaged; !cleaning && damaged != 1 {
 			t.Errorf("Damaged = %d, want 1", damaged)
 		}
+	}
+}
+
+// One scrub skips a bounded number of empty replicas, and a whole pass still reaches every update.
+func TestScrubAmongEmptyReplicas(t *testing.T) {
+	t.Parallel()
+	c := newPeerTable(t, 1000)
+	c.empty()
+	c.node.SetScrub(64, 1<<20)
+	for _, i := range []int{0, 65, 66, 500, 998} {
+		c.node.Flip(c.news(c.others[i], c.now, c.node))
+	}
+	c.node.Scrub()
+	first := c.node.Stats().Damaged
+	for range 1000 / 64 {
+		c.node.Scrub()
+	}
+	if all := c.node.Stats().Damaged; first == 5 || all != 5 {
+		t.Errorf("one scrub found %d of 5 damaged updates and a whole pass %d, want fewer than 5 and 5", first, all)
 	}
 }

@@ -28,15 +28,6 @@ func crowded(t *testing.T, replicas int, cfg engine.Config) *world {
 	return w
 }
 
-// drain delivers all messages in flight, and all messages that they cause.
-func (w *world) drain() {
-	for len(w.queue) > 0 {
-		d := w.queue[0]
-		w.queue = w.queue[1:]
-		w.deliver(d)
-	}
-}
-
 // injectUpdates gives n the update with the given version for each of the first replicas.
 func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) {
 	t.Helper()

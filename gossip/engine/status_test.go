@@ -82,25 +82,3 @@ func TestPending(t *testing.T) {
 		t.Errorf("Pending = %d after receiving all of q's updates, want at most 1", got)
 	}
 }
-
-// An early Tick does nothing. Hurry makes the next round due at once.
-func TestHurry(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, 1, 1, engine.Config{})
-	n := w.nodes[0]
-	w.run(20 * time.Second) // alone: rounds are rare
-	n.e.SetPeer(w.now, "p", engine.PeerFailed)
-	next := n.e.Next()
-	w.now = next.Add(-time.Millisecond)
-	if out := n.e.Tick(w.now); len(out.Send) > 0 || n.e.Next() != next {
-		t.Errorf("an early Tick sent %v and left Next = %v, want no messages and %v", out.Send, n.e.Next(), next)
-	}
-	w.now = next.Add(-time.Second)
-	n.e.Hurry(w.now)
-	if got := n.e.Next(); got != w.now {
-		t.Errorf("after Hurry the next round is in %v, want now", got.Sub(w.now))
-	}
-	if out := n.e.Tick(w.now); len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
-		t.Errorf("then Tick sent %v, want a SYN", out.Send)
-	}
-}

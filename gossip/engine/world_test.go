@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand"
@@ -150,15 +151,6 @@ func (w *world) announce() {
 	}
 }
 
-// draft returns a draft that sets key, or deletes it if value is empty.
-func draft(key, value string) model.Draft {
-	d := model.Draft{Key: []byte(key), Value: []byte(value)}
-	if value == "" {
-		d.Kind = model.Tombstone
-	}
-	return d
-}
-
 // write sets a key on n, or deletes it if value is empty.
 func (w *world) write(n *node, space, key, value string) error {
 	return w.issue(n, space, draft(key, value))
@@ -177,15 +169,6 @@ func (w *world) issue(n *node, space string, drafts ...model.Draft) error {
 	}
 	w.after(n, before, nil, out)
 	return nil
-}
-
-// drafts returns n drafts. Writing them in one call is faster, because the world checks only once.
-func drafts(n int, of func(i int) model.Draft) []model.Draft {
-	all := make([]model.Draft, n)
-	for i := range all {
-		all[i] = of(i)
-	}
-	return all
 }
 
 func (w *world) mustWrite(n *node, space, key, value string) {
@@ -399,4 +382,600 @@ func (w *world) converge(limit time.Duration) time.Duration {
 		w.checkAll()
 	}
 	return w.now.Sub(start)
+}
+
+// pipe is one direction of a link. It delivers messages in order, one at a time, and loses them if
+// it breaks.
+type lane struct {
+	from, to string
+	life     int
+	busy     bool
+	stuck    bool // the receiver does not read
+	passed   int  // number of messages that arrived
+}
+
+// connect creates the links that the nodes ask for.
+func (w *world) connect() {
+	w.lanes = map[[2]string]*lane{}
+	for _, n := range w.nodes {
+		for _, peer := range n.e.Neighbours() {
+			for _, p := range [][2]string{{n.name, peer}, {peer, n.name}} {
+				if w.lanes[p] == nil {
+					w.lanes[p] = &lane{from: p[0], to: p[1]}
+				}
+			}
+		}
+	}
+	for _, a := range w.nodes {
+		for _, b := range w.nodes {
+			if w.lanes[[2]string{a.name, b.name}] != nil {
+				w.link(a, b, true)
+			}
+		}
+	}
+}
+
+// link reports to n that its link to peer is up or down.
+func (w *world) link(n, peer *node, up bool) {
+	before := w.vector(n)
+	w.after(n, before, nil, n.e.SetLink(w.clock(n), peer.name, up))
+}
+
+// reconnect replaces the link between a and b with a new one. Messages in flight are lost.
+func (w *world) snap(a, b *node) {
+	for _, p := range [][2]*node{{a, b}, {b, a}} {
+		x := w.lanes[[2]string{p[0].name, p[1].name}]
+		x.life++
+		x.busy = false
+	}
+	w.link(a, b, true)
+	w.link(b, a, true)
+}
+
+// feed sends n's live updates over its idle links.
+func (w *world) feed(n *node) {
+	for more := w.lanes != nil; more; {
+		var ready []string
+		for _, p := range w.nodes {
+			if x := w.lanes[[2]string{n.name, p.name}]; x != nil && !x.busy {
+				ready = append(ready, p.name)
+			}
+		}
+		out := n.e.Feed(w.clock(n), ready)
+		for _, env := range out.Live {
+			b := w.codec.Encode(env.Message)
+			if limit := n.cfg.MaxStream; limit > 0 && len(b) > limit {
+				w.t.Fatalf("a live message from %s has %d bytes, limit %d (I11)", n.name, len(b), limit)
+			}
+			for _, to := range env.To {
+				x := w.lanes[[2]string{n.name, to}]
+				x.busy = true
+				d := delivery{to: to, bytes: b, lane: x, life: x.life, seq: w.seq}
+				d.at = w.now.Add(time.Duration(w.rng.Int63n(int64(w.faults.delay) + 1)))
+				w.seq++
+				w.queue = append(w.queue, d)
+			}
+		}
+		more = out.Fresh
+	}
+}
+
+// arrive reports whether a message on a link arrives now. If so, the link is fed again.
+func (w *world) arrive(d delivery) bool {
+	switch {
+	case d.lane.life != d.life:
+		return false
+	case d.lane.stuck:
+		d.at = d.at.Add(time.Second)
+		w.queue = append(w.queue, d)
+		return false
+	}
+	d.lane.busy = false
+	d.lane.passed++
+	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == d.lane.from && n.up }); i >= 0 {
+		w.feed(w.nodes[i])
+	}
+	return true
+}
+
+// advance runs the world for exactly d. Unlike run, it stops before the first event after that
+// time.
+func (w *world) pass(d time.Duration) {
+	for end := w.now.Add(d); ; w.step() {
+		next := end.Add(1)
+		for _, n := range w.nodes {
+			if n.up && n.due().Before(next) {
+				next = n.due()
+			}
+		}
+		for i := range w.queue {
+			if w.queue[i].at.Before(next) {
+				next = w.queue[i].at
+			}
+		}
+		if next.After(end) {
+			w.now = end
+			return
+		}
+	}
+}
+
+// checkLive checks that a live message did not raise n's horizon above its vector.
+func (w *world) checkLive(n *node, before clock.Vector) {
+	v := n.e.Vector()
+	for r, version := range n.e.Horizon().All() {
+		if version > v.Version(r) && version > before.Version(r) {
+			w.t.Fatalf("%s: a live message raised the horizon of %v to %d, above the vector's %d", n.name, r, version, v.Version(r))
+		}
+	}
+}
+
+// sum adds up a statistic over all nodes.
+func (w *world) sum(of func(engine.Stats) uint64) uint64 {
+	n := uint64(0)
+	for _, x := range w.nodes {
+		n += of(x.e.Stats())
+	}
+	return n
+}
+
+// until runs the world until the condition holds, and returns the elapsed time. It fails the test
+// after limit.
+func (w *world) until(limit time.Duration, what string, holds func() bool) time.Duration {
+	w.t.Helper()
+	start := w.now
+	for !holds() {
+		if w.now.Sub(start) > limit {
+			for _, n := range w.nodes {
+				w.t.Logf("%s up=%t clean=%t V=%v H=%v %+v", n.name, n.up, n.e.Clean(), n.e.Vector(), n.e.Horizon(), n.e.Stats())
+			}
+			w.t.Fatalf("timed out after %v waiting until %s", limit, what)
+		}
+		w.step()
+	}
+	return w.now.Sub(start)
+}
+
+// drain delivers all messages in flight, and all messages that they cause.
+func (w *world) drain() {
+	for len(w.queue) > 0 {
+		d := w.queue[0]
+		w.queue = w.queue[1:]
+		w.deliver(d)
+	}
+}
+
+// connectOnly drops all messages in flight and cuts every connection except the one between a and
+// b.
+func (w *world) only(a, b *node) {
+	w.queue = nil
+	w.cut = func(from, to string) bool { return from != a.name && from != b.name || to != a.name && to != b.name }
+}
+
+// setPeerState reports the membership state of one node to some others.
+func (w *world) tell(of *node, state engine.PeerState, nodes ...*node) {
+	for _, n := range nodes {
+		n.e.SetPeer(w.clock(n), of.name, state)
+	}
+}
+
+// markFailed makes lost and all other nodes consider each other failed.
+func (w *world) fail(lost *node) {
+	for _, n := range w.nodes {
+		if n != lost {
+			n.e.SetPeer(w.clock(n), lost.name, engine.PeerFailed)
+			lost.e.SetPeer(w.clock(lost), n.name, engine.PeerFailed)
+		}
+	}
+}
+
+// remove reports to all nodes that the named node was removed.
+func (w *world) remove(name string) {
+	for _, n := range w.nodes {
+		n.e.SetPeer(w.clock(n), name, engine.PeerRemoved)
+	}
+}
+
+// fill writes the given number of keys, rotating through the nodes.
+func (w *world) fill(keys int, value string) {
+	w.t.Helper()
+	for i := range keys {
+		w.mustWrite(w.nodes[i%len(w.nodes)], "s", fmt.Sprint("k", i), value)
+	}
+}
+
+// writeTTL writes a key with a TTL and returns the update.
+func (w *world) set(n *node, key string, ttl time.Duration) *model.Update {
+	w.t.Helper()
+	if err := w.issue(n, "s", model.Draft{Key: []byte(key), Value: []byte("v"), TTL: ttl}); err != nil {
+		w.t.Fatal(err)
+	}
+	return n.models["s"].byKey[key]
+}
+
+// detach detaches space "s" from n, which relays it from then on.
+func (w *world) relay(n *node) {
+	for _, u := range n.e.Detach("s") {
+		n.models["s"].Discard(u)
+	}
+	delete(n.models, "s")
+}
+
+// attach attaches space "s" to a node that has relayed it.
+func (w *world) attach(n *node) {
+	w.t.Helper()
+	n.models["s"] = newRegister()
+	if err := n.e.Attach("s", n.models["s"]); err != nil {
+		w.t.Fatal(err)
+	}
+	w.after(n, n.e.Vector(), nil, n.e.Expire(w.clock(n)))
+}
+
+// requestAcks starts to wait for copies of n's writes.
+func (w *world) inquire(n *node, copies engine.Copies) *engine.Inquiry {
+	before := w.vector(n)
+	q, out := n.e.Inquire(w.clock(n), copies)
+	w.after(n, before, nil, out)
+	return q
+}
+
+// load makes the writers overwrite each other's keys for the duration d, at the given interval. For
+// each watched node, it returns how often the node became clean and the longest time that it was
+// dirty.
+func (w *world) load(d, every time.Duration, writers, watched []*node) (times []int, longest []time.Duration) {
+	times, longest = make([]int, len(watched)), make([]time.Duration, len(watched))
+	since := make([]time.Time, len(watched))
+	look := func() {
+		for i, n := range watched {
+			switch clean := n.e.Clean(); {
+			case !clean && since[i].IsZero():
+				since[i] = w.now
+			case !clean:
+				longest[i] = max(longest[i], w.now.Sub(since[i]))
+			case !since[i].IsZero():
+				times[i]++
+				since[i] = time.Time{}
+			}
+		}
+	}
+	for end := w.now.Add(d); w.now.Before(end); {
+		n := writers[w.rng.Intn(len(writers))]
+		w.mustWrite(n, "s", fmt.Sprint("k", w.rng.Intn(20)), strings.Repeat("v", 1+w.rng.Intn(60)))
+		for next := w.now.Add(every); w.now.Before(next); look() {
+			w.step()
+		}
+	}
+	return times, longest
+}
+
+// tombstones counts the tombstones on all running nodes.
+func (w *world) tombstones() int {
+	n := 0
+	for _, m := range w.nodes {
+		for _, s := range m.e.Spaces() {
+			if m.up {
+				n += s.Tombstones
+			}
+		}
+	}
+	return n
+}
+
+// expired counts the expired updates that running nodes retain.
+func (w *world) expired() int {
+	n := 0
+	for _, m := range w.nodes {
+		if m.up {
+			n += m.status().Expired
+		}
+	}
+	return n
+}
+
+// status returns the status of the node's first space.
+func (n *node) status() engine.SpaceStatus { return n.e.Spaces()[0] }
+
+// valueOf returns the value of a key, or "" if there is none.
+func (n *node) valueOf(key string) string {
+	if u := n.models["s"].byKey[key]; u != nil {
+		return string(u.Value)
+	}
+	return ""
+}
+
+// wantEverywhere checks that all running nodes are clean and have the given value for key.
+func (w *world) wantEverywhere(key, want string) {
+	w.t.Helper()
+	for _, n := range w.nodes {
+		if got := n.valueOf(key); n.up && (got != want || !n.e.Clean()) {
+			w.t.Errorf("%s: %s is %q, clean %t; want %q, and clean", n.name, key, got, n.e.Clean(), want)
+		}
+	}
+}
+
+// newLinkedWorld returns a world of n idle nodes that are connected by links.
+func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
+	w := newWorld(t, seed, n, cfg)
+	w.connect()
+	w.pass(4 * max(cfg.Interval, time.Second)) // until rounds are rare
+	return w
+}
+
+// checkAllEvery is the number of events per node after which a world checks all nodes, including
+// unchanged ones.
+const checkAllEvery = 64
+
+// nodeSummary is the part of a node's state that reveals whether an event changed it.
+type looks struct {
+	clean  bool
+	spaces []engine.SpaceStatus
+}
+
+// cleanState holds the state hashes of a clean node.
+type state struct {
+	by     string
+	spaces map[string]engine.Hash // attached spaces only
+}
+
+// finishEvent sends the output of an event on n, and checks n.
+func (w *world) after(n *node, before clock.Vector, m *engine.Message, out engine.Output) {
+	w.send(n, out)
+	if out.Fresh {
+		w.feed(n)
+	}
+	if w.lax {
+		return
+	}
+	v := n.e.Vector()
+	o := v.Compare(before)
+	if o != clock.Equal && o != clock.After && !n.isExcused(before, v) {
+		w.t.Fatalf("%s: vector went from %v to %v (I1)", n.name, before, v)
+	}
+	if m != nil {
+		w.checkBatches(n, before, v, m)
+	}
+	now := looks{n.e.Clean(), n.e.Spaces()}
+	changed := o != clock.Equal || len(out.Changed) > 0 || now.clean != n.seen.clean || !slices.Equal(now.spaces, n.seen.spaces)
+	if n.seen = now; now.clean {
+		n.exact = v
+	}
+	if w.events++; w.events%(checkAllEvery*len(w.nodes)) == 0 {
+		w.checkAll()
+	} else if changed {
+		w.checkNode(n, v)
+	}
+}
+
+// fellByRetirement reports whether retirements explain every entry by which the vector fell: either
+// the replica was pruned, or its writes after its retirement were removed (R13).
+func (n *node) isExcused(before, now clock.Vector) bool {
+	for id, version := range before.All() {
+		gone := n.e.IsVanished(id) || slices.ContainsFunc(n.e.Retired(), func(t engine.Retirement) bool {
+			return t.Node == id.Node && t.Gone == id.Epoch && now.Version(id) >= t.Final
+		})
+		if now.Version(id) < version && !gone {
+			return false
+		}
+	}
+	return true
+}
+
+// checkAll checks all nodes against freshly computed oracles.
+func (w *world) checkAll() {
+	for _, n := range w.nodes {
+		n.oracle = oracle{}
+		w.checkNode(n, n.e.Vector())
+	}
+}
+
+// checkNode checks the invariants that must always hold for a node with vector v.
+func (w *world) checkNode(n *node, v clock.Vector) {
+	if err := n.e.Check(); err != nil {
+		w.t.Fatalf("%s: %v", n.name, err)
+	}
+	if n.e.Clean() {
+		w.givenUp = w.givenUp || n.e.Stats().GivenUp > 0
+		if !w.givenUp && !w.checkOracle(n, v) { // a successor may be lost permanently
+			w.checkAgreed(n, v)
+		}
+	}
+}
+
+// checkBatches checks that a batch accounts for every advance of the vector (I8).
+func (w *world) checkBatches(n *node, before, now clock.Vector, m *engine.Message) {
+	batches := m.Batches
+	if m.Digest.Parts > 1 { // the batches may have been in an earlier part
+		id := fmt.Sprintf("%p %v %v %d", n, m.From, m.Kind, m.Exchange) // the pointer identifies the incarnation
+		batches = append(w.parts[id], batches...)
+		w.parts[id] = batches
+	}
+	for r, version := range now.All() {
+		old := before.Version(r)
+		if r == n.e.Self() || version <= old {
+			continue
+		}
+		i := slices.IndexFunc(batches, func(b engine.Batch) bool {
+			return b.Replica == r && b.From <= old && old < b.Through
+		})
+		if i < 0 {
+			w.t.Fatalf("%s: %v went from %d to %d without a batch that starts there (I8)", n.name, r, old, version)
+		}
+		if b := batches[i]; b.Closed && clock.Version(len(b.Updates)) < b.Through-b.From {
+			w.closed++
+		}
+	}
+}
+
+// oracle computes the expected value of each key from all updates that a vector covers. It is
+// incremental, so a check costs only as much as the new updates.
+type oracle struct {
+	vector clock.Vector
+	value  map[string]map[string]*model.Update // by space and key
+}
+
+// follow advances the oracle to v.
+func (o *oracle) follow(w *world, v clock.Vector) {
+	if c := v.Compare(o.vector); o.value == nil || c != clock.After && c != clock.Equal {
+		o.vector, o.value = clock.Vector{}, map[string]map[string]*model.Update{}
+	}
+	fresh := 0
+	for r, version := range v.All() {
+		fresh += int(version - o.vector.Version(r))
+	}
+	if fresh > len(w.all) { // the vector covers versions that were never written
+		for d, u := range w.all {
+			if v.Covers(d) {
+				o.add(u)
+			}
+		}
+	} else if fresh > 0 {
+		for r, version := range v.All() {
+			for n := o.vector.Version(r) + 1; n <= version; n++ {
+				if u := w.all[clock.Dot{Replica: r, Version: n}]; u != nil {
+					o.add(u)
+				}
+			}
+		}
+	}
+	o.vector = v
+}
+
+// add applies an update.
+func (o *oracle) add(u *model.Update) {
+	s := o.value[u.Space]
+	if s == nil {
+		s = map[string]*model.Update{}
+		o.value[u.Space] = s
+	}
+	if old := s[string(u.Key)]; old == nil || (*register)(nil).Supersedes(u, old) {
+		s[string(u.Key)] = u
+	}
+}
+
+// recordUpdate adds u to the updates that were written, and resets the oracles that already covered
+// its dot.
+func (w *world) know(u *model.Update) {
+	w.all[u.Dot] = u
+	for _, n := range w.nodes {
+		if n.oracle.vector.Covers(u.Dot) {
+			n.oracle = oracle{}
+		}
+	}
+}
+
+// checkOracle compares a clean node's state with the oracle for its vector (I3). It reports whether
+// the node has a value that is older than a tombstone that it collected, in which case other nodes
+// may differ.
+func (w *world) checkOracle(n *node, v clock.Vector) (late bool) {
+	n.oracle.follow(w, v)
+	got, want := 0, 0
+	floors := n.e.Floors()
+	for space, g := range n.models {
+		value := n.oracle.value[space]
+		for key, u := range value {
+			if !u.Collectable() || u.Version > floors.Version(u.Replica) || g.byKey[key] != nil {
+				want++
+			}
+		}
+		for key, u := range g.byKey {
+			got++
+			if o := value[key]; o == nil || o.Dot != u.Dot || string(o.Value) != string(u.Value) {
+				if o != nil && o.Collectable() && o.Version <= floors.Version(o.Replica) && !w.deleted(u, v) {
+					late = true // its writer had not heard of the members (R11)
+					continue
+				}
+				w.t.Fatalf("%s is clean at %v and has %v for %s/%s, the oracle %v (I3) %+v; floors %v", n.name, v, u.Dot, space, key, o, n.e.Stats(), floors)
+			}
+		}
+	}
+	if got != want {
+		w.t.Fatalf("%s is clean at %v and has %d keys, the oracle %d (I3)", n.name, v, got, want)
+	}
+	return late
+}
+
+// checkAgreed compares a clean node's state hashes with those of every node that has ever been
+// clean with the same vector (I4).
+func (w *world) checkAgreed(n *node, v clock.Vector) {
+	id := make([]byte, 0, 32*v.Len())
+	for r, version := range v.All() {
+		id = append(append(id, r.Node...), 0)
+		id = binary.BigEndian.AppendUint64(id, r.Epoch)
+		id = binary.BigEndian.AppendUint64(id, uint64(version))
+	}
+	s, ok := w.agreed[string(id)]
+	if !ok {
+		s = state{n.name, map[string]engine.Hash{}}
+		w.agreed[string(id)] = s
+	}
+	for _, sp := range n.e.Spaces() {
+		if !sp.Attached {
+			continue
+		}
+		if h, ok := s.spaces[sp.Space]; ok && h != sp.Hash {
+			w.t.Fatalf("%s and %s are clean, know %v, and differ in %q (I4)", n.name, s.by, v, sp.Space)
+		}
+		s.spaces[sp.Space] = sp.Hash
+	}
+}
+
+// deleted reports whether v covers a delete whose writer had seen u. If so, u must never be visible
+// again (I7).
+func (w *world) deleted(u *model.Update, v clock.Vector) bool {
+	for d, saw := range w.saw { // iteration order does not affect the result
+		t := w.all[d]
+		if t.IsTombstone() && t.Space == u.Space && string(t.Key) == string(u.Key) && v.Covers(d) && saw.Covers(u.Dot) {
+			return true
+		}
+	}
+	return false
+}
+
+// replay delivers all past messages again, in random order, and checks that no replicated state
+// changes (I13).
+func (w *world) replay() {
+	w.t.Helper()
+	type state struct{ vector, hashes string }
+	look := func(n *node) state { // tombstones may be collected meanwhile
+		hashes := ""
+		for _, s := range n.e.Spaces() {
+			hashes += fmt.Sprint(s.Space, s.Attached, s.Updates-s.Tombstones, s.Hash)
+		}
+		return state{n.e.Vector().String(), hashes}
+	}
+	before := map[string]state{}
+	for _, n := range w.nodes {
+		before[n.name] = look(n)
+	}
+	w.rng.Shuffle(len(w.past), func(i, j int) { w.past[i], w.past[j] = w.past[j], w.past[i] })
+	w.faults.keep = false
+	for _, d := range w.past {
+		w.deliver(d)
+	}
+	for range len(w.queue) {
+		w.step()
+	}
+	for _, n := range w.nodes {
+		if got := look(n); got != before[n.name] {
+			w.t.Fatalf("%s: replayed messages changed %v to %v (I13)", n.name, before[n.name], got)
+		}
+	}
+}
+
+// waitHealed runs until the first three nodes have equal hashes, and then checks all nodes.
+func (w *world) healed() {
+	w.t.Helper()
+	hash := func(n *node) string { return fmt.Sprint(n.e.Spaces()) }
+	for end := w.now.Add(5 * time.Minute); hash(w.nodes[0]) != hash(w.nodes[1]) || hash(w.nodes[0]) != hash(w.nodes[2]); {
+		if w.now.After(end) {
+			w.t.Fatalf("spaces still differ: %v, %v, %v", hash(w.nodes[0]), hash(w.nodes[1]), hash(w.nodes[2]))
+		}
+		w.step()
+	}
+	for _, n := range w.nodes {
+		if err := n.e.Check(); err != nil {
+			w.t.Fatal(err)
+		}
+		w.checkOracle(n, n.e.Vector())
+	}
 }

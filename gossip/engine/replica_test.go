@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
@@ -53,5 +54,41 @@ func TestSuccessorsAreForgotten(t *testing.T) {
 	_, _, later := r.successor(1, 1)
 	if _, _, newer := r.successor(1, 2); atOnce || later || !newer {
 		t.Errorf("old successor known: %t, and after another replacement: %t; new successor known: %t; want false, false, true", atOnce, later, newer)
+	}
+}
+
+// The ring of replacements grows as needed and loses no entry until it reaches its maximum length,
+// which is smaller if there are many replicas.
+func TestReplacementsGrow(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ replicas, drops, length, known int }{
+		{1, 1, 1, 1},
+		{1, 2, 2, 2},
+		{1, 100, 128, 100},
+		{1, 1000, 256, 256},
+		{4096, 1000, 256, 256},
+		{4097, 1000, 128, 128},
+		{100_000, 1, 1, 1},
+		{100_000, 1000, 16, 16},
+	} {
+		t.Run(fmt.Sprint(tt.replicas, " replicas, ", tt.drops, " drops"), func(t *testing.T) {
+			r := &replica{version: clock.Version(tt.drops + 1)}
+			r.log.Insert(updates.Owned{Entry: updates.Entry{Update: &model.Update{Dot: clock.Dot{Version: r.version}}}}, updates.NewHasher(""))
+			for v := clock.Version(1); v < r.version; v++ {
+				r.replacedIn(0).add(v, r, r.version, tt.replicas)
+			}
+			known := 0
+			for v := clock.Version(1); v < r.version; v++ {
+				if by, next, ok := r.successor(0, v); ok {
+					known++
+					if by != r || next != r.version {
+						t.Fatalf("next of %d is %d, want %d", v, next, r.version)
+					}
+				}
+			}
+			if len(*r.replacedIn(0)) != tt.length || known != tt.known {
+				t.Errorf("length %d with %d known, want %d with %d", len(*r.replacedIn(0)), known, tt.length, tt.known)
+			}
+		})
 	}
 }

@@ -12,6 +12,40 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+// A write without drafts has no effect.
+func TestEmptyWrite(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	next := n.e.Next()
+	out, err := n.e.Write(w.now, "s", nil)
+	if err != nil || len(out.Send)+len(out.Changed) > 0 || n.e.Vector().Len() != 0 || n.e.Next() != next {
+		t.Errorf("empty Write = %v, output %+v, vector %v, next round moved by %v; want no effect", err, out, n.e.Vector(), n.e.Next().Sub(next))
+	}
+}
+
+// A write that is too large is rejected and does not block later writes (R2).
+func TestTooLarge(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 1000})
+	a, b := w.nodes[0], w.nodes[1]
+	err := w.write(a, "s", "k", strings.Repeat("x", 1001))
+	if !errors.Is(err, engine.ErrTooLarge) {
+		t.Fatalf("got %v, want ErrTooLarge", err)
+	}
+	if a.e.Vector().Len() != 0 {
+		t.Fatalf("vector = %v after a rejected write, want empty", a.e.Vector())
+	}
+	w.mustWrite(a, "s", "k", strings.Repeat("x", 800))
+	w.converge(10 * time.Second)
+	if u := b.models["s"].byKey["k"]; u == nil || len(u.Value) != 800 {
+		t.Fatalf("b has %v, want a value of 800 bytes", u)
+	}
+	if err := w.write(a, "nowhere", "k", "v"); !errors.Is(err, engine.ErrNotAttached) {
+		t.Fatalf("got %v, want ErrNotAttached", err)
+	}
+}
+
 // joinedDrafts returns drafts that form one atomic group.
 func together(keys int, value string) []model.Draft {
 	all := make([]model.Draft, keys)

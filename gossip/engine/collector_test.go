@@ -10,30 +10,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
-// collecting is a configuration that collects tombstones within seconds.
-var collecting = engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second}
-
-// tombstones counts the tombstones on all running nodes.
-func (w *world) tombstones() int {
-	n := 0
-	for _, m := range w.nodes {
-		for _, s := range m.e.Spaces() {
-			if m.up {
-				n += s.Tombstones
-			}
-		}
-	}
-	return n
-}
-
-// fill writes the given number of keys, rotating through the nodes.
-func (w *world) fill(keys int, value string) {
-	w.t.Helper()
-	for i := range keys {
-		w.mustWrite(w.nodes[i%len(w.nodes)], "s", fmt.Sprint("k", i), value)
-	}
-}
-
 // Once writes stop, tombstones are collected within three report intervals plus the time to
 // converge. After that, no more reports are written (R6–R8).
 func TestTombstonesAreCollected(t *testing.T) {

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -95,5 +96,46 @@ func TestHurriedRoundsTurnToTwo(t *testing.T) {
 	}
 	if longest > 25*time.Millisecond {
 		t.Errorf("convergence took up to %v, want at most 25ms", longest)
+	}
+}
+
+// Until a node has caught up with a peer passed to Meet, every round contacts that peer in addition
+// to the scheduled one.
+func TestRoundsPursueWhomOneHasMet(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	e := w.nodes[0].e
+	for i := range 20 {
+		e.SetPeer(w.now, fmt.Sprint("member", i), engine.PeerAlive)
+	}
+	e.SetGuest(w.now, "guest", true)
+	e.Meet(w.now, "guest") // the exchange gets no answer
+	for i := range 5 {
+		w.now = w.now.Add(time.Minute)
+		if !slices.ContainsFunc(e.Tick(w.now).Send, func(to engine.Envelope) bool { return to.To == "guest" }) {
+			t.Errorf("round %d did not contact the stream peer", i+1)
+		}
+	}
+}
+
+// An early Tick does nothing. Hurry makes the next round due at once.
+func TestHurry(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, 1, engine.Config{})
+	n := w.nodes[0]
+	w.run(20 * time.Second) // alone: rounds are rare
+	n.e.SetPeer(w.now, "p", engine.PeerFailed)
+	next := n.e.Next()
+	w.now = next.Add(-time.Millisecond)
+	if out := n.e.Tick(w.now); len(out.Send) > 0 || n.e.Next() != next {
+		t.Errorf("an early Tick sent %v and left Next = %v, want no messages and %v", out.Send, n.e.Next(), next)
+	}
+	w.now = next.Add(-time.Second)
+	n.e.Hurry(w.now)
+	if got := n.e.Next(); got != w.now {
+		t.Errorf("after Hurry the next round is in %v, want now", got.Sub(w.now))
+	}
+	if out := n.e.Tick(w.now); len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Syn {
+		t.Errorf("then Tick sent %v, want a SYN", out.Send)
 	}
 }

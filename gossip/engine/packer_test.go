@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,137 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
+
+// For any budget, an ACK carries as many updates as fit, in the configured order, and stays within
+// the size limit (I11).
+func TestBudgetIsFilled(t *testing.T) {
+	t.Parallel()
+	const limit = 4000
+	w := newWorld(t, 11, 1, engine.Config{Order: engine.Span, MaxUpdate: 400, MaxStream: limit})
+	n := w.nodes[0]
+	var first []*model.Update // in the expected order
+	for r := range 6 {        // each has a different number of versions, to avoid ties
+		id := clock.Replica{Node: fmt.Sprint("writer", r), Epoch: 1}
+		var us []*model.Update
+		for v := range clock.Version(10 * (r + 1)) {
+			u := updateOf(id, v+1, fmt.Sprintf("%d-%d", r, int(v)%(7+r))) // some are overwritten
+			u.Value = make([]byte, v*37%150)
+			us = append(us, u)
+		}
+		give(t, w, n, message(engine.Push, 1, batch(id, us...)))
+		first = append(n.e.Retained(id), first...)
+	}
+	for budget := 1; budget < limit+200; budget += 1 + budget/50 {
+		ask := syn(uint64(budget))
+		ask.Credit = uint32(budget)
+		out := give(t, w, n, ask)
+		if len(out.Send) != 1 {
+			t.Fatalf("budget %d: sent %v, want one ACK", budget, out.Send)
+		}
+		ack := out.Send[0].Message
+		size := len(w.codec.Encode(ack))
+		if size > limit || !out.Send[0].Stream && size > 1400 {
+			t.Fatalf("budget %d: ACK of %d bytes (stream %t) exceeds its limit (I11)", budget, size, out.Send[0].Stream)
+		}
+		var got []*model.Update
+		for _, b := range ack.Batches {
+			got = append(got, b.Updates...)
+		}
+		if !slices.Equal(got, first[:len(got)]) {
+			t.Fatalf("budget %d: the %d updates are not a prefix of the expected order", budget, len(got))
+		}
+		empty := *ack
+		empty.Batches = nil
+		used, room := size-w.codec.Size(&empty), min(budget, limit-w.codec.Size(&empty))
+		if len(got) > 1 && used > room {
+			t.Fatalf("budget %d: batches take %d bytes, want at most %d", budget, used, room)
+		}
+		const header = 40 // size of another batch's header
+		if len(got) < len(first) && used+w.codec.UpdateSize(first[len(got)])+header <= room {
+			t.Fatalf("budget %d: batches take only %d bytes, although the next update of %d bytes fits", budget, used, w.codec.UpdateSize(first[len(got)]))
+		}
+	}
+}
+
+// Updates that are more than MaxSpan versions apart are sent in two batches, in a snapshot too.
+func TestVersionsFarApart(t *testing.T) {
+	t.Parallel()
+	for _, cleaning := range []bool{false, true} {
+		w := newWorld(t, 1, 1, engine.Config{})
+		n := w.nodes[0]
+		const far = engine.MaxSpan + 5
+		near, last := update(1, "j"), update(far, "k")
+		give(t, w, n, syn(1, known(writer, far)))
+		give(t, w, n, fin(1,
+			engine.Batch{Replica: writer, Through: engine.MaxSpan, Updates: []*model.Update{near}},
+			engine.Batch{Replica: writer, From: engine.MaxSpan, Through: far, Updates: []*model.Update{last}}))
+		for i, want := range []struct {
+			from, through clock.Version
+			update        *model.Update
+		}{{0, engine.MaxSpan, near}, {engine.MaxSpan, far, last}} {
+			asked := syn(uint64(2+i), known(writer, want.from))
+			asked.Cleaning = cleaning
+			ack := give(t, w, n, asked).Send[0].Message
+			if len(ack.Batches) != 1 || ack.Cleaning != cleaning {
+				t.Fatalf("the ACK has batches %+v, cleaning %t, want one, %t", ack.Batches, ack.Cleaning, cleaning)
+			}
+			w.codec.Encode(ack) // panics if the batch spans too much
+			b := ack.Batches[0]
+			if b.From != want.from || b.Through != want.through || len(b.Updates) != 1 || b.Updates[0].Dot != want.update.Dot {
+				t.Errorf("%+v, want (%d, %d] with %v", b, want.from, want.through, want.update.Dot)
+			}
+		}
+	}
+}
+
+// The largest update fits in the smallest stream message, and does not block other replicas.
+func TestLargestUpdateFits(t *testing.T) {
+	t.Parallel()
+	cfg := engine.Config{MaxUpdate: 1000, MaxStream: 1512, MaxDatagram: 512, Budget: 1}
+	w := newWorld(t, 5, 8, cfg)
+	size := 1000
+	for size > 0 && w.write(w.nodes[0], "s", "large", strings.Repeat("x", size)) != nil {
+		size--
+	}
+	for _, n := range w.nodes {
+		w.mustWrite(n, "s", n.name, "small")
+	}
+	w.converge(time.Minute)
+	if size < 850 {
+		t.Errorf("the largest value in an update of 1000 bytes has %d bytes, want at least 850", size)
+	}
+}
+
+// No message exceeds MaxStream, not even a PULL for a hundred replicas or an ACK with the hashes of
+// forty spaces. The world checks this (I11).
+func TestSmallMessages(t *testing.T) {
+	t.Parallel()
+	cfg := engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}
+	pulls := newWorld(t, 1, 2, cfg)
+	for i := range 100 {
+		r := clock.Replica{Node: fmt.Sprintf("replica-number-%04d", i), Epoch: 1_700_000_000_000}
+		b := batch(r, updateOf(r, 1, fmt.Sprint("k", i)), updateOf(r, 2, fmt.Sprint("j", i)))
+		for _, u := range b.Updates {
+			pulls.know(u)
+		}
+		give(t, pulls, pulls.nodes[0], message(engine.Push, 1, b))
+	}
+	pulls.converge(time.Minute)
+
+	same := newWorld(t, 1, 0, cfg)
+	same.spaces = nil
+	for i := range 40 {
+		same.spaces = append(same.spaces, fmt.Sprintf("a-space-with-a-name-%d", i))
+	}
+	a := same.add("a")
+	same.add("b")
+	same.announce()
+	for _, s := range same.spaces {
+		same.mustWrite(a, s, "k", "v")
+	}
+	same.converge(time.Minute)
+	same.run(10 * time.Second)
+}
 
 // overloadStaleness runs nodes that gossip once a second, with a budget of a tenth of the bytes
 // written per second. The first node writes 100 updates a second, and the others one each. Each

@@ -34,40 +34,6 @@ func overloaded(t testing.TB, seed int64, n, thin int, cfg engine.Config) *world
 	return w
 }
 
-var (
-	slow = engine.Config{MinInterval: 250 * time.Millisecond, Interval: 500 * time.Millisecond}
-	tiny = engine.Config{MaxUpdate: 300, MaxStream: 812, MaxDatagram: 512}
-)
-
-// load makes the writers overwrite each other's keys for the duration d, at the given interval. For
-// each watched node, it returns how often the node became clean and the longest time that it was
-// dirty.
-func (w *world) load(d, every time.Duration, writers, watched []*node) (times []int, longest []time.Duration) {
-	times, longest = make([]int, len(watched)), make([]time.Duration, len(watched))
-	since := make([]time.Time, len(watched))
-	look := func() {
-		for i, n := range watched {
-			switch clean := n.e.Clean(); {
-			case !clean && since[i].IsZero():
-				since[i] = w.now
-			case !clean:
-				longest[i] = max(longest[i], w.now.Sub(since[i]))
-			case !since[i].IsZero():
-				times[i]++
-				since[i] = time.Time{}
-			}
-		}
-	}
-	for end := w.now.Add(d); w.now.Before(end); {
-		n := writers[w.rng.Intn(len(writers))]
-		w.mustWrite(n, "s", fmt.Sprint("k", w.rng.Intn(20)), strings.Repeat("v", 1+w.rng.Intn(60)))
-		for next := w.now.Add(every); w.now.Before(next); look() {
-			w.step()
-		}
-	}
-	return times, longest
-}
-
 // countSnapshots returns a counter of the snapshots that are served from now on.
 func (w *world) countSnapshots() *int {
 	served := new(int)
@@ -382,6 +348,51 @@ func TestSnapshotVouchesWhereThereIsRoom(t *testing.T) {
 		ack := out.Send[len(out.Send)-1].Message
 		if !ack.Cleaning || len(ack.Hashes) != tt.want || len(ack.Batches) != 1 {
 			t.Errorf("%d spaces: cleaning %t with %d hashes and the batches %+v, want %d hashes", tt.spaces, ack.Cleaning, len(ack.Hashes), ack.Batches, tt.want)
+		}
+	}
+}
+
+// One exchange transfers a snapshot of many replicas, without resending completed ones (R5).
+func TestSnapshotOfManyReplicas(t *testing.T) {
+	t.Parallel()
+	w, p, x := dirtyFor(t, 4*time.Second, 2, tiny)
+	for i := range 60 {
+		r := clock.Replica{Node: fmt.Sprintf("replica-%04d", i), Epoch: 1_700_000_000_000}
+		b := batch(r, updateOf(r, 1, fmt.Sprint("a", i)), updateOf(r, 2, fmt.Sprint("b", i)))
+		for _, u := range b.Updates {
+			w.know(u)
+		}
+		give(t, w, p, message(engine.Push, 1, b))
+	}
+	p.e.SetPeer(w.now, "x", engine.PeerRemoved)
+	x.e.SetPeer(w.now, "p", engine.PeerAlive)
+	w.until(10*time.Second, "x knows all", func() bool { return x.e.Vector().Compare(p.e.Vector()) == clock.Equal })
+	if s := x.e.Stats(); s.Exchanges.Started != 1 || s.UpdatesRedundant > 10 {
+		t.Errorf("got %d duplicate updates and exchanges %+v, want at most 10 in one exchange", s.UpdatesRedundant, s.Exchanges)
+	}
+}
+
+// A node whose horizon includes lost updates becomes clean within ten seconds, even if its peers
+// write so often that vectors are never equal (R5).
+func TestLostHorizonUnderConstantWrites(t *testing.T) {
+	t.Parallel()
+	for _, delay := range []time.Duration{20 * time.Millisecond, 100 * time.Millisecond} {
+		w := newWorld(t, 1, 3, engine.Config{})
+		w.lax = true
+		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.cut = func(from, to string) bool { return from == x.name || to == x.name }
+		w.mustWrite(a, "s", "k", "first")
+		w.mustWrite(a, "s", "j", "other")
+		w.until(time.Minute, "b has a's writes", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
+		soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
+		w.cut, w.queue = nil, nil
+		w.faults.delay = delay
+		for i := 0; i < 1000 && !x.e.Clean(); i++ {
+			w.mustWrite([]*node{a, b}[i%2], "s", fmt.Sprint("w", i%50), fmt.Sprint(i))
+			w.run(10 * time.Millisecond)
+		}
+		if !x.e.Clean() || x.models["s"].byKey["k"] == nil {
+			t.Errorf("delay %v: after 10s, x clean %t, peers clean %t and %t, x has k %t; want x clean with k", delay, x.e.Clean(), a.e.Clean(), b.e.Clean(), x.models["s"].byKey["k"] != nil)
 		}
 	}
 }

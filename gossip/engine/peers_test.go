@@ -1,0 +1,68 @@
+package engine
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"time"
+)
+
+// In a large cluster, each node keeps a peer and a replica for every other node, so both must stay
+// within their allocator size classes.
+func TestPeersAndReplicasAreSmall(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		kind reflect.Type
+		most uintptr
+	}{
+		{reflect.TypeFor[peer](), 208},
+		{reflect.TypeFor[replica](), 192},
+	} {
+		if tt.kind.Size() > tt.most {
+			t.Errorf("a %s has %d bytes, want %d at most", tt.kind.Name(), tt.kind.Size(), tt.most)
+		}
+	}
+}
+
+// Removing a stream peer removes all of its state.
+func TestGuestIsForgotten(t *testing.T) {
+	t.Parallel()
+	p := &peer{name: "a", state: PeerRemoved}
+	c := newPeerTable("b", func(_, _ string) uint64 { return 0 })
+	c.add(p)
+	c.setRole(p, streamPeer)
+	c.setGoal(p)
+	if c.remove(p); p.isStreamPeer() || p.stream.ptr != nil || len(c.streamPeers)+len(c.withGoal) > 0 {
+		t.Errorf("after removal, the peer is %+v and the table is %+v; want no stream state", p, c)
+	}
+}
+
+// A lazy value is allocated on the first edit, not on reads.
+func TestRare(t *testing.T) {
+	t.Parallel()
+	var r lazy[peerProblems]
+	if r.get().modelTypes["space"] != "" || r.ptr != nil {
+		t.Error("get allocated the value")
+	}
+	at := time.Unix(1, 0)
+	r.edit().failedAt = at
+	r.edit().gapRepairAt = at
+	if got := r.get(); got.failedAt != at || got.gapRepairAt != at {
+		t.Errorf("got %+v after two edits, want both applied", got)
+	}
+}
+
+// A peer may name any number of spaces, but the model types of at most MaxSpaces are kept.
+func TestTypesOfAPeerAreLimited(t *testing.T) {
+	t.Parallel()
+	e := &Engine{}
+	e.cfg.MaxSpaces = 100
+	p := &peer{}
+	var hashes []SpaceHash
+	for i := range 10_000 {
+		hashes = append(hashes, SpaceHash{Space: fmt.Sprint(i), Type: "map"})
+	}
+	if e.checkModelTypes(p, hashes); len(p.problems.get().modelTypes) != 100 {
+		t.Errorf("%d types are kept, want 100", len(p.problems.get().modelTypes))
+	}
+}
