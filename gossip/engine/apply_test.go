@@ -185,7 +185,7 @@ func TestDependenciesComeFirst(t *testing.T) {
 	w := newWorld(t, 1, 3, engine.Config{Budget: 4000})
 	w.lax = true // too many updates to check after every event
 	a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
-	w.cut = func(from, to string) bool { return from == x.name || to == x.name }
+	w.isolate(x)
 	w.mustWrite(b, "s", "referent", "1")
 	ref := clock.Dot{Replica: b.e.Self(), Version: 1}
 	w.until(time.Minute, "a knows the referent", func() bool { return a.e.Vector().Covers(ref) })

@@ -19,7 +19,7 @@ import (
 func BenchmarkPipeline(b *testing.B) {
 	const n = 100_000
 	codec := wire.New("bench")
-	now := time.UnixMilli(1_700_000_000_000)
+	now := startTime
 	from := newBare(b, "from", codec)
 	from.fill(b, now, n)
 	now = now.Add(time.Minute)
@@ -69,7 +69,7 @@ func BenchmarkPipeline(b *testing.B) {
 func BenchmarkWrite(b *testing.B) {
 	e := newBare(b, "n", wire.New("bench"))
 	b.ReportAllocs()
-	now := time.UnixMilli(1_700_000_000_000)
+	now := startTime
 	value := make([]byte, 100)
 	i := 0
 	for b.Loop() {
@@ -90,7 +90,7 @@ func BenchmarkHeapPerKey(b *testing.B) {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		e := newBare(b, "n", wire.New("bench"))
-		e.fill(b, time.UnixMilli(1_700_000_000_000), n)
+		e.fill(b, startTime, n)
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/n-120, "heap-B/key")
@@ -102,7 +102,7 @@ func BenchmarkHeapPerKey(b *testing.B) {
 // readers. ns/tombstone excludes the pauses between calls.
 func BenchmarkCollect(b *testing.B) {
 	const n = 1_000_000
-	now := time.UnixMilli(1_700_000_000_000)
+	now := startTime
 	var calls int
 	var took, longest time.Duration
 	for b.Loop() {
@@ -135,7 +135,7 @@ func BenchmarkScrub(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
 			e := newBare(b, "n", wire.New("bench"))
-			e.fill(b, time.UnixMilli(1_700_000_000_000), n)
+			e.fill(b, startTime, n)
 			b.ReportAllocs()
 			for b.Loop() {
 				e.Scrub()

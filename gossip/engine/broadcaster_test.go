@@ -78,7 +78,7 @@ func TestRoom(t *testing.T) {
 	a := w.nodes[0]
 	stick := func(peers ...*node) {
 		for _, p := range peers {
-			w.lanes[[2]string{a.name, p.name}].stuck = true
+			w.laneOf(a, p).stuck = true
 		}
 	}
 	if alone := newWorld(t, 1, 1, lazy).nodes[0].e.Room(); alone != math.MaxInt {
@@ -120,7 +120,7 @@ func TestUnsent(t *testing.T) {
 		t.Errorf("after much was sent: Unsent = %v for an old key and %v for a new one, want both false", unsent("k"), unsent("before"))
 	}
 	for i, p := range w.nodes[1:] {
-		w.lanes[[2]string{a.name, p.name}].stuck = i > 0
+		w.laneOf(a, p).stuck = i > 0
 	}
 	w.flood(a, 5, 300*time.Millisecond) // fills the two stalled windows
 	w.mustWrite(a, "s", "after", "v")

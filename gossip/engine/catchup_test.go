@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	catchUpWindow = 2000
-	catchUpKeys   = 240
+	catchUpWindow     = 2000
+	catchUpKeys       = 240
+	catchUpUpdateSize = 55 // approximate encoded size of an update
 )
 
 // newCatchUpWorld returns a world with servers that hold catchUpKeys keys and newcomers that hold
@@ -33,6 +34,13 @@ func newcomers(t *testing.T, servers, others int) (w *world, old, young []*node)
 		young = append(young, w.add(fmt.Sprint("young", i)))
 	}
 	return w, old, young
+}
+
+// catchUpPull returns a PULL that asks for a catch-up from the given digest.
+func catchUpPull(exchange uint64, credit uint32, entries ...engine.DigestEntry) *engine.Message {
+	m := message(engine.Pull, exchange)
+	m.CatchUp, m.Credit, m.Digest.Entries = true, credit, entries
+	return m
 }
 
 // batchBytes returns the encoded size of a message's batches.
@@ -61,7 +69,7 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 			exchanges[m.Exchange] = true
 		} else if m.Kind == engine.Pull { // earlier messages are no longer in flight
 			got := young[0].e.Stats().UpdatesApplied
-			under = int(old[0].e.Stats().UpdatesSent-got) * w.bytesPerUpdate()
+			under = int(old[0].e.Stats().UpdatesSent-got) * catchUpUpdateSize
 		}
 		return true
 	}
@@ -77,9 +85,6 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 		t.Errorf("got %d catch-ups, %d duplicate updates, and %d PULLs for %d PUSHes; want 1, at most 10, and at most one per PUSH", s.CatchUps, s.UpdatesRedundant, s.Pulls, pushes)
 	}
 }
-
-// bytesPerUpdate is the approximate encoded size of an update of newCatchUpWorld.
-func (w *world) bytesPerUpdate() int { return 55 }
 
 // CatchUp reports a newcomer's progress.
 func TestCatchUpProgress(t *testing.T) {
@@ -121,7 +126,7 @@ func TestCatchUpAfterALoss(t *testing.T) {
 			w.announce()
 			start := w.now
 			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
-			if s := young[0].e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/55 {
+			if s := young[0].e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/catchUpUpdateSize {
 				t.Errorf("got %d duplicate updates, want at most two windows", s.UpdatesRedundant)
 			}
 			if d := w.now.Sub(start); d > 3*time.Second {
@@ -159,7 +164,7 @@ func TestCatchUpServerDies(t *testing.T) {
 			if d, limit := w.now.Sub(start), 3*time.Second; d > limit || noticed && d > time.Second {
 				t.Errorf("the catch-up took %v, want at most %v, or 1s if the failure was noticed", d, limit)
 			}
-			if s := n.e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/55 {
+			if s := n.e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/catchUpUpdateSize {
 				t.Errorf("got %d duplicate updates, want at most two windows; %d had arrived when the server died", s.UpdatesRedundant, here)
 			}
 		})
@@ -216,11 +221,8 @@ func TestCatchUpIsFair(t *testing.T) {
 	}
 	done := map[string]time.Time{}
 	w.until(time.Minute, "all newcomers have caught up", func() bool {
-		least, upper := clock.Version(catchUpKeys), clock.Version(0)
 		for _, n := range young {
-			v := n.e.Vector().Version(w.nodes[0].e.Self())
-			least, upper = min(least, v), max(upper, v)
-			if v == catchUpKeys && done[n.name].IsZero() {
+			if w.knowAll(n) && done[n.name].IsZero() {
 				done[n.name] = w.now
 			}
 		}
@@ -246,9 +248,7 @@ func TestCatchUpHoldsTheLockForOneMessage(t *testing.T) {
 	w, old, _ := newcomers(t, 1, 0)
 	n := old[0]
 	give(t, w, n, syn(1))
-	pull := message(engine.Pull, 1)
-	pull.CatchUp, pull.Credit = true, 1<<30
-	pull.Digest.Entries = []engine.DigestEntry{known(n.e.Self(), 0)}
+	pull := catchUpPull(1, 1<<30, known(n.e.Self(), 0))
 	out := give(t, w, n, pull)
 	sent := 0
 	for len(out.Send) > 0 {
@@ -303,8 +303,7 @@ func TestCatchUpGivesWay(t *testing.T) {
 			}
 			c.before(t, w)
 			give(t, w, n, syn(8))
-			pull := message(engine.Pull, 8)
-			pull.CatchUp, pull.Credit, pull.Digest.Entries = true, 1<<20, []engine.DigestEntry{known(n.e.Self(), 0)}
+			pull := catchUpPull(8, 1<<20, known(n.e.Self(), 0))
 			var got []int
 			begun := w.now
 			for out, more := give(t, w, n, pull), true; more; out = n.e.Tick(w.now) {
@@ -351,8 +350,7 @@ func TestCatchUpOfSmallUpdates(t *testing.T) {
 	}
 	w.mustIssue(n, "s", drafts...)
 	give(t, w, n, syn(8))
-	pull := message(engine.Pull, 8)
-	pull.CatchUp, pull.Credit, pull.Digest.Entries = true, 1<<20, []engine.DigestEntry{known(n.e.Self(), 0)}
+	pull := catchUpPull(8, 1<<20, known(n.e.Self(), 0))
 	out := give(t, w, n, pull)
 	for range 10 {
 		out.Send = append(out.Send, n.e.Tick(w.now).Send...)
@@ -380,8 +378,7 @@ func TestCatchUpReusesMessages(t *testing.T) {
 	}
 	w.mustIssue(n, "s", drafts...)
 	give(t, w, n, syn(8))
-	pull := message(engine.Pull, 8)
-	pull.CatchUp, pull.Credit, pull.Digest.Entries = true, 1<<20, []engine.DigestEntry{known(n.e.Self(), 0)}
+	pull := catchUpPull(8, 1<<20, known(n.e.Self(), 0))
 	slices, next := map[**model.Update]bool{}, clock.Version(1)
 	for out := give(t, w, n, pull); len(out.Send) > 0; out = n.e.Tick(w.now) {
 		m := out.Send[0].Message
@@ -405,9 +402,7 @@ func TestCatchUpNonsense(t *testing.T) {
 	w, old, _ := newcomers(t, 1, 0)
 	n := old[0]
 	pull := func(exchange uint64, credit uint32, entries ...engine.DigestEntry) engine.Output {
-		m := message(engine.Pull, exchange)
-		m.CatchUp, m.Credit, m.Digest.Entries = true, credit, entries
-		return give(t, w, n, m)
+		return give(t, w, n, catchUpPull(exchange, credit, entries...))
 	}
 	all := known(n.e.Self(), 0)
 	// A PULL of an unknown exchange is told that the catch-up is over.

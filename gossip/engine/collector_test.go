@@ -26,15 +26,9 @@ func TestTombstonesAreCollected(t *testing.T) {
 	gone := w.until(limit, "no tombstone is left", func() bool { return w.tombstones() == 0 })
 	t.Logf("converged after %v, collected %v later", took, gone)
 	w.run(5 * time.Second) // the last reports
-	reports := func() (n uint64) {
-		for _, m := range w.nodes {
-			n += m.e.Stats().Reports
-		}
-		return n
-	}
-	before := reports()
+	before := w.reports()
 	w.run(time.Minute)
-	if got := reports(); got != before {
+	if got := w.reports(); got != before {
 		t.Errorf("got %d reports without any tombstone, want 0", got-before)
 	}
 }
@@ -47,13 +41,8 @@ func TestReturnAfterCollection(t *testing.T) {
 	w.fill(20, "value")
 	w.converge(time.Minute)
 	away := w.nodes[4]
-	w.cut = func(from, to string) bool { return from == away.name || to == away.name }
-	for _, n := range w.nodes {
-		if n != away {
-			n.e.SetPeer(w.clock(n), away.name, engine.PeerFailed)
-			away.e.SetPeer(w.clock(away), n.name, engine.PeerFailed)
-		}
-	}
+	w.isolate(away)
+	w.fail(away)
 	w.mustWrite(away, "s", "unpublished", "value")
 	for i := range 20 {
 		w.mustWrite(w.nodes[i%4], "s", fmt.Sprint("k", i), "")
@@ -110,7 +99,7 @@ func TestJoiningNodeWaits(t *testing.T) {
 	w := newWorld(t, 1, 2, collecting)
 	w.cfg.Joining = true
 	late, alone := w.add("late"), w.add("zalone")
-	w.cut = func(from, to string) bool { return from == alone.name || to == alone.name }
+	w.isolate(alone)
 	for _, n := range []*node{late, alone} {
 		if err := w.write(n, "s", "k", "v"); !errors.Is(err, engine.ErrJoining) {
 			t.Errorf("%s: Write before admission = %v, want ErrJoining", n.name, err)

@@ -76,15 +76,14 @@ func TestConfirmLateAnswers(t *testing.T) {
 		}
 		return time.Millisecond
 	}
-	begun := func() uint64 { return w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) }
-	before := begun()
+	before := w.exchangesStarted()
 	for i := range 20 {
 		w.mustWrite(n, "s", fmt.Sprint("k", i), "v")
 		if took, ok := w.confirm(n, engine.Copies(3+i%2), time.Second); !ok || took > time.Duration(2+i%2*80)*time.Millisecond {
 			t.Errorf("write %d: confirmed %t after %v, want true within one round trip", i, ok, took)
 		}
 	}
-	if got := begun(); got != before {
+	if got := w.exchangesStarted(); got != before {
 		t.Errorf("got %d exchanges, want 0", got-before)
 	}
 }
@@ -259,7 +258,7 @@ func TestConfirmWhatIsIssuedAgain(t *testing.T) {
 	w.announce()
 	q := w.inquire(a, engine.All)
 	for !a.e.IsConfirmed(w.clock(a), q) {
-		if w.step(); w.now.Sub(time.UnixMilli(1_700_000_000_000)) > time.Minute {
+		if w.step(); w.now.Sub(startTime) > time.Minute {
 			t.Fatal("not confirmed")
 		}
 	}

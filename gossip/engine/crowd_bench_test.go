@@ -94,7 +94,7 @@ type peerTable struct {
 }
 
 func newPeerTable(b testing.TB, n int) *peerTable {
-	c := &peerTable{b: b, now: time.UnixMilli(1_700_000_000_000), rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
+	c := &peerTable{b: b, now: startTime, rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
 	c.node, c.twin = c.start("node", false), c.start("twin", true)
 	for i := range n - 1 {
 		id := clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: 1}

@@ -78,18 +78,13 @@ func TestTickBetweenParts(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	n.e.SetPeer(w.now, "other", engine.PeerFailed)
-	part := func(i uint16, entries ...engine.DigestEntry) *engine.Message {
-		m := syn(7, entries...)
-		m.Digest.Part, m.Digest.Parts = i, 2
-		return m
-	}
-	if out := give(t, w, n, part(0, known(writer, 1))); len(out.Send) != 0 {
+	if out := give(t, w, n, part(7, 0, 2, known(writer, 1))); len(out.Send) != 0 {
 		t.Fatalf("an incomplete digest was answered with %+v, want no answer", out.Send)
 	}
 	w.now = n.e.Next()
 	n.e.Tick(w.now)
 	w.now = w.now.Add(time.Millisecond)
-	if out := give(t, w, n, part(1)); len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Ack {
+	if out := give(t, w, n, part(7, 1, 2)); len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Ack {
 		t.Errorf("the whole digest was answered by %+v, want an ACK", out.Send)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // start with each other would be mistaken for one.
 func TestExchangesOfOneSeed(t *testing.T) {
 	t.Parallel()
-	now := time.UnixMilli(1_700_000_000_000)
+	now := startTime
 	first := func(self, peer string) uint64 {
 		e, err := engine.New(now, engine.Config{
 			Self: clock.Replica{Node: self, Epoch: 1}, Cluster: "c", Codec: wire.New("c"), Rand: rand.New(rand.NewSource(1)),
@@ -80,7 +80,7 @@ func TestRoundTripsLongerThanInterval(t *testing.T) {
 					w.mustWrite(x, "s", fmt.Sprint("j", i%100), "mine")
 				}
 				w.until(time.Minute, "both nodes are clean and converged", func() bool {
-					return a.e.Clean() && x.e.Clean() && a.e.Vector().Compare(x.e.Vector()) == clock.Equal
+					return a.e.Clean() && x.e.Clean() && sameVector(a, x)
 				})
 			})
 		}

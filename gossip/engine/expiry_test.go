@@ -108,19 +108,13 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 func TestExpiredUpdatesAreCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
-	reports := func() (n uint64) {
-		for _, m := range w.nodes {
-			n += m.e.Stats().Reports
-		}
-		return n
-	}
 	for i := range 20 {
 		w.set(w.nodes[i%5], fmt.Sprint("k", i), time.Minute)
 	}
 	far := w.set(w.nodes[0], "far", 24*time.Hour)
 	w.converge(10 * time.Second)
 	w.run(30 * time.Second)
-	if got := reports(); got != 0 {
+	if got := w.reports(); got != 0 {
 		t.Fatalf("got %d reports before any expiry, want 0", got)
 	}
 	w.run(31 * time.Second)
@@ -131,9 +125,9 @@ func TestExpiredUpdatesAreCollected(t *testing.T) {
 		}
 	}
 	w.run(5 * time.Second)
-	before := reports()
+	before := w.reports()
 	w.run(time.Minute)
-	if got := reports(); got != before {
+	if got := w.reports(); got != before {
 		t.Errorf("got %d reports with only an update that expires at %v, want 0", got-before, far.Expires)
 	}
 }
@@ -176,11 +170,8 @@ func TestReturnAfterExpiry(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k", "old")
 	w.converge(time.Minute)
 	away := w.nodes[4]
-	w.cut = func(from, to string) bool { return from == away.name || to == away.name }
-	for _, n := range w.nodes[:4] {
-		n.e.SetPeer(w.clock(n), away.name, engine.PeerFailed)
-		away.e.SetPeer(w.clock(away), n.name, engine.PeerFailed)
-	}
+	w.isolate(away)
+	w.fail(away)
 	w.set(w.nodes[0], "k", 5*time.Second)
 	w.run(25 * time.Second)
 	w.until(time.Minute, "the others have collected", func() bool { return w.expired() == 0 })

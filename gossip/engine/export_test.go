@@ -38,7 +38,7 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 }
 
 // RequireResync marks the engine as needing a resync.
-func (e *Engine) BecomeUnsure(time.Time) { e.state.requireResync() }
+func (e *Engine) BecomeUnsure() { e.state.requireResync() }
 
 // Flip corrupts the value of a retained update without updating any hash.
 func (e *Engine) Flip(d clock.Dot) {
@@ -117,15 +117,6 @@ func (e *Engine) SetScrub(updates, bytes int) {
 
 // Scrubbed returns the update that was verified last.
 func (e *Engine) Scrubbed() clock.Dot { return e.scrubber.last }
-
-// CorruptAt flips a bit of an update's value, and reports whether the update is retained.
-func (e *Engine) CorruptAt(d clock.Dot) bool {
-	en, ok := e.state.lookup(d.Replica).log.Get(d.Version)
-	if ok {
-		en.Update.Value[0] ^= 1
-	}
-	return ok
-}
 
 // Scrub verifies some of the retained updates, as an exchange that finds equal vectors does.
 func (e *Engine) Scrub() {

@@ -35,10 +35,17 @@ func randomSeeds(yield func(int64) bool) {
 	}
 }
 
-var (
-	slow = engine.Config{MinInterval: 250 * time.Millisecond, Interval: 500 * time.Millisecond}
-	tiny = engine.Config{MaxUpdate: 300, MaxStream: 812, MaxDatagram: 512}
-)
+// startTime is the time at which every virtual clock starts.
+var startTime = time.UnixMilli(1_700_000_000_000)
+
+// rareRounds is a configuration in which a node behind a slow link stays dirty.
+var slow = engine.Config{MinInterval: 250 * time.Millisecond, Interval: 500 * time.Millisecond}
+
+// tinyMessages is a configuration with the smallest valid size limits.
+var tiny = engine.Config{MaxUpdate: 300, MaxStream: 812, MaxDatagram: 512}
+
+// smallMessages is like tinyMessages, with a little room beside the largest update.
+var smallMessages = engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}
 
 // collecting is a configuration that collects tombstones within seconds.
 var collecting = engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second}
@@ -58,7 +65,7 @@ var writer = clock.Replica{Node: "writer", Epoch: 1}
 func update(version clock.Version, key string) *model.Update {
 	return &model.Update{
 		Dot:  clock.Dot{Replica: writer, Version: version},
-		Time: clock.TimestampOf(time.UnixMilli(1_700_000_000_000)) + clock.Timestamp(version), Space: "s",
+		Time: clock.TimestampOf(startTime) + clock.Timestamp(version), Space: "s",
 		Key: []byte(key), Value: []byte(fmt.Sprint("v", version)),
 	}
 }
@@ -128,8 +135,6 @@ func give(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
 	}
 	return out
 }
-
-// This file has one test for each of the paper's claims about reconciliation.
 
 // ackFor delivers a SYN with the given digest to n and returns the ACK.
 func ask(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.DigestEntry) *engine.Message {
@@ -223,7 +228,7 @@ func (noHost) RLock() int { return 0 }
 func (noHost) RUnlock(int) {}
 
 func newBare(b testing.TB, name string, codec *wire.Codec) bare {
-	now := time.UnixMilli(1_700_000_000_000)
+	now := startTime
 	e, err := engine.New(now, engine.Config{
 		Self: clock.Replica{Node: name, Epoch: uint64(now.UnixMilli())}, Cluster: "bench", Codec: codec,
 		Rand: rand.New(rand.NewSource(1)), Budget: 1 << 30,
@@ -265,7 +270,7 @@ type couple struct {
 }
 
 func newCouple(t testing.TB) *couple {
-	c := &couple{codec: wire.New("bench"), now: time.UnixMilli(1_700_000_000_000), step: 10 * time.Second}
+	c := &couple{codec: wire.New("bench"), now: startTime, step: 10 * time.Second}
 	for i := range c.nodes {
 		c.nodes[i] = newBare(t, fmt.Sprint("n", i), c.codec)
 		c.nodes[i].SetPeer(c.now, fmt.Sprint("n", 1-i), engine.PeerAlive)

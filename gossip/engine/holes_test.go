@@ -40,7 +40,7 @@ func TestClosedHoles(t *testing.T) {
 			t.Errorf("batch %+v is open, want closed: its successor is in the same message", b)
 		}
 	}
-	if b := ask(3, engine.DigestEntry{Entry: clock.Entry{Replica: writer, Version: 1}}); len(b) != 1 || !b[0].Closed {
+	if b := ask(3, known(writer, 1)); len(b) != 1 || !b[0].Closed {
 		t.Errorf("%+v, want a closed batch: the receiver knows the successor", b)
 	}
 }
@@ -118,20 +118,15 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 		w := newWorld(t, 1, 3, engine.Config{Budget: 1, Unsafe: engine.Unsafe{Classic: classic}})
 		w.lax = classic
 		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
-		apart := func(one, other *node) func(string, string) bool {
-			return func(from, to string) bool {
-				return from == one.name && to != other.name || from == other.name && to != one.name || from != one.name && from != other.name
-			}
-		}
 		w.mustWrite(a, "s", "k", "first")
 		w.mustWrite(a, "s", "j", "other")
-		w.cut = apart(a, b)
+		w.cutAllBut(a, b)
 		w.run(20 * time.Second)
-		if b.e.Vector().Compare(a.e.Vector()) != clock.Equal {
+		if !sameVector(b, a) {
 			t.Fatalf("b's vector = %v, want a's, %v", b.e.Vector(), a.e.Vector())
 		}
 		w.mustWrite(b, "s", "k", "second")
-		w.cut = apart(b, x)
+		w.cutAllBut(b, x)
 		for x.e.Vector().Len() == 0 {
 			w.step()
 		}
@@ -143,16 +138,10 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 		w.cut = nil
 		w.announce()
 		w.run(10 * time.Minute)
-		value := func(n *node) string {
-			if u := n.models["s"].byKey["k"]; u != nil {
-				return string(u.Value)
-			}
-			return ""
-		}
 		if !classic && (!a.e.Clean() || !x.e.Clean()) {
 			t.Errorf("after ten minutes: a clean %t, x clean %t; want both", a.e.Clean(), x.e.Clean())
 		}
-		return a.e.Vector().Compare(x.e.Vector()) == clock.Equal, value(a), value(x)
+		return sameVector(a, x), a.valueOf("k"), x.valueOf("k")
 	}
 	if equal, a, x := run(true); !equal || a == x {
 		t.Errorf("classic: vectors equal %t, a has %q, x has %q; want equal vectors and different values", equal, a, x)
@@ -182,7 +171,7 @@ func TestSurvivorsAgree(t *testing.T) {
 			survivors := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.up })
 			first := survivors[0]
 			return !slices.ContainsFunc(survivors[1:], func(n *node) bool {
-				return n.e.Vector().Compare(first.e.Vector()) != clock.Equal || !slices.Equal(n.e.Spaces(), first.e.Spaces())
+				return !sameVector(n, first) || !slices.Equal(n.e.Spaces(), first.e.Spaces())
 			})
 		}
 		w.until(2*time.Minute, fmt.Sprintf("the survivors of seed %d agree", seed), agree)
@@ -293,22 +282,7 @@ func TestExceptionsAreToldOnce(t *testing.T) {
 // (R4).
 func TestManyExceptionsDoNotMute(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512})
-	x, p := w.nodes[0], w.nodes[1]
-	dead := clock.Replica{Node: "dead", Epoch: 1}
-	first := clock.Replica{Node: "a", Epoch: 1}
-	digest := []engine.DigestEntry{known(first, 2)}
-	for i := range 100 {
-		digest = append(digest, known(clock.Replica{Node: fmt.Sprintf("r%04d", i), Epoch: 1_700_000_000_000}, 9))
-	}
-	for _, m := range []*engine.Message{syn(7, digest...), fin(7, batch(first, updateOf(first, 2, "j")))} {
-		m.From = dead
-		give(t, w, x, m)
-	}
-	if x.e.Clean() {
-		t.Fatal("the node is clean after an open hole, want dirty")
-	}
-	w.know(updateOf(first, 2, "j"))
+	w, x, p := newManyExceptionsWorld(t)
 	w.mustWrite(x, "s", "k", "mine")
 	w.until(10*time.Second, "p has x's write", func() bool { return p.models["s"].byKey["k"] != nil })
 }
@@ -317,19 +291,30 @@ func TestManyExceptionsDoNotMute(t *testing.T) {
 // even those behind holes (R4).
 func TestManyExceptionsAndAHole(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512})
-	x, p := w.nodes[0], w.nodes[1]
+	w, x, p := newManyExceptionsWorld(t)
+	w.mustWrite(x, "s", "k", "one")
+	w.mustWrite(x, "s", "k", "two")
+	w.until(time.Minute, "p has x's write", func() bool { return p.models["s"].byKey["k"] != nil })
+}
+
+// newManyExceptionsWorld returns a dirty node x with more exceptions than fit in one message, and
+// its empty peer p.
+func newManyExceptionsWorld(t *testing.T) (w *world, x, p *node) {
+	t.Helper()
+	w = newWorld(t, 1, 2, smallMessages)
+	x, p = w.nodes[0], w.nodes[1]
 	first := clock.Replica{Node: "a", Epoch: 1}
 	digest := []engine.DigestEntry{known(first, 2)}
 	for i := range 100 {
 		digest = append(digest, known(clock.Replica{Node: fmt.Sprintf("r%04d", i), Epoch: 1_700_000_000_000}, 9))
 	}
 	for _, m := range []*engine.Message{syn(7, digest...), fin(7, batch(first, updateOf(first, 2, "j")))} {
-		m.From = clock.Replica{Node: "dead", Epoch: 1}
+		m.From.Node = "dead"
 		give(t, w, x, m)
 	}
-	w.all[clock.Dot{Replica: first, Version: 2}] = updateOf(first, 2, "j")
-	w.mustWrite(x, "s", "k", "one")
-	w.mustWrite(x, "s", "k", "two")
-	w.until(time.Minute, "p has x's write", func() bool { return p.models["s"].byKey["k"] != nil })
+	if x.e.Clean() {
+		t.Fatal("the node is clean after an open hole, want dirty")
+	}
+	w.know(updateOf(first, 2, "j"))
+	return w, x, p
 }

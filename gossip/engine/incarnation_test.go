@@ -202,17 +202,12 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 	w := newWorld(t, 1, 0, engine.Config{})
 	a, b, x := w.add("a"), w.add("b"), w.add("x")
 	w.announce()
-	only := func(nodes string) {
-		w.cut = func(from, to string) bool {
-			return from != nodes[:1] && from != nodes[1:] || to != nodes[:1] && to != nodes[1:]
-		}
-	}
 	equal := func() {
-		for a.e.Vector().Compare(b.e.Vector()) != clock.Equal {
+		for !sameVector(a, b) {
 			w.step()
 		}
 	}
-	only("ab")
+	w.cutAllBut(a, b)
 	w.mustWrite(a, "s", "k", "first")
 	equal()
 	w.mustWrite(b, "s", "k", "second") // supersedes a:1
@@ -229,7 +224,7 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 		}
 		return true
 	}
-	for only("bx"); len(late) == 0; {
+	for w.cutAllBut(b, x); len(late) == 0; {
 		w.step()
 	}
 	w.spy, w.queue = nil, nil

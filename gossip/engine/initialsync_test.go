@@ -32,7 +32,7 @@ func TestSynced(t *testing.T) {
 	}
 	peer := clock.Replica{Node: "peer", Epoch: 1}
 	ahead := update(1, "k")
-	ahead.Time = clock.TimestampOf(time.UnixMilli(1_700_000_000_000).Add(time.Hour))
+	ahead.Time = clock.TimestampOf(startTime.Add(time.Hour))
 	type step struct {
 		does func(*testing.T, *world, *node)
 		due  time.Duration // deadline relative to the start, or 0 if synced

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
@@ -16,7 +15,7 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 	const nodes, writes = 8, 120
 	w := linked(t, 1, nodes, lazy)
 	w.faults.delay = 20 * time.Millisecond
-	rounds := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started })
+	rounds := w.exchangesStarted()
 	for i := range writes {
 		w.mustWrite(w.nodes[w.rng.Intn(nodes)], "s", fmt.Sprint("k", i), "v")
 		w.pass(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
@@ -30,9 +29,9 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 		got  uint64
 		want uint64
 	}{
-		{"exchanges", w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) - rounds, 0},
-		{"new updates", w.sum(func(s engine.Stats) uint64 { return s.LiveApplied }), writes * (nodes - 1)},
-		{"duplicate updates", w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }), 0},
+		{"exchanges", w.exchangesStarted() - rounds, 0},
+		{"new updates", w.liveApplied(), writes * (nodes - 1)},
+		{"duplicate updates", w.liveRedundant(), 0},
 	} {
 		if f.got != f.want {
 			t.Errorf("%d %s, want %d", f.got, f.what, f.want)
@@ -96,14 +95,14 @@ func TestLiveWindow(t *testing.T) {
 	w := linked(t, 1, 3, lazy)
 	w.lax = true // for speed
 	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
-	x := w.lanes[[2]string{a.name, b.name}]
+	x := w.laneOf(a, b)
 	x.stuck = true
 	before := x.passed
 	for i := range writes {
 		w.mustWrite(a, "s", fmt.Sprint("k", i%keys), fmt.Sprint(i))
 		w.pass(10 * time.Microsecond)
 	}
-	if c.e.Vector().Compare(a.e.Vector()) != clock.Equal {
+	if !sameVector(c, a) {
 		t.Error("the stalled link blocked another link")
 	}
 	x.stuck = false
@@ -164,7 +163,7 @@ func TestRoundsBringWhatStreamsLose(t *testing.T) {
 	w.faults.delay = 2 * time.Millisecond
 	a, b := w.nodes[0], w.nodes[1]
 	w.overwrite(100 * time.Millisecond)
-	x := w.lanes[[2]string{a.name, b.name}]
+	x := w.laneOf(a, b)
 	w.mustWrite(a, "s", "last", "v")
 	x.life++ // silently lose the message in flight
 	x.busy = true

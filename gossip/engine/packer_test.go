@@ -116,7 +116,7 @@ func TestLargestUpdateFits(t *testing.T) {
 // forty spaces. The world checks this (I11).
 func TestSmallMessages(t *testing.T) {
 	t.Parallel()
-	cfg := engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}
+	cfg := smallMessages
 	pulls := newWorld(t, 1, 2, cfg)
 	for i := range 100 {
 		r := clock.Replica{Node: fmt.Sprintf("replica-number-%04d", i), Epoch: 1_700_000_000_000}
@@ -240,7 +240,7 @@ func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.
 	w := newWorld(t, 1, 1, cfg)
 	e := w.nodes[0].e
 	start := w.now
-	var known [replicas]clock.Version
+	var received [replicas]clock.Version
 	id := func(r int) clock.Replica { return clock.Replica{Node: fmt.Sprint("r", r), Epoch: 1} }
 	var staleness [replicas]time.Duration
 	for s := range seconds {
@@ -263,9 +263,9 @@ func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.
 		}
 		syn := message(engine.Syn, uint64(s+2))
 		syn.Digest.Full = true
-		for r, v := range known {
+		for r, v := range received {
 			if v > 0 {
-				syn.Digest.Entries = append(syn.Digest.Entries, engine.DigestEntry{Entry: clock.Entry{Replica: id(r), Version: v}})
+				syn.Digest.Entries = append(syn.Digest.Entries, known(id(r), v))
 			}
 		}
 		out, err := e.Step(w.now, syn)
@@ -275,10 +275,10 @@ func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.
 		for r := range replicas {
 			for _, b := range out.Send[0].Message.Batches {
 				if b.Replica == id(r) {
-					known[r] = b.Through
+					received[r] = b.Through
 				}
 			}
-			staleness[r] += w.now.Sub(start) - time.Duration(known[r])*time.Second/rate
+			staleness[r] += w.now.Sub(start) - time.Duration(received[r])*time.Second/rate
 		}
 	}
 	for r := 1; r < replicas; r++ {

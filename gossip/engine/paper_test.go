@@ -11,9 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-func knows(n *node, version clock.Version) engine.DigestEntry {
-	return engine.DigestEntry{Entry: clock.Entry{Replica: n.e.Self(), Version: version}}
-}
+// This file has one test for each of the paper's claims about reconciliation.
 
 // Paper §3: each participant updates its own map only, and a local update takes
 // a version greater than any in it.
@@ -73,7 +71,7 @@ func TestPaperDeltaIsWhatIsNewer(t *testing.T) {
 		var want []clock.Dot
 		for _, o := range w.nodes {
 			from := clock.Version(w.rng.Intn(21))
-			digest = append(digest, knows(o, from))
+			digest = append(digest, known(o.e.Self(), from))
 			for _, u := range n.e.Retained(o.e.Self()) {
 				if u.Version > from {
 					want = append(want, u.Dot)
@@ -133,9 +131,9 @@ func TestPaperExchangeReconciles(t *testing.T) {
 	}
 	w.cut = nil
 	a, b := w.nodes[0], w.nodes[1]
-	before := a.e.Stats().Exchanges.Started + b.e.Stats().Exchanges.Started
+	before := w.exchangesStarted()
 	w.converge(time.Minute)
-	if n := a.e.Stats().Exchanges.Started + b.e.Stats().Exchanges.Started - before; n > 2 {
+	if n := w.exchangesStarted() - before; n > 2 {
 		t.Errorf("converged after %d exchanges, want at most 2", n)
 	}
 	w.checkOracle(a, a.e.Vector())
@@ -152,7 +150,7 @@ func TestPaperCostFollowsWhatIsNew(t *testing.T) {
 		n := w.nodes[0]
 		w.mustIssue(n, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprint("k", i), "value") })...)
 		head := n.e.Vector().Version(n.e.Self())
-		return w.codec.Size(ask(t, w, n, 1, knows(n, head))), w.codec.Size(ask(t, w, n, 2, knows(n, head-1)))
+		return w.codec.Size(ask(t, w, n, 1, known(n.e.Self(), head))), w.codec.Size(ask(t, w, n, 2, known(n.e.Self(), head-1)))
 	}
 	equal, one := size(10)
 	manyEqual, manyOne := size(10_000)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 )
 
@@ -25,7 +24,7 @@ func TestLiveTree(t *testing.T) {
 		t.Errorf("%d ends of links, want about 8 for each of %d nodes", links, nodes)
 	}
 	round := func(i int) (twice uint64) {
-		before := w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant })
+		before := w.liveRedundant()
 		for j, n := range w.nodes {
 			w.mustWrite(n, "s", fmt.Sprint(i, j), "v")
 			w.pass(time.Millisecond)
@@ -34,9 +33,9 @@ func TestLiveTree(t *testing.T) {
 		if !w.equal() {
 			t.Fatalf("not converged after %d writes per node", i+1)
 		}
-		return w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }) - before
+		return w.liveRedundant() - before
 	}
-	exchanges := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started })
+	exchanges := w.exchangesStarted()
 	var twice []uint64
 	for i := range 4 {
 		twice = append(twice, round(i))
@@ -46,14 +45,14 @@ func TestLiveTree(t *testing.T) {
 	if last := twice[len(twice)-1]; last > once/20 || twice[0] < once/2 {
 		t.Errorf("duplicates per pass = %v for %d deliveries, want many at first and at most 5%% in the end", twice, once)
 	}
-	if n := w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) - exchanges; n > 0 {
+	if n := w.exchangesStarted() - exchanges; n > 0 {
 		t.Errorf("got %d exchanges, want 0", n)
 	}
 
 	// When a node dies, other links take over its traffic.
 	w.crash(w.nodes[3])
 	for _, n := range w.nodes {
-		if w.lanes[[2]string{n.name, w.nodes[3].name}] != nil {
+		if w.laneOf(n, w.nodes[3]) != nil {
 			w.link(n, w.nodes[3], false)
 		}
 	}
@@ -82,7 +81,7 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 	w.faults.delay = 20 * time.Millisecond
 	write := func(n *node, key string) (took time.Duration, twice uint64) {
 		t.Helper()
-		before := w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant })
+		before := w.liveRedundant()
 		w.mustWrite(n, "s", key, "v")
 		for ; !w.equal(); took += time.Millisecond {
 			if w.pass(time.Millisecond); took > 300*time.Millisecond {
@@ -90,7 +89,7 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 			}
 		}
 		w.pass(200 * time.Millisecond) // let duplicates arrive
-		return took, w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant }) - before
+		return took, w.liveRedundant() - before
 	}
 	_, flood := write(w.nodes[0], "first")
 	for _, n := range w.nodes[1:old] {
@@ -99,7 +98,7 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 	w.nodes[old] = w.restart(w.nodes[old], 2)
 	w.announce()
 	for _, p := range w.nodes {
-		if w.lanes[[2]string{p.name, w.nodes[old].name}] != nil {
+		if w.laneOf(p, w.nodes[old]) != nil {
 			w.link(w.nodes[old], p, true)
 			w.snap(w.nodes[old], p)
 		}
@@ -145,7 +144,7 @@ func TestTreesFindOtherWays(t *testing.T) {
 		var more [][2]*node
 		for i, n := range w.nodes {
 			p := w.nodes[(i+7+round*10)%nodes]
-			if w.lanes[[2]string{n.name, p.name}] == nil {
+			if w.laneOf(n, p) == nil {
 				more = append(more, [2]*node{n, p}, [2]*node{p, n})
 			}
 		}
@@ -200,10 +199,10 @@ func TestRingFindsOtherWay(t *testing.T) {
 			if cut {
 				link(a, b, false)
 			}
-			before := w.sum(func(s engine.Stats) uint64 { return s.LiveApplied })
+			before := w.liveApplied()
 			w.mustWrite(w.nodes[0], "s", fmt.Sprint(i, cut), "v")
 			w.pass(100 * time.Millisecond)
-			if got := w.sum(func(s engine.Stats) uint64 { return s.LiveApplied }) - before; got != nodes-1 || !w.equal() {
+			if got := w.liveApplied() - before; got != nodes-1 || !w.equal() {
 				t.Errorf("link %d cut: %t: a write came over links to %d nodes, want %d", i, cut, got, nodes-1)
 			}
 		}
@@ -221,7 +220,7 @@ func TestLeftOutByTrees(t *testing.T) {
 	left := w.nodes[0]
 	var near, far []*node
 	for _, n := range w.nodes[1:] {
-		if w.lanes[[2]string{left.name, n.name}] != nil {
+		if w.laneOf(left, n) != nil {
 			near = append(near, n)
 		} else {
 			far = append(far, n)
@@ -231,7 +230,7 @@ func TestLeftOutByTrees(t *testing.T) {
 	for _, n := range far[:4] {
 		w.mustWrite(n, "s", "tree of "+n.name, "v")
 		w.pass(100 * time.Millisecond)
-		refusal.Digest.Entries = append(refusal.Digest.Entries, engine.DigestEntry{Entry: clock.Entry{Replica: n.e.Self()}})
+		refusal.Digest.Entries = append(refusal.Digest.Entries, known(n.e.Self(), 0))
 	}
 	for _, n := range near {
 		m := refusal

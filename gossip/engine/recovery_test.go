@@ -37,7 +37,7 @@ func TestRecoveryWithoutCleanNode(t *testing.T) {
 		w.cut = nil
 		w.tell(away, engine.PeerAlive, a, b)
 		for _, n := range w.nodes {
-			n.e.BecomeUnsure(w.now)
+			n.e.BecomeUnsure()
 		}
 		w.until(time.Minute, "all are clean", func() bool {
 			if a.valueOf("deleted")+b.valueOf("deleted") != "" {
@@ -62,8 +62,8 @@ func TestMinorityStaysUnsure(t *testing.T) {
 	for _, other := range w.nodes[2:] {
 		w.tell(other, engine.PeerFailed, a, b)
 	}
-	a.e.BecomeUnsure(w.now)
-	b.e.BecomeUnsure(w.now)
+	a.e.BecomeUnsure()
+	b.e.BecomeUnsure()
 	if w.run(5 * time.Minute); a.e.Clean() || b.e.Clean() || a.e.Stats().Rebased == 0 {
 		t.Fatalf("clean: %t and %t, after %d resyncs; want neither", a.e.Clean(), b.e.Clean(), a.e.Stats().Rebased)
 	}
@@ -83,8 +83,8 @@ func TestSurveyRestartsWhenMemberDeparts(t *testing.T) {
 		w.converge(time.Minute)
 		w.lax = true // the lost update breaks I3
 		knower.e.Lose(knower.models["s"].byKey["k"].Dot)
-		surveyor.e.BecomeUnsure(w.now)
-		surveyed.e.BecomeUnsure(w.now)
+		surveyor.e.BecomeUnsure()
+		surveyed.e.BecomeUnsure()
 		w.only(surveyor, surveyed)
 		w.run(30 * time.Second)
 		w.only(surveyed, knower)
@@ -107,7 +107,7 @@ func TestSurveyUnderConstantWrites(t *testing.T) {
 	w := collectedWorld(t, 1, 4)
 	w.faults.delay = 20 * time.Millisecond
 	for _, n := range w.nodes {
-		n.e.BecomeUnsure(w.now)
+		n.e.BecomeUnsure()
 	}
 	times, _ := w.load(15*time.Second, 25*time.Millisecond, w.nodes, w.nodes)
 	for i, n := range w.nodes {
@@ -131,7 +131,7 @@ func TestDamageIsNoDelete(t *testing.T) {
 		n.e.Flip(n.models["s"].byKey["k"].Dot)
 		n.e.Scrub()
 	}
-	holder.e.BecomeUnsure(w.now)
+	holder.e.BecomeUnsure()
 	newcomer := w.add("newcomer")
 	w.announce()
 	w.only(x, newcomer)

@@ -32,7 +32,7 @@ func damaged(t *testing.T, keys int, cfg engine.Config) *world {
 // A node that lost most of its updates gets them back in chunks, and no other node loses any (R12).
 func TestRepairBringsLostUpdatesBack(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []engine.Config{{}, {MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}} {
+	for _, cfg := range []engine.Config{{}, smallMessages} {
 		w := damaged(t, 600, cfg)
 		victim := w.nodes[1]
 		lost := 0
@@ -340,26 +340,21 @@ func TestRepeatedRepairMessages(t *testing.T) {
 	for seed := range int64(10) {
 		w := newWorld(t, seed, 3, engine.Config{Budget: 1, MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512})
 		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
-		pair := func(one, other *node) {
-			w.cut = func(from, to string) bool {
-				return !(from == one.name && to == other.name || from == other.name && to == one.name)
-			}
-		}
 		value := strings.Repeat("v", 200)
 		for i := range 8 {
 			w.mustWrite(a, "s", fmt.Sprint("k", i), value)
 		}
 		w.mustWrite(a, "s", "j", "other")
-		for pair(a, b); a.e.Vector().Compare(b.e.Vector()) != clock.Equal; {
+		for w.cutAllBut(a, b); !sameVector(a, b); {
 			w.step()
 		}
 		for i := range 8 {
 			w.mustWrite(b, "s", fmt.Sprint("k", i), value+"2")
 		}
-		for pair(b, x); x.e.Vector().Len() == 0; {
+		for w.cutAllBut(b, x); x.e.Vector().Len() == 0; {
 			w.step()
 		}
-		if x.e.Clean() || x.e.Vector().Compare(a.e.Vector()) != clock.Equal {
+		if x.e.Clean() || !sameVector(x, a) {
 			continue // x got b's updates first
 		}
 		w.crash(b)
@@ -401,10 +396,10 @@ func TestDirtyNodeUnderWrites(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
 	a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
-	w.cut = func(from, to string) bool { return from == x.name || to == x.name }
+	w.isolate(x)
 	w.mustWrite(a, "s", "k", "first")
 	w.mustWrite(a, "s", "j", "other")
-	w.until(time.Minute, "b has a's writes", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
+	w.until(time.Minute, "b has a's writes", func() bool { return sameVector(b, a) })
 	soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 	w.cut, w.queue = nil, nil
 	w.faults.delay = 20 * time.Millisecond

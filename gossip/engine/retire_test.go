@@ -70,9 +70,7 @@ func TestDepart(t *testing.T) {
 	}
 	w.until(5*time.Second, "the node has departed", leaver.e.HasDeparted)
 	w.crash(leaver)
-	for _, n := range w.nodes[:2] {
-		n.e.SetPeer(w.clock(n), leaver.name, engine.PeerRemoved)
-	}
+	w.tell(leaver, engine.PeerRemoved, w.nodes[:2]...)
 	w.until(time.Minute, "its tombstone is gone", func() bool { return w.tombstones() == 0 })
 	w.crash(w.nodes[1])
 	w.announce()
@@ -117,7 +115,7 @@ func TestRetire(t *testing.T) {
 			t.Errorf("Retire(%s) = %v, want %v", name, err, want)
 		}
 	}
-	w.cut = func(from, to string) bool { return from == lost.name || to == lost.name }
+	w.isolate(lost)
 	w.mustWrite(lost, "s", "alone", "value")
 	w.fail(lost)
 	if err := at.e.Retire(w.now, lost.name); err != nil {

@@ -67,17 +67,12 @@ func TestDamageInLargeStore(t *testing.T) {
 			}
 		}
 	}
-	for what, tt := range map[string]struct {
-		fill func(c *couple)
-	}{
-		"many updates": {many},
-		"many bytes":   {large},
-	} {
+	for what, fill := range map[string]func(*couple){"many updates": many, "many bytes": large} {
 		c := newCouple(t)
 		for _, n := range c.nodes {
 			n.SetScrub(1000, 256<<10)
 		}
-		tt.fill(c)
+		fill(c)
 		c.agree(t)
 		rng := rand.New(rand.NewSource(1))
 		for _, how := range []engine.Corruption{engine.CorruptFlip, engine.CorruptModel} {
@@ -118,9 +113,7 @@ func TestPassOverLargeStore(t *testing.T) {
 			c.round(t, 0)
 		}
 		last, looked := victim.Scrubbed(), c.now // damage here is found one pass later
-		if !victim.CorruptAt(last) {
-			t.Fatalf("%v is not retained", last)
-		}
+		victim.Flip(last)
 		for i := 0; victim.Stats().Damaged == 0 && c.now.Sub(looked) < 2*engine.ScrubPass; i++ {
 			c.round(t, i%2)
 		}

@@ -28,18 +28,6 @@ func crowded(t *testing.T, replicas int, cfg engine.Config) *world {
 	return w
 }
 
-// injectUpdates gives n the update with the given version for each of the first replicas.
-func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) {
-	t.Helper()
-	m := fin(uint64(version))
-	for i := range replicas {
-		r := clock.Replica{Node: fmt.Sprintf("replica-%032d", i), Epoch: 1}
-		u := updateOf(r, version, fmt.Sprint("k", i))
-		m.Batches = append(m.Batches, engine.Batch{Replica: r, From: version - 1, Through: version, Updates: []*model.Update{u}})
-	}
-	give(t, w, n, m)
-}
-
 // runExchange starts an exchange on the first node, runs it to completion, and returns its messages
 // and their total size.
 func exchanged(w *world) (all []*engine.Message, bytes int) {
@@ -93,9 +81,7 @@ func TestSketchOfFormerVector(t *testing.T) {
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch"}; !slices.Equal(got, want) {
 		t.Errorf("messages = %q, want %q", got, want)
 	}
-	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
-		t.Errorf("the vectors differ: %v, %v", a, b)
-	}
+	wantSameVector(t, w.nodes[0], w.nodes[1])
 }
 
 // A node whose vector has just changed sizes its first sketch for those changes, so the peer need
@@ -108,9 +94,7 @@ func TestSketchOfNews(t *testing.T) {
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch", "fin"}; !slices.Equal(got, want) {
 		t.Errorf("messages = %q, want %q", got, want)
 	}
-	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
-		t.Errorf("the vectors differ: %v, %v", a, b)
-	}
+	wantSameVector(t, w.nodes[0], w.nodes[1])
 }
 
 // kinds describes each message by its kind and the form of its digest.
@@ -146,9 +130,7 @@ func TestSketchWithUnknownReplica(t *testing.T) {
 	if ack, fin := all[1].Digest, all[2].Digest; len(ack.Sketch.Unknown) != 2 || len(fin.Entries) != 2 {
 		t.Errorf("the ACK has %d unknown replicas and the FIN names %v, want 2 each", len(ack.Sketch.Unknown), fin.Entries)
 	}
-	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
-		t.Errorf("the vectors differ: %v, %v", a, b)
-	}
+	wantSameVector(t, w.nodes[0], w.nodes[1])
 }
 
 // If one node has pruned a replica that the other still has in its vector, with a held update, the
@@ -213,9 +195,7 @@ func TestAnswerInPartsIsWhole(t *testing.T) {
 		}
 	}
 	w.run(20 * time.Second)
-	if a, b := w.nodes[0].e.Vector(), w.nodes[1].e.Vector(); a.Compare(b) != clock.Equal {
-		t.Errorf("the vectors differ: %v, %v", a, b)
-	}
+	wantSameVector(t, w.nodes[0], w.nodes[1])
 }
 
 // A peer that was downgraded to an earlier release ignores sketches. It soon gets the full vector
@@ -251,4 +231,16 @@ func TestAnswerToNoSketch(t *testing.T) {
 	if out := give(t, w, n, ack); len(out.Send) > 0 {
 		t.Errorf("sent %+v, want nothing", out.Send[0].Message)
 	}
+}
+
+// injectUpdates gives n the update with the given version for each of the first replicas.
+func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) {
+	t.Helper()
+	m := fin(uint64(version))
+	for i := range replicas {
+		r := clock.Replica{Node: fmt.Sprintf("replica-%032d", i), Epoch: 1}
+		u := updateOf(r, version, fmt.Sprint("k", i))
+		m.Batches = append(m.Batches, engine.Batch{Replica: r, From: version - 1, Through: version, Updates: []*model.Update{u}})
+	}
+	give(t, w, n, m)
 }

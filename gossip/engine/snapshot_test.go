@@ -217,9 +217,9 @@ func TestCleaningServerDies(t *testing.T) {
 	w, p, x := dirtyFor(t, 4*time.Second, 60, tiny)
 	q := w.add("q")
 	self := p.e.Self()
-	w.cut = func(from, to string) bool { return from == "x" || to == "x" }
+	w.isolate(x)
 	w.announce()
-	w.until(time.Minute, "q has caught up with p", func() bool { return q.e.Vector().Compare(p.e.Vector()) == clock.Equal && q.e.Clean() })
+	w.until(time.Minute, "q has caught up with p", func() bool { return sameVector(q, p) && q.e.Clean() })
 	w.cut, w.queue = nil, nil
 	servers := map[string]int{}
 	w.spy = func(m *engine.Message, d *delivery) bool {
@@ -366,7 +366,7 @@ func TestSnapshotOfManyReplicas(t *testing.T) {
 	}
 	p.e.SetPeer(w.now, "x", engine.PeerRemoved)
 	x.e.SetPeer(w.now, "p", engine.PeerAlive)
-	w.until(10*time.Second, "x knows all", func() bool { return x.e.Vector().Compare(p.e.Vector()) == clock.Equal })
+	w.until(10*time.Second, "x knows all", func() bool { return sameVector(x, p) })
 	if s := x.e.Stats(); s.Exchanges.Started != 1 || s.UpdatesRedundant > 10 {
 		t.Errorf("got %d duplicate updates and exchanges %+v, want at most 10 in one exchange", s.UpdatesRedundant, s.Exchanges)
 	}
@@ -380,10 +380,10 @@ func TestLostHorizonUnderConstantWrites(t *testing.T) {
 		w := newWorld(t, 1, 3, engine.Config{})
 		w.lax = true
 		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
-		w.cut = func(from, to string) bool { return from == x.name || to == x.name }
+		w.isolate(x)
 		w.mustWrite(a, "s", "k", "first")
 		w.mustWrite(a, "s", "j", "other")
-		w.until(time.Minute, "b has a's writes", func() bool { return b.e.Vector().Compare(a.e.Vector()) == clock.Equal })
+		w.until(time.Minute, "b has a's writes", func() bool { return sameVector(b, a) })
 		soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 		w.cut, w.queue = nil, nil
 		w.faults.delay = delay

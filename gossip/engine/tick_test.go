@@ -82,13 +82,12 @@ func TestHurriedRoundsTurnToTwo(t *testing.T) {
 	w := newWorld(t, 1, 9, engine.Config{})
 	w.faults.delay = time.Millisecond
 	w.pass(10 * time.Second)
-	exchanges := func() uint64 { return w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started }) }
 	var longest time.Duration
 	for i := range 9 {
-		before := exchanges()
+		before := w.exchangesStarted()
 		w.mustWrite(w.nodes[i], "s", "k", fmt.Sprint(i))
 		w.step()
-		if n := exchanges() - before; n != 2 {
+		if n := w.exchangesStarted() - before; n != 2 {
 			t.Fatalf("the writer contacted %d peers, want 2", n)
 		}
 		longest = max(longest, w.converge(time.Second))

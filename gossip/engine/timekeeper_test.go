@@ -65,7 +65,7 @@ func TestClockAheadOfPeers(t *testing.T) {
 // ahead sends a batch of versions 1 through 5.
 func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 	t.Parallel()
-	start := time.UnixMilli(1_700_000_000_000)
+	start := startTime
 	at := func(v clock.Version, d time.Duration) *model.Update {
 		u := update(v, "k")
 		u.Time = clock.TimestampOf(start.Add(d)) + clock.Timestamp(v)

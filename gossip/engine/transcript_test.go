@@ -50,7 +50,7 @@ func TestTranscripts(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &stage{
-			now: time.UnixMilli(1_700_000_000_000), codec: wire.New("transcript"),
+			now: startTime, codec: wire.New("transcript"),
 			engines: map[string]*engine.Engine{}, models: map[string]*register{}, exchanges: map[uint64]int{},
 		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -272,7 +272,7 @@ func entries(all []engine.DigestEntry) string {
 func vector(v clock.Vector) string {
 	var all []engine.DigestEntry
 	for r, n := range v.All() {
-		all = append(all, engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: n}})
+		all = append(all, known(r, n))
 	}
 	return entries(all)
 }

@@ -72,7 +72,6 @@ type world struct {
 	served  map[string]delivery                              // the server's state when it took a snapshot (R5), by exchange
 	spy     func(m *engine.Message, d *delivery) bool        // sees every message, and drops it by returning false
 	parts   map[string][]engine.Batch                        // batches of multipart messages, by receiver and exchange
-	closed  int                                              // number of applied batches with closed holes
 	all     map[clock.Dot]*model.Update                      // every update ever written; see recordUpdate
 	agreed  map[string]state                                 // hashes of clean nodes, by vector
 	events  int
@@ -87,7 +86,7 @@ type world struct {
 
 func newWorld(t testing.TB, seed int64, n int, cfg engine.Config) *world {
 	w := &world{
-		t: t, rng: rand.New(rand.NewSource(seed)), now: time.UnixMilli(1_700_000_000_000), cfg: cfg,
+		t: t, rng: rand.New(rand.NewSource(seed)), now: startTime, cfg: cfg,
 		codec: wire.New("test"), saw: map[clock.Dot]clock.Vector{}, all: map[clock.Dot]*model.Update{}, spaces: []string{"s"},
 		served: map[string]delivery{}, parts: map[string][]engine.Batch{}, agreed: map[string]state{},
 	}
@@ -357,7 +356,7 @@ func (w *world) equal() bool {
 		if first == nil {
 			first = n
 		}
-		if !n.e.Clean() || n.e.Vector().Compare(first.e.Vector()) != clock.Equal {
+		if !n.e.Clean() || !sameVector(n, first) {
 			return false
 		}
 	}
@@ -368,20 +367,11 @@ func (w *world) equal() bool {
 // after limit.
 func (w *world) converge(limit time.Duration) time.Duration {
 	w.t.Helper()
-	start := w.now
-	for !w.equal() {
-		if w.now.Sub(start) > limit {
-			for _, n := range w.nodes {
-				w.t.Logf("%s up=%t clean=%t V=%v H=%v", n.name, n.up, n.e.Clean(), n.e.Vector(), n.e.Horizon())
-			}
-			w.t.Fatalf("not equal after %v", limit)
-		}
-		w.step()
-	}
+	took := w.until(limit, "all nodes are clean and have the same vector", w.equal)
 	if !w.lax {
 		w.checkAll()
 	}
-	return w.now.Sub(start)
+	return took
 }
 
 // pipe is one direction of a link. It delivers messages in order, one at a time, and loses them if
@@ -393,6 +383,9 @@ type lane struct {
 	stuck    bool // the receiver does not read
 	passed   int  // number of messages that arrived
 }
+
+// laneOf returns the pipe from a to b, or nil if they have no link.
+func (w *world) laneOf(a, b *node) *lane { return w.lanes[[2]string{a.name, b.name}] }
 
 // connect creates the links that the nodes ask for.
 func (w *world) connect() {
@@ -408,7 +401,7 @@ func (w *world) connect() {
 	}
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
-			if w.lanes[[2]string{a.name, b.name}] != nil {
+			if w.laneOf(a, b) != nil {
 				w.link(a, b, true)
 			}
 		}
@@ -424,7 +417,7 @@ func (w *world) link(n, peer *node, up bool) {
 // reconnect replaces the link between a and b with a new one. Messages in flight are lost.
 func (w *world) snap(a, b *node) {
 	for _, p := range [][2]*node{{a, b}, {b, a}} {
-		x := w.lanes[[2]string{p[0].name, p[1].name}]
+		x := w.laneOf(p[0], p[1])
 		x.life++
 		x.busy = false
 	}
@@ -437,7 +430,7 @@ func (w *world) feed(n *node) {
 	for more := w.lanes != nil; more; {
 		var ready []string
 		for _, p := range w.nodes {
-			if x := w.lanes[[2]string{n.name, p.name}]; x != nil && !x.busy {
+			if x := w.laneOf(n, p); x != nil && !x.busy {
 				ready = append(ready, p.name)
 			}
 		}
@@ -519,6 +512,31 @@ func (w *world) sum(of func(engine.Stats) uint64) uint64 {
 	return n
 }
 
+func (w *world) exchangesStarted() uint64 {
+	return w.sum(func(s engine.Stats) uint64 { return s.Exchanges.Started })
+}
+
+func (w *world) liveApplied() uint64 {
+	return w.sum(func(s engine.Stats) uint64 { return s.LiveApplied })
+}
+
+func (w *world) liveRedundant() uint64 {
+	return w.sum(func(s engine.Stats) uint64 { return s.LiveRedundant })
+}
+
+func (w *world) reports() uint64 {
+	return w.sum(func(s engine.Stats) uint64 { return s.Reports })
+}
+
+func sameVector(a, b *node) bool { return a.e.Vector().Compare(b.e.Vector()) == clock.Equal }
+
+func wantSameVector(t *testing.T, a, b *node) {
+	t.Helper()
+	if !sameVector(a, b) {
+		t.Errorf("vectors of %s and %s = %v and %v, want them equal", a.name, b.name, a.e.Vector(), b.e.Vector())
+	}
+}
+
 // until runs the world until the condition holds, and returns the elapsed time. It fails the test
 // after limit.
 func (w *world) until(limit time.Duration, what string, holds func() bool) time.Duration {
@@ -549,7 +567,17 @@ func (w *world) drain() {
 // b.
 func (w *world) only(a, b *node) {
 	w.queue = nil
+	w.cutAllBut(a, b)
+}
+
+// cutAllBut cuts every connection except the one between a and b.
+func (w *world) cutAllBut(a, b *node) {
 	w.cut = func(from, to string) bool { return from != a.name && from != b.name || to != a.name && to != b.name }
+}
+
+// isolate cuts all connections of n.
+func (w *world) isolate(n *node) {
+	w.cut = func(from, to string) bool { return from == n.name || to == n.name }
 }
 
 // setPeerState reports the membership state of one node to some others.
@@ -794,14 +822,11 @@ func (w *world) checkBatches(n *node, before, now clock.Vector, m *engine.Messag
 		if r == n.e.Self() || version <= old {
 			continue
 		}
-		i := slices.IndexFunc(batches, func(b engine.Batch) bool {
+		continues := func(b engine.Batch) bool {
 			return b.Replica == r && b.From <= old && old < b.Through
-		})
-		if i < 0 {
-			w.t.Fatalf("%s: %v went from %d to %d without a batch that starts there (I8)", n.name, r, old, version)
 		}
-		if b := batches[i]; b.Closed && clock.Version(len(b.Updates)) < b.Through-b.From {
-			w.closed++
+		if !slices.ContainsFunc(batches, continues) {
+			w.t.Fatalf("%s: %v went from %d to %d without a batch that starts there (I8)", n.name, r, old, version)
 		}
 	}
 }
