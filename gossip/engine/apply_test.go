@@ -17,11 +17,11 @@ func TestBatchRules(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	give := func(m *engine.Message) engine.Output {
+	send := func(m *engine.Message) engine.Output {
 		t.Helper()
-		return give(t, w, n, m)
+		return inject(t, w, n, m)
 	}
-	knows := func(want clock.Version) {
+	wantVersion := func(want clock.Version) {
 		t.Helper()
 		if got := n.e.Vector().Version(writer); got != want {
 			t.Fatalf("V is %d, want %d", got, want)
@@ -34,32 +34,32 @@ func TestBatchRules(t *testing.T) {
 		return all
 	}
 	// A gapless batch is applied without an exchange.
-	give(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
-	knows(2)
+	send(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
+	wantVersion(2)
 	// A duplicate has no effect.
-	give(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
-	knows(2)
+	send(message(engine.Push, 99, engine.Batch{Replica: writer, Through: 2, Updates: u(1, 2)}))
+	wantVersion(2)
 	// If a batch starts below the vector, the known part is skipped.
-	give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 1, Through: 3, Updates: u(2, 3)}))
-	knows(3)
+	send(message(engine.Push, 99, engine.Batch{Replica: writer, From: 1, Through: 3, Updates: u(2, 3)}))
+	wantVersion(3)
 	// A batch that starts above the vector triggers one PULL, and no other while that is in flight.
-	out := give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)}))
-	knows(3)
+	out := send(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)}))
+	wantVersion(3)
 	if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Pull || out.Send[0].Message.Digest.Entries[0].Version != 3 {
 		t.Fatalf("a gap was answered with %+v, want one pull from 3 on", out.Send)
 	}
-	if out := give(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)})); len(out.Send) != 0 {
+	if out := send(message(engine.Push, 99, engine.Batch{Replica: writer, From: 5, Through: 6, Updates: u(6)})); len(out.Send) != 0 {
 		t.Fatalf("got a second PULL %+v, want none", out.Send)
 	}
 	// An open hole in an unknown exchange is refused, because the sender's vector is unknown (R4).
-	give(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Updates: u(6)}))
-	knows(3)
+	send(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Updates: u(6)}))
+	wantVersion(3)
 	if s := n.e.Stats(); s.BatchesRefused != 1 || s.Gaps != 2 || s.Pulls != 1 {
 		t.Fatalf("Stats = %+v, want 1 refused batch, 2 gaps, and 1 pull", s)
 	}
 	// A closed hole is accepted and leaves the node clean.
-	give(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Closed: true, Updates: u(6)}))
-	knows(6)
+	send(message(engine.Fin, 98, engine.Batch{Replica: writer, From: 3, Through: 6, Closed: true, Updates: u(6)}))
+	wantVersion(6)
 	if !n.e.Clean() {
 		t.Fatal("the node is dirty after a closed hole, want clean")
 	}
@@ -81,7 +81,7 @@ func TestManyGaps(t *testing.T) {
 		return m
 	}
 	for i, want := range []int{1, 0} {
-		out := give(t, w, n, gaps())
+		out := inject(t, w, n, gaps())
 		if len(out.Send) != want {
 			t.Fatalf("message %d: got %d answers, want %d", i+1, len(out.Send), want)
 		}
@@ -95,7 +95,7 @@ func TestManyGaps(t *testing.T) {
 		}
 	}
 	w.now = w.now.Add(5 * time.Second)
-	if out := give(t, w, n, gaps()); len(out.Send) != 1 {
+	if out := inject(t, w, n, gaps()); len(out.Send) != 1 {
 		t.Errorf("after the timeout: got %d answers, want another PULL", len(out.Send))
 	}
 	if got := n.e.Vector().Len(); got != 0 {
@@ -118,8 +118,8 @@ func TestWaitingUpdateStopsJustBeforeIt(t *testing.T) {
 		n := w.nodes[0]
 		for i := range uint64(5) {
 			x := 10 + i
-			give(t, w, n, syn(x, known(r1, batches[0].Through), known(r2, 2)))
-			give(t, w, n, fin(x, batches...))
+			inject(t, w, n, syn(x, entry(r1, batches[0].Through), entry(r2, 2)))
+			inject(t, w, n, fin(x, batches...))
 			w.now = w.now.Add(2 * time.Second)
 		}
 		if got, want := n.e.Vector().Version(r1), batches[0].Through; got != want {
@@ -139,9 +139,9 @@ func TestWaitingUpdateMakesRoom(t *testing.T) {
 	waits[0].Deps = clock.NewDots([]clock.Dot{{Replica: first, Version: 1}})
 	for _, b := range []engine.Batch{batch(first, updateOf(first, 1, "j")), batch(then, waits...)} {
 		for _, u := range b.Updates {
-			w.know(u)
+			w.recordUpdate(u)
 		}
-		give(t, w, a, message(engine.Push, 1, b))
+		inject(t, w, a, message(engine.Push, 1, b))
 	}
 	w.add("b")
 	w.announce()
@@ -150,7 +150,7 @@ func TestWaitingUpdateMakesRoom(t *testing.T) {
 
 // A dependency on a retired incarnation may be gone, so it is awaited only for Timeout. Each update
 // gets its own timeout, regardless of how long earlier updates waited.
-func TestEachUpdateWaitsForWhatItBuildsOn(t *testing.T) {
+func TestDependencyTimeoutIsPerUpdate(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{Timeout: time.Second})
 	n := w.nodes[0]
@@ -159,23 +159,23 @@ func TestEachUpdateWaitsForWhatItBuildsOn(t *testing.T) {
 	one, two := updateOf(r, 1, "k1"), updateOf(r, 2, "k2")
 	one.Deps, two.Deps = clock.NewDots([]clock.Dot{{Replica: living, Version: 1}}), clock.NewDots([]clock.Dot{{Replica: retired, Version: 1}})
 	exchange := uint64(0)
-	knows := func(want clock.Version, why string, batches ...engine.Batch) {
+	wantVersion := func(want clock.Version, why string, batches ...engine.Batch) {
 		t.Helper()
 		exchange++
 		m := message(engine.Push, exchange, batches...)
 		m.Retired = []engine.Retirement{{Node: retired.Node, Gone: retired.Epoch + 1}}
-		give(t, w, n, m)
+		inject(t, w, n, m)
 		if got := n.e.Vector().Version(r); got != want {
 			t.Fatalf("%s: got version %d, want %d", why, got, want)
 		}
 	}
-	knows(0, "the first one waits", batch(r, one, two))
+	wantVersion(0, "the first one waits", batch(r, one, two))
 	w.now = w.now.Add(2 * time.Second)
-	knows(1, "the first dependency has arrived", batch(living, updateOf(living, 1, "j")), batch(r, one, two))
+	wantVersion(1, "the first dependency has arrived", batch(living, updateOf(living, 1, "j")), batch(r, one, two))
 	w.now = w.now.Add(time.Second / 2)
-	knows(1, "the second one waits", batch(r, one, two))
+	wantVersion(1, "the second one waits", batch(r, one, two))
 	w.now = w.now.Add(time.Second)
-	knows(2, "the second dependency has timed out", batch(r, one, two))
+	wantVersion(2, "the second dependency has timed out", batch(r, one, two))
 }
 
 // Many updates that wait for one dependency do not crowd it out. They are held, and peers send
@@ -183,37 +183,37 @@ func TestEachUpdateWaitsForWhatItBuildsOn(t *testing.T) {
 func TestDependenciesComeFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{Budget: 4000})
-	w.lax = true // too many updates to check after every event
+	w.skipChecks = true // too many updates to check after every event
 	a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
 	w.isolate(x)
 	w.mustWrite(b, "s", "referent", "1")
 	ref := clock.Dot{Replica: b.e.Self(), Version: 1}
-	w.until(time.Minute, "a knows the referent", func() bool { return a.e.Vector().Covers(ref) })
+	w.until(time.Minute, "a has the referent", func() bool { return a.e.Vector().Covers(ref) })
 	const many = 500
-	w.mustIssue(a, "s", drafts(many, func(i int) model.Draft {
+	w.mustWriteDrafts(a, "s", drafts(many, func(i int) model.Draft {
 		return model.Draft{Key: fmt.Append(nil, "k", i), Value: []byte(strings.Repeat("v", 100)), Deps: []clock.Dot{ref}}
 	})...)
-	w.until(time.Minute, "b knows all of a", func() bool { return b.e.Vector().Version(a.e.Self()) == many })
+	w.until(time.Minute, "b has all updates of a", func() bool { return b.e.Vector().Version(a.e.Self()) == many })
 	w.cut = nil
-	w.until(10*time.Second, "x knows the referent", func() bool { return x.e.Vector().Covers(ref) })
+	w.until(10*time.Second, "x has the referent", func() bool { return x.e.Vector().Covers(ref) })
 	w.converge(time.Minute)
 }
 
 // An update whose space exceeds MaxSpaces blocks only its own replica.
-func TestNoRoomForASpaceHoldsUpNobodyElse(t *testing.T) {
+func TestMaxSpacesBlocksOnlyOneReplica(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 2000})
 	w.spaces = []string{"other", "s"}
 	a, b := w.add("a"), w.add("b")
 	w.spaces, w.cfg.MaxSpaces = []string{"s"}, 1
 	x := w.add("x")
-	w.lax = true
+	w.skipChecks = true
 	all := drafts(300, func(i int) model.Draft { return draft(fmt.Sprint("k", i), strings.Repeat("v", 100)) })
-	w.mustIssue(a, "other", all...)
-	w.mustIssue(b, "s", all...)
+	w.mustWriteDrafts(a, "other", all...)
+	w.mustWriteDrafts(b, "s", all...)
 	w.announce()
-	w.until(20*time.Second, "x knows all of b", func() bool { return x.e.Vector().Version(b.e.Self()) == 300 })
-	w.until(20*time.Second, "a knows all of b", func() bool { return a.e.Vector().Version(b.e.Self()) == 300 })
+	w.until(20*time.Second, "x has all updates of b", func() bool { return x.e.Vector().Version(b.e.Self()) == 300 })
+	w.until(20*time.Second, "a has all updates of b", func() bool { return a.e.Vector().Version(b.e.Self()) == 300 })
 	if got := x.e.Vector().Version(a.e.Self()); got != 0 {
 		t.Errorf("x has version %d of the replica whose space has no room, want 0", got)
 	}

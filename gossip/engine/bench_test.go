@@ -20,7 +20,7 @@ func BenchmarkPipeline(b *testing.B) {
 	const n = 100_000
 	codec := wire.New("bench")
 	now := startTime
-	from := newBare(b, "from", codec)
+	from := newBareEngine(b, "from", codec)
 	from.fill(b, now, n)
 	now = now.Add(time.Minute)
 	bytes := 0
@@ -30,7 +30,7 @@ func BenchmarkPipeline(b *testing.B) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for b.Loop() {
-		to := newBare(b, "to", codec)
+		to := newBareEngine(b, "to", codec)
 		to.SetPeer(now, "from", engine.PeerAlive)
 		from.SetPeer(now, "to", engine.PeerRemoved)
 		now = now.Add(10 * time.Second)
@@ -67,7 +67,7 @@ func BenchmarkPipeline(b *testing.B) {
 
 // BenchmarkWrite measures a local write of a new key.
 func BenchmarkWrite(b *testing.B) {
-	e := newBare(b, "n", wire.New("bench"))
+	e := newBareEngine(b, "n", wire.New("bench"))
 	b.ReportAllocs()
 	now := startTime
 	value := make([]byte, 100)
@@ -89,7 +89,7 @@ func BenchmarkHeapPerKey(b *testing.B) {
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)
-		e := newBare(b, "n", wire.New("bench"))
+		e := newBareEngine(b, "n", wire.New("bench"))
 		e.fill(b, startTime, n)
 		runtime.GC()
 		runtime.ReadMemStats(&after)
@@ -107,7 +107,7 @@ func BenchmarkCollect(b *testing.B) {
 	var took, longest time.Duration
 	for b.Loop() {
 		b.StopTimer()
-		e := newBare(b, "n", wire.New("bench"))
+		e := newBareEngine(b, "n", wire.New("bench"))
 		for i := range n {
 			d := model.Draft{Key: fmt.Appendf(nil, "key-%016d", i), Kind: model.Tombstone}
 			if _, err := e.Write(now.Add(time.Duration(i)*10*time.Microsecond), "map", []model.Draft{d}); err != nil {
@@ -134,13 +134,13 @@ func BenchmarkCollect(b *testing.B) {
 func BenchmarkScrub(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
-			e := newBare(b, "n", wire.New("bench"))
+			e := newBareEngine(b, "n", wire.New("bench"))
 			e.fill(b, startTime, n)
 			b.ReportAllocs()
 			for b.Loop() {
 				e.Scrub()
 			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*min(n, engine.ScrubMost)), "ns/update")
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*min(n, engine.MaxScrubUpdates)), "ns/update")
 			if e.Stats().Damaged > 0 {
 				b.Fatal("Scrub found damage in an intact store")
 			}
@@ -151,10 +151,10 @@ func BenchmarkScrub(b *testing.B) {
 // BenchmarkRepair drops one of many updates on one of two nodes, which then detect and repair the
 // loss. It reports the bytes sent and the longest engine call, which is how long readers and
 // writers are blocked.
-func BenchmarkMend(b *testing.B) {
+func BenchmarkRepair(b *testing.B) {
 	for _, n := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint("updates=", n), func(b *testing.B) {
-			c := newCouple(b)
+			c := newEnginePair(b)
 			c.nodes[0].fill(b, c.now, n)
 			c.now = c.now.Add(time.Hour)
 			for i := 0; !c.same(); i++ {
@@ -170,7 +170,7 @@ func BenchmarkMend(b *testing.B) {
 				}
 				b.StartTimer()
 				c.sent, c.longest = 0, 0
-				c.agree(b)
+				c.converge(b)
 				bytes += c.sent
 				longest = append(longest, c.longest)
 			}

@@ -16,21 +16,21 @@ func (w *world) flood(n *node, each int, d time.Duration) {
 	value := strings.Repeat("x", 1000*each)
 	for end := w.now.Add(d); w.now.Before(end); {
 		w.mustWrite(n, "s", fmt.Sprint(w.now.UnixMicro()), value)
-		w.pass(time.Millisecond)
+		w.advance(time.Millisecond)
 	}
 }
 
 // A window grows while it is full and receipts are prompt, and shrinks while they are late.
 func TestWindowFollowsReceipts(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 2, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, 2, noRounds)
+	w.skipChecks = true // for speed
 	a, b := w.nodes[0], w.nodes[1]
 	first := a.e.Window(b.name)
 	phase := func(delay time.Duration, each int, d time.Duration) int {
 		w.faults.delay = delay
 		w.flood(a, each, d)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		return a.e.Window(b.name)
 	}
 	soon := phase(4*time.Millisecond, 25, 100*time.Millisecond)
@@ -41,7 +41,7 @@ func TestWindowFollowsReceipts(t *testing.T) {
 	}
 	w.mustWrite(a, "s", "last", strings.Repeat("x", again/4)) // large enough to request a receipt
 	w.converge(5 * time.Second)
-	w.pass(time.Second)
+	w.advance(time.Second)
 	if room, all := a.e.Room(), a.e.Window(b.name); room != all {
 		t.Errorf("Room = %d, want the whole window of %d", room, all)
 	}
@@ -51,8 +51,8 @@ func TestWindowFollowsReceipts(t *testing.T) {
 func TestWindowOfDistantPeer(t *testing.T) {
 	t.Parallel()
 	for _, jitter := range []time.Duration{0, 8 * time.Millisecond} {
-		w := linked(t, 1, 2, lazy)
-		w.lax = true // for speed
+		w := newLinkedWorld(t, 1, 2, noRounds)
+		w.skipChecks = true // for speed
 		begin := w.now
 		w.lag = func(string, string, bool) time.Duration {
 			if w.now.Sub(begin)%(400*time.Millisecond) < 200*time.Millisecond {
@@ -69,27 +69,27 @@ func TestWindowOfDistantPeer(t *testing.T) {
 	}
 }
 
-// Room is zero while more than a third of the links are full. A single stalled link does not count,
+// There is no Room while more than a third of the links are full. A single stalled link does not count,
 // and after a second no stalled link does.
 func TestRoom(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, 4, noRounds)
+	w.skipChecks = true // for speed
 	a := w.nodes[0]
-	stick := func(peers ...*node) {
+	stall := func(peers ...*node) {
 		for _, p := range peers {
-			w.laneOf(a, p).stuck = true
+			w.pipe(a, p).stalled = true
 		}
 	}
-	if alone := newWorld(t, 1, 1, lazy).nodes[0].e.Room(); alone != math.MaxInt {
+	if alone := newWorld(t, 1, 1, noRounds).nodes[0].e.Room(); alone != math.MaxInt {
 		t.Errorf("no links: Room = %d, want MaxInt", alone)
 	}
-	stick(w.nodes[1])
+	stall(w.nodes[1])
 	w.flood(a, 5, 300*time.Millisecond)
 	if room := a.e.Room(); room <= 0 {
 		t.Errorf("one of three links stalled: Room = %d, want more than 0", room)
 	}
-	stick(w.nodes[2:]...)
+	stall(w.nodes[2:]...)
 	w.flood(a, 5, 300*time.Millisecond)
 	if room := a.e.Room(); room > 0 {
 		t.Errorf("all links stalled: Room = %d, want at most 0", room)
@@ -104,27 +104,27 @@ func TestRoom(t *testing.T) {
 // written.
 func TestUnsent(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, 4, noRounds)
+	w.skipChecks = true // for speed
 	a := w.nodes[0]
 	unsent := func(key string) bool { return a.e.Unsent("s", []byte(key), a.e.Spread()) }
 	w.mustWrite(a, "s", "k", "v")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	if unsent("other") || !unsent("k") {
 		t.Errorf("after one update: Unsent = %v for another key and %v for its key, want false and true", unsent("other"), unsent("k"))
 	}
 	w.flood(a, 5, 300*time.Millisecond)
 	w.mustWrite(a, "s", "before", "v")
-	w.pass(time.Second)
+	w.advance(time.Second)
 	if unsent("k") || unsent("before") {
 		t.Errorf("after much was sent: Unsent = %v for an old key and %v for a new one, want both false", unsent("k"), unsent("before"))
 	}
 	for i, p := range w.nodes[1:] {
-		w.laneOf(a, p).stuck = i > 0
+		w.pipe(a, p).stalled = i > 0
 	}
 	w.flood(a, 5, 300*time.Millisecond) // fills the two stalled windows
 	w.mustWrite(a, "s", "after", "v")
-	w.pass(10 * time.Millisecond)
+	w.advance(10 * time.Millisecond)
 	if unsent("other") || unsent("before") || !unsent("after") {
 		t.Errorf("two of three links stalled: Unsent = %v for another key, %v for an earlier one, and %v for a later one; want false, false, true", unsent("other"), unsent("before"), unsent("after"))
 	}
@@ -132,9 +132,9 @@ func TestUnsent(t *testing.T) {
 
 // newLaggingWorld returns two linked nodes. Receipts from b were prompt at first, but from now on
 // late determines the delay of its messages.
-func lagging(t *testing.T, late func() time.Duration) (w *world, a, b *node) {
-	w = linked(t, 1, 2, lazy)
-	w.lax = true // for speed
+func newLaggingWorld(t *testing.T, late func() time.Duration) (w *world, a, b *node) {
+	w = newLinkedWorld(t, 1, 2, noRounds)
+	w.skipChecks = true // for speed
 	a, b = w.nodes[0], w.nodes[1]
 	w.flood(a, 5, 100*time.Millisecond)
 	w.lag = func(from, _ string, _ bool) time.Duration {
@@ -148,17 +148,17 @@ func lagging(t *testing.T, late func() time.Duration) (w *world, a, b *node) {
 
 // A link with late receipts pauses if updates are superseded before they are sent anyway. It
 // resumes by itself.
-func TestLinkRests(t *testing.T) {
+func TestLinkPauses(t *testing.T) {
 	t.Parallel()
-	w, a, b := lagging(t, func() time.Duration { return 50 * time.Millisecond })
+	w, a, b := newLaggingWorld(t, func() time.Duration { return 50 * time.Millisecond })
 	const keys, writes = 25, 2500
 	before := b.e.Stats().LiveApplied
 	for i := range writes {
 		w.mustWrite(a, "s", fmt.Sprint("k", i%keys), strings.Repeat("x", 2000))
-		w.pass(400 * time.Microsecond)
+		w.advance(400 * time.Microsecond)
 	}
 	applied := b.e.Stats().LiveApplied - before
-	w.pass(400 * time.Millisecond)
+	w.advance(400 * time.Millisecond)
 	if !w.equal() {
 		t.Error("the nodes have not converged after the pause")
 	}
@@ -170,11 +170,11 @@ func TestLinkRests(t *testing.T) {
 
 // If many receipts are late, a link pauses as long after a prompt receipt as after a late one.
 // Receipts that were late long ago cause no pause.
-func TestLinkRestsEvenly(t *testing.T) {
+func TestLinkPausesEvenly(t *testing.T) {
 	t.Parallel()
 	late := []time.Duration{60 * time.Millisecond}
 	messages := 0
-	w, a, b := lagging(t, func() time.Duration {
+	w, a, b := newLaggingWorld(t, func() time.Duration {
 		messages++
 		return late[messages%len(late)]
 	})
@@ -184,7 +184,7 @@ func TestLinkRestsEvenly(t *testing.T) {
 			late = []time.Duration{0, 120 * time.Millisecond}
 		}
 		w.mustWrite(a, "s", fmt.Sprint("k", i%25), strings.Repeat("x", 2000))
-		w.pass(400 * time.Microsecond)
+		w.advance(400 * time.Microsecond)
 		if n := b.e.Stats().LiveApplied; n != seen {
 			if added, seen = append(added, w.now), n; i < 2500 {
 				added = nil
@@ -200,14 +200,14 @@ func TestLinkRestsEvenly(t *testing.T) {
 		}
 	}
 	w.lag = nil
-	w.pass(2 * time.Second)
+	w.advance(2 * time.Second)
 	var drafts []model.Draft
 	for i := range 100 {
 		drafts = append(drafts, draft(fmt.Sprint("k", i%25), strings.Repeat("x", 2000)))
 	}
 	for range 2 {
-		w.mustIssue(a, "s", drafts...)
-		if w.pass(20 * time.Millisecond); !w.equal() {
+		w.mustWriteDrafts(a, "s", drafts...)
+		if w.advance(20 * time.Millisecond); !w.equal() {
 			t.Error("the writes were delayed, although no recent receipt was late")
 		}
 	}

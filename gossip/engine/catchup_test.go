@@ -20,20 +20,20 @@ const (
 
 // newCatchUpWorld returns a world with servers that hold catchUpKeys keys and newcomers that hold
 // none. Messages take 5 ms, and the budget is far too small for the keys.
-func newcomers(t *testing.T, servers, others int) (w *world, old, young []*node) {
+func newCatchUpWorld(t *testing.T, servers, others int) (w *world, seeded, joiners []*node) {
 	w = newWorld(t, 1, servers, engine.Config{Budget: 100, Window: catchUpWindow, MaxUpdate: 500, MaxStream: 2000})
-	w.mustIssue(w.nodes[0], "s", drafts(catchUpKeys, func(i int) model.Draft {
+	w.mustWriteDrafts(w.nodes[0], "s", drafts(catchUpKeys, func(i int) model.Draft {
 		return draft(fmt.Sprint("key-", i), "0123456789012345678901234567890123456789")
 	})...)
 	if servers > 1 {
 		w.converge(time.Minute)
 	}
-	old = w.nodes[:servers:servers]
+	seeded = w.nodes[:servers:servers]
 	w.lag = func(string, string, bool) time.Duration { return 5 * time.Millisecond }
 	for i := range others {
-		young = append(young, w.add(fmt.Sprint("young", i)))
+		joiners = append(joiners, w.add(fmt.Sprint("young", i)))
 	}
-	return w, old, young
+	return w, seeded, joiners
 }
 
 // catchUpPull returns a PULL that asks for a catch-up from the given digest.
@@ -44,13 +44,13 @@ func catchUpPull(exchange uint64, credit uint32, entries ...engine.DigestEntry) 
 }
 
 // batchBytes returns the encoded size of a message's batches.
-func (w *world) bytesOf(m *engine.Message) int {
+func (w *world) batchBytes(m *engine.Message) int {
 	alone := *m
 	alone.Batches = nil
 	return w.codec.Size(m) - w.codec.Size(&alone)
 }
 
-func (w *world) knowAll(n *node) bool {
+func (w *world) caughtUp(n *node) bool {
 	return n.e.Vector().Version(w.nodes[0].e.Self()) == catchUpKeys
 }
 
@@ -58,30 +58,30 @@ func (w *world) knowAll(n *node) bool {
 // exceed the window by more than the last message, and updates are not sent twice.
 func TestCatchUpFillsAWindow(t *testing.T) {
 	t.Parallel()
-	w, old, young := newcomers(t, 1, 1)
-	under, upper, pushes := 0, 0, 0
+	w, seeded, joiners := newCatchUpWorld(t, 1, 1)
+	inFlight, peak, pushes := 0, 0, 0
 	exchanges := map[uint64]bool{}
-	w.spy = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *engine.Message, d *delivery) bool {
 		if m.Kind == engine.Push {
-			under += w.bytesOf(m)
-			upper = max(upper, under)
+			inFlight += w.batchBytes(m)
+			peak = max(peak, inFlight)
 			pushes++
 			exchanges[m.Exchange] = true
 		} else if m.Kind == engine.Pull { // earlier messages are no longer in flight
-			got := young[0].e.Stats().UpdatesApplied
-			under = int(old[0].e.Stats().UpdatesSent-got) * catchUpUpdateSize
+			got := joiners[0].e.Stats().UpdatesApplied
+			inFlight = int(seeded[0].e.Stats().UpdatesSent-got) * catchUpUpdateSize
 		}
 		return true
 	}
 	w.announce()
-	w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
-	if limit := catchUpWindow + catchUpWindow/4 + 500; upper > limit || upper < catchUpWindow/2 {
-		t.Errorf("up to %d bytes were in flight, want about %d and at most %d", upper, catchUpWindow, limit)
+	w.until(time.Minute, "the newcomer has caught up", func() bool { return w.caughtUp(joiners[0]) })
+	if limit := catchUpWindow + catchUpWindow/4 + 500; peak > limit || peak < catchUpWindow/2 {
+		t.Errorf("up to %d bytes were in flight, want about %d and at most %d", peak, catchUpWindow, limit)
 	}
 	if len(exchanges) != 1 || pushes < 10 {
 		t.Errorf("got %d PUSHes in %d exchanges, want at least 10 in one", pushes, len(exchanges))
 	}
-	if s := young[0].e.Stats(); s.CatchUps != 1 || s.UpdatesRedundant > 10 || s.Pulls > uint64(pushes) {
+	if s := joiners[0].e.Stats(); s.CatchUps != 1 || s.UpdatesRedundant > 10 || s.Pulls > uint64(pushes) {
 		t.Errorf("got %d catch-ups, %d duplicate updates, and %d PULLs for %d PUSHes; want 1, at most 10, and at most one per PUSH", s.CatchUps, s.UpdatesRedundant, s.Pulls, pushes)
 	}
 }
@@ -89,18 +89,18 @@ func TestCatchUpFillsAWindow(t *testing.T) {
 // CatchUp reports a newcomer's progress.
 func TestCatchUpProgress(t *testing.T) {
 	t.Parallel()
-	w, old, young := newcomers(t, 1, 1)
-	n, last := young[0], engine.CatchUp{}
+	w, seeded, joiners := newCatchUpWorld(t, 1, 1)
+	n, last := joiners[0], engine.CatchUp{}
 	w.announce()
 	w.until(time.Minute, "the newcomer has caught up", func() bool {
 		c := n.e.CatchUp(w.now)
 		if c != (engine.CatchUp{}) {
-			if here := n.e.Vector().Version(old[0].e.Self()); c.From != old[0].name || c.Have < last.Have || uint64(here) < c.Have || c.Want > catchUpKeys {
+			if here := n.e.Vector().Version(seeded[0].e.Self()); c.From != seeded[0].name || c.Have < last.Have || uint64(here) < c.Have || c.Want > catchUpKeys {
 				t.Fatalf("CatchUp = %+v after %+v, with %d of %d versions received; want steady progress", c, last, here, catchUpKeys)
 			}
 			last = c
 		}
-		return w.knowAll(n)
+		return w.caughtUp(n)
 	})
 	if last.Have < catchUpKeys/2 {
 		t.Errorf("last CatchUp = %+v, want at least half of the keys", last)
@@ -115,9 +115,9 @@ func TestCatchUpAfterALoss(t *testing.T) {
 	t.Parallel()
 	for lost := range 6 {
 		t.Run(fmt.Sprint(lost), func(t *testing.T) {
-			w, _, young := newcomers(t, 1, 1)
+			w, _, joiners := newCatchUpWorld(t, 1, 1)
 			pushes := 0
-			w.spy = func(m *engine.Message, d *delivery) bool {
+			w.intercept = func(m *engine.Message, d *delivery) bool {
 				if m.Kind == engine.Push {
 					pushes++
 				}
@@ -125,8 +125,8 @@ func TestCatchUpAfterALoss(t *testing.T) {
 			}
 			w.announce()
 			start := w.now
-			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
-			if s := young[0].e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/catchUpUpdateSize {
+			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.caughtUp(joiners[0]) })
+			if s := joiners[0].e.Stats(); s.UpdatesRedundant > 2*catchUpWindow/catchUpUpdateSize {
 				t.Errorf("got %d duplicate updates, want at most two windows", s.UpdatesRedundant)
 			}
 			if d := w.now.Sub(start); d > 3*time.Second {
@@ -142,8 +142,8 @@ func TestCatchUpServerDies(t *testing.T) {
 	t.Parallel()
 	for _, noticed := range []bool{true, false} {
 		t.Run(fmt.Sprint("noticed=", noticed), func(t *testing.T) {
-			w, old, young := newcomers(t, 2, 1)
-			n, self := young[0], old[0].e.Self()
+			w, seeded, joiners := newCatchUpWorld(t, 2, 1)
+			n, self := joiners[0], seeded[0].e.Self()
 			w.announce()
 			from := ""
 			w.until(time.Minute, "the newcomer has half of the keys", func() bool {
@@ -151,7 +151,7 @@ func TestCatchUpServerDies(t *testing.T) {
 				return n.e.Vector().Version(self) > catchUpKeys/2
 			})
 			here := n.e.Stats().UpdatesApplied
-			for _, o := range old {
+			for _, o := range seeded {
 				if o.name == from {
 					w.crash(o)
 				}
@@ -160,7 +160,7 @@ func TestCatchUpServerDies(t *testing.T) {
 				w.announce()
 			}
 			start := w.now
-			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(n) })
+			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.caughtUp(n) })
 			if d, limit := w.now.Sub(start), 3*time.Second; d > limit || noticed && d > time.Second {
 				t.Errorf("the catch-up took %v, want at most %v, or 1s if the failure was noticed", d, limit)
 			}
@@ -178,11 +178,11 @@ func TestCatchUpBesideRounds(t *testing.T) {
 	t.Parallel()
 	for lag, exchanges := range map[time.Duration]int{10 * time.Millisecond: 1, 100 * time.Millisecond: 2} {
 		t.Run(lag.String(), func(t *testing.T) {
-			w, old, young := newcomers(t, 1, 1)
-			server, n := old[0].e, young[0].e
+			w, seeded, joiners := newCatchUpWorld(t, 1, 1)
+			server, n := seeded[0].e, joiners[0].e
 			pulls := map[uint64]bool{} // exchanges in which the newcomer caught up
 			slow := false
-			w.spy = func(m *engine.Message, d *delivery) bool {
+			w.intercept = func(m *engine.Message, d *delivery) bool {
 				if slow = m.Kind == engine.Pull && m.CatchUp && len(pulls) == 0; slow {
 					server.Hurry(w.now)
 				}
@@ -197,10 +197,10 @@ func TestCatchUpBesideRounds(t *testing.T) {
 				}
 				return 10 * time.Millisecond
 			}
-			server.SetPeer(w.now, young[0].name, engine.PeerAlive) // only the server starts exchanges
+			server.SetPeer(w.now, joiners[0].name, engine.PeerAlive) // only the server starts exchanges
 			w.until(time.Minute, "the newcomer catches up", func() bool { return n.CatchUp(w.now) != engine.CatchUp{} })
 			start := w.now
-			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.knowAll(young[0]) })
+			w.until(time.Minute, "the newcomer has caught up", func() bool { return w.caughtUp(joiners[0]) })
 			if len(pulls) != exchanges {
 				t.Errorf("it caught up in %d exchanges, want %d", len(pulls), exchanges)
 			}
@@ -214,19 +214,19 @@ func TestCatchUpBesideRounds(t *testing.T) {
 // A node that serves several newcomers alternates between them.
 func TestCatchUpIsFair(t *testing.T) {
 	t.Parallel()
-	w, _, young := newcomers(t, 1, 4)
-	for _, n := range young { // they know only the server
+	w, _, joiners := newCatchUpWorld(t, 1, 4)
+	for _, n := range joiners { // they know only the server
 		n.e.SetPeer(w.now, w.nodes[0].name, engine.PeerAlive)
 		w.nodes[0].e.SetPeer(w.now, n.name, engine.PeerAlive)
 	}
 	done := map[string]time.Time{}
 	w.until(time.Minute, "all newcomers have caught up", func() bool {
-		for _, n := range young {
-			if w.knowAll(n) && done[n.name].IsZero() {
+		for _, n := range joiners {
+			if w.caughtUp(n) && done[n.name].IsZero() {
 				done[n.name] = w.now
 			}
 		}
-		return len(done) == len(young)
+		return len(done) == len(joiners)
 	})
 	first, last := time.Time{}, time.Time{}
 	for _, at := range done {
@@ -243,13 +243,13 @@ func TestCatchUpIsFair(t *testing.T) {
 }
 
 // One call sends one catch-up message, regardless of the credit.
-func TestCatchUpHoldsTheLockForOneMessage(t *testing.T) {
+func TestCatchUpSendsOneMessagePerCall(t *testing.T) {
 	t.Parallel()
-	w, old, _ := newcomers(t, 1, 0)
-	n := old[0]
-	give(t, w, n, syn(1))
-	pull := catchUpPull(1, 1<<30, known(n.e.Self(), 0))
-	out := give(t, w, n, pull)
+	w, seeded, _ := newCatchUpWorld(t, 1, 0)
+	n := seeded[0]
+	inject(t, w, n, syn(1))
+	pull := catchUpPull(1, 1<<30, entry(n.e.Self(), 0))
+	out := inject(t, w, n, pull)
 	sent := 0
 	for len(out.Send) > 0 {
 		if len(out.Send) > 1 {
@@ -274,13 +274,13 @@ func TestCatchUpHoldsTheLockForOneMessage(t *testing.T) {
 
 // While its links carry other nodes' writes, a node sends smaller catch-up messages and pauses
 // after each.
-func TestCatchUpGivesWay(t *testing.T) {
+func TestCatchUpYieldsToLiveUpdates(t *testing.T) {
 	t.Parallel()
 	live := func(t *testing.T, w *world, from string) {
 		m := message(engine.Live, 1)
 		m.From.Node = from
 		m.Batches = []engine.Batch{batch(m.From, updateOf(m.From, 1, "live"))}
-		give(t, w, w.nodes[0], m)
+		inject(t, w, w.nodes[0], m)
 	}
 	whole, small := []int{2048, 2048, 904}, []int{1024, 1024, 1024, 1024, 904}
 	for name, c := range map[string]struct {
@@ -296,17 +296,17 @@ func TestCatchUpGivesWay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1, 1, engine.Config{Window: 1 << 20})
 			n := w.nodes[0]
-			w.mustIssue(n, "s", drafts(5000, func(i int) model.Draft { return draft(fmt.Sprint(i), "v") })...)
+			w.mustWriteDrafts(n, "s", drafts(5000, func(i int) model.Draft { return draft(fmt.Sprint(i), "v") })...)
 			for _, peer := range []string{"peer", "other"} {
 				n.e.SetPeer(w.now, peer, engine.PeerAlive)
 				n.e.SetLink(w.now, peer, true)
 			}
 			c.before(t, w)
-			give(t, w, n, syn(8))
-			pull := catchUpPull(8, 1<<20, known(n.e.Self(), 0))
+			inject(t, w, n, syn(8))
+			pull := catchUpPull(8, 1<<20, entry(n.e.Self(), 0))
 			var got []int
 			begun := w.now
-			for out, more := give(t, w, n, pull), true; more; out = n.e.Tick(w.now) {
+			for out, more := inject(t, w, n, pull), true; more; out = n.e.Tick(w.now) {
 				for _, env := range out.Send {
 					if m := env.Message; m.Kind == engine.Push {
 						got = append(got, len(m.Batches[0].Updates))
@@ -348,10 +348,10 @@ func TestCatchUpOfSmallUpdates(t *testing.T) {
 	for i := range 5000 {
 		drafts = append(drafts, model.Draft{Key: fmt.Append(nil, i), Value: []byte("v")})
 	}
-	w.mustIssue(n, "s", drafts...)
-	give(t, w, n, syn(8))
-	pull := catchUpPull(8, 1<<20, known(n.e.Self(), 0))
-	out := give(t, w, n, pull)
+	w.mustWriteDrafts(n, "s", drafts...)
+	inject(t, w, n, syn(8))
+	pull := catchUpPull(8, 1<<20, entry(n.e.Self(), 0))
+	out := inject(t, w, n, pull)
 	for range 10 {
 		out.Send = append(out.Send, n.e.Tick(w.now).Send...)
 	}
@@ -376,11 +376,11 @@ func TestCatchUpReusesMessages(t *testing.T) {
 	for i := range drafts {
 		drafts[i] = model.Draft{Key: fmt.Append(nil, i), Value: []byte("v")}
 	}
-	w.mustIssue(n, "s", drafts...)
-	give(t, w, n, syn(8))
-	pull := catchUpPull(8, 1<<20, known(n.e.Self(), 0))
+	w.mustWriteDrafts(n, "s", drafts...)
+	inject(t, w, n, syn(8))
+	pull := catchUpPull(8, 1<<20, entry(n.e.Self(), 0))
 	slices, next := map[**model.Update]bool{}, clock.Version(1)
-	for out := give(t, w, n, pull); len(out.Send) > 0; out = n.e.Tick(w.now) {
+	for out := inject(t, w, n, pull); len(out.Send) > 0; out = n.e.Tick(w.now) {
 		m := out.Send[0].Message
 		for _, u := range m.Batches[0].Updates {
 			if u.Version != next || string(u.Key) != fmt.Sprint(next-1) {
@@ -397,27 +397,27 @@ func TestCatchUpReusesMessages(t *testing.T) {
 }
 
 // Invalid catch-up requests do no harm.
-func TestCatchUpNonsense(t *testing.T) {
+func TestCatchUpInvalidRequests(t *testing.T) {
 	t.Parallel()
-	w, old, _ := newcomers(t, 1, 0)
-	n := old[0]
+	w, seeded, _ := newCatchUpWorld(t, 1, 0)
+	n := seeded[0]
 	pull := func(exchange uint64, credit uint32, entries ...engine.DigestEntry) engine.Output {
-		return give(t, w, n, catchUpPull(exchange, credit, entries...))
+		return inject(t, w, n, catchUpPull(exchange, credit, entries...))
 	}
-	all := known(n.e.Self(), 0)
+	all := entry(n.e.Self(), 0)
 	// A PULL of an unknown exchange is told that the catch-up is over.
 	if out := pull(7, 1000, all); len(out.Send) != 1 || out.Send[0].Message.CatchUp || len(out.Send[0].Message.Batches) > 0 {
 		t.Errorf("got %d answers to a PULL of an unknown exchange, want one empty message", len(out.Send))
 	}
-	give(t, w, n, syn(8))
-	for what, out := range map[string]engine.Output{
+	inject(t, w, n, syn(8))
+	for desc, out := range map[string]engine.Output{
 		"no credit":        pull(8, 0, all),
-		"nothing lacking":  pull(8, 1000, known(n.e.Self(), catchUpKeys)),
-		"unknown replicas": pull(8, 1000, known(clock.Replica{Node: "x", Epoch: 1}, 0)),
+		"nothing lacking":  pull(8, 1000, entry(n.e.Self(), catchUpKeys)),
+		"unknown replicas": pull(8, 1000, entry(clock.Replica{Node: "x", Epoch: 1}, 0)),
 		"no digest":        pull(8, 1000),
 	} {
 		if len(out.Send) > 0 {
-			t.Errorf("%s: got %d messages, want 0", what, len(out.Send))
+			t.Errorf("%s: got %d messages, want 0", desc, len(out.Send))
 		}
 	}
 	// Unlimited credit yields each update once.
@@ -439,7 +439,7 @@ func TestCatchUpNonsense(t *testing.T) {
 
 // A newcomer that is far behind gets all updates in its first exchange if the budget allows. A
 // smaller budget takes more exchanges.
-func TestCatchUp(t *testing.T) {
+func TestCatchUpWithinBudget(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		budget    int
@@ -447,8 +447,8 @@ func TestCatchUp(t *testing.T) {
 	}{{10 << 20, 1}, {150 << 10, 3}} {
 		w := newWorld(t, 1, 1, engine.Config{Budget: tt.budget})
 		const keys = 2000
-		w.lax = true // O(updates) after each event is too slow
-		w.mustIssue(w.nodes[0], "s", drafts(keys, func(i int) model.Draft {
+		w.skipChecks = true // O(updates) after each event is too slow
+		w.mustWriteDrafts(w.nodes[0], "s", drafts(keys, func(i int) model.Draft {
 			return draft(fmt.Sprintf("key-%016d", i), strings.Repeat("v", 150))
 		})...)
 		n := w.add("newcomer")

@@ -11,9 +11,9 @@ import (
 
 // Check detects a violation of each of its invariants, and accepts an intact engine. The
 // simulations rely on both.
-func TestCheckSees(t *testing.T) {
+func TestCheckDetectsViolations(t *testing.T) {
 	t.Parallel()
-	for word, want := range map[string]string{
+	for invariant, want := range map[string]string{
 		"order":      "out of order",
 		"stranger":   "is in the log of",
 		"vector":     "above the vector's 2 (I1)",
@@ -34,10 +34,10 @@ func TestCheckSees(t *testing.T) {
 			u.Value = []byte{'v'}
 			us = append(us, u)
 		}
-		give(t, w, n, message(engine.Push, 1, batch(writer, us...)))
-		n.e.Break(writer, word)
+		inject(t, w, n, message(engine.Push, 1, batch(writer, us...)))
+		n.e.Break(writer, invariant)
 		if err := n.e.Check(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: Check returns %v, want %q", word, err, want)
+			t.Errorf("%s: Check returns %v, want %q", invariant, err, want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestReturnAfterCollection(t *testing.T) {
 	w.converge(time.Minute)
 	away := w.nodes[4]
 	w.isolate(away)
-	w.fail(away)
+	w.markFailed(away)
 	w.mustWrite(away, "s", "unpublished", "value")
 	for i := range 20 {
 		w.mustWrite(w.nodes[i%4], "s", fmt.Sprint("k", i), "")
@@ -115,7 +115,7 @@ func TestJoiningNodeWaits(t *testing.T) {
 }
 
 // A member that does not collect prevents collection on all others.
-func TestOneThatDoesNotCollect(t *testing.T) {
+func TestNonCollectingMemberBlocksCollection(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, collecting)
 	w.cfg.Collect = false
@@ -133,11 +133,11 @@ func TestOneThatDoesNotCollect(t *testing.T) {
 
 // Stable tombstones are collected quickly, in small chunks so that readers are not blocked. Extra
 // Ticks between rounds do this work.
-func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
+func TestTombstonesAreCollectedInChunks(t *testing.T) {
 	t.Parallel()
-	const keys, upper = 600, 256
+	const keys, limit = 600, 256
 	w := newWorld(t, 1, 3, collecting)
-	w.lax = true // too many updates to check everything after every event
+	w.skipChecks = true // too many updates to check everything after every event
 	w.fill(keys, "value")
 	w.converge(time.Minute)
 	w.fill(keys, "")
@@ -146,8 +146,8 @@ func TestManyTombstonesAreCollectedInPieces(t *testing.T) {
 	for n := w.nodes[0]; n.e.Stats().Collected < keys; {
 		before := n.e.Stats()
 		took += w.until(time.Minute, "more is collected", func() bool { return n.e.Stats().Collected > before.Collected })
-		if got := n.e.Stats().Collected - before.Collected; got > upper {
-			t.Fatalf("one Tick collected %d tombstones, want at most %d", got, upper)
+		if got := n.e.Stats().Collected - before.Collected; got > limit {
+			t.Fatalf("one Tick collected %d tombstones, want at most %d", got, limit)
 		}
 		if before.Collected == 0 {
 			took = 0 // don't count the wait for reports

@@ -18,8 +18,8 @@ func TestConfigValidate(t *testing.T) {
 	}
 	long := strings.Repeat("x", engine.MaxName+1)
 	for _, tt := range []struct {
-		field string
-		spoil func(*engine.Config)
+		field  string
+		mutate func(*engine.Config)
 	}{
 		{"Self", func(c *engine.Config) { c.Self.Node = "" }},
 		{"Self", func(c *engine.Config) { c.Self.Node = long }},
@@ -41,7 +41,7 @@ func TestConfigValidate(t *testing.T) {
 		{"MaxSpaces", func(c *engine.Config) { c.MaxSpaces = -1 }},
 	} {
 		c := good
-		tt.spoil(&c)
+		tt.mutate(&c)
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "Config."+tt.field) {
 			t.Errorf("invalid %s: Validate = %v, want an error that names the field", tt.field, err)
 		}

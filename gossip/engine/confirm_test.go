@@ -16,7 +16,7 @@ import (
 func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (took time.Duration, ok bool) {
 	w.t.Helper()
 	begin, written := w.now, n.e.Written()
-	q := w.inquire(n, copies)
+	q := w.requestAcks(n, copies)
 	for !n.e.IsConfirmed(w.clock(n), q) {
 		if w.now.Sub(begin) > limit {
 			return limit, false
@@ -28,7 +28,7 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 	for _, m := range w.nodes {
 		lacks := func(d engine.DigestEntry) bool {
 			seen, _ := m.e.HasSeen(clock.Dot(d.Entry))
-			return !seen && !m.exact.Covers(clock.Dot(d.Entry)) // it may have become dirty since it confirmed
+			return !seen && !m.lastClean.Covers(clock.Dot(d.Entry)) // it may have become dirty since it confirmed
 		}
 		if !slices.ContainsFunc(written, lacks) {
 			have++
@@ -49,7 +49,7 @@ func (w *world) confirm(n *node, copies engine.Copies, limit time.Duration) (too
 func TestConfirmOverLinks(t *testing.T) {
 	t.Parallel()
 	for _, copies := range []engine.Copies{1, 2, 5, 8, engine.Majority, engine.All} {
-		w := linked(t, 1, 8, lazy)
+		w := newLinkedWorld(t, 1, 8, noRounds)
 		w.lag = func(string, string, bool) time.Duration { return time.Millisecond }
 		for i := range 20 {
 			n := w.nodes[w.rng.Intn(8)]
@@ -68,7 +68,7 @@ func TestConfirmOverLinks(t *testing.T) {
 // A late acknowledgment of a write that is no longer awaited does not trigger an exchange.
 func TestConfirmLateAnswers(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, lazy)
+	w := newLinkedWorld(t, 1, 4, noRounds)
 	n, slow := w.nodes[0], w.nodes[1].name
 	w.lag = func(from, _ string, _ bool) time.Duration {
 		if from == slow {
@@ -116,7 +116,7 @@ func TestConfirmFaults(t *testing.T) {
 func TestConfirmCountsMembers(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		what string
+		desc string
 		goes func(w *world, n *node)
 		all  bool // whether the remaining nodes satisfy All
 	}{
@@ -131,31 +131,31 @@ func TestConfirmCountsMembers(t *testing.T) {
 		}, true},
 	} {
 		w := newWorld(t, 1, 3, engine.Config{Interval: 100 * time.Millisecond})
-		w.pass(time.Second)
+		w.advance(time.Second)
 		n, gone := w.nodes[0], w.nodes[2]
 		w.crash(gone)
 		w.mustWrite(n, "s", "k", "v")
-		q := w.inquire(n, engine.All)
-		w.pass(time.Second)
+		q := w.requestAcks(n, engine.All)
+		w.advance(time.Second)
 		if names, have := n.e.Lacking(w.now, q); have != 2 || len(names) != 1 || names[0] != gone.name || n.e.IsConfirmed(w.now, q) {
 			t.Errorf("%s is down: Lacking = %d copies, missing on %q; want 2, missing on %q", gone.name, have, names, gone.name)
 		}
 		tt.goes(w, gone)
 		if ok := n.e.IsConfirmed(w.now, q); ok != tt.all {
-			t.Errorf("%s: IsConfirmed(All) = %t, want %t", tt.what, ok, tt.all)
+			t.Errorf("%s: IsConfirmed(All) = %t, want %t", tt.desc, ok, tt.all)
 		}
 		if _, ok := w.confirm(n, 2, time.Second); !ok {
-			t.Errorf("%s: two copies were not confirmed", tt.what)
+			t.Errorf("%s: two copies were not confirmed", tt.desc)
 		}
 	}
 }
 
 // During a partition, only the larger side can confirm a majority. The smaller side can once the
 // partition heals.
-func TestConfirmBehindCut(t *testing.T) {
+func TestConfirmDuringPartition(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, engine.Config{Interval: 100 * time.Millisecond})
-	w.pass(time.Second)
+	w.advance(time.Second)
 	few := func(name string) bool { return name == "n00" || name == "n01" }
 	w.cut = func(from, to string) bool { return few(from) != few(to) }
 	w.mustWrite(w.nodes[0], "s", "k", "few")
@@ -163,13 +163,13 @@ func TestConfirmBehindCut(t *testing.T) {
 	if took, ok := w.confirm(w.nodes[4], engine.Majority, 5*time.Second); !ok || took > time.Second {
 		t.Errorf("majority side: confirmed %t after %v, want true within 1s", ok, took)
 	}
-	q := w.inquire(w.nodes[0], engine.Majority)
-	w.pass(5 * time.Second)
+	q := w.requestAcks(w.nodes[0], engine.Majority)
+	w.advance(5 * time.Second)
 	if _, have := w.nodes[0].e.Lacking(w.now, q); have != 2 || w.nodes[0].e.IsConfirmed(w.now, q) {
 		t.Errorf("minority side: got %d copies, want 2 and no confirmation", have)
 	}
 	w.cut = nil
-	w.pass(2 * time.Second)
+	w.advance(2 * time.Second)
 	if !w.nodes[0].e.IsConfirmed(w.now, q) {
 		t.Error("no majority was confirmed after the partition healed")
 	}
@@ -185,7 +185,7 @@ func TestConfirmAfterRestarts(t *testing.T) {
 	if _, ok := w.confirm(a, engine.All, 5*time.Second); !ok {
 		t.Fatal("not confirmed")
 	}
-	q := w.inquire(a, engine.All)
+	q := w.requestAcks(a, engine.All)
 	b = w.restart(b, uint64(w.now.UnixMilli())+1)
 	w.announce()
 	w.until(time.Minute, "a learns of the new incarnation", func() bool { return !a.e.IsConfirmed(w.now, q) })
@@ -208,7 +208,7 @@ func TestConfirmAfterRestarts(t *testing.T) {
 }
 
 // A member that has no room for a write does not acknowledge it.
-func TestConfirmNeedsWhatIsTaken(t *testing.T) {
+func TestConfirmExcludesFullMember(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
 	w.spaces = []string{"other", "s"}
@@ -216,11 +216,11 @@ func TestConfirmNeedsWhatIsTaken(t *testing.T) {
 	w.add("b")
 	w.spaces, w.cfg.MaxSpaces = []string{"s"}, 1
 	w.add("full")
-	w.lax = true
+	w.skipChecks = true
 	w.mustWrite(a, "other", "k", "v")
 	w.announce()
-	q := w.inquire(a, engine.All)
-	w.pass(10 * time.Second)
+	q := w.requestAcks(a, engine.All)
+	w.advance(10 * time.Second)
 	if names, have := a.e.Lacking(w.now, q); have != 2 || !slices.Equal(names, []string{"full"}) {
 		t.Errorf("Lacking = %d copies, missing on %q; want 2, missing on the full node", have, names)
 	}
@@ -232,13 +232,13 @@ func TestHasSeenNothingBehindHoles(t *testing.T) {
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	seen := func(v clock.Version) bool { ok, _ := n.e.HasSeen(clock.Dot{Replica: writer, Version: v}); return ok }
-	give(t, w, n, syn(1, known(writer, 3)))
-	give(t, w, n, fin(1, engine.Batch{Replica: writer, Through: 2, Updates: []*model.Update{update(2, "k")}}))
+	inject(t, w, n, syn(1, entry(writer, 3)))
+	inject(t, w, n, fin(1, engine.Batch{Replica: writer, Through: 2, Updates: []*model.Update{update(2, "k")}}))
 	if n.e.Vector().Version(writer) != 2 || seen(2) {
 		t.Errorf("vector = %v, HasSeen(2) = %t; want version 2 and false", n.e.Vector(), seen(2))
 	}
-	give(t, w, n, syn(2, known(writer, 3)))
-	give(t, w, n, fin(2, engine.Batch{Replica: writer, From: 2, Through: 3, Updates: []*model.Update{update(3, "l")}}))
+	inject(t, w, n, syn(2, entry(writer, 3)))
+	inject(t, w, n, fin(2, engine.Batch{Replica: writer, From: 2, Through: 3, Updates: []*model.Update{update(3, "l")}}))
 	if !seen(3) || seen(4) {
 		t.Errorf("without holes: HasSeen(3) = %t, HasSeen(4) = %t; want true and false", seen(3), seen(4))
 	}
@@ -246,23 +246,23 @@ func TestHasSeenNothingBehindHoles(t *testing.T) {
 
 // A write that is reissued in a new incarnation is confirmed once other nodes have the reissued
 // update.
-func TestConfirmWhatIsIssuedAgain(t *testing.T) {
+func TestConfirmReissuedWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
 	a, b := w.add("a"), w.add("b")
 	w.add("c")
 	a.skew = time.Hour // a corrects its clock when it hears from the others
-	w.lax = true
+	w.skipChecks = true
 	w.mustWrite(a, "s", "k", "v")
-	life := a.e.Self()
+	incarnation := a.e.Self()
 	w.announce()
-	q := w.inquire(a, engine.All)
+	q := w.requestAcks(a, engine.All)
 	for !a.e.IsConfirmed(w.clock(a), q) {
 		if w.step(); w.now.Sub(startTime) > time.Minute {
 			t.Fatal("not confirmed")
 		}
 	}
-	if u := b.models["s"].byKey["k"]; u == nil || u.Replica != a.e.Self() || u.Replica == life {
+	if u := b.models["s"].byKey["k"]; u == nil || u.Replica != a.e.Self() || u.Replica == incarnation {
 		t.Errorf("b has %v, want the update reissued by %v", u, a.e.Self())
 	}
 }
@@ -281,9 +281,9 @@ func TestConfirmByEarlierReleases(t *testing.T) {
 		if way == "links" {
 			w.connect()
 		}
-		w.spy = func(m *engine.Message, _ *delivery) bool { return way != "datagrams" || m.Kind != engine.Receipt }
+		w.intercept = func(m *engine.Message, _ *delivery) bool { return way != "datagrams" || m.Kind != engine.Receipt }
 		w.lag = func(string, string, bool) time.Duration { return time.Millisecond }
-		w.pass(time.Second)
+		w.advance(time.Second)
 		for i := range 10 {
 			w.mustWrite(w.nodes[0], "s", fmt.Sprint("k", i), "v")
 			if took, ok := w.confirm(w.nodes[0], engine.All, 5*time.Second); !ok || way == "links" && took > 20*time.Millisecond {

@@ -62,9 +62,9 @@ func TestRandomRuns(t *testing.T) {
 		sometimes["dirty node"] += dirty
 	}
 	t.Log(sometimes)
-	for what, n := range sometimes {
-		if n == 0 && *firstSeed == 0 && (*seeds >= 100 || what != "batch refused") { // other seeds may miss it by chance
-			t.Errorf("never happened: %s", what)
+	for desc, n := range sometimes {
+		if n == 0 && *firstSeed == 0 && (*seeds >= 100 || desc != "batch refused") { // other seeds may miss it by chance
+			t.Errorf("never happened: %s", desc)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestTwentyNodes(t *testing.T) {
 			for k := 5 * i; k < 5*i+5; k++ {
 				drafts = append(drafts, draft(fmt.Sprintf("k%d", (k*7+j)%200), fmt.Sprintf("v%d-%d", k, j)))
 			}
-			w.mustIssue(n, "s", drafts...)
+			w.mustWriteDrafts(n, "s", drafts...)
 		}
 		w.run(250 * time.Millisecond)
 	}
@@ -117,7 +117,7 @@ func TestDeterministic(t *testing.T) {
 
 // With a network delay of one millisecond, a write reaches all nodes long before the next regular
 // round.
-func TestNewsTravelsFast(t *testing.T) {
+func TestWriteSpreadsBeforeNextRound(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, 8, engine.Config{})
 	w.faults.delay = time.Millisecond

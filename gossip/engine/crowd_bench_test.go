@@ -18,7 +18,7 @@ func BenchmarkCrowd(b *testing.B) {
 	for _, tt := range crowdCases {
 		for _, n := range []int{1000, 10_000} {
 			b.Run(fmt.Sprintf("%s/%d", tt.name, n), func(b *testing.B) {
-				c := newPeerTable(b, n)
+				c := newLargeCluster(b, n)
 				if tt.before != nil {
 					tt.before(c)
 				}
@@ -36,43 +36,47 @@ func BenchmarkCrowd(b *testing.B) {
 
 var crowdCases = []struct {
 	name         string
-	before, each func(*peerTable)
+	before, each func(*largeCluster)
 	reached      func(*engine.Engine) bool
 }{
-	{name: "rest", each: (*peerTable).round},
-	{name: "rest-with-few-keys", before: (*peerTable).empty, each: (*peerTable).round},
-	{name: "write", each: func(c *peerTable) { c.write(model.Draft{Value: []byte("v")}) }},
-	{name: "difference", each: func(c *peerTable) { c.news(c.any(), c.now, c.twin); c.round() }},
-	{name: "open-hole", each: func(c *peerTable) { c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
+	{name: "rest", each: (*largeCluster).round},
+	{name: "rest-with-few-keys", before: (*largeCluster).empty, each: (*largeCluster).round},
+	{name: "write", each: func(c *largeCluster) { c.write(model.Draft{Value: []byte("v")}) }},
+	{name: "difference", each: func(c *largeCluster) { c.remoteWrite(c.randomPeer(), c.now, c.twin); c.round() }},
+	{name: "open-hole", each: func(c *largeCluster) { c.twin.Lose(c.remoteWrite(c.randomPeer(), c.now, c.twin)); c.round() },
 		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
-	{name: "first-open-hole", each: func(c *peerTable) { c.node.ForgetHoles(); c.twin.Lose(c.news(c.any(), c.now, c.twin)); c.round() },
+	{name: "first-open-hole", each: func(c *largeCluster) {
+		c.node.ForgetHoles()
+		c.twin.Lose(c.remoteWrite(c.randomPeer(), c.now, c.twin))
+		c.round()
+	},
 		reached: func(e *engine.Engine) bool { return e.Stats().OpenHoles > 0 }},
-	{name: "own-clock", before: func(c *peerTable) { c.node.ActAsEarliest() }, each: func(c *peerTable) { c.write(model.Draft{Value: []byte("v")}) }},
-	{name: "guest", before: func(c *peerTable) { c.node.SetGuest(c.now, "twin", true); c.visit() }, each: (*peerTable).visit},
-	{name: "leader", before: (*peerTable).follow, each: func(c *peerTable) { c.visit(); c.round() }},
-	{name: "neighbours", each: func(c *peerTable) {
+	{name: "own-clock", before: func(c *largeCluster) { c.node.UseFirstFormat() }, each: func(c *largeCluster) { c.write(model.Draft{Value: []byte("v")}) }},
+	{name: "guest", before: func(c *largeCluster) { c.node.SetGuest(c.now, "twin", true); c.fetchFromTwin() }, each: (*largeCluster).fetchFromTwin},
+	{name: "leader", before: (*largeCluster).follow, each: func(c *largeCluster) { c.fetchFromTwin(); c.round() }},
+	{name: "neighbours", each: func(c *largeCluster) {
 		for _, name := range c.node.Neighbours()[:2] {
 			c.node.SetPeer(c.now, name, engine.PeerRemoved)
 			c.node.SetPeer(c.now, fmt.Sprint("new-", c.rng.Int()), engine.PeerAlive)
 		}
 	}},
-	{name: "dirty", before: func(c *peerTable) { c.node.Raise(c.now, clock.Dot{Replica: c.others[0], Version: 1 << 40}) },
-		each: func(c *peerTable) {
+	{name: "dirty", before: func(c *largeCluster) { c.node.RaiseHorizon(c.now, clock.Dot{Replica: c.others[0], Version: 1 << 40}) },
+		each: func(c *largeCluster) {
 			c.write(model.Draft{Value: []byte("v")})
-			c.carry(c.node.Meet(c.now, c.others[1].Node).Send)
+			c.deliver(c.node.Meet(c.now, c.others[1].Node).Send)
 		},
 		reached: func(e *engine.Engine) bool { return !e.Clean() }},
-	{name: "early-update", before: func(c *peerTable) { c.news(c.any(), c.now.Add(1e4*time.Hour), c.node) }, each: (*peerTable).round,
+	{name: "early-update", before: func(c *largeCluster) { c.remoteWrite(c.randomPeer(), c.now.Add(1e4*time.Hour), c.node) }, each: (*largeCluster).round,
 		reached: func(e *engine.Engine) bool { return e.Stats().Held > 0 }},
-	{name: "first-sync", before: func(c *peerTable) { c.node.Await(c.now) },
-		each: func(c *peerTable) { c.news(c.any(), c.now, c.twin); c.round(); c.node.Synced(c.now) }},
-	{name: "confirm", each: (*peerTable).confirm},
-	{name: "delete-waits", before: (*peerTable).delete, each: (*peerTable).round,
+	{name: "first-sync", before: func(c *largeCluster) { c.node.Await(c.now) },
+		each: func(c *largeCluster) { c.remoteWrite(c.randomPeer(), c.now, c.twin); c.round(); c.node.Synced(c.now) }},
+	{name: "confirm", each: (*largeCluster).confirm},
+	{name: "delete-waits", before: (*largeCluster).delete, each: (*largeCluster).round,
 		reached: func(e *engine.Engine) bool { _, why := e.Stable(); return len(why) > 900 }},
-	{name: "reports", before: (*peerTable).allReport, each: func(c *peerTable) { c.delete(); c.report(c.any(), c.node); c.round() },
+	{name: "reports", before: (*largeCluster).allReport, each: func(c *largeCluster) { c.delete(); c.report(c.randomPeer(), c.node); c.round() },
 		reached: func(e *engine.Engine) bool { return e.StableTime() > 0 }},
-	{name: "member", before: (*peerTable).delete, each: func(c *peerTable) {
-		name := c.any().Node
+	{name: "member", before: (*largeCluster).delete, each: func(c *largeCluster) {
+		name := c.randomPeer().Node
 		for _, s := range []engine.PeerState{engine.PeerFailed, engine.PeerRemoved, engine.PeerAlive} {
 			c.node.SetPeer(c.now, name, s)
 			c.node.Neighbours()
@@ -84,7 +88,7 @@ var crowdCases = []struct {
 
 // largeCluster simulates a large cluster with two engines: the node under test, and a twin that
 // answers for every peer.
-type peerTable struct {
+type largeCluster struct {
 	b          testing.TB
 	now        time.Time
 	rng        *rand.Rand
@@ -93,14 +97,14 @@ type peerTable struct {
 	versions   map[clock.Replica]clock.Version
 }
 
-func newPeerTable(b testing.TB, n int) *peerTable {
-	c := &peerTable{b: b, now: startTime, rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
+func newLargeCluster(b testing.TB, n int) *largeCluster {
+	c := &largeCluster{b: b, now: startTime, rng: rand.New(rand.NewSource(1)), versions: map[clock.Replica]clock.Version{}}
 	c.node, c.twin = c.start("node", false), c.start("twin", true)
 	for i := range n - 1 {
 		id := clock.Replica{Node: fmt.Sprintf("node-%05d", i), Epoch: 1}
 		c.others = append(c.others, id)
 		c.node.SetPeer(c.now, id.Node, engine.PeerAlive)
-		c.news(id, c.now, c.node, c.twin)
+		c.remoteWrite(id, c.now, c.node, c.twin)
 	}
 	c.now = c.now.Add(time.Minute)
 	for range 50 {
@@ -109,7 +113,7 @@ func newPeerTable(b testing.TB, n int) *peerTable {
 	return c
 }
 
-func (c *peerTable) start(name string, silent bool) *engine.Engine {
+func (c *largeCluster) start(name string, silent bool) *engine.Engine {
 	e, err := engine.New(c.now, engine.Config{
 		Self: clock.Replica{Node: name, Epoch: 1}, Cluster: "bench", Codec: wire.New("bench"), Rand: rand.New(rand.NewSource(1)),
 		Collect: true, Silent: silent,
@@ -121,16 +125,16 @@ func (c *peerTable) start(name string, silent bool) *engine.Engine {
 	return e
 }
 
-func (c *peerTable) must(err error) {
+func (c *largeCluster) must(err error) {
 	if err != nil {
 		c.b.Fatal(err)
 	}
 }
 
-func (c *peerTable) any() clock.Replica { return c.others[c.rng.Intn(len(c.others))] }
+func (c *largeCluster) randomPeer() clock.Replica { return c.others[c.rng.Intn(len(c.others))] }
 
 // inject delivers a message from a simulated peer to the given engines.
-func (c *peerTable) tell(m engine.Message, to ...*engine.Engine) {
+func (c *largeCluster) inject(m engine.Message, to ...*engine.Engine) {
 	m.Format, m.To, m.HLC = engine.FormatProofs, 1, max(m.HLC, clock.TimestampOf(c.now))
 	for _, e := range to {
 		_, err := e.Step(c.now, &m)
@@ -140,28 +144,28 @@ func (c *peerTable) tell(m engine.Message, to ...*engine.Engine) {
 
 // remoteWrite delivers a new update of a simulated peer, written at the given time, to the given
 // engines.
-func (c *peerTable) news(of clock.Replica, at time.Time, to ...*engine.Engine) clock.Dot {
+func (c *largeCluster) remoteWrite(of clock.Replica, at time.Time, to ...*engine.Engine) clock.Dot {
 	c.versions[of]++
 	dot := clock.Dot{Replica: of, Version: c.versions[of]}
 	u := &model.Update{Dot: dot, Space: "map", Key: fmt.Append(nil, dot), Value: []byte("v"), Time: clock.TimestampOf(at)}
 	b := engine.Batch{Replica: of, From: dot.Version - 1, Through: dot.Version, Updates: []*model.Update{u}}
-	c.tell(engine.Message{Kind: engine.Live, From: of, Exchange: 1, HLC: u.Time, Batches: []engine.Batch{b}}, to...)
+	c.inject(engine.Message{Kind: engine.Live, From: of, Exchange: 1, HLC: u.Time, Batches: []engine.Batch{b}}, to...)
 	return dot
 }
 
-func (c *peerTable) write(d model.Draft) {
+func (c *largeCluster) write(d model.Draft) {
 	d.Key = []byte("k")
 	_, err := c.node.Write(c.now, "map", []model.Draft{d})
 	c.must(err)
 }
 
-func (c *peerTable) delete() { c.write(model.Draft{Kind: model.Tombstone}) }
+func (c *largeCluster) delete() { c.write(model.Draft{Kind: model.Tombstone}) }
 
-func (c *peerTable) report(of clock.Replica, to ...*engine.Engine) {
-	c.tell(engine.Message{Kind: engine.Fin, From: c.others[0], Reports: []engine.Report{c.node.Report(c.now, of)}}, to...)
+func (c *largeCluster) report(of clock.Replica, to ...*engine.Engine) {
+	c.inject(engine.Message{Kind: engine.Fin, From: c.others[0], Reports: []engine.Report{c.node.Report(c.now, of)}}, to...)
 }
 
-func (c *peerTable) allReport() {
+func (c *largeCluster) allReport() {
 	for _, id := range c.others {
 		c.report(id, c.node, c.twin)
 	}
@@ -169,7 +173,7 @@ func (c *peerTable) allReport() {
 }
 
 // empty drops the simulated peers' updates, as if they had been superseded.
-func (c *peerTable) empty() {
+func (c *largeCluster) empty() {
 	for _, id := range c.others {
 		c.node.Lose(clock.Dot{Replica: id, Version: 1})
 		c.twin.Lose(clock.Dot{Replica: id, Version: 1})
@@ -177,30 +181,30 @@ func (c *peerTable) empty() {
 }
 
 // follow makes the twin an upstream that has collected tombstones.
-func (c *peerTable) follow() {
+func (c *largeCluster) follow() {
 	c.twin.SetFollower("node", true)
 	c.twin.SetCollected(clock.TimestampOf(c.now))
 	c.node.SetGuest(c.now, "twin", true)
 	c.node.Follow(c.now, "twin")
 	c.now = c.now.Add(time.Minute) // the initial sync is over
-	c.visit()
+	c.fetchFromTwin()
 }
 
 // fetchFromTwin makes the node fetch a new update from the twin, under the twin's own name.
-func (c *peerTable) visit() {
-	dot := c.news(c.any(), c.now, c.twin)
-	c.carry(c.node.Begin(c.now, "twin").Send)
+func (c *largeCluster) fetchFromTwin() {
+	dot := c.remoteWrite(c.randomPeer(), c.now, c.twin)
+	c.deliver(c.node.StartExchange(c.now, "twin").Send)
 	if seen, _ := c.node.HasSeen(dot); !seen {
 		c.b.Fatalf("the node did not receive %v", dot)
 	}
 }
 
 // confirm writes a key and has two peers acknowledge it.
-func (c *peerTable) confirm() {
+func (c *largeCluster) confirm() {
 	c.write(model.Draft{Value: []byte("v")})
 	q, out := c.node.Inquire(c.now, 3)
 	for i, env := range out.Send[:2] {
-		c.tell(engine.Message{Kind: engine.Receipt, From: clock.Replica{Node: env.To, Epoch: 1}, Digest: env.Message.Digest}, c.node)
+		c.inject(engine.Message{Kind: engine.Receipt, From: clock.Replica{Node: env.To, Epoch: 1}, Digest: env.Message.Digest}, c.node)
 		if got := c.node.IsConfirmed(c.now, q); got != (i == 1) {
 			c.b.Fatalf("IsConfirmed after %d answers = %t, want true only after 2", i+1, got)
 		}
@@ -209,15 +213,15 @@ func (c *peerTable) confirm() {
 }
 
 // round advances the clock by at least a second, to the node's next round, and runs that round.
-func (c *peerTable) round() {
+func (c *largeCluster) round() {
 	if c.now = c.now.Add(time.Second); c.node.Next().After(c.now) {
 		c.now = c.node.Next()
 	}
-	c.carry(c.node.Tick(c.now).Send)
+	c.deliver(c.node.Tick(c.now).Send)
 }
 
 // deliver passes the node's messages to the twin, and the twin's answers back.
-func (c *peerTable) carry(all []engine.Envelope) {
+func (c *largeCluster) deliver(all []engine.Envelope) {
 	for _, env := range all {
 		answers, err := c.twin.Step(c.now, env.Message)
 		c.must(err)
@@ -225,7 +229,7 @@ func (c *peerTable) carry(all []engine.Envelope) {
 			a.Message.From.Node = env.To
 			out, err := c.node.Step(c.now, a.Message)
 			c.must(err)
-			c.carry(out.Send)
+			c.deliver(out.Send)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // Nodes with the same seed number their exchanges differently. Otherwise two exchanges that they
 // start with each other would be mistaken for one.
-func TestExchangesOfOneSeed(t *testing.T) {
+func TestExchangeIDsDifferWithSameSeed(t *testing.T) {
 	t.Parallel()
 	now := startTime
 	first := func(self, peer string) uint64 {
@@ -44,14 +44,14 @@ func TestExchangesOfOneSeed(t *testing.T) {
 func TestLongRoundTrip(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
-	w.lax = true
+	w.skipChecks = true
 	a, x := w.nodes[0], w.nodes[1]
 	const many = 3000
-	w.mustIssue(a, "s", drafts(many, func(i int) model.Draft { return draft(fmt.Sprint("k", i), strings.Repeat("v", 150)) })...)
+	w.mustWriteDrafts(a, "s", drafts(many, func(i int) model.Draft { return draft(fmt.Sprint("k", i), strings.Repeat("v", 150)) })...)
 	w.lag = func(string, string, bool) time.Duration { return 100 * time.Millisecond }
 	writes := 0
 	start := w.now
-	took := w.until(10*time.Second, "x knows all of a", func() bool {
+	took := w.until(10*time.Second, "x has all updates of a", func() bool {
 		if due := int(w.now.Sub(start) / (10 * time.Millisecond)); writes < due {
 			writes++
 			w.mustWrite(x, "s", "mine", fmt.Sprint(writes))
@@ -72,7 +72,7 @@ func TestRoundTripsLongerThanInterval(t *testing.T) {
 			t.Run(fmt.Sprint(lag, " ", window), func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, 1, 2, engine.Config{Window: window})
-				w.lax = true
+				w.skipChecks = true
 				w.lag = func(string, string, bool) time.Duration { return lag }
 				a, x := w.nodes[0], w.nodes[1]
 				for i := range 3000 { // most are overwritten, which leaves open holes
@@ -96,7 +96,7 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 		w.faults.loss, w.faults.delay = loss, 2*time.Millisecond
 		datagrams, streams := 0, 0
 		lost := true
-		w.spy = func(m *engine.Message, d *delivery) bool {
+		w.intercept = func(m *engine.Message, d *delivery) bool {
 			if len(d.bytes) <= 1400 {
 				datagrams++
 				return true
@@ -105,8 +105,8 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 			return !lost
 		}
 		const each = 60
-		write := func(n *node, what string) {
-			w.mustIssue(n, "s", drafts(each, func(i int) model.Draft { return draft(fmt.Sprint(what, i), strings.Repeat("v", 100)) })...)
+		write := func(n *node, desc string) {
+			w.mustWriteDrafts(n, "s", drafts(each, func(i int) model.Draft { return draft(fmt.Sprint(desc, i), strings.Repeat("v", 100)) })...)
 		}
 		for _, n := range w.nodes {
 			write(n, n.name)
@@ -118,7 +118,7 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 			t.Errorf("loss %v: sent %d datagrams and %d streams, want at least four datagrams per stream", loss, datagrams, streams)
 		}
 		w.faults.loss, lost = 0, false
-		w.pass(3 * time.Minute)
+		w.advance(3 * time.Minute)
 		datagrams, streams = 0, 0
 		write(w.nodes[0], "again")
 		w.converge(5 * time.Second)
@@ -130,10 +130,10 @@ func TestStreamsThatDoNotArrive(t *testing.T) {
 
 // A node that refuses an update from one peer soon gets it from another, even if datagrams to or
 // from that peer are lost and only the link works.
-func TestUpdateRefusedFromOne(t *testing.T) {
+func TestRefusedUpdateComesFromAnotherPeer(t *testing.T) {
 	t.Parallel()
 	const interval = 200 * time.Millisecond
-	for what, isLost := range map[string]func(from, to string) bool{
+	for desc, isLost := range map[string]func(from, to string) bool{
 		"no loss":                  func(_, _ string) bool { return false },
 		"datagrams to it are lost": func(_, to string) bool { return to == "n01" },
 		"datagrams are lost":       func(from, to string) bool { return from == "n01" || to == "n01" },
@@ -145,7 +145,7 @@ func TestUpdateRefusedFromOne(t *testing.T) {
 			w.mustWrite(author, "s", "key", "genuine")
 			w.converge(5 * time.Second)
 			w.crash(author)
-			w.spy = func(m *engine.Message, d *delivery) bool {
+			w.intercept = func(m *engine.Message, d *delivery) bool {
 				if m.From.Node == forger.name && len(m.Batches) > 0 { // as if its updates had been refused
 					honest := *m
 					honest.Batches = slices.DeleteFunc(slices.Clone(m.Batches), func(b engine.Batch) bool { return b.Replica == author.e.Self() })
@@ -167,7 +167,7 @@ func TestUpdateRefusedFromOne(t *testing.T) {
 				w.step()
 			}
 			if took := w.now.Sub(begin); took > 5*interval {
-				t.Errorf("%s, seed %d: %s got the update from %s after %v, want at most %v", what, seed, carol.name, bob.name, took, 5*interval)
+				t.Errorf("%s, seed %d: %s got the update from %s after %v, want at most %v", desc, seed, carol.name, bob.name, took, 5*interval)
 			}
 		}
 	}

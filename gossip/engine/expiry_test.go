@@ -32,8 +32,8 @@ func TestExpiryIsDue(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	u := w.set(n, "k", 1500*time.Millisecond)
-	w.set(n, "overwritten", 1200*time.Millisecond)
+	u := w.writeTTL(n, "k", 1500*time.Millisecond)
+	w.writeTTL(n, "overwritten", 1200*time.Millisecond)
 	w.mustWrite(n, "s", "overwritten", "stays")
 	if u.Expires != u.Time.Add(1500*time.Millisecond) {
 		t.Fatalf("written at %v, expires at %v, want 1.5s later", u.Time, u.Expires)
@@ -82,19 +82,19 @@ func TestExpiredUpdatesStillCount(t *testing.T) {
 		return u
 	}
 	second := clock.Replica{Node: "second", Epoch: 1}
-	out := give(t, w, n, message(engine.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
+	out := inject(t, w, n, message(engine.Push, 1, batch(writer, at(writer, 1, "k", now-1000, now-500), at(writer, 2, "l", now-1000, now+1<<16))))
 	if got := changes(out); got != "+k +l -k " { // watchers receive these together
 		t.Errorf("an expired and an unexpired update: got changes %q, want +k +l -k", got)
 	}
-	out = give(t, w, n, message(engine.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
+	out = inject(t, w, n, message(engine.Push, 2, batch(writer, at(writer, 3, "m", now-1000, now-600))))
 	if got := changes(out); got != "" {
 		t.Errorf("an update that expired even earlier: got changes %q, want none", got)
 	}
-	out = give(t, w, n, message(engine.Push, 3, batch(second, at(second, 1, "k", now-2000, 0), at(second, 2, "m", now-2000, 0))))
+	out = inject(t, w, n, message(engine.Push, 3, batch(second, at(second, 1, "k", now-2000, 0), at(second, 2, "m", now-2000, 0))))
 	if got := changes(out); got != "" {
 		t.Errorf("older writes: got changes %q, want none", got)
 	}
-	out = give(t, w, n, message(engine.Push, 4, batch(second, at(second, 3, "k", now-10, 0), at(second, 4, "m", now-10, 0))))
+	out = inject(t, w, n, message(engine.Push, 4, batch(second, at(second, 3, "k", now-10, 0), at(second, 4, "m", now-10, 0))))
 	if got := changes(out); got != "+k +m " {
 		t.Errorf("newer writes: got changes %q, want +k +m", got)
 	}
@@ -109,9 +109,9 @@ func TestExpiredUpdatesAreCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 5, collecting)
 	for i := range 20 {
-		w.set(w.nodes[i%5], fmt.Sprint("k", i), time.Minute)
+		w.writeTTL(w.nodes[i%5], fmt.Sprint("k", i), time.Minute)
 	}
-	far := w.set(w.nodes[0], "far", 24*time.Hour)
+	far := w.writeTTL(w.nodes[0], "far", 24*time.Hour)
 	w.converge(10 * time.Second)
 	w.run(30 * time.Second)
 	if got := w.reports(); got != 0 {
@@ -134,12 +134,12 @@ func TestExpiredUpdatesAreCollected(t *testing.T) {
 
 // An unexpired update survives the collection of later updates of its replica. It also survives a
 // repair that adopts floors, and a repair can restore it (R8, R12).
-func TestFloorAboveWhatHasNotExpired(t *testing.T) {
+func TestFloorAboveUnexpiredUpdate(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
 	writer := w.nodes[0]
-	lasting := w.set(writer, "lasting", time.Hour)
-	w.set(writer, "short", time.Second)
+	lasting := w.writeTTL(writer, "lasting", time.Hour)
+	w.writeTTL(writer, "short", time.Second)
 	w.mustWrite(writer, "s", "value", "v")
 	w.mustWrite(writer, "s", "deleted", "v")
 	w.mustWrite(writer, "s", "deleted", "")
@@ -151,7 +151,7 @@ func TestFloorAboveWhatHasNotExpired(t *testing.T) {
 		}
 	}
 	damaged := w.nodes[1]
-	w.lax = true // the damage breaks I3
+	w.skipChecks = true // the damage breaks I3
 	damaged.e.Flip(lasting.Dot)
 	damaged.e.Flip(damaged.models["s"].byKey["value"].Dot)
 	w.until(time.Minute, "the damage is repaired", func() bool { return damaged.e.Stats().Repaired == 2 })
@@ -171,8 +171,8 @@ func TestReturnAfterExpiry(t *testing.T) {
 	w.converge(time.Minute)
 	away := w.nodes[4]
 	w.isolate(away)
-	w.fail(away)
-	w.set(w.nodes[0], "k", 5*time.Second)
+	w.markFailed(away)
+	w.writeTTL(w.nodes[0], "k", 5*time.Second)
 	w.run(25 * time.Second)
 	w.until(time.Minute, "the others have collected", func() bool { return w.expired() == 0 })
 	w.cut = nil
@@ -190,19 +190,19 @@ func TestReturnAfterExpiry(t *testing.T) {
 
 // A late write that an expired update hides on one node is removed from the node that had already
 // collected that update (R12).
-func TestRepairRemovesWhatExpiryHides(t *testing.T) {
+func TestRepairRemovesWriteHiddenByExpiry(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
 	a, b := w.nodes[0], w.nodes[1]
-	u := w.set(a, "k", time.Second)
+	u := w.writeTTL(a, "k", time.Second)
 	w.converge(time.Minute)
 	w.run(2 * time.Second)
-	w.lax = true
+	w.skipChecks = true
 	a.e.CollectSome(u.Expires)
 	late := updateOf(writer, 1, "k")
 	late.Time = u.Time - 1
 	for _, n := range w.nodes {
-		give(t, w, n, message(engine.Push, 1, batch(writer, late)))
+		inject(t, w, n, message(engine.Push, 1, batch(writer, late)))
 	}
 	if a.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"] == nil || b.models["s"].byKey["k"].Dot != u.Dot {
 		t.Fatal("want the late write visible on a, and hidden by the expired update on b")
@@ -219,13 +219,13 @@ func TestExpiryAndClockThatStepsBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	w.set(n, "k", time.Second)
+	w.writeTTL(n, "k", time.Second)
 	w.now = w.now.Add(time.Hour)
 	if got := changes(n.e.Tick(w.now)); got != "-k " {
 		t.Fatalf("after an hour: got changes %q, want -k", got)
 	}
 	w.now = w.now.Add(-time.Hour)
-	u := w.set(n, "l", 10*time.Second)
+	u := w.writeTTL(n, "l", 10*time.Second)
 	if got := changes(n.e.Expire(w.now.Add(9 * time.Second))); got != "" {
 		t.Errorf("after 9s of a TTL of 10s: got changes %q, want none", got)
 	}
@@ -259,7 +259,7 @@ func TestManyExpireTogether(t *testing.T) {
 	for i := range drafts {
 		drafts[i] = model.Draft{Key: fmt.Append(nil, "k", i), TTL: time.Second}
 	}
-	w.lax = true
+	w.skipChecks = true
 	if _, err := n.e.Write(w.now, "s", drafts); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func (e *Engine) Replace(d clock.Dot, value string) {
 }
 
 // RequireResync marks the engine as needing a resync.
-func (e *Engine) BecomeUnsure() { e.state.requireResync() }
+func (e *Engine) RequireResync() { e.state.requireResync() }
 
 // Flip corrupts the value of a retained update without updating any hash.
 func (e *Engine) Flip(d clock.Dot) {
@@ -59,7 +59,7 @@ func (e *Engine) Retained(id clock.Replica) []*model.Update {
 
 // Break violates the named invariant, for a replica with several retained updates. Check must
 // detect each violation.
-func (e *Engine) Break(id clock.Replica, word string) {
+func (e *Engine) Break(id clock.Replica, invariant string) {
 	r := e.state.lookup(id)
 	first, last := r.log.Next(0), r.log.Latest()
 	change := func(version clock.Version, how func(*updates.Owned)) {
@@ -68,7 +68,7 @@ func (e *Engine) Break(id clock.Replica, word string) {
 		r.log.Insert(o, e.hasher)
 	}
 	s := e.state.spaces[first.Space]
-	switch word {
+	switch invariant {
 	case "order":
 		slices.Reverse(e.state.order)
 	case "stranger":
@@ -96,7 +96,7 @@ func (e *Engine) Break(id clock.Replica, word string) {
 	case "sum":
 		change(first.Version, func(o *updates.Owned) { o.Member.Lo ^= 1 })
 	default:
-		panic("engine: nothing to break: " + word)
+		panic("engine: nothing to break: " + invariant)
 	}
 }
 
@@ -105,10 +105,10 @@ func (e *Engine) Break(id clock.Replica, word string) {
 func (e *Engine) CollectSome(stable clock.Timestamp) bool { return e.state.collect(stable) }
 
 // MaxScrubUpdates is the maximum number of updates that one Scrub verifies.
-const ScrubMost = maxScrubUpdates
+const MaxScrubUpdates = maxScrubUpdates
 
 // ScrubPeriod is the duration of one scrub pass over all updates.
-const ScrubPass = scrubPeriod
+const ScrubPeriod = scrubPeriod
 
 // SetScrub limits the number of updates and bytes that one scrub verifies.
 func (e *Engine) SetScrub(updates, bytes int) {
@@ -137,7 +137,7 @@ func (e *Engine) FindDead(at []DigestEntry, dots ...clock.Dot) {
 }
 
 // RaiseHorizon raises the horizon of a replica, as an open hole does.
-func (e *Engine) Raise(now time.Time, d clock.Dot) {
+func (e *Engine) RaiseHorizon(now time.Time, d clock.Dot) {
 	e.state.dirtySince = now
 	e.state.raiseHorizon(e.state.lookup(d.Replica), d.Version)
 }
@@ -152,13 +152,13 @@ func (e *Engine) Report(now time.Time, of clock.Replica) Report {
 func (e *Engine) ForgetHoles() { e.state.horizonBase = nil }
 
 // UseFirstFormat sets Config.Formats to 1.
-func (e *Engine) ActAsEarliest() { e.cfg.Formats = 1 }
+func (e *Engine) UseFirstFormat() { e.cfg.Formats = 1 }
 
 // SetCollected sets the time up to which tombstones have been collected.
 func (e *Engine) SetCollected(t clock.Timestamp) { e.state.collected = t }
 
 // StartExchange starts an exchange with peer.
-func (e *Engine) Begin(now time.Time, peer string) (out Output) {
+func (e *Engine) StartExchange(now time.Time, peer string) (out Output) {
 	e.startExchange(now, e.peers.byName[peer], &out)
 	return out
 }

@@ -9,22 +9,24 @@ import (
 )
 
 // flowRecorder is a Flow that records the exchanges reported to it.
-type ledger struct {
-	rates engine.Rates
-	told  []engine.Exchanged
+type flowRecorder struct {
+	rates     engine.Rates
+	exchanges []engine.Exchanged
 }
 
-func (l *ledger) Rates(time.Time) engine.Rates              { return l.rates }
-func (l *ledger) Exchanged(_ time.Time, x engine.Exchanged) { l.told = append(l.told, x) }
+func (l *flowRecorder) Rates(time.Time) engine.Rates { return l.rates }
+func (l *flowRecorder) Exchanged(_ time.Time, x engine.Exchanged) {
+	l.exchanges = append(l.exchanges, x)
+}
 
 // Each exchange reports the rates of both nodes and the number of pending updates, once on each
 // side (Paper §4).
-func TestRatesRideInExchanges(t *testing.T) {
+func TestExchangesCarryRates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 100})
-	var flows []*ledger
+	var flows []*flowRecorder
 	for i := range 2 {
-		l := &ledger{rates: engine.Rates{Desired: float64(10 * i), Maximum: 5 + float64(i), Capacity: 100}}
+		l := &flowRecorder{rates: engine.Rates{Desired: float64(10 * i), Maximum: 5 + float64(i), Capacity: 100}}
 		flows = append(flows, l)
 		w.cfg.Flow = l
 		w.add(fmt.Sprint("n", i))
@@ -38,7 +40,7 @@ func TestRatesRideInExchanges(t *testing.T) {
 
 	mine, theirs := flows[0].rates, flows[1].rates
 	overflows, quiet, initiated := 0, 0, 0
-	for _, x := range flows[0].told {
+	for _, x := range flows[0].exchanges {
 		x.Mine.Pending, x.Theirs.Pending = 0, 0
 		if x.Mine != mine || x.Theirs != theirs || x.Peers != 1 || x.Peer != "n1" {
 			t.Fatalf("n0 recorded %+v, want Mine %+v and Theirs %+v", x, mine, theirs)
@@ -53,14 +55,14 @@ func TestRatesRideInExchanges(t *testing.T) {
 			initiated++
 		}
 	}
-	if overflows == 0 || quiet == 0 || initiated == 0 || initiated == len(flows[0].told) {
-		t.Errorf("%d of %d exchanges over the budget, %d with nothing pending, %d initiated: want some of each", overflows, len(flows[0].told), quiet, initiated)
+	if overflows == 0 || quiet == 0 || initiated == 0 || initiated == len(flows[0].exchanges) {
+		t.Errorf("%d of %d exchanges over the budget, %d with nothing pending, %d initiated: want some of each", overflows, len(flows[0].exchanges), quiet, initiated)
 	}
 	asked := 0
 	for _, n := range w.nodes {
 		asked += int(n.e.Stats().Exchanges.Answered)
 	}
-	if sent := len(flows[0].told) + len(flows[1].told); sent != 2*asked {
+	if sent := len(flows[0].exchanges) + len(flows[1].exchanges); sent != 2*asked {
 		t.Errorf("%d exchanges were reported %d times, want twice each", asked, sent)
 	}
 }
@@ -70,24 +72,24 @@ func TestRatesRideInExchanges(t *testing.T) {
 func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{Budget: 1000})
-	l := &ledger{rates: engine.Rates{Maximum: 5, Capacity: 100}}
+	l := &flowRecorder{rates: engine.Rates{Maximum: 5, Capacity: 100}}
 	w.cfg.Flow = l
 	n := w.add("n")
 	w.cfg.Flow = nil
 	w.add("peer")
 	w.announce()
 	w.run(10 * time.Second)
-	quiet := len(l.told)
+	quiet := len(l.exchanges)
 	w.mustWrite(n, "s", "key", "value")
 	w.converge(time.Minute)
 	w.run(time.Second)
-	for i, x := range l.told {
+	for i, x := range l.exchanges {
 		if known := x.Budget > 1 && x.Budget < 1000; known != (i >= quiet) {
-			t.Errorf("exchange %d of %d, with %d before the first write: budget = %g, want it finite only after the write", i, len(l.told), quiet, x.Budget)
+			t.Errorf("exchange %d of %d, with %d before the first write: budget = %g, want it finite only after the write", i, len(l.exchanges), quiet, x.Budget)
 		}
 	}
-	if quiet == 0 || quiet == len(l.told) {
-		t.Errorf("%d of %d exchanges were before the first write, want some before and some after", quiet, len(l.told))
+	if quiet == 0 || quiet == len(l.exchanges) {
+		t.Errorf("%d of %d exchanges were before the first write, want some before and some after", quiet, len(l.exchanges))
 	}
 }
 
@@ -95,17 +97,17 @@ func TestBudgetIsKnownFromTheFirstWrite(t *testing.T) {
 func TestPeerWithoutFlow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
-	l := &ledger{rates: engine.Rates{Maximum: 5, Capacity: 100}}
+	l := &flowRecorder{rates: engine.Rates{Maximum: 5, Capacity: 100}}
 	w.cfg.Flow = l
 	w.add("with")
 	w.announce()
 	w.run(10 * time.Second)
-	for _, x := range l.told {
+	for _, x := range l.exchanges {
 		if x.Theirs != (engine.Rates{}) {
 			t.Fatalf("recorded %+v, want zero rates for the peer", x)
 		}
 	}
-	if len(l.told) == 0 {
+	if len(l.exchanges) == 0 {
 		t.Error("no exchange was recorded")
 	}
 }

@@ -39,10 +39,10 @@ func randomSeeds(yield func(int64) bool) {
 var startTime = time.UnixMilli(1_700_000_000_000)
 
 // rareRounds is a configuration in which a node behind a slow link stays dirty.
-var slow = engine.Config{MinInterval: 250 * time.Millisecond, Interval: 500 * time.Millisecond}
+var rareRounds = engine.Config{MinInterval: 250 * time.Millisecond, Interval: 500 * time.Millisecond}
 
 // tinyMessages is a configuration with the smallest valid size limits.
-var tiny = engine.Config{MaxUpdate: 300, MaxStream: 812, MaxDatagram: 512}
+var tinyMessages = engine.Config{MaxUpdate: 300, MaxStream: 812, MaxDatagram: 512}
 
 // smallMessages is like tinyMessages, with a little room beside the largest update.
 var smallMessages = engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 512}
@@ -51,14 +51,15 @@ var smallMessages = engine.Config{MaxUpdate: 300, MaxStream: 900, MaxDatagram: 5
 var collecting = engine.Config{Collect: true, ReportInterval: time.Second, RemoveAfter: 20 * time.Second}
 
 // noRounds is a configuration in which rounds are too rare to matter.
-var lazy = engine.Config{Interval: time.Hour}
+var noRounds = engine.Config{Interval: time.Hour}
 
 // ownClockOnly is a configuration without cluster time, as in earlier releases.
-var subtract = engine.Config{Formats: int(engine.FormatClocks)}
+var ownClockOnly = engine.Config{Formats: int(engine.FormatClocks)}
 
 // fastCollect is a configuration that collects tombstones faster than a repair completes.
-var quickly = engine.Config{Collect: true, Interval: 20 * time.Millisecond, ReportInterval: 20 * time.Millisecond}
+var fastCollect = engine.Config{Collect: true, Interval: 20 * time.Millisecond, ReportInterval: 20 * time.Millisecond}
 
+// writer is a replica that exists only in the messages that tests build.
 var writer = clock.Replica{Node: "writer", Epoch: 1}
 
 // update returns an update of writer.
@@ -87,7 +88,7 @@ func replicas(n int) []clock.Replica {
 }
 
 // entry returns a digest entry.
-func known(r clock.Replica, v clock.Version) engine.DigestEntry {
+func entry(r clock.Replica, v clock.Version) engine.DigestEntry {
 	return engine.DigestEntry{Entry: clock.Entry{Replica: r, Version: v}}
 }
 
@@ -120,7 +121,7 @@ func fin(exchange uint64, batches ...engine.Batch) *engine.Message {
 
 // inject delivers a message to the node's current incarnation, checks the node, and returns the
 // output without sending it.
-func give(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
+func inject(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
 	t.Helper()
 	m.To, m.MaxUpdate = n.e.Self().Epoch, uint32(n.cfg.MaxUpdate)
 	if m.MaxUpdate == 0 {
@@ -137,9 +138,9 @@ func give(t *testing.T, w *world, n *node, m *engine.Message) engine.Output {
 }
 
 // ackFor delivers a SYN with the given digest to n and returns the ACK.
-func ask(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.DigestEntry) *engine.Message {
+func ackFor(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.DigestEntry) *engine.Message {
 	t.Helper()
-	out := give(t, w, n, syn(exchange, digest...))
+	out := inject(t, w, n, syn(exchange, digest...))
 	if len(out.Send) != 1 {
 		t.Fatalf("sent %v, want one ACK", out.Send)
 	}
@@ -148,16 +149,16 @@ func ask(t *testing.T, w *world, n *node, exchange uint64, digest ...engine.Dige
 
 // makeDirty gives n version 2 of r behind an open hole. The sender has since died with an update
 // that no other node has, so n can never reach its horizon.
-func soiled(t *testing.T, w *world, n *node, r clock.Replica, second *model.Update) {
+func makeDirty(t *testing.T, w *world, n *node, r clock.Replica, second *model.Update) {
 	t.Helper()
 	dead := clock.Replica{Node: "dead", Epoch: 1}
-	entries := []engine.DigestEntry{known(dead, 1), known(r, 2)}
+	entries := []engine.DigestEntry{entry(dead, 1), entry(r, 2)}
 	if r.Compare(dead) < 0 {
 		entries[0], entries[1] = entries[1], entries[0]
 	}
 	for _, m := range []*engine.Message{syn(1, entries...), fin(1, batch(r, second))} {
 		m.From = dead
-		give(t, w, n, m)
+		inject(t, w, n, m)
 	}
 	if n.e.Clean() || n.e.Vector().Version(r) != 2 {
 		t.Fatalf("clean %t at %v, want dirty with version 2 of %v", n.e.Clean(), n.e.Vector(), r)
@@ -215,7 +216,7 @@ func (g *register) Supersedes(a, b *model.Update) bool {
 }
 
 // bareEngine is an engine with one map and none of a world's checks.
-type bare struct {
+type bareEngine struct {
 	*engine.Engine
 	m *model.Map[[]byte]
 }
@@ -227,7 +228,7 @@ func (noHost) RLock() int { return 0 }
 
 func (noHost) RUnlock(int) {}
 
-func newBare(b testing.TB, name string, codec *wire.Codec) bare {
+func newBareEngine(b testing.TB, name string, codec *wire.Codec) bareEngine {
 	now := startTime
 	e, err := engine.New(now, engine.Config{
 		Self: clock.Replica{Node: name, Epoch: uint64(now.UnixMilli())}, Cluster: "bench", Codec: codec,
@@ -243,11 +244,11 @@ func newBare(b testing.TB, name string, codec *wire.Codec) bare {
 	if err := e.Attach("map", m); err != nil {
 		b.Fatal(err)
 	}
-	return bare{e, m}
+	return bareEngine{e, m}
 }
 
 // fill writes n keys of 20 bytes with values of 100 bytes.
-func (e bare) fill(b testing.TB, now time.Time, n int) {
+func (e bareEngine) fill(b testing.TB, now time.Time, n int) {
 	for i := range n {
 		d := model.Draft{Key: fmt.Appendf(nil, "key-%016d", i), Value: make([]byte, 100)}
 		binary.LittleEndian.PutUint64(d.Value, uint64(i))
@@ -258,28 +259,28 @@ func (e bare) fill(b testing.TB, now time.Time, n int) {
 }
 
 // enginePair is two engines that are each other's peers on a lossless network.
-type couple struct {
+type enginePair struct {
 	codec *wire.Codec
 	now   time.Time
 	step  time.Duration // time between rounds
-	nodes [2]bare
+	nodes [2]bareEngine
 	equal int // number of answers that found equal vectors
 
 	sent    int           // bytes
 	longest time.Duration // duration of the longest Tick or Step
 }
 
-func newCouple(t testing.TB) *couple {
-	c := &couple{codec: wire.New("bench"), now: startTime, step: 10 * time.Second}
+func newEnginePair(t testing.TB) *enginePair {
+	c := &enginePair{codec: wire.New("bench"), now: startTime, step: 10 * time.Second}
 	for i := range c.nodes {
-		c.nodes[i] = newBare(t, fmt.Sprint("n", i), c.codec)
+		c.nodes[i] = newBareEngine(t, fmt.Sprint("n", i), c.codec)
 		c.nodes[i].SetPeer(c.now, fmt.Sprint("n", 1-i), engine.PeerAlive)
 	}
 	return c
 }
 
 // round starts a round on node i and delivers all resulting messages.
-func (c *couple) round(t testing.TB, i int) {
+func (c *enginePair) round(t testing.TB, i int) {
 	t.Helper()
 	c.now = c.now.Add(c.step)
 	at := func(i int) string { return fmt.Sprint("n", i) }
@@ -311,13 +312,13 @@ func (c *couple) round(t testing.TB, i int) {
 }
 
 // same reports whether both nodes have the same vector and state.
-func (c *couple) same() bool {
+func (c *enginePair) same() bool {
 	a, b := c.nodes[0], c.nodes[1]
 	return a.Vector().Compare(b.Vector()) == clock.Equal && a.Spaces()[0] == b.Spaces()[0]
 }
 
 // converge runs rounds until both nodes have the same state, and fails the test after six.
-func (c *couple) agree(t testing.TB) {
+func (c *enginePair) converge(t testing.TB) {
 	t.Helper()
 	for i := 0; i < 6 && !c.same(); i++ {
 		c.round(t, i%2)

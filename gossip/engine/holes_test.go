@@ -23,7 +23,7 @@ func TestClosedHoles(t *testing.T) {
 	w.mustWrite(n, "s", "k", "4")
 	ask := func(exchange uint64, digest ...engine.DigestEntry) []engine.Batch {
 		t.Helper()
-		return ask(t, w, n, exchange, digest...).Batches
+		return ackFor(t, w, n, exchange, digest...).Batches
 	}
 	if b := ask(1); len(b) != 1 || !b[0].Closed || len(b[0].Updates) != 2 {
 		t.Fatalf("own overwrites: %+v, want one batch with closed holes", b)
@@ -40,7 +40,7 @@ func TestClosedHoles(t *testing.T) {
 			t.Errorf("batch %+v is open, want closed: its successor is in the same message", b)
 		}
 	}
-	if b := ask(3, known(writer, 1)); len(b) != 1 || !b[0].Closed {
+	if b := ask(3, entry(writer, 1)); len(b) != 1 || !b[0].Closed {
 		t.Errorf("%+v, want a closed batch: the receiver knows the successor", b)
 	}
 }
@@ -66,19 +66,19 @@ func TestClosedHoleWithoutItsSuccessor(t *testing.T) {
 
 // A closed hole is only valid together with its successor. If the successor's replica does not fit
 // in the table, the hole is not applied, whether or not the sender's vector is known (R3, R4).
-func TestClosedHoleWhoseHeirHasNoRoom(t *testing.T) {
+func TestClosedHoleWhoseSuccessorHasNoRoom(t *testing.T) {
 	t.Parallel()
 	for _, inExchange := range []bool{false, true} {
 		w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 3})
 		n := w.nodes[0]
 		r1, r2, r3 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}, clock.Replica{Node: "r3"}
-		give(t, w, n, message(engine.Push, 1, batch(r2, updateOf(r2, 1, "z"))))
+		inject(t, w, n, message(engine.Push, 1, batch(r2, updateOf(r2, 1, "z"))))
 		if inExchange {
-			give(t, w, n, syn(1, known(r1, 2), known(r2, 1), known(r3, 9)))
+			inject(t, w, n, syn(1, entry(r1, 2), entry(r2, 1), entry(r3, 9)))
 		}
 		hole := batch(r1, updateOf(r1, 2, "j")) // version 1 wrote k
 		hole.Closed = true
-		give(t, w, n, fin(1, hole, batch(r3, updateOf(r3, 9, "k"))))
+		inject(t, w, n, fin(1, hole, batch(r3, updateOf(r3, 9, "k"))))
 		if v := n.e.Vector(); n.e.Clean() && v.Version(r1) > 0 || v.Version(r3) > 0 {
 			t.Errorf("in an exchange %t: clean %t at %v, want neither batch applied to a clean node", inExchange, n.e.Clean(), v)
 		}
@@ -90,19 +90,19 @@ func TestClosedHoleWhoseHeirHasNoRoom(t *testing.T) {
 
 // The successor of a closed hole may have been in an earlier message of the exchange that was lost.
 // The next batch then leaves a gap, and the node is dirty until it has both.
-func TestClosedHoleWhoseHeirWasLost(t *testing.T) {
+func TestClosedHoleWhoseSuccessorWasLost(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	r1, r2 := clock.Replica{Node: "r1"}, clock.Replica{Node: "r2"}
-	give(t, w, n, syn(1, known(r1, 2), known(r2, 2)))
+	inject(t, w, n, syn(1, entry(r1, 2), entry(r2, 2)))
 	hole, next := batch(r1, updateOf(r1, 2, "j")), engine.Batch{Replica: r2, From: 1, Through: 2} // r2:1 overwrote r1's key, and r2:2 is a hole
 	hole.Closed = true
-	give(t, w, n, fin(1, hole, next))
+	inject(t, w, n, fin(1, hole, next))
 	if v := n.e.Vector(); v.Version(r1) != 2 || v.Version(r2) != 0 || n.e.Clean() {
 		t.Fatalf("clean %t at %v, want dirty with only r1:2", n.e.Clean(), v)
 	}
-	give(t, w, n, fin(1, batch(r2, updateOf(r2, 1, "k"), updateOf(r2, 2, "l"))))
+	inject(t, w, n, fin(1, batch(r2, updateOf(r2, 1, "k"), updateOf(r2, 2, "l"))))
 	if !n.e.Clean() {
 		t.Errorf("dirty at %v after all updates arrived, want clean", n.e.Vector())
 	}
@@ -116,7 +116,7 @@ func TestHolderOfSuccessorDies(t *testing.T) {
 	t.Parallel()
 	run := func(classic bool) (equal bool, ax, xx string) {
 		w := newWorld(t, 1, 3, engine.Config{Budget: 1, Unsafe: engine.Unsafe{Classic: classic}})
-		w.lax = classic
+		w.skipChecks = classic
 		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
 		w.mustWrite(a, "s", "k", "first")
 		w.mustWrite(a, "s", "j", "other")
@@ -186,7 +186,7 @@ func TestSurvivorsAgree(t *testing.T) {
 // its first hole. If its digest leaves no room, it sends none (R4).
 func TestExceptionsBeforeUpdates(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, tiny)
+	w := newWorld(t, 1, 1, tinyMessages)
 	n := w.nodes[0]
 	self := n.e.Self()
 	w.mustWrite(n, "s", "j", "before the hole")
@@ -194,24 +194,24 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 	w.mustWrite(n, "s", "k", "behind the hole")
 	asked := syn(7)
 	asked.Credit = 0
-	give(t, w, n, asked)
+	inject(t, w, n, asked)
 	lost, found := clock.Replica{Node: "a", Epoch: 1}, clock.Replica{Node: "b", Epoch: 1}
 	many := replicas(100)
-	digest := []engine.DigestEntry{known(lost, 2)}
+	digest := []engine.DigestEntry{entry(lost, 2)}
 	for _, r := range many {
-		digest = append(digest, known(r, 9))
+		digest = append(digest, entry(r, 9))
 	}
 	for _, m := range []*engine.Message{syn(1, digest...), fin(1, batch(lost, updateOf(lost, 2, "i"))), message(engine.Push, 2, batch(found, updateOf(found, 1, "h")))} {
 		m.From.Node = "dead"
-		give(t, w, n, m)
+		inject(t, w, n, m)
 	}
 	if n.e.Clean() {
 		t.Fatal("the node is clean after an open hole, want dirty")
 	}
 	pull := func() *engine.Message {
 		m := message(engine.Pull, 7)
-		m.Digest.Entries = []engine.DigestEntry{known(lost, 0), known(found, 0), known(self, 0)}
-		out := give(t, w, n, m)
+		m.Digest.Entries = []engine.DigestEntry{entry(lost, 0), entry(found, 0), entry(self, 0)}
+		out := inject(t, w, n, m)
 		if len(out.Send) != 1 || out.Send[0].Message.Kind != engine.Push {
 			t.Fatalf("PULL was answered with %+v, want one PUSH", out.Send)
 		}
@@ -231,7 +231,7 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 		}
 	}
 	for i, r := range many { // change many entries of the vector as well
-		give(t, w, n, message(engine.Push, 3, batch(r, updateOf(r, 1, string(rune('A'+i))))))
+		inject(t, w, n, message(engine.Push, 3, batch(r, updateOf(r, 1, string(rune('A'+i))))))
 	}
 	if push := pull(); len(push.Batches) != 0 {
 		t.Errorf("PUSH has batches %+v, want none, because the digest fills it", push.Batches)
@@ -240,27 +240,27 @@ func TestExceptionsBeforeUpdates(t *testing.T) {
 
 // Exceptions that fill whole messages are sent with the digest. The rest of the exchange carries
 // only the exceptions that have changed since (R4).
-func TestExceptionsAreToldOnce(t *testing.T) {
+func TestExceptionsAreSentOnce(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, tiny)
+	w := newWorld(t, 1, 1, tinyMessages)
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "k", "v")
 	all := replicas(60)
-	soil := func(exchange uint64, hole clock.Replica, lost []clock.Replica, version clock.Version) {
-		digest := []engine.DigestEntry{known(hole, 2)}
+	addExceptions := func(exchange uint64, hole clock.Replica, lost []clock.Replica, version clock.Version) {
+		digest := []engine.DigestEntry{entry(hole, 2)}
 		for _, r := range lost {
-			digest = append(digest, known(r, version))
+			digest = append(digest, entry(r, version))
 		}
 		for _, m := range []*engine.Message{syn(exchange, digest...), fin(exchange, batch(hole, updateOf(hole, 2, hole.Node)))} {
 			m.From.Node = "dead"
-			give(t, w, n, m)
+			inject(t, w, n, m)
 		}
 	}
-	soil(1, clock.Replica{Node: "a", Epoch: 1}, all[:50], 9)
+	addExceptions(1, clock.Replica{Node: "a", Epoch: 1}, all[:50], 9)
 	asked := syn(7)
 	asked.Credit = 0
 	sent := map[clock.Replica]clock.Version{}
-	for _, env := range give(t, w, n, asked).Send {
+	for _, env := range inject(t, w, n, asked).Send {
 		for _, x := range env.Message.Exceptions {
 			sent[x.Replica] = x.Version
 		}
@@ -268,10 +268,10 @@ func TestExceptionsAreToldOnce(t *testing.T) {
 	if len(sent) != 50 || sent[all[0]] != 9 {
 		t.Errorf("ACK has %d exceptions, the first at version %d; want 50 and 9", len(sent), sent[all[0]])
 	}
-	soil(2, clock.Replica{Node: "b", Epoch: 1}, []clock.Replica{all[0], all[1], all[55]}, 10)
+	addExceptions(2, clock.Replica{Node: "b", Epoch: 1}, []clock.Replica{all[0], all[1], all[55]}, 10)
 	pull := message(engine.Pull, 7)
-	pull.Digest.Entries = []engine.DigestEntry{known(n.e.Self(), 0)}
-	push := give(t, w, n, pull).Send[0].Message
+	pull.Digest.Entries = []engine.DigestEntry{entry(n.e.Self(), 0)}
+	push := inject(t, w, n, pull).Send[0].Message
 	want := []clock.Entry{{Replica: all[0], Version: 10}, {Replica: all[1], Version: 10}, {Replica: all[55], Version: 10}}
 	if !slices.Equal(push.Exceptions, want) || len(push.Batches) != 1 {
 		t.Errorf("PUSH has batches %+v and exceptions %v, want one batch and %v", push.Batches, push.Exceptions, want)
@@ -280,7 +280,7 @@ func TestExceptionsAreToldOnce(t *testing.T) {
 
 // A dirty node whose exceptions leave no room for open holes still sends batches without holes
 // (R4).
-func TestManyExceptionsDoNotMute(t *testing.T) {
+func TestManyExceptionsDoNotBlockUpdates(t *testing.T) {
 	t.Parallel()
 	w, x, p := newManyExceptionsWorld(t)
 	w.mustWrite(x, "s", "k", "mine")
@@ -304,17 +304,17 @@ func newManyExceptionsWorld(t *testing.T) (w *world, x, p *node) {
 	w = newWorld(t, 1, 2, smallMessages)
 	x, p = w.nodes[0], w.nodes[1]
 	first := clock.Replica{Node: "a", Epoch: 1}
-	digest := []engine.DigestEntry{known(first, 2)}
+	digest := []engine.DigestEntry{entry(first, 2)}
 	for i := range 100 {
-		digest = append(digest, known(clock.Replica{Node: fmt.Sprintf("r%04d", i), Epoch: 1_700_000_000_000}, 9))
+		digest = append(digest, entry(clock.Replica{Node: fmt.Sprintf("r%04d", i), Epoch: 1_700_000_000_000}, 9))
 	}
 	for _, m := range []*engine.Message{syn(7, digest...), fin(7, batch(first, updateOf(first, 2, "j")))} {
 		m.From.Node = "dead"
-		give(t, w, x, m)
+		inject(t, w, x, m)
 	}
 	if x.e.Clean() {
 		t.Fatal("the node is clean after an open hole, want dirty")
 	}
-	w.know(updateOf(first, 2, "j"))
+	w.recordUpdate(updateOf(first, 2, "j"))
 	return w, x, p
 }

@@ -18,8 +18,8 @@ func TestNewEpochNeedsRoom(t *testing.T) {
 	self := n.e.Self()
 	w.mustWrite(n, "s", "k", "v")
 	later := clock.Replica{Node: self.Node, Epoch: self.Epoch + 5}
-	give(t, w, n, syn(1, known(later, 1)))
-	give(t, w, n, syn(2, known(self, 9))) // another process writes with the same ID
+	inject(t, w, n, syn(1, entry(later, 1)))
+	inject(t, w, n, syn(2, entry(self, 9))) // another process writes with the same ID
 	if n.e.Self() != self || n.e.Stats().Epochs != 0 || len(n.e.Retained(self)) != 1 {
 		t.Errorf("Self = %v, want %v with its one update; it retains %v", n.e.Self(), self, n.e.Retained(self))
 	}
@@ -37,13 +37,13 @@ func TestOneNewEpochPerTimeout(t *testing.T) {
 		w.mustWrite(n, "s", "k", "v")
 	}
 	w.mustWrite(n, "s", "j", "v")
-	var lives []engine.DigestEntry
+	var incarnations []engine.DigestEntry
 	last := self
 	for range 300 {
 		last.Epoch += 5
-		lives = append(lives, known(last, 1))
+		incarnations = append(incarnations, entry(last, 1))
 	}
-	give(t, w, n, syn(1, lives...))
+	inject(t, w, n, syn(1, incarnations...))
 	first := n.e.Self()
 	if first.Epoch <= last.Epoch || n.e.Stats().Epochs != 1 {
 		t.Fatalf("Self = %v after %d new epochs, want one new epoch after %v", first, n.e.Stats().Epochs, last)
@@ -52,12 +52,12 @@ func TestOneNewEpochPerTimeout(t *testing.T) {
 		t.Errorf("reissued %d updates, want the 2 live ones", got)
 	}
 	last.Epoch = first.Epoch + 1
-	give(t, w, n, syn(2, known(last, 1)))
+	inject(t, w, n, syn(2, entry(last, 1)))
 	if n.e.Self() != first {
 		t.Errorf("Self = %v, want no second epoch before the timeout", n.e.Self())
 	}
 	w.now = w.now.Add(5 * time.Second)
-	give(t, w, n, syn(3, known(last, 1)))
+	inject(t, w, n, syn(3, entry(last, 1)))
 	if n.e.Self().Epoch <= last.Epoch {
 		t.Errorf("Self = %v after the timeout, want an epoch after %v", n.e.Self(), last)
 	}
@@ -65,22 +65,22 @@ func TestOneNewEpochPerTimeout(t *testing.T) {
 
 // After a replica ID conflict, a node is dirty until it has the other writer's updates, even if its
 // horizon already included that replica (R1, R4).
-func TestStolenIdentityIsDirtyUntilKnown(t *testing.T) {
+func TestReplicaIDConflictMakesNodeDirty(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "k", "mine")
 	old := n.e.Self()
-	give(t, w, n, syn(7, known(old, 1), known(writer, 2)))
-	give(t, w, n, fin(7, batch(writer, update(2, "j"))))
+	inject(t, w, n, syn(7, entry(old, 1), entry(writer, 2)))
+	inject(t, w, n, fin(7, batch(writer, update(2, "j"))))
 	if !n.e.Clean() || n.e.Horizon().Version(old) != 1 {
 		t.Fatalf("clean %t, horizon %v; want clean, with the node's own write in the horizon", n.e.Clean(), n.e.Horizon())
 	}
-	give(t, w, n, syn(8, known(old, 2), known(writer, 2)))
+	inject(t, w, n, syn(8, entry(old, 2), entry(writer, 2)))
 	if n.e.Clean() || n.e.Self() == old {
 		t.Fatalf("clean %t as %v after a replica ID conflict, want dirty with a new epoch", n.e.Clean(), n.e.Self())
 	}
-	give(t, w, n, message(engine.Push, 9, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
+	inject(t, w, n, message(engine.Push, 9, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if v := n.e.Vector(); v.Version(old) != 2 || v.Version(old) < n.e.Horizon().Version(old) || !n.e.IsUnsure() {
 		t.Errorf("IsUnsure = %t at %v, want true with both updates of the other writer", n.e.IsUnsure(), v)
 	}
@@ -91,24 +91,24 @@ func TestStolenIdentityIsDirtyUntilKnown(t *testing.T) {
 
 // After a replica ID conflict, the other writer's update with the same dot is not the successor of
 // the updates that this node superseded, so their holes are open (R3).
-func TestStolenIdentityClosesNoHole(t *testing.T) {
+func TestReplicaIDConflictClosesNoHole(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	old := n.e.Self()
-	give(t, w, n, message(engine.Push, 1, batch(writer, update(1, "k"))))
+	inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, "k"))))
 	w.mustWrite(n, "s", "k", "mine") // supersedes writer:1
 	more := message(engine.Push, 1, batch(writer, update(2, "j")))
 	more.Batches[0].From = 1
-	give(t, w, n, more)
-	give(t, w, n, syn(5, known(old, 2)))
-	give(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
+	inject(t, w, n, more)
+	inject(t, w, n, syn(5, entry(old, 2)))
+	inject(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if got := n.e.Vector().Version(old); got != 2 {
 		t.Fatalf("got version %d of the old replica, want 2", got)
 	}
-	ask := syn(6, known(old, 2))
+	ask := syn(6, entry(old, 2))
 	ask.Credit = 1
-	out := give(t, w, n, ask)
+	out := inject(t, w, n, ask)
 	for _, b := range out.Send[0].Message.Batches {
 		if b.Replica == writer && b.Closed {
 			t.Errorf("batch %+v is closed, want open: the peer's update of %v is not the successor", b, old)
@@ -125,7 +125,7 @@ func TestWriterSeesItsFork(t *testing.T) {
 		n := w.nodes[0]
 		w.mustWrite(n, "s", "k", "one")
 		old := n.e.Self()
-		give(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, key))))
+		inject(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, key))))
 		if n.e.Self() == old || n.e.Stats().Forks != 1 {
 			t.Fatalf("Self = %v (was %v) with %d forks, want a new epoch and 1 fork", n.e.Self(), old, n.e.Stats().Forks)
 		}
@@ -144,19 +144,19 @@ func TestWriterSeesItsFork(t *testing.T) {
 
 // A fork does not block replication. The replica's later writes arrive, even if the vectors
 // differed when the fork was found, and all nodes converge (R1, R12).
-func TestForkStopsNobody(t *testing.T) {
+func TestForkDoesNotBlockReplication(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
 	a := w.nodes[0]
 	w.mustWrite(a, "s", "k", "one")
 	w.converge(time.Minute)
-	w.lax = true // one dot has two contents
+	w.skipChecks = true // one dot has two contents
 	w.nodes[2].e.Replace(clock.Dot{Replica: a.e.Self(), Version: 1}, "another")
 	for i := range 10 {
 		w.mustWrite(w.nodes[i%3], "s", "later", "write")
 		w.run(3 * time.Second)
 	}
-	w.healed()
+	w.waitHealed()
 	forks := uint64(0)
 	for _, n := range w.nodes {
 		forks += n.e.Stats().Forks
@@ -174,7 +174,7 @@ func TestForkStopsNobody(t *testing.T) {
 func TestTwoLiveNodesOfOneName(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
-	w.lax = true
+	w.skipChecks = true
 	twin := w.start("n00", w.nodes[0].e.Self().Epoch+5, engine.Config{})
 	w.nodes = append(w.nodes, twin)
 	w.mustWrite(w.nodes[0], "s", "a", "1")
@@ -197,7 +197,7 @@ func TestTwoLiveNodesOfOneName(t *testing.T) {
 
 // A hole that is closed for the receiver is open for its next incarnation, which starts empty. A
 // message therefore names the incarnation that it is for (R4).
-func TestMessageForAnEarlierLife(t *testing.T) {
+func TestMessageForEarlierIncarnation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 0, engine.Config{})
 	a, b, x := w.add("a"), w.add("b"), w.add("x")
@@ -213,9 +213,9 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 	w.mustWrite(b, "s", "k", "second") // supersedes a:1
 	w.mustWrite(a, "s", "j", "other")
 	equal()
-	give(t, w, x, message(engine.Push, 1, batch(b.e.Self(), b.e.Retained(b.e.Self())...)))
+	inject(t, w, x, message(engine.Push, 1, batch(b.e.Self(), b.e.Retained(b.e.Self())...)))
 	var late []delivery
-	w.spy = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *engine.Message, d *delivery) bool {
 		for _, batch := range m.Batches {
 			if d.to == "x" && batch.Closed {
 				late = append(late, *d)
@@ -227,7 +227,7 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 	for w.cutAllBut(b, x); len(late) == 0; {
 		w.step()
 	}
-	w.spy, w.queue = nil, nil
+	w.intercept, w.queue = nil, nil
 	w.now = w.now.Add(time.Second)
 	x = w.restart(x, uint64(w.now.UnixMilli()))
 	w.deliver(late[0])
@@ -237,13 +237,13 @@ func TestMessageForAnEarlierLife(t *testing.T) {
 }
 
 // A message for an earlier incarnation is also ignored if its sender has restarted since (R4).
-func TestLateMessageForAnEarlierLife(t *testing.T) {
+func TestLateMessageForEarlierIncarnation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n, r := w.nodes[0], clock.Replica{Node: "r", Epoch: 1}
 	later := syn(1)
 	later.From.Epoch = 2
-	give(t, w, n, later)
+	inject(t, w, n, later)
 	for _, tt := range []struct {
 		to   uint64
 		want clock.Version
@@ -261,13 +261,13 @@ func TestLateMessageForAnEarlierLife(t *testing.T) {
 
 // A batch of the node's own replica that goes beyond its last write reveals a replica ID conflict,
 // as a digest does. The node starts a new epoch and reissues its writes (R1).
-func TestStolenIdentityInABatch(t *testing.T) {
+func TestReplicaIDConflictInBatch(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "k", "mine")
 	old := n.e.Self()
-	give(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
+	inject(t, w, n, message(engine.Push, 1, batch(old, updateOf(old, 1, "q"), updateOf(old, 2, "r"))))
 	if n.e.Self() == old || n.e.Stats().Epochs != 1 {
 		t.Fatalf("Self = %v (was %v) after %d new epochs, want 1", n.e.Self(), old, n.e.Stats().Epochs)
 	}
@@ -280,14 +280,14 @@ func TestStolenIdentityInABatch(t *testing.T) {
 }
 
 // The same side of a fork wins in either order of arrival, and the loser changes nothing (R1).
-func TestForkEndsTheSameWay(t *testing.T) {
+func TestForkWinnerIsDeterministic(t *testing.T) {
 	t.Parallel()
-	var stays []string
+	var winners []string
 	for _, keys := range [][]string{{"a", "b"}, {"b", "a"}} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
-		give(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[0]))))
-		out := give(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[1]))))
+		inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[0]))))
+		out := inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, keys[1]))))
 		if got := n.e.Stats().Forks; got != 1 {
 			t.Errorf("order %v: got %d forks, want 1", keys, got)
 		}
@@ -298,31 +298,31 @@ func TestForkEndsTheSameWay(t *testing.T) {
 		if changed := len(out.Changed) > 0; changed != (key == keys[1]) {
 			t.Errorf("order %v: %s won and the second update changed %v, want changes only if it won", keys, key, out.Changed)
 		}
-		stays = append(stays, key)
+		winners = append(winners, key)
 	}
-	if stays[0] != stays[1] {
-		t.Errorf("the winners are %v, want the same in both orders", stays)
+	if winners[0] != winners[1] {
+		t.Errorf("the winners are %v, want the same in both orders", winners)
 	}
 }
 
 // Two nodes whose wall clocks stepped back each mistake the other for an earlier incarnation. Each
 // learns from the other's answer that it needs a new epoch (R1).
-func TestTwoEarlierLives(t *testing.T) {
+func TestTwoNodesWithStaleEpochs(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
 	for _, n := range w.nodes {
 		w.mustWrite(n, "s", n.name, "first")
 	}
 	w.converge(10 * time.Second)
-	lives := []clock.Replica{w.nodes[0].e.Self(), w.nodes[1].e.Self()}
+	incarnations := []clock.Replica{w.nodes[0].e.Self(), w.nodes[1].e.Self()}
 	for _, n := range slices.Clone(w.nodes) {
 		w.restart(n, n.e.Self().Epoch-1000)
 	}
 	w.announce()
 	for i, n := range w.nodes { // a delayed SYN of the peer's previous incarnation
 		m := syn(1000)
-		m.From, m.HLC = lives[1-i], clock.TimestampOf(w.now)
-		give(t, w, n, m)
+		m.From, m.HLC = incarnations[1-i], clock.TimestampOf(w.now)
+		inject(t, w, n, m)
 	}
 	for _, n := range w.nodes {
 		w.mustWrite(n, "s", n.name, "second")
@@ -342,14 +342,14 @@ func TestNewEpoch(t *testing.T) {
 	start := w.now
 	w.nodes = w.nodes[1:]
 	for _, back := range []time.Duration{time.Hour, 0} { // first the wall clock steps back, then an epoch is reused
-		real := w.now
+		now := w.now
 		w.now = start.Add(-back)
 		if back == 0 {
 			w.now = time.UnixMilli(int64(old.Epoch))
 		}
 		n := w.add("n00")
-		w.now = real
-		w.lax = back == 0 // a reused epoch causes a fork, which the node must resolve
+		w.now = now
+		w.skipChecks = back == 0 // a reused epoch causes a fork, which the node must resolve
 		w.mustWrite(n, "s", "again", fmt.Sprint("later", back))
 		w.announce()
 		w.converge(time.Minute)
@@ -377,14 +377,14 @@ func TestNewEpoch(t *testing.T) {
 
 // Two incarnations of a node whose wall clock stepped back choose different epochs, because the
 // first one's updates may still be in flight (R1).
-func TestNewEpochsOfTwoLivesDiffer(t *testing.T) {
+func TestNewEpochsDiffer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	later := clock.Replica{Node: n.name, Epoch: n.e.Self().Epoch + 60_000}
 	taken := map[clock.Replica]bool{}
 	for i := range 3 {
-		give(t, w, n, syn(uint64(i+1), known(later, 5)))
+		inject(t, w, n, syn(uint64(i+1), entry(later, 5)))
 		if taken[n.e.Self()] {
 			t.Errorf("incarnation %d reuses the ID %v", i+1, n.e.Self())
 		}
@@ -397,7 +397,7 @@ func TestNewEpochsOfTwoLivesDiffer(t *testing.T) {
 
 // Incarnations whose wall clock stepped back to the same millisecond usually choose different
 // epochs, even if they never learn of each other (R1).
-func TestNewEpochIsNotTheClocks(t *testing.T) {
+func TestNewEpochIsRandomized(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
@@ -405,7 +405,7 @@ func TestNewEpochIsNotTheClocks(t *testing.T) {
 	w.now = w.now.Add(time.Minute)
 	taken := map[uint64]bool{}
 	for i := range 20 {
-		give(t, w, n, syn(uint64(i+1), known(n.e.Self(), 5)))
+		inject(t, w, n, syn(uint64(i+1), entry(n.e.Self(), 5)))
 		taken[n.e.Self().Epoch] = true
 		n = w.restart(n, first)
 	}
@@ -415,7 +415,7 @@ func TestNewEpochIsNotTheClocks(t *testing.T) {
 }
 
 // vmRestore describes how a machine is restored from a snapshot that includes its memory.
-type rewound struct {
+type vmRestore struct {
 	wrote     bool // the node wrote more after the snapshot
 	restarted bool // the node restarted after the snapshot
 	late      bool // its last write before the snapshot was unpublished
@@ -429,7 +429,7 @@ type rewound struct {
 func TestRestoredWithItsMemory(t *testing.T) {
 	t.Parallel()
 	for i := range 1 << 5 {
-		how := rewound{i&1 > 0, i&2 > 0, i&4 > 0, i&8 > 0, i&16 > 0}
+		how := vmRestore{i&1 > 0, i&2 > 0, i&4 > 0, i&8 > 0, i&16 > 0}
 		t.Run(fmt.Sprintf("%+v", how), func(t *testing.T) {
 			t.Parallel()
 			how.run(t)
@@ -438,9 +438,9 @@ func TestRestoredWithItsMemory(t *testing.T) {
 }
 
 // mustConfirmKey waits until all nodes have confirmed n's writes, and checks that they have key.
-func (w *world) confirmed(n *node, key string) {
+func (w *world) mustConfirmKey(n *node, key string) {
 	w.t.Helper()
-	q := w.inquire(n, engine.All)
+	q := w.requestAcks(n, engine.All)
 	w.until(time.Minute, key+" is confirmed", func() bool { return n.e.IsConfirmed(w.clock(n), q) })
 	n.e.EndInquiries()
 	for _, m := range w.nodes {
@@ -450,10 +450,10 @@ func (w *world) confirmed(n *node, key string) {
 	}
 }
 
-func (how rewound) run(t *testing.T) {
+func (how vmRestore) run(t *testing.T) {
 	begin := func() *world { // deterministic, so two calls give identical worlds
 		w := newWorld(t, 1, 3, collecting)
-		w.lax = true // one dot may have two contents
+		w.skipChecks = true // one dot may have two contents
 		a, b := w.nodes[0], w.nodes[1]
 		w.mustWrite(a, "s", "kept", "v")
 		w.mustWrite(a, "s", "deleted", "v")
@@ -498,7 +498,7 @@ func (how rewound) run(t *testing.T) {
 		w.mustWrite(a, "s", "alone", "v")
 		if !how.wrote || !how.frozen || how.restarted { // otherwise it looks like a later write that was deleted
 			want["alone"] = "v"
-			w.confirmed(a, "alone")
+			w.mustConfirmKey(a, "alone")
 		}
 	}
 	w.run(10 * time.Second)
@@ -509,12 +509,12 @@ func (how rewound) run(t *testing.T) {
 		shown := n.models["s"].byKey
 		for key, u := range shown {
 			if !u.IsTombstone() && want[key] != string(u.Value) {
-				t.Errorf("%s shows %q = %q, want %q", n.name, key, u.Value, want[key])
+				t.Errorf("%s has %q = %q, want %q", n.name, key, u.Value, want[key])
 			}
 		}
 		for key := range want {
 			if u := shown[key]; u == nil || u.IsTombstone() {
-				t.Errorf("%s does not show %q", n.name, key)
+				t.Errorf("%s lacks %q", n.name, key)
 			}
 		}
 	}

@@ -18,11 +18,11 @@ func TestSynced(t *testing.T) {
 		return func(t *testing.T, w *world, n *node) {
 			m := syn(exchange, entries...)
 			m.From = from
-			give(t, w, n, m)
+			inject(t, w, n, m)
 		}
 	}
 	brings := func(batches ...engine.Batch) func(*testing.T, *world, *node) {
-		return func(t *testing.T, w *world, n *node) { give(t, w, n, fin(1, batches...)) }
+		return func(t *testing.T, w *world, n *node) { inject(t, w, n, fin(1, batches...)) }
 	}
 	becomes := func(name string, s engine.PeerState) func(*testing.T, *world, *node) {
 		return func(_ *testing.T, w *world, n *node) { n.e.SetPeer(w.now, name, s) }
@@ -43,14 +43,14 @@ func TestSynced(t *testing.T) {
 	}{
 		{"nothing to get", []step{{says(peer, 1), 5 * time.Second}, {says(other, 1), 0}}},
 		{"the first vector of each member", []step{
-			{says(peer, 1, known(writer, 1)), never}, {says(other, 1), never},
-			{says(peer, 2, known(writer, 2)), never}, // later writes are not awaited
+			{says(peer, 1, entry(writer, 1)), never}, {says(other, 1), never},
+			{says(peer, 2, entry(writer, 2)), never}, // later writes are not awaited
 			{brings(batch(writer, update(1, "k"))), 0},
 		}},
 		{"one is silent", []step{{says(peer, 1), 5 * time.Second}, {passes(5*time.Second - 1), 5 * time.Second}, {passes(1), 0}}},
 		{"all are silent", []step{{passes(time.Hour), never}, {says(peer, 1), 0}}},
 		{"the only peer that answered fails", []step{
-			{says(other, 1, known(writer, 1)), never}, {becomes("other", engine.PeerFailed), never}, {becomes("peer", engine.PeerRemoved), never},
+			{says(other, 1, entry(writer, 1)), never}, {becomes("other", engine.PeerFailed), never}, {becomes("peer", engine.PeerRemoved), never},
 			{becomes("other", engine.PeerRemoved), never}, {passes(time.Hour), never},
 			{func(t *testing.T, w *world, n *node) {
 				if err := n.e.Retire(w.now, "other"); err != nil {
@@ -59,42 +59,42 @@ func TestSynced(t *testing.T) {
 			}, 0},
 		}},
 		{"a stream to a failed member does not end the wait", []step{
-			{says(other, 1, known(writer, 1)), never}, {becomes("other", engine.PeerFailed), never}, {becomes("peer", engine.PeerRemoved), never},
+			{says(other, 1, entry(writer, 1)), never}, {becomes("other", engine.PeerFailed), never}, {becomes("peer", engine.PeerRemoved), never},
 			{func(_ *testing.T, w *world, n *node) { n.e.SetGuest(w.now, "other", true) }, never},
 			{brings(batch(writer, update(1, "k"))), 0},
 		}},
 		{"one fails", []step{{says(peer, 1), 5 * time.Second}, {becomes("other", engine.PeerFailed), 0}}},
 		{"the member that is ahead leaves", []step{
-			{says(other, 1, known(writer, 1)), never}, {says(peer, 1), never}, {becomes("other", engine.PeerRemoved), 0},
+			{says(other, 1, entry(writer, 1)), never}, {says(peer, 1), never}, {becomes("other", engine.PeerRemoved), 0},
 		}},
 		{"the member that is ahead restarts empty", []step{
-			{says(other, 1, known(writer, 1)), never}, {says(peer, 1), never},
+			{says(other, 1, entry(writer, 1)), never}, {says(peer, 1), never},
 			{says(clock.Replica{Node: "other", Epoch: 6}, 1), 0},
 		}},
 		{"a later member is not awaited", []step{
-			{becomes("late", engine.PeerAlive), never}, {says(clock.Replica{Node: "late", Epoch: 1}, 1, known(writer, 1)), never},
+			{becomes("late", engine.PeerAlive), never}, {says(clock.Replica{Node: "late", Epoch: 1}, 1, entry(writer, 1)), never},
 			{says(peer, 1), 5 * time.Second}, {says(other, 1), 0},
 		}},
 		{"a clock runs ahead", []step{
-			{says(other, 1), 5 * time.Second}, {says(peer, 1, known(writer, 1)), never}, {brings(batch(writer, ahead)), 0},
+			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 1)), never}, {brings(batch(writer, ahead)), 0},
 		}},
 		{"refused for long", []step{
-			{says(other, 1), 5 * time.Second}, {says(peer, 1, known(writer, 1)), never},
+			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 1)), never},
 			{func(_ *testing.T, _ *world, n *node) { n.e.Refused(clock.Dot{Replica: writer, Version: 1}) }, 5 * time.Second},
 			{passes(5 * time.Second), 0},
 		}},
 		{"refused from one, and taken from another", []step{
-			{says(other, 1), 5 * time.Second}, {says(peer, 1, known(writer, 2)), never},
+			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 2)), never},
 			{func(_ *testing.T, _ *world, n *node) { n.e.Refused(clock.Dot{Replica: writer, Version: 1}) }, 5 * time.Second},
 			{brings(batch(writer, update(1, "k"))), never}, {passes(10 * time.Second), never},
 		}},
 		{"dirty for long", []step{
-			{says(other, 1), 5 * time.Second}, {says(peer, 1, known(writer, 1)), never}, {passes(10 * time.Second), never},
+			{says(other, 1), 5 * time.Second}, {says(peer, 1, entry(writer, 1)), never}, {passes(10 * time.Second), never},
 			{func(t *testing.T, w *world, n *node) {
 				m := fin(1, batch(writer, update(1, "k")))
 				m.Exceptions = []clock.Entry{{Replica: other, Version: 9}} // no node has these updates
 				m.Batches[0].From, m.Batches[0].Through = 0, 2             // one of them superseded version 2
-				give(t, w, n, m)
+				inject(t, w, n, m)
 			}, 15 * time.Second}, {passes(5 * time.Second), 0},
 		}},
 	} {

@@ -10,22 +10,22 @@ import (
 
 // A write reaches all nodes with one message per link and without a round. No node receives it
 // twice.
-func TestLiveCrossesAPairOnce(t *testing.T) {
+func TestLiveUpdateArrivesOnce(t *testing.T) {
 	t.Parallel()
 	const nodes, writes = 8, 120
-	w := linked(t, 1, nodes, lazy)
+	w := newLinkedWorld(t, 1, nodes, noRounds)
 	w.faults.delay = 20 * time.Millisecond
 	rounds := w.exchangesStarted()
 	for i := range writes {
 		w.mustWrite(w.nodes[w.rng.Intn(nodes)], "s", fmt.Sprint("k", i), "v")
-		w.pass(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
+		w.advance(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
 	}
-	w.pass(50 * time.Millisecond)
+	w.advance(50 * time.Millisecond)
 	if !w.equal() {
 		t.Error("the nodes did not converge")
 	}
 	for _, f := range []struct {
-		what string
+		desc string
 		got  uint64
 		want uint64
 	}{
@@ -34,7 +34,7 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 		{"duplicate updates", w.liveRedundant(), 0},
 	} {
 		if f.got != f.want {
-			t.Errorf("%d %s, want %d", f.got, f.what, f.want)
+			t.Errorf("%d %s, want %d", f.got, f.desc, f.want)
 		}
 	}
 }
@@ -44,11 +44,11 @@ func TestLiveCrossesAPairOnce(t *testing.T) {
 func TestLiveContention(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {
-		w := linked(t, seed, 5, engine.Config{})
+		w := newLinkedWorld(t, seed, 5, engine.Config{})
 		w.faults.delay = 10 * time.Millisecond
 		for range 200 {
 			w.mustWrite(w.nodes[w.rng.Intn(5)], "s", fmt.Sprint("k", w.rng.Intn(4)), fmt.Sprint(w.rng.Int()))
-			w.pass(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
+			w.advance(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
 		}
 		w.converge(3 * time.Second)
 	}
@@ -59,14 +59,14 @@ func TestLiveContention(t *testing.T) {
 func TestLiveBrokenLink(t *testing.T) {
 	t.Parallel()
 	for seed := range randomSeeds {
-		w := linked(t, seed, 4, lazy)
+		w := newLinkedWorld(t, seed, 4, noRounds)
 		w.faults.delay = 10 * time.Millisecond
 		for i := range 100 {
 			w.mustWrite(w.nodes[w.rng.Intn(4)], "s", fmt.Sprint("k", i), "v")
-			w.pass(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
+			w.advance(time.Duration(w.rng.Int63n(int64(2 * time.Millisecond))))
 			if i%10 == 9 {
 				a := w.rng.Intn(4)
-				w.snap(w.nodes[a], w.nodes[(a+1+w.rng.Intn(3))%4])
+				w.reconnect(w.nodes[a], w.nodes[(a+1+w.rng.Intn(3))%4])
 			}
 		}
 		w.converge(time.Second)
@@ -74,11 +74,11 @@ func TestLiveBrokenLink(t *testing.T) {
 }
 
 // If a live peer has no link, rounds deliver updates as quickly as in a cluster without links.
-func TestLiveUncovered(t *testing.T) {
+func TestLivePeerWithoutLink(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 3, engine.Config{})
+	w := newLinkedWorld(t, 1, 3, engine.Config{})
 	a, b := w.nodes[0], w.nodes[1]
-	w.pass(20 * time.Second) // idle
+	w.advance(20 * time.Second) // idle
 	w.link(a, b, false)
 	w.link(b, a, false)
 	w.mustWrite(a, "s", "k", "v")
@@ -92,25 +92,25 @@ func TestLiveUncovered(t *testing.T) {
 func TestLiveWindow(t *testing.T) {
 	t.Parallel()
 	const keys, writes = 100, 1_500
-	w := linked(t, 1, 3, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, 3, noRounds)
+	w.skipChecks = true // for speed
 	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
-	x := w.laneOf(a, b)
-	x.stuck = true
-	before := x.passed
+	x := w.pipe(a, b)
+	x.stalled = true
+	before := x.delivered
 	for i := range writes {
 		w.mustWrite(a, "s", fmt.Sprint("k", i%keys), fmt.Sprint(i))
-		w.pass(10 * time.Microsecond)
+		w.advance(10 * time.Microsecond)
 	}
 	if !sameVector(c, a) {
 		t.Error("the stalled link blocked another link")
 	}
-	x.stuck = false
-	w.pass(3 * time.Second)
+	x.stalled = false
+	w.advance(3 * time.Second)
 	if !w.equal() {
 		t.Fatalf("vectors differ: %v and %v", a.e.Vector(), b.e.Vector())
 	}
-	if got := x.passed - before; got > 4 {
+	if got := x.delivered - before; got > 4 {
 		t.Errorf("the link carried %d messages, want at most 4", got)
 	}
 	if got := b.e.Stats().LiveApplied; got > 2*keys+10 {
@@ -124,15 +124,15 @@ func (w *world) overwrite(d time.Duration) {
 		for _, n := range w.nodes {
 			w.mustWrite(n, "s", fmt.Sprint(n.name, i%10), fmt.Sprint(i))
 		}
-		w.pass(time.Millisecond)
+		w.advance(time.Millisecond)
 	}
 }
 
 // Rounds do not resend updates that links deliver, and leaving them out causes no open holes.
-func TestRoundsLeaveStreamsOut(t *testing.T) {
+func TestRoundsSkipLiveUpdates(t *testing.T) {
 	t.Parallel()
-	w := linked(t, 1, 4, engine.Config{Interval: 200 * time.Millisecond})
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, 4, engine.Config{Interval: 200 * time.Millisecond})
+	w.skipChecks = true // for speed
 	w.faults.delay = 10 * time.Millisecond
 	w.overwrite(300 * time.Millisecond)
 	exchanges := func(s engine.Stats) uint64 { return s.Exchanges.Started }
@@ -156,22 +156,22 @@ func TestRoundsLeaveStreamsOut(t *testing.T) {
 
 // If a link silently loses a writer's last update, rounds deliver it once the writer has gone
 // quiet.
-func TestRoundsBringWhatStreamsLose(t *testing.T) {
+func TestRoundsRecoverLostLiveUpdates(t *testing.T) {
 	t.Parallel()
 	const interval = 50 * time.Millisecond
-	w := linked(t, 1, 3, engine.Config{Interval: interval})
+	w := newLinkedWorld(t, 1, 3, engine.Config{Interval: interval})
 	w.faults.delay = 2 * time.Millisecond
 	a, b := w.nodes[0], w.nodes[1]
 	w.overwrite(100 * time.Millisecond)
-	x := w.laneOf(a, b)
+	x := w.pipe(a, b)
 	w.mustWrite(a, "s", "last", "v")
-	x.life++ // silently lose the message in flight
+	x.generation++ // silently lose the message in flight
 	x.busy = true
-	w.pass(10 * time.Millisecond)
+	w.advance(10 * time.Millisecond)
 	if w.equal() {
 		t.Fatal("the link delivered the message that should have been lost")
 	}
-	w.pass(8 * interval)
+	w.advance(8 * interval)
 	if !w.equal() {
 		t.Error("rounds did not deliver the update that the link lost")
 	}

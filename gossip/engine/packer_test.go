@@ -28,13 +28,13 @@ func TestBudgetIsFilled(t *testing.T) {
 			u.Value = make([]byte, v*37%150)
 			us = append(us, u)
 		}
-		give(t, w, n, message(engine.Push, 1, batch(id, us...)))
+		inject(t, w, n, message(engine.Push, 1, batch(id, us...)))
 		first = append(n.e.Retained(id), first...)
 	}
 	for budget := 1; budget < limit+200; budget += 1 + budget/50 {
 		ask := syn(uint64(budget))
 		ask.Credit = uint32(budget)
-		out := give(t, w, n, ask)
+		out := inject(t, w, n, ask)
 		if len(out.Send) != 1 {
 			t.Fatalf("budget %d: sent %v, want one ACK", budget, out.Send)
 		}
@@ -71,17 +71,17 @@ func TestVersionsFarApart(t *testing.T) {
 		n := w.nodes[0]
 		const far = engine.MaxSpan + 5
 		near, last := update(1, "j"), update(far, "k")
-		give(t, w, n, syn(1, known(writer, far)))
-		give(t, w, n, fin(1,
+		inject(t, w, n, syn(1, entry(writer, far)))
+		inject(t, w, n, fin(1,
 			engine.Batch{Replica: writer, Through: engine.MaxSpan, Updates: []*model.Update{near}},
 			engine.Batch{Replica: writer, From: engine.MaxSpan, Through: far, Updates: []*model.Update{last}}))
 		for i, want := range []struct {
 			from, through clock.Version
 			update        *model.Update
 		}{{0, engine.MaxSpan, near}, {engine.MaxSpan, far, last}} {
-			asked := syn(uint64(2+i), known(writer, want.from))
+			asked := syn(uint64(2+i), entry(writer, want.from))
 			asked.Cleaning = cleaning
-			ack := give(t, w, n, asked).Send[0].Message
+			ack := inject(t, w, n, asked).Send[0].Message
 			if len(ack.Batches) != 1 || ack.Cleaning != cleaning {
 				t.Fatalf("the ACK has batches %+v, cleaning %t, want one, %t", ack.Batches, ack.Cleaning, cleaning)
 			}
@@ -122,9 +122,9 @@ func TestSmallMessages(t *testing.T) {
 		r := clock.Replica{Node: fmt.Sprintf("replica-number-%04d", i), Epoch: 1_700_000_000_000}
 		b := batch(r, updateOf(r, 1, fmt.Sprint("k", i)), updateOf(r, 2, fmt.Sprint("j", i)))
 		for _, u := range b.Updates {
-			pulls.know(u)
+			pulls.recordUpdate(u)
 		}
-		give(t, pulls, pulls.nodes[0], message(engine.Push, 1, b))
+		inject(t, pulls, pulls.nodes[0], message(engine.Push, 1, b))
 	}
 	pulls.converge(time.Minute)
 
@@ -148,14 +148,14 @@ func TestSmallMessages(t *testing.T) {
 // node overwrites the given number of keys at random, or writes only new keys if that is 0. The
 // results are the worst staleness, after ten seconds, of the other nodes' updates and of the first
 // node's.
-func overload(t *testing.T, seed int64, order engine.Order, nodes, keys int) (others, first time.Duration) {
+func overloadStaleness(t *testing.T, seed int64, order engine.Order, nodes, keys int) (others, first time.Duration) {
 	const heavy, size = 100, 115
 	value := strings.Repeat("v", 100)
 	w := newWorld(t, seed, nodes, engine.Config{
 		Order: order, Budget: (heavy + nodes - 1) * size / 10,
 		Interval: time.Second, MinInterval: time.Second, MaxInterval: time.Second,
 	})
-	w.lax = true // O(updates) after each event is too slow
+	w.skipChecks = true // O(updates) after each event is too slow
 	start := w.now
 	written := make([][]time.Time, nodes)
 	writeUpTo := func(i, due int) {
@@ -169,7 +169,7 @@ func overload(t *testing.T, seed int64, order engine.Order, nodes, keys int) (ot
 			written[i] = append(written[i], w.now)
 		}
 		if len(drafts) > 0 {
-			w.mustIssue(w.nodes[i], "s", drafts...)
+			w.mustWriteDrafts(w.nodes[i], "s", drafts...)
 		}
 	}
 	sample := start.Add(10 * time.Second)
@@ -216,7 +216,7 @@ func TestNoStarvation(t *testing.T) {
 		for _, order := range []engine.Order{engine.Hybrid, engine.Depth} {
 			var first time.Duration
 			for seed := range int64(max(1, *seeds/10)) {
-				o, f := overload(t, seed, order, tt.nodes, tt.keys)
+				o, f := overloadStaleness(t, seed, order, tt.nodes, tt.keys)
 				worst[order], first = max(worst[order], o), max(first, f)
 			}
 			t.Logf("%2d nodes, %2d keys, %-6v: others at most %4.1f rounds behind, the first one %4.1f",
@@ -233,7 +233,7 @@ func TestNoStarvation(t *testing.T) {
 // one second later. A peer pulls from the engine every second, with a budget for the given fraction
 // of the load. The first replica's clock is off by skew. The results are the mean staleness at the
 // peer, over 40 seconds, of that replica and of the others.
-func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.Duration) {
+func skewedStaleness(t *testing.T, skew time.Duration, part float64) (wrong, others time.Duration) {
 	const replicas, rate, seconds = 10, 2, 40
 	const size = 85 // bytes of an update, with its share of headers
 	cfg := engine.Config{Budget: int(part * replicas * rate * size), MaxDrift: 24 * time.Hour}
@@ -265,7 +265,7 @@ func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.
 		syn.Digest.Full = true
 		for r, v := range received {
 			if v > 0 {
-				syn.Digest.Entries = append(syn.Digest.Entries, known(id(r), v))
+				syn.Digest.Entries = append(syn.Digest.Entries, entry(id(r), v))
 			}
 		}
 		out, err := e.Step(w.now, syn)
@@ -288,12 +288,12 @@ func skewed(t *testing.T, skew time.Duration, part float64) (wrong, others time.
 }
 
 // A replica whose clock is off by an hour takes little bandwidth from the others.
-func TestWrongClockTakesLittle(t *testing.T) {
+func TestSkewedClockDoesNotStarveOthers(t *testing.T) {
 	t.Parallel()
 	for _, part := range []float64{0.9, 0.5} {
-		_, right := skewed(t, 0, part)
+		_, right := skewedStaleness(t, 0, part)
 		for _, skew := range []time.Duration{-time.Hour, time.Hour} {
-			own, others := skewed(t, skew, part)
+			own, others := skewedStaleness(t, skew, part)
 			t.Logf("%2.0f %% of the load, wrong by %5v: %4.1f s stale; the others %4.1f s, without it %4.1f s",
 				100*part, skew, own.Seconds(), others.Seconds(), right.Seconds())
 			if others > right*5/4 {

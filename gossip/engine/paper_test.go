@@ -44,7 +44,7 @@ func TestPaperDigestIsMaxima(t *testing.T) {
 	}
 	w.converge(time.Minute)
 	n := w.nodes[0]
-	for _, d := range ask(t, w, n, 1).Digest.Entries {
+	for _, d := range ackFor(t, w, n, 1).Digest.Entries {
 		highest := clock.Version(0)
 		for _, u := range n.e.Retained(d.Replica) {
 			highest = max(highest, u.Version)
@@ -57,7 +57,7 @@ func TestPaperDigestIsMaxima(t *testing.T) {
 
 // Paper §3: the delta is every mapping with a version greater than the digest's
 // maximum for its participant, and nothing else.
-func TestPaperDeltaIsWhatIsNewer(t *testing.T) {
+func TestPaperDeltaHasOnlyNewerVersions(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, engine.Config{})
 	for i := range 60 {
@@ -71,7 +71,7 @@ func TestPaperDeltaIsWhatIsNewer(t *testing.T) {
 		var want []clock.Dot
 		for _, o := range w.nodes {
 			from := clock.Version(w.rng.Intn(21))
-			digest = append(digest, known(o.e.Self(), from))
+			digest = append(digest, entry(o.e.Self(), from))
 			for _, u := range n.e.Retained(o.e.Self()) {
 				if u.Version > from {
 					want = append(want, u.Dot)
@@ -79,7 +79,7 @@ func TestPaperDeltaIsWhatIsNewer(t *testing.T) {
 			}
 		}
 		var got []clock.Dot
-		for _, b := range ask(t, w, n, exchange+1, digest...).Batches {
+		for _, b := range ackFor(t, w, n, exchange+1, digest...).Batches {
 			for _, u := range b.Updates {
 				got = append(got, u.Dot)
 			}
@@ -109,7 +109,7 @@ func TestPaperTruncationIsPerParticipantPrefix(t *testing.T) {
 			exchange++
 			syn := syn(exchange)
 			syn.Credit = uint32(budget)
-			for _, b := range give(t, w, n, syn).Send[0].Message.Batches {
+			for _, b := range inject(t, w, n, syn).Send[0].Message.Batches {
 				all := n.e.Retained(b.Replica)
 				if !slices.Equal(b.Updates, all[:len(b.Updates)]) || len(b.Updates) < len(all) && b.Through >= all[len(b.Updates)].Version {
 					t.Fatalf("%v, budget %d: %v carries %d of %d updates up to %d", order, budget, b.Replica, len(b.Updates), len(all), b.Through)
@@ -142,15 +142,15 @@ func TestPaperExchangeReconciles(t *testing.T) {
 
 // Paper §3: the cost of an exchange depends on the number of new keys, not on the total. Without
 // new keys only the digest is sent, and with equal vectors not even that.
-func TestPaperCostFollowsWhatIsNew(t *testing.T) {
+func TestPaperCostDependsOnNewKeys(t *testing.T) {
 	t.Parallel()
 	size := func(keys int) (equal, one int) {
 		w := newWorld(t, 1, 1, engine.Config{})
-		w.lax = true
+		w.skipChecks = true
 		n := w.nodes[0]
-		w.mustIssue(n, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprint("k", i), "value") })...)
+		w.mustWriteDrafts(n, "s", drafts(keys, func(i int) model.Draft { return draft(fmt.Sprint("k", i), "value") })...)
 		head := n.e.Vector().Version(n.e.Self())
-		return w.codec.Size(ask(t, w, n, 1, known(n.e.Self(), head))), w.codec.Size(ask(t, w, n, 2, known(n.e.Self(), head-1)))
+		return w.codec.Size(ackFor(t, w, n, 1, entry(n.e.Self(), head))), w.codec.Size(ackFor(t, w, n, 2, entry(n.e.Self(), head-1)))
 	}
 	equal, one := size(10)
 	manyEqual, manyOne := size(10_000)

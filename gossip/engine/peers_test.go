@@ -12,20 +12,20 @@ import (
 func TestPeersAndReplicasAreSmall(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
-		kind reflect.Type
-		most uintptr
+		kind  reflect.Type
+		limit uintptr
 	}{
 		{reflect.TypeFor[peer](), 208},
 		{reflect.TypeFor[replica](), 192},
 	} {
-		if tt.kind.Size() > tt.most {
-			t.Errorf("a %s has %d bytes, want %d at most", tt.kind.Name(), tt.kind.Size(), tt.most)
+		if tt.kind.Size() > tt.limit {
+			t.Errorf("a %s has %d bytes, want %d at most", tt.kind.Name(), tt.kind.Size(), tt.limit)
 		}
 	}
 }
 
 // Removing a stream peer removes all of its state.
-func TestGuestIsForgotten(t *testing.T) {
+func TestRemovedStreamPeerIsForgotten(t *testing.T) {
 	t.Parallel()
 	p := &peer{name: "a", state: PeerRemoved}
 	c := newPeerTable("b", func(_, _ string) uint64 { return 0 })
@@ -38,7 +38,7 @@ func TestGuestIsForgotten(t *testing.T) {
 }
 
 // A lazy value is allocated on the first edit, not on reads.
-func TestRare(t *testing.T) {
+func TestLazy(t *testing.T) {
 	t.Parallel()
 	var r lazy[peerProblems]
 	if r.get().modelTypes["space"] != "" || r.ptr != nil {

@@ -13,8 +13,8 @@ import (
 func TestLiveTree(t *testing.T) {
 	t.Parallel()
 	const nodes = 20
-	w := linked(t, 1, nodes, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, nodes, noRounds)
+	w.skipChecks = true // for speed
 	w.faults.delay = 5 * time.Millisecond
 	links := 0
 	for _, n := range w.nodes {
@@ -23,27 +23,27 @@ func TestLiveTree(t *testing.T) {
 	if links > 10*nodes || links < 2*nodes {
 		t.Errorf("%d ends of links, want about 8 for each of %d nodes", links, nodes)
 	}
-	round := func(i int) (twice uint64) {
+	round := func(i int) (duplicates uint64) {
 		before := w.liveRedundant()
 		for j, n := range w.nodes {
 			w.mustWrite(n, "s", fmt.Sprint(i, j), "v")
-			w.pass(time.Millisecond)
+			w.advance(time.Millisecond)
 		}
-		w.pass(100 * time.Millisecond)
+		w.advance(100 * time.Millisecond)
 		if !w.equal() {
 			t.Fatalf("not converged after %d writes per node", i+1)
 		}
 		return w.liveRedundant() - before
 	}
 	exchanges := w.exchangesStarted()
-	var twice []uint64
+	var duplicates []uint64
 	for i := range 4 {
-		twice = append(twice, round(i))
+		duplicates = append(duplicates, round(i))
 	}
-	t.Log("duplicates per pass:", twice)
+	t.Log("duplicates per pass:", duplicates)
 	const once = nodes * (nodes - 1)
-	if last := twice[len(twice)-1]; last > once/20 || twice[0] < once/2 {
-		t.Errorf("duplicates per pass = %v for %d deliveries, want many at first and at most 5%% in the end", twice, once)
+	if last := duplicates[len(duplicates)-1]; last > once/20 || duplicates[0] < once/2 {
+		t.Errorf("duplicates per pass = %v for %d deliveries, want many at first and at most 5%% in the end", duplicates, once)
 	}
 	if n := w.exchangesStarted() - exchanges; n > 0 {
 		t.Errorf("got %d exchanges, want 0", n)
@@ -52,18 +52,18 @@ func TestLiveTree(t *testing.T) {
 	// When a node dies, other links take over its traffic.
 	w.crash(w.nodes[3])
 	for _, n := range w.nodes {
-		if w.laneOf(n, w.nodes[3]) != nil {
+		if w.pipe(n, w.nodes[3]) != nil {
 			w.link(n, w.nodes[3], false)
 		}
 	}
-	w.pass(100 * time.Millisecond)
+	w.advance(100 * time.Millisecond)
 	for i := range 2 {
 		for j, n := range w.nodes {
 			if n.up {
 				w.mustWrite(n, "s", fmt.Sprint("after", i, j), "v")
 			}
 		}
-		w.pass(100 * time.Millisecond)
+		w.advance(100 * time.Millisecond)
 		if !w.equal() {
 			t.Fatalf("after a crash: not converged after %d writes per node", i+1)
 		}
@@ -76,19 +76,19 @@ func TestLiveTree(t *testing.T) {
 func TestFirstUpdateOfWriter(t *testing.T) {
 	t.Parallel()
 	const nodes, old = 60, 4
-	w := linked(t, 1, nodes, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, nodes, noRounds)
+	w.skipChecks = true // for speed
 	w.faults.delay = 20 * time.Millisecond
-	write := func(n *node, key string) (took time.Duration, twice uint64) {
+	write := func(n *node, key string) (took time.Duration, duplicates uint64) {
 		t.Helper()
 		before := w.liveRedundant()
 		w.mustWrite(n, "s", key, "v")
 		for ; !w.equal(); took += time.Millisecond {
-			if w.pass(time.Millisecond); took > 300*time.Millisecond {
+			if w.advance(time.Millisecond); took > 300*time.Millisecond {
 				t.Fatalf("key %s of %s has not reached all nodes after %v", key, n.name, took)
 			}
 		}
-		w.pass(200 * time.Millisecond) // let duplicates arrive
+		w.advance(200 * time.Millisecond) // let duplicates arrive
 		return took, w.liveRedundant() - before
 	}
 	_, flood := write(w.nodes[0], "first")
@@ -98,45 +98,45 @@ func TestFirstUpdateOfWriter(t *testing.T) {
 	w.nodes[old] = w.restart(w.nodes[old], 2)
 	w.announce()
 	for _, p := range w.nodes {
-		if w.laneOf(p, w.nodes[old]) != nil {
+		if w.pipe(p, w.nodes[old]) != nil {
 			w.link(w.nodes[old], p, true)
-			w.snap(w.nodes[old], p)
+			w.reconnect(w.nodes[old], p)
 		}
 	}
-	w.pass(3 * time.Second)
+	w.advance(3 * time.Second)
 	var first, later time.Duration
-	var twice uint64
+	var duplicates uint64
 	for _, n := range w.nodes[old:] {
 		took, again := write(n, "late")
 		first += took
-		twice += again
+		duplicates += again
 	}
 	for _, n := range w.nodes[old:] {
 		took, _ := write(n, "later")
 		later += took
 	}
-	first, later, twice = first/(nodes-old), later/(nodes-old), twice/(nodes-old)
-	t.Logf("first updates of new writers take %v with %d duplicates (%d when flooding); later updates take %v", first, twice, flood, later)
-	if twice > flood/2 || first > later*5/4 {
+	first, later, duplicates = first/(nodes-old), later/(nodes-old), duplicates/(nodes-old)
+	t.Logf("first updates of new writers take %v with %d duplicates (%d when flooding); later updates take %v", first, duplicates, flood, later)
+	if duplicates > flood/2 || first > later*5/4 {
 		t.Error("want at most half the duplicates of flooding, and at most 25% more time than later updates")
 	}
 }
 
 // Unwanted links can close at any time, while most writers are silent. Their trees heal at once, so
 // a new writer that follows them reaches all nodes without a round.
-func TestTreesFindOtherWays(t *testing.T) {
+func TestTreesHealAfterLinksClose(t *testing.T) {
 	t.Parallel()
 	const nodes, rounds = 60, 5
-	w := linked(t, 1, nodes, lazy)
-	w.lax = true // for speed
+	w := newLinkedWorld(t, 1, nodes, noRounds)
+	w.skipChecks = true // for speed
 	w.faults.delay = 5 * time.Millisecond
 	write := func(n *node, key string) {
 		t.Helper()
 		w.mustWrite(n, "s", key, "v")
-		w.pass(100 * time.Millisecond)
+		w.advance(100 * time.Millisecond)
 		if !w.equal() {
 			t.Errorf("key %s has not reached all nodes", key)
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 		}
 	}
 	byExchange := func(s engine.Stats) uint64 { return s.UpdatesApplied - s.LiveApplied }
@@ -144,23 +144,23 @@ func TestTreesFindOtherWays(t *testing.T) {
 		var more [][2]*node
 		for i, n := range w.nodes {
 			p := w.nodes[(i+7+round*10)%nodes]
-			if w.laneOf(n, p) == nil {
+			if w.pipe(n, p) == nil {
 				more = append(more, [2]*node{n, p}, [2]*node{p, n})
 			}
 		}
 		for _, p := range more {
-			w.lanes[[2]string{p[0].name, p[1].name}] = &lane{from: p[0].name, to: p[1].name}
+			w.pipes[[2]string{p[0].name, p[1].name}] = &pipe{from: p[0].name, to: p[1].name}
 			w.link(p[0], p[1], true)
 		}
-		w.pass(3 * time.Second)
+		w.advance(3 * time.Second)
 		for i, n := range w.nodes[:3] { // new writers follow the trees of the first two
 			write(n, fmt.Sprint("old", round, i))
 		}
 		for _, p := range more {
-			delete(w.lanes, [2]string{p[0].name, p[1].name})
+			delete(w.pipes, [2]string{p[0].name, p[1].name})
 			w.link(p[0], p[1], false)
 		}
-		w.pass(3 * time.Second)
+		w.advance(3 * time.Second)
 		slow := w.sum(byExchange)
 		for i, n := range w.nodes[3+round*10:][:10] {
 			write(n, fmt.Sprint("new", round, i))
@@ -173,17 +173,17 @@ func TestTreesFindOtherWays(t *testing.T) {
 
 // In a ring, each node has exactly one alternative path. When a link breaks, all nodes behind it
 // must switch, not only the nearest one.
-func TestRingFindsOtherWay(t *testing.T) {
+func TestRingHealsAfterLinkBreaks(t *testing.T) {
 	t.Parallel()
 	const nodes = 9
 	w := newWorld(t, 1, nodes, engine.Config{Interval: time.Hour, MinInterval: time.Hour, Mesh: 2})
-	w.pass(10 * time.Second)
-	w.lanes = map[[2]string]*lane{}
+	w.advance(10 * time.Second)
+	w.pipes = map[[2]string]*pipe{}
 	link := func(a, b *node, up bool) {
 		for _, p := range [][2]*node{{a, b}, {b, a}} {
 			name := [2]string{p[0].name, p[1].name}
-			if delete(w.lanes, name); up {
-				w.lanes[name] = &lane{from: name[0], to: name[1]}
+			if delete(w.pipes, name); up {
+				w.pipes[name] = &pipe{from: name[0], to: name[1]}
 			}
 		}
 		w.link(a, b, up)
@@ -192,7 +192,7 @@ func TestRingFindsOtherWay(t *testing.T) {
 	for i, n := range w.nodes {
 		link(n, w.nodes[(i+1)%nodes], true)
 	}
-	w.pass(10 * time.Second)
+	w.advance(10 * time.Second)
 	for i := range nodes {
 		a, b := w.nodes[i], w.nodes[(i+1)%nodes]
 		for _, cut := range []bool{false, true} {
@@ -201,26 +201,26 @@ func TestRingFindsOtherWay(t *testing.T) {
 			}
 			before := w.liveApplied()
 			w.mustWrite(w.nodes[0], "s", fmt.Sprint(i, cut), "v")
-			w.pass(100 * time.Millisecond)
+			w.advance(100 * time.Millisecond)
 			if got := w.liveApplied() - before; got != nodes-1 || !w.equal() {
 				t.Errorf("link %d cut: %t: a write came over links to %d nodes, want %d", i, cut, got, nodes-1)
 			}
 		}
 		link(a, b, true)
-		w.pass(10 * time.Second)
+		w.advance(10 * time.Second)
 	}
 }
 
 // A node outside all trees that a new writer follows gets the writer's first update in a round. It
 // then grafts, so the next update arrives over a link.
-func TestLeftOutByTrees(t *testing.T) {
+func TestNodeOutsideTreesGrafts(t *testing.T) {
 	t.Parallel()
 	const nodes = 40
-	w := linked(t, 1, nodes, engine.Config{})
+	w := newLinkedWorld(t, 1, nodes, engine.Config{})
 	left := w.nodes[0]
 	var near, far []*node
 	for _, n := range w.nodes[1:] {
-		if w.laneOf(left, n) != nil {
+		if w.pipe(left, n) != nil {
 			near = append(near, n)
 		} else {
 			far = append(far, n)
@@ -229,8 +229,8 @@ func TestLeftOutByTrees(t *testing.T) {
 	refusal := engine.Message{Kind: engine.Prune, From: left.e.Self()}
 	for _, n := range far[:4] {
 		w.mustWrite(n, "s", "tree of "+n.name, "v")
-		w.pass(100 * time.Millisecond)
-		refusal.Digest.Entries = append(refusal.Digest.Entries, known(n.e.Self(), 0))
+		w.advance(100 * time.Millisecond)
+		refusal.Digest.Entries = append(refusal.Digest.Entries, entry(n.e.Self(), 0))
 	}
 	for _, n := range near {
 		m := refusal
@@ -243,7 +243,7 @@ func TestLeftOutByTrees(t *testing.T) {
 	writer := far[len(far)-1]
 	before := left.e.Stats().LiveApplied
 	w.mustWrite(writer, "s", "first", "v")
-	for begin := w.now; !w.equal(); w.pass(10 * time.Millisecond) {
+	for begin := w.now; !w.equal(); w.advance(10 * time.Millisecond) {
 		if w.now.Sub(begin) > time.Minute {
 			t.Fatal("the first update has not reached all nodes after a minute")
 		}
@@ -251,9 +251,9 @@ func TestLeftOutByTrees(t *testing.T) {
 	if left.e.Stats().LiveApplied > before {
 		t.Fatal("the first update arrived over a link, want it in a round")
 	}
-	w.pass(100 * time.Millisecond)
+	w.advance(100 * time.Millisecond)
 	w.mustWrite(writer, "s", "second", "v")
-	w.pass(100 * time.Millisecond)
+	w.advance(100 * time.Millisecond)
 	if !w.equal() || left.e.Stats().LiveApplied == before {
 		t.Errorf("the second update did not arrive over a link; converged: %t", w.equal())
 	}

@@ -14,7 +14,7 @@ import (
 // Each precondition of a resync matters only once in a thousand runs of a large cluster. This file
 // therefore tests each one in isolation, on a node with one peer and one remote replica.
 
-type resyncing struct {
+type resyncFixture struct {
 	*Engine
 	t     *testing.T
 	m     model.Map[string]
@@ -23,9 +23,9 @@ type resyncing struct {
 	other clock.Replica // the peer's replica
 }
 
-func newResyncing(t *testing.T, cfg Config) *resyncing {
+func newResyncFixture(t *testing.T, cfg Config) *resyncFixture {
 	t.Parallel()
-	n := &resyncing{t: t, now: time.UnixMilli(1_700_000_000_000), other: clock.Replica{Node: "peer", Epoch: 1}}
+	n := &resyncFixture{t: t, now: time.UnixMilli(1_700_000_000_000), other: clock.Replica{Node: "peer", Epoch: 1}}
 	cfg.Self, cfg.Cluster, cfg.Codec, cfg.Collect = clock.Replica{Node: "self", Epoch: 1}, "test", wire.New("test"), true
 	cfg.Rand = rand.New(rand.NewSource(1))
 	var err error
@@ -43,25 +43,25 @@ func newResyncing(t *testing.T, cfg Config) *resyncing {
 
 // start begins a resync with the peer, which can prove updates dead unless change modifies its
 // message.
-func (n *resyncing) start(change func(m *Message)) bool {
+func (n *resyncFixture) start(change func(m *Message)) bool {
 	m := &Message{Exchange: 1, Hashes: n.state.hashes(), RetiredSum: n.state.retired.Sum()}
 	if change != nil {
 		change(m)
 	}
-	return n.recovery.startResync(n.now, n.peer, comparing, vector.Of(n.knows(5)), m)
+	return n.recovery.startResync(n.now, n.peer, comparing, vector.Of(n.digest(5)), m)
 }
 
 // settle delivers the peer's final vector, after the comparison.
-func (n *resyncing) settles(version clock.Version, more ...DigestEntry) {
+func (n *resyncFixture) settle(version clock.Version, more ...DigestEntry) {
 	n.recovery.resync.stage, n.recovery.resync.reasons = asking, n.state.need.reasons
-	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(append(n.knows(version), more...)))
+	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(append(n.digest(version), more...)))
 }
 
-func (n *resyncing) knows(version clock.Version) []DigestEntry {
+func (n *resyncFixture) digest(version clock.Version) []DigestEntry {
 	return []DigestEntry{{Entry: clock.Entry{Replica: n.other, Version: version}}}
 }
 
-func (n *resyncing) want(horizon clock.Version, clean bool) {
+func (n *resyncFixture) want(horizon clock.Version, clean bool) {
 	n.t.Helper()
 	if got := n.state.lookup(n.other).horizon; got != horizon || n.Clean() != clean {
 		n.t.Errorf("the horizon is %d, and clean %t; want %d, %t", got, n.Clean(), horizon, clean)
@@ -70,8 +70,8 @@ func (n *resyncing) want(horizon clock.Version, clean bool) {
 
 // A peer that has missed a retirement may retain updates that were dropped with it, so it cannot
 // serve a resync.
-func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
-	n := newResyncing(t, Config{})
+func TestResyncNeedsSameRetirements(t *testing.T) {
+	n := newResyncFixture(t, Config{})
 	n.state.requireResync()
 	if n.start(func(m *Message) { m.RetiredSum++ }) {
 		t.Error("a resync started with a peer that has missed a retirement")
@@ -82,17 +82,17 @@ func TestResyncNeedsWhoHeardWhatIsOver(t *testing.T) {
 }
 
 // The horizon falls to the peer's final vector, and no lower.
-func TestResyncEndsAtWhatThePeerKnew(t *testing.T) {
-	n := newResyncing(t, Config{})
+func TestResyncEndsAtPeerVector(t *testing.T) {
+	n := newResyncFixture(t, Config{})
 	n.state.raiseHorizon(n.state.lookup(n.other), 9) // an open hole whose successor is lost
 	n.start(nil)
-	n.settles(7)
+	n.settle(7)
 	n.want(7, false)
 }
 
 // The horizon does not fall with a peer that cannot vouch for all holes.
 func TestResyncThatCannotSettle(t *testing.T) {
-	n := newResyncing(t, Config{})
+	n := newResyncFixture(t, Config{})
 	n.state.raiseHorizon(n.state.lookup(n.other), 9)
 	for _, change := range []func(m *Message){
 		func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 8}} },
@@ -102,18 +102,18 @@ func TestResyncThatCannotSettle(t *testing.T) {
 		if n.recovery.endResync(); !n.start(change) {
 			t.Fatal("the resync did not start")
 		}
-		n.settles(7)
+		n.settle(7)
 		n.want(9, false)
 	}
 }
 
 // A peer that starts to need a resync while it serves one vouches for nothing.
-func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
-	n := newResyncing(t, Config{})
+func TestResyncWithPeerThatNeedsResync(t *testing.T) {
+	n := newResyncFixture(t, Config{})
 	n.state.raiseHorizon(n.state.lookup(n.other), 9)
 	n.start(nil)
 	n.recovery.observe(n.peer, &Message{Unsure: true})
-	n.settles(5)
+	n.settle(5)
 	n.recovery.finishResync(new(Output))
 	if n.want(9, false); n.state.lookup(n.other).accounted != 0 {
 		t.Error("the node adopted the peer's vector as accounted")
@@ -123,27 +123,27 @@ func TestResyncWithPeerThatBecomesUnsure(t *testing.T) {
 // The peer's vector must fit in this node's tables. Otherwise the node would become clean too
 // early.
 func TestResyncNeedsRoom(t *testing.T) {
-	n := newResyncing(t, Config{MaxReplicas: 2})
+	n := newResyncFixture(t, Config{MaxReplicas: 2})
 	n.state.raiseHorizon(n.state.lookup(n.other), 9)
 	n.start(nil)
-	n.settles(5, DigestEntry{Entry: clock.Entry{Replica: clock.Replica{Node: "third", Epoch: 1}, Version: 1}})
+	n.settle(5, DigestEntry{Entry: clock.Entry{Replica: clock.Replica{Node: "third", Epoch: 1}, Version: 1}})
 	n.want(9, false)
 }
 
 // A node is not clean while dead updates wait to be removed, or if it has found a new reason for a
 // resync.
-func TestResyncLeavesNoDoubt(t *testing.T) {
-	n := newResyncing(t, Config{})
+func TestResyncStaysDirtyUntilFinished(t *testing.T) {
+	n := newResyncFixture(t, Config{})
 	n.start(nil)
 	n.recovery.resync.dead = []clock.Dot{{Replica: n.other, Version: 3}}
-	n.settles(5)
+	n.settle(5)
 	n.want(5, false)
 	n.recovery.finishResync(new(Output))
 	n.want(5, true)
 
 	n.state.requireResync()
 	n.start(nil)
-	n.settles(5)
+	n.settle(5)
 	n.state.requireResync()
 	n.recovery.finishResync(new(Output))
 	n.want(5, false)
@@ -152,7 +152,7 @@ func TestResyncLeavesNoDoubt(t *testing.T) {
 // A resync can start below the node's floor, because the only holder of the missing versions may
 // have died.
 func TestResyncBelowAFloor(t *testing.T) {
-	n := newResyncing(t, Config{})
+	n := newResyncFixture(t, Config{})
 	n.state.liftFloor(n.state.lookup(n.other), 9)
 	n.state.requireResync()
 	if !n.start(nil) {
@@ -162,11 +162,11 @@ func TestResyncBelowAFloor(t *testing.T) {
 
 // A node that waits to reach its peer's vector starts over if it finds a new reason for a resync,
 // because that reason may prevent it from ever getting there.
-func TestResyncWaitsInVain(t *testing.T) {
-	n := newResyncing(t, Config{})
+func TestResyncRestartsAfterRefusedHole(t *testing.T) {
+	n := newResyncFixture(t, Config{})
 	n.state.requireResync()
 	n.start(nil)
-	n.settles(7)
+	n.settle(7)
 	if n.wantsResync(n.now) {
 		t.Error("the node wants another resync while it waits for missing updates")
 	}
@@ -179,7 +179,7 @@ func TestResyncWaitsInVain(t *testing.T) {
 // An open hole below the sender's floor is applied only in the fetch stage of a resync that goes on
 // to compare states.
 func TestHoleBelowAFloor(t *testing.T) {
-	n := newResyncing(t, Config{})
+	n := newResyncFixture(t, Config{})
 	m, r := &Message{Exchange: 1}, n.state.lookup(n.other)
 	pass := func(rs resync) bool {
 		rs.peer, rs.exchange, rs.deadline = n.peer, 1, n.now.Add(time.Second)
@@ -194,13 +194,13 @@ func TestHoleBelowAFloor(t *testing.T) {
 // Refusing a hole does not invalidate a resync in progress. Otherwise the node would repeat that resync
 // for as long as such holes arrive, and never fetch from their sender.
 func TestRefusedHoleKeepsResync(t *testing.T) {
-	n := newResyncing(t, Config{})
+	n := newResyncFixture(t, Config{})
 	n.state.requireResync()
 	n.start(func(m *Message) { m.Exceptions = []clock.Entry{{Replica: n.other, Version: 6}} })
 	n.recovery.resync.reasons = n.state.need.reasons
 	n.recovery.acceptBelowFloor(n.now, n.peer, &Message{Exchange: 2}, n.state.lookup(n.other), 6)
 	n.recovery.resync.stage = asking
-	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(n.knows(5)))
+	n.recovery.settle(n.now, n.peer, n.recovery.resync.exchange, vector.Of(n.digest(5)))
 	n.recovery.finishResync(new(Output))
 	if !n.state.survey.peers[n.peer.name] || !n.wantsResync(n.now) {
 		t.Errorf("the peer is surveyed: %t, another resync is due: %t; want both", n.state.survey.peers[n.peer.name], n.wantsResync(n.now))

@@ -12,7 +12,7 @@ import (
 
 // newCollectedWorld returns a world that has collected a tombstone, so that the absence of an
 // update counts as evidence of a delete.
-func collectedWorld(t *testing.T, seed int64, nodes int) *world {
+func newCollectedWorld(t *testing.T, seed int64, nodes int) *world {
 	w := newWorld(t, seed, nodes, collecting)
 	w.mustWrite(w.nodes[0], "s", "gone", "")
 	w.converge(time.Minute)
@@ -29,15 +29,15 @@ func TestRecoveryWithoutCleanNode(t *testing.T) {
 		w.mustWrite(away, "s", "deleted", "value")
 		w.mustWrite(away, "s", "kept", "value")
 		w.converge(time.Minute)
-		w.only(a, b)
-		w.tell(away, engine.PeerFailed, a, b)
+		w.connectOnly(a, b)
+		w.setPeerState(away, engine.PeerFailed, a, b)
 		w.mustWrite(a, "s", "deleted", "")
 		w.mustWrite(away, "s", "unpublished", "value")
 		w.until(2*time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
 		w.cut = nil
-		w.tell(away, engine.PeerAlive, a, b)
+		w.setPeerState(away, engine.PeerAlive, a, b)
 		for _, n := range w.nodes {
-			n.e.BecomeUnsure()
+			n.e.RequireResync()
 		}
 		w.until(time.Minute, "all are clean", func() bool {
 			if a.valueOf("deleted")+b.valueOf("deleted") != "" {
@@ -54,16 +54,16 @@ func TestRecoveryWithoutCleanNode(t *testing.T) {
 
 // A minority that needs a resync stays dirty however long it waits. It becomes clean when it
 // reaches the other nodes.
-func TestMinorityStaysUnsure(t *testing.T) {
+func TestMinorityStaysDirty(t *testing.T) {
 	t.Parallel()
-	w := collectedWorld(t, 1, 5)
+	w := newCollectedWorld(t, 1, 5)
 	a, b := w.nodes[0], w.nodes[1]
-	w.only(a, b)
+	w.connectOnly(a, b)
 	for _, other := range w.nodes[2:] {
-		w.tell(other, engine.PeerFailed, a, b)
+		w.setPeerState(other, engine.PeerFailed, a, b)
 	}
-	a.e.BecomeUnsure()
-	b.e.BecomeUnsure()
+	a.e.RequireResync()
+	b.e.RequireResync()
 	if w.run(5 * time.Minute); a.e.Clean() || b.e.Clean() || a.e.Stats().Rebased == 0 {
 		t.Fatalf("clean: %t and %t, after %d resyncs; want neither", a.e.Clean(), b.e.Clean(), a.e.Stats().Rebased)
 	}
@@ -77,25 +77,25 @@ func TestMinorityStaysUnsure(t *testing.T) {
 func TestSurveyRestartsWhenMemberDeparts(t *testing.T) {
 	t.Parallel()
 	for _, departure := range []engine.PeerState{engine.PeerFailed, engine.PeerRemoved} {
-		w := collectedWorld(t, 1, 3)
-		surveyor, surveyed, knower := w.nodes[0], w.nodes[1], w.nodes[2]
-		w.mustWrite(knower, "s", "k", "value")
+		w := newCollectedWorld(t, 1, 3)
+		surveyor, surveyed, witness := w.nodes[0], w.nodes[1], w.nodes[2]
+		w.mustWrite(witness, "s", "k", "value")
 		w.converge(time.Minute)
-		w.lax = true // the lost update breaks I3
-		knower.e.Lose(knower.models["s"].byKey["k"].Dot)
-		surveyor.e.BecomeUnsure()
-		surveyed.e.BecomeUnsure()
-		w.only(surveyor, surveyed)
+		w.skipChecks = true // the lost update breaks I3
+		witness.e.Lose(witness.models["s"].byKey["k"].Dot)
+		surveyor.e.RequireResync()
+		surveyed.e.RequireResync()
+		w.connectOnly(surveyor, surveyed)
 		w.run(30 * time.Second)
-		w.only(surveyed, knower)
+		w.connectOnly(surveyed, witness)
 		w.until(time.Minute, "the surveyed node has dropped the key", func() bool { return surveyed.e.Clean() && surveyed.valueOf("k") == "" })
 
-		w.crash(knower)
-		w.tell(knower, departure, surveyor, surveyed)
+		w.crash(witness)
+		w.setPeerState(witness, departure, surveyor, surveyed)
 		if w.run(2 * time.Minute); surveyor.e.Clean() {
-			t.Fatalf("peer state %v: the surveyor became clean without asking again, and shows %q", departure, surveyor.valueOf("k"))
+			t.Fatalf("peer state %v: the surveyor became clean without asking again, and has %q", departure, surveyor.valueOf("k"))
 		}
-		w.only(surveyor, surveyed)
+		w.connectOnly(surveyor, surveyed)
 		w.until(time.Minute, "the surveyor is clean", surveyor.e.Clean)
 		w.wantEverywhere("k", "")
 	}
@@ -104,10 +104,10 @@ func TestSurveyRestartsWhenMemberDeparts(t *testing.T) {
 // A survey completes even if writes never pause.
 func TestSurveyUnderConstantWrites(t *testing.T) {
 	t.Parallel()
-	w := collectedWorld(t, 1, 4)
+	w := newCollectedWorld(t, 1, 4)
 	w.faults.delay = 20 * time.Millisecond
 	for _, n := range w.nodes {
-		n.e.BecomeUnsure()
+		n.e.RequireResync()
 	}
 	times, _ := w.load(15*time.Second, 25*time.Millisecond, w.nodes, w.nodes)
 	for i, n := range w.nodes {
@@ -121,20 +121,20 @@ func TestSurveyUnderConstantWrites(t *testing.T) {
 // receives a hole in its place, even if no node is clean.
 func TestDamageIsNoDelete(t *testing.T) {
 	t.Parallel()
-	w := collectedWorld(t, 1, 3)
+	w := newCollectedWorld(t, 1, 3)
 	x, holder := w.nodes[0], w.nodes[1]
 	w.mustWrite(holder, "s", "k", "value")
 	w.mustWrite(holder, "s", "later", "value")
 	w.converge(time.Minute)
-	w.lax = true // the damage breaks I3
+	w.skipChecks = true // the damage breaks I3
 	for _, n := range []*node{x, w.nodes[2]} {
 		n.e.Flip(n.models["s"].byKey["k"].Dot)
 		n.e.Scrub()
 	}
-	holder.e.BecomeUnsure()
+	holder.e.RequireResync()
 	newcomer := w.add("newcomer")
 	w.announce()
-	w.only(x, newcomer)
+	w.connectOnly(x, newcomer)
 	w.until(time.Minute, "the newcomer has the hole", func() bool { return newcomer.valueOf("later") != "" })
 	if w.run(time.Minute); x.e.Clean() || newcomer.e.Clean() {
 		t.Fatalf("clean without the value: x %t, newcomer %t; want neither", x.e.Clean(), newcomer.e.Clean())
@@ -147,26 +147,26 @@ func TestDamageIsNoDelete(t *testing.T) {
 // Once a tombstone has been collected, an update that is lost without a trace looks like a delete.
 func TestSilentLossLooksLikeDelete(t *testing.T) {
 	t.Parallel()
-	w := collectedWorld(t, 1, 2)
+	w := newCollectedWorld(t, 1, 2)
 	w.mustWrite(w.nodes[0], "s", "k", "value")
 	w.converge(time.Minute)
-	w.lax = true
+	w.skipChecks = true
 	w.nodes[1].e.Lose(w.nodes[1].models["s"].byKey["k"].Dot)
 	w.run(time.Minute)
 	w.wantEverywhere("k", "")
 }
 
 // A write of a retired node survives, even if the node that called Retire never received it.
-func TestRetireKeepsWhatOthersHold(t *testing.T) {
+func TestRetireKeepsWritesHeldByOthers(t *testing.T) {
 	t.Parallel()
-	w := collectedWorld(t, 1, 3)
-	declares, holder, lost := w.nodes[0], w.nodes[1], w.nodes[2]
-	w.only(holder, lost)
+	w := newCollectedWorld(t, 1, 3)
+	retirer, holder, lost := w.nodes[0], w.nodes[1], w.nodes[2]
+	w.connectOnly(holder, lost)
 	w.mustWrite(lost, "s", "k", "value")
 	w.until(time.Minute, "the holder has the key", func() bool { return holder.valueOf("k") != "" })
 	w.crash(lost)
-	w.fail(lost)
-	if err := declares.e.Retire(w.now, lost.name); err != nil {
+	w.markFailed(lost)
+	if err := retirer.e.Retire(w.now, lost.name); err != nil {
 		t.Fatal(err)
 	}
 	w.cut = nil
@@ -183,7 +183,7 @@ func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 		cfg := collecting
 		cfg.Unsafe = unsafe
 		w := newWorld(t, 1, 4, cfg)
-		w.lax = true // the oracle does not know the late write
+		w.skipChecks = true // the oracle does not know the late write
 		former := w.nodes[3].e.Self()
 		w.mustWrite(w.nodes[3], "s", "other", "of the former incarnation")
 		w.mustWrite(w.nodes[0], "s", "k", "value")
@@ -192,15 +192,15 @@ func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 		w.announce()
 		w.converge(time.Minute)
 		w.mustWrite(w.nodes[0], "s", "other", "newer")
-		vanished := func(n *node) bool { return n.e.IsVanished(former) }
-		w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, vanished) })
+		pruned := func(n *node) bool { return n.e.IsVanished(former) }
+		w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, pruned) })
 
-		n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !vanished(n) })]
+		n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !pruned(n) })]
 		late := updateOf(former, 2, "k")
 		late.Time = n.models["s"].byKey["k"].Time + 1
 		m := message(engine.Push, 1, engine.Batch{Replica: former, From: 1, Through: 2, Updates: []*model.Update{late}})
 		m.From = former
-		if give(t, w, n, m); n.valueOf("k") == "value" {
+		if inject(t, w, n, m); n.valueOf("k") == "value" {
 			t.Fatal("the late write has not overwritten the value")
 		}
 		w.run(time.Minute)
@@ -210,21 +210,21 @@ func TestWithdrawnUpdateDeletesNothing(t *testing.T) {
 
 // Updates that a resync finds dead are removed only once the node has reached the peer's vector.
 // Until then, their successors may be missing (R9).
-func TestDeadWaitsForWhatThePeerKnew(t *testing.T) {
+func TestDeadUpdatesWaitForPeerVector(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "first", "value")
 	w.mustWrite(n, "s", "second", "value")
 	self, other := n.e.Self(), clock.Replica{Node: "other", Epoch: 1}
-	n.e.FindDead([]engine.DigestEntry{known(other, 2)}, clock.Dot{Replica: self, Version: 1})
+	n.e.FindDead([]engine.DigestEntry{entry(other, 2)}, clock.Dot{Replica: self, Version: 1})
 	for v, want := range []clock.Version{1, 1, 2} { // the first retained version
 		if v > 0 {
 			u := updateOf(other, clock.Version(v), "k")
-			w.all[clock.Dot{Replica: other, Version: clock.Version(v)}] = u
+			w.written[clock.Dot{Replica: other, Version: clock.Version(v)}] = u
 			m := fin(7, batch(other, u))
 			m.From = other
-			give(t, w, n, m)
+			inject(t, w, n, m)
 		}
 		if got := n.e.Retained(self); len(got) != 3-int(want) || got[0].Version != want {
 			t.Errorf("at version %d of the other replica: %d updates are retained, want those from version %d on", v, len(got), want)
@@ -234,30 +234,30 @@ func TestDeadWaitsForWhatThePeerKnew(t *testing.T) {
 
 // Without collection, an update that a clean peer lacks must have been lost there. The node that
 // resyncs with that peer keeps its copy, and the peer gets one.
-func TestAbsenceSaysNothingWithoutCollect(t *testing.T) {
+func TestAbsenceIsNoDeleteWithoutCollect(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
-	w.lax = true // a node loses updates on purpose
+	w.skipChecks = true // a node loses updates on purpose
 	p, x := w.nodes[0], w.nodes[1]
 	w.cut = func(string, string) bool { return true }
 	w.mustWrite(p, "s", "j", "value")
 	w.mustWrite(p, "s", "k", "value")
 	last := p.e.Retained(p.e.Self())[1]
-	soiled(t, w, x, p.e.Self(), last)
+	makeDirty(t, w, x, p.e.Self(), last)
 	p.e.Lose(last.Dot)
 	w.cut, w.queue = nil, nil
 	w.until(time.Minute, "x is clean", x.e.Clean)
 	w.run(5 * time.Second)
 	for _, n := range w.nodes {
 		if m := n.models["s"].byKey; m["j"] == nil || m["k"] == nil {
-			t.Errorf("%s shows %v, want both keys", n.name, m)
+			t.Errorf("%s has %v, want both keys", n.name, m)
 		}
 	}
 }
 
 // A node that may retain deleted values normally waits for a peer to resync with. A node without
 // peers becomes clean by itself and continues to collect.
-func TestAloneNobodyIsWaitedFor(t *testing.T) {
+func TestNodeWithoutPeersBecomesClean(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, collecting)
 	n := w.nodes[0]
@@ -265,7 +265,7 @@ func TestAloneNobodyIsWaitedFor(t *testing.T) {
 	w.mustWrite(n, "s", "kept", "value")
 	w.mustWrite(n, "s", "deleted", "")
 	w.until(time.Minute, "the tombstone is collected", func() bool { return w.tombstones() == 0 })
-	w.relay(n)
+	w.detach(n)
 	w.attach(n) // its updates may be dead, as far as it can tell
 	if n.e.Clean() {
 		t.Fatal("the node is clean after attaching a space with collected tombstones, want dirty")

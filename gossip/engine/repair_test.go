@@ -13,16 +13,16 @@ import (
 
 // newFilledWorld returns three converged nodes with the given number of keys, a tenth of them
 // deleted.
-func damaged(t *testing.T, keys int, cfg engine.Config) *world {
+func newFilledWorld(t *testing.T, keys int, cfg engine.Config) *world {
 	w := newWorld(t, 1, 3, cfg)
-	w.lax = true // too many updates to check everything after every event
+	w.skipChecks = true // too many updates to check everything after every event
 	for first := 0; first < keys; first += 10 {
 		drafts := []model.Draft{draft(fmt.Sprint("k", first), "deleted")}
 		for i := first; i < first+10; i++ {
 			drafts = append(drafts, draft(fmt.Sprint("k", i), fmt.Sprint("v", i)))
 		}
 		drafts[1] = draft(fmt.Sprint("k", first), "")
-		w.mustIssue(w.nodes[first/10%3], "s", drafts...)
+		w.mustWriteDrafts(w.nodes[first/10%3], "s", drafts...)
 	}
 	w.converge(time.Minute)
 	w.run(time.Second)
@@ -33,7 +33,7 @@ func damaged(t *testing.T, keys int, cfg engine.Config) *world {
 func TestRepairBringsLostUpdatesBack(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []engine.Config{{}, smallMessages} {
-		w := damaged(t, 600, cfg)
+		w := newFilledWorld(t, 600, cfg)
 		victim := w.nodes[1]
 		lost := 0
 		for _, n := range w.nodes {
@@ -47,7 +47,7 @@ func TestRepairBringsLostUpdatesBack(t *testing.T) {
 			t.Fatalf("dropped only %d updates, want at least 400", lost)
 		}
 		w.faults = faults{loss: 0.01, duplicate: 0.2, delay: 20 * time.Millisecond}
-		w.healed()
+		w.waitHealed()
 		var sum engine.Stats
 		for _, n := range w.nodes {
 			s := n.e.Stats()
@@ -70,14 +70,14 @@ func TestRepairOverwritesStaleValue(t *testing.T) {
 	w.converge(time.Minute)
 	w.mustWrite(w.nodes[0], "s", "k", "new")
 	w.converge(time.Minute)
-	w.lax = true
+	w.skipChecks = true
 	v := w.nodes[1]
 	for _, u := range v.e.Retained(w.nodes[0].e.Self()) {
 		v.e.Lose(u.Dot)
 	}
 	v.models["s"].Apply(stale)
 	v.models["s"].Discard(stale)
-	w.healed()
+	w.waitHealed()
 }
 
 // The side of a fork with the larger hash wins on all nodes, and the fork is counted (R1, R12).
@@ -87,7 +87,7 @@ func TestRepairSettlesFork(t *testing.T) {
 	w.mustWrite(w.nodes[0], "s", "k", "one")
 	w.mustWrite(w.nodes[0], "s", "j", "else")
 	w.converge(time.Minute)
-	w.lax = true
+	w.skipChecks = true
 	dot := clock.Dot{Replica: w.nodes[0].e.Self(), Version: 1}
 	w.nodes[2].e.Replace(dot, "another")
 	same := func() bool {
@@ -116,9 +116,9 @@ func TestRepairSettlesFork(t *testing.T) {
 func TestForkBesideLostUpdates(t *testing.T) {
 	t.Parallel()
 	for i := range 8 { // so that each side has the larger hash in some run
-		c := newCouple(t)
+		c := newEnginePair(t)
 		c.nodes[0].fill(t, c.now, 10)
-		c.agree(t)
+		c.converge(t)
 		dot := func(v clock.Version) clock.Dot { return clock.Dot{Replica: c.nodes[0].Self(), Version: v} }
 		c.nodes[1].Replace(dot(7), fmt.Sprint("another ", i))
 		c.nodes[1].Lose(dot(2))
@@ -139,11 +139,11 @@ func TestRepairDropsFlippedCopy(t *testing.T) {
 		w.mustWrite(w.nodes[0], "s", fmt.Sprint("k", i), "value")
 	}
 	w.converge(time.Minute)
-	w.lax = true
+	w.skipChecks = true
 	id := w.nodes[0].e.Self()
 	w.nodes[1].e.Flip(clock.Dot{Replica: id, Version: 2})
 	w.nodes[1].e.Lose(clock.Dot{Replica: id, Version: 4}) // makes the hashes differ
-	w.healed()
+	w.waitHealed()
 	if u := w.nodes[1].e.Retained(id)[1]; string(u.Value) != "value" {
 		t.Errorf("the corrupted update has the value %q, want it restored", u.Value)
 	}
@@ -185,7 +185,7 @@ func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 		w.add(fmt.Sprint("n", i))
 	}
 	w.announce()
-	w.lax = true // a node loses updates on purpose
+	w.skipChecks = true // a node loses updates on purpose
 	first, victim := w.nodes[0], w.nodes[1]
 	for i := range 40 {
 		w.mustWrite(first, w.spaces[i%2], fmt.Sprint("k", i), "v")
@@ -197,7 +197,7 @@ func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 			lost++
 		}
 	}
-	w.healed()
+	w.waitHealed()
 	sent := uint64(0)
 	for _, n := range w.nodes {
 		sent += n.e.Stats().Repaired
@@ -209,18 +209,18 @@ func TestRepairOfOneSpaceOfTwo(t *testing.T) {
 
 // In a valid repair, a node ignores requests and updates for unknown spaces, replicas, and
 // versions.
-func TestRepairPassesOverTheUnknown(t *testing.T) {
+func TestRepairIgnoresUnknownData(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
 	w.mustWrite(n, "s", "k", "v")
 	self, nobody := n.e.Self(), clock.Replica{Node: "nobody", Epoch: 1}
-	give(t, w, n, syn(6, known(self, 1)))
+	inject(t, w, n, syn(6, entry(self, 1)))
 	step := func(s engine.RepairStep) []engine.Envelope {
 		t.Helper()
 		m := message(engine.Repair, 6)
 		m.Repair = &s
-		out := give(t, w, n, m)
+		out := inject(t, w, n, m)
 		if len(out.Changed) > 0 {
 			t.Errorf("step %+v changed %+v, want no change", s, out.Changed)
 		}
@@ -238,7 +238,7 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 		u.Space = space
 		return u
 	}
-	for what, s := range map[string]engine.RepairStep{
+	for desc, s := range map[string]engine.RepairStep{
 		"another space":                 {Phase: engine.RepairUpdates, Space: "other", Range: engine.Range{Replica: self, Through: 1}, Dots: []engine.RepairDot{{Version: 1}}},
 		"dots of an unknown replica":    {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: nobody, Through: 1}},
 		"dots of the future":            {Phase: engine.RepairAsk, Space: "s", Range: engine.Range{Replica: self, Through: 2}},
@@ -250,7 +250,7 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 		}},
 	} {
 		if out := step(s); len(out) != 0 {
-			t.Errorf("%s: answered with %+v, want no answer", what, out)
+			t.Errorf("%s: answered with %+v, want no answer", desc, out)
 		}
 	}
 	if got := len(n.e.Retained(self)); got != 1 {
@@ -260,9 +260,9 @@ func TestRepairPassesOverTheUnknown(t *testing.T) {
 
 // A clean peer that only relays a space, or that has a space unknown to this node, cannot vouch for
 // a dirty node's state (R14).
-func TestRelayVouchesForNobody(t *testing.T) {
+func TestRelayCannotVouch(t *testing.T) {
 	t.Parallel()
-	for what, tt := range map[string]struct {
+	for desc, tt := range map[string]struct {
 		hashes []engine.SpaceHash
 		want   int // repair messages
 	}{
@@ -273,7 +273,7 @@ func TestRelayVouchesForNobody(t *testing.T) {
 	} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
-		soiled(t, w, n, writer, update(2, "j"))
+		makeDirty(t, w, n, writer, update(2, "j"))
 		n.e.SetPeer(w.now, "peer", engine.PeerAlive)
 		w.now = n.e.Next()
 		out := n.e.Tick(w.now)
@@ -283,20 +283,20 @@ func TestRelayVouchesForNobody(t *testing.T) {
 			ack.Hashes[i].Hash = n.e.Spaces()[0].Hash // nothing differs
 		}
 		repairs := 0
-		for _, env := range give(t, w, n, ack).Send {
+		for _, env := range inject(t, w, n, ack).Send {
 			if env.Message.Kind == engine.Repair {
 				repairs++
 			}
 		}
 		if repairs != tt.want || n.e.Clean() {
-			t.Errorf("%s: %d repair messages, clean %t; want %d, dirty", what, repairs, n.e.Clean(), tt.want)
+			t.Errorf("%s: %d repair messages, clean %t; want %d, dirty", desc, repairs, n.e.Clean(), tt.want)
 		}
 	}
 }
 
 // A repair scans all retained updates, so it is rate limited. It is served at most once a second,
 // only after an exchange found equal vectors, and each message of hashes is answered once (R12).
-func TestRepairsAreRationed(t *testing.T) {
+func TestRepairsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
@@ -307,26 +307,26 @@ func TestRepairsAreRationed(t *testing.T) {
 			Phase: engine.RepairHashes, Space: "s", Range: engine.Range{Through: number},
 			Hashes: []engine.ReplicaHash{{Replica: n.e.Self(), Through: 1}},
 		}
-		return len(give(t, w, n, m).Send)
+		return len(inject(t, w, n, m).Send)
 	}
 	for _, exchange := range []uint64{0, 5} {
 		if got := hashes(exchange, 1); got != 0 {
 			t.Errorf("got %d answers in the unknown exchange %d, want 0", got, exchange)
 		}
 	}
-	give(t, w, n, syn(6, known(n.e.Self(), 1)))
+	inject(t, w, n, syn(6, entry(n.e.Self(), 1)))
 	for i, want := range []int{1, 0, 0} {
 		if got := hashes(6, 1); got != want {
 			t.Errorf("copy %d of the hashes: got %d answers, want %d", i+1, got, want)
 		}
 	}
 	w.now = w.now.Add(100 * time.Millisecond)
-	give(t, w, n, syn(7, known(n.e.Self(), 1)))
+	inject(t, w, n, syn(7, entry(n.e.Self(), 1)))
 	if got := hashes(7, 1); got != 0 {
 		t.Errorf("second repair within a second: got %d answers, want 0", got)
 	}
 	w.now = w.now.Add(2 * time.Second)
-	give(t, w, n, syn(8, known(n.e.Self(), 1)))
+	inject(t, w, n, syn(8, entry(n.e.Self(), 1)))
 	if got := hashes(8, 1); got != 1 {
 		t.Errorf("second repair after two seconds: got %d answers, want 1", got)
 	}
@@ -374,7 +374,7 @@ func TestRepeatedRepairMessages(t *testing.T) {
 
 // A dirty node becomes clean through a clean peer, even if it has an empty space that the peer
 // lacks (R12).
-func TestSpaceOfOneSideDoesNotKeepANodeDirty(t *testing.T) {
+func TestExtraEmptySpaceDoesNotKeepNodeDirty(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	a := w.nodes[0]
@@ -382,7 +382,7 @@ func TestSpaceOfOneSideDoesNotKeepANodeDirty(t *testing.T) {
 	x := w.add("x")
 	w.mustWrite(a, "s", "k", "first")
 	w.mustWrite(a, "s", "j", "other")
-	soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
+	makeDirty(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 	w.announce()
 	w.until(20*time.Second, "x is clean", x.e.Clean)
 	if x.models["s"].byKey["k"] == nil {
@@ -400,7 +400,7 @@ func TestDirtyNodeUnderWrites(t *testing.T) {
 	w.mustWrite(a, "s", "k", "first")
 	w.mustWrite(a, "s", "j", "other")
 	w.until(time.Minute, "b has a's writes", func() bool { return sameVector(b, a) })
-	soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
+	makeDirty(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 	w.cut, w.queue = nil, nil
 	w.faults.delay = 20 * time.Millisecond
 	start := w.now
@@ -421,13 +421,13 @@ func TestDirtyNodeUnderWrites(t *testing.T) {
 // collected. The late update must be refused, because no tombstone is left to hide it.
 func TestRepairIsOvertakenByCollection(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 2, quickly)
-	w.lax = true // a node loses updates on purpose
+	w := newWorld(t, 1, 2, fastCollect)
+	w.skipChecks = true // a node loses updates on purpose
 	x, y := w.nodes[0], w.nodes[1]
 	w.mustWrite(y, "s", "k", "value")
 	w.converge(time.Minute)
 	var late *delivery
-	w.spy = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *engine.Message, d *delivery) bool {
 		if late != nil || m.Kind != engine.Repair || len(m.Repair.Updates) == 0 {
 			return true
 		}
@@ -452,7 +452,7 @@ func TestRepairIsOvertakenByCollection(t *testing.T) {
 // A peer that is not clean offers a value whose tombstone this node has collected. The node refuses it.
 func TestDeletedValueIsRefused(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 2, quickly)
+	w := newWorld(t, 1, 2, fastCollect)
 	x, y := w.nodes[0], w.nodes[1]
 	w.mustWrite(y, "s", "k", "value")
 	deleted := y.models["s"].byKey["k"]
@@ -461,18 +461,18 @@ func TestDeletedValueIsRefused(t *testing.T) {
 	w.until(time.Minute, "both have collected", func() bool {
 		return w.tombstones() == 0 && x.e.Vector().Covers(clock.Dot{Replica: deleted.Replica, Version: 2})
 	})
-	give(t, w, x, syn(6, known(deleted.Replica, deleted.Version)))
+	inject(t, w, x, syn(6, entry(deleted.Replica, deleted.Version)))
 	for _, step := range []engine.RepairStep{
 		{Phase: engine.RepairHashes, Hashes: []engine.ReplicaHash{{Replica: deleted.Replica, Through: deleted.Version, Hash: engine.Hash{Lo: 1}}}},
 		{Phase: engine.RepairUpdates, Updates: []*model.Update{deleted}},
 	} {
 		m := message(engine.Repair, 6)
 		m.Repair, step.Space = &step, "s"
-		if out := give(t, w, x, m); step.Phase == engine.RepairHashes && len(out.Send) == 0 {
+		if out := inject(t, w, x, m); step.Phase == engine.RepairHashes && len(out.Send) == 0 {
 			t.Fatal("the node takes no part in the repair")
 		}
 	}
 	if u := x.models["s"].byKey["k"]; u != nil || !x.e.Clean() {
-		t.Errorf("the node shows %v, clean %t; want nothing, and clean", u, x.e.Clean())
+		t.Errorf("the node has %v, clean %t; want nothing, and clean", u, x.e.Clean())
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // The successors of a hot key form a chain. One lookup compresses the path, so looking up all of
 // its holes takes linear time (R3).
-func TestSuccessorShortensItsWay(t *testing.T) {
+func TestSuccessorCompressesPath(t *testing.T) {
 	t.Parallel()
 	r := &replica{}
 	const last = maxRingSize
@@ -33,7 +33,7 @@ func TestSuccessorShortensItsWay(t *testing.T) {
 
 // A cycle of replacements, which a faulty model can cause, has no successor, and the lookup
 // terminates.
-func TestSuccessorInACircle(t *testing.T) {
+func TestSuccessorCycle(t *testing.T) {
 	t.Parallel()
 	a, b := &replica{}, &replica{}
 	a.replacedIn(0).add(1, b, 1, 2)

@@ -82,16 +82,16 @@ func TestAccountsSurviveRestart(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name                          string
-		unsure                        bool
+		needsResync                   bool
 		store                         func(*record.Changes)
 		accounted, reopened, received bool // whether each of three missing updates is dead afterward
 	}{
-		{"unsure", true, func(*record.Changes) {}, true, false, false},
-		{"unsure, earlier release", true, asEarlierRelease, false, false, false},
+		{"needs resync", true, func(*record.Changes) {}, true, false, false},
+		{"needs resync, earlier release", true, asEarlierRelease, false, false, false},
 		{"clean, earlier release", false, asEarlierRelease, true, true, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			n := newResyncing(t, Config{Persist: true})
+			n := newResyncFixture(t, Config{Persist: true})
 			r := n.state.lookup(n.other)
 			n.state.liftFloor(r, 1)
 			u := &model.Update{Dot: clock.Dot{Replica: n.other, Version: 4}, Space: "s", Key: []byte("k"), Time: 1}
@@ -99,7 +99,7 @@ func TestAccountsSurviveRestart(t *testing.T) {
 			n.state.advanceAccounted()
 			en, _ := r.log.Get(4)
 			n.state.withdraw(r, en, new(Output))
-			if n.state.advance(r, 8); !tt.unsure {
+			if n.state.advance(r, 8); !tt.needsResync {
 				n.state.clearResyncNeed()
 			}
 			changes := n.Changes()

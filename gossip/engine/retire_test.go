@@ -13,7 +13,7 @@ import (
 )
 
 // maxVectorLen returns the length of the longest vector of a running node.
-func (w *world) longest() int {
+func (w *world) maxVectorLen() int {
 	n := 0
 	for _, m := range w.nodes {
 		if m.up {
@@ -25,19 +25,19 @@ func (w *world) longest() int {
 
 // Only the current incarnation of a node stays in vectors. One retirement record covers all earlier
 // ones (R13, I14).
-func TestEarlierLivesVanish(t *testing.T) {
+func TestEarlierIncarnationsArePruned(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 3, collecting)
 	n := w.nodes[0]
-	for life := range 70 {
-		w.mustWrite(n, "s", "k", fmt.Sprint(life))
+	for incarnation := range 70 {
+		w.mustWrite(n, "s", "k", fmt.Sprint(incarnation))
 		w.converge(time.Minute)
 		n = w.restart(n, n.e.Self().Epoch+1)
 		w.announce()
 		w.converge(time.Minute)
 	}
 	w.mustWrite(n, "s", "k", "last")
-	w.until(time.Minute, "earlier incarnations are pruned", func() bool { return w.longest() == 1 })
+	w.until(time.Minute, "earlier incarnations are pruned", func() bool { return w.maxVectorLen() == 1 })
 	w.run(5 * time.Second)
 	for _, m := range w.nodes {
 		all := m.e.Retired()
@@ -70,7 +70,7 @@ func TestDepart(t *testing.T) {
 	}
 	w.until(5*time.Second, "the node has departed", leaver.e.HasDeparted)
 	w.crash(leaver)
-	w.tell(leaver, engine.PeerRemoved, w.nodes[:2]...)
+	w.setPeerState(leaver, engine.PeerRemoved, w.nodes[:2]...)
 	w.until(time.Minute, "its tombstone is gone", func() bool { return w.tombstones() == 0 })
 	w.crash(w.nodes[1])
 	w.announce()
@@ -117,7 +117,7 @@ func TestRetire(t *testing.T) {
 	}
 	w.isolate(lost)
 	w.mustWrite(lost, "s", "alone", "value")
-	w.fail(lost)
+	w.markFailed(lost)
 	if err := at.e.Retire(w.now, lost.name); err != nil {
 		t.Fatal(err)
 	}
@@ -141,13 +141,13 @@ func TestRetire(t *testing.T) {
 	}
 	w.mustWrite(lost, "s", "its", "")
 	w.mustWrite(lost, "s", "alone", "") // the last update of its first incarnation
-	w.until(time.Minute, "its first incarnation is pruned", func() bool { return w.longest() <= 3 })
+	w.until(time.Minute, "its first incarnation is pruned", func() bool { return w.maxVectorLen() <= 3 })
 }
 
 // All members agree to prune an earlier incarnation. Before one of them learns of the agreement, a
 // late message brings it another update of that incarnation. No other node will accept that update,
 // so this node must drop it too.
-func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
+func TestLateUpdateOfPrunedIncarnation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 4, collecting)
 	x := w.nodes[3]
@@ -162,16 +162,16 @@ func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
 	w.announce()
 	w.converge(time.Minute)
 	w.mustWrite(w.nodes[0], "s", "k", "of another node")
-	forgotten := func(who *node) bool { return who.e.IsVanished(former) }
-	w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, forgotten) })
-	n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !forgotten(n) })]
+	pruned := func(n *node) bool { return n.e.IsVanished(former) }
+	w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, pruned) })
+	n := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !pruned(n) })]
 	m := message(engine.Push, 1, late)
 	m.From = former
-	give(t, w, n, m)
+	inject(t, w, n, m)
 	if n.models["s"].byKey["late"] == nil {
 		t.Fatal("the node did not apply the late update")
 	}
-	w.until(time.Minute, "the node has pruned the incarnation", func() bool { return forgotten(n) })
+	w.until(time.Minute, "the node has pruned the incarnation", func() bool { return pruned(n) })
 	w.run(30 * time.Second)
 	if !n.e.Clean() || n.models["s"].byKey["late"] != nil {
 		t.Errorf("clean %t, has the late update %t; want true, false", n.e.Clean(), n.models["s"].byKey["late"] != nil)
@@ -181,12 +181,12 @@ func TestUpdateThatComesAfterTheAgreement(t *testing.T) {
 // A node ignores a retired peer's updates and digest. An empty node must not answer that their
 // vectors are equal, or the retired peer would keep repairing a difference that no repair can
 // remove.
-func TestNobodyAgreesWithWhoIsLost(t *testing.T) {
+func TestRetiredPeerGetsNoEqualAnswer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
-	ask := syn(1, known(writer, 3))
+	ask := syn(1, entry(writer, 3))
 	ask.Retired = []engine.Retirement{{Node: ask.From.Node, Gone: ask.From.Epoch}}
-	out := give(t, w, w.nodes[0], ask)
+	out := inject(t, w, w.nodes[0], ask)
 	if len(out.Send) != 1 {
 		t.Fatalf("sends %+v, want one answer", out.Send)
 	}
@@ -198,7 +198,7 @@ func TestNobodyAgreesWithWhoIsLost(t *testing.T) {
 // A late update of a pruned incarnation supersedes a recent write on a node that has not learned of
 // the pruning. A node that has pruned the incarnation must not accept the resulting hole, or it
 // would be clean with neither the write nor its successor.
-func TestHoleOfAVanishedLife(t *testing.T) {
+func TestHoleOfPrunedIncarnation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 4, collecting)
 	x := w.nodes[3]
@@ -209,24 +209,24 @@ func TestHoleOfAVanishedLife(t *testing.T) {
 	w.announce()
 	w.converge(time.Minute)
 	w.mustWrite(w.nodes[0], "s", "k", "of another node")
-	forgotten := func(who *node) bool { return who.e.IsVanished(former) }
-	w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, forgotten) })
-	knows, asks := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !forgotten(n) })], w.nodes[slices.IndexFunc(w.nodes, forgotten)]
+	pruned := func(n *node) bool { return n.e.IsVanished(former) }
+	w.until(time.Minute, "some node has pruned the incarnation", func() bool { return slices.ContainsFunc(w.nodes, pruned) })
+	unaware, aware := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return !pruned(n) })], w.nodes[slices.IndexFunc(w.nodes, pruned)]
 	w.queue = nil
 	w.cut = func(from, to string) bool {
-		return from != knows.name && to != knows.name || from != asks.name && to != asks.name
+		return from != unaware.name && to != unaware.name || from != aware.name && to != aware.name
 	}
-	w.spy = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Syn || m.From.Node == asks.name }
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Syn || m.From.Node == aware.name }
 
-	w.mustWrite(knows, "s", "today", "value")
+	w.mustWrite(unaware, "s", "today", "value")
 	late := updateOf(former, 2, "today")
-	late.Time = knows.models["s"].byKey["today"].Time + 1 // that incarnation's clock was ahead
-	w.know(late)
+	late.Time = unaware.models["s"].byKey["today"].Time + 1 // that incarnation's clock was ahead
+	w.recordUpdate(late)
 	m := message(engine.Push, 1, engine.Batch{Replica: former, From: 1, Through: 2, Updates: []*model.Update{late}})
 	m.From = former
-	give(t, w, knows, m)
-	if got := knows.models["s"].byKey["today"]; got == nil || got.Dot != late.Dot {
+	inject(t, w, unaware, m)
+	if got := unaware.models["s"].byKey["today"]; got == nil || got.Dot != late.Dot {
 		t.Fatalf("the node has %v, want the late update", got)
 	}
-	w.until(time.Minute, "the node with the late update has pruned the incarnation", func() bool { return forgotten(knows) }) // the world checks I3 meanwhile
+	w.until(time.Minute, "the node with the late update has pruned the incarnation", func() bool { return pruned(unaware) }) // the world checks I3 meanwhile
 }

@@ -16,21 +16,21 @@ import (
 // that the damaged node starts repairs it.
 func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 	t.Parallel()
-	c := newCouple(t)
+	c := newEnginePair(t)
 	c.nodes[0].fill(t, c.now, 60)
-	c.agree(t)
+	c.converge(t)
 	rng := rand.New(rand.NewSource(1))
 	for i := range 16 {
 		how := []engine.Corruption{engine.CorruptFlip, engine.CorruptModel}[i/4%2]
-		victim, beginner := c.nodes[i%2], i/2%2
+		victim, initiator := c.nodes[i%2], i/2%2
 		before, equal := victim.Stats().Damaged, c.equal
 		d, ok := victim.Corrupt(how, rng)
 		if !ok {
 			t.Fatal("nothing to damage")
 		}
-		c.round(t, beginner)
+		c.round(t, initiator)
 		if got := victim.Stats().Damaged - before; got != 1 || c.equal == equal {
-			t.Fatalf("damaged %v on %v: found %d damaged updates after %d equal exchanges started by n%d, want 1", d, victim.Self(), got, c.equal-equal, beginner)
+			t.Fatalf("damaged %v on %v: found %d damaged updates after %d equal exchanges started by n%d, want 1", d, victim.Self(), got, c.equal-equal, initiator)
 		}
 		if !victim.Clean() {
 			c.round(t, i%2)
@@ -58,8 +58,8 @@ func TestDamageIsFoundAtTheNextExchange(t *testing.T) {
 // takes at most one exchange per part.
 func TestDamageInLargeStore(t *testing.T) {
 	t.Parallel()
-	many := func(c *couple) { c.nodes[0].fill(t, c.now, 1500) }
-	large := func(c *couple) {
+	many := func(c *enginePair) { c.nodes[0].fill(t, c.now, 1500) }
+	large := func(c *enginePair) {
 		for i := range 14 {
 			d := model.Draft{Key: fmt.Append(nil, i), Value: make([]byte, 32<<10)}
 			if _, err := c.nodes[0].Write(c.now, "map", []model.Draft{d}); err != nil {
@@ -67,13 +67,13 @@ func TestDamageInLargeStore(t *testing.T) {
 			}
 		}
 	}
-	for what, fill := range map[string]func(*couple){"many updates": many, "many bytes": large} {
-		c := newCouple(t)
+	for desc, fill := range map[string]func(*enginePair){"many updates": many, "many bytes": large} {
+		c := newEnginePair(t)
 		for _, n := range c.nodes {
 			n.SetScrub(1000, 256<<10)
 		}
 		fill(c)
-		c.agree(t)
+		c.converge(t)
 		rng := rand.New(rand.NewSource(1))
 		for _, how := range []engine.Corruption{engine.CorruptFlip, engine.CorruptModel} {
 			longest, parts := 0, 2
@@ -89,24 +89,24 @@ func TestDamageInLargeStore(t *testing.T) {
 				c.round(t, 0) // repaired by now
 			}
 			if longest < 2 || longest > parts {
-				t.Errorf("%s, corruption %d: found after %d exchanges at most, want 2 to %d", what, how, longest, parts)
+				t.Errorf("%s, corruption %d: found after %d exchanges at most, want 2 to %d", desc, how, longest, parts)
 			}
 		}
 		if !c.same() {
-			t.Errorf("%s: spaces after the repairs = %v and %v, want them equal", what, c.nodes[0].Spaces(), c.nodes[1].Spaces())
+			t.Errorf("%s: spaces after the repairs = %v and %v, want them equal", desc, c.nodes[0].Spaces(), c.nodes[1].Spaces())
 		}
 	}
 }
 
 // Damage is found after about ScrubPeriod, regardless of the store's size and the frequency of
 // exchanges.
-func TestPassOverLargeStore(t *testing.T) {
+func TestScrubPeriod(t *testing.T) {
 	t.Parallel()
 	for _, step := range []time.Duration{500 * time.Millisecond, 10 * time.Second} {
-		c := newCouple(t)
+		c := newEnginePair(t)
 		c.nodes[0].fill(t, c.now, 100_000)
 		c.nodes[0].SetScrub(1, 1) // only the other node scrubs
-		c.agree(t)
+		c.converge(t)
 		victim := c.nodes[1]
 		c.step = step
 		for victim.Scrubbed() == (clock.Dot{}) {
@@ -114,24 +114,24 @@ func TestPassOverLargeStore(t *testing.T) {
 		}
 		last, looked := victim.Scrubbed(), c.now // damage here is found one pass later
 		victim.Flip(last)
-		for i := 0; victim.Stats().Damaged == 0 && c.now.Sub(looked) < 2*engine.ScrubPass; i++ {
+		for i := 0; victim.Stats().Damaged == 0 && c.now.Sub(looked) < 2*engine.ScrubPeriod; i++ {
 			c.round(t, i%2)
 		}
-		if took := c.now.Sub(looked); took < engine.ScrubPass/2 || took > engine.ScrubPass*11/10 {
-			t.Errorf("a round every %v: found after %v, want about %v", step, took, engine.ScrubPass)
+		if took := c.now.Sub(looked); took < engine.ScrubPeriod/2 || took > engine.ScrubPeriod*11/10 {
+			t.Errorf("a round every %v: found after %v, want about %v", step, took, engine.ScrubPeriod)
 		}
 	}
 }
 
 // A damaged update with a TTL is repaired too, although state hashes exclude it.
-func TestFlipOfWhatExpires(t *testing.T) {
+func TestDamagedUpdateWithTTL(t *testing.T) {
 	t.Parallel()
-	c := newCouple(t)
+	c := newEnginePair(t)
 	d := model.Draft{Key: []byte("k"), Value: []byte("value"), TTL: time.Hour}
 	if _, err := c.nodes[0].Write(c.now, "map", []model.Draft{d}); err != nil {
 		t.Fatal(err)
 	}
-	c.agree(t)
+	c.converge(t)
 	for i := range 2 {
 		victim := c.nodes[i]
 		if _, ok := victim.Corrupt(engine.CorruptFlip, rand.New(rand.NewSource(1))); !ok {
@@ -162,7 +162,7 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 		m := syn(1)
 		m.Cleaning = cleaning
 		var got []clock.Version
-		for _, env := range give(t, w, n, m).Send {
+		for _, env := range inject(t, w, n, m).Send {
 			if env.Message.Cleaning != cleaning {
 				t.Errorf("cleaning %t was answered with %t", cleaning, env.Message.Cleaning)
 			}
@@ -187,11 +187,11 @@ func TestDamageIsNotPassedOn(t *testing.T) {
 // One scrub skips a bounded number of empty replicas, and a whole pass still reaches every update.
 func TestScrubAmongEmptyReplicas(t *testing.T) {
 	t.Parallel()
-	c := newPeerTable(t, 1000)
+	c := newLargeCluster(t, 1000)
 	c.empty()
 	c.node.SetScrub(64, 1<<20)
 	for _, i := range []int{0, 65, 66, 500, 998} {
-		c.node.Flip(c.news(c.others[i], c.now, c.node))
+		c.node.Flip(c.remoteWrite(c.others[i], c.now, c.node))
 	}
 	c.node.Scrub()
 	first := c.node.Stats().Damaged

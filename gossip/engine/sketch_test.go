@@ -13,15 +13,15 @@ import (
 )
 
 // alwaysSketch makes even small clusters use sketches.
-var sketches = engine.Sketches{From: 1, Cells: 16}
+var alwaysSketch = engine.Sketches{From: 1, Cells: 16}
 
 // newSketchWorld returns two converged nodes that have one update from each of the given number of
 // replicas.
-func crowded(t *testing.T, replicas int, cfg engine.Config) *world {
+func newSketchWorld(t *testing.T, replicas int, cfg engine.Config) *world {
 	w := newWorld(t, 1, 2, cfg)
-	w.lax = true // the oracle does not know these updates
+	w.skipChecks = true // the oracle does not know these updates
 	for _, n := range w.nodes {
-		news(t, w, n, replicas, 1)
+		injectUpdates(t, w, n, replicas, 1)
 	}
 	w.run(time.Minute)
 	w.drain()
@@ -30,14 +30,14 @@ func crowded(t *testing.T, replicas int, cfg engine.Config) *world {
 
 // runExchange starts an exchange on the first node, runs it to completion, and returns its messages
 // and their total size.
-func exchanged(w *world) (all []*engine.Message, bytes int) {
-	passes := w.spy
-	w.spy = func(m *engine.Message, d *delivery) bool {
+func runExchange(w *world) (all []*engine.Message, bytes int) {
+	passes := w.intercept
+	w.intercept = func(m *engine.Message, d *delivery) bool {
 		all = append(all, m)
 		bytes += len(d.bytes)
 		return passes == nil || passes(m, d)
 	}
-	defer func() { w.spy = passes }()
+	defer func() { w.intercept = passes }()
 	n := w.nodes[0]
 	w.now = w.now.Add(max(n.due().Sub(w.now), 0))
 	w.send(n, n.e.Tick(w.clock(n)))
@@ -51,13 +51,13 @@ func TestExchangeBytesFollowDifferences(t *testing.T) {
 	t.Parallel()
 	var equal [2]int
 	for i, replicas := range []int{50, 2000} {
-		w := crowded(t, replicas, engine.Config{})
-		if _, equal[i] = exchanged(w); equal[i] > 330 {
+		w := newSketchWorld(t, replicas, engine.Config{})
+		if _, equal[i] = runExchange(w); equal[i] > 330 {
 			t.Errorf("%d replicas: an exchange without updates takes %d bytes, want at most 330", replicas, equal[i])
 		}
 		for version := clock.Version(2); version <= 12; version++ {
-			news(t, w, w.nodes[1], 10, version)
-			all, bytes := exchanged(w)
+			injectUpdates(t, w, w.nodes[1], 10, version)
+			all, bytes := runExchange(w)
 			if replicas == 2000 && (bytes > 3000 || version == 12 && len(all) > 2) {
 				t.Errorf("%d replicas: 10 updates take %d messages and %d bytes, want at most 3000 bytes, and 2 messages in the end", replicas, len(all), bytes)
 			}
@@ -75,9 +75,9 @@ func TestExchangeBytesFollowDifferences(t *testing.T) {
 // sketch of two cells, because the peer recognizes the vector.
 func TestSketchOfFormerVector(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 2000, engine.Config{})
-	news(t, w, w.nodes[1], 100, 2)
-	all, _ := exchanged(w)
+	w := newSketchWorld(t, 2000, engine.Config{})
+	injectUpdates(t, w, w.nodes[1], 100, 2)
+	all, _ := runExchange(w)
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch"}; !slices.Equal(got, want) {
 		t.Errorf("messages = %q, want %q", got, want)
 	}
@@ -86,11 +86,11 @@ func TestSketchOfFormerVector(t *testing.T) {
 
 // A node whose vector has just changed sizes its first sketch for those changes, so the peer need
 // not ask for a longer one.
-func TestSketchOfNews(t *testing.T) {
+func TestSketchOfRecentChanges(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 2000, engine.Config{})
-	news(t, w, w.nodes[0], 100, 2)
-	all, _ := exchanged(w)
+	w := newSketchWorld(t, 2000, engine.Config{})
+	injectUpdates(t, w, w.nodes[0], 100, 2)
+	all, _ := runExchange(w)
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch", "fin"}; !slices.Equal(got, want) {
 		t.Errorf("messages = %q, want %q", got, want)
 	}
@@ -121,9 +121,9 @@ func kinds(all []*engine.Message) (s []string) {
 // it. It is named before any updates arrive, because their holes may depend on it.
 func TestSketchWithUnknownReplica(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 20, engine.Config{Sketches: sketches})
-	news(t, w, w.nodes[0], 22, 1)
-	all, _ := exchanged(w)
+	w := newSketchWorld(t, 20, engine.Config{Sketches: alwaysSketch})
+	injectUpdates(t, w, w.nodes[0], 22, 1)
+	all, _ := runExchange(w)
 	if got, want := kinds(all), []string{"syn sketch", "ack sketch", "fin"}; !slices.Equal(got, want) {
 		t.Fatalf("messages = %q, want %q", got, want)
 	}
@@ -135,22 +135,22 @@ func TestSketchWithUnknownReplica(t *testing.T) {
 
 // If one node has pruned a replica that the other still has in its vector, with a held update, the
 // answer to a sketch describes the difference between the actual vectors.
-func TestSketchWithVanishedReplica(t *testing.T) {
+func TestSketchWithPrunedReplica(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 20, engine.Config{Sketches: sketches})
+	w := newSketchWorld(t, 20, engine.Config{Sketches: alwaysSketch})
 	a, b := w.nodes[0], w.nodes[1]
 	r := clock.Replica{Node: fmt.Sprintf("replica-%032d", 0), Epoch: 1}
 	early := updateOf(r, 2, "k")
 	early.Time = clock.TimestampOf(w.now.Add(time.Hour))
-	give(t, w, a, fin(2, engine.Batch{Replica: r, From: 1, Through: 2, Updates: []*model.Update{early}}))
+	inject(t, w, a, fin(2, engine.Batch{Replica: r, From: 1, Through: 2, Updates: []*model.Update{early}}))
 	gone := fin(3)
 	gone.Retired = []engine.Retirement{{Node: r.Node, Gone: 1, Final: 1, Vanished: []uint64{1}}}
-	give(t, w, b, gone)
+	inject(t, w, b, gone)
 	if !b.e.IsVanished(r) {
 		t.Fatalf("%v was not pruned", r)
 	}
-	news(t, w, b, 3, 2)
-	all, _ := exchanged(w)
+	injectUpdates(t, w, b, 3, 2)
+	all, _ := runExchange(w)
 	if got := kinds(all); got[0] != "syn sketch" || got[1] != "ack sketch" || slices.Contains(got[2:], "syn whole") {
 		t.Errorf("messages = %q, want a sketch and its answer", got)
 	}
@@ -161,31 +161,31 @@ func TestSketchWithVanishedReplica(t *testing.T) {
 
 // A sketch from a node that appears to be an earlier incarnation is still decoded, because it may
 // show that this node needs a new epoch (R1).
-func TestSketchOfEarlierLife(t *testing.T) {
+func TestSketchOfEarlierIncarnation(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 20, engine.Config{Sketches: sketches})
+	w := newSketchWorld(t, 20, engine.Config{Sketches: alwaysSketch})
 	a, b := w.nodes[0], w.nodes[1]
 	later := func(n *node) clock.Replica {
 		return clock.Replica{Node: n.name, Epoch: n.e.Self().Epoch + 1_000_000}
 	}
 	other := later(b)
-	give(t, w, a, fin(2, batch(other, updateOf(other, 1, "k"))))
+	inject(t, w, a, fin(2, batch(other, updateOf(other, 1, "k"))))
 	late := syn(1)
 	late.From = later(a)
-	give(t, w, b, late)
-	w.spy = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Fin } // a FIN would reveal it too
-	all, _ := exchanged(w)
+	inject(t, w, b, late)
+	w.intercept = func(m *engine.Message, _ *delivery) bool { return m.Kind != engine.Fin } // a FIN would reveal it too
+	all, _ := runExchange(w)
 	if got := kinds(all); got[0] != "syn sketch" || b.e.Self().Epoch <= other.Epoch {
 		t.Errorf("messages = %q and Self = %v, want a sketch and an epoch after %v", got, b.e.Self(), other)
 	}
 }
 
 // An answer that does not fit in one message is sent in parts, as a full vector.
-func TestAnswerInPartsIsWhole(t *testing.T) {
+func TestAnswerInPartsHasFullVector(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 60, engine.Config{MaxUpdate: 300, MaxStream: 1300, MaxDatagram: 512, Sketches: engine.Sketches{From: 1, Cells: 52}})
-	news(t, w, w.nodes[1], 25, 2)
-	all, _ := exchanged(w)
+	w := newSketchWorld(t, 60, engine.Config{MaxUpdate: 300, MaxStream: 1300, MaxDatagram: 512, Sketches: engine.Sketches{From: 1, Cells: 52}})
+	injectUpdates(t, w, w.nodes[1], 25, 2)
+	all, _ := runExchange(w)
 	if all[0].Digest.Sketch == nil || all[1].Digest.Parts < 2 {
 		t.Fatalf("messages = %q with an answer in %d parts, want a sketch and at least 2 parts", kinds(all), all[1].Digest.Parts)
 	}
@@ -202,11 +202,11 @@ func TestAnswerInPartsIsWhole(t *testing.T) {
 // instead.
 func TestSketchToEarlierRelease(t *testing.T) {
 	t.Parallel()
-	w := crowded(t, 20, engine.Config{Sketches: sketches})
-	w.spy = func(m *engine.Message, d *delivery) bool { return m.Format == engine.FormatBase }
+	w := newSketchWorld(t, 20, engine.Config{Sketches: alwaysSketch})
+	w.intercept = func(m *engine.Message, d *delivery) bool { return m.Format == engine.FormatBase }
 	var got []string
 	for range 20 {
-		all, _ := exchanged(w)
+		all, _ := runExchange(w)
 		got = append(got, kinds(all)...)
 	}
 	if i := slices.Index(got, "syn whole"); i < 1 || i > 3 {
@@ -216,7 +216,7 @@ func TestSketchToEarlierRelease(t *testing.T) {
 
 // An ACK that answers a full vector with a sketch does not reveal which updates the peer lacks, so
 // none are sent.
-func TestAnswerToNoSketch(t *testing.T) {
+func TestUnsolicitedSketchAnswer(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
 	n := w.nodes[0]
@@ -228,13 +228,13 @@ func TestAnswerToNoSketch(t *testing.T) {
 	ack := message(engine.Ack, out.Send[0].Message.Exchange)
 	ack.From, ack.Format = w.nodes[1].e.Self(), engine.FormatSketch
 	ack.Digest.Sketch = &msg.Sketch{}
-	if out := give(t, w, n, ack); len(out.Send) > 0 {
+	if out := inject(t, w, n, ack); len(out.Send) > 0 {
 		t.Errorf("sent %+v, want nothing", out.Send[0].Message)
 	}
 }
 
 // injectUpdates gives n the update with the given version for each of the first replicas.
-func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) {
+func injectUpdates(t *testing.T, w *world, n *node, replicas int, version clock.Version) {
 	t.Helper()
 	m := fin(uint64(version))
 	for i := range replicas {
@@ -242,5 +242,5 @@ func news(t *testing.T, w *world, n *node, replicas int, version clock.Version) 
 		u := updateOf(r, version, fmt.Sprint("k", i))
 		m.Batches = append(m.Batches, engine.Batch{Replica: r, From: version - 1, Through: version, Updates: []*model.Update{u}})
 	}
-	give(t, w, n, m)
+	inject(t, w, n, m)
 }

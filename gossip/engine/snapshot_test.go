@@ -14,7 +14,7 @@ import (
 
 // newOverloadedWorld returns a world of n nodes. The first thin nodes have slow links and a budget
 // so small that every delta for them is truncated. The others keep up.
-func overloaded(t testing.TB, seed int64, n, thin int, cfg engine.Config) *world {
+func newOverloadedWorld(t testing.TB, seed int64, n, thin int, cfg engine.Config) *world {
 	w := newWorld(t, seed, 0, cfg)
 	for i := range n {
 		w.cfg.Budget = cfg.Budget
@@ -37,7 +37,7 @@ func overloaded(t testing.TB, seed int64, n, thin int, cfg engine.Config) *world
 // countSnapshots returns a counter of the snapshots that are served from now on.
 func (w *world) countSnapshots() *int {
 	served := new(int)
-	w.spy = func(m *engine.Message, _ *delivery) bool {
+	w.intercept = func(m *engine.Message, _ *delivery) bool {
 		if m.Kind == engine.Ack && m.Cleaning && m.Digest.Part+1 >= m.Digest.Parts { // the last part
 			*served++
 		}
@@ -48,10 +48,10 @@ func (w *world) countSnapshots() *int {
 
 // A node whose deltas are all truncated, and whose peers never stop writing, repeatedly becomes
 // clean within ten seconds, because it requests a snapshot after three (R5).
-func TestCleaningUnderLoad(t *testing.T) {
+func TestSnapshotUnderLoad(t *testing.T) {
 	t.Parallel()
 	for _, every := range []time.Duration{25 * time.Millisecond, 100 * time.Millisecond} {
-		w := overloaded(t, 1, 5, 1, slow)
+		w := newOverloadedWorld(t, 1, 5, 1, rareRounds)
 		served := w.countSnapshots()
 		times, longest := w.load(25*time.Second, every, w.nodes[1:], w.nodes[:1])
 		if times[0] < 3 || longest[0] > 10*time.Second || *served < 3 {
@@ -63,7 +63,7 @@ func TestCleaningUnderLoad(t *testing.T) {
 // If two of five nodes keep getting dirty, both are served (R5).
 func TestTwoDirtyNodes(t *testing.T) {
 	t.Parallel()
-	w := overloaded(t, 2, 5, 2, slow)
+	w := newOverloadedWorld(t, 2, 5, 2, rareRounds)
 	served := w.countSnapshots()
 	times, longest := w.load(25*time.Second, 50*time.Millisecond, w.nodes[2:], w.nodes[:2])
 	for i := range 2 {
@@ -78,20 +78,20 @@ func TestTwoDirtyNodes(t *testing.T) {
 
 // newDirtyWorld returns a clean node p that has written the given number of updates, and a node x
 // that has been dirty and cut off from p for the duration d.
-func dirtyFor(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w *world, p, x *node) {
+func newDirtyWorld(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w *world, p, x *node) {
 	w = newWorld(t, 1, 0, cfg)
 	p, x = w.add("p"), w.add("x")
 	first, second := update(1, "i"), update(2, "j")
-	w.know(first)
-	w.know(second)
-	give(t, w, p, message(engine.Push, 1, batch(writer, first, second)))
+	w.recordUpdate(first)
+	w.recordUpdate(second)
+	inject(t, w, p, message(engine.Push, 1, batch(writer, first, second)))
 	w.mustWrite(p, "s", "i", "supersedes the first")
-	w.mustIssue(p, "s", drafts(updates-1, func(i int) model.Draft {
+	w.mustWriteDrafts(p, "s", drafts(updates-1, func(i int) model.Draft {
 		return draft(fmt.Sprint("k", i), strings.Repeat("v", 100))
 	})...)
-	for _, m := range []*engine.Message{syn(1, known(p.e.Self(), clock.Version(updates)), known(writer, 2)), fin(1, batch(writer, second))} {
+	for _, m := range []*engine.Message{syn(1, entry(p.e.Self(), clock.Version(updates)), entry(writer, 2)), fin(1, batch(writer, second))} {
 		m.From.Node = "dead"
-		give(t, w, x, m)
+		inject(t, w, x, m)
 	}
 	if x.e.Clean() {
 		t.Fatal("the node is clean after an open hole, want dirty")
@@ -104,14 +104,14 @@ func dirtyFor(t *testing.T, d time.Duration, updates int, cfg engine.Config) (w 
 
 // A snapshot contains the server's state at the time it was taken, even if all of it is overwritten
 // before it is sent in the smallest possible messages (R5). The world checks I3 and I11.
-func TestSnapshotHolds(t *testing.T) {
+func TestSnapshotIsConsistent(t *testing.T) {
 	t.Parallel()
 	const updates = 60
-	w, p, x := dirtyFor(t, 4*time.Second, updates, tiny)
+	w, p, x := newDirtyWorld(t, 4*time.Second, updates, tinyMessages)
 	self := p.e.Self()
 	overwritten, served, pushed := false, w.countSnapshots(), 0
-	count := w.spy
-	w.spy = func(m *engine.Message, d *delivery) bool {
+	count := w.intercept
+	w.intercept = func(m *engine.Message, d *delivery) bool {
 		if m.Kind == engine.Push {
 			pushed++
 			for _, b := range m.Batches {
@@ -127,30 +127,30 @@ func TestSnapshotHolds(t *testing.T) {
 	w.until(10*time.Second, "x is clean", func() bool {
 		if *served > 0 && !overwritten {
 			overwritten = true
-			w.mustIssue(p, "s", drafts(updates, func(i int) model.Draft { return draft(fmt.Sprint("k", i), "later") })...)
+			w.mustWriteDrafts(p, "s", drafts(updates, func(i int) model.Draft { return draft(fmt.Sprint("k", i), "later") })...)
 		}
 		return x.e.Clean()
 	})
 	if got := x.e.Vector().Version(self); *served != 1 || pushed < 5 || got != updates {
 		t.Errorf("got %d snapshots, %d PUSHes, and version %d of p at x; want 1, at least 5, and %d", *served, pushed, got, updates)
 	}
-	w.spy = nil
+	w.intercept = nil
 	w.converge(time.Minute)
 }
 
 // While a node receives a snapshot, it refuses open holes from other exchanges. If the server is
 // silent for a second, the node accepts them again and asks another peer (R5).
-func TestCleaningRefusesOthers(t *testing.T) {
+func TestSnapshotBlocksOtherOpenHoles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
-	soiled(t, w, n, writer, update(2, "j"))
+	makeDirty(t, w, n, writer, update(2, "j"))
 	r := clock.Replica{Node: "r", Epoch: 1}
 	hole := func(from string, kind engine.Kind, exchange uint64, first, last clock.Version) {
 		t.Helper()
 		m := message(kind, exchange, engine.Batch{Replica: r, From: first, Through: last, Updates: []*model.Update{updateOf(r, last, fmt.Sprint("k", last))}})
 		m.From.Node, m.Digest.Base = from, exchange
-		give(t, w, n, m)
+		inject(t, w, n, m)
 	}
 	exchange := func() *engine.Message { // returns the next round's SYN
 		t.Helper()
@@ -163,7 +163,7 @@ func TestCleaningRefusesOthers(t *testing.T) {
 		}
 		return out.Send[0].Message
 	}
-	knows := func(want clock.Version) {
+	wantVersion := func(want clock.Version) {
 		t.Helper()
 		if got := n.e.Vector().Version(r); got != want {
 			t.Fatalf("got version %d of %v, want %d", got, r, want)
@@ -179,31 +179,31 @@ func TestCleaningRefusesOthers(t *testing.T) {
 		t.Fatal("the node did not request a snapshot after three seconds of being dirty")
 	}
 	ack := message(engine.Ack, ask.Exchange, engine.Batch{Replica: r, Through: 3, Updates: []*model.Update{updateOf(r, 3, "k3")}})
-	ack.From.Node, ack.Cleaning, ack.Digest = "server", true, engine.Digest{Full: true, Base: ask.Exchange, Entries: []engine.DigestEntry{known(r, 9), known(writer, 2)}}
-	give(t, w, n, ack)
-	knows(3)
-	other := syn(77, known(r, 20), known(writer, 2))
+	ack.From.Node, ack.Cleaning, ack.Digest = "server", true, engine.Digest{Full: true, Base: ask.Exchange, Entries: []engine.DigestEntry{entry(r, 9), entry(writer, 2)}}
+	inject(t, w, n, ack)
+	wantVersion(3)
+	other := syn(77, entry(r, 20), entry(writer, 2))
 	other.From.Node = "other"
-	give(t, w, n, other)
+	inject(t, w, n, other)
 	hole("other", engine.Fin, 77, 3, 20)
-	knows(3)
-	give(t, w, n, syn(78, known(r, 20), known(writer, 2))) // any other exchange is refused too
+	wantVersion(3)
+	inject(t, w, n, syn(78, entry(r, 20), entry(writer, 2))) // any other exchange is refused too
 	hole("peer", engine.Fin, 78, 3, 20)
-	knows(3)
+	wantVersion(3)
 	hole("server", engine.Push, ask.Exchange, 3, 6)
-	knows(6)
+	wantVersion(6)
 	w.now = w.now.Add(900 * time.Millisecond)
-	other = syn(79, known(r, 20), known(writer, 2))
+	other = syn(79, entry(r, 20), entry(writer, 2))
 	other.From.Node = "other"
-	give(t, w, n, other)
+	inject(t, w, n, other)
 	hole("other", engine.Fin, 79, 6, 20)
-	knows(6)
+	wantVersion(6)
 	w.now = w.now.Add(200 * time.Millisecond) // the server is silent
-	other = syn(80, known(r, 20), known(writer, 2))
+	other = syn(80, entry(r, 20), entry(writer, 2))
 	other.From.Node = "other"
-	give(t, w, n, other)
+	inject(t, w, n, other)
 	hole("other", engine.Fin, 80, 6, 20)
-	knows(20)
+	wantVersion(20)
 	n.e.SetPeer(w.now, "server", engine.PeerRemoved)
 	n.e.SetPeer(w.now, "other", engine.PeerAlive)
 	if !exchange().Cleaning {
@@ -212,9 +212,9 @@ func TestCleaningRefusesOthers(t *testing.T) {
 }
 
 // If the server dies halfway through a snapshot, another node serves one (R5).
-func TestCleaningServerDies(t *testing.T) {
+func TestSnapshotServerDies(t *testing.T) {
 	t.Parallel()
-	w, p, x := dirtyFor(t, 4*time.Second, 60, tiny)
+	w, p, x := newDirtyWorld(t, 4*time.Second, 60, tinyMessages)
 	q := w.add("q")
 	self := p.e.Self()
 	w.isolate(x)
@@ -222,7 +222,7 @@ func TestCleaningServerDies(t *testing.T) {
 	w.until(time.Minute, "q has caught up with p", func() bool { return sameVector(q, p) && q.e.Clean() })
 	w.cut, w.queue = nil, nil
 	servers := map[string]int{}
-	w.spy = func(m *engine.Message, d *delivery) bool {
+	w.intercept = func(m *engine.Message, d *delivery) bool {
 		if m.Kind == engine.Ack && m.Cleaning {
 			servers[m.From.Node]++
 		}
@@ -254,13 +254,13 @@ func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 		w.mustWrite(n, "s", "a", "1")
 		w.mustWrite(n, "s", "b", "2")
 		if dirty {
-			soiled(t, w, n, writer, update(2, "j"))
+			makeDirty(t, w, n, writer, update(2, "j"))
 		} else {
-			give(t, w, n, message(engine.Push, 1, batch(writer, update(1, "i"), update(2, "j"))))
+			inject(t, w, n, message(engine.Push, 1, batch(writer, update(1, "i"), update(2, "j"))))
 		}
 		ask := syn(5)
 		ask.Cleaning = true
-		out := give(t, w, n, ask)
+		out := inject(t, w, n, ask)
 		if len(out.Send) != 1 {
 			t.Fatalf("sent %+v, want one ACK", out.Send)
 		}
@@ -280,7 +280,7 @@ func TestDirtyNodeServesNoSnapshot(t *testing.T) {
 func TestSnapshotOfAllSizes(t *testing.T) {
 	t.Parallel()
 	for size := range 60 {
-		w := newWorld(t, 1, 1, tiny)
+		w := newWorld(t, 1, 1, tinyMessages)
 		n := w.nodes[0]
 		var want, got []clock.Dot
 		for _, r := range replicas(8) {
@@ -291,19 +291,19 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 				us = append(us, u)
 				want = append(want, u.Dot)
 			}
-			give(t, w, n, message(engine.Push, 1, batch(r, us...)))
+			inject(t, w, n, message(engine.Push, 1, batch(r, us...)))
 		}
 		var have clock.Vector
 		digest := func() (all []engine.DigestEntry) {
 			for _, r := range replicas(8) {
-				all = append(all, known(r, have.Version(r)))
+				all = append(all, entry(r, have.Version(r)))
 			}
 			return all
 		}
 		ask := syn(2)
 		ask.Cleaning = true
 		for m := ask; len(got) < len(want); {
-			out := give(t, w, n, m)
+			out := inject(t, w, n, m)
 			if len(out.Send) == 0 {
 				t.Fatalf("size %d: the snapshot ended after %d of %d updates", size, len(got), len(want))
 			}
@@ -332,10 +332,10 @@ func TestSnapshotOfAllSizes(t *testing.T) {
 }
 
 // The server of a snapshot sends the hashes of its spaces if they leave room for updates.
-func TestSnapshotVouchesWhereThereIsRoom(t *testing.T) {
+func TestSnapshotIncludesHashesIfTheyFit(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ spaces, want int }{{1, 1}, {60, 0}} {
-		w := newWorld(t, 1, 0, tiny)
+		w := newWorld(t, 1, 0, tinyMessages)
 		w.spaces = nil
 		for i := range tt.spaces {
 			w.spaces = append(w.spaces, fmt.Sprintf("a-space-with-a-name-%02d", i))
@@ -344,7 +344,7 @@ func TestSnapshotVouchesWhereThereIsRoom(t *testing.T) {
 		w.mustWrite(n, w.spaces[0], "k", "v")
 		ask := syn(2)
 		ask.Cleaning = true
-		out := give(t, w, n, ask)
+		out := inject(t, w, n, ask)
 		ack := out.Send[len(out.Send)-1].Message
 		if !ack.Cleaning || len(ack.Hashes) != tt.want || len(ack.Batches) != 1 {
 			t.Errorf("%d spaces: cleaning %t with %d hashes and the batches %+v, want %d hashes", tt.spaces, ack.Cleaning, len(ack.Hashes), ack.Batches, tt.want)
@@ -355,18 +355,18 @@ func TestSnapshotVouchesWhereThereIsRoom(t *testing.T) {
 // One exchange transfers a snapshot of many replicas, without resending completed ones (R5).
 func TestSnapshotOfManyReplicas(t *testing.T) {
 	t.Parallel()
-	w, p, x := dirtyFor(t, 4*time.Second, 2, tiny)
+	w, p, x := newDirtyWorld(t, 4*time.Second, 2, tinyMessages)
 	for i := range 60 {
 		r := clock.Replica{Node: fmt.Sprintf("replica-%04d", i), Epoch: 1_700_000_000_000}
 		b := batch(r, updateOf(r, 1, fmt.Sprint("a", i)), updateOf(r, 2, fmt.Sprint("b", i)))
 		for _, u := range b.Updates {
-			w.know(u)
+			w.recordUpdate(u)
 		}
-		give(t, w, p, message(engine.Push, 1, b))
+		inject(t, w, p, message(engine.Push, 1, b))
 	}
 	p.e.SetPeer(w.now, "x", engine.PeerRemoved)
 	x.e.SetPeer(w.now, "p", engine.PeerAlive)
-	w.until(10*time.Second, "x knows all", func() bool { return sameVector(x, p) })
+	w.until(10*time.Second, "x has caught up", func() bool { return sameVector(x, p) })
 	if s := x.e.Stats(); s.Exchanges.Started != 1 || s.UpdatesRedundant > 10 {
 		t.Errorf("got %d duplicate updates and exchanges %+v, want at most 10 in one exchange", s.UpdatesRedundant, s.Exchanges)
 	}
@@ -378,13 +378,13 @@ func TestLostHorizonUnderConstantWrites(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{20 * time.Millisecond, 100 * time.Millisecond} {
 		w := newWorld(t, 1, 3, engine.Config{})
-		w.lax = true
+		w.skipChecks = true
 		a, b, x := w.nodes[0], w.nodes[1], w.nodes[2]
 		w.isolate(x)
 		w.mustWrite(a, "s", "k", "first")
 		w.mustWrite(a, "s", "j", "other")
 		w.until(time.Minute, "b has a's writes", func() bool { return sameVector(b, a) })
-		soiled(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
+		makeDirty(t, w, x, a.e.Self(), a.e.Retained(a.e.Self())[1])
 		w.cut, w.queue = nil, nil
 		w.faults.delay = delay
 		for i := 0; i < 1000 && !x.e.Clean(); i++ {

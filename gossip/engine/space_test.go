@@ -17,20 +17,20 @@ import (
 // relay (R14).
 func TestAttachAfterCollection(t *testing.T) {
 	t.Parallel()
-	for _, what := range []string{"relayed all the time", "detached in between", "joined late"} {
-		t.Run(what, func(t *testing.T) {
+	for _, desc := range []string{"relayed all the time", "detached in between", "joined late"} {
+		t.Run(desc, func(t *testing.T) {
 			w := newWorld(t, 1, 4, collecting)
 			n := w.nodes[3]
-			if what == "relayed all the time" {
-				w.relay(n)
+			if desc == "relayed all the time" {
+				w.detach(n)
 			}
 			for i := range 20 {
 				w.mustWrite(w.nodes[i%3], "s", fmt.Sprint("k", i), "value")
 			}
-			w.set(w.nodes[0], "short", 5*time.Second)
+			w.writeTTL(w.nodes[0], "short", 5*time.Second)
 			w.converge(time.Minute)
-			if what == "detached in between" {
-				w.relay(n)
+			if desc == "detached in between" {
+				w.detach(n)
 			}
 			for i := range 20 {
 				w.mustWrite(w.nodes[i%3], "s", fmt.Sprint("k", i), "")
@@ -44,9 +44,9 @@ func TestAttachAfterCollection(t *testing.T) {
 				}
 				return all == 3
 			})
-			if what == "joined late" {
+			if desc == "joined late" {
 				n = w.add("zlate")
-				w.relay(n)
+				w.detach(n)
 				w.announce()
 				w.converge(time.Minute)
 			} else if s := n.status(); s.Tombstones != 20 || s.Attached {
@@ -78,7 +78,7 @@ func TestRepairLeavesRelayedTombstones(t *testing.T) {
 	}
 	w.announce()
 	n := w.nodes[2]
-	w.relay(n)
+	w.detach(n)
 	for i := range 3 {
 		w.mustWrite(w.nodes[0], "s", fmt.Sprint("k", i), "value")
 		w.mustWrite(w.nodes[i], "t", fmt.Sprint("t", i), "value")
@@ -90,13 +90,13 @@ func TestRepairLeavesRelayedTombstones(t *testing.T) {
 	w.mustWrite(w.nodes[0], "t", "t0", "again")
 	w.converge(time.Minute)
 	w.until(time.Minute, "the others have collected", func() bool { return w.nodes[0].status().Updates+w.nodes[1].status().Updates == 0 })
-	w.lax = true // the damage breaks I3
+	w.skipChecks = true // the damage breaks I3
 	n.e.Flip(n.models["t"].byKey["t0"].Dot)
 	w.until(time.Minute, "the damage is repaired", func() bool { return n.e.Stats().Repaired > 0 && n.e.Clean() })
 	if n.e.Floors().Len() == 0 {
 		t.Fatal("the repair adopted no floors")
 	}
-	w.lax = false
+	w.skipChecks = false
 	w.attach(n)
 	for key, u := range n.models["s"].byKey {
 		if !u.IsTombstone() {
@@ -113,8 +113,8 @@ func TestDetachedSpaceIsCounted(t *testing.T) {
 	n := w.nodes[0]
 	w.fill(5, "value")
 	w.mustWrite(n, "s", "k1", "")
-	w.set(n, "short", time.Second)
-	w.set(n, "long", time.Hour)
+	w.writeTTL(n, "short", time.Second)
+	w.writeTTL(n, "long", time.Hour)
 	w.now = w.now.Add(2 * time.Second)
 	n.e.Tick(w.now)
 	check := func(when string, want engine.SpaceStatus) {
@@ -130,7 +130,7 @@ func TestDetachedSpaceIsCounted(t *testing.T) {
 	}
 	want := engine.SpaceStatus{Space: "s", Attached: true, Updates: 7, Tombstones: 1, Expired: 1, DeadBytes: int64(len("k1") + len("short") + len("v"))}
 	check("attached", want)
-	w.relay(n)
+	w.detach(n)
 	want.Attached, want.Expired, want.DeadBytes = false, 0, int64(len("k1")) // a relay does not track expiry
 	check("detached", want)
 	w.now = w.now.Add(time.Minute)
@@ -187,7 +187,7 @@ func TestRelayAndLateAttach(t *testing.T) {
 	}
 }
 
-func TestAttachRefuses(t *testing.T) {
+func TestAttachErrors(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxSpaces: 2}) // the world attaches "s"
 	e := w.nodes[0].e
@@ -212,7 +212,7 @@ func TestAttachRefuses(t *testing.T) {
 
 // Attaching a model to a relayed space drops the superseded updates, regardless of how their
 // replicas sort (R14).
-func TestLateAttachDropsWhatIsSuperseded(t *testing.T) {
+func TestLateAttachDropsSupersededUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	n := w.nodes[0]
@@ -222,7 +222,7 @@ func TestLateAttachDropsWhatIsSuperseded(t *testing.T) {
 		u.Space, u.Time = "later", u.Time+time
 		return u
 	}
-	give(t, w, n, message(engine.Push, 1,
+	inject(t, w, n, message(engine.Push, 1,
 		batch(first, of(first, 1, "j", 10), of(first, 2, "k", 1)),
 		batch(last, of(last, 1, "j", 1), of(last, 2, "k", 10))))
 	if got := len(n.e.Retained(first)) + len(n.e.Retained(last)); got != 4 {
@@ -258,7 +258,7 @@ func TestLateAttachFollowsContexts(t *testing.T) {
 				u.Context.Set(chain[i-1].Replica, 1)
 			}
 			chain = append(chain, u)
-			give(t, w, n, message(engine.Push, uint64(1+i), batch(u.Replica, u)))
+			inject(t, w, n, message(engine.Push, uint64(1+i), batch(u.Replica, u)))
 		}
 		if err := n.e.Attach("later", new(model.Register[string])); err != nil {
 			t.Fatal(err)
@@ -272,18 +272,18 @@ func TestLateAttachFollowsContexts(t *testing.T) {
 }
 
 // faultyModel is a model that reports a fixed list of updates as superseded.
-type stubborn struct {
+type faultyModel struct {
 	register
 	superseded []*model.Update
 }
 
-func (m *stubborn) Apply(*model.Update) model.Effect {
+func (m *faultyModel) Apply(*model.Update) model.Effect {
 	return model.Effect{Superseded: m.superseded}
 }
 
 // A model that supersedes an update that is not retained indicates a bug in the engine or in the
 // model. The panic names the update.
-func TestWrongModelPanics(t *testing.T) {
+func TestFaultyModelPanics(t *testing.T) {
 	t.Parallel()
 	known, unknown := update(1, "k"), update(1, "k")
 	unknown.Replica.Node = "nobody"
@@ -296,13 +296,13 @@ func TestWrongModelPanics(t *testing.T) {
 	} {
 		w := newWorld(t, 1, 1, engine.Config{})
 		n := w.nodes[0]
-		m := &stubborn{}
+		m := &faultyModel{}
 		if err := n.e.Attach("wrong", m); err != nil {
 			t.Fatal(err)
 		}
 		u := *known
 		u.Space = "wrong"
-		give(t, w, n, message(engine.Push, 1, batch(writer, &u)))
+		inject(t, w, n, message(engine.Push, 1, batch(writer, &u)))
 		m.superseded = tt.superseded
 		func() {
 			defer func() {

@@ -32,13 +32,13 @@ func TestPublished(t *testing.T) {
 	for i, tt := range []struct {
 		digest []engine.DigestEntry
 		want   uint64
-	}{{nil, 0}, {[]engine.DigestEntry{known(self, 2)}, 2}, {[]engine.DigestEntry{known(self, 1)}, 2}, {[]engine.DigestEntry{known(self, 3)}, 3}} {
-		give(t, w, n, syn(uint64(i+1), tt.digest...))
+	}{{nil, 0}, {[]engine.DigestEntry{entry(self, 2)}, 2}, {[]engine.DigestEntry{entry(self, 1)}, 2}, {[]engine.DigestEntry{entry(self, 3)}, 3}} {
+		inject(t, w, n, syn(uint64(i+1), tt.digest...))
 		if got := uint64(n.e.Published()); got != tt.want {
 			t.Errorf("after %v: published %d, want %d", tt.digest, got, tt.want)
 		}
 	}
-	give(t, w, n, syn(9, known(self, 4)))
+	inject(t, w, n, syn(9, entry(self, 4)))
 	if got := n.e.Published(); n.e.Self() == self || got != 0 {
 		t.Errorf("Self = %v (was %v), Published = %d; want a new epoch and 0", n.e.Self(), self, got)
 	}
@@ -64,20 +64,20 @@ func TestPending(t *testing.T) {
 		want   uint64
 	}{
 		{"p", nil, 0},
-		{"p", []engine.DigestEntry{known(writer, 5)}, 5},
-		{"q", []engine.DigestEntry{known(writer, 3)}, 5},
-		{"p", []engine.DigestEntry{known(writer, 1)}, 3},
+		{"p", []engine.DigestEntry{entry(writer, 5)}, 5},
+		{"q", []engine.DigestEntry{entry(writer, 3)}, 5},
+		{"p", []engine.DigestEntry{entry(writer, 1)}, 3},
 	} {
 		m := syn(uint64(i+1), tt.digest...)
 		m.From.Node = tt.from
-		give(t, w, n, m)
+		inject(t, w, n, m)
 		if got := n.e.Pending(); got != tt.want {
 			t.Errorf("after %s showed %v: %d pending, want %d", tt.from, tt.digest, got, tt.want)
 		}
 	}
 	push := message(engine.Push, 3, batch(writer, update(1, "i"), update(2, "j"), update(3, "k")))
 	push.From.Node, push.Digest.Base = "q", 3
-	give(t, w, n, push)
+	inject(t, w, n, push)
 	if got := n.e.Pending(); got > 1 {
 		t.Errorf("Pending = %d after receiving all of q's updates, want at most 1", got)
 	}

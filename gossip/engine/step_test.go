@@ -17,7 +17,7 @@ func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: 500})
 	e := w.nodes[0].e
-	for name, spoil := range map[string]func(*engine.Message){
+	for name, mutate := range map[string]func(*engine.Message){
 		"no sender":     func(m *engine.Message) { m.From.Node = "" },
 		"long sender":   func(m *engine.Message) { m.From.Node = strings.Repeat("x", engine.MaxName+1) },
 		"own name":      func(m *engine.Message) { m.From.Node = "n00" },
@@ -33,7 +33,7 @@ func TestBadMessages(t *testing.T) {
 		"no repair step":                      func(m *engine.Message) { m.Kind = engine.Repair },
 	} {
 		m := message(engine.Push, 1, engine.Batch{Replica: writer, Through: 1, Updates: []*model.Update{update(1, "k")}})
-		spoil(m)
+		mutate(m)
 		if out, err := e.Step(w.now, m); !errors.Is(err, engine.ErrMessage) || len(out.Send) > 0 {
 			t.Errorf("%s: got %v, sends %v; want ErrMessage", name, err, out.Send)
 		}
@@ -74,22 +74,22 @@ func TestLimits(t *testing.T) {
 // writes nor known replicas.
 func TestInventedReplicas(t *testing.T) {
 	t.Parallel()
-	const upper = 100
-	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: upper})
+	const limit = 100
+	w := newWorld(t, 1, 1, engine.Config{MaxReplicas: limit})
 	n := w.nodes[0]
 	good := clock.Replica{Node: "good"}
-	give(t, w, n, message(engine.Push, 1, batch(good, updateOf(good, 1, "first"))))
+	inject(t, w, n, message(engine.Push, 1, batch(good, updateOf(good, 1, "first"))))
 	for i := range 5000 {
 		r := clock.Replica{Node: fmt.Sprint("invented-", i)}
-		give(t, w, n, message(engine.Push, uint64(i+2), batch(r, updateOf(r, 1, "k"))))
+		inject(t, w, n, message(engine.Push, uint64(i+2), batch(r, updateOf(r, 1, "k"))))
 	}
-	if got := n.e.Vector().Len(); got > upper {
-		t.Errorf("%d replicas, want at most %d", got, upper)
+	if got := n.e.Vector().Len(); got > limit {
+		t.Errorf("%d replicas, want at most %d", got, limit)
 	}
 	if n.e.Stats().BatchesRefused == 0 {
 		t.Error("BatchesRefused = 0, want more")
 	}
-	give(t, w, n, message(engine.Push, 6000, batch(good, updateOf(good, 2, "second"))))
+	inject(t, w, n, message(engine.Push, 6000, batch(good, updateOf(good, 2, "second"))))
 	if got := n.e.Vector().Version(good); got != 2 {
 		t.Errorf("the known replica is at version %d, want 2", got)
 	}
@@ -100,7 +100,7 @@ func TestInventedReplicas(t *testing.T) {
 
 // When the peer table is full (MaxPeers), a member evicts the non-member that has been silent the
 // longest.
-func TestMembersDisplaceStrangers(t *testing.T) {
+func TestMembersEvictNonMembers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{MaxPeers: 3})
 	n := w.nodes[0]
@@ -145,15 +145,15 @@ func TestIntake(t *testing.T) {
 		m.Kind, m.CatchUp = engine.Push, true
 		for i := range m.Batches {
 			for _, u := range m.Batches[i].Updates {
-				w.know(u)
+				w.recordUpdate(u)
 			}
 		}
 	}
 	plain, prepared := w.nodes[0], w.nodes[1]
 	intake, decoder := prepared.e.Intake(), w.codec.Decoder()
 	for i, m := range []*engine.Message{first, second} {
-		give(t, w, plain, syn(m.Exchange))
-		give(t, w, plain, m)
+		inject(t, w, plain, syn(m.Exchange))
+		inject(t, w, plain, m)
 		encoded := w.codec.Encode(m)
 		got, err := decoder.Decode(encoded)
 		if err != nil {
@@ -166,8 +166,8 @@ func TestIntake(t *testing.T) {
 			other.Key = []byte("e")
 			got.Batches[0].Updates[1] = &other
 		}
-		give(t, w, prepared, syn(m.Exchange))
-		give(t, w, prepared, got)
+		inject(t, w, prepared, syn(m.Exchange))
+		inject(t, w, prepared, got)
 	}
 	if _, err := decoder.Decode(w.codec.Encode(fin(3))); err != nil { // makes the decoder reuse its memory
 		t.Fatal(err)

@@ -26,16 +26,16 @@ func TestScheduleSpreads(t *testing.T) {
 		}
 		for round := range rounds {
 			now := first.Add(time.Duration(round) * time.Second)
-			turned, next := map[int]bool{}, make([]map[int]bool, n)
+			contacted, next := map[int]bool{}, make([]map[int]bool, n)
 			for i := range next {
 				next[i] = map[int]bool{}
 			}
 			for i, m := range w.nodes {
 				p := index[m.e.Scheduled(now)]
-				if p == i || turned[p] {
+				if p == i || contacted[p] {
 					t.Fatalf("%d nodes, round %d: node %d is contacted twice or by itself", n, round, p)
 				}
-				turned[p] = true
+				contacted[p] = true
 				for _, of := range []int{i, p} {
 					for _, to := range []int{i, p} {
 						for u := range knows[of] {
@@ -77,11 +77,11 @@ func TestScheduleChanges(t *testing.T) {
 
 // Without links, a node with new updates contacts two peers at a time, and so does each receiver.
 // Nine nodes converge by the writer's second round.
-func TestHurriedRoundsTurnToTwo(t *testing.T) {
+func TestHurriedRoundsContactTwoPeers(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 9, engine.Config{})
 	w.faults.delay = time.Millisecond
-	w.pass(10 * time.Second)
+	w.advance(10 * time.Second)
 	var longest time.Duration
 	for i := range 9 {
 		before := w.exchangesStarted()
@@ -91,7 +91,7 @@ func TestHurriedRoundsTurnToTwo(t *testing.T) {
 			t.Fatalf("the writer contacted %d peers, want 2", n)
 		}
 		longest = max(longest, w.converge(time.Second))
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 	}
 	if longest > 25*time.Millisecond {
 		t.Errorf("convergence took up to %v, want at most 25ms", longest)
@@ -100,7 +100,7 @@ func TestHurriedRoundsTurnToTwo(t *testing.T) {
 
 // Until a node has caught up with a peer passed to Meet, every round contacts that peer in addition
 // to the scheduled one.
-func TestRoundsPursueWhomOneHasMet(t *testing.T) {
+func TestRoundsContactPeerAfterMeet(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	e := w.nodes[0].e

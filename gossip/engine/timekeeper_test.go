@@ -14,12 +14,12 @@ import (
 // catches up, keep replicating other writers, and do not adopt its HLC.
 func TestHeldUpdates(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 3, subtract)
+	w := newWorld(t, 1, 3, ownClockOnly)
 	fast := w.nodes[2]
-	real := w.now
-	w.now = real.Add(20 * time.Minute)
+	now := w.now
+	w.now = now.Add(20 * time.Minute)
 	w.mustWrite(fast, "s", "k", "from the future")
-	w.now = real
+	w.now = now
 	w.mustWrite(w.nodes[0], "s", "j", "now")
 	w.run(20 * time.Second)
 	for _, n := range w.nodes[:2] {
@@ -42,7 +42,7 @@ func TestHeldUpdates(t *testing.T) {
 // clock.
 func TestClockAheadOfPeers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1, 1, subtract)
+	w := newWorld(t, 1, 1, ownClockOnly)
 	e := w.nodes[0].e
 	e.SetPeer(w.now, "peer", engine.PeerAlive)
 	m := message(engine.Push, 1)
@@ -72,7 +72,7 @@ func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 		return u
 	}
 	const ahead = time.Hour
-	for what, tt := range map[string]struct {
+	for desc, tt := range map[string]struct {
 		updates []*model.Update
 		closed  bool
 		want    clock.Version // the version that is covered at once
@@ -91,30 +91,30 @@ func TestHolesOfAClockThatRunsAhead(t *testing.T) {
 		exchange := uint64(0)
 		send := func() clock.Version {
 			exchange++
-			s := syn(exchange, known(writer, 5))
-			give(t, w, n, s)
+			s := syn(exchange, entry(writer, 5))
+			inject(t, w, n, s)
 			f := fin(exchange, engine.Batch{Replica: writer, From: n.e.Vector().Version(writer), Through: 5, Closed: tt.closed, Updates: tt.updates})
 			f.HLC = clock.TimestampOf(w.now.Add(ahead))
-			give(t, w, n, f)
+			inject(t, w, n, f)
 			return n.e.Vector().Version(writer)
 		}
 		shown := clock.TimestampOf(w.now.Add(ahead))
 		if got := send(); got != tt.want {
-			t.Errorf("%s: V is %d, want %d", what, got, tt.want)
+			t.Errorf("%s: V is %d, want %d", desc, got, tt.want)
 		}
 		if tt.closed && !n.e.Clean() {
-			t.Errorf("%s: the node is dirty, want clean", what)
+			t.Errorf("%s: the node is dirty, want clean", desc)
 		}
 		w.now = w.now.Add(ahead - 10*time.Minute - time.Second)
 		if got := send(); got != tt.want {
-			t.Errorf("%s, not yet: V is %d, want %d", what, got, tt.want)
+			t.Errorf("%s, not yet: V is %d, want %d", desc, got, tt.want)
 		}
 		w.now = w.now.Add(2 * time.Second)
 		if got := send(); got != tt.later {
-			t.Errorf("%s, later: V is %d, want %d", what, got, tt.later)
+			t.Errorf("%s, later: V is %d, want %d", desc, got, tt.later)
 		}
 		if now := n.e.Now(w.now); tt.want < 5 && now < shown {
-			t.Errorf("%s, later: the node's next write is after %v, want after %v", what, now, shown)
+			t.Errorf("%s, later: the node's next write is after %v, want after %v", desc, now, shown)
 		}
 	}
 }
@@ -129,13 +129,13 @@ func TestHeldUntilItsCounterIsReached(t *testing.T) {
 	u.Time = clock.TimestampOf(w.now.Add(10*time.Minute)) + 1
 	b := engine.Batch{Replica: writer, Through: 1, Updates: []*model.Update{u}}
 	for range 3 {
-		give(t, w, n, message(engine.Push, 1, b))
+		inject(t, w, n, message(engine.Push, 1, b))
 	}
 	if s := n.e.Stats(); s.Held != 1 || n.e.Vector().Version(writer) != 0 {
 		t.Errorf("Held = %d, vector = %v; want 1 and empty", s.Held, n.e.Vector())
 	}
 	w.now = w.now.Add(time.Millisecond)
-	give(t, w, n, message(engine.Push, 1, b))
+	inject(t, w, n, message(engine.Push, 1, b))
 	if got := n.e.Vector().Version(writer); got != 1 {
 		t.Errorf("version a millisecond later = %d, want 1", got)
 	}
@@ -144,7 +144,7 @@ func TestHeldUntilItsCounterIsReached(t *testing.T) {
 // A node's writes are later than the updates that a member holds, even if the member has no peer to
 // compare its clock with and sends those updates later. The member's clock reading alone has no
 // such effect.
-func TestWritesAreLaterThanWhatAMemberHas(t *testing.T) {
+func TestWritesAreLaterThanMemberUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 1, engine.Config{})
 	e := w.nodes[0].e
@@ -153,7 +153,7 @@ func TestWritesAreLaterThanWhatAMemberHas(t *testing.T) {
 	for i, has := range []clock.Timestamp{shows, shows + 3} {
 		m := message(engine.Ack, 1)
 		m.Digest.Full, m.Clock, m.HLC = true, shows, has
-		give(t, w, w.nodes[0], m)
+		inject(t, w, w.nodes[0], m)
 		out, err := e.Write(w.now, "s", []model.Draft{draft("k", "v")})
 		if err != nil {
 			t.Fatal(err)

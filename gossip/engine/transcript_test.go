@@ -19,7 +19,7 @@ import (
 )
 
 // transcript holds a few engines whose messages a test script delivers one by one.
-type stage struct {
+type transcript struct {
 	now       time.Time
 	codec     *wire.Codec
 	engines   map[string]*engine.Engine
@@ -34,22 +34,23 @@ type queued struct {
 	bytes []byte
 }
 
-// Transcripts of exchanges, message by message. The commands:
+// TestTranscripts runs the scripts in testdata, which record exchanges message by message. The
+// commands are:
 //
 //	node NAME [budget=N] [spaces=a,b] [formats=N]  starts an engine
 //	write NAME SPACE KEY VALUE …        one write per pair; the value "-" deletes
 //	tick NAME PEER                      NAME starts an exchange with PEER
-//	deliver [N]                         the oldest N messages arrive (default 1); what they cause is queued
+//	deliver [N]                         the oldest N messages arrive (default 1), and their answers are queued
 //	repeat                              the oldest message arrives, and stays queued
 //	drop                                the oldest message is lost
 //	later                               the oldest message goes to the end of the queue
 //	restart NAME                        NAME starts again, empty, in a later epoch
-//	push FROM TO REPLICA N M            FROM sends TO what it retains of REPLICA in (N, M], asked or not
-//	state                               vectors, horizons, and what the nodes show
+//	push FROM TO REPLICA N M            FROM sends TO its updates of REPLICA in (N, M], unsolicited
+//	state                               prints the vectors, horizons, and keys of all nodes
 func TestTranscripts(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		s := &stage{
+		s := &transcript{
 			now: startTime, codec: wire.New("transcript"),
 			engines: map[string]*engine.Engine{}, models: map[string]*register{}, exchanges: map[uint64]int{},
 		}
@@ -65,7 +66,7 @@ func TestTranscripts(t *testing.T) {
 	})
 }
 
-func (s *stage) do(t *testing.T, d *datadriven.TestData) string {
+func (s *transcript) do(t *testing.T, d *datadriven.TestData) string {
 	var args []string
 	for _, a := range d.CmdArgs {
 		args = append(args, a.Key)
@@ -114,7 +115,7 @@ func (s *stage) do(t *testing.T, d *datadriven.TestData) string {
 	return ""
 }
 
-func (s *stage) start(t *testing.T, d *datadriven.TestData, name string, epoch uint64) string {
+func (s *transcript) start(t *testing.T, d *datadriven.TestData, name string, epoch uint64) string {
 	cfg := engine.Config{
 		Self: clock.Replica{Node: name, Epoch: epoch}, Cluster: "transcript",
 		Codec: s.codec, Rand: rand.New(rand.NewSource(int64(epoch)<<8 + int64(name[0]))), MaxUpdate: 1000,
@@ -141,7 +142,7 @@ func (s *stage) start(t *testing.T, d *datadriven.TestData, name string, epoch u
 	return ""
 }
 
-func (s *stage) write(t *testing.T, name, space string, pairs []string) string {
+func (s *transcript) write(t *testing.T, name, space string, pairs []string) string {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		draft := model.Draft{Key: []byte(pairs[i]), Value: []byte(pairs[i+1])}
 		if pairs[i+1] == "-" {
@@ -154,7 +155,7 @@ func (s *stage) write(t *testing.T, name, space string, pairs []string) string {
 	return ""
 }
 
-func (s *stage) step(t *testing.T, q queued) string {
+func (s *transcript) step(t *testing.T, q queued) string {
 	m, err := s.codec.Decode(slices.Clone(q.bytes))
 	if err != nil {
 		t.Fatal(err)
@@ -168,7 +169,7 @@ func (s *stage) step(t *testing.T, q queued) string {
 }
 
 // push queues an unsolicited batch.
-func (s *stage) push(args []string) string {
+func (s *transcript) push(args []string) string {
 	from, to := s.engines[args[0]], s.engines[args[1]]
 	n, _ := strconv.Atoi(args[3])
 	m, _ := strconv.Atoi(args[4])
@@ -184,7 +185,7 @@ func (s *stage) push(args []string) string {
 }
 
 // sent queues an output's messages and describes them.
-func (s *stage) sent(from string, out engine.Output) string {
+func (s *transcript) sent(from string, out engine.Output) string {
 	var b strings.Builder
 	for _, env := range out.Send {
 		s.queue = append(s.queue, queued{env.To, s.codec.Encode(env.Message)})
@@ -193,7 +194,7 @@ func (s *stage) sent(from string, out engine.Output) string {
 	return b.String()
 }
 
-func (s *stage) describe(m *engine.Message) string {
+func (s *transcript) describe(m *engine.Message) string {
 	if s.exchanges[m.Exchange] == 0 {
 		s.exchanges[m.Exchange] = len(s.exchanges) + 1
 	}
@@ -223,7 +224,7 @@ func (s *stage) describe(m *engine.Message) string {
 	return b.String()
 }
 
-func (s *stage) state() string {
+func (s *transcript) state() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(s.engines)) {
 		e := s.engines[name]
@@ -272,7 +273,7 @@ func entries(all []engine.DigestEntry) string {
 func vector(v clock.Vector) string {
 	var all []engine.DigestEntry
 	for r, n := range v.All() {
-		all = append(all, known(r, n))
+		all = append(all, entry(r, n))
 	}
 	return entries(all)
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
+// This file is the harness of most tests: a simulated cluster, or "world". It has the nodes and the
+// network first, then links, then helpers for scenarios, and last the invariant checks.
+
 // faults configures the network of a world.
 type faults struct {
 	loss, duplicate float64
@@ -25,27 +28,27 @@ type faults struct {
 
 // delivery is a message in flight, with the sender's vector and horizon at the time it was sent.
 type delivery struct {
-	at      time.Time
-	seq     int
-	to      string
-	bytes   []byte
-	vector  clock.Vector
-	horizon clock.Vector
-	lane    *lane // the link that carries it, or nil
-	life    int   // the pipe's generation when it was sent
+	at         time.Time
+	seq        int
+	to         string
+	bytes      []byte
+	vector     clock.Vector
+	horizon    clock.Vector
+	pipe       *pipe // the link that carries it, or nil
+	generation int   // the pipe's generation when it was sent
 }
 
 // node is one engine of a world.
 type node struct {
-	name   string
-	cfg    engine.Config
-	e      *engine.Engine
-	models map[string]*register
-	up     bool
-	skew   time.Duration // how far its clock is ahead of the world's
-	seen   looks         // its state at the last check
-	exact  clock.Vector  // its vector when it was last clean
-	oracle oracle
+	name      string
+	cfg       engine.Config
+	e         *engine.Engine
+	models    map[string]*register
+	up        bool
+	skew      time.Duration // how far its clock is ahead of the world's
+	seen      nodeSummary   // its state at the last check
+	lastClean clock.Vector  // its vector when it was last clean
+	oracle    oracle
 }
 
 // clock returns the time on n's clock.
@@ -58,37 +61,37 @@ func (n *node) due() time.Time { return n.e.Next().Add(-n.skew) }
 // event, it checks the invariants of the affected node if that changed, and it periodically checks
 // all nodes.
 type world struct {
-	t       testing.TB
-	rng     *rand.Rand
-	now     time.Time
-	cfg     engine.Config
-	faults  faults
-	codec   *wire.Codec
-	nodes   []*node
-	queue   []delivery
-	seq     int
-	cut     func(from, to string) bool
-	lag     func(from, to string, stream bool) time.Duration // added to faults.delay
-	served  map[string]delivery                              // the server's state when it took a snapshot (R5), by exchange
-	spy     func(m *engine.Message, d *delivery) bool        // sees every message, and drops it by returning false
-	parts   map[string][]engine.Batch                        // batches of multipart messages, by receiver and exchange
-	all     map[clock.Dot]*model.Update                      // every update ever written; see recordUpdate
-	agreed  map[string]state                                 // hashes of clean nodes, by vector
-	events  int
-	past    []delivery
-	spaces  []string
-	saw     map[clock.Dot]clock.Vector // the writer's vector before each update
-	givenUp bool
-	lax     bool // disables the invariant checks
-	trace   *strings.Builder
-	lanes   map[[2]string]*lane // by sender and receiver; nil if there are no links
+	t          testing.TB
+	rng        *rand.Rand
+	now        time.Time
+	cfg        engine.Config
+	faults     faults
+	codec      *wire.Codec
+	nodes      []*node
+	queue      []delivery
+	seq        int
+	cut        func(from, to string) bool
+	lag        func(from, to string, stream bool) time.Duration // added to faults.delay
+	served     map[string]delivery                              // the server's state when it took a snapshot (R5), by exchange
+	intercept  func(m *engine.Message, d *delivery) bool        // sees every message, and drops it by returning false
+	parts      map[string][]engine.Batch                        // batches of multipart messages, by receiver and exchange
+	written    map[clock.Dot]*model.Update                      // every update ever written; see recordUpdate
+	agreed     map[string]cleanState                            // hashes of clean nodes, by vector
+	events     int
+	past       []delivery
+	spaces     []string
+	saw        map[clock.Dot]clock.Vector // the writer's vector before each update
+	givenUp    bool
+	skipChecks bool // disables the invariant checks
+	trace      *strings.Builder
+	pipes      map[[2]string]*pipe // by sender and receiver; nil if there are no links
 }
 
 func newWorld(t testing.TB, seed int64, n int, cfg engine.Config) *world {
 	w := &world{
 		t: t, rng: rand.New(rand.NewSource(seed)), now: startTime, cfg: cfg,
-		codec: wire.New("test"), saw: map[clock.Dot]clock.Vector{}, all: map[clock.Dot]*model.Update{}, spaces: []string{"s"},
-		served: map[string]delivery{}, parts: map[string][]engine.Batch{}, agreed: map[string]state{},
+		codec: wire.New("test"), saw: map[clock.Dot]clock.Vector{}, written: map[clock.Dot]*model.Update{}, spaces: []string{"s"},
+		served: map[string]delivery{}, parts: map[string][]engine.Batch{}, agreed: map[string]cleanState{},
 	}
 	for i := range n {
 		w.add(fmt.Sprintf("n%02d", i))
@@ -152,11 +155,11 @@ func (w *world) announce() {
 
 // write sets a key on n, or deletes it if value is empty.
 func (w *world) write(n *node, space, key, value string) error {
-	return w.issue(n, space, draft(key, value))
+	return w.writeDrafts(n, space, draft(key, value))
 }
 
 // writeDrafts writes drafts on n in one call.
-func (w *world) issue(n *node, space string, drafts ...model.Draft) error {
+func (w *world) writeDrafts(n *node, space string, drafts ...model.Draft) error {
 	before := w.vector(n)
 	out, err := n.e.Write(w.clock(n), space, drafts)
 	if err != nil {
@@ -166,18 +169,18 @@ func (w *world) issue(n *node, space string, drafts ...model.Draft) error {
 	for _, c := range out.Changed {
 		w.saw[c.New.Dot] = before
 	}
-	w.after(n, before, nil, out)
+	w.finishEvent(n, before, nil, out)
 	return nil
 }
 
 func (w *world) mustWrite(n *node, space, key, value string) {
 	w.t.Helper()
-	w.mustIssue(n, space, draft(key, value))
+	w.mustWriteDrafts(n, space, draft(key, value))
 }
 
-func (w *world) mustIssue(n *node, space string, drafts ...model.Draft) {
+func (w *world) mustWriteDrafts(n *node, space string, drafts ...model.Draft) {
 	w.t.Helper()
-	if err := w.issue(n, space, drafts...); err != nil {
+	if err := w.writeDrafts(n, space, drafts...); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -188,10 +191,10 @@ func (w *world) record(out engine.Output) {
 		if c.New == nil {
 			continue
 		}
-		old := w.all[c.New.Dot]
+		old := w.written[c.New.Dot]
 		if old == nil {
-			w.know(c.New)
-		} else if !w.lax && (string(old.Value) != string(c.New.Value) || old.Time != c.New.Time || string(old.Key) != string(c.New.Key)) {
+			w.recordUpdate(c.New)
+		} else if !w.skipChecks && (string(old.Value) != string(c.New.Value) || old.Time != c.New.Time || string(old.Key) != string(c.New.Key)) {
 			w.t.Fatalf("dot %v has two contents: %q and %q (I2)", c.New.Dot, old.Value, c.New.Value)
 		}
 	}
@@ -203,7 +206,7 @@ func (w *world) send(n *node, out engine.Output) {
 		return
 	}
 	vector, horizon := clock.Vector{}, clock.Vector{}
-	if !w.lax {
+	if !w.skipChecks {
 		vector = n.e.Vector()
 		if !n.e.Clean() { // a clean node's horizon is below its vector
 			horizon = n.e.Horizon()
@@ -229,7 +232,7 @@ func (w *world) send(n *node, out engine.Output) {
 				d.vector, d.horizon = taken.vector, taken.horizon // the message belongs to the snapshot (R5)
 			}
 		}
-		if w.spy != nil && !w.spy(env.Message, &d) {
+		if w.intercept != nil && !w.intercept(env.Message, &d) {
 			continue
 		}
 		if w.cut != nil && w.cut(n.name, env.To) || w.rng.Float64() < w.faults.loss {
@@ -261,7 +264,7 @@ func snapshotID(from clock.Replica, to string, exchange uint64) string {
 
 // deliver hands a message to its receiver.
 func (w *world) deliver(d delivery) {
-	if d.lane != nil && !w.arrive(d) {
+	if d.pipe != nil && !w.arrive(d) {
 		return
 	}
 	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == d.to && n.up })
@@ -286,19 +289,19 @@ func (w *world) deliver(d delivery) {
 		w.t.Fatal(err)
 	}
 	w.record(out)
-	if n.e.Stats().OpenHoles > holes && !w.lax {
+	if n.e.Stats().OpenHoles > holes && !w.skipChecks {
 		for _, v := range []clock.Vector{d.vector, d.horizon} {
 			if o := n.e.Horizon().Compare(v); o != clock.After && o != clock.Equal {
 				w.t.Fatalf("%s applied an open hole from %s, horizon %v, sender's %v (I5)", n.name, m.From, n.e.Horizon(), v)
 			}
 		}
 	}
-	w.after(n, before, m, out)
+	w.finishEvent(n, before, m, out)
 }
 
 // vector returns n's vector for a later comparison, or an empty vector if checks are disabled.
 func (w *world) vector(n *node) clock.Vector {
-	if w.lax {
+	if w.skipChecks {
 		return clock.Vector{}
 	}
 	return n.e.Vector()
@@ -336,7 +339,7 @@ func (w *world) step() {
 	}
 	before := w.vector(ticker)
 	out := ticker.e.Tick(w.clock(ticker))
-	w.after(ticker, before, nil, out)
+	w.finishEvent(ticker, before, nil, out)
 }
 
 // run runs the world until at least d has passed.
@@ -368,7 +371,7 @@ func (w *world) equal() bool {
 func (w *world) converge(limit time.Duration) time.Duration {
 	w.t.Helper()
 	took := w.until(limit, "all nodes are clean and have the same vector", w.equal)
-	if !w.lax {
+	if !w.skipChecks {
 		w.checkAll()
 	}
 	return took
@@ -376,32 +379,32 @@ func (w *world) converge(limit time.Duration) time.Duration {
 
 // pipe is one direction of a link. It delivers messages in order, one at a time, and loses them if
 // it breaks.
-type lane struct {
-	from, to string
-	life     int
-	busy     bool
-	stuck    bool // the receiver does not read
-	passed   int  // number of messages that arrived
+type pipe struct {
+	from, to   string
+	generation int
+	busy       bool
+	stalled    bool // the receiver does not read
+	delivered  int  // number of messages that arrived
 }
 
-// laneOf returns the pipe from a to b, or nil if they have no link.
-func (w *world) laneOf(a, b *node) *lane { return w.lanes[[2]string{a.name, b.name}] }
+// pipe returns the pipe from a to b, or nil if they have no link.
+func (w *world) pipe(a, b *node) *pipe { return w.pipes[[2]string{a.name, b.name}] }
 
 // connect creates the links that the nodes ask for.
 func (w *world) connect() {
-	w.lanes = map[[2]string]*lane{}
+	w.pipes = map[[2]string]*pipe{}
 	for _, n := range w.nodes {
 		for _, peer := range n.e.Neighbours() {
 			for _, p := range [][2]string{{n.name, peer}, {peer, n.name}} {
-				if w.lanes[p] == nil {
-					w.lanes[p] = &lane{from: p[0], to: p[1]}
+				if w.pipes[p] == nil {
+					w.pipes[p] = &pipe{from: p[0], to: p[1]}
 				}
 			}
 		}
 	}
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
-			if w.laneOf(a, b) != nil {
+			if w.pipe(a, b) != nil {
 				w.link(a, b, true)
 			}
 		}
@@ -411,14 +414,14 @@ func (w *world) connect() {
 // link reports to n that its link to peer is up or down.
 func (w *world) link(n, peer *node, up bool) {
 	before := w.vector(n)
-	w.after(n, before, nil, n.e.SetLink(w.clock(n), peer.name, up))
+	w.finishEvent(n, before, nil, n.e.SetLink(w.clock(n), peer.name, up))
 }
 
 // reconnect replaces the link between a and b with a new one. Messages in flight are lost.
-func (w *world) snap(a, b *node) {
+func (w *world) reconnect(a, b *node) {
 	for _, p := range [][2]*node{{a, b}, {b, a}} {
-		x := w.laneOf(p[0], p[1])
-		x.life++
+		x := w.pipe(p[0], p[1])
+		x.generation++
 		x.busy = false
 	}
 	w.link(a, b, true)
@@ -427,10 +430,10 @@ func (w *world) snap(a, b *node) {
 
 // feed sends n's live updates over its idle links.
 func (w *world) feed(n *node) {
-	for more := w.lanes != nil; more; {
+	for more := w.pipes != nil; more; {
 		var ready []string
 		for _, p := range w.nodes {
-			if x := w.laneOf(n, p); x != nil && !x.busy {
+			if x := w.pipe(n, p); x != nil && !x.busy {
 				ready = append(ready, p.name)
 			}
 		}
@@ -441,9 +444,9 @@ func (w *world) feed(n *node) {
 				w.t.Fatalf("a live message from %s has %d bytes, limit %d (I11)", n.name, len(b), limit)
 			}
 			for _, to := range env.To {
-				x := w.lanes[[2]string{n.name, to}]
+				x := w.pipes[[2]string{n.name, to}]
 				x.busy = true
-				d := delivery{to: to, bytes: b, lane: x, life: x.life, seq: w.seq}
+				d := delivery{to: to, bytes: b, pipe: x, generation: x.generation, seq: w.seq}
 				d.at = w.now.Add(time.Duration(w.rng.Int63n(int64(w.faults.delay) + 1)))
 				w.seq++
 				w.queue = append(w.queue, d)
@@ -456,16 +459,16 @@ func (w *world) feed(n *node) {
 // arrive reports whether a message on a link arrives now. If so, the link is fed again.
 func (w *world) arrive(d delivery) bool {
 	switch {
-	case d.lane.life != d.life:
+	case d.pipe.generation != d.generation:
 		return false
-	case d.lane.stuck:
+	case d.pipe.stalled:
 		d.at = d.at.Add(time.Second)
 		w.queue = append(w.queue, d)
 		return false
 	}
-	d.lane.busy = false
-	d.lane.passed++
-	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == d.lane.from && n.up }); i >= 0 {
+	d.pipe.busy = false
+	d.pipe.delivered++
+	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == d.pipe.from && n.up }); i >= 0 {
 		w.feed(w.nodes[i])
 	}
 	return true
@@ -473,7 +476,7 @@ func (w *world) arrive(d delivery) bool {
 
 // advance runs the world for exactly d. Unlike run, it stops before the first event after that
 // time.
-func (w *world) pass(d time.Duration) {
+func (w *world) advance(d time.Duration) {
 	for end := w.now.Add(d); ; w.step() {
 		next := end.Add(1)
 		for _, n := range w.nodes {
@@ -539,7 +542,7 @@ func wantSameVector(t *testing.T, a, b *node) {
 
 // until runs the world until the condition holds, and returns the elapsed time. It fails the test
 // after limit.
-func (w *world) until(limit time.Duration, what string, holds func() bool) time.Duration {
+func (w *world) until(limit time.Duration, desc string, holds func() bool) time.Duration {
 	w.t.Helper()
 	start := w.now
 	for !holds() {
@@ -547,7 +550,7 @@ func (w *world) until(limit time.Duration, what string, holds func() bool) time.
 			for _, n := range w.nodes {
 				w.t.Logf("%s up=%t clean=%t V=%v H=%v %+v", n.name, n.up, n.e.Clean(), n.e.Vector(), n.e.Horizon(), n.e.Stats())
 			}
-			w.t.Fatalf("timed out after %v waiting until %s", limit, what)
+			w.t.Fatalf("timed out after %v waiting until %s", limit, desc)
 		}
 		w.step()
 	}
@@ -565,7 +568,7 @@ func (w *world) drain() {
 
 // connectOnly drops all messages in flight and cuts every connection except the one between a and
 // b.
-func (w *world) only(a, b *node) {
+func (w *world) connectOnly(a, b *node) {
 	w.queue = nil
 	w.cutAllBut(a, b)
 }
@@ -581,14 +584,14 @@ func (w *world) isolate(n *node) {
 }
 
 // setPeerState reports the membership state of one node to some others.
-func (w *world) tell(of *node, state engine.PeerState, nodes ...*node) {
+func (w *world) setPeerState(of *node, state engine.PeerState, nodes ...*node) {
 	for _, n := range nodes {
 		n.e.SetPeer(w.clock(n), of.name, state)
 	}
 }
 
 // markFailed makes lost and all other nodes consider each other failed.
-func (w *world) fail(lost *node) {
+func (w *world) markFailed(lost *node) {
 	for _, n := range w.nodes {
 		if n != lost {
 			n.e.SetPeer(w.clock(n), lost.name, engine.PeerFailed)
@@ -613,16 +616,16 @@ func (w *world) fill(keys int, value string) {
 }
 
 // writeTTL writes a key with a TTL and returns the update.
-func (w *world) set(n *node, key string, ttl time.Duration) *model.Update {
+func (w *world) writeTTL(n *node, key string, ttl time.Duration) *model.Update {
 	w.t.Helper()
-	if err := w.issue(n, "s", model.Draft{Key: []byte(key), Value: []byte("v"), TTL: ttl}); err != nil {
+	if err := w.writeDrafts(n, "s", model.Draft{Key: []byte(key), Value: []byte("v"), TTL: ttl}); err != nil {
 		w.t.Fatal(err)
 	}
 	return n.models["s"].byKey[key]
 }
 
 // detach detaches space "s" from n, which relays it from then on.
-func (w *world) relay(n *node) {
+func (w *world) detach(n *node) {
 	for _, u := range n.e.Detach("s") {
 		n.models["s"].Discard(u)
 	}
@@ -636,14 +639,14 @@ func (w *world) attach(n *node) {
 	if err := n.e.Attach("s", n.models["s"]); err != nil {
 		w.t.Fatal(err)
 	}
-	w.after(n, n.e.Vector(), nil, n.e.Expire(w.clock(n)))
+	w.finishEvent(n, n.e.Vector(), nil, n.e.Expire(w.clock(n)))
 }
 
 // requestAcks starts to wait for copies of n's writes.
-func (w *world) inquire(n *node, copies engine.Copies) *engine.Inquiry {
+func (w *world) requestAcks(n *node, copies engine.Copies) *engine.Inquiry {
 	before := w.vector(n)
 	q, out := n.e.Inquire(w.clock(n), copies)
-	w.after(n, before, nil, out)
+	w.finishEvent(n, before, nil, out)
 	return q
 }
 
@@ -722,10 +725,10 @@ func (w *world) wantEverywhere(key, want string) {
 }
 
 // newLinkedWorld returns a world of n idle nodes that are connected by links.
-func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
+func newLinkedWorld(t *testing.T, seed int64, n int, cfg engine.Config) *world {
 	w := newWorld(t, seed, n, cfg)
 	w.connect()
-	w.pass(4 * max(cfg.Interval, time.Second)) // until rounds are rare
+	w.advance(4 * max(cfg.Interval, time.Second)) // until rounds are rare
 	return w
 }
 
@@ -734,38 +737,38 @@ func linked(t *testing.T, seed int64, n int, cfg engine.Config) *world {
 const checkAllEvery = 64
 
 // nodeSummary is the part of a node's state that reveals whether an event changed it.
-type looks struct {
+type nodeSummary struct {
 	clean  bool
 	spaces []engine.SpaceStatus
 }
 
 // cleanState holds the state hashes of a clean node.
-type state struct {
+type cleanState struct {
 	by     string
 	spaces map[string]engine.Hash // attached spaces only
 }
 
 // finishEvent sends the output of an event on n, and checks n.
-func (w *world) after(n *node, before clock.Vector, m *engine.Message, out engine.Output) {
+func (w *world) finishEvent(n *node, before clock.Vector, m *engine.Message, out engine.Output) {
 	w.send(n, out)
 	if out.Fresh {
 		w.feed(n)
 	}
-	if w.lax {
+	if w.skipChecks {
 		return
 	}
 	v := n.e.Vector()
 	o := v.Compare(before)
-	if o != clock.Equal && o != clock.After && !n.isExcused(before, v) {
+	if o != clock.Equal && o != clock.After && !n.fellByRetirement(before, v) {
 		w.t.Fatalf("%s: vector went from %v to %v (I1)", n.name, before, v)
 	}
 	if m != nil {
 		w.checkBatches(n, before, v, m)
 	}
-	now := looks{n.e.Clean(), n.e.Spaces()}
+	now := nodeSummary{n.e.Clean(), n.e.Spaces()}
 	changed := o != clock.Equal || len(out.Changed) > 0 || now.clean != n.seen.clean || !slices.Equal(now.spaces, n.seen.spaces)
 	if n.seen = now; now.clean {
-		n.exact = v
+		n.lastClean = v
 	}
 	if w.events++; w.events%(checkAllEvery*len(w.nodes)) == 0 {
 		w.checkAll()
@@ -776,7 +779,7 @@ func (w *world) after(n *node, before clock.Vector, m *engine.Message, out engin
 
 // fellByRetirement reports whether retirements explain every entry by which the vector fell: either
 // the replica was pruned, or its writes after its retirement were removed (R13).
-func (n *node) isExcused(before, now clock.Vector) bool {
+func (n *node) fellByRetirement(before, now clock.Vector) bool {
 	for id, version := range before.All() {
 		gone := n.e.IsVanished(id) || slices.ContainsFunc(n.e.Retired(), func(t engine.Retirement) bool {
 			return t.Node == id.Node && t.Gone == id.Epoch && now.Version(id) >= t.Final
@@ -847,8 +850,8 @@ func (o *oracle) follow(w *world, v clock.Vector) {
 	for r, version := range v.All() {
 		fresh += int(version - o.vector.Version(r))
 	}
-	if fresh > len(w.all) { // the vector covers versions that were never written
-		for d, u := range w.all {
+	if fresh > len(w.written) { // the vector covers versions that were never written
+		for d, u := range w.written {
 			if v.Covers(d) {
 				o.add(u)
 			}
@@ -856,7 +859,7 @@ func (o *oracle) follow(w *world, v clock.Vector) {
 	} else if fresh > 0 {
 		for r, version := range v.All() {
 			for n := o.vector.Version(r) + 1; n <= version; n++ {
-				if u := w.all[clock.Dot{Replica: r, Version: n}]; u != nil {
+				if u := w.written[clock.Dot{Replica: r, Version: n}]; u != nil {
 					o.add(u)
 				}
 			}
@@ -879,8 +882,8 @@ func (o *oracle) add(u *model.Update) {
 
 // recordUpdate adds u to the updates that were written, and resets the oracles that already covered
 // its dot.
-func (w *world) know(u *model.Update) {
-	w.all[u.Dot] = u
+func (w *world) recordUpdate(u *model.Update) {
+	w.written[u.Dot] = u
 	for _, n := range w.nodes {
 		if n.oracle.vector.Covers(u.Dot) {
 			n.oracle = oracle{}
@@ -930,7 +933,7 @@ func (w *world) checkAgreed(n *node, v clock.Vector) {
 	}
 	s, ok := w.agreed[string(id)]
 	if !ok {
-		s = state{n.name, map[string]engine.Hash{}}
+		s = cleanState{n.name, map[string]engine.Hash{}}
 		w.agreed[string(id)] = s
 	}
 	for _, sp := range n.e.Spaces() {
@@ -948,7 +951,7 @@ func (w *world) checkAgreed(n *node, v clock.Vector) {
 // again (I7).
 func (w *world) deleted(u *model.Update, v clock.Vector) bool {
 	for d, saw := range w.saw { // iteration order does not affect the result
-		t := w.all[d]
+		t := w.written[d]
 		if t.IsTombstone() && t.Space == u.Space && string(t.Key) == string(u.Key) && v.Covers(d) && saw.Covers(u.Dot) {
 			return true
 		}
@@ -988,7 +991,7 @@ func (w *world) replay() {
 }
 
 // waitHealed runs until the first three nodes have equal hashes, and then checks all nodes.
-func (w *world) healed() {
+func (w *world) waitHealed() {
 	w.t.Helper()
 	hash := func(n *node) string { return fmt.Sprint(n.e.Spaces()) }
 	for end := w.now.Add(5 * time.Minute); hash(w.nodes[0]) != hash(w.nodes[1]) || hash(w.nodes[0]) != hash(w.nodes[2]); {

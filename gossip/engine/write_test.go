@@ -47,7 +47,7 @@ func TestTooLarge(t *testing.T) {
 }
 
 // joinedDrafts returns drafts that form one atomic group.
-func together(keys int, value string) []model.Draft {
+func joinedDrafts(keys int, value string) []model.Draft {
 	all := make([]model.Draft, keys)
 	for i := range all {
 		all[i] = model.Draft{Key: fmt.Append(nil, "k", i), Value: []byte(value), Joined: i > 0}
@@ -61,7 +61,7 @@ func TestJoinedUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{MaxUpdate: 1 << 16})
 	a, b := w.nodes[0], w.nodes[1]
-	w.mustIssue(a, "s", append(together(3, "1"), together(2, "2")...)...)
+	w.mustWriteDrafts(a, "s", append(joinedDrafts(3, "1"), joinedDrafts(2, "2")...)...)
 	w.mustWrite(a, "s", "k9", "3")
 	w.converge(10 * time.Second)
 	times := map[string]clock.Timestamp{}
@@ -81,7 +81,7 @@ func TestJoinedUpdates(t *testing.T) {
 		{4, strings.Repeat("x", 20_000), engine.ErrTooLarge},
 		{engine.MaxJoined, "", engine.ErrTooLarge}, // too many bytes
 	} {
-		if err := w.issue(a, "s", together(tt.keys, tt.value)...); !errors.Is(err, tt.want) {
+		if err := w.writeDrafts(a, "s", joinedDrafts(tt.keys, tt.value)...); !errors.Is(err, tt.want) {
 			t.Errorf("%d keys of %d bytes: %v, want %v", tt.keys, len(tt.value), err, tt.want)
 		}
 	}
@@ -89,26 +89,26 @@ func TestJoinedUpdates(t *testing.T) {
 		t.Errorf("version = %d after %v, want 2 more, because rejected writes issue nothing", now, before)
 	}
 	w = newWorld(t, 1, 1, engine.Config{})
-	if err := w.issue(w.nodes[0], "s", together(engine.MaxJoined, "")...); err != nil {
+	if err := w.writeDrafts(w.nodes[0], "s", joinedDrafts(engine.MaxJoined, "")...); err != nil {
 		t.Errorf("a group of %d small updates: got %v, want nil", engine.MaxJoined, err)
 	}
-	if err := w.issue(w.nodes[0], "s", together(engine.MaxJoined+1, "")...); !errors.Is(err, engine.ErrTooLarge) {
+	if err := w.writeDrafts(w.nodes[0], "s", joinedDrafts(engine.MaxJoined+1, "")...); !errors.Is(err, engine.ErrTooLarge) {
 		t.Errorf("a group of %d small updates: got %v, want ErrTooLarge", engine.MaxJoined+1, err)
 	}
 }
 
 // A node that starts a new incarnation reissues a group as a group.
-func TestIssuedAnewTogether(t *testing.T) {
+func TestJoinedUpdatesAreReissuedTogether(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, 2, engine.Config{})
 	w.mustWrite(w.nodes[0], "s", "before", "crash")
 	w.converge(10 * time.Second)
 	w.nodes = w.nodes[1:]
-	real := w.now
+	now := w.now
 	w.now = w.now.Add(-time.Hour) // its clock stepped back, so peers know a later incarnation
 	n := w.add("n00")
-	w.now = real
-	w.mustIssue(n, "s", together(3, "v")...)
+	w.now = now
+	w.mustWriteDrafts(n, "s", joinedDrafts(3, "v")...)
 	w.mustWrite(n, "s", "alone", "v")
 	w.announce()
 	w.converge(time.Minute)
