@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -33,7 +34,7 @@ func BenchmarkBesideCatchUp(b *testing.B) {
 		var alone, beside, busy []time.Duration
 		for range turns {
 			alone = append(alone, c.ages(func() { time.Sleep(time.Second) })...) // a while, not an event
-			beside = append(beside, c.ages(func() { c.newcomer(keys, c.nodes[0].Status().Addr) })...)
+			beside = append(beside, c.ages(func() { c.newcomer(keys, c.nodes[0].Addr()) })...)
 			busy = append(busy, c.ages(func() { c.newcomer(keys, elsewhere) })...)
 		}
 		b.ReportMetric(p99(alone).Seconds()*1e3, "ms/p99-alone")
@@ -47,10 +48,9 @@ func BenchmarkBesideCatchUp(b *testing.B) {
 
 // chatter are three nodes that write all the time.
 type chatter struct {
-	b     *testing.B
-	nodes []*gossip.Node
-	maps  []*model.Map[[]byte]
-	count int
+	b        *testing.B
+	nodes    []*benchNode
+	children int // number of processes started
 
 	mu   sync.Mutex
 	seen []time.Duration // ages of writes when they showed
@@ -59,46 +59,23 @@ type chatter struct {
 // startChatter starts the nodes with so many keys.
 func startChatter(b *testing.B, keys int) *chatter {
 	c := &chatter{b: b}
-	ctx := b.Context()
-	value := make([]byte, 100)
+	opts := []fixture.Option{flowOff}
 	for i := range 3 {
-		m := c.join(fmt.Sprint("node-", i))
-		for k := 0; i == 0 && k < keys; k++ {
-			if err := m.Set(ctx, key("data", k), value); err != nil {
-				b.Fatal(err)
-			}
+		n := attachData(b, fixture.ListenBare(b, fmt.Sprint("node-", i), opts...))
+		if i == 0 {
+			n.fill(b, keys, prefixedKey("data"))
 		}
-		for m.Len() < keys {
-			time.Sleep(5 * time.Millisecond) // polling a benchmark's start, not ordering events
-		}
+		poll(5*time.Millisecond, func() bool { return n.data.Len() >= keys })
+		c.nodes, opts = append(c.nodes, n), append(opts, fixture.Join(n.Node))
 	}
 	var loops sync.WaitGroup
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := context.WithCancel(b.Context())
 	b.Cleanup(func() { stop(); loops.Wait() })
-	for i := range c.maps {
+	for i := range c.nodes {
 		loops.Go(func() { c.write(ctx, i) })
 		loops.Go(func() { c.watch(ctx, i) })
 	}
 	return c
-}
-
-// join starts a node that knows the others.
-func (c *chatter) join(name string) *model.Map[[]byte] {
-	var seeds []string
-	for _, n := range c.nodes {
-		seeds = append(seeds, n.Status().Addr)
-	}
-	n, err := gossip.Start(c.b.Context(), gossip.Config{Name: name, Bind: "127.0.0.1:0", Join: seeds, Flow: gossip.FlowOff})
-	if err != nil {
-		c.b.Fatal(err)
-	}
-	c.b.Cleanup(func() { n.Close() })
-	m := new(model.Map[[]byte])
-	if err := n.Attach("map", m); err != nil {
-		c.b.Fatal(err)
-	}
-	c.nodes, c.maps = append(c.nodes, n), append(c.maps, m)
-	return m
 }
 
 // newcomer starts a node and returns when it has everything. It is a process of its own that
@@ -117,9 +94,7 @@ func (c *chatter) source(keys int) string {
 	cmd := c.process(keys, "-")
 	in, err1 := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()
-	if err := errors.Join(err1, err2, cmd.Start()); err != nil {
-		c.b.Fatal(err)
-	}
+	fixture.Must(c.b, errors.Join(err1, err2, cmd.Start()))
 	c.b.Cleanup(func() { in.Close(); cmd.Wait() })
 	var addr string
 	if _, err := fmt.Fscanln(out, &addr); err != nil {
@@ -130,9 +105,9 @@ func (c *chatter) source(keys int) string {
 
 // process is a node outside: it fetches so many keys from a node, or has them ("-").
 func (c *chatter) process(keys int, from string) *exec.Cmd {
-	c.count++
+	c.children++
 	cmd := exec.CommandContext(c.b.Context(), "chrt", "-i", "0", os.Args[0])
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=newcomer-%d %s %d", NewcomerEnv, c.count, from, keys))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=newcomer-%d %s %d", NewcomerEnv, c.children, from, keys))
 	return cmd
 }
 
@@ -147,7 +122,7 @@ func (c *chatter) write(ctx context.Context, node int) {
 			return
 		}
 		at, _ := time.Now().MarshalBinary()
-		if err := c.maps[node].Set(ctx, fmt.Sprintf("live/%d/%d", node, i%10), at); err != nil && ctx.Err() == nil {
+		if err := c.nodes[node].data.Set(ctx, fmt.Sprintf("live/%d/%d", node, i%10), at); err != nil && ctx.Err() == nil {
 			c.b.Error(err)
 			return
 		}
@@ -156,8 +131,8 @@ func (c *chatter) write(ctx context.Context, node int) {
 
 // watch notes how old the others' writes are when they show.
 func (c *chatter) watch(ctx context.Context, node int) {
-	own := c.nodes[node].Status().Self.Node
-	for change := range c.maps[node].Watch(ctx, model.WatchConfig{Prefix: "live/"}) {
+	own := c.nodes[node].Name
+	for change := range c.nodes[node].data.Watch(ctx, model.WatchConfig{Prefix: "live/"}) {
 		var at time.Time
 		if change.Replica.Node == own || at.UnmarshalBinary(change.Value) != nil {
 			continue

@@ -1,242 +1,211 @@
 package network
 
 import (
+	"errors"
 	"fmt"
-	"runtime"
-	"sync/atomic"
+	"net"
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// fleet is a cluster on real sockets, for hostile peers to disturb.
-type fleet struct {
-	t        *testing.T
-	registry *prometheus.Registry
-	nodes    []*gossip.Node
-	maps     []*model.Map[string]
-	written  int
+var clusterKey = []byte("0123456789abcdef")
 
-	over func(*swim.Transport) transport.Transport // what nodes use
-}
+// encrypted makes a node use clusterKey.
+func encrypted(c *gossip.Config) { c.Key = clusterKey }
 
-// startFleet starts nodes whose sockets and membership are set up by change, and
-// waits until they know each other.
-func startFleet(t *testing.T, size int, change func(*swim.Config)) *fleet {
+// startMany starts n nodes, named n0, n1, and so on, that use the first as their seed.
+func startMany(t *testing.T, n int, opts ...fixture.Option) []*fixture.Node {
 	t.Helper()
-	return startFleetOver(t, size, change, func(s *swim.Transport) transport.Transport { return s })
-}
-
-func startFleetOver(t *testing.T, size int, change func(*swim.Config), over func(*swim.Transport) transport.Transport) *fleet {
-	t.Helper()
-	f := &fleet{t: t, registry: prometheus.NewRegistry(), over: over}
-	for i := range size {
-		f.start(fmt.Sprintf("n%d", i), change)
+	nodes := make([]*fixture.Node, n)
+	for i := range nodes {
+		nodes[i] = fixture.Listen(t, fmt.Sprint("n", i), append([]fixture.Option{fixture.Join(nodes[:min(i, 1)]...)}, opts...)...)
 	}
-	testutil.Eventually(t, "all know all", func() bool {
-		for _, n := range f.nodes {
-			if n.Status().Peers != size-1 {
-				return false
-			}
+	return nodes
+}
+
+// awaitMembers waits until each node has all the others as its peers.
+func awaitMembers(t *testing.T, nodes []*fixture.Node) {
+	t.Helper()
+	testutil.Eventually(t, "all nodes know each other", fixture.All(nodes, func(n *fixture.Node) bool { return n.Status().Peers == len(nodes)-1 }))
+}
+
+// awaitLinks waits until each node has a link to every other one.
+func awaitLinks(t *testing.T, nodes []*fixture.Node) {
+	t.Helper()
+	testutil.Eventually(t, "all nodes have links to each other", fixture.All(nodes, func(n *fixture.Node) bool { return n.Status().Links == len(nodes)-1 }))
+}
+
+// awaitNameTaken waits until a node stops, and checks that a name conflict is the cause.
+func awaitNameTaken(t *testing.T, n *fixture.Node) {
+	t.Helper()
+	select {
+	case <-n.Done():
+	case <-time.After(testutil.Timeout):
+		t.Fatalf("%v is still running, want it to stop", n.Status().Self)
+	}
+	if err := n.Err(); !errors.Is(err, gossip.ErrNameTaken) || !errors.Is(err, gossip.ErrClosed) {
+		t.Errorf("Err = %v, want ErrNameTaken and ErrClosed", err)
+	}
+}
+
+// writeEverywhere writes a new key on each node, and waits until all nodes have all keys. The nodes
+// start with the given number of keys, which it updates.
+func writeEverywhere(t *testing.T, nodes []*fixture.Node, keys *int, when string) {
+	t.Helper()
+	for _, n := range nodes {
+		n.Set(t, fmt.Sprint(*keys), when)
+		*keys++
+	}
+	testutil.Eventually(t, when+": all nodes have all keys", fixture.HaveLen(*keys, nodes...))
+}
+
+// listenBoth listens for TCP and UDP on one port of a loopback address of its own. A port that is
+// free for one protocol need not be free for the other.
+func listenBoth(t *testing.T) (net.Listener, *net.UDPConn) {
+	t.Helper()
+	for range 20 {
+		tcp, err := net.Listen("tcp", testutil.Loopback()+":0")
+		fixture.Must(t, err)
+		addr := tcp.Addr().(*net.TCPAddr)
+		udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: addr.IP, Port: addr.Port})
+		if err == nil {
+			return tcp, udp
 		}
-		return true
-	})
-	return f
+		_ = tcp.Close()
+	}
+	t.Fatal("no port is free for both protocols")
+	return nil, nil
 }
 
-func (f *fleet) start(name string, change func(*swim.Config)) {
-	f.t.Helper()
-	cfg := swimConfig(name)
-	if len(f.nodes) > 0 {
-		cfg.Join = []string{f.addr(0)}
-	}
-	change(&cfg)
-	n, err := gossip.Start(f.t.Context(), gossip.Config{
-		Name: name, Transport: f.over(startSwim(f.t, cfg)), Metrics: f.registry, MaxUpdate: maxUpdate,
-	})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(func() { _ = n.Close() })
-	m := new(model.Map[string])
-	if err := n.Attach("s", m); err != nil {
-		f.t.Fatal(err)
-	}
-	f.nodes, f.maps = append(f.nodes, n), append(f.maps, m)
+// vacantAddr returns an address at which nothing listens. Its IP address belongs to the caller
+// alone, so it stays vacant until the caller binds it.
+func vacantAddr(t *testing.T) string {
+	t.Helper()
+	tcp, udp := listenBoth(t)
+	fixture.Must(t, errors.Join(tcp.Close(), udp.Close()))
+	return tcp.Addr().String()
 }
 
-// maxUpdate is what the nodes of a fleet take, in bytes.
+// forwardPackets sends each packet that arrives on udp to an address, until udp is closed.
+func forwardPackets(udp *net.UDPConn, to string) {
+	addr := netip.MustParseAddrPort(to)
+	buf := make([]byte, 1<<16)
+	for {
+		n, err := udp.Read(buf)
+		if err != nil {
+			return
+		}
+		_, _ = udp.WriteToUDPAddrPort(buf[:n], addr)
+	}
+}
+
+// maxUpdate is Config.MaxUpdate in a cluster.
 const maxUpdate = 12 << 20
 
-// swimConfig is that of a node which notices soon what takes the defaults long, but
-// gives probes the time that they need on a busy machine.
-func swimConfig(name string) swim.Config {
-	return swim.Config{
+// swimConfig returns a configuration with short intervals, which still gives probes the time that
+// they need on a busy machine.
+func swimConfig(name string, seeds ...*fixture.Node) swim.Config {
+	cfg := swim.Config{
 		Name: name, Bind: testutil.Loopback() + ":0", TCPTimeout: 2 * time.Second, MaxStream: maxUpdate + 1<<20,
 		ProbeInterval: 500 * time.Millisecond, ProbeTimeout: 450 * time.Millisecond, SuspicionMult: 10,
 		GossipInterval: 20 * time.Millisecond, PushPullInterval: time.Second,
 		JoinInterval: 50 * time.Millisecond, JoinMax: 200 * time.Millisecond,
 	}
+	for _, n := range seeds {
+		cfg.Join = append(cfg.Join, n.Addr())
+	}
+	return cfg
 }
 
 func startSwim(t *testing.T, cfg swim.Config) *swim.Transport {
 	t.Helper()
 	tr, err := swim.Start(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	t.Cleanup(func() { _ = tr.Close(t.Context()) })
 	return tr
 }
 
-func (f *fleet) addr(i int) string { return f.nodes[i].Status().Addr }
+// listenWith starts a node on a transport with the given configuration.
+func listenWith(t *testing.T, cfg swim.Config, opts ...fixture.Option) *fixture.Node {
+	t.Helper()
+	return fixture.Listen(t, cfg.Name, append(opts, fixture.Transport(startSwim(t, cfg)))...)
+}
 
-// converge writes 100 keys all over the fleet and returns how long it takes until
-// every node has all.
-func (f *fleet) converge() time.Duration {
-	f.t.Helper()
+// A cluster is a set of nodes with customized transports and a shared registry.
+type cluster struct {
+	t         *testing.T
+	configure func(*swim.Config)
+	opts      []fixture.Option
+	registry  *prometheus.Registry
+	nodes     []*fixture.Node
+	written   int // number of keys
+}
+
+// startCluster starts the nodes and waits until they know each other. The options see the node's
+// *swim.Transport in Config.Transport.
+func startCluster(t *testing.T, size int, configure func(*swim.Config), opts ...fixture.Option) *cluster {
+	t.Helper()
+	c := &cluster{t: t, configure: configure, opts: opts, registry: prometheus.NewRegistry()}
+	for range size {
+		c.add()
+	}
+	awaitMembers(t, c.nodes)
+	return c
+}
+
+// add starts one more node.
+func (c *cluster) add() *fixture.Node {
+	c.t.Helper()
+	cfg := swimConfig(fmt.Sprint("n", len(c.nodes)), c.nodes[:min(len(c.nodes), 1)]...)
+	c.configure(&cfg)
+	tr := startSwim(c.t, cfg)
+	base := func(cfg *gossip.Config) { cfg.Transport, cfg.Metrics, cfg.MaxUpdate = tr, c.registry, maxUpdate }
+	n := fixture.Listen(c.t, cfg.Name, append([]fixture.Option{base}, c.opts...)...)
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+// converge spreads 100 writes over the nodes, and returns how long it takes until all have them.
+func (c *cluster) converge() time.Duration {
+	c.t.Helper()
 	start := time.Now()
 	for range 100 {
-		f.written++
-		if err := f.maps[f.written%len(f.maps)].Set(f.t.Context(), fmt.Sprint(f.written), "v"); err != nil {
-			f.t.Fatal(err)
-		}
+		c.written++
+		c.nodes[c.written%len(c.nodes)].Set(c.t, fmt.Sprint(c.written), "v")
 	}
-	testutil.Eventually(f.t, "all nodes have all writes", func() bool {
-		for _, m := range f.maps {
-			if m.Len() != f.written {
-				return false
-			}
-		}
-		return true
-	})
+	testutil.Eventually(c.t, "all nodes have all writes", fixture.HaveLen(c.written, c.nodes...))
 	return time.Since(start)
 }
 
-// undisturbed fails the test when the fleet does not converge, or takes one of its nodes for failed.
-func (f *fleet) undisturbed(before time.Duration) {
-	f.t.Helper()
-	now := f.converge()
-	f.t.Logf("converged in %v, without the attack in %v", now.Round(time.Millisecond), before.Round(time.Millisecond))
-	for i, n := range f.nodes {
+// checkHealthy checks that the cluster converges, and that none of its nodes is considered failed.
+// It logs the time next to a baseline.
+func (c *cluster) checkHealthy(baseline time.Duration) {
+	c.t.Helper()
+	c.t.Logf("converged in %v, and in %v when undisturbed", c.converge().Round(time.Millisecond), baseline.Round(time.Millisecond))
+	for _, n := range c.nodes {
 		for _, m := range n.Members() {
 			if len(m.Name) == 2 && m.Name[0] == 'n' && m.State > transport.Suspect {
-				f.t.Errorf("n%d takes %s for %v", i, m.Name, m.State)
+				c.t.Errorf("%s sees %s as %v, want alive or suspect", n.Name, m.Name, m.State)
 			}
 		}
 	}
 }
 
-// counted returns a metric, summed over all nodes, for one value of its last label
-// by name but node.
-func (f *fleet) counted(metric, label string) float64 {
-	f.t.Helper()
-	families, err := f.registry.Gather()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	sum := 0.0
-	for _, family := range families {
-		if family.GetName() != metric {
-			continue
-		}
-		for _, m := range family.GetMetric() {
-			for _, l := range m.GetLabel() {
-				if l.GetName() != "node" && l.GetValue() == label {
-					sum += m.GetCounter().GetValue()
-				}
-			}
-		}
-	}
-	return sum
+// transportCount returns the sum of a transport counter over all nodes.
+func (c *cluster) transportCount(counter string) float64 {
+	return fixture.Sum(c.t, c.registry, "scuttlebutt_transport_total", fmt.Sprintf("counter=%q", counter))
 }
 
-// heap returns the size of the live heap. Tests that assert on it run in [testutil.Subprocess].
-func heap() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
-// A network is cut in two, for membership too: each side takes the other for
-// failed, and goes on. When it heals all see each other again and become equal.
-func TestPartition(t *testing.T) {
-	t.Parallel()
-	var sides atomic.Pointer[map[string]int] // by address; nil: not cut
-	f := startFleet(t, 4, func(c *swim.Config) {
-		c.ProbeInterval, c.ProbeTimeout, c.SuspicionMult = 200*time.Millisecond, 100*time.Millisecond, 3
-		c.RedialInterval = 200 * time.Millisecond
-		c.Cut = func(from, to string, _ transport.Channel) bool {
-			side := sides.Load()
-			return side != nil && (*side)[from] != (*side)[to]
-		}
-	})
-	f.converge()
-	cut := map[string]int{}
-	for i := range f.nodes {
-		cut[f.addr(i)] = i % 2
-	}
-	sides.Store(&cut)
-	f.sees("each side takes the other for failed", func(i, j int) transport.State {
-		if i%2 == j%2 {
-			return transport.Alive
-		}
-		return transport.Failed
-	})
-	for i, m := range f.maps {
-		if err := m.Set(t.Context(), fmt.Sprint("side", i%2), fmt.Sprint("by n", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	f.written += 2
-	testutil.Eventually(t, "each side agrees", func() bool {
-		return f.nodes[0].Status().Spaces[0] == f.nodes[2].Status().Spaces[0] && f.nodes[1].Status().Spaces[0] == f.nodes[3].Status().Spaces[0]
-	})
-	for i, m := range f.maps {
-		if _, ok := m.Get(fmt.Sprint("side", 1-i%2)); ok {
-			t.Errorf("n%d has a write of the other side", i)
-		}
-	}
-
-	sides.Store(nil)
-	begin := time.Now()
-	f.sees("all are alive again", func(int, int) transport.State { return transport.Alive })
-	t.Logf("all see each other %v after the healing", time.Since(begin).Round(time.Millisecond))
-	f.converge()
-	testutil.Eventually(t, "all are equal", func() bool {
-		want := f.nodes[0].Status().Spaces[0]
-		for _, n := range f.nodes {
-			if s := n.Status(); !s.Clean || s.Spaces[0] != want {
-				return false
-			}
-		}
-		return true
-	})
-}
-
-// sees waits until each node sees each other one in the state that want returns.
-func (f *fleet) sees(what string, want func(i, j int) transport.State) {
-	f.t.Helper()
-	testutil.Eventually(f.t, what, func() bool {
-		for i, n := range f.nodes {
-			for _, m := range n.Members() {
-				var j int
-				if _, err := fmt.Sscanf(m.Name, "n%d", &j); err != nil {
-					f.t.Fatal(err)
-				}
-				if m.State != want(i, j) {
-					return false
-				}
-			}
-		}
-		return true
-	})
+// dropped returns the number of messages that all nodes have dropped for a reason.
+func (c *cluster) dropped(reason string) float64 {
+	return fixture.Sum(c.t, c.registry, "scuttlebutt_dropped_total", fmt.Sprintf("reason=%q", reason))
 }

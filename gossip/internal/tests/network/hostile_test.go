@@ -5,11 +5,14 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
@@ -34,26 +37,25 @@ func TestSlowConnections(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			testutil.Subprocess(t, func(t *testing.T) {
-				few := func(c *swim.Config) { c.MaxConns = maxConns }
-				f := startFleet(t, 4, few)
-				before, begun := f.converge(), heap()
+				c := startCluster(t, 4, func(cfg *swim.Config) { cfg.MaxConns = maxConns })
+				before, begun := c.converge(), fixture.LiveHeap()
 				label := "\xf4\x0bscuttlebutt"
-				drip(t, f, tt.each, []slow{
+				drip(t, c, tt.each, []slow{
 					{"", label}, {label + "\x06", "\xdf\x00\x00\x00"}, {label + "\x08", "\xdf\x00\x00\x00"},
 				})
 				testutil.Eventually(t, tt.counter+" are counted", func() bool {
-					return f.counted("scuttlebutt_transport_total", tt.counter) >= tt.least
+					return c.transportCount(tt.counter) >= tt.least
 				})
-				f.undisturbed(before)
+				c.checkHealthy(before)
 				start := time.Now()
-				f.start("n4", few)
-				testutil.Eventually(t, "a newcomer has all", func() bool { return f.maps[4].Len() == f.written })
+				late := c.add()
+				testutil.Eventually(t, "a newcomer has all", fixture.HaveLen(c.written, late))
 				t.Logf("a newcomer has all in %v", time.Since(start).Round(time.Millisecond))
-				grown := heap() - begun
+				grown := fixture.LiveHeap() - begun
 				if grown > 32<<20 {
 					t.Errorf("%d KiB more on the heap", grown>>10)
 				}
-				t.Logf("%v %s, %d KiB more on the heap", f.counted("scuttlebutt_transport_total", tt.counter), tt.counter, grown>>10)
+				t.Logf("%v %s, %d KiB more on the heap", c.transportCount(tt.counter), tt.counter, grown>>10)
 			})
 		})
 	}
@@ -63,24 +65,20 @@ func TestSlowConnections(t *testing.T) {
 // beginning again when it is all said.
 type slow struct{ first, then string }
 
-// drip opens connections to each node until the test ends, and again when they are
-// closed.
-func drip(t *testing.T, f *fleet, each int, kinds []slow) {
-	done := make(chan struct{})
+// drip keeps perNode slow connections open to each node until the test ends, and reopens those that
+// the node closes.
+func drip(t *testing.T, c *cluster, perNode int, kinds []slow) {
 	var wg sync.WaitGroup
-	for i := range f.nodes {
-		addr := f.addr(i)
-		for k := range each {
+	t.Cleanup(wg.Wait)
+	for _, n := range c.nodes {
+		addr := n.Addr()
+		for k := range perNode {
 			wg.Go(func() {
-				for kinds[k%len(kinds)].say(addr, done) {
+				for kinds[k%len(kinds)].say(addr, t.Context().Done()) {
 				}
 			})
 		}
 	}
-	t.Cleanup(func() {
-		close(done)
-		wg.Wait()
-	})
 }
 
 // say holds one connection, and reports false when done is closed.
@@ -117,33 +115,30 @@ func testMemberThatDoesNotRead(t *testing.T) {
 		value   = 5 << 20 // more than the kernel takes
 		waiting = 8 << 20 // has room for one of these
 	)
-	f := startFleet(t, 3, func(c *swim.Config) { c.SendBytes = waiting })
-	if err := f.maps[0].Set(t.Context(), "large", strings.Repeat("v", value)); err != nil {
-		t.Fatal(err)
-	}
-	f.written++
-	testutil.Eventually(t, "all have the large value", func() bool { return f.maps[1].Len()*f.maps[2].Len() == 1 })
-	before, begun := f.converge(), heap()
-	full := f.counted("scuttlebutt_dropped_total", "queue_full")
-	failed := f.counted("scuttlebutt_transport_total", "drop_send_failed")
+	c := startCluster(t, 3, func(cfg *swim.Config) { cfg.SendBytes = waiting })
+	c.nodes[0].Set(t, "large", strings.Repeat("v", value))
+	c.written++
+	testutil.Eventually(t, "all have the large value", fixture.HaveLen(1, c.nodes...))
+	before, begun := c.converge(), fixture.LiveHeap()
+	full := c.dropped("queue_full")
+	failed := c.transportCount("drop_send_failed")
 
-	cfg := swimConfig("deaf")
-	cfg.Join = []string{f.addr(0)}
+	cfg := swimConfig("deaf", c.nodes[0])
 	cfg.Bind, cfg.Advertise = deafAddr(t)
-	begging := beg(t, startSwim(t, cfg), "n0")
+	requests := requestEverything(t, startSwim(t, cfg), "n0")
 	testutil.Eventually(t, "a queue is full", func() bool {
-		return f.counted("scuttlebutt_dropped_total", "queue_full") > full
+		return c.dropped("queue_full") > full
 	})
 	// What waits, and a message under way: encoded, framed, and in memberlist's hands.
-	grown := heap() - begun
+	grown := fixture.LiveHeap() - begun
 	if limit := int64(waiting + 3*value + 8<<20); grown > limit {
 		t.Errorf("%d MiB more on the heap, limit %d", grown>>20, limit>>20)
 	}
-	f.undisturbed(before)
+	c.checkHealthy(before)
 	testutil.Eventually(t, "what waited is dropped", func() bool {
-		return f.counted("scuttlebutt_transport_total", "drop_send_failed") >= failed+2
+		return c.transportCount("drop_send_failed") >= failed+2
 	})
-	t.Logf("%d digests of nothing: %d MiB more on the heap", begging(), grown>>20)
+	t.Logf("%d digests of nothing: %d MiB more on the heap", requests.Load(), grown>>20)
 }
 
 // deafAddr returns addresses of a member that can be probed but not be told
@@ -151,22 +146,10 @@ func testMemberThatDoesNotRead(t *testing.T) {
 // connections are accepted and never read.
 func deafAddr(t *testing.T) (bind, advertise string) {
 	t.Helper()
-	to, err := net.ResolveUDPAddr("udp", vacantAddr(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	bind = vacantAddr(t)
 	tcp, udp := listenBoth(t)
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		buf := make([]byte, 1<<16)
-		for {
-			n, err := udp.Read(buf)
-			if err != nil {
-				return
-			}
-			_, _ = udp.WriteTo(buf[:n], to)
-		}
-	})
+	wg.Go(func() { forwardPackets(udp, bind) })
 	wg.Go(func() {
 		var open []net.Conn
 		for {
@@ -186,67 +169,38 @@ func deafAddr(t *testing.T) (bind, advertise string) {
 		_ = tcp.Close()
 		wg.Wait()
 	})
-	return to.String(), tcp.Addr().String()
+	return bind, tcp.Addr().String()
 }
 
-// listenBoth listens for TCP and UDP on one port of a loopback address of its own. A port that
-// is free for one protocol need not be free for the other.
-func listenBoth(t *testing.T) (net.Listener, *net.UDPConn) {
-	t.Helper()
-	for range 20 {
-		tcp, err := net.Listen("tcp", testutil.Loopback()+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		at := tcp.Addr().(*net.TCPAddr)
-		udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: at.IP, Port: at.Port})
-		if err == nil {
-			return tcp, udp
-		}
-		_ = tcp.Close()
-	}
-	t.Fatal("no port is free for both protocols")
-	return nil, nil
-}
-
-// beg has a member tell a node, until the test ends, that it knows nothing. It
-// returns how often it did.
-func beg(t *testing.T, tr *swim.Transport, node string) func() int {
-	codec := wire.New("scuttlebutt")
-	digest := func(exchange int) []byte {
-		return codec.Encode(&engine.Message{
-			Kind: engine.Syn, From: clock.Replica{Node: "deaf", Epoch: 1}, Exchange: uint64(exchange),
-			HLC: clock.TimestampOf(time.Now()), MaxUpdate: maxUpdate, Credit: 1 << 30, Digest: engine.Digest{Full: true, Base: 1},
-		})
-	}
-	done := make(chan struct{})
+// every calls f at an interval until the test ends.
+func every(t *testing.T, interval time.Duration, f func()) {
 	var wg sync.WaitGroup
-	var mu sync.Mutex
-	sent := 0
+	t.Cleanup(wg.Wait)
 	wg.Go(func() {
-		tick := time.NewTicker(500 * time.Millisecond) // as a member in a hurry might
+		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-			case <-done:
+				f()
+			case <-t.Context().Done():
 				return
 			}
-			mu.Lock()
-			sent++
-			_ = tr.Send(node, transport.Datagram, digest(sent))
-			mu.Unlock()
 		}
 	})
-	t.Cleanup(func() {
-		close(done)
-		wg.Wait()
+}
+
+// requestEverything sends an empty digest to a node twice a second until the test ends. It returns
+// a counter of the digests.
+func requestEverything(t *testing.T, tr *swim.Transport, node string) *atomic.Uint64 {
+	codec, sent := wire.New("scuttlebutt"), new(atomic.Uint64)
+	every(t, 500*time.Millisecond, func() {
+		_ = tr.Send(node, transport.Datagram, codec.Encode(&engine.Message{
+			Kind: engine.Syn, From: clock.Replica{Node: "deaf", Epoch: 1}, Exchange: sent.Add(1),
+			HLC: clock.TimestampOf(time.Now()), MaxUpdate: maxUpdate, Credit: 1 << 30, Digest: engine.Digest{Full: true, Base: 1},
+		}))
 	})
-	return func() int {
-		mu.Lock()
-		defer mu.Unlock()
-		return sent
-	}
+	return sent
 }
 
 // paced is the transport of a node that takes a message for each tick, 5,000 a second at most.
@@ -255,8 +209,8 @@ type paced struct {
 	ticks *time.Ticker
 }
 
-func newPaced(s *swim.Transport) transport.Transport {
-	return &paced{s, time.NewTicker(200 * time.Microsecond)}
+func readSlowly(c *gossip.Config) {
+	c.Transport = &paced{c.Transport.(*swim.Transport), time.NewTicker(200 * time.Microsecond)}
 }
 
 func (p *paced) Next() (transport.Packet, bool) {
@@ -269,41 +223,24 @@ func (p *paced) Next() (transport.Packet, bool) {
 // and all others go on.
 func TestFullReceiveQueue(t *testing.T) {
 	t.Parallel()
-	f := startFleetOver(t, 3, func(c *swim.Config) { c.ReceiveQueue = 32 }, newPaced)
-	before := f.converge()
-	cfg := swimConfig("flood")
-	cfg.Join = []string{f.addr(0)}
-	flood := startSwim(t, cfg)
-	done := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		tick := time.NewTicker(2 * time.Millisecond)
-		defer tick.Stop()
-		msg := []byte(strings.Repeat("x", 1000))
-		for {
-			select {
-			case <-tick.C:
-			case <-done:
-				return
-			}
-			for range 100 { // in one piece: three times what the queue holds
-				_ = flood.Send("n1", transport.Stream, bytes.Clone(msg))
-				_ = flood.Send("n1", transport.Datagram, bytes.Clone(msg))
-			}
+	c := startCluster(t, 3, func(cfg *swim.Config) { cfg.ReceiveQueue = 32 }, readSlowly)
+	before := c.converge()
+	flood := startSwim(t, swimConfig("flood", c.nodes[0]))
+	msg := []byte(strings.Repeat("x", 1000))
+	every(t, 2*time.Millisecond, func() {
+		for range 100 { // a burst of three times the queue's size
+			_ = flood.Send("n1", transport.Stream, bytes.Clone(msg))
+			_ = flood.Send("n1", transport.Datagram, bytes.Clone(msg))
 		}
 	})
-	t.Cleanup(func() {
-		close(done)
-		wg.Wait()
-	})
 	testutil.Eventually(t, "the queue has run over, and streams are held back", func() bool {
-		return f.counted("scuttlebutt_transport_total", "drop_receive_queue_full") > 1000 &&
+		return c.transportCount("drop_receive_queue_full") > 1000 &&
 			flood.Counters()["drop_send_queue_full"] > 1000
 	})
-	f.undisturbed(before)
-	if n := f.counted("scuttlebutt_dropped_total", "malformed"); n == 0 {
+	c.checkHealthy(before)
+	if n := c.dropped("malformed"); n == 0 {
 		t.Error("what the node took of the flood is not counted as malformed")
 	}
-	t.Logf("%v dropped on arrival, %v malformed", f.counted("scuttlebutt_transport_total", "drop_receive_queue_full"),
-		f.counted("scuttlebutt_dropped_total", "malformed"))
+	t.Logf("%v dropped on arrival, %v malformed", c.transportCount("drop_receive_queue_full"),
+		c.dropped("malformed"))
 }

@@ -1,66 +1,46 @@
 package network
 
 import (
-	"context"
 	"errors"
-	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Two processes of one name that could not see each other when they started: when
-// a third connects them the later one stops by itself and says why; the earlier one
-// goes on, and nobody else is disturbed.
-func TestNamesakesMeetLater(t *testing.T) {
+// Two processes with the same name start without seeing each other. When other nodes connect them,
+// the later one stops with ErrNameTaken, and the rest of the cluster keeps working.
+func TestDuplicateNameFoundLate(t *testing.T) {
 	t.Parallel()
-	first, firstMap := startQuick(t, "x")
-	later, laterMap := startQuick(t, "x")
-	ctx := t.Context()
-	if err := errors.Join(firstMap.Set(ctx, "first", "v"), laterMap.Set(ctx, "later", "v")); err != nil {
-		t.Fatal(err)
-	}
-	c, cMap := startQuick(t, "c", first.Status().Addr)
-	_, dMap := startQuick(t, "d", c.Status().Addr, later.Status().Addr)
+	first := listenWith(t, swimConfig("x"))
+	later := listenWith(t, swimConfig("x"))
+	first.Set(t, "first", "v")
+	later.Set(t, "later", "v")
+	c := listenWith(t, swimConfig("c", first))
+	d := listenWith(t, swimConfig("d", c, later))
 
-	select {
-	case <-later.Done():
-	case <-time.After(testutil.Timeout):
-		t.Fatal("the later x goes on")
-	}
-	if err := later.Err(); !errors.Is(err, gossip.ErrNameTaken) || !errors.Is(err, gossip.ErrClosed) {
-		t.Errorf("later.Err() = %v, want ErrNameTaken and ErrClosed", err)
-	}
-	if err := laterMap.Set(ctx, "k", "v"); !errors.Is(err, gossip.ErrNameTaken) {
-		t.Errorf("Set on the later x: %v, want ErrNameTaken", err)
+	awaitNameTaken(t, later)
+	if err := later.Map.Set(t.Context(), "k", "v"); !errors.Is(err, gossip.ErrNameTaken) {
+		t.Errorf("Set on the later x = %v, want ErrNameTaken", err)
 	}
 	if err := first.Err(); err != nil {
 		t.Errorf("the first x stopped: %v", err)
 	}
-	if err := firstMap.Set(ctx, "after", "v"); err != nil {
-		t.Fatal(err)
-	}
-	testutil.Eventually(t, "c and d have what the first x writes", func() bool {
-		_, one := cMap.Get("after")
-		_, two := dMap.Get("after")
-		return one && two
-	})
+	first.Set(t, "after", "v")
+	testutil.Eventually(t, "c and d have the write of the first x", haveKeys([]*fixture.Node{c, d}, "after"))
 
-	// A third x is refused, unless the first is too busy to answer in time. In that case the third
-	// has replaced it, and exactly one of the two stops when they meet.
-	third, err := gossip.Start(ctx, gossip.Config{Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Status().Addr}})
+	// A third x is rejected, unless the first is too busy to answer in time. In that case the third has
+	// replaced it, and exactly one of the two stops when they meet.
+	third, err := gossip.Start(t.Context(), gossip.Config{Name: "x", Bind: testutil.Loopback() + ":0", Join: []string{c.Addr()}})
 	if err == nil {
 		defer third.Close()
 		testutil.Eventually(t, "one x stops", func() bool { return third.Err() != nil || first.Err() != nil })
@@ -69,117 +49,47 @@ func TestNamesakesMeetLater(t *testing.T) {
 		}
 	}
 	if !errors.Is(err, gossip.ErrNameTaken) {
-		t.Errorf("the third x: %v, want ErrNameTaken", err)
+		t.Errorf("the third x: got %v, want ErrNameTaken", err)
 	}
 	if err := first.Err(); err != nil {
 		t.Errorf("the first x stopped: %v", err)
 	}
 }
 
-// startQuick starts a node whose membership exchanges lists every second.
-func startQuick(t *testing.T, name string, join ...string) (*gossip.Node, *model.Map[string]) {
-	t.Helper()
-	cfg := swimConfig(name)
-	cfg.Join = join
-	n, err := gossip.Start(t.Context(), gossip.Config{Name: name, Transport: startSwim(t, cfg)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = n.Close() }) // it may have stopped
-	m := new(model.Map[string])
-	if err := n.Attach("s", m); err != nil {
-		t.Fatal(err)
-	}
-	return n, m
-}
-
-// Two copies of one folder are started at the same time on two machines, where no lock keeps them
-// apart. When they meet, the later one ends and says why. The first goes on, and nothing is lost:
-// what the other wrote is there when it is started again.
+// Two copies of a directory run at the same time, as on two machines that share no lock. When they
+// meet, the later one stops. Its writes are not lost: they spread when it starts again.
 func TestTwoCopiesTogether(t *testing.T) {
 	t.Parallel()
-	ctx, dir := t.Context(), t.TempDir()
-	folders := []string{filepath.Join(dir, "first"), filepath.Join(dir, "second")}
-	open := func(name, folder string, join ...string) (*gossip.Node, *model.Map[string]) {
-		t.Helper()
-		cfg := swimConfig(name)
-		cfg.Join = join
-		n, err := gossip.Start(ctx, gossip.Config{Name: name, Transport: startSwim(t, cfg), Dir: folder})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = n.Close() }) // it may have stopped
-		m := new(model.Map[string])
-		if err := n.Attach("s", m); err != nil {
-			t.Fatal(err)
-		}
-		return n, m
+	firstDir, secondDir := t.TempDir(), t.TempDir()
+	origin := listenWith(t, swimConfig("x"), fixture.Dir(firstDir))
+	origin.Set(t, "before", "v")
+	fixture.Must(t, errors.Join(origin.Close(), os.CopyFS(secondDir, os.DirFS(firstDir))))
+
+	first := listenWith(t, swimConfig("x"), fixture.Dir(firstDir))
+	second := listenWith(t, swimConfig("x"), fixture.Dir(secondDir))
+	if self := first.Status().Self; self == second.Status().Self {
+		t.Errorf("both copies write as %v, want different replicas", self)
 	}
-	origin, m := open("x", folders[0])
-	if err := errors.Join(m.Set(ctx, "before", "v"), origin.Close(), os.CopyFS(folders[1], os.DirFS(folders[0]))); err != nil {
+	first.Set(t, "by the first", "v")
+	second.Set(t, "by the second", "v")
+	other := listenWith(t, swimConfig("other", first, second))
+	awaitNameTaken(t, second)
+	first.Set(t, "after", "v")
+	testutil.Eventually(t, "the other node has the writes of the first copy", haveKeys([]*fixture.Node{other}, "before", "by the first", "after"))
+
+	if err := errors.Join(second.Close(), first.Leave(t.Context())); err != nil && !errors.Is(err, gossip.ErrNameTaken) {
 		t.Fatal(err)
 	}
-
-	first, firstMap := open("x", folders[0])
-	second, secondMap := open("x", folders[1])
-	if one, two := first.Status().Self, second.Status().Self; one == two {
-		t.Errorf("both write as %v", one)
-	}
-	if err := errors.Join(firstMap.Set(ctx, "by the first", "v"), secondMap.Set(ctx, "by the second", "v")); err != nil {
-		t.Fatal(err)
-	}
-	other, otherMap := open("other", "", first.Status().Addr, second.Status().Addr)
-	select {
-	case <-second.Done():
-	case <-time.After(testutil.Timeout):
-		t.Fatal("both go on")
-	}
-	if err := second.Err(); !errors.Is(err, gossip.ErrNameTaken) {
-		t.Errorf("the second ends with %v, want ErrNameTaken", err)
-	}
-	if err := firstMap.Set(ctx, "after", "v"); err != nil {
-		t.Errorf("the first does not write any more: %v", err)
-	}
-	testutil.Eventually(t, "what the first wrote is elsewhere", func() bool { return has(otherMap, "before", "by the first", "after") })
-
-	if err := errors.Join(second.Close(), first.Leave(ctx)); err != nil && !errors.Is(err, gossip.ErrNameTaken) {
-		t.Fatal(err)
-	}
-	again, againMap := open("x", folders[1], other.Status().Addr)
-	for _, m := range []*model.Map[string]{againMap, otherMap} {
-		testutil.Eventually(t, "all is there", func() bool { return has(m, "before", "by the first", "by the second", "after") })
-	}
-	if forks := other.Status().Stats.Forks + again.Status().Stats.Forks; forks > 0 {
-		t.Errorf("%d updates had two contents", forks)
+	second = listenWith(t, swimConfig("x", other), fixture.Dir(secondDir))
+	testutil.Eventually(t, "both have all writes", haveKeys([]*fixture.Node{second, other}, "before", "by the first", "by the second", "after"))
+	if forks := other.Status().Stats.Forks + second.Status().Stats.Forks; forks > 0 {
+		t.Errorf("got %d forks, want none", forks)
 	}
 }
 
-// has reports whether a map has all of these keys.
-func has(m *model.Map[string], keys ...string) bool {
-	for _, key := range keys {
-		if _, ok := m.Get(key); !ok {
-			return false
-		}
-	}
-	return true
-}
-
-// island is an address that can be cut off from all others.
-type island struct {
-	mu  sync.Mutex
-	cut string
-}
-
-func (i *island) set(addr string) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.cut = addr
-}
-
-func (i *island) loses(from, to string, _ transport.Channel) bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return from == i.cut || to == i.cut
+// haveKeys returns the condition that every node has all the keys.
+func haveKeys(nodes []*fixture.Node, keys ...string) func() bool {
+	return fixture.All(nodes, func(n *fixture.Node) bool { return len(n.Map.GetAll(keys...)) == len(keys) })
 }
 
 // mute is a transport that can cease to send a node's messages. Membership goes on, and so does
@@ -203,30 +113,6 @@ func (m *mute) SendFunc(to string, size int, encode func([]byte) []byte) error {
 	return m.Transport.SendFunc(to, size, encode)
 }
 
-// stopped is a log that passes on what the line says that a node stopped, but for the error.
-type stopped struct {
-	slog.Handler
-	said chan<- string
-}
-
-func (s stopped) Enabled(context.Context, slog.Level) bool { return true }
-
-func (s stopped) WithAttrs([]slog.Attr) slog.Handler { return s }
-
-func (s stopped) Handle(_ context.Context, r slog.Record) error {
-	if r.Message == "node stopped" {
-		var all []string
-		r.Attrs(func(a slog.Attr) bool {
-			if a.Key != "error" {
-				all = append(all, a.String())
-			}
-			return true
-		})
-		s.said <- strings.Join(all, ", ")
-	}
-	return nil
-}
-
 // A node that was cut off, and replaced under its name, ends when it is back. The others get what
 // it wrote alone, and what they have overwritten or deleted since then does not come back.
 func TestReplacedNodeEnds(t *testing.T) {
@@ -240,114 +126,86 @@ func TestReplacedNodeEnds(t *testing.T) {
 
 func testReplaced(t *testing.T, protect func(*swim.Config)) {
 	t.Parallel()
-	var i island
-	var last *mute                // the transport of the node that was started last
-	var removeAfter time.Duration // of the next transport
-	said := make(chan string, 1)
-	open := func(name string, join ...string) (*gossip.Node, *model.Map[string]) {
+	var isolated atomic.Value // the address that is cut off from all others
+	var log fixture.Log
+	start := func(name string, removeAfter time.Duration, seeds ...*fixture.Node) (*fixture.Node, *mute) {
 		t.Helper()
-		cfg := swimConfig(name)
-		cfg.Join, cfg.Cut = join, i.loses
+		cfg := swimConfig(name, seeds...)
+		cfg.Cut = func(from, to string, _ transport.Channel) bool {
+			return isolated.Load() == from || isolated.Load() == to
+		}
 		cfg.RemoveAfter = removeAfter
 		protect(&cfg)
-		last = &mute{Transport: startSwim(t, cfg)}
-		n, err := gossip.Start(t.Context(), gossip.Config{
-			Name: name, Transport: last, Logger: slog.New(stopped{slog.DiscardHandler, said}),
-			ReportInterval: time.Hour, // no delete is collected
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = n.Close() }) // it may have stopped
-		m := new(model.Map[string])
-		if err := n.Attach("s", m); err != nil {
-			t.Fatal(err)
-		}
-		return n, m
+		tr := &mute{Transport: startSwim(t, cfg)}
+		noCollection := func(c *gossip.Config) { c.ReportInterval = time.Hour }
+		return fixture.Listen(t, name, fixture.Transport(tr), log.Use, noCollection), tr
 	}
-	set := func(m *model.Map[string], value string, keys ...string) {
+	set := func(n *fixture.Node, value string, keys ...string) {
 		t.Helper()
 		for _, key := range keys {
-			if err := m.Set(t.Context(), key, value); err != nil {
-				t.Fatal(err)
-			}
+			n.Set(t, key, value)
 		}
 	}
-	holds := func(m *model.Map[string], key, value string) func() bool {
-		return func() bool { v, _ := m.Get(key); return v == value }
-	}
-	a, am := open("a")
-	b, bm := open("b", a.Status().Addr)
-	old, oldMap := open("x", a.Status().Addr)
-	oldTransport := last
-	set(oldMap, "old", "overwritten", "changed", "deleted")
-	for _, m := range []*model.Map[string]{am, bm} {
-		testutil.Eventually(t, "all have what x wrote", holds(m, "deleted", "old"))
-	}
-	equal := old.Status().Stats.Exchanges.Equal
-	testutil.Eventually(t, "x knows that", func() bool { return old.Status().Stats.Exchanges.Equal > equal+2 }) // two may have begun before
+	a, _ := start("a", 0)
+	b, _ := start("b", 0, a)
+	old, oldTransport := start("x", 0, a)
+	set(old, "old", "overwritten", "changed", "deleted")
+	testutil.Eventually(t, "a and b have the writes of x", haveKeys([]*fixture.Node{a, b}, "deleted"))
+	equal := old.Status().Stats.Exchanges.Equal + 2 // two exchanges may have started earlier
+	testutil.Eventually(t, "x knows that they do", func() bool { return old.Status().Stats.Exchanges.Equal > equal })
 
-	i.set(old.Status().Addr)
-	for _, n := range []*gossip.Node{a, b} {
+	isolated.Store(old.Addr())
+	for _, n := range []*fixture.Node{a, b} {
 		testutil.Eventually(t, "x has failed", func() bool { return n.Status().Peers == 1 })
 	}
 	testutil.Eventually(t, "x is alone", func() bool { return old.Status().Peers == 0 })
-	set(oldMap, "alone", "alone", "changed", "deleted")
+	set(old, "alone", "alone", "changed", "deleted")
 	wrote := time.Now().UnixMilli()
-	testutil.Eventually(t, "timestamps are later", func() bool { return time.Now().UnixMilli() > wrote })
-	set(am, "new", "overwritten", "changed")
-	if err := am.Delete(t.Context(), "deleted"); err != nil {
-		t.Fatal(err)
-	}
-	removeAfter = 200 * time.Millisecond
-	again, againMap := open("x", a.Status().Addr)
-	testutil.Eventually(t, "the other x has what there is", holds(againMap, "changed", "new"))
-	set(againMap, "v", "again")
-	testutil.Eventually(t, "others have what it writes", holds(bm, "again", "v"))
+	testutil.Eventually(t, "the clock has advanced", func() bool { return time.Now().UnixMilli() > wrote })
+	set(a, "new", "overwritten", "changed")
+	a.Delete(t, "deleted")
+
+	replacement, newTransport := start("x", 200*time.Millisecond, a)
+	testutil.Eventually(t, "the replacement has caught up", replacement.Has("changed", "new"))
+	replacement.Set(t, "again", "v")
+	testutil.Eventually(t, "b has the write of the replacement", b.Has("again", "v"))
 	// The replacement counts as settled after its transport's next sweep, which also removes members
 	// that have left. Once two have been removed, one after the other, a whole sweep has run.
 	for _, name := range []string{"visitor1", "visitor2"} {
-		cfg := swimConfig(name)
-		cfg.Join = []string{again.Status().Addr}
+		cfg := swimConfig(name, replacement)
 		protect(&cfg)
 		visitor := startSwim(t, cfg)
 		listed := func() bool {
-			members, _ := last.Members()
+			members, _ := newTransport.Members()
 			return slices.ContainsFunc(members, func(m transport.Member) bool { return m.Name == name })
 		}
 		testutil.Eventually(t, name+" is listed", listed)
-		if err := visitor.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, visitor.Close(t.Context()))
 		testutil.Eventually(t, name+" is removed", func() bool { return !listed() })
 	}
-	oldTransport.on.Store(true) // else it may get rid of its keys before it hears that it was replaced
-	i.set("")
-	select {
-	case <-old.Done():
-	case <-time.After(testutil.Timeout):
-		t.Fatal("the x that was replaced goes on")
+
+	oldTransport.on.Store(true) // or it might replicate its keys before it learns that it was replaced
+	isolated.Store("")
+	awaitNameTaken(t, old)
+	testutil.Eventually(t, "the old x logs that it stopped", log.Has("node stopped"))
+	if got, want := log.Lines("node stopped")[0], `"keys handed over"=3 "keys that only it may have"=0`; !strings.Contains(got, want) {
+		t.Errorf("logged %q, want %q", got, want)
 	}
-	if err := old.Err(); !errors.Is(err, gossip.ErrNameTaken) {
-		t.Errorf("old.Err() = %v, want ErrNameTaken", err)
+	if !old.Has("alone", "alone")() {
+		t.Error("the stopped node no longer shows what it wrote alone")
 	}
-	if got, want := <-said, "keys handed over=3, keys that only it may have=0"; got != want {
-		t.Errorf("its log says %q, want %q", got, want)
-	}
-	if !holds(oldMap, "alone", "alone")() {
-		t.Error("what it wrote alone cannot be read from it any more")
-	}
-	set(againMap, "v", "last")
-	for name, m := range map[string]*model.Map[string]{"a": am, "b": bm, "x": againMap} {
-		testutil.Eventually(t, name+" has what is written now", holds(m, "last", "v"))
-		testutil.Eventually(t, name+" has what the first x wrote alone", holds(m, "alone", "alone"))
+
+	replacement.Set(t, "last", "v")
+	for _, n := range []*fixture.Node{a, b, replacement} {
+		testutil.Eventually(t, n.Name+" has the latest write", n.Has("last", "v"))
+		testutil.Eventually(t, n.Name+" has what the old x wrote alone", n.Has("alone", "alone"))
 		for key, want := range map[string]string{"overwritten": "new", "changed": "new", "deleted": ""} {
-			if !holds(m, key, want)() {
-				t.Errorf("%s has the old value of %q again", name, key)
+			if got, _ := n.Map.Get(key); got != want {
+				t.Errorf("%s: %q is %q, want %q", n.Name, key, got, want)
 			}
 		}
 	}
-	if err := again.Err(); err != nil {
+	if err := replacement.Err(); err != nil {
 		t.Errorf("the replacement stopped: %v", err)
 	}
 }

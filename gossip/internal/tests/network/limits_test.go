@@ -140,9 +140,7 @@ func testTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
 		"keys of a full space": func(t *testing.T, n int) func() {
 			a := keys(t, 0)
 			var m model.Map[int]
-			if err := a.AttachWith("full", &m, gossip.SpaceConfig{MaxKeys: n / 2}); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, a.AttachWith("full", &m, gossip.SpaceConfig{MaxKeys: n / 2}))
 			return func() {
 				for i := range n {
 					_ = m.Set(t.Context(), fmt.Sprint(i), i)

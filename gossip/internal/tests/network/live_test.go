@@ -11,237 +11,167 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/swim"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// member is a node and its map.
-type member struct {
-	*gossip.Node
-	m *model.Map[string]
-}
-
-// mesh starts nodes that have links to each other, and whose rounds have become so rare
-// that there are none any more: what comes comes over links.
-func mesh(t *testing.T, n int, change func(i int, cfg *gossip.Config)) []member {
+// startMesh starts nodes that have links to each other, and waits until their rounds have become so
+// rare that updates arrive only over links.
+func startMesh(t *testing.T, n int, opts ...fixture.Option) []*fixture.Node {
 	t.Helper()
-	var all []member
-	for i := range n {
-		cfg := gossip.Config{Name: fmt.Sprint("n", i), Interval: time.Hour}
-		if i > 0 {
-			cfg.Join = []string{all[0].Status().Addr}
-		}
-		if change != nil {
-			change(i, &cfg)
-		}
-		node, m := start(t, cfg)
-		all = append(all, member{node, m})
-	}
-	for _, x := range all {
-		testutil.Eventually(t, "all have links to each other", func() bool { return x.Status().Links == n-1 })
-	}
-	quiet(t, all)
-	return all
-}
-
-// quiet waits until there were no exchanges for so long that the next are much later.
-func quiet(t *testing.T, all []member) {
-	t.Helper()
+	nodes := startMany(t, n, append(opts, encrypted, rareRounds)...)
+	awaitLinks(t, nodes)
 	last, since := uint64(0), time.Now()
 	testutil.Eventually(t, "rounds are rare", func() bool {
-		begun := uint64(0)
-		for _, x := range all {
-			begun += x.Status().Stats.Exchanges.Started
+		started := uint64(0)
+		for _, n := range nodes {
+			started += n.Status().Stats.Exchanges.Started
 		}
-		if begun != last {
-			last, since = begun, time.Now()
+		if started != last {
+			last, since = started, time.Now()
 		}
 		return time.Since(since) > 500*time.Millisecond
 	})
+	return nodes
 }
 
-// A write is on all nodes without a round, over real sockets.
+func rareRounds(c *gossip.Config) { c.Interval = time.Hour }
+
+// A write reaches all nodes without a round.
 func TestLive(t *testing.T) {
 	t.Parallel()
-	const nodes, writes = 8, 50
-	all := mesh(t, nodes, func(_ int, cfg *gossip.Config) { cfg.MinInterval = time.Hour }) // no round, however slow the machine is
+	const size, writes = 8, 50
+	nodes := startMesh(t, size, func(c *gossip.Config) { c.MinInterval = time.Hour }) // no rounds, however slow the machine is
 	for i := range writes {
-		if err := all[i%nodes].m.Set(t.Context(), fmt.Sprint(i), "v"); err != nil {
-			t.Fatal(err)
-		}
+		nodes[i%size].Set(t, fmt.Sprint(i), "v")
 	}
+	testutil.Eventually(t, "all nodes have all writes", fixture.HaveLen(writes, nodes...))
 	applied := uint64(0)
-	for _, x := range all {
-		testutil.Eventually(t, "everything is everywhere", func() bool { return x.m.Len() == writes })
-		applied += x.Status().Stats.LiveApplied
+	for _, n := range nodes {
+		applied += n.Status().Stats.LiveApplied
 	}
-	if want := uint64(writes * (nodes - 1)); applied < want*9/10 || applied > want { // a late round may bring some
-		t.Errorf("%d updates came over links at once, want about %d", applied, want)
+	if want := uint64(writes * (size - 1)); applied < want*9/10 || applied > want { // a late round may bring some
+		t.Errorf("%d live updates were applied, want about %d", applied, want)
 	}
 }
 
 // Without live updates there are no links, and rounds carry everything.
 func TestRoundsOnly(t *testing.T) {
 	t.Parallel()
-	a, am := start(t, gossip.Config{Name: "a", RoundsOnly: true})
-	b, bm := start(t, gossip.Config{Name: "b", Join: []string{a.Status().Addr}, RoundsOnly: true})
-	if err := am.Set(t.Context(), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
-	testutil.Eventually(t, "b has it", func() bool { return bm.Len() == 1 })
-	for _, n := range []*gossip.Node{a, b} {
+	nodes := startMany(t, 2, encrypted, func(c *gossip.Config) { c.RoundsOnly = true })
+	nodes[0].Set(t, "k", "v")
+	testutil.Eventually(t, "the other node has the write", nodes[1].Has("k", "v"))
+	for _, n := range nodes {
 		if s := n.Status(); s.Links != 0 || s.Stats.LiveSent+s.Stats.LiveApplied != 0 {
-			t.Errorf("%d links, %d updates sent at once, %d received", s.Links, s.Stats.LiveSent, s.Stats.LiveApplied)
+			t.Errorf("%s has %d links, and sent %d and applied %d live updates; want none", n.Name, s.Links, s.Stats.LiveSent, s.Stats.LiveApplied)
 		}
 	}
 }
 
-// deaf is a transport whose node hears nothing while it is shut.
-type deaf struct {
+// pausable is a transport that delivers nothing to its node while it is paused.
+type pausable struct {
 	*swim.Transport
-	in   chan transport.Packet
-	shut chan bool
+	in    chan transport.Packet
+	pause chan bool
 }
 
-func newDeaf(t *testing.T, cfg swim.Config) *deaf {
-	tr, err := swim.Start(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &deaf{Transport: tr, in: make(chan transport.Packet), shut: make(chan bool)}
+func newPausable(tr *swim.Transport) *pausable {
+	p := &pausable{Transport: tr, in: make(chan transport.Packet), pause: make(chan bool)}
 	go func() {
-		defer close(d.in)
+		defer close(p.in)
 		for {
 			select {
-			case is := <-d.shut:
-				for is {
-					is = <-d.shut
+			case paused := <-p.pause:
+				for paused {
+					paused = <-p.pause
 				}
-			case p, ok := <-tr.Receive():
+			case packet, ok := <-tr.Receive():
 				if !ok {
 					return
 				}
-				d.in <- p
+				p.in <- packet
 			}
 		}
 	}()
-	return d
+	return p
 }
 
-func (d *deaf) Next() (transport.Packet, bool) {
-	p, ok := <-d.in
-	return p, ok
+func (p *pausable) Next() (transport.Packet, bool) {
+	packet, ok := <-p.in
+	return packet, ok
 }
 
-// A peer that does not read holds up nobody else, and gets all that it missed when it
-// reads again; meanwhile what waits for it does not grow.
-func TestLiveDeafPeer(t *testing.T) {
+// A peer that stops reading does not delay the others, and no backlog builds up for it. It catches up
+// when it reads again.
+func TestLivePeerStopsReading(t *testing.T) {
 	t.Parallel()
 	const writes, keys = 20_000, 1000
-	all := mesh(t, 3, func(_ int, cfg *gossip.Config) { cfg.Flow = gossip.FlowOff })
-	d := newDeaf(t, swim.Config{Name: "deaf", Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Key: []byte("0123456789abcdef"), Join: []string{all[0].Status().Addr}})
-	node, err := gossip.Start(t.Context(), gossip.Config{Name: "deaf", Transport: d, Interval: time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { node.Close() })
-	var m model.Map[string]
-	if err := node.Attach("s", &m); err != nil {
-		t.Fatal(err)
-	}
-	testutil.Eventually(t, "all have links to each other", func() bool { return all[0].Status().Links == 3 && node.Status().Links == 3 })
-	d.shut <- true
-	value := string(make([]byte, 200))
+	nodes := startMesh(t, 3, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
+	tr := newPausable(startSwim(t, swim.Config{
+		Name: "paused", Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Key: clusterKey, Join: []string{nodes[0].Addr()},
+	}))
+	paused := fixture.Listen(t, "paused", fixture.Transport(tr), rareRounds)
+	awaitLinks(t, append(nodes, paused))
+
+	tr.pause <- true
+	var key, value string
+	padding := string(make([]byte, 200))
 	for i := range writes {
-		if err := all[0].m.Set(t.Context(), fmt.Sprint(i%keys), fmt.Sprint(i)+value); err != nil {
-			t.Fatal(err)
-		}
+		key, value = fmt.Sprint(i%keys), fmt.Sprint(i)+padding
+		nodes[0].Set(t, key, value)
 	}
-	last := fmt.Sprint(writes-1) + value
-	has := func(m *model.Map[string]) func() bool {
-		return func() bool {
-			v, _ := m.Get(fmt.Sprint((writes - 1) % keys))
-			return v == last
-		}
+	testutil.Eventually(t, "another node has the last write", nodes[1].Has(key, value))
+	if paused.Has(key, value)() {
+		t.Error("the last write arrived while the node was paused")
 	}
-	testutil.Eventually(t, "another has the last write", has(all[1].m))
-	if has(&m)() {
-		t.Error("the deaf one has it, too")
-	}
-	d.shut <- false
-	testutil.Eventually(t, "the deaf one has it", has(&m))
-	if s := node.Status(); s.Stats.LiveApplied > writes/2 {
-		t.Errorf("%d updates came over links, of which most were superseded", s.Stats.LiveApplied)
+	tr.pause <- false
+	testutil.Eventually(t, "the resumed node has the last write", paused.Has(key, value))
+	if n := paused.Status().Stats.LiveApplied; n > writes/2 {
+		t.Errorf("%d live updates were applied, want at most %d because most were superseded", n, writes/2)
 	}
 }
 
-// A peer that dies holds up nobody; one that comes back under its name has everything.
+// A dead peer does not delay the others, and catches up when it restarts.
 func TestLivePeerDies(t *testing.T) {
 	t.Parallel()
-	all := mesh(t, 4, nil)
-	addr := all[3].Status().Addr
-	if err := all[3].Close(); err != nil {
-		t.Fatal(err)
-	}
+	nodes := startMesh(t, 4)
+	addr := nodes[3].Addr()
+	fixture.Must(t, nodes[3].Close())
 	for i := range 20 {
-		if err := all[i%3].m.Set(t.Context(), fmt.Sprint(i), "v"); err != nil {
-			t.Fatal(err)
-		}
+		nodes[i%3].Set(t, fmt.Sprint(i), "v")
 	}
-	for _, x := range all[:3] {
-		testutil.Eventually(t, "the others have all", func() bool { return x.m.Len() == 20 })
-	}
-	_, again := start(t, gossip.Config{Name: "n3", Bind: addr, Interval: time.Hour, Join: []string{all[0].Status().Addr}})
-	testutil.Eventually(t, "it is back and has all", func() bool { return again.Len() == 20 })
+	testutil.Eventually(t, "the other nodes have all writes", fixture.HaveLen(20, nodes[:3]...))
+	restarted := fixture.Listen(t, "n3", encrypted, rareRounds, fixture.Bind(addr), fixture.Join(nodes[0]))
+	testutil.Eventually(t, "the restarted node has all writes", fixture.HaveLen(20, restarted))
 }
 
-// From when on streams are refused rounds carry what is new, and soon, and what was under
-// way when the links broke.
+// When TCP connections start to fail, rounds soon carry the new updates, and those that were in
+// flight when the links broke.
 func TestStreamsRefused(t *testing.T) {
 	t.Parallel()
-	var all []member
+	var nodes []*fixture.Node
 	var seeds []string
 	var refused atomic.Bool
 	for _, name := range []string{"a", "b", "c"} {
-		tr, err := swim.Start(t.Context(), swim.Config{
-			Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: seeds, Key: []byte("0123456789abcdef"),
+		n := listenWith(t, swim.Config{
+			Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: seeds, Key: clusterKey,
 			Cut: func(_, _ string, ch transport.Channel) bool { return ch == transport.Stream && refused.Load() },
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		seeds = append(seeds, tr.Addr())
-		node, err := gossip.Start(t.Context(), gossip.Config{Name: name, Transport: tr, Interval: time.Minute})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { node.Close() })
-		m := new(model.Map[string])
-		if err := node.Attach("s", m); err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, member{node, m})
+		}, func(c *gossip.Config) { c.Interval = time.Minute })
+		nodes, seeds = append(nodes, n), append(seeds, n.Addr())
 	}
-	for _, x := range all {
-		testutil.Eventually(t, "all have links to each other", func() bool { return x.Status().Links == 2 })
-	}
+	awaitLinks(t, nodes)
 	refused.Store(true)
 	for i := range 30 {
-		if err := all[i%3].m.Set(t.Context(), fmt.Sprint(i), "v"); err != nil {
-			t.Fatal(err)
-		}
+		nodes[i%3].Set(t, fmt.Sprint(i), "v")
 	}
-	for _, x := range all {
-		testutil.Eventually(t, "everything is everywhere", func() bool { return x.m.Len() == 30 })
-	}
-	for _, x := range all {
-		testutil.Eventually(t, "no link is left", func() bool {
-			if err := x.m.Set(t.Context(), "last", "v"); err != nil { // a link breaks when something is sent
-				t.Fatal(err)
-			}
-			return x.Status().Links == 0
+	testutil.Eventually(t, "all nodes have all writes", fixture.HaveLen(30, nodes...))
+	for _, n := range nodes {
+		testutil.Eventually(t, n.Name+" has no links", func() bool {
+			n.Set(t, "last", "v") // a link breaks only when something is sent
+			return n.Status().Links == 0
 		})
 	}
 }
@@ -254,15 +184,15 @@ func TestEditShowsAsAWhole(t *testing.T) {
 		name   string
 		keys   int
 		value  int // bytes
-		change func(i int, cfg *gossip.Config)
+		option fixture.Option
 	}{
-		{"links", 20, 10, nil},
-		{"links, more than most messages have", 20, 10_000, nil},
-		{"rounds", 20, 10, func(_ int, cfg *gossip.Config) { cfg.RoundsOnly, cfg.Interval = true, 20*time.Millisecond }},
+		{"links", 20, 10, func(*gossip.Config) {}},
+		{"links, more than most messages have", 20, 10_000, func(*gossip.Config) {}},
+		{"rounds", 20, 10, func(c *gossip.Config) { c.RoundsOnly, c.Interval = true, 20*time.Millisecond }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			writer, others := startThree(t, tt.change)
+			nodes := startMany(t, 3, encrypted, tt.option)
 			keys := make([]string, tt.keys)
 			for i := range keys {
 				keys[i] = fmt.Sprint("k", i)
@@ -271,16 +201,16 @@ func TestEditShowsAsAWhole(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
 			var readers sync.WaitGroup
-			for _, m := range others {
-				readers.Go(func() { readWhole(ctx, t, m, keys, last) })
-				readers.Go(func() { watchWhole(ctx, t, m, keys, last) })
+			for _, n := range nodes[1:] {
+				readers.Go(func() { readWhole(ctx, t, &n.Map, keys, last) })
+				readers.Go(func() { watchWhole(ctx, t, &n.Map, keys, last) })
 			}
 			for i := range 101 {
 				value := strings.Repeat("x", tt.value) + fmt.Sprint(i)
 				if i == 100 {
 					value = last
 				}
-				err := writer.Edit(t.Context(), func(e *model.MapEdit[string]) error {
+				err := nodes[0].Map.Edit(t.Context(), func(e *model.MapEdit[string]) error {
 					for _, key := range keys {
 						if err := e.Set(key, value); err != nil {
 							return err
@@ -288,28 +218,11 @@ func TestEditShowsAsAWhole(t *testing.T) {
 					}
 					return nil
 				})
-				if err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, err)
 			}
 			readers.Wait()
 		})
 	}
-}
-
-// startThree returns the map of a node, and those of two others.
-func startThree(t *testing.T, change func(i int, cfg *gossip.Config)) (*model.Map[string], []*model.Map[string]) {
-	var all []*model.Map[string]
-	var join []string
-	for i := range 3 {
-		cfg := gossip.Config{Name: fmt.Sprint("n", i), Join: join}
-		if change != nil {
-			change(i, &cfg)
-		}
-		node, m := start(t, cfg)
-		join, all = []string{node.Status().Addr}, append(all, m)
-	}
-	return all[0], all[1:]
 }
 
 // readWhole reads keys until they have the last value: they always have the same.
@@ -369,7 +282,7 @@ func newFirewall(t *testing.T) (f *firewall, bind string) {
 	t.Helper()
 	tcp, udp := listenBoth(t)
 	f, bind = &firewall{addr: tcp.Addr().String(), dropped: make(chan struct{})}, vacantAddr(t)
-	f.wg.Go(func() { f.packets(udp, bind) })
+	f.wg.Go(func() { forwardPackets(udp, bind) })
 	f.wg.Go(func() { f.streams(tcp, bind) })
 	t.Cleanup(func() {
 		_, _ = tcp.Close(), udp.Close()
@@ -377,18 +290,6 @@ func newFirewall(t *testing.T) (f *firewall, bind string) {
 		f.wg.Wait()
 	})
 	return f, bind
-}
-
-func (f *firewall) packets(udp net.PacketConn, to string) {
-	addr, _ := net.ResolveUDPAddr("udp", to)
-	buf := make([]byte, 1<<16)
-	for {
-		n, _, err := udp.ReadFrom(buf)
-		if err != nil {
-			return
-		}
-		_, _ = udp.WriteTo(buf[:n], addr)
-	}
 }
 
 func (f *firewall) streams(tcp net.Listener, to string) {
@@ -439,43 +340,26 @@ func (f *firewall) drop() {
 	f.dropped = make(chan struct{})
 }
 
-// Writes arrive again soon after a firewall has begun to drop what goes over the open
-// connections of two nodes, whichever of them writes.
+// Writes in either direction arrive soon after a firewall has silently dropped the open connections.
 func TestFirewallDropsLinks(t *testing.T) {
 	t.Parallel()
-	var nodes []*gossip.Node
-	var maps []*model.Map[string]
+	var nodes []*fixture.Node
 	var walls []*firewall
 	var seeds []string
 	for _, name := range []string{"a", "b"} {
 		wall, bind := newFirewall(t)
-		tr, err := swim.Start(t.Context(), swim.Config{
+		n := listenWith(t, swim.Config{
 			Name: name, Cluster: "scuttlebutt", Bind: bind, Advertise: wall.addr, Join: seeds,
 			TCPTimeout: time.Second, // a tenth of the default
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		node, err := gossip.Start(context.Background(), gossip.Config{Name: name, Transport: tr})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { node.Close() })
-		m := new(model.Map[string])
-		if err := node.Attach("s", m); err != nil {
-			t.Fatal(err)
-		}
-		nodes, maps, walls, seeds = append(nodes, node), append(maps, m), append(walls, wall), append(seeds, wall.addr)
+		nodes, walls, seeds = append(nodes, n), append(walls, wall), append(seeds, wall.addr)
 	}
-	for writer, reader := range []int{1, 0} {
-		testutil.Eventually(t, "there are links", func() bool { return nodes[0].Status().Links == 1 && nodes[1].Status().Links == 1 })
+	for i, writer := range nodes {
+		awaitLinks(t, nodes)
 		for _, w := range walls {
 			w.drop()
 		}
-		key := nodes[writer].Status().Self.Node
-		if err := maps[writer].Set(t.Context(), key, "v"); err != nil {
-			t.Fatal(err)
-		}
-		testutil.Eventually(t, "the other node has what "+key+" wrote", func() bool { _, ok := maps[reader].Get(key); return ok })
+		writer.Set(t, writer.Name, "v")
+		testutil.Eventually(t, "the other node has the write of "+writer.Name, nodes[1-i].Has(writer.Name, "v"))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
@@ -33,4 +35,14 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	fixture.Main(m)
+}
+
+// childCommand returns a command that runs one of childMains with arguments that contain no spaces.
+func childCommand(t testing.TB, env string, args ...string) *exec.Cmd {
+	t.Helper()
+	self, err := os.Executable()
+	fixture.Must(t, err)
+	cmd := exec.CommandContext(t.Context(), self)
+	cmd.Env, cmd.Stderr = append(os.Environ(), env+"="+strings.Join(args, " ")), os.Stderr
+	return cmd
 }

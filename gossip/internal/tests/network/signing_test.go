@@ -6,7 +6,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -58,13 +57,8 @@ func (l *liar) SendFunc(to string, _ int, encode func([]byte) []byte) error {
 // startLiar starts a node that alters what it passes on.
 func startLiar(t *testing.T, name string, join *fixture.Node, alter func(u *model.Update) *model.Update) *fixture.Node {
 	t.Helper()
-	sockets, err := swim.Start(t.Context(), swim.Config{Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: []string{join.Status().Addr}, MaxStream: 16 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return startSigned(t, name, func(c *gossip.Config) {
-		c.Bind, c.Transport = "", &liar{sockets, wire.New("scuttlebutt"), alter}
-	})
+	tr := startSwim(t, swim.Config{Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: []string{join.Addr()}, MaxStream: 16 << 20})
+	return startSigned(t, name, fixture.Transport(&liar{tr, wire.New("scuttlebutt"), alter}))
 }
 
 // An update that somebody alters on its way is refused, and counted, and the genuine one is taken from the
@@ -73,7 +67,7 @@ func TestAlteredUpdate(t *testing.T) {
 	t.Parallel()
 	amy := startSigned(t, "amy")
 	dir := t.TempDir()
-	bob := startSigned(t, "bob", func(c *gossip.Config) { fixture.Join(amy)(c); fixture.Dir(dir)(c) })
+	bob := startSigned(t, "bob", fixture.Join(amy), fixture.Dir(dir))
 	mallory := startLiar(t, "mallory", amy, func(u *model.Update) *model.Update {
 		if u.Replica.Node != "amy" || !bytes.Contains(u.Value, []byte("genuine")) {
 			return u
@@ -84,9 +78,7 @@ func TestAlteredUpdate(t *testing.T) {
 	})
 	amy.Set(t, "key", "genuine")
 	testutil.Eventually(t, "all have it", func() bool { return bob.Has("key", "genuine")() && mallory.Has("key", "genuine")() })
-	if err := errors.Join(amy.Close(), bob.Close()); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, errors.Join(amy.Close(), bob.Close()))
 	carol := startSigned(t, "carol", fixture.Join(mallory))
 	testutil.Eventually(t, "carol refuses what mallory passes on", func() bool { return carol.RejectedFrom(t, "mallory") > 0 })
 	if v, ok := carol.Map.Get("key"); ok {
@@ -94,7 +86,7 @@ func TestAlteredUpdate(t *testing.T) {
 	}
 	mallory.Set(t, "own", "of mallory")
 	testutil.Eventually(t, "carol takes what mallory writes", carol.Has("own", "of mallory"))
-	bob = startSigned(t, "bob", func(c *gossip.Config) { fixture.Join(carol)(c); fixture.Dir(dir)(c) })
+	bob = startSigned(t, "bob", fixture.Join(carol), fixture.Dir(dir))
 	testutil.Eventually(t, "carol has it from bob", carol.Has("key", "genuine"))
 	if n := carol.RejectedFrom(t, "bob"); n > 0 {
 		t.Errorf("%d updates of bob were refused", n)
@@ -106,15 +98,12 @@ func TestAlteredUpdate(t *testing.T) {
 func TestNameWithoutKey(t *testing.T) {
 	t.Parallel()
 	bob := startSigned(t, "bob")
-	impostor := startSigned(t, "amy", func(c *gossip.Config) {
-		fixture.Join(bob)(c)
+	impostor := startSigned(t, "amy", fixture.Join(bob), func(c *gossip.Config) {
 		c.Sign, c.Verify = signing.Key(fixture.PrivateKey("mallory")), nil
 	})
 	impostor.Set(t, "key", "forged")
 	testutil.Eventually(t, "bob refuses it", func() bool { return bob.RejectedFrom(t, "amy") > 0 })
-	if err := impostor.Close(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, impostor.Close())
 	amy := startSigned(t, "amy", fixture.Join(bob))
 	amy.Set(t, "other key", "genuine")
 	testutil.Eventually(t, "bob takes what amy writes", bob.Has("other key", "genuine"))
@@ -133,16 +122,13 @@ func TestUnsigned(t *testing.T) {
 	begin, log := time.Now().Add(-time.Hour), new(fixture.Log)
 	amy := startSigned(t, "amy", func(c *gossip.Config) { c.Sign, c.Verify = nil, nil })
 	amy.Set(t, "key", "value")
-	bob := startSigned(t, "bob", func(c *gossip.Config) {
-		fixture.Join(amy)(c)
-		c.SignedFrom, c.Logger = begin, slog.New(slog.NewTextHandler(log, nil))
-	})
-	carol := startSigned(t, "carol", func(c *gossip.Config) { fixture.Join(amy)(c); c.SignedFrom = begin.Add(2 * time.Hour) })
+	bob := startSigned(t, "bob", fixture.Join(amy), log.Use, func(c *gossip.Config) { c.SignedFrom = begin })
+	carol := startSigned(t, "carol", fixture.Join(amy), func(c *gossip.Config) { c.SignedFrom = begin.Add(2 * time.Hour) })
 	testutil.Eventually(t, "carol takes it, and bob refuses it", func() bool { return carol.Has("key", "value")() && bob.RejectedFrom(t, "amy") > 0 })
 	if v, ok := bob.Map.Get("key"); ok {
 		t.Errorf("bob shows %q", v)
 	}
-	testutil.Eventually(t, "bob's log says why", func() bool { return len(log.Lines("set Config.Sign on its author")) > 0 })
+	testutil.Eventually(t, "bob's log says why", log.Has("set Config.Sign on its author"))
 }
 
 // A node that others would refuse all updates of does not start.
@@ -211,9 +197,7 @@ func TestSigningKeyChanges(t *testing.T) {
 		fixture.PublishKeys(t, dir, "amy", old)
 		fixture.PublishKeys(t, dir, "carol", bob)
 		keys, err := signing.Folder(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		with := func(key ed25519.PrivateKey) fixture.Option {
 			return func(c *gossip.Config) { c.Sign, c.Verify = signing.Key(key), keys.Verify }
 		}
@@ -250,7 +234,7 @@ func testNewKey(t *testing.T, bobs, old, next fixture.Option, announce func()) {
 	bobEnds := writing(t, bob, "of bob ")
 	dir, addr, written := t.TempDir(), testutil.Loopback()+":0", 0
 	for life, key := range []fixture.Option{old, next} {
-		amy := startSigned(t, "amy", func(c *gossip.Config) { fixture.Join(bob)(c); fixture.Dir(dir)(c); key(c); c.Bind = addr })
+		amy := startSigned(t, "amy", fixture.Join(bob), fixture.Dir(dir), fixture.Bind(addr), key)
 		prefix := fmt.Sprintf("of amy in life %d ", life)
 		amyEnds := writing(t, amy, prefix)
 		testutil.Eventually(t, "bob has something of amy", func() bool { _, ok := bob.Map.Get(prefix + "100"); return ok })
@@ -265,12 +249,10 @@ func testNewKey(t *testing.T, bobs, old, next fixture.Option, announce func()) {
 		if n := amy.RejectedFrom(t, "bob"); n > 0 {
 			t.Errorf("amy has refused %d updates", n)
 		}
-		addr = amy.Status().Addr
-		if err := amy.Close(); err != nil {
-			t.Fatal(err)
-		}
+		addr = amy.Addr()
+		fixture.Must(t, amy.Close())
 	}
-	carol := startSigned(t, "carol", func(c *gossip.Config) { fixture.Join(bob)(c); bobs(c) })
+	carol := startSigned(t, "carol", fixture.Join(bob), bobs)
 	testutil.Eventually(t, "carol has all from bob", func() bool { return carol.Map.Len() == written })
 	if n := bob.RejectedFrom(t, "amy") + carol.RejectedFrom(t, "bob"); n > 0 {
 		t.Errorf("%d updates were refused", n)
@@ -292,9 +274,7 @@ func TestSignedBackup(t *testing.T) {
 	testutil.Eventually(t, "amy has all", func() bool { return amy.Map.Len() == 600 })
 	saved := fixture.Backup(t, amy)
 	for _, p := range []*fixture.Node{amy, bob} { // nobody else can help
-		if err := p.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, p.Close())
 	}
 	for _, tt := range []struct {
 		what, node, cluster string
@@ -313,26 +293,18 @@ func TestSignedBackup(t *testing.T) {
 			cfg := gossip.Config{Name: tt.node, Dir: t.TempDir()}
 			change(&cfg)
 			cfg.SignedFrom = time.Time{} // needs Verify
-			if err := gossip.Restore(t.Context(), cfg, bytes.NewReader(saved)); err != nil {
-				t.Fatal(err)
-			}
-			restored := startSigned(t, tt.node, func(c *gossip.Config) { change(c); fixture.Dir(cfg.Dir)(c) })
+			fixture.Must(t, gossip.Restore(t.Context(), cfg, bytes.NewReader(saved)))
+			restored := startSigned(t, tt.node, change, fixture.Dir(cfg.Dir))
 			if n := restored.Map.Len(); n != 600 {
 				t.Errorf("it has %d keys, want 600", n)
 			}
 			restored.Set(t, "new", "v")
 			log := new(fixture.Log)
-			dave := startSigned(t, "dave", func(c *gossip.Config) {
-				change(c)
-				fixture.Join(restored)(c)
-				c.Logger = slog.New(slog.NewTextHandler(log, nil))
-			})
+			dave := startSigned(t, "dave", change, fixture.Join(restored), log.Use)
 			testutil.Eventually(t, "dave has what is signed", func() bool { return dave.Map.Len() >= tt.takes+1 })
 			if tt.takes < 600 {
 				testutil.Eventually(t, "dave refuses the rest", func() bool { return dave.RejectedFrom(t, tt.node) > 0 })
-				testutil.Eventually(t, "dave's log says what to do", func() bool {
-					return len(log.Lines("another cluster's backup; set Config.SignedFrom to accept it")) > 0
-				})
+				testutil.Eventually(t, "dave's log says what to do", log.Has("another cluster's backup; set Config.SignedFrom to accept it"))
 			} else if n := dave.RejectedFrom(t, tt.node); n > 0 {
 				t.Errorf("%d updates were refused", n)
 			}
@@ -352,11 +324,7 @@ func TestRights(t *testing.T) {
 		c.MayWrite = func(node, space string, _ time.Time) bool { return space != "s" || node == "amy" }
 	}
 	amy := startSigned(t, "amy", rules)
-	bob := startSigned(t, "bob", func(c *gossip.Config) {
-		rules(c)
-		fixture.Join(amy)(c)
-		c.Logger = slog.New(slog.NewTextHandler(log, nil))
-	})
+	bob := startSigned(t, "bob", rules, fixture.Join(amy), log.Use)
 	amy.Set(t, "key", "value")
 	testutil.Eventually(t, "bob shows it", bob.Has("key", "value"))
 	if err := bob.Map.Set(t.Context(), "key", "other"); !errors.Is(err, gossip.ErrNoRight) {
@@ -375,7 +343,7 @@ func TestRights(t *testing.T) {
 		}
 	}
 	testutil.Eventually(t, "both are clean", func() bool { return amy.Status().Clean && bob.Status().Clean })
-	testutil.Eventually(t, "bob has logged who wrote where", func() bool { return len(log.Lines("author=mallory space=s")) > 0 })
+	testutil.Eventually(t, "bob has logged who wrote where", log.Has("author=mallory space=s"))
 	if lines := log.Lines("update ignored"); len(lines) > len(log.Lines("author=mallory")) {
 		t.Errorf("bob has logged what was returned to it: %q", lines)
 	}

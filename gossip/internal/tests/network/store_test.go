@@ -15,7 +15,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
@@ -68,20 +67,10 @@ type writerProcess struct {
 
 func startWriter(t *testing.T, name, dir, seed string) *writerProcess {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	v := &writerProcess{cmd: exec.CommandContext(t.Context(), self)}
-	v.cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %s %s", writerEnv, name, filepath.Join(dir, name), seed))
-	v.cmd.Stderr = os.Stderr
+	v := &writerProcess{cmd: childCommand(t, writerEnv, name, filepath.Join(dir, name), seed)}
 	out, err := v.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := v.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
+	fixture.Must(t, v.cmd.Start())
 	in := bufio.NewReader(out)
 	if _, err := fmt.Fscanln(in, &v.addr, &v.found); err != nil {
 		t.Fatalf("%s did not start: %v", name, err)
@@ -105,9 +94,7 @@ func startWriter(t *testing.T, name, dir, seed string) *writerProcess {
 // kill ends the process at once, and returns the last key that it acknowledged.
 func (v *writerProcess) kill(t *testing.T) int {
 	t.Helper()
-	if err := v.cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, v.cmd.Process.Kill())
 	v.read.Wait()
 	_ = v.cmd.Wait() // it was killed
 	return int(v.acknowledged.Load())
@@ -167,21 +154,14 @@ func seedOf(all []*writerProcess, i int) string {
 // directory stays small all the same.
 func TestFailedStartsKeepDirSmall(t *testing.T) {
 	dir := t.TempDir()
-	net := memnet.New(memnet.Config{})
-	a := fixture.Start(t, net, "a", fixture.Dir(dir))
+	a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 	for i := range 10 {
 		a.Set(t, fmt.Sprint(i), "v")
 	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
-	taken, err := gossip.Start(t.Context(), gossip.Config{Name: "other", Bind: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
+	fixture.Must(t, a.Close())
+	taken := fixture.Listen(t, "other")
 	for i := range 20 {
-		if n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Dir: dir, Bind: taken.Status().Addr}); err == nil {
+		if n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Dir: dir, Bind: taken.Addr()}); err == nil {
 			n.Close()
 			t.Fatal("the node started on a port that is taken")
 		}

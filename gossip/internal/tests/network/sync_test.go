@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -40,40 +39,23 @@ func syncOverPipes(name string) error {
 // Two processes sync over pipes of the system.
 func TestSyncProcesses(t *testing.T) {
 	t.Parallel()
-	n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Bind: testutil.Loopback() + ":0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	var m model.Map[string]
-	fixture.Must(t, n.Attach("s", &m))
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := fixture.Listen(t, "a")
 	for i := range 2 { // the second has what the first wrote
 		name := fmt.Sprint("other", i)
-		cmd := exec.CommandContext(t.Context(), self)
-		cmd.Env, cmd.Stderr = append(os.Environ(), syncEnv+"="+name), os.Stderr
+		cmd := childCommand(t, syncEnv, name)
 		in, err := cmd.StdinPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
+		fixture.Must(t, cmd.Start())
 		if err := errors.Join(n.Sync(t.Context(), struct {
 			io.Reader
 			io.Writer
 		}{out, in}, gossip.SyncConfig{}), cmd.Wait()); err != nil {
 			t.Fatal(err)
 		}
-		if !fixture.Has(&m, name, "v")() || m.Len() != i+1 {
-			t.Errorf("%s: %d keys", name, m.Len())
+		if !n.Has(name, "v")() || n.Map.Len() != i+1 {
+			t.Errorf("%s: %d keys", name, n.Map.Len())
 		}
 	}
 }
@@ -83,9 +65,7 @@ func TestSyncProcesses(t *testing.T) {
 func TestSyncOneWayOverTCP(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	defer listener.Close()
 	a, b := fixture.StartAlone(t, "a"), fixture.StartAlone(t, "b")
 	for i := range 1000 {
@@ -98,8 +78,7 @@ func TestSyncOneWayOverTCP(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		cfg := feeds
-		cfg.Metadata = []byte("a's")
+		cfg := gossip.SyncConfig{WriteOnly: true, Live: true, Metadata: []byte("a's")}
 		cfg.Header = func(h gossip.SyncHeader) error {
 			if h.Node != "b" || string(h.Metadata) != "password" {
 				return refused
@@ -112,9 +91,7 @@ func TestSyncOneWayOverTCP(t *testing.T) {
 	for _, password := range []string{"password", "guess"} {
 		go func() { served <- serve() }()
 		conn, err := net.Dial("tcp", listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		var met gossip.SyncHeader
 		err = b.Sync(t.Context(), conn, gossip.SyncConfig{ReadOnly: true, Metadata: []byte(password), Header: func(h gossip.SyncHeader) error {
 			met = h
@@ -131,8 +108,3 @@ func TestSyncOneWayOverTCP(t *testing.T) {
 		}
 	}
 }
-
-var (
-	feeds   = gossip.SyncConfig{WriteOnly: true, Live: true}
-	follows = gossip.SyncConfig{ReadOnly: true, Live: true}
-)

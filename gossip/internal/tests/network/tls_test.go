@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -18,8 +17,11 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testutil"
 )
+
+func withTLS(c *tls.Config) fixture.Option { return func(cfg *gossip.Config) { cfg.TLS = c } }
 
 // tlsFixture is a node's TLS files in a new directory.
 type tlsFixture struct {
@@ -30,35 +32,27 @@ type tlsFixture struct {
 func newTLSFixture(t *testing.T, ca *gossiptest.Authority, name string) tlsFixture {
 	t.Helper()
 	files, err := ca.Write(t.TempDir(), name, ca.Config(name).Certificates[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return tlsFixture{files, t}
 }
 
 func (f tlsFixture) config() *tls.Config {
 	f.t.Helper()
 	c, err := f.Config()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	fixture.Must(f.t, err)
 	return c
 }
 
 func (f tlsFixture) read(path string) []byte {
 	f.t.Helper()
 	b, err := os.ReadFile(path)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	fixture.Must(f.t, err)
 	return b
 }
 
 func (f tlsFixture) write(path string, parts ...[]byte) {
 	f.t.Helper()
-	if err := os.WriteFile(path, slices.Concat(parts...), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
+	fixture.Must(f.t, os.WriteFile(path, slices.Concat(parts...), 0o600))
 }
 
 func TestTLSFilesIncomplete(t *testing.T) {
@@ -119,9 +113,9 @@ func TestTLSFilesKeepCallbacks(t *testing.T) {
 			f.write(f.Key, f.read(next.Key))
 			f.write(f.CA, f.read(next.CA))
 
-			seed, _ := begin(t, gossip.Config{Name: "seed", TLS: ca.Config("seed")})
-			a, _ := begin(t, gossip.Config{Name: "a", TLS: c, Join: []string{seed.Status().Addr}})
-			begin(t, gossip.Config{Name: "joiner", TLS: ca.Config("joiner"), Join: []string{a.Status().Addr}})
+			seed := fixture.Listen(t, "seed", withTLS(ca.Config("seed")))
+			a := fixture.Listen(t, "a", withTLS(c), fixture.Join(seed))
+			fixture.Listen(t, "joiner", withTLS(ca.Config("joiner")), fixture.Join(a))
 			for _, peer := range []string{"seed", "joiner"} {
 				testutil.Eventually(t, "both callbacks have seen "+peer, func() bool { ok, _ := banned.Load(peer); return ok == true })
 			}
@@ -192,32 +186,12 @@ func TestTLSFilesWithdrawCAs(t *testing.T) {
 	})
 }
 
-// tlsLog is a log that can be read while it is written.
-type tlsLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *tlsLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *tlsLog) has(words string) func() bool {
-	return func() bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return strings.Contains(l.text.String(), words)
-	}
-}
-
 func TestTLSReloadIsVisible(t *testing.T) {
 	t.Parallel()
 	ca := gossiptest.NewAuthority()
 	f, next := newTLSFixture(t, ca, "a"), newTLSFixture(t, ca, "a")
-	var log tlsLog
-	n, _ := begin(t, gossip.Config{Name: "a", TLS: f.config().Clone(), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	var log fixture.Log
+	n := fixture.Listen(t, "a", withTLS(f.config().Clone()), log.Use)
 	f.write(f.Cert)
 	if err := n.Reload(t.Context()); err == nil {
 		t.Error("Reload with an empty certificate file: got no error")
@@ -225,11 +199,11 @@ func TestTLSReloadIsVisible(t *testing.T) {
 	if got := n.Status().FailedReloads; len(got) != 1 || got[0].Source != "tls" || !strings.Contains(got[0].Cause, f.Cert) {
 		t.Errorf("FailedReloads = %v, want the source tls and the file's name", got)
 	}
-	testutil.Eventually(t, "the failure is logged", log.has("cannot reload"))
+	testutil.Eventually(t, "the failure is logged", log.Has("cannot reload"))
 	f.write(f.Cert, f.read(next.Cert))
 	f.write(f.Key, f.read(next.Key))
 	if err := n.Reload(t.Context()); err != nil || len(n.Status().FailedReloads) > 0 {
 		t.Errorf("after the repair: Reload = %v, FailedReloads = %v; want neither", err, n.Status().FailedReloads)
 	}
-	testutil.Eventually(t, "the success is logged", log.has("reloaded the TLS files"))
+	testutil.Eventually(t, "the success is logged", log.Has("reloaded the TLS files"))
 }

@@ -47,17 +47,13 @@ func TestBackup(t *testing.T) {
 			a.Set(t, fmt.Sprint("key ", i), "v")
 		}
 		w := pairWriter{t: t, p: a}
-		if err := a.Backup(t.Context(), &w); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Backup(t.Context(), &w))
 		if w.writes < 6 {
 			t.Errorf("the backup has %d parts only", w.writes)
 		}
 		dir := t.TempDir()
 		other := gossip.Config{Name: "b", Cluster: "other", Dir: dir}
-		if err := gossip.Restore(t.Context(), other, bytes.NewReader(w.Bytes())); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gossip.Restore(t.Context(), other, bytes.NewReader(w.Bytes())))
 		b := fixture.StartAlone(t, "b", func(c *gossip.Config) { c.Dir, c.Cluster = dir, "other" })
 		first, _ := b.Map.Get("first")
 		second, _ := b.Map.Get("second")
@@ -82,18 +78,12 @@ func TestRestoreInCluster(t *testing.T) {
 		old := fixture.Backup(t, a)
 		a.Set(t, "lost here", "v")
 		fixture.Eventually(t, time.Minute, "b has it", b.Has("lost here", "v"))
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if err := b.Map.Delete(t.Context(), "deleted"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
+		b.Delete(t, "deleted")
 		b.Set(t, "kept", "new")
 
 		dir := t.TempDir()
-		if err := gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(old)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(old)))
 		a = fixture.Start(t, net, "a", fixture.Dir(dir), quick)
 		for _, p := range []*fixture.Node{a, b} {
 			fixture.Eventually(t, time.Minute, p.Name+" has what the cluster has", func() bool {
@@ -148,20 +138,14 @@ func TestOpenBackup(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()), quickly), fixture.Start(t, net, "b", quickly)
 		a.Set(t, "replaced", "old")
 		a.Set(t, "deleted", "old")
-		if err := a.Map.SetTTL(t.Context(), "expired", "old", time.Second); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Map.SetTTL(t.Context(), "expired", "old", time.Second))
 		saved := fixture.Backup(t, a)
 		a.Set(t, "replaced", "new")
-		if err := a.Map.Delete(t.Context(), "deleted"); err != nil {
-			t.Fatal(err)
-		}
+		a.Delete(t, "deleted")
 		fixture.Eventually(t, time.Minute, "the delete is forgotten", func() bool { return collected(a) && collected(b) })
 
 		old, err := gossip.OpenBackup(t.Context(), bytes.NewReader(saved))
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		if s := old.Status().Spaces; len(s) != 1 || s[0].Space != "s" {
 			t.Errorf("its spaces: %+v", s)
 		}
@@ -198,9 +182,7 @@ func TestRestoredBeforeWhatAllKnew(t *testing.T) {
 		open := func(name, dir string) *fixture.Node {
 			p := fixture.Start(t, net, name, fixture.Dir(dir), quick)
 			registers[name] = new(model.Register[string])
-			if err := p.Attach("register", registers[name]); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, p.Attach("register", registers[name]))
 			return p
 		}
 		for _, name := range []string{"a", "b", "c"} {
@@ -213,9 +195,7 @@ func TestRestoredBeforeWhatAllKnew(t *testing.T) {
 			return all
 		}
 		put := func(name, value string) {
-			if err := registers[name].Set(t.Context(), "k", value); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, registers[name].Set(t.Context(), "k", value))
 			for name := range registers {
 				fixture.Eventually(t, time.Minute, name+" has "+value, func() bool { return slices.Equal(values(name), []string{value}) })
 			}
@@ -223,9 +203,7 @@ func TestRestoredBeforeWhatAllKnew(t *testing.T) {
 		remove := func(key string) {
 			all[0].Set(t, key, "v")
 			fixture.Eventually(t, time.Minute, "c has "+key, all[2].Has(key, "v"))
-			if err := all[0].Map.Delete(t.Context(), key); err != nil {
-				t.Fatal(err)
-			}
+			all[0].Delete(t, key)
 			fixture.Eventually(t, time.Minute, "c has no "+key, all[2].Has(key, ""))
 		}
 		put("a", "first")
@@ -239,16 +217,12 @@ func TestRestoredBeforeWhatAllKnew(t *testing.T) {
 		wrote := time.Now()
 		fixture.Eventually(t, time.Minute, "all know that all know the second", func() bool { return all[0].Status().Stable.After(wrote) })
 		put("a", "third")
-		if err := all[2].Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, all[2].Close())
 		dir := t.TempDir()
-		if err := gossip.Restore(t.Context(), gossip.Config{Name: "c", Dir: dir}, bytes.NewReader(old)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "c", Dir: dir}, bytes.NewReader(old)))
 		all[2] = open("c", dir)
 		fixture.Eventually(t, time.Minute, "c is clean", func() bool { return all[2].Status().Clean && len(values("c")) > 0 })
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		for name := range registers {
 			if got := values(name); !slices.Equal(got, []string{"third"}) {
 				t.Errorf("%s has %q", name, got)
@@ -267,17 +241,8 @@ func TestStoredValueIsAnother(t *testing.T) {
 		saved := fixture.Backup(t, a)
 		for _, flipped := range []byte{0, 1} {
 			dir := t.TempDir()
-			if err := gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(flip(t, saved, "k", flipped))); err != nil {
-				t.Fatal(err)
-			}
-			endpoint, err := memnet.New(memnet.Config{}).Join("a")
-			if err != nil {
-				t.Fatal(err)
-			}
-			n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Transport: endpoint, Dir: dir})
-			if err == nil {
-				_ = n.Close()
-			}
+			fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(flip(t, saved, "k", flipped))))
+			err := startAlone(t, gossip.Config{Name: "a", Dir: dir})
 			if errors.Is(err, gossip.ErrDamaged) != (flipped > 0) {
 				t.Errorf("flipped bits %b: got %v", flipped, err)
 			}
@@ -290,9 +255,7 @@ func flip(t *testing.T, backup []byte, key string, bits byte) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	out, err := store.NewBackup(&b, store.Config{Rand: rand.Uint64})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	var encoder record.Encoder
 	err = store.ReadBackup(bytes.NewReader(backup), func(records []byte) error {
 		return record.Decode(records, func(c *record.Changes) error {

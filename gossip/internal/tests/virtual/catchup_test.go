@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -33,7 +32,7 @@ func TestCatchUp(t *testing.T) {
 			old.Set(t, fmt.Sprint("key-", i), strings.Repeat("v", 100))
 		}
 		young := fixture.Start(t, net, "young", small)
-		fixture.Eventually(t, 5*time.Second, "the newcomer has everything", func() bool { return young.Map.Len() == keys })
+		fixture.Eventually(t, 5*time.Second, "the newcomer has everything", fixture.HaveLen(keys, young))
 		s := young.Status()
 		if s.CatchUp != (gossip.CatchUp{}) || s.Stats.CatchUps != 1 || s.Stats.UpdatesRedundant > keys/10 || s.Stats.Exchanges.Started > 10 {
 			t.Errorf("%+v, %d catch-ups in %d exchanges, %d updates came twice", s.CatchUp, s.Stats.CatchUps, s.Stats.Exchanges.Started, s.Stats.UpdatesRedundant)
@@ -48,7 +47,7 @@ func TestCatchUpIsLogged(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			log := new(fixture.Log)
 			small := func(c *gossip.Config) {
-				c.Window, c.Budget, c.Flow, c.Logger = 8<<10, 4<<10, gossip.FlowOff, slog.New(slog.NewTextHandler(log, nil))
+				c.Window, c.Budget, c.Flow, c.Logger = 8<<10, 4<<10, gossip.FlowOff, log.Logger()
 			}
 			net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: delay, MaxDelay: delay}})
 			old := fixture.Start(t, net, "old", small)
@@ -56,8 +55,8 @@ func TestCatchUpIsLogged(t *testing.T) {
 				old.Set(t, fmt.Sprint("key-", i), strings.Repeat("v", 100))
 			}
 			young := fixture.Start(t, net, "young", small)
-			fixture.Eventually(t, 5*time.Minute, "the newcomer has everything", func() bool { return young.Map.Len() == 5000 })
-			time.Sleep(time.Minute) // virtual time
+			fixture.Eventually(t, 5*time.Minute, "the newcomer has everything", fixture.HaveLen(5000, young))
+			time.Sleep(time.Minute)
 			lines, end := log.Lines("catching up"), log.Lines("caught up")
 			if long := delay > time.Millisecond; long != (len(lines) > 1) || long != (len(end) == 1) {
 				t.Errorf("with %v: %q, %q", delay, lines, end)
@@ -91,7 +90,7 @@ func TestSourceIsLostDuringFetch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := slowNetwork(10 * time.Millisecond)
 		startWithBulk(t, net, "a")
-		b := fixture.Start(t, net, "b", smallWindow, func(c *gossip.Config) { c.Dir = t.TempDir() })
+		b := fixture.Start(t, net, "b", smallWindow, fixture.Dir(t.TempDir()))
 		atMarker := make(chan int, 1)
 		go func() {
 			keys := 0
@@ -105,7 +104,7 @@ func TestSourceIsLostDuringFetch(t *testing.T) {
 		}()
 		fixture.Eventually(t, time.Second, "b has some keys", func() bool { return b.Map.Len() > 0 })
 		net.Partition([]string{"a"}, []string{"b", "c"})
-		time.Sleep(time.Hour) // virtual time: a is removed
+		time.Sleep(time.Hour) // a is removed
 		c := fixture.Start(t, net, "c", smallWindow)
 		time.Sleep(time.Minute)
 		if b.Map.Len() == bulkKeys || c.Map.Len() != b.Map.Len() {
@@ -142,9 +141,7 @@ func TestFetchEndsWithoutItsSource(t *testing.T) {
 		net := slowNetwork(10 * time.Millisecond)
 		startWithBulk(t, net, "a")
 		b := fixture.Start(t, net, "b", smallWindow)
-		if err := b.Synced(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Synced(t.Context()))
 		c := fixture.Start(t, net, "c", smallWindow)
 		fixture.Eventually(t, time.Second, "c has some keys", func() bool { return c.Map.Len() > 0 })
 		net.Crash("a")
@@ -156,14 +153,12 @@ func TestFetchEndsWithoutItsSource(t *testing.T) {
 		fixture.Eventually(t, time.Second, "d has some keys", func() bool { return d.Map.Len() > 0 })
 		net.Crash("b")
 		net.Crash("c")
-		time.Sleep(time.Hour) // virtual time
+		time.Sleep(time.Hour)
 		if d.Status().Synced {
 			t.Fatalf("d is synced with %d of %d keys", d.Map.Len(), bulkKeys)
 		}
 		for _, name := range []string{"b", "c"} {
-			if err := d.Retire(t.Context(), name); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, d.Retire(t.Context(), name))
 		}
 		fixture.Eventually(t, time.Minute, "d is synced", func() bool { return d.Status().Synced })
 	})
@@ -180,7 +175,7 @@ func TestSilentMemberHasTheState(t *testing.T) {
 			net.SetLink("a", name, memnet.Faults{Loss: 1, Streams: true})
 			young = append(young, fixture.Start(t, net, name))
 		}
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		for _, p := range young {
 			if p.Status().Synced {
 				t.Errorf("%s is synced with %d keys", p.Name, p.Map.Len())
@@ -213,9 +208,7 @@ func TestSyncedHasEverything(t *testing.T) {
 			if young.Status().Synced {
 				t.Errorf("seed %d: synced with %d keys when it starts", seed, young.Map.Len())
 			}
-			if err := young.Synced(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, young.Synced(t.Context()))
 			if n := young.Map.Len(); n != 2000 || !young.Status().Synced {
 				t.Errorf("seed %d: synced with %d keys, want 2000; status %v", seed, n, young.Status().Synced)
 			}
@@ -269,9 +262,7 @@ func TestSyncedTakes(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				n := tt.start(t, memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}}))
 				start := time.Now()
-				if err := n.Synced(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, n.Synced(t.Context()))
 				if d := time.Since(start); d < tt.least || d > tt.most {
 					t.Errorf("took %v, want from %v to %v", d, tt.least, tt.most)
 				}
@@ -321,7 +312,7 @@ func TestSyncedWithForeignSeeds(t *testing.T) {
 			tr.Endpoint = c.Transport.(*memnet.Endpoint)
 			c.Transport = tr
 		})
-		time.Sleep(time.Hour) // virtual time
+		time.Sleep(time.Hour)
 		if n.Status().Synced {
 			t.Error("it takes itself for alone")
 		}
@@ -339,7 +330,7 @@ func TestSyncedWithoutUnsigned(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", fixture.Signed), fixture.Start(t, net, "b")
 		a.Set(t, "of a", "v")
 		b.Set(t, "of b", "v")
-		fixture.Eventually(t, 10*time.Second, "b has both", func() bool { return b.Map.Len() == 2 })
+		fixture.Eventually(t, 10*time.Second, "b has both", fixture.HaveLen(2, b))
 		c := fixture.Start(t, net, "c", fixture.Signed)
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()

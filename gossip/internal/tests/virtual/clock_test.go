@@ -3,7 +3,6 @@ package virtual
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -38,9 +37,7 @@ func TestWrongClockIsTold(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
 				log, registry := new(fixture.Log), prometheus.NewPedanticRegistry()
-				a := fixture.Start(t, net, "a", func(c *gossip.Config) {
-					c.Metrics, c.Logger = registry, slog.New(slog.NewTextHandler(log, nil))
-				})
+				a := fixture.Start(t, net, "a", fixture.Metrics(registry), log.Use)
 				for i, skew := range tt.others {
 					peers := []string{"a"}
 					for j := range i {
@@ -48,7 +45,7 @@ func TestWrongClockIsTold(t *testing.T) {
 					}
 					startPuppet(t, net, fmt.Sprint("p", i), skew, 0, peers...)
 				}
-				time.Sleep(25 * time.Minute) // virtual time
+				time.Sleep(25 * time.Minute)
 				if got := a.Status().ClockAhead; (got - tt.want).Abs() > time.Second {
 					t.Errorf("Status.ClockAhead is %v, want %v", got, tt.want)
 				}
@@ -119,7 +116,7 @@ func TestFastClockIsHeld(t *testing.T) {
 		const skew = 25 * time.Minute
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 0.1, MaxDelay: 20 * time.Millisecond}})
 		registry := prometheus.NewPedanticRegistry()
-		metrics := func(c *gossip.Config) { c.Metrics = registry }
+		metrics := fixture.Metrics(registry)
 		peers := []*fixture.Node{fixture.Start(t, net, "a", metrics), fixture.Start(t, net, "b", metrics), fixture.Start(t, net, "c", metrics)}
 		a, b, c := peers[0], peers[1], peers[2]
 		for _, p := range peers { // who has written has a time, and does not take over that of the first member that it hears
@@ -132,19 +129,17 @@ func TestFastClockIsHeld(t *testing.T) {
 		if err := fast.set("shared", "future"); err != nil { // it has heard nobody yet
 			t.Fatal(err)
 		}
-		if err := fast.set("k", "future"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, fast.set("k", "future"))
 		started := time.Now()
 
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		if err := fast.set("k", "no"); !errors.Is(err, gossip.ErrClock) {
 			t.Errorf("a write under a clock %v ahead of all peers: %v, want ErrClock", skew, err)
 		}
 		for i := range 12 { // up to 13 minutes
 			p := peers[i%3]
 			p.Set(t, fmt.Sprint("other", i), "v")
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 			for _, q := range peers {
 				if !q.Has(fmt.Sprint("other", i), "v")() || !q.Has("shared", "before")() {
 					t.Errorf("%s after %v: other%d missing, or shared not as before", q.Name, time.Since(started), i)
@@ -175,14 +170,14 @@ func TestFastClockIsHeld(t *testing.T) {
 		}
 		heard.mu.Unlock()
 
-		time.Sleep(time.Until(started.Add(skew - drift + 10*time.Second))) // virtual time
+		time.Sleep(time.Until(started.Add(skew - drift + 10*time.Second)))
 		for _, p := range peers {
 			if !p.Has("shared", "future")() || !p.Has("k", "future")() || p.Status().Vector.Version(self) != 2 {
 				t.Errorf("%s: %d of 2 held updates applied when their time had come", p.Name, p.Status().Vector.Version(self))
 			}
 		}
 		// Its key is theirs only with a clock beyond it: last writer wins.
-		time.Sleep(drift + time.Second) // virtual time
+		time.Sleep(drift + time.Second)
 		b.Set(t, "shared", "after")
 		fixture.Eventually(t, 10*time.Second, "all agree on the last write", func() bool {
 			return fixture.Agree(peers...)() && c.Has("shared", "after")() && fast.vector() == c.Status().Vector.String()

@@ -2,11 +2,9 @@ package virtual
 
 import (
 	"fmt"
-	"log/slog"
 	"math/rand"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -24,32 +22,11 @@ func waitsFor(p *fixture.Node, names ...string) func() bool {
 	return func() bool { return slices.Equal(p.Status().WaitingFor, names) }
 }
 
-// stallLog keeps the warnings about blocked collection.
-type stallLog struct {
-	mu    sync.Mutex
-	lines []string
-}
-
-func (l *stallLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if s := string(line); strings.Contains(s, `level=WARN msg="collection of deleted keys is blocked"`) {
-		l.lines = append(l.lines, s)
-	}
-	return len(line), nil
-}
-
-func (l *stallLog) use(c *gossip.Config) { c.Logger = slog.New(slog.NewTextHandler(l, nil)) }
-
-func (l *stallLog) warnings() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.lines)
-}
+const blockedWarning = `level=WARN msg="collection of deleted keys is blocked"`
 
 // checkVisible checks that the status, the view, the metric, and the latest warning of p all name
 // exactly these nodes.
-func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, log *stallLog, names ...string) {
+func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, log *fixture.Log, names ...string) {
 	t.Helper()
 	s := p.Status()
 	if !slices.Equal(s.WaitingFor, names) {
@@ -75,7 +52,7 @@ func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, 
 	if len(names) == 0 {
 		return
 	}
-	warnings := log.warnings()
+	warnings := log.Lines(blockedWarning)
 	if len(warnings) == 0 {
 		t.Fatal("no warning was logged")
 	}
@@ -95,9 +72,9 @@ func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, 
 // A failed member is named, even if its last report agrees with everyone else's.
 func TestWaitingForFailedMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(stallLog)
+		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(fixture.Log)
 		patient := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
-		a := fixture.Start(t, net, "a", patient, log.use, func(c *gossip.Config) { c.Metrics = registry })
+		a := fixture.Start(t, net, "a", patient, log.Use, fixture.Metrics(registry))
 		b, victim := fixture.Start(t, net, "b", patient), fixture.Start(t, net, "victim", patient)
 		a.Set(t, "first", "v")
 		a.Set(t, "second", "v")
@@ -109,18 +86,16 @@ func TestWaitingForFailedMember(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		a.Delete(t, "second")
 		time.Sleep(5 * time.Second)
-		if got := log.warnings(); len(got) > 0 {
+		if got := log.Lines(blockedWarning); len(got) > 0 {
 			t.Errorf("warned within 5 report intervals of the delete: %q", got)
 		}
 		time.Sleep(15 * time.Second)
 		checkVisible(t, a, registry, log, "victim")
-		if got := log.warnings(); len(got) != 1 {
+		if got := log.Lines(blockedWarning); len(got) != 1 {
 			t.Errorf("warnings = %q, want one", got)
 		}
 
-		if err := a.Retire(t.Context(), "victim"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Retire(t.Context(), "victim"))
 		awaitCollection(t, a, b)
 		fixture.Eventually(t, time.Minute, "a waits for no node", waitsFor(a))
 		checkVisible(t, a, registry, log)
@@ -130,9 +105,9 @@ func TestWaitingForFailedMember(t *testing.T) {
 // While a member has failed, the stable time goes on advancing, RemoveAfter behind. That is not progress.
 func TestWarningWithoutEarlierCollection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(stallLog)
+		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(fixture.Log)
 		patient := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
-		a := fixture.Start(t, net, "a", patient, log.use, func(c *gossip.Config) { c.Metrics = registry })
+		a := fixture.Start(t, net, "a", patient, log.Use, fixture.Metrics(registry))
 		fixture.Start(t, net, "b", patient)
 		victim := fixture.Start(t, net, "victim", patient)
 		a.Set(t, "k", "v")
@@ -150,8 +125,8 @@ func TestWarningWithoutEarlierCollection(t *testing.T) {
 func TestWaitingForDeadReaders(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{RemoveAfter: 5 * time.Second})
-		registry, log := prometheus.NewPedanticRegistry(), new(stallLog)
-		a := fixture.Start(t, net, "a", quickly, log.use, func(c *gossip.Config) { c.Metrics = registry })
+		registry, log := prometheus.NewPedanticRegistry(), new(fixture.Log)
+		a := fixture.Start(t, net, "a", quickly, log.Use, fixture.Metrics(registry))
 		readers := []*fixture.Node{fixture.Start(t, net, "reader-1", quickly), fixture.Start(t, net, "reader-2", quickly)}
 		a.Set(t, "first", "v")
 		a.Set(t, "second", "v")
@@ -182,10 +157,10 @@ func TestHealthyCollectionDoesNotWarn(t *testing.T) {
 	for _, interval := range []time.Duration{200 * time.Millisecond, time.Second, 3 * time.Second} {
 		t.Run(interval.String(), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				net, log := delayedNetwork(1), new(stallLog)
+				net, log := delayedNetwork(1), new(fixture.Log)
 				var all []*fixture.Node
 				for i := range fixture.Size(3, 8) {
-					all = append(all, fixture.Start(t, net, fmt.Sprint("n", i), log.use, func(c *gossip.Config) { c.ReportInterval = interval }))
+					all = append(all, fixture.Start(t, net, fmt.Sprint("n", i), log.Use, func(c *gossip.Config) { c.ReportInterval = interval }))
 				}
 				for i := range fixture.Size(300, 3000) {
 					p, key := all[i%len(all)], fmt.Sprint("k", i)
@@ -195,7 +170,7 @@ func TestHealthyCollectionDoesNotWarn(t *testing.T) {
 				}
 				awaitCollection(t, all...)
 				time.Sleep(30 * time.Second)
-				if got := log.warnings(); len(got) > 0 {
+				if got := log.Lines(blockedWarning); len(got) > 0 {
 					t.Errorf("warnings = %q, want none", got)
 				}
 			})
@@ -463,16 +438,12 @@ func TestRetiredIsNotWaitedFor(t *testing.T) {
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, time.Minute, "b and c have it", func() bool { return b.Has("k", "v")() && c.Has("k", "v")() })
 		net.Crash("c")
-		if err := a.Map.Delete(t.Context(), "k"); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(5 * time.Minute) // virtual time
+		a.Delete(t, "k")
+		time.Sleep(5 * time.Minute)
 		if a.Status().Oldest.IsZero() {
 			t.Fatal("the delete was collected, though c may come back without it")
 		}
-		if err := a.Retire(t.Context(), "c"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Retire(t.Context(), "c"))
 		fixture.Eventually(t, time.Minute, "the delete is collected", func() bool { return a.Status().Oldest.IsZero() && b.Status().Oldest.IsZero() })
 	})
 }
@@ -511,9 +482,7 @@ func TestRemovedTextIsCollected(t *testing.T) {
 		}
 		insert := func(who, text string) {
 			t.Helper()
-			if err := texts[who].Insert(ctx, "note", 0, text); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, texts[who].Insert(ctx, "note", 0, text))
 			same(text)
 		}
 		for _, name := range []string{"a", "b", "c", "d"} {
@@ -521,9 +490,7 @@ func TestRemovedTextIsCollected(t *testing.T) {
 		}
 		for _, who := range []string{"a", "c"} {
 			insert(who, "written")
-			if err := texts["b"].Delete(ctx, "note"); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, texts["b"].Delete(ctx, "note"))
 			nothing(who)
 		}
 
@@ -533,9 +500,7 @@ func TestRemovedTextIsCollected(t *testing.T) {
 			if err := texts["a"].Remove(ctx, "note", 0, n-n%4); err != nil { // of the second one all
 				t.Fatal(err)
 			}
-			if err := texts["d"].Remove(ctx, "note", n-6, 6); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, texts["d"].Remove(ctx, "note", n-6, 6))
 			net.Heal()
 			nothing("c")
 		}
@@ -545,24 +510,16 @@ func TestRemovedTextIsCollected(t *testing.T) {
 		<-nodes["c"].Done()
 		start("c")
 		same("before a crash")
-		if err := texts["b"].Delete(ctx, "note"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, texts["b"].Delete(ctx, "note"))
 		insert("c", "after it") // now all know that its earlier life is over
-		if err := texts["b"].Delete(ctx, "note"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, texts["b"].Delete(ctx, "note"))
 		nothing("c")
 
 		insert("d", "by one who is gone")
-		if err := nodes["d"].Leave(ctx); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, nodes["d"].Leave(ctx))
 		delete(nodes, "d")
 		delete(texts, "d")
-		if err := texts["b"].Delete(ctx, "note"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, texts["b"].Delete(ctx, "note"))
 		nothing("d")
 	})
 }

@@ -15,9 +15,7 @@ import (
 
 func TestConfigValidate(t *testing.T) {
 	endpoint, err := memnet.New(memnet.Config{}).Join("a")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	defer endpoint.Close(t.Context())
 	tests := []struct {
 		field  string // that the error names; empty: no error

@@ -31,9 +31,7 @@ func TestConfirmInVain(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
 		fixture.Eventually(t, time.Minute, "they know each other", func() bool { return a.Status().Peers == 2 && c.Status().Peers == 2 })
-		if err := gossip.Confirm(within(t, time.Minute), a.Node, gossip.All); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gossip.Confirm(within(t, time.Minute), a.Node, gossip.All))
 		net.Partition([]string{"a", "b"}, []string{"c"})
 		a.Set(t, "k", "v")
 		if err := gossip.Confirm(within(t, time.Second), a.Node, gossip.Majority); err != nil {
@@ -52,7 +50,7 @@ func TestConfirmInVain(t *testing.T) {
 		}
 		ended := make(chan error)
 		go func() { ended <- gossip.Confirm(within(t, time.Hour), a.Node, gossip.All) }()
-		time.Sleep(10 * time.Second) // the bubble's time: it takes none
+		time.Sleep(10 * time.Second)
 		net.Heal()
 		if err := <-ended; err != nil || !c.Has("k", "v")() || !b.Has("k", "v")() {
 			t.Errorf("after the cut: %v", err)
@@ -147,9 +145,7 @@ func TestAwaitOldToken(t *testing.T) {
 			a = restart(t, net, a, quickly)
 		}
 		a.Set(t, "k", "last")
-		if err := a.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Leave(t.Context()))
 		fixture.Eventually(t, time.Hour, "lives are forgotten", func() bool { return b.Status().Stats.Vanished > 2 })
 		c := fixture.Start(t, net, "c", quickly)
 		for _, n := range []*fixture.Node{b, c} {
@@ -188,9 +184,7 @@ func unconfirmed(t *testing.T, p *fixture.Node, copies gossip.Copies) []string {
 	if e, ok := errors.AsType[*gossip.ConfirmError](err); ok {
 		return e.Lacking
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	return nil
 }
 
@@ -198,22 +192,18 @@ func unconfirmed(t *testing.T, p *fixture.Node, copies gossip.Copies) []string {
 func TestConfirmCountsRememberedMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		durable := func(c *gossip.Config) { c.Dir = dir }
+		durable := fixture.Dir(dir)
 		net := memnet.New(memnet.Config{})
 		a, gone := fixture.Start(t, net, "a", durable), fixture.Start(t, net, "gone")
 		fixture.Start(t, net, "b")
 		fixture.Start(t, net, "c")
 		fixture.Eventually(t, time.Second, "a has its peers", func() bool { return a.Status().Peers == 3 })
-		if err := gone.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gone.Leave(t.Context()))
 		if lacking := unconfirmed(t, a, gossip.All); lacking != nil {
 			t.Fatalf("%v have not confirmed", lacking)
 		}
 		var backup bytes.Buffer
-		if err := a.Backup(t.Context(), &backup); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Backup(t.Context(), &backup))
 		want := func(when string, p *fixture.Node, copies gossip.Copies, names ...string) {
 			t.Helper()
 			if lacking := unconfirmed(t, p, copies); !slices.Equal(lacking, names) {
@@ -222,9 +212,7 @@ func TestConfirmCountsRememberedMembers(t *testing.T) {
 		}
 		restart := func() {
 			t.Helper()
-			if err := a.Close(); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, a.Close())
 			net = memnet.New(memnet.Config{})
 			a = fixture.Start(t, net, "a", durable)
 		}
@@ -241,22 +229,18 @@ func TestConfirmCountsRememberedMembers(t *testing.T) {
 		b := fixture.Start(t, net, "b")
 		want("with b", a, gossip.Majority)
 		want("with b", a, gossip.All, "c")
-		if err := a.Retire(t.Context(), "c"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Retire(t.Context(), "c"))
 		want("after Retire", a, gossip.All)
 
 		restart()
 		_ = b.Close()
 		want("alone again", a, gossip.All, "b")
-		time.Sleep(defaultRemoveAfter) // virtual time
+		time.Sleep(defaultRemoveAfter)
 		restart()
 		want("after RemoveAfter", a, gossip.All)
 
 		dir = t.TempDir()
-		if err := gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, &backup); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, &backup))
 		restart()
 		want("restored from a backup", a, gossip.All)
 	})

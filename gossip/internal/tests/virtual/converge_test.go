@@ -81,9 +81,7 @@ func converge(t *testing.T, seed uint64, size, writes int, change fixture.Option
 			} else {
 				err = recorders[r].Set(t.Context(), key, fmt.Sprintf("%d/%d/%0*d", r, step, 1+rng.IntN(300), 0))
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 		}
 		switch step {
 		case writes / 3:
@@ -91,7 +89,7 @@ func converge(t *testing.T, seed uint64, size, writes int, change fixture.Option
 		case 2 * writes / 3:
 			net.Heal()
 		}
-		time.Sleep(time.Duration(rng.IntN(400)) * time.Millisecond) // virtual time
+		time.Sleep(time.Duration(rng.IntN(400)) * time.Millisecond)
 		look()
 	}
 	start := time.Now()
@@ -259,9 +257,7 @@ func (r *replayed) stop(name string, leave bool) {
 	if leave {
 		stop = func() error { return r.nodes[name].Leave(r.t.Context()) }
 	}
-	if err := stop(); err != nil {
-		r.t.Fatal(err)
-	}
+	fixture.Must(r.t, stop())
 	delete(r.nodes, name)
 	delete(r.recorders, name)
 }
@@ -277,9 +273,7 @@ func (r *replayed) write() {
 	if r.rng.IntN(4) == 0 {
 		err = m.Delete(r.t.Context(), key)
 	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	fixture.Must(r.t, err)
 }
 
 // look checks the invariants on all nodes.
@@ -326,7 +320,7 @@ func (r *replayed) replay(part []transport.Packet, between func()) {
 			}
 		}
 		synctest.Wait()
-		time.Sleep(10 * time.Millisecond) // virtual time
+		time.Sleep(10 * time.Millisecond)
 		between()
 	}
 }
@@ -355,7 +349,7 @@ func testReplayOfAnHour(t *testing.T) {
 		for minute := range 60 {
 			for range 6 {
 				r.write()
-				time.Sleep(10 * time.Second) // virtual time
+				time.Sleep(10 * time.Second)
 			}
 			switch minute {
 			case 20:
@@ -373,7 +367,7 @@ func testReplayOfAnHour(t *testing.T) {
 		}
 		r.net.SetFaults(memnet.Faults{})
 		r.settle(time.Minute)
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		r.net.Tap(nil)
 
 		before, heap := map[string]string{}, fixture.LiveHeap()

@@ -18,6 +18,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
@@ -35,7 +36,7 @@ func TestCrowd(t *testing.T) {
 	for name, turn := range map[string]func(c *crowd, i int){
 		"rest": func(c *crowd, _ int) {
 			before := c.equalExchanges()
-			if time.Sleep(5 * time.Second); c.equalExchanges() == before { // virtual time
+			if time.Sleep(5 * time.Second); c.equalExchanges() == before {
 				c.t.Fatal("no exchange has found that there is nothing new")
 			}
 		},
@@ -122,7 +123,7 @@ func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
 		synctest.Wait()
 		c.describe(m.Name, 1)
 	}
-	time.Sleep(time.Minute) // virtual time
+	time.Sleep(time.Minute)
 	next, stop := iter.Pull(c.node.MemberEvents(t.Context()))
 	t.Cleanup(stop)
 	for range nodes {
@@ -135,9 +136,7 @@ func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
 }
 
 func (c *crowd) must(err error) {
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	fixture.Must(c.t, err)
 }
 
 // equalExchanges avoids Node.Status, whose cost grows with the cluster.
@@ -148,7 +147,7 @@ func (c *crowd) equalExchanges() (n uint64) {
 
 // expect lets the node settle, and reads its next event.
 func (c *crowd) expect(name string, s transport.State, metadata string) {
-	time.Sleep(100 * time.Millisecond) // virtual time
+	time.Sleep(100 * time.Millisecond)
 	if e, _ := c.events(); e.Name != name || e.State != s || string(e.Metadata) != metadata {
 		c.t.Fatalf("event %+v, want %s, %v, %q", e, name, s, metadata)
 	}

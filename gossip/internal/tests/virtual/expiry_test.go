@@ -71,7 +71,7 @@ func TestExpiryEverywhere(t *testing.T) {
 			t.Errorf("what is written now for 10 s is due %v off", off)
 		}
 		a.Set(t, "stays", "v")
-		fixture.Eventually(t, 5*time.Second, "b has both", func() bool { return b.Map.Len() == 2 })
+		fixture.Eventually(t, 5*time.Second, "b has both", fixture.HaveLen(2, b))
 		if v, at, ok := b.Map.GetWithExpiry("k"); v != "v" || !ok || !at.Equal(begin.Add(10*time.Second)) {
 			t.Errorf("b has %q, %v until %v, want until %v", v, ok, at.Sub(begin), 10*time.Second)
 		}
@@ -79,15 +79,15 @@ func TestExpiryEverywhere(t *testing.T) {
 			t.Errorf("what stays: %v, until %v", ok, at)
 		}
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
-		time.Sleep(time.Until(begin.Add(5 * time.Second))) // virtual time
+		time.Sleep(time.Until(begin.Add(5 * time.Second)))
 		watches := []*journal{keep(t.Context(), &a.Map, model.WatchConfig{}), keep(t.Context(), &b.Map, model.WatchConfig{})}
-		time.Sleep(4999 * time.Millisecond) // virtual time
+		time.Sleep(4999 * time.Millisecond)
 		for i, p := range []*fixture.Node{a, b} {
 			if got := watches[i].take(); got != "" || p.Map.Len() != 2 {
 				t.Errorf("%s, a millisecond before: %d keys, %s", p.Name, p.Map.Len(), got)
 			}
 		}
-		time.Sleep(time.Millisecond) // virtual time
+		time.Sleep(time.Millisecond)
 		for i, p := range []*fixture.Node{a, b} {
 			if got, want := watches[i].take(), `5s k gone, was "v", by ""`; got != want {
 				t.Errorf("%s has shown %s, want %s", p.Name, got, want)
@@ -105,7 +105,7 @@ func TestExpiryEverywhere(t *testing.T) {
 				t.Errorf("%s: %d expired, %d keys, want 1 and 1", p.Name, s.Expired, s.Keys())
 			}
 		}
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		for _, w := range watches {
 			if got := w.take(); got != "" {
 				t.Errorf("later: %s", got)
@@ -124,22 +124,18 @@ func TestExpiredBeforeItCame(t *testing.T) {
 		a.Set(t, "k", "old")
 		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("k", "old"))
 		net.Partition([]string{"b"})
-		if err := a.Map.SetTTL(t.Context(), "k", "short", time.Second); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Map.SetTTL(t.Context(), "k", "short", time.Second))
 		_ = a.Map.SetTTL(t.Context(), "l", "short", time.Second)
-		time.Sleep(2 * time.Second) // virtual time
+		time.Sleep(2 * time.Second)
 		w := keep(t.Context(), &b.Map, withState)
 		net.Heal()
-		fixture.Eventually(t, time.Minute, "b knows what has expired", func() bool { return b.Map.Len() == 0 })
-		time.Sleep(10 * time.Second) // virtual time
+		fixture.Eventually(t, time.Minute, "b knows what has expired", fixture.HaveLen(0, b))
+		time.Sleep(10 * time.Second)
 		if got := w.take(); !strings.HasPrefix(got, "0s k=old; ") || !strings.HasSuffix(got, `k gone, was "old", by ""`) || strings.Count(got, ";") != 1 {
 			t.Errorf("b has shown %s, want that the old value went", got)
 		}
 		var late model.Map[string]
-		if err := relay.Attach("s", &late); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, relay.Attach("s", &late))
 		if late.Len() != 0 {
 			t.Errorf("attached later: %d keys", late.Len())
 		}
@@ -148,9 +144,7 @@ func TestExpiredBeforeItCame(t *testing.T) {
 		}
 		fixture.Must(t, late.Set(t.Context(), "k", "new"))
 		fixture.Eventually(t, 5*time.Second, "it is there again", b.Has("k", "new"))
-		if err := b.Map.Update(t.Context(), "l", func(old string, ok bool) string { return fmt.Sprint(old, ok) }); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Map.Update(t.Context(), "l", func(old string, ok bool) string { return fmt.Sprint(old, ok) }))
 		fixture.Eventually(t, 5*time.Second, "an update found nothing", a.Has("l", "false"))
 	})
 }
@@ -182,23 +176,17 @@ func TestCountersAndSetsExpire(t *testing.T) {
 		var hits [3]model.Counter
 		var tags [3]model.Set[string]
 		for i, name := range names {
-			if err := cluster.Node(name).Attach("hits", &hits[i]); err != nil {
-				t.Fatal(err)
-			}
-			if err := cluster.Node(name).Attach("tags", &tags[i]); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, cluster.Node(name).Attach("hits", &hits[i]))
+			fixture.Must(t, cluster.Node(name).Attach("tags", &tags[i]))
 		}
 		ctx, begin := t.Context(), time.Now()
 		do := func(err error) {
 			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 		}
 		shows := func(when time.Duration, want string) {
 			t.Helper()
-			time.Sleep(time.Until(begin.Add(when))) // virtual time
+			time.Sleep(time.Until(begin.Add(when)))
 			synctest.Wait()
 			for i := range names {
 				got := fmt.Sprint(maps.Collect(hits[i].All()), hits[i].Len(), slices.Collect(tags[i].All("post")), tags[i].Len("post"))
@@ -210,7 +198,7 @@ func TestCountersAndSetsExpire(t *testing.T) {
 		do(hits[0].AddTTL(ctx, "home", 1, 5*time.Second))
 		do(hits[0].AddTTL(ctx, "home", 1, 10*time.Second))
 		do(tags[0].AddTTL(ctx, "post", 10*time.Second, "go", "gossip"))
-		time.Sleep(5 * time.Second) // virtual time
+		time.Sleep(5 * time.Second)
 		do(hits[1].AddTTL(ctx, "home", 3, 10*time.Second))
 		do(tags[1].Add(ctx, "post", "go"))
 		shows(9*time.Second, "map[home:5] 1 [go gossip] 2")
@@ -223,7 +211,7 @@ func TestCountersAndSetsExpire(t *testing.T) {
 		cluster.Agree()
 		shows(30*time.Second, "map[home:8] 1 [go] 1")
 		shows(2*time.Minute, "map[home:7] 1 [go] 1")
-		time.Sleep(10 * time.Minute) // virtual time
+		time.Sleep(10 * time.Minute)
 		for _, s := range cluster.Node("c").Status().Spaces {
 			if s.Updates != 1 {
 				t.Errorf("%+v: what has expired is kept", s)

@@ -46,30 +46,22 @@ func TestExplain(t *testing.T) {
 		{"deleted", func(w cluster) {
 			w.b.Set(w.t, "k", "v")
 			agree(w, "v")
-			if err := w.c.Map.Delete(w.t.Context(), "k"); err != nil {
-				w.t.Fatal(err)
-			}
+			w.c.Delete(w.t, "k")
 			agree(w, "")
 		}, "b", gossip.CauseDeleted, "c deleted the key "},
 		{"expired", func(w cluster) {
-			if err := w.b.Map.SetTTL(w.t.Context(), "k", "v", time.Second); err != nil {
-				w.t.Fatal(err)
-			}
+			fixture.Must(w.t, w.b.Map.SetTTL(w.t.Context(), "k", "v", time.Second))
 			agree(w, "v")
 			agree(w, "")
 		}, "c", gossip.CauseExpired, "the key has expired: b wrote it "},
 		{"detached", func(w cluster) {
 			w.b.Set(w.t, "k", "v")
 			agree(w, "v")
-			if err := w.c.Detach("s"); err != nil {
-				w.t.Fatal(err)
-			}
+			fixture.Must(w.t, w.c.Detach("s"))
 		}, "c", gossip.CauseDetached, "only relays it"},
 		{"full", func(w cluster) {
 			var m model.Map[string]
-			if err := errors.Join(w.b.Detach("s"), w.b.AttachWith("s", &m, gossip.SpaceConfig{MaxKeys: 1})); err != nil {
-				w.t.Fatal(err)
-			}
+			fixture.Must(w.t, errors.Join(w.b.Detach("s"), w.b.AttachWith("s", &m, gossip.SpaceConfig{MaxKeys: 1})))
 			fixture.Must(w.t, m.Set(w.t.Context(), "other", "v"))
 			if err := m.Set(w.t.Context(), "k", "v"); !errors.Is(err, gossip.ErrQuota) {
 				w.t.Fatal(err)
@@ -79,18 +71,16 @@ func TestExplain(t *testing.T) {
 			w.b.Set(w.t, "k", "v")
 			agree(w, "v")
 			w.net.Crash("c")
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 		}, "c", gossip.CauseAway, "c is down or unreachable: it failed "},
 		{"left", func(w cluster) {
-			if err := w.c.Leave(w.t.Context()); err != nil {
-				w.t.Fatal(err)
-			}
+			fixture.Must(w.t, w.c.Leave(w.t.Context()))
 		}, "c", gossip.CauseAway, "c has left"},
 		{"nobody", func(cluster) {}, "d", gossip.CauseUnknown, "no member is called d"},
 		{"cut off", func(w cluster) {
 			w.net.Partition([]string{"a"}, []string{"b", "c"})
 			w.b.Set(w.t, "k", "v")
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 		}, "a", gossip.CauseAway, "a does not have the key and cannot reach any other node; b and c did not answer (last contact 1m"},
 		{"on its way", func(w cluster) {
 			w.b.Set(w.t, "k", "old")
@@ -99,10 +89,8 @@ func TestExplain(t *testing.T) {
 		}, "c", gossip.CauseUnderway, "c has not received that write yet; it still shows the value that b wrote "},
 		{"clock of an earlier release", func(w cluster) {
 			p := startPuppet(w.t, w.net, "p", time.Hour, 1, "a", "b", "c")
-			if err := p.set("k", "v"); err != nil {
-				w.t.Fatal(err)
-			}
-			time.Sleep(10 * time.Second) // virtual time
+			fixture.Must(w.t, p.set("k", "v"))
+			time.Sleep(10 * time.Second)
 		}, "c", gossip.CauseClock, "c is holding back updates from p because their timestamps are 59m"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -111,7 +99,7 @@ func TestExplain(t *testing.T) {
 				w := cluster{t: t, net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: time.Millisecond}})}
 				slow := func(c *gossip.Config) { c.RoundsOnly = tt.cause == gossip.CauseUnderway }
 				w.a, w.b, w.c = fixture.Start(t, w.net, "a", slow), fixture.Start(t, w.net, "b", slow), fixture.Start(t, w.net, "c", slow)
-				time.Sleep(5 * time.Second) // virtual time
+				time.Sleep(5 * time.Second)
 				tt.do(w)
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
@@ -128,15 +116,11 @@ func TestExplain(t *testing.T) {
 func TestExplainWithoutKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := fixture.StartBare(t, memnet.New(memnet.Config{}), "a")
-		if err := n.Attach("text", new(model.Text)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, n.Attach("text", new(model.Text)))
 		if e, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); err == nil || !strings.Contains(err.Error(), "has no keys") {
 			t.Errorf("%v, %v", e, err)
 		}
-		if err := n.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, n.Close())
 		if _, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("on a closed node: %v", err)
 		}
@@ -165,11 +149,11 @@ func TestViews(t *testing.T) {
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		fixture.Start(t, net, "gone")
 		startPuppet(t, net, "old", 0, 1, "a", "b")
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		net.Crash("gone")
 		b.Set(t, "k", "v")
 		fixture.Eventually(t, time.Minute, "it arrives", a.Has("k", "v"))
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 
 		views := gossip.Views(t.Context(), a.Node)
 		var lines []string
@@ -206,7 +190,7 @@ func TestOddNotes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		var answers []string
 		net.Tap(func(from, _ string, _ transport.Channel, msg []byte) {
 			if m, err := codec.Decode(msg); err == nil && m.Kind == message.Answer && from == "a" {

@@ -32,7 +32,7 @@ func TestClockSetBackBeforeRestart(t *testing.T) {
 		for life := range 3 {
 			registry := prometheus.NewPedanticRegistry()
 			low := clock.Replica{Node: "a", Epoch: uint64(time.Now().UnixMilli())} // it may have another at once
-			a := fixture.Start(t, net, "a", func(cfg *gossip.Config) { cfg.Metrics = registry })
+			a := fixture.Start(t, net, "a", fixture.Metrics(registry))
 			if low.Compare(seen) >= 0 {
 				t.Fatalf("starts as %v, the cluster knows %v: that shows nothing", low, seen)
 			}
@@ -59,9 +59,7 @@ func TestClockSetBackBeforeRestart(t *testing.T) {
 				}
 			}
 			fixture.CheckInvariants(t, a, b, c)
-			if err := a.Close(); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, a.Close())
 			seen = self
 		}
 	})
@@ -125,7 +123,7 @@ func fork(t *testing.T, content string) bool {
 	registry := prometheus.NewPedanticRegistry()
 	var peers []*fixture.Node
 	for _, name := range names(4) {
-		peers = append(peers, fixture.Start(t, net, name, func(c *gossip.Config) { c.Metrics = registry }))
+		peers = append(peers, fixture.Start(t, net, name, fixture.Metrics(registry)))
 	}
 	a, b := peers[0], peers[1]
 	a.Set(t, "k", "content")
@@ -140,7 +138,7 @@ func fork(t *testing.T, content string) bool {
 	if shown != content && shown != "content" {
 		t.Errorf("b shows %q", shown)
 	}
-	time.Sleep(time.Minute) // virtual time
+	time.Sleep(time.Minute)
 	fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(peers...))
 	for _, p := range peers {
 		if !p.Has("k", "content")() { // the owner lives: it has issued its own write again

@@ -1,11 +1,9 @@
 package virtual
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -34,9 +32,7 @@ func TestLeaveHandsOver(t *testing.T) {
 				a.Set(t, fmt.Sprint(i), "last words")
 			}
 			start := time.Now()
-			if err := a.Leave(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, a.Leave(t.Context()))
 			if d := time.Since(start); d > 3*time.Second {
 				t.Errorf("seed %d: leaving took %v", seed, d)
 			}
@@ -61,7 +57,7 @@ func TestLeaveAtOnce(t *testing.T) {
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, 10*time.Second, "b has it", b.Has("k", "v"))
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		start := time.Now()
 		if err := a.Leave(t.Context()); err != nil {
 			t.Error(err)
@@ -119,21 +115,17 @@ func TestLeaveWithoutHeirs(t *testing.T) {
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{})
-			var log bytes.Buffer
-			a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+			var log fixture.Log
+			a := fixture.Start(t, net, "a", log.Use)
 			b := fixture.Start(t, net, "b")
 			for i := range tt.keys {
 				a.Set(t, fmt.Sprint(i), "v")
 			}
 			a.Set(t, "deleted", "v")
-			if err := a.Map.Delete(t.Context(), "deleted"); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(10 * time.Second) // virtual time
-			if err := tt.end(net, b); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(10 * time.Second) // virtual time: b is found failed
+			a.Delete(t, "deleted")
+			time.Sleep(10 * time.Second)
+			fixture.Must(t, tt.end(net, b))
+			time.Sleep(10 * time.Second) // b is found failed
 			if err := a.Leave(t.Context()); !errors.Is(err, tt.want) {
 				t.Errorf("%s: Leave: %v, want %v", tt.name, err, tt.want)
 			}
@@ -148,7 +140,7 @@ func TestLeaveGivesUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
 		a, _ := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		a.Set(t, "k", "v")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -170,7 +162,7 @@ func TestLeaveWithoutDeadlineEnds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		a.Set(t, "k", "v")
 		start := time.Now()
@@ -191,13 +183,13 @@ func TestCloseWhileLeaving(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
 		a, _ := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		a.Set(t, "k", "v")
 		left := make(chan error)
 		start := time.Now()
 		go func() { left <- a.Leave(context.Background()) }()
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second)
 		if err := a.Map.Set(t.Context(), "k", "w"); !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("Set while leaving: %v, want ErrClosed", err)
 		}
@@ -228,7 +220,7 @@ func TestMemberEvents(t *testing.T) {
 			for e := range a.MemberEvents(ctx) {
 				got = append(got, fmt.Sprint(e.Name, " ", e.State, " ", e.Joined))
 				if a.Status(); slow { // the loop may call the node, and take its time
-					time.Sleep(time.Minute) // virtual time
+					time.Sleep(time.Minute)
 				}
 			}
 		}()
@@ -248,7 +240,7 @@ func TestMemberEvents(t *testing.T) {
 		fixture.Start(t, net, "c")
 		expect("c alive true")
 		net.Partition([]string{"c"})
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		expect("c suspect false", "c failed false")
 		net.Heal()
 		expect("c alive false")
@@ -257,11 +249,11 @@ func TestMemberEvents(t *testing.T) {
 		expect("d alive true")
 		for range 3 { // the reader sleeps and misses that
 			net.Partition([]string{"c"})
-			time.Sleep(5 * time.Second) // virtual time
+			time.Sleep(5 * time.Second)
 			net.Heal()
 		}
 		net.Partition([]string{"d"})
-		time.Sleep(2 * time.Minute) // virtual time
+		time.Sleep(2 * time.Minute)
 		expect("d failed false")
 		cancel()
 		<-done
@@ -283,11 +275,11 @@ func TestLeaveOnABadNetwork(t *testing.T) {
 			for i := range others {
 				others[i] = fixture.Start(t, net, fmt.Sprint("b", i), seeded)
 			}
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 			write := func(d time.Duration) {
 				for i := 0; busy && i < int(d/time.Millisecond); i++ {
 					others[i%len(others)].Set(t, fmt.Sprint("noise", i%100), fmt.Sprint(i))
-					time.Sleep(time.Millisecond) // virtual time
+					time.Sleep(time.Millisecond)
 				}
 			}
 			write(2 * time.Second)
@@ -302,7 +294,7 @@ func TestLeaveOnABadNetwork(t *testing.T) {
 				t.Error(err)
 			}
 			gaveUp := time.Since(start) >= handoffTimeout
-			time.Sleep(10 * time.Second) // virtual time
+			time.Sleep(10 * time.Second)
 			if n := others[0].Status().Vector.Version(a.Status().Self); n != 10 && !gaveUp {
 				t.Errorf("seed %d, busy %v: %d of 10 updates were handed over", seed, busy, n)
 			}
@@ -316,14 +308,10 @@ func inherit(t *testing.T, net *memnet.Network, names ...string) (heirs []*fixtu
 	writer := startWithBulk(t, net, "writer")
 	for _, name := range names {
 		p := fixture.Start(t, net, name, smallWindow)
-		if err := p.Synced(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, p.Synced(t.Context()))
 		heirs = append(heirs, p)
 	}
-	if err := writer.Leave(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, writer.Leave(t.Context()))
 	return heirs
 }
 
@@ -373,7 +361,7 @@ func TestLeaveReportsInheritedKeys(t *testing.T) {
 			if err := old.Leave(ctx); !errors.Is(err, gossip.ErrNotHandedOver) || errors.Is(err, context.Canceled) != cutShort {
 				t.Errorf("cut short: %t: Leave returned %v, want ErrNotHandedOver", cutShort, err)
 			}
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 			if young.Status().Synced {
 				t.Errorf("the heir is synced with %d of %d keys", young.Map.Len(), bulkKeys)
 			}

@@ -3,7 +3,6 @@ package virtual
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -46,7 +45,7 @@ func TestLiveInALargeCluster(t *testing.T) {
 			for j, p := range peers {
 				p.Set(t, fmt.Sprint(i, " ", j), "v")
 			}
-			time.Sleep(30 * time.Millisecond) // virtual time
+			time.Sleep(30 * time.Millisecond)
 			synctest.Wait()
 			for _, p := range peers {
 				if got := p.Map.Len(); got != (i+1)*nodes {
@@ -81,7 +80,7 @@ func TestLargeValuesAtOnce(t *testing.T) {
 			value := strings.Repeat("v", size)
 			peers[i%2].Set(t, "before", fmt.Sprint(i)) // the others rely on the links
 			peers[i%2].Set(t, "large", value)
-			time.Sleep(20 * time.Millisecond) // virtual time
+			time.Sleep(20 * time.Millisecond)
 			synctest.Wait()
 			for _, p := range peers {
 				if got, _ := p.Map.Get("large"); got != value {
@@ -106,12 +105,12 @@ func TestWritesBehindLargeValues(t *testing.T) {
 		for i := range 3 {
 			peers = append(peers, fixture.Start(t, net, fmt.Sprint("n", i), func(c *gossip.Config) { c.MaxUpdate = 4 << 20 }))
 		}
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		write("before")
-		time.Sleep(300 * time.Millisecond) // virtual time
+		time.Sleep(300 * time.Millisecond)
 		peers[0].Set(t, "large", strings.Repeat("v", 3<<20))
 		write("after")
-		time.Sleep(100 * time.Millisecond) // virtual time
+		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		for _, p := range peers {
 			if n := p.Map.Len(); n != 7 {
@@ -168,21 +167,9 @@ func TestLinkGoesWithMessage(t *testing.T) {
 			return a.Status().Links == 1
 		})
 		s.armed.Store(true)
-		if err := a.Map.Set(t.Context(), "k", "v"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Map.Set(t.Context(), "k", "v"))
 		fixture.Eventually(t, time.Minute, "there is none", func() bool { return s.gone.Load() && a.Status().Links == 0 })
 	})
-}
-
-// countWarnings returns a logger that counts the messages that contain the given text.
-func countWarnings(text string) (*slog.Logger, *atomic.Int32) {
-	var n atomic.Int32
-	return slog.New(lineHandler(func(line string) {
-		if strings.Contains(line, text) {
-			n.Add(1)
-		}
-	})), &n
 }
 
 // An update that exceeds the transport's limit arrives, and so do the updates after it.
@@ -200,8 +187,8 @@ func TestUpdateTooLargeForTransport(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(tt.net)
-				log, warnings := countWarnings("too large for the transport")
-				use := func(c *gossip.Config) { c.MaxUpdate, c.RoundsOnly, c.Logger = 8<<20, tt.roundsOnly, log }
+				var log fixture.Log
+				use := func(c *gossip.Config) { c.MaxUpdate, c.RoundsOnly, c.Logger = 8<<20, tt.roundsOnly, log.Logger() }
 				a, b := fixture.Start(t, net, "a", use), fixture.Start(t, net, "b", use)
 				a.Set(t, "large", "not yet")
 				fixture.Eventually(t, time.Minute, "b has the first value", b.Has("large", "not yet"))
@@ -212,7 +199,7 @@ func TestUpdateTooLargeForTransport(t *testing.T) {
 				for _, p := range []*fixture.Node{b, late} {
 					fixture.Eventually(t, time.Minute, "both updates arrive", func() bool { return p.Has("large", value)() && p.Has("small", "v")() })
 				}
-				fixture.Eventually(t, time.Second, "a warning is logged", func() bool { return warnings.Load() > 0 })
+				fixture.Eventually(t, time.Second, "a warning is logged", log.Has("too large for the transport"))
 			})
 		})
 	}
@@ -257,15 +244,15 @@ func TestPeerFaults(t *testing.T) {
 				before := f.measure(3 * time.Second)
 				if !tt.writes {
 					stopVictim()
-					time.Sleep(time.Second) // virtual time; what it wrote has left it
+					time.Sleep(time.Second) // what it wrote has left it
 				}
 				f.sent.Store(0)
 				tt.begin(f)
-				time.Sleep(time.Second) // virtual time; the bound that is promised
+				time.Sleep(time.Second) // the bound that is promised
 				during := f.measure(3 * time.Second)
 				sent := f.sent.Load()
 				tt.end(f)
-				time.Sleep(time.Second) // virtual time
+				time.Sleep(time.Second)
 				after := f.measure(3 * time.Second)
 				stop()
 				stopVictim()
@@ -353,7 +340,7 @@ func (f *faulty) write(ctx context.Context, names ...string) {
 				f.mu.Lock()
 				f.written[key] = value
 				f.mu.Unlock()
-				time.Sleep(pace) // virtual time
+				time.Sleep(pace)
 			}
 		})
 	}
@@ -376,7 +363,7 @@ func (f *faulty) measure(d time.Duration) time.Duration {
 	f.mu.Lock()
 	clear(f.seen)
 	f.mu.Unlock()
-	time.Sleep(d) // virtual time
+	time.Sleep(d)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ages := slices.Sorted(maps.Values(f.seen))
@@ -453,14 +440,3 @@ func (h *hold) Send(to string, ch transport.Channel, msg []byte) error {
 	}
 	return h.Endpoint.Send(to, ch, msg)
 }
-
-// lineHandler calls a function for each line of any level.
-type lineHandler func(msg string)
-
-func (lineHandler) Enabled(context.Context, slog.Level) bool { return true }
-
-func (h lineHandler) Handle(_ context.Context, r slog.Record) error { h(r.Message); return nil }
-
-func (h lineHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
-
-func (h lineHandler) WithGroup(string) slog.Handler { return h }

@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -23,7 +24,7 @@ func TestMetrics(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		registry := prometheus.NewPedanticRegistry()
-		metrics := func(c *gossip.Config) { c.Metrics = registry }
+		metrics := fixture.Metrics(registry)
 		a, b := fixture.Start(t, net, "a", metrics), fixture.Start(t, net, "b", metrics)
 		var numbers model.Map[int]
 		fixture.Must(t, a.Attach("n", &numbers))
@@ -73,7 +74,7 @@ func TestMetrics(t *testing.T) {
 		}
 
 		_ = a.Close()
-		if got := fixture.Scrape(t, registry); len(got) == 0 || slices.ContainsFunc(keys(got), func(s string) bool { return strings.Contains(s, `node="a"`) }) {
+		if got := fixture.Scrape(t, registry); len(got) == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(got)), func(s string) bool { return strings.Contains(s, `node="a"`) }) {
 			t.Error("a closed node's metrics are still registered")
 		}
 		again := fixture.Start(t, net, "a", metrics)
@@ -141,7 +142,7 @@ func TestMetricsRefused(t *testing.T) {
 		if err == nil || !strings.HasPrefix(err.Error(), "gossip: Config.Metrics: ") || !strings.Contains(err.Error(), "scuttlebutt_clean") {
 			t.Errorf("Start: %v, want an error that names Config.Metrics and the metric", err)
 		}
-		if got := keys(fixture.Scrape(t, registry)); !slices.Equal(got, []string{"scuttlebutt_clean{}"}) {
+		if got := slices.Collect(maps.Keys(fixture.Scrape(t, registry))); !slices.Equal(got, []string{"scuttlebutt_clean{}"}) {
 			t.Errorf("registered: %v", got)
 		}
 	})
@@ -151,9 +152,7 @@ func TestMetricsRefused(t *testing.T) {
 func startAlone(t *testing.T, cfg gossip.Config) error {
 	t.Helper()
 	endpoint, err := memnet.New(memnet.Config{}).Join(cfg.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	defer endpoint.Close(t.Context())
 	cfg.Transport = endpoint
 	n, err := gossip.Start(t.Context(), cfg)
@@ -215,9 +214,7 @@ func TestStalenessBuckets(t *testing.T) {
 // Every metric is listed in docs/monitoring.md, and no other.
 func TestMetricsAreDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../../../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	listed := map[string]bool{}
 	for _, name := range regexp.MustCompile(`\bscuttlebutt_[a-z_]+`).FindAllString(string(doc), -1) {
 		listed[name] = true
@@ -237,9 +234,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		a.Delete(t, "k")
 		fixture.Eventually(t, time.Minute, "a waits for b", waitsFor(a, "b"))
 		families, err := registry.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		for _, f := range families {
 			if !listed[f.GetName()] {
 				t.Errorf("%s is not documented", f.GetName())
@@ -262,23 +257,11 @@ func TestMetricsLint(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
 		fixture.StartAlone(t, "a", func(c *gossip.Config) { c.Metrics, c.Dir = registry, t.TempDir() })
 		families, err := registry.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		problems, err := promlint.NewWithMetricFamilies(families).Lint()
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		for _, p := range problems {
 			t.Errorf("%s: %s", p.Metric, p.Text)
 		}
 	})
-}
-
-func keys(m map[string]float64) []string {
-	var list []string
-	for k := range m {
-		list = append(list, k)
-	}
-	return list
 }

@@ -1,12 +1,10 @@
 package virtual
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -41,9 +39,7 @@ func TestTwoNodesReplicate(t *testing.T) {
 		fixture.Eventually(t, 5*time.Second, "b has a's write", b.Has("k", "v"))
 		b.Set(t, "k", "w")
 		fixture.Eventually(t, 5*time.Second, "a has b's overwrite", a.Has("k", "w"))
-		if err := a.Map.Delete(t.Context(), "k"); err != nil {
-			t.Fatal(err)
-		}
+		a.Delete(t, "k")
 		fixture.Eventually(t, 5*time.Second, "b has a's delete", b.Has("k", ""))
 		for _, n := range []*fixture.Node{a, b} {
 			fixture.CheckInvariants(t, n)
@@ -65,7 +61,7 @@ func TestWriteWakesTheTimer(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		b.Set(t, "first", "v")
-		time.Sleep(10 * time.Minute) // virtual time
+		time.Sleep(10 * time.Minute)
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, 100*time.Millisecond, "b has the write", b.Has("k", "v"))
 	})
@@ -80,9 +76,9 @@ func TestLateJoinerGetsAll(t *testing.T) {
 			a.Set(t, fmt.Sprint("a", i), value)
 			b.Set(t, fmt.Sprint("b", i%100), value+fmt.Sprint(i))
 		}
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		c := fixture.Start(t, net, "c")
-		fixture.Eventually(t, time.Minute, "c has all", func() bool { return c.Map.Len() == 3100 })
+		fixture.Eventually(t, time.Minute, "c has all", fixture.HaveLen(3100, c))
 		fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(a, b, c))
 	})
 }
@@ -98,18 +94,14 @@ func TestSpaces(t *testing.T) {
 		fixture.Must(t, b.Attach("text", &textB))
 		fixture.Must(t, c.Attach("num", &numC))
 		fixture.Must(t, textA.Set(t.Context(), "k", "v"))
-		if err := numA.Set(t.Context(), "k", 7); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, numA.Set(t.Context(), "k", 7))
 		fixture.Eventually(t, 10*time.Second, "each space has its own", func() bool {
 			n, _ := numC.Get("k")
 			return fixture.Has(&textB, "k", "v")() && n == 7
 		})
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		// a is gone: c attaches what it has only relayed.
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
 		var textC model.Map[string]
 		fixture.Must(t, c.Attach("text", &textC))
 		if !fixture.Has(&textC, "k", "v")() {
@@ -156,7 +148,7 @@ func TestTooLarge(t *testing.T) {
 		// Larger than the budget, and than a datagram: it passes all the same.
 		a.Set(t, "large", strings.Repeat("v", 3500))
 		a.Set(t, "after", "v")
-		fixture.Eventually(t, 10*time.Second, "b has all three", func() bool { return b.Map.Len() == 3 })
+		fixture.Eventually(t, 10*time.Second, "b has all three", fixture.HaveLen(3, b))
 	})
 }
 
@@ -165,7 +157,7 @@ func TestClosed(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
-		time.Sleep(5 * time.Second) // virtual time
+		time.Sleep(5 * time.Second)
 		var late []gossip.MemberEvent
 		done := make(chan struct{})
 		go func() {
@@ -175,9 +167,7 @@ func TestClosed(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
 		<-done // events end
 		for name, err := range map[string]error{
 			"Close":  a.Close(),
@@ -238,7 +228,7 @@ func TestConcurrently(t *testing.T) {
 						}
 						p.Status()
 						p.Members()
-						time.Sleep(time.Millisecond) // virtual time
+						time.Sleep(time.Millisecond)
 					}
 				})
 			}
@@ -262,28 +252,22 @@ func state(p *fixture.Node, name string) transport.State {
 func TestForeignMessages(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		var log bytes.Buffer
+		var log fixture.Log
 		begin, registry := time.Now(), prometheus.NewRegistry()
-		a := fixture.Start(t, net, "a", fixture.Metrics(registry), func(c *gossip.Config) {
-			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		})
+		a := fixture.Start(t, net, "a", fixture.Metrics(registry), log.Use)
 		other := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Cluster = "other" })
 		other.Set(t, "k", "other")
 		broken, err := net.Join("d")
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		defer broken.Close(t.Context())
 		partial := codec.Encode(&engine.Message{Kind: engine.Syn, From: stranger, Exchange: 1}) // a SYN has a whole digest
 		for range 10 {
 			for _, msg := range []string{"", "junk", "\xdf\xff\xff\xff\xff", strings.Repeat("\x91", 1000), string(partial)} {
-				if err := broken.Send("a", transport.Stream, []byte(msg)); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, broken.Send("a", transport.Stream, []byte(msg)))
 			}
 		}
-		time.Sleep(time.Minute) // virtual time
-		synctest.Wait()         // nobody writes to the log
+		time.Sleep(time.Minute)
+		synctest.Wait() // nobody writes to the log
 		for _, r := range []string{"cluster", "refused", "malformed"} {
 			if fixture.Sum(t, registry, "scuttlebutt_dropped_total", fmt.Sprintf("reason=%q", r)) == 0 {
 				t.Errorf("no message was dropped for reason %v", r)
@@ -326,7 +310,7 @@ func TestTransportStops(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{})
 			registry := prometheus.NewRegistry()
-			a := fixture.Start(t, net, "a", tt.change, func(c *gossip.Config) { c.Metrics = registry })
+			a := fixture.Start(t, net, "a", tt.change, fixture.Metrics(registry))
 			a.Set(t, "k", "v")
 			if a.Err() != nil {
 				t.Errorf("%s: Err of an open node: %v", tt.name, a.Err())
@@ -353,15 +337,7 @@ func TestTransportStops(t *testing.T) {
 }
 
 func TestSetKeysWithoutAny(t *testing.T) {
-	tr, err := memnet.New(memnet.Config{}).Join("a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := gossip.Start(t.Context(), gossip.Config{Name: "a", Transport: tr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
+	n := fixture.StartAlone(t, "a")
 	if err := n.SetKeys(nil); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("SetKeys with a transport that has none: %v, want ErrUnsupported", err)
 	}
@@ -369,36 +345,31 @@ func TestSetKeysWithoutAny(t *testing.T) {
 
 // What Status and Members return has a JSON form, with nothing missing.
 func TestStatusAndMembersAsJSON(t *testing.T) {
-	t.Parallel()
-	c := gossiptest.Start(t, "a", "b")
-	var m model.Map[string]
-	if err := c.Node("a").Attach("s", &m); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Set(t.Context(), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
-	status := c.Node("a").Status()
-	b, err := json.Marshal(status)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{
-		fmt.Sprintf(`"%v":%d`, status.Self, status.Vector.Version(status.Self)), `"Space":"s"`, `"Type":"map"`,
-	} {
-		if !strings.Contains(string(b), want) {
-			t.Errorf("%s: no %s", b, want)
+	bubble.Test(t, func(t *testing.T) {
+		c := gossiptest.Start(t, "a", "b")
+		var m model.Map[string]
+		fixture.Must(t, c.Node("a").Attach("s", &m))
+		fixture.Must(t, m.Set(t.Context(), "k", "v"))
+		status := c.Node("a").Status()
+		b, err := json.Marshal(status)
+		fixture.Must(t, err)
+		for _, want := range []string{
+			fmt.Sprintf(`"%v":%d`, status.Self, status.Vector.Version(status.Self)), `"Space":"s"`, `"Type":"map"`,
+		} {
+			if !strings.Contains(string(b), want) {
+				t.Errorf("%s: no %s", b, want)
+			}
 		}
-	}
-	if b, err := json.Marshal(c.Node("a").Members()); err != nil || !strings.Contains(string(b), `"Name":"b"`) {
-		t.Errorf("%s, %v", b, err)
-	}
-	alone, err := json.Marshal(gossiptest.Start(t, "alone").Node("alone").Status())
-	if err != nil || !strings.Contains(string(alone), `"Maximum":null`) { // writes are not held back
-		t.Errorf("%s, %v", alone, err)
-	}
-	shows(t, reflect.TypeFor[gossip.Status](), "Status")
-	shows(t, reflect.TypeFor[gossip.Member](), "Member")
+		if b, err := json.Marshal(c.Node("a").Members()); err != nil || !strings.Contains(string(b), `"Name":"b"`) {
+			t.Errorf("%s, %v", b, err)
+		}
+		alone, err := json.Marshal(gossiptest.Start(t, "alone").Node("alone").Status())
+		if err != nil || !strings.Contains(string(alone), `"Maximum":null`) { // writes are not held back
+			t.Errorf("%s, %v", alone, err)
+		}
+		shows(t, reflect.TypeFor[gossip.Status](), "Status")
+		shows(t, reflect.TypeFor[gossip.Member](), "Member")
+	})
 }
 
 // shows fails for types within t that would be {} in JSON, or cannot be marshalled.
@@ -433,7 +404,7 @@ func TestRulesOfRestart(t *testing.T) {
 				c.MayWrite = func(node, _ string, _ time.Time) bool { return strings.Contains(names, node) }
 			}
 		}
-		stored := func(c *gossip.Config) { c.Dir = dir }
+		stored := fixture.Dir(dir)
 		a, b := fixture.Start(t, net, "a", rule("a")), fixture.Start(t, net, "b", stored, rule("ab"))
 		a.Set(t, "k", "a's")
 		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "a's"))
@@ -443,7 +414,7 @@ func TestRulesOfRestart(t *testing.T) {
 		b = restart(t, net, b, stored, rule("a"))
 		fixture.Eventually(t, time.Minute, "b shows what a does", func() bool { return b.Has("k", "a's")() && b.Map.Len() == 1 })
 		before := a.Status().Stats.Mismatches
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		if n := a.Status().Stats.Mismatches - before; n > 0 || !b.Status().Clean {
 			t.Errorf("%d comparisons differed within a minute; b is clean: %t", n, b.Status().Clean)
 		}
@@ -454,21 +425,15 @@ func TestRulesOfRestart(t *testing.T) {
 func TestErrorsAreListed(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../../*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	source := map[string]string{}
 	for _, name := range files {
 		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		source[name] = string(b)
 	}
 	page, err := os.ReadFile("../../../docs/errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	declared, found := regexp.MustCompile(`(?m)^(?:\t|var |type )(Err\w+|[A-Z]\w*Error)(?: = | struct)`), 0
 	for name, text := range source {
 		if strings.HasSuffix(name, "_test.go") {

@@ -46,9 +46,7 @@ type puppet struct {
 func startPuppet(t *testing.T, net *memnet.Network, name string, skew time.Duration, formats int, peers ...string) *puppet {
 	t.Helper()
 	endpoint, err := net.Join(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	p := &puppet{net: endpoint, skew: skew}
 	p.engine, err = engine.New(p.now(), engine.Config{
 		Self:    clock.Replica{Node: name, Epoch: uint64(p.now().UnixMilli())},
@@ -57,9 +55,7 @@ func startPuppet(t *testing.T, net *memnet.Network, name string, skew time.Durat
 	if err == nil {
 		err = p.engine.Attach("s", &p.m)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for _, peer := range peers {
 		p.engine.SetPeer(p.now(), peer, engine.PeerAlive)
 	}

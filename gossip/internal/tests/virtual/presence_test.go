@@ -28,9 +28,7 @@ func startRole(t *testing.T, net *memnet.Network, name, role string) (*fixture.N
 	})
 	m := new(model.Presence[string])
 	fixture.Must(t, n.Attach("roles", m))
-	if err := m.Set(t.Context(), role); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, m.Set(t.Context(), role))
 	return n, m
 }
 
@@ -127,20 +125,12 @@ func TestPresenceOfLaterLife(t *testing.T) {
 			values, withdrawals := retained(a, "roles")
 			return values == 1 && withdrawals == 1 && roles(&ofB) == "a=web" && metadata(a) == "a=web"
 		})
-		if err := b.SetMetadata(t.Context(), []byte("cache")); err != nil {
-			t.Fatal(err)
-		}
-		if err := ofB.Set(t.Context(), "cache"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.SetMetadata(t.Context(), []byte("cache")))
+		fixture.Must(t, ofB.Set(t.Context(), "cache"))
 		fixture.Eventually(t, 20*time.Second, "b says what it is", func() bool { return roles(ofA) == "a=web b=cache" && metadata(a) == roles(ofA) })
-		if err := b.SetMetadata(t.Context(), nil); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.SetMetadata(t.Context(), nil))
 		fixture.Eventually(t, 20*time.Second, "b says nothing", func() bool { return metadata(a) == "a=web" })
-		if err := b.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Leave(t.Context()))
 		fixture.Eventually(t, 20*time.Second, "b is withdrawn", func() bool {
 			values, _ := retained(a, "roles")
 			return values == 1 && roles(ofA) == "a=web"
@@ -176,12 +166,8 @@ func TestPresenceEvents(t *testing.T) {
 			})
 		}
 		seen("it comes", "alive db", "db false")
-		if err := b.SetMetadata(t.Context(), []byte("cache")); err != nil {
-			t.Fatal(err)
-		}
-		if err := ofB.Set(t.Context(), "cache"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.SetMetadata(t.Context(), []byte("cache")))
+		fixture.Must(t, ofB.Set(t.Context(), "cache"))
 		seen("it changes", "alive cache", "cache false")
 		net.Partition([]string{"a"}, []string{"b"})
 		seen("it goes", "failed ", " true")
@@ -196,9 +182,7 @@ func TestMetadataIsBounded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		endpoint, err := net.Join("a")
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		defer endpoint.Close(t.Context())
 		_, err = gossip.Start(t.Context(), gossip.Config{Name: "a", Transport: endpoint, MaxUpdate: 1 << 10, Metadata: make([]byte, 2<<10)})
 		if err == nil || !strings.Contains(err.Error(), "Config.Metadata") {

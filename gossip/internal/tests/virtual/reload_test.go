@@ -3,10 +3,8 @@ package virtual
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,44 +14,26 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 )
 
 // reloading is a node with the places where a failed reload must show.
 type reloading struct {
-	node     *gossip.Node
+	node     *fixture.Node
 	registry *prometheus.Registry
-
-	mu  sync.Mutex
-	log strings.Builder
+	log      fixture.Log
 }
 
-func startReloading(t *testing.T, cfg gossip.Config) *reloading {
+func startReloading(t *testing.T, sources map[string]func() error) *reloading {
 	t.Helper()
 	r := &reloading{registry: prometheus.NewRegistry()}
-	var err error
-	if cfg.Transport, err = memnet.New(memnet.Config{}).Join("amy"); err != nil {
-		t.Fatal(err)
-	}
-	cfg.Name, cfg.Metrics, cfg.Logger = "amy", r.registry, slog.New(slog.NewTextHandler(r, nil))
-	if r.node, err = gossip.Start(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { r.node.Close() })
+	r.node = fixture.StartAlone(t, "amy", fixture.Metrics(r.registry), r.log.Use, func(c *gossip.Config) { c.Reload = sources })
 	return r
-}
-
-func (r *reloading) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.log.Write(p)
 }
 
 func (r *reloading) wantLogged(t *testing.T, text string, times int) {
 	t.Helper()
 	synctest.Wait()
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if got := strings.Count(r.log.String(), text); got != times {
 		t.Errorf("%q was logged %d times, want %d:\n%s", text, got, times, &r.log)
 	}
@@ -67,9 +47,7 @@ func (r *reloading) wantFailed(t *testing.T, want ...string) {
 		status = append(status, f.Source)
 	}
 	families, err := r.registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			if f.GetName() == "scuttlebutt_reload_failed" && m.GetGauge().GetValue() == 1 {
@@ -87,14 +65,14 @@ func TestReloadFailureIsVisible(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var result atomic.Pointer[error]
 		result.Store(new(error))
-		r := startReloading(t, gossip.Config{Reload: map[string]func() error{
+		r := startReloading(t, map[string]func() error{
 			"access": func() error { return *result.Load() },
 			"good":   func() error { return nil },
-		}})
+		})
 		r.wantFailed(t)
 
 		result.Store(new(errors.New("first cause")))
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		r.wantFailed(t, "access")
 		r.wantLogged(t, "first cause", 1)
 
@@ -128,11 +106,11 @@ func TestReloadThatHangs(t *testing.T) {
 		release := make(chan struct{})
 		defer close(release)
 		var stuck, good atomic.Int64
-		r := startReloading(t, gossip.Config{Reload: map[string]func() error{
+		r := startReloading(t, map[string]func() error{
 			"stuck": func() error { stuck.Add(1); <-release; return nil },
 			"good":  func() error { good.Add(1); return nil },
-		}})
-		time.Sleep(time.Minute) // virtual time
+		})
+		time.Sleep(time.Minute)
 		r.wantFailed(t, "stuck")
 		if stuck.Load() != 1 || good.Load() < 20 {
 			t.Errorf("%d calls of the function that hangs and %d of the other, want 1 and at least 20", stuck.Load(), good.Load())

@@ -27,15 +27,11 @@ func TestSigned(t *testing.T) {
 		for i := range 300 {
 			a.Set(t, fmt.Sprint("key ", i), "of a")
 		}
-		fixture.Eventually(t, 10*time.Second, "b has all", func() bool { return b.Map.Len() == 300 })
+		fixture.Eventually(t, 10*time.Second, "b has all", fixture.HaveLen(300, b))
 		b.Set(t, "key 7", "of b")
 		fixture.Eventually(t, 10*time.Second, "a has it", a.Has("key 7", "of b"))
-		if err := a.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := b.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Leave(t.Context()))
+		fixture.Must(t, b.Close())
 		b = fixture.Start(t, net, "b", fixture.Signed, fixture.Metered, fixture.Dir(dir))
 		c := fixture.Start(t, net, "c", fixture.Signed, fixture.Metered)
 		fixture.Eventually(t, 10*time.Second, "c has all", func() bool {
@@ -56,9 +52,7 @@ func keyDirectory(t *testing.T, nodes ...string) (string, fixture.Option) {
 	}
 	return dir, func(c *gossip.Config) {
 		keys, err := signing.Folder(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		c.Sign, c.Verify = signing.Key(fixture.PrivateKey(c.Name)), keys.Verify
 		c.Reload = map[string]func() error{"signing": keys.Reload}
 	}
@@ -86,23 +80,19 @@ func TestSigningKeyRemoved(t *testing.T) {
 				fixture.Eventually(t, time.Minute, "bob has the first write", bob.Has("k", "before"))
 
 				broken := filepath.Join(dir, "carol.pub")
-				if err := errors.Join(os.WriteFile(broken, []byte("no key"), 0o600), os.Remove(filepath.Join(dir, "amy.pub"))); err != nil {
-					t.Fatal(err)
-				}
-				time.Sleep(15 * time.Second) // virtual time; the documented bound
+				fixture.Must(t, errors.Join(os.WriteFile(broken, []byte("no key"), 0o600), os.Remove(filepath.Join(dir, "amy.pub"))))
+				time.Sleep(15 * time.Second) // the documented bound
 				if got := bob.Status().FailedReloads; len(got) != 1 || got[0].Source != "signing" || !strings.Contains(got[0].Cause, broken) {
 					t.Errorf("FailedReloads: %v, want the source signing and %s", got, broken)
 				}
 				amy.Set(t, "k", "after")
-				time.Sleep(time.Minute) // virtual time
+				time.Sleep(time.Minute)
 				if got, _ := bob.Map.Get("k"); got != "before" || bob.RejectedFrom(t, "amy") == 0 {
 					t.Errorf("bob has %q and refused %d updates, want the first write and a refusal", got, bob.RejectedFrom(t, "amy"))
 				}
 
 				fixture.PublishKeys(t, dir, "amy", fixture.PrivateKey("amy"))
-				if err := errors.Join(os.Remove(broken), bob.Reload(t.Context())); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, errors.Join(os.Remove(broken), bob.Reload(t.Context())))
 				fixture.Eventually(t, time.Minute, "bob has the second write once the key is back", bob.Has("k", "after"))
 			})
 		})
@@ -119,11 +109,9 @@ func TestUpdatesOfRemovedKey(t *testing.T) {
 		amy.Set(t, "of amy", "v")
 		fixture.Eventually(t, time.Minute, "bob has amy's write", bob.Has("of amy", "v"))
 		fixture.Must(t, amy.Close())
-		if err := os.Remove(filepath.Join(dir, "amy.pub")); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.Remove(filepath.Join(dir, "amy.pub")))
 		carol := fixture.Start(t, net, "carol", fromDir)
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		if !bob.Has("of amy", "v")() {
 			t.Error("bob lost the update that it had accepted")
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"strings"
 	"testing"
@@ -59,9 +58,7 @@ func (o *other) set(t *testing.T, key string) {
 		tx.Put(model.Draft{Key: []byte(key), Value: []byte("v")})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 }
 
 // A detached handle reads as empty and refuses writes, its watches end, and the node
@@ -81,9 +78,7 @@ func TestDetach(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "c has all", func() bool { return c.Map.Len() == many-1 })
 		w := keep(t.Context(), &b.Map, model.WatchConfig{})
 		b.Set(t, "last", "v")
-		if err := b.Detach("s"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Detach("s"))
 		<-w.ended
 		if got := w.take(); !strings.HasSuffix(got, " last=v") || strings.Count(got, "=") != 1 { // after thousands of writes one may wait
 			t.Errorf("the watch has shown %s, want what was written before", got)
@@ -114,11 +109,9 @@ func TestDetach(t *testing.T) {
 		if err := b.Attach("s", &b.Map); err == nil {
 			t.Error("a handle was attached twice")
 		}
-		time.Sleep(30 * time.Second) // virtual time
+		time.Sleep(30 * time.Second)
 		var again model.Map[string]
-		if err := b.Attach("s", &again); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Attach("s", &again))
 		if again.Len() != c.Map.Len() || !fixture.Has(&again, "k1", "new")() || !fixture.Has(&again, "last", "v")() || !fixture.Has(&again, "short", "")() {
 			t.Errorf("attached again: %d keys, c has %d", again.Len(), c.Map.Len())
 		}
@@ -154,9 +147,7 @@ func TestDetachConcurrently(t *testing.T) {
 			}
 			done <- nil
 		}()
-		if err := a.Detach("s"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Detach("s"))
 		for range cap(done) {
 			if err := <-done; err != nil && !errors.Is(err, model.ErrDetached) {
 				t.Error(err)
@@ -180,13 +171,11 @@ func TestOtherTypeIsRefused(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		wrong(b, `"s" is a map at a, but the new model is a other`)
-		if err := a.Detach("s"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Detach("s"))
 		wrong(a, `"s" was a map on this node, but the new model is a other`)
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		var o other
 		if err := b.Attach("s", &o); err != nil {
 			t.Errorf("nobody attaches it any more: %v", err)
@@ -198,12 +187,10 @@ func TestOtherTypeIsRefused(t *testing.T) {
 // writer, and counted.
 func TestUndecodable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var logs bytes.Buffer
+		var log fixture.Log
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
 		a := fixture.StartBare(t, net, "a")
-		b := fixture.Start(t, net, "b", func(c *gossip.Config) {
-			c.Metrics, c.Logger = registry, slog.New(slog.NewTextHandler(&logs, nil))
-		})
+		b := fixture.Start(t, net, "b", fixture.Metrics(registry), log.Use)
 		var text model.Map[string]
 		var number model.Map[int]
 		fixture.Must(t, a.Attach("mixed", &text))
@@ -217,7 +204,7 @@ func TestUndecodable(t *testing.T) {
 			t.Errorf("counted %v times", n)
 		}
 		b.Close() // waits for its lines
-		if l := logs.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "writer=a") {
+		if l := log.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "writer=a") {
 			t.Errorf("logged:\n%s", l)
 		}
 	})
@@ -227,25 +214,21 @@ func TestUndecodable(t *testing.T) {
 // nothing is repaired, and it is over when one of them gives in.
 func TestConflictOfTypes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var logs bytes.Buffer
+		var log fixture.Log
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
-		a := fixture.Start(t, net, "a", func(c *gossip.Config) {
-			c.Metrics, c.Logger = registry, slog.New(slog.NewTextHandler(&logs, nil))
-		})
+		a := fixture.Start(t, net, "a", fixture.Metrics(registry), log.Use)
 		net.Partition([]string{"a"}) // before b begins to gossip, or it might hear what type a has
 		b := fixture.StartBare(t, net, "b")
 		var good model.Map[string]
 		var o other
 		for space, h := range map[string]model.Handle{"s": &o, "good": &good} {
-			if err := b.Attach(space, h); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, b.Attach(space, h))
 		}
 		var here model.Map[string]
 		fixture.Must(t, a.Attach("good", &here))
 		o.set(t, "k")
-		time.Sleep(time.Millisecond) // virtual time
-		a.Set(t, "k", "v")           // the last one for a map, but not the first one
+		time.Sleep(time.Millisecond)
+		a.Set(t, "k", "v") // the last one for a map, but not the first one
 		net.Heal()
 		conflict := func(n *fixture.Node) string {
 			for _, s := range n.Status().Spaces {
@@ -261,7 +244,7 @@ func TestConflictOfTypes(t *testing.T) {
 		}
 		fixture.Must(t, good.Set(t.Context(), "k", "v"))
 		fixture.Eventually(t, time.Minute, "other spaces go on", fixture.Has(&here, "k", "v"))
-		time.Sleep(5 * time.Minute) // virtual time
+		time.Sleep(5 * time.Minute)
 		got := fixture.Scrape(t, registry)
 		if n := got[`scuttlebutt_type_conflicts_total{node="a"}`]; n != 1 {
 			t.Errorf("counted %v times", n)
@@ -269,12 +252,10 @@ func TestConflictOfTypes(t *testing.T) {
 		if n := got[`scuttlebutt_repairs_total{node="a"}`] + float64(b.Status().Stats.Repairs); n != 0 {
 			t.Errorf("%v repairs", n)
 		}
-		if n := strings.Count(logs.String(), "model type conflict"); n != 1 {
-			t.Errorf("logged %d times:\n%s", n, &logs)
+		if n := strings.Count(log.String(), "model type conflict"); n != 1 {
+			t.Errorf("logged %d times:\n%s", n, &log)
 		}
-		if err := b.Detach("s"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Detach("s"))
 		fixture.Eventually(t, time.Minute, "it is over", func() bool { return conflict(a) == "" })
 	})
 }
@@ -339,8 +320,8 @@ func TestQuota(t *testing.T) {
 				if err := a.Map.Delete(t.Context(), "k2"); err != nil {
 					t.Errorf("delete: %v", err)
 				}
-				a.Set(t, "k3", "v")         // there is room again
-				time.Sleep(2 * time.Second) // virtual time
+				a.Set(t, "k3", "v") // there is room again
+				time.Sleep(2 * time.Second)
 				if tt.cfg.MaxKeys > 0 {
 					a.Set(t, "k4", "v") // in the place of what has expired
 				}
@@ -357,20 +338,18 @@ func TestQuota(t *testing.T) {
 func TestQuotaDoesNotBreakReplication(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
-		small := limited(t, net, "small", gossip.SpaceConfig{MaxKeys: 2, MaxBytes: 100}, func(c *gossip.Config) { c.Metrics = registry })
+		small := limited(t, net, "small", gossip.SpaceConfig{MaxKeys: 2, MaxBytes: 100}, fixture.Metrics(registry))
 		large := fixture.Start(t, net, "large")
 		for i := range 10 {
 			large.Set(t, fmt.Sprint("k", i), strings.Repeat("x", 50))
 		}
-		fixture.Eventually(t, time.Minute, "small has all", func() bool { return small.Map.Len() == 10 })
+		fixture.Eventually(t, time.Minute, "small has all", fixture.HaveLen(10, small))
 		if err := small.Map.Set(t.Context(), "k0", strings.Repeat("x", 51)); !errors.Is(err, gossip.ErrQuota) {
 			t.Errorf("an overwrite that grows: %v", err)
 		}
 		small.Set(t, "k0", strings.Repeat("y", 50))
 		for i := 1; i < 10; i++ {
-			if err := small.Map.Delete(t.Context(), fmt.Sprint("k", i)); err != nil {
-				t.Fatal(err)
-			}
+			small.Delete(t, fmt.Sprint("k", i))
 		}
 		small.Set(t, "k0", "v")
 		small.Set(t, "l", "v")

@@ -21,21 +21,17 @@ import (
 )
 
 // restart closes a node and starts it again.
-func restart(t *testing.T, net *memnet.Network, p *fixture.Node, change ...fixture.Option) *fixture.Node {
+func restart(t *testing.T, net *memnet.Network, p *fixture.Node, opts ...fixture.Option) *fixture.Node {
 	t.Helper()
-	if err := p.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return fixture.Start(t, net, p.Name, change...)
+	fixture.Must(t, p.Close())
+	return fixture.Start(t, net, p.Name, opts...)
 }
 
 // A node with a store that has ended says so to who writes, and not that its disk fails.
 func TestWriteAfterClose(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := fixture.StartAlone(t, "a", func(c *gossip.Config) { c.Dir = t.TempDir() })
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
+		a := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()))
+		fixture.Must(t, a.Close())
 		if err := a.Map.Set(t.Context(), "k", "v"); !errors.Is(err, gossip.ErrClosed) || errors.Is(err, gossip.ErrStore) {
 			t.Errorf("a write after Close returns %v, want ErrClosed", err)
 		}
@@ -56,9 +52,7 @@ func TestStoreOutlivesNode(t *testing.T) {
 					for k := range 10 {
 						a.Set(t, fmt.Sprint(k), fmt.Sprint(i))
 					}
-					if err := a.Map.Delete(t.Context(), fmt.Sprint(i)); err != nil {
-						t.Fatal(err)
-					}
+					a.Delete(t, fmt.Sprint(i))
 					before := a.Status()
 					a = restart(t, net, a, stored)
 					after := a.Status()
@@ -97,18 +91,14 @@ func TestClusterComesBack(t *testing.T) {
 			all[(i+1)%3].Set(t, "old "+p.Name, "deleted")
 		}
 		for _, p := range all {
-			fixture.Eventually(t, 10*time.Second, "all is there", func() bool { return p.Map.Len() == 6 })
+			fixture.Eventually(t, 10*time.Second, "all is there", fixture.HaveLen(6, p))
 		}
 		for _, p := range all {
-			if err := p.Map.Delete(t.Context(), "old "+p.Name); err != nil {
-				t.Fatal(err)
-			}
+			p.Delete(t, "old "+p.Name)
 		}
 		for round := range 3 {
 			for _, p := range all {
-				if err := p.Close(); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, p.Close())
 			}
 			all = start()
 			for _, p := range all {
@@ -148,17 +138,9 @@ func TestStoreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	start := func(change fixture.Option) error {
-		endpoint, err := memnet.New(memnet.Config{}).Join("a")
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg := gossip.Config{Name: "a", Transport: endpoint, Dir: dir}
+		cfg := gossip.Config{Name: "a", Dir: dir}
 		change(&cfg)
-		n, err := gossip.Start(t.Context(), cfg)
-		if err == nil {
-			n.Close()
-		}
-		return err
+		return startAlone(t, cfg)
 	}
 	same := func(*gossip.Config) {}
 	a := fixture.StartAlone(t, "a", fixture.Dir(dir))
@@ -166,9 +148,7 @@ func TestStoreRefused(t *testing.T) {
 	if err := start(same); !errors.Is(err, gossip.ErrLocked) || !strings.Contains(err.Error(), fmt.Sprint("process ", os.Getpid())) {
 		t.Errorf("in use: got %v, want ErrLocked and the process", err)
 	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, a.Close())
 	for what, change := range map[string]fixture.Option{
 		`"b"`:     func(c *gossip.Config) { c.Name = "b" },
 		`"other"`: func(c *gossip.Config) { c.Cluster = "other" },
@@ -197,13 +177,9 @@ func TestStoreRefused(t *testing.T) {
 func damage(t *testing.T, name string, at int) {
 	t.Helper()
 	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	b[at] ^= 1
-	if err := os.WriteFile(name, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, os.WriteFile(name, b, 0o600))
 }
 
 // quickly makes nodes collect what was deleted within seconds.
@@ -231,20 +207,14 @@ func TestBackAfterMonths(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "b has it", b.Has("deleted", "v"))
 		net.Partition([]string{"a"}, []string{"b", "c"})
 		a.Set(t, "only here", "v")
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if err := b.Map.Delete(t.Context(), "deleted"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
+		b.Delete(t, "deleted")
 		fixture.Eventually(t, time.Minute, "the delete is forgotten", func() bool { return collected(b) && collected(c) })
 		net.Heal()
-		time.Sleep(time.Hour) // the bubble's time: it takes none
+		time.Sleep(time.Hour)
 
 		a = fixture.Start(t, net, "a", fixture.Dir(dir), quickly)
-		if err := a.Synced(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Synced(t.Context()))
 		for _, p := range []*fixture.Node{a, b, c} {
 			fixture.Eventually(t, time.Minute, p.Name+" is right", func() bool {
 				return p.Has("deleted", "")() && p.Has("only here", "v")() && p.Status().Clean
@@ -262,21 +232,15 @@ func TestTwoCopies(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a := fixture.Start(t, net, "a", fixture.Dir(first))
 		a.Set(t, "k", "v")
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.CopyFS(second, os.DirFS(first)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
+		fixture.Must(t, os.CopyFS(second, os.DirFS(first)))
 		b := fixture.Start(t, net, "b")
 		for i, folder := range []string{first, second} {
 			a = fixture.Start(t, net, "a", fixture.Dir(folder))
 			fixture.Eventually(t, time.Minute, "b has all", b.Has("k", "v"))
 			a.Set(t, fmt.Sprint("copy ", i), "v")
 			fixture.Eventually(t, time.Minute, "b has what the copy wrote", b.Has(fmt.Sprint("copy ", i), "v"))
-			if err := a.Close(); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, a.Close())
 		}
 		a = fixture.Start(t, net, "a", fixture.Dir(first))
 		fixture.Eventually(t, time.Minute, "all is everywhere", func() bool { return a.Map.Len() == 3 && b.Map.Len() == 3 && a.Status().Clean })
@@ -300,16 +264,12 @@ func TestClusterWithoutOne(t *testing.T) {
 			fixture.Eventually(t, time.Minute, "it is everywhere", p.Has("deleted", "v"))
 		}
 		for _, p := range all {
-			if err := p.Close(); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, p.Close())
 		}
 		a, b := start("a"), start("b")
-		if err := a.Map.Delete(t.Context(), "deleted"); err != nil {
-			t.Fatal(err)
-		}
+		a.Delete(t, "deleted")
 		b.Set(t, "new", "v")
-		time.Sleep(time.Hour) // the bubble's time: it takes none
+		time.Sleep(time.Hour)
 		for _, p := range []*fixture.Node{a, b, start("c")} {
 			fixture.Eventually(t, time.Minute, p.Name+" is right", func() bool {
 				return p.Has("deleted", "")() && p.Has("new", "v")() && p.Status().Clean
@@ -324,7 +284,7 @@ func TestStoreAndClockBack(t *testing.T) {
 	dir := t.TempDir()
 	var before gossip.Status
 	bubble.Test(t, func(t *testing.T) { // the time of a bubble begins anew
-		time.Sleep(24 * time.Hour) // the bubble's time: it takes none
+		time.Sleep(24 * time.Hour)
 		a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 		a.Set(t, "k", "old")
 		before = a.Status()
@@ -355,9 +315,7 @@ func TestStoresOfReleases(t *testing.T) {
 	for _, name := range stores {
 		bubble.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
-			if err := os.CopyFS(dir, os.DirFS(filepath.Join("testdata", name))); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", name))))
 			a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 			var hits model.Counter
 			fixture.Must(t, a.Attach("hits", &hits))
@@ -384,26 +342,16 @@ func writeTestStore(t *testing.T, to string) {
 			a.Set(t, "kept", value)
 			a.Set(t, "deleted", value)
 			err := errors.Join(a.Map.Delete(t.Context(), "deleted"), hits.Add(t.Context(), "page", 1), a.Close())
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 		}
-		if err := os.Mkdir(to, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.Mkdir(to, 0o755))
 		files, err := filepath.Glob(filepath.Join(dir, "*-*"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		for _, file := range files {
 			b, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			end := len(bytes.TrimRight(b, "\x00")) + 64 // the last record may end with zeros; then there is room for more
-			if err := os.WriteFile(filepath.Join(to, filepath.Base(file)), b[:min(end, len(b))], 0o644); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, os.WriteFile(filepath.Join(to, filepath.Base(file)), b[:min(end, len(b))], 0o644))
 		}
 	})
 }
@@ -422,14 +370,12 @@ func TestDeclaredLostWhileDown(t *testing.T) {
 			fixture.Eventually(t, time.Minute, "b has it", b.Has("known", "v"))
 			net.Partition([]string{"a"}, []string{"b", "c"})
 			a.Set(t, "only here", "v")
-			if err := a.Close(); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, a.Close())
 			fixture.Eventually(t, time.Minute, "b declares it lost", func() bool { return b.Retire(t.Context(), "a") == nil })
 			net.Heal()
 
 			a = fixture.StartBare(t, net, "a", fixture.Dir(dir), quickly)
-			time.Sleep(late) // the bubble's time: it takes none
+			time.Sleep(late)
 			fixture.Must(t, a.Attach("s", &a.Map))
 			for _, p := range []*fixture.Node{a, b, c} {
 				fixture.Eventually(t, time.Minute, p.Name+" has both", func() bool {
@@ -450,24 +396,18 @@ func TestMissingLogIsRefilled(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", fixture.Dir("data")), fixture.Start(t, net, "b")
 		a = restart(t, net, a, fixture.Dir("data"))
 		a.Set(t, "k", "v")
-		if err := a.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Leave(t.Context()))
 		logs, err := filepath.Glob(filepath.Join("data", "log-*"))
 		if err != nil || len(logs) < 2 {
 			t.Fatalf("the logs are %q, error %v", logs, err)
 		}
-		if err := os.Remove(logs[len(logs)-1]); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.Remove(logs[len(logs)-1]))
 		if err := startAlone(t, gossip.Config{Name: "a", Dir: "data"}); !errors.Is(err, gossip.ErrDamaged) {
 			t.Fatalf("got %v, want ErrDamaged", err)
 		}
 		net.Partition([]string{"a"}, []string{"b"})
 		a = fixture.Start(t, net, "a", fixture.Dir("data"), func(c *gossip.Config) { c.Refill = true })
-		if err := os.Chdir("data"); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, os.Chdir("data"))
 		net.Heal()
 		if err := a.Synced(t.Context()); err != nil || a.Map.Len() != 1 || b.Map.Len() != 1 {
 			t.Errorf("%v, with %d and %d keys, want 1", err, a.Map.Len(), b.Map.Len())
@@ -491,27 +431,19 @@ func TestRefill(t *testing.T) {
 				a, b := fixture.Start(t, net, "a", refill), fixture.Start(t, net, "b")
 				a.Set(t, "k", "v")
 				a.Set(t, "deleted", "v")
-				fixture.Eventually(t, time.Minute, "b has both", func() bool { return b.Map.Len() == 2 })
-				if err := a.Close(); err != nil {
-					t.Fatal(err)
-				}
-				if err := b.Map.Delete(t.Context(), "deleted"); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Eventually(t, time.Minute, "b has both", fixture.HaveLen(2, b))
+				fixture.Must(t, a.Close())
+				b.Delete(t, "deleted")
 				files := func(pattern ...string) []string {
 					all, err := filepath.Glob(filepath.Join(append([]string{dir}, pattern...)...))
-					if err != nil {
-						t.Fatal(err)
-					}
+					fixture.Must(t, err)
 					return all
 				}
 				damage(t, files(name)[0], 100)
 				before := len(files("*-0*"))
 
 				a = fixture.Start(t, net, "a", refill)
-				if err := a.Synced(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, a.Synced(t.Context()))
 				if got, _ := a.Map.Get("k"); got != "v" || a.Map.Len() != 1 {
 					t.Errorf("refilled: %d keys, %q", a.Map.Len(), got)
 				}
@@ -519,9 +451,7 @@ func TestRefill(t *testing.T) {
 					t.Errorf("%d of %d files were kept", kept, before)
 				}
 				a.Set(t, "new", "v")
-				if err := b.Close(); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, b.Close())
 				a = restart(t, net, a, refill)
 				if a.Map.Len() != 2 || len(files("damaged-*")) != 1 {
 					t.Errorf("started again: %d keys, %v", a.Map.Len(), files("damaged-*"))
@@ -539,24 +469,18 @@ func TestRefillWaitsForOthers(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", refill), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "v"))
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
 		net.Partition([]string{"a"}, []string{"b"})
 		logs, err := filepath.Glob(filepath.Join(dir, "log-*"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		damage(t, logs[0], 100)
 		a = fixture.Start(t, net, "a", refill)
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		if a.Status().Synced {
 			t.Errorf("alone and synced, with %d keys", a.Map.Len())
 		}
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
-		a = fixture.Start(t, net, "a", func(c *gossip.Config) { c.Dir = dir })
+		fixture.Must(t, a.Close())
+		a = fixture.Start(t, net, "a", fixture.Dir(dir))
 		time.Sleep(time.Minute)
 		if a.Status().Synced {
 			t.Errorf("started again, alone and synced, with %d keys", a.Map.Len())
@@ -565,11 +489,9 @@ func TestRefillWaitsForOthers(t *testing.T) {
 		if err := a.Synced(t.Context()); err != nil || a.Map.Len() != 1 {
 			t.Errorf("%v, with %d keys, want 1", err, a.Map.Len())
 		}
-		if err := a.Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
 		net.Partition([]string{"a"}, []string{"b"})
-		a = fixture.Start(t, net, "a", func(c *gossip.Config) { c.Dir = dir })
+		a = fixture.Start(t, net, "a", fixture.Dir(dir))
 		if err := a.Synced(t.Context()); err != nil || a.Map.Len() != 1 {
 			t.Errorf("alone, and whole: %v, with %d keys, want 1", err, a.Map.Len())
 		}
@@ -587,24 +509,20 @@ func TestDeletedInAForgottenLife(t *testing.T) {
 				return fixture.Start(t, net, name, fixture.Dir(dirs[name]), func(c *gossip.Config) { c.ReportInterval, c.Seed = 200*time.Millisecond, seed+1 })
 			}
 			leave := func(p *fixture.Node) {
-				if err := p.Leave(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, p.Leave(t.Context()))
 			}
 			a, b, c := open("a"), open("b"), open("c")
 			a.Set(t, "k", "v")
 			fixture.Eventually(t, time.Minute, "b and c have it", func() bool { return b.Has("k", "v")() && c.Has("k", "v")() })
 			leave(c)
-			if err := b.Map.Delete(t.Context(), "k"); err != nil {
-				t.Fatal(err)
-			}
+			b.Delete(t, "k")
 			fixture.Eventually(t, time.Minute, "a has not", a.Has("k", ""))
 			leave(b)
 			b = open("b")
 			fixture.Eventually(t, time.Minute, "that life of b is forgotten", func() bool { return a.Status().Vector.Len() == 1 && b.Status().Vector.Len() == 1 })
 			c = open("c")
 			fixture.Eventually(t, time.Minute, "c has not", c.Has("k", ""))
-			time.Sleep(10 * time.Second) // virtual time
+			time.Sleep(10 * time.Second)
 			for _, p := range []*fixture.Node{a, b, c} {
 				if n := p.Map.Len(); n > 0 {
 					t.Errorf("seed %d: the key is back at %s", seed, p.Name)

@@ -24,7 +24,7 @@ func TestSyncOneWay(t *testing.T) {
 		for i := range 2000 {
 			a.Set(t, fmt.Sprint(i), "v")
 		}
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second)
 		b.Set(t, "own", "v")
 		b.Set(t, "7", "b's")
 		end := oneWay(t, a, b)
@@ -37,7 +37,7 @@ func TestSyncOneWay(t *testing.T) {
 		fixture.Eventually(t, 50*time.Millisecond, "it is deleted there", b.Has("k", ""))
 		fixture.Eventually(t, 10*time.Second, "a collects", func() bool { return dead(a) == 0 })
 		fixture.Eventually(t, 10*time.Second, "b collects", func() bool { return dead(b) == 0 })
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		if a.Map.Len() != 1999 || !a.Has("7", "v")() || a.Status().Vector.Version(b.Status().Self) != 0 || a.Status().Pending > 0 {
 			t.Errorf("a knows of what b has: %+v", a.Status())
 		}
@@ -71,17 +71,17 @@ func TestSyncOneWayAfterLong(t *testing.T) {
 			last.Set(t, "own", "v")
 			fixture.Eventually(t, time.Second, "all of b's have all", func() bool { return last.Map.Len() == 101 && fixture.Agree(all...)() })
 			last.Delete(t, "3")
-			time.Sleep(time.Minute) // virtual time: who can collects
+			time.Sleep(time.Minute) // who can collects
 			end()
 			for i := range 10 {
 				c.Delete(t, fmt.Sprint(50+i))
 			}
 			fixture.Eventually(t, time.Minute, "that is collected", func() bool { return dead(a, c) == 0 })
-			time.Sleep(10 * quickAway) // virtual time
+			time.Sleep(10 * quickAway)
 			end = oneWay(t, a, b)
 			right := func() bool { return last.Map.Len() == 90 && last.Status().Clean && fixture.Agree(all...)() }
 			fixture.Eventually(t, 10*time.Second, "all of b's have what is left", right)
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 			if !right() || !last.Has("3", "")() || !last.Has("50", "")() || a.Map.Len() != 90 || !a.Has("3", "v")() {
 				t.Errorf("%d followers: a has %d keys, they have %d", followers, a.Map.Len(), last.Map.Len())
 			}

@@ -102,9 +102,7 @@ func stillRunning(t *testing.T, done <-chan error, d time.Duration) {
 func TestSyncClosesStreamOnEarlyReturn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		all := loners(t, "open", "closed")
-		if err := all[1].Close(); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, all[1].Close())
 		for mode, cfg := range syncModes {
 			invalid := cfg
 			invalid.IdleTimeout = -1
@@ -193,7 +191,7 @@ func TestSyncSlowIsNotSilent(t *testing.T) {
 		all[0].Set(t, "k", value)
 		ctx, cancel := context.WithCancel(t.Context())
 		slow := gossip.SyncConfig{Live: true, InSync: func() { time.Sleep(2 * time.Minute) }, Header: func(gossip.SyncHeader) error {
-			time.Sleep(2 * time.Minute) // virtual time
+			time.Sleep(2 * time.Minute)
 			return nil
 		}}
 		errs, _ := connect(ctx, all[0], gossip.SyncConfig{Live: true}, all[1], slow, 300)
@@ -239,15 +237,11 @@ func TestSyncDoesNotWriteOverDump(t *testing.T) {
 		a := loners(t, "a")[0]
 		var dump bytes.Buffer
 		name := filepath.Join(t.TempDir(), "dump")
-		if err := errors.Join(a.Sync(t.Context(), &dump, gossip.SyncConfig{WriteOnly: true}), os.WriteFile(name, dump.Bytes(), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, errors.Join(a.Sync(t.Context(), &dump, gossip.SyncConfig{WriteOnly: true}), os.WriteFile(name, dump.Bytes(), 0o600)))
 		const want = "the stream is a file, which can only hold a dump"
 		for _, cfg := range []gossip.SyncConfig{{}, {Live: true}, follows} {
 			f, err := os.OpenFile(name, os.O_RDWR, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			if err := a.Sync(t.Context(), f, cfg); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%+v: got %v, want %q", cfg, err, want)
 			}

@@ -45,8 +45,7 @@ func loners(t *testing.T, names ...string) []*fixture.Node {
 
 // meet begins a Sync with the same options at either end of a pipe. It returns a channel with both
 // results, and a function that cuts the pipe.
-func meet(t *testing.T, ctx context.Context, a, b *fixture.Node, cfg gossip.SyncConfig) (errs <-chan error, cut func()) {
-	t.Helper()
+func meet(ctx context.Context, a, b *fixture.Node, cfg gossip.SyncConfig) (errs <-chan error, cut func()) {
 	return connect(ctx, a, cfg, b, cfg, 0)
 }
 
@@ -72,7 +71,7 @@ type slowly struct {
 
 func (s slowly) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b[:min(len(b), s.perSecond/10)])
-	time.Sleep(time.Second / 10) // virtual time
+	time.Sleep(time.Second / 10)
 	return n, err
 }
 
@@ -140,7 +139,7 @@ func testSync(t *testing.T, how fixture.Option) {
 		b.Delete(t, "b")
 		b.Set(t, "c", "v")
 		begin := time.Now()
-		errs, _ := meet(t, t.Context(), a, b, gossip.SyncConfig{})
+		errs, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
 		both(t, errs)
 		if took := time.Since(begin); took > time.Second {
 			t.Errorf("it took %v", took)
@@ -196,24 +195,18 @@ func TestSyncToAFile(t *testing.T) {
 		}
 		a.Delete(t, "7")
 		var file bytes.Buffer
-		if err := a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}))
 		saved := file.Bytes()
 		b.Set(t, "own", "v")
 		begin := time.Now()
-		if err := b.Sync(t.Context(), bytes.NewBuffer(saved), gossip.SyncConfig{ReadOnly: true}); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, b.Sync(t.Context(), bytes.NewBuffer(saved), gossip.SyncConfig{ReadOnly: true}))
 		if took := time.Since(begin); took > time.Second || b.Map.Len() != 3000 || !b.Has("7", "")() {
 			t.Errorf("b has %d keys after %v", b.Map.Len(), took)
 		}
 		fixture.CheckInvariants(t, b)
 		a.Delete(t, "8")
 		a.Set(t, "9", "new")
-		if err := a.Sync(t.Context(), bytes.NewBuffer(saved), gossip.SyncConfig{ReadOnly: true}); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Sync(t.Context(), bytes.NewBuffer(saved), gossip.SyncConfig{ReadOnly: true}))
 		if !a.Has("8", "")() || !a.Has("9", "new")() || a.Map.Len() != 2998 {
 			t.Error("an old file has brought back what was deleted or overwritten")
 		}
@@ -223,9 +216,7 @@ func TestSyncToAFile(t *testing.T) {
 			t.Errorf("a file that was cut: %v, want ErrDamaged", err)
 		}
 		dir := t.TempDir()
-		if err := gossip.Restore(t.Context(), gossip.Config{Name: "c", Dir: dir}, bytes.NewReader(saved)); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "c", Dir: dir}, bytes.NewReader(saved)))
 		if c := fixture.StartAlone(t, "c", fixture.Dir(dir)); c.Map.Len() != 2999 {
 			t.Errorf("the store has %d keys", c.Map.Len())
 		}
@@ -245,9 +236,7 @@ func TestSyncToAFileEachDay(t *testing.T) {
 		for day := range 4 {
 			var file bytes.Buffer
 			begin := time.Now()
-			if err := errors.Join(a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}), b.Sync(t.Context(), &file, gossip.SyncConfig{ReadOnly: true})); err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, errors.Join(a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}), b.Sync(t.Context(), &file, gossip.SyncConfig{ReadOnly: true})))
 			if took := time.Since(begin); took > time.Second {
 				t.Errorf("day %d: it took %v", day, took)
 			}
@@ -258,7 +247,7 @@ func TestSyncToAFileEachDay(t *testing.T) {
 				a.Delete(t, fmt.Sprint(50+10*day+i))
 			}
 			fixture.Eventually(t, time.Minute, "all have collected", func() bool { return dead(a, b, c) == 0 })
-			time.Sleep(2 * quickAway) // virtual time
+			time.Sleep(2 * quickAway)
 		}
 		fixture.CheckInvariants(t, a, b, c)
 	})
@@ -281,9 +270,7 @@ func TestSyncToAFileWhileOthersWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			old, err := gossip.OpenBackup(t.Context(), &w.Buffer)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			var m model.Map[string]
 			fixture.Must(t, old.Attach("s", &m))
 			first, _ := m.Get("first")
@@ -321,7 +308,7 @@ func TestSyncCut(t *testing.T) {
 			t.Fatal("it was cut too late")
 		}
 		before := b.Status().Stats.UpdatesRedundant
-		again, _ := meet(t, t.Context(), a, b, gossip.SyncConfig{})
+		again, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
 		both(t, again)
 		if !fixture.Agree(a, b)() || b.Map.Len() != 40_000 {
 			t.Errorf("b has %d keys", b.Map.Len())
@@ -363,7 +350,7 @@ func TestSyncBadBytes(t *testing.T) {
 		if err := answer(framed(headerFrame, `{"cluster":"scuttlebutt","node":"a"}`)); !errors.Is(err, gossip.ErrNameTaken) {
 			t.Errorf("another a: got %v", err)
 		}
-		errs, _ := meet(t, t.Context(), a, b, gossip.SyncConfig{})
+		errs, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
 		both(t, errs)
 		fixture.CheckInvariants(t, a)
 		if !b.Has("k", "v")() || !a.Status().Clean {
@@ -426,17 +413,17 @@ func TestSyncAfterLong(t *testing.T) {
 		away.Set(t, "its", "v")
 		a.Set(t, "deleted", "v")
 		fixture.Eventually(t, time.Second, "all have it", fixture.Agree(a, b, c))
-		errs, _ := meet(t, t.Context(), b, away, gossip.SyncConfig{})
+		errs, _ := meet(t.Context(), b, away, gossip.SyncConfig{})
 		both(t, errs)
 		fixture.Eventually(t, 10*time.Second, "all have both", func() bool { return c.Has("its", "v")() && away.Has("deleted", "v")() })
 
 		c.Delete(t, "deleted", "its")
 		away.Set(t, "its too", "v")
 		fixture.Eventually(t, time.Minute, "the cluster has collected that", func() bool { return dead(a, b, c) == 0 })
-		time.Sleep(100 * quickAway) // virtual time: nobody remembers it
+		time.Sleep(100 * quickAway) // nobody remembers it
 
 		ctx, cancel := context.WithCancel(t.Context())
-		errs, _ = meet(t, ctx, a, away, gossip.SyncConfig{Live: true})
+		errs, _ = meet(ctx, a, away, gossip.SyncConfig{Live: true})
 		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(a, b, c, away))
 		for _, p := range []*fixture.Node{a, b, c, away} {
 			if !p.Has("deleted", "")() || !p.Has("its", "")() || !p.Has("its too", "v")() {
@@ -459,7 +446,7 @@ func TestSyncVisitors(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", quick), fixture.Start(t, net, "b", quick)
 		visitors := loners(t, "v0", "v1", "v2", "v3")
 		visit := func(v *fixture.Node) {
-			errs, _ := meet(t, t.Context(), a, v, gossip.SyncConfig{})
+			errs, _ := meet(t.Context(), a, v, gossip.SyncConfig{})
 			both(t, errs)
 			if err := a.Retire(t.Context(), v.Name); err != nil {
 				t.Error(err)
@@ -473,7 +460,7 @@ func TestSyncVisitors(t *testing.T) {
 		fixture.Eventually(t, time.Minute, "b has all", fixture.Agree(a, b))
 		b.Delete(t, "old", "v0")
 		fixture.Eventually(t, time.Minute, "it is collected", func() bool { return dead(a, b) == 0 })
-		time.Sleep(10 * quickAway) // virtual time
+		time.Sleep(10 * quickAway)
 		for _, v := range visitors {
 			v.Set(t, "new "+v.Name, "v")
 			visit(v)
@@ -495,16 +482,16 @@ func TestSyncBetweenMembers(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", quick), fixture.Start(t, net, "b", quick)
 		a.Set(t, "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
-		errs, _ := meet(t, ctx, a, b, gossip.SyncConfig{Live: true})
+		errs, _ := meet(ctx, a, b, gossip.SyncConfig{Live: true})
 		fixture.Eventually(t, time.Second, "b has it", b.Has("k", "v"))
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "w")
 		fixture.Eventually(t, time.Minute, "b has it by stream", b.Has("k", "w"))
-		time.Sleep(time.Minute) // virtual time: each direction opens with an exchange of its own
+		time.Sleep(time.Minute) // each direction opens with an exchange of its own
 		b.Set(t, "k", "x")
 		fixture.Eventually(t, 50*time.Millisecond, "a has it at once", a.Has("k", "x"))
 		net.Partition()
-		time.Sleep(time.Minute) // virtual time
+		time.Sleep(time.Minute)
 		b.Set(t, "k", "y")
 		fixture.Eventually(t, 50*time.Millisecond, "a has it at once, by the network", a.Has("k", "y"))
 		cancel()
@@ -517,12 +504,12 @@ func TestSyncRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
 		a, same := fixture.Start(t, here, "a"), fixture.Start(t, here, "same")
-		time.Sleep(time.Second) // virtual time: lives are told apart by when they began
+		time.Sleep(time.Second) // lives are told apart by when they began
 		b, other := fixture.Start(t, there, "b"), fixture.Start(t, there, "same")
 		same.Set(t, "k", "v")
 		other.Set(t, "k", "w")
 		fixture.Eventually(t, time.Minute, "they have met their own", func() bool { return a.Has("k", "v")() && b.Has("k", "w")() })
-		errs, _ := meet(t, t.Context(), a, b, gossip.SyncConfig{})
+		errs, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
 		for range 2 {
 			if err := <-errs; !errors.Is(err, gossip.ErrNameTaken) {
 				t.Errorf("got %v, want ErrNameTaken", err)
@@ -530,7 +517,7 @@ func TestSyncRefused(t *testing.T) {
 		}
 		c := fixture.StartAlone(t, "c")
 		stranger := errors.New("a stranger")
-		errs, _ = meet(t, t.Context(), a, c, gossip.SyncConfig{Metadata: []byte("password"), Header: func(h gossip.SyncHeader) error {
+		errs, _ = meet(t.Context(), a, c, gossip.SyncConfig{Metadata: []byte("password"), Header: func(h gossip.SyncHeader) error {
 			if string(h.Metadata) != "password" || h.Node == "c" {
 				return stranger
 			}
@@ -580,21 +567,19 @@ func TestSyncAfterBothHaveCollected(t *testing.T) {
 					}
 					fixture.Eventually(t, time.Minute, "a's cluster agrees", fixture.Agree(all[:size]...))
 					var file bytes.Buffer
-					if err := errors.Join(a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}), b.Sync(t.Context(), &file, gossip.SyncConfig{ReadOnly: true})); err != nil {
-						t.Fatal(err)
-					}
+					fixture.Must(t, errors.Join(a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}), b.Sync(t.Context(), &file, gossip.SyncConfig{ReadOnly: true})))
 					c.Set(t, "own", "v")
-					fixture.Eventually(t, time.Minute, "c has all", func() bool { return c.Map.Len() == 101 })
+					fixture.Eventually(t, time.Minute, "c has all", fixture.HaveLen(101, c))
 					c.Delete(t, "3")
 					for i := range 10 {
 						all[size-1].Delete(t, fmt.Sprint(50+i))
 					}
-					time.Sleep(3 * quickAway) // virtual time: who can collects
+					time.Sleep(3 * quickAway) // who can collects
 					ctx, cancel := context.WithCancel(t.Context())
-					errs, _ := meet(t, ctx, a, b, gossip.SyncConfig{Live: true})
+					errs, _ := meet(ctx, a, b, gossip.SyncConfig{Live: true})
 					begin := time.Now()
 					for time.Since(begin) < time.Minute && !(fixture.Agree(all...)() && a.Map.Len() == 90) {
-						time.Sleep(100 * time.Millisecond) // the bubble's time: it takes none
+						time.Sleep(100 * time.Millisecond)
 					}
 					if took := time.Since(begin); took >= time.Minute {
 						t.Errorf("after %v a has %d keys and c %d, want 90", took, a.Map.Len(), c.Map.Len())
@@ -614,13 +599,9 @@ func startEmptied(t *testing.T, net *memnet.Network, name string) *fixture.Node 
 	refill := func(c *gossip.Config) { c.Dir, c.Refill = dir, true }
 	p := fixture.StartAlone(t, name, refill)
 	p.Set(t, "lost", "v")
-	if err := p.Close(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, p.Close())
 	snapshots, err := filepath.Glob(filepath.Join(dir, "snap-*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, err)
 	damage(t, snapshots[0], 100)
 	return fixture.Start(t, net, name, refill)
 }
@@ -631,9 +612,7 @@ func startSource(t *testing.T, net *memnet.Network) *fixture.Node {
 	dir := t.TempDir()
 	p := fixture.StartAlone(t, "source", fixture.Dir(dir))
 	p.Set(t, "k", "v")
-	if err := p.Close(); err != nil {
-		t.Fatal(err)
-	}
+	fixture.Must(t, p.Close())
 	return fixture.Start(t, net, "source", fixture.Dir(dir))
 }
 
@@ -652,9 +631,7 @@ func TestSyncDumpWaitsUntilCaughtUp(t *testing.T) {
 		stillRunning(t, done, time.Minute)
 		startSource(t, net)
 		b := loners(t, "b")[0]
-		if err := errors.Join(result(t, done, time.Minute), b.Sync(t.Context(), &dump, gossip.SyncConfig{ReadOnly: true})); err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, errors.Join(result(t, done, time.Minute), b.Sync(t.Context(), &dump, gossip.SyncConfig{ReadOnly: true})))
 		if !b.Has("k", "v")() {
 			t.Error("the dump lacks the cluster's key")
 		}
@@ -670,9 +647,7 @@ func TestSyncSenderWaitsUntilCaughtUp(t *testing.T) {
 				errs, _ := connect(t.Context(), a, sender, b, gossip.SyncConfig{ReadOnly: true}, 0)
 				stillRunning(t, errs, 5*time.Minute)
 				startSource(t, net)
-				if err := errors.Join(result(t, errs, time.Minute), result(t, errs, time.Minute)); err != nil {
-					t.Fatal(err)
-				}
+				fixture.Must(t, errors.Join(result(t, errs, time.Minute), result(t, errs, time.Minute)))
 				if !b.Has("k", "v")() {
 					t.Error("the follower is in sync, but lacks the cluster's key")
 				}
@@ -692,10 +667,8 @@ func TestSyncRefills(t *testing.T) {
 				header = h
 				return nil
 			}}, other, gossip.SyncConfig{}, 0)
-			if err := errors.Join(result(t, errs, time.Minute), result(t, errs, time.Minute)); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Minute) // virtual time
+			fixture.Must(t, errors.Join(result(t, errs, time.Minute), result(t, errs, time.Minute)))
+			time.Sleep(time.Minute)
 			if want := other == source; a.Status().Synced != want || header.CatchingUp == want {
 				t.Errorf("after a stream to %s: synced = %t, want %t; header %+v", header.Node, a.Status().Synced, want, header)
 			}

@@ -35,14 +35,14 @@ func narrow(c *gossip.Config) {
 
 // pair is two nodes with a narrow network between them, after their first
 // exchanges.
-func pair(t *testing.T, change ...fixture.Option) (net *memnet.Network, a, b *fixture.Node) {
+func pair(t *testing.T, opts ...fixture.Option) (net *memnet.Network, a, b *fixture.Node) {
 	t.Helper()
 	net = memnet.New(memnet.Config{DetectAfter: time.Hour})
-	change = append([]fixture.Option{narrow}, change...)
-	a, b = fixture.Start(t, net, "a", change...), fixture.Start(t, net, "b", change...)
+	opts = append([]fixture.Option{narrow}, opts...)
+	a, b = fixture.Start(t, net, "a", opts...), fixture.Start(t, net, "b", opts...)
 	a.Set(t, "first", "v")
 	fixture.Eventually(t, 10*time.Second, "b has it", b.Has("first", "v"))
-	time.Sleep(2 * time.Second) // virtual time
+	time.Sleep(2 * time.Second)
 	return net, a, b
 }
 
@@ -101,12 +101,12 @@ func TestTrySetIsRefused(t *testing.T) {
 			t.Errorf("rates %+v, want more desired than there is", r)
 		}
 		net.SetFaults(memnet.Faults{})
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second)
 		if err := a.Map.TrySet(t.Context(), "later", "v"); err != nil {
 			t.Errorf("TrySet a second later: %v", err)
 		}
 		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
-		time.Sleep(30 * time.Second) // virtual time
+		time.Sleep(30 * time.Second)
 		if r := a.Status().Rates; r.Desired > 1 {
 			t.Errorf("rates %+v long after the last write", r)
 		}
@@ -140,7 +140,7 @@ func TestSetWaits(t *testing.T) {
 		if d := time.Since(begin); d != time.Microsecond {
 			t.Errorf("gave up after %v", d)
 		}
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second)
 		if !a.Has("hopeless", "")() {
 			t.Error("a write was made that was given up")
 		}
@@ -190,10 +190,8 @@ func TestLoneSurvivorIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, a, b := pair(t)
 		exhaust(t, a)
-		if err := b.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second) // virtual time
+		fixture.Must(t, b.Leave(t.Context()))
+		time.Sleep(time.Second)
 		begin := time.Now()
 		for i := range 10_000 {
 			a.Set(t, fmt.Sprint(i), "v")
@@ -238,7 +236,7 @@ func TestOverwritingUnsentIsFree(t *testing.T) {
 			t.Error("the last values did not arrive")
 		}
 		for a.Map.TrySet(t.Context(), "exhaust 3", "v") == nil { // what was sent costs
-			time.Sleep(time.Millisecond) // virtual time
+			time.Sleep(time.Millisecond)
 		}
 	})
 }
@@ -256,9 +254,7 @@ func TestLargeWriteIsPaidForLater(t *testing.T) {
 			}
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		fixture.Must(t, err)
 		first := time.Since(begin)
 		a.Set(t, "next", "v")
 		if d := time.Since(begin); d < time.Duration(n-2)*first {
@@ -283,7 +279,7 @@ func TestThrottleMetrics(t *testing.T) {
 		}
 		synctest.Wait()
 		waiting := fixture.Scrape(t, registry)
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second)
 		got := fixture.Scrape(t, registry)
 		for name, want := range map[string]float64{
 			`scuttlebutt_throttled_total{node="a"}`:          1,
@@ -341,7 +337,7 @@ func TestIdleClusterIsNotThrottled(t *testing.T) {
 		peers[0].Set(t, "first", "v")
 		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(peers...))
 		for range fixture.Size(2, 3) {
-			time.Sleep(time.Minute) // virtual time
+			time.Sleep(time.Minute)
 			for i := range 5000 {
 				for _, p := range peers {
 					if err := p.Map.TrySet(t.Context(), fmt.Sprint(p.Name, i), "value"); err != nil {
@@ -366,7 +362,7 @@ func TestIdleClusterIsNotThrottled(t *testing.T) {
 func flood(t *testing.T, p *fixture.Node, each int, d time.Duration) (refused int) {
 	t.Helper()
 	value := strings.Repeat("x", 1000)
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Millisecond) { // virtual time
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for i := range each {
 			switch err := p.Map.TrySet(t.Context(), fmt.Sprint(time.Now().UnixMicro(), " ", i), value); {
 			case errors.Is(err, gossip.ErrThrottled):
@@ -390,7 +386,7 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 				b := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Flow = flow })
 				a.Set(t, "first", "v")
 				fixture.Eventually(t, 10*time.Second, "b has it, over a link", func() bool { return b.Has("first", "v")() && a.Status().Links == 1 })
-				time.Sleep(5 * time.Second) // virtual time
+				time.Sleep(5 * time.Second)
 				const each = 20
 				burst := flood(t, a, each, burstGrace)
 				after := flood(t, a, each, 300*time.Millisecond)
@@ -407,7 +403,7 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 					t.Errorf("at first %d writes were refused, then %d of %d; one waited for %v", burst, after, each*300, waited)
 				}
 				fixture.Eventually(t, 20*time.Second, "both agree", fixture.Agree(a, b))
-				time.Sleep(burstRecovery) // virtual time
+				time.Sleep(burstRecovery)
 				if again := flood(t, a, each, burstGrace); again > 0 {
 					t.Errorf("of a burst after a calm %d were refused", again)
 				}
@@ -422,7 +418,7 @@ func TestOverwritingLittleIsFree(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		fixture.Eventually(t, 10*time.Second, "there is a link", func() bool { return a.Status().Links == 1 && b.Status().Links == 1 })
-		time.Sleep(5 * time.Second) // virtual time
+		time.Sleep(5 * time.Second)
 		value := strings.Repeat("x", 1000)
 		const keys = 100
 		writes := fixture.Size(50_000, 200_000)
@@ -431,7 +427,7 @@ func TestOverwritingLittleIsFree(t *testing.T) {
 				t.Fatalf("write %d: %v", i, err)
 			}
 			if i%200 == 0 {
-				time.Sleep(time.Millisecond) // virtual time
+				time.Sleep(time.Millisecond)
 			}
 		}
 		fixture.Eventually(t, time.Second, "both agree", fixture.Agree(a, b))

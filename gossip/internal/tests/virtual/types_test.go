@@ -6,105 +6,106 @@ import (
 	"testing"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/gossiptest"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 // A node whose program has an older type does not overwrite what it cannot read, and the others
 // read on what they wrote.
 func TestOlderTypesOverwriteNothing(t *testing.T) {
-	t.Parallel()
-	type before struct{ Hits int }
-	type after struct{ Hits string }
-	cluster := gossiptest.Start(t, "old", "new")
-	var old model.Map[before]
-	var now model.Map[after]
-	if err := errors.Join(cluster.Node("old").Attach("pages", &old), cluster.Node("new").Attach("pages", &now)); err != nil {
-		t.Fatal(err)
-	}
-	ctx := t.Context()
-	if err := now.Set(ctx, "home", after{"1000"}); err != nil {
-		t.Fatal(err)
-	}
-	cluster.Agree()
-	for name, count := range map[string]func() error{
-		"Update": func() error {
-			return old.Update(ctx, "home", func(p before, _ bool) before { return before{p.Hits + 1} })
-		},
-		"Edit": func() error {
-			return old.Edit(ctx, func(e *model.MapEdit[before]) error {
-				p, _ := e.Get("home")
-				return e.Set("home", before{p.Hits + 1})
-			})
-		},
-		"CompareAndSet": func() error { return old.CompareAndSet(ctx, "home", before{}, before{1}) },
-		"Create":        func() error { return old.Create(ctx, "home", before{1}) },
-	} {
-		if err := count(); err == nil || name != "Create" && name != "CompareAndSet" && !errors.Is(err, model.ErrUndecodable) {
-			t.Errorf("%s at the old node: %v", name, err)
+	bubble.Test(t, func(t *testing.T) {
+		type before struct{ Hits int }
+		type after struct{ Hits string }
+		cluster := gossiptest.Start(t, "old", "new")
+		var old model.Map[before]
+		var now model.Map[after]
+		fixture.Must(t, errors.Join(cluster.Node("old").Attach("pages", &old), cluster.Node("new").Attach("pages", &now)))
+		ctx := t.Context()
+		fixture.Must(t, now.Set(ctx, "home", after{"1000"}))
+		cluster.Agree()
+		for name, count := range map[string]func() error{
+			"Update": func() error {
+				return old.Update(ctx, "home", func(p before, _ bool) before { return before{p.Hits + 1} })
+			},
+			"Edit": func() error {
+				return old.Edit(ctx, func(e *model.MapEdit[before]) error {
+					p, _ := e.Get("home")
+					return e.Set("home", before{p.Hits + 1})
+				})
+			},
+			"CompareAndSet": func() error { return old.CompareAndSet(ctx, "home", before{}, before{1}) },
+			"Create":        func() error { return old.Create(ctx, "home", before{1}) },
+		} {
+			if err := count(); err == nil || name != "Create" && name != "CompareAndSet" && !errors.Is(err, model.ErrUndecodable) {
+				t.Errorf("%s at the old node: %v", name, err)
+			}
 		}
-	}
-	e, ok, err := old.Lookup("home")
-	if !ok || !errors.Is(err, model.ErrUndecodable) || e.Replica != cluster.Node("new").Status().Self || e.Time == 0 {
-		t.Errorf("Lookup at the old node: %+v, %v, %v", e, ok, err)
-	}
-	cluster.Agree()
-	if got, ok := now.Get("home"); !ok || got.Hits != "1000" {
-		t.Errorf("the new node reads %+v, %v", got, ok)
-	}
+		e, ok, err := old.Lookup("home")
+		if !ok || !errors.Is(err, model.ErrUndecodable) || e.Replica != cluster.Node("new").Status().Self || e.Time == 0 {
+			t.Errorf("Lookup at the old node: %+v, %v, %v", e, ok, err)
+		}
+		cluster.Agree()
+		if got, ok := now.Get("home"); !ok || got.Hits != "1000" {
+			t.Errorf("the new node reads %+v, %v", got, ok)
+		}
+	})
 }
 
 // A Go type that changes, in every way that gossip/docs/data-types.md lists, while nodes of both
 // versions are in one cluster: each reads what the other one wrote.
 func TestChangesOfATypeInOneCluster(t *testing.T) {
-	t.Parallel()
-	type (
-		name    struct{ Name string }
-		added   struct{ Name, City string }
-		renamed struct{ Title string }
-		tagged  struct {
-			Title string `msgpack:"Name"`
+	bubble.Test(t, func(t *testing.T) {
+		type (
+			name    struct{ Name string }
+			added   struct{ Name, City string }
+			renamed struct{ Title string }
+			tagged  struct {
+				Title string `msgpack:"Name"`
+			}
+			narrow  struct{ N int32 }
+			wide    struct{ N int64 }
+			float   struct{ N float64 }
+			pointer struct{ N *int64 }
+			text    struct{ N string }
+		)
+		seven := int64(7)
+		c := gossiptest.Start(t, "old", "new")
+		checks := []func(){
+			versions(c, t, "a field is added", name{"amy"}, &added{"amy", ""}, added{"amy", "Rome"}, &name{"amy"}),
+			versions(c, t, "a field is renamed", name{"amy"}, &renamed{}, renamed{"amy"}, &name{}),
+			versions(c, t, "a field is renamed, with a tag", name{"amy"}, &tagged{"amy"}, tagged{"amy"}, &name{"amy"}),
+			versions(c, t, "an integer gets wider", narrow{-7}, &wide{-7}, wide{-7}, &narrow{-7}),
+			versions(c, t, "an integer gets wider, and has a large value", narrow{-7}, &wide{-7}, wide{1 << 40}, nil),
+			versions(c, t, "an integer becomes a float", wide{7}, &float{7}, float{7.5}, nil),
+			versions(c, t, "a large integer becomes a float", wide{1<<53 + 1}, nil, float{7.5}, nil),
+			versions(c, t, "a field becomes a pointer", wide{7}, &pointer{&seven}, pointer{&seven}, &wide{7}),
+			versions(c, t, "a field becomes a pointer, which is nil", wide{0}, &pointer{new(int64)}, pointer{}, &wide{0}),
+			versions(c, t, "an integer becomes a string", wide{7}, nil, text{"7"}, nil),
 		}
-		narrow  struct{ N int32 }
-		wide    struct{ N int64 }
-		float   struct{ N float64 }
-		pointer struct{ N *int64 }
-		text    struct{ N string }
-	)
-	seven := int64(7)
-	c := gossiptest.Start(t, "old", "new")
-	checks := []func(){
-		versions(c, t, "a field is added", name{"amy"}, &added{"amy", ""}, added{"amy", "Rome"}, &name{"amy"}),
-		versions(c, t, "a field is renamed", name{"amy"}, &renamed{}, renamed{"amy"}, &name{}),
-		versions(c, t, "a field is renamed, with a tag", name{"amy"}, &tagged{"amy"}, tagged{"amy"}, &name{"amy"}),
-		versions(c, t, "an integer gets wider", narrow{-7}, &wide{-7}, wide{-7}, &narrow{-7}),
-		versions(c, t, "an integer gets wider, and has a large value", narrow{-7}, &wide{-7}, wide{1 << 40}, nil),
-		versions(c, t, "an integer becomes a float", wide{7}, &float{7}, float{7.5}, nil),
-		versions(c, t, "a large integer becomes a float", wide{1<<53 + 1}, nil, float{7.5}, nil),
-		versions(c, t, "a field becomes a pointer", wide{7}, &pointer{&seven}, pointer{&seven}, &wide{7}),
-		versions(c, t, "a field becomes a pointer, which is nil", wide{0}, &pointer{new(int64)}, pointer{}, &wide{0}),
-		versions(c, t, "an integer becomes a string", wide{7}, nil, text{"7"}, nil),
-	}
-	c.Agree()
-	for _, check := range checks {
-		check()
-	}
+		c.Agree()
+		for _, check := range checks {
+			check()
+		}
+	})
 }
 
 // A node whose type lacks a field removes it from what it writes again.
 func TestOlderTypesRemoveFields(t *testing.T) {
-	t.Parallel()
-	type name struct{ Name string }
-	type added struct{ Name, City string }
-	c := gossiptest.Start(t, "old", "new")
-	var old model.Map[name]
-	var now model.Map[added]
-	err := errors.Join(c.Node("old").Attach("users", &old), c.Node("new").Attach("users", &now), now.Set(t.Context(), "1", added{"amy", "Rome"}))
-	c.Agree()
-	err = errors.Join(err, old.Update(t.Context(), "1", func(n name, _ bool) name { return name{n.Name + " b."} }))
-	c.Agree()
-	if got, ok := now.Get("1"); err != nil || !ok || got != (added{"amy b.", ""}) {
-		t.Errorf("the new node reads %+v, %v, %v", got, ok, err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		type name struct{ Name string }
+		type added struct{ Name, City string }
+		c := gossiptest.Start(t, "old", "new")
+		var old model.Map[name]
+		var now model.Map[added]
+		err := errors.Join(c.Node("old").Attach("users", &old), c.Node("new").Attach("users", &now), now.Set(t.Context(), "1", added{"amy", "Rome"}))
+		c.Agree()
+		err = errors.Join(err, old.Update(t.Context(), "1", func(n name, _ bool) name { return name{n.Name + " b."} }))
+		c.Agree()
+		if got, ok := now.Get("1"); err != nil || !ok || got != (added{"amy b.", ""}) {
+			t.Errorf("the new node reads %+v, %v, %v", got, ok, err)
+		}
+	})
 }
 
 // versions lets a node write a value of a type, and one with a later version of the program another.

@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
 
-	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
@@ -129,7 +128,7 @@ func TestSlowWatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		registry := prometheus.NewPedanticRegistry()
-		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b", func(c *gossip.Config) { c.Metrics = registry })
+		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b", fixture.Metrics(registry))
 		gate := make(chan struct{})
 		slow := follow(t.Context(), &b.Map, withState, gate, nil)
 		fast := follow(t.Context(), &b.Map, withState, nil, nil)
@@ -138,9 +137,9 @@ func TestSlowWatch(t *testing.T) {
 				a.Set(t, fmt.Sprint("k", k), fmt.Sprint(round))
 			}
 			a.Set(t, "passing", "v")
-			time.Sleep(time.Second) // virtual time
+			time.Sleep(time.Second)
 			_ = a.Map.Delete(t.Context(), "passing")
-			time.Sleep(time.Second) // virtual time
+			time.Sleep(time.Second)
 			if !fast.shows(t, &b.Map)() || !fixture.Agree(a, b)() {
 				t.Fatalf("round %d: a watch that stands still holds up others", round)
 			}
@@ -178,9 +177,7 @@ func TestWatchBodyMayDoAnything(t *testing.T) {
 				fmt.Sscan(old, &n)
 				return fmt.Sprint(n + 1)
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.Must(t, err)
 			for range a.Map.Watch(t.Context(), withState) {
 				break
 			}
@@ -236,7 +233,7 @@ func TestManyWatches(t *testing.T) {
 							break
 						}
 					}
-					time.Sleep(time.Millisecond) // virtual time
+					time.Sleep(time.Millisecond)
 				}
 			})
 		}
@@ -248,7 +245,7 @@ func TestManyWatches(t *testing.T) {
 				} else {
 					_ = p.Map.Update(ctx, key, func(old string, ok bool) string { return fmt.Sprint(i) })
 				}
-				time.Sleep(time.Millisecond) // virtual time
+				time.Sleep(time.Millisecond)
 			}
 		}
 		final := follow(ctx, &b.Map, withState, nil, nil)
@@ -353,7 +350,7 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 		case 0:
 			begin(model.WatchConfig{State: true, Prefix: rapid.SampledFrom([]string{"", "a"}).Draw(rt, "prefix")})
 		case 1:
-			time.Sleep(time.Duration(rapid.IntRange(1, 100).Draw(rt, "ms")) * time.Millisecond) // virtual time
+			time.Sleep(time.Duration(rapid.IntRange(1, 100).Draw(rt, "ms")) * time.Millisecond)
 		case 2, 3, 4:
 			w := rapid.SampledFrom(watches).Draw(rt, "reader")
 			for range rapid.IntRange(1, 4).Draw(rt, "reads") {
