@@ -28,14 +28,14 @@ func BenchmarkBesideCatchUp(b *testing.B) {
 		keys  = 1_000_000
 		turns = 5
 	)
-	c := startChatter(b, keys)
-	elsewhere := c.source(keys)
+	c := startBusyCluster(b, keys)
+	elsewhere := c.startSource(keys)
 	for b.Loop() {
 		var alone, beside, busy []time.Duration
 		for range turns {
 			alone = append(alone, c.ages(func() { time.Sleep(time.Second) })...) // a while, not an event
-			beside = append(beside, c.ages(func() { c.newcomer(keys, c.nodes[0].Addr()) })...)
-			busy = append(busy, c.ages(func() { c.newcomer(keys, elsewhere) })...)
+			beside = append(beside, c.ages(func() { c.runNewcomer(keys, c.nodes[0].Addr()) })...)
+			busy = append(busy, c.ages(func() { c.runNewcomer(keys, elsewhere) })...)
 		}
 		b.ReportMetric(p99(alone).Seconds()*1e3, "ms/p99-alone")
 		b.ReportMetric(p99(beside).Seconds()*1e3, "ms/p99-beside")
@@ -46,8 +46,8 @@ func BenchmarkBesideCatchUp(b *testing.B) {
 	}
 }
 
-// chatter are three nodes that write all the time.
-type chatter struct {
+// busyCluster are three nodes that write all the time.
+type busyCluster struct {
 	b        *testing.B
 	nodes    []*benchNode
 	children int // number of processes started
@@ -56,9 +56,9 @@ type chatter struct {
 	seen []time.Duration // ages of writes when they showed
 }
 
-// startChatter starts the nodes with so many keys.
-func startChatter(b *testing.B, keys int) *chatter {
-	c := &chatter{b: b}
+// startBusyCluster starts the nodes with so many keys.
+func startBusyCluster(b *testing.B, keys int) *busyCluster {
+	c := &busyCluster{b: b}
 	opts := []fixture.Option{flowOff}
 	for i := range 3 {
 		n := attachData(b, fixture.ListenBare(b, fmt.Sprint("node-", i), opts...))
@@ -78,20 +78,20 @@ func startChatter(b *testing.B, keys int) *chatter {
 	return c
 }
 
-// newcomer starts a node and returns when it has everything. It is a process of its own that
+// runNewcomer starts a node and returns when it has everything. It is a process of its own that
 // gets what time the others leave: elsewhere newcomers have processors of their own. Being
 // nice is not enough, for then it keeps a processor until its slice ends.
-func (c *chatter) newcomer(keys int, from string) {
-	cmd := c.process(keys, from)
+func (c *busyCluster) runNewcomer(keys int, from string) {
+	cmd := c.command(keys, from)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		c.b.Fatalf("newcomer: %v: %s", err, out)
 	}
 }
 
-// source starts a node that knows none of the others and has as many keys, in a process like
+// startSource starts a node that knows none of the others and has as many keys, in a process like
 // a newcomer's, and returns its address.
-func (c *chatter) source(keys int) string {
-	cmd := c.process(keys, "-")
+func (c *busyCluster) startSource(keys int) string {
+	cmd := c.command(keys, "-")
 	in, err1 := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()
 	fixture.Must(c.b, errors.Join(err1, err2, cmd.Start()))
@@ -103,16 +103,16 @@ func (c *chatter) source(keys int) string {
 	return addr
 }
 
-// process is a node outside: it fetches so many keys from a node, or has them ("-").
-func (c *chatter) process(keys int, from string) *exec.Cmd {
+// command is a node outside: it fetches so many keys from a node, or has them ("-").
+func (c *busyCluster) command(keys int, from string) *exec.Cmd {
 	c.children++
 	cmd := exec.CommandContext(c.b.Context(), "chrt", "-i", "0", os.Args[0])
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=newcomer-%d %s %d", NewcomerEnv, c.children, from, keys))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=newcomer-%d %s %d", newcomerEnv, c.children, from, keys))
 	return cmd
 }
 
 // write sets one of ten keys of a node to the present time, again and again.
-func (c *chatter) write(ctx context.Context, node int) {
+func (c *busyCluster) write(ctx context.Context, node int) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ; i++ {
@@ -130,7 +130,7 @@ func (c *chatter) write(ctx context.Context, node int) {
 }
 
 // watch notes how old the others' writes are when they show.
-func (c *chatter) watch(ctx context.Context, node int) {
+func (c *busyCluster) watch(ctx context.Context, node int) {
 	own := c.nodes[node].Name
 	for change := range c.nodes[node].data.Watch(ctx, model.WatchConfig{Prefix: "live/"}) {
 		var at time.Time
@@ -144,7 +144,7 @@ func (c *chatter) watch(ctx context.Context, node int) {
 }
 
 // ages returns how old writes are that show while something happens.
-func (c *chatter) ages(happens func()) []time.Duration {
+func (c *busyCluster) ages(happens func()) []time.Duration {
 	c.mu.Lock()
 	c.seen = nil
 	c.mu.Unlock()
@@ -162,17 +162,17 @@ func p99(ages []time.Duration) time.Duration {
 	return ages[len(ages)*99/100]
 }
 
-// NewcomerEnv names the variable that makes the test binary a node that joins a cluster,
+// newcomerEnv names the variable that makes the test binary a node that joins a cluster,
 // has fetched a number of keys of the space "map", and ends: "name address keys". With the
 // address "-" it is one that has so many keys itself: it prints its address when it has, and
 // ends with its input.
-const NewcomerEnv = "GOSSIP_TEST_NEWCOMER"
+const newcomerEnv = "GOSSIP_TEST_NEWCOMER"
 
-func newcomer(what string) error {
+func runNewcomer(what string) error {
 	var name, addr string
 	var keys int
 	if _, err := fmt.Sscan(what, &name, &addr, &keys); err != nil {
-		return fmt.Errorf("%s=%q: %w", NewcomerEnv, what, err)
+		return fmt.Errorf("%s=%q: %w", newcomerEnv, what, err)
 	}
 	c := gossip.Config{Name: name, Bind: "127.0.0.1:0", Flow: gossip.FlowOff}
 	if addr != "-" {
@@ -188,7 +188,7 @@ func newcomer(what string) error {
 		return err
 	}
 	if addr == "-" {
-		return source(n, &m, keys)
+		return runSource(n, &m, keys)
 	}
 	for m.Len() < keys {
 		select {
@@ -200,8 +200,8 @@ func newcomer(what string) error {
 	return nil
 }
 
-// source fills a map, prints the node's address, and waits for the end of the input.
-func source(n *gossip.Node, m *model.Map[[]byte], keys int) error {
+// runSource fills a map, prints the node's address, and waits for the end of the input.
+func runSource(n *gossip.Node, m *model.Map[[]byte], keys int) error {
 	for k := range keys {
 		if err := m.Set(context.Background(), fmt.Sprintf("data/%015d", k), make([]byte, 100)); err != nil {
 			return err

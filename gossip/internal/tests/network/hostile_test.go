@@ -40,7 +40,7 @@ func TestSlowConnections(t *testing.T) {
 				c := startCluster(t, 4, func(cfg *swim.Config) { cfg.MaxConns = maxConns })
 				before, begun := c.converge(), fixture.LiveHeap()
 				label := "\xf4\x0bscuttlebutt"
-				drip(t, c, tt.each, []slow{
+				startSlowClients(t, c, tt.each, []slowClient{
 					{"", label}, {label + "\x06", "\xdf\x00\x00\x00"}, {label + "\x08", "\xdf\x00\x00\x00"},
 				})
 				testutil.Eventually(t, tt.counter+" are counted", func() bool {
@@ -61,34 +61,34 @@ func TestSlowConnections(t *testing.T) {
 	}
 }
 
-// slow is what a connection says at once, and what a byte per second, from the
+// slowClient is what a connection says at once, and what a byte per second, from the
 // beginning again when it is all said.
-type slow struct{ first, then string }
+type slowClient struct{ prefix, repeated string }
 
-// drip keeps perNode slow connections open to each node until the test ends, and reopens those that
+// startSlowClients keeps perNode slow connections open to each node until the test ends, and reopens those that
 // the node closes.
-func drip(t *testing.T, c *cluster, perNode int, kinds []slow) {
+func startSlowClients(t *testing.T, c *cluster, perNode int, kinds []slowClient) {
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	for _, n := range c.nodes {
 		addr := n.Addr()
 		for k := range perNode {
 			wg.Go(func() {
-				for kinds[k%len(kinds)].say(addr, t.Context().Done()) {
+				for kinds[k%len(kinds)].run(addr, t.Context().Done()) {
 				}
 			})
 		}
 	}
 }
 
-// say holds one connection, and reports false when done is closed.
-func (s slow) say(addr string, done <-chan struct{}) bool {
+// run holds one connection, and reports false when done is closed.
+func (s slowClient) run(addr string, done <-chan struct{}) bool {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	c, err := net.Dial("tcp", addr)
 	if err == nil {
 		defer c.Close()
-		_, err = c.Write([]byte(s.first))
+		_, err = c.Write([]byte(s.prefix))
 	}
 	for i := 0; ; i++ {
 		select {
@@ -99,7 +99,7 @@ func (s slow) say(addr string, done <-chan struct{}) bool {
 		if err != nil {
 			return true
 		}
-		_, err = c.Write([]byte{s.then[i%len(s.then)]})
+		_, err = c.Write([]byte{s.repeated[i%len(s.repeated)]})
 	}
 }
 
@@ -124,7 +124,7 @@ func testMemberThatDoesNotRead(t *testing.T) {
 	failed := c.transportCount("drop_send_failed")
 
 	cfg := swimConfig("deaf", c.nodes[0])
-	cfg.Bind, cfg.Advertise = deafAddr(t)
+	cfg.Bind, cfg.Advertise = unreadAddr(t)
 	requests := requestEverything(t, startSwim(t, cfg), "n0")
 	testutil.Eventually(t, "a queue is full", func() bool {
 		return c.dropped("queue_full") > full
@@ -141,10 +141,10 @@ func testMemberThatDoesNotRead(t *testing.T) {
 	t.Logf("%d digests of nothing: %d MiB more on the heap", requests.Load(), grown>>20)
 }
 
-// deafAddr returns addresses of a member that can be probed but not be told
+// unreadAddr returns addresses of a member that can be probed but not be told
 // anything: where it binds, and where it says that it is. Packets to there reach it,
 // connections are accepted and never read.
-func deafAddr(t *testing.T) (bind, advertise string) {
+func unreadAddr(t *testing.T) (bind, advertise string) {
 	t.Helper()
 	bind = vacantAddr(t)
 	tcp, udp := listenBoth(t)
@@ -203,17 +203,17 @@ func requestEverything(t *testing.T, tr *swim.Transport, node string) *atomic.Ui
 	return sent
 }
 
-// paced is the transport of a node that takes a message for each tick, 5,000 a second at most.
-type paced struct {
+// rateLimited is the transport of a node that takes a message for each tick, 5,000 a second at most.
+type rateLimited struct {
 	*swim.Transport
 	ticks *time.Ticker
 }
 
 func readSlowly(c *gossip.Config) {
-	c.Transport = &paced{c.Transport.(*swim.Transport), time.NewTicker(200 * time.Microsecond)}
+	c.Transport = &rateLimited{c.Transport.(*swim.Transport), time.NewTicker(200 * time.Microsecond)}
 }
 
-func (p *paced) Next() (transport.Packet, bool) {
+func (p *rateLimited) Next() (transport.Packet, bool) {
 	<-p.ticks.C
 	return p.Transport.Next()
 }

@@ -83,12 +83,12 @@ func testWritesPastMaxUpdate(t *testing.T) {
 	}
 }
 
-// proportional fails unless ten times as much allocates about ten times as much: what grows with
+// checkLinear fails unless ten times as much allocates about ten times as much: what grows with
 // the square allocates a hundred times as much. It logs how long both took. run prepares, and
 // returns what counts.
-func proportional(t *testing.T, n int, run func(t *testing.T, n int) func()) {
+func checkLinear(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 	t.Helper()
-	const most = 40 // memory is taken in steps
+	const maxRatio = 40 // memory is taken in steps
 	var used []uint64
 	for _, n := range []int{n, 10 * n} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -98,17 +98,17 @@ func proportional(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 			t.Logf("took %v", time.Since(began))
 		})
 	}
-	if few, many := used[0], used[1]; many > most*few {
+	if few, many := used[0], used[1]; many > maxRatio*few {
 		t.Errorf("%d allocate %d bytes, %d allocate %d", n, few, 10*n, many)
 	}
 }
 
-func TestTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
+func TestAllocationIsLinearInData(t *testing.T) {
 	t.Parallel()
-	testutil.Subprocess(t, testTenTimesTheDataTakesTenTimesTheMemory)
+	testutil.Subprocess(t, testAllocationIsLinearInData)
 }
 
-func testTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
+func testAllocationIsLinearInData(t *testing.T) {
 	keys := func(t *testing.T, n int) *fixture.Node {
 		a := fixture.StartAlone(t, "a")
 		for i := range n {
@@ -158,19 +158,19 @@ func testTenTimesTheDataTakesTenTimesTheMemory(t *testing.T) {
 			return func() { _ = s.Add(t.Context(), "s", all...) }
 		},
 	} {
-		t.Run(name, func(t *testing.T) { proportional(t, 2_000, run) })
+		t.Run(name, func(t *testing.T) { checkLinear(t, 2_000, run) })
 	}
 }
 
 // A write costs each watch of its space the same, however many there are. They are shown
 // nothing until all is written: how much a watch gathers does not depend on who runs when.
-func TestTenTimesTheWatches(t *testing.T) {
+func TestAllocationIsLinearInWatches(t *testing.T) {
 	t.Parallel()
-	testutil.Subprocess(t, testTenTimesTheWatches)
+	testutil.Subprocess(t, testAllocationIsLinearInWatches)
 }
 
-func testTenTimesTheWatches(t *testing.T) {
-	proportional(t, 100, func(t *testing.T, n int) func() {
+func testAllocationIsLinearInWatches(t *testing.T) {
+	checkLinear(t, 100, func(t *testing.T, n int) func() {
 		a := fixture.StartAlone(t, "a")
 		var seen, begun sync.WaitGroup
 		written := make(chan struct{})

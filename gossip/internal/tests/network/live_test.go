@@ -202,8 +202,8 @@ func TestEditShowsAsAWhole(t *testing.T) {
 			defer cancel()
 			var readers sync.WaitGroup
 			for _, n := range nodes[1:] {
-				readers.Go(func() { readWhole(ctx, t, &n.Map, keys, last) })
-				readers.Go(func() { watchWhole(ctx, t, &n.Map, keys, last) })
+				readers.Go(func() { checkReadsAtomic(ctx, t, &n.Map, keys, last) })
+				readers.Go(func() { checkWatchAtomic(ctx, t, &n.Map, keys, last) })
 			}
 			for i := range 101 {
 				value := strings.Repeat("x", tt.value) + fmt.Sprint(i)
@@ -225,8 +225,8 @@ func TestEditShowsAsAWhole(t *testing.T) {
 	}
 }
 
-// readWhole reads keys until they have the last value: they always have the same.
-func readWhole(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
+// checkReadsAtomic reads keys until they have the last value: they always have the same.
+func checkReadsAtomic(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
 	for ; ctx.Err() == nil; time.Sleep(100 * time.Microsecond) { // sample often, to catch a partial edit
 		all := m.GetAll(keys...)
 		if len(all) == 0 {
@@ -245,8 +245,8 @@ func readWhole(ctx context.Context, t *testing.T, m *model.Map[string], keys []s
 	t.Error("the last value has not come")
 }
 
-// watchWhole watches keys until they have the last value: they have the same at each moment.
-func watchWhole(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
+// checkWatchAtomic watches keys until they have the last value: they have the same at each moment.
+func checkWatchAtomic(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
 	now := map[string]string{}
 	for c := range m.Watch(ctx, model.WatchConfig{State: true}) {
 		if now[c.Key] = c.Value; c.More {
@@ -283,7 +283,7 @@ func newFirewall(t *testing.T) (f *firewall, bind string) {
 	tcp, udp := listenBoth(t)
 	f, bind = &firewall{addr: tcp.Addr().String(), dropped: make(chan struct{})}, vacantAddr(t)
 	f.wg.Go(func() { forwardPackets(udp, bind) })
-	f.wg.Go(func() { f.streams(tcp, bind) })
+	f.wg.Go(func() { f.accept(tcp, bind) })
 	t.Cleanup(func() {
 		_, _ = tcp.Close(), udp.Close()
 		f.drop()
@@ -292,7 +292,7 @@ func newFirewall(t *testing.T) (f *firewall, bind string) {
 	return f, bind
 }
 
-func (f *firewall) streams(tcp net.Listener, to string) {
+func (f *firewall) accept(tcp net.Listener, to string) {
 	for {
 		near, err := tcp.Accept()
 		if err != nil {
@@ -306,14 +306,14 @@ func (f *firewall) streams(tcp net.Listener, to string) {
 		f.mu.Lock()
 		dropped := f.dropped
 		f.mu.Unlock()
-		f.wg.Go(func() { carry(near, far, dropped) })
-		f.wg.Go(func() { carry(far, near, dropped) })
+		f.wg.Go(func() { forwardStream(near, far, dropped) })
+		f.wg.Go(func() { forwardStream(far, near, dropped) })
 	}
 }
 
-// carry takes bytes from one connection to another until they are dropped: from then on it
+// forwardStream takes bytes from one connection to another until they are dropped: from then on it
 // reads them, and keeps both open for as long as the sender does.
-func carry(to, from net.Conn, dropped chan struct{}) {
+func forwardStream(to, from net.Conn, dropped chan struct{}) {
 	defer from.Close()
 	buf := make([]byte, 1<<16)
 	for {

@@ -30,14 +30,14 @@ func startSigned(t *testing.T, name string, opts ...fixture.Option) *fixture.Nod
 	return fixture.Listen(t, name, append([]fixture.Option{fast, fixture.Signed, fixture.Metered}, opts...)...)
 }
 
-// liar is a transport that alters what its node passes on.
-type liar struct {
+// tamperer is a transport that alters what its node passes on.
+type tamperer struct {
 	*swim.Transport
 	codec *wire.Codec
 	alter func(u *model.Update) *model.Update
 }
 
-func (l *liar) Send(to string, ch transport.Channel, msg []byte) error {
+func (l *tamperer) Send(to string, ch transport.Channel, msg []byte) error {
 	m, err := l.codec.Decode(bytes.Clone(msg))
 	if err != nil {
 		return err
@@ -50,15 +50,15 @@ func (l *liar) Send(to string, ch transport.Channel, msg []byte) error {
 	return l.Transport.Send(to, ch, l.codec.Encode(m))
 }
 
-func (l *liar) SendFunc(to string, _ int, encode func([]byte) []byte) error {
+func (l *tamperer) SendFunc(to string, _ int, encode func([]byte) []byte) error {
 	return l.Send(to, transport.Stream, encode(nil))
 }
 
-// startLiar starts a node that alters what it passes on.
-func startLiar(t *testing.T, name string, join *fixture.Node, alter func(u *model.Update) *model.Update) *fixture.Node {
+// startTamperer starts a node that alters what it passes on.
+func startTamperer(t *testing.T, name string, join *fixture.Node, alter func(u *model.Update) *model.Update) *fixture.Node {
 	t.Helper()
 	tr := startSwim(t, swim.Config{Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: []string{join.Addr()}, MaxStream: 16 << 20})
-	return startSigned(t, name, fixture.Transport(&liar{tr, wire.New("scuttlebutt"), alter}))
+	return startSigned(t, name, fixture.Transport(&tamperer{tr, wire.New("scuttlebutt"), alter}))
 }
 
 // An update that somebody alters on its way is refused, and counted, and the genuine one is taken from the
@@ -68,7 +68,7 @@ func TestAlteredUpdate(t *testing.T) {
 	amy := startSigned(t, "amy")
 	dir := t.TempDir()
 	bob := startSigned(t, "bob", fixture.Join(amy), fixture.Dir(dir))
-	mallory := startLiar(t, "mallory", amy, func(u *model.Update) *model.Update {
+	mallory := startTamperer(t, "mallory", amy, func(u *model.Update) *model.Update {
 		if u.Replica.Node != "amy" || !bytes.Contains(u.Value, []byte("genuine")) {
 			return u
 		}
@@ -163,8 +163,8 @@ func TestWrongKey(t *testing.T) {
 	}
 }
 
-// writing has a node write about 1,000 keys a second, until it is told to end; then it returns how many.
-func writing(t *testing.T, p *fixture.Node, prefix string) (end func() int) {
+// startWriting has a node write about 1,000 keys a second, until it is told to end; then it returns how many.
+func startWriting(t *testing.T, p *fixture.Node, prefix string) (end func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
@@ -231,12 +231,12 @@ func TestSigningKeyChanges(t *testing.T) {
 func testNewKey(t *testing.T, bobs, old, next fixture.Option, announce func()) {
 	t.Helper()
 	bob := startSigned(t, "bob", bobs)
-	bobEnds := writing(t, bob, "of bob ")
+	bobEnds := startWriting(t, bob, "of bob ")
 	dir, addr, written := t.TempDir(), testutil.Loopback()+":0", 0
 	for life, key := range []fixture.Option{old, next} {
 		amy := startSigned(t, "amy", fixture.Join(bob), fixture.Dir(dir), fixture.Bind(addr), key)
 		prefix := fmt.Sprintf("of amy in life %d ", life)
-		amyEnds := writing(t, amy, prefix)
+		amyEnds := startWriting(t, amy, prefix)
 		testutil.Eventually(t, "bob has something of amy", func() bool { _, ok := bob.Map.Get(prefix + "100"); return ok })
 		if life == 0 {
 			announce()
@@ -317,7 +317,7 @@ func TestSignedBackup(t *testing.T) {
 
 // Who may not write reads everything and passes it on. What somebody writes who has no right, but does not
 // know that, shows nowhere else, and holds up nobody. The log says who wrote where.
-func TestRights(t *testing.T) {
+func TestWritePermissions(t *testing.T) {
 	t.Parallel()
 	log := new(fixture.Log)
 	rules := func(c *gossip.Config) {

@@ -23,7 +23,7 @@ import (
 // many of its keys it found, from the first on; then the number of each key that it has written.
 const writerEnv = "GOSSIP_TEST_WRITER"
 
-func writer(what string) error {
+func runWriter(what string) error {
 	var name, dir, seed string
 	if _, err := fmt.Sscan(what, &name, &dir, &seed); err != nil {
 		return fmt.Errorf("%s=%q: %w", writerEnv, what, err)
@@ -62,7 +62,7 @@ type writerProcess struct {
 	addr         string
 	found        int          // of its keys, when it started
 	acknowledged atomic.Int64 // the latest key that it has said it wrote
-	read         sync.WaitGroup
+	reader       sync.WaitGroup
 }
 
 func startWriter(t *testing.T, name, dir, seed string) *writerProcess {
@@ -75,7 +75,7 @@ func startWriter(t *testing.T, name, dir, seed string) *writerProcess {
 	if _, err := fmt.Fscanln(in, &v.addr, &v.found); err != nil {
 		t.Fatalf("%s did not start: %v", name, err)
 	}
-	v.read.Go(func() {
+	v.reader.Go(func() {
 		for {
 			line, err := in.ReadString('\n')
 			if err == io.EOF {
@@ -95,7 +95,7 @@ func startWriter(t *testing.T, name, dir, seed string) *writerProcess {
 func (v *writerProcess) kill(t *testing.T) int {
 	t.Helper()
 	fixture.Must(t, v.cmd.Process.Kill())
-	v.read.Wait()
+	v.reader.Wait()
 	_ = v.cmd.Wait() // it was killed
 	return int(v.acknowledged.Load())
 }

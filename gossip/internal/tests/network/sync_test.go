@@ -20,7 +20,7 @@ import (
 // name and syncs over its input and output.
 const syncEnv = "GOSSIP_TEST_SYNC"
 
-func syncOverPipes(name string) error {
+func runSync(name string) error {
 	n, err := gossip.Start(context.Background(), gossip.Config{Name: name, Bind: testutil.Loopback() + ":0"})
 	if err != nil {
 		return err

@@ -135,7 +135,7 @@ func TestBackupRefused(t *testing.T) {
 func TestOpenBackup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, b := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()), quickly), fixture.Start(t, net, "b", quickly)
+		a, b := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()), collectQuickly), fixture.Start(t, net, "b", collectQuickly)
 		a.Set(t, "replaced", "old")
 		a.Set(t, "deleted", "old")
 		fixture.Must(t, a.Map.SetTTL(t.Context(), "expired", "old", time.Second))
@@ -173,7 +173,7 @@ func TestOpenBackup(t *testing.T) {
 
 // An update leaves out what its predecessor had seen, once all members have that one. A node that is
 // restored from a backup has not: still no value comes back that was replaced since then.
-func TestRestoredBeforeWhatAllKnew(t *testing.T) {
+func TestRestoreOlderThanStableTime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		quick := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = 10*time.Second, time.Hour }
@@ -233,7 +233,7 @@ func TestRestoredBeforeWhatAllKnew(t *testing.T) {
 
 // All files of a store are sound, but one value in it is not what the node had: it was damaged
 // before it was written. The hash of the whole state shows that.
-func TestStoredValueIsAnother(t *testing.T) {
+func TestStateHashDetectsChangedValue(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()))
 		a.Set(t, "k", "v")
@@ -241,8 +241,8 @@ func TestStoredValueIsAnother(t *testing.T) {
 		saved := fixture.Backup(t, a)
 		for _, flipped := range []byte{0, 1} {
 			dir := t.TempDir()
-			fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(flip(t, saved, "k", flipped))))
-			err := startAlone(t, gossip.Config{Name: "a", Dir: dir})
+			fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(flipValueBits(t, saved, "k", flipped))))
+			err := tryStart(t, gossip.Config{Name: "a", Dir: dir})
 			if errors.Is(err, gossip.ErrDamaged) != (flipped > 0) {
 				t.Errorf("flipped bits %b: got %v", flipped, err)
 			}
@@ -250,8 +250,8 @@ func TestStoredValueIsAnother(t *testing.T) {
 	})
 }
 
-// flip returns a backup in which bits of a key's value have changed.
-func flip(t *testing.T, backup []byte, key string, bits byte) []byte {
+// flipValueBits returns a backup in which bits of a key's value have changed.
+func flipValueBits(t *testing.T, backup []byte, key string, bits byte) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	out, err := store.NewBackup(&b, store.Config{Rand: rand.Uint64})

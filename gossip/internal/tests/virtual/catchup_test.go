@@ -217,7 +217,7 @@ func TestSyncedHasEverything(t *testing.T) {
 }
 
 // How long Synced takes when there is nothing to get, or nobody to get it from.
-func TestSyncedTakes(t *testing.T) {
+func TestSyncedDuration(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		start func(t *testing.T, net *memnet.Network) *fixture.Node
@@ -294,19 +294,19 @@ func TestSyncedErrors(t *testing.T) {
 	})
 }
 
-// seeking is a transport that has tried seeds.
-type seeking struct {
+// failedSeeds is a transport that has tried seeds.
+type failedSeeds struct {
 	*memnet.Endpoint
 	failed atomic.Pointer[[]transport.SeedFailure]
 }
 
-func (s *seeking) FailedSeeds() []transport.SeedFailure { return *s.failed.Load() }
+func (s *failedSeeds) FailedSeeds() []transport.SeedFailure { return *s.failed.Load() }
 
 // A node whose cluster is there, but has another key, is not alone: who waits until it is
 // synced before he restarts the next node still has the data.
 func TestSyncedWithForeignSeeds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		tr := &seeking{}
+		tr := &failedSeeds{}
 		tr.failed.Store(&[]transport.SeedFailure{{Seed: "a:1", Cause: "refused"}, {Seed: "b:1", Cause: "another key", Foreign: true}})
 		n := fixture.StartBare(t, memnet.New(memnet.Config{}), "n", func(c *gossip.Config) {
 			tr.Endpoint = c.Transport.(*memnet.Endpoint)

@@ -21,7 +21,7 @@ import (
 
 // A node whose clock differs from the others' says so: in its status, by a metric, and with one
 // line each ten minutes that names the difference. Others say nothing; of two alone both do.
-func TestWrongClockIsTold(t *testing.T) {
+func TestClockSkewIsReported(t *testing.T) {
 	for _, tt := range []struct {
 		others []time.Duration // how far their clocks are ahead
 		want   time.Duration   // how far ahead this node's is of theirs
@@ -43,7 +43,7 @@ func TestWrongClockIsTold(t *testing.T) {
 					for j := range i {
 						peers = append(peers, fmt.Sprint("p", j))
 					}
-					startPuppet(t, net, fmt.Sprint("p", i), skew, 0, peers...)
+					startFakePeer(t, net, fmt.Sprint("p", i), skew, 0, peers...)
 				}
 				time.Sleep(25 * time.Minute)
 				if got := a.Status().ClockAhead; (got - tt.want).Abs() > time.Second {
@@ -66,8 +66,8 @@ func TestWrongClockIsTold(t *testing.T) {
 	}
 }
 
-// drift is how far ahead an update may be.
-const drift = 10 * time.Minute
+// maxDrift is how far ahead an update may be.
+const maxDrift = 10 * time.Minute
 
 // wiretap looks at what nodes say of a replica, and when they say that updates
 // were written.
@@ -80,17 +80,17 @@ type wiretap struct {
 	ahead   map[string]time.Duration // by writer: the most that one of its updates was ahead
 }
 
-func tap(net *memnet.Network, r clock.Replica) *wiretap {
+func startWiretap(net *memnet.Network, r clock.Replica) *wiretap {
 	w := &wiretap{replica: r, marked: map[string]bool{}, carried: map[string]int{}, ahead: map[string]time.Duration{}}
 	net.Tap(func(from, _ string, _ transport.Channel, msg []byte) {
 		if m, err := codec.Decode(msg); err == nil {
-			w.hear(from, m)
+			w.observe(from, m)
 		}
 	})
 	return w
 }
 
-func (w *wiretap) hear(from string, m *engine.Message) {
+func (w *wiretap) observe(from string, m *engine.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, d := range m.Digest.Entries {
@@ -122,9 +122,9 @@ func TestFastClockIsHeld(t *testing.T) {
 		for _, p := range peers { // who has written has a time, and does not take over that of the first member that it hears
 			p.Set(t, "by "+p.Name, "v")
 		}
-		fast := startPuppet(t, net, "fast", skew, int(engine.FormatClocks), "a", "b", "c")
+		fast := startFakePeer(t, net, "fast", skew, int(engine.FormatClocks), "a", "b", "c")
 		self := fast.engine.Self()
-		heard := tap(net, self)
+		heard := startWiretap(net, self)
 		a.Set(t, "shared", "before")
 		if err := fast.set("shared", "future"); err != nil { // it has heard nobody yet
 			t.Fatal(err)
@@ -170,14 +170,14 @@ func TestFastClockIsHeld(t *testing.T) {
 		}
 		heard.mu.Unlock()
 
-		time.Sleep(time.Until(started.Add(skew - drift + 10*time.Second)))
+		time.Sleep(time.Until(started.Add(skew - maxDrift + 10*time.Second)))
 		for _, p := range peers {
 			if !p.Has("shared", "future")() || !p.Has("k", "future")() || p.Status().Vector.Version(self) != 2 {
 				t.Errorf("%s: %d of 2 held updates applied when their time had come", p.Name, p.Status().Vector.Version(self))
 			}
 		}
 		// Its key is theirs only with a clock beyond it: last writer wins.
-		time.Sleep(drift + time.Second)
+		time.Sleep(maxDrift + time.Second)
 		b.Set(t, "shared", "after")
 		fixture.Eventually(t, 10*time.Second, "all agree on the last write", func() bool {
 			return fixture.Agree(peers...)() && c.Has("shared", "after")() && fast.vector() == c.Status().Vector.String()

@@ -73,9 +73,9 @@ func checkVisible(t *testing.T, p *fixture.Node, registry *prometheus.Registry, 
 func TestWaitingForFailedMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(fixture.Log)
-		patient := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
-		a := fixture.Start(t, net, "a", patient, log.Use, fixture.Metrics(registry))
-		b, victim := fixture.Start(t, net, "b", patient), fixture.Start(t, net, "victim", patient)
+		slowRemoval := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
+		a := fixture.Start(t, net, "a", slowRemoval, log.Use, fixture.Metrics(registry))
+		b, victim := fixture.Start(t, net, "b", slowRemoval), fixture.Start(t, net, "victim", slowRemoval)
 		a.Set(t, "first", "v")
 		a.Set(t, "second", "v")
 		a.Delete(t, "first")
@@ -106,10 +106,10 @@ func TestWaitingForFailedMember(t *testing.T) {
 func TestWarningWithoutEarlierCollection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, registry, log := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry(), new(fixture.Log)
-		patient := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
-		a := fixture.Start(t, net, "a", patient, log.Use, fixture.Metrics(registry))
-		fixture.Start(t, net, "b", patient)
-		victim := fixture.Start(t, net, "victim", patient)
+		slowRemoval := func(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, time.Hour }
+		a := fixture.Start(t, net, "a", slowRemoval, log.Use, fixture.Metrics(registry))
+		fixture.Start(t, net, "b", slowRemoval)
+		victim := fixture.Start(t, net, "victim", slowRemoval)
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, time.Minute, "the victim has the write", victim.Has("k", "v"))
 		fixture.Must(t, victim.Close())
@@ -126,8 +126,8 @@ func TestWaitingForDeadReaders(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{RemoveAfter: 5 * time.Second})
 		registry, log := prometheus.NewPedanticRegistry(), new(fixture.Log)
-		a := fixture.Start(t, net, "a", quickly, log.Use, fixture.Metrics(registry))
-		readers := []*fixture.Node{fixture.Start(t, net, "reader-1", quickly), fixture.Start(t, net, "reader-2", quickly)}
+		a := fixture.Start(t, net, "a", collectQuickly, log.Use, fixture.Metrics(registry))
+		readers := []*fixture.Node{fixture.Start(t, net, "reader-1", collectQuickly), fixture.Start(t, net, "reader-2", collectQuickly)}
 		a.Set(t, "first", "v")
 		a.Set(t, "second", "v")
 		a.Delete(t, "first")
@@ -278,7 +278,7 @@ func TestDeletesSurviveShiftingPartitions(t *testing.T) {
 				net, random, ledger := delayedNetwork(seed), rand.New(rand.NewSource(seed)), keyLedger{}
 				var all []*fixture.Node
 				for _, name := range []string{"a", "b", "c", "d", "e"} {
-					all = append(all, fixture.Start(t, net, name, quickly, func(c *gossip.Config) { c.Seed = random.Int63() }))
+					all = append(all, fixture.Start(t, net, name, collectQuickly, func(c *gossip.Config) { c.Seed = random.Int63() }))
 				}
 				anyNode := func() *fixture.Node { return all[random.Intn(len(all))] }
 				for i := range len(minorities)*steps + 20 {
@@ -334,7 +334,7 @@ func restartOutOfOrder(t *testing.T, seed int64, busy bool) {
 		}
 	}
 	open := func(name string) *fixture.Node {
-		p := fixture.Start(t, net, name, quickly, fixture.Dir(dirs[name]), func(c *gossip.Config) { c.Seed = random.Int63() })
+		p := fixture.Start(t, net, name, collectQuickly, fixture.Dir(dirs[name]), func(c *gossip.Config) { c.Seed = random.Int63() })
 		running = append(running, p)
 		return p
 	}
@@ -469,9 +469,9 @@ func TestRemovedTextIsCollected(t *testing.T) {
 				return true
 			})
 		}
-		nothing := func(who string) {
+		nothing := func(name string) {
 			t.Helper()
-			fixture.Eventually(t, 3*testRemoveAfter, "nothing is left of what "+who+" has written", func() bool {
+			fixture.Eventually(t, 3*testRemoveAfter, "nothing is left of what "+name+" has written", func() bool {
 				for _, n := range nodes {
 					if values, tombstones := retained(n, "notes"); values+tombstones > 0 {
 						return false
@@ -480,18 +480,18 @@ func TestRemovedTextIsCollected(t *testing.T) {
 				return true
 			})
 		}
-		insert := func(who, text string) {
+		insert := func(name, text string) {
 			t.Helper()
-			fixture.Must(t, texts[who].Insert(ctx, "note", 0, text))
+			fixture.Must(t, texts[name].Insert(ctx, "note", 0, text))
 			same(text)
 		}
 		for _, name := range []string{"a", "b", "c", "d"} {
 			start(name)
 		}
-		for _, who := range []string{"a", "c"} {
-			insert(who, "written")
+		for _, name := range []string{"a", "c"} {
+			insert(name, "written")
 			fixture.Must(t, texts["b"].Delete(ctx, "note"))
-			nothing(who)
+			nothing(name)
 		}
 
 		for _, n := range []int{9, 256} { // c may go on with the first one

@@ -26,7 +26,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 // Who waits in vain is told how many have the write, and who does not. It stays, and is confirmed
 // when the others can be reached.
-func TestConfirmInVain(t *testing.T) {
+func TestConfirmTimesOut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
@@ -75,7 +75,7 @@ func TestConfirmInVain(t *testing.T) {
 }
 
 // The error says who is missing, if anybody is.
-func TestConfirmErrorNames(t *testing.T) {
+func TestConfirmErrorText(t *testing.T) {
 	t.Parallel()
 	for want, names := range map[string]string{
 		"gossip: 2 of 2 nodes have the write, and the cluster has fewer than the 3 members requested: why": "",
@@ -128,12 +128,12 @@ func TestAwaitOldToken(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		dir := t.TempDir()
-		a := fixture.Start(t, net, "a", fixture.Dir(filepath.Join(dir, "a")), quickly)
-		b := fixture.Start(t, net, "b", quickly)
+		a := fixture.Start(t, net, "a", fixture.Dir(filepath.Join(dir, "a")), collectQuickly)
+		b := fixture.Start(t, net, "b", collectQuickly)
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "before")
 		tokens := []string{gossip.Token(a.Node)}
-		a = restart(t, net, a, fixture.Dir(filepath.Join(dir, "a")), quickly)
+		a = restart(t, net, a, fixture.Dir(filepath.Join(dir, "a")), collectQuickly)
 		net.Heal()
 		if err := gossip.Await(within(t, time.Minute), b.Node, tokens...); err != nil || !b.Has("k", "before")() {
 			t.Errorf("its node has begun again: %v", err)
@@ -142,12 +142,12 @@ func TestAwaitOldToken(t *testing.T) {
 			a.Set(t, "k", strings.Repeat("v", i+1))
 			tokens = append(tokens, gossip.Token(a.Node))
 			fixture.Eventually(t, time.Minute, "b has it", b.Has("k", strings.Repeat("v", i+1)))
-			a = restart(t, net, a, quickly)
+			a = restart(t, net, a, collectQuickly)
 		}
 		a.Set(t, "k", "last")
 		fixture.Must(t, a.Leave(t.Context()))
 		fixture.Eventually(t, time.Hour, "lives are forgotten", func() bool { return b.Status().Stats.Vanished > 2 })
-		c := fixture.Start(t, net, "c", quickly)
+		c := fixture.Start(t, net, "c", collectQuickly)
 		for _, n := range []*fixture.Node{b, c} {
 			if err := gossip.Await(within(t, time.Minute), n.Node, tokens...); err != nil {
 				t.Errorf("at %s: %v", n.Name, err)
@@ -174,8 +174,8 @@ func TestAwaitLost(t *testing.T) {
 	})
 }
 
-// unconfirmed writes a key, and returns the members that Confirm still lacks after a minute.
-func unconfirmed(t *testing.T, p *fixture.Node, copies gossip.Copies) []string {
+// missingConfirmations writes a key, and returns the members that Confirm still lacks after a minute.
+func missingConfirmations(t *testing.T, p *fixture.Node, copies gossip.Copies) []string {
 	t.Helper()
 	p.Set(t, "k", "v")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -199,14 +199,14 @@ func TestConfirmCountsRememberedMembers(t *testing.T) {
 		fixture.Start(t, net, "c")
 		fixture.Eventually(t, time.Second, "a has its peers", func() bool { return a.Status().Peers == 3 })
 		fixture.Must(t, gone.Leave(t.Context()))
-		if lacking := unconfirmed(t, a, gossip.All); lacking != nil {
+		if lacking := missingConfirmations(t, a, gossip.All); lacking != nil {
 			t.Fatalf("%v have not confirmed", lacking)
 		}
 		var backup bytes.Buffer
 		fixture.Must(t, a.Backup(t.Context(), &backup))
 		want := func(when string, p *fixture.Node, copies gossip.Copies, names ...string) {
 			t.Helper()
-			if lacking := unconfirmed(t, p, copies); !slices.Equal(lacking, names) {
+			if lacking := missingConfirmations(t, p, copies); !slices.Equal(lacking, names) {
 				t.Errorf("%s: Confirm(%d) lacks %v, want %v", when, copies, lacking, names)
 			}
 		}

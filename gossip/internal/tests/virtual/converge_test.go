@@ -49,10 +49,10 @@ func converge(t *testing.T, seed uint64, size, writes int, change fixture.Option
 	net := memnet.New(memnet.Config{Seed: int64(seed), Faults: memnet.Faults{
 		Loss: 0.3, Duplicate: 0.2, Streams: true, MinDelay: time.Millisecond, MaxDelay: 100 * time.Millisecond,
 	}})
-	w := newWitness(t)
+	w := newChecker(t)
 	var mu sync.Mutex
-	var most [2]int
-	nodes, recorders := make([]*fixture.Node, size), make([]*recorder, size)
+	var maximum [2]int
+	nodes, recorders := make([]*fixture.Node, size), make([]*checkedMap, size)
 	for i := range nodes {
 		nodes[i] = fixture.StartBare(t, net, fmt.Sprintf("n%02d", i), func(c *gossip.Config) {
 			change(c)
@@ -61,15 +61,15 @@ func converge(t *testing.T, seed uint64, size, writes int, change fixture.Option
 				transport.Datagram: cmp.Or(c.MaxDatagram, defaultMaxDatagram),
 				transport.Stream:   cmp.Or(c.MaxUpdate, defaultMaxUpdate) + 64<<10,
 			}
-			c.Transport = sized{Endpoint: c.Transport.(*memnet.Endpoint), t: t, name: c.Name, limit: limit, mu: &mu, most: &most}
+			c.Transport = sizeChecker{Endpoint: c.Transport.(*memnet.Endpoint), t: t, name: c.Name, limit: limit, mu: &mu, largest: &maximum}
 		})
-		recorders[i] = &recorder{w: w}
+		recorders[i] = &checkedMap{w: w}
 		fixture.Must(t, nodes[i].Attach("s", recorders[i]))
 	}
 	look := func() {
 		synctest.Wait()
 		for i, n := range nodes {
-			w.look(n, recorders[i])
+			w.check(n, recorders[i])
 		}
 	}
 	for step := range writes {
@@ -106,12 +106,12 @@ func converge(t *testing.T, seed uint64, size, writes int, change fixture.Option
 	if got := len(w.states); got == 0 {
 		t.Error("no clean state was ever seen")
 	}
-	t.Logf("all agree after %v; %d updates, largest datagram %d, stream %d", time.Since(start), len(w.updates), most[0], most[1])
+	t.Logf("all agree after %v; %d updates, largest datagram %d, stream %d", time.Since(start), len(w.updates), maximum[0], maximum[1])
 }
 
-// witness sees all updates that any node of a test applies, and what nodes show,
+// checker sees all updates that any node of a test applies, and what nodes show,
 // and reports broken invariants.
-type witness struct {
+type checker struct {
 	t *testing.T
 
 	mu      sync.Mutex
@@ -120,26 +120,26 @@ type witness struct {
 	states  map[string]string       // state hashes of clean nodes, by vector
 }
 
-func newWitness(t *testing.T) *witness {
-	return &witness{
+func newChecker(t *testing.T) *checker {
+	return &checker{
 		t: t, updates: map[clock.Dot]*model.Update{},
 		vectors: map[string]clock.Vector{}, states: map[string]string{},
 	}
 }
 
-// recorder is a map whose updates a witness sees.
-type recorder struct {
+// checkedMap is a map whose updates a witness sees.
+type checkedMap struct {
 	model.Map[string]
-	w *witness
+	w *checker
 }
 
-func (r *recorder) Apply(u *model.Update) model.Effect {
+func (r *checkedMap) Apply(u *model.Update) model.Effect {
 	r.w.applied(u)
 	return r.Map.Apply(u)
 }
 
 // applied checks that a dot has one content, everywhere.
-func (w *witness) applied(u *model.Update) {
+func (w *checker) applied(u *model.Update) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	content := func(u *model.Update) string { return fmt.Sprint(u.Time, u.Space, u.Key, u.Value, u.Kind) }
@@ -150,13 +150,13 @@ func (w *witness) applied(u *model.Update) {
 	}
 }
 
-// look checks what one node shows at this moment.
-func (w *witness) look(n *fixture.Node, m *recorder) {
+// check checks what one node shows at this moment.
+func (w *checker) check(n *fixture.Node, m *checkedMap) {
 	fixture.CheckInvariants(w.t, n)
-	testhook.Pause(n.Node, func() { w.lookPaused(n, m) })
+	testhook.Pause(n.Node, func() { w.checkPaused(n, m) })
 }
 
-func (w *witness) lookPaused(n *fixture.Node, m *recorder) {
+func (w *checker) checkPaused(n *fixture.Node, m *checkedMap) {
 	pruned := func(r clock.Replica) (ok bool) {
 		testhook.ReadEngine(n.Node, func(e *engine.Engine) { ok = e.IsVanished(r) })
 		return ok
@@ -181,7 +181,7 @@ func (w *witness) lookPaused(n *fixture.Node, m *recorder) {
 	if !s.Clean {
 		return
 	}
-	if want := w.oracle(known); !maps.Equal(shown, want) {
+	if want := w.expected(known); !maps.Equal(shown, want) {
 		w.t.Errorf("%s is clean at %v and shows %v, want %v", name, known, shown, want)
 	}
 	vector, state := known.String(), ""
@@ -194,8 +194,8 @@ func (w *witness) lookPaused(n *fixture.Node, m *recorder) {
 	w.states[vector] = state
 }
 
-// oracle returns what a map shows that knows everything up to v.
-func (w *witness) oracle(v clock.Vector) map[string]string {
+// expected returns what a map shows that knows everything up to v.
+func (w *checker) expected(v clock.Vector) map[string]string {
 	newest := map[string]*model.Update{}
 	var m model.Map[string]
 	for dot, u := range w.updates {
@@ -212,47 +212,47 @@ func (w *witness) oracle(v clock.Vector) map[string]string {
 	return shown
 }
 
-// sized is a transport that checks that no message is over its limit.
-type sized struct {
+// sizeChecker is a transport that checks that no message is over its limit.
+type sizeChecker struct {
 	*memnet.Endpoint
-	t     *testing.T
-	name  string
-	limit [2]int // by channel
-	mu    *sync.Mutex
-	most  *[2]int
+	t       *testing.T
+	name    string
+	limit   [2]int // by channel
+	mu      *sync.Mutex
+	largest *[2]int
 }
 
-func (s sized) Send(to string, ch transport.Channel, msg []byte) error {
+func (s sizeChecker) Send(to string, ch transport.Channel, msg []byte) error {
 	if len(msg) > s.limit[ch] {
 		s.t.Errorf("%s sends a %v of %d bytes, limit %d", s.name, ch, len(msg), s.limit[ch])
 	}
 	s.mu.Lock()
-	s.most[ch] = max(s.most[ch], len(msg))
+	s.largest[ch] = max(s.largest[ch], len(msg))
 	s.mu.Unlock()
 	return s.Endpoint.Send(to, ch, msg)
 }
 
-// replayed is a cluster whose every message is recorded, watched by a witness.
-type replayed struct {
+// recordedCluster is a cluster whose every message is recorded, watched by a witness.
+type recordedCluster struct {
 	t   *testing.T
 	net *memnet.Network
-	w   *witness
+	w   *checker
 	rng *rand.Rand
 
 	nodes     map[string]*fixture.Node
-	recorders map[string]*recorder
-	tape      []transport.Packet
+	recorders map[string]*checkedMap
+	packets   []transport.Packet
 	writes    int
 }
 
-func (r *replayed) start(name string) {
+func (r *recordedCluster) start(name string) {
 	n := fixture.StartBare(r.t, r.net, name)
-	r.nodes[name], r.recorders[name] = n, &recorder{w: r.w}
+	r.nodes[name], r.recorders[name] = n, &checkedMap{w: r.w}
 	delete(r.w.vectors, name) // a restarted node begins again
 	fixture.Must(r.t, n.Attach("s", r.recorders[name]))
 }
 
-func (r *replayed) stop(name string, leave bool) {
+func (r *recordedCluster) stop(name string, leave bool) {
 	stop := r.nodes[name].Close
 	if leave {
 		stop = func() error { return r.nodes[name].Leave(r.t.Context()) }
@@ -262,10 +262,10 @@ func (r *replayed) stop(name string, leave bool) {
 	delete(r.recorders, name)
 }
 
-func (r *replayed) names() []string { return slices.Sorted(maps.Keys(r.nodes)) }
+func (r *recordedCluster) names() []string { return slices.Sorted(maps.Keys(r.nodes)) }
 
 // write sets or deletes a key somewhere.
-func (r *replayed) write() {
+func (r *recordedCluster) write() {
 	r.writes++
 	names := r.names()
 	m, key := r.recorders[names[r.rng.IntN(len(names))]], fmt.Sprint(r.rng.IntN(50))
@@ -276,21 +276,21 @@ func (r *replayed) write() {
 	fixture.Must(r.t, err)
 }
 
-// look checks the invariants on all nodes.
-func (r *replayed) look() {
+// check checks the invariants on all nodes.
+func (r *recordedCluster) check() {
 	synctest.Wait()
 	for name, n := range r.nodes {
-		r.w.look(n, r.recorders[name])
+		r.w.check(n, r.recorders[name])
 	}
 }
 
 // state is what a node has: vector, state hashes, values.
-func (r *replayed) state(name string) string {
+func (r *recordedCluster) state(name string) string {
 	s := r.nodes[name].Status()
 	return fmt.Sprint(s.Self, s.Clean, s.Vector, s.Spaces, maps.Collect(r.recorders[name].All()))
 }
 
-func (r *replayed) settle(limit time.Duration) {
+func (r *recordedCluster) settle(limit time.Duration) {
 	r.t.Helper()
 	fixture.Eventually(r.t, limit, "all agree", func() bool {
 		var first string
@@ -304,12 +304,12 @@ func (r *replayed) settle(limit time.Duration) {
 		}
 		return true
 	})
-	r.look()
+	r.check()
 }
 
 // replay injects a shuffled part of the tape into all nodes, some at a time, and
 // calls between after each.
-func (r *replayed) replay(part []transport.Packet, between func()) {
+func (r *recordedCluster) replay(part []transport.Packet, between func()) {
 	const at = 200 // few enough for a receive queue
 	part = slices.Clone(part)
 	r.rng.Shuffle(len(part), func(i, j int) { part[i], part[j] = part[j], part[i] })
@@ -335,15 +335,15 @@ func TestReplayOfAnHour(t *testing.T) {
 
 func testReplayOfAnHour(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		r := &replayed{
-			t: t, w: newWitness(t), rng: rand.New(rand.NewPCG(1, 2)),
+		r := &recordedCluster{
+			t: t, w: newChecker(t), rng: rand.New(rand.NewPCG(1, 2)),
 			net:   memnet.New(memnet.Config{Faults: memnet.Faults{Loss: 0.05, MaxDelay: 30 * time.Millisecond, Streams: true}}),
-			nodes: map[string]*fixture.Node{}, recorders: map[string]*recorder{},
+			nodes: map[string]*fixture.Node{}, recorders: map[string]*checkedMap{},
 		}
 		r.net.Tap(func(_, _ string, ch transport.Channel, msg []byte) {
-			r.tape = append(r.tape, transport.Packet{Channel: ch, Bytes: slices.Clone(msg)})
+			r.packets = append(r.packets, transport.Packet{Channel: ch, Bytes: slices.Clone(msg)})
 		})
-		for _, name := range names(4) {
+		for _, name := range nodeNames(4) {
 			r.start(name)
 		}
 		for minute := range 60 {
@@ -363,7 +363,7 @@ func testReplayOfAnHour(t *testing.T) {
 			case 45:
 				r.net.Heal()
 			}
-			r.look()
+			r.check()
 		}
 		r.net.SetFaults(memnet.Faults{})
 		r.settle(time.Minute)
@@ -374,8 +374,8 @@ func testReplayOfAnHour(t *testing.T) {
 		for _, name := range r.names() {
 			before[name] = r.state(name)
 		}
-		begun := time.Now()
-		r.replay(r.tape, func() {})
+		started := time.Now()
+		r.replay(r.packets, func() {})
 		time.Sleep(time.Minute) // whatever was begun has timed out
 		synctest.Wait()
 		grown := fixture.LiveHeap() - heap
@@ -393,15 +393,15 @@ func testReplayOfAnHour(t *testing.T) {
 		if n := r.net.Counters().Dropped; n > 0 {
 			t.Errorf("%d messages overran a queue: they show nothing", n)
 		}
-		r.look()
-		t.Logf("%d messages to %d nodes in %v: %d KiB more on the heap", len(r.tape), len(before), time.Since(begun), grown>>10)
+		r.check()
+		t.Logf("%d messages to %d nodes in %v: %d KiB more on the heap", len(r.packets), len(before), time.Since(started), grown>>10)
 
 		r.start("e")
 		runs := 0
-		r.replay(r.tape[len(r.tape)*9/10:], func() { // the last minutes
+		r.replay(r.packets[len(r.packets)*9/10:], func() { // the last minutes
 			if runs++; runs%10 == 0 {
 				r.write()
-				r.look()
+				r.check()
 			}
 		})
 		r.settle(10 * time.Second)

@@ -45,13 +45,13 @@ func TestCrowd(t *testing.T) {
 			c.expect("a", transport.Alive, fmt.Sprint(i))
 		},
 		"metadata": func(c *crowd, i int) {
-			c.describe(c.members[i+1].Name, 2)
+			c.writeMetadata(c.members[i+1].Name, 2)
 			c.expect(c.members[i+1].Name, transport.Alive, "2")
 		},
 		"member": func(c *crowd, i int) {
-			c.move(i+1, transport.Failed)
+			c.setState(i+1, transport.Failed)
 			c.expect(c.members[i+1].Name, transport.Failed, "")
-			c.move(i+1, transport.Alive)
+			c.setState(i+1, transport.Alive)
 			c.expect(c.members[i+1].Name, transport.Alive, "1")
 		},
 	} {
@@ -76,8 +76,8 @@ func TestWholeVectors(t *testing.T) {
 			c := startCrowd(t, 100, whole)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if (c.asked.Sketch == nil) != whole || (len(c.asked.Entries) == 99) != whole {
-				t.Errorf("WholeVectors %t: the last SYN has %d entries, and the sketch %v", whole, len(c.asked.Entries), c.asked.Sketch)
+			if (c.lastDigest.Sketch == nil) != whole || (len(c.lastDigest.Entries) == 99) != whole {
+				t.Errorf("WholeVectors %t: the last SYN has %d entries, and the sketch %v", whole, len(c.lastDigest.Entries), c.lastDigest.Sketch)
 			}
 		})
 	}
@@ -93,14 +93,14 @@ type crowd struct {
 	events func() (gossip.MemberEvent, bool)
 	inbox  chan transport.Packet
 
-	mu      sync.Mutex
-	codec   *wire.Codec
-	twin    *engine.Engine
-	asked   engine.Digest // of the node's last SYN
-	members []transport.Member
-	moves   []transport.Member
-	changed chan struct{}
-	closed  bool
+	mu         sync.Mutex
+	codec      *wire.Codec
+	peers      *engine.Engine
+	lastDigest engine.Digest // of the node's last SYN
+	members    []transport.Member
+	changes    []transport.Member
+	changed    chan struct{}
+	closed     bool
 }
 
 // startCrowd returns a cluster that has come to rest.
@@ -111,17 +111,17 @@ func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
 		c.members = append(c.members, transport.Member{Name: fmt.Sprintf("node-%05d", i), Format: uint8(message.Formats - 1)})
 	}
 	var err error
-	c.twin, err = engine.New(time.Now(), engine.Config{
+	c.peers, err = engine.New(time.Now(), engine.Config{
 		Self: clock.Replica{Node: "twin", Epoch: 1}, Cluster: "crowd", Codec: c.codec, Rand: rand.New(rand.NewSource(1)),
 	})
 	c.must(err)
-	c.must(c.twin.Attach(metadataSpace, new(model.Presence[[]byte])))
+	c.must(c.peers.Attach(metadataSpace, new(model.Presence[[]byte])))
 	c.node, err = gossip.Start(t.Context(), gossip.Config{Name: "a", Cluster: "crowd", Transport: c, Seed: 1, WholeVectors: wholeVectors})
 	c.must(err)
 	t.Cleanup(func() { c.must(c.node.Close()) })
 	for _, m := range c.members[1:] {
 		synctest.Wait()
-		c.describe(m.Name, 1)
+		c.writeMetadata(m.Name, 1)
 	}
 	time.Sleep(time.Minute)
 	next, stop := iter.Pull(c.node.MemberEvents(t.Context()))
@@ -153,8 +153,8 @@ func (c *crowd) expect(name string, s transport.State, metadata string) {
 	}
 }
 
-// describe lets a member write a version of its metadata, which is that number.
-func (c *crowd) describe(name string, v clock.Version) {
+// writeMetadata lets a member write a version of its metadata, which is that number.
+func (c *crowd) writeMetadata(name string, v clock.Version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id, at := clock.Replica{Node: name, Epoch: 1}, clock.TimestampOf(time.Now())
@@ -163,16 +163,16 @@ func (c *crowd) describe(name string, v clock.Version) {
 		Format: message.Formats - 1, Kind: engine.Live, From: id, Exchange: 1, HLC: at,
 		Batches: []engine.Batch{{Replica: id, From: v - 1, Through: v, Updates: []*model.Update{u}}},
 	}
-	_, err := c.twin.Step(time.Now(), m)
+	_, err := c.peers.Step(time.Now(), m)
 	c.must(err)
 	c.inbox <- transport.Packet{Bytes: c.codec.Encode(m)}
 }
 
-func (c *crowd) move(member int, to transport.State) {
+func (c *crowd) setState(member int, to transport.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.members[member].State = to
-	c.moves = append(c.moves, c.members[member])
+	c.changes = append(c.changes, c.members[member])
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
@@ -188,9 +188,9 @@ func (c *crowd) Send(to string, _ transport.Channel, b []byte) error {
 		return err
 	}
 	if m.Kind == engine.Syn {
-		c.asked = m.Digest
+		c.lastDigest = m.Digest
 	}
-	out, err := c.twin.Step(time.Now(), m)
+	out, err := c.peers.Step(time.Now(), m)
 	for _, answer := range out.Send {
 		answer.Message.From.Node = to
 		c.inbox <- transport.Packet{Bytes: c.codec.Encode(answer.Message)}
@@ -218,17 +218,17 @@ func (c *crowd) TrackMembers() transport.Tracker { return &crowdTracker{c, -1} }
 
 type crowdTracker struct {
 	*crowd
-	told int // of the moves; -1: nothing yet
+	reported int // of the moves; -1: nothing yet
 }
 
 func (t *crowdTracker) Changes() (transport.Changes, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	changed := t.members
-	if t.told >= 0 {
-		changed = t.moves[t.told:]
+	if t.reported >= 0 {
+		changed = t.changes[t.reported:]
 	}
-	t.told = len(t.moves)
+	t.reported = len(t.changes)
 	return transport.Changes{Members: slices.Clone(changed)}, t.changed
 }
 

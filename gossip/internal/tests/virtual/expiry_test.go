@@ -20,15 +20,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// journal is a watch that writes down when it was shown what.
-type journal struct {
+// watchLog is a watch that writes down when it was shown what.
+type watchLog struct {
 	mu    sync.Mutex
 	lines []string
 	ended chan struct{}
 }
 
-func keep(ctx context.Context, m *model.Map[string], cfg model.WatchConfig) *journal {
-	j := &journal{ended: make(chan struct{})}
+func logWatch(ctx context.Context, m *model.Map[string], cfg model.WatchConfig) *watchLog {
+	j := &watchLog{ended: make(chan struct{})}
 	begin := time.Now()
 	go func() {
 		defer close(j.ended)
@@ -47,7 +47,7 @@ func keep(ctx context.Context, m *model.Map[string], cfg model.WatchConfig) *jou
 }
 
 // take returns what was written down since the last call.
-func (j *journal) take() string {
+func (j *watchLog) take() string {
 	synctest.Wait()
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -80,7 +80,7 @@ func TestExpiryEverywhere(t *testing.T) {
 		}
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		time.Sleep(time.Until(begin.Add(5 * time.Second)))
-		watches := []*journal{keep(t.Context(), &a.Map, model.WatchConfig{}), keep(t.Context(), &b.Map, model.WatchConfig{})}
+		watches := []*watchLog{logWatch(t.Context(), &a.Map, model.WatchConfig{}), logWatch(t.Context(), &b.Map, model.WatchConfig{})}
 		time.Sleep(4999 * time.Millisecond)
 		for i, p := range []*fixture.Node{a, b} {
 			if got := watches[i].take(); got != "" || p.Map.Len() != 2 {
@@ -116,7 +116,7 @@ func TestExpiryEverywhere(t *testing.T) {
 
 // What comes late does not show that it was there; what is written anew does. A watch
 // that begins, and a model that is attached, begin without it.
-func TestExpiredBeforeItCame(t *testing.T) {
+func TestExpiredBeforeArrival(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
@@ -127,7 +127,7 @@ func TestExpiredBeforeItCame(t *testing.T) {
 		fixture.Must(t, a.Map.SetTTL(t.Context(), "k", "short", time.Second))
 		_ = a.Map.SetTTL(t.Context(), "l", "short", time.Second)
 		time.Sleep(2 * time.Second)
-		w := keep(t.Context(), &b.Map, withState)
+		w := logWatch(t.Context(), &b.Map, withState)
 		net.Heal()
 		fixture.Eventually(t, time.Minute, "b knows what has expired", fixture.HaveLen(0, b))
 		time.Sleep(10 * time.Second)
@@ -139,7 +139,7 @@ func TestExpiredBeforeItCame(t *testing.T) {
 		if late.Len() != 0 {
 			t.Errorf("attached later: %d keys", late.Len())
 		}
-		if got := keep(t.Context(), &late, withState).take(); got != "" {
+		if got := logWatch(t.Context(), &late, withState).take(); got != "" {
 			t.Errorf("attached later, the watch begins with %s", got)
 		}
 		fixture.Must(t, late.Set(t.Context(), "k", "new"))

@@ -88,7 +88,7 @@ func TestExplain(t *testing.T) {
 			w.b.Set(w.t, "k", "v")
 		}, "c", gossip.CauseUnderway, "c has not received that write yet; it still shows the value that b wrote "},
 		{"clock of an earlier release", func(w cluster) {
-			p := startPuppet(w.t, w.net, "p", time.Hour, 1, "a", "b", "c")
+			p := startFakePeer(w.t, w.net, "p", time.Hour, 1, "a", "b", "c")
 			fixture.Must(w.t, p.set("k", "v"))
 			time.Sleep(10 * time.Second)
 		}, "c", gossip.CauseClock, "c is holding back updates from p because their timestamps are 59m"},
@@ -128,7 +128,7 @@ func TestExplainWithoutKeys(t *testing.T) {
 }
 
 // By whose rules a writer has no right, that one says so.
-func TestExplainRights(t *testing.T) {
+func TestExplainPermissions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.MayWrite = func(node, _ string, _ time.Time) bool { return node == "a" } })
@@ -148,7 +148,7 @@ func TestViews(t *testing.T) {
 		begin := time.Now()
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		fixture.Start(t, net, "gone")
-		startPuppet(t, net, "old", 0, 1, "a", "b")
+		startFakePeer(t, net, "old", 0, 1, "a", "b")
 		time.Sleep(10 * time.Second)
 		net.Crash("gone")
 		b.Set(t, "k", "v")
@@ -186,7 +186,7 @@ func TestViews(t *testing.T) {
 }
 
 // A question that is no JSON, an answer that nobody waits for, and one for another life change nothing.
-func TestOddNotes(t *testing.T) {
+func TestInvalidRPCs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")

@@ -24,19 +24,19 @@ func TestClockSetBackBeforeRestart(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		b, c := fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
 		before := clock.Replica{Node: "a", Epoch: uint64(time.Now().Add(time.Hour).UnixMilli())}
-		net.Inject("b", transport.Stream, forged(b, before, before, 0,
-			forgery(time.Now(), "kept", "first life"), forgery(time.Now(), "changed", "first life")))
+		net.Inject("b", transport.Stream, forgedMessage(b, before, before, 0,
+			forgedUpdate(time.Now(), "kept", "first life"), forgedUpdate(time.Now(), "changed", "first life")))
 		fixture.Eventually(t, 5*time.Second, "c knows the first life", c.Has("changed", "first life"))
 
 		seen := before
-		for life := range 3 {
+		for incarnation := range 3 {
 			registry := prometheus.NewPedanticRegistry()
 			low := clock.Replica{Node: "a", Epoch: uint64(time.Now().UnixMilli())} // it may have another at once
 			a := fixture.Start(t, net, "a", fixture.Metrics(registry))
 			if low.Compare(seen) >= 0 {
 				t.Fatalf("starts as %v, the cluster knows %v: that shows nothing", low, seen)
 			}
-			value := fmt.Sprint("life ", life)
+			value := fmt.Sprint("life ", incarnation)
 			for i := range 5 {
 				a.Set(t, fmt.Sprint("early ", i), value)
 			}
@@ -55,7 +55,7 @@ func TestClockSetBackBeforeRestart(t *testing.T) {
 			})
 			for _, p := range []*fixture.Node{a, b, c} {
 				if !p.Has("kept", "first life")() || !p.Has("changed", value)() {
-					t.Errorf("%s, life %d: kept or changed is wrong", p.Name, life)
+					t.Errorf("%s, life %d: kept or changed is wrong", p.Name, incarnation)
 				}
 			}
 			fixture.CheckInvariants(t, a, b, c)
@@ -77,8 +77,8 @@ func TestForeignWritesUnderOwnIdentity(t *testing.T) {
 		a.Set(t, "own", "v")
 		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("own", "v"))
 		old := a.Status().Self
-		net.Inject("b", transport.Stream, forged(b, stranger, old, 1,
-			forgery(time.Now(), "foreign", "w"), forgery(time.Now(), "foreign too", "w")))
+		net.Inject("b", transport.Stream, forgedMessage(b, stranger, old, 1,
+			forgedUpdate(time.Now(), "foreign", "w"), forgedUpdate(time.Now(), "foreign too", "w")))
 		synctest.Wait()
 		net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true}) // so that c gets no other version 2
 		a.Set(t, "meanwhile", "v")                                   // version 2, like the first foreign one
@@ -102,11 +102,11 @@ func TestForeignWritesUnderOwnIdentity(t *testing.T) {
 // One dot with two contents: whichever of them is the larger, every node counts
 // it or repairs it, all end with what its living owner wrote, and other replicas
 // go on.
-func TestForkIsSettled(t *testing.T) {
+func TestForkIsResolved(t *testing.T) {
 	replaced := 0
 	for i := range 6 {
 		bubble.Test(t, func(t *testing.T) {
-			if fork(t, fmt.Sprint("other content ", i)) {
+			if injectFork(t, fmt.Sprint("other content ", i)) {
 				replaced++
 			}
 		})
@@ -116,20 +116,20 @@ func TestForkIsSettled(t *testing.T) {
 	}
 }
 
-// fork has a node of four learn another content of a dot, and reports whether
+// injectFork has a node of four learn another content of a dot, and reports whether
 // that replaced the first one.
-func fork(t *testing.T, content string) bool {
+func injectFork(t *testing.T, content string) bool {
 	net := memnet.New(memnet.Config{Faults: memnet.Faults{MaxDelay: 10 * time.Millisecond}})
 	registry := prometheus.NewPedanticRegistry()
 	var peers []*fixture.Node
-	for _, name := range names(4) {
+	for _, name := range nodeNames(4) {
 		peers = append(peers, fixture.Start(t, net, name, fixture.Metrics(registry)))
 	}
 	a, b := peers[0], peers[1]
 	a.Set(t, "k", "content")
 	fixture.Eventually(t, 5*time.Second, "all have it", fixture.Agree(peers...))
 	self := a.Status().Self
-	net.Inject("b", transport.Stream, forged(b, stranger, self, 0, forgery(time.Now(), "k", content)))
+	net.Inject("b", transport.Stream, forgedMessage(b, stranger, self, 0, forgedUpdate(time.Now(), "k", content)))
 	synctest.Wait()
 	if s := b.Status().Stats; s.Forks != 1 {
 		t.Errorf("b counts %d forks, want 1", s.Forks)

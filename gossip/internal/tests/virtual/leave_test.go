@@ -21,7 +21,7 @@ import (
 // handoffTimeout is how long Leave lets a handoff go without progress.
 const handoffTimeout = 5 * time.Second
 
-func TestLeaveHandsOver(t *testing.T) {
+func TestLeaveHandsOffWrites(t *testing.T) {
 	for seed := range uint64(20) {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{Seed: int64(seed), Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})
@@ -39,8 +39,8 @@ func TestLeaveHandsOver(t *testing.T) {
 			if b.Map.Len() != 10 && c.Map.Len() != 10 {
 				t.Errorf("seed %d: the last writes are at nobody", seed)
 			}
-			if state(b, "a") != transport.Left || b.Status().Peers != 1 {
-				t.Errorf("seed %d: b sees a as %v", seed, state(b, "a"))
+			if memberState(b, "a") != transport.Left || b.Status().Peers != 1 {
+				t.Errorf("seed %d: b sees a as %v", seed, memberState(b, "a"))
 			}
 			fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(b, c))
 			if b.Map.Len() != 10 {
@@ -51,7 +51,7 @@ func TestLeaveHandsOver(t *testing.T) {
 }
 
 // With nothing to hand over leaving takes but a goodbye, and no time if there is nobody.
-func TestLeaveAtOnce(t *testing.T) {
+func TestLeaveWithNothingToHandOff(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
@@ -102,7 +102,7 @@ func TestLeaveTogether(t *testing.T) {
 }
 
 // Who finds nobody to hand over to says so if others were expected, and how many keys go.
-func TestLeaveWithoutHeirs(t *testing.T) {
+func TestLeaveWithoutPeers(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		end  func(net *memnet.Network, b *fixture.Node) error // of the other node
@@ -172,7 +172,7 @@ func TestLeaveWithoutDeadlineEnds(t *testing.T) {
 		if d := time.Since(start); d != handoffTimeout {
 			t.Errorf("took %v, want %v", d, handoffTimeout)
 		}
-		if state(b, "a") != transport.Left {
+		if memberState(b, "a") != transport.Left {
 			t.Error("a did not say goodbye")
 		}
 	})
@@ -302,17 +302,17 @@ func TestLeaveOnABadNetwork(t *testing.T) {
 	}
 }
 
-// inherit starts nodes that have bulkKeys keys, whose writer has left.
-func inherit(t *testing.T, net *memnet.Network, names ...string) (heirs []*fixture.Node) {
+// startWithInheritedKeys starts nodes that have bulkKeys keys, whose writer has left.
+func startWithInheritedKeys(t *testing.T, net *memnet.Network, names ...string) (nodes []*fixture.Node) {
 	t.Helper()
 	writer := startWithBulk(t, net, "writer")
 	for _, name := range names {
 		p := fixture.Start(t, net, name, smallWindow)
 		fixture.Must(t, p.Synced(t.Context()))
-		heirs = append(heirs, p)
+		nodes = append(nodes, p)
 	}
 	fixture.Must(t, writer.Leave(t.Context()))
-	return heirs
+	return nodes
 }
 
 // Leave hands off keys that other nodes wrote, however long that takes. Nodes that leave together do not
@@ -321,7 +321,7 @@ func TestLeaveHandsOffInheritedKeys(t *testing.T) {
 	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
 		bubble.Test(t, func(t *testing.T) {
 			net := slowNetwork(100 * time.Millisecond)
-			old := inherit(t, net, names...)
+			old := startWithInheritedKeys(t, net, names...)
 			young, begin := fixture.Start(t, net, "young", smallWindow), time.Now()
 			var wg sync.WaitGroup
 			for _, p := range old {
@@ -347,7 +347,7 @@ func TestLeaveReportsInheritedKeys(t *testing.T) {
 	for _, cutShort := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{DetectAfter: time.Hour, Faults: memnet.Faults{MinDelay: 100 * time.Millisecond, Streams: true}})
-			old := inherit(t, net, "a")[0]
+			old := startWithInheritedKeys(t, net, "a")[0]
 			young := fixture.Start(t, net, "young", smallWindow)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -374,7 +374,7 @@ func TestWholeClusterLeaves(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := slowNetwork(time.Millisecond)
 		var all []*fixture.Node
-		for _, name := range names(20) {
+		for _, name := range nodeNames(20) {
 			all = append(all, fixture.Start(t, net, name))
 			all[len(all)-1].Set(t, name, "v")
 		}

@@ -32,11 +32,11 @@ func TestLiveInALargeCluster(t *testing.T) {
 			peers = append(peers, fixture.Start(t, net, fmt.Sprintf("n%02d", i), func(c *gossip.Config) { c.Interval = time.Hour }))
 		}
 		time.Sleep(12 * time.Hour) // rounds are rare
-		ends, begun := 0, uint64(0)
+		ends, started := 0, uint64(0)
 		for _, p := range peers {
 			s := p.Status()
 			ends += s.Links
-			begun += s.Stats.Exchanges.Started
+			started += s.Stats.Exchanges.Started
 		}
 		if ends > 12*nodes {
 			t.Errorf("%d ends of links, want about 8 of each of %d nodes", ends, nodes)
@@ -58,17 +58,17 @@ func TestLiveInALargeCluster(t *testing.T) {
 			s := p.Status()
 			applied += s.Stats.LiveApplied
 			twice += s.Stats.LiveRedundant
-			begun -= s.Stats.Exchanges.Started
+			started -= s.Stats.Exchanges.Started
 		}
-		if begun != 0 || twice > 2*applied {
-			t.Errorf("%d exchanges; %d updates came over links, %d came again", -begun, applied, twice)
+		if started != 0 || twice > 2*applied {
+			t.Errorf("%d exchanges; %d updates came over links, %d came again", -started, applied, twice)
 		}
 	})
 }
 
 // A value that is too large for a live message is everywhere after a few messages in a row
 // all the same, without a round.
-func TestLargeValuesAtOnce(t *testing.T) {
+func TestLargeValuesNeedNoRound(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
 		var peers []*fixture.Node
@@ -120,50 +120,50 @@ func TestWritesBehindLargeValues(t *testing.T) {
 	})
 }
 
-// severed is a transport whose connections go for good while a message is given to one.
-type severed struct {
+// breakingLinks is a transport whose connections go for good while a message is given to one.
+type breakingLinks struct {
 	transport.Linker
 	armed, gone atomic.Bool
 	changed     chan struct{}
 }
 
-func (s *severed) Send(to string, ch transport.Channel, msg []byte) error {
+func (s *breakingLinks) Send(to string, ch transport.Channel, msg []byte) error {
 	if ch != transport.Stream || !s.armed.Load() {
 		return s.Linker.Send(to, ch, msg)
 	}
 	s.gone.Store(true)
-	s.tell()
+	s.notify()
 	return transport.ErrQueueFull
 }
 
-func (s *severed) tell() {
+func (s *breakingLinks) notify() {
 	select {
 	case s.changed <- struct{}{}:
 	default: // the last one was not seen yet
 	}
 }
 
-func (s *severed) Links(buf []transport.Link) []transport.Link {
+func (s *breakingLinks) Links(buf []transport.Link) []transport.Link {
 	if s.gone.Load() {
 		return buf
 	}
 	return s.Linker.Links(buf)
 }
 
-func (s *severed) Changed() <-chan struct{} { return s.changed }
+func (s *breakingLinks) Changed() <-chan struct{} { return s.changed }
 
 // The engine learns that a link is gone, even if it went with a message.
-func TestLinkGoesWithMessage(t *testing.T) {
+func TestLinkBreaksDuringSend(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		s := &severed{changed: make(chan struct{}, 1)}
+		s := &breakingLinks{changed: make(chan struct{}, 1)}
 		a := fixture.Start(t, net, "a", func(cfg *gossip.Config) {
 			s.Linker = cfg.Transport.(transport.Linker)
 			cfg.Transport = s
 		})
 		fixture.Start(t, net, "b")
 		fixture.Eventually(t, time.Minute, "there is a link", func() bool {
-			s.tell()
+			s.notify()
 			return a.Status().Links == 1
 		})
 		s.armed.Store(true)
@@ -212,33 +212,33 @@ func TestPeerFaults(t *testing.T) {
 	tests := []struct {
 		name   string
 		writes bool // the victim goes on writing
-		begin  func(f *faulty)
-		end    func(f *faulty)
+		begin  func(f *faultyCluster)
+		end    func(f *faultyCluster)
 	}{
 		{
 			"kill", false,
-			func(f *faulty) { f.net.Crash(victim) },
-			func(f *faulty) { f.join(victim) },
+			func(f *faultyCluster) { f.net.Crash(victim) },
+			func(f *faultyCluster) { f.join(victim) },
 		},
 		{
 			"stop", false,
-			func(f *faulty) { f.holds[victim].set(true) },
-			func(f *faulty) { f.holds[victim].set(false) },
+			func(f *faultyCluster) { f.transports[victim].setPaused(true) },
+			func(f *faultyCluster) { f.transports[victim].setPaused(false) },
 		},
 		{
 			"partition", true,
-			func(f *faulty) { f.net.Partition([]string{victim}) },
-			func(f *faulty) { f.net.Heal() },
+			func(f *faultyCluster) { f.net.Partition([]string{victim}) },
+			func(f *faultyCluster) { f.net.Heal() },
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			bubble.Test(t, func(t *testing.T) {
-				f := startFaulty(t)
+				f := startFaultyCluster(t)
 				ctx, stop := context.WithCancel(t.Context())
 				victims, stopVictim := context.WithCancel(ctx)
-				f.write(ctx, others...)
+				f.write(ctx, survivors...)
 				f.write(victims, victim)
 
 				before := f.measure(3 * time.Second)
@@ -264,41 +264,41 @@ func TestPeerFaults(t *testing.T) {
 						t.Errorf("p99 %v, %v before", p99, before)
 					}
 				}
-				if most := int64(len(others) * 80 << 10); sent > most { // 64 KiB of updates each, and what is around them
-					t.Errorf("%d bytes went to the one that was gone, at most %d", sent, most)
+				if maximum := int64(len(survivors) * 80 << 10); sent > maximum { // 64 KiB of updates each, and what is around them
+					t.Errorf("%d bytes went to the one that was gone, at most %d", sent, maximum)
 				}
-				f.agree()
+				f.awaitAgreement()
 			})
 		})
 	}
 }
 
 const (
-	victim     = "d"
-	pace       = 20 * time.Millisecond // between two writes of a node
-	valueBytes = 4000
-	maxDelay   = 4 * time.Millisecond // of the network
+	victim        = "d"
+	writeInterval = 20 * time.Millisecond // between two writes of a node
+	valueBytes    = 4000
+	maxDelay      = 4 * time.Millisecond // of the network
 )
 
-var others = []string{"a", "b", "c"}
+var survivors = []string{"a", "b", "c"}
 
-// faulty is a cluster with a victim.
-type faulty struct {
-	t     *testing.T
-	net   *memnet.Network
-	peers map[string]*fixture.Node
-	holds map[string]*hold
-	sent  atomic.Int64 // bytes to the victim
-	loops sync.WaitGroup
+// faultyCluster is a cluster with a victim.
+type faultyCluster struct {
+	t          *testing.T
+	net        *memnet.Network
+	peers      map[string]*fixture.Node
+	transports map[string]*pausable
+	sent       atomic.Int64 // bytes to the victim
+	loops      sync.WaitGroup
 
 	mu      sync.Mutex
 	written map[string]string
-	seen    map[string]time.Duration // by receiver and value: how old it was when it showed
+	ages    map[string]time.Duration // by receiver and value: how old it was when it showed
 }
 
-func startFaulty(t *testing.T) *faulty {
-	f := &faulty{
-		t: t, peers: map[string]*fixture.Node{}, holds: map[string]*hold{}, written: map[string]string{}, seen: map[string]time.Duration{},
+func startFaultyCluster(t *testing.T) *faultyCluster {
+	f := &faultyCluster{
+		t: t, peers: map[string]*fixture.Node{}, transports: map[string]*pausable{}, written: map[string]string{}, ages: map[string]time.Duration{},
 		net: memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: maxDelay / 4, MaxDelay: maxDelay}}),
 	}
 	f.net.Tap(func(_, to string, _ transport.Channel, msg []byte) {
@@ -306,28 +306,28 @@ func startFaulty(t *testing.T) *faulty {
 			f.sent.Add(int64(len(msg)))
 		}
 	})
-	for _, name := range append(slices.Clone(others), victim) {
+	for _, name := range append(slices.Clone(survivors), victim) {
 		f.join(name)
 	}
 	fixture.Eventually(t, 10*time.Second, "all have links to each other", func() bool {
-		return !slices.ContainsFunc(slices.Collect(maps.Values(f.peers)), func(p *fixture.Node) bool { return p.Status().Links < len(others) })
+		return !slices.ContainsFunc(slices.Collect(maps.Values(f.peers)), func(p *fixture.Node) bool { return p.Status().Links < len(survivors) })
 	})
-	for _, name := range others {
+	for _, name := range survivors {
 		go f.watch(f.peers[name])
 	}
 	synctest.Wait() // they have begun
 	return f
 }
 
-func (f *faulty) join(name string) {
+func (f *faultyCluster) join(name string) {
 	f.peers[name] = fixture.Start(f.t, f.net, name, func(c *gossip.Config) {
-		f.holds[name] = newHold(c.Transport.(*memnet.Endpoint))
-		c.Transport = f.holds[name]
+		f.transports[name] = newPausable(c.Transport.(*memnet.Endpoint))
+		c.Transport = f.transports[name]
 	})
 }
 
 // write has nodes write until ctx is done.
-func (f *faulty) write(ctx context.Context, names ...string) {
+func (f *faultyCluster) write(ctx context.Context, names ...string) {
 	for _, name := range names {
 		p := f.peers[name]
 		f.loops.Go(func() {
@@ -340,41 +340,41 @@ func (f *faulty) write(ctx context.Context, names ...string) {
 				f.mu.Lock()
 				f.written[key] = value
 				f.mu.Unlock()
-				time.Sleep(pace)
+				time.Sleep(writeInterval)
 			}
 		})
 	}
 }
 
 // watch notes how old others' writes are when they show.
-func (f *faulty) watch(p *fixture.Node) {
+func (f *faultyCluster) watch(p *fixture.Node) {
 	for c := range p.Map.Watch(f.t.Context(), model.WatchConfig{}) {
 		if c.Replica.Node == p.Name || c.Replica.Node == victim {
 			continue
 		}
 		f.mu.Lock()
-		f.seen[p.Name+" "+c.Value] = time.Since(c.Time.Time())
+		f.ages[p.Name+" "+c.Value] = time.Since(c.Time.Time())
 		f.mu.Unlock()
 	}
 }
 
 // measure returns the 99th percentile of the ages in a while.
-func (f *faulty) measure(d time.Duration) time.Duration {
+func (f *faultyCluster) measure(d time.Duration) time.Duration {
 	f.mu.Lock()
-	clear(f.seen)
+	clear(f.ages)
 	f.mu.Unlock()
 	time.Sleep(d)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	ages := slices.Sorted(maps.Values(f.seen))
-	if want := int(d/pace) * len(others) * (len(others) - 1); len(ages) < want*98/100 {
+	ages := slices.Sorted(maps.Values(f.ages))
+	if want := int(d/writeInterval) * len(survivors) * (len(survivors) - 1); len(ages) < want*98/100 {
 		f.t.Errorf("%d writes showed in %v, want about %d", len(ages), d, want)
 	}
 	return ages[len(ages)*99/100]
 }
 
-// agree waits until all nodes show all that was written, and nothing else.
-func (f *faulty) agree() {
+// awaitAgreement waits until all nodes show all that was written, and nothing else.
+func (f *faultyCluster) awaitAgreement() {
 	f.t.Helper()
 	fixture.Eventually(f.t, 10*time.Second, "all have everything", func() bool {
 		for _, p := range f.peers {
@@ -393,28 +393,28 @@ func (f *faulty) agree() {
 	}
 }
 
-// hold is a transport of a node that can be stopped: then nothing comes, what arrives
+// pausable is a transport of a node that can be stopped: then nothing comes, what arrives
 // waits as far as there is room, and nothing goes.
-type hold struct {
+type pausable struct {
 	*memnet.Endpoint
-	in   chan transport.Packet
-	held chan bool
-	mute atomic.Bool
+	in     chan transport.Packet
+	pause  chan bool
+	paused atomic.Bool
 }
 
-func newHold(e *memnet.Endpoint) *hold {
-	h := &hold{Endpoint: e, in: make(chan transport.Packet), held: make(chan bool)}
+func newPausable(e *memnet.Endpoint) *pausable {
+	h := &pausable{Endpoint: e, in: make(chan transport.Packet), pause: make(chan bool)}
 	go h.run()
 	return h
 }
 
-func (h *hold) run() {
+func (h *pausable) run() {
 	defer close(h.in)
 	for {
 		select {
-		case is := <-h.held:
+		case is := <-h.pause:
 			for is {
-				is = <-h.held
+				is = <-h.pause
 			}
 		case p, ok := <-h.Endpoint.Receive():
 			if !ok {
@@ -425,17 +425,17 @@ func (h *hold) run() {
 	}
 }
 
-func (h *hold) set(held bool) {
-	h.mute.Store(held)
-	h.held <- held
+func (h *pausable) setPaused(held bool) {
+	h.paused.Store(held)
+	h.pause <- held
 }
 
 // Receive implements transport.Transport.
-func (h *hold) Receive() <-chan transport.Packet { return h.in }
+func (h *pausable) Receive() <-chan transport.Packet { return h.in }
 
 // Send implements transport.Transport.
-func (h *hold) Send(to string, ch transport.Channel, msg []byte) error {
-	if h.mute.Load() {
+func (h *pausable) Send(to string, ch transport.Channel, msg []byte) error {
+	if h.paused.Load() {
 		return nil
 	}
 	return h.Endpoint.Send(to, ch, msg)

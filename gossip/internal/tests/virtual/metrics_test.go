@@ -69,7 +69,7 @@ func TestMetrics(t *testing.T) {
 		}
 
 		// One registry has no room for two nodes of one name.
-		if err := startAlone(t, gossip.Config{Name: "a", Metrics: registry}); err == nil {
+		if err := tryStart(t, gossip.Config{Name: "a", Metrics: registry}); err == nil {
 			t.Error("two nodes of one name have registered")
 		}
 
@@ -90,14 +90,14 @@ func TestMetrics(t *testing.T) {
 func TestMetricsWithLabelNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
-		labelled := prometheus.WrapRegistererWith(prometheus.Labels{"node": "k8s-7"}, registry)
+		labeled := prometheus.WrapRegistererWith(prometheus.Labels{"node": "k8s-7"}, registry)
 		net := memnet.New(memnet.Config{})
-		metrics := func(c *gossip.Config) { c.Metrics = labelled }
+		metrics := func(c *gossip.Config) { c.Metrics = labeled }
 		a, b := fixture.Start(t, net, "a", metrics), fixture.Start(t, net, "b", metrics)
 		wantNodes(t, registry, `exported_node="a",node="k8s-7"`, `exported_node="b",node="k8s-7"`)
 
-		refused := gossip.Config{Name: "a", Metrics: labelled}
-		if err := startAlone(t, refused); !errors.As(err, new(prometheus.AlreadyRegisteredError)) {
+		refused := gossip.Config{Name: "a", Metrics: labeled}
+		if err := tryStart(t, refused); !errors.As(err, new(prometheus.AlreadyRegisteredError)) {
 			t.Errorf("a second a: %v, want that its metrics are there already", err)
 		}
 		_ = a.Close()
@@ -123,7 +123,7 @@ func TestMetricsOfSeveralClusters(t *testing.T) {
 		start("stock", "host-1")
 		wantNodes(t, registry, `node="billing/host-1"`, `node="host-1"`, `node="host-2"`, `node="stock/host-1"`, `node="stock/stock/host-1"`)
 
-		if err := startAlone(t, gossip.Config{Name: "host-1", Cluster: "billing", Metrics: registry}); err == nil {
+		if err := tryStart(t, gossip.Config{Name: "host-1", Cluster: "billing", Metrics: registry}); err == nil {
 			t.Error("two nodes of one name and cluster have registered")
 		}
 		_ = orders.Close()
@@ -138,7 +138,7 @@ func TestMetricsRefused(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
 		other := prometheus.NewGauge(prometheus.GaugeOpts{Name: "scuttlebutt_clean", Help: "Something else."})
 		registry.MustRegister(other)
-		err := startAlone(t, gossip.Config{Name: "a", Metrics: registry})
+		err := tryStart(t, gossip.Config{Name: "a", Metrics: registry})
 		if err == nil || !strings.HasPrefix(err.Error(), "gossip: Config.Metrics: ") || !strings.Contains(err.Error(), "scuttlebutt_clean") {
 			t.Errorf("Start: %v, want an error that names Config.Metrics and the metric", err)
 		}
@@ -148,8 +148,8 @@ func TestMetricsRefused(t *testing.T) {
 	})
 }
 
-// startAlone starts a node on a network of its own, and returns why it cannot.
-func startAlone(t *testing.T, cfg gossip.Config) error {
+// tryStart starts a node on a network of its own, and returns why it cannot.
+func tryStart(t *testing.T, cfg gossip.Config) error {
 	t.Helper()
 	endpoint, err := memnet.New(memnet.Config{}).Join(cfg.Name)
 	fixture.Must(t, err)
@@ -224,7 +224,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a := fixture.Start(t, net, "a", func(c *gossip.Config) {
 			c.Metrics, c.Dir = registry, t.TempDir()
-			c.Transport = counting{c.Transport.(*memnet.Endpoint)}
+			c.Transport = countingTransport{c.Transport.(*memnet.Endpoint)}
 		})
 		// One gauge has series only while collection waits for a node.
 		b := fixture.Start(t, net, "b")
@@ -247,10 +247,10 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 }
 
-// counting is a transport with counters of its own.
-type counting struct{ *memnet.Endpoint }
+// countingTransport is a transport with counters of its own.
+type countingTransport struct{ *memnet.Endpoint }
 
-func (counting) Counters() map[string]uint64 { return map[string]uint64{"resent": 3} }
+func (countingTransport) Counters() map[string]uint64 { return map[string]uint64{"resent": 3} }
 
 func TestMetricsLint(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

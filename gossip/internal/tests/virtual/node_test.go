@@ -186,7 +186,7 @@ func TestClosed(t *testing.T) {
 		for range a.MemberEvents(t.Context()) {
 			t.Error("a closed node has events")
 		}
-		fixture.Eventually(t, 10*time.Second, "b sees a fail", func() bool { return state(b, "a") == transport.Failed })
+		fixture.Eventually(t, 10*time.Second, "b sees a fail", func() bool { return memberState(b, "a") == transport.Failed })
 	})
 }
 
@@ -203,7 +203,7 @@ func TestContextOfWrites(t *testing.T) {
 }
 
 // Readers, writers and gossip at once; run with -race.
-func TestConcurrently(t *testing.T) {
+func TestConcurrentUse(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MaxDelay: 5 * time.Millisecond}})
 		fast := func(c *gossip.Config) { c.Interval = 20 * time.Millisecond }
@@ -238,7 +238,7 @@ func TestConcurrently(t *testing.T) {
 	})
 }
 
-func state(p *fixture.Node, name string) transport.State {
+func memberState(p *fixture.Node, name string) transport.State {
 	for _, m := range p.Members() {
 		if m.Name == name {
 			return m.State
@@ -272,9 +272,9 @@ func TestForeignMessages(t *testing.T) {
 			if fixture.Sum(t, registry, "scuttlebutt_dropped_total", fmt.Sprintf("reason=%q", r)) == 0 {
 				t.Errorf("no message was dropped for reason %v", r)
 			}
-			most := 1 + int(time.Since(begin)/time.Second)
-			if n := strings.Count(log.String(), "reason="+r); n < 1 || n > most {
-				t.Errorf("reason %v is logged %d times, want from 1 to %d", r, n, most)
+			maximum := 1 + int(time.Since(begin)/time.Second)
+			if n := strings.Count(log.String(), "reason="+r); n < 1 || n > maximum {
+				t.Errorf("reason %v is logged %d times, want from 1 to %d", r, n, maximum)
 			}
 		}
 		if s := a.Status(); a.Map.Len() != 0 || s.Vector.Len() != 0 {
@@ -286,13 +286,13 @@ func TestForeignMessages(t *testing.T) {
 	})
 }
 
-// failing is a transport that can say why it stopped.
-type failing struct {
+// failingTransport is a transport that can say why it stopped.
+type failingTransport struct {
 	*memnet.Endpoint
 	why error
 }
 
-func (f failing) Err() error { return f.why }
+func (f failingTransport) Err() error { return f.why }
 
 // A node whose transport stops closes by itself, and says why.
 func TestTransportStops(t *testing.T) {
@@ -303,8 +303,10 @@ func TestTransportStops(t *testing.T) {
 		want   error
 	}{
 		{"no reason", func(*gossip.Config) {}, gossip.ErrClosed},
-		{"name taken", func(c *gossip.Config) { c.Transport = failing{c.Transport.(*memnet.Endpoint), swim.ErrNameTaken} }, gossip.ErrNameTaken},
-		{"other reason", func(c *gossip.Config) { c.Transport = failing{c.Transport.(*memnet.Endpoint), broken} }, broken},
+		{"name taken", func(c *gossip.Config) {
+			c.Transport = failingTransport{c.Transport.(*memnet.Endpoint), swim.ErrNameTaken}
+		}, gossip.ErrNameTaken},
+		{"other reason", func(c *gossip.Config) { c.Transport = failingTransport{c.Transport.(*memnet.Endpoint), broken} }, broken},
 	}
 	for _, tt := range tests {
 		bubble.Test(t, func(t *testing.T) {
@@ -336,7 +338,7 @@ func TestTransportStops(t *testing.T) {
 	}
 }
 
-func TestSetKeysWithoutAny(t *testing.T) {
+func TestSetKeysUnsupported(t *testing.T) {
 	n := fixture.StartAlone(t, "a")
 	if err := n.SetKeys(nil); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("SetKeys with a transport that has none: %v, want ErrUnsupported", err)
@@ -367,20 +369,20 @@ func TestStatusAndMembersAsJSON(t *testing.T) {
 		if err != nil || !strings.Contains(string(alone), `"Maximum":null`) { // writes are not held back
 			t.Errorf("%s, %v", alone, err)
 		}
-		shows(t, reflect.TypeFor[gossip.Status](), "Status")
-		shows(t, reflect.TypeFor[gossip.Member](), "Member")
+		checkJSONFields(t, reflect.TypeFor[gossip.Status](), "Status")
+		checkJSONFields(t, reflect.TypeFor[gossip.Member](), "Member")
 	})
 }
 
-// shows fails for types within t that would be {} in JSON, or cannot be marshalled.
-func shows(t *testing.T, in reflect.Type, path string) {
+// checkJSONFields fails for types within t that would be {} in JSON, or cannot be marshalled.
+func checkJSONFields(t *testing.T, in reflect.Type, path string) {
 	t.Helper()
 	if in.Implements(reflect.TypeFor[json.Marshaler]()) || in == reflect.TypeFor[time.Time]() {
 		return
 	}
 	switch in.Kind() {
 	case reflect.Slice, reflect.Array, reflect.Pointer:
-		shows(t, in.Elem(), path)
+		checkJSONFields(t, in.Elem(), path)
 	case reflect.Map, reflect.Interface, reflect.Chan, reflect.Func, reflect.Float64:
 		t.Errorf("%s: a %v may have no JSON form", path, in)
 	case reflect.Struct:
@@ -390,13 +392,13 @@ func shows(t *testing.T, in reflect.Type, path string) {
 				t.Errorf("%s.%s does not show", path, f.Name)
 				continue
 			}
-			shows(t, f.Type, path+"."+f.Name)
+			checkJSONFields(t, f.Type, path+"."+f.Name)
 		}
 	}
 }
 
 // A node that gets new rules with a restart shows what they allow of what it has stored, as the others do.
-func TestRulesOfRestart(t *testing.T) {
+func TestPermissionsChangeOnRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
 		rule := func(names string) func(c *gossip.Config) {

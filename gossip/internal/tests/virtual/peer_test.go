@@ -29,9 +29,9 @@ const (
 // codec is that of nodes with the default cluster name.
 var codec = wire.New(defaultCluster)
 
-// puppet is a node with a map in space "s" whose clock is wrong: the engine of a
+// fakePeer is a node with a map in space "s" whose clock is wrong: the engine of a
 // node on a network in memory, behind a loop of its own.
-type puppet struct {
+type fakePeer struct {
 	net   *memnet.Endpoint
 	skew  time.Duration
 	timer *time.Timer
@@ -41,13 +41,13 @@ type puppet struct {
 	m      model.Map[string]
 }
 
-// startPuppet starts a puppet that gossips with peers; it ends with the test. It knows so many
+// startFakePeer starts a puppet that gossips with peers; it ends with the test. It knows so many
 // formats of messages, 0: all.
-func startPuppet(t *testing.T, net *memnet.Network, name string, skew time.Duration, formats int, peers ...string) *puppet {
+func startFakePeer(t *testing.T, net *memnet.Network, name string, skew time.Duration, formats int, peers ...string) *fakePeer {
 	t.Helper()
 	endpoint, err := net.Join(name)
 	fixture.Must(t, err)
-	p := &puppet{net: endpoint, skew: skew}
+	p := &fakePeer{net: endpoint, skew: skew}
 	p.engine, err = engine.New(p.now(), engine.Config{
 		Self:    clock.Replica{Node: name, Epoch: uint64(p.now().UnixMilli())},
 		Cluster: defaultCluster, Codec: codec, Rand: rand.New(rand.NewSource(1)), Formats: formats,
@@ -70,9 +70,9 @@ func startPuppet(t *testing.T, net *memnet.Network, name string, skew time.Durat
 }
 
 // now is what the puppet's clock shows.
-func (p *puppet) now() time.Time { return time.Now().Add(p.skew) }
+func (p *fakePeer) now() time.Time { return time.Now().Add(p.skew) }
 
-func (p *puppet) run(done chan<- struct{}) {
+func (p *fakePeer) run(done chan<- struct{}) {
 	defer close(done)
 	for {
 		select {
@@ -90,7 +90,7 @@ func (p *puppet) run(done chan<- struct{}) {
 }
 
 // do calls the engine and sends what it wants sent.
-func (p *puppet) do(f func(now time.Time) (engine.Output, error)) error {
+func (p *fakePeer) do(f func(now time.Time) (engine.Output, error)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out, err := f(p.now())
@@ -105,21 +105,21 @@ func (p *puppet) do(f func(now time.Time) (engine.Output, error)) error {
 	return err
 }
 
-func (p *puppet) set(key, value string) error {
+func (p *fakePeer) set(key, value string) error {
 	return p.do(func(now time.Time) (engine.Output, error) {
 		return p.engine.Write(now, "s", []model.Draft{{Key: []byte(key), Value: []byte(value)}})
 	})
 }
 
-func (p *puppet) vector() string {
+func (p *fakePeer) vector() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.engine.Vector().String()
 }
 
-// forged is a message to a node that claims to come from another, with updates of
+// forgedMessage is a message to a node that claims to come from another, with updates of
 // a replica that follow version from.
-func forged(to *fixture.Node, sender, writer clock.Replica, from clock.Version, updates ...*model.Update) []byte {
+func forgedMessage(to *fixture.Node, sender, writer clock.Replica, from clock.Version, updates ...*model.Update) []byte {
 	b := engine.Batch{Replica: writer, From: from, Through: from + clock.Version(len(updates)), Updates: updates}
 	for i, u := range updates {
 		u.Dot = clock.Dot{Replica: writer, Version: from + clock.Version(i) + 1}
@@ -130,16 +130,16 @@ func forged(to *fixture.Node, sender, writer clock.Replica, from clock.Version, 
 	})
 }
 
-// forgery is an update of space "s" to be forged, of this time.
-func forgery(at time.Time, key, value string) *model.Update {
+// forgedUpdate is an update of space "s" to be forged, of this time.
+func forgedUpdate(at time.Time, key, value string) *model.Update {
 	return &model.Update{Time: clock.TimestampOf(at), Space: "s", Key: []byte(key), Value: []byte(value)}
 }
 
 // stranger is the replica that forged messages come from.
 var stranger = clock.Replica{Node: "stranger", Epoch: 1}
 
-// names returns "a", "b", … .
-func names(n int) []string {
+// nodeNames returns "a", "b", … .
+func nodeNames(n int) []string {
 	var list []string
 	for i := range n {
 		list = append(list, fmt.Sprintf("%c", 'a'+i))

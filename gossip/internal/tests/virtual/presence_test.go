@@ -109,7 +109,7 @@ func TestPresence(t *testing.T) {
 }
 
 // A node that starts again is not what it was; a node that leaves is withdrawn at once.
-func TestPresenceOfLaterLife(t *testing.T) {
+func TestPresenceAfterRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: testDetect})
 		a, ofA := startRole(t, net, "a", "web")

@@ -73,7 +73,7 @@ func TestSigningKeyRemoved(t *testing.T) {
 				if over == "stream" {
 					ctx, cancel := context.WithCancel(t.Context())
 					errs, _ := connect(ctx, amy, gossip.SyncConfig{Live: true}, bob, gossip.SyncConfig{Live: true}, 0)
-					defer stopped(t, errs)
+					defer awaitCanceled(t, errs)
 					defer cancel()
 				}
 				amy.Set(t, "k", "before")

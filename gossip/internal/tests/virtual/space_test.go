@@ -18,20 +18,20 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// other is a model of another type than a map: the first write of a key stays.
-type other struct {
+// firstWriteWins is a model of another type than a map: the first write of a key stays.
+type firstWriteWins struct {
 	host model.Host
 	keys map[string]*model.Update
 }
 
-func (*other) Type() string { return "other" }
+func (*firstWriteWins) Type() string { return "other" }
 
-func (o *other) Bind(h model.Host) error {
+func (o *firstWriteWins) Bind(h model.Host) error {
 	o.host, o.keys = h, map[string]*model.Update{}
 	return nil
 }
 
-func (o *other) Apply(u *model.Update) model.Effect {
+func (o *firstWriteWins) Apply(u *model.Update) model.Effect {
 	old := o.keys[string(u.Key)]
 	switch {
 	case old != nil && o.Supersedes(old, u):
@@ -46,13 +46,13 @@ func (o *other) Apply(u *model.Update) model.Effect {
 	return model.Effect{Superseded: []*model.Update{old}}
 }
 
-func (o *other) Discard(u *model.Update) { delete(o.keys, string(u.Key)) }
+func (o *firstWriteWins) Discard(u *model.Update) { delete(o.keys, string(u.Key)) }
 
-func (o *other) Supersedes(a, b *model.Update) bool {
+func (o *firstWriteWins) Supersedes(a, b *model.Update) bool {
 	return bytes.Equal(a.Key, b.Key) && (a.Time < b.Time || a.Time == b.Time && a.Dot.Compare(b.Dot) < 0)
 }
 
-func (o *other) set(t *testing.T, key string) {
+func (o *firstWriteWins) set(t *testing.T, key string) {
 	t.Helper()
 	err := o.host.Write(t.Context(), true, func(tx *model.Tx) error {
 		tx.Put(model.Draft{Key: []byte(key), Value: []byte("v")})
@@ -76,14 +76,14 @@ func TestDetach(t *testing.T) {
 		}
 		_ = a.Map.Delete(t.Context(), "k0")
 		fixture.Eventually(t, time.Minute, "c has all", func() bool { return c.Map.Len() == many-1 })
-		w := keep(t.Context(), &b.Map, model.WatchConfig{})
+		w := logWatch(t.Context(), &b.Map, model.WatchConfig{})
 		b.Set(t, "last", "v")
 		fixture.Must(t, b.Detach("s"))
 		<-w.ended
 		if got := w.take(); !strings.HasSuffix(got, " last=v") || strings.Count(got, "=") != 1 { // after thousands of writes one may wait
 			t.Errorf("the watch has shown %s, want what was written before", got)
 		}
-		<-keep(t.Context(), &b.Map, withState).ended
+		<-logWatch(t.Context(), &b.Map, withState).ended
 		if _, ok := b.Map.Get("k1"); ok || b.Map.Len() != 0 {
 			t.Errorf("detached: k1 is there: %v, %d keys", ok, b.Map.Len())
 		}
@@ -163,7 +163,7 @@ func TestOtherTypeIsRefused(t *testing.T) {
 		a, b := fixture.Start(t, net, "a"), fixture.StartBare(t, net, "b")
 		wrong := func(n *fixture.Node, where string) {
 			t.Helper()
-			var o other
+			var o firstWriteWins
 			if err := n.Attach("s", &o); !errors.Is(err, gossip.ErrModelType) || !strings.Contains(err.Error(), where) {
 				t.Errorf("%v, want that it %s", err, where)
 			}
@@ -176,7 +176,7 @@ func TestOtherTypeIsRefused(t *testing.T) {
 		fixture.Must(t, a.Detach("s"))
 		wrong(a, `"s" was a map on this node, but the new model is a other`)
 		time.Sleep(10 * time.Second)
-		var o other
+		var o firstWriteWins
 		if err := b.Attach("s", &o); err != nil {
 			t.Errorf("nobody attaches it any more: %v", err)
 		}
@@ -212,7 +212,7 @@ func TestUndecodable(t *testing.T) {
 
 // Two types that are found out later: it is counted, logged and shown, the nodes go on,
 // nothing is repaired, and it is over when one of them gives in.
-func TestConflictOfTypes(t *testing.T) {
+func TestModelTypeConflict(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var log fixture.Log
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
@@ -220,7 +220,7 @@ func TestConflictOfTypes(t *testing.T) {
 		net.Partition([]string{"a"}) // before b begins to gossip, or it might hear what type a has
 		b := fixture.StartBare(t, net, "b")
 		var good model.Map[string]
-		var o other
+		var o firstWriteWins
 		for space, h := range map[string]model.Handle{"s": &o, "good": &good} {
 			fixture.Must(t, b.Attach(space, h))
 		}
@@ -271,8 +271,8 @@ func (m *hostedMap) Bind(h model.Host) error {
 	return m.Map.Bind(h)
 }
 
-// limited starts a node whose map has limits.
-func limited(t *testing.T, net *memnet.Network, name string, cfg gossip.SpaceConfig, opts ...fixture.Option) *fixture.Node {
+// startWithLimits starts a node whose map has limits.
+func startWithLimits(t *testing.T, net *memnet.Network, name string, cfg gossip.SpaceConfig, opts ...fixture.Option) *fixture.Node {
 	t.Helper()
 	p := fixture.StartBare(t, net, name, opts...)
 	fixture.Must(t, p.AttachWith("s", &p.Map, cfg))
@@ -292,7 +292,7 @@ func TestQuota(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				a := limited(t, memnet.New(memnet.Config{}), "a", tt.cfg)
+				a := startWithLimits(t, memnet.New(memnet.Config{}), "a", tt.cfg)
 				refused := func(what string, err error) {
 					t.Helper()
 					if !errors.Is(err, gossip.ErrQuota) {
@@ -338,7 +338,7 @@ func TestQuota(t *testing.T) {
 func TestQuotaDoesNotBreakReplication(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
-		small := limited(t, net, "small", gossip.SpaceConfig{MaxKeys: 2, MaxBytes: 100}, fixture.Metrics(registry))
+		small := startWithLimits(t, net, "small", gossip.SpaceConfig{MaxKeys: 2, MaxBytes: 100}, fixture.Metrics(registry))
 		large := fixture.Start(t, net, "large")
 		for i := range 10 {
 			large.Set(t, fmt.Sprint("k", i), strings.Repeat("x", 50))

@@ -74,7 +74,7 @@ func TestStoreOutlivesNode(t *testing.T) {
 
 // A whole cluster that was stopped comes back with everything, and with nothing that was deleted.
 // Its state becomes exact, though nobody is there who could say so at first.
-func TestClusterComesBack(t *testing.T) {
+func TestClusterRestarts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		names := []string{"a", "b", "c"}
@@ -140,7 +140,7 @@ func TestStoreRefused(t *testing.T) {
 	start := func(change fixture.Option) error {
 		cfg := gossip.Config{Name: "a", Dir: dir}
 		change(&cfg)
-		return startAlone(t, cfg)
+		return tryStart(t, cfg)
 	}
 	same := func(*gossip.Config) {}
 	a := fixture.StartAlone(t, "a", fixture.Dir(dir))
@@ -164,7 +164,7 @@ func TestStoreRefused(t *testing.T) {
 	if err != nil || len(logs) == 0 {
 		t.Fatal("no logs", err)
 	}
-	damage(t, logs[0], 160)
+	flipBit(t, logs[0], 160)
 	err = start(same)
 	for _, want := range []string{filepath.Join(dir) + ":", filepath.Base(logs[0]) + " at byte 128", "Config.Refill"} {
 		if !errors.Is(err, gossip.ErrDamaged) || !strings.Contains(err.Error(), want) {
@@ -173,8 +173,8 @@ func TestStoreRefused(t *testing.T) {
 	}
 }
 
-// damage changes a byte of a file.
-func damage(t *testing.T, name string, at int) {
+// flipBit changes a byte of a file.
+func flipBit(t *testing.T, name string, at int) {
 	t.Helper()
 	b, err := os.ReadFile(name)
 	fixture.Must(t, err)
@@ -182,8 +182,8 @@ func damage(t *testing.T, name string, at int) {
 	fixture.Must(t, os.WriteFile(name, b, 0o600))
 }
 
-// quickly makes nodes collect what was deleted within seconds.
-func quickly(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, 5*time.Second }
+// collectQuickly makes nodes collect what was deleted within seconds.
+func collectQuickly(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, 5*time.Second }
 
 // collected is whether nothing that was deleted is kept for others any more.
 func collected(p *fixture.Node) bool {
@@ -197,12 +197,12 @@ func collected(p *fixture.Node) bool {
 
 // A node comes back when nobody counts on it any more, as after months. What was deleted meanwhile, and is forgotten by all, goes here,
 // too, and comes back nowhere. What only this node had written stays.
-func TestBackAfterMonths(t *testing.T) {
+func TestReturnAfterLongAbsence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		dir := t.TempDir()
-		a := fixture.Start(t, net, "a", fixture.Dir(dir), quickly)
-		b, c := fixture.Start(t, net, "b", quickly), fixture.Start(t, net, "c", quickly)
+		a := fixture.Start(t, net, "a", fixture.Dir(dir), collectQuickly)
+		b, c := fixture.Start(t, net, "b", collectQuickly), fixture.Start(t, net, "c", collectQuickly)
 		a.Set(t, "deleted", "v")
 		fixture.Eventually(t, time.Minute, "b has it", b.Has("deleted", "v"))
 		net.Partition([]string{"a"}, []string{"b", "c"})
@@ -213,7 +213,7 @@ func TestBackAfterMonths(t *testing.T) {
 		net.Heal()
 		time.Sleep(time.Hour)
 
-		a = fixture.Start(t, net, "a", fixture.Dir(dir), quickly)
+		a = fixture.Start(t, net, "a", fixture.Dir(dir), collectQuickly)
 		fixture.Must(t, a.Synced(t.Context()))
 		for _, p := range []*fixture.Node{a, b, c} {
 			fixture.Eventually(t, time.Minute, p.Name+" is right", func() bool {
@@ -235,8 +235,8 @@ func TestTwoCopies(t *testing.T) {
 		fixture.Must(t, a.Close())
 		fixture.Must(t, os.CopyFS(second, os.DirFS(first)))
 		b := fixture.Start(t, net, "b")
-		for i, folder := range []string{first, second} {
-			a = fixture.Start(t, net, "a", fixture.Dir(folder))
+		for i, dataDir := range []string{first, second} {
+			a = fixture.Start(t, net, "a", fixture.Dir(dataDir))
 			fixture.Eventually(t, time.Minute, "b has all", b.Has("k", "v"))
 			a.Set(t, fmt.Sprint("copy ", i), "v")
 			fixture.Eventually(t, time.Minute, "b has what the copy wrote", b.Has(fmt.Sprint("copy ", i), "v"))
@@ -251,12 +251,12 @@ func TestTwoCopies(t *testing.T) {
 }
 
 // A cluster comes back without one of its nodes: the others go on, and it has all when it is back.
-func TestClusterWithoutOne(t *testing.T) {
+func TestClusterRestartsWithoutOneNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		dir := t.TempDir()
 		start := func(name string) *fixture.Node {
-			return fixture.Start(t, net, name, fixture.Dir(filepath.Join(dir, name)), quickly)
+			return fixture.Start(t, net, name, fixture.Dir(filepath.Join(dir, name)), collectQuickly)
 		}
 		all := []*fixture.Node{start("a"), start("b"), start("c")}
 		all[0].Set(t, "deleted", "v")
@@ -280,7 +280,7 @@ func TestClusterWithoutOne(t *testing.T) {
 
 // A clock that stepped back does not make a node the replica that it was, nor its writes older than
 // those that it has.
-func TestStoreAndClockBack(t *testing.T) {
+func TestRestartWithEarlierClock(t *testing.T) {
 	dir := t.TempDir()
 	var before gossip.Status
 	bubble.Test(t, func(t *testing.T) { // the time of a bubble begins anew
@@ -303,16 +303,16 @@ func TestStoreAndClockBack(t *testing.T) {
 
 var writeStore = flag.String("write-store", "", "write a store into this new folder of testdata")
 
-// stores are directories in testdata: one for each disk format, written when the format was
+// testStores are directories in testdata: one for each disk format, written when the format was
 // introduced, and one for each release that has a disk format.
-var stores = []string{"store-1", "store-81a32fe"}
+var testStores = []string{"store-1", "store-81a32fe"}
 
 // Every release opens what earlier ones wrote.
 func TestStoresOfReleases(t *testing.T) {
 	if *writeStore != "" {
 		writeTestStore(t, filepath.Join("testdata", *writeStore))
 	}
-	for _, name := range stores {
+	for _, name := range testStores {
 		bubble.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
 			fixture.Must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", name))))
@@ -359,13 +359,13 @@ func writeTestStore(t *testing.T, to string) {
 // While a node was down it was declared lost, and nobody else had its last write. It had
 // acknowledged that, so it is there when the node is back, and reaches the others. Its models may
 // be attached a moment after it has joined.
-func TestDeclaredLostWhileDown(t *testing.T) {
+func TestRetiredWhileDown(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Second} {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{})
 			dir := t.TempDir()
-			a := fixture.Start(t, net, "a", fixture.Dir(dir), quickly)
-			b, c := fixture.Start(t, net, "b", quickly), fixture.Start(t, net, "c", quickly)
+			a := fixture.Start(t, net, "a", fixture.Dir(dir), collectQuickly)
+			b, c := fixture.Start(t, net, "b", collectQuickly), fixture.Start(t, net, "c", collectQuickly)
 			a.Set(t, "known", "v")
 			fixture.Eventually(t, time.Minute, "b has it", b.Has("known", "v"))
 			net.Partition([]string{"a"}, []string{"b", "c"})
@@ -374,7 +374,7 @@ func TestDeclaredLostWhileDown(t *testing.T) {
 			fixture.Eventually(t, time.Minute, "b declares it lost", func() bool { return b.Retire(t.Context(), "a") == nil })
 			net.Heal()
 
-			a = fixture.StartBare(t, net, "a", fixture.Dir(dir), quickly)
+			a = fixture.StartBare(t, net, "a", fixture.Dir(dir), collectQuickly)
 			time.Sleep(late)
 			fixture.Must(t, a.Attach("s", &a.Map))
 			for _, p := range []*fixture.Node{a, b, c} {
@@ -402,7 +402,7 @@ func TestMissingLogIsRefilled(t *testing.T) {
 			t.Fatalf("the logs are %q, error %v", logs, err)
 		}
 		fixture.Must(t, os.Remove(logs[len(logs)-1]))
-		if err := startAlone(t, gossip.Config{Name: "a", Dir: "data"}); !errors.Is(err, gossip.ErrDamaged) {
+		if err := tryStart(t, gossip.Config{Name: "a", Dir: "data"}); !errors.Is(err, gossip.ErrDamaged) {
 			t.Fatalf("got %v, want ErrDamaged", err)
 		}
 		net.Partition([]string{"a"}, []string{"b"})
@@ -439,7 +439,7 @@ func TestRefill(t *testing.T) {
 					fixture.Must(t, err)
 					return all
 				}
-				damage(t, files(name)[0], 100)
+				flipBit(t, files(name)[0], 100)
 				before := len(files("*-0*"))
 
 				a = fixture.Start(t, net, "a", refill)
@@ -473,7 +473,7 @@ func TestRefillWaitsForOthers(t *testing.T) {
 		net.Partition([]string{"a"}, []string{"b"})
 		logs, err := filepath.Glob(filepath.Join(dir, "log-*"))
 		fixture.Must(t, err)
-		damage(t, logs[0], 100)
+		flipBit(t, logs[0], 100)
 		a = fixture.Start(t, net, "a", refill)
 		time.Sleep(time.Minute)
 		if a.Status().Synced {
@@ -500,7 +500,7 @@ func TestRefillWaitsForOthers(t *testing.T) {
 
 // A key that was deleted while a node was away does not come back with that node, though the life in which
 // it was deleted is over, and forgotten, and so both know the same.
-func TestDeletedInAForgottenLife(t *testing.T) {
+func TestDeleteByPrunedIncarnation(t *testing.T) {
 	for seed := range fixture.Size[int64](4, 20) {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})

@@ -19,7 +19,7 @@ import (
 // has written. Deletes are collected at both ends.
 func TestSyncOneWay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
 		for i := range 2000 {
 			a.Set(t, fmt.Sprint(i), "v")
@@ -27,7 +27,7 @@ func TestSyncOneWay(t *testing.T) {
 		time.Sleep(time.Second)
 		b.Set(t, "own", "v")
 		b.Set(t, "7", "b's")
-		end := oneWay(t, a, b)
+		end := startOneWay(t, a, b)
 		if b.Map.Len() != 2001 || !b.Has("7", "b's")() {
 			t.Errorf("in sync, and b has %d keys", b.Map.Len())
 		}
@@ -35,8 +35,8 @@ func TestSyncOneWay(t *testing.T) {
 		fixture.Eventually(t, 50*time.Millisecond, "b has it", b.Has("k", "new"))
 		a.Delete(t, "k", "8")
 		fixture.Eventually(t, 50*time.Millisecond, "it is deleted there", b.Has("k", ""))
-		fixture.Eventually(t, 10*time.Second, "a collects", func() bool { return dead(a) == 0 })
-		fixture.Eventually(t, 10*time.Second, "b collects", func() bool { return dead(b) == 0 })
+		fixture.Eventually(t, 10*time.Second, "a collects", func() bool { return tombstones(a) == 0 })
+		fixture.Eventually(t, 10*time.Second, "b collects", func() bool { return tombstones(b) == 0 })
 		time.Sleep(time.Minute)
 		if a.Map.Len() != 1999 || !a.Has("7", "v")() || a.Status().Vector.Version(b.Status().Self) != 0 || a.Status().Pending > 0 {
 			t.Errorf("a knows of what b has: %+v", a.Status())
@@ -51,14 +51,14 @@ func TestSyncOneWay(t *testing.T) {
 
 // A cluster that follows another one, with long pauses, loses what is deleted there, and keeps what it
 // has written. What it has deleted itself does not come back, though the other cluster still has it.
-func TestSyncOneWayAfterLong(t *testing.T) {
+func TestSyncOneWayAfterLongPause(t *testing.T) {
 	for _, followers := range []int{1, 2, 3} {
 		bubble.Test(t, func(t *testing.T) {
 			here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
-			a, c := fixture.Start(t, here, "a", quick), fixture.Start(t, here, "c", quick)
+			a, c := fixture.Start(t, here, "a", collectSoon), fixture.Start(t, here, "c", collectSoon)
 			all, private := make([]*fixture.Node, followers), make([]model.Map[string], followers)
 			for i := range all {
-				all[i] = fixture.Start(t, there, fmt.Sprint("b", i), quick)
+				all[i] = fixture.Start(t, there, fmt.Sprint("b", i), collectSoon)
 				fixture.Must(t, all[i].Attach("t", &private[i]))
 			}
 			b, last := all[0], all[followers-1]
@@ -67,7 +67,7 @@ func TestSyncOneWayAfterLong(t *testing.T) {
 				a.Set(t, fmt.Sprint(i), "v")
 			}
 			fixture.Eventually(t, time.Second, "c has all", fixture.Agree(a, c))
-			end := oneWay(t, a, b)
+			end := startOneWay(t, a, b)
 			last.Set(t, "own", "v")
 			fixture.Eventually(t, time.Second, "all of b's have all", func() bool { return last.Map.Len() == 101 && fixture.Agree(all...)() })
 			last.Delete(t, "3")
@@ -76,9 +76,9 @@ func TestSyncOneWayAfterLong(t *testing.T) {
 			for i := range 10 {
 				c.Delete(t, fmt.Sprint(50+i))
 			}
-			fixture.Eventually(t, time.Minute, "that is collected", func() bool { return dead(a, c) == 0 })
-			time.Sleep(10 * quickAway)
-			end = oneWay(t, a, b)
+			fixture.Eventually(t, time.Minute, "that is collected", func() bool { return tombstones(a, c) == 0 })
+			time.Sleep(10 * removeSoon)
+			end = startOneWay(t, a, b)
 			right := func() bool { return last.Map.Len() == 90 && last.Status().Clean && fixture.Agree(all...)() }
 			fixture.Eventually(t, 10*time.Second, "all of b's have what is left", right)
 			time.Sleep(time.Minute)
@@ -92,7 +92,7 @@ func TestSyncOneWayAfterLong(t *testing.T) {
 }
 
 // Whatever the two ends choose, both find out what goes where, or that it does not fit.
-func TestSyncWays(t *testing.T) {
+func TestSyncModePairs(t *testing.T) {
 	const (
 		both  = ""
 		waits = "deadline exceeded" // neither has anything to say to the other one, or goes on
@@ -112,28 +112,28 @@ func TestSyncWays(t *testing.T) {
 		{"finite, finite", finite, finite, true, true, "", ""},
 		{"finite, Live", finite, live, true, true, "", ""},
 		{"finite, ReadOnly", finite, reads, false, true, "", ""},
-		{"finite, ReadOnly and Live", finite, follows, false, true, "", ""},
+		{"finite, ReadOnly and Live", finite, followConfig, false, true, "", ""},
 		{"finite, WriteOnly", finite, writes, false, false, dump, shut},
-		{"finite, WriteOnly and Live", finite, feeds, true, false, "", ""},
+		{"finite, WriteOnly and Live", finite, feedConfig, true, false, "", ""},
 		{"Live, Live", live, live, true, true, waits, waits},
 		{"Live, ReadOnly", live, reads, false, true, "", ""},
-		{"Live, ReadOnly and Live", live, follows, false, true, waits, waits},
+		{"Live, ReadOnly and Live", live, followConfig, false, true, waits, waits},
 		{"Live, WriteOnly", live, writes, false, false, dump, shut},
-		{"Live, WriteOnly and Live", live, feeds, true, false, waits, waits},
+		{"Live, WriteOnly and Live", live, feedConfig, true, false, waits, waits},
 		{"ReadOnly, ReadOnly", reads, reads, false, false, waits, waits},
-		{"ReadOnly, ReadOnly and Live", reads, follows, false, false, read, read},
+		{"ReadOnly, ReadOnly and Live", reads, followConfig, false, false, read, read},
 		{"ReadOnly, WriteOnly", reads, writes, true, false, "", ""},
-		{"ReadOnly, WriteOnly and Live", reads, feeds, true, false, "", ""},
-		{"ReadOnly and Live, ReadOnly and Live", follows, follows, false, false, read, read},
-		{"ReadOnly and Live, WriteOnly", follows, writes, false, false, dump, shut},
-		{"ReadOnly and Live, WriteOnly and Live", follows, feeds, true, false, waits, waits},
+		{"ReadOnly, WriteOnly and Live", reads, feedConfig, true, false, "", ""},
+		{"ReadOnly and Live, ReadOnly and Live", followConfig, followConfig, false, false, read, read},
+		{"ReadOnly and Live, WriteOnly", followConfig, writes, false, false, dump, shut},
+		{"ReadOnly and Live, WriteOnly and Live", followConfig, feedConfig, true, false, waits, waits},
 		{"WriteOnly, WriteOnly", writes, writes, false, false, waits, waits},
-		{"WriteOnly, WriteOnly and Live", writes, feeds, false, false, shut, dump},
-		{"WriteOnly and Live, WriteOnly and Live", feeds, feeds, false, false, write, write},
+		{"WriteOnly, WriteOnly and Live", writes, feedConfig, false, false, shut, dump},
+		{"WriteOnly and Live, WriteOnly and Live", feedConfig, feedConfig, false, false, write, write},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				all := loners(t, "a", "b")
+				all := startSeparate(t, "a", "b")
 				a, b := all[0], all[1]
 				a.Set(t, "a", "v")
 				b.Set(t, "b", "v")
@@ -164,12 +164,12 @@ func TestSyncWays(t *testing.T) {
 func TestSyncOneWayBetweenMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := memnet.New(memnet.Config{})
-		a, b := fixture.Start(t, network, "a", quick), fixture.Start(t, network, "b", quick)
+		a, b := fixture.Start(t, network, "a", collectSoon), fixture.Start(t, network, "b", collectSoon)
 		a.Set(t, "k", "v")
 		fixture.Eventually(t, time.Second, "b has it", b.Has("k", "v"))
 		try := func() {
 			t.Helper()
-			errs, _ := connect(t.Context(), a, feeds, b, follows, 0)
+			errs, _ := connect(t.Context(), a, feedConfig, b, followConfig, 0)
 			for range 2 {
 				if err := <-errs; err == nil || !strings.Contains(err.Error(), "is a member") {
 					t.Errorf("got %v", err)

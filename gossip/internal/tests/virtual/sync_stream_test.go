@@ -22,7 +22,7 @@ import (
 
 // syncModes lists every combination of options that selects a different behavior.
 var syncModes = map[string]gossip.SyncConfig{
-	"two-way": {}, "live": {Live: true}, "read": {ReadOnly: true}, "dump": {WriteOnly: true}, "follow": follows, "feed": feeds,
+	"two-way": {}, "live": {Live: true}, "read": {ReadOnly: true}, "dump": {WriteOnly: true}, "follow": followConfig, "feed": feedConfig,
 }
 
 // stuckStream blocks in Read and Write until the test ends, even after it is closed.
@@ -52,7 +52,7 @@ func TestSyncGivesUpOnBlockedStream(t *testing.T) {
 			for _, want := range []error{context.Canceled, gossip.ErrClosed} {
 				t.Run(fmt.Sprint(mode, "/", kind, "/", want), func(t *testing.T) {
 					bubble.Test(t, func(t *testing.T) {
-						a := loners(t, "a")[0]
+						a := startSeparate(t, "a")[0]
 						stuck := &stuckStream{ctx: t.Context(), closeBlocks: kind == "blocking Close"}
 						stream, closes := io.ReadWriter(stuck), int32(1)
 						if kind == "no Close" {
@@ -67,7 +67,7 @@ func TestSyncGivesUpOnBlockedStream(t *testing.T) {
 						}
 						done := make(chan error, 1)
 						go func() { done <- a.Sync(ctx, stream, cfg) }()
-						if err := result(t, done, 5*time.Second); !errors.Is(err, want) || stuck.closes.Load() != closes {
+						if err := awaitResult(t, done, 5*time.Second); !errors.Is(err, want) || stuck.closes.Load() != closes {
 							t.Errorf("got %v and %d calls of Close, want %v and %d", err, stuck.closes.Load(), want, closes)
 						}
 					})
@@ -77,8 +77,8 @@ func TestSyncGivesUpOnBlockedStream(t *testing.T) {
 	}
 }
 
-// result waits for the result of a call of Sync.
-func result(t *testing.T, done <-chan error, timeout time.Duration) error {
+// awaitResult waits for the result of a call of Sync.
+func awaitResult(t *testing.T, done <-chan error, timeout time.Duration) error {
 	t.Helper()
 	select {
 	case err := <-done:
@@ -101,7 +101,7 @@ func stillRunning(t *testing.T, done <-chan error, d time.Duration) {
 
 func TestSyncClosesStreamOnEarlyReturn(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "open", "closed")
+		all := startSeparate(t, "open", "closed")
 		fixture.Must(t, all[1].Close())
 		for mode, cfg := range syncModes {
 			invalid := cfg
@@ -138,11 +138,11 @@ func (lossyConn) Close() error { return nil }
 func TestSyncEndsWhenSilent(t *testing.T) {
 	live := gossip.SyncConfig{Live: true}
 	for name, ends := range map[string][2]gossip.SyncConfig{
-		"two-way": {live, live}, "one-way": {feeds, follows}, "different timeouts": {live, {Live: true, IdleTimeout: 3 * time.Second}},
+		"two-way": {live, live}, "one-way": {feedConfig, followConfig}, "different timeouts": {live, {Live: true, IdleTimeout: 3 * time.Second}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				all := loners(t, "a", "b")
+				all := startSeparate(t, "a", "b")
 				here, there := net.Pipe()
 				defer here.Close()
 				var cut atomic.Bool
@@ -154,7 +154,7 @@ func TestSyncEndsWhenSilent(t *testing.T) {
 				fixture.Eventually(t, time.Second, "the idle stream still works", all[1].Has("k", "v"))
 				cut.Store(true)
 				for range 2 {
-					if err := result(t, done, 40*time.Second); !errors.Is(err, gossip.ErrSilent) {
+					if err := awaitResult(t, done, 40*time.Second); !errors.Is(err, gossip.ErrSilent) {
 						t.Errorf("got %v, want ErrSilent", err)
 					}
 				}
@@ -170,12 +170,12 @@ func TestSyncEndsWhenOtherEndStopsReading(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				a := loners(t, "a")[0]
+				a := startSeparate(t, "a")[0]
 				here, there := net.Pipe()
 				go func() { _, _ = io.WriteString(there, sent) }()
 				done := make(chan error, 1)
 				go func() { done <- a.Sync(t.Context(), here, gossip.SyncConfig{Live: true}) }()
-				if err := result(t, done, time.Minute); !errors.Is(err, gossip.ErrSilent) {
+				if err := awaitResult(t, done, time.Minute); !errors.Is(err, gossip.ErrSilent) {
 					t.Errorf("got %v, want ErrSilent", err)
 				}
 			})
@@ -186,7 +186,7 @@ func TestSyncEndsWhenOtherEndStopsReading(t *testing.T) {
 // Neither a message that takes minutes to arrive nor a slow callback counts as silence.
 func TestSyncSlowIsNotSilent(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		value := strings.Repeat("v", 50_000)
 		all[0].Set(t, "k", value)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -200,14 +200,14 @@ func TestSyncSlowIsNotSilent(t *testing.T) {
 			t.Error("the value has not arrived")
 		}
 		cancel()
-		stopped(t, errs)
+		awaitCanceled(t, errs)
 	})
 }
 
 // An earlier release sends no heartbeats, and would reject one as an unknown frame.
 func TestSyncWithoutHeartbeats(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := loners(t, "a")[0]
+		a := startSeparate(t, "a")[0]
 		here, there := net.Pipe()
 		go func() { _, _ = io.WriteString(there, framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`)) }()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -228,18 +228,18 @@ func TestSyncWithoutHeartbeats(t *testing.T) {
 		}()
 		stillRunning(t, done, 10*time.Minute)
 		cancel()
-		stopped(t, done)
+		awaitCanceled(t, done)
 	})
 }
 
 func TestSyncDoesNotWriteOverDump(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := loners(t, "a")[0]
+		a := startSeparate(t, "a")[0]
 		var dump bytes.Buffer
 		name := filepath.Join(t.TempDir(), "dump")
 		fixture.Must(t, errors.Join(a.Sync(t.Context(), &dump, gossip.SyncConfig{WriteOnly: true}), os.WriteFile(name, dump.Bytes(), 0o600)))
 		const want = "the stream is a file, which can only hold a dump"
-		for _, cfg := range []gossip.SyncConfig{{}, {Live: true}, follows} {
+		for _, cfg := range []gossip.SyncConfig{{}, {Live: true}, followConfig} {
 			f, err := os.OpenFile(name, os.O_RDWR, 0)
 			fixture.Must(t, err)
 			if err := a.Sync(t.Context(), f, cfg); err == nil || !strings.Contains(err.Error(), want) {

@@ -24,17 +24,17 @@ import (
 )
 
 var (
-	feeds   = gossip.SyncConfig{WriteOnly: true, Live: true}
-	follows = gossip.SyncConfig{ReadOnly: true, Live: true}
+	feedConfig   = gossip.SyncConfig{WriteOnly: true, Live: true}
+	followConfig = gossip.SyncConfig{ReadOnly: true, Live: true}
 )
 
-// quick makes a cluster collect tombstones soon, and forget failed nodes soon.
-func quick(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, quickAway }
+// collectSoon makes a cluster collect tombstones soon, and forget failed nodes soon.
+func collectSoon(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, removeSoon }
 
-const quickAway = 10 * time.Second
+const removeSoon = 10 * time.Second
 
-// loners starts nodes that have no network in common.
-func loners(t *testing.T, names ...string) []*fixture.Node {
+// startSeparate starts nodes that have no network in common.
+func startSeparate(t *testing.T, names ...string) []*fixture.Node {
 	t.Helper()
 	all := make([]*fixture.Node, len(names))
 	for i, name := range names {
@@ -43,9 +43,9 @@ func loners(t *testing.T, names ...string) []*fixture.Node {
 	return all
 }
 
-// meet begins a Sync with the same options at either end of a pipe. It returns a channel with both
+// syncBoth begins a Sync with the same options at either end of a pipe. It returns a channel with both
 // results, and a function that cuts the pipe.
-func meet(ctx context.Context, a, b *fixture.Node, cfg gossip.SyncConfig) (errs <-chan error, cut func()) {
+func syncBoth(ctx context.Context, a, b *fixture.Node, cfg gossip.SyncConfig) (errs <-chan error, cut func()) {
 	return connect(ctx, a, cfg, b, cfg, 0)
 }
 
@@ -55,7 +55,7 @@ func connect(ctx context.Context, a *fixture.Node, cfgA gossip.SyncConfig, b *fi
 	here, there := net.Pipe()
 	end := there
 	if perSecond > 0 {
-		end = slowly{there, perSecond}
+		end = slowReader{there, perSecond}
 	}
 	all := make(chan error, 2)
 	go func() { all <- a.Sync(ctx, here, cfgA) }()
@@ -63,20 +63,20 @@ func connect(ctx context.Context, a *fixture.Node, cfgA gossip.SyncConfig, b *fi
 	return all, func() { _, _ = here.Close(), there.Close() }
 }
 
-// slowly reads at most so many bytes per second.
-type slowly struct {
+// slowReader reads at most so many bytes per second.
+type slowReader struct {
 	net.Conn
 	perSecond int
 }
 
-func (s slowly) Read(b []byte) (int, error) {
+func (s slowReader) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b[:min(len(b), s.perSecond/10)])
 	time.Sleep(time.Second / 10)
 	return n, err
 }
 
-// both waits until both ends of a Sync have returned, and reports their errors.
-func both(t *testing.T, errs <-chan error) {
+// awaitSync waits until both ends of a Sync have returned, and reports their errors.
+func awaitSync(t *testing.T, errs <-chan error) {
 	t.Helper()
 	for range 2 {
 		if err := <-errs; err != nil {
@@ -85,8 +85,8 @@ func both(t *testing.T, errs <-chan error) {
 	}
 }
 
-// stopped is both, for a Sync whose context was cancelled.
-func stopped(t *testing.T, errs <-chan error) {
+// awaitCanceled is both, for a Sync whose context was cancelled.
+func awaitCanceled(t *testing.T, errs <-chan error) {
 	t.Helper()
 	for range 2 {
 		if err := <-errs; err != nil && !errors.Is(err, context.Canceled) {
@@ -95,14 +95,14 @@ func stopped(t *testing.T, errs <-chan error) {
 	}
 }
 
-// oneWay begins a live Sync in one direction, and waits until to has what from had. end stops it.
-func oneWay(t *testing.T, from, to *fixture.Node) (end func()) {
+// startOneWay begins a live Sync in one direction, and waits until to has what from had. end stops it.
+func startOneWay(t *testing.T, from, to *fixture.Node) (end func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	synced := make(chan bool)
-	cfg := follows
+	cfg := followConfig
 	cfg.InSync = func() { close(synced) }
-	errs, _ := connect(ctx, from, feeds, to, cfg, 0)
+	errs, _ := connect(ctx, from, feedConfig, to, cfg, 0)
 	select {
 	case <-synced:
 	case <-time.After(time.Minute):
@@ -110,12 +110,12 @@ func oneWay(t *testing.T, from, to *fixture.Node) (end func()) {
 	}
 	return func() {
 		cancel()
-		stopped(t, errs)
+		awaitCanceled(t, errs)
 	}
 }
 
-// dead counts the tombstones on nodes.
-func dead(all ...*fixture.Node) (n int) {
+// tombstones counts the tombstones on nodes.
+func tombstones(all ...*fixture.Node) (n int) {
 	for _, p := range all {
 		n += p.Status().Spaces[0].Tombstones
 	}
@@ -139,8 +139,8 @@ func testSync(t *testing.T, how fixture.Option) {
 		b.Delete(t, "b")
 		b.Set(t, "c", "v")
 		begin := time.Now()
-		errs, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
-		both(t, errs)
+		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
+		awaitSync(t, errs)
 		if took := time.Since(begin); took > time.Second {
 			t.Errorf("it took %v", took)
 		}
@@ -154,7 +154,7 @@ func testSync(t *testing.T, how fixture.Option) {
 // With Live what is written goes on to the other end at once, until one of the two has enough.
 func TestSyncLive(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
 		a.Set(t, "old", "v")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -188,7 +188,7 @@ func TestSyncLive(t *testing.T) {
 // A sync that only writes makes a file; reading it gives a node what that has, and a store, too.
 func TestSyncToAFile(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
 		for i := range 3000 {
 			a.Set(t, fmt.Sprint(i), "v")
@@ -210,7 +210,7 @@ func TestSyncToAFile(t *testing.T) {
 		if !a.Has("8", "")() || !a.Has("9", "new")() || a.Map.Len() != 2998 {
 			t.Error("an old file has brought back what was deleted or overwritten")
 		}
-		fixture.Eventually(t, time.Minute, "nothing keeps a from collecting", func() bool { return dead(a) == 0 })
+		fixture.Eventually(t, time.Minute, "nothing keeps a from collecting", func() bool { return tombstones(a) == 0 })
 		err := b.Sync(t.Context(), bytes.NewBuffer(saved[:len(saved)-1]), gossip.SyncConfig{ReadOnly: true})
 		if !errors.Is(err, gossip.ErrDamaged) {
 			t.Errorf("a file that was cut: %v, want ErrDamaged", err)
@@ -228,7 +228,7 @@ func TestSyncToAFile(t *testing.T) {
 func TestSyncToAFileEachDay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
-		a, b, c := fixture.Start(t, here, "a", quick), fixture.Start(t, there, "b", quick), fixture.Start(t, there, "c", quick)
+		a, b, c := fixture.Start(t, here, "a", collectSoon), fixture.Start(t, there, "b", collectSoon), fixture.Start(t, there, "c", collectSoon)
 		for i := range 100 {
 			a.Set(t, fmt.Sprint(i), "v")
 		}
@@ -246,8 +246,8 @@ func TestSyncToAFileEachDay(t *testing.T) {
 			for i := range 10 {
 				a.Delete(t, fmt.Sprint(50+10*day+i))
 			}
-			fixture.Eventually(t, time.Minute, "all have collected", func() bool { return dead(a, b, c) == 0 })
-			time.Sleep(2 * quickAway)
+			fixture.Eventually(t, time.Minute, "all have collected", func() bool { return tombstones(a, b, c) == 0 })
+			time.Sleep(2 * removeSoon)
 		}
 		fixture.CheckInvariants(t, a, b, c)
 	})
@@ -257,7 +257,7 @@ func TestSyncToAFileEachDay(t *testing.T) {
 // again, by a node without a store. Writers do not wait for it.
 func TestSyncToAFileWhileOthersWrite(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := loners(t, "a")[0]
+		a := startSeparate(t, "a")[0]
 		for i := range 3 * snapshotBatch {
 			a.Set(t, fmt.Sprint("key ", i), "v")
 		}
@@ -289,7 +289,7 @@ func TestSyncToAFileWhileOthersWrite(t *testing.T) {
 // A stream that is cut in the middle gives an error to both ends. Another one goes on from there.
 func TestSyncCut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
 		for i := range 20_000 {
 			a.Set(t, fmt.Sprint("a", i), strings.Repeat("v", 100))
@@ -308,8 +308,8 @@ func TestSyncCut(t *testing.T) {
 			t.Fatal("it was cut too late")
 		}
 		before := b.Status().Stats.UpdatesRedundant
-		again, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
-		both(t, again)
+		again, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
+		awaitSync(t, again)
 		if !fixture.Agree(a, b)() || b.Map.Len() != 40_000 {
 			t.Errorf("b has %d keys", b.Map.Len())
 		}
@@ -322,7 +322,7 @@ func TestSyncCut(t *testing.T) {
 // What is no Sync, or is damaged, gives an error that says so, and harms nobody.
 func TestSyncBadBytes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		a, b := all[0], all[1]
 		a.Set(t, "k", "v")
 		answer := func(what string) error {
@@ -350,8 +350,8 @@ func TestSyncBadBytes(t *testing.T) {
 		if err := answer(framed(headerFrame, `{"cluster":"scuttlebutt","node":"a"}`)); !errors.Is(err, gossip.ErrNameTaken) {
 			t.Errorf("another a: got %v", err)
 		}
-		errs, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
-		both(t, errs)
+		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
+		awaitSync(t, errs)
 		fixture.CheckInvariants(t, a)
 		if !b.Has("k", "v")() || !a.Status().Clean {
 			t.Error("something is left of it")
@@ -384,9 +384,9 @@ func framed(parts ...any) string {
 }
 
 // A Sync that is cancelled returns the context's error, also if its stream has failed by then.
-func TestSyncCancelled(t *testing.T) {
+func TestSyncCanceled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := loners(t, "a", "b")
+		all := startSeparate(t, "a", "b")
 		for range 20 { // which of the two is noticed first is up to chance
 			ctx, cancel := context.WithCancel(t.Context())
 			here, there := net.Pipe()
@@ -405,25 +405,25 @@ func TestSyncCancelled(t *testing.T) {
 
 // A node that meets a cluster by stream only, and is away for long in between, keeps what it wrote,
 // and loses what was deleted. Neither it nor its stream keeps the cluster from collecting.
-func TestSyncAfterLong(t *testing.T) {
+func TestSyncAfterLongAbsence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, b, c := fixture.Start(t, net, "a", quick), fixture.Start(t, net, "b", quick), fixture.Start(t, net, "c", quick)
-		away := fixture.StartAlone(t, "away", quick)
+		a, b, c := fixture.Start(t, net, "a", collectSoon), fixture.Start(t, net, "b", collectSoon), fixture.Start(t, net, "c", collectSoon)
+		away := fixture.StartAlone(t, "away", collectSoon)
 		away.Set(t, "its", "v")
 		a.Set(t, "deleted", "v")
 		fixture.Eventually(t, time.Second, "all have it", fixture.Agree(a, b, c))
-		errs, _ := meet(t.Context(), b, away, gossip.SyncConfig{})
-		both(t, errs)
+		errs, _ := syncBoth(t.Context(), b, away, gossip.SyncConfig{})
+		awaitSync(t, errs)
 		fixture.Eventually(t, 10*time.Second, "all have both", func() bool { return c.Has("its", "v")() && away.Has("deleted", "v")() })
 
 		c.Delete(t, "deleted", "its")
 		away.Set(t, "its too", "v")
-		fixture.Eventually(t, time.Minute, "the cluster has collected that", func() bool { return dead(a, b, c) == 0 })
-		time.Sleep(100 * quickAway) // nobody remembers it
+		fixture.Eventually(t, time.Minute, "the cluster has collected that", func() bool { return tombstones(a, b, c) == 0 })
+		time.Sleep(100 * removeSoon) // nobody remembers it
 
 		ctx, cancel := context.WithCancel(t.Context())
-		errs, _ = meet(ctx, a, away, gossip.SyncConfig{Live: true})
+		errs, _ = syncBoth(ctx, a, away, gossip.SyncConfig{Live: true})
 		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(a, b, c, away))
 		for _, p := range []*fixture.Node{a, b, c, away} {
 			if !p.Has("deleted", "")() || !p.Has("its", "")() || !p.Has("its too", "v")() {
@@ -431,7 +431,7 @@ func TestSyncAfterLong(t *testing.T) {
 			}
 		}
 		away.Delete(t, "its too")
-		fixture.Eventually(t, time.Minute, "all have collected, while the stream is open", func() bool { return dead(a, b, c, away) == 0 && c.Map.Len() == 0 })
+		fixture.Eventually(t, time.Minute, "all have collected, while the stream is open", func() bool { return tombstones(a, b, c, away) == 0 && c.Map.Len() == 0 })
 		cancel()
 		<-errs
 		<-errs
@@ -443,11 +443,11 @@ func TestSyncAfterLong(t *testing.T) {
 func TestSyncVisitors(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, b := fixture.Start(t, net, "a", quick), fixture.Start(t, net, "b", quick)
-		visitors := loners(t, "v0", "v1", "v2", "v3")
+		a, b := fixture.Start(t, net, "a", collectSoon), fixture.Start(t, net, "b", collectSoon)
+		visitors := startSeparate(t, "v0", "v1", "v2", "v3")
 		visit := func(v *fixture.Node) {
-			errs, _ := meet(t.Context(), a, v, gossip.SyncConfig{})
-			both(t, errs)
+			errs, _ := syncBoth(t.Context(), a, v, gossip.SyncConfig{})
+			awaitSync(t, errs)
 			if err := a.Retire(t.Context(), v.Name); err != nil {
 				t.Error(err)
 			}
@@ -459,8 +459,8 @@ func TestSyncVisitors(t *testing.T) {
 		}
 		fixture.Eventually(t, time.Minute, "b has all", fixture.Agree(a, b))
 		b.Delete(t, "old", "v0")
-		fixture.Eventually(t, time.Minute, "it is collected", func() bool { return dead(a, b) == 0 })
-		time.Sleep(10 * quickAway)
+		fixture.Eventually(t, time.Minute, "it is collected", func() bool { return tombstones(a, b) == 0 })
+		time.Sleep(10 * removeSoon)
 		for _, v := range visitors {
 			v.Set(t, "new "+v.Name, "v")
 			visit(v)
@@ -479,10 +479,10 @@ func TestSyncVisitors(t *testing.T) {
 func TestSyncBetweenMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
-		a, b := fixture.Start(t, net, "a", quick), fixture.Start(t, net, "b", quick)
+		a, b := fixture.Start(t, net, "a", collectSoon), fixture.Start(t, net, "b", collectSoon)
 		a.Set(t, "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
-		errs, _ := meet(ctx, a, b, gossip.SyncConfig{Live: true})
+		errs, _ := syncBoth(ctx, a, b, gossip.SyncConfig{Live: true})
 		fixture.Eventually(t, time.Second, "b has it", b.Has("k", "v"))
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "w")
@@ -495,7 +495,7 @@ func TestSyncBetweenMembers(t *testing.T) {
 		b.Set(t, "k", "y")
 		fixture.Eventually(t, 50*time.Millisecond, "a has it at once, by the network", a.Has("k", "y"))
 		cancel()
-		stopped(t, errs)
+		awaitCanceled(t, errs)
 	})
 }
 
@@ -509,7 +509,7 @@ func TestSyncRefused(t *testing.T) {
 		same.Set(t, "k", "v")
 		other.Set(t, "k", "w")
 		fixture.Eventually(t, time.Minute, "they have met their own", func() bool { return a.Has("k", "v")() && b.Has("k", "w")() })
-		errs, _ := meet(t.Context(), a, b, gossip.SyncConfig{})
+		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
 		for range 2 {
 			if err := <-errs; !errors.Is(err, gossip.ErrNameTaken) {
 				t.Errorf("got %v, want ErrNameTaken", err)
@@ -517,7 +517,7 @@ func TestSyncRefused(t *testing.T) {
 		}
 		c := fixture.StartAlone(t, "c")
 		stranger := errors.New("a stranger")
-		errs, _ = meet(t.Context(), a, c, gossip.SyncConfig{Metadata: []byte("password"), Header: func(h gossip.SyncHeader) error {
+		errs, _ = syncBoth(t.Context(), a, c, gossip.SyncConfig{Metadata: []byte("password"), Header: func(h gossip.SyncHeader) error {
 			if string(h.Metadata) != "password" || h.Node == "c" {
 				return stranger
 			}
@@ -556,10 +556,10 @@ func TestSyncAfterBothHaveCollected(t *testing.T) {
 					here, other := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
 					var all []*fixture.Node
 					for i := range size {
-						all = append(all, fixture.Start(t, here, fmt.Sprint("a", i), quick))
+						all = append(all, fixture.Start(t, here, fmt.Sprint("a", i), collectSoon))
 					}
 					for i := range there {
-						all = append(all, fixture.Start(t, other, fmt.Sprint("b", i), quick))
+						all = append(all, fixture.Start(t, other, fmt.Sprint("b", i), collectSoon))
 					}
 					a, b, c := all[0], all[size], all[size+there-1]
 					for i := range 100 {
@@ -574,9 +574,9 @@ func TestSyncAfterBothHaveCollected(t *testing.T) {
 					for i := range 10 {
 						all[size-1].Delete(t, fmt.Sprint(50+i))
 					}
-					time.Sleep(3 * quickAway) // who can collects
+					time.Sleep(3 * removeSoon) // who can collects
 					ctx, cancel := context.WithCancel(t.Context())
-					errs, _ := meet(ctx, a, b, gossip.SyncConfig{Live: true})
+					errs, _ := syncBoth(ctx, a, b, gossip.SyncConfig{Live: true})
 					begin := time.Now()
 					for time.Since(begin) < time.Minute && !(fixture.Agree(all...)() && a.Map.Len() == 90) {
 						time.Sleep(100 * time.Millisecond)
@@ -585,7 +585,7 @@ func TestSyncAfterBothHaveCollected(t *testing.T) {
 						t.Errorf("after %v a has %d keys and c %d, want 90", took, a.Map.Len(), c.Map.Len())
 					}
 					cancel()
-					stopped(t, errs)
+					awaitCanceled(t, errs)
 				})
 			})
 		}
@@ -602,7 +602,7 @@ func startEmptied(t *testing.T, net *memnet.Network, name string) *fixture.Node 
 	fixture.Must(t, p.Close())
 	snapshots, err := filepath.Glob(filepath.Join(dir, "snap-*"))
 	fixture.Must(t, err)
-	damage(t, snapshots[0], 100)
+	flipBit(t, snapshots[0], 100)
 	return fixture.Start(t, net, name, refill)
 }
 
@@ -630,8 +630,8 @@ func TestSyncDumpWaitsUntilCaughtUp(t *testing.T) {
 		go func() { done <- a.Sync(t.Context(), &dump, gossip.SyncConfig{WriteOnly: true}) }()
 		stillRunning(t, done, time.Minute)
 		startSource(t, net)
-		b := loners(t, "b")[0]
-		fixture.Must(t, errors.Join(result(t, done, time.Minute), b.Sync(t.Context(), &dump, gossip.SyncConfig{ReadOnly: true})))
+		b := startSeparate(t, "b")[0]
+		fixture.Must(t, errors.Join(awaitResult(t, done, time.Minute), b.Sync(t.Context(), &dump, gossip.SyncConfig{ReadOnly: true})))
 		if !b.Has("k", "v")() {
 			t.Error("the dump lacks the cluster's key")
 		}
@@ -639,15 +639,15 @@ func TestSyncDumpWaitsUntilCaughtUp(t *testing.T) {
 }
 
 func TestSyncSenderWaitsUntilCaughtUp(t *testing.T) {
-	for name, sender := range map[string]gossip.SyncConfig{"WriteOnly": feeds, "default": {}} {
+	for name, sender := range map[string]gossip.SyncConfig{"WriteOnly": feedConfig, "default": {}} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				net := memnet.New(memnet.Config{})
-				a, b := startEmptied(t, net, "a"), loners(t, "b")[0]
+				a, b := startEmptied(t, net, "a"), startSeparate(t, "b")[0]
 				errs, _ := connect(t.Context(), a, sender, b, gossip.SyncConfig{ReadOnly: true}, 0)
 				stillRunning(t, errs, 5*time.Minute)
 				startSource(t, net)
-				fixture.Must(t, errors.Join(result(t, errs, time.Minute), result(t, errs, time.Minute)))
+				fixture.Must(t, errors.Join(awaitResult(t, errs, time.Minute), awaitResult(t, errs, time.Minute)))
 				if !b.Has("k", "v")() {
 					t.Error("the follower is in sync, but lacks the cluster's key")
 				}
@@ -667,7 +667,7 @@ func TestSyncRefills(t *testing.T) {
 				header = h
 				return nil
 			}}, other, gossip.SyncConfig{}, 0)
-			fixture.Must(t, errors.Join(result(t, errs, time.Minute), result(t, errs, time.Minute)))
+			fixture.Must(t, errors.Join(awaitResult(t, errs, time.Minute), awaitResult(t, errs, time.Minute)))
 			time.Sleep(time.Minute)
 			if want := other == source; a.Status().Synced != want || header.CatchingUp == want {
 				t.Errorf("after a stream to %s: synced = %t, want %t; header %+v", header.Node, a.Status().Synced, want, header)

@@ -27,18 +27,18 @@ const (
 	maxLinkWait   = 100 * time.Millisecond // how long one writer waits for room
 )
 
-// narrow makes exchanges carry some 20 to 60 updates, ten times per second.
-func narrow(c *gossip.Config) {
+// smallBudget makes exchanges carry some 20 to 60 updates, ten times per second.
+func smallBudget(c *gossip.Config) {
 	c.Budget = 1024
 	c.Interval, c.MinInterval = 100*time.Millisecond, 100*time.Millisecond
 }
 
-// pair is two nodes with a narrow network between them, after their first
+// startPair is two nodes with a narrow network between them, after their first
 // exchanges.
-func pair(t *testing.T, opts ...fixture.Option) (net *memnet.Network, a, b *fixture.Node) {
+func startPair(t *testing.T, opts ...fixture.Option) (net *memnet.Network, a, b *fixture.Node) {
 	t.Helper()
 	net = memnet.New(memnet.Config{DetectAfter: time.Hour})
-	opts = append([]fixture.Option{narrow}, opts...)
+	opts = append([]fixture.Option{smallBudget}, opts...)
 	a, b = fixture.Start(t, net, "a", opts...), fixture.Start(t, net, "b", opts...)
 	a.Set(t, "first", "v")
 	fixture.Eventually(t, 10*time.Second, "b has it", b.Has("first", "v"))
@@ -64,7 +64,7 @@ func exhaust(t *testing.T, p *fixture.Node) int {
 // Without flow control nobody waits.
 func TestFlowOff(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		_, a, _ := pair(t, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
+		_, a, _ := startPair(t, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
 		for i := range 10_000 {
 			if err := a.Map.TrySet(t.Context(), fmt.Sprint(i), "v"); err != nil {
 				t.Fatalf("write %d: %v", i, err)
@@ -81,7 +81,7 @@ func TestFlowOff(t *testing.T) {
 func TestTrySetIsRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
-		net, a, b := pair(t, fixture.Metrics(registry))
+		net, a, b := startPair(t, fixture.Metrics(registry))
 		n := exhaust(t, a)
 		if n < 10 || n > 40 { // a burst of about a budget is free
 			t.Errorf("throttled after %d writes", n)
@@ -117,7 +117,7 @@ func TestTrySetIsRefused(t *testing.T) {
 func TestSetWaits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
-		net, a, _ := pair(t, fixture.Metrics(registry))
+		net, a, _ := startPair(t, fixture.Metrics(registry))
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) // the rate stays what it is
 		exhaust(t, a)
 		rate := a.Status().Rates.Maximum
@@ -158,7 +158,7 @@ func TestSetWaits(t *testing.T) {
 func TestWritersAreServedInOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
-		net, a, _ := pair(t, fixture.Metrics(registry))
+		net, a, _ := startPair(t, fixture.Metrics(registry))
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		exhaust(t, a)
 		var mu sync.Mutex
@@ -188,7 +188,7 @@ func TestWritersAreServedInOrder(t *testing.T) {
 // When the last peer is gone nobody waits any more.
 func TestLoneSurvivorIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		_, a, b := pair(t)
+		_, a, b := startPair(t)
 		exhaust(t, a)
 		fixture.Must(t, b.Leave(t.Context()))
 		time.Sleep(time.Second)
@@ -204,9 +204,9 @@ func TestLoneSurvivorIsNotThrottled(t *testing.T) {
 
 // An update that no message has had yet may be replaced, or deleted, as often as one
 // likes: others see the last one only.
-func TestOverwritingUnsentIsFree(t *testing.T) {
+func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		net, a, b := pair(t, func(c *gossip.Config) { c.RoundsOnly = true })
+		net, a, b := startPair(t, func(c *gossip.Config) { c.RoundsOnly = true })
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		exhaust(t, a)
 		for i := range 1000 {
@@ -242,9 +242,9 @@ func TestOverwritingUnsentIsFree(t *testing.T) {
 }
 
 // A write of several updates is one write: it waits once, and those after it pay.
-func TestLargeWriteIsPaidForLater(t *testing.T) {
+func TestLargeWriteDelaysLaterWrites(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		net, a, _ := pair(t)
+		net, a, _ := startPair(t)
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		n := exhaust(t, a)
 		begin := time.Now()
@@ -267,7 +267,7 @@ func TestLargeWriteIsPaidForLater(t *testing.T) {
 func TestThrottleMetrics(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
-		net, a, b := pair(t, func(c *gossip.Config) {
+		net, a, b := startPair(t, func(c *gossip.Config) {
 			if c.Metrics = registry; c.Name == "b" {
 				c.Flow = gossip.FlowOff
 			}
@@ -312,7 +312,7 @@ func TestThrottleMetrics(t *testing.T) {
 // A node alone writes as fast as it likes, whatever its budget is.
 func TestAloneIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := fixture.StartAlone(t, "a", narrow)
+		a := fixture.StartAlone(t, "a", smallBudget)
 		start := time.Now()
 		for i := range 20_000 {
 			if err := a.Map.TrySet(t.Context(), fmt.Sprint(i), "v"); err != nil {
@@ -413,7 +413,7 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 }
 
 // What takes the place of the little that a node has written never waits for links.
-func TestOverwritingLittleIsFree(t *testing.T) {
+func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")

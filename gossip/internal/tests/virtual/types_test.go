@@ -54,7 +54,7 @@ func TestOlderTypesOverwriteNothing(t *testing.T) {
 
 // A Go type that changes, in every way that gossip/docs/data-types.md lists, while nodes of both
 // versions are in one cluster: each reads what the other one wrote.
-func TestChangesOfATypeInOneCluster(t *testing.T) {
+func TestTypeChangesInMixedCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		type (
 			name    struct{ Name string }
@@ -72,16 +72,16 @@ func TestChangesOfATypeInOneCluster(t *testing.T) {
 		seven := int64(7)
 		c := gossiptest.Start(t, "old", "new")
 		checks := []func(){
-			versions(c, t, "a field is added", name{"amy"}, &added{"amy", ""}, added{"amy", "Rome"}, &name{"amy"}),
-			versions(c, t, "a field is renamed", name{"amy"}, &renamed{}, renamed{"amy"}, &name{}),
-			versions(c, t, "a field is renamed, with a tag", name{"amy"}, &tagged{"amy"}, tagged{"amy"}, &name{"amy"}),
-			versions(c, t, "an integer gets wider", narrow{-7}, &wide{-7}, wide{-7}, &narrow{-7}),
-			versions(c, t, "an integer gets wider, and has a large value", narrow{-7}, &wide{-7}, wide{1 << 40}, nil),
-			versions(c, t, "an integer becomes a float", wide{7}, &float{7}, float{7.5}, nil),
-			versions(c, t, "a large integer becomes a float", wide{1<<53 + 1}, nil, float{7.5}, nil),
-			versions(c, t, "a field becomes a pointer", wide{7}, &pointer{&seven}, pointer{&seven}, &wide{7}),
-			versions(c, t, "a field becomes a pointer, which is nil", wide{0}, &pointer{new(int64)}, pointer{}, &wide{0}),
-			versions(c, t, "an integer becomes a string", wide{7}, nil, text{"7"}, nil),
+			writeBothVersions(c, t, "a field is added", name{"amy"}, &added{"amy", ""}, added{"amy", "Rome"}, &name{"amy"}),
+			writeBothVersions(c, t, "a field is renamed", name{"amy"}, &renamed{}, renamed{"amy"}, &name{}),
+			writeBothVersions(c, t, "a field is renamed, with a tag", name{"amy"}, &tagged{"amy"}, tagged{"amy"}, &name{"amy"}),
+			writeBothVersions(c, t, "an integer gets wider", narrow{-7}, &wide{-7}, wide{-7}, &narrow{-7}),
+			writeBothVersions(c, t, "an integer gets wider, and has a large value", narrow{-7}, &wide{-7}, wide{1 << 40}, nil),
+			writeBothVersions(c, t, "an integer becomes a float", wide{7}, &float{7}, float{7.5}, nil),
+			writeBothVersions(c, t, "a large integer becomes a float", wide{1<<53 + 1}, nil, float{7.5}, nil),
+			writeBothVersions(c, t, "a field becomes a pointer", wide{7}, &pointer{&seven}, pointer{&seven}, &wide{7}),
+			writeBothVersions(c, t, "a field becomes a pointer, which is nil", wide{0}, &pointer{new(int64)}, pointer{}, &wide{0}),
+			writeBothVersions(c, t, "an integer becomes a string", wide{7}, nil, text{"7"}, nil),
 		}
 		c.Agree()
 		for _, check := range checks {
@@ -108,10 +108,10 @@ func TestOlderTypesRemoveFields(t *testing.T) {
 	})
 }
 
-// versions lets a node write a value of a type, and one with a later version of the program another.
+// writeBothVersions lets a node write a value of a type, and one with a later version of the program another.
 // What it returns checks what each reads of the other's value: nil stands for one that does not
 // decode.
-func versions[A, B any](c *gossiptest.Cluster, t *testing.T, change string, a A, later *B, b B, earlier *A) func() {
+func writeBothVersions[A, B any](c *gossiptest.Cluster, t *testing.T, change string, a A, later *B, b B, earlier *A) func() {
 	t.Helper()
 	var old model.Map[A]
 	var now model.Map[B]
@@ -122,21 +122,21 @@ func versions[A, B any](c *gossiptest.Cluster, t *testing.T, change string, a A,
 	}
 	return func() {
 		t.Helper()
-		reads(t, change+": the new node", &now, "old", later)
-		reads(t, change+": the old node", &old, "new", earlier)
-		reads(t, change+": the new node", &now, "new", &b)
-		reads(t, change+": the old node", &old, "old", &a)
+		checkRead(t, change+": the new node", &now, "old", later)
+		checkRead(t, change+": the old node", &old, "new", earlier)
+		checkRead(t, change+": the new node", &now, "new", &b)
+		checkRead(t, change+": the old node", &old, "old", &a)
 	}
 }
 
-func reads[V any](t *testing.T, who string, m *model.Map[V], key string, want *V) {
+func checkRead[V any](t *testing.T, name string, m *model.Map[V], key string, want *V) {
 	t.Helper()
 	e, ok, err := m.Lookup(key)
 	_, shows := m.Get(key)
 	switch {
 	case !ok || shows != (want != nil):
-		t.Errorf("%s reads %q: there %v, shown %v", who, key, ok, shows)
+		t.Errorf("%s reads %q: there %v, shown %v", name, key, ok, shows)
 	case want == nil && !errors.Is(err, model.ErrUndecodable), want != nil && !reflect.DeepEqual(e.Value, *want):
-		t.Errorf("%s reads %q as %+v, %v", who, key, e.Value, err)
+		t.Errorf("%s reads %q as %+v, %v", name, key, e.Value, err)
 	}
 }

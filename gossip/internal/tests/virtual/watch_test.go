@@ -24,22 +24,22 @@ import (
 
 var withState = model.WatchConfig{State: true}
 
-// replay is a watch that keeps what it was shown, one change per token of gate;
+// mirror is a watch that keeps what it was shown, one change per token of gate;
 // a nil gate is always open.
-type replay struct {
+type mirror struct {
 	gate    chan struct{}
-	moment  func(map[string]string) // called after each change without More
+	onState func(map[string]string) // called after each change without More
 	ended   chan struct{}
 	changes atomic.Int64
 
-	mu    sync.Mutex
-	shown map[string]string
-	wrong []string
+	mu       sync.Mutex
+	shown    map[string]string
+	problems []string
 }
 
-// follow starts a replay of m.
-func follow(ctx context.Context, m *model.Map[string], cfg model.WatchConfig, gate chan struct{}, moment func(map[string]string)) *replay {
-	r := &replay{gate: gate, moment: moment, ended: make(chan struct{}), shown: map[string]string{}}
+// startMirror starts a replay of m.
+func startMirror(ctx context.Context, m *model.Map[string], cfg model.WatchConfig, gate chan struct{}, moment func(map[string]string)) *mirror {
+	r := &mirror{gate: gate, onState: moment, ended: make(chan struct{}), shown: map[string]string{}}
 	go func() {
 		defer close(r.ended)
 		for c := range m.Watch(ctx, cfg) {
@@ -54,31 +54,31 @@ func follow(ctx context.Context, m *model.Map[string], cfg model.WatchConfig, ga
 	return r
 }
 
-func (r *replay) apply(c model.MapChange[string]) {
+func (r *mirror) apply(c model.MapChange[string]) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if old, ok := r.shown[c.Key]; ok != c.Existed || old != c.Old || c.Deleted && !ok {
-		r.wrong = append(r.wrong, fmt.Sprintf("%+v, but the watch has shown %q, %v", c, old, ok))
+		r.problems = append(r.problems, fmt.Sprintf("%+v, but the watch has shown %q, %v", c, old, ok))
 	}
 	if c.Deleted {
 		delete(r.shown, c.Key)
 	} else {
 		r.shown[c.Key] = c.Value
 	}
-	if r.moment != nil && !c.More {
-		r.moment(r.shown)
+	if r.onState != nil && !c.More {
+		r.onState(r.shown)
 	}
 }
 
-// shows returns a condition: what the watch has shown adds up to the map.
-func (r *replay) shows(t *testing.T, m *model.Map[string]) func() bool {
+// matches returns a condition: what the watch has shown adds up to the map.
+func (r *mirror) matches(t *testing.T, m *model.Map[string]) func() bool {
 	return func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		for _, w := range r.wrong {
+		for _, w := range r.problems {
 			t.Error(w)
 		}
-		r.wrong = nil
+		r.problems = nil
 		return maps.Equal(r.shown, maps.Collect(m.All()))
 	}
 }
@@ -130,8 +130,8 @@ func TestSlowWatch(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b", fixture.Metrics(registry))
 		gate := make(chan struct{})
-		slow := follow(t.Context(), &b.Map, withState, gate, nil)
-		fast := follow(t.Context(), &b.Map, withState, nil, nil)
+		slow := startMirror(t.Context(), &b.Map, withState, gate, nil)
+		fast := startMirror(t.Context(), &b.Map, withState, nil, nil)
 		for round := range 50 {
 			for k := range 20 {
 				a.Set(t, fmt.Sprint("k", k), fmt.Sprint(round))
@@ -140,7 +140,7 @@ func TestSlowWatch(t *testing.T) {
 			time.Sleep(time.Second)
 			_ = a.Map.Delete(t.Context(), "passing")
 			time.Sleep(time.Second)
-			if !fast.shows(t, &b.Map)() || !fixture.Agree(a, b)() {
+			if !fast.matches(t, &b.Map)() || !fixture.Agree(a, b)() {
 				t.Fatalf("round %d: a watch that stands still holds up others", round)
 			}
 		}
@@ -153,7 +153,7 @@ func TestSlowWatch(t *testing.T) {
 			t.Errorf("%v changes are kept after 50 writes to each of 20 keys, want at most %d", n, perWatch)
 		}
 		close(gate)
-		fixture.Eventually(t, time.Second, "the slow one has caught up", slow.shows(t, &b.Map))
+		fixture.Eventually(t, time.Second, "the slow one has caught up", slow.matches(t, &b.Map))
 		if s, f := slow.changes.Load(), fast.changes.Load(); s > perWatch || f < 50*22 {
 			t.Errorf("%d changes were shown to the slow one, want at most %d; %d to the fast one, want all", s, perWatch, f)
 		}
@@ -187,7 +187,7 @@ func TestWatchBodyMayDoAnything(t *testing.T) {
 
 // Nothing is missing and nothing repeated between the state and the first
 // change, while somebody writes as fast as he can.
-func TestWatchBeginsExactly(t *testing.T) {
+func TestWatchStartsWithoutGap(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -199,7 +199,7 @@ func TestWatchBeginsExactly(t *testing.T) {
 			}
 		}()
 		for range 300 {
-			r := replay{shown: map[string]string{}}
+			r := mirror{shown: map[string]string{}}
 			n := 0
 			for c := range a.Map.Watch(ctx, withState) {
 				r.apply(c)
@@ -207,8 +207,8 @@ func TestWatchBeginsExactly(t *testing.T) {
 					break
 				}
 			}
-			if len(r.wrong) > 0 {
-				t.Fatal(r.wrong)
+			if len(r.problems) > 0 {
+				t.Fatal(r.problems)
 			}
 		}
 		cancel()
@@ -248,9 +248,9 @@ func TestManyWatches(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 		}
-		final := follow(ctx, &b.Map, withState, nil, nil)
+		final := startMirror(ctx, &b.Map, withState, nil, nil)
 		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
-		if !final.shows(t, &a.Map)() {
+		if !final.matches(t, &a.Map)() {
 			t.Errorf("shown %v", final.shown)
 		}
 		cancel()
@@ -313,7 +313,7 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	type watching struct {
-		*replay
+		*mirror
 		of     *fixture.Node
 		prefix string
 	}
@@ -333,7 +333,7 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 	begin := func(cfg model.WatchConfig) {
 		p := rapid.SampledFrom(peers).Draw(rt, "watched")
 		h := histories[p][cfg.Prefix]
-		w := watching{of: p, prefix: cfg.Prefix, replay: follow(ctx, &p.Map, cfg, make(chan struct{}), func(shown map[string]string) {
+		w := watching{of: p, prefix: cfg.Prefix, mirror: startMirror(ctx, &p.Map, cfg, make(chan struct{}), func(shown map[string]string) {
 			testhook.Pause(p.Node, func() { // guards the history
 				if !h.states[fingerprint(shown)] {
 					rt.Errorf("%s has never shown %s", p.Name, fingerprint(shown))
@@ -372,8 +372,8 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 	fixture.Eventually(t, time.Minute, "both agree", fixture.Agree(peers...))
 	for _, w := range watches {
 		w.mu.Lock()
-		if want := maps.Collect(w.of.Map.Prefix(w.prefix)); !maps.Equal(w.shown, want) || len(w.wrong) > 0 {
-			rt.Errorf("shown %v, want %v; %q", w.shown, want, w.wrong)
+		if want := maps.Collect(w.of.Map.Prefix(w.prefix)); !maps.Equal(w.shown, want) || len(w.problems) > 0 {
+			rt.Errorf("shown %v, want %v; %q", w.shown, want, w.problems)
 		}
 		w.mu.Unlock()
 	}
