@@ -17,12 +17,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// BenchmarkBesideCatchUp is what others notice of newcomers that fetch a million keys:
-// three nodes write 100 times a second each, and what is measured is how old each write is
-// when it shows at the other two; in turn for a second in which nothing else happens, for as
-// long as a newcomer fetches everything from one of the three, and for as long as another one
-// fetches as much in a cluster of its own, which shows what comes of the processors alone.
-// The ratios are of the 99th percentiles.
+// BenchmarkBesideCatchUp measures how a catch-up of a million keys affects the latency of other
+// writes. Three nodes each write 100 times a second, and the benchmark records the age of each
+// write when it reaches the other two. It compares the 99th percentiles of three phases: a second
+// with nothing else running (alone), a catch-up from one of the three nodes (beside), and an equal
+// catch-up in a separate cluster (busy), which shows the effect of the processor load alone.
 func BenchmarkBesideCatchUp(b *testing.B) {
 	const (
 		keys  = 1_000_000
@@ -33,7 +32,7 @@ func BenchmarkBesideCatchUp(b *testing.B) {
 	for b.Loop() {
 		var alone, beside, busy []time.Duration
 		for range turns {
-			alone = append(alone, c.ages(func() { time.Sleep(time.Second) })...) // a while, not an event
+			alone = append(alone, c.ages(func() { time.Sleep(time.Second) })...) // the length of the phase
 			beside = append(beside, c.ages(func() { c.runNewcomer(keys, c.nodes[0].Addr()) })...)
 			busy = append(busy, c.ages(func() { c.runNewcomer(keys, elsewhere) })...)
 		}
@@ -46,17 +45,17 @@ func BenchmarkBesideCatchUp(b *testing.B) {
 	}
 }
 
-// busyCluster are three nodes that write all the time.
+// A busyCluster is three nodes that write constantly.
 type busyCluster struct {
 	b        *testing.B
 	nodes    []*benchNode
 	children int // number of processes started
 
 	mu   sync.Mutex
-	seen []time.Duration // ages of writes when they showed
+	seen []time.Duration // ages of writes on arrival
 }
 
-// startBusyCluster starts the nodes with so many keys.
+// startBusyCluster starts the nodes with the given number of keys.
 func startBusyCluster(b *testing.B, keys int) *busyCluster {
 	c := &busyCluster{b: b}
 	opts := []fixture.Option{flowOff}
@@ -78,9 +77,8 @@ func startBusyCluster(b *testing.B, keys int) *busyCluster {
 	return c
 }
 
-// runNewcomer starts a node and returns when it has everything. It is a process of its own that
-// gets what time the others leave: elsewhere newcomers have processors of their own. Being
-// nice is not enough, for then it keeps a processor until its slice ends.
+// runNewcomer starts a node in a child process, and returns when it has fetched all keys from an
+// address.
 func (c *busyCluster) runNewcomer(keys int, from string) {
 	cmd := c.command(keys, from)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -88,8 +86,8 @@ func (c *busyCluster) runNewcomer(keys int, from string) {
 	}
 }
 
-// startSource starts a node that knows none of the others and has as many keys, in a process like
-// a newcomer's, and returns its address.
+// startSource starts a lone node with the given number of keys in a child process, and returns its
+// address.
 func (c *busyCluster) startSource(keys int) string {
 	cmd := c.command(keys, "-")
 	in, err1 := cmd.StdinPipe()
@@ -103,7 +101,9 @@ func (c *busyCluster) startSource(keys int) string {
 	return addr
 }
 
-// command is a node outside: it fetches so many keys from a node, or has them ("-").
+// command returns a command for runNewcomer; see newcomerEnv. The process has the idle scheduling
+// policy, because a real new node would have its own processors. A high nice value is not enough:
+// the process would keep a processor until its time slice ends.
 func (c *busyCluster) command(keys int, from string) *exec.Cmd {
 	c.children++
 	cmd := exec.CommandContext(c.b.Context(), "chrt", "-i", "0", os.Args[0])
@@ -111,7 +111,7 @@ func (c *busyCluster) command(keys int, from string) *exec.Cmd {
 	return cmd
 }
 
-// write sets one of ten keys of a node to the present time, again and again.
+// write keeps setting one of a node's ten keys to the current time.
 func (c *busyCluster) write(ctx context.Context, node int) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -129,7 +129,7 @@ func (c *busyCluster) write(ctx context.Context, node int) {
 	}
 }
 
-// watch notes how old the others' writes are when they show.
+// watch records the age of other nodes' writes when they arrive.
 func (c *busyCluster) watch(ctx context.Context, node int) {
 	own := c.nodes[node].Name
 	for change := range c.nodes[node].data.Watch(ctx, model.WatchConfig{Prefix: "live/"}) {
@@ -143,16 +143,16 @@ func (c *busyCluster) watch(ctx context.Context, node int) {
 	}
 }
 
-// ages returns how old writes are that show while something happens.
-func (c *busyCluster) ages(happens func()) []time.Duration {
+// ages returns the ages of the writes that arrive while a function runs.
+func (c *busyCluster) ages(during func()) []time.Duration {
 	c.mu.Lock()
 	c.seen = nil
 	c.mu.Unlock()
-	happens()
+	during()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.seen) == 0 {
-		c.b.Fatal("no write shows")
+		c.b.Fatal("no write arrived")
 	}
 	return c.seen
 }
@@ -162,10 +162,9 @@ func p99(ages []time.Duration) time.Duration {
 	return ages[len(ages)*99/100]
 }
 
-// newcomerEnv names the variable that makes the test binary a node that joins a cluster,
-// has fetched a number of keys of the space "map", and ends: "name address keys". With the
-// address "-" it is one that has so many keys itself: it prints its address when it has, and
-// ends with its input.
+// newcomerEnv selects a child process with the arguments "name address keys". It joins the address,
+// and exits when it has that many keys in the space "map". If the address is "-", it writes the
+// keys itself, prints its own address, and exits at the end of its input.
 const newcomerEnv = "GOSSIP_TEST_NEWCOMER"
 
 func runNewcomer(what string) error {

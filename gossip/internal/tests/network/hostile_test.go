@@ -19,9 +19,9 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/wire"
 )
 
-// Connections that are opened again when they are closed, and say a byte per second
-// each after nothing at all, a label, or the beginning of an exchange of member
-// lists: more than a node takes, and fewer. Nodes go on, and others can join.
+// Clients send one byte per second, and reconnect when they are closed. They stall before the
+// label, after it, or in an exchange of member lists. Whether or not they exceed the connection
+// limit, the cluster keeps working and a new node can join.
 func TestSlowConnections(t *testing.T) {
 	t.Parallel()
 	const maxConns = 32
@@ -38,7 +38,7 @@ func TestSlowConnections(t *testing.T) {
 			t.Parallel()
 			testutil.Subprocess(t, func(t *testing.T) {
 				c := startCluster(t, 4, func(cfg *swim.Config) { cfg.MaxConns = maxConns })
-				before, begun := c.converge(), fixture.LiveHeap()
+				before, startHeap := c.converge(), fixture.LiveHeap()
 				label := "\xf4\x0bscuttlebutt"
 				startSlowClients(t, c, tt.each, []slowClient{
 					{"", label}, {label + "\x06", "\xdf\x00\x00\x00"}, {label + "\x08", "\xdf\x00\x00\x00"},
@@ -49,11 +49,11 @@ func TestSlowConnections(t *testing.T) {
 				c.checkHealthy(before)
 				start := time.Now()
 				late := c.add()
-				testutil.Eventually(t, "a newcomer has all", fixture.HaveLen(c.written, late))
-				t.Logf("a newcomer has all in %v", time.Since(start).Round(time.Millisecond))
-				grown := fixture.LiveHeap() - begun
+				testutil.Eventually(t, "the new node has all keys", fixture.HaveLen(c.written, late))
+				t.Logf("the new node caught up in %v", time.Since(start).Round(time.Millisecond))
+				grown := fixture.LiveHeap() - startHeap
 				if grown > 32<<20 {
-					t.Errorf("%d KiB more on the heap", grown>>10)
+					t.Errorf("the heap grew by %d KiB, want at most 32 MiB", grown>>10)
 				}
 				t.Logf("%v %s, %d KiB more on the heap", c.transportCount(tt.counter), tt.counter, grown>>10)
 			})
@@ -61,12 +61,11 @@ func TestSlowConnections(t *testing.T) {
 	}
 }
 
-// slowClient is what a connection says at once, and what a byte per second, from the
-// beginning again when it is all said.
+// A slowClient sends prefix at once, and then the bytes of repeated in a loop, one per second.
 type slowClient struct{ prefix, repeated string }
 
-// startSlowClients keeps perNode slow connections open to each node until the test ends, and reopens those that
-// the node closes.
+// startSlowClients keeps perNode slow connections open to each node until the test ends. It reopens
+// those that the node closes.
 func startSlowClients(t *testing.T, c *cluster, perNode int, kinds []slowClient) {
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -81,7 +80,7 @@ func startSlowClients(t *testing.T, c *cluster, perNode int, kinds []slowClient)
 	}
 }
 
-// run holds one connection, and reports false when done is closed.
+// run holds one connection until it fails. It returns false once done is closed.
 func (s slowClient) run(addr string, done <-chan struct{}) bool {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -103,8 +102,8 @@ func (s slowClient) run(addr string, done <-chan struct{}) bool {
 	}
 }
 
-// A member that asks for everything, again and again, and reads none of it: what
-// waits for it is bounded, is dropped in time and counted, and others do not wait.
+// A member keeps requesting the whole state and never reads it. The messages queued for it are
+// bounded, and are eventually dropped and counted. Other members are not delayed.
 func TestMemberThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	testutil.Subprocess(t, testMemberThatDoesNotRead)
@@ -112,14 +111,14 @@ func TestMemberThatDoesNotRead(t *testing.T) {
 
 func testMemberThatDoesNotRead(t *testing.T) {
 	const (
-		value   = 5 << 20 // more than the kernel takes
-		waiting = 8 << 20 // has room for one of these
+		value   = 5 << 20 // more than the kernel buffers
+		waiting = 8 << 20 // room for one such value
 	)
 	c := startCluster(t, 3, func(cfg *swim.Config) { cfg.SendBytes = waiting })
 	c.nodes[0].Set(t, "large", strings.Repeat("v", value))
 	c.written++
 	testutil.Eventually(t, "all have the large value", fixture.HaveLen(1, c.nodes...))
-	before, begun := c.converge(), fixture.LiveHeap()
+	before, startHeap := c.converge(), fixture.LiveHeap()
 	full := c.dropped("queue_full")
 	failed := c.transportCount("drop_send_failed")
 
@@ -129,21 +128,22 @@ func testMemberThatDoesNotRead(t *testing.T) {
 	testutil.Eventually(t, "a queue is full", func() bool {
 		return c.dropped("queue_full") > full
 	})
-	// What waits, and a message under way: encoded, framed, and in memberlist's hands.
-	grown := fixture.LiveHeap() - begun
+	// Allow for the queue, and for three copies of a message in flight: encoded, framed, and in
+	// memberlist.
+	grown := fixture.LiveHeap() - startHeap
 	if limit := int64(waiting + 3*value + 8<<20); grown > limit {
-		t.Errorf("%d MiB more on the heap, limit %d", grown>>20, limit>>20)
+		t.Errorf("the heap grew by %d MiB, want at most %d", grown>>20, limit>>20)
 	}
 	c.checkHealthy(before)
-	testutil.Eventually(t, "what waited is dropped", func() bool {
+	testutil.Eventually(t, "the queued messages are dropped", func() bool {
 		return c.transportCount("drop_send_failed") >= failed+2
 	})
-	t.Logf("%d digests of nothing: %d MiB more on the heap", requests.Load(), grown>>20)
+	t.Logf("%d empty digests grew the heap by %d MiB", requests.Load(), grown>>20)
 }
 
-// unreadAddr returns addresses of a member that can be probed but not be told
-// anything: where it binds, and where it says that it is. Packets to there reach it,
-// connections are accepted and never read.
+// unreadAddr returns the addresses for a member that answers probes but reads no stream. Packets to
+// the advertised address are forwarded to the bind address. Connections are accepted and never
+// read.
 func unreadAddr(t *testing.T) (bind, advertise string) {
 	t.Helper()
 	bind = vacantAddr(t)
@@ -203,7 +203,7 @@ func requestEverything(t *testing.T, tr *swim.Transport, node string) *atomic.Ui
 	return sent
 }
 
-// rateLimited is the transport of a node that takes a message for each tick, 5,000 a second at most.
+// rateLimited is a transport that delivers at most 5,000 messages a second to its node.
 type rateLimited struct {
 	*swim.Transport
 	ticks *time.Ticker
@@ -218,9 +218,8 @@ func (p *rateLimited) Next() (transport.Packet, bool) {
 	return p.Transport.Next()
 }
 
-// A member floods a node with more than it takes, on both channels: datagrams that do not
-// fit are dropped and counted, streams are held back at their sender, the node itself
-// and all others go on.
+// A member floods a node on both channels. Datagrams that do not fit in the receive queue are
+// dropped and counted, and streams back up at the sender. All nodes keep working.
 func TestFullReceiveQueue(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(cfg *swim.Config) { cfg.ReceiveQueue = 32 }, readSlowly)
@@ -233,13 +232,13 @@ func TestFullReceiveQueue(t *testing.T) {
 			_ = flood.Send("n1", transport.Datagram, bytes.Clone(msg))
 		}
 	})
-	testutil.Eventually(t, "the queue has run over, and streams are held back", func() bool {
+	testutil.Eventually(t, "the receive queue has overflowed, and the sender's stream queue is full", func() bool {
 		return c.transportCount("drop_receive_queue_full") > 1000 &&
 			flood.Counters()["drop_send_queue_full"] > 1000
 	})
 	c.checkHealthy(before)
 	if n := c.dropped("malformed"); n == 0 {
-		t.Error("what the node took of the flood is not counted as malformed")
+		t.Error("no message of the flood was counted as malformed")
 	}
 	t.Logf("%v dropped on arrival, %v malformed", c.transportCount("drop_receive_queue_full"),
 		c.dropped("malformed"))

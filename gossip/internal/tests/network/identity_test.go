@@ -92,8 +92,8 @@ func haveKeys(nodes []*fixture.Node, keys ...string) func() bool {
 	return fixture.All(nodes, func(n *fixture.Node) bool { return len(n.Map.GetAll(keys...)) == len(keys) })
 }
 
-// mute is a transport that can cease to send a node's messages. Membership goes on, and so does
-// who comes back from it under another name.
+// mute is a transport that can stop sending its node's messages. The membership protocol keeps
+// running, and so does a handoff under another name.
 type mute struct {
 	*swim.Transport
 	on atomic.Bool
@@ -113,14 +113,14 @@ func (m *mute) SendFunc(to string, size int, encode func([]byte) []byte) error {
 	return m.Transport.SendFunc(to, size, encode)
 }
 
-// A node that was cut off, and replaced under its name, ends when it is back. The others get what
-// it wrote alone, and what they have overwritten or deleted since then does not come back.
+// A node that was cut off and replaced under the same name stops when it reconnects. The others
+// receive what it wrote while alone, except for keys that they have overwritten or deleted since.
 func TestReplacedNodeEnds(t *testing.T) {
 	t.Parallel()
 	t.Run("plain", func(t *testing.T) { testReplaced(t, func(*swim.Config) {}) })
 	t.Run("certificates", func(t *testing.T) {
 		ca := gossiptest.NewAuthority()
-		testReplaced(t, func(c *swim.Config) { c.TLS = ca.Config(c.Name) }) // a new one for each process
+		testReplaced(t, func(c *swim.Config) { c.TLS = ca.Config(c.Name) }) // a new certificate for each process
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Whatever is written and however: past Config.MaxUpdate it is refused by an error that
-// names the limit, for not much more memory than it has, and nothing was written.
+// Every kind of write that exceeds Config.MaxUpdate fails with an error that names the limit. It
+// has no effect, and allocates little more than its own size.
 func TestWritesPastMaxUpdate(t *testing.T) {
 	t.Parallel()
 	testutil.Subprocess(t, testWritesPastMaxUpdate)
@@ -66,7 +66,7 @@ func testWritesPastMaxUpdate(t *testing.T) {
 			t.Errorf("%s: %v, want ErrTooLarge with the limit", name, err)
 		}
 		if used > 8<<20 {
-			t.Errorf("%s: refusing 1 MiB took %d bytes", name, used)
+			t.Errorf("%s: rejecting 1 MiB allocated %d bytes, want at most 8 MiB", name, used)
 		}
 	}
 	var endless any = large[:64]
@@ -79,16 +79,16 @@ func testWritesPastMaxUpdate(t *testing.T) {
 		t.Errorf("a value of 2^60 strings: %v, want ErrTooLarge", err)
 	}
 	if after := a.Status().Vector; fmt.Sprint(after) != fmt.Sprint(before) {
-		t.Errorf("refused writes have versions: %v, before %v", after, before)
+		t.Errorf("the rejected writes changed the vector to %v from %v", after, before)
 	}
 }
 
-// checkLinear fails unless ten times as much allocates about ten times as much: what grows with
-// the square allocates a hundred times as much. It logs how long both took. run prepares, and
-// returns what counts.
+// checkLinear checks that a size of 10*n allocates about ten times as much as a size of n, rather
+// than the hundred times of a quadratic cost. run prepares a size, and returns the function to
+// measure.
 func checkLinear(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 	t.Helper()
-	const maxRatio = 40 // memory is taken in steps
+	const maxRatio = 40 // slices and maps grow in steps
 	var used []uint64
 	for _, n := range []int{n, 10 * n} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -99,7 +99,7 @@ func checkLinear(t *testing.T, n int, run func(t *testing.T, n int) func()) {
 		})
 	}
 	if few, many := used[0], used[1]; many > maxRatio*few {
-		t.Errorf("%d allocate %d bytes, %d allocate %d", n, few, 10*n, many)
+		t.Errorf("size %d allocates %d bytes and size %d allocates %d, want at most %d times as much", n, few, 10*n, many, maxRatio)
 	}
 }
 
@@ -162,8 +162,8 @@ func testAllocationIsLinearInData(t *testing.T) {
 	}
 }
 
-// A write costs each watch of its space the same, however many there are. They are shown
-// nothing until all is written: how much a watch gathers does not depend on who runs when.
+// The cost of a write per watch does not depend on the number of watches. The watches are blocked
+// until all writes are done, so that their buffering does not depend on scheduling.
 func TestAllocationIsLinearInWatches(t *testing.T) {
 	t.Parallel()
 	testutil.Subprocess(t, testAllocationIsLinearInWatches)
@@ -172,17 +172,17 @@ func TestAllocationIsLinearInWatches(t *testing.T) {
 func testAllocationIsLinearInWatches(t *testing.T) {
 	checkLinear(t, 100, func(t *testing.T, n int) func() {
 		a := fixture.StartAlone(t, "a")
-		var seen, begun sync.WaitGroup
+		var seen, started sync.WaitGroup
 		written := make(chan struct{})
 		seen.Add(n)
-		begun.Add(n)
+		started.Add(n)
 		a.Set(t, "first", "v")
 		for range n {
 			go func() {
 				for c := range a.Map.Watch(t.Context(), model.WatchConfig{State: true}) {
 					switch c.Key {
 					case "first":
-						begun.Done()
+						started.Done()
 						<-written
 					case "last":
 						seen.Done()
@@ -191,7 +191,7 @@ func testAllocationIsLinearInWatches(t *testing.T) {
 				}
 			}()
 		}
-		begun.Wait()
+		started.Wait()
 		return func() {
 			for i := range 100 {
 				a.Set(t, fmt.Sprint(i), "v")

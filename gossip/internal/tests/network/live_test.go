@@ -176,8 +176,8 @@ func TestStreamsRefused(t *testing.T) {
 	}
 }
 
-// What an Edit writes shows at once on other nodes, in their watches and in what they read: over
-// links, and in rounds, small and large.
+// The writes of an Edit become visible together on other nodes, in reads and in watches. That holds
+// for small and large edits, and for links and rounds.
 func TestEditShowsAsAWhole(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -187,7 +187,7 @@ func TestEditShowsAsAWhole(t *testing.T) {
 		option fixture.Option
 	}{
 		{"links", 20, 10, func(*gossip.Config) {}},
-		{"links, more than most messages have", 20, 10_000, func(*gossip.Config) {}},
+		{"links, large edit", 20, 10_000, func(*gossip.Config) {}},
 		{"rounds", 20, 10, func(c *gossip.Config) { c.RoundsOnly, c.Interval = true, 20*time.Millisecond }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -225,7 +225,8 @@ func TestEditShowsAsAWhole(t *testing.T) {
 	}
 }
 
-// checkReadsAtomic reads keys until they have the last value: they always have the same.
+// checkReadsAtomic reads the keys until they have the value last, and checks that their values are
+// always equal.
 func checkReadsAtomic(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
 	for ; ctx.Err() == nil; time.Sleep(100 * time.Microsecond) { // sample often, to catch a partial edit
 		all := m.GetAll(keys...)
@@ -234,7 +235,7 @@ func checkReadsAtomic(ctx context.Context, t *testing.T, m *model.Map[string], k
 		}
 		for _, key := range keys {
 			if all[key] != all[keys[0]] {
-				t.Errorf("%s is …%s, %s …%s", keys[0], tail(all[keys[0]]), key, tail(all[key]))
+				t.Errorf("GetAll shows part of an edit: %s ends in %s, but %s ends in %s", keys[0], tail(all[keys[0]]), key, tail(all[key]))
 				return
 			}
 		}
@@ -242,10 +243,10 @@ func checkReadsAtomic(ctx context.Context, t *testing.T, m *model.Map[string], k
 			return
 		}
 	}
-	t.Error("the last value has not come")
+	t.Error("the last value did not arrive")
 }
 
-// checkWatchAtomic watches keys until they have the last value: they have the same at each moment.
+// checkWatchAtomic is like checkReadsAtomic, for the states that a watch shows.
 func checkWatchAtomic(ctx context.Context, t *testing.T, m *model.Map[string], keys []string, last string) {
 	now := map[string]string{}
 	for c := range m.Watch(ctx, model.WatchConfig{State: true}) {
@@ -254,7 +255,7 @@ func checkWatchAtomic(ctx context.Context, t *testing.T, m *model.Map[string], k
 		}
 		for _, key := range keys {
 			if now[key] != now[keys[0]] {
-				t.Errorf("a watch shows …%s for %s, …%s for %s", tail(now[keys[0]]), keys[0], tail(now[key]), key)
+				t.Errorf("a watch shows part of an edit: the value ends in %s for %s, but in %s for %s", tail(now[keys[0]]), keys[0], tail(now[key]), key)
 				return
 			}
 		}
@@ -267,14 +268,14 @@ func checkWatchAtomic(ctx context.Context, t *testing.T, m *model.Map[string], k
 
 func tail(s string) string { return s[max(0, len(s)-4):] }
 
-// firewall leads to a node. It can drop what goes over the connections that are open, and
-// tells neither end; new ones go through.
+// A firewall is a proxy in front of a node. It can silently discard the traffic of its open
+// connections, while new ones still work.
 type firewall struct {
 	addr string
 	wg   sync.WaitGroup
 
 	mu      sync.Mutex
-	dropped chan struct{} // closed when what is open now leads nowhere
+	dropped chan struct{} // closed when the open connections are dropped
 }
 
 // newFirewall starts a firewall in front of a node that will listen at the address it returns.
@@ -311,8 +312,8 @@ func (f *firewall) accept(tcp net.Listener, to string) {
 	}
 }
 
-// forwardStream takes bytes from one connection to another until they are dropped: from then on it
-// reads them, and keeps both open for as long as the sender does.
+// forwardStream copies bytes between two connections. Once dropped is closed it discards them, and
+// keeps both connections open for as long as the sender does.
 func forwardStream(to, from net.Conn, dropped chan struct{}) {
 	defer from.Close()
 	buf := make([]byte, 1<<16)
@@ -332,7 +333,7 @@ func forwardStream(to, from net.Conn, dropped chan struct{}) {
 	}
 }
 
-// drop has all connections that are open now lead nowhere.
+// drop discards all further traffic on the connections that are open now.
 func (f *firewall) drop() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,7 +23,8 @@ import (
 
 var rotateFor = flag.Duration("rotate", 4*time.Second, "`time` for which TestRotation writes")
 
-// Who is not of a cluster gets nothing from it and writes nothing to it, and learns why.
+// A node without the cluster's key or a valid certificate can neither read nor write, and its
+// status reports the cause.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	ca := gossiptest.NewAuthority()
@@ -67,8 +68,8 @@ func TestStrangers(t *testing.T) {
 	})
 }
 
-// Certificates and keys change again and again while nodes write: no write is refused, and all
-// are everywhere.
+// Certificates and keys rotate repeatedly while the nodes write. Every write succeeds, and reaches
+// all nodes.
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	names := []string{"n0", "n1", "n2"}
@@ -123,8 +124,8 @@ func TestRotation(t *testing.T) {
 	})
 }
 
-// rotate starts nodes, and has each write while change is called, step by step. It returns a
-// function that waits until every node has every write.
+// rotate starts nodes that all write, while it calls change with increasing step numbers. It
+// returns a function that waits until every node has every write.
 func rotate(t *testing.T, size int, option fixture.Option, change func(nodes []*fixture.Node, step int)) (converge func() (nodes []*fixture.Node, writes int)) {
 	t.Helper()
 	nodes := startMany(t, size, option)
@@ -145,9 +146,9 @@ func rotate(t *testing.T, size int, option fixture.Option, change func(nodes []*
 	var total atomic.Int64
 	begin := time.Now()
 	for i, node := range nodes {
-		writers.Go(func() { // 1,000 writes a second in all; who is late catches up
+		writers.Go(func() { // 1,000 writes a second in all; a writer that falls behind catches up
 			for n := i; time.Since(begin) < *rotateFor; n += size {
-				time.Sleep(time.Until(begin.Add(time.Duration(n) * time.Millisecond))) // the rate that is claimed: 1,000 writes/s
+				time.Sleep(time.Until(begin.Add(time.Duration(n) * time.Millisecond)))
 				if err := node.Map.Set(t.Context(), fmt.Sprint(n), "value"); err != nil {
 					t.Errorf("write %d: %v", n, err)
 					return
@@ -198,9 +199,9 @@ func TestRollingKeys(t *testing.T) {
 	}
 }
 
-// TestFIPS: where the Go runtime does not let a process encrypt with a key, Start says so;
-// without a key, and with one where FIPS 140-3 mode is merely on, nodes work. The mode is
-// chosen when a process starts, so the test binary runs this test again in each.
+// In FIPS 140-only mode, Start rejects a shared key, and nodes work without one. If FIPS 140-3 mode
+// is merely on, they also work with a key. The mode is fixed when a process starts, so the test
+// runs itself in a child process for each.
 func TestFIPS(t *testing.T) {
 	t.Parallel()
 	const mode = "GOSSIP_TEST_FIPS"

@@ -21,8 +21,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// These tests use real sockets and real time, on loopback.
-
 // startSigned starts a node that signs with a key that all others know.
 func startSigned(t *testing.T, name string, opts ...fixture.Option) *fixture.Node {
 	t.Helper()
@@ -30,7 +28,7 @@ func startSigned(t *testing.T, name string, opts ...fixture.Option) *fixture.Nod
 	return fixture.Listen(t, name, append([]fixture.Option{fast, fixture.Signed, fixture.Metered}, opts...)...)
 }
 
-// tamperer is a transport that alters what its node passes on.
+// A tamperer is a transport that alters the updates that its node sends.
 type tamperer struct {
 	*swim.Transport
 	codec *wire.Codec
@@ -54,15 +52,15 @@ func (l *tamperer) SendFunc(to string, _ int, encode func([]byte) []byte) error 
 	return l.Send(to, transport.Stream, encode(nil))
 }
 
-// startTamperer starts a node that alters what it passes on.
+// startTamperer starts a node with a tamperer.
 func startTamperer(t *testing.T, name string, join *fixture.Node, alter func(u *model.Update) *model.Update) *fixture.Node {
 	t.Helper()
 	tr := startSwim(t, swim.Config{Name: name, Cluster: "scuttlebutt", Bind: testutil.Loopback() + ":0", Join: []string{join.Addr()}, MaxStream: 16 << 20})
 	return startSigned(t, name, fixture.Transport(&tamperer{tr, wire.New("scuttlebutt"), alter}))
 }
 
-// An update that somebody alters on its way is refused, and counted, and the genuine one is taken from the
-// next node that has it.
+// An update that a relay has altered is rejected and counted. The genuine update is accepted from
+// the next node that has it.
 func TestAlteredUpdate(t *testing.T) {
 	t.Parallel()
 	amy := startSigned(t, "amy")
@@ -77,24 +75,24 @@ func TestAlteredUpdate(t *testing.T) {
 		return &altered
 	})
 	amy.Set(t, "key", "genuine")
-	testutil.Eventually(t, "all have it", func() bool { return bob.Has("key", "genuine")() && mallory.Has("key", "genuine")() })
+	testutil.Eventually(t, "bob and mallory have the write", func() bool { return bob.Has("key", "genuine")() && mallory.Has("key", "genuine")() })
 	fixture.Must(t, errors.Join(amy.Close(), bob.Close()))
 	carol := startSigned(t, "carol", fixture.Join(mallory))
-	testutil.Eventually(t, "carol refuses what mallory passes on", func() bool { return carol.RejectedFrom(t, "mallory") > 0 })
+	testutil.Eventually(t, "carol rejects the update that mallory relays", func() bool { return carol.RejectedFrom(t, "mallory") > 0 })
 	if v, ok := carol.Map.Get("key"); ok {
-		t.Errorf("carol shows %q", v)
+		t.Errorf("carol shows %q, want no value", v)
 	}
 	mallory.Set(t, "own", "of mallory")
-	testutil.Eventually(t, "carol takes what mallory writes", carol.Has("own", "of mallory"))
+	testutil.Eventually(t, "carol has mallory's own write", carol.Has("own", "of mallory"))
 	bob = startSigned(t, "bob", fixture.Join(carol), fixture.Dir(dir))
-	testutil.Eventually(t, "carol has it from bob", carol.Has("key", "genuine"))
+	testutil.Eventually(t, "carol has the genuine update from bob", carol.Has("key", "genuine"))
 	if n := carol.RejectedFrom(t, "bob"); n > 0 {
-		t.Errorf("%d updates of bob were refused", n)
+		t.Errorf("carol rejected %d updates from bob, want none", n)
 	}
 }
 
-// Who takes the name of a node, but does not have its key, writes for nobody. That does not keep the
-// node from writing later.
+// Updates from a process that has a node's name but not its key are rejected. The real node can
+// still write later.
 func TestNameWithoutKey(t *testing.T) {
 	t.Parallel()
 	bob := startSigned(t, "bob")
@@ -102,21 +100,21 @@ func TestNameWithoutKey(t *testing.T) {
 		c.Sign, c.Verify = signing.Key(fixture.PrivateKey("mallory")), nil
 	})
 	impostor.Set(t, "key", "forged")
-	testutil.Eventually(t, "bob refuses it", func() bool { return bob.RejectedFrom(t, "amy") > 0 })
+	testutil.Eventually(t, "bob rejects the forged update", func() bool { return bob.RejectedFrom(t, "amy") > 0 })
 	fixture.Must(t, impostor.Close())
 	amy := startSigned(t, "amy", fixture.Join(bob))
 	amy.Set(t, "other key", "genuine")
-	testutil.Eventually(t, "bob takes what amy writes", bob.Has("other key", "genuine"))
+	testutil.Eventually(t, "bob has amy's write", bob.Has("other key", "genuine"))
 	if v, ok := bob.Map.Get("key"); ok {
-		t.Errorf("bob shows %q", v)
+		t.Errorf("bob shows %q, want no value", v)
 	}
 	if v, ok := amy.Map.Get("key"); ok {
-		t.Errorf("amy shows %q", v)
+		t.Errorf("amy shows %q, want no value", v)
 	}
 }
 
-// A node that does not sign is refused by those who demand it, but for what it wrote before SignedFrom. Their
-// logs say what it lacks.
+// Nodes that require signatures reject unsigned updates, except those from before SignedFrom, and
+// log the remedy.
 func TestUnsigned(t *testing.T) {
 	t.Parallel()
 	begin, log := time.Now().Add(-time.Hour), new(fixture.Log)
@@ -124,14 +122,14 @@ func TestUnsigned(t *testing.T) {
 	amy.Set(t, "key", "value")
 	bob := startSigned(t, "bob", fixture.Join(amy), log.Use, func(c *gossip.Config) { c.SignedFrom = begin })
 	carol := startSigned(t, "carol", fixture.Join(amy), func(c *gossip.Config) { c.SignedFrom = begin.Add(2 * time.Hour) })
-	testutil.Eventually(t, "carol takes it, and bob refuses it", func() bool { return carol.Has("key", "value")() && bob.RejectedFrom(t, "amy") > 0 })
+	testutil.Eventually(t, "carol accepts the update, and bob rejects it", func() bool { return carol.Has("key", "value")() && bob.RejectedFrom(t, "amy") > 0 })
 	if v, ok := bob.Map.Get("key"); ok {
-		t.Errorf("bob shows %q", v)
+		t.Errorf("bob shows %q, want no value", v)
 	}
-	testutil.Eventually(t, "bob's log says why", log.Has("set Config.Sign on its author"))
+	testutil.Eventually(t, "bob logs the cause", log.Has("set Config.Sign on its author"))
 }
 
-// A node that others would refuse all updates of does not start.
+// A node does not start if its peers would reject all its updates.
 func TestWrongKey(t *testing.T) {
 	for what, tt := range map[string]struct {
 		sign   func([]byte) []byte
@@ -149,21 +147,22 @@ func TestWrongKey(t *testing.T) {
 		n, err := gossip.Start(t.Context(), gossip.Config{Name: "amy", Bind: testutil.Loopback() + ":0", Sign: tt.sign, Verify: tt.verify, SignedFrom: tt.from})
 		if err == nil {
 			_ = n.Close()
-			t.Errorf("with %s it starts", what)
+			t.Errorf("Start with %s succeeded, want an error", what)
 			continue
 		}
 		if tt.is != nil && !errors.Is(err, tt.is) {
-			t.Errorf("with %s: %v, want %v", what, err, tt.is)
+			t.Errorf("Start with %s = %v, want %v", what, err, tt.is)
 		}
 		for _, words := range tt.want {
 			if !strings.Contains(err.Error(), words) {
-				t.Errorf("with %s: %v, want %s", what, err, words)
+				t.Errorf("Start with %s = %v, want an error with %s", what, err, words)
 			}
 		}
 	}
 }
 
-// startWriting has a node write about 1,000 keys a second, until it is told to end; then it returns how many.
+// startWriting makes a node write about 1,000 keys a second. It returns a function that stops the
+// writes and returns their number.
 func startWriting(t *testing.T, p *fixture.Node, prefix string) (end func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -185,12 +184,12 @@ func startWriting(t *testing.T, p *fixture.Node, prefix string) (end func() int)
 	}
 }
 
-// A node gets another key, or its first one, while all write. No write is refused or lost, and a node that
-// joins later takes what was signed with the old key from others.
+// A node gets a new key, or its first one, while all nodes write. No write is rejected or lost, and
+// a node that joins later accepts the updates that the old key signed.
 func TestSigningKeyChanges(t *testing.T) {
 	t.Parallel()
 	bob, old, next := fixture.PrivateKey("bob"), fixture.PrivateKey("old"), fixture.PrivateKey("next")
-	t.Run("folder", func(t *testing.T) {
+	t.Run("directory", func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()
 		fixture.PublishKeys(t, dir, "bob", bob)
@@ -204,7 +203,7 @@ func TestSigningKeyChanges(t *testing.T) {
 		testNewKey(t, with(bob), with(old), with(next), func() {
 			fixture.PublishKeys(t, dir, "amy", old, next)
 			message := []byte("message")
-			testutil.Eventually(t, "the new key counts", func() bool { return keys.Verify("amy", message, signing.Key(next)(message)) == nil })
+			testutil.Eventually(t, "the new key is accepted", func() bool { return keys.Verify("amy", message, signing.Key(next)(message)) == nil })
 		})
 	})
 	t.Run("authority", func(t *testing.T) {
@@ -226,43 +225,43 @@ func TestSigningKeyChanges(t *testing.T) {
 	})
 }
 
-// testNewKey starts bob, and amy with her old key and then with the next one. announce is called before that.
-// Carol, who comes last, has bob's key.
+// testNewKey starts bob, and runs amy first with her old key and then with the next one. It calls
+// announce in between. Carol joins last, with bob's key.
 func testNewKey(t *testing.T, bobs, old, next fixture.Option, announce func()) {
 	t.Helper()
 	bob := startSigned(t, "bob", bobs)
 	bobEnds := startWriting(t, bob, "of bob ")
 	dir, addr, written := t.TempDir(), testutil.Loopback()+":0", 0
-	for life, key := range []fixture.Option{old, next} {
+	for incarnation, key := range []fixture.Option{old, next} {
 		amy := startSigned(t, "amy", fixture.Join(bob), fixture.Dir(dir), fixture.Bind(addr), key)
-		prefix := fmt.Sprintf("of amy in life %d ", life)
+		prefix := fmt.Sprintf("of amy in incarnation %d ", incarnation)
 		amyEnds := startWriting(t, amy, prefix)
-		testutil.Eventually(t, "bob has something of amy", func() bool { _, ok := bob.Map.Get(prefix + "100"); return ok })
-		if life == 0 {
+		testutil.Eventually(t, "bob has some of amy's writes", func() bool { _, ok := bob.Map.Get(prefix + "100"); return ok })
+		if incarnation == 0 {
 			announce()
 		}
 		written += amyEnds()
-		if life == 1 {
+		if incarnation == 1 {
 			written += bobEnds()
-			testutil.Eventually(t, "both have all", func() bool { return amy.Map.Len() == written && bob.Map.Len() == written })
+			testutil.Eventually(t, "amy and bob have all keys", func() bool { return amy.Map.Len() == written && bob.Map.Len() == written })
 		}
 		if n := amy.RejectedFrom(t, "bob"); n > 0 {
-			t.Errorf("amy has refused %d updates", n)
+			t.Errorf("amy rejected %d updates, want none", n)
 		}
 		addr = amy.Addr()
 		fixture.Must(t, amy.Close())
 	}
 	carol := startSigned(t, "carol", fixture.Join(bob), bobs)
-	testutil.Eventually(t, "carol has all from bob", func() bool { return carol.Map.Len() == written })
+	testutil.Eventually(t, "carol has all keys from bob", func() bool { return carol.Map.Len() == written })
 	if n := bob.RejectedFrom(t, "amy") + carol.RejectedFrom(t, "bob"); n > 0 {
-		t.Errorf("%d updates were refused", n)
+		t.Errorf("%d updates were rejected, want none", n)
 	}
 	t.Logf("%d writes", written)
 }
 
-// A backup has the signatures of all authors: whoever is made of it can pass on all that it has. They do not
-// count in another cluster. There a node signs anew what was written under its name, and the rest needs
-// SignedFrom.
+// A backup keeps the signatures of all authors, so a restored node can relay all its updates. The
+// signatures are not valid in another cluster. There, the node signs the updates under its own name
+// again, and the rest need SignedFrom.
 func TestSignedBackup(t *testing.T) {
 	t.Parallel()
 	amy := startSigned(t, "amy", fixture.Dir(t.TempDir()))
@@ -271,9 +270,9 @@ func TestSignedBackup(t *testing.T) {
 		amy.Set(t, fmt.Sprint("of amy ", i), "v")
 		bob.Set(t, fmt.Sprint("of bob ", i), "v")
 	}
-	testutil.Eventually(t, "amy has all", func() bool { return amy.Map.Len() == 600 })
+	testutil.Eventually(t, "amy has all keys", func() bool { return amy.Map.Len() == 600 })
 	saved := fixture.Backup(t, amy)
-	for _, p := range []*fixture.Node{amy, bob} { // nobody else can help
+	for _, p := range []*fixture.Node{amy, bob} { // so that only the backup has the data
 		fixture.Must(t, p.Close())
 	}
 	for _, tt := range []struct {
@@ -296,17 +295,17 @@ func TestSignedBackup(t *testing.T) {
 			fixture.Must(t, gossip.Restore(t.Context(), cfg, bytes.NewReader(saved)))
 			restored := startSigned(t, tt.node, change, fixture.Dir(cfg.Dir))
 			if n := restored.Map.Len(); n != 600 {
-				t.Errorf("it has %d keys, want 600", n)
+				t.Errorf("the restored node has %d keys, want 600", n)
 			}
 			restored.Set(t, "new", "v")
 			log := new(fixture.Log)
 			dave := startSigned(t, "dave", change, fixture.Join(restored), log.Use)
-			testutil.Eventually(t, "dave has what is signed", func() bool { return dave.Map.Len() >= tt.takes+1 })
+			testutil.Eventually(t, "dave has the validly signed updates", func() bool { return dave.Map.Len() >= tt.takes+1 })
 			if tt.takes < 600 {
-				testutil.Eventually(t, "dave refuses the rest", func() bool { return dave.RejectedFrom(t, tt.node) > 0 })
-				testutil.Eventually(t, "dave's log says what to do", log.Has("another cluster's backup; set Config.SignedFrom to accept it"))
+				testutil.Eventually(t, "dave rejects the rest", func() bool { return dave.RejectedFrom(t, tt.node) > 0 })
+				testutil.Eventually(t, "dave logs the remedy", log.Has("another cluster's backup; set Config.SignedFrom to accept it"))
 			} else if n := dave.RejectedFrom(t, tt.node); n > 0 {
-				t.Errorf("%d updates were refused", n)
+				t.Errorf("%d updates were rejected, want none", n)
 			}
 			if n := dave.Map.Len(); n != tt.takes+1 {
 				t.Errorf("dave has %d keys, want %d", n, tt.takes+1)
@@ -315,8 +314,8 @@ func TestSignedBackup(t *testing.T) {
 	}
 }
 
-// Who may not write reads everything and passes it on. What somebody writes who has no right, but does not
-// know that, shows nowhere else, and holds up nobody. The log says who wrote where.
+// A node without permission to write still reads and relays. If it writes because it does not know
+// the rule, the others ignore those updates, log their author and space, and keep replicating.
 func TestWritePermissions(t *testing.T) {
 	t.Parallel()
 	log := new(fixture.Log)
@@ -326,25 +325,25 @@ func TestWritePermissions(t *testing.T) {
 	amy := startSigned(t, "amy", rules)
 	bob := startSigned(t, "bob", rules, fixture.Join(amy), log.Use)
 	amy.Set(t, "key", "value")
-	testutil.Eventually(t, "bob shows it", bob.Has("key", "value"))
+	testutil.Eventually(t, "bob has amy's write", bob.Has("key", "value"))
 	if err := bob.Map.Set(t.Context(), "key", "other"); !errors.Is(err, gossip.ErrNoRight) {
-		t.Errorf("bob writes: %v, want ErrNoRight", err)
+		t.Errorf("Set on bob = %v, want ErrNoRight", err)
 	}
 	mallory := startSigned(t, "mallory", fixture.Join(bob))
-	testutil.Eventually(t, "mallory shows it", mallory.Has("key", "value"))
+	testutil.Eventually(t, "mallory has amy's write", mallory.Has("key", "value"))
 	mallory.Set(t, "key", "other")
 	mallory.Set(t, "another key", "other")
-	testutil.Eventually(t, "both have refused it", func() bool { return amy.Status().Stats.Unauthorized > 0 && bob.Status().Stats.Unauthorized > 0 })
+	testutil.Eventually(t, "amy and bob have rejected mallory's writes", func() bool { return amy.Status().Stats.Unauthorized > 0 && bob.Status().Stats.Unauthorized > 0 })
 	amy.Set(t, "last", "word")
-	testutil.Eventually(t, "bob shows the last word", bob.Has("last", "word"))
+	testutil.Eventually(t, "bob has amy's last write", bob.Has("last", "word"))
 	for _, p := range []*fixture.Node{amy, bob} {
 		if v, _ := p.Map.Get("key"); v != "value" || p.Map.Len() != 2 {
-			t.Errorf("%s shows %q and %d keys", p.Name, v, p.Map.Len())
+			t.Errorf("%s shows %q and %d keys, want only amy's two writes", p.Name, v, p.Map.Len())
 		}
 	}
 	testutil.Eventually(t, "both are clean", func() bool { return amy.Status().Clean && bob.Status().Clean })
-	testutil.Eventually(t, "bob has logged who wrote where", log.Has("author=mallory space=s"))
+	testutil.Eventually(t, "bob has logged the author and the space", log.Has("author=mallory space=s"))
 	if lines := log.Lines("update ignored"); len(lines) > len(log.Lines("author=mallory")) {
-		t.Errorf("bob has logged what was returned to it: %q", lines)
+		t.Errorf("bob logged ignored updates of another author: %q", lines)
 	}
 }

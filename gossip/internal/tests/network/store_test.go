@@ -18,9 +18,10 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// writerEnv names the variable that makes the test binary a node with a store, which writes
-// until it is killed: "name folder seed". The seed "-" is none. It prints its address and how
-// many of its keys it found, from the first on; then the number of each key that it has written.
+// writerEnv selects a child process with the arguments "name directory seed", where the seed "-"
+// means none. It starts a node with a store, and prints its address and the number of consecutive
+// keys of its own that it found. Then it writes keys until it is killed, and prints the number of
+// each.
 const writerEnv = "GOSSIP_TEST_WRITER"
 
 func runWriter(what string) error {
@@ -56,12 +57,12 @@ func runWriter(what string) error {
 	}
 }
 
-// writerProcess is such a process.
+// A writerProcess is a child process that runs runWriter.
 type writerProcess struct {
 	cmd          *exec.Cmd
 	addr         string
-	found        int          // of its keys, when it started
-	acknowledged atomic.Int64 // the latest key that it has said it wrote
+	found        int          // number of its keys that it found at the start
+	acknowledged atomic.Int64 // the last key that it has printed
 	reader       sync.WaitGroup
 }
 
@@ -100,8 +101,8 @@ func (v *writerProcess) kill(t *testing.T) int {
 	return int(v.acknowledged.Load())
 }
 
-// Three processes write all the time. One of them, or all at once, are killed with SIGKILL and
-// started again: each has everything that it had acknowledged.
+// Three processes write constantly. One of them, or all at once, are killed with SIGKILL and
+// restarted. Each still has every write that it acknowledged.
 func TestKilled(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -140,7 +141,7 @@ func TestKilled(t *testing.T) {
 	}
 }
 
-// seedOf returns the address of another process than the one at i; "-" if there is none.
+// seedOf returns the address of a running process other than all[i], or "-" if there is none.
 func seedOf(all []*writerProcess, i int) string {
 	for j, v := range all {
 		if v != nil && j != i {
@@ -150,8 +151,8 @@ func seedOf(all []*writerProcess, i int) string {
 	return "-"
 }
 
-// Starts that fail after the store is open leave no time for a snapshot in the background. The
-// directory stays small all the same.
+// A Start that fails after it has opened the store leaves no time for a background snapshot. The
+// directory must still stay small.
 func TestFailedStartsKeepDirSmall(t *testing.T) {
 	dir := t.TempDir()
 	a := fixture.StartAlone(t, "a", fixture.Dir(dir))

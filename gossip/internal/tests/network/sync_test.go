@@ -16,8 +16,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// syncEnv names the variable that makes the test binary a node of that name, which writes a key of its
-// name and syncs over its input and output.
+// syncEnv selects a child process whose argument is a node name. The node writes its name as a key,
+// and syncs over its standard input and output.
 const syncEnv = "GOSSIP_TEST_SYNC"
 
 func runSync(name string) error {
@@ -36,11 +36,11 @@ func runSync(name string) error {
 	}{os.Stdin, os.Stdout}, gossip.SyncConfig{})
 }
 
-// Two processes sync over pipes of the system.
+// Two processes sync over operating system pipes.
 func TestSyncProcesses(t *testing.T) {
 	t.Parallel()
 	n := fixture.Listen(t, "a")
-	for i := range 2 { // the second has what the first wrote
+	for i := range 2 { // the second process also gets the key of the first
 		name := fmt.Sprint("other", i)
 		cmd := childCommand(t, syncEnv, name)
 		in, err := cmd.StdinPipe()
@@ -55,13 +55,13 @@ func TestSyncProcesses(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !n.Has(name, "v")() || n.Map.Len() != i+1 {
-			t.Errorf("%s: %d keys", name, n.Map.Len())
+			t.Errorf("after syncing with %s: %d keys, want %d including its key", name, n.Map.Len(), i+1)
 		}
 	}
 }
 
-// Both ends are told who the other one is, and may refuse it, over a connection of the system, too. The
-// one that goes on live ends when the other one has enough.
+// Over TCP, each end gets the other's header and may reject it. The live end returns when the other
+// end has finished.
 func TestSyncOneWayOverTCP(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -97,14 +97,14 @@ func TestSyncOneWayOverTCP(t *testing.T) {
 			met = h
 			return nil
 		}})
-		_ = conn.Close() // it has told what matters
+		_ = conn.Close()
 		if met.Node != "a" || string(met.Metadata) != "a's" {
-			t.Errorf("b met %+v", met)
+			t.Errorf("b got the header %+v, want the name and metadata of a", met)
 		}
 		if other := <-served; password == "password" && (err != nil || other != nil || b.Map.Len() != 1001 || a.Map.Len() != 1000) {
-			t.Errorf("got %v and %v; a has %d keys, b %d", err, other, a.Map.Len(), b.Map.Len())
+			t.Errorf("Sync = %v and %v with %d keys on a and %d on b, want no errors, 1000, and 1001", err, other, a.Map.Len(), b.Map.Len())
 		} else if password != "password" && (!errors.Is(other, refused) || err == nil || !strings.Contains(err.Error(), "a stranger")) {
-			t.Errorf("a stranger got %v, a got %v", err, other)
+			t.Errorf("with a wrong password, Sync = %v on b and %v on a; want the callback's error at both ends", err, other)
 		}
 	}
 }

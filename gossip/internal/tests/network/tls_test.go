@@ -23,7 +23,7 @@ import (
 
 func withTLS(c *tls.Config) fixture.Option { return func(cfg *gossip.Config) { cfg.TLS = c } }
 
-// tlsFixture is a node's TLS files in a new directory.
+// A tlsFixture is a node's TLS files in a new directory.
 type tlsFixture struct {
 	gossip.TLSFiles
 	t *testing.T

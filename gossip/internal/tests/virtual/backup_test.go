@@ -23,7 +23,8 @@ import (
 // snapshotBatch is the number of updates that a snapshot reads at a time.
 const snapshotBatch = 1024
 
-// pairWriter is where a backup goes: between its parts keys are written, always first, then second.
+// pairWriter receives a backup. Before each chunk, it sets the keys "first" and "second" to the
+// same new value, in that order.
 type pairWriter struct {
 	bytes.Buffer
 	t      *testing.T
@@ -38,8 +39,8 @@ func (w *pairWriter) Write(b []byte) (int, error) {
 	return w.Buffer.Write(b)
 }
 
-// A backup is the state of one moment, though writes go on, and writers do not wait for it. It
-// can be restored for another node in another cluster.
+// A backup is a consistent snapshot, and does not block writers. It can be restored under another
+// name in another cluster.
 func TestBackup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()))
@@ -49,7 +50,7 @@ func TestBackup(t *testing.T) {
 		w := pairWriter{t: t, p: a}
 		fixture.Must(t, a.Backup(t.Context(), &w))
 		if w.writes < 6 {
-			t.Errorf("the backup has %d parts only", w.writes)
+			t.Errorf("the backup took %d writes, want at least 6", w.writes)
 		}
 		dir := t.TempDir()
 		other := gossip.Config{Name: "b", Cluster: "other", Dir: dir}
@@ -57,16 +58,16 @@ func TestBackup(t *testing.T) {
 		b := fixture.StartAlone(t, "b", func(c *gossip.Config) { c.Dir, c.Cluster = dir, "other" })
 		first, _ := b.Map.Get("first")
 		second, _ := b.Map.Get("second")
-		if b.Map.Len() != 3*snapshotBatch+2 || first != second || first != fmt.Sprint(w.writes-2) { // the last two came while the end was written
-			t.Errorf("%d keys, first is %s and second %s after %d writes", b.Map.Len(), first, second, w.writes)
+		if b.Map.Len() != 3*snapshotBatch+2 || first != second || first != fmt.Sprint(w.writes-2) { // the last two chunks follow the snapshot's end
+			t.Errorf("restored %d keys, first = %s, second = %s after %d writes; want %d keys, and both from the third-last write", b.Map.Len(), first, second, w.writes, 3*snapshotBatch+2)
 		}
 		fixture.CheckInvariants(t, b)
 		b.Set(t, "first", "new")
 	})
 }
 
-// A node that is restored in its running cluster is one that was away: what was deleted since the
-// backup stays deleted, and what was written is there.
+// A node that is restored into its running cluster catches up as if it had been down. Keys deleted
+// since the backup stay deleted, and later writes arrive.
 func TestRestoreInCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -74,10 +75,10 @@ func TestRestoreInCluster(t *testing.T) {
 		a, b := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()), quick), fixture.Start(t, net, "b", quick)
 		a.Set(t, "kept", "old")
 		a.Set(t, "deleted", "old")
-		fixture.Eventually(t, time.Minute, "b has it", b.Has("deleted", "old"))
+		fixture.Eventually(t, time.Minute, "b has the write", b.Has("deleted", "old"))
 		old := fixture.Backup(t, a)
 		a.Set(t, "lost here", "v")
-		fixture.Eventually(t, time.Minute, "b has it", b.Has("lost here", "v"))
+		fixture.Eventually(t, time.Minute, "b has the write", b.Has("lost here", "v"))
 		fixture.Must(t, a.Close())
 		b.Delete(t, "deleted")
 		b.Set(t, "kept", "new")
@@ -86,52 +87,52 @@ func TestRestoreInCluster(t *testing.T) {
 		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(old)))
 		a = fixture.Start(t, net, "a", fixture.Dir(dir), quick)
 		for _, p := range []*fixture.Node{a, b} {
-			fixture.Eventually(t, time.Minute, p.Name+" has what the cluster has", func() bool {
+			fixture.Eventually(t, time.Minute, p.Name+" has the current state", func() bool {
 				return p.Has("kept", "new")() && p.Has("deleted", "")() && p.Has("lost here", "v")() && p.Status().Clean
 			})
 		}
 	})
 }
 
-// What cannot be backed up or restored is refused with the reason, and leaves nothing.
+// A failed Backup or Restore reports the cause, and leaves nothing behind.
 func TestBackupRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		bare := fixture.Start(t, net, "bare")
 		if err := bare.Backup(t.Context(), new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), "Config.Dir") {
-			t.Errorf("without a folder: got %v", err)
+			t.Errorf("Backup without a directory = %v, want an error that names Config.Dir", err)
 		}
 		a := fixture.Start(t, net, "a", fixture.Dir(t.TempDir()))
 		a.Set(t, "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := a.Backup(ctx, new(bytes.Buffer)); !errors.Is(err, context.Canceled) {
-			t.Errorf("given up: got %v", err)
+			t.Errorf("Backup with a canceled context = %v, want context.Canceled", err)
 		}
 		whole := fixture.Backup(t, a)
 		_ = a.Close()
 		if err := a.Backup(t.Context(), new(bytes.Buffer)); !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed: got %v", err)
+			t.Errorf("Backup after Close = %v, want ErrClosed", err)
 		}
 
 		to := gossip.Config{Name: "a", Dir: t.TempDir()}
 		if err := gossip.Restore(t.Context(), to, bytes.NewReader(whole[:len(whole)-1])); !errors.Is(err, gossip.ErrDamaged) {
-			t.Errorf("cut off: got %v, want ErrDamaged", err)
+			t.Errorf("Restore of a truncated backup = %v, want ErrDamaged", err)
 		}
 		if err := gossip.Restore(t.Context(), gossip.Config{Name: "a"}, bytes.NewReader(whole)); err == nil || !strings.Contains(err.Error(), "Config.Dir") {
-			t.Errorf("to no folder: got %v", err)
+			t.Errorf("Restore without a directory = %v, want an error that names Config.Dir", err)
 		}
 		if err := gossip.Restore(t.Context(), to, bytes.NewReader(whole)); err != nil {
-			t.Error("after that:", err)
+			t.Error("Restore after the failed attempts:", err)
 		}
 		if err := gossip.Restore(t.Context(), to, bytes.NewReader(whole)); !errors.Is(err, gossip.ErrExists) {
-			t.Errorf("again: got %v, want ErrExists", err)
+			t.Errorf("second Restore = %v, want ErrExists", err)
 		}
 	})
 }
 
-// The values of a backup are written again in the running cluster, which has deleted or replaced
-// them since: they are back on all nodes.
+// A program can read a backup and write its values again, to undo deletes and overwrites in a
+// running cluster.
 func TestOpenBackup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -142,17 +143,17 @@ func TestOpenBackup(t *testing.T) {
 		saved := fixture.Backup(t, a)
 		a.Set(t, "replaced", "new")
 		a.Delete(t, "deleted")
-		fixture.Eventually(t, time.Minute, "the delete is forgotten", func() bool { return collected(a) && collected(b) })
+		fixture.Eventually(t, time.Minute, "the tombstone is collected", func() bool { return collected(a) && collected(b) })
 
 		old, err := gossip.OpenBackup(t.Context(), bytes.NewReader(saved))
 		fixture.Must(t, err)
 		if s := old.Status().Spaces; len(s) != 1 || s[0].Space != "s" {
-			t.Errorf("its spaces: %+v", s)
+			t.Errorf("spaces of the backup = %+v, want only s", s)
 		}
 		var then model.Map[string]
 		fixture.Must(t, old.Attach("s", &then))
 		if then.Len() != 2 {
-			t.Errorf("%d keys, want 2", then.Len())
+			t.Errorf("the backup has %d keys, want 2", then.Len())
 		}
 		for key, value := range then.All() {
 			b.Set(t, key, value)
@@ -166,13 +167,14 @@ func TestOpenBackup(t *testing.T) {
 			})
 		}
 		if _, err := gossip.OpenBackup(t.Context(), bytes.NewReader(saved[:len(saved)-1])); !errors.Is(err, gossip.ErrDamaged) {
-			t.Errorf("cut off: got %v, want ErrDamaged", err)
+			t.Errorf("OpenBackup of a truncated backup = %v, want ErrDamaged", err)
 		}
 	})
 }
 
-// An update leaves out what its predecessor had seen, once all members have that one. A node that is
-// restored from a backup has not: still no value comes back that was replaced since then.
+// A register update omits the causal context of its predecessor once all members have that
+// predecessor. A node restored from an older backup lacks it, but must not bring back a replaced
+// value.
 func TestRestoreOlderThanStableTime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -209,13 +211,13 @@ func TestRestoreOlderThanStableTime(t *testing.T) {
 		put("a", "first")
 		remove("x")
 		for _, p := range all {
-			fixture.Eventually(t, time.Minute, p.Name+" has collected that", func() bool { return p.Status().Oldest.IsZero() })
+			fixture.Eventually(t, time.Minute, p.Name+" has collected the tombstone", func() bool { return p.Status().Oldest.IsZero() })
 		}
-		remove("y") // for which all report again, but not so soon
+		remove("y") // makes all nodes report again, after the backup
 		old := fixture.Backup(t, all[2])
 		put("b", "second")
 		wrote := time.Now()
-		fixture.Eventually(t, time.Minute, "all know that all know the second", func() bool { return all[0].Status().Stable.After(wrote) })
+		fixture.Eventually(t, time.Minute, "the stable time has passed the second write", func() bool { return all[0].Status().Stable.After(wrote) })
 		put("a", "third")
 		fixture.Must(t, all[2].Close())
 		dir := t.TempDir()
@@ -225,14 +227,14 @@ func TestRestoreOlderThanStableTime(t *testing.T) {
 		time.Sleep(time.Minute)
 		for name := range registers {
 			if got := values(name); !slices.Equal(got, []string{"third"}) {
-				t.Errorf("%s has %q", name, got)
+				t.Errorf("%s has the values %q, want only the third", name, got)
 			}
 		}
 	})
 }
 
-// All files of a store are sound, but one value in it is not what the node had: it was damaged
-// before it was written. The hash of the whole state shows that.
+// The state hash detects a value that was corrupted before it was stored, although every file
+// checksum is valid.
 func TestStateHashDetectsChangedValue(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()))
@@ -244,13 +246,13 @@ func TestStateHashDetectsChangedValue(t *testing.T) {
 			fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "a", Dir: dir}, bytes.NewReader(flipValueBits(t, saved, "k", flipped))))
 			err := tryStart(t, gossip.Config{Name: "a", Dir: dir})
 			if errors.Is(err, gossip.ErrDamaged) != (flipped > 0) {
-				t.Errorf("flipped bits %b: got %v", flipped, err)
+				t.Errorf("Start with the bits %b flipped = %v, want ErrDamaged exactly if any are", flipped, err)
 			}
 		}
 	})
 }
 
-// flipValueBits returns a backup in which bits of a key's value have changed.
+// flipValueBits returns a copy of a backup with some bits of a key's value flipped.
 func flipValueBits(t *testing.T, backup []byte, key string, bits byte) []byte {
 	t.Helper()
 	var b bytes.Buffer

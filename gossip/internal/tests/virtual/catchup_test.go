@@ -20,8 +20,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A newcomer fetches many windows of keys from one peer, in one go: it waits for no
-// round, and little comes twice.
+// A new node fetches many windows of keys in a single catch-up, without waiting for rounds and with
+// few duplicates.
 func TestCatchUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const keys = 5000
@@ -35,13 +35,13 @@ func TestCatchUp(t *testing.T) {
 		fixture.Eventually(t, 5*time.Second, "the newcomer has everything", fixture.HaveLen(keys, young))
 		s := young.Status()
 		if s.CatchUp != (gossip.CatchUp{}) || s.Stats.CatchUps != 1 || s.Stats.UpdatesRedundant > keys/10 || s.Stats.Exchanges.Started > 10 {
-			t.Errorf("%+v, %d catch-ups in %d exchanges, %d updates came twice", s.CatchUp, s.Stats.CatchUps, s.Stats.Exchanges.Started, s.Stats.UpdatesRedundant)
+			t.Errorf("CatchUp = %+v after %d catch-ups, %d exchanges, and %d redundant updates; want zero after 1, at most 10, and at most %d", s.CatchUp, s.Stats.CatchUps, s.Stats.Exchanges.Started, s.Stats.UpdatesRedundant, keys/10)
 		}
 		fixture.CheckInvariants(t, young)
 	})
 }
 
-// A catch-up that takes long says how far it is, and when it is over; a short one says nothing.
+// A long catch-up logs its progress and its end. A short one logs nothing.
 func TestCatchUpIsLogged(t *testing.T) {
 	for _, delay := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 		bubble.Test(t, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestCatchUpIsLogged(t *testing.T) {
 			time.Sleep(time.Minute)
 			lines, end := log.Lines("catching up"), log.Lines("caught up")
 			if long := delay > time.Millisecond; long != (len(lines) > 1) || long != (len(end) == 1) {
-				t.Errorf("with %v: %q, %q", delay, lines, end)
+				t.Errorf("delay %v: logged %q and %q, want progress and completion only for the long delay", delay, lines, end)
 			}
 		})
 	}
@@ -111,7 +111,7 @@ func TestSourceIsLostDuringFetch(t *testing.T) {
 			t.Fatalf("b has %d keys and c has %d, want the same part of %d", b.Map.Len(), c.Map.Len(), bulkKeys)
 		}
 		if b.Status().Synced || c.Status().Synced || len(atMarker) > 0 {
-			t.Errorf("b is synced: %t, c is synced: %t, the watch has its marker: %t", b.Status().Synced, c.Status().Synced, len(atMarker) > 0)
+			t.Errorf("b is synced: %t, c is synced: %t, the watch has its marker: %t; want all false", b.Status().Synced, c.Status().Synced, len(atMarker) > 0)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -178,7 +178,7 @@ func TestSilentMemberHasTheState(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, p := range young {
 			if p.Status().Synced {
-				t.Errorf("%s is synced with %d keys", p.Name, p.Map.Len())
+				t.Errorf("%s is synced with %d keys, want it to wait for a", p.Name, p.Map.Len())
 			}
 			net.ResetLink("a", p.Name)
 		}
@@ -190,8 +190,8 @@ func TestSilentMemberHasTheState(t *testing.T) {
 	})
 }
 
-// When Synced returns the node has every key that the others had, however many they are, and
-// whatever the network does.
+// When Synced returns, the node has every key of its peers, even if they span many windows and the
+// network loses messages.
 func TestSyncedHasEverything(t *testing.T) {
 	for seed := range fixture.Size(3, 10) {
 		bubble.Test(t, func(t *testing.T) {
@@ -206,17 +206,18 @@ func TestSyncedHasEverything(t *testing.T) {
 			}
 			young := fixture.Start(t, net, "young", small)
 			if young.Status().Synced {
-				t.Errorf("seed %d: synced with %d keys when it starts", seed, young.Map.Len())
+				t.Errorf("seed %d: synced with %d keys at the start, want it to catch up first", seed, young.Map.Len())
 			}
 			fixture.Must(t, young.Synced(t.Context()))
 			if n := young.Map.Len(); n != 2000 || !young.Status().Synced {
-				t.Errorf("seed %d: synced with %d keys, want 2000; status %v", seed, n, young.Status().Synced)
+				t.Errorf("seed %d: Synced returned with %d keys and Status.Synced = %v, want 2000 and true", seed, n, young.Status().Synced)
 			}
 		})
 	}
 }
 
-// How long Synced takes when there is nothing to get, or nobody to get it from.
+// Synced returns promptly if there is nothing to fetch, and waits a bounded time for a silent
+// member.
 func TestSyncedDuration(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -243,7 +244,7 @@ func TestSyncedDuration(t *testing.T) {
 			}
 			return fixture.StartBare(t, net, "n")
 		}, 0, 100 * time.Millisecond},
-		{"one says nothing", func(t *testing.T, net *memnet.Network) *fixture.Node {
+		{"one is silent", func(t *testing.T, net *memnet.Network) *fixture.Node {
 			fixture.StartBare(t, net, "other")
 			net.SetLink("mute", "n", memnet.Faults{Loss: 1, Streams: true})
 			fixture.StartBare(t, net, "mute")
@@ -264,7 +265,7 @@ func TestSyncedDuration(t *testing.T) {
 				start := time.Now()
 				fixture.Must(t, n.Synced(t.Context()))
 				if d := time.Since(start); d < tt.least || d > tt.most {
-					t.Errorf("took %v, want from %v to %v", d, tt.least, tt.most)
+					t.Errorf("Synced took %v, want %v to %v", d, tt.least, tt.most)
 				}
 			})
 		})
@@ -279,22 +280,22 @@ func TestSyncedErrors(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := n.Synced(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("with a deadline: %v", err)
+			t.Errorf("Synced with a deadline = %v, want DeadlineExceeded", err)
 		}
 		waiting := make(chan error)
 		go func() { waiting <- n.Synced(context.Background()) }()
 		synctest.Wait()
 		_ = n.Close()
 		if err := <-waiting; !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed meanwhile: %v, want ErrClosed", err)
+			t.Errorf("Synced during Close = %v, want ErrClosed", err)
 		}
 		if err := n.Synced(t.Context()); !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed: %v, want ErrClosed", err)
+			t.Errorf("Synced after Close = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// failedSeeds is a transport that has tried seeds.
+// failedSeeds is a transport that reports seeds as failed.
 type failedSeeds struct {
 	*memnet.Endpoint
 	failed atomic.Pointer[[]transport.SeedFailure]
@@ -302,8 +303,8 @@ type failedSeeds struct {
 
 func (s *failedSeeds) FailedSeeds() []transport.SeedFailure { return *s.failed.Load() }
 
-// A node whose cluster is there, but has another key, is not alone: who waits until it is
-// synced before he restarts the next node still has the data.
+// A node whose seeds are up but use another key does not count as alone. So a rolling restart that
+// waits for Synced stops before it loses the data.
 func TestSyncedWithForeignSeeds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		tr := &failedSeeds{}
@@ -314,7 +315,7 @@ func TestSyncedWithForeignSeeds(t *testing.T) {
 		})
 		time.Sleep(time.Hour)
 		if n.Status().Synced {
-			t.Error("it takes itself for alone")
+			t.Error("the node is synced, want it to wait while a seed has another key")
 		}
 		tr.failed.Store(&[]transport.SeedFailure{{Seed: "b:1", Cause: "connection refused"}})
 		if err := n.Synced(t.Context()); err != nil {
@@ -323,22 +324,23 @@ func TestSyncedWithForeignSeeds(t *testing.T) {
 	})
 }
 
-// A new node is synced though somebody writes without a signature: it tells why it does not show that.
+// A new node becomes synced although it rejects a member's unsigned updates, and Explain reports
+// the rejection.
 func TestSyncedWithoutUnsigned(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a", fixture.Signed), fixture.Start(t, net, "b")
 		a.Set(t, "of a", "v")
 		b.Set(t, "of b", "v")
-		fixture.Eventually(t, 10*time.Second, "b has both", fixture.HaveLen(2, b))
+		fixture.Eventually(t, 10*time.Second, "b has both keys", fixture.HaveLen(2, b))
 		c := fixture.Start(t, net, "c", fixture.Signed)
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		if err := c.Synced(ctx); err != nil || c.Map.Len() != 1 {
-			t.Errorf("%v, with %d keys, want 1", err, c.Map.Len())
+			t.Errorf("Synced = %v with %d keys, want nil with 1", err, c.Map.Len())
 		}
 		if e, err := gossip.Explain(t.Context(), a.Node, "s", "of b", "c"); err != nil || e.Cause != gossip.CauseRefused {
-			t.Errorf("%s, %v: %s, want %s", e.Cause, err, e, gossip.CauseRefused)
+			t.Errorf("Explain = %s, %v (%s), want %s", e.Cause, err, e, gossip.CauseRefused)
 		}
 	})
 }

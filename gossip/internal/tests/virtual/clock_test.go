@@ -19,12 +19,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// A node whose clock differs from the others' says so: in its status, by a metric, and with one
-// line each ten minutes that names the difference. Others say nothing; of two alone both do.
+// A node whose clock differs from the majority's reports the offset in its status, in a metric, and
+// in one log line every ten minutes. A node in the majority logs nothing. Without a majority, it
+// reports the disagreement.
 func TestClockSkewIsReported(t *testing.T) {
 	for _, tt := range []struct {
-		others []time.Duration // how far their clocks are ahead
-		want   time.Duration   // how far ahead this node's is of theirs
+		others []time.Duration // how far each peer's clock is ahead
+		want   time.Duration   // Status.ClockAhead
 		line   string
 	}{
 		{[]time.Duration{9 * time.Minute, 9 * time.Minute}, -9 * time.Minute, "this node's clock is wrong"},
@@ -50,15 +51,15 @@ func TestClockSkewIsReported(t *testing.T) {
 					t.Errorf("Status.ClockAhead is %v, want %v", got, tt.want)
 				}
 				if got, ok := fixture.Scrape(t, registry)[`scuttlebutt_clock_ahead_seconds{node="a"}`]; !ok || got > tt.want.Seconds()+1 || got < tt.want.Seconds()-1 {
-					t.Errorf("the metric is %v, %v; want %v", got, ok, tt.want.Seconds())
+					t.Errorf("scuttlebutt_clock_ahead_seconds = %v (present: %v), want %v", got, ok, tt.want.Seconds())
 				}
 				lines := log.Lines("clock")
 				if tt.line == "" && len(lines) > 0 || tt.line != "" && (len(lines) < 2 || len(lines) > 3) {
-					t.Errorf("%d lines in 25 minutes: %q", len(lines), lines)
+					t.Errorf("logged %d lines in 25 minutes, want 2 or 3 if the clock is off and none otherwise: %q", len(lines), lines)
 				}
 				for _, l := range lines {
 					if !strings.Contains(l, tt.line) || !strings.Contains(l, "ahead="+tt.want.String()[:2]) {
-						t.Errorf("%q, want %q and %v", l, tt.line, tt.want)
+						t.Errorf("logged %q, want %q and the offset %v", l, tt.line, tt.want)
 					}
 				}
 			})
@@ -66,18 +67,17 @@ func TestClockSkewIsReported(t *testing.T) {
 	}
 }
 
-// maxDrift is how far ahead an update may be.
+// maxDrift is how far in the future a timestamp may be before its update is held back.
 const maxDrift = 10 * time.Minute
 
-// wiretap looks at what nodes say of a replica, and when they say that updates
-// were written.
+// A wiretap records what messages say about one replica, and how far ahead all timestamps are.
 type wiretap struct {
 	replica clock.Replica
 
 	mu      sync.Mutex
 	marked  map[string]bool          // nodes whose digest marks the replica as held
-	carried map[string]int           // updates of the replica that nodes sent
-	ahead   map[string]time.Duration // by writer: the most that one of its updates was ahead
+	carried map[string]int           // by sender: the number of the replica's updates
+	ahead   map[string]time.Duration // by writer: the largest lead of a timestamp
 }
 
 func startWiretap(net *memnet.Network, r clock.Replica) *wiretap {
@@ -108,9 +108,9 @@ func (w *wiretap) observe(from string, m *engine.Message) {
 	}
 }
 
-// A node of an earlier release, which goes by its clock, and that is 25 minutes ahead: what it writes is held where it arrives
-// and nowhere refused, all else goes on, nobody's clock follows, and after 15
-// minutes all show it.
+// A node of an earlier release takes its timestamps from a clock that is 25 minutes ahead. Its
+// peers hold its updates back without rejecting them, keep replicating, and do not follow its
+// clock. After 15 minutes they apply the updates.
 func TestFastClockIsHeld(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const skew = 25 * time.Minute
@@ -119,16 +119,14 @@ func TestFastClockIsHeld(t *testing.T) {
 		metrics := fixture.Metrics(registry)
 		peers := []*fixture.Node{fixture.Start(t, net, "a", metrics), fixture.Start(t, net, "b", metrics), fixture.Start(t, net, "c", metrics)}
 		a, b, c := peers[0], peers[1], peers[2]
-		for _, p := range peers { // who has written has a time, and does not take over that of the first member that it hears
+		for _, p := range peers { // a node that has written does not adopt the time of the first member that it hears
 			p.Set(t, "by "+p.Name, "v")
 		}
 		fast := startFakePeer(t, net, "fast", skew, int(engine.FormatClocks), "a", "b", "c")
 		self := fast.engine.Self()
 		heard := startWiretap(net, self)
 		a.Set(t, "shared", "before")
-		if err := fast.set("shared", "future"); err != nil { // it has heard nobody yet
-			t.Fatal(err)
-		}
+		fixture.Must(t, fast.set("shared", "future")) // it has not heard from any peer yet
 		fixture.Must(t, fast.set("k", "future"))
 		started := time.Now()
 
@@ -142,7 +140,7 @@ func TestFastClockIsHeld(t *testing.T) {
 			time.Sleep(time.Minute)
 			for _, q := range peers {
 				if !q.Has(fmt.Sprint("other", i), "v")() || !q.Has("shared", "before")() {
-					t.Errorf("%s after %v: other%d missing, or shared not as before", q.Name, time.Since(started), i)
+					t.Errorf("%s after %v: want the key other%d, and the old value of shared", q.Name, time.Since(started), i)
 				}
 				if v := q.Status().Vector.Version(self); v != 0 {
 					t.Errorf("%s after %v: version %d of a held replica, want 0", q.Name, time.Since(started), v)
@@ -153,30 +151,31 @@ func TestFastClockIsHeld(t *testing.T) {
 		heard.mu.Lock()
 		for _, p := range peers {
 			if !heard.marked[p.Name] {
-				t.Errorf("%s does not say that it holds %v back", p.Name, self)
+				t.Errorf("the digest of %s does not mark %v as held", p.Name, self)
 			}
 			if s := p.Status().Stats; s.Held == 0 || s.Held > 3 || s.Forks+s.Mismatches+s.Epochs > 0 {
-				t.Errorf("%s held %d batches, want 1 to 3, nothing else: %+v", p.Name, s.Held, s)
+				t.Errorf("%s held %d batches, want 1 to 3, and no forks, mismatches, or new epochs: %+v", p.Name, s.Held, s)
 			}
 			if n := metered[fmt.Sprintf("scuttlebutt_held_total{node=%q}", p.Name)]; n == 0 {
-				t.Errorf("%s: scuttlebutt_held_total is 0", p.Name)
+				t.Errorf("%s: scuttlebutt_held_total = 0, want more", p.Name)
 			}
 			if d := heard.ahead[p.Name]; d > 2*time.Second {
-				t.Errorf("%s wrote %v ahead: it believed the fast clock", p.Name, d)
+				t.Errorf("%s wrote a timestamp %v ahead, want it to ignore the fast clock", p.Name, d)
 			}
 		}
 		if n := heard.carried["fast"]; n > 12 {
-			t.Errorf("updates that all hold back were sent %d times", n)
+			t.Errorf("the held updates were sent %d times, want at most 12", n)
 		}
 		heard.mu.Unlock()
 
 		time.Sleep(time.Until(started.Add(skew - maxDrift + 10*time.Second)))
 		for _, p := range peers {
 			if !p.Has("shared", "future")() || !p.Has("k", "future")() || p.Status().Vector.Version(self) != 2 {
-				t.Errorf("%s: %d of 2 held updates applied when their time had come", p.Name, p.Status().Vector.Version(self))
+				t.Errorf("%s has applied %d held updates after they became due, want 2 and their values", p.Name, p.Status().Vector.Version(self))
 			}
 		}
-		// Its key is theirs only with a clock beyond it: last writer wins.
+		// The last writer wins, so the others can overwrite the key only once their clocks have
+		// passed its timestamp.
 		time.Sleep(maxDrift + time.Second)
 		b.Set(t, "shared", "after")
 		fixture.Eventually(t, 10*time.Second, "all agree on the last write", func() bool {

@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// waitsFor returns a condition: collection at p waits for exactly these nodes.
+// waitsFor returns the condition that collection on p waits for exactly these nodes.
 func waitsFor(p *fixture.Node, names ...string) func() bool {
 	return func() bool { return slices.Equal(p.Status().WaitingFor, names) }
 }
@@ -178,7 +178,7 @@ func TestHealthyCollectionDoesNotWarn(t *testing.T) {
 	}
 }
 
-// delayedNetwork returns a network with latency, which forgets failed nodes when quickly does.
+// delayedNetwork returns a network with latency, whose RemoveAfter matches collectQuickly.
 func delayedNetwork(seed int64) *memnet.Network {
 	return memnet.New(memnet.Config{
 		Seed: seed, RemoveAfter: 5 * time.Second,
@@ -430,26 +430,26 @@ func TestCollectionUnderChurn(t *testing.T) {
 	}
 }
 
-// Deletes wait for a failed node until somebody declares it lost, and then no longer.
+// Collection waits for a failed node until it is retired.
 func TestRetiredIsNotWaitedFor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
 		a.Set(t, "k", "v")
-		fixture.Eventually(t, time.Minute, "b and c have it", func() bool { return b.Has("k", "v")() && c.Has("k", "v")() })
+		fixture.Eventually(t, time.Minute, "b and c have the write", func() bool { return b.Has("k", "v")() && c.Has("k", "v")() })
 		net.Crash("c")
 		a.Delete(t, "k")
 		time.Sleep(5 * time.Minute)
 		if a.Status().Oldest.IsZero() {
-			t.Fatal("the delete was collected, though c may come back without it")
+			t.Fatal("the tombstone was collected, although c may return without it")
 		}
 		fixture.Must(t, a.Retire(t.Context(), "c"))
-		fixture.Eventually(t, time.Minute, "the delete is collected", func() bool { return a.Status().Oldest.IsZero() && b.Status().Oldest.IsZero() })
+		fixture.Eventually(t, time.Minute, "the tombstone is collected", func() bool { return a.Status().Oldest.IsZero() && b.Status().Oldest.IsZero() })
 	})
 }
 
-// Removed text leaves nothing on any node, whoever has written and removed it: also of two who
-// remove a half each at the same time, and of one who is gone or has begun a new life.
+// Removed text is collected on all nodes, no matter which node wrote or removed it. That includes
+// concurrent removals of overlapping parts, and text whose author has restarted or left.
 func TestRemovedTextIsCollected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: testDetect})
@@ -471,7 +471,7 @@ func TestRemovedTextIsCollected(t *testing.T) {
 		}
 		nothing := func(name string) {
 			t.Helper()
-			fixture.Eventually(t, 3*testRemoveAfter, "nothing is left of what "+name+" has written", func() bool {
+			fixture.Eventually(t, 3*testRemoveAfter, "no node retains the text of "+name, func() bool {
 				for _, n := range nodes {
 					if values, tombstones := retained(n, "notes"); values+tombstones > 0 {
 						return false
@@ -494,12 +494,10 @@ func TestRemovedTextIsCollected(t *testing.T) {
 			nothing(name)
 		}
 
-		for _, n := range []int{9, 256} { // c may go on with the first one
+		for _, n := range []int{9, 256} { // c may still append to the shorter text
 			insert("c", strings.Repeat("x", n))
 			net.Partition([]string{"a", "b"}, []string{"c", "d"})
-			if err := texts["a"].Remove(ctx, "note", 0, n-n%4); err != nil { // of the second one all
-				t.Fatal(err)
-			}
+			fixture.Must(t, texts["a"].Remove(ctx, "note", 0, n-n%4)) // all of the longer text
 			fixture.Must(t, texts["d"].Remove(ctx, "note", n-6, 6))
 			net.Heal()
 			nothing("c")
@@ -511,7 +509,7 @@ func TestRemovedTextIsCollected(t *testing.T) {
 		start("c")
 		same("before a crash")
 		fixture.Must(t, texts["b"].Delete(ctx, "note"))
-		insert("c", "after it") // now all know that its earlier life is over
+		insert("c", "after it") // tells all nodes that c's earlier incarnation has ended
 		fixture.Must(t, texts["b"].Delete(ctx, "note"))
 		nothing("c")
 

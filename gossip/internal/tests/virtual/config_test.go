@@ -18,7 +18,7 @@ func TestConfigValidate(t *testing.T) {
 	fixture.Must(t, err)
 	defer endpoint.Close(t.Context())
 	tests := []struct {
-		field  string // that the error names; empty: no error
+		field  string // the field that the error names, or empty for no error
 		change fixture.Option
 	}{
 		{"", func(*gossip.Config) {}},
@@ -43,8 +43,8 @@ func TestConfigValidate(t *testing.T) {
 		{"MaxDatagram", func(c *gossip.Config) { c.MaxDatagram = 100 }},
 		{"MaxDatagram", func(c *gossip.Config) { c.MaxDatagram = 65_000 }},
 		{"Flow", func(c *gossip.Config) { c.Flow = 3 }},
-		{"", func(c *gossip.Config) { c.Dir, c.Sync = "folder", gossip.SyncNever }},
-		{"Sync", func(c *gossip.Config) { c.Dir, c.Sync = "folder", 3 }},
+		{"", func(c *gossip.Config) { c.Dir, c.Sync = "dir", gossip.SyncNever }},
+		{"Sync", func(c *gossip.Config) { c.Dir, c.Sync = "dir", 3 }},
 		{"Sync", func(c *gossip.Config) { c.Sync = gossip.SyncInterval }},
 		{"RemoveAfter", func(c *gossip.Config) { c.RemoveAfter = -1 }},
 		{"Bind", func(c *gossip.Config) { c.Bind = "localhost" }},
@@ -62,21 +62,21 @@ func TestConfigValidate(t *testing.T) {
 		err := c.Validate()
 		if tt.field == "" {
 			if err != nil {
-				t.Errorf("%d: %v, want no error", i, err)
+				t.Errorf("case %d: Validate = %v, want nil", i, err)
 			}
 			continue
 		}
 		if want := "gossip: Config." + tt.field + ": "; err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%d: %v, want %q", i, err, want)
+			t.Errorf("case %d: Validate = %v, want the prefix %q", i, err, want)
 		}
 		if n, err := gossip.Start(t.Context(), c); err == nil || n != nil {
-			t.Errorf("%d: started with a bad %s", i, tt.field)
+			t.Errorf("case %d: Start succeeded with an invalid %s", i, tt.field)
 		}
 	}
 }
 
-// TestAddresses: what can never be used is refused with the cause, and the rest is not,
-// by this package and by its transport alike. Nothing is started.
+// Package gossip and its transport both reject addresses that can never work, name the cause, and
+// accept all others. No node is started.
 func TestAddresses(t *testing.T) {
 	const (
 		good      = ""
@@ -170,18 +170,18 @@ func TestNamesPastTheirLimits(t *testing.T) {
 		}
 	}
 	if err := a.Attach(long[:128], new(model.Counter)); err != nil {
-		t.Errorf("a name of 128 bytes: %v", err)
+		t.Errorf("Attach with a name of 128 bytes = %v, want nil", err)
 	}
 }
 
-// One space too many is refused; those that are there go on.
+// A node rejects a space beyond the limit, and its other spaces keep working.
 func TestSpacesPastTheirLimit(t *testing.T) {
-	a := fixture.StartAlone(t, "a") // with its metadata's that is two
+	a := fixture.StartAlone(t, "a") // has two spaces, counting the one for metadata
 	for i := range 998 {
 		fixture.Must(t, a.Attach(fmt.Sprint(i), new(model.Counter)))
 	}
 	if err := a.Attach("more", new(model.Counter)); err == nil || !strings.Contains(err.Error(), "1000 spaces") {
-		t.Errorf("space 1001: %v", err)
+		t.Errorf("Attach of space 1001 = %v, want an error that names the limit", err)
 	}
 	a.Set(t, "k", "v")
 }

@@ -17,20 +17,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// within returns a context that ends after so long.
-func within(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// Who waits in vain is told how many have the write, and who does not. It stays, and is confirmed
-// when the others can be reached.
+// A Confirm that times out reports how many nodes have the write and which ones lack it. The write
+// stays, and is confirmed once the nodes are reachable.
 func TestConfirmTimesOut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
-		fixture.Eventually(t, time.Minute, "they know each other", func() bool { return a.Status().Peers == 2 && c.Status().Peers == 2 })
+		fixture.Eventually(t, time.Minute, "the nodes know each other", func() bool { return a.Status().Peers == 2 && c.Status().Peers == 2 })
 		fixture.Must(t, gossip.Confirm(within(t, time.Minute), a.Node, gossip.All))
 		net.Partition([]string{"a", "b"}, []string{"c"})
 		a.Set(t, "k", "v")
@@ -41,23 +34,23 @@ func TestConfirmTimesOut(t *testing.T) {
 			err := gossip.Confirm(within(t, time.Second), a.Node, copies)
 			var few *gossip.ConfirmError
 			if !errors.As(err, &few) || few.Have != 2 || !slices.Equal(few.Lacking, []string{"c"}) || !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("%d copies: %v", copies, err)
+				t.Errorf("Confirm(%d) = %v, want a timeout with 2 copies and c missing", copies, err)
 			}
 		}
 		c.Set(t, "l", "v")
 		if err := gossip.Confirm(within(t, time.Second), c.Node, gossip.Majority); err == nil {
-			t.Error("c has a majority for itself")
+			t.Error("Confirm(Majority) succeeded on the isolated node")
 		}
 		ended := make(chan error)
 		go func() { ended <- gossip.Confirm(within(t, time.Hour), a.Node, gossip.All) }()
 		time.Sleep(10 * time.Second)
 		net.Heal()
 		if err := <-ended; err != nil || !c.Has("k", "v")() || !b.Has("k", "v")() {
-			t.Errorf("after the cut: %v", err)
+			t.Errorf("Confirm after the partition healed = %v, want nil and the write on b and c", err)
 		}
 		for _, copies := range []gossip.Copies{0, -3} {
 			if err := gossip.Confirm(t.Context(), a.Node, copies); err == nil || errors.As(err, new(*gossip.ConfirmError)) {
-				t.Errorf("%d copies: %v", copies, err)
+				t.Errorf("Confirm(%d) = %v, want an error for the argument", copies, err)
 			}
 		}
 		go func() { ended <- gossip.Confirm(t.Context(), a.Node, 7) }()
@@ -66,15 +59,15 @@ func TestConfirmTimesOut(t *testing.T) {
 			t.Error(err)
 		}
 		if err := <-ended; !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed while it waits: %v", err)
+			t.Errorf("Confirm during Close = %v, want ErrClosed", err)
 		}
 		if err := gossip.Confirm(t.Context(), a.Node, 1); !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed: %v", err)
+			t.Errorf("Confirm after Close = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// The error says who is missing, if anybody is.
+// The error names the members that lack the write, if there are any.
 func TestConfirmErrorText(t *testing.T) {
 	t.Parallel()
 	for want, names := range map[string]string{
@@ -88,27 +81,27 @@ func TestConfirmErrorText(t *testing.T) {
 	}
 }
 
-// A read waits for what its token stands for, and no longer.
+// Await returns when the node has the writes that the tokens cover.
 func TestAwait(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		none := gossip.Token(a.Node)
-		fixture.Eventually(t, time.Minute, "they know each other", func() bool { return a.Status().Peers == 1 && b.Status().Peers == 1 })
+		fixture.Eventually(t, time.Minute, "the nodes know each other", func() bool { return a.Status().Peers == 1 && b.Status().Peers == 1 })
 		for i := range 20 {
 			value := strings.Repeat("v", i+1)
 			a.Set(t, "k", value)
 			if err := gossip.Await(within(t, time.Minute), b.Node, none, gossip.Token(a.Node)); err != nil || !b.Has("k", value)() {
-				t.Errorf("write %d: %v", i, err)
+				t.Errorf("Await for write %d = %v, want nil and the value", i, err)
 			}
 		}
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "cut")
 		if err := gossip.Await(within(t, time.Second), b.Node, gossip.Token(a.Node)); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("behind a cut: %v", err)
+			t.Errorf("Await across a partition = %v, want DeadlineExceeded", err)
 		}
 		if err := gossip.Await(canceled(), a.Node, gossip.Token(a.Node)); err != nil {
-			t.Errorf("at its own node: %v", err)
+			t.Errorf("Await on the token's own node = %v, want nil", err)
 		}
 		ended := make(chan error)
 		go func() { ended <- gossip.Await(t.Context(), b.Node, gossip.Token(a.Node)) }()
@@ -117,13 +110,12 @@ func TestAwait(t *testing.T) {
 			t.Error(err)
 		}
 		if err := <-ended; !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed while it waits: %v", err)
+			t.Errorf("Await during Close = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// A token is good for as long as somebody keeps it: its node may begin again, with or without what it
-// had, leave, and be forgotten.
+// A token stays valid after its node restarts with or without its store, leaves, or is pruned.
 func TestAwaitOldToken(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -136,40 +128,40 @@ func TestAwaitOldToken(t *testing.T) {
 		a = restart(t, net, a, fixture.Dir(filepath.Join(dir, "a")), collectQuickly)
 		net.Heal()
 		if err := gossip.Await(within(t, time.Minute), b.Node, tokens...); err != nil || !b.Has("k", "before")() {
-			t.Errorf("its node has begun again: %v", err)
+			t.Errorf("Await after the writer restarted = %v, want nil and the value", err)
 		}
 		for i := range 3 {
 			a.Set(t, "k", strings.Repeat("v", i+1))
 			tokens = append(tokens, gossip.Token(a.Node))
-			fixture.Eventually(t, time.Minute, "b has it", b.Has("k", strings.Repeat("v", i+1)))
+			fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", strings.Repeat("v", i+1)))
 			a = restart(t, net, a, collectQuickly)
 		}
 		a.Set(t, "k", "last")
 		fixture.Must(t, a.Leave(t.Context()))
-		fixture.Eventually(t, time.Hour, "lives are forgotten", func() bool { return b.Status().Stats.Vanished > 2 })
+		fixture.Eventually(t, time.Hour, "the old incarnations are pruned", func() bool { return b.Status().Stats.Vanished > 2 })
 		c := fixture.Start(t, net, "c", collectQuickly)
 		for _, n := range []*fixture.Node{b, c} {
 			if err := gossip.Await(within(t, time.Minute), n.Node, tokens...); err != nil {
-				t.Errorf("at %s: %v", n.Name, err)
+				t.Errorf("Await on %s = %v, want nil", n.Name, err)
 			}
 		}
 	})
 }
 
-// What a node wrote that was declared lost before others had it will never come.
+// Await returns ErrLost if the writer was retired before any other node had the write.
 func TestAwaitLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
-		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "v"))
+		fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", "v"))
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "lost")
 		token := gossip.Token(a.Node)
 		net.Crash("a")
-		fixture.Eventually(t, time.Minute, "a is lost", func() bool { return b.Retire(t.Context(), "a") == nil })
+		fixture.Eventually(t, time.Minute, "b can retire a", func() bool { return b.Retire(t.Context(), "a") == nil })
 		if err := gossip.Await(within(t, time.Minute), b.Node, token); !errors.Is(err, gossip.ErrLost) {
-			t.Errorf("got %v, want ErrLost", err)
+			t.Errorf("Await = %v, want ErrLost", err)
 		}
 	})
 }

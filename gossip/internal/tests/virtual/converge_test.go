@@ -24,8 +24,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A cluster on a bad network, written to everywhere, with a partition in the
-// middle: the invariants hold all the way, and in the end all nodes agree.
+// All nodes write while the network loses, duplicates, and delays messages, and is partitioned for
+// a while. The invariants hold throughout, and the nodes agree in the end.
 func TestClusterConverges(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -104,13 +104,13 @@ func converge(t *testing.T, seed uint64, size, writes int, change fixture.Option
 	})
 	look()
 	if got := len(w.states); got == 0 {
-		t.Error("no clean state was ever seen")
+		t.Error("the checker never saw a clean state")
 	}
 	t.Logf("all agree after %v; %d updates, largest datagram %d, stream %d", time.Since(start), len(w.updates), maximum[0], maximum[1])
 }
 
-// checker sees all updates that any node of a test applies, and what nodes show,
-// and reports broken invariants.
+// A checker records every update that any node applies, and compares the nodes' states with those
+// updates.
 type checker struct {
 	t *testing.T
 
@@ -127,7 +127,7 @@ func newChecker(t *testing.T) *checker {
 	}
 }
 
-// checkedMap is a map whose updates a witness sees.
+// A checkedMap is a map that reports its updates to a checker.
 type checkedMap struct {
 	model.Map[string]
 	w *checker
@@ -138,7 +138,7 @@ func (r *checkedMap) Apply(u *model.Update) model.Effect {
 	return r.Map.Apply(u)
 }
 
-// applied checks that a dot has one content, everywhere.
+// applied checks that a dot has the same content on every node.
 func (w *checker) applied(u *model.Update) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -146,11 +146,11 @@ func (w *checker) applied(u *model.Update) {
 	if old := w.updates[u.Dot]; old == nil {
 		w.updates[u.Dot] = u
 	} else if old.Time != u.Time || old.Space != u.Space || old.Kind != u.Kind || !bytes.Equal(old.Key, u.Key) || !bytes.Equal(old.Value, u.Value) {
-		w.t.Errorf("%v is %s and %s", u.Dot, content(old), content(u))
+		w.t.Errorf("%v has two contents: %s and %s", u.Dot, content(old), content(u))
 	}
 }
 
-// check checks what one node shows at this moment.
+// check verifies the current state of one node.
 func (w *checker) check(n *fixture.Node, m *checkedMap) {
 	fixture.CheckInvariants(w.t, n)
 	testhook.Pause(n.Node, func() { w.checkPaused(n, m) })
@@ -174,7 +174,7 @@ func (w *checker) checkPaused(n *fixture.Node, m *checkedMap) {
 		case pruned(r):
 			known.Merge(clock.NewVector([]clock.Entry{{Replica: r, Version: version}}))
 		default:
-			w.t.Errorf("the vector of %s went from %v to %v", name, w.vectors[name], s.Vector)
+			w.t.Errorf("the vector of %s went back from %v to %v", name, w.vectors[name], s.Vector)
 		}
 	}
 	w.vectors[name] = known
@@ -185,16 +185,16 @@ func (w *checker) checkPaused(n *fixture.Node, m *checkedMap) {
 		w.t.Errorf("%s is clean at %v and shows %v, want %v", name, known, shown, want)
 	}
 	vector, state := known.String(), ""
-	for _, sp := range s.Spaces { // tombstones go when it is time
+	for _, sp := range s.Spaces { // without tombstones, which nodes collect at different times
 		state += fmt.Sprint(sp.Space, sp.Updates-sp.Tombstones, sp.Hash, " ")
 	}
 	if old, ok := w.states[vector]; ok && old != state {
-		w.t.Errorf("at %v %s has %s, another node had %s", known, name, state, old)
+		w.t.Errorf("at the vector %v, %s has the state %s, but another node had %s", known, name, state, old)
 	}
 	w.states[vector] = state
 }
 
-// expected returns what a map shows that knows everything up to v.
+// expected returns the contents of a map that has exactly the updates up to v.
 func (w *checker) expected(v clock.Vector) map[string]string {
 	newest := map[string]*model.Update{}
 	var m model.Map[string]
@@ -232,7 +232,7 @@ func (s sizeChecker) Send(to string, ch transport.Channel, msg []byte) error {
 	return s.Endpoint.Send(to, ch, msg)
 }
 
-// recordedCluster is a cluster whose every message is recorded, watched by a witness.
+// A recordedCluster is a cluster with a checker and a record of all its messages.
 type recordedCluster struct {
 	t   *testing.T
 	net *memnet.Network
@@ -248,7 +248,7 @@ type recordedCluster struct {
 func (r *recordedCluster) start(name string) {
 	n := fixture.StartBare(r.t, r.net, name)
 	r.nodes[name], r.recorders[name] = n, &checkedMap{w: r.w}
-	delete(r.w.vectors, name) // a restarted node begins again
+	delete(r.w.vectors, name) // a restarted node starts with an empty vector
 	fixture.Must(r.t, n.Attach("s", r.recorders[name]))
 }
 
@@ -264,7 +264,7 @@ func (r *recordedCluster) stop(name string, leave bool) {
 
 func (r *recordedCluster) names() []string { return slices.Sorted(maps.Keys(r.nodes)) }
 
-// write sets or deletes a key somewhere.
+// write sets or deletes a random key on a random node.
 func (r *recordedCluster) write() {
 	r.writes++
 	names := r.names()
@@ -276,7 +276,7 @@ func (r *recordedCluster) write() {
 	fixture.Must(r.t, err)
 }
 
-// check checks the invariants on all nodes.
+// check verifies the invariants on all nodes.
 func (r *recordedCluster) check() {
 	synctest.Wait()
 	for name, n := range r.nodes {
@@ -284,7 +284,7 @@ func (r *recordedCluster) check() {
 	}
 }
 
-// state is what a node has: vector, state hashes, values.
+// state describes a node's vector, state hashes, and values.
 func (r *recordedCluster) state(name string) string {
 	s := r.nodes[name].Status()
 	return fmt.Sprint(s.Self, s.Clean, s.Vector, s.Spaces, maps.Collect(r.recorders[name].All()))
@@ -292,7 +292,7 @@ func (r *recordedCluster) state(name string) string {
 
 func (r *recordedCluster) settle(limit time.Duration) {
 	r.t.Helper()
-	fixture.Eventually(r.t, limit, "all agree", func() bool {
+	fixture.Eventually(r.t, limit, "all nodes agree", func() bool {
 		var first string
 		for _, n := range r.nodes {
 			s := n.Status()
@@ -307,13 +307,12 @@ func (r *recordedCluster) settle(limit time.Duration) {
 	r.check()
 }
 
-// replay injects a shuffled part of the tape into all nodes, some at a time, and
-// calls between after each.
+// replay injects packets into all nodes in random order. It calls between after each batch.
 func (r *recordedCluster) replay(part []transport.Packet, between func()) {
-	const at = 200 // few enough for a receive queue
+	const batch = 200 // packets per batch, which must fit in a receive queue
 	part = slices.Clone(part)
 	r.rng.Shuffle(len(part), func(i, j int) { part[i], part[j] = part[j], part[i] })
-	for run := range slices.Chunk(part, at) {
+	for run := range slices.Chunk(part, batch) {
 		for _, p := range run {
 			for name := range r.nodes {
 				r.net.Inject(name, p.Channel, p.Bytes)
@@ -325,9 +324,9 @@ func (r *recordedCluster) replay(part []transport.Packet, between func()) {
 	}
 }
 
-// All messages of an hour in which nodes write, leave, crash and come back, in any
-// order, to every node, again: nothing changes, nothing grows. Then some more
-// while the cluster works and a newcomer catches up: they agree all the same.
+// The test records an hour in which nodes write, leave, crash, and restart, and then replays all
+// messages to every node in random order. No state changes, and the heap does not grow. A second
+// replay, during writes and a catch-up, does not keep the nodes from agreeing.
 func TestReplayOfAnHour(t *testing.T) {
 	t.Parallel()
 	testutil.Subprocess(t, testReplayOfAnHour)
@@ -376,7 +375,7 @@ func testReplayOfAnHour(t *testing.T) {
 		}
 		started := time.Now()
 		r.replay(r.packets, func() {})
-		time.Sleep(time.Minute) // whatever was begun has timed out
+		time.Sleep(time.Minute) // until the replayed exchanges have timed out
 		synctest.Wait()
 		grown := fixture.LiveHeap() - heap
 		for name, want := range before {
@@ -384,14 +383,14 @@ func testReplayOfAnHour(t *testing.T) {
 				t.Errorf("%s was changed by the replay:\n%s\n%s", name, want, got)
 			}
 			if s := r.nodes[name].Status().Stats; s.Forks+s.Mismatches+s.Epochs > 0 {
-				t.Errorf("%s: %+v after the replay", name, s)
+				t.Errorf("%s has %+v after the replay, want no forks, mismatches, or new epochs", name, s)
 			}
 		}
 		if grown > 4<<20 {
-			t.Errorf("the replay left %d KiB on the heap", grown>>10)
+			t.Errorf("the replay left %d KiB on the heap, want at most 4 MiB", grown>>10)
 		}
 		if n := r.net.Counters().Dropped; n > 0 {
-			t.Errorf("%d messages overran a queue: they show nothing", n)
+			t.Errorf("%d messages overflowed a queue, so they were not tested", n)
 		}
 		r.check()
 		t.Logf("%d messages to %d nodes in %v: %d KiB more on the heap", len(r.packets), len(before), time.Since(started), grown>>10)

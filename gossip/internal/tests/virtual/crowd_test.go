@@ -26,22 +26,23 @@ import (
 )
 
 var (
-	crowdNodes = flag.Int("crowd-nodes", 100, "how many nodes the cluster of TestCrowd has")
+	crowdNodes = flag.Int("crowd-nodes", 100, "number of nodes in the cluster of TestCrowd")
 	crowdTurns = flag.Int("crowd-turns", 5, "how often TestCrowd repeats each case")
 )
 
-// A whole node works in a large cluster, in which all have metadata, while somebody reads its MemberEvents.
-// None of that may grow with the cluster: .ci/growth counts the statements of each case.
+// TestCrowd runs one node in a large cluster, in which every member has metadata, while the test
+// reads its MemberEvents. The cost of each case must not grow with the cluster: .ci/growth counts
+// its statements.
 func TestCrowd(t *testing.T) {
 	for name, turn := range map[string]func(c *crowd, i int){
 		"rest": func(c *crowd, _ int) {
 			before := c.equalExchanges()
 			if time.Sleep(5 * time.Second); c.equalExchanges() == before {
-				c.t.Fatal("no exchange has found that there is nothing new")
+				c.t.Fatal("no exchange found equal states in 5s")
 			}
 		},
 		"write": func(c *crowd, i int) {
-			c.must(c.node.SetMetadata(c.t.Context(), fmt.Append(nil, i)))
+			fixture.Must(c.t, c.node.SetMetadata(c.t.Context(), fmt.Append(nil, i)))
 			c.expect("a", transport.Alive, fmt.Sprint(i))
 		},
 		"metadata": func(c *crowd, i int) {
@@ -77,7 +78,7 @@ func TestWholeVectors(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if (c.lastDigest.Sketch == nil) != whole || (len(c.lastDigest.Entries) == 99) != whole {
-				t.Errorf("WholeVectors %t: the last SYN has %d entries, and the sketch %v", whole, len(c.lastDigest.Entries), c.lastDigest.Sketch)
+				t.Errorf("WholeVectors = %t: the last SYN has %d entries and the sketch %v, want either 99 entries or a sketch", whole, len(c.lastDigest.Entries), c.lastDigest.Sketch)
 			}
 		})
 	}
@@ -103,7 +104,7 @@ type crowd struct {
 	closed     bool
 }
 
-// startCrowd returns a cluster that has come to rest.
+// startCrowd returns a cluster that has become idle.
 func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
 	c := &crowd{t: t, inbox: make(chan transport.Packet, 1024), codec: wire.New("crowd"), changed: make(chan struct{})}
 	c.members = []transport.Member{{Name: "a", Self: true}}
@@ -114,11 +115,11 @@ func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
 	c.peers, err = engine.New(time.Now(), engine.Config{
 		Self: clock.Replica{Node: "twin", Epoch: 1}, Cluster: "crowd", Codec: c.codec, Rand: rand.New(rand.NewSource(1)),
 	})
-	c.must(err)
-	c.must(c.peers.Attach(metadataSpace, new(model.Presence[[]byte])))
+	fixture.Must(c.t, err)
+	fixture.Must(c.t, c.peers.Attach(metadataSpace, new(model.Presence[[]byte])))
 	c.node, err = gossip.Start(t.Context(), gossip.Config{Name: "a", Cluster: "crowd", Transport: c, Seed: 1, WholeVectors: wholeVectors})
-	c.must(err)
-	t.Cleanup(func() { c.must(c.node.Close()) })
+	fixture.Must(c.t, err)
+	t.Cleanup(func() { fixture.Must(c.t, c.node.Close()) })
 	for _, m := range c.members[1:] {
 		synctest.Wait()
 		c.writeMetadata(m.Name, 1)
@@ -128,15 +129,11 @@ func startCrowd(t *testing.T, nodes int, wholeVectors bool) *crowd {
 	t.Cleanup(stop)
 	for range nodes {
 		if e, _ := next(); !e.Joined {
-			t.Fatalf("event %+v, want one of a member that has joined", e)
+			t.Fatalf("got the event %+v, want a join", e)
 		}
 	}
 	c.events = next
 	return c
-}
-
-func (c *crowd) must(err error) {
-	fixture.Must(c.t, err)
 }
 
 // equalExchanges avoids Node.Status, whose cost grows with the cluster.
@@ -153,7 +150,7 @@ func (c *crowd) expect(name string, s transport.State, metadata string) {
 	}
 }
 
-// writeMetadata lets a member write a version of its metadata, which is that number.
+// writeMetadata makes a member write version v of its metadata, with v as the value.
 func (c *crowd) writeMetadata(name string, v clock.Version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -164,7 +161,7 @@ func (c *crowd) writeMetadata(name string, v clock.Version) {
 		Batches: []engine.Batch{{Replica: id, From: v - 1, Through: v, Updates: []*model.Update{u}}},
 	}
 	_, err := c.peers.Step(time.Now(), m)
-	c.must(err)
+	fixture.Must(c.t, err)
 	c.inbox <- transport.Packet{Bytes: c.codec.Encode(m)}
 }
 
@@ -218,7 +215,7 @@ func (c *crowd) TrackMembers() transport.Tracker { return &crowdTracker{c, -1} }
 
 type crowdTracker struct {
 	*crowd
-	reported int // of the moves; -1: nothing yet
+	reported int // number of changes returned so far, or -1 before the first call
 }
 
 func (t *crowdTracker) Changes() (transport.Changes, <-chan struct{}) {

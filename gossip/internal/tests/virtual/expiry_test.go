@@ -20,7 +20,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// watchLog is a watch that writes down when it was shown what.
+// A watchLog records the changes that a watch yields, with their times.
 type watchLog struct {
 	mu    sync.Mutex
 	lines []string
@@ -42,11 +42,11 @@ func logWatch(ctx context.Context, m *model.Map[string], cfg model.WatchConfig) 
 			j.mu.Unlock()
 		}
 	}()
-	synctest.Wait() // it has begun
+	synctest.Wait() // until the watch has started
 	return j
 }
 
-// take returns what was written down since the last call.
+// take returns the changes since the last call.
 func (j *watchLog) take() string {
 	synctest.Wait()
 	j.mu.Lock()
@@ -56,27 +56,25 @@ func (j *watchLog) take() string {
 	return s
 }
 
-// A value is gone on all nodes in the millisecond in which it is due, connected or
-// not, for readers and watches alike; nothing else happens then.
+// A value disappears from reads and watches on all nodes in the millisecond in which it expires,
+// even if the nodes are disconnected. Expiry causes no other change.
 func TestExpiryEverywhere(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		if err := a.Map.SetTTL(t.Context(), "k", "v", 10*time.Second); err != nil { // it may wait until a is a member
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Map.SetTTL(t.Context(), "k", "v", 10*time.Second)) // may wait until a is a member
 		_, due, _ := a.Map.GetWithExpiry("k")
 		begin := due.Add(-10 * time.Second)
-		if off := time.Until(begin).Abs(); off > time.Millisecond { // of several updates in a millisecond the second is due in the next
-			t.Errorf("what is written now for 10 s is due %v off", off)
+		if off := time.Until(begin).Abs(); off > time.Millisecond { // a second update in one millisecond expires in the next
+			t.Errorf("the expiry time is %v off, want at most 1ms", off)
 		}
 		a.Set(t, "stays", "v")
-		fixture.Eventually(t, 5*time.Second, "b has both", fixture.HaveLen(2, b))
+		fixture.Eventually(t, 5*time.Second, "b has both keys", fixture.HaveLen(2, b))
 		if v, at, ok := b.Map.GetWithExpiry("k"); v != "v" || !ok || !at.Equal(begin.Add(10*time.Second)) {
-			t.Errorf("b has %q, %v until %v, want until %v", v, ok, at.Sub(begin), 10*time.Second)
+			t.Errorf("GetWithExpiry on b = %q, %v, expiring after %v; want v, true, %v", v, ok, at.Sub(begin), 10*time.Second)
 		}
 		if _, at, ok := b.Map.GetWithExpiry("stays"); !ok || !at.IsZero() {
-			t.Errorf("what stays: %v, until %v", ok, at)
+			t.Errorf("GetWithExpiry without a TTL = %v, %v; want true and the zero time", ok, at)
 		}
 		net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
 		time.Sleep(time.Until(begin.Add(5 * time.Second)))
@@ -84,7 +82,7 @@ func TestExpiryEverywhere(t *testing.T) {
 		time.Sleep(4999 * time.Millisecond)
 		for i, p := range []*fixture.Node{a, b} {
 			if got := watches[i].take(); got != "" || p.Map.Len() != 2 {
-				t.Errorf("%s, a millisecond before: %d keys, %s", p.Name, p.Map.Len(), got)
+				t.Errorf("%s, 1ms before the expiry: %d keys and the changes %q, want 2 and none", p.Name, p.Map.Len(), got)
 			}
 		}
 		time.Sleep(time.Millisecond)
@@ -93,11 +91,11 @@ func TestExpiryEverywhere(t *testing.T) {
 				t.Errorf("%s has shown %s, want %s", p.Name, got, want)
 			}
 			if _, ok := p.Map.Get("k"); ok || p.Map.Len() != 1 {
-				t.Errorf("%s: k is there: %v; %d keys, want 1", p.Name, ok, p.Map.Len())
+				t.Errorf("%s after the expiry: k is present: %v, %d keys; want false and 1", p.Name, ok, p.Map.Len())
 			}
 			for key := range p.Map.All() {
 				if key != "stays" {
-					t.Errorf("%s: All has %q", p.Name, key)
+					t.Errorf("%s: All yields the expired key %q", p.Name, key)
 				}
 			}
 			fixture.CheckInvariants(t, p)
@@ -108,44 +106,44 @@ func TestExpiryEverywhere(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, w := range watches {
 			if got := w.take(); got != "" {
-				t.Errorf("later: %s", got)
+				t.Errorf("the watch later showed %s, want nothing", got)
 			}
 		}
 	})
 }
 
-// What comes late does not show that it was there; what is written anew does. A watch
-// that begins, and a model that is attached, begin without it.
+// An update that arrives after it has expired is never visible, not even to a new watch or a newly
+// attached model. The key can be written again.
 func TestExpiredBeforeArrival(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		relay := fixture.StartBare(t, net, "relay")
 		a.Set(t, "k", "old")
-		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("k", "old"))
+		fixture.Eventually(t, 5*time.Second, "b has the write", b.Has("k", "old"))
 		net.Partition([]string{"b"})
 		fixture.Must(t, a.Map.SetTTL(t.Context(), "k", "short", time.Second))
 		_ = a.Map.SetTTL(t.Context(), "l", "short", time.Second)
 		time.Sleep(2 * time.Second)
 		w := logWatch(t.Context(), &b.Map, withState)
 		net.Heal()
-		fixture.Eventually(t, time.Minute, "b knows what has expired", fixture.HaveLen(0, b))
+		fixture.Eventually(t, time.Minute, "b has received the expired updates", fixture.HaveLen(0, b))
 		time.Sleep(10 * time.Second)
 		if got := w.take(); !strings.HasPrefix(got, "0s k=old; ") || !strings.HasSuffix(got, `k gone, was "old", by ""`) || strings.Count(got, ";") != 1 {
-			t.Errorf("b has shown %s, want that the old value went", got)
+			t.Errorf("the watch on b showed %s, want only the old value and its removal", got)
 		}
 		var late model.Map[string]
 		fixture.Must(t, relay.Attach("s", &late))
 		if late.Len() != 0 {
-			t.Errorf("attached later: %d keys", late.Len())
+			t.Errorf("a map that is attached later has %d keys, want 0", late.Len())
 		}
 		if got := logWatch(t.Context(), &late, withState).take(); got != "" {
-			t.Errorf("attached later, the watch begins with %s", got)
+			t.Errorf("a watch that starts later showed %s, want nothing", got)
 		}
 		fixture.Must(t, late.Set(t.Context(), "k", "new"))
-		fixture.Eventually(t, 5*time.Second, "it is there again", b.Has("k", "new"))
+		fixture.Eventually(t, 5*time.Second, "b has the new value", b.Has("k", "new"))
 		fixture.Must(t, b.Map.Update(t.Context(), "l", func(old string, ok bool) string { return fmt.Sprint(old, ok) }))
-		fixture.Eventually(t, 5*time.Second, "an update found nothing", a.Has("l", "false"))
+		fixture.Eventually(t, 5*time.Second, "Update has treated the expired key as absent", a.Has("l", "false"))
 	})
 }
 
@@ -154,21 +152,21 @@ func TestSetTTLErrors(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
 		for _, ttl := range []time.Duration{0, -time.Second} {
 			if err := a.Map.SetTTL(t.Context(), "k", "v", ttl); err == nil || !strings.Contains(err.Error(), "TTL") || a.Map.Len() > 0 {
-				t.Errorf("TTL %v: %v, %d keys", ttl, err, a.Map.Len())
+				t.Errorf("SetTTL(%v) = %v with %d keys, want an error about the TTL and no keys", ttl, err, a.Map.Len())
 			}
 		}
 		if err := a.Map.SetTTL(t.Context(), "k", "v", 1<<63-1); err != nil || !a.Has("k", "v")() {
-			t.Errorf("the longest TTL: %v", err)
+			t.Errorf("SetTTL with the largest TTL = %v, want nil and the value", err)
 		}
 		_ = a.Close()
 		if err := a.Map.SetTTL(t.Context(), "k", "v", time.Second); !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("closed: %v", err)
+			t.Errorf("SetTTL after Close = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// What is counted for a while, and elements that are in a set for a while, are gone on all nodes
-// at once, and nothing stays of them. What comes later counts, also where the old is known still.
+// Counter increments and set elements with a TTL expire on all nodes at once, and are then
+// collected. Later increments count, even on a node that still retains the expired ones.
 func TestCountersAndSetsExpire(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		names := []string{"a", "b", "c"}
@@ -180,10 +178,6 @@ func TestCountersAndSetsExpire(t *testing.T) {
 			fixture.Must(t, cluster.Node(name).Attach("tags", &tags[i]))
 		}
 		ctx, begin := t.Context(), time.Now()
-		do := func(err error) {
-			t.Helper()
-			fixture.Must(t, err)
-		}
 		shows := func(when time.Duration, want string) {
 			t.Helper()
 			time.Sleep(time.Until(begin.Add(when)))
@@ -195,18 +189,18 @@ func TestCountersAndSetsExpire(t *testing.T) {
 				}
 			}
 		}
-		do(hits[0].AddTTL(ctx, "home", 1, 5*time.Second))
-		do(hits[0].AddTTL(ctx, "home", 1, 10*time.Second))
-		do(tags[0].AddTTL(ctx, "post", 10*time.Second, "go", "gossip"))
+		fixture.Must(t, hits[0].AddTTL(ctx, "home", 1, 5*time.Second))
+		fixture.Must(t, hits[0].AddTTL(ctx, "home", 1, 10*time.Second))
+		fixture.Must(t, tags[0].AddTTL(ctx, "post", 10*time.Second, "go", "gossip"))
 		time.Sleep(5 * time.Second)
-		do(hits[1].AddTTL(ctx, "home", 3, 10*time.Second))
-		do(tags[1].Add(ctx, "post", "go"))
+		fixture.Must(t, hits[1].AddTTL(ctx, "home", 3, 10*time.Second))
+		fixture.Must(t, tags[1].Add(ctx, "post", "go"))
 		shows(9*time.Second, "map[home:5] 1 [go gossip] 2")
 		cluster.Partition([]string{"c"})
 		shows(11*time.Second, "map[home:3] 1 [go] 1")
 		shows(16*time.Second, "map[] 0 [go] 1")
-		do(hits[0].AddTTL(ctx, "home", 1, time.Minute))
-		do(hits[0].Add(ctx, "home", 7))
+		fixture.Must(t, hits[0].AddTTL(ctx, "home", 1, time.Minute))
+		fixture.Must(t, hits[0].Add(ctx, "home", 7))
 		cluster.Heal()
 		cluster.Agree()
 		shows(30*time.Second, "map[home:8] 1 [go] 1")
@@ -214,7 +208,7 @@ func TestCountersAndSetsExpire(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		for _, s := range cluster.Node("c").Status().Spaces {
 			if s.Updates != 1 {
-				t.Errorf("%+v: what has expired is kept", s)
+				t.Errorf("space %+v, want 1 update after the expired ones are collected", s)
 			}
 		}
 	})

@@ -20,8 +20,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Each case is something that happens to a cluster of a, b and c. Then a is asked why another node
-// shows the key k, or does not.
+// Each case does something to a cluster of a, b, and c, and then asks a why a node does or does not
+// show the key k.
 func TestExplain(t *testing.T) {
 	type cluster struct {
 		t       *testing.T
@@ -30,7 +30,7 @@ func TestExplain(t *testing.T) {
 	}
 	agree := func(w cluster, value string) {
 		for _, p := range []*fixture.Node{w.a, w.b, w.c} {
-			fixture.Eventually(w.t, time.Minute, "all agree", p.Has("k", value))
+			fixture.Eventually(w.t, time.Minute, "all nodes agree", p.Has("k", value))
 		}
 	}
 	for _, tt := range []struct {
@@ -38,7 +38,7 @@ func TestExplain(t *testing.T) {
 		do    func(w cluster)
 		node  string
 		cause gossip.Cause
-		text  string // that is a part of the sentence
+		text  string // a substring of the explanation
 	}{
 		{"shown", func(w cluster) { w.b.Set(w.t, "k", "v"); agree(w, "v") }, "c", gossip.CauseShown, "c shows it, as b wrote it "},
 		{"shown here", func(w cluster) { w.b.Set(w.t, "k", "v"); agree(w, "v") }, "a", gossip.CauseShown, "a shows it, as b wrote it "},
@@ -76,13 +76,13 @@ func TestExplain(t *testing.T) {
 		{"left", func(w cluster) {
 			fixture.Must(w.t, w.c.Leave(w.t.Context()))
 		}, "c", gossip.CauseAway, "c has left"},
-		{"nobody", func(cluster) {}, "d", gossip.CauseUnknown, "no member is called d"},
+		{"unknown node", func(cluster) {}, "d", gossip.CauseUnknown, "no member is called d"},
 		{"cut off", func(w cluster) {
 			w.net.Partition([]string{"a"}, []string{"b", "c"})
 			w.b.Set(w.t, "k", "v")
 			time.Sleep(time.Minute)
 		}, "a", gossip.CauseAway, "a does not have the key and cannot reach any other node; b and c did not answer (last contact 1m"},
-		{"on its way", func(w cluster) {
+		{"in flight", func(w cluster) {
 			w.b.Set(w.t, "k", "old")
 			agree(w, "old")
 			w.b.Set(w.t, "k", "v")
@@ -105,43 +105,43 @@ func TestExplain(t *testing.T) {
 				defer cancel()
 				e, err := gossip.Explain(ctx, w.a.Node, "s", "k", tt.node)
 				if err != nil || e.Cause != tt.cause || !strings.Contains(e.Text, tt.text) {
-					t.Errorf("%s, %v: %s\nwant %s: … %s …", e.Cause, err, e, tt.cause, tt.text)
+					t.Errorf("Explain = %s, %v: %s\nwant %s and a text that contains %q", e.Cause, err, e, tt.cause, tt.text)
 				}
 			})
 		})
 	}
 }
 
-// What has no keys cannot be asked for them.
+// Explain fails for a model that has no keys.
 func TestExplainWithoutKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := fixture.StartBare(t, memnet.New(memnet.Config{}), "a")
 		fixture.Must(t, n.Attach("text", new(model.Text)))
 		if e, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); err == nil || !strings.Contains(err.Error(), "has no keys") {
-			t.Errorf("%v, %v", e, err)
+			t.Errorf("Explain on a text = %v, %v; want an error that it has no keys", e, err)
 		}
 		fixture.Must(t, n.Close())
 		if _, err := gossip.Explain(t.Context(), n.Node, "text", "k", "a"); !errors.Is(err, gossip.ErrClosed) {
-			t.Errorf("on a closed node: %v", err)
+			t.Errorf("Explain after Close = %v, want ErrClosed", err)
 		}
 	})
 }
 
-// By whose rules a writer has no right, that one says so.
+// Explain reports that a node's MayWrite has rejected the writer.
 func TestExplainPermissions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.MayWrite = func(node, _ string, _ time.Time) bool { return node == "a" } })
 		b := fixture.Start(t, net, "b")
 		b.Set(t, "k", "v")
-		fixture.Eventually(t, 10*time.Second, "a has refused it", func() bool { return a.Status().Stats.Unauthorized > 0 })
+		fixture.Eventually(t, 10*time.Second, "a has rejected the write", func() bool { return a.Status().Stats.Unauthorized > 0 })
 		if e, err := gossip.Explain(t.Context(), b.Node, "s", "k", "a"); err != nil || e.Cause != gossip.CauseRefused {
-			t.Errorf("%s, %v: %s, want %s", e.Cause, err, e, gossip.CauseRefused)
+			t.Errorf("Explain = %s, %v (%s), want %s", e.Cause, err, e, gossip.CauseRefused)
 		}
 	})
 }
 
-// Any node shows what all others say of themselves, and who says nothing.
+// Views returns each member's own report, and lists the members that have failed or do not answer.
 func TestViews(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 40 * time.Millisecond, MaxDelay: 40 * time.Millisecond}})
@@ -152,7 +152,7 @@ func TestViews(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		net.Crash("gone")
 		b.Set(t, "k", "v")
-		fixture.Eventually(t, time.Minute, "it arrives", a.Has("k", "v"))
+		fixture.Eventually(t, time.Minute, "a has the write", a.Has("k", "v"))
 		time.Sleep(time.Minute)
 
 		views := gossip.Views(t.Context(), a.Node)
@@ -161,31 +161,32 @@ func TestViews(t *testing.T) {
 			lines = append(lines, v.Name+" "+v.State)
 		}
 		if want := []string{"a alive", "b alive", "gone failed", "old alive"}; !slices.Equal(lines, want) {
-			t.Fatalf("%q, want %q", lines, want)
+			t.Fatalf("views = %q, want %q", lines, want)
 		}
 		one, two, gone, old := views[0], views[1], views[2], views[3]
 		if one.News < 40*time.Millisecond || one.News > 50*time.Millisecond || two.News != 0 {
-			t.Errorf("news were %v old at a and %v at b, which had none", one.News, two.News)
+			t.Errorf("News = %v on a and %v on b, want 40ms to 50ms and 0", one.News, two.News)
 		}
 		if one.Received != 1 || two.Written != 1 || !slices.Equal(two.Links, []string{"a", "old"}) || len(two.Members) != 4 || !two.Clean || two.Spaces[0].Keys() != 1 {
-			t.Errorf("a says %+v\nb says %+v", one, two)
+			t.Errorf("the views do not show b's write and links:\na: %+v\nb: %+v", one, two)
 		}
 		if took := one.Started.Sub(begin); took < 0 || took > time.Second {
-			t.Errorf("a says that it started %v after it did", took)
+			t.Errorf("View.Started is %v after the start, want at most 1s", took)
 		}
 		if gone.Error != "" || !gone.Started.IsZero() || !strings.Contains(old.Error, "no answer") {
-			t.Errorf("%+v, and %+v", gone, old)
+			t.Errorf("got the views %+v and %+v, want an empty one for the failed node and an error for the old one", gone, old)
 		}
 		if by, at, ok := gossip.LastWrite(a.Node, "s", "k"); !ok || by != b.Status().Self || time.Since(at) > 2*time.Minute {
-			t.Errorf("written by %v at %v, %v", by, at, ok)
+			t.Errorf("LastWrite = %v, %v, %v; want a recent write by b", by, at, ok)
 		}
 		if _, _, ok := gossip.LastWrite(a.Node, "s", "other"); ok {
-			t.Error("somebody wrote what nobody did")
+			t.Error("LastWrite found a key that was never written")
 		}
 	})
 }
 
-// A question that is no JSON, an answer that nobody waits for, and one for another life change nothing.
+// A node survives a request that is not JSON, and ignores an unexpected response and requests that
+// are for another incarnation or from an unknown node.
 func TestInvalidRPCs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -212,7 +213,7 @@ func TestInvalidRPCs(t *testing.T) {
 		synctest.Wait()
 		net.Tap(nil)
 		if len(answers) != 1 || !strings.Contains(answers[0], "cannot decode the request") {
-			t.Errorf("answers: %q", answers)
+			t.Errorf("answers = %q, want one that reports the undecodable request", answers)
 		}
 	})
 }

@@ -34,29 +34,29 @@ func TestLeaveHandsOffWrites(t *testing.T) {
 			start := time.Now()
 			fixture.Must(t, a.Leave(t.Context()))
 			if d := time.Since(start); d > 3*time.Second {
-				t.Errorf("seed %d: leaving took %v", seed, d)
+				t.Errorf("seed %d: Leave took %v, want at most 3s", seed, d)
 			}
 			if b.Map.Len() != 10 && c.Map.Len() != 10 {
-				t.Errorf("seed %d: the last writes are at nobody", seed)
+				t.Errorf("seed %d: no other node has the last writes", seed)
 			}
 			if memberState(b, "a") != transport.Left || b.Status().Peers != 1 {
-				t.Errorf("seed %d: b sees a as %v", seed, memberState(b, "a"))
+				t.Errorf("seed %d: b sees a as %v, want left", seed, memberState(b, "a"))
 			}
-			fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(b, c))
+			fixture.Eventually(t, 10*time.Second, "all nodes agree", fixture.Agree(b, c))
 			if b.Map.Len() != 10 {
-				t.Errorf("seed %d: updates of a node that left are gone", seed)
+				t.Errorf("seed %d: b lacks writes of the node that left", seed)
 			}
 		})
 	}
 }
 
-// With nothing to hand over leaving takes but a goodbye, and no time if there is nobody.
+// A node with nothing to hand off leaves after one round trip, or at once if it has no peers.
 func TestLeaveWithNothingToHandOff(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
-		fixture.Eventually(t, 10*time.Second, "b has it", b.Has("k", "v"))
+		fixture.Eventually(t, 10*time.Second, "b has the write", b.Has("k", "v"))
 		time.Sleep(10 * time.Second)
 		start := time.Now()
 		if err := a.Leave(t.Context()); err != nil {
@@ -67,20 +67,20 @@ func TestLeaveWithNothingToHandOff(t *testing.T) {
 			t.Error(err)
 		}
 		if d := time.Since(start); d > 100*time.Millisecond {
-			t.Errorf("took %v, want at most 100 ms", d)
+			t.Errorf("leaving took %v, want at most 100ms", d)
 		}
 	})
 }
 
 // Two nodes that leave at about the same moment, each with a new write, do not wait for each other.
-// A node that waited would take the five seconds of handoffTimeout.
+// A node that waited would take handoffTimeout.
 func TestLeaveTogether(t *testing.T) {
 	for seed := range int64(50) {
 		bubble.Test(t, func(t *testing.T) {
 			net := memnet.New(memnet.Config{Seed: seed, Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 20 * time.Millisecond}})
 			a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Seed = 2*seed + 1 })
 			b := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Seed = 2*seed + 2 })
-			fixture.Eventually(t, time.Second, "they know each other", func() bool { return a.Status().Peers*b.Status().Peers == 1 })
+			fixture.Eventually(t, time.Second, "the nodes know each other", func() bool { return a.Status().Peers*b.Status().Peers == 1 })
 			time.Sleep(time.Duration(seed%2) * time.Minute) // they have just met, or have been idle
 			var wg sync.WaitGroup
 			for p, delay := range map[*fixture.Node]time.Duration{a: 0, b: time.Duration(seed%5) * 10 * time.Millisecond} {
@@ -101,11 +101,12 @@ func TestLeaveTogether(t *testing.T) {
 	}
 }
 
-// Who finds nobody to hand over to says so if others were expected, and how many keys go.
+// If its peers have failed rather than left, Leave returns an error and logs the number of keys
+// that may be lost.
 func TestLeaveWithoutPeers(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		end  func(net *memnet.Network, b *fixture.Node) error // of the other node
+		end  func(net *memnet.Network, b *fixture.Node) error // stops the other node
 		keys int
 		want error
 	}{
@@ -125,12 +126,12 @@ func TestLeaveWithoutPeers(t *testing.T) {
 			a.Delete(t, "deleted")
 			time.Sleep(10 * time.Second)
 			fixture.Must(t, tt.end(net, b))
-			time.Sleep(10 * time.Second) // b is found failed
+			time.Sleep(10 * time.Second) // until a has detected a failure of b
 			if err := a.Leave(t.Context()); !errors.Is(err, tt.want) {
 				t.Errorf("%s: Leave: %v, want %v", tt.name, err, tt.want)
 			}
 			if said := strings.Contains(log.String(), fmt.Sprint("keys=", tt.keys)); said != (tt.want != nil) {
-				t.Errorf("%s: the log says how many keys go: %v\n%s", tt.name, said, &log)
+				t.Errorf("%s: the log has the number of lost keys: %v, want it exactly if Leave fails\n%s", tt.name, said, &log)
 			}
 		})
 	}
@@ -150,7 +151,7 @@ func TestLeaveGivesUp(t *testing.T) {
 			t.Errorf("Leave: %v, want the context's error", err)
 		}
 		if d := time.Since(start); d != time.Second {
-			t.Errorf("took %v, want 1 s", d)
+			t.Errorf("Leave took %v, want 1s", d)
 		}
 		if err := a.Map.Set(t.Context(), "k", "v"); !errors.Is(err, gossip.ErrClosed) {
 			t.Errorf("Set: %v, want ErrClosed", err)
@@ -167,18 +168,18 @@ func TestLeaveWithoutDeadlineEnds(t *testing.T) {
 		a.Set(t, "k", "v")
 		start := time.Now()
 		if err := a.Leave(t.Context()); !errors.Is(err, gossip.ErrNotHandedOver) {
-			t.Errorf("Leave: %v, want ErrNotHandedOver: nobody has the last write", err)
+			t.Errorf("Leave = %v, want ErrNotHandedOver because no peer has the last write", err)
 		}
 		if d := time.Since(start); d != handoffTimeout {
-			t.Errorf("took %v, want %v", d, handoffTimeout)
+			t.Errorf("Leave took %v, want %v", d, handoffTimeout)
 		}
 		if memberState(b, "a") != transport.Left {
-			t.Error("a did not say goodbye")
+			t.Error("b does not see that a left")
 		}
 	})
 }
 
-// Close ends a Leave that waits; writes are refused meanwhile.
+// Close ends a Leave that is waiting. Writes are rejected while the node leaves.
 func TestCloseWhileLeaving(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: time.Hour})
@@ -199,10 +200,10 @@ func TestCloseWhileLeaving(t *testing.T) {
 		closed := a.Close()
 		errs := []error{closed, <-left}
 		if n := len(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, gossip.ErrClosed) })); n != 1 {
-			t.Errorf("Close: %v, and Leave: want ErrClosed from one of them", closed)
+			t.Errorf("Close = %v, want ErrClosed from exactly one of Close and Leave", closed)
 		}
 		if d := time.Since(start); d > time.Second {
-			t.Errorf("took %v, want no more than 1 s", d)
+			t.Errorf("Leave took %v, want at most 1s", d)
 		}
 	})
 }
@@ -219,7 +220,7 @@ func TestMemberEvents(t *testing.T) {
 			defer close(done)
 			for e := range a.MemberEvents(ctx) {
 				got = append(got, fmt.Sprint(e.Name, " ", e.State, " ", e.Joined))
-				if a.Status(); slow { // the loop may call the node, and take its time
+				if a.Status(); slow { // the loop may call the node, and may be slow
 					time.Sleep(time.Minute)
 				}
 			}
@@ -247,7 +248,7 @@ func TestMemberEvents(t *testing.T) {
 		slow = true
 		fixture.Start(t, net, "d")
 		expect("d alive true")
-		for range 3 { // the reader sleeps and misses that
+		for range 3 { // the reader is asleep and misses these changes
 			net.Partition([]string{"c"})
 			time.Sleep(5 * time.Second)
 			net.Heal()
@@ -260,8 +261,8 @@ func TestMemberEvents(t *testing.T) {
 	})
 }
 
-// On a bad network, a Leave that did not give up has handed over everything,
-// also while others write all the time.
+// On a lossy network, a Leave that did not time out has handed off every write, even while other
+// nodes write constantly.
 func TestLeaveOnABadNetwork(t *testing.T) {
 	for seed := range fixture.Size(2, 12) {
 		busy := seed%2 == 1
@@ -296,7 +297,7 @@ func TestLeaveOnABadNetwork(t *testing.T) {
 			gaveUp := time.Since(start) >= handoffTimeout
 			time.Sleep(10 * time.Second)
 			if n := others[0].Status().Vector.Version(a.Status().Self); n != 10 && !gaveUp {
-				t.Errorf("seed %d, busy %v: %d of 10 updates were handed over", seed, busy, n)
+				t.Errorf("seed %d, busy %v: %d updates were handed off, want 10", seed, busy, n)
 			}
 		})
 	}
@@ -327,7 +328,7 @@ func TestLeaveHandsOffInheritedKeys(t *testing.T) {
 			for _, p := range old {
 				wg.Go(func() {
 					if err := p.Leave(t.Context()); err != nil || young.Map.Len() != bulkKeys {
-						t.Errorf("%s: Leave returned %v when the heir had %d of %d keys", p.Name, err, young.Map.Len(), bulkKeys)
+						t.Errorf("%s: Leave returned %v when the new node had %d of %d keys", p.Name, err, young.Map.Len(), bulkKeys)
 					}
 				})
 			}
@@ -363,13 +364,13 @@ func TestLeaveReportsInheritedKeys(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			if young.Status().Synced {
-				t.Errorf("the heir is synced with %d of %d keys", young.Map.Len(), bulkKeys)
+				t.Errorf("the new node is synced with %d of %d keys", young.Map.Len(), bulkKeys)
 			}
 		})
 	}
 }
 
-// A cluster that shuts down as a whole has no heirs, and its nodes soon find that out.
+// When a whole cluster shuts down, its nodes soon find that no node is left to hand off to.
 func TestWholeClusterLeaves(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := slowNetwork(time.Millisecond)
@@ -383,7 +384,7 @@ func TestWholeClusterLeaves(t *testing.T) {
 		for _, p := range all {
 			wg.Go(func() {
 				if err := p.Leave(t.Context()); err != nil || time.Since(begin) > time.Second {
-					t.Errorf("%s: Leave returned %v after %v", p.Name, err, time.Since(begin))
+					t.Errorf("%s: Leave returned %v after %v, want nil within 1s", p.Name, err, time.Since(begin))
 				}
 			})
 		}

@@ -21,8 +21,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// In a cluster in which not all have links to all, a write is everywhere after a few
-// messages in a row all the same, without a round.
+// In a cluster that is too large for a full mesh, a write still reaches all nodes within a few
+// hops, without a round.
 func TestLiveInALargeCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const nodes = 24
@@ -31,7 +31,7 @@ func TestLiveInALargeCluster(t *testing.T) {
 		for i := range nodes {
 			peers = append(peers, fixture.Start(t, net, fmt.Sprintf("n%02d", i), func(c *gossip.Config) { c.Interval = time.Hour }))
 		}
-		time.Sleep(12 * time.Hour) // rounds are rare
+		time.Sleep(12 * time.Hour) // until rounds are rare
 		ends, started := 0, uint64(0)
 		for _, p := range peers {
 			s := p.Status()
@@ -39,7 +39,7 @@ func TestLiveInALargeCluster(t *testing.T) {
 			started += s.Stats.Exchanges.Started
 		}
 		if ends > 12*nodes {
-			t.Errorf("%d ends of links, want about 8 of each of %d nodes", ends, nodes)
+			t.Errorf("the nodes have %d links in all, want about 8 for each of %d nodes", ends, nodes)
 		}
 		for i := range 5 {
 			for j, p := range peers {
@@ -61,13 +61,13 @@ func TestLiveInALargeCluster(t *testing.T) {
 			started -= s.Stats.Exchanges.Started
 		}
 		if started != 0 || twice > 2*applied {
-			t.Errorf("%d exchanges; %d updates came over links, %d came again", -started, applied, twice)
+			t.Errorf("got %d exchanges, and %d new and %d redundant live updates; want no exchanges, and at most twice as many redundant as new", -started, applied, twice)
 		}
 	})
 }
 
-// A value that is too large for a live message is everywhere after a few messages in a row
-// all the same, without a round.
+// A value that is too large for a live message still reaches all nodes within a few round trips,
+// without waiting for a round.
 func TestLargeValuesNeedNoRound(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
@@ -75,10 +75,10 @@ func TestLargeValuesNeedNoRound(t *testing.T) {
 		for i := range 4 {
 			peers = append(peers, fixture.Start(t, net, fmt.Sprint("n", i), func(c *gossip.Config) { c.Interval = time.Hour }))
 		}
-		time.Sleep(12 * time.Hour) // rounds are rare
+		time.Sleep(12 * time.Hour) // until rounds are rare
 		for i, size := range []int{1, 500_000, 530_000, 1_000_000, 1, 1_000_000} {
 			value := strings.Repeat("v", size)
-			peers[i%2].Set(t, "before", fmt.Sprint(i)) // the others rely on the links
+			peers[i%2].Set(t, "before", fmt.Sprint(i)) // so that the peers rely on their links
 			peers[i%2].Set(t, "large", value)
 			time.Sleep(20 * time.Millisecond)
 			synctest.Wait()
@@ -91,8 +91,8 @@ func TestLargeValuesNeedNoRound(t *testing.T) {
 	})
 }
 
-// What is written after a value that uses up the budget of an exchange comes with the next one,
-// at once.
+// Writes that follow a value larger than the budget of an exchange arrive right away, in the next
+// exchange.
 func TestWritesBehindLargeValues(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond}})
@@ -120,7 +120,8 @@ func TestWritesBehindLargeValues(t *testing.T) {
 	})
 }
 
-// breakingLinks is a transport whose connections go for good while a message is given to one.
+// breakingLinks is a transport that, once armed, loses its links for good during the next Send on a
+// stream.
 type breakingLinks struct {
 	transport.Linker
 	armed, gone atomic.Bool
@@ -139,7 +140,7 @@ func (s *breakingLinks) Send(to string, ch transport.Channel, msg []byte) error 
 func (s *breakingLinks) notify() {
 	select {
 	case s.changed <- struct{}{}:
-	default: // the last one was not seen yet
+	default: // a notification is already pending
 	}
 }
 
@@ -152,7 +153,7 @@ func (s *breakingLinks) Links(buf []transport.Link) []transport.Link {
 
 func (s *breakingLinks) Changed() <-chan struct{} { return s.changed }
 
-// The engine learns that a link is gone, even if it went with a message.
+// The engine learns that a link is gone, even if it broke during a Send.
 func TestLinkBreaksDuringSend(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -162,13 +163,13 @@ func TestLinkBreaksDuringSend(t *testing.T) {
 			cfg.Transport = s
 		})
 		fixture.Start(t, net, "b")
-		fixture.Eventually(t, time.Minute, "there is a link", func() bool {
+		fixture.Eventually(t, time.Minute, "a has a link", func() bool {
 			s.notify()
 			return a.Status().Links == 1
 		})
 		s.armed.Store(true)
 		fixture.Must(t, a.Map.Set(t.Context(), "k", "v"))
-		fixture.Eventually(t, time.Minute, "there is none", func() bool { return s.gone.Load() && a.Status().Links == 0 })
+		fixture.Eventually(t, time.Minute, "a has no links", func() bool { return s.gone.Load() && a.Status().Links == 0 })
 	})
 }
 
@@ -205,13 +206,13 @@ func TestUpdateTooLargeForTransport(t *testing.T) {
 	}
 }
 
-// A linked peer dies, or stops, or is cut off, while all nodes write. From a second later
-// on the others have each other's writes as soon as before; what they send to the one that
-// is gone does not grow with what is written; and when it is back all have everything.
+// A linked peer dies, stalls, or is cut off while all nodes write. After one second, the latency
+// between the other nodes is back to normal. The bytes that they send to the faulty peer do not
+// grow with their writes, and all nodes converge when it returns.
 func TestPeerFaults(t *testing.T) {
 	tests := []struct {
 		name   string
-		writes bool // the victim goes on writing
+		writes bool // whether the victim keeps writing
 		begin  func(f *faultyCluster)
 		end    func(f *faultyCluster)
 	}{
@@ -244,11 +245,11 @@ func TestPeerFaults(t *testing.T) {
 				before := f.measure(3 * time.Second)
 				if !tt.writes {
 					stopVictim()
-					time.Sleep(time.Second) // what it wrote has left it
+					time.Sleep(time.Second) // until its last writes have been delivered
 				}
 				f.sent.Store(0)
 				tt.begin(f)
-				time.Sleep(time.Second) // the bound that is promised
+				time.Sleep(time.Second) // the documented bound
 				during := f.measure(3 * time.Second)
 				sent := f.sent.Load()
 				tt.end(f)
@@ -261,11 +262,11 @@ func TestPeerFaults(t *testing.T) {
 				t.Logf("p99 before %v, during %v, after %v; %d bytes to the victim", before, during, after, sent)
 				for _, p99 := range []time.Duration{during, after} {
 					if p99 > before+maxDelay/4 {
-						t.Errorf("p99 %v, %v before", p99, before)
+						t.Errorf("the p99 latency is %v, want about the earlier %v", p99, before)
 					}
 				}
-				if maximum := int64(len(survivors) * 80 << 10); sent > maximum { // 64 KiB of updates each, and what is around them
-					t.Errorf("%d bytes went to the one that was gone, at most %d", sent, maximum)
+				if maximum := int64(len(survivors) * 80 << 10); sent > maximum { // 64 KiB of updates per node, plus overhead
+					t.Errorf("%d bytes were sent to the faulty node, want at most %d", sent, maximum)
 				}
 				f.awaitAgreement()
 			})
@@ -282,7 +283,7 @@ const (
 
 var survivors = []string{"a", "b", "c"}
 
-// faultyCluster is a cluster with a victim.
+// A faultyCluster is a cluster in which one node, the victim, has a fault.
 type faultyCluster struct {
 	t          *testing.T
 	net        *memnet.Network
@@ -293,7 +294,7 @@ type faultyCluster struct {
 
 	mu      sync.Mutex
 	written map[string]string
-	ages    map[string]time.Duration // by receiver and value: how old it was when it showed
+	ages    map[string]time.Duration // by receiver and value: the age of a write on arrival
 }
 
 func startFaultyCluster(t *testing.T) *faultyCluster {
@@ -315,7 +316,7 @@ func startFaultyCluster(t *testing.T) *faultyCluster {
 	for _, name := range survivors {
 		go f.watch(f.peers[name])
 	}
-	synctest.Wait() // they have begun
+	synctest.Wait() // until the watches have started
 	return f
 }
 
@@ -326,7 +327,7 @@ func (f *faultyCluster) join(name string) {
 	})
 }
 
-// write has nodes write until ctx is done.
+// write makes the named nodes write until ctx is done.
 func (f *faultyCluster) write(ctx context.Context, names ...string) {
 	for _, name := range names {
 		p := f.peers[name]
@@ -346,7 +347,7 @@ func (f *faultyCluster) write(ctx context.Context, names ...string) {
 	}
 }
 
-// watch notes how old others' writes are when they show.
+// watch records the age of other survivors' writes when they arrive at p.
 func (f *faultyCluster) watch(p *fixture.Node) {
 	for c := range p.Map.Watch(f.t.Context(), model.WatchConfig{}) {
 		if c.Replica.Node == p.Name || c.Replica.Node == victim {
@@ -358,7 +359,7 @@ func (f *faultyCluster) watch(p *fixture.Node) {
 	}
 }
 
-// measure returns the 99th percentile of the ages in a while.
+// measure returns the 99th percentile of the ages of the writes that arrive during d.
 func (f *faultyCluster) measure(d time.Duration) time.Duration {
 	f.mu.Lock()
 	clear(f.ages)
@@ -368,15 +369,15 @@ func (f *faultyCluster) measure(d time.Duration) time.Duration {
 	defer f.mu.Unlock()
 	ages := slices.Sorted(maps.Values(f.ages))
 	if want := int(d/writeInterval) * len(survivors) * (len(survivors) - 1); len(ages) < want*98/100 {
-		f.t.Errorf("%d writes showed in %v, want about %d", len(ages), d, want)
+		f.t.Errorf("%d writes arrived in %v, want about %d", len(ages), d, want)
 	}
 	return ages[len(ages)*99/100]
 }
 
-// awaitAgreement waits until all nodes show all that was written, and nothing else.
+// awaitAgreement waits until every node shows exactly the values that were written.
 func (f *faultyCluster) awaitAgreement() {
 	f.t.Helper()
-	fixture.Eventually(f.t, 10*time.Second, "all have everything", func() bool {
+	fixture.Eventually(f.t, 10*time.Second, "all nodes have all writes", func() bool {
 		for _, p := range f.peers {
 			if !p.Status().Clean || !maps.Equal(maps.Collect(p.Map.All()), f.written) {
 				return false
@@ -387,14 +388,14 @@ func (f *faultyCluster) awaitAgreement() {
 	want := f.peers[victim].Status()
 	for name, p := range f.peers {
 		if s := p.Status(); s.Vector.Compare(want.Vector) != clock.Equal || s.Spaces[0].Hash != want.Spaces[0].Hash {
-			f.t.Errorf("%s has %v, %s has %v", name, s.Vector, victim, want.Vector)
+			f.t.Errorf("%s has the vector %v and %s has %v, want equal vectors and state hashes", name, s.Vector, victim, want.Vector)
 		}
 		fixture.CheckInvariants(f.t, p)
 	}
 }
 
-// pausable is a transport of a node that can be stopped: then nothing comes, what arrives
-// waits as far as there is room, and nothing goes.
+// pausable is a transport that can simulate a stalled process. While it is paused, outgoing
+// messages are dropped, and incoming ones queue up as far as there is room.
 type pausable struct {
 	*memnet.Endpoint
 	in     chan transport.Packet
@@ -430,10 +431,8 @@ func (h *pausable) setPaused(held bool) {
 	h.pause <- held
 }
 
-// Receive implements transport.Transport.
 func (h *pausable) Receive() <-chan transport.Packet { return h.in }
 
-// Send implements transport.Transport.
 func (h *pausable) Send(to string, ch transport.Channel, msg []byte) error {
 	if h.paused.Load() {
 		return nil

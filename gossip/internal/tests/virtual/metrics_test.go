@@ -3,8 +3,6 @@ package virtual
 import (
 	"errors"
 	"maps"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,10 +29,10 @@ func TestMetrics(t *testing.T) {
 		a.Set(t, "k", "v")
 		a.Set(t, "l", "v")
 		_ = numbers.Set(t.Context(), "n", 1)
-		fixture.Eventually(t, 10*time.Second, "b has three", func() bool { return b.Status().Stats.UpdatesApplied == 3 })
+		fixture.Eventually(t, 10*time.Second, "b has three updates", func() bool { return b.Status().Stats.UpdatesApplied == 3 })
 		_ = a.Map.Delete(t.Context(), "l")
-		fixture.Eventually(t, 10*time.Second, "b has four", func() bool { return b.Status().Stats.UpdatesApplied == 4 })
-		time.Sleep(time.Second) // rounds go on, and nothing is collected yet
+		fixture.Eventually(t, 10*time.Second, "b has four updates", func() bool { return b.Status().Stats.UpdatesApplied == 4 })
+		time.Sleep(time.Second) // more rounds run, but nothing is collected yet
 
 		got := fixture.Scrape(t, registry)
 		for name, want := range map[string]float64{
@@ -53,7 +51,7 @@ func TestMetrics(t *testing.T) {
 			`scuttlebutt_dropped_total{node="a",reason="cluster"}`:     0,
 		} {
 			if v, ok := got[name]; !ok || v != want {
-				t.Errorf("%s = %v, %v, want %v", name, v, ok, want)
+				t.Errorf("%s = %v (present: %v), want %v", name, v, ok, want)
 			}
 		}
 		for _, name := range []string{
@@ -68,9 +66,9 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 
-		// One registry has no room for two nodes of one name.
+		// Two nodes with the same name cannot share a registry.
 		if err := tryStart(t, gossip.Config{Name: "a", Metrics: registry}); err == nil {
-			t.Error("two nodes of one name have registered")
+			t.Error("a second node with the same name registered its metrics")
 		}
 
 		_ = a.Close()
@@ -81,12 +79,13 @@ func TestMetrics(t *testing.T) {
 		_ = again.Close()
 		_ = b.Close()
 		if got := fixture.Scrape(t, registry); len(got) != 0 {
-			t.Errorf("%d metrics are left", len(got))
+			t.Errorf("%d series are left after Close, want none", len(got))
 		}
 	})
 }
 
-// A registerer with a label node keeps it, and its nodes are told apart by another.
+// If the registerer already sets the label node, it keeps that label, and nodes use exported_node
+// instead.
 func TestMetricsWithLabelNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
@@ -98,7 +97,7 @@ func TestMetricsWithLabelNode(t *testing.T) {
 
 		refused := gossip.Config{Name: "a", Metrics: labeled}
 		if err := tryStart(t, refused); !errors.As(err, new(prometheus.AlreadyRegisteredError)) {
-			t.Errorf("a second a: %v, want that its metrics are there already", err)
+			t.Errorf("Start of a second node a = %v, want AlreadyRegisteredError", err)
 		}
 		_ = a.Close()
 		wantNodes(t, registry, `exported_node="b",node="k8s-7"`)
@@ -107,8 +106,8 @@ func TestMetricsWithLabelNode(t *testing.T) {
 	})
 }
 
-// Nodes of one name in different clusters share a registry; the first has the labels that
-// it has alone.
+// Nodes with the same name in different clusters can share a registry. The first keeps the labels
+// that it would have alone.
 func TestMetricsOfSeveralClusters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
@@ -119,12 +118,12 @@ func TestMetricsOfSeveralClusters(t *testing.T) {
 		wantNodes(t, registry, `node="host-1"`)
 		billing := start("billing", "host-1")
 		start("billing", "host-2")
-		start("orders", "stock/host-1") // a name that looks like the label of the next
+		start("orders", "stock/host-1") // collides with the label of the next node
 		start("stock", "host-1")
 		wantNodes(t, registry, `node="billing/host-1"`, `node="host-1"`, `node="host-2"`, `node="stock/host-1"`, `node="stock/stock/host-1"`)
 
 		if err := tryStart(t, gossip.Config{Name: "host-1", Cluster: "billing", Metrics: registry}); err == nil {
-			t.Error("two nodes of one name and cluster have registered")
+			t.Error("a second node with the same name and cluster registered its metrics")
 		}
 		_ = orders.Close()
 		_ = billing.Close()
@@ -143,23 +142,9 @@ func TestMetricsRefused(t *testing.T) {
 			t.Errorf("Start: %v, want an error that names Config.Metrics and the metric", err)
 		}
 		if got := slices.Collect(maps.Keys(fixture.Scrape(t, registry))); !slices.Equal(got, []string{"scuttlebutt_clean{}"}) {
-			t.Errorf("registered: %v", got)
+			t.Errorf("series after the failed Start = %v, want only the one from before", got)
 		}
 	})
-}
-
-// tryStart starts a node on a network of its own, and returns why it cannot.
-func tryStart(t *testing.T, cfg gossip.Config) error {
-	t.Helper()
-	endpoint, err := memnet.New(memnet.Config{}).Join(cfg.Name)
-	fixture.Must(t, err)
-	defer endpoint.Close(t.Context())
-	cfg.Transport = endpoint
-	n, err := gossip.Start(t.Context(), cfg)
-	if err == nil {
-		_ = n.Close()
-	}
-	return err
 }
 
 // wantNodes compares the labels of a metric that every node has once.
@@ -173,12 +158,12 @@ func wantNodes(t *testing.T, registry *prometheus.Registry, want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
-		t.Errorf("nodes by their labels: %q, want %q", got, want)
+		t.Errorf("node labels = %q, want %q", got, want)
 	}
 }
 
-// A quantile is known to a bucket: where a cluster is healthy, and where it is
-// not, that must say something.
+// A quantile is only as precise as its bucket. The buckets must be narrow in the ranges of a
+// healthy cluster and of a troubled one.
 func TestStalenessBuckets(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	fixture.StartAlone(t, "a", fixture.Metrics(registry))
@@ -197,60 +182,19 @@ func TestStalenessBuckets(t *testing.T) {
 	} {
 		at := r.from
 		if !slices.Contains(bounds, r.from) || !slices.Contains(bounds, r.to) {
-			t.Errorf("no bucket ends at %v, or at %v", r.from, r.to)
+			t.Errorf("want buckets that end at %v and at %v", r.from, r.to)
 		}
 		for _, b := range bounds {
 			if b <= r.from || b > r.to {
 				continue
 			}
 			if b > r.ratio*at {
-				t.Errorf("from %v to %v in one bucket, want at most %v times", at, b, r.ratio)
+				t.Errorf("a bucket reaches from %v to %v, want a ratio of at most %v", at, b, r.ratio)
 			}
 			at = b
 		}
 	}
 }
-
-// Every metric is listed in docs/monitoring.md, and no other.
-func TestMetricsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../../docs/monitoring.md")
-	fixture.Must(t, err)
-	listed := map[string]bool{}
-	for _, name := range regexp.MustCompile(`\bscuttlebutt_[a-z_]+`).FindAllString(string(doc), -1) {
-		listed[name] = true
-	}
-	bubble.Test(t, func(t *testing.T) {
-		registry := prometheus.NewPedanticRegistry()
-		net := memnet.New(memnet.Config{})
-		a := fixture.Start(t, net, "a", func(c *gossip.Config) {
-			c.Metrics, c.Dir = registry, t.TempDir()
-			c.Transport = countingTransport{c.Transport.(*memnet.Endpoint)}
-		})
-		// One gauge has series only while collection waits for a node.
-		b := fixture.Start(t, net, "b")
-		a.Set(t, "k", "v")
-		fixture.Eventually(t, time.Minute, "b has k", b.Has("k", "v"))
-		fixture.Must(t, b.Close())
-		a.Delete(t, "k")
-		fixture.Eventually(t, time.Minute, "a waits for b", waitsFor(a, "b"))
-		families, err := registry.Gather()
-		fixture.Must(t, err)
-		for _, f := range families {
-			if !listed[f.GetName()] {
-				t.Errorf("%s is not documented", f.GetName())
-			}
-			delete(listed, f.GetName())
-		}
-	})
-	for name := range listed {
-		t.Errorf("%s is documented and does not exist", name)
-	}
-}
-
-// countingTransport is a transport with counters of its own.
-type countingTransport struct{ *memnet.Endpoint }
-
-func (countingTransport) Counters() map[string]uint64 { return map[string]uint64{"resent": 3} }
 
 func TestMetricsLint(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

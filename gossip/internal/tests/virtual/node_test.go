@@ -5,10 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"reflect"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -34,7 +31,7 @@ func TestTwoNodesReplicate(t *testing.T) {
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
 		if !a.Has("k", "v")() {
-			t.Error("a write does not show at once where it was made")
+			t.Error("a write is not visible at once on its own node")
 		}
 		fixture.Eventually(t, 5*time.Second, "b has a's write", b.Has("k", "v"))
 		b.Set(t, "k", "w")
@@ -45,7 +42,7 @@ func TestTwoNodesReplicate(t *testing.T) {
 			fixture.CheckInvariants(t, n)
 			s := n.Status()
 			if !s.Clean || s.Pending != 0 || s.Vector.Len() != 2 || s.Peers != 1 || s.Self.Node != n.Name || s.Addr == "" {
-				t.Errorf("status %+v", s)
+				t.Errorf("Status = %+v, want a clean node with one peer, two replicas, and nothing pending", s)
 			}
 			if len(s.Spaces) != 1 || s.Spaces[0].Tombstones != 1 || s.Spaces[0].Updates != 1 {
 				t.Errorf("spaces %+v, want one with one tombstone", s.Spaces)
@@ -54,8 +51,7 @@ func TestTwoNodesReplicate(t *testing.T) {
 	})
 }
 
-// A write wakes a node that has slowed down: what is fresh need not wait for
-// the next round of a quiet cluster.
+// A write wakes an idle node, so it does not wait for the next infrequent round.
 func TestWriteWakesTheTimer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -78,8 +74,8 @@ func TestLateJoinerGetsAll(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		c := fixture.Start(t, net, "c")
-		fixture.Eventually(t, time.Minute, "c has all", fixture.HaveLen(3100, c))
-		fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(a, b, c))
+		fixture.Eventually(t, time.Minute, "c has all keys", fixture.HaveLen(3100, c))
+		fixture.Eventually(t, time.Minute, "all nodes agree", fixture.Agree(a, b, c))
 	})
 }
 
@@ -95,17 +91,17 @@ func TestSpaces(t *testing.T) {
 		fixture.Must(t, c.Attach("num", &numC))
 		fixture.Must(t, textA.Set(t.Context(), "k", "v"))
 		fixture.Must(t, numA.Set(t.Context(), "k", 7))
-		fixture.Eventually(t, 10*time.Second, "each space has its own", func() bool {
+		fixture.Eventually(t, 10*time.Second, "each space has its own value", func() bool {
 			n, _ := numC.Get("k")
 			return fixture.Has(&textB, "k", "v")() && n == 7
 		})
 		time.Sleep(10 * time.Second)
-		// a is gone: c attaches what it has only relayed.
+		// With a gone, c attaches a space that it has only relayed so far.
 		fixture.Must(t, a.Close())
 		var textC model.Map[string]
 		fixture.Must(t, c.Attach("text", &textC))
 		if !fixture.Has(&textC, "k", "v")() {
-			t.Error("attaching late does not show what is known")
+			t.Error("a map that is attached late lacks the relayed value")
 		}
 		if err := c.Attach("text", new(model.Map[string])); !errors.Is(err, gossip.ErrAttached) {
 			t.Errorf("second Attach: %v, want ErrAttached", err)
@@ -121,7 +117,7 @@ func TestSpaces(t *testing.T) {
 	})
 }
 
-// A handle that was refused can be attached elsewhere.
+// A handle that Attach has rejected can be attached to another space.
 func TestRefusedAttachDoesNotBind(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
@@ -143,12 +139,12 @@ func TestTooLarge(t *testing.T) {
 			t.Fatalf("Set: %v, want ErrTooLarge", err)
 		}
 		if a.Map.Len() != 1 || a.Status().Stats.UpdatesWritten != 1 {
-			t.Error("a refused write left something")
+			t.Error("the rejected write was stored or counted")
 		}
-		// Larger than the budget, and than a datagram: it passes all the same.
+		// An update that exceeds the budget and the datagram size still replicates.
 		a.Set(t, "large", strings.Repeat("v", 3500))
 		a.Set(t, "after", "v")
-		fixture.Eventually(t, 10*time.Second, "b has all three", fixture.HaveLen(3, b))
+		fixture.Eventually(t, 10*time.Second, "b has all three keys", fixture.HaveLen(3, b))
 	})
 }
 
@@ -168,7 +164,7 @@ func TestClosed(t *testing.T) {
 		}()
 		synctest.Wait()
 		fixture.Must(t, a.Close())
-		<-done // events end
+		<-done // Close ends MemberEvents
 		for name, err := range map[string]error{
 			"Close":  a.Close(),
 			"Leave":  a.Leave(t.Context()),
@@ -181,12 +177,12 @@ func TestClosed(t *testing.T) {
 			}
 		}
 		if !a.Has("k", "v")() || len(a.Members()) != 0 || a.Status().Self.Node != "a" {
-			t.Error("a closed node cannot be read")
+			t.Error("a closed node should show its data and its name, and no members")
 		}
 		for range a.MemberEvents(t.Context()) {
-			t.Error("a closed node has events")
+			t.Error("MemberEvents on a closed node yielded an event")
 		}
-		fixture.Eventually(t, 10*time.Second, "b sees a fail", func() bool { return memberState(b, "a") == transport.Failed })
+		fixture.Eventually(t, 10*time.Second, "b sees a as failed", func() bool { return memberState(b, "a") == transport.Failed })
 	})
 }
 
@@ -197,12 +193,12 @@ func TestContextOfWrites(t *testing.T) {
 			t.Errorf("Set: %v, want the context's error", err)
 		}
 		if a.Map.Len() != 0 {
-			t.Error("a cancelled write was made")
+			t.Error("a write with a canceled context was applied")
 		}
 	})
 }
 
-// Readers, writers and gossip at once; run with -race.
+// Reads, writes, and gossip run concurrently. This test is for the race detector.
 func TestConcurrentUse(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MaxDelay: 5 * time.Millisecond}})
@@ -234,21 +230,12 @@ func TestConcurrentUse(t *testing.T) {
 			}
 		}
 		wg.Wait()
-		fixture.Eventually(t, 20*time.Second, "all agree", fixture.Agree(peers...))
+		fixture.Eventually(t, 20*time.Second, "all nodes agree", fixture.Agree(peers...))
 	})
 }
 
-func memberState(p *fixture.Node, name string) transport.State {
-	for _, m := range p.Members() {
-		if m.Name == name {
-			return m.State
-		}
-	}
-	return transport.State(255)
-}
-
-// What other clusters, other versions and broken programs send changes nothing,
-// is counted, and is logged once a second for each reason.
+// Messages from other clusters and malformed or invalid messages change nothing. They are counted,
+// and logged at most once a second for each reason.
 func TestForeignMessages(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -260,33 +247,31 @@ func TestForeignMessages(t *testing.T) {
 		broken, err := net.Join("d")
 		fixture.Must(t, err)
 		defer broken.Close(t.Context())
-		partial := codec.Encode(&engine.Message{Kind: engine.Syn, From: stranger, Exchange: 1}) // a SYN has a whole digest
+		partial := codec.Encode(&engine.Message{Kind: engine.Syn, From: stranger, Exchange: 1}) // invalid, because a SYN needs a full digest
 		for range 10 {
 			for _, msg := range []string{"", "junk", "\xdf\xff\xff\xff\xff", strings.Repeat("\x91", 1000), string(partial)} {
 				fixture.Must(t, broken.Send("a", transport.Stream, []byte(msg)))
 			}
 		}
 		time.Sleep(time.Minute)
-		synctest.Wait() // nobody writes to the log
+		synctest.Wait() // until the log is written
 		for _, r := range []string{"cluster", "refused", "malformed"} {
 			if fixture.Sum(t, registry, "scuttlebutt_dropped_total", fmt.Sprintf("reason=%q", r)) == 0 {
 				t.Errorf("no message was dropped for reason %v", r)
 			}
 			maximum := 1 + int(time.Since(begin)/time.Second)
 			if n := strings.Count(log.String(), "reason="+r); n < 1 || n > maximum {
-				t.Errorf("reason %v is logged %d times, want from 1 to %d", r, n, maximum)
+				t.Errorf("reason %v was logged %d times, want 1 to %d", r, n, maximum)
 			}
 		}
 		if s := a.Status(); a.Map.Len() != 0 || s.Vector.Len() != 0 {
 			t.Errorf("foreign messages changed the state: %v", s.Vector)
 		}
-		if err := a.Close(); err != nil { // before log is read again
-			t.Fatal(err)
-		}
+		fixture.Must(t, a.Close())
 	})
 }
 
-// failingTransport is a transport that can say why it stopped.
+// failingTransport is a transport that reports why it stopped.
 type failingTransport struct {
 	*memnet.Endpoint
 	why error
@@ -294,7 +279,7 @@ type failingTransport struct {
 
 func (f failingTransport) Err() error { return f.why }
 
-// A node whose transport stops closes by itself, and says why.
+// A node whose transport stops closes by itself, and reports the cause.
 func TestTransportStops(t *testing.T) {
 	broken := errors.New("the cable is cut")
 	tests := []struct {
@@ -315,7 +300,7 @@ func TestTransportStops(t *testing.T) {
 			a := fixture.Start(t, net, "a", tt.change, fixture.Metrics(registry))
 			a.Set(t, "k", "v")
 			if a.Err() != nil {
-				t.Errorf("%s: Err of an open node: %v", tt.name, a.Err())
+				t.Errorf("%s: Err on a running node = %v, want nil", tt.name, a.Err())
 			}
 			net.Crash("a")
 			<-a.Done()
@@ -329,10 +314,10 @@ func TestTransportStops(t *testing.T) {
 				}
 			}
 			if got := fixture.Scrape(t, registry); len(got) != 0 {
-				t.Errorf("%s: %d metrics are left", tt.name, len(got))
+				t.Errorf("%s: %d series are left, want none", tt.name, len(got))
 			}
 			if !a.Has("k", "v")() {
-				t.Errorf("%s: the map cannot be read any more", tt.name)
+				t.Errorf("%s: the map is no longer readable", tt.name)
 			}
 		})
 	}
@@ -341,11 +326,11 @@ func TestTransportStops(t *testing.T) {
 func TestSetKeysUnsupported(t *testing.T) {
 	n := fixture.StartAlone(t, "a")
 	if err := n.SetKeys(nil); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("SetKeys with a transport that has none: %v, want ErrUnsupported", err)
+		t.Errorf("SetKeys on a transport without keys = %v, want ErrUnsupported", err)
 	}
 }
 
-// What Status and Members return has a JSON form, with nothing missing.
+// The results of Status and Members encode as JSON without losing a field.
 func TestStatusAndMembersAsJSON(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := gossiptest.Start(t, "a", "b")
@@ -359,22 +344,22 @@ func TestStatusAndMembersAsJSON(t *testing.T) {
 			fmt.Sprintf(`"%v":%d`, status.Self, status.Vector.Version(status.Self)), `"Space":"s"`, `"Type":"map"`,
 		} {
 			if !strings.Contains(string(b), want) {
-				t.Errorf("%s: no %s", b, want)
+				t.Errorf("Status as JSON = %s, want it to contain %s", b, want)
 			}
 		}
 		if b, err := json.Marshal(c.Node("a").Members()); err != nil || !strings.Contains(string(b), `"Name":"b"`) {
-			t.Errorf("%s, %v", b, err)
+			t.Errorf("Members as JSON = %s, %v; want it to name b", b, err)
 		}
 		alone, err := json.Marshal(gossiptest.Start(t, "alone").Node("alone").Status())
-		if err != nil || !strings.Contains(string(alone), `"Maximum":null`) { // writes are not held back
-			t.Errorf("%s, %v", alone, err)
+		if err != nil || !strings.Contains(string(alone), `"Maximum":null`) { // the maximum rate is infinite
+			t.Errorf("Status of a lone node as JSON = %s, %v; want a null Maximum", alone, err)
 		}
 		checkJSONFields(t, reflect.TypeFor[gossip.Status](), "Status")
 		checkJSONFields(t, reflect.TypeFor[gossip.Member](), "Member")
 	})
 }
 
-// checkJSONFields fails for types within t that would be {} in JSON, or cannot be marshalled.
+// checkJSONFields reports each part of a type that JSON would omit or may fail to encode.
 func checkJSONFields(t *testing.T, in reflect.Type, path string) {
 	t.Helper()
 	if in.Implements(reflect.TypeFor[json.Marshaler]()) || in == reflect.TypeFor[time.Time]() {
@@ -389,65 +374,10 @@ func checkJSONFields(t *testing.T, in reflect.Type, path string) {
 		for i := range in.NumField() {
 			f := in.Field(i)
 			if !f.IsExported() {
-				t.Errorf("%s.%s does not show", path, f.Name)
+				t.Errorf("%s.%s is unexported, so JSON omits it", path, f.Name)
 				continue
 			}
 			checkJSONFields(t, f.Type, path+"."+f.Name)
 		}
-	}
-}
-
-// A node that gets new rules with a restart shows what they allow of what it has stored, as the others do.
-func TestPermissionsChangeOnRestart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net, dir := memnet.New(memnet.Config{}), t.TempDir()
-		rule := func(names string) func(c *gossip.Config) {
-			return func(c *gossip.Config) {
-				c.MayWrite = func(node, _ string, _ time.Time) bool { return strings.Contains(names, node) }
-			}
-		}
-		stored := fixture.Dir(dir)
-		a, b := fixture.Start(t, net, "a", rule("a")), fixture.Start(t, net, "b", stored, rule("ab"))
-		a.Set(t, "k", "a's")
-		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "a's"))
-		b.Set(t, "k", "b's")
-		b.Set(t, "l", "b's")
-		fixture.Eventually(t, time.Minute, "a refuses it", func() bool { return a.Status().Stats.Unauthorized >= 2 })
-		b = restart(t, net, b, stored, rule("a"))
-		fixture.Eventually(t, time.Minute, "b shows what a does", func() bool { return b.Has("k", "a's")() && b.Map.Len() == 1 })
-		before := a.Status().Stats.Mismatches
-		time.Sleep(time.Minute)
-		if n := a.Status().Stats.Mismatches - before; n > 0 || !b.Status().Clean {
-			t.Errorf("%d comparisons differed within a minute; b is clean: %t", n, b.Status().Clean)
-		}
-	})
-}
-
-// The manual lists every exported error of the package.
-func TestErrorsAreListed(t *testing.T) {
-	t.Parallel()
-	files, err := filepath.Glob("../../../*.go")
-	fixture.Must(t, err)
-	source := map[string]string{}
-	for _, name := range files {
-		b, err := os.ReadFile(name)
-		fixture.Must(t, err)
-		source[name] = string(b)
-	}
-	page, err := os.ReadFile("../../../docs/errors.md")
-	fixture.Must(t, err)
-	declared, found := regexp.MustCompile(`(?m)^(?:\t|var |type )(Err\w+|[A-Z]\w*Error)(?: = | struct)`), 0
-	for name, text := range source {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		for _, m := range declared.FindAllStringSubmatch(text, -1) {
-			if found++; !strings.Contains(string(page), "| `"+m[1]+"` |") {
-				t.Errorf("%s: %s has no row in docs/errors.md", name, m[1])
-			}
-		}
-	}
-	if found < 20 {
-		t.Errorf("found %d errors only", found)
 	}
 }

@@ -20,7 +20,7 @@ const (
 	testRemoveAfter = time.Minute
 )
 
-// startRole starts a node that says what it is, with a presence of its own.
+// startRole starts a node that publishes its role both as metadata and in a Presence.
 func startRole(t *testing.T, net *memnet.Network, name, role string) (*fixture.Node, *model.Presence[string]) {
 	t.Helper()
 	n := fixture.StartBare(t, net, name, func(c *gossip.Config) {
@@ -32,7 +32,7 @@ func startRole(t *testing.T, net *memnet.Network, name, role string) (*fixture.N
 	return n, m
 }
 
-// roles is what a presence shows.
+// roles formats the entries of a Presence.
 func roles(m *model.Presence[string]) string {
 	var all []string
 	for node, role := range m.All() {
@@ -41,7 +41,7 @@ func roles(m *model.Presence[string]) string {
 	return strings.Join(all, " ")
 }
 
-// metadata is what nodes say of themselves, as a node sees it.
+// metadata formats the metadata of the members that n knows.
 func metadata(n *fixture.Node) string {
 	var all []string
 	for _, m := range n.Members() {
@@ -52,7 +52,7 @@ func metadata(n *fixture.Node) string {
 	return strings.Join(all, " ")
 }
 
-// retained counts what a node holds of a space: values, and withdrawals.
+// retained counts the values and the tombstones that a node retains in a space.
 func retained(n *fixture.Node, space string) (values, withdrawals int) {
 	for _, s := range n.Status().Spaces {
 		if s.Space == space {
@@ -62,9 +62,8 @@ func retained(n *fixture.Node, space string) (values, withdrawals int) {
 	return 0, 0
 }
 
-// A value is hidden when its node fails, and shown again when it returns; when it is
-// gone for good nothing is kept but a withdrawal; and what returns after that sets its
-// value again by itself.
+// A value is hidden when its node fails, and shown again when it returns. After RemoveAfter only a
+// withdrawal remains, and a node that returns later publishes its value again by itself.
 func TestPresence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: testDetect})
@@ -93,43 +92,43 @@ func TestPresence(t *testing.T) {
 
 		net.Partition([]string{"a", "b"}, []string{"c"})
 		for _, n := range []*fixture.Node{a, b, c} {
-			fixture.Eventually(t, 2*testRemoveAfter, n.Name+" withdraws who is gone", func() bool {
+			fixture.Eventually(t, 2*testRemoveAfter, n.Name+" withdraws the removed members", func() bool {
 				values, withdrawals := retained(n, "roles")
 				return values+withdrawals == 3 && withdrawals == map[bool]int{true: 2, false: 1}[n == c]
 			})
 		}
 		net.Heal()
-		show("back for good", ofA, a, all)
-		show("back for good", ofB, b, all)
-		show("back for good", ofC, c, all)
+		show("healed after removal", ofA, a, all)
+		show("healed after removal", ofB, b, all)
+		show("healed after removal", ofC, c, all)
 		for _, n := range []*fixture.Node{a, b, c} {
 			fixture.CheckInvariants(t, n)
 		}
 	})
 }
 
-// A node that starts again is not what it was; a node that leaves is withdrawn at once.
+// A restart withdraws the value of the earlier incarnation. Leave withdraws a value at once.
 func TestPresenceAfterRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: testDetect})
 		a, ofA := startRole(t, net, "a", "web")
 		b, _ := startRole(t, net, "b", "db")
-		fixture.Eventually(t, 20*time.Second, "b is there", func() bool { return roles(ofA) == "a=web b=db" })
+		fixture.Eventually(t, 20*time.Second, "a shows b", func() bool { return roles(ofA) == "a=web b=db" })
 		net.Crash("b")
 		<-b.Done()
-		fixture.Eventually(t, 20*time.Second, "b is gone", func() bool { return roles(ofA) == "a=web" })
+		fixture.Eventually(t, 20*time.Second, "a hides b", func() bool { return roles(ofA) == "a=web" })
 		b = fixture.StartBare(t, net, "b")
 		var ofB model.Presence[string]
 		fixture.Must(t, b.Attach("roles", &ofB))
-		fixture.Eventually(t, 20*time.Second, "b's earlier life is withdrawn", func() bool {
+		fixture.Eventually(t, 20*time.Second, "the earlier incarnation of b is withdrawn", func() bool {
 			values, withdrawals := retained(a, "roles")
 			return values == 1 && withdrawals == 1 && roles(&ofB) == "a=web" && metadata(a) == "a=web"
 		})
 		fixture.Must(t, b.SetMetadata(t.Context(), []byte("cache")))
 		fixture.Must(t, ofB.Set(t.Context(), "cache"))
-		fixture.Eventually(t, 20*time.Second, "b says what it is", func() bool { return roles(ofA) == "a=web b=cache" && metadata(a) == roles(ofA) })
+		fixture.Eventually(t, 20*time.Second, "a shows the new role of b", func() bool { return roles(ofA) == "a=web b=cache" && metadata(a) == roles(ofA) })
 		fixture.Must(t, b.SetMetadata(t.Context(), nil))
-		fixture.Eventually(t, 20*time.Second, "b says nothing", func() bool { return metadata(a) == "a=web" })
+		fixture.Eventually(t, 20*time.Second, "a shows no metadata for b", func() bool { return metadata(a) == "a=web" })
 		fixture.Must(t, b.Leave(t.Context()))
 		fixture.Eventually(t, 20*time.Second, "b is withdrawn", func() bool {
 			values, _ := retained(a, "roles")
@@ -138,8 +137,8 @@ func TestPresenceAfterRestart(t *testing.T) {
 	})
 }
 
-// MemberEvents says when a node says something else of itself, and a watch of a
-// presence who comes and goes.
+// MemberEvents reports changes of metadata, and a watch of a Presence reports nodes that come and
+// go.
 func TestPresenceEvents(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{DetectAfter: testDetect})
@@ -157,7 +156,7 @@ func TestPresenceEvents(t *testing.T) {
 				lastChange.Store(fmt.Sprintf("%s %t", c.Value, c.Gone))
 			}
 		}()
-		synctest.Wait() // both have begun
+		synctest.Wait() // until both loops have started
 		b, ofB := startRole(t, net, "b", "db")
 		seen := func(what, event, change string) {
 			t.Helper()
@@ -165,14 +164,14 @@ func TestPresenceEvents(t *testing.T) {
 				return last.Load() == event && lastChange.Load() == change
 			})
 		}
-		seen("it comes", "alive db", "db false")
+		seen("b joins", "alive db", "db false")
 		fixture.Must(t, b.SetMetadata(t.Context(), []byte("cache")))
 		fixture.Must(t, ofB.Set(t.Context(), "cache"))
-		seen("it changes", "alive cache", "cache false")
+		seen("b changes its role", "alive cache", "cache false")
 		net.Partition([]string{"a"}, []string{"b"})
-		seen("it goes", "failed ", " true")
+		seen("b fails", "failed ", " true")
 		net.Heal()
-		seen("it is back", "alive cache", "cache false")
+		seen("b returns", "alive cache", "cache false")
 		_ = a.Close()
 		synctest.Wait()
 	})
@@ -191,16 +190,16 @@ func TestMetadataIsBounded(t *testing.T) {
 	})
 }
 
-// The node's own spaces are not for others.
+// Programs cannot attach or see the node's internal spaces.
 func TestReservedNames(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartBare(t, memnet.New(memnet.Config{}), "a", func(c *gossip.Config) { c.Metadata = []byte("x") })
 		var m model.Map[string]
 		if err := a.Attach("gossip:metadata", &m); err == nil || !strings.Contains(err.Error(), "gossip:") {
-			t.Errorf("Attach = %v", err)
+			t.Errorf("Attach to a reserved space = %v, want an error that names the prefix", err)
 		}
 		if s := a.Status().Spaces; len(s) != 0 {
-			t.Errorf("spaces %v, want none that was attached by somebody else", s)
+			t.Errorf("Status.Spaces = %v, want no internal spaces", s)
 		}
 	})
 }

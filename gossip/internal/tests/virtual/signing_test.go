@@ -18,8 +18,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
-// What a node wrote is taken from others with its signature, also once it is gone, and they have restarted
-// from their disks.
+// Relayed updates keep their signatures, even after the author has left and the relay has restarted
+// from its store.
 func TestSigned(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
@@ -27,18 +27,18 @@ func TestSigned(t *testing.T) {
 		for i := range 300 {
 			a.Set(t, fmt.Sprint("key ", i), "of a")
 		}
-		fixture.Eventually(t, 10*time.Second, "b has all", fixture.HaveLen(300, b))
+		fixture.Eventually(t, 10*time.Second, "b has all keys", fixture.HaveLen(300, b))
 		b.Set(t, "key 7", "of b")
-		fixture.Eventually(t, 10*time.Second, "a has it", a.Has("key 7", "of b"))
+		fixture.Eventually(t, 10*time.Second, "a has the write", a.Has("key 7", "of b"))
 		fixture.Must(t, a.Leave(t.Context()))
 		fixture.Must(t, b.Close())
 		b = fixture.Start(t, net, "b", fixture.Signed, fixture.Metered, fixture.Dir(dir))
 		c := fixture.Start(t, net, "c", fixture.Signed, fixture.Metered)
-		fixture.Eventually(t, 10*time.Second, "c has all", func() bool {
+		fixture.Eventually(t, 10*time.Second, "c has all keys", func() bool {
 			return maps.Equal(maps.Collect(c.Map.All()), maps.Collect(b.Map.All())) && c.Map.Len() == 300
 		})
 		if n := b.RejectedFrom(t, "a") + c.RejectedFrom(t, "b"); n > 0 {
-			t.Errorf("%d updates were refused", n)
+			t.Errorf("%d updates were rejected, want none", n)
 		}
 	})
 }
@@ -123,5 +123,32 @@ func TestUpdatesOfRemovedKey(t *testing.T) {
 			s := carol.Status()
 			return carol.Has("of amy", "v")() && s.Clean && s.Pending == 0
 		})
+	})
+}
+
+// A node that restarts with a new MayWrite applies it to its stored updates, and then agrees with
+// its peers.
+func TestPermissionsChangeOnRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		net, dir := memnet.New(memnet.Config{}), t.TempDir()
+		rule := func(names string) func(c *gossip.Config) {
+			return func(c *gossip.Config) {
+				c.MayWrite = func(node, _ string, _ time.Time) bool { return strings.Contains(names, node) }
+			}
+		}
+		stored := fixture.Dir(dir)
+		a, b := fixture.Start(t, net, "a", rule("a")), fixture.Start(t, net, "b", stored, rule("ab"))
+		a.Set(t, "k", "a's")
+		fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", "a's"))
+		b.Set(t, "k", "b's")
+		b.Set(t, "l", "b's")
+		fixture.Eventually(t, time.Minute, "a rejects the writes of b", func() bool { return a.Status().Stats.Unauthorized >= 2 })
+		b = restart(t, net, b, stored, rule("a"))
+		fixture.Eventually(t, time.Minute, "b shows the same as a", func() bool { return b.Has("k", "a's")() && b.Map.Len() == 1 })
+		before := a.Status().Stats.Mismatches
+		time.Sleep(time.Minute)
+		if n := a.Status().Stats.Mismatches - before; n > 0 || !b.Status().Clean {
+			t.Errorf("got %d mismatches in a minute and Clean = %t on b, want 0 and true", n, b.Status().Clean)
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// firstWriteWins is a model of another type than a map: the first write of a key stays.
+// firstWriteWins is a model whose type differs from a map's. It keeps the first write to each key.
 type firstWriteWins struct {
 	host model.Host
 	keys map[string]*model.Update
@@ -61,50 +62,49 @@ func (o *firstWriteWins) set(t *testing.T, key string) {
 	fixture.Must(t, err)
 }
 
-// A detached handle reads as empty and refuses writes, its watches end, and the node
-// still passes on what others write, which is all there when the space is attached
-// again.
+// A detached handle reads as empty and rejects writes, and its watches end. The node still relays
+// the space, so a handle that is attached later has all of it.
 func TestDetach(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b, c := fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")
-		net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true}) // all goes over b
+		net.SetLink("a", "c", memnet.Faults{Loss: 1, Streams: true}) // all updates go through b
 		net.SetLink("c", "a", memnet.Faults{Loss: 1, Streams: true})
 		const many = 3000
 		for i := range many {
 			a.Set(t, fmt.Sprint("k", i), "v")
 		}
 		_ = a.Map.Delete(t.Context(), "k0")
-		fixture.Eventually(t, time.Minute, "c has all", func() bool { return c.Map.Len() == many-1 })
+		fixture.Eventually(t, time.Minute, "c has all keys", func() bool { return c.Map.Len() == many-1 })
 		w := logWatch(t.Context(), &b.Map, model.WatchConfig{})
 		b.Set(t, "last", "v")
 		fixture.Must(t, b.Detach("s"))
 		<-w.ended
-		if got := w.take(); !strings.HasSuffix(got, " last=v") || strings.Count(got, "=") != 1 { // after thousands of writes one may wait
-			t.Errorf("the watch has shown %s, want what was written before", got)
+		if got := w.take(); !strings.HasSuffix(got, " last=v") || strings.Count(got, "=") != 1 { // the time varies, because the write may be throttled
+			t.Errorf("the watch showed %s, want only the write before Detach", got)
 		}
 		<-logWatch(t.Context(), &b.Map, withState).ended
 		if _, ok := b.Map.Get("k1"); ok || b.Map.Len() != 0 {
-			t.Errorf("detached: k1 is there: %v, %d keys", ok, b.Map.Len())
+			t.Errorf("after Detach: k1 is present: %v, %d keys; want an empty map", ok, b.Map.Len())
 		}
 		for key := range b.Map.All() {
-			t.Errorf("detached: All has %q", key)
+			t.Errorf("after Detach: All yields %q, want nothing", key)
 		}
 		for what, err := range map[string]error{
 			"Set": b.Map.Set(t.Context(), "k", "v"), "TrySet": b.Map.TrySet(t.Context(), "k", "v"), "Delete": b.Map.Delete(t.Context(), "k1"),
-			"Update": b.Map.Update(t.Context(), "k", func(string, bool) string { t.Error("f was called"); return "" }),
+			"Update": b.Map.Update(t.Context(), "k", func(string, bool) string { t.Error("Update called its function after Detach"); return "" }),
 		} {
 			if !errors.Is(err, model.ErrDetached) {
 				t.Errorf("%s: %v, want ErrDetached", what, err)
 			}
 		}
 		if err := b.Detach("s"); !errors.Is(err, gossip.ErrNotAttached) {
-			t.Errorf("detached twice: %v", err)
+			t.Errorf("second Detach = %v, want ErrNotAttached", err)
 		}
 		a.Set(t, "k1", "new")
 		_ = a.Map.Delete(t.Context(), "k2")
 		_ = a.Map.SetTTL(t.Context(), "short", "v", 20*time.Second)
-		fixture.Eventually(t, time.Minute, "c has what was written meanwhile", c.Has("k1", "new"))
+		fixture.Eventually(t, time.Minute, "c has the write that b relayed", c.Has("k1", "new"))
 		fixture.CheckInvariants(t, b)
 		if err := b.Attach("s", &b.Map); err == nil {
 			t.Error("a handle was attached twice")
@@ -113,15 +113,15 @@ func TestDetach(t *testing.T) {
 		var again model.Map[string]
 		fixture.Must(t, b.Attach("s", &again))
 		if again.Len() != c.Map.Len() || !fixture.Has(&again, "k1", "new")() || !fixture.Has(&again, "last", "v")() || !fixture.Has(&again, "short", "")() {
-			t.Errorf("attached again: %d keys, c has %d", again.Len(), c.Map.Len())
+			t.Errorf("the reattached map has %d keys, want the same %d keys as c", again.Len(), c.Map.Len())
 		}
 		fixture.Must(t, again.Set(t.Context(), "after", "v"))
-		fixture.Eventually(t, time.Minute, "it is written to again", c.Has("after", "v"))
+		fixture.Eventually(t, time.Minute, "c has the write to the reattached map", c.Has("after", "v"))
 		fixture.CheckInvariants(t, b)
 	})
 }
 
-// Detaching while others read, write and watch.
+// Detach runs concurrently with reads, writes, and watches.
 func TestDetachConcurrently(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
@@ -156,7 +156,8 @@ func TestDetachConcurrently(t *testing.T) {
 	})
 }
 
-// A space keeps its type on a node, and is refused another one that is known elsewhere.
+// Attach rejects a model whose type differs from the one that the space had on this node, or has on
+// a peer.
 func TestOtherTypeIsRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -165,9 +166,9 @@ func TestOtherTypeIsRefused(t *testing.T) {
 			t.Helper()
 			var o firstWriteWins
 			if err := n.Attach("s", &o); !errors.Is(err, gossip.ErrModelType) || !strings.Contains(err.Error(), where) {
-				t.Errorf("%v, want that it %s", err, where)
+				t.Errorf("Attach = %v, want ErrModelType with %q", err, where)
 			}
-			if err := n.Attach("free"+where, &o); err != nil { // the refused handle is still good
+			if err := n.Attach("free"+where, &o); err != nil { // the rejected handle is still usable
 				t.Error(err)
 			}
 		}
@@ -178,13 +179,13 @@ func TestOtherTypeIsRefused(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		var o firstWriteWins
 		if err := b.Attach("s", &o); err != nil {
-			t.Errorf("nobody attaches it any more: %v", err)
+			t.Errorf("Attach after all other nodes detached = %v, want nil", err)
 		}
 	})
 }
 
-// TestUndecodable: a value that another program wrote as another type is logged, with its
-// writer, and counted.
+// A value that another program wrote with an incompatible Go type is counted, and logged with its
+// writer.
 func TestUndecodable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var log fixture.Log
@@ -196,28 +197,28 @@ func TestUndecodable(t *testing.T) {
 		fixture.Must(t, a.Attach("mixed", &text))
 		fixture.Must(t, b.Attach("mixed", &number))
 		fixture.Must(t, text.Set(t.Context(), "k", "v"))
-		fixture.Eventually(t, time.Minute, "it is there", func() bool { return number.Len() == 1 })
+		fixture.Eventually(t, time.Minute, "b has the value", func() bool { return number.Len() == 1 })
 		if v, ok := number.Get("k"); ok {
-			t.Errorf("a string is the number %d", v)
+			t.Errorf("Get decoded a string as the number %d", v)
 		}
 		if n := fixture.Scrape(t, registry)[`scuttlebutt_undecodable_total{node="b"}`]; n != 1 {
-			t.Errorf("counted %v times", n)
+			t.Errorf("scuttlebutt_undecodable_total = %v, want 1", n)
 		}
-		b.Close() // waits for its lines
+		b.Close() // flushes the log
 		if l := log.String(); strings.Count(l, "cannot decode a value") != 1 || !strings.Contains(l, "space=mixed") || !strings.Contains(l, "writer=a") {
-			t.Errorf("logged:\n%s", l)
+			t.Errorf("want one line that names the space and the writer, got:\n%s", l)
 		}
 	})
 }
 
-// Two types that are found out later: it is counted, logged and shown, the nodes go on,
-// nothing is repaired, and it is over when one of them gives in.
+// A conflict of model types that is found after both were attached is counted, logged, and shown in
+// the status. It causes no repair, does not affect other spaces, and ends when one node detaches.
 func TestModelTypeConflict(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var log fixture.Log
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
 		a := fixture.Start(t, net, "a", fixture.Metrics(registry), log.Use)
-		net.Partition([]string{"a"}) // before b begins to gossip, or it might hear what type a has
+		net.Partition([]string{"a"}) // before b starts, or it might learn the type from a
 		b := fixture.StartBare(t, net, "b")
 		var good model.Map[string]
 		var o firstWriteWins
@@ -228,7 +229,7 @@ func TestModelTypeConflict(t *testing.T) {
 		fixture.Must(t, a.Attach("good", &here))
 		o.set(t, "k")
 		time.Sleep(time.Millisecond)
-		a.Set(t, "k", "v") // the last one for a map, but not the first one
+		a.Set(t, "k", "v") // wins in a map, but loses in firstWriteWins
 		net.Heal()
 		conflict := func(n *fixture.Node) string {
 			for _, s := range n.Status().Spaces {
@@ -238,37 +239,26 @@ func TestModelTypeConflict(t *testing.T) {
 			}
 			return ""
 		}
-		fixture.Eventually(t, time.Minute, "both see it", func() bool { return conflict(a) == "other at b" && conflict(b) == "map at a" })
+		fixture.Eventually(t, time.Minute, "both nodes report the conflict", func() bool { return conflict(a) == "other at b" && conflict(b) == "map at a" })
 		if as, bs := a.Status().Spaces[1], b.Status().Spaces[1]; as.Space != "s" || as.Hash == bs.Hash {
-			t.Fatal("the two types are meant to make different things of the updates")
+			t.Fatal("the two models have the same state hash, so the test shows nothing")
 		}
 		fixture.Must(t, good.Set(t.Context(), "k", "v"))
-		fixture.Eventually(t, time.Minute, "other spaces go on", fixture.Has(&here, "k", "v"))
+		fixture.Eventually(t, time.Minute, "other spaces still replicate", fixture.Has(&here, "k", "v"))
 		time.Sleep(5 * time.Minute)
 		got := fixture.Scrape(t, registry)
 		if n := got[`scuttlebutt_type_conflicts_total{node="a"}`]; n != 1 {
-			t.Errorf("counted %v times", n)
+			t.Errorf("scuttlebutt_type_conflicts_total = %v, want 1", n)
 		}
 		if n := got[`scuttlebutt_repairs_total{node="a"}`] + float64(b.Status().Stats.Repairs); n != 0 {
-			t.Errorf("%v repairs", n)
+			t.Errorf("got %v repairs, want none", n)
 		}
 		if n := strings.Count(log.String(), "model type conflict"); n != 1 {
-			t.Errorf("logged %d times:\n%s", n, &log)
+			t.Errorf("the conflict was logged %d times, want once:\n%s", n, &log)
 		}
 		fixture.Must(t, b.Detach("s"))
-		fixture.Eventually(t, time.Minute, "it is over", func() bool { return conflict(a) == "" })
+		fixture.Eventually(t, time.Minute, "the conflict has ended", func() bool { return conflict(a) == "" })
 	})
-}
-
-// hostedMap is a map that keeps its host, so that a test can write and watch below the map's API.
-type hostedMap struct {
-	*model.Map[string]
-	host model.Host
-}
-
-func (m *hostedMap) Bind(h model.Host) error {
-	m.host = h
-	return m.Map.Bind(h)
 }
 
 // startWithLimits starts a node whose map has limits.
@@ -279,12 +269,12 @@ func startWithLimits(t *testing.T, net *memnet.Network, name string, cfg gossip.
 	return p
 }
 
-// A full space refuses what makes it larger, and takes everything else.
+// A full space rejects the writes that would enlarge it, and accepts all others.
 func TestQuota(t *testing.T) {
 	long := strings.Repeat("x", 40)
 	for name, tt := range map[string]struct {
 		cfg  gossip.SpaceConfig
-		full string // in the error
+		full string // a substring of the error
 	}{
 		"keys":  {gossip.SpaceConfig{MaxKeys: 3}, `"s" has 3 of at most 3 keys`},
 		"bytes": {gossip.SpaceConfig{MaxBytes: 3 * (2 + 40)}, `"s" has 126 of at most 126 bytes`},
@@ -304,37 +294,37 @@ func TestQuota(t *testing.T) {
 				}
 				err := a.Map.Set(t.Context(), "k3", long)
 				if refused("one more", err); !strings.Contains(err.Error(), tt.full) {
-					t.Errorf("the error is %q, want that %s", err, tt.full)
+					t.Errorf("the error is %q, want it to contain %q", err, tt.full)
 				}
 				refused("TrySet", a.Map.TrySet(t.Context(), "k3", long))
 				refused("SetTTL", a.Map.SetTTL(t.Context(), "k3", long, time.Second))
 				refused("Update", a.Map.Update(t.Context(), "k3", func(string, bool) string { return long }))
 				if a.Map.Len() != 3 || !a.Has("k3", "")() {
-					t.Errorf("%d keys after refused writes", a.Map.Len())
+					t.Errorf("got %d keys after the rejected writes, want the same 3", a.Map.Len())
 				}
 				a.Set(t, "k0", strings.ToUpper(long))
 				a.Set(t, "k1", "shorter")
 				if err := a.Map.SetTTL(t.Context(), "k0", long, time.Second); err != nil {
-					t.Errorf("one that expires in the place of one that does not: %v", err)
+					t.Errorf("SetTTL on an existing key = %v, want nil", err)
 				}
 				if err := a.Map.Delete(t.Context(), "k2"); err != nil {
-					t.Errorf("delete: %v", err)
+					t.Errorf("Delete = %v, want nil", err)
 				}
 				a.Set(t, "k3", "v") // there is room again
 				time.Sleep(2 * time.Second)
 				if tt.cfg.MaxKeys > 0 {
-					a.Set(t, "k4", "v") // in the place of what has expired
+					a.Set(t, "k4", "v") // takes the place of the expired key
 				}
 				fixture.CheckInvariants(t, a)
 				if s := a.Status().Spaces[0]; s.Refused != 4 || s.Limits.MaxKeys != tt.cfg.MaxKeys || s.Limits.MaxBytes != tt.cfg.MaxBytes {
-					t.Errorf("status: %+v", s)
+					t.Errorf("space status = %+v, want 4 rejected writes and the configured limits", s)
 				}
 			})
 		})
 	}
 }
 
-// Others' writes are always taken, and the way back below the limit is open.
+// A full space still accepts the writes of other nodes, and local writes that do not enlarge it.
 func TestQuotaDoesNotBreakReplication(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, registry := memnet.New(memnet.Config{}), prometheus.NewPedanticRegistry()
@@ -343,9 +333,9 @@ func TestQuotaDoesNotBreakReplication(t *testing.T) {
 		for i := range 10 {
 			large.Set(t, fmt.Sprint("k", i), strings.Repeat("x", 50))
 		}
-		fixture.Eventually(t, time.Minute, "small has all", fixture.HaveLen(10, small))
+		fixture.Eventually(t, time.Minute, "small has all keys", fixture.HaveLen(10, small))
 		if err := small.Map.Set(t.Context(), "k0", strings.Repeat("x", 51)); !errors.Is(err, gossip.ErrQuota) {
-			t.Errorf("an overwrite that grows: %v", err)
+			t.Errorf("an overwrite with a larger value = %v, want ErrQuota", err)
 		}
 		small.Set(t, "k0", strings.Repeat("y", 50))
 		for i := 1; i < 10; i++ {
@@ -353,7 +343,7 @@ func TestQuotaDoesNotBreakReplication(t *testing.T) {
 		}
 		small.Set(t, "k0", "v")
 		small.Set(t, "l", "v")
-		fixture.Eventually(t, time.Minute, "both are equal", func() bool { return large.Has("l", "v")() && large.Map.Len() == 2 })
+		fixture.Eventually(t, time.Minute, "large has the same keys", func() bool { return large.Has("l", "v")() && large.Map.Len() == 2 })
 		got := fixture.Scrape(t, registry)
 		for name, want := range map[string]float64{
 			`scuttlebutt_space_limit{limit="keys",node="small",space="s"}`:  2,
@@ -362,19 +352,19 @@ func TestQuotaDoesNotBreakReplication(t *testing.T) {
 			`scuttlebutt_expired_updates{node="small",space="s"}`:           0,
 		} {
 			if v, ok := got[name]; !ok || v != want {
-				t.Errorf("%s = %v, %v, want %v", name, v, ok, want)
+				t.Errorf("%s = %v (present: %v), want %v", name, v, ok, want)
 			}
 		}
 		var free model.Map[string]
 		fixture.Must(t, small.Attach("free", &free))
 		if v := fixture.Scrape(t, registry)[`scuttlebutt_space_limit{limit="keys",node="small",space="free"}`]; !math.IsInf(v, 1) {
-			t.Errorf("without a limit the metric is %v", v)
+			t.Errorf("scuttlebutt_space_limit without a limit = %v, want +Inf", v)
 		}
 	})
 }
 
-// A write of several updates is refused as a whole, and counts what its updates do to
-// each other.
+// A write of several updates is accepted or rejected as a whole, according to their combined
+// effect.
 func TestQuotaOfOneWrite(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartBare(t, memnet.New(memnet.Config{}), "a")
@@ -411,7 +401,7 @@ func TestQuotaOfOneWrite(t *testing.T) {
 			fixture.CheckInvariants(t, a)
 		}
 		if !a.Has("a", "")() || !a.Has("b", "b")() || !a.Has("c", "c")() {
-			t.Error("the map shows something else than what was written")
+			t.Errorf("the map has %v, want only b and c", maps.Collect(a.Map.All()))
 		}
 	})
 }
@@ -422,7 +412,7 @@ func TestSpaceConfigValidate(t *testing.T) {
 		for field, cfg := range map[string]gossip.SpaceConfig{"MaxKeys": {MaxKeys: -1}, "MaxBytes": {MaxBytes: -1}} {
 			var m model.Map[string]
 			if err := a.AttachWith("s", &m, cfg); err == nil || !strings.HasPrefix(err.Error(), "gossip: SpaceConfig."+field+": ") {
-				t.Errorf("%s: %v", field, err)
+				t.Errorf("AttachWith with a negative %s = %v, want an error that names the field", field, err)
 			}
 		}
 	})

@@ -20,14 +20,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// restart closes a node and starts it again.
-func restart(t *testing.T, net *memnet.Network, p *fixture.Node, opts ...fixture.Option) *fixture.Node {
-	t.Helper()
-	fixture.Must(t, p.Close())
-	return fixture.Start(t, net, p.Name, opts...)
-}
-
-// A node with a store that has ended says so to who writes, and not that its disk fails.
+// A write to a closed node with a store returns ErrClosed, not a disk error.
 func TestWriteAfterClose(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", fixture.Dir(t.TempDir()))
@@ -38,8 +31,7 @@ func TestWriteAfterClose(t *testing.T) {
 	})
 }
 
-// A node that is alone has all that it had when it starts again, and what was deleted stays
-// deleted. It is a new replica.
+// A lone node restarts as a new replica with all its data, and deleted keys stay deleted.
 func TestStoreOutlivesNode(t *testing.T) {
 	for name, mode := range map[string]gossip.Sync{"always": gossip.SyncAlways, "interval": gossip.SyncInterval, "never": gossip.SyncNever} {
 		t.Run(name, func(t *testing.T) {
@@ -57,13 +49,13 @@ func TestStoreOutlivesNode(t *testing.T) {
 					a = restart(t, net, a, stored)
 					after := a.Status()
 					if _, deleted := a.Map.Get(fmt.Sprint(i)); a.Map.Len() != 9 || deleted {
-						t.Fatalf("restart %d: %d keys, the deleted one %t", i, a.Map.Len(), deleted)
+						t.Fatalf("restart %d: %d keys, deleted key present: %t; want 9 and false", i, a.Map.Len(), deleted)
 					}
 					if got, _ := a.Map.Get("9"); got != fmt.Sprint(i) {
-						t.Errorf("restart %d: got %q", i, got)
+						t.Errorf("restart %d: got the value %q, want the last one written", i, got)
 					}
 					if after.Self.Epoch <= before.Self.Epoch || !after.Clean || after.Store.Dir != dir || after.Store.Failure != "" {
-						t.Errorf("restart %d: was %v, is %v, clean %t, %+v", i, before.Self, after.Self, after.Clean, after.Store)
+						t.Errorf("restart %d: Self went from %v to %v, Clean = %t, Store = %+v; want a later epoch, and a clean node with a working store", i, before.Self, after.Self, after.Clean, after.Store)
 					}
 					fixture.CheckInvariants(t, a)
 				}
@@ -72,8 +64,8 @@ func TestStoreOutlivesNode(t *testing.T) {
 	}
 }
 
-// A whole cluster that was stopped comes back with everything, and with nothing that was deleted.
-// Its state becomes exact, though nobody is there who could say so at first.
+// A whole cluster restarts with all its data, and deleted keys stay deleted. The nodes become
+// clean, although none is clean at first.
 func TestClusterRestarts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -91,7 +83,7 @@ func TestClusterRestarts(t *testing.T) {
 			all[(i+1)%3].Set(t, "old "+p.Name, "deleted")
 		}
 		for _, p := range all {
-			fixture.Eventually(t, 10*time.Second, "all is there", fixture.HaveLen(6, p))
+			fixture.Eventually(t, 10*time.Second, "the node has all keys", fixture.HaveLen(6, p))
 		}
 		for _, p := range all {
 			p.Delete(t, "old "+p.Name)
@@ -102,17 +94,17 @@ func TestClusterRestarts(t *testing.T) {
 			}
 			all = start()
 			for _, p := range all {
-				fixture.Eventually(t, time.Minute, "all is back and exact", func() bool { return p.Map.Len() == 3 && p.Status().Clean })
+				fixture.Eventually(t, time.Minute, "the node is clean and has the remaining keys", func() bool { return p.Map.Len() == 3 && p.Status().Clean })
 				p.Set(t, p.Name, fmt.Sprint(round))
 			}
 		}
 		for _, p := range all {
-			fixture.Eventually(t, time.Minute, "the last writes", func() bool { v, _ := p.Map.Get("c"); return v == "2" && p.Map.Len() == 3 })
+			fixture.Eventually(t, time.Minute, "the node has the last writes", func() bool { v, _ := p.Map.Get("c"); return v == "2" && p.Map.Len() == 3 })
 		}
 	})
 }
 
-// Who leaves with a store and finds nobody to hand over to has not lost anything.
+// A node with a store loses nothing if it has no peer to hand off to, so Leave succeeds.
 func TestLeaveWithStore(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -128,12 +120,13 @@ func TestLeaveWithStore(t *testing.T) {
 		}
 		a = fixture.Start(t, net, "a", fixture.Dir(dir))
 		if got, _ := a.Map.Get("k"); got != "v" {
-			t.Errorf("got %q", got)
+			t.Errorf("after the restart, k = %q, want v", got)
 		}
 	})
 }
 
-// A folder that cannot be this node's is refused with the reason, and is left as it is.
+// Start rejects a directory that is locked, owned by another node, or damaged. It names the cause,
+// and leaves the directory unchanged.
 func TestStoreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -146,7 +139,7 @@ func TestStoreRefused(t *testing.T) {
 	a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 	a.Set(t, "k", "v")
 	if err := start(same); !errors.Is(err, gossip.ErrLocked) || !strings.Contains(err.Error(), fmt.Sprint("process ", os.Getpid())) {
-		t.Errorf("in use: got %v, want ErrLocked and the process", err)
+		t.Errorf("Start on a directory in use = %v, want ErrLocked and the process ID", err)
 	}
 	fixture.Must(t, a.Close())
 	for what, change := range map[string]fixture.Option{
@@ -154,26 +147,26 @@ func TestStoreRefused(t *testing.T) {
 		`"other"`: func(c *gossip.Config) { c.Cluster = "other" },
 	} {
 		if err := start(change); !errors.Is(err, gossip.ErrOwner) || !strings.Contains(err.Error(), what) || !strings.Contains(err.Error(), `"a"`) {
-			t.Errorf("as %s: got %v, want ErrOwner and both names", what, err)
+			t.Errorf("Start as %s = %v, want ErrOwner and both names", what, err)
 		}
 	}
 	if err := start(same); err != nil {
-		t.Errorf("as itself: %v", err)
+		t.Errorf("Start as the owner = %v, want nil", err)
 	}
 	logs, err := filepath.Glob(filepath.Join(dir, "log-*"))
 	if err != nil || len(logs) == 0 {
-		t.Fatal("no logs", err)
+		t.Fatal("found no log files:", err)
 	}
 	flipBit(t, logs[0], 160)
 	err = start(same)
 	for _, want := range []string{filepath.Join(dir) + ":", filepath.Base(logs[0]) + " at byte 128", "Config.Refill"} {
 		if !errors.Is(err, gossip.ErrDamaged) || !strings.Contains(err.Error(), want) {
-			t.Errorf("damaged: got %v, want ErrDamaged and %q", err, want)
+			t.Errorf("Start on a damaged directory = %v, want ErrDamaged and %q", err, want)
 		}
 	}
 }
 
-// flipBit changes a byte of a file.
+// flipBit flips a bit in the byte of a file at the given offset.
 func flipBit(t *testing.T, name string, at int) {
 	t.Helper()
 	b, err := os.ReadFile(name)
@@ -182,21 +175,8 @@ func flipBit(t *testing.T, name string, at int) {
 	fixture.Must(t, os.WriteFile(name, b, 0o600))
 }
 
-// collectQuickly makes nodes collect what was deleted within seconds.
-func collectQuickly(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, 5*time.Second }
-
-// collected is whether nothing that was deleted is kept for others any more.
-func collected(p *fixture.Node) bool {
-	for _, s := range p.Status().Spaces {
-		if s.Space == "s" && s.Tombstones > 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// A node comes back when nobody counts on it any more, as after months. What was deleted meanwhile, and is forgotten by all, goes here,
-// too, and comes back nowhere. What only this node had written stays.
+// A node returns long after the others removed it. It drops a key whose tombstone they have
+// collected, and does not bring it back to them. A write that only this node had survives.
 func TestReturnAfterLongAbsence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -204,27 +184,27 @@ func TestReturnAfterLongAbsence(t *testing.T) {
 		a := fixture.Start(t, net, "a", fixture.Dir(dir), collectQuickly)
 		b, c := fixture.Start(t, net, "b", collectQuickly), fixture.Start(t, net, "c", collectQuickly)
 		a.Set(t, "deleted", "v")
-		fixture.Eventually(t, time.Minute, "b has it", b.Has("deleted", "v"))
+		fixture.Eventually(t, time.Minute, "b has the write", b.Has("deleted", "v"))
 		net.Partition([]string{"a"}, []string{"b", "c"})
 		a.Set(t, "only here", "v")
 		fixture.Must(t, a.Close())
 		b.Delete(t, "deleted")
-		fixture.Eventually(t, time.Minute, "the delete is forgotten", func() bool { return collected(b) && collected(c) })
+		fixture.Eventually(t, time.Minute, "the tombstone is collected", func() bool { return collected(b) && collected(c) })
 		net.Heal()
 		time.Sleep(time.Hour)
 
 		a = fixture.Start(t, net, "a", fixture.Dir(dir), collectQuickly)
 		fixture.Must(t, a.Synced(t.Context()))
 		for _, p := range []*fixture.Node{a, b, c} {
-			fixture.Eventually(t, time.Minute, p.Name+" is right", func() bool {
+			fixture.Eventually(t, time.Minute, p.Name+" is clean and has the expected keys", func() bool {
 				return p.Has("deleted", "")() && p.Has("only here", "v")() && p.Status().Clean
 			})
 		}
 	})
 }
 
-// Two copies of one folder are started in one cluster under one name, one after the other, as when
-// a machine was cloned. They are two replicas, so both keep what they write, and all agree.
+// Two copies of a directory run under one name, one after the other, as after a machine was cloned.
+// They are different replicas, so the writes of both survive.
 func TestTwoCopies(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -237,20 +217,21 @@ func TestTwoCopies(t *testing.T) {
 		b := fixture.Start(t, net, "b")
 		for i, dataDir := range []string{first, second} {
 			a = fixture.Start(t, net, "a", fixture.Dir(dataDir))
-			fixture.Eventually(t, time.Minute, "b has all", b.Has("k", "v"))
+			fixture.Eventually(t, time.Minute, "b has the first key", b.Has("k", "v"))
 			a.Set(t, fmt.Sprint("copy ", i), "v")
-			fixture.Eventually(t, time.Minute, "b has what the copy wrote", b.Has(fmt.Sprint("copy ", i), "v"))
+			fixture.Eventually(t, time.Minute, "b has the write of the copy", b.Has(fmt.Sprint("copy ", i), "v"))
 			fixture.Must(t, a.Close())
 		}
 		a = fixture.Start(t, net, "a", fixture.Dir(first))
-		fixture.Eventually(t, time.Minute, "all is everywhere", func() bool { return a.Map.Len() == 3 && b.Map.Len() == 3 && a.Status().Clean })
+		fixture.Eventually(t, time.Minute, "both nodes have all keys", func() bool { return a.Map.Len() == 3 && b.Map.Len() == 3 && a.Status().Clean })
 		if forks := a.Status().Stats.Forks + b.Status().Stats.Forks; forks > 0 {
-			t.Errorf("%d updates had two contents", forks)
+			t.Errorf("got %d forks, want none", forks)
 		}
 	})
 }
 
-// A cluster comes back without one of its nodes: the others go on, and it has all when it is back.
+// A cluster restarts without one of its nodes. The others keep working, and the missing node
+// catches up when it returns.
 func TestClusterRestartsWithoutOneNode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -261,7 +242,7 @@ func TestClusterRestartsWithoutOneNode(t *testing.T) {
 		all := []*fixture.Node{start("a"), start("b"), start("c")}
 		all[0].Set(t, "deleted", "v")
 		for _, p := range all {
-			fixture.Eventually(t, time.Minute, "it is everywhere", p.Has("deleted", "v"))
+			fixture.Eventually(t, time.Minute, "the node has the key", p.Has("deleted", "v"))
 		}
 		for _, p := range all {
 			fixture.Must(t, p.Close())
@@ -271,19 +252,19 @@ func TestClusterRestartsWithoutOneNode(t *testing.T) {
 		b.Set(t, "new", "v")
 		time.Sleep(time.Hour)
 		for _, p := range []*fixture.Node{a, b, start("c")} {
-			fixture.Eventually(t, time.Minute, p.Name+" is right", func() bool {
+			fixture.Eventually(t, time.Minute, p.Name+" is clean and has the expected keys", func() bool {
 				return p.Has("deleted", "")() && p.Has("new", "v")() && p.Status().Clean
 			})
 		}
 	})
 }
 
-// A clock that stepped back does not make a node the replica that it was, nor its writes older than
-// those that it has.
+// A node that restarts with an earlier clock still gets a later epoch, and its new writes supersede
+// its stored ones.
 func TestRestartWithEarlierClock(t *testing.T) {
 	dir := t.TempDir()
 	var before gossip.Status
-	bubble.Test(t, func(t *testing.T) { // the time of a bubble begins anew
+	bubble.Test(t, func(t *testing.T) { // each bubble starts at the same time
 		time.Sleep(24 * time.Hour)
 		a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 		a.Set(t, "k", "old")
@@ -292,22 +273,22 @@ func TestRestartWithEarlierClock(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 		if after := a.Status(); after.Self.Epoch <= before.Self.Epoch {
-			t.Errorf("was %v, is %v", before.Self, after.Self)
+			t.Errorf("Self went from %v to %v, want a later epoch", before.Self, after.Self)
 		}
 		a.Set(t, "k", "new")
 		if got, _ := a.Map.Get("k"); got != "new" {
-			t.Errorf("after a write: got %q", got)
+			t.Errorf("after an overwrite, k = %q, want new", got)
 		}
 	})
 }
 
-var writeStore = flag.String("write-store", "", "write a store into this new folder of testdata")
+var writeStore = flag.String("write-store", "", "write a store into this new directory in testdata")
 
 // testStores are directories in testdata: one for each disk format, written when the format was
 // introduced, and one for each release that has a disk format.
 var testStores = []string{"store-1", "store-81a32fe"}
 
-// Every release opens what earlier ones wrote.
+// The current code opens the stores that earlier releases wrote.
 func TestStoresOfReleases(t *testing.T) {
 	if *writeStore != "" {
 		writeTestStore(t, filepath.Join("testdata", *writeStore))
@@ -320,10 +301,10 @@ func TestStoresOfReleases(t *testing.T) {
 			var hits model.Counter
 			fixture.Must(t, a.Attach("hits", &hits))
 			if got, _ := a.Map.Get("kept"); got != "new" || a.Map.Len() != 1 {
-				t.Errorf("%s: %d keys, got %q", name, a.Map.Len(), got)
+				t.Errorf("%s has %d keys and kept = %q, want 1 and new", name, a.Map.Len(), got)
 			}
 			if got := hits.Value("page"); got != 2 {
-				t.Errorf("%s: counted %d, want 2", name, got)
+				t.Errorf("%s: the counter is %d, want 2", name, got)
 			}
 			fixture.CheckInvariants(t, a)
 			a.Set(t, "kept", "newer")
@@ -331,11 +312,11 @@ func TestStoresOfReleases(t *testing.T) {
 	}
 }
 
-// writeTestStore makes such a folder. What a release has written stays as it is.
+// writeTestStore creates a directory for testStores. Never rewrite one that a release has written.
 func writeTestStore(t *testing.T, to string) {
 	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		for _, value := range []string{"old", "new"} { // a restart makes a log of its own
+		for _, value := range []string{"old", "new"} { // each start creates a log file
 			a := fixture.StartAlone(t, "a", fixture.Dir(dir))
 			var hits model.Counter
 			fixture.Must(t, a.Attach("hits", &hits))
@@ -350,15 +331,15 @@ func writeTestStore(t *testing.T, to string) {
 		for _, file := range files {
 			b, err := os.ReadFile(file)
 			fixture.Must(t, err)
-			end := len(bytes.TrimRight(b, "\x00")) + 64 // the last record may end with zeros; then there is room for more
+			end := len(bytes.TrimRight(b, "\x00")) + 64 // drop the preallocated space, but the last record may end in zeros
 			fixture.Must(t, os.WriteFile(filepath.Join(to, filepath.Base(file)), b[:min(end, len(b))], 0o644))
 		}
 	})
 }
 
-// While a node was down it was declared lost, and nobody else had its last write. It had
-// acknowledged that, so it is there when the node is back, and reaches the others. Its models may
-// be attached a moment after it has joined.
+// A node is retired while it is down, and no other node has its last write. That write was
+// acknowledged, so it must spread when the node returns, even if the model is attached a moment
+// after the node joins.
 func TestRetiredWhileDown(t *testing.T) {
 	for _, late := range []time.Duration{0, time.Second} {
 		bubble.Test(t, func(t *testing.T) {
@@ -367,18 +348,18 @@ func TestRetiredWhileDown(t *testing.T) {
 			a := fixture.Start(t, net, "a", fixture.Dir(dir), collectQuickly)
 			b, c := fixture.Start(t, net, "b", collectQuickly), fixture.Start(t, net, "c", collectQuickly)
 			a.Set(t, "known", "v")
-			fixture.Eventually(t, time.Minute, "b has it", b.Has("known", "v"))
+			fixture.Eventually(t, time.Minute, "b has the write", b.Has("known", "v"))
 			net.Partition([]string{"a"}, []string{"b", "c"})
 			a.Set(t, "only here", "v")
 			fixture.Must(t, a.Close())
-			fixture.Eventually(t, time.Minute, "b declares it lost", func() bool { return b.Retire(t.Context(), "a") == nil })
+			fixture.Eventually(t, time.Minute, "b can retire a", func() bool { return b.Retire(t.Context(), "a") == nil })
 			net.Heal()
 
 			a = fixture.StartBare(t, net, "a", fixture.Dir(dir), collectQuickly)
 			time.Sleep(late)
 			fixture.Must(t, a.Attach("s", &a.Map))
 			for _, p := range []*fixture.Node{a, b, c} {
-				fixture.Eventually(t, time.Minute, p.Name+" has both", func() bool {
+				fixture.Eventually(t, time.Minute, p.Name+" has both keys", func() bool {
 					return p.Has("known", "v")() && p.Has("only here", "v")() && p.Status().Clean
 				})
 			}
@@ -399,18 +380,18 @@ func TestMissingLogIsRefilled(t *testing.T) {
 		fixture.Must(t, a.Leave(t.Context()))
 		logs, err := filepath.Glob(filepath.Join("data", "log-*"))
 		if err != nil || len(logs) < 2 {
-			t.Fatalf("the logs are %q, error %v", logs, err)
+			t.Fatalf("found the logs %q, error %v; want at least two", logs, err)
 		}
 		fixture.Must(t, os.Remove(logs[len(logs)-1]))
 		if err := tryStart(t, gossip.Config{Name: "a", Dir: "data"}); !errors.Is(err, gossip.ErrDamaged) {
-			t.Fatalf("got %v, want ErrDamaged", err)
+			t.Fatalf("Start = %v, want ErrDamaged", err)
 		}
 		net.Partition([]string{"a"}, []string{"b"})
 		a = fixture.Start(t, net, "a", fixture.Dir("data"), func(c *gossip.Config) { c.Refill = true })
 		fixture.Must(t, os.Chdir("data"))
 		net.Heal()
 		if err := a.Synced(t.Context()); err != nil || a.Map.Len() != 1 || b.Map.Len() != 1 {
-			t.Errorf("%v, with %d and %d keys, want 1", err, a.Map.Len(), b.Map.Len())
+			t.Errorf("Synced = %v with %d keys on a and %d on b, want nil with 1 each", err, a.Map.Len(), b.Map.Len())
 		}
 		synctest.Wait()
 		if disk.IsBare(filepath.Join(base, "data")) {
@@ -419,8 +400,8 @@ func TestMissingLogIsRefilled(t *testing.T) {
 	})
 }
 
-// With Config.Refill a node whose store is damaged starts without it, and has soon what the others
-// have. The damaged files are kept.
+// With Config.Refill, a node whose store is damaged starts empty and fetches the data from its
+// peers. The damaged files are kept.
 func TestRefill(t *testing.T) {
 	for _, name := range []string{"snap-*", "log-*"} {
 		t.Run(name[:len(name)-2], func(t *testing.T) {
@@ -431,7 +412,7 @@ func TestRefill(t *testing.T) {
 				a, b := fixture.Start(t, net, "a", refill), fixture.Start(t, net, "b")
 				a.Set(t, "k", "v")
 				a.Set(t, "deleted", "v")
-				fixture.Eventually(t, time.Minute, "b has both", fixture.HaveLen(2, b))
+				fixture.Eventually(t, time.Minute, "b has both keys", fixture.HaveLen(2, b))
 				fixture.Must(t, a.Close())
 				b.Delete(t, "deleted")
 				files := func(pattern ...string) []string {
@@ -445,30 +426,31 @@ func TestRefill(t *testing.T) {
 				a = fixture.Start(t, net, "a", refill)
 				fixture.Must(t, a.Synced(t.Context()))
 				if got, _ := a.Map.Get("k"); got != "v" || a.Map.Len() != 1 {
-					t.Errorf("refilled: %d keys, %q", a.Map.Len(), got)
+					t.Errorf("after the refill: %d keys and k = %q, want 1 and v", a.Map.Len(), got)
 				}
 				if kept := len(files("damaged-*", "*-0*")); kept != before {
-					t.Errorf("%d of %d files were kept", kept, before)
+					t.Errorf("%d files were kept, want all %d", kept, before)
 				}
 				a.Set(t, "new", "v")
 				fixture.Must(t, b.Close())
 				a = restart(t, net, a, refill)
 				if a.Map.Len() != 2 || len(files("damaged-*")) != 1 {
-					t.Errorf("started again: %d keys, %v", a.Map.Len(), files("damaged-*"))
+					t.Errorf("after a restart: %d keys and the directories %v, want 2 keys and one directory", a.Map.Len(), files("damaged-*"))
 				}
 			})
 		})
 	}
 }
 
-// A node whose files were damaged is not synced before it has found another one, however long that takes.
+// A node whose store was damaged is not synced until it has reached a peer, however long that
+// takes.
 func TestRefillWaitsForOthers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, dir := memnet.New(memnet.Config{}), t.TempDir()
 		refill := func(c *gossip.Config) { c.Dir, c.Refill = dir, true }
 		a, b := fixture.Start(t, net, "a", refill), fixture.Start(t, net, "b")
 		a.Set(t, "k", "v")
-		fixture.Eventually(t, time.Minute, "b has it", b.Has("k", "v"))
+		fixture.Eventually(t, time.Minute, "b has the write", b.Has("k", "v"))
 		fixture.Must(t, a.Close())
 		net.Partition([]string{"a"}, []string{"b"})
 		logs, err := filepath.Glob(filepath.Join(dir, "log-*"))
@@ -477,29 +459,29 @@ func TestRefillWaitsForOthers(t *testing.T) {
 		a = fixture.Start(t, net, "a", refill)
 		time.Sleep(time.Minute)
 		if a.Status().Synced {
-			t.Errorf("alone and synced, with %d keys", a.Map.Len())
+			t.Errorf("the isolated node is synced with %d keys, want it to wait", a.Map.Len())
 		}
 		fixture.Must(t, a.Close())
 		a = fixture.Start(t, net, "a", fixture.Dir(dir))
 		time.Sleep(time.Minute)
 		if a.Status().Synced {
-			t.Errorf("started again, alone and synced, with %d keys", a.Map.Len())
+			t.Errorf("after a restart, the isolated node is synced with %d keys, want it to wait", a.Map.Len())
 		}
 		net.Heal()
 		if err := a.Synced(t.Context()); err != nil || a.Map.Len() != 1 {
-			t.Errorf("%v, with %d keys, want 1", err, a.Map.Len())
+			t.Errorf("Synced = %v with %d keys, want nil with 1", err, a.Map.Len())
 		}
 		fixture.Must(t, a.Close())
 		net.Partition([]string{"a"}, []string{"b"})
 		a = fixture.Start(t, net, "a", fixture.Dir(dir))
 		if err := a.Synced(t.Context()); err != nil || a.Map.Len() != 1 {
-			t.Errorf("alone, and whole: %v, with %d keys, want 1", err, a.Map.Len())
+			t.Errorf("Synced on the refilled node while isolated = %v with %d keys, want nil with 1", err, a.Map.Len())
 		}
 	})
 }
 
-// A key that was deleted while a node was away does not come back with that node, though the life in which
-// it was deleted is over, and forgotten, and so both know the same.
+// A key that was deleted while a node was down does not return with that node, even if the deleting
+// incarnation has been pruned, so that the version vectors are equal.
 func TestDeleteByPrunedIncarnation(t *testing.T) {
 	for seed := range fixture.Size[int64](4, 20) {
 		bubble.Test(t, func(t *testing.T) {
@@ -508,24 +490,22 @@ func TestDeleteByPrunedIncarnation(t *testing.T) {
 			open := func(name string) *fixture.Node {
 				return fixture.Start(t, net, name, fixture.Dir(dirs[name]), func(c *gossip.Config) { c.ReportInterval, c.Seed = 200*time.Millisecond, seed+1 })
 			}
-			leave := func(p *fixture.Node) {
-				fixture.Must(t, p.Leave(t.Context()))
-			}
+
 			a, b, c := open("a"), open("b"), open("c")
 			a.Set(t, "k", "v")
-			fixture.Eventually(t, time.Minute, "b and c have it", func() bool { return b.Has("k", "v")() && c.Has("k", "v")() })
-			leave(c)
+			fixture.Eventually(t, time.Minute, "b and c have the key", func() bool { return b.Has("k", "v")() && c.Has("k", "v")() })
+			fixture.Must(t, c.Leave(t.Context()))
 			b.Delete(t, "k")
-			fixture.Eventually(t, time.Minute, "a has not", a.Has("k", ""))
-			leave(b)
+			fixture.Eventually(t, time.Minute, "a has the delete", a.Has("k", ""))
+			fixture.Must(t, b.Leave(t.Context()))
 			b = open("b")
-			fixture.Eventually(t, time.Minute, "that life of b is forgotten", func() bool { return a.Status().Vector.Len() == 1 && b.Status().Vector.Len() == 1 })
+			fixture.Eventually(t, time.Minute, "the old incarnation of b is pruned", func() bool { return a.Status().Vector.Len() == 1 && b.Status().Vector.Len() == 1 })
 			c = open("c")
-			fixture.Eventually(t, time.Minute, "c has not", c.Has("k", ""))
+			fixture.Eventually(t, time.Minute, "c has the delete", c.Has("k", ""))
 			time.Sleep(10 * time.Second)
 			for _, p := range []*fixture.Node{a, b, c} {
 				if n := p.Map.Len(); n > 0 {
-					t.Errorf("seed %d: the key is back at %s", seed, p.Name)
+					t.Errorf("seed %d: the deleted key is back on %s", seed, p.Name)
 				}
 			}
 		})

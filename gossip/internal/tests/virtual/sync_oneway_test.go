@@ -15,8 +15,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A node that only takes gets all at once, and gives nothing: nobody at the other end learns that it
-// has written. Deletes are collected at both ends.
+// A follower receives updates at once and sends none, so its upstream never learns of its writes.
+// Both ends collect tombstones.
 func TestSyncOneWay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		all := startSeparate(t, "a", "b")
@@ -29,28 +29,28 @@ func TestSyncOneWay(t *testing.T) {
 		b.Set(t, "7", "b's")
 		end := startOneWay(t, a, b)
 		if b.Map.Len() != 2001 || !b.Has("7", "b's")() {
-			t.Errorf("in sync, and b has %d keys", b.Map.Len())
+			t.Errorf("b is in sync with %d keys, want 2001 including its own writes", b.Map.Len())
 		}
 		a.Set(t, "k", "new")
-		fixture.Eventually(t, 50*time.Millisecond, "b has it", b.Has("k", "new"))
+		fixture.Eventually(t, 50*time.Millisecond, "b has the write", b.Has("k", "new"))
 		a.Delete(t, "k", "8")
-		fixture.Eventually(t, 50*time.Millisecond, "it is deleted there", b.Has("k", ""))
+		fixture.Eventually(t, 50*time.Millisecond, "b has the delete", b.Has("k", ""))
 		fixture.Eventually(t, 10*time.Second, "a collects", func() bool { return tombstones(a) == 0 })
 		fixture.Eventually(t, 10*time.Second, "b collects", func() bool { return tombstones(b) == 0 })
 		time.Sleep(time.Minute)
 		if a.Map.Len() != 1999 || !a.Has("7", "v")() || a.Status().Vector.Version(b.Status().Self) != 0 || a.Status().Pending > 0 {
-			t.Errorf("a knows of what b has: %+v", a.Status())
+			t.Errorf("a has learned of writes on b: %+v", a.Status())
 		}
 		fixture.CheckInvariants(t, a, b)
 		if !a.Status().Clean || !b.Status().Clean {
-			t.Errorf("clean: %t and %t", a.Status().Clean, b.Status().Clean)
+			t.Errorf("Clean = %t on a and %t on b, want both", a.Status().Clean, b.Status().Clean)
 		}
 		end()
 	})
 }
 
-// A cluster that follows another one, with long pauses, loses what is deleted there, and keeps what it
-// has written. What it has deleted itself does not come back, though the other cluster still has it.
+// A cluster follows another one with long pauses. It applies the upstream's deletes and keeps its
+// own writes. A key that it deleted does not return, although the upstream still has it.
 func TestSyncOneWayAfterLongPause(t *testing.T) {
 	for _, followers := range []int{1, 2, 3} {
 		bubble.Test(t, func(t *testing.T) {
@@ -66,24 +66,24 @@ func TestSyncOneWayAfterLongPause(t *testing.T) {
 			for i := range 100 {
 				a.Set(t, fmt.Sprint(i), "v")
 			}
-			fixture.Eventually(t, time.Second, "c has all", fixture.Agree(a, c))
+			fixture.Eventually(t, time.Second, "c has all keys", fixture.Agree(a, c))
 			end := startOneWay(t, a, b)
 			last.Set(t, "own", "v")
-			fixture.Eventually(t, time.Second, "all of b's have all", func() bool { return last.Map.Len() == 101 && fixture.Agree(all...)() })
+			fixture.Eventually(t, time.Second, "all followers have all keys", func() bool { return last.Map.Len() == 101 && fixture.Agree(all...)() })
 			last.Delete(t, "3")
-			time.Sleep(time.Minute) // who can collects
+			time.Sleep(time.Minute) // time for collection
 			end()
 			for i := range 10 {
 				c.Delete(t, fmt.Sprint(50+i))
 			}
-			fixture.Eventually(t, time.Minute, "that is collected", func() bool { return tombstones(a, c) == 0 })
+			fixture.Eventually(t, time.Minute, "the upstream has collected the tombstones", func() bool { return tombstones(a, c) == 0 })
 			time.Sleep(10 * removeSoon)
 			end = startOneWay(t, a, b)
 			right := func() bool { return last.Map.Len() == 90 && last.Status().Clean && fixture.Agree(all...)() }
-			fixture.Eventually(t, 10*time.Second, "all of b's have what is left", right)
+			fixture.Eventually(t, 10*time.Second, "all followers have the remaining keys", right)
 			time.Sleep(time.Minute)
 			if !right() || !last.Has("3", "")() || !last.Has("50", "")() || a.Map.Len() != 90 || !a.Has("3", "v")() {
-				t.Errorf("%d followers: a has %d keys, they have %d", followers, a.Map.Len(), last.Map.Len())
+				t.Errorf("%d followers: a has %d keys and the followers have %d, want 90 each, with key 3 only on a", followers, a.Map.Len(), last.Map.Len())
 			}
 			fixture.CheckInvariants(t, a, b, last)
 			end()
@@ -91,11 +91,10 @@ func TestSyncOneWayAfterLongPause(t *testing.T) {
 	}
 }
 
-// Whatever the two ends choose, both find out what goes where, or that it does not fit.
+// For every pair of modes, both ends agree on the direction of the data, or fail.
 func TestSyncModePairs(t *testing.T) {
 	const (
-		both  = ""
-		waits = "deadline exceeded" // neither has anything to say to the other one, or goes on
+		waits = "deadline exceeded" // the stream is live, or neither end talks to the other
 		dump  = "it is a dump"
 		shut  = "closed pipe"
 		read  = "both ends are ReadOnly"
@@ -153,35 +152,36 @@ func TestSyncModePairs(t *testing.T) {
 					}
 				}
 				if gotA, gotB := a.Has("b", "v")(), b.Has("a", "v")(); gotA != tt.aGets || gotB != tt.bGets {
-					t.Errorf("a has b's: %t, want %t; b has a's: %t, want %t", gotA, tt.aGets, gotB, tt.bGets)
+					t.Errorf("a has the key of b: %t, want %t; b has the key of a: %t, want %t", gotA, tt.aGets, gotB, tt.bGets)
 				}
 			})
 		})
 	}
 }
 
-// Members share everything: between them a stream cannot go one way only, nor go on so when one joins.
+// Members share all updates, so a one-way stream between them fails. It also fails when its ends
+// become members later.
 func TestSyncOneWayBetweenMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, network, "a", collectSoon), fixture.Start(t, network, "b", collectSoon)
 		a.Set(t, "k", "v")
-		fixture.Eventually(t, time.Second, "b has it", b.Has("k", "v"))
+		fixture.Eventually(t, time.Second, "b has the write", b.Has("k", "v"))
 		try := func() {
 			t.Helper()
 			errs, _ := connect(t.Context(), a, feedConfig, b, followConfig, 0)
 			for range 2 {
 				if err := <-errs; err == nil || !strings.Contains(err.Error(), "is a member") {
-					t.Errorf("got %v", err)
+					t.Errorf("Sync = %v, want an error that the other end is a member", err)
 				}
 			}
 		}
 		try()
 		network.Partition([]string{"a"}, []string{"b"})
-		fixture.Eventually(t, time.Minute, "they have lost each other", func() bool { return a.Status().Peers+b.Status().Peers == 0 })
+		fixture.Eventually(t, time.Minute, "the nodes have lost each other", func() bool { return a.Status().Peers+b.Status().Peers == 0 })
 		time.AfterFunc(time.Minute, func() { network.Partition() })
 		try()
 		b.Set(t, "k", "w")
-		fixture.Eventually(t, time.Second, "a has it", a.Has("k", "w"))
+		fixture.Eventually(t, time.Second, "a has the write", a.Has("k", "w"))
 	})
 }

@@ -1,18 +1,18 @@
 package virtual
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"net"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
@@ -232,22 +232,120 @@ func TestSyncWithoutHeartbeats(t *testing.T) {
 	})
 }
 
-func TestSyncDoesNotWriteOverDump(t *testing.T) {
+// If a stream is cut during a transfer, both ends get an error. The next stream resumes the
+// transfer.
+func TestSyncCut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := startSeparate(t, "a")[0]
-		var dump bytes.Buffer
-		name := filepath.Join(t.TempDir(), "dump")
-		fixture.Must(t, errors.Join(a.Sync(t.Context(), &dump, gossip.SyncConfig{WriteOnly: true}), os.WriteFile(name, dump.Bytes(), 0o600)))
-		const want = "the stream is a file, which can only hold a dump"
-		for _, cfg := range []gossip.SyncConfig{{}, {Live: true}, followConfig} {
-			f, err := os.OpenFile(name, os.O_RDWR, 0)
-			fixture.Must(t, err)
-			if err := a.Sync(t.Context(), f, cfg); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%+v: got %v, want %q", cfg, err, want)
+		all := startSeparate(t, "a", "b")
+		a, b := all[0], all[1]
+		for i := range 20_000 {
+			a.Set(t, fmt.Sprint("a", i), strings.Repeat("v", 100))
+			b.Set(t, fmt.Sprint("b", i), "v")
+		}
+		errs, cut := connect(t.Context(), a, gossip.SyncConfig{}, b, gossip.SyncConfig{}, 1<<20)
+		fixture.Eventually(t, time.Minute, "b has some keys of a", func() bool { return b.Map.Len() > 25_000 })
+		cut()
+		for range 2 {
+			if err := <-errs; !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("Sync on a cut stream = %v, want ErrClosedPipe or ErrUnexpectedEOF", err)
 			}
-			if got, err := os.ReadFile(name); err != nil || !bytes.Equal(got, dump.Bytes()) {
-				t.Fatalf("%+v: the dump has changed (%v)", cfg, err)
+		}
+		had := b.Map.Len()
+		if had == 40_000 {
+			t.Fatal("the stream was cut only after the transfer had finished")
+		}
+		before := b.Status().Stats.UpdatesRedundant
+		again, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
+		awaitSync(t, again)
+		if !fixture.Agree(a, b)() || b.Map.Len() != 40_000 {
+			t.Errorf("b has %d keys, want both nodes to agree on 40,000", b.Map.Len())
+		}
+		if again := b.Status().Stats.UpdatesRedundant - before; again > 2000 {
+			t.Errorf("%d updates were sent again, want at most 2000", again)
+		}
+	})
+}
+
+// A canceled Sync returns the context's error, even if its stream has also failed.
+func TestSyncCanceled(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := startSeparate(t, "a", "b")
+		for range 20 { // which event Sync notices first is random
+			ctx, cancel := context.WithCancel(t.Context())
+			here, there := net.Pipe()
+			go func() { _ = all[1].Sync(t.Context(), there, gossip.SyncConfig{Live: true}) }()
+			err := all[0].Sync(ctx, here, gossip.SyncConfig{Live: true, InSync: func() {
+				cancel()
+				_ = there.Close()
+				synctest.Wait()
+			}})
+			if !errors.Is(err, context.Canceled) {
+				t.Fatalf("got %v, want the context's error", err)
 			}
+		}
+	})
+}
+
+// The format of a stream, written out here so that a change to it fails these tests.
+const (
+	syncPreface     = "scuttlebutt sync 1\n"
+	frameHeaderSize = 9 // kind, length, and checksum
+
+	headerFrame    = 'h'
+	messageFrame   = 'm'
+	endFrame       = 'e'
+	heartbeatFrame = 'b'
+)
+
+// framed returns a stream with the given frames. The arguments alternate between kind and content.
+func framed(parts ...any) string {
+	stream := []byte(syncPreface)
+	for i := 0; i < len(parts); i += 2 {
+		content := parts[i+1].(string)
+		head := binary.BigEndian.AppendUint32([]byte{byte(parts[i].(rune))}, uint32(len(content)))
+		summed := slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(i/2)), head, []byte(content))
+		head = binary.BigEndian.AppendUint32(head, crc32.Checksum(summed, crc32.MakeTable(crc32.Castagnoli)))
+		stream = append(append(stream, head...), content...)
+	}
+	return string(stream)
+}
+
+// A foreign or damaged stream causes an error that names the problem, and does not harm the node.
+func TestSyncBadBytes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := startSeparate(t, "a", "b")
+		a, b := all[0], all[1]
+		a.Set(t, "k", "v")
+		answer := func(what string) error {
+			here, there := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, there) }()
+			go func() { _, _ = io.WriteString(there, what) }()
+			return a.Sync(t.Context(), here, gossip.SyncConfig{})
+		}
+		for _, tt := range []struct{ bytes, why string }{
+			{"GET / HTTP/1.1\r\n", `begins with "GET / HTTP/1.1`},
+			{"scuttlebutt sync 2\n", `begins with "scuttlebutt sync 2`},
+			{syncPreface + "h\xff\xff\xff\xff1234", "frame 0 has 4294967295 bytes"},
+			{syncPreface + "h\x00\x00\x00\x021234{}", "checksum mismatch in frame 0"},
+			{framed(messageFrame, "{}"), "first frame"},
+			{framed(headerFrame, "[]"), "header"},
+			{framed(headerFrame, `{"cluster":"other","node":"x"}`), `belongs to cluster "other"`},
+			{framed(headerFrame, `{"cluster":"scuttlebutt"}`), "name has an invalid length of 0 bytes"},
+			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, messageFrame, "junk"), "malformed"},
+			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, '?', ""), "kind '?'"},
+		} {
+			if err := answer(tt.bytes); err == nil || !strings.Contains(err.Error(), tt.why) {
+				t.Errorf("%q: got %v, want %q", tt.bytes, err, tt.why)
+			}
+		}
+		if err := answer(framed(headerFrame, `{"cluster":"scuttlebutt","node":"a"}`)); !errors.Is(err, gossip.ErrNameTaken) {
+			t.Errorf("Sync with another node named a = %v, want ErrNameTaken", err)
+		}
+		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
+		awaitSync(t, errs)
+		fixture.CheckInvariants(t, a)
+		if !b.Has("k", "v")() || !a.Status().Clean {
+			t.Error("after the invalid streams, a is dirty or no longer syncs")
 		}
 	})
 }

@@ -3,24 +3,19 @@ package virtual
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
+	"maps"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
-	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
 var (
@@ -28,7 +23,7 @@ var (
 	followConfig = gossip.SyncConfig{ReadOnly: true, Live: true}
 )
 
-// collectSoon makes a cluster collect tombstones soon, and forget failed nodes soon.
+// collectSoon makes a node collect tombstones and remove failed members soon.
 func collectSoon(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, removeSoon }
 
 const removeSoon = 10 * time.Second
@@ -43,14 +38,13 @@ func startSeparate(t *testing.T, names ...string) []*fixture.Node {
 	return all
 }
 
-// syncBoth begins a Sync with the same options at either end of a pipe. It returns a channel with both
-// results, and a function that cuts the pipe.
+// syncBoth is like connect, with the same options at both ends and no limit on the rate.
 func syncBoth(ctx context.Context, a, b *fixture.Node, cfg gossip.SyncConfig) (errs <-chan error, cut func()) {
 	return connect(ctx, a, cfg, b, cfg, 0)
 }
 
-// connect begins a Sync at either end of a pipe, from which b reads at most perSecond bytes per second;
-// 0: no limit. It returns a channel with both results, and a function that cuts the pipe.
+// connect starts a Sync at each end of a pipe. If perSecond is positive, b reads at most that many
+// bytes per second. It returns a channel with both results, and a function that cuts the pipe.
 func connect(ctx context.Context, a *fixture.Node, cfgA gossip.SyncConfig, b *fixture.Node, cfgB gossip.SyncConfig, perSecond int) (errs <-chan error, cut func()) {
 	here, there := net.Pipe()
 	end := there
@@ -63,7 +57,7 @@ func connect(ctx context.Context, a *fixture.Node, cfgA gossip.SyncConfig, b *fi
 	return all, func() { _, _ = here.Close(), there.Close() }
 }
 
-// slowReader reads at most so many bytes per second.
+// slowReader limits the rate at which a connection is read.
 type slowReader struct {
 	net.Conn
 	perSecond int
@@ -85,7 +79,7 @@ func awaitSync(t *testing.T, errs <-chan error) {
 	}
 }
 
-// awaitCanceled is both, for a Sync whose context was cancelled.
+// awaitCanceled is like awaitSync, but accepts context.Canceled.
 func awaitCanceled(t *testing.T, errs <-chan error) {
 	t.Helper()
 	for range 2 {
@@ -95,7 +89,8 @@ func awaitCanceled(t *testing.T, errs <-chan error) {
 	}
 }
 
-// startOneWay begins a live Sync in one direction, and waits until to has what from had. end stops it.
+// startOneWay starts a live one-way Sync, and waits until the follower is in sync. It returns a
+// function that stops the stream.
 func startOneWay(t *testing.T, from, to *fixture.Node) (end func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -106,7 +101,7 @@ func startOneWay(t *testing.T, from, to *fixture.Node) (end func()) {
 	select {
 	case <-synced:
 	case <-time.After(time.Minute):
-		t.Fatal("never in sync")
+		t.Fatal("InSync was not called within a minute")
 	}
 	return func() {
 		cancel()
@@ -114,7 +109,7 @@ func startOneWay(t *testing.T, from, to *fixture.Node) (end func()) {
 	}
 }
 
-// tombstones counts the tombstones on nodes.
+// tombstones returns the total number of tombstones on the nodes.
 func tombstones(all ...*fixture.Node) (n int) {
 	for _, p := range all {
 		n += p.Status().Spaces[0].Tombstones
@@ -122,7 +117,7 @@ func tombstones(all ...*fixture.Node) (n int) {
 	return n
 }
 
-// Two nodes without a network in common meet over a pipe: each has what the other had.
+// Two nodes with no network in common exchange their data over a pipe.
 func TestSync(t *testing.T) {
 	for _, how := range []fixture.Option{func(*gossip.Config) {}, func(c *gossip.Config) { c.RoundsOnly = true }, func(c *gossip.Config) { c.Flow = gossip.FlowAIMD }} {
 		testSync(t, how)
@@ -142,16 +137,16 @@ func testSync(t *testing.T, how fixture.Option) {
 		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
 		awaitSync(t, errs)
 		if took := time.Since(begin); took > time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("Sync took %v, want at most 1s", took)
 		}
 		if !fixture.Agree(a, b)() || a.Map.Len() != 5001 {
-			t.Errorf("they do not agree: %+v, %+v", a.Status(), b.Status())
+			t.Errorf("the nodes do not agree on 5001 keys: %+v, %+v", a.Status(), b.Status())
 		}
 		fixture.CheckInvariants(t, a, b)
 	})
 }
 
-// With Live what is written goes on to the other end at once, until one of the two has enough.
+// With Live, writes reach the other end at once, until one end cancels.
 func TestSyncLive(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		all := startSeparate(t, "a", "b")
@@ -164,247 +159,29 @@ func TestSyncLive(t *testing.T) {
 		go func() { errB <- b.Sync(t.Context(), there, gossip.SyncConfig{Live: true}) }()
 		<-synced
 		if !b.Has("old", "v")() {
-			t.Error("in sync, and b lacks what a had")
+			t.Error("InSync was called before b had the key of a")
 		}
 		a.Set(t, "k", "from a")
-		fixture.Eventually(t, 50*time.Millisecond, "b has it", b.Has("k", "from a"))
+		fixture.Eventually(t, 50*time.Millisecond, "b has the write", b.Has("k", "from a"))
 		b.Set(t, "k", "from b")
-		fixture.Eventually(t, 50*time.Millisecond, "a has it", a.Has("k", "from b"))
+		fixture.Eventually(t, 50*time.Millisecond, "a has the write", a.Has("k", "from b"))
 		a.Delete(t, "k")
-		fixture.Eventually(t, 50*time.Millisecond, "it is deleted there", b.Has("k", ""))
+		fixture.Eventually(t, 50*time.Millisecond, "b has the delete", b.Has("k", ""))
 		fixture.Eventually(t, 10*time.Second, "the tombstone is collected", func() bool {
 			return a.Status().Spaces[0].Tombstones+b.Status().Spaces[0].Tombstones == 0
 		})
 		cancel()
 		if err := <-errA; !errors.Is(err, context.Canceled) {
-			t.Errorf("who has enough got %v", err)
+			t.Errorf("Sync on the canceled end = %v, want context.Canceled", err)
 		}
 		if err := <-errB; err != nil {
-			t.Errorf("the other end got %v", err)
+			t.Errorf("Sync on the other end = %v, want nil", err)
 		}
 	})
 }
 
-// A sync that only writes makes a file; reading it gives a node what that has, and a store, too.
-func TestSyncToAFile(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		all := startSeparate(t, "a", "b")
-		a, b := all[0], all[1]
-		for i := range 3000 {
-			a.Set(t, fmt.Sprint(i), "v")
-		}
-		a.Delete(t, "7")
-		var file bytes.Buffer
-		fixture.Must(t, a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}))
-		saved := file.Bytes()
-		b.Set(t, "own", "v")
-		begin := time.Now()
-		fixture.Must(t, b.Sync(t.Context(), bytes.NewBuffer(saved), gossip.SyncConfig{ReadOnly: true}))
-		if took := time.Since(begin); took > time.Second || b.Map.Len() != 3000 || !b.Has("7", "")() {
-			t.Errorf("b has %d keys after %v", b.Map.Len(), took)
-		}
-		fixture.CheckInvariants(t, b)
-		a.Delete(t, "8")
-		a.Set(t, "9", "new")
-		fixture.Must(t, a.Sync(t.Context(), bytes.NewBuffer(saved), gossip.SyncConfig{ReadOnly: true}))
-		if !a.Has("8", "")() || !a.Has("9", "new")() || a.Map.Len() != 2998 {
-			t.Error("an old file has brought back what was deleted or overwritten")
-		}
-		fixture.Eventually(t, time.Minute, "nothing keeps a from collecting", func() bool { return tombstones(a) == 0 })
-		err := b.Sync(t.Context(), bytes.NewBuffer(saved[:len(saved)-1]), gossip.SyncConfig{ReadOnly: true})
-		if !errors.Is(err, gossip.ErrDamaged) {
-			t.Errorf("a file that was cut: %v, want ErrDamaged", err)
-		}
-		dir := t.TempDir()
-		fixture.Must(t, gossip.Restore(t.Context(), gossip.Config{Name: "c", Dir: dir}, bytes.NewReader(saved)))
-		if c := fixture.StartAlone(t, "c", fixture.Dir(dir)); c.Map.Len() != 2999 {
-			t.Errorf("the store has %d keys", c.Map.Len())
-		}
-	})
-}
-
-// A cluster that takes a dump of another one each day has what that has, and what it has written itself.
-// What either has deleted since the last one stays deleted, though both have collected it.
-func TestSyncToAFileEachDay(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
-		a, b, c := fixture.Start(t, here, "a", collectSoon), fixture.Start(t, there, "b", collectSoon), fixture.Start(t, there, "c", collectSoon)
-		for i := range 100 {
-			a.Set(t, fmt.Sprint(i), "v")
-		}
-		c.Set(t, "own", "v")
-		for day := range 4 {
-			var file bytes.Buffer
-			begin := time.Now()
-			fixture.Must(t, errors.Join(a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}), b.Sync(t.Context(), &file, gossip.SyncConfig{ReadOnly: true})))
-			if took := time.Since(begin); took > time.Second {
-				t.Errorf("day %d: it took %v", day, took)
-			}
-			want := 101 - 11*day
-			fixture.Eventually(t, 10*time.Second, "c has it, too", func() bool { return fixture.Agree(b, c)() && c.Map.Len() == want })
-			c.Delete(t, fmt.Sprint(day))
-			for i := range 10 {
-				a.Delete(t, fmt.Sprint(50+10*day+i))
-			}
-			fixture.Eventually(t, time.Minute, "all have collected", func() bool { return tombstones(a, b, c) == 0 })
-			time.Sleep(2 * removeSoon)
-		}
-		fixture.CheckInvariants(t, a, b, c)
-	})
-}
-
-// A dump is the state of one moment, though keys are written and deleted while it is made, again and
-// again, by a node without a store. Writers do not wait for it.
-func TestSyncToAFileWhileOthersWrite(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a := startSeparate(t, "a")[0]
-		for i := range 3 * snapshotBatch {
-			a.Set(t, fmt.Sprint("key ", i), "v")
-		}
-		for range 3 {
-			w := pairWriter{t: t, p: a}
-			if err := a.Sync(t.Context(), struct {
-				io.Reader
-				io.Writer
-			}{nil, &w}, gossip.SyncConfig{WriteOnly: true}); err != nil {
-				t.Fatal(err)
-			}
-			old, err := gossip.OpenBackup(t.Context(), &w.Buffer)
-			fixture.Must(t, err)
-			var m model.Map[string]
-			fixture.Must(t, old.Attach("s", &m))
-			first, _ := m.Get("first")
-			second, _ := m.Get("second")
-			if m.Len() != a.Map.Len() || first != second || first == "" {
-				t.Errorf("%d keys of %d, first is %q and second %q", m.Len(), a.Map.Len(), first, second)
-			}
-			fixture.CheckInvariants(t, &fixture.Node{Node: old, Name: "the dump"}, a)
-			if err := errors.Join(old.Close(), a.Map.Delete(t.Context(), "first"), a.Map.Delete(t.Context(), "key 0")); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-}
-
-// A stream that is cut in the middle gives an error to both ends. Another one goes on from there.
-func TestSyncCut(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		all := startSeparate(t, "a", "b")
-		a, b := all[0], all[1]
-		for i := range 20_000 {
-			a.Set(t, fmt.Sprint("a", i), strings.Repeat("v", 100))
-			b.Set(t, fmt.Sprint("b", i), "v")
-		}
-		errs, cut := connect(t.Context(), a, gossip.SyncConfig{}, b, gossip.SyncConfig{}, 1<<20)
-		fixture.Eventually(t, time.Minute, "b has some", func() bool { return b.Map.Len() > 25_000 })
-		cut()
-		for range 2 {
-			if err := <-errs; !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("got %v", err)
-			}
-		}
-		had := b.Map.Len()
-		if had == 40_000 {
-			t.Fatal("it was cut too late")
-		}
-		before := b.Status().Stats.UpdatesRedundant
-		again, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
-		awaitSync(t, again)
-		if !fixture.Agree(a, b)() || b.Map.Len() != 40_000 {
-			t.Errorf("b has %d keys", b.Map.Len())
-		}
-		if again := b.Status().Stats.UpdatesRedundant - before; again > 2000 {
-			t.Errorf("%d updates came again", again)
-		}
-	})
-}
-
-// What is no Sync, or is damaged, gives an error that says so, and harms nobody.
-func TestSyncBadBytes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		all := startSeparate(t, "a", "b")
-		a, b := all[0], all[1]
-		a.Set(t, "k", "v")
-		answer := func(what string) error {
-			here, there := net.Pipe()
-			go func() { _, _ = io.Copy(io.Discard, there) }()
-			go func() { _, _ = io.WriteString(there, what) }()
-			return a.Sync(t.Context(), here, gossip.SyncConfig{})
-		}
-		for _, tt := range []struct{ bytes, why string }{
-			{"GET / HTTP/1.1\r\n", `begins with "GET / HTTP/1.1`},
-			{"scuttlebutt sync 2\n", `begins with "scuttlebutt sync 2`},
-			{syncPreface + "h\xff\xff\xff\xff1234", "frame 0 has 4294967295 bytes"},
-			{syncPreface + "h\x00\x00\x00\x021234{}", "checksum mismatch in frame 0"},
-			{framed(messageFrame, "{}"), "first frame"},
-			{framed(headerFrame, "[]"), "header"},
-			{framed(headerFrame, `{"cluster":"other","node":"x"}`), `belongs to cluster "other"`},
-			{framed(headerFrame, `{"cluster":"scuttlebutt"}`), "name has an invalid length of 0 bytes"},
-			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, messageFrame, "junk"), "malformed"},
-			{framed(headerFrame, `{"cluster":"scuttlebutt","node":"x"}`, '?', ""), "kind '?'"},
-		} {
-			if err := answer(tt.bytes); err == nil || !strings.Contains(err.Error(), tt.why) {
-				t.Errorf("%q: got %v, want %q", tt.bytes, err, tt.why)
-			}
-		}
-		if err := answer(framed(headerFrame, `{"cluster":"scuttlebutt","node":"a"}`)); !errors.Is(err, gossip.ErrNameTaken) {
-			t.Errorf("another a: got %v", err)
-		}
-		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
-		awaitSync(t, errs)
-		fixture.CheckInvariants(t, a)
-		if !b.Has("k", "v")() || !a.Status().Clean {
-			t.Error("something is left of it")
-		}
-	})
-}
-
-// The format of a stream, written out here so that a change to it fails these tests.
-const (
-	syncPreface     = "scuttlebutt sync 1\n"
-	frameHeaderSize = 9 // kind, length, and checksum
-
-	headerFrame    = 'h'
-	messageFrame   = 'm'
-	endFrame       = 'e'
-	heartbeatFrame = 'b'
-)
-
-// framed returns a stream with the given frames. The arguments alternate between kind and content.
-func framed(parts ...any) string {
-	stream := []byte(syncPreface)
-	for i := 0; i < len(parts); i += 2 {
-		content := parts[i+1].(string)
-		head := binary.BigEndian.AppendUint32([]byte{byte(parts[i].(rune))}, uint32(len(content)))
-		summed := slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(i/2)), head, []byte(content))
-		head = binary.BigEndian.AppendUint32(head, crc32.Checksum(summed, crc32.MakeTable(crc32.Castagnoli)))
-		stream = append(append(stream, head...), content...)
-	}
-	return string(stream)
-}
-
-// A Sync that is cancelled returns the context's error, also if its stream has failed by then.
-func TestSyncCanceled(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		all := startSeparate(t, "a", "b")
-		for range 20 { // which of the two is noticed first is up to chance
-			ctx, cancel := context.WithCancel(t.Context())
-			here, there := net.Pipe()
-			go func() { _ = all[1].Sync(t.Context(), there, gossip.SyncConfig{Live: true}) }()
-			err := all[0].Sync(ctx, here, gossip.SyncConfig{Live: true, InSync: func() {
-				cancel()
-				_ = there.Close()
-				synctest.Wait()
-			}})
-			if !errors.Is(err, context.Canceled) {
-				t.Fatalf("got %v, want the context's error", err)
-			}
-		}
-	})
-}
-
-// A node that meets a cluster by stream only, and is away for long in between, keeps what it wrote,
-// and loses what was deleted. Neither it nor its stream keeps the cluster from collecting.
+// A stream peer that is absent for a long time keeps its own writes, and drops the keys that the
+// cluster deleted. Neither its absence nor its stream blocks collection.
 func TestSyncAfterLongAbsence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -412,22 +189,22 @@ func TestSyncAfterLongAbsence(t *testing.T) {
 		away := fixture.StartAlone(t, "away", collectSoon)
 		away.Set(t, "its", "v")
 		a.Set(t, "deleted", "v")
-		fixture.Eventually(t, time.Second, "all have it", fixture.Agree(a, b, c))
+		fixture.Eventually(t, time.Second, "all members have the key", fixture.Agree(a, b, c))
 		errs, _ := syncBoth(t.Context(), b, away, gossip.SyncConfig{})
 		awaitSync(t, errs)
-		fixture.Eventually(t, 10*time.Second, "all have both", func() bool { return c.Has("its", "v")() && away.Has("deleted", "v")() })
+		fixture.Eventually(t, 10*time.Second, "both sides have both keys", func() bool { return c.Has("its", "v")() && away.Has("deleted", "v")() })
 
 		c.Delete(t, "deleted", "its")
 		away.Set(t, "its too", "v")
-		fixture.Eventually(t, time.Minute, "the cluster has collected that", func() bool { return tombstones(a, b, c) == 0 })
-		time.Sleep(100 * removeSoon) // nobody remembers it
+		fixture.Eventually(t, time.Minute, "the cluster has collected the tombstones", func() bool { return tombstones(a, b, c) == 0 })
+		time.Sleep(100 * removeSoon) // until the cluster has removed the stream peer
 
 		ctx, cancel := context.WithCancel(t.Context())
 		errs, _ = syncBoth(ctx, a, away, gossip.SyncConfig{Live: true})
-		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(a, b, c, away))
+		fixture.Eventually(t, 10*time.Second, "all nodes agree", fixture.Agree(a, b, c, away))
 		for _, p := range []*fixture.Node{a, b, c, away} {
 			if !p.Has("deleted", "")() || !p.Has("its", "")() || !p.Has("its too", "v")() {
-				t.Errorf("%s shows %v", p.Name, p.Map.All())
+				t.Errorf("%s shows %v, want only the key \"its too\"", p.Name, maps.Collect(p.Map.All()))
 			}
 		}
 		away.Delete(t, "its too")
@@ -438,8 +215,8 @@ func TestSyncAfterLongAbsence(t *testing.T) {
 	})
 }
 
-// Two members that more nodes visit than they are collect all the same, if each visitor is declared lost
-// when it has gone. It comes back with what it wrote, and without what was deleted.
+// Two members can collect although their stream peers outnumber them, if they retire each peer
+// after its visit. A peer that returns keeps its own writes, and drops the deleted keys.
 func TestSyncVisitors(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -457,25 +234,26 @@ func TestSyncVisitors(t *testing.T) {
 			v.Set(t, v.Name, "v")
 			visit(v)
 		}
-		fixture.Eventually(t, time.Minute, "b has all", fixture.Agree(a, b))
+		fixture.Eventually(t, time.Minute, "b has all keys", fixture.Agree(a, b))
 		b.Delete(t, "old", "v0")
-		fixture.Eventually(t, time.Minute, "it is collected", func() bool { return tombstones(a, b) == 0 })
+		fixture.Eventually(t, time.Minute, "the tombstones are collected", func() bool { return tombstones(a, b) == 0 })
 		time.Sleep(10 * removeSoon)
 		for _, v := range visitors {
 			v.Set(t, "new "+v.Name, "v")
 			visit(v)
 			if !v.Has("old", "")() || !v.Has("v0", "")() || !v.Has("v1", "v")() {
-				t.Errorf("%s has what was deleted, or lacks something", v.Name)
+				t.Errorf("%s has a deleted key, or lacks v1", v.Name)
 			}
 		}
-		fixture.Eventually(t, time.Minute, "b has all", fixture.Agree(a, b))
+		fixture.Eventually(t, time.Minute, "b has all keys", fixture.Agree(a, b))
 		if b.Map.Len() != 3+len(visitors) {
-			t.Errorf("b has %d keys", b.Map.Len())
+			t.Errorf("b has %d keys, want %d", b.Map.Len(), 3+len(visitors))
 		}
 	})
 }
 
-// Between members of one cluster a stream is a spare one: it carries what their network does not.
+// A stream between members of one cluster is a fallback, which carries updates while their network
+// does not.
 func TestSyncBetweenMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -483,32 +261,33 @@ func TestSyncBetweenMembers(t *testing.T) {
 		a.Set(t, "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
 		errs, _ := syncBoth(ctx, a, b, gossip.SyncConfig{Live: true})
-		fixture.Eventually(t, time.Second, "b has it", b.Has("k", "v"))
+		fixture.Eventually(t, time.Second, "b has the write", b.Has("k", "v"))
 		net.Partition([]string{"a"}, []string{"b"})
 		a.Set(t, "k", "w")
-		fixture.Eventually(t, time.Minute, "b has it by stream", b.Has("k", "w"))
+		fixture.Eventually(t, time.Minute, "b has the write over the stream", b.Has("k", "w"))
 		time.Sleep(time.Minute) // each direction opens with an exchange of its own
 		b.Set(t, "k", "x")
-		fixture.Eventually(t, 50*time.Millisecond, "a has it at once", a.Has("k", "x"))
+		fixture.Eventually(t, 50*time.Millisecond, "a has the write at once", a.Has("k", "x"))
 		net.Partition()
 		time.Sleep(time.Minute)
 		b.Set(t, "k", "y")
-		fixture.Eventually(t, 50*time.Millisecond, "a has it at once, by the network", a.Has("k", "y"))
+		fixture.Eventually(t, 50*time.Millisecond, "a has the write at once over the network", a.Has("k", "y"))
 		cancel()
 		awaitCanceled(t, errs)
 	})
 }
 
-// Clusters that have two nodes of one name cannot meet. Nor can an end that refuses the other's header.
+// Sync fails between clusters that each have a node of the same name, and if one end rejects the
+// other's header.
 func TestSyncRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		here, there := memnet.New(memnet.Config{}), memnet.New(memnet.Config{})
 		a, same := fixture.Start(t, here, "a"), fixture.Start(t, here, "same")
-		time.Sleep(time.Second) // lives are told apart by when they began
+		time.Sleep(time.Second) // so that the two nodes named "same" have different epochs
 		b, other := fixture.Start(t, there, "b"), fixture.Start(t, there, "same")
 		same.Set(t, "k", "v")
 		other.Set(t, "k", "w")
-		fixture.Eventually(t, time.Minute, "they have met their own", func() bool { return a.Has("k", "v")() && b.Has("k", "w")() })
+		fixture.Eventually(t, time.Minute, "each cluster has its own write", func() bool { return a.Has("k", "v")() && b.Has("k", "w")() })
 		errs, _ := syncBoth(t.Context(), a, b, gossip.SyncConfig{})
 		for range 2 {
 			if err := <-errs; !errors.Is(err, gossip.ErrNameTaken) {
@@ -525,10 +304,10 @@ func TestSyncRefused(t *testing.T) {
 		}})
 		first, second := <-errs, <-errs
 		if !errors.Is(errors.Join(first, second), stranger) || first == nil || second == nil {
-			t.Errorf("got %v and %v", first, second)
+			t.Errorf("Sync = %v and %v, want errors at both ends, one of them from the callback", first, second)
 		}
 		if c.Map.Len() > 0 {
-			t.Error("c has got something")
+			t.Error("c received keys although it was rejected")
 		}
 	})
 }
@@ -546,8 +325,8 @@ func TestSyncConfig(t *testing.T) {
 	}
 }
 
-// Two clusters of which one has taken a dump of the other, and that both have collected deletes since,
-// sync both ways: nothing that either has deleted comes back.
+// One cluster reads a dump of another, and both then delete keys and collect. A two-way Sync does
+// not bring back any of those keys.
 func TestSyncAfterBothHaveCollected(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		for _, there := range []int{1, 2, 3} {
@@ -569,12 +348,12 @@ func TestSyncAfterBothHaveCollected(t *testing.T) {
 					var file bytes.Buffer
 					fixture.Must(t, errors.Join(a.Sync(t.Context(), &file, gossip.SyncConfig{WriteOnly: true}), b.Sync(t.Context(), &file, gossip.SyncConfig{ReadOnly: true})))
 					c.Set(t, "own", "v")
-					fixture.Eventually(t, time.Minute, "c has all", fixture.HaveLen(101, c))
+					fixture.Eventually(t, time.Minute, "c has all keys", fixture.HaveLen(101, c))
 					c.Delete(t, "3")
 					for i := range 10 {
 						all[size-1].Delete(t, fmt.Sprint(50+i))
 					}
-					time.Sleep(3 * removeSoon) // who can collects
+					time.Sleep(3 * removeSoon) // time for collection
 					ctx, cancel := context.WithCancel(t.Context())
 					errs, _ := syncBoth(ctx, a, b, gossip.SyncConfig{Live: true})
 					begin := time.Now()
@@ -616,28 +395,6 @@ func startSource(t *testing.T, net *memnet.Network) *fixture.Node {
 	return fixture.Start(t, net, "source", fixture.Dir(dir))
 }
 
-func TestSyncDumpWaitsUntilCaughtUp(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		net := memnet.New(memnet.Config{})
-		a := startEmptied(t, net, "a")
-		var dump bytes.Buffer
-		short, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if err := a.Sync(short, &dump, gossip.SyncConfig{WriteOnly: true}); !errors.Is(err, context.DeadlineExceeded) || dump.Len() > 0 {
-			t.Fatalf("got %v and %d bytes, want a timeout and no bytes", err, dump.Len())
-		}
-		done := make(chan error, 1)
-		go func() { done <- a.Sync(t.Context(), &dump, gossip.SyncConfig{WriteOnly: true}) }()
-		stillRunning(t, done, time.Minute)
-		startSource(t, net)
-		b := startSeparate(t, "b")[0]
-		fixture.Must(t, errors.Join(awaitResult(t, done, time.Minute), b.Sync(t.Context(), &dump, gossip.SyncConfig{ReadOnly: true})))
-		if !b.Has("k", "v")() {
-			t.Error("the dump lacks the cluster's key")
-		}
-	})
-}
-
 func TestSyncSenderWaitsUntilCaughtUp(t *testing.T) {
 	for name, sender := range map[string]gossip.SyncConfig{"WriteOnly": feedConfig, "default": {}} {
 		t.Run(name, func(t *testing.T) {
@@ -672,19 +429,6 @@ func TestSyncRefills(t *testing.T) {
 			if want := other == source; a.Status().Synced != want || header.CatchingUp == want {
 				t.Errorf("after a stream to %s: synced = %t, want %t; header %+v", header.Node, a.Status().Synced, want, header)
 			}
-		}
-	})
-}
-
-func TestSyncRefillsFromDump(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a, source := startEmptied(t, memnet.New(memnet.Config{}), "a"), startSource(t, memnet.New(memnet.Config{}))
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-		defer cancel()
-		var dump bytes.Buffer
-		err := errors.Join(source.Sync(ctx, &dump, gossip.SyncConfig{WriteOnly: true}), a.Sync(ctx, &dump, gossip.SyncConfig{ReadOnly: true}), a.Synced(ctx))
-		if err != nil || !a.Has("k", "v")() {
-			t.Errorf("got %d keys and %v, want the dump's key", a.Map.Len(), err)
 		}
 	})
 }

@@ -27,21 +27,20 @@ const (
 	maxLinkWait   = 100 * time.Millisecond // how long one writer waits for room
 )
 
-// smallBudget makes exchanges carry some 20 to 60 updates, ten times per second.
+// smallBudget limits exchanges to about 20 to 60 updates, ten times per second.
 func smallBudget(c *gossip.Config) {
 	c.Budget = 1024
 	c.Interval, c.MinInterval = 100*time.Millisecond, 100*time.Millisecond
 }
 
-// startPair is two nodes with a narrow network between them, after their first
-// exchanges.
+// startPair starts two nodes with smallBudget, and lets them finish their first exchanges.
 func startPair(t *testing.T, opts ...fixture.Option) (net *memnet.Network, a, b *fixture.Node) {
 	t.Helper()
 	net = memnet.New(memnet.Config{DetectAfter: time.Hour})
 	opts = append([]fixture.Option{smallBudget}, opts...)
 	a, b = fixture.Start(t, net, "a", opts...), fixture.Start(t, net, "b", opts...)
 	a.Set(t, "first", "v")
-	fixture.Eventually(t, 10*time.Second, "b has it", b.Has("first", "v"))
+	fixture.Eventually(t, 10*time.Second, "b has the write", b.Has("first", "v"))
 	time.Sleep(2 * time.Second)
 	return net, a, b
 }
@@ -61,30 +60,29 @@ func exhaust(t *testing.T, p *fixture.Node) int {
 	return 0
 }
 
-// Without flow control nobody waits.
+// Without flow control, no write is throttled.
 func TestFlowOff(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, a, _ := startPair(t, func(c *gossip.Config) { c.Flow = gossip.FlowOff })
 		for i := range 10_000 {
 			if err := a.Map.TrySet(t.Context(), fmt.Sprint(i), "v"); err != nil {
-				t.Fatalf("write %d: %v", i, err)
+				t.Fatalf("TrySet %d = %v, want nil", i, err)
 			}
 		}
 		if r := a.Status().Rates; !math.IsInf(r.Maximum, 1) || r.Desired != 0 || r.Capacity != 0 {
-			t.Errorf("rates %+v", r)
+			t.Errorf("Rates = %+v, want only an infinite maximum", r)
 		}
 	})
 }
 
-// Writes that would have to wait and are told not to are refused and counted, and
-// nothing of them is left.
+// A non-blocking write that would have to wait is rejected and counted, and has no effect.
 func TestTrySetIsRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		net, a, b := startPair(t, fixture.Metrics(registry))
 		n := exhaust(t, a)
-		if n < 10 || n > 40 { // a burst of about a budget is free
-			t.Errorf("throttled after %d writes", n)
+		if n < 10 || n > 40 { // a burst of about one budget is not throttled
+			t.Errorf("throttled after %d writes, want 10 to 40", n)
 		}
 		before := a.Status()
 		for range 9 {
@@ -95,30 +93,31 @@ func TestTrySetIsRefused(t *testing.T) {
 		after := a.Status()
 		counted := fixture.Sum(t, registry, "scuttlebutt_throttled_total", `node="a"`)
 		if counted != 10 || after.Stats.UpdatesWritten != before.Stats.UpdatesWritten || !a.Has("refused", "")() {
-			t.Errorf("%v were counted, %d written", counted, after.Stats.UpdatesWritten-before.Stats.UpdatesWritten)
+			t.Errorf("counted %v rejected writes and wrote %d updates, want 10 and 0", counted, after.Stats.UpdatesWritten-before.Stats.UpdatesWritten)
 		}
 		if r := after.Rates; r.Desired <= r.Maximum || r.Maximum <= 0 || r.Capacity <= 0 || math.IsInf(r.Maximum, 1) {
-			t.Errorf("rates %+v, want more desired than there is", r)
+			t.Errorf("Rates = %+v, want the desired rate above a finite maximum", r)
 		}
 		net.SetFaults(memnet.Faults{})
 		time.Sleep(time.Second)
 		if err := a.Map.TrySet(t.Context(), "later", "v"); err != nil {
 			t.Errorf("TrySet a second later: %v", err)
 		}
-		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
+		fixture.Eventually(t, 10*time.Second, "both nodes agree", fixture.Agree(a, b))
 		time.Sleep(30 * time.Second)
 		if r := a.Status().Rates; r.Desired > 1 {
-			t.Errorf("rates %+v long after the last write", r)
+			t.Errorf("Rates = %+v long after the last write, want a desired rate of at most 1", r)
 		}
 	})
 }
 
-// Set waits, no longer than its context allows. What is given up is not written.
+// Set waits for its turn, but no longer than its context allows. A write that times out has no
+// effect.
 func TestSetWaits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		net, a, _ := startPair(t, fixture.Metrics(registry))
-		net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) // the rate stays what it is
+		net.SetFaults(memnet.Faults{Loss: 1, Streams: true}) // freezes the rate
 		exhaust(t, a)
 		rate := a.Status().Rates.Maximum
 		begin := time.Now()
@@ -127,7 +126,7 @@ func TestSetWaits(t *testing.T) {
 			a.Set(t, fmt.Sprint("waits ", i), "v")
 		}
 		if got := n / time.Since(begin).Seconds(); math.Abs(got-rate) > 0.05*rate {
-			t.Errorf("%.1f writes per second, may %.1f", got, rate)
+			t.Errorf("wrote %.1f times per second, want the maximum rate %.1f", got, rate)
 		}
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
@@ -138,11 +137,11 @@ func TestSetWaits(t *testing.T) {
 			t.Errorf("Set: %v, want ErrThrottled and the context's error", err)
 		}
 		if d := time.Since(begin); d != time.Microsecond {
-			t.Errorf("gave up after %v", d)
+			t.Errorf("Set returned after %v, want its timeout of 1µs", d)
 		}
 		time.Sleep(time.Second)
 		if !a.Has("hopeless", "")() {
-			t.Error("a write was made that was given up")
+			t.Error("a write that timed out was applied")
 		}
 		if w := fixture.Sum(t, registry, "scuttlebutt_writers_waiting", `node="a"`); w != 0 {
 			t.Errorf("%v writers are waiting, want 0", w)
@@ -153,8 +152,7 @@ func TestSetWaits(t *testing.T) {
 	})
 }
 
-// Those who wait are served in the order in which they came, and those who come
-// meanwhile do not overtake them.
+// Waiting writers are served in the order of their arrival.
 func TestWritersAreServedInOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
@@ -176,7 +174,7 @@ func TestWritersAreServedInOrder(t *testing.T) {
 			synctest.Wait()
 		}
 		if w := fixture.Sum(t, registry, "scuttlebutt_writers_waiting", `node="a"`); w != 10 {
-			t.Errorf("%v writers wait, want 10", w)
+			t.Errorf("%v writers are waiting, want 10", w)
 		}
 		wg.Wait()
 		if want := "[0 1 2 3 4 5 6 7 8 9]"; fmt.Sprint(served) != want {
@@ -185,7 +183,7 @@ func TestWritersAreServedInOrder(t *testing.T) {
 	})
 }
 
-// When the last peer is gone nobody waits any more.
+// Writes are no longer throttled once the last peer has left.
 func TestLoneSurvivorIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, a, b := startPair(t)
@@ -197,13 +195,13 @@ func TestLoneSurvivorIsNotThrottled(t *testing.T) {
 			a.Set(t, fmt.Sprint(i), "v")
 		}
 		if d := time.Since(begin); d != 0 {
-			t.Errorf("writes took %v", d)
+			t.Errorf("the writes waited for %v, want 0", d)
 		}
 	})
 }
 
-// An update that no message has had yet may be replaced, or deleted, as often as one
-// likes: others see the last one only.
+// Overwriting or deleting an update that has not been sent yet is never throttled, because peers
+// receive only the last version.
 func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, a, b := startPair(t, func(c *gossip.Config) { c.RoundsOnly = true })
@@ -225,23 +223,23 @@ func TestOverwritingUnsentIsNotThrottled(t *testing.T) {
 			t.Error(err)
 		}
 		if d := time.Since(begin); d != 0 {
-			t.Errorf("free writes took %v", d)
+			t.Errorf("writes to unsent keys waited for %v, want 0", d)
 		}
 		if err := a.Map.TrySet(t.Context(), "another", "v"); !errors.Is(err, gossip.ErrThrottled) {
 			t.Errorf("TrySet of another key: %v, want ErrThrottled", err)
 		}
 		net.SetFaults(memnet.Faults{})
-		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
+		fixture.Eventually(t, 10*time.Second, "both nodes agree", fixture.Agree(a, b))
 		if !b.Has("exhaust 0", "999")() || !b.Has("exhaust 1", "v!")() || !b.Has("exhaust 2", "")() {
 			t.Error("the last values did not arrive")
 		}
-		for a.Map.TrySet(t.Context(), "exhaust 3", "v") == nil { // what was sent costs
+		for a.Map.TrySet(t.Context(), "exhaust 3", "v") == nil { // a key that was sent is throttled again
 			time.Sleep(time.Millisecond)
 		}
 	})
 }
 
-// A write of several updates is one write: it waits once, and those after it pay.
+// A write of several updates waits only once. The writes after it wait for its remaining updates.
 func TestLargeWriteDelaysLaterWrites(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net, a, _ := startPair(t)
@@ -258,12 +256,12 @@ func TestLargeWriteDelaysLaterWrites(t *testing.T) {
 		first := time.Since(begin)
 		a.Set(t, "next", "v")
 		if d := time.Since(begin); d < time.Duration(n-2)*first {
-			t.Errorf("the write of %d took %v, the next one was there after %v", n, first, d)
+			t.Errorf("a write of %d updates took %v and the next one finished after %v, want a wait for each update", n, first, d)
 		}
 	})
 }
 
-// What happens to writers shows in metrics; without flow control there are none.
+// The metrics show throttled and waiting writers. A node without flow control has no such metrics.
 func TestThrottleMetrics(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
@@ -287,29 +285,29 @@ func TestThrottleMetrics(t *testing.T) {
 			`scuttlebutt_write_wait_seconds_count{node="a"}`: 7,
 		} {
 			if v, ok := got[name]; !ok || v != want {
-				t.Errorf("%s = %v, %v, want %v", name, v, ok, want)
+				t.Errorf("%s = %v (present: %v), want %v", name, v, ok, want)
 			}
 		}
 		if v := waiting[`scuttlebutt_writers_waiting{node="a"}`]; v != 7 {
-			t.Errorf("%v writers wait, want 7", v)
+			t.Errorf("%v writers are waiting, want 7", v)
 		}
 		desired, maximum := `scuttlebutt_write_rate{node="a",rate="desired"}`, `scuttlebutt_write_rate{node="a",rate="maximum"}`
 		if waiting[desired] <= waiting[maximum] || got[desired] >= got[maximum] || got[maximum] <= 0 {
-			t.Errorf("while they wait ρ is %v, τ %v; then %v and %v", waiting[desired], waiting[maximum], got[desired], got[maximum])
+			t.Errorf("desired and maximum rate: %v and %v while writers wait, then %v and %v; want the desired rate above, then below", waiting[desired], waiting[maximum], got[desired], got[maximum])
 		}
 		if s := a.Status().Rates; got[`scuttlebutt_write_rate{node="a",rate="capacity"}`] != s.Capacity || s.Capacity <= 0 {
-			t.Errorf("status %+v", s)
+			t.Errorf("Rates = %+v, want a positive capacity that matches the metric", s)
 		}
 		for name := range got {
 			if strings.Contains(name, "write_") && strings.Contains(name, `node="b"`) {
-				t.Errorf("%s without flow control", name)
+				t.Errorf("the series %s exists without flow control", name)
 			}
 		}
 		_ = b.Close()
 	})
 }
 
-// A node alone writes as fast as it likes, whatever its budget is.
+// A lone node is never throttled, whatever its budget is.
 func TestAloneIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a", smallBudget)
@@ -320,7 +318,7 @@ func TestAloneIsNotThrottled(t *testing.T) {
 			}
 		}
 		if d := time.Since(start); d != 0 {
-			t.Errorf("took %v", d)
+			t.Errorf("the writes waited for %v, want 0", d)
 		}
 		if r := a.Status().Rates; !math.IsInf(r.Maximum, 1) {
 			t.Errorf("rates %+v, want no maximum", r)
@@ -328,14 +326,14 @@ func TestAloneIsNotThrottled(t *testing.T) {
 	})
 }
 
-// With default settings an idle cluster takes a burst of thousands at once, and more
-// of them in no time.
+// With the default settings, an idle cluster accepts a burst of thousands of writes at once, and a
+// larger one within a second.
 func TestIdleClusterIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		peers := []*fixture.Node{fixture.Start(t, net, "a"), fixture.Start(t, net, "b"), fixture.Start(t, net, "c")}
 		peers[0].Set(t, "first", "v")
-		fixture.Eventually(t, 10*time.Second, "all agree", fixture.Agree(peers...))
+		fixture.Eventually(t, 10*time.Second, "all nodes agree", fixture.Agree(peers...))
 		for range fixture.Size(2, 3) {
 			time.Sleep(time.Minute)
 			for i := range 5000 {
@@ -351,14 +349,14 @@ func TestIdleClusterIsNotThrottled(t *testing.T) {
 			peers[0].Set(t, fmt.Sprint("more ", i), "value")
 		}
 		if d := time.Since(start); d > time.Second {
-			t.Errorf("50,000 writes took %v", d)
+			t.Errorf("50,000 writes took %v, want at most 1s", d)
 		}
-		fixture.Eventually(t, time.Minute, "all agree", fixture.Agree(peers...))
+		fixture.Eventually(t, time.Minute, "all nodes agree", fixture.Agree(peers...))
 	})
 }
 
-// flood lets a node try to write so many updates of a kilobyte each millisecond, for a
-// while, and returns how many were refused.
+// flood calls TrySet with a value of 1,000 bytes the given number of times per millisecond, for the
+// duration d. It returns the number of rejected writes.
 func flood(t *testing.T, p *fixture.Node, each int, d time.Duration) (refused int) {
 	t.Helper()
 	value := strings.Repeat("x", 1000)
@@ -375,8 +373,8 @@ func flood(t *testing.T, p *fixture.Node, each int, d time.Duration) (refused in
 	return refused
 }
 
-// Who writes more than links carry is let in for a moment, and then no more than they
-// carry; who waits, waits for a moment.
+// A node may briefly write faster than its links carry, and is then limited to their rate. A
+// blocking write waits only briefly.
 func TestFullLinksHoldWritersBack(t *testing.T) {
 	for _, flow := range []gossip.FlowControl{gossip.FlowQuota, gossip.FlowOff} {
 		t.Run(flow.String(), func(t *testing.T) {
@@ -385,7 +383,7 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 				a := fixture.Start(t, net, "a", func(c *gossip.Config) { c.Flow = flow })
 				b := fixture.Start(t, net, "b", func(c *gossip.Config) { c.Flow = flow })
 				a.Set(t, "first", "v")
-				fixture.Eventually(t, 10*time.Second, "b has it, over a link", func() bool { return b.Has("first", "v")() && a.Status().Links == 1 })
+				fixture.Eventually(t, 10*time.Second, "b has the write and a link", func() bool { return b.Has("first", "v")() && a.Status().Links == 1 })
 				time.Sleep(5 * time.Second)
 				const each = 20
 				burst := flood(t, a, each, burstGrace)
@@ -395,29 +393,29 @@ func TestFullLinksHoldWritersBack(t *testing.T) {
 				waited := time.Since(begin)
 				if flow == gossip.FlowOff {
 					if burst+after > 0 || waited > 0 {
-						t.Errorf("without flow control %d and %d writes were refused, one waited for %v", burst, after, waited)
+						t.Errorf("without flow control, %d and %d writes were rejected and one waited for %v; want none", burst, after, waited)
 					}
 					return
 				}
 				if burst > 0 || after < each*100 || waited > maxLinkWait {
-					t.Errorf("at first %d writes were refused, then %d of %d; one waited for %v", burst, after, each*300, waited)
+					t.Errorf("rejected %d writes of the burst and %d of the next %d, and one waited for %v; want none, at least a third, and at most %v", burst, after, each*300, waited, maxLinkWait)
 				}
-				fixture.Eventually(t, 20*time.Second, "both agree", fixture.Agree(a, b))
+				fixture.Eventually(t, 20*time.Second, "both nodes agree", fixture.Agree(a, b))
 				time.Sleep(burstRecovery)
 				if again := flood(t, a, each, burstGrace); again > 0 {
-					t.Errorf("of a burst after a calm %d were refused", again)
+					t.Errorf("%d writes of a second burst were rejected, want none", again)
 				}
 			})
 		})
 	}
 }
 
-// What takes the place of the little that a node has written never waits for links.
+// Overwrites of a small set of keys never wait for links.
 func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: 50 * time.Millisecond}})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
-		fixture.Eventually(t, 10*time.Second, "there is a link", func() bool { return a.Status().Links == 1 && b.Status().Links == 1 })
+		fixture.Eventually(t, 10*time.Second, "the nodes have a link", func() bool { return a.Status().Links == 1 && b.Status().Links == 1 })
 		time.Sleep(5 * time.Second)
 		value := strings.Repeat("x", 1000)
 		const keys = 100
@@ -430,9 +428,9 @@ func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 		}
-		fixture.Eventually(t, time.Second, "both agree", fixture.Agree(a, b))
+		fixture.Eventually(t, time.Second, "both nodes agree", fixture.Agree(a, b))
 		if n := b.Status().Stats.LiveApplied; n > uint64(writes/10) {
-			t.Errorf("%d updates came over the link, of %d that were written", n, writes)
+			t.Errorf("%d of %d writes were sent over the link, want at most a tenth", n, writes)
 		}
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// A node whose program has an older type does not overwrite what it cannot read, and the others
-// read on what they wrote.
+// A node with an older Go type does not overwrite a value that it cannot decode, so newer nodes can
+// still read it.
 func TestOlderTypesOverwriteNothing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		type before struct{ Hits int }
@@ -38,22 +38,22 @@ func TestOlderTypesOverwriteNothing(t *testing.T) {
 			"Create":        func() error { return old.Create(ctx, "home", before{1}) },
 		} {
 			if err := count(); err == nil || name != "Create" && name != "CompareAndSet" && !errors.Is(err, model.ErrUndecodable) {
-				t.Errorf("%s at the old node: %v", name, err)
+				t.Errorf("%s on the old node = %v, want it to fail on the undecodable value", name, err)
 			}
 		}
 		e, ok, err := old.Lookup("home")
 		if !ok || !errors.Is(err, model.ErrUndecodable) || e.Replica != cluster.Node("new").Status().Self || e.Time == 0 {
-			t.Errorf("Lookup at the old node: %+v, %v, %v", e, ok, err)
+			t.Errorf("Lookup on the old node = %+v, %v, %v; want the new node's entry and ErrUndecodable", e, ok, err)
 		}
 		cluster.Agree()
 		if got, ok := now.Get("home"); !ok || got.Hits != "1000" {
-			t.Errorf("the new node reads %+v, %v", got, ok)
+			t.Errorf("Get on the new node = %+v, %v; want its own value", got, ok)
 		}
 	})
 }
 
-// A Go type that changes, in every way that gossip/docs/data-types.md lists, while nodes of both
-// versions are in one cluster: each reads what the other one wrote.
+// Nodes with two versions of a Go type read each other's values, for every change that
+// gossip/docs/data-types.md lists.
 func TestTypeChangesInMixedCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		type (
@@ -90,7 +90,7 @@ func TestTypeChangesInMixedCluster(t *testing.T) {
 	})
 }
 
-// A node whose type lacks a field removes it from what it writes again.
+// A node whose type lacks a field drops that field when it rewrites a value.
 func TestOlderTypesRemoveFields(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		type name struct{ Name string }
@@ -103,14 +103,14 @@ func TestOlderTypesRemoveFields(t *testing.T) {
 		err = errors.Join(err, old.Update(t.Context(), "1", func(n name, _ bool) name { return name{n.Name + " b."} }))
 		c.Agree()
 		if got, ok := now.Get("1"); err != nil || !ok || got != (added{"amy b.", ""}) {
-			t.Errorf("the new node reads %+v, %v, %v", got, ok, err)
+			t.Errorf("Get on the new node = %+v, %v, %v; want the new name and no city", got, ok, err)
 		}
 	})
 }
 
-// writeBothVersions lets a node write a value of a type, and one with a later version of the program another.
-// What it returns checks what each reads of the other's value: nil stands for one that does not
-// decode.
+// writeBothVersions writes a on the old node and b on the new one. It returns a function that
+// checks that the new node reads a as later, and the old node reads b as earlier. A nil pointer
+// means that the value must not decode.
 func writeBothVersions[A, B any](c *gossiptest.Cluster, t *testing.T, change string, a A, later *B, b B, earlier *A) func() {
 	t.Helper()
 	var old model.Map[A]
@@ -135,8 +135,8 @@ func checkRead[V any](t *testing.T, name string, m *model.Map[V], key string, wa
 	_, shows := m.Get(key)
 	switch {
 	case !ok || shows != (want != nil):
-		t.Errorf("%s reads %q: there %v, shown %v", name, key, ok, shows)
+		t.Errorf("%s, key %q: Lookup finds it: %v, Get finds it: %v; want true, %v", name, key, ok, shows, want != nil)
 	case want == nil && !errors.Is(err, model.ErrUndecodable), want != nil && !reflect.DeepEqual(e.Value, *want):
-		t.Errorf("%s reads %q as %+v, %v", name, key, e.Value, err)
+		t.Errorf("%s reads %q as %+v, %v; want %+v", name, key, e.Value, err, want)
 	}
 }

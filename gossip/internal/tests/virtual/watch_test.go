@@ -24,8 +24,8 @@ import (
 
 var withState = model.WatchConfig{State: true}
 
-// mirror is a watch that keeps what it was shown, one change per token of gate;
-// a nil gate is always open.
+// A mirror rebuilds a map from the changes that a watch yields. It takes one change for each value
+// received from gate, or all of them if gate is nil.
 type mirror struct {
 	gate    chan struct{}
 	onState func(map[string]string) // called after each change without More
@@ -37,7 +37,7 @@ type mirror struct {
 	problems []string
 }
 
-// startMirror starts a replay of m.
+// startMirror starts a mirror of m.
 func startMirror(ctx context.Context, m *model.Map[string], cfg model.WatchConfig, gate chan struct{}, moment func(map[string]string)) *mirror {
 	r := &mirror{gate: gate, onState: moment, ended: make(chan struct{}), shown: map[string]string{}}
 	go func() {
@@ -50,7 +50,7 @@ func startMirror(ctx context.Context, m *model.Map[string], cfg model.WatchConfi
 			r.apply(c)
 		}
 	}()
-	synctest.Wait() // it has begun
+	synctest.Wait() // until the watch has started
 	return r
 }
 
@@ -70,7 +70,7 @@ func (r *mirror) apply(c model.MapChange[string]) {
 	}
 }
 
-// matches returns a condition: what the watch has shown adds up to the map.
+// matches returns the condition that the mirror equals m.
 func (r *mirror) matches(t *testing.T, m *model.Map[string]) func() bool {
 	return func() bool {
 		r.mu.Lock()
@@ -88,7 +88,7 @@ func TestWatchAcrossNodes(t *testing.T) {
 		net := memnet.New(memnet.Config{})
 		a, b := fixture.Start(t, net, "a"), fixture.Start(t, net, "b")
 		a.Set(t, "before", "v")
-		fixture.Eventually(t, 5*time.Second, "b has it", b.Has("before", "v"))
+		fixture.Eventually(t, 5*time.Second, "b has the write", b.Has("before", "v"))
 		next := make(chan model.MapChange[string])
 		go func() {
 			for c := range b.Map.Watch(t.Context(), withState) {
@@ -96,7 +96,7 @@ func TestWatchAcrossNodes(t *testing.T) {
 			}
 		}()
 		if c := <-next; c.Key != "before" || c.Value != "v" || c.Replica != a.Status().Self || c.More {
-			t.Errorf("state: %+v", c)
+			t.Errorf("first change = %+v, want the existing key, written by a", c)
 		}
 		for _, tt := range []struct {
 			by    *fixture.Node
@@ -112,18 +112,18 @@ func TestWatchAcrossNodes(t *testing.T) {
 			c := <-next
 			if c.Key != "k" || c.Value != tt.value || c.Deleted != (tt.value == "") || c.Old != tt.old || c.Existed != (tt.old != "") ||
 				c.Replica != tt.by.Status().Self || c.Time.Time().Before(start.Truncate(time.Millisecond)) {
-				t.Errorf("%q at %s: %+v", tt.value, tt.by.Name, c)
+				t.Errorf("write of %q on %s: got the change %+v, want one with the old value %q", tt.value, tt.by.Name, c, tt.old)
 			}
 			if took := time.Since(start); took > time.Second {
-				t.Errorf("%q at %s is shown at b after %v", tt.value, tt.by.Name, took)
+				t.Errorf("write of %q on %s reached the watch on b after %v, want at most 1s", tt.value, tt.by.Name, took)
 			}
-			fixture.Eventually(t, 5*time.Second, "both agree", fixture.Agree(a, b))
+			fixture.Eventually(t, 5*time.Second, "both nodes agree", fixture.Agree(a, b))
 		}
 	})
 }
 
-// A watch that stands still holds up nobody, keeps no more than there are keys,
-// and is shown the latest when it goes on.
+// A blocked watch delays nothing else and buffers at most one change per key. It yields the latest
+// values when it resumes.
 func TestSlowWatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -141,29 +141,29 @@ func TestSlowWatch(t *testing.T) {
 			_ = a.Map.Delete(t.Context(), "passing")
 			time.Sleep(time.Second)
 			if !fast.matches(t, &b.Map)() || !fixture.Agree(a, b)() {
-				t.Fatalf("round %d: a watch that stands still holds up others", round)
+				t.Fatalf("round %d: the blocked watch has delayed replication or the other watch", round)
 			}
 		}
-		const perWatch = 2 * (20 + 1) // the keys, and what is shown now
+		const perWatch = 2 * (20 + 1) // one buffered and one taken change for each key
 		got := fixture.Scrape(t, registry)
 		if n := got[`scuttlebutt_watchers{node="b"}`]; n != 2 {
 			t.Errorf("%v watchers, want 2", n)
 		}
 		if n := got[`scuttlebutt_watch_pending{node="b"}`]; n < 20 || n > perWatch {
-			t.Errorf("%v changes are kept after 50 writes to each of 20 keys, want at most %d", n, perWatch)
+			t.Errorf("%v changes are buffered after 50 writes to each of 20 keys, want 20 to %d", n, perWatch)
 		}
 		close(gate)
-		fixture.Eventually(t, time.Second, "the slow one has caught up", slow.matches(t, &b.Map))
+		fixture.Eventually(t, time.Second, "the slow watch has caught up", slow.matches(t, &b.Map))
 		if s, f := slow.changes.Load(), fast.changes.Load(); s > perWatch || f < 50*22 {
-			t.Errorf("%d changes were shown to the slow one, want at most %d; %d to the fast one, want all", s, perWatch, f)
+			t.Errorf("the slow watch saw %d changes, want at most %d; the fast one saw %d, want all", s, perWatch, f)
 		}
 		if n := fixture.Scrape(t, registry)[`scuttlebutt_watch_pending{node="b"}`]; n != 0 {
-			t.Errorf("%v changes are kept for watches that have seen all", n)
+			t.Errorf("%v changes are buffered after the watches caught up, want 0", n)
 		}
 	})
 }
 
-// The body may write, also to what it watches, and may watch.
+// The body of a watch loop may write to the watched map, and may start another watch.
 func TestWatchBodyMayDoAnything(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
@@ -185,8 +185,8 @@ func TestWatchBodyMayDoAnything(t *testing.T) {
 	})
 }
 
-// Nothing is missing and nothing repeated between the state and the first
-// change, while somebody writes as fast as he can.
+// No change is missing or repeated between the initial state and the first change, even under
+// constant writes.
 func TestWatchStartsWithoutGap(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := fixture.StartAlone(t, "a")
@@ -216,7 +216,7 @@ func TestWatchStartsWithoutGap(t *testing.T) {
 	})
 }
 
-// Many watches come and go while many write; for the race detector.
+// Many watches start and stop during writes on two nodes. This test is for the race detector.
 func TestManyWatches(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Config{})
@@ -249,9 +249,9 @@ func TestManyWatches(t *testing.T) {
 			}
 		}
 		final := startMirror(ctx, &b.Map, withState, nil, nil)
-		fixture.Eventually(t, 10*time.Second, "both agree", fixture.Agree(a, b))
+		fixture.Eventually(t, 10*time.Second, "both nodes agree", fixture.Agree(a, b))
 		if !final.matches(t, &a.Map)() {
-			t.Errorf("shown %v", final.shown)
+			t.Errorf("the last watch shows %v, want %v", final.shown, maps.Collect(a.Map.All()))
 		}
 		cancel()
 		wg.Wait()
@@ -259,8 +259,7 @@ func TestManyWatches(t *testing.T) {
 	})
 }
 
-// history is a watcher that notes every state in which the keys with a prefix
-// have ever been. It never has anything to take.
+// history is a watcher that records every state of the keys with a prefix. It never yields.
 type history struct {
 	prefix string
 	now    map[string]string
@@ -269,7 +268,7 @@ type history struct {
 
 func (h *history) Start() {
 	h.now, h.states = map[string]string{}, map[string]bool{}
-	h.states[fingerprint(h.now)] = true // begun before the first write
+	h.states[fingerprint(h.now)] = true // the watch starts before the first write
 }
 
 func (h *history) Note(c model.Change) {
@@ -293,9 +292,8 @@ func fingerprint(m map[string]string) string {
 	return b.String()
 }
 
-// Whatever is written at two nodes, and however slowly watches read: at each
-// moment that a watch shows, its changes add up to a state that the map has had,
-// and at last to the state that it has.
+// For any writes on two nodes and any pace of reading, every state that a watch shows is one that
+// the map has had, and the last one is the map's final state.
 func TestWatchReplays(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		bubble.Test(t, func(t *testing.T) { watchReplays(t, rt) })
@@ -329,20 +327,20 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 			go m.host.Watch(ctx, h)(func() bool { return true })
 		}
 	}
-	synctest.Wait() // the histories have started
+	synctest.Wait() // until the histories have started
 	begin := func(cfg model.WatchConfig) {
 		p := rapid.SampledFrom(peers).Draw(rt, "watched")
 		h := histories[p][cfg.Prefix]
 		w := watching{of: p, prefix: cfg.Prefix, mirror: startMirror(ctx, &p.Map, cfg, make(chan struct{}), func(shown map[string]string) {
 			testhook.Pause(p.Node, func() { // guards the history
 				if !h.states[fingerprint(shown)] {
-					rt.Errorf("%s has never shown %s", p.Name, fingerprint(shown))
+					rt.Errorf("a watch on %s showed %s, which the map never held", p.Name, fingerprint(shown))
 				}
 			})
 		})}
 		watches = append(watches, w)
 	}
-	begin(model.WatchConfig{}) // from the first write on: no state needed
+	begin(model.WatchConfig{}) // starts before the first write, so it needs no initial state
 	for i := range rapid.IntRange(1, 40).Draw(rt, "steps") {
 		p := rapid.SampledFrom(peers).Draw(rt, "peer")
 		key := rapid.SampledFrom([]string{"", "a", "ab", "b"}).Draw(rt, "key")
@@ -357,7 +355,7 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 				synctest.Wait()
 				select {
 				case w.gate <- struct{}{}:
-				default: // nothing to show
+				default: // the watch has no change to take
 				}
 			}
 		case 5, 6:
@@ -369,11 +367,11 @@ func watchReplays(t *testing.T, rt *rapid.T) {
 	for _, w := range watches {
 		close(w.gate)
 	}
-	fixture.Eventually(t, time.Minute, "both agree", fixture.Agree(peers...))
+	fixture.Eventually(t, time.Minute, "both nodes agree", fixture.Agree(peers...))
 	for _, w := range watches {
 		w.mu.Lock()
 		if want := maps.Collect(w.of.Map.Prefix(w.prefix)); !maps.Equal(w.shown, want) || len(w.problems) > 0 {
-			rt.Errorf("shown %v, want %v; %q", w.shown, want, w.problems)
+			rt.Errorf("the watch shows %v, want %v; problems: %q", w.shown, want, w.problems)
 		}
 		w.mu.Unlock()
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport"
@@ -26,11 +27,11 @@ const (
 	defaultRemoveAfter = 10 * time.Minute
 )
 
-// codec is that of nodes with the default cluster name.
+// codec encodes messages for the default cluster name.
 var codec = wire.New(defaultCluster)
 
-// fakePeer is a node with a map in space "s" whose clock is wrong: the engine of a
-// node on a network in memory, behind a loop of its own.
+// A fakePeer is a bare engine with its own event loop and a map in the space "s". Unlike a node, it
+// can have a wrong clock or act as an earlier release.
 type fakePeer struct {
 	net   *memnet.Endpoint
 	skew  time.Duration
@@ -41,8 +42,8 @@ type fakePeer struct {
 	m      model.Map[string]
 }
 
-// startFakePeer starts a puppet that gossips with peers; it ends with the test. It knows so many
-// formats of messages, 0: all.
+// startFakePeer starts a fakePeer that gossips with peers until the test ends. Its clock is ahead
+// by skew. It knows the given number of message formats, or all if that is 0.
 func startFakePeer(t *testing.T, net *memnet.Network, name string, skew time.Duration, formats int, peers ...string) *fakePeer {
 	t.Helper()
 	endpoint, err := net.Join(name)
@@ -69,7 +70,7 @@ func startFakePeer(t *testing.T, net *memnet.Network, name string, skew time.Dur
 	return p
 }
 
-// now is what the puppet's clock shows.
+// now returns the time on the peer's clock.
 func (p *fakePeer) now() time.Time { return time.Now().Add(p.skew) }
 
 func (p *fakePeer) run(done chan<- struct{}) {
@@ -89,7 +90,7 @@ func (p *fakePeer) run(done chan<- struct{}) {
 	}
 }
 
-// do calls the engine and sends what it wants sent.
+// do calls f with the engine locked, and sends the resulting messages.
 func (p *fakePeer) do(f func(now time.Time) (engine.Output, error)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,8 +118,8 @@ func (p *fakePeer) vector() string {
 	return p.engine.Vector().String()
 }
 
-// forgedMessage is a message to a node that claims to come from another, with updates of
-// a replica that follow version from.
+// forgedMessage returns a message for a node that claims to come from sender. It carries updates as
+// those of writer after version from.
 func forgedMessage(to *fixture.Node, sender, writer clock.Replica, from clock.Version, updates ...*model.Update) []byte {
 	b := engine.Batch{Replica: writer, From: from, Through: from + clock.Version(len(updates)), Updates: updates}
 	for i, u := range updates {
@@ -130,7 +131,7 @@ func forgedMessage(to *fixture.Node, sender, writer clock.Replica, from clock.Ve
 	})
 }
 
-// forgedUpdate is an update of space "s" to be forged, of this time.
+// forgedUpdate returns an update to the space "s" for forgedMessage.
 func forgedUpdate(at time.Time, key, value string) *model.Update {
 	return &model.Update{Time: clock.TimestampOf(at), Space: "s", Key: []byte(key), Value: []byte(value)}
 }
@@ -138,7 +139,7 @@ func forgedUpdate(at time.Time, key, value string) *model.Update {
 // stranger is the replica that forged messages come from.
 var stranger = clock.Replica{Node: "stranger", Epoch: 1}
 
-// nodeNames returns "a", "b", … .
+// nodeNames returns n names: "a", "b", and so on.
 func nodeNames(n int) []string {
 	var list []string
 	for i := range n {
@@ -152,4 +153,65 @@ func canceled() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
+}
+
+// tryStart starts a node on a network of its own, closes it, and returns the error from Start.
+func tryStart(t *testing.T, cfg gossip.Config) error {
+	t.Helper()
+	endpoint, err := memnet.New(memnet.Config{}).Join(cfg.Name)
+	fixture.Must(t, err)
+	defer endpoint.Close(t.Context())
+	cfg.Transport = endpoint
+	n, err := gossip.Start(t.Context(), cfg)
+	if err == nil {
+		_ = n.Close()
+	}
+	return err
+}
+
+// within returns a context with the timeout d.
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// restart closes a node and starts it again.
+func restart(t *testing.T, net *memnet.Network, p *fixture.Node, opts ...fixture.Option) *fixture.Node {
+	t.Helper()
+	fixture.Must(t, p.Close())
+	return fixture.Start(t, net, p.Name, opts...)
+}
+
+// collectQuickly makes a node collect tombstones within seconds.
+func collectQuickly(c *gossip.Config) { c.ReportInterval, c.RemoveAfter = time.Second, 5*time.Second }
+
+// collected reports whether p has no tombstones in the space "s".
+func collected(p *fixture.Node) bool {
+	for _, s := range p.Status().Spaces {
+		if s.Space == "s" && s.Tombstones > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// hostedMap is a map that keeps its host, so that a test can write and watch below the map's API.
+type hostedMap struct {
+	*model.Map[string]
+	host model.Host
+}
+
+func (m *hostedMap) Bind(h model.Host) error {
+	m.host = h
+	return m.Map.Bind(h)
+}
+
+func memberState(p *fixture.Node, name string) transport.State {
+	for _, m := range p.Members() {
+		if m.Name == name {
+			return m.State
+		}
+	}
+	return transport.State(255)
 }
