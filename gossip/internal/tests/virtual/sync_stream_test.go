@@ -17,7 +17,9 @@ import (
 
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 )
 
 // syncModes lists every combination of options that selects a different behavior.
@@ -347,5 +349,70 @@ func TestSyncBadBytes(t *testing.T) {
 		if !b.Has("k", "v")() || !a.Status().Clean {
 			t.Error("after the invalid streams, a is dirty or no longer syncs")
 		}
+	})
+}
+
+// overwriteKeys writes 50 MB to the same 100 keys, and checks that slow streams do not delay the
+// writes. It returns the condition that a node has the last value.
+func overwriteKeys(t *testing.T, p *fixture.Node) (arrived func(*fixture.Node) func() bool) {
+	t.Helper()
+	value := strings.Repeat("v", 10_000)
+	start := time.Now()
+	for i := range 5000 {
+		p.Set(t, fmt.Sprint(i%100), fmt.Sprint(value, i))
+		if i%100 == 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	if took := time.Since(start); took > time.Second {
+		t.Errorf("the writes took %v, want at most 1s", took)
+	}
+	return func(p *fixture.Node) func() bool { return p.Has("99", value+"4999") }
+}
+
+func checkShortQueue(t *testing.T, n *fixture.Node, peer string) {
+	t.Helper()
+	if got := testhook.QueuedBytes(n.Node, peer); got > 4<<20 {
+		t.Errorf("%d bytes are queued for %s, want at most 4 MiB", got, peer)
+	}
+}
+
+// A slow stream blocks nothing else, and its queue stays short. Updates that are overwritten before
+// their turn are not sent, and the slow node still converges.
+func TestSlowStream(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := startSeparate(t, "a", "b")
+		a, b := all[0], all[1]
+		c := fixture.Start(t, memnet.New(memnet.Config{}), "c")
+		ctx, cancel := context.WithCancel(t.Context())
+		slow, _ := connect(ctx, a, gossip.SyncConfig{Live: true}, b, gossip.SyncConfig{Live: true}, 100_000)
+		fast, _ := syncBoth(ctx, a, c, gossip.SyncConfig{Live: true})
+		arrived := overwriteKeys(t, a)
+		fixture.Eventually(t, time.Second, "c, whose stream is fast, has the last value", arrived(c))
+		checkShortQueue(t, a, "b")
+		fixture.Eventually(t, 5*time.Minute, "b converges", fixture.Agree(a, b, c))
+		cancel()
+		awaitCanceled(t, slow)
+		awaitCanceled(t, fast)
+	})
+}
+
+// The same holds for a slow follower, which does not block collection either.
+func TestSlowFollower(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := startSeparate(t, "a", "b", "c")
+		a, b, c := all[0], all[1], all[2]
+		ctx, cancel := context.WithCancel(t.Context())
+		errs, _ := connect(ctx, a, feedConfig, b, followConfig, 100_000)
+		end := startOneWay(t, a, c)
+		arrived := overwriteKeys(t, a)
+		fixture.Eventually(t, time.Second, "c has the last value", arrived(c))
+		a.Delete(t, "0")
+		fixture.Eventually(t, 20*time.Second, "a and c collect", func() bool { return tombstones(a, c) == 0 })
+		checkShortQueue(t, a, "b")
+		fixture.Eventually(t, 5*time.Minute, "b converges", fixture.Agree(a, b, c))
+		end()
+		cancel()
+		awaitCanceled(t, errs)
 	})
 }

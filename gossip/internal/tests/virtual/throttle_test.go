@@ -13,8 +13,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/bubble"
+	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/testhook"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/internal/tests/fixture"
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/transport/memnet"
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
@@ -433,4 +435,110 @@ func TestOverwritingFewKeysIsNotThrottled(t *testing.T) {
 			t.Errorf("%d of %d writes were sent over the link, want at most a tenth", n, writes)
 		}
 	})
+}
+
+// Four nodes write as fast as they may on a network that carries far less. No node falls far
+// behind, and all get the same rate.
+func TestOverloadIsBoundedAndFair(t *testing.T) {
+	for _, flow := range []gossip.FlowControl{gossip.FlowQuota, gossip.FlowAIMD} {
+		t.Run(flow.String(), func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) { testOverload(t, flow) })
+		})
+	}
+}
+
+func testOverload(t *testing.T, flow gossip.FlowControl) {
+	const nodes, seconds, budget = 4, 60, 300 // a few updates
+	net := memnet.New(memnet.Config{Faults: memnet.Faults{MinDelay: time.Millisecond, MaxDelay: 5 * time.Millisecond}})
+	var peers []*fixture.Node
+	for i := range nodes {
+		peers = append(peers, fixture.Start(t, net, fmt.Sprint("n", i), smallBudget, func(c *gossip.Config) { c.Flow, c.Budget, c.RoundsOnly = flow, budget, true }))
+	}
+	time.Sleep(2 * time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, p := range peers {
+		for w := range 2 {
+			wg.Go(func() {
+				for i := 0; p.Map.Set(ctx, fmt.Sprint(p.Name, w, i), "v") == nil; i++ {
+				}
+			})
+		}
+	}
+	var behind []float64 // the most updates that any node lacks, for each second
+	var before, after [nodes]clock.Version
+	for s := range seconds {
+		time.Sleep(time.Second)
+		if s < 20 {
+			continue // skip the initial burst, and the time that AIMD needs to ramp up
+		}
+		worst := 0.0
+		for i, p := range peers {
+			own := p.Status().Vector.Version(p.Status().Self)
+			if after[i] = own; before[i] == 0 {
+				before[i] = own
+			}
+			for _, o := range peers {
+				worst = max(worst, float64(own-o.Status().Vector.Version(p.Status().Self)))
+			}
+		}
+		behind = append(behind, worst)
+	}
+	wg.Wait()
+	var sum, squares, worst float64
+	for i := range peers {
+		rate := float64(after[i]-before[i]) / (seconds - 20)
+		sum, squares = sum+rate, squares+rate*rate
+	}
+	for _, b := range behind {
+		worst = max(worst, b)
+	}
+	status := peers[0].Status()
+	jain := sum * sum / (nodes * squares)
+	t.Logf("%.1f writes per second each, Jain's index %.3f, at most %.0f updates behind; rates %+v", sum/nodes, jain, worst, status.Rates)
+	// In each interval, a node starts one exchange and answers one.
+	if law := 20 * testhook.ExchangeBudget(peers[0].Node) / (nodes - 1); sum/nodes > law || sum/nodes < 0.3*law {
+		t.Errorf("%.1f writes per second each, the capacity law allows %.1f", sum/nodes, law)
+	}
+	if jain < 0.97 {
+		t.Errorf("Jain's index of the rates is %.3f, want at least 0.97", jain)
+	}
+	if worst > 100 {
+		t.Errorf("a node is %.0f updates behind, want at most 100", worst)
+	}
+	fixture.Eventually(t, 20*time.Second, "all nodes agree", fixture.Agree(peers...))
+}
+
+// Throttled writers return as soon as the node closes or begins to leave.
+func TestClosingWakesWriters(t *testing.T) {
+	for name, end := range map[string]func(*fixture.Node) error{
+		"Close": func(p *fixture.Node) error { return p.Close() },
+		"Leave": func(p *fixture.Node) error { return p.Leave(context.Background()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				net, a, _ := startPair(t)
+				net.SetFaults(memnet.Faults{Loss: 1, Streams: true})
+				exhaust(t, a)
+				errs := make(chan error, 5)
+				for i := range cap(errs) {
+					go func() { errs <- a.Map.Set(t.Context(), fmt.Sprint(i), "v") }()
+				}
+				synctest.Wait()
+				start := time.Now()
+				go func() { _ = end(a) }()
+				for range cap(errs) {
+					if err := <-errs; !errors.Is(err, gossip.ErrClosed) {
+						t.Errorf("Set: %v, want ErrClosed", err)
+					}
+				}
+				if d := time.Since(start); d != 0 {
+					t.Errorf("the writers returned after %v, want immediately", d)
+				}
+				_ = a.Close() // interrupts Leave
+			})
+		})
+	}
 }
