@@ -28,7 +28,7 @@ var (
 // A host connects the model of one attached space to the node. Every local write goes through it.
 type host struct {
 	node  *Node
-	mu    *core.RWLock // node.core.Mu; the copy keeps readers away from memory that writers modify
+	mu    *core.RWLock // node.core.Mu, copied to shorten the path of a read
 	space string
 	model model.Model
 	gone  chan struct{} // closed when the model is detached

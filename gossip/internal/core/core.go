@@ -116,8 +116,8 @@ func (c *Core) UnlockOrder() {
 
 // Flush waits until the output of any call in progress has been handled.
 func (c *Core) Flush() {
-	c.LockOrder()
-	c.UnlockOrder()
+	c.order.Lock()
+	defer c.order.Unlock()
 }
 
 // Poll calls f now and after every call to the engine, with Mu held, until f reports that it is

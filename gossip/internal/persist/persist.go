@@ -64,7 +64,7 @@ func (s *Store) Open(ctx context.Context, cfg Config) error {
 	var err error
 	s.disk, err = disk.Open(cfg.Dir, disk.Config{
 		State: s.diskSnapshot, Sync: cfg.Sync, Logger: log, Files: store.Config{Release: release()}, Through: cfg.WrapFiles,
-	}, s.loader(ctx, cfg.Dir))
+	}, s.loader(ctx))
 	if err != nil {
 		s.core.Mu.Unlock()
 		if err = fmt.Errorf("gossip: Config.Dir: %w", err); errors.Is(err, store.ErrDamaged) && !cfg.Refill {
@@ -110,7 +110,7 @@ func release() string {
 }
 
 // loader returns the function with which disk.Open decodes records and applies them to the engine.
-func (s *Store) loader(ctx context.Context, dir string) func(records []byte) (apply func() error) {
+func (s *Store) loader(ctx context.Context) func(records []byte) (apply func() error) {
 	updates, logged := 0, time.Now()
 	return func(records []byte) func() error {
 		var all []*record.Changes
@@ -133,7 +133,7 @@ func (s *Store) loader(ctx context.Context, dir string) func(records []byte) (ap
 			}
 			if now := time.Now(); now.Sub(logged) > time.Second {
 				logged = now
-				s.log.Logger().Info("loading the store", "dir", dir, "updates", updates)
+				s.log.Logger().Info("loading the store", "dir", s.dir, "updates", updates)
 			}
 			return nil
 		}

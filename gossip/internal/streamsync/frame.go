@@ -26,7 +26,7 @@ const (
 	frameHeaderSize = 9
 )
 
-// frameKind says what a frame contains.
+// A frameKind identifies the content of a frame.
 type frameKind byte
 
 const (

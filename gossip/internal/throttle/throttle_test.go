@@ -25,7 +25,6 @@ func newTestThrottle() *Throttle {
 func emptyThrottle() *Throttle {
 	th := newTestThrottle()
 	th.limiter.SetLimit(1)
-	th.limiter.ReserveN(time.Now(), 1)
 	for th.limiter.Tokens() >= 1 {
 		th.limiter.ReserveN(time.Now(), 1)
 	}
