@@ -254,6 +254,9 @@ func (o *options) parseKey(text string) (err error) {
 	if len(texts) == 0 {
 		return fmt.Errorf("-key: has only separators; to disable encryption, use %q", keyring.Plain)
 	}
+	if strings.HasPrefix(parse.Trim(text), ",") { // the first key encrypts, so "$UNSET,plain" must not pass
+		return errors.New("-key: key 1 is empty")
+	}
 	if o.keys, err = keyring.Parse(texts); err != nil {
 		return fmt.Errorf("-key: %w", err)
 	}

@@ -31,6 +31,7 @@ func TestBadFlags(t *testing.T) {
 		{[]string{"-key", "abc"}, "-key"},
 		{[]string{"-key", "00112233"}, "-key: 4 bytes"},
 		{[]string{"-key", strings.Repeat("0f", 16) + ",,plain"}, "-key: key 2: 0 bytes"},
+		{[]string{"-key", ",plain"}, "-key: key 1 is empty"},
 		{[]string{"-key", " , "}, "-key: has only separators"},
 		{[]string{"-key", "plain,secret"}, "-key: key 2: not hexadecimal"},
 		{[]string{"-key", "plain", "-key-file", "f"}, "-key-file"},
