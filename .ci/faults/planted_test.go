@@ -22,9 +22,9 @@ var bugs = []bug{
 	{
 		// The store acknowledges changes without logging them, so only snapshots reach the disk.
 		name: "unlogged",
-		file: "gossip/persist.go",
-		old:  "p.disk.Append(p.buffer)",
-		new:  "p.disk.Append(nil)",
+		file: "gossip/internal/persist/persist.go",
+		old:  "s.disk.Append(s.buffer)",
+		new:  "s.disk.Append(nil)",
 		want: lostWrite,
 	},
 	{

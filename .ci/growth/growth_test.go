@@ -31,7 +31,7 @@ func TestEngine(t *testing.T) {
 
 // The same holds for a whole node with all its goroutines, in each case of TestCrowd.
 func TestNode(t *testing.T) {
-	compare(t, "./gossip", func(name string, nodes, turns int) []string {
+	compare(t, "./gossip/internal/tests/virtual", func(name string, nodes, turns int) []string {
 		return []string{"-test.v", fmt.Sprintf("-test.run=^TestCrowd$/^%s$", name), fmt.Sprint("-crowd-nodes=", nodes), fmt.Sprint("-crowd-turns=", turns)}
 	})
 }
@@ -42,7 +42,7 @@ type flagsFunc func(name string, nodes, turns int) []string
 // compare runs all cases of a package in a small cluster and in a large one.
 func compare(t *testing.T, pkg string, flags flagsFunc) {
 	binary := filepath.Join(t.TempDir(), "cases.test")
-	run(t, "go", "test", "-C", "../..", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model,./flowcontrol", pkg)
+	run(t, "go", "test", "-C", "../..", "-c", "-o", binary, "-covermode=count", "-coverpkg=./gossip/...,./clock,./model,./model/internal/index,./model/internal/value,./flowcontrol", pkg)
 	listed := run(t, binary, flags(".+", 1000, 5)...)
 	cases := regexp.MustCompile(`(?:Benchmark|PASS: Test)Crowd/([a-z-]+)`).FindAllStringSubmatch(listed, -1)
 	if len(cases) == 0 {

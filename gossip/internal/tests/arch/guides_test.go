@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// longest is how many words a sentence of a package's guide, its doc comment, may have.
-const longest = 30
+// maxWords limits the length of a sentence in a package comment.
+const maxWords = 30
 
 // sentences returns the sentences of a doc comment, without headings, code and tables.
 func sentences(text string) []string {
@@ -32,12 +32,12 @@ func sentences(text string) []string {
 	return all
 }
 
-// checkGuide returns what keeps a newcomer from understanding a doc comment.
+// checkGuide returns the readability problems of a package comment.
 func checkGuide(text string) []string {
 	var bad []string
 	for _, s := range sentences(text) {
-		if n := len(strings.Fields(s)); n > longest {
-			bad = append(bad, fmt.Sprintf("a sentence of %d words, at most %d: %s", n, longest, s))
+		if n := len(strings.Fields(s)); n > maxWords {
+			bad = append(bad, fmt.Sprintf("a sentence of %d words, at most %d: %s", n, maxWords, s))
 		}
 	}
 	if strings.Contains(text, "DESIGN §") {
@@ -59,7 +59,7 @@ func TestArchitectureGuides(t *testing.T) {
 	}
 }
 
-func TestArchitectureGuidesBites(t *testing.T) {
+func TestArchitectureGuidesDetectViolations(t *testing.T) {
 	t.Parallel()
 	words := func(n int) string { return strings.TrimSpace(strings.Repeat("word ", n)) }
 	for _, tt := range []struct {
@@ -74,7 +74,7 @@ func TestArchitectureGuidesBites(t *testing.T) {
 		{"It follows from DESIGN §5.\n", 1},
 	} {
 		if bad := checkGuide(tt.text); len(bad) != tt.bad {
-			t.Errorf("%q: %q, want %d", tt.text, bad, tt.bad)
+			t.Errorf("checkGuide(%q) = %q, want %d problems", tt.text, bad, tt.bad)
 		}
 	}
 }

@@ -20,99 +20,132 @@ import (
 	"testing"
 )
 
-// The folders are the architecture. These tests hold the code to it: who may import
-// whom, what is pure, and what lies at the top.
+// These tests enforce the architecture: the direction of imports, the purity of the core packages,
+// and the contents of the top directory.
 
 const module = "github.com/insecure-scuttlebutt/scuttlebutt/"
 
 // root is the top directory of the repository.
 const root = "../../../.."
 
-// own lists every package, and which of the others its code may import. Tests
-// may import any of them but examples and bench.
-var own = map[string][]string{
-	"clock":                             {},
-	"model":                             {"clock", "model/internal/sequence"},
-	"model/internal/sequence":           {},
-	"model/modeltest":                   {"clock", "model"},
-	"flowcontrol":                       {},
-	"gossip/message":                    {"clock", "model"},
-	"gossip/proof":                      {"clock", "model", "gossip/message"},
-	"gossip/signing":                    {"gossip/textfile"},
-	"gossip/textfile":                   {},
-	"gossip/wire":                       {"clock", "model", "gossip/message"},
-	"gossip/engine/internal/schedule":   {},
-	"gossip/engine/internal/spec":       {},
-	"gossip/engine/internal/repair":     {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/updates":    {"clock", "model", "gossip/message"},
-	"gossip/engine/internal/collect":    {"clock", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/links":      {"clock", "model", "gossip/message"},
-	"gossip/engine/internal/members":    {"clock", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/sketch":     {"clock", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine/internal/pack":       {"clock", "model", "gossip/message", "gossip/engine/internal/updates"},
-	"gossip/engine":                     {"clock", "model", "gossip/message", "gossip/engine/internal/collect", "gossip/engine/internal/links", "gossip/engine/internal/members", "gossip/engine/internal/pack", "gossip/engine/internal/repair", "gossip/engine/internal/schedule", "gossip/engine/internal/sketch", "gossip/engine/internal/updates", "gossip/store/record"},
-	"gossip/sim":                        {"clock", "model", "gossip/engine", "gossip/message", "gossip/wire", "flowcontrol", "gossip/store", "gossip/store/record", "gossip/store/storetest"},
-	"gossip/internal/bubble":            {},
-	"gossip/internal/logqueue":          {},
-	"gossip/internal/secure":            {},
-	"gossip/internal/streamio":          {},
-	"gossip/internal/testutil":          {},
-	"gossip/transport":                  {},
-	"gossip/transport/internal/testenv": {"gossip/internal/bubble"},
-	"gossip/transport/memnet":           {"gossip/transport"},
-	"gossip/transport/stream":           {"gossip/transport", "gossip/internal/logqueue", "gossip/internal/secure"},
-	"gossip/transport/swim":             {"gossip/transport", "gossip/transport/stream", "gossip/internal/logqueue", "gossip/internal/secure"},
-	"gossip/transport/transporttest":    {"gossip/transport", "gossip/internal/testutil"},
-	"gossip/store":                      {},
-	"gossip/store/disk":                 {"gossip/store"},
-	"gossip/store/record":               {"clock", "model", "gossip/message", "gossip/store"},
-	"gossip/store/storetest":            {"gossip/store"},
-	"gossip": {"clock", "model", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/wire", "gossip/internal/logqueue", "gossip/internal/secure", "gossip/internal/streamio", "gossip/textfile", "gossip/transport",
-		"gossip/transport/swim", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/textfile"},
-	"gossip/debug":               {"model", "gossip"},
-	"gossip/docs":                {},
-	"gossip/internal/tests/arch": {},
-	"gossip/original":            {"clock", "model", "gossip/internal/streamio"},
-	"gossip/gossiptest":          {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
-	"examples/kv":                {"clock", "model", "gossip", "gossip/debug", "gossip/store", "gossip/textfile"},
-	"examples/board":             {"model", "gossip", "gossip/original"},
-	"examples/counter":           {"model", "gossip"},
-	"examples/presence":          {"model", "gossip"},
-	"examples/monitoring":        {},
-	"examples/cluster":           {"clock", "model", "gossip", "gossip/transport", "gossip/transport/swim"},
-	"bench": {"clock", "model", "flowcontrol", "gossip", "gossip/engine", "gossip/message", "gossip/wire", "gossip/sim", "gossip/signing",
-		"gossip/transport", "gossip/transport/swim", "gossip/gossiptest"},
+// allowedImports lists every library package, and the others that its non-test code may import.
+// A package may also import those in its own internal directory. Tests and the programs in examples
+// and bench may import any library package.
+var allowedImports = map[string][]string{
+	"clock":                                   {},
+	"flowcontrol":                             {},
+	"gossip":                                  {"clock", "flowcontrol", "gossip/engine", "gossip/message", "gossip/proof", "gossip/store", "gossip/store/disk", "gossip/store/record", "gossip/transport", "gossip/transport/swim", "gossip/wire", "model"},
+	"gossip/debug":                            {"gossip", "model"},
+	"gossip/docs":                             {},
+	"gossip/engine":                           {"clock", "gossip/message", "gossip/store/record", "model"},
+	"gossip/engine/internal/collect":          {"clock", "gossip/engine/internal/updates"},
+	"gossip/engine/internal/confirm":          {"clock", "gossip/engine/internal/vector", "gossip/message"},
+	"gossip/engine/internal/links":            {"clock", "gossip/message", "model"},
+	"gossip/engine/internal/members":          {"clock", "gossip/engine/internal/updates", "gossip/message"},
+	"gossip/engine/internal/pack":             {"clock", "gossip/engine/internal/updates", "gossip/message", "model"},
+	"gossip/engine/internal/repair":           {"clock", "gossip/engine/internal/updates", "gossip/message", "model"},
+	"gossip/engine/internal/schedule":         {},
+	"gossip/engine/internal/sketch":           {"clock", "gossip/engine/internal/updates", "gossip/message"},
+	"gossip/engine/internal/spec":             {},
+	"gossip/engine/internal/updates":          {"clock", "gossip/message", "model"},
+	"gossip/engine/internal/vector":           {"clock", "gossip/message"},
+	"gossip/gossiptest":                       {"clock", "gossip", "gossip/internal/testutil", "gossip/transport/memnet"},
+	"gossip/internal/bubble":                  {},
+	"gossip/internal/core":                    {"gossip/engine", "gossip/store/record", "model"},
+	"gossip/internal/core/coretest":           {"clock", "gossip/engine", "gossip/internal/core", "gossip/message", "gossip/store/record", "gossip/transport", "gossip/transport/memnet", "gossip/wire", "model"},
+	"gossip/internal/handoff":                 {"gossip/engine", "gossip/internal/core", "model"},
+	"gossip/internal/logqueue":                {},
+	"gossip/internal/maintenance":             {"gossip/internal/core", "model"},
+	"gossip/internal/metadata":                {"gossip/engine", "gossip/internal/core", "gossip/internal/persist", "model"},
+	"gossip/internal/metrics":                 {"gossip/engine", "gossip/internal/persist", "gossip/internal/pipeline", "gossip/internal/throttle", "gossip/internal/verify", "gossip/transport", "model"},
+	"gossip/internal/monitor":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "model"},
+	"gossip/internal/persist":                 {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "gossip/store", "gossip/store/disk", "gossip/store/record", "model"},
+	"gossip/internal/pipeline":                {"gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "gossip/message", "gossip/transport", "gossip/wire"},
+	"gossip/internal/query":                   {"clock", "gossip/engine", "gossip/internal/core", "gossip/message"},
+	"gossip/internal/reload":                  {"gossip/internal/core"},
+	"gossip/internal/roster":                  {"clock", "gossip/engine", "gossip/transport", "gossip/transport/swim", "model"},
+	"gossip/internal/secure":                  {},
+	"gossip/internal/startup":                 {"gossip/internal/core", "gossip/transport"},
+	"gossip/internal/streamio":                {},
+	"gossip/internal/streamsync":              {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/pipeline", "gossip/internal/streamio", "gossip/store", "gossip/transport", "gossip/wire"},
+	"gossip/internal/testhook":                {"gossip/engine", "gossip/store"},
+	"gossip/internal/tests/arch":              {},
+	"gossip/internal/tests/fixture":           {"gossip", "gossip/engine", "gossip/internal/testhook", "gossip/internal/testutil", "gossip/signing", "gossip/transport/memnet", "model"},
+	"gossip/internal/tests/network":           {},
+	"gossip/internal/tests/virtual":           {},
+	"gossip/internal/testutil":                {},
+	"gossip/internal/throttle":                {"clock", "flowcontrol", "gossip/engine", "gossip/internal/core", "model"},
+	"gossip/internal/tlsfiles":                {"gossip/internal/reload", "gossip/internal/secure", "gossip/textfile"},
+	"gossip/internal/verify":                  {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/logqueue", "gossip/proof", "gossip/store/record", "model"},
+	"gossip/internal/waiters":                 {"clock", "gossip/engine", "gossip/internal/core"},
+	"gossip/internal/watch":                   {"gossip/engine", "gossip/internal/core", "model"},
+	"gossip/message":                          {"clock", "model"},
+	"gossip/original":                         {"clock", "gossip/internal/streamio", "model"},
+	"gossip/proof":                            {"clock", "gossip/message", "model"},
+	"gossip/signing":                          {"gossip/textfile"},
+	"gossip/sim":                              {"clock", "flowcontrol", "gossip/engine", "gossip/message", "gossip/store", "gossip/store/record", "gossip/store/storetest", "gossip/wire", "model"},
+	"gossip/store":                            {},
+	"gossip/store/disk":                       {"gossip/store"},
+	"gossip/store/record":                     {"clock", "gossip/message", "gossip/store", "model"},
+	"gossip/store/storetest":                  {"gossip/store"},
+	"gossip/textfile":                         {},
+	"gossip/transport":                        {},
+	"gossip/transport/internal/testenv":       {"gossip/internal/bubble"},
+	"gossip/transport/memnet":                 {"gossip/transport"},
+	"gossip/transport/stream":                 {"gossip/internal/logqueue", "gossip/internal/secure", "gossip/transport"},
+	"gossip/transport/swim":                   {"gossip/internal/logqueue", "gossip/internal/secure", "gossip/transport", "gossip/transport/stream"},
+	"gossip/transport/swim/internal/addr":     {},
+	"gossip/transport/swim/internal/certs":    {"gossip/internal/logqueue", "gossip/internal/secure", "gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/mlwire", "gossip/transport/swim/internal/stats"},
+	"gossip/transport/swim/internal/inbox":    {"gossip/transport"},
+	"gossip/transport/swim/internal/meta":     {},
+	"gossip/transport/swim/internal/mlwire":   {"gossip/transport/swim/internal/meta", "gossip/transport/swim/internal/stats"},
+	"gossip/transport/swim/internal/roster":   {"gossip/transport", "gossip/transport/swim/internal/meta"},
+	"gossip/transport/swim/internal/stats":    {"gossip/internal/logqueue"},
+	"gossip/transport/swim/internal/testhook": {"gossip/transport/swim/internal/certs", "gossip/transport/swim/internal/mlwire", "gossip/transport/swim/internal/roster"},
+	"gossip/transport/swim/internal/tests":    {},
+	"gossip/transport/transporttest":          {"gossip/internal/testutil", "gossip/transport"},
+	"gossip/wire":                             {"clock", "gossip/message", "model"},
+	"model":                                   {"clock"},
+	"model/internal/index":                    {},
+	"model/internal/sequence":                 {},
+	"model/internal/testhost":                 {"clock", "model"},
+	"model/internal/tests":                    {},
+	"model/internal/value":                    {},
+	"model/modeltest":                         {"clock", "model"},
 }
 
-// third lists the third parties by import path prefix, and where each may be
-// used outside of tests.
-var third = map[string][]string{
-	"github.com/hashicorp/memberlist":     {"gossip/transport/swim", "bench"}, // bench: what one would build otherwise
-	"github.com/vmihailenco/msgpack/v5":   {"gossip/wire", "gossip/transport/swim", "model", "bench"},
-	"github.com/prometheus/client_golang": {"gossip", "examples/kv", "examples/cluster"},
+// thirdParty maps the import path prefix of each third-party module to the directories whose
+// non-test code may use it. A directory that ends in "/..." includes those below it.
+var thirdParty = map[string][]string{
+	"github.com/hashicorp/memberlist":     {"gossip/transport/swim/...", "bench/..."},
+	"github.com/vmihailenco/msgpack/v5":   {"gossip/wire", "gossip/transport/swim/internal/mlwire", "model/internal/value", "bench/..."},
+	"github.com/prometheus/client_golang": {"gossip", "gossip/internal/metrics", "gossip/internal/tests/fixture", "examples/..."},
 	"github.com/klauspost/compress":       {"gossip/transport/stream"},
 	"github.com/zeebo/xxh3":               {"gossip/engine/internal/updates"},
 	"github.com/coder/websocket":          {"examples/board"},
-	"golang.org/x/term":                   {"examples/cluster", "examples/kv", "examples/presence"},
-	"gonum.org/v1/plot":                   {"bench"},
-	"golang.org/x/time":                   {"gossip"},
+	"golang.org/x/term":                   {"examples/..."},
+	"gonum.org/v1/plot":                   {"bench/internal/paper"},
+	"golang.org/x/time":                   {"gossip/internal/throttle"},
 	"github.com/cockroachdb/datadriven":   {},
-	"go.etcd.io/bbolt":                    {"bench"}, // what one would store it in otherwise
+	"go.etcd.io/bbolt":                    {"bench/internal/store"},
 	"pgregory.net/rapid":                  {},
-	"go.uber.org/goleak":                  {},
+	"go.uber.org/goleak":                  {"gossip/internal/tests/fixture"},
 }
 
-// pure lists the packages whose code only computes.
-var pure = []string{"clock", "model", "model/internal/sequence", "model/modeltest", "gossip/message", "gossip/engine/internal/collect", "gossip/engine/internal/links", "gossip/engine/internal/members", "gossip/engine/internal/pack", "gossip/engine/internal/repair", "gossip/engine/internal/schedule", "gossip/engine/internal/sketch",
-	"gossip/engine/internal/updates", "gossip/engine", "gossip/proof", "gossip/wire", "gossip/sim", "flowcontrol", "gossip/store", "gossip/store/record", "gossip/store/storetest"}
+// pure lists the packages that only compute, in the same notation.
+var pure = []string{
+	"clock", "flowcontrol",
+	"model", "model/internal/index", "model/internal/sequence", "model/internal/value", "model/modeltest",
+	"gossip/engine/...", "gossip/message", "gossip/proof", "gossip/sim", "gossip/wire",
+	"gossip/store", "gossip/store/record", "gossip/store/storetest",
+}
 
-// impure are imports that a pure package must not have, with all below them.
+// impure lists the import path prefixes that a pure package must not use.
 var impure = []string{"sync", "net", "os", "log", "crypto/rand", "hash/maphash", "runtime", "syscall"}
 
-// excepted are imports that a pure package, by its name, may have all the same: readers of a
-// map load words that one writer stores. It waits for nothing, and what comes of it does not
-// depend on who runs when (see package model).
-var excepted = map[string]string{"model": "sync/atomic"}
+// excepted maps the name of a pure package to an impure import that it may use. The models use
+// atomics so that reads need no lock. Those never block, and don't affect the results of writes.
+var excepted = map[string]string{"model": "sync/atomic", "index": "sync/atomic"}
 
 // impureFuncs are functions that a pure package must not use: they read a clock
 // or wait. The global functions of math/rand are forbidden too.
@@ -121,37 +154,53 @@ var impureFuncs = map[string][]string{
 	"context": {"WithTimeout", "WithTimeoutCause", "WithDeadline", "WithDeadlineCause", "AfterFunc"},
 }
 
-// top lists what may lie at the top of the repository, besides dot files.
+// top lists the permitted entries of the top directory, besides dotfiles.
 var top = []string{"gossip", "clock", "model", "flowcontrol", "examples", "bench", "go.mod", "go.sum", "README.md", "LICENSE"}
 
 func within(path, prefix string) bool {
 	return path == prefix || strings.HasPrefix(path, prefix+"/")
 }
 
-// checkImport returns what is wrong with a file of package pkg importing path.
+// matches reports whether pkg is one of the given directories.
+func matches(pkg string, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		prefix, recursive := strings.CutSuffix(dir, "/...")
+		return pkg == prefix || recursive && within(pkg, prefix)
+	})
+}
+
+// program returns "examples" or "bench" for a package in that directory, and "" for a library package.
+func program(pkg string) string {
+	if dir, _, _ := strings.Cut(pkg, "/"); dir == "examples" || dir == "bench" {
+		return dir
+	}
+	return ""
+}
+
+// checkImport returns the reason that a file of package pkg must not import path, or "" if it may.
 func checkImport(pkg, path string, test bool) string {
 	if target, ok := strings.CutPrefix(path, module); ok {
 		switch {
-		case within(target, "examples") || within(target, "bench"):
-			return "nothing imports examples or bench"
-		case test || slices.Contains(own[pkg], target) || target == pkg:
+		case program(target) != "" && program(target) != program(pkg):
+			return "examples and bench must not be imported from outside"
+		case test || program(pkg) != "" || within(target, pkg+"/internal") || slices.Contains(allowedImports[pkg], target):
 			return ""
 		default:
-			return "imports point one way"
+			return "not listed in allowedImports"
 		}
 	}
 	if first, _, _ := strings.Cut(path, "/"); !strings.Contains(first, ".") {
 		return "" // the standard library
 	}
-	for prefix, where := range third {
+	for prefix, where := range thirdParty {
 		if within(path, prefix) {
-			if test || slices.Contains(where, pkg) {
+			if test || matches(pkg, where) {
 				return ""
 			}
 			return fmt.Sprintf("allowed in %q and tests only", where)
 		}
 	}
-	return "not a third party that the design knows"
+	return "not listed in thirdParty"
 }
 
 // checkImports checks all imports of a file.
@@ -166,7 +215,7 @@ func checkImports(fset *token.FileSet, pkg string, f *ast.File, test bool) []str
 	return bad
 }
 
-// listed is what the go command says of a package.
+// listed is the output of go list for one package.
 type listed struct {
 	ImportPath, Dir, Export            string
 	GoFiles, TestGoFiles, XTestGoFiles []string
@@ -228,8 +277,7 @@ func parse(t *testing.T, fset *token.FileSet, name string, src any) *ast.File {
 	return f
 }
 
-// check type-checks files as far as possible: what does not compile is for the
-// compiler to complain about.
+// check type-checks files as far as possible. It ignores errors, which the compiler reports.
 func check(fset *token.FileSet, imp types.Importer, pkg string, files []*ast.File) *types.Info {
 	info := &types.Info{Uses: make(map[*ast.Ident]types.Object), Types: make(map[ast.Expr]types.TypeAndValue), Defs: make(map[*ast.Ident]types.Object)}
 	conf := types.Config{Importer: imp, Error: func(error) {}}
@@ -241,8 +289,8 @@ func TestArchitecture(t *testing.T) {
 	t.Parallel()
 	packages, fset, imp := repository(t)
 	for pkg, l := range packages {
-		if _, ok := own[pkg]; !ok {
-			t.Errorf("package %s is not part of the design", pkg)
+		if _, ok := allowedImports[pkg]; !ok && program(pkg) == "" {
+			t.Errorf("package %s is not listed in allowedImports", pkg)
 			continue
 		}
 		var code []*ast.File
@@ -256,7 +304,7 @@ func TestArchitecture(t *testing.T) {
 				code = append(code, f)
 			}
 		}
-		if !slices.Contains(pure, pkg) {
+		if !matches(pkg, pure) {
 			continue
 		}
 		info := check(fset, imp, l.ImportPath, code)
@@ -273,7 +321,7 @@ func TestTopLevel(t *testing.T) {
 	cmd.Dir = root
 	out, err := cmd.Output()
 	if err != nil {
-		t.Skip("not a git checkout: ", err) // what belongs to the project is what git tracks
+		t.Skip("not a git checkout: ", err) // only tracked files count
 	}
 	for _, bad := range checkTop(strings.Fields(string(out))) {
 		t.Error(bad)
@@ -292,7 +340,7 @@ func checkTop(files []string) []string {
 	return bad
 }
 
-func TestArchitectureBites(t *testing.T) {
+func TestArchitectureDetectsViolations(t *testing.T) {
 	t.Parallel()
 	_, fset, imp := repository(t)
 	for _, tt := range []struct{ src, want string }{
@@ -346,6 +394,9 @@ func TestArchitectureBites(t *testing.T) {
 		{"gossip/wire", module + "gossip/engine", false, false},
 		{"gossip/wire", module + "gossip/message", false, true},
 		{"gossip", "net/http", false, true},
+		{"gossip/internal/watch", module + "gossip", false, false},
+		{"gossip/engine/internal/links", module + "gossip/engine/internal/pack", false, false},
+		{"bench", module + "examples/internal/cmdline", false, false},
 	} {
 		f := parse(t, fset, "bad.go", fmt.Sprintf("package bad; import _ %q", tt.path))
 		if bad := checkImports(fset, tt.pkg, f, tt.test); (len(bad) == 0) != tt.ok {

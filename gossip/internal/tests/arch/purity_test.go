@@ -14,12 +14,12 @@ import (
 type purity struct {
 	fset   *token.FileSet
 	info   *types.Info
-	order  map[int]bool      // lines that a comment "// order: …" is on or above
-	sorted map[ast.Node]bool // arguments of slices.Sorted and its like
+	order  map[int]bool      // lines that have an "// order:" comment, or follow one
+	sorted map[ast.Node]bool // arguments of slices.Sorted and its variants
 	bad    []string
 }
 
-// checkPurity returns everything impure in a file.
+// checkPurity returns the impure constructs in a file.
 func checkPurity(fset *token.FileSet, f *ast.File, info *types.Info) []string {
 	p := &purity{fset: fset, info: info, order: make(map[int]bool), sorted: make(map[ast.Node]bool)}
 	for _, group := range f.Comments {
@@ -103,8 +103,7 @@ func (p *purity) uses(id *ast.Ident) {
 	}
 }
 
-// function returns the function of a package that an expression names, nil when
-// it is something else.
+// function returns the function of package pkg that e refers to, or nil if there is none.
 func (p *purity) function(e ast.Expr, pkg string) *types.Func {
 	sel, ok := e.(*ast.SelectorExpr)
 	if !ok {
