@@ -206,12 +206,12 @@ func ExampleConfirm() {
 	}
 	soon, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := gossip.Confirm(soon, here, 2); err != nil {
+	if err := here.Confirm(soon, 2); err != nil {
 		log.Fatal(err) // say that it is not certain: the order is not taken back
 	}
-	cookie := gossip.Token(here)
+	cookie := here.Token()
 
-	if err := gossip.Await(soon, there, cookie); err != nil {
+	if err := there.Await(soon, cookie); err != nil {
 		log.Print("this page may be old: ", err)
 	}
 	fmt.Println(list.Get("tea"))

@@ -35,7 +35,7 @@ func ExampleStart() {
 		log.Fatal(err)
 	}
 	// Writes replicate in the background. Wait until b has those of a.
-	if err := gossip.Await(ctx, b, gossip.Token(a)); err != nil {
+	if err := b.Await(ctx, a.Token()); err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(colorsB.Get("sky"))

@@ -84,7 +84,7 @@ func (a *nodesHandler) get(ctx context.Context) []gossip.View {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if time.Since(a.fetchedAt) > viewsTTL {
-		a.views, a.fetchedAt = gossip.Views(context.WithoutCancel(ctx), a.node), time.Now()
+		a.views, a.fetchedAt = a.node.Views(context.WithoutCancel(ctx)), time.Now()
 	}
 	return a.views
 }
@@ -111,7 +111,7 @@ func serveExplain(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	if name == "" {
 		name = n.Status().Self.Node
 	}
-	e, err := gossip.Explain(ctx, n, r.FormValue("space"), r.FormValue("key"), name)
+	e, err := n.Explain(ctx, r.FormValue("space"), r.FormValue("key"), name)
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err.Error())
 		return

@@ -42,7 +42,7 @@ func serveSpace(n *gossip.Node, w http.ResponseWriter, r *http.Request) {
 	setHeaders(w)
 	writeEntries(w, kind, list, r.FormValue("prefix"), limit, func(name string, value any) string {
 		shown := fmt.Sprintf(`"name":%s,"value":%s`, encode(name), truncate(encode(value), cut))
-		writer, at, ok := gossip.LastWrite(n, r.PathValue("name"), name)
+		writer, at, ok := n.LastWrite(r.PathValue("name"), name)
 		if !ok || r.FormValue("writers") != "true" {
 			return shown
 		}

@@ -77,7 +77,7 @@ func (h *handler) awaitTokens(w http.ResponseWriter, r *http.Request) bool {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), h.tokenTimeout)
 	defer cancel()
-	switch err := gossip.Await(ctx, h.node, tokens...); {
+	switch err := h.node.Await(ctx, tokens...); {
 	case err == nil:
 		return true
 	case errors.Is(err, gossip.ErrToken):
@@ -116,11 +116,11 @@ func parseConfirm(r *http.Request) (gossip.Copies, error) {
 // confirm sets the write token and waits until enough daemons have the latest write. If that fails,
 // it responds with an error and returns false.
 func (h *handler) confirm(ctx context.Context, w http.ResponseWriter, copies gossip.Copies) bool {
-	w.Header().Set(api.TokenHeader, gossip.Token(h.node))
+	w.Header().Set(api.TokenHeader, h.node.Token())
 	if copies == 1 {
 		return true
 	}
-	err := gossip.Confirm(ctx, h.node, copies)
+	err := h.node.Confirm(ctx, copies)
 	if err != nil {
 		api.WriteError(w, http.StatusGatewayTimeout, "written, but not confirmed: "+err.Error())
 	}
