@@ -2,8 +2,8 @@
 // cluster: of one exchange (pair), of a whole simulated cluster (mesh), and of real nodes.
 //
 // pair and mesh drive their engines directly instead of using package sim. To fit 10,000 nodes in
-// memory, they give most nodes a partial view with fixed links, or let one engine answer for all,
-// and they hand the engines their initial state. They also measure the CPU time of single calls.
+// memory, they give most nodes a partial view with fixed links, or let one engine answer for all.
+// They also hand the engines their initial state, and measure the CPU time of single calls.
 package scale
 
 import (

@@ -1,5 +1,5 @@
-// Package startup tracks the two things that a new node waits for: admission as a member, after
-// which it accepts writes, and the initial sync, after which it has its cluster's data.
+// Package startup tracks the two things that a new node waits for. After admission as a member, it
+// accepts writes. After the initial sync, it has its cluster's data.
 package startup
 
 import (

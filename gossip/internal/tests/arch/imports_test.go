@@ -70,7 +70,7 @@ var allowedImports = map[string][]string{
 	"gossip/internal/streamsync":              {"clock", "gossip/engine", "gossip/internal/core", "gossip/internal/pipeline", "gossip/internal/streamio", "gossip/store", "gossip/transport", "gossip/wire"},
 	"gossip/internal/testhook":                {"gossip/engine", "gossip/store"},
 	"gossip/internal/tests/arch":              {},
-	"gossip/internal/tests/fixture":           {"gossip", "gossip/engine", "gossip/internal/testhook", "gossip/internal/testutil", "gossip/signing", "gossip/transport/memnet", "model"},
+	"gossip/internal/tests/fixture":           {"gossip", "gossip/engine", "gossip/internal/testhook", "gossip/internal/testutil", "gossip/signing", "gossip/transport", "gossip/transport/memnet", "model"},
 	"gossip/internal/tests/network":           {},
 	"gossip/internal/tests/virtual":           {},
 	"gossip/internal/testutil":                {},
