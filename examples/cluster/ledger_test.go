@@ -15,14 +15,14 @@ func TestLedger(t *testing.T) {
 	l.add("x", writeRecord{value: "1", at: at(1)}, clock.Dot{Replica: a, Version: 1})
 	l.add("y", writeRecord{value: "2", at: at(2)}, clock.Dot{Replica: b, Version: 1})
 	l.add("x", writeRecord{value: "3", at: at(3)}, clock.Dot{Replica: a, Version: 2})
-	l.add("z", writeRecord{value: "4", at: at(5)}, clock.Dot{Replica: a, Version: 4}) // skips version 3
+	l.add("z", writeRecord{value: "4", at: at(5)}, clock.Dot{Replica: a, Version: 4}) // the skipped version 3 counts as a write
 	if got := l.values["x"].value; len(l.keys) != 3 || got != "3" {
-		t.Errorf("%d keys, x is %q; want 3 and 3", len(l.keys), got)
+		t.Errorf("%d keys, x is %q; want 3 keys and \"3\"", len(l.keys), got)
 	}
 	for _, tt := range []struct {
-		a, b   clock.Version
-		lacks  uint64
-		behind time.Duration
+		a, b    clock.Version
+		missing uint64
+		behind  time.Duration
 	}{
 		{0, 0, 5, 9 * time.Second},
 		{1, 0, 4, 8 * time.Second},
@@ -33,10 +33,10 @@ func TestLedger(t *testing.T) {
 	} {
 		v := clock.NewVector([]clock.Entry{{Replica: a, Version: tt.a}, {Replica: b, Version: tt.b}})
 		missing, behind := l.lag(at(10), v)
-		if missing != tt.lacks || behind != tt.behind {
-			t.Errorf("lag(%v) = missing %d, behind %v; want %d, %v", v, missing, behind, tt.lacks, tt.behind)
+		if missing != tt.missing || behind != tt.behind {
+			t.Errorf("lag(%v) = missing %d, behind %v; want %d, %v", v, missing, behind, tt.missing, tt.behind)
 		}
-		if got := covers(v, l.heads()); got != (tt.lacks == 0) {
+		if got := covers(v, l.heads()); got != (tt.missing == 0) {
 			t.Errorf("covers(%v, %v) = %t, want %t", v, l.heads(), got, !got)
 		}
 	}

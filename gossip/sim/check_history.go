@@ -31,10 +31,10 @@ type record struct {
 	hash         uint64        // hash of the dot
 	writerVector clock.Vector  // the writer's vector at the time of the write
 	at           time.Duration // virtual time of the write
-	withdrawn    bool          // some node removed it because its incarnation had ended
+	withdrawn    bool          // some node removed it because its writer's incarnation had ended
 
 	stranded  bool        // its writer is gone, and a node has stopped waiting for it
-	forgotten bool        // it is a delete that a node missed, and none of that node's live peers remembered
+	forgotten bool        // it is a delete that one node missed, and that none of its live peers still knew of
 	collected *collection // nil until a node collects it
 }
 
@@ -78,22 +78,22 @@ func (h *history) add(u *model.Update) (r *record, fresh bool) {
 // hashAt returns a hash of the dot with the given version.
 func (a *replicaHistory) hashAt(v clock.Version) uint64 { return mix(a.hash + uint64(v)) }
 
-// between appends to all the records with from < version ≤ through, in no particular order.
-func (a *replicaHistory) between(all []*record, from, through clock.Version) []*record {
+// between appends to dst the records with from < version ≤ through, in no particular order.
+func (a *replicaHistory) between(dst []*record, from, through clock.Version) []*record {
 	if uint64(through-from) <= uint64(len(a.written)) {
 		for v := from + 1; v <= through; v++ {
 			if r := a.written[v]; r != nil {
-				all = append(all, r)
+				dst = append(dst, r)
 			}
 		}
-		return all
+		return dst
 	}
 	for v, r := range a.written { // order: callers sort the result or ignore its order
 		if v > from && v <= through {
-			all = append(all, r)
+			dst = append(dst, r)
 		}
 	}
-	return all
+	return dst
 }
 
 // equals reports whether u has the recorded content.

@@ -67,7 +67,7 @@ func replaceSeeds(t *testing.T, group string, run scenario, stale []regression) 
 }
 
 // ofModel returns the swarm of one model.
-func ofModel(name string) scenario { return ofModels(fewNodes, inTwoSpaces(name)) }
+func ofModel(name string) scenario { return modelScenario(fewNodes, inTwoSpaces(name)) }
 
 var regressions = []struct {
 	name  string

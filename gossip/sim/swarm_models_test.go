@@ -212,7 +212,7 @@ func randomTTL(s *swarm) time.Duration {
 
 const maxTTL = 500 * time.Millisecond
 
-// modelFaults lists the faults of a model swarm. None of them changes the spaces that nodes attach.
+// modelFaults lists the faults of a model swarm. None of them attaches or detaches a space.
 var modelFaults = []func(*swarm){
 	(*swarm).restartEmpty, (*swarm).crash, (*swarm).revive, (*swarm).leave, (*swarm).bounce, (*swarm).orphan,
 	func(s *swarm) { s.Replay(5) }, (*swarm).partition, (*swarm).partition, (*swarm).skewClock, (*swarm).pause, (*swarm).forget,
@@ -299,7 +299,7 @@ func (s *modelSwarm) run() error {
 }
 
 // settle stops all faults and waits until the nodes converge. It first waits until no update is
-// held back because of a fast clock, which I10 does not allow for.
+// held back because of a fast clock. The convergence deadline (I10) excludes that delay.
 func (s *modelSwarm) settle() error {
 	s.Heal()
 	s.resumeAll()
@@ -339,8 +339,8 @@ func isRejected(err error) bool {
 		func(e error) bool { return errors.Is(err, e) })
 }
 
-// ofModels returns the scenario of a swarm of models.
-func ofModels(nodes func(seed int64) int, of map[string]workload) scenario {
+// modelScenario returns the scenario of a swarm of models.
+func modelScenario(nodes func(seed int64) int, of map[string]workload) scenario {
 	return func(seed int64, trace io.Writer) (*swarm, error) {
 		s, err := newModelSwarm(seed, nodes(seed), of, trace)
 		if err != nil {
@@ -350,10 +350,10 @@ func ofModels(nodes func(seed int64) int, of map[string]workload) scenario {
 	}
 }
 
-// swarmOf runs a swarm of models for every seed.
-func swarmOf(t *testing.T, nodes func(seed int64) int, of map[string]workload) {
+// runModelSwarm runs a swarm of models for every seed.
+func runModelSwarm(t *testing.T, nodes func(seed int64) int, of map[string]workload) {
 	t.Parallel()
-	runs := eachSeed(t, "model-seeds", *modelSeeds, ofModels(nodes, of))
+	runs := eachSeed(t, "model-seeds", *modelSeeds, modelScenario(nodes, of))
 	runs.expect(t, 1, "write")
 	if runs.total["delete"] > 0 { // without deletes, no node looks for a stable time
 		runs.expect(t, 200, "crash", "restart without state", "message lost", "node became dirty", "compared", "tombstone collected", "write with a stable time")
@@ -366,7 +366,7 @@ func TestSwarmOfModels(t *testing.T) {
 	t.Parallel()
 	for _, name := range slices.Sorted(maps.Keys(workloads)) {
 		t.Run(name, func(t *testing.T) {
-			swarmOf(t, fewNodes, inTwoSpaces(name))
+			runModelSwarm(t, fewNodes, inTwoSpaces(name))
 		})
 	}
 }
@@ -379,12 +379,12 @@ func inTwoSpaces(model string) map[string]workload {
 
 // All models run together on 20 nodes.
 func TestSwarmOfAllModels(t *testing.T) {
-	swarmOf(t, func(int64) int { return 20 }, workloads)
+	runModelSwarm(t, func(int64) int { return 20 }, workloads)
 }
 
 // A character that a node has seen and removed from a text never comes back. Each character is
 // inserted only once, so it identifies its insertion.
-func TestSwarmRemovedTextStaysAway(t *testing.T) {
+func TestSwarmRemovedTextNeverReappears(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, "model-seeds", *modelSeeds, func(seed int64, trace io.Writer) (*swarm, error) {
 		next, gone := 'a', map[rune]bool{}

@@ -17,7 +17,7 @@ import (
 // made it so large is not an option: a writer's updates apply in order, and a receiver assumes that a
 // missing one was overwritten or deleted.
 //
-// A fragment is a stream message with this layout. Its integers are big-endian.
+// A fragment is a message on the transport's stream channel. Its integers are big-endian.
 //
 //	marker   1 byte, which MessagePack never uses, so that no message starts with it
 //	ID       8 bytes, chosen at random for each message
@@ -54,8 +54,8 @@ func fragments(msg []byte, count int) iter.Seq[[]byte] {
 	}
 }
 
-// reassemble yields the given packets, but joins fragments into whole messages. It reports invalid
-// fragments to drop.
+// reassemble yields the given packets, but joins fragments into whole messages. It calls drop with
+// the error for each invalid fragment.
 func reassemble(packets iter.Seq[transport.Packet], drop func(error)) iter.Seq[transport.Packet] {
 	return func(yield func(transport.Packet) bool) {
 		var a assembler
@@ -85,8 +85,8 @@ func reassemble(packets iter.Seq[transport.Packet], drop func(error)) iter.Seq[t
 // assembler holds incomplete messages. Their fragments may arrive in any order, or more than once.
 // A message that stays incomplete is lost like any other, and the protocol sends its updates again.
 type assembler struct {
-	partial []*partialMessage // least recently extended first
-	bytes   int               // content of all of them
+	partial []*partialMessage // ordered by latest fragment, oldest first
+	bytes   int               // total size of their content
 }
 
 type partialMessage struct {
@@ -97,7 +97,7 @@ type partialMessage struct {
 	updated time.Time
 }
 
-// add copies a fragment, and returns its message if that is now complete.
+// add stores a copy of a fragment. It returns the whole message once that is complete, or nil.
 func (a *assembler) add(now time.Time, f []byte) ([]byte, error) {
 	if len(f) < fragmentHeaderSize {
 		return nil, fmt.Errorf("%w: a fragment has only %d bytes", wire.ErrMalformed, len(f))

@@ -8,8 +8,10 @@ import (
 	"time"
 )
 
-// A node uses one tls.Config in both directions, and also between handshakes, so it calls the
-// certificate callbacks itself. crypto/tls offers no way to give their arguments a context, or to
+// A node uses one tls.Config as both client and server, and also needs its certificate outside a
+// handshake, so it calls the certificate callbacks itself.
+//
+// crypto/tls offers no way to give their arguments a context, or to
 // learn which configuration a ClientHelloInfo belongs to. This file reaches those unexported fields
 // through reflection. TestCallbackArguments fails if a Go release renames them.
 
@@ -19,8 +21,8 @@ var schemes = []tls.SignatureScheme{
 	tls.PSSWithSHA256, tls.PSSWithSHA384, tls.PSSWithSHA512,
 }
 
-// NewHello returns the argument for the callbacks of c. It describes the ClientHello of a node. If
-// conn is nil, Conn is a closed connection with unspecified addresses.
+// NewHello returns a ClientHelloInfo to pass to the certificate callbacks of c. It describes the
+// ClientHello of a node. If conn is nil, Conn is a closed connection with unspecified addresses.
 func NewHello(ctx context.Context, c *tls.Config, conn net.Conn) *tls.ClientHelloInfo {
 	if conn == nil {
 		conn = closedConn{&net.TCPAddr{IP: net.IPv4zero}, &net.TCPAddr{IP: net.IPv4zero}}

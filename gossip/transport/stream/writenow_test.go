@@ -42,7 +42,7 @@ func (c *nowConn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-// dialNow returns a Config.Dial that opens nowConns, and sends them to made.
+// dialNow returns a Config.Dial that opens nowConns, and sends each one on the channel made.
 func (w *testNet) dialNow(made chan<- *nowConn, limit int, failAt int64) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, peer string) (net.Conn, error) {
 		raw, err := w.dial(ctx, peer)
@@ -55,19 +55,19 @@ func (w *testNet) dialNow(made chan<- *nowConn, limit int, failAt int64) func(co
 	}
 }
 
-// Messages arrive once and in order, however much of each WriteNow accepts. A message that it
-// accepts whole has been written when Send returns.
+// Messages arrive once and in order, regardless of how many bytes WriteNow accepts. If it accepts a
+// whole message, that message is written before Send returns.
 func TestWriteNow(t *testing.T) {
 	t.Parallel()
 	for _, mode := range modes {
 		for _, tt := range []struct {
-			name string
-			most int
+			name  string
+			limit int
 		}{{"nothing", 0}, {"one byte", 1}, {"a part", 100}, {"all", 1 << 20}} {
 			t.Run(mode.name+" "+tt.name, func(t *testing.T) {
 				w := newTestNet(t)
 				made := make(chan *nowConn, 300)
-				a := w.start("a", func(c *stream.Config) { mode.set(c); c.Dial = w.dialNow(made, tt.most, 0) })
+				a := w.start("a", func(c *stream.Config) { mode.set(c); c.Dial = w.dialNow(made, tt.limit, 0) })
 				b := w.start("b", mode.set)
 				a.send("b", "first")
 				b.expect("first")
@@ -87,7 +87,7 @@ func TestWriteNow(t *testing.T) {
 				if n := conn.writes.Load() - before; n != 1 {
 					t.Errorf("Send called WriteNow %d times, want once", n)
 				}
-				if rest := a.IsIdle(); tt.most > 100 && !rest {
+				if idle := a.IsIdle(); tt.limit > 100 && !idle {
 					t.Error("a writer is running although WriteNow accepted the whole message")
 				}
 				b.expect("last")
@@ -97,7 +97,8 @@ func TestWriteNow(t *testing.T) {
 	}
 }
 
-// Messages that are sent during a WriteNow come next, whether or not that write completes.
+// Messages that are sent during a WriteNow are delivered right after its message, whether or not
+// that write completes.
 func TestSendDuringWriteNow(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int{0, 3, 1 << 20} {

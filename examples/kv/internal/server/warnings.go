@@ -15,13 +15,13 @@ import (
 )
 
 // The daemon logs each distinct warning about requests once per warningPeriod, and at most
-// maxWarnings of them.
+// maxWarnings different warnings in each period.
 const (
 	warningPeriod = time.Minute
 	maxWarnings   = 16
 )
 
-// inputWarner warns about parts of requests that have no effect. Such requests stay accepted,
+// inputWarner warns about parts of requests that have no effect. Such requests are still accepted,
 // because existing clients may send them. It is safe for concurrent use.
 type inputWarner struct {
 	log *slog.Logger
@@ -55,8 +55,9 @@ func (iw *inputWarner) checkQuery(r *http.Request, route string, known ...string
 	}
 }
 
-// checkEncoding warns about a value that has a Content-Encoding. Decoding it would change the bytes
-// that existing clients read back, and make them depend on the version of the daemon.
+// checkEncoding warns about a value that has a Content-Encoding. The value is stored as sent,
+// because decoding it would change the bytes that existing clients read back, and make them depend
+// on the version of the daemon.
 func (iw *inputWarner) checkEncoding(r *http.Request, route string) {
 	for _, name := range parse.List(strings.Join(r.Header.Values("Content-Encoding"), ",")) {
 		if name != "" && !strings.EqualFold(name, "identity") {
