@@ -8,35 +8,36 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 )
 
-// Replica is what a queue asks of the replica of an update.
+// Replica is the view that a queue needs of an update's replica.
 type Replica interface {
 	comparable
 	ID() clock.Replica
 	Retains(clock.Version) bool
 }
 
-// Item is an update that will expire, or a dead one that waits to be collected. It may
-// have been superseded since.
+// Item identifies an update that will expire, or a dead update that is waiting to be collected. The
+// update may have been superseded since it was queued.
 type Item[R Replica] struct {
-	Time    clock.Timestamp // when it expires; what must be stable before it is collected
+	Time    clock.Timestamp // the expiry time, or the time that must be stable before collection
 	Replica R
 	Version clock.Version
 }
 
-// IsRetained reports whether the update is still there.
+// IsRetained reports whether the replica still retains the update.
 func (i Item[R]) IsRetained() bool { return i.Replica.Retains(i.Version) }
 
-// Queue has items in the order of their times. Those of one update are neighbours. The zero value
+// Queue is a priority queue of items, ordered by time. Duplicate items are adjacent. The zero value
 // is empty. It is not safe for concurrent use.
 type Queue[R Replica] struct{ items pieces[R] }
 
-// Len returns how many items there are.
+// Len returns the number of items.
 func (q *Queue[R]) Len() int { return q.items.count }
 
-// First returns the first item; there must be one.
+// First returns the earliest item. The queue must not be empty.
 func (q *Queue[R]) First() Item[R] { return *q.items.at(0) }
 
-// Add adds an item. waiting tells how many are not superseded: when most are, those are forgotten.
+// Add adds an item. retained returns how many of the queued updates are still retained. If most are
+// not, Add removes their items.
 func (q *Queue[R]) Add(one Item[R], waiting func() int) {
 	if n := q.Len(); n >= 1024 && n >= 2*waiting() {
 		q.Keep(Item[R].IsRetained)
@@ -50,7 +51,7 @@ func (q *Queue[R]) Add(one Item[R], waiting func() int) {
 	heap.Fix(p, p.count-1)
 }
 
-// Pop takes the first item; there must be one.
+// Pop removes and returns the earliest item. The queue must not be empty.
 func (q *Queue[R]) Pop() Item[R] {
 	p, first := &q.items, q.First()
 	*p.at(0) = *p.at(p.count - 1)
@@ -61,7 +62,7 @@ func (q *Queue[R]) Pop() Item[R] {
 	return first
 }
 
-// Keep forgets all other items.
+// Filter removes the items for which keep returns false.
 func (q *Queue[R]) Keep(which func(Item[R]) bool) {
 	p, n := &q.items, 0
 	for i := range p.count {
@@ -74,13 +75,13 @@ func (q *Queue[R]) Keep(which func(Item[R]) bool) {
 	heap.Init(p)
 }
 
-// pieceLen is how many items a piece has.
+// chunkLen is the number of items in a chunk.
 const pieceLen = 512
 
-// pieces are a heap in pieces of one size, so that a million more or fewer items move none of the
-// others at once.
+// chunkedHeap is a heap stored in fixed-size chunks, so that growing or shrinking it never copies
+// all items.
 type pieces[R Replica] struct {
-	all   [][]Item[R] // one more than needed at most
+	all   [][]Item[R] // at most one more than needed
 	count int
 }
 
@@ -100,15 +101,15 @@ func (p *pieces[R]) Swap(i, j int) {
 	*a, *b = *b, *a
 }
 
-// Push and Pop are not used: they would put each item on the heap of the program.
+// Push and Pop are unused, because passing an item as an interface value would allocate.
 func (p *pieces[R]) Push(any) {}
 func (p *pieces[R]) Pop() any { return nil }
 
-// truncate forgets all but the first ones in memory.
+// truncate keeps only the first n items, in storage order.
 func (p *pieces[R]) truncate(n int) {
 	need := (n + pieceLen - 1) / pieceLen
 	for i := n; i < min(p.count, (need+1)*pieceLen); i++ {
-		*p.at(i) = Item[R]{} // its replica may be garbage
+		*p.at(i) = Item[R]{} // let the garbage collector free the replica
 	}
 	if p.count = n; len(p.all) > need+1 {
 		clear(p.all[need+1:])

@@ -9,7 +9,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// kept is a replica of which some updates are retained.
 type kept struct {
 	node string
 	all  map[clock.Version]bool
@@ -18,7 +17,7 @@ type kept struct {
 func (k *kept) ID() clock.Replica            { return clock.Replica{Node: k.node, Epoch: 1} }
 func (k *kept) Retains(v clock.Version) bool { return k.all[v] }
 
-// Items come in the order of their times, and the queue is as large as what waits in it.
+// Items are popped in order of time, and the queue releases memory as it empties.
 func TestQueueShrinks(t *testing.T) {
 	t.Parallel()
 	var q Queue[*kept]
@@ -37,7 +36,7 @@ func TestQueueShrinks(t *testing.T) {
 	}
 }
 
-// Whatever is added, taken and forgotten, a queue has what a sorted list has.
+// A queue behaves like a sorted slice under random operations.
 func TestQueueAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
@@ -72,7 +71,7 @@ func TestQueueAgainstObvious(t *testing.T) {
 	}
 }
 
-// Superseded updates are forgotten when most are.
+// The items of superseded updates are removed once they are the majority.
 func TestSupersededAreForgotten(t *testing.T) {
 	t.Parallel()
 	var q Queue[*kept]

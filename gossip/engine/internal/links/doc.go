@@ -3,8 +3,8 @@
 //
 // # Cursors
 //
-// A replica is fresh while some link's peer lacks updates of it ([Links.Freshen]). Each link has
-// one cursor per fresh replica, which marks what the peer has or was sent ([Link.Knows]). Cursors
+// A replica is fresh while some link's peer lacks updates of it ([Links.MarkFresh]). Each link has
+// one cursor per fresh replica, which marks what the peer has or was sent ([Link.Advance]). Cursors
 // therefore cost nothing when all peers are up to date. [Links.Next] returns what a link should
 // carry next.
 //
@@ -13,20 +13,21 @@
 // A receipt acknowledges the live messages that the peer has processed. A link's window limits how
 // much may be in flight without a receipt. Further updates wait in the log, where they may be
 // superseded. The window grows while it is full and receipts arrive as fast as ever, and shrinks
-// when they slow down. A link also pauses when most of its updates are superseded before they are sent.
+// when they slow down. A link also pauses if its receipts are late and most of its updates are
+// superseded before they are sent.
 //
 // [Links.Room] returns how much the node can write before more than a third of its links are full.
 //
 // # Plumtree broadcast
 //
-// In a large cluster, nodes forward updates, so a writer's updates may arrive over several links.
-// A node prunes all but the first ([Links.Again]), which leaves one tree per writer. It grafts the
-// pruned links again ([Links.Lose]) when its tree link breaks, or when exchanges beat that link
-// three times in a row ([Links.Missed]). A new writer starts on other writers' trees
-// ([Links.Follow]), and a node outside those trees grafts after the first miss.
+// In a large cluster, nodes forward updates, so a writer's updates may arrive over several links. A
+// node prunes all but the first ([Links.RecordDuplicate]), which leaves one tree per writer. It
+// grafts the pruned links again ([Links.ResetRoute]) when its tree link breaks, or when exchanges
+// beat that link three times in a row ([Links.RecordMiss]). A new writer starts on other writers'
+// trees ([Links.BorrowTrees]), and a node outside those trees grafts after the first miss.
 //
-// Each link records the replicas that arrive over it first ([Links.Brings]), so handling a broken
-// link does not scan all replicas.
+// Each link records the replicas that arrive over it first ([Links.DeliveredBy]), so handling a
+// broken link does not scan all replicas.
 //
 // # Invariants
 //

@@ -6,30 +6,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Link is what is kept of a link for its present life. What its far end is known to
-// have or was sent of a fresh replica is in sent, or else it is the replica's base; of
-// one that is not fresh it is all that this node knows.
+// Link is the state of the link to one peer. The caller maintains its exported fields, except for
+// Peer.
 type Link[R Replica] struct {
 	Peer   string
-	Talked time.Time // when a live message last came or went; the caller notes it
-	Aside  bool      // nobody's writes wait for it; the caller says so
-	Mute   bool      // nothing goes over it; the caller says so
+	Talked time.Time // when a live message was last sent or received
+	Aside  bool      // local writes never wait for this link
+	Mute   bool      // the link carries no updates
 
 	all    *Links[R]
 	sent   map[R]clock.Version
-	brings map[R]bool // the replicas that come over it first
+	brings map[R]bool // the replicas whose source is this link
 	sign   sign
-	since  uint32 // Links.changes when this life began
+	since  uint32 // Links.generation at the last reset
 	window
 }
 
-// Cursor says from where on a link lacks a replica.
+// A Cursor is the version after which a link's peer lacks updates of a replica.
 type Cursor[R Replica] struct {
 	Replica R
 	From    clock.Version
 }
 
-// Lacks returns what the far end lacks of fresh replicas.
+// Missing returns a cursor for each fresh replica of which the link has updates to send.
 func (l *Link[R]) Lacks() []Cursor[R] {
 	var all []Cursor[R]
 	for _, r := range l.all.fresh {
@@ -40,12 +39,14 @@ func (l *Link[R]) Lacks() []Cursor[R] {
 	return all
 }
 
-// carries reports whether updates of a replica go over a link: the far end may have refused them.
+// carries reports whether updates of r are sent over the link.
 func (l *Link[R]) carries(r R) bool {
 	return !l.Mute && r.IsFor(l.Peer) && !(l.all.Sparse && l.all.route(r).refused.has(l.sign))
 }
 
-// cursor returns up to where the far end has, or was sent, a replica.
+// cursor returns the version up to which the peer has r, or was sent it. For a fresh replica
+// without an entry in sent, that is its base. For a replica that is not fresh, it is this node's
+// version.
 func (l *Link[R]) cursor(r R) clock.Version {
 	if v, ok := l.sent[r]; ok {
 		return v
@@ -56,14 +57,14 @@ func (l *Link[R]) cursor(r R) clock.Version {
 	return r.Known()
 }
 
-// Knows notes that the far end has, or was sent, a replica up to a version.
+// Advance records that the peer has, or was sent, the updates of r up to a version.
 func (l *Link[R]) Knows(r R, version clock.Version) {
 	if _, ok := l.all.base[r]; ok && version > l.cursor(r) {
 		l.sent[r] = version
 	}
 }
 
-// Send notes that a live message goes out, which may ask for a receipt.
+// RecordSent records an outgoing live message, and whether it requests a receipt.
 func (l *Link[R]) Send(f Flight, asks bool) {
 	l.note(f, asks)
 	l.Talked = f.At

@@ -9,47 +9,46 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Replica is what links must know of a replica.
+// Replica is the view that links need of a replica.
 type Replica interface {
 	comparable
-	// Known returns the version up to which this node knows it.
+	// Known returns the version up to which this node has the replica's updates.
 	Known() clock.Version
-	// IsFor reports whether its updates are for a peer: nobody wants those of its own.
+	// IsFor reports whether a peer should get the replica's updates. No peer needs its own.
 	IsFor(peer string) bool
 }
 
-// Links is all links of a node, and what is on its way over them. The zero value has none. It is
-// not safe for concurrent use.
+// Links holds all links of a node. The zero value has none. It is not safe for concurrent use.
 type Links[R Replica] struct {
-	// Sparse says that not every node has a link to every other: then each passes on what comes,
-	// and some of it is refused.
+	// Sparse indicates that the cluster is not a full mesh. Nodes then relay updates, and pruned
+	// links are skipped.
 	Sparse bool
 
 	links   map[string]*Link[R]
-	order   []*Link[R] // ascending by peer
+	order   []*Link[R] // sorted by peer
 	fresh   []R
-	base    map[R]clock.Version // of fresh replicas: where they became that
-	rest    time.Time           // see Rest
+	base    map[R]clock.Version // the version at which each fresh replica became fresh
+	rest    time.Time           // see ResumeAt
 	routes  map[R]route
-	signs   sign   // of all links
-	changes uint32 // how often one began or ended a life
+	signs   sign   // the bits of all links
+	changes uint32 // grows when a link is added, reset, or removed
 	room
 }
 
-// To returns the link to a peer, nil if there is none.
+// To returns the link to a peer, or nil.
 func (ls *Links[R]) To(peer string) *Link[R] { return ls.links[peer] }
 
-// All returns all links, ascending by peer. The slice must not be changed.
+// All returns all links, sorted by peer. The caller must not modify the slice.
 func (ls *Links[R]) All() []*Link[R] { return ls.order }
 
-// Set notes that there is a link to a peer, or that there is none any more. If there was one, it
-// broke: Set reports whether something may be lost with it, or was still to be sent.
+// Set records that the link to a peer is up or down. In both cases, an existing link has broken.
+// Set reports whether that link had unacknowledged or unsent updates.
 func (ls *Links[R]) Set(peer string, up bool) (lost bool) {
 	i, ok := slices.BinarySearchFunc(ls.order, peer, func(l *Link[R], n string) int { return strings.Compare(l.Peer, n) })
 	lost = ok && (ls.order[i].weight > 0 || len(ls.order[i].Lacks()) > 0)
 	switch {
 	case !up && ok:
-		for r := range ls.order[i].brings { // order: each changes alone
+		for r := range ls.order[i].brings { // order: the routes are independent
 			way := ls.route(r)
 			ls.lead(r, &way, "")
 			ls.note(r, way)
@@ -69,8 +68,8 @@ func (ls *Links[R]) Set(peer string, up bool) (lost bool) {
 	return lost
 }
 
-// Reset begins a new life of a link, if there is one: of what was sent before nothing is known.
-// What comes from now on is sent, all else is left to exchanges.
+// Reset forgets what was sent over the link to a peer, if there is one. The link then carries only
+// later updates, and leaves the earlier ones to exchanges.
 func (ls *Links[R]) Reset(peer string) {
 	l := ls.links[peer]
 	if l == nil {
@@ -86,8 +85,8 @@ func (ls *Links[R]) Reset(peer string) {
 	}
 }
 
-// Freshen notes that what follows in a replica is to go out over links. It reports whether there
-// are any.
+// MarkFresh records that the next updates of r are to be sent over links. It reports whether there
+// are any links.
 func (ls *Links[R]) Freshen(r R) bool {
 	if len(ls.order) == 0 {
 		return false
@@ -99,11 +98,12 @@ func (ls *Links[R]) Freshen(r R) bool {
 	return true
 }
 
-// Fresh returns the replicas of which a link may lack something. The slice must not be changed.
+// Fresh returns the replicas of which some link may have updates to send. The caller must not
+// modify the slice.
 func (ls *Links[R]) Fresh() []R { return ls.fresh }
 
-// Skip notes that links need not carry what is known of a replica now; aside: but for those that are
-// aside.
+// Skip records that links need not carry the updates of r that are known so far. With
+// exceptBackground, background links still carry them.
 func (ls *Links[R]) Skip(r R, aside bool) {
 	if _, ok := ls.base[r]; !ok {
 		return
@@ -115,7 +115,7 @@ func (ls *Links[R]) Skip(r R, aside bool) {
 	}
 }
 
-// Forget forgets a replica.
+// Forget drops all state for a replica.
 func (ls *Links[R]) Forget(r R) {
 	if _, ok := ls.base[r]; ok {
 		delete(ls.base, r)
@@ -129,8 +129,8 @@ func (ls *Links[R]) Forget(r R) {
 	}
 }
 
-// Next returns what the link to a peer is to carry now: nothing if there is none, if it is full,
-// or if it rests.
+// Next returns the cursors from which the link to a peer should send now. It returns none if the
+// link is down, full, or paused.
 func (ls *Links[R]) Next(now time.Time, peer string) []Cursor[R] {
 	l := ls.links[peer]
 	if l == nil || l.IsFull() {
@@ -147,14 +147,15 @@ func (ls *Links[R]) Next(now time.Time, peer string) []Cursor[R] {
 	return lacked
 }
 
-// Rest returns when the first of the links goes on that rest, and lack something; zero: none does.
+// ResumeAt returns when the first paused link with updates to send may resume, or zero if there is
+// no such link.
 func (ls *Links[R]) Rest() time.Time { return ls.rest }
 
-// Wake notes that Next is about to be called for those that rest.
+// Wake clears the result of ResumeAt. The caller must then call Next for the paused links.
 func (ls *Links[R]) Wake() { ls.rest = time.Time{} }
 
-// Settle forgets about replicas of which all links have everything. Of those that are left another
-// one comes first than before.
+// DropSettled removes the fresh replicas of which no link has updates to send. It rotates the
+// others, so that they take turns going first.
 func (ls *Links[R]) Settle() {
 	ls.fresh = slices.DeleteFunc(ls.fresh, func(r R) bool {
 		for _, l := range ls.order {
@@ -173,15 +174,16 @@ func (ls *Links[R]) Settle() {
 	}
 }
 
-// Expire lets links go on that are full, and whose receipts seem to be lost.
+// Expire empties the windows that have been full for the timeout, because their receipts were
+// probably lost.
 func (ls *Links[R]) Expire(now time.Time, timeout time.Duration) {
 	for _, l := range ls.order {
 		l.expire(now, timeout)
 	}
 }
 
-// Check returns the first invariant that is broken, nil if all hold. exists reports whether a
-// replica is not forgotten.
+// Check returns an error for the first broken invariant, or nil. exists reports whether the caller
+// still tracks a replica.
 func (ls *Links[R]) Check(exists func(R) bool) error {
 	if len(ls.fresh) != len(ls.base) {
 		return fmt.Errorf("links: %d replicas are fresh, %d have a base", len(ls.fresh), len(ls.base))
@@ -192,7 +194,7 @@ func (ls *Links[R]) Check(exists func(R) bool) error {
 		}
 	}
 	led := 0
-	for r, way := range ls.routes { // order: each is judged alone
+	for r, way := range ls.routes { // order: each is checked independently
 		if !exists(r) {
 			return fmt.Errorf("links: the route of %v is known, which is forgotten", r)
 		}
@@ -207,7 +209,7 @@ func (ls *Links[R]) Check(exists func(R) bool) error {
 		if err := l.check(); err != nil {
 			return fmt.Errorf("links: to %s: %w", l.Peer, err)
 		}
-		for r := range l.sent { // order: each is judged alone
+		for r := range l.sent { // order: each is checked independently
 			if _, ok := ls.base[r]; !ok {
 				return fmt.Errorf("links: to %s: there is a cursor of %v, which is not fresh", l.Peer, r)
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// known is a replica as a node knows it.
 type known struct {
 	writer  string
 	version clock.Version
@@ -21,8 +20,8 @@ type known struct {
 func (k *known) Known() clock.Version   { return k.version }
 func (k *known) IsFor(peer string) bool { return k.writer != peer }
 
-// Whatever happens, a link lacks what came since its far end had all, and no more (compared with a
-// table of what each far end has), and all invariants hold.
+// Under random operations, Missing agrees with a table of each peer's versions, and all invariants
+// hold.
 func TestLacksAgainstObvious(t *testing.T) {
 	t.Parallel()
 	peers := []string{"a", "b", "c"}
@@ -34,7 +33,7 @@ func TestLacksAgainstObvious(t *testing.T) {
 			r    *known
 		}
 		has, refused := map[end]clock.Version{}, map[end]bool{}
-		begin := func(peer string) { // all that is known now is left to exchanges
+		begin := func(peer string) { // existing updates are left to exchanges
 			for _, r := range all {
 				has[end{peer, r}] = r.version
 				delete(refused, end{peer, r})
@@ -53,7 +52,7 @@ func TestLacksAgainstObvious(t *testing.T) {
 			case what == "write":
 				ls.Freshen(r)
 				r.version++
-			case what == "apply": // nobody else needs it from here
+			case what == "apply": // an update that this node does not relay
 				r.version++
 				ls.Skip(r, false)
 				for _, p := range peers {
@@ -97,7 +96,7 @@ func TestLacksAgainstObvious(t *testing.T) {
 	})
 }
 
-// Replicas of which all have everything cost nothing.
+// A replica leaves no state once all peers have its updates.
 func TestSettle(t *testing.T) {
 	t.Parallel()
 	ls, r := &Links[*known]{}, &known{writer: "self"}
@@ -116,8 +115,8 @@ func TestSettle(t *testing.T) {
 	}
 }
 
-// A writer's updates come over one link of several. When that breaks, or exchanges are ahead three
-// times in a row, they are wanted on the others again.
+// A writer's updates arrive over one link. If that link breaks, or exchanges beat it three times in
+// a row, the other links are grafted again.
 func TestTree(t *testing.T) {
 	t.Parallel()
 	ls, r := &Links[*known]{}, &known{writer: "x"}
@@ -158,8 +157,8 @@ func TestTree(t *testing.T) {
 	}
 }
 
-// Where a replica's updates are not sent, those of one that follows it are not either, but for the way on
-// which they come. All links serve where that is not known.
+// A new replica skips the links that are pruned for all borrowed trees, except for their sources.
+// If the source of one tree is unknown, it uses all links.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	ls, one, two := &Links[*known]{Sparse: true}, &known{writer: "x"}, &known{writer: "y"}
@@ -205,7 +204,7 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// From the 65th link on nothing is refused; a link that ends makes room for another one.
+// Only 64 links can be pruned. Removing one of them frees its bit for a new link.
 func TestManyLinks(t *testing.T) {
 	t.Parallel()
 	ls, r := &Links[*known]{}, &known{writer: "x"}
@@ -229,8 +228,7 @@ func TestManyLinks(t *testing.T) {
 	}
 }
 
-// There is as much room as the third of the links with the least allows; one that is stuck does
-// not count.
+// The fullest third of the links does not limit the room, and neither does a stuck link.
 func TestRoom(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_700_000_000_000)
@@ -267,7 +265,7 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// Check sees every invariant that it names broken.
+// Check detects each broken invariant.
 func TestCheckSees(t *testing.T) {
 	t.Parallel()
 	fresh, other := &known{writer: "x"}, &known{writer: "y"}
@@ -294,7 +292,7 @@ func TestCheckSees(t *testing.T) {
 	}
 }
 
-// With a link that breaks, what was still to be sent is lost, too.
+// Set reports a loss if the broken link had unsent updates.
 func TestBreakingLosesWhatWaits(t *testing.T) {
 	t.Parallel()
 	ls, r := &Links[*known]{}, &known{writer: "self"}
@@ -311,8 +309,8 @@ func TestBreakingLosesWhatWaits(t *testing.T) {
 	}
 }
 
-// BenchmarkBreak measures a link that breaks and comes again, over which ten replicas came. It takes no longer
-// where a node knows more others.
+// BenchmarkBreak breaks and restores a link that was the source of ten replicas. The time should
+// not depend on the total number of replicas.
 func BenchmarkBreak(b *testing.B) {
 	for _, n := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -339,8 +337,8 @@ func BenchmarkBreak(b *testing.B) {
 	}
 }
 
-// A node further down the tree gets an update from an exchange now and then, and passes it up before it has come
-// from above. The link from above is not refused for that. One that is always late is.
+// A child in the tree sometimes gets an update from an exchange, and relays it before the parent
+// does. That must not prune the link to the parent, unless the parent is always late.
 func TestOvertakenFromBelow(t *testing.T) {
 	t.Parallel()
 	ls, r := &Links[*known]{Sparse: true}, &known{writer: "x"}

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// lightest is what an update weighs beyond its key and value, and a live message at
-	// least.
+	// minWeight is the weight of an update beyond its key and value, and the minimum weight of a
+	// live message.
 	lightest = 64
-	// little is the weight of what may wait for every link.
+	// negligibleWeight is a backlog that any link can tolerate.
 	little = 4 * firstWindow
-	// stuckAfter is when a link that takes nothing more does not count any more for how
-	// much may be written: its far end may be dead.
+	// stuckAfter is how long a link may be full before it stops limiting writes. Its peer may be
+	// dead.
 	stuckAfter = time.Second
 )
 
-// Weight returns how much a live message counts for in a window.
+// Weight returns how much of a window a live message uses.
 func Weight(m *message.Message) int {
 	n := 0
 	for i := range m.Batches {
@@ -34,36 +34,36 @@ func Weight(m *message.Message) int {
 
 func weigh(u *model.Update) int { return lightest + len(u.Key) + len(u.Value) }
 
-// room is how much may be written on this node.
+// writeRoom tracks how much this node may write.
 type room struct {
 	left   int           // see Room
 	spread clock.Version // see Spread
-	each   float64       // weight of an own update, smoothed
+	each   float64       // the moving average of the weight of a local update
 
-	rooms   []int           // Measure's
-	cursors []clock.Version // Measure's, too
+	rooms   []int           // reused by UpdateRoom
+	cursors []clock.Version // reused by UpdateRoom
 }
 
-// Room returns the weight of updates that may be written here before more than a third of
-// the links have more to carry than fits into their windows; negative: they have.
+// Room returns the weight of updates that this node can write before more than a third of the links
+// have more to send than their windows allow. It is negative if they already do.
 func (m *room) Room() int { return m.left }
 
-// Spread returns up to where most links have been sent what this node wrote; the largest
-// version if there are none. It is 0 while all that is retained of it is so little that it
-// does not matter: what takes its place, however often, makes no more of it.
+// Spread returns the version up to which this node's updates have been sent over most links, or the
+// largest version if there are no links. It returns 0 while the node retains so little of its own
+// data that overwriting it cannot build a backlog.
 func (m *room) Spread() clock.Version { return m.spread }
 
-// Wrote notes an update that this node has just written.
+// RecordWrite subtracts a new local update from the room.
 func (m *room) Wrote(u *model.Update) {
 	weight := weigh(u)
 	m.left -= weight
 	if m.each += (float64(weight) - m.each) / 64; m.each < lightest {
-		m.each = float64(weight) // the first
+		m.each = float64(weight) // the first write
 	}
 }
 
-// Measure finds out how much room there is for more of own, the replica under which this node
-// writes, of which so many updates are retained. It is the zero R if there is none.
+// UpdateRoom recomputes Room and Spread. own is the replica under which this node writes, or the
+// zero R if there is none, and retained is the number of its retained updates.
 func (ls *Links[R]) Measure(now time.Time, own R, retained int) {
 	m := &ls.room
 	if own == *new(R) {

@@ -7,29 +7,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// missedMost is how often in a row exchanges may be ahead of links, or other links of the one over which a
-// replica comes.
+// maxMisses is how many times in a row exchanges, or other links, must beat a replica's source
+// before the source is replaced.
 const missedMost = 3
 
-// route is how the updates of a replica come and go.
+// A route is this node's part of a replica's broadcast tree.
 type route struct {
-	peer      string // over the link to which they come first; "": not known
-	missed    uint16 // exchanges in a row that have brought news first
-	overtaken uint16 // times that other links have, since that one last did
+	peer      string // the source, whose link delivers the updates first; "" if unknown
+	missed    uint16 // consecutive exchanges that delivered new updates before any link
+	overtaken uint16 // times that other links were first since the source last was
 
-	at      uint32 // Links.changes when the signs were right
-	refused sign   // links whose far ends get them over others
-	spare   sign   // links over which this node has refused them
+	at      uint32 // Links.generation when the sets below were last valid
+	refused sign   // links over which this node does not send the replica
+	spare   sign   // links over which this node asked not to receive it
 }
 
-// sign stands for a link, or for several: one bit for each. A node knows the route of every writer, so
-// that must be short.
+// A linkSet has one bit per link. A node keeps a route for every writer, so routes must be small.
 type sign uint64
 
 func (s sign) has(other sign) bool { return s&other != 0 }
 
-// give gives a link a new life, and a sign if it has none: nothing is refused on it. From the 65th link on
-// they have none. What routes still say of earlier lives is left out when they are read.
+// register starts a new generation of a link, in which it is not pruned, and assigns it a bit if
+// one is free. A link without a bit is never pruned. Routes drop their outdated bits when they are
+// read.
 func (ls *Links[R]) give(l *Link[R]) {
 	if l.sign == 0 {
 		l.sign = ^ls.signs & (ls.signs + 1)
@@ -39,13 +39,14 @@ func (ls *Links[R]) give(l *Link[R]) {
 	l.since = ls.changes
 }
 
-// take takes the sign of a link that is gone.
+// unregister frees the bit of a removed link.
 func (ls *Links[R]) take(l *Link[R]) {
 	ls.signs &^= l.sign
 	ls.changes++
 }
 
-// route returns the route of a replica, without what was refused in earlier lives of links.
+// route returns the route of r, without the bits of links that were reset or removed since it was
+// stored.
 func (ls *Links[R]) route(r R) route {
 	way, ok := ls.routes[r]
 	if !ok || way.at == ls.changes {
@@ -62,7 +63,7 @@ func (ls *Links[R]) route(r R) route {
 	return way
 }
 
-// note takes a route that is right now.
+// setRoute stores a route that is valid in the current generation.
 func (ls *Links[R]) note(r R, way route) {
 	way.at = 0
 	if way == (route{}) {
@@ -76,7 +77,7 @@ func (ls *Links[R]) note(r R, way route) {
 	ls.routes[r] = way
 }
 
-// lead notes over the link to which peer a replica comes first; "": that is not known.
+// setSource makes a peer the source of r. An empty name means that the source is unknown.
 func (ls *Links[R]) lead(r R, way *route, peer string) {
 	if way.peer == peer {
 		return
@@ -90,9 +91,9 @@ func (ls *Links[R]) lead(r R, way *route, peer string) {
 	way.peer, way.overtaken = peer, 0
 }
 
-// Follow lets the updates of a new replica take the trees of others. A tree serves whoever writes: it is
-// the link over which a replica comes, and those whose far ends want it. Where a node does not know over
-// which one that is, all its links serve.
+// BorrowTrees routes the updates of a new replica along the trees of others. A tree works for any
+// writer: it consists of the link to the source and the links that peers have not pruned. If the
+// source of one tree is unknown, r uses all links.
 func (ls *Links[R]) Follow(r R, others ...R) {
 	refused := ls.signs
 	for _, o := range others {
@@ -110,10 +111,11 @@ func (ls *Links[R]) Follow(r R, others ...R) {
 	}
 }
 
-// First notes that a live message of a peer has brought news of a replica. One such message does not make the
-// peer the source in place of another. It may be below this node in the tree, and have the news from an
-// exchange: then each of the two would wait for the other, and refuse everybody else. A peer that refuses the
-// replica from here is not below.
+// RecordFirst records that a live message from a peer delivered new updates of r.
+//
+// One such message does not replace the source. The peer may be a child in the tree that got the
+// updates from an exchange. The two nodes would then wait for each other, and prune all other
+// links. A peer that has pruned r on its link is not a child.
 func (ls *Links[R]) First(r R, peer string) {
 	way := ls.route(r)
 	way.missed = 0
@@ -130,15 +132,15 @@ func (ls *Links[R]) First(r R, peer string) {
 	ls.note(r, way)
 }
 
-// Direct notes that a replica's writer has a link to this node: there is no shorter way.
+// RecordDirect makes the writer of r its source, because no route is shorter.
 func (ls *Links[R]) Direct(r R, peer string) {
 	way := ls.route(r)
 	ls.lead(r, &way, peer)
 	ls.note(r, way)
 }
 
-// Again notes that a live message of a peer has brought what was known of a replica. It reports
-// whether the peer is to be told to leave the replica out, because it comes over another link.
+// RecordDuplicate records that a live message from a peer had only known updates of r. It reports
+// whether to send that peer a PRUNE, because another link is the source.
 func (ls *Links[R]) Again(r R, peer string) bool {
 	l, way := ls.links[peer], ls.route(r)
 	if way.peer == peer || ls.links[way.peer] == nil || l.sign == 0 || way.spare.has(l.sign) {
@@ -149,8 +151,9 @@ func (ls *Links[R]) Again(r R, peer string) bool {
 	return true
 }
 
-// Missed notes that an exchange has brought news of a replica, and reports whether links are to bring it
-// again: they were behind several times in a row, or what was written a moment ago comes over none.
+// RecordMiss records that an exchange delivered new updates of r, and reports whether to graft
+// other links. That is so after maxMisses in a row, or if the updates are recent and r has no
+// source.
 func (ls *Links[R]) Missed(r R, fresh bool) bool {
 	way := ls.route(r)
 	way.missed++
@@ -158,20 +161,20 @@ func (ls *Links[R]) Missed(r R, fresh bool) bool {
 	return way.missed >= missedMost || fresh && ls.links[way.peer] == nil
 }
 
-// Brings returns the replicas that come first over the link to a peer, in any order.
+// DeliveredBy returns the replicas whose source is a peer, in no particular order.
 func (ls *Links[R]) Brings(peer string) []R {
 	if l := ls.links[peer]; l != nil {
-		return slices.Collect(maps.Keys(l.brings)) // order: the caller asks for each alone
+		return slices.Collect(maps.Keys(l.brings)) // order: the caller handles each independently
 	}
 	return nil
 }
 
-// Source returns over which link a replica comes first, "" if that is not known.
+// Source returns the peer whose link delivers r first, or "" if that is unknown.
 func (ls *Links[R]) Source(r R) string { return ls.routes[r].peer }
 
-// Lose forgets over which link a replica comes, and on which it was refused. It returns the links over which it
-// may come instead: those that were not used. If there are none it returns all, for the only other way may begin
-// at a far end that got it from here.
+// ResetRoute forgets the source of r and the links that this node has pruned for it. It returns the
+// links to graft: those that were pruned in either direction. If there are none, it returns all
+// links, because the only other route may lead through a child.
 func (ls *Links[R]) Lose(r R) (ask []*Link[R]) {
 	way := ls.route(r)
 	for _, l := range ls.order {
@@ -187,7 +190,7 @@ func (ls *Links[R]) Lose(r R) (ask []*Link[R]) {
 	return ask
 }
 
-// Refuse notes that the far end wants no more of a replica.
+// Prune stops sending r over the link.
 func (l *Link[R]) Refuse(r R) {
 	way := l.all.route(r)
 	way.refused |= l.sign
@@ -195,8 +198,8 @@ func (l *Link[R]) Refuse(r R) {
 	delete(l.sent, r)
 }
 
-// Resume notes that the far end wants a replica again, from a version on, and reports whether
-// there is more of it.
+// Graft resumes sending r over the link, after the version from. It reports whether there are
+// updates to send.
 func (l *Link[R]) Resume(r R, from clock.Version) bool {
 	way := l.all.route(r)
 	way.refused &^= l.sign

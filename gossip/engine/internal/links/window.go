@@ -6,81 +6,79 @@ import (
 	"time"
 )
 
-// A link carries no more live messages without a receipt than fit into its window: what
-// is more waits in the log, where it may be superseded. The window follows how long
-// receipts take. While they come about as soon as they ever did, a link that has filled its
-// window gets a larger one; when they come much later, something on the way, or the far
-// end itself, has more to do than it can, and a smaller window makes the queue there
-// shorter: so what is written under overload is not old before it arrives.
+// A link's window limits the live messages that are in flight without a receipt. Further updates
+// wait in the log, where they may be superseded.
 //
-// What is superseded before it is sent costs others nothing. Where that is most of what is
-// written, a link whose receipts come late rests for many times as long as they are late on
-// the average: the processors, or the network, have better things to do meanwhile.
+// The window adapts to the round-trip time (RTT) of receipts. While that is near its minimum, a
+// full window grows. A much longer RTT means that the network or the peer is overloaded. The window
+// then shrinks, which shortens their queues and keeps updates from arriving stale.
+//
+// An update that is superseded before it is sent costs the peer nothing. So if most updates are
+// superseded and receipts are late, the link pauses for a multiple of their average delay.
 
 const (
-	// firstWindow is the weight that a new link carries.
+	// initialWindow is the window of a new link, as a weight.
 	firstWindow = 64 << 10
-	// leastWindow and mostWindow are what it may become.
+	// minWindow and maxWindow bound the window.
 	leastWindow = 16 << 10
 	mostWindow  = 1 << 20
-	// windowStep is the least by which it grows, from one window to the next.
+	// windowStep is the minimum growth for each acknowledged window.
 	windowStep = 4 << 10
-	// queueing is by how much longer than they could receipts may take; where that is far,
-	// by queueingPart of how soon they could come. With more, updates are older when they arrive,
-	// and fewer are superseded on the way; but more can be written (BenchmarkOverwrite in package
-	// gossip).
+	// A receipt is late if its RTT exceeds the minimum by both maxQueueDelay and the minimum
+	// divided by queueDelayDivisor. Allowing more delay raises throughput, but updates arrive later
+	// and fewer are superseded before they are sent (BenchmarkOverwrite).
 	queueing     = 5 * time.Millisecond
 	queueingPart = 4
-	// bestFor is for how long, about, a link remembers how soon a receipt may come.
+	// minRTTPeriod is roughly how long a link remembers its minimum RTT.
 	bestFor = time.Minute
-	// restTimes is for how many times the delay of receipts a link rests, and restMost for
-	// how long at most. With less, more is sent that is superseded soon; with more, updates are
-	// older when they arrive (BenchmarkOverwrite).
+	// A link pauses for pauseFactor times the delay of its receipts, and for at most maxPause.
+	// Shorter pauses send more updates that are soon superseded, and longer ones add latency
+	// (BenchmarkOverwrite).
 	restTimes = 20
 	restMost  = 350 * time.Millisecond
-	// delayParts is what part of it a new delay counts, beside those before. Single delays differ
-	// so much that a link that went by the last one would rest too seldom, and then too long.
+	// delaySmoothing is the inverse of the weight of a new sample in the average delay. Samples
+	// vary so much that using only the last one would make pauses too rare and too long.
 	delayParts = 8
-	// receiptParts is how many receipts there are for each window.
+	// receiptsPerWindow is the number of receipts requested for each window.
 	receiptParts = 4
 )
 
-// Flight is a live message on its way.
+// Flight describes a live message in flight.
 type Flight struct {
-	Number uint64 // higher than those before
+	Number uint64 // increases with each message
 	Weight int
 	At     time.Time
-	Thin   bool // most of what it covers was superseded
+	Thin   bool // most of the versions that it covers were superseded
 }
 
-// window is what a link carries without a receipt.
+// window is the congestion window of a link.
 type window struct {
-	size    int           // weight
+	size    int           // the limit on weight
 	flight  []Flight      // live messages without a receipt, oldest first
-	weight  int           // of Flight
-	unasked int           // of what was sent since a receipt was asked for
-	filled  bool          // since the last receipt
-	shrunk  uint64        // what was sent up to this message says nothing of the size: it is new
-	moved   time.Time     // when it last could take more, or a receipt came
-	delay   time.Duration // of the receipts of thin messages, smoothed
-	rest    time.Time     // nothing is sent before
+	weight  int           // the total weight of inFlight
+	unasked int           // the weight sent since the last request for a receipt
+	filled  bool          // the window has been full since the last receipt
+	shrunk  uint64        // messages up to this number predate the last shrinking, and don't affect size
+	moved   time.Time     // when the window last had room, or a receipt arrived
+	delay   time.Duration // the average delay of receipts for mostly superseded messages
+	rest    time.Time
 
-	best, was time.Duration // how soon a receipt has come: lately, and before; 0: none has
-	since     time.Time     // when lately began
+	best, was time.Duration // in the current and the previous period; 0 if unknown
+	since     time.Time
 }
 
-// Size returns how much weight goes without a receipt.
+// Size returns the weight that may be in flight.
 func (w *window) Size() int { return w.size }
 
-// IsFull reports whether nothing more is to be sent without a receipt.
+// IsFull reports whether the link must wait for a receipt before it sends more.
 func (w *window) IsFull() bool { return w.weight >= w.size }
 
-// WantsReceipt reports whether a receipt should come for a message of a weight.
+// WantsReceipt reports whether a message of this weight should request a receipt.
 func (w *window) WantsReceipt(weight int) bool {
 	return (w.unasked+weight)*receiptParts >= w.size
 }
 
-// note notes a message, which may ask for a receipt.
+// add records an outgoing message, and whether it requests a receipt.
 func (w *window) note(f Flight, asks bool) {
 	w.flight = append(w.flight, f)
 	w.weight += f.Weight
@@ -90,7 +88,8 @@ func (w *window) note(f Flight, asks bool) {
 	}
 }
 
-// Receive notes a receipt for all up to a message, and reports whether it made room.
+// Acknowledge handles a receipt for all messages up to number, and reports whether it freed any
+// room.
 func (w *window) Receive(now time.Time, number uint64) bool {
 	n, weight := 0, 0
 	for n < len(w.flight) && w.flight[n].Number <= number {
@@ -108,8 +107,7 @@ func (w *window) Receive(now time.Time, number uint64) bool {
 	return true
 }
 
-// adapt makes the size follow how long the receipt of a message took, with which a weight
-// arrived.
+// adapt adjusts the size to the RTT of m, whose receipt acknowledged the given weight.
 func (w *window) adapt(now time.Time, m Flight, weight int) {
 	took := max(now.Sub(m.At), 1)
 	if w.since.IsZero() || now.Sub(w.since) >= bestFor {
@@ -138,8 +136,8 @@ func (w *window) adapt(now time.Time, m Flight, weight int) {
 	w.filled = w.IsFull()
 }
 
-// relax lets the link rest after a message of which most was superseded, if the receipts of
-// such messages are late on the average. What was longer ago than a rest takes says nothing.
+// pauseIfLate adds the delay of a mostly superseded message to the average, and pauses the link if
+// that exceeds late. The average restarts if the last pause ended more than maxPause ago.
 func (w *window) relax(now time.Time, delay, late time.Duration) {
 	if now.Sub(w.rest) > restMost {
 		w.delay = delay
@@ -150,7 +148,7 @@ func (w *window) relax(now time.Time, delay, late time.Duration) {
 	}
 }
 
-// check compares what is under way with the count of it.
+// check returns an error if weight does not match inFlight.
 func (w *window) check() error {
 	weight := 0
 	for _, f := range w.flight {
@@ -162,10 +160,10 @@ func (w *window) check() error {
 	return nil
 }
 
-// Wait notes that a full window is no sign of a loss.
+// KeepAlive restarts the timeout after which a full window counts as lost.
 func (w *window) Wait(now time.Time) { w.moved = now }
 
-// expire makes room in a window that is full, and whose receipts seem to be lost.
+// expire empties a window that has been full for the timeout.
 func (w *window) expire(now time.Time, timeout time.Duration) {
 	if w.IsFull() && now.Sub(w.moved) >= timeout {
 		w.flight, w.weight, w.moved = nil, 0, now

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A window grows while it is full and receipts come as soon as they ever did, shrinks while they
-// come later, and stays within its limits.
+// A full window grows while the RTT is at its minimum, shrinks while the RTT is higher, and stays
+// within its bounds.
 func TestWindowFollowsReceipts(t *testing.T) {
 	t.Parallel()
 	w := window{size: firstWindow}
@@ -15,7 +15,7 @@ func TestWindowFollowsReceipts(t *testing.T) {
 		receipts int
 		after    time.Duration
 		fills    bool
-		grows    int // -1: shrinks
+		grows    int // 1 to grow, 0 to stay, -1 to shrink
 	}{
 		{10, 5 * time.Millisecond, true, 1},
 		{10, 5 * time.Millisecond, false, 0},
@@ -48,7 +48,7 @@ func TestWindowFollowsReceipts(t *testing.T) {
 	}
 }
 
-// A link rests when the receipts of messages are late of which most was superseded, and only then.
+// Late receipts pause a link only if its messages are mostly superseded.
 func TestLinkRests(t *testing.T) {
 	t.Parallel()
 	for _, thin := range []bool{false, true} {
@@ -66,7 +66,7 @@ func TestLinkRests(t *testing.T) {
 	}
 }
 
-// What is lost on the way makes room again after a while.
+// A full window is emptied if no receipt arrives within the timeout.
 func TestLostReceipts(t *testing.T) {
 	t.Parallel()
 	w := window{size: firstWindow}

@@ -11,51 +11,53 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 )
 
-// Census makes views of the cluster. It keeps the names of all nodes in a tree, with a tally for each branch,
-// and counts only those branches again in which something has changed. Its exported fields are set once.
-// It is not safe for concurrent use, but Obstacles and Check only read.
+// Census computes views of the cluster. It keeps the names of all nodes in a B-tree with a tally
+// for each branch, and recounts only the branches that have changed. Set its exported fields once,
+// before use. It is not safe for concurrent use, but Obstacles and Check only read.
 type Census struct {
 	Self        string // the name of this node
 	RemoveAfter time.Duration
 	Minority    bool                            // no majority is needed
-	Heads       map[clock.Replica]clock.Version // of replicas of which no more is known than that they exist
+	Heads       map[clock.Replica]clock.Version // the highest versions of replicas that are known only to exist
 	Reports     *Reports
 	Retired     *Retired
 	Seats       *Seats
 	Hasher      *updates.Hasher
 
-	// Describe returns what is known of a node. It changes nothing.
+	// Describe returns the engine's state for a node. It must have no side effects.
 	Describe func(now time.Time, node string) Node
-	// Counted is told that a node was counted: from here on its changes need a Touch again. The exception is
-	// its steady life, if that is not zero. There only a version that falls does.
+	// Counted is called after a node was counted. Its later changes need another Touch, except for
+	// changes to the incarnation steady, which may be zero. That one needs a Touch only if its
+	// version falls.
 	Counted func(node string, steady clock.Replica)
 
 	root   branch
-	at     Moment    // of the latest look
-	origin time.Time // of the first one
-	cutoff int64     // RemoveAfter before the latest look, in nanoseconds since origin
+	at     Moment    // of the latest view
+	origin time.Time // the time of the first view
+	cutoff int64     // RemoveAfter before the latest view, in nanoseconds since origin
 }
 
-// Moment is when a view is taken.
+// A Moment is the time at which a view is computed.
 type Moment struct {
-	Now   time.Time       // by timers
-	Since clock.Timestamp // RemoveAfter ago, by the cluster's time
-	Fresh clock.Timestamp // a member whose last report is older counts as an obstacle
+	Now   time.Time       // by the local timers
+	Since clock.Timestamp // RemoveAfter ago, in cluster time
+	Fresh clock.Timestamp // a member whose last report is older is listed as an obstacle
 }
 
-// branch is nodes whose names follow each other. It has names or branches, not both.
+// A branch covers a range of node names. It has either names or branches.
 type branch struct {
-	from     string // no name in it is lower, unless it is the first of its parent
+	from     string // a lower bound on its names, unless it is its parent's first branch
 	names    []string
 	branches []*branch
 	tally    tally
-	stale    bool // the tally must be made again
+	stale    bool // the tally must be recomputed
 }
 
-// width is how many names or branches a branch has at most.
+// maxWidth is the largest number of names or branches in a branch.
 const width = 16
 
-// Touch notes that something changes of what is known of a node, of its report or of its retirement: O(log nodes).
+// Touch records that a node's state, report, seat, or retirement is changing. It takes O(log
+// nodes).
 func (c *Census) Touch(node string) {
 	if upper := c.root.touch(node); upper != nil {
 		lower := c.root
@@ -63,7 +65,8 @@ func (c *Census) Touch(node string) {
 	}
 }
 
-// touch adds a name if it is new. If the branch becomes too wide, its upper half is cut off and returned.
+// touch marks the path to a name as stale, and adds the name if it is new. If that splits the
+// branch, it returns the upper half.
 func (b *branch) touch(name string) *branch {
 	b.stale = true
 	if len(b.branches) > 0 {
@@ -85,19 +88,20 @@ func (b *branch) touch(name string) *branch {
 	return nil
 }
 
-// place returns which of the branches a name belongs to.
+// indexFor returns the index of the branch that covers a name.
 func (b *branch) place(name string) int {
 	return sort.Search(len(b.branches)-1, func(i int) bool { return b.branches[i+1].from > name })
 }
 
-// halve cuts off the upper half of a list, and returns it.
+// halve removes the upper half of a list, and returns it.
 func halve[T any](all *[]T) (upper []T) {
 	half := len(*all) / 2
 	*all, upper = slices.Clone((*all)[:half]), slices.Clone((*all)[half:])
 	return upper
 }
 
-// Look returns the view of a moment: O(log nodes) for each node that has changed since the last one.
+// View returns the view at a moment. It takes O(log nodes) for each node that has changed since the
+// last call.
 func (c *Census) Look(at Moment) View {
 	if c.origin.IsZero() {
 		c.origin = at.Now
@@ -107,7 +111,7 @@ func (c *Census) Look(at Moment) View {
 	return c.viewOf(&c.root.tally)
 }
 
-// recount brings the tally of a branch up to date. Nodes that add nothing to it are forgotten.
+// recount updates the tally of a branch, and removes the nodes that contribute nothing to it.
 func (c *Census) recount(b *branch) {
 	if !b.stale && b.tally.local.hold(c.cutoff) && b.tally.reports.hold(c.at.Since) {
 		return
@@ -127,7 +131,8 @@ func (c *Census) recount(b *branch) {
 	})
 }
 
-// walk visits the nodes of the branches that have a trait, by name; with 0, all nodes.
+// walk visits, in order of name, the nodes of each branch in which some node has the trait. A trait
+// of 0 visits all nodes.
 func (c *Census) walk(b *branch, trait Trait, visit func(*standing)) {
 	if b.tally.traits&trait != trait {
 		return
@@ -141,7 +146,8 @@ func (c *Census) walk(b *branch, trait Trait, visit func(*standing)) {
 	}
 }
 
-// Check returns an error if one of these nodes, or of those that are counted, has changed without a Touch.
+// Check returns an error if one of the given nodes, or one in the tree, has changed without a
+// Touch.
 func (c *Census) Check(h *updates.Hasher, nodes iter.Seq[string]) error {
 	for name := range nodes {
 		b := &c.root

@@ -12,11 +12,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// crowd is a census of nodes that a test makes up.
+// testCensus is a census whose nodes a test defines.
 type crowd struct {
 	*Census
 	nodes     map[string]Node
-	described int // how often the census has asked for a node
+	described int // the number of calls to Describe
 }
 
 func newCrowd() *crowd {
@@ -44,7 +44,7 @@ func second(s int) Moment {
 	return Moment{Now: time.Unix(int64(s), 0), Since: clock.Timestamp(s - 60)}
 }
 
-// change changes something of a node at random.
+// change makes a random change to a node.
 func (c *crowd) change(rng *rand.Rand, name string, now int) {
 	n, life, version := c.nodes[name], id(name, uint64(1+rng.Intn(2))), clock.Version(rng.Intn(3))
 	switch rng.Intn(7) {
@@ -66,7 +66,7 @@ func (c *crowd) change(rng *rand.Rand, name string, now int) {
 	c.set(name, n)
 }
 
-// Whatever changes, and whichever way the clocks go, a view has what a pass over all nodes finds.
+// Under random changes and clock steps in both directions, a view agrees with a scan of all nodes.
 func TestCensusAgainstObvious(t *testing.T) {
 	for _, size := range []int{3, 40, 700} {
 		c, rng, now := newCrowd(), rand.New(rand.NewSource(int64(size))), 10_000
@@ -95,8 +95,8 @@ func TestCensusAgainstObvious(t *testing.T) {
 	}
 }
 
-// Among 10,000 members a look counts only what has changed, and the last report makes a time stable. Those
-// that are gone leave nothing behind.
+// With 10,000 members, a view recounts only the changes, and the last report makes a time stable.
+// Departed nodes leave no state.
 func TestCensusFollowsChanges(t *testing.T) {
 	const size = 10_000
 	c := newCrowd()
@@ -163,7 +163,7 @@ func TestWaitsIgnoresTimestamps(t *testing.T) {
 	}
 }
 
-// Check sees a node that has changed or come without a Touch.
+// Check detects a node that was changed or added without a Touch.
 func TestCensusCheckSees(t *testing.T) {
 	for _, name := range []string{"known", "new"} {
 		c := newCrowd()

@@ -9,7 +9,7 @@
 //
 // # Views
 //
-// A [View] is a node's picture of the cluster at one moment ([Census.Look]). [View.Stable] returns
+// A [View] is a node's picture of the cluster at one moment ([Census.View]). [View.Stable] returns
 // the time up to which every live member has every update. [Census.Obstacles] lists what holds that
 // time back:
 //
@@ -24,30 +24,32 @@
 //
 // # Seats
 //
-// A [message.Seat] says whether a node is a voter, and [Seats] holds them all. A node without a seat
-// is a voter. A seat cycles through voter, leaving, excluded, and returning. While any seat is leaving
-// or returning, a majority is needed among both the old and the new voters, as in joint consensus.
+// A [message.Seat] says whether a node is a voter, and [Seats] holds them all. A node without a
+// seat is a voter. A seat cycles through voter, leaving, excluded, and returning. While any seat is
+// leaving or returning, a majority is needed among both the old and the new voters, as in joint
+// consensus.
 //
-// A majority starts a change when a voter fails or an excluded node returns ([View.BeginMoves]). The
-// change ends when a majority of both sets has reported the new seats ([View.EndMoves]). A seat also
-// records the epoch up to which a retirement without a majority has pinned incarnations.
+// A majority starts a change when a voter fails or an excluded node returns
+// ([View.BeginSeatChanges]). The change ends when a majority of both sets has reported the new
+// seats ([View.EndSeatChanges]). A seat also records the epoch up to which a retirement without a
+// majority has pinned incarnations.
 //
 // # Retirements
 //
-// Each start of a node creates a new incarnation. One [message.Retirement] per node name records the
-// incarnations that have ended, and [Retired] holds these records. [Merge] combines two of them, and
-// is commutative and idempotent.
+// Each start of a node creates a new incarnation. One [message.Retirement] per node name records
+// the incarnations that have ended, and [Retirements] holds these records. [Merge] combines two of
+// them, and is commutative and idempotent.
 //
-//   - An incarnation is retired ("gone") when its node has left or was declared lost. It has a final
-//     version, which any node that holds later updates raises.
-//   - An incarnation is pruned ("vanished") when none of its updates is retained and all members know
-//     that. It is then left out of version vectors. A pinned incarnation is never pruned.
+//   - An incarnation is retired (Gone, in the record) when its node has left or was declared lost. It
+//     has a final version, which any node that holds later updates raises.
+//   - An incarnation is pruned (Vanished, in the record) when none of its updates is retained and all
+//     members know that. It is then left out of version vectors. A pinned incarnation is never pruned.
 //
-// Each retirement carries the hash of the view on which the members agreed, called its proof. A node
-// remembers which views it agreed to, and when ([Retired.Agree]).
+// Each retirement carries the hash of the view on which the members agreed, called its proof. A
+// node remembers which views it agreed to, and when ([Retirements.Agree]).
 //
 // # Invariants
 //
-// [Reports.Check] and [Retired.Check] verify that entries are sorted by node name, and that the
+// [Reports.Check] and [Retirements.Check] verify that entries are sorted by node name, and that the
 // running hashes match them. Code outside this package cannot break either property.
 package members

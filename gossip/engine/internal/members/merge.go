@@ -7,7 +7,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// HasVanished reports whether a life has vanished.
+// IsPruned reports whether t prunes the incarnation with this epoch.
 func HasVanished(t *message.Retirement, epoch uint64) bool {
 	if epoch <= t.Before {
 		_, kept := slices.BinarySearch(t.Kept, epoch)
@@ -17,7 +17,7 @@ func HasVanished(t *message.Retirement, epoch uint64) bool {
 	return ok
 }
 
-// Latest returns the last epoch that is over, 0 if there is none.
+// LastEpoch returns the highest epoch that t retires or prunes, or 0.
 func Latest(t *message.Retirement) uint64 {
 	last := max(t.Gone, t.Before)
 	if n := len(t.Vanished); n > 0 {
@@ -26,14 +26,14 @@ func Latest(t *message.Retirement) uint64 {
 	return last
 }
 
-// union returns the epochs of two lists that fit, ascending.
+// union returns the sorted epochs of both lists for which keep returns true.
 func union(a, b []uint64, fits func(uint64) bool) []uint64 {
 	all := slices.DeleteFunc(slices.Concat(a, b), func(epoch uint64) bool { return !fits(epoch) })
 	slices.Sort(all)
 	return slices.Clip(slices.Compact(all))
 }
 
-// Merge returns what either of two retirements of one node says.
+// Merge combines two retirements of one node.
 func Merge(t, o message.Retirement) message.Retirement {
 	m := message.Retirement{Node: t.Node, Gone: t.Gone, Final: t.Final, Before: max(t.Before, o.Before), Proof: t.Proof}
 	if c := cmp.Or(cmp.Compare(o.Gone, t.Gone), cmp.Compare(o.Final, t.Final)); c > 0 {
@@ -44,7 +44,7 @@ func Merge(t, o message.Retirement) message.Retirement {
 	m.Vanished = union(t.Vanished, o.Vanished, func(epoch uint64) bool { return epoch > m.Before })
 	m.Kept = union(t.Kept, o.Kept, func(epoch uint64) bool { return !HasVanished(&t, epoch) && !HasVanished(&o, epoch) })
 	switch more, less := Covers(&t, o), Covers(&o, t); {
-	case more == less: // either proves all, or only a part; the same one everywhere
+	case more == less: // both proofs cover the result, or neither does; all nodes must pick the same one
 		m.Proof = max(t.Proof, o.Proof)
 	case less:
 		m.Proof = o.Proof
@@ -52,7 +52,7 @@ func Merge(t, o message.Retirement) message.Retirement {
 	return m
 }
 
-// Covers reports whether all lives have vanished by t that have by o.
+// Covers reports whether t prunes every incarnation that o prunes.
 func Covers(t *message.Retirement, o message.Retirement) bool {
 	return o.Before <= t.Before && !slices.ContainsFunc(t.Kept, func(epoch uint64) bool { return HasVanished(&o, epoch) }) &&
 		!slices.ContainsFunc(o.Vanished, func(epoch uint64) bool { return !HasVanished(t, epoch) })

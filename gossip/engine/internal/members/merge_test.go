@@ -8,8 +8,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// What two nodes know to be over is merged as a set is: in any order and however often,
-// and nothing that has vanished at one has not afterwards.
+// Merge is commutative, associative, and idempotent, and prunes exactly the incarnations that
+// either input prunes.
 func TestMergeRetirements(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
@@ -34,7 +34,7 @@ func TestMergeRetirements(t *testing.T) {
 		final    clock.Version
 		vanished [12]bool
 	}
-	says := func(r message.Retirement) said { // beside the proof, which is only a hint
+	says := func(r message.Retirement) said { // omits the proof, which is only a hint
 		s := said{gone: r.Gone, final: r.Final}
 		for i := range s.vanished {
 			s.vanished[i] = HasVanished(&r, uint64(i)+1)

@@ -7,18 +7,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Node is what an engine knows of one node, beside its report and its retirement.
+// Node is the engine's state for one node, apart from its report, seat, and retirement.
 type Node struct {
-	Epoch     uint64    // of its latest message, or of the present life of the engine's own node; 0: none has come
-	Peer      bool      // the engine gossips with it: it is alive, or failed less than RemoveAfter ago
-	Confirms  bool      // … and which counts when writes are confirmed
-	Failed    time.Time // since when membership says that it has failed; zero: it does not
-	Elsewhere uint64    // the epoch with which others may have it as a member; 0: nobody has told of it
-	Stored    uint64    // the epoch with which it was a member before a restart; 0 once membership has reported it
-	Replicas  []Replica // its lives, ascending
+	Epoch     uint64    // from its latest message, or the current one for this node; 0 if unknown
+	Peer      bool      // it is alive, or failed less than RemoveAfter ago
+	Confirms  bool      // it is a peer that counts when writes are confirmed
+	Failed    time.Time // when membership reported its failure, or zero if it is not failed
+	Elsewhere uint64    // the epoch with which it may be a member elsewhere, or 0
+	Stored    uint64    // the epoch with which it was a member before this node restarted; 0 once membership reports it
+	Replicas  []Replica // its incarnations, oldest first
 }
 
-// latest returns the highest epoch of which updates are known, 0 if of none.
+// latest returns the highest epoch from which this node has updates, or 0.
 func (n *Node) latest() (epoch uint64) {
 	for _, r := range n.Replicas {
 		if r.Version > 0 {
@@ -28,7 +28,7 @@ func (n *Node) latest() (epoch uint64) {
 	return epoch
 }
 
-// version returns up to where a life is known.
+// version returns V of the incarnation with this epoch.
 func (n *Node) version(epoch uint64) clock.Version {
 	for _, r := range n.Replicas {
 		if r.ID.Epoch == epoch {
@@ -38,35 +38,36 @@ func (n *Node) version(epoch uint64) clock.Version {
 	return 0
 }
 
-// Replica is what a node knows of a replica.
+// Replica is the engine's state for one incarnation.
 type Replica struct {
 	ID       clock.Replica
-	Version  clock.Version // everything up to here is known
-	Horizon  clock.Version // what is known may depend on all up to here
+	Version  clock.Version // V: everything up to here is known
+	Horizon  clock.Version // H: the known updates may depend on everything up to here
 	Head     clock.Version // the highest version that is known to exist
-	Empty    bool          // nothing of it is retained
-	Vanished bool          // elsewhere
+	Empty    bool          // none of its updates is retained
+	Vanished bool          // it was pruned, but has not been released yet
 }
 
-// lacks reports whether something is missing.
+// isIncomplete reports whether updates of r are known to be missing.
 func (r *Replica) lacks() bool { return r.Version < max(r.Head, r.Horizon) }
 
-// standing is what a node is to the cluster at one moment.
+// status is the role of a node in the cluster at one moment.
 type standing struct {
 	Node
-	life   clock.Replica // the present one of a member; of others only the name
-	wrote  uint64        // the highest epoch of which updates are known
+	life   clock.Replica // a member's current incarnation; for other nodes, only the name is set
+	wrote  uint64        // the highest epoch from which this node has updates
 	self   bool
 	member bool            // it is alive, and takes part in collection
 	absent bool            // it was a member less than RemoveAfter ago
-	slot   *report         // its newest report; nil: there is none
-	report *message.Report // of the present life of another member; nil: it has not reported
-	behind bool            // what it had written then is not all known here
+	slot   *report         // its newest report, or nil
+	report *message.Report // the report of another member's current incarnation, or nil
+	behind bool            // some updates that it had written by that report have not arrived
 	remote bool            // only its report can make it a member
 }
 
-// standing finds out whether a node is a member, and with which incarnation. A node that membership
-// does not list as alive is a member if it has reported within RemoveAfter, and since it failed (R10).
+// statusOf determines whether a node is a member, and with which incarnation. A node that
+// membership does not list as alive is a member if it has reported within RemoveAfter, and since it
+// failed (R10).
 func (c *Census) standing(name string) standing {
 	s := standing{Node: c.Describe(c.at.Now, name), life: clock.Replica{Node: name}, self: name == c.Self, slot: c.Reports.slot(name)}
 	s.wrote = s.latest()
@@ -92,8 +93,9 @@ func (c *Census) isRecent(r *report) bool {
 	return r.HLC > c.at.Since && c.elapsed(r.arrived) > c.cutoff
 }
 
-// isIdle reports whether a life of the node may vanish, once all members know what is known of it here. It
-// retains nothing and never writes again: it is over, or the node has begun a later one.
+// isPrunable reports whether r, an incarnation of the node, may be pruned once all members agree on
+// its version. It must retain nothing and never write again, because it is retired or the node has
+// a later incarnation.
 func (s *standing) isIdle(r Replica, c *Census) bool {
 	if !r.Empty || r.Version == 0 || r.Vanished || s.self && r.ID == s.life || r.lacks() || r.ID.Epoch <= c.Seats.Pinned() {
 		return false
@@ -101,8 +103,8 @@ func (s *standing) isIdle(r Replica, c *Census) bool {
 	return r.ID.Epoch < max(s.life.Epoch, s.wrote) || c.Retired.Stage(r.ID) != Living
 }
 
-// steady returns the life of the node whose further updates change no view; zero: there is none. That is the
-// present life of a member, once all is here that it has reported.
+// steady returns the incarnation whose further updates cannot change a view, or zero. That is a
+// member's current incarnation, once all the updates that it reported have arrived.
 func (s *standing) steady(retired *Retired) clock.Replica {
 	present := s.self || s.Peer && s.Failed.IsZero() && (s.Epoch == 0 || s.Epoch == s.life.Epoch)
 	if !present || s.behind || s.version(s.life.Epoch) == 0 || retired.Stage(s.life) != Living {

@@ -7,14 +7,14 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/updates"
 )
 
-// Obstacle is a reason why collection waits.
+// An Obstacle is a reason why collection is waiting.
 type Obstacle struct {
 	Node   string // the node that it waits for; empty if there is no single one
-	Reason string // for people; it names the node
+	Reason string // a description for operators, which includes the node's name
 }
 
-// Obstacles returns everything that holds back the stable time. It takes O(nodes), and goes by the
-// time of the latest look.
+// Obstacles returns everything that holds back the stable time, as of the latest view. It takes
+// O(nodes).
 func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 	var sum tally
 	c.walk(&c.root, 0, func(s *standing) {
@@ -42,7 +42,8 @@ func (c *Census) Obstacles(h *updates.Hasher) (all []Obstacle) {
 	return all
 }
 
-// objection returns why collection waits for a node, as a format for its name, or "" if it does not.
+// objection returns why collection is waiting for a node, or "" if it is not. The result is a
+// format string that takes the node's name.
 func (v View) objection(s *standing, h *updates.Hasher) string {
 	switch {
 	case s.self:

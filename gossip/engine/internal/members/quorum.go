@@ -14,17 +14,18 @@ func (v View) isMajorityOf(electorate int) bool {
 	return voters == 0 || 2*v.tally.votes[electorate] > voters
 }
 
-// AgreesOnSeats reports whether no member has reported other seats than this node has.
+// AgreesOnSeats reports whether all reported seats match this node's.
 func (v View) AgreesOnSeats() bool { return v.tally.seats.is(v.census.Seats.Stamp()) }
 
-// WantsToMove reports whether the members should report, so that they can change a seat.
+// WantsSeatChange reports whether the members should write reports so that a seat can change.
 func (v View) WantsToMove() bool {
 	return v.Has(failed|returned|changing) && v.HasMajority() && !v.Has(legacy)
 }
 
-// BeginMoves returns the seats that begin to change: failed voters start to leave, and excluded members
-// start to return. Only a majority begins a change, and only after the previous one has ended. A voter
-// that membership has never named may just be starting, so it leaves only if all members miss it.
+// BeginSeatChanges returns the seats that begin to change: failed voters start to leave, and
+// excluded members start to return. Only a majority begins a change, and only after the previous
+// one has ended. A voter that membership has never reported may just be starting, so it leaves only
+// if all members miss it.
 func (v View) BeginMoves(now clock.Timestamp) (moved []message.Seat) {
 	if v.Has(changing|legacy) || !v.HasMajority() {
 		return nil
@@ -44,9 +45,10 @@ func (v View) BeginMoves(now clock.Timestamp) (moved []message.Seat) {
 	return moved
 }
 
-// EndMoves returns the seats whose change ends. It ends when a majority of both electorates has
-// reported these seats, because then no majority of the old one can act without knowing of them.
-// The change is undone for a node whose state has reverted. While one is in progress, this is O(nodes).
+// EndSeatChanges returns the seats whose change ends. It ends when a majority of both electorates
+// has reported these seats, because then no majority of the old one can act without knowing of
+// them. The change is undone for a node whose state has reverted. While a change is in progress,
+// this takes O(nodes).
 func (v View) EndMoves() (moved []message.Seat) {
 	if !v.Has(changing) {
 		return nil

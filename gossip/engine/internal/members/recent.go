@@ -2,10 +2,10 @@ package members
 
 import "container/list"
 
-// recent has slots in the order in which they have changed. The zero value is empty.
+// recencyList orders slots by the time of their last change. The zero value is empty.
 type recent[T any] struct{ order *list.List }
 
-// note notes that a slot has changed, and returns its place. A new one has none yet.
+// touch moves a slot to the front, and returns its element. For a new slot, element is nil.
 func (r *recent[T]) note(slot *T, place *list.Element) *list.Element {
 	if r.order == nil {
 		r.order = list.New()
@@ -17,7 +17,7 @@ func (r *recent[T]) note(slot *T, place *list.Element) *list.Element {
 	return place
 }
 
-// latest returns at most n slots, first the one that changed last.
+// latest returns up to n slots, starting with the most recently changed.
 func (r *recent[T]) latest(n int) []*T {
 	if r.order == nil {
 		return nil

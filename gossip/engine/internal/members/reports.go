@@ -14,18 +14,16 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// reportsPerMessage bounds how many reports one message carries: mostly those
-// that changed last, and now and then any.
+// reportsPerMessage limits the number of reports in a message.
 const reportsPerMessage = 32
 
-// Reports are the members' reports, the newest of each (R6). The zero value has none.
+// Reports holds the newest report of each member (R6). The zero value is empty.
 type Reports struct {
-	slots  []*report // ascending by node
+	slots  []*report // sorted by node
 	sum    uint64
 	recent recent[report]
 }
 
-// report is a slot.
 type report struct {
 	message.Report
 	place   *list.Element   // in Reports.recent
@@ -33,13 +31,13 @@ type report struct {
 	left    clock.Timestamp // when membership last said that the node is gone
 }
 
-// Len returns how many there are.
+// Len returns the number of reports.
 func (rs *Reports) Len() int { return len(rs.slots) }
 
-// Sum returns a hash of all: equal sums, equal reports.
+// Sum returns a hash of all reports.
 func (rs *Reports) Sum() uint64 { return rs.sum }
 
-// Of returns the newest report of a node, nil if there is none. It must not be changed.
+// Of returns the newest report of a node, or nil. The caller must not modify it.
 func (rs *Reports) Of(node string) *message.Report {
 	if s := rs.slot(node); s != nil {
 		return &s.Report
@@ -58,8 +56,8 @@ func (rs *Reports) find(node string) (int, bool) {
 	return slices.BinarySearchFunc(rs.slots, node, func(s *report, n string) int { return strings.Compare(s.Member.Node, n) })
 }
 
-// Take stores a report that arrived at the given time, unless the stored one is at least as new. It
-// reports whether it stored r.
+// Merge stores a report that arrived at the given time, unless the stored one is at least as new.
+// It reports whether it stored r.
 func (rs *Reports) Take(h *updates.Hasher, now time.Time, r *message.Report) bool {
 	i, ok := rs.find(r.Member.Node)
 	if !ok {
@@ -77,8 +75,8 @@ func (rs *Reports) Take(h *updates.Hasher, now time.Time, r *message.Report) boo
 	return true
 }
 
-// Evict removes the oldest report if it was written before a time, and returns its node. So the
-// reports of nodes that are long gone make room for those of new nodes.
+// Evict removes the oldest report if it was written before the given time, and returns its node.
+// The reports of long-gone nodes thus make room for those of new nodes. rs must not be empty.
 func (rs *Reports) Evict(h *updates.Hasher, before clock.Timestamp) (node string, ok bool) {
 	oldest := slices.MinFunc(rs.slots, func(a, b *report) int { return cmp.Compare(a.HLC, b.HLC) })
 	if oldest.HLC >= before {
@@ -90,17 +88,18 @@ func (rs *Reports) Evict(h *updates.Hasher, before clock.Timestamp) (node string
 	return oldest.Member.Node, true
 }
 
-// Leave notes that membership says of a node, at a time, that it is gone.
+// MarkGone records the time at which membership reported that a node failed or left.
 func (rs *Reports) Leave(node string, at clock.Timestamp) {
 	if i, ok := rs.find(node); ok {
 		rs.slots[i].left = at
 	}
 }
 
-// Choose returns reports for a peer that has others.
+// Choose returns reports for a peer whose reports differ. Usually these are the most recently
+// changed ones.
 func (rs *Reports) Choose(rng *rand.Rand) []message.Report {
 	chosen := rs.recent.latest(reportsPerMessage)
-	if rng.Intn(4) == 0 { // those that a peer missed, too
+	if rng.Intn(4) == 0 { // sometimes send older ones, which the peer may have missed
 		if len(rs.slots) > len(chosen) {
 			first := rng.Intn(len(rs.slots))
 			for i := range chosen {
@@ -116,7 +115,7 @@ func (rs *Reports) Choose(rng *rand.Rand) []message.Report {
 	return all
 }
 
-// Check returns the first invariant that is broken, nil if all hold.
+// Check returns an error for the first broken invariant, or nil.
 func (rs *Reports) Check(h *updates.Hasher) error {
 	var sum uint64
 	for i, s := range rs.slots {

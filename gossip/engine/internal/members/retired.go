@@ -13,46 +13,44 @@ import (
 )
 
 const (
-	// retireFirst is how many retirements a message carries at first to a peer that has
-	// others: those that changed last. With each exchange that ends no better it is twice
-	// as many.
+	// retirementsPerMessage is the initial number of retirements that a message carries. It doubles
+	// with each exchange after which the peer's retirements still differ.
 	retireFirst = 32
-	// vanishedMost is how many epochs of one node are named; then the older half of them is
-	// told by a number.
+	// maxListedEpochs limits the pruned epochs that a retirement lists. Beyond that, the older half
+	// is replaced with the bound Before.
 	vanishedMost = 64
-	// proofsLen is how many of its own reports a node remembers to know a Proof by.
+	// maxAgreements is the number of recent proofs that a node remembers having agreed to.
 	proofsLen = 64
 )
 
-// Retired is what is over, of all nodes. The zero value is empty.
+// Retirements holds the retirement records of all nodes. The zero value is empty.
 type Retired struct {
-	slots  []*retirement // ascending by node
+	slots  []*retirement // sorted by node
 	sum    uint64
 	gone   message.Hash
 	recent recent[retirement]
-	proofs []agreed // that this node agreed to, in its latest reports
+	proofs []agreed // from this node's latest reports, oldest first
 }
 
-// retirement is a slot.
 type retirement struct {
 	message.Retirement
-	place *list.Element // in Retired.recent
+	place *list.Element // in Retirements.recent
 }
 
-// agreed is a proof, and the engine's changes when this node last agreed to it.
+// An agreement is a proof, and the engine's change counter when this node last agreed to it.
 type agreed struct{ proof, at uint64 }
 
-// Len returns of how many nodes something is over.
+// Len returns the number of nodes with a retirement.
 func (rt *Retired) Len() int { return len(rt.slots) }
 
-// Sum returns a hash of everything: equal sums, equal retirements.
+// Sum returns a hash of all retirements.
 func (rt *Retired) Sum() uint64 { return rt.sum }
 
-// Gone returns a hash of which lives are gone, and of their final versions: all members must agree
-// on them (R7).
+// FinalsHash returns a hash of the retired incarnations and their final versions, on which all
+// members must agree (R7).
 func (rt *Retired) Gone() message.Hash { return rt.gone }
 
-// All returns all retirements, ascending by node. The slice is the caller's.
+// All returns all retirements, sorted by node. The caller may modify the slice.
 func (rt *Retired) All() []message.Retirement {
 	all := make([]message.Retirement, len(rt.slots))
 	for i, s := range rt.slots {
@@ -61,7 +59,7 @@ func (rt *Retired) All() []message.Retirement {
 	return all
 }
 
-// Of returns what is over of a node, nil if nothing is. It must not be changed.
+// Of returns the retirement of a node, or nil. The caller must not modify it.
 func (rt *Retired) Of(node string) *message.Retirement {
 	i, ok := rt.find(node)
 	if !ok {
@@ -74,7 +72,7 @@ func (rt *Retired) find(node string) (int, bool) {
 	return slices.BinarySearchFunc(rt.slots, node, func(s *retirement, n string) int { return strings.Compare(s.Node, n) })
 }
 
-// Take merges a retirement with what is known, and returns that of before and of now. It reports
+// Merge merges t into the retirement of its node. It returns the old and the new record, and
 // whether they differ.
 func (rt *Retired) Take(h *updates.Hasher, t message.Retirement) (before, after message.Retirement, changed bool) {
 	before = message.Retirement{Node: t.Node}
@@ -90,7 +88,7 @@ func (rt *Retired) Take(h *updates.Hasher, t message.Retirement) (before, after 
 	return before, after, true
 }
 
-// Set puts a retirement in the place of what is known of its node.
+// Set replaces the retirement of a node.
 func (rt *Retired) Set(h *updates.Hasher, t message.Retirement) {
 	i, ok := rt.find(t.Node)
 	if ok {
@@ -105,15 +103,16 @@ func (rt *Retired) Set(h *updates.Hasher, t message.Retirement) {
 	rt.gone = rt.gone.Plus(h.Gone(&t))
 }
 
-// Choose returns retirements for a peer that has others, first those that changed last. tries is
-// how many exchanges in a row have ended no better, everything that all are to come.
+// Choose returns retirements for a peer whose retirements differ, starting with the most recently
+// changed. tries is the number of consecutive exchanges in which they have differed. With
+// everything set, it returns all retirements.
 func (rt *Retired) Choose(tries int, everything bool, rng *rand.Rand) []message.Retirement {
 	n := retireFirst << min(tries, 16)
 	if everything {
 		n = len(rt.slots)
 	}
 	chosen := rt.recent.latest(n)
-	if tries%2 == 1 { // those that there was no room for, too
+	if tries%2 == 1 { // vary which ones are cut off if they don't all fit
 		rng.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 	}
 	all := make([]message.Retirement, len(chosen))
@@ -123,8 +122,8 @@ func (rt *Retired) Choose(tries int, everything bool, rng *rand.Rand) []message.
 	return all
 }
 
-// Shorten makes t, which lets lives vanish, tell the older ones by a number if there are too many
-// to name with those that are known. others are the lives of the node that have not vanished.
+// Compact sets the bound Before of t, a new pruning, if merging t would list too many epochs.
+// others are the node's incarnations that are not pruned.
 func (rt *Retired) Shorten(t *message.Retirement, others []uint64) {
 	known := message.Retirement{Node: t.Node}
 	if s := rt.Of(t.Node); s != nil {
@@ -137,8 +136,8 @@ func (rt *Retired) Shorten(t *message.Retirement, others []uint64) {
 	}
 }
 
-// Agree notes that this node agrees to what a proof names, at a number that grows with all that
-// it learns.
+// Agree records that this node agrees to the view with this proof. at is the engine's change
+// counter, which grows with every update that the node learns of.
 func (rt *Retired) Agree(proof, at uint64) {
 	if n := len(rt.proofs); n == 0 || rt.proofs[n-1].proof != proof {
 		rt.proofs = append(rt.proofs[max(0, n+1-proofsLen):], agreed{proof: proof})
@@ -146,7 +145,7 @@ func (rt *Retired) Agree(proof, at uint64) {
 	rt.proofs[len(rt.proofs)-1].at = at
 }
 
-// Agreed returns at which number this node last agreed to a proof, if it did.
+// Agreed returns the change counter at which this node last agreed to a proof, if it did.
 func (rt *Retired) Agreed(proof uint64) (at uint64, ok bool) {
 	for _, w := range slices.Backward(rt.proofs) {
 		if w.proof == proof {
@@ -156,18 +155,18 @@ func (rt *Retired) Agreed(proof uint64) (at uint64, ok bool) {
 	return 0, false
 }
 
-// Stage is how far a replica's life has come, for all that is known.
+// A Stage says whether an incarnation is known to have ended.
 type Stage uint8
 
 const (
 	Living   Stage = iota // it may write
-	Over                  // it never writes again: its node has left or was declared lost
-	Vanished              // besides, nobody needs to know of it any more
+	Over                  // it never writes again, because its node has left or was declared lost
+	Vanished              // it is also left out of version vectors
 )
 
-// Stage returns how far a replica's life has come.
+// Stage returns the stage of an incarnation.
 func (rt *Retired) Stage(id clock.Replica) Stage {
-	if len(rt.slots) == 0 { // this is asked for each batch
+	if len(rt.slots) == 0 { // a fast path, because this runs for each batch
 		return Living
 	}
 	switch t := rt.Of(id.Node); {
@@ -181,20 +180,19 @@ func (rt *Retired) Stage(id clock.Replica) Stage {
 	return Living
 }
 
-// HasVanished reports whether any incarnation has vanished.
+// AnyPruned reports whether any incarnation has been pruned.
 func (rt *Retired) HasVanished() bool {
 	return slices.ContainsFunc(rt.slots, func(s *retirement) bool { return s.Before > 0 || len(s.Vanished) > 0 })
 }
 
-// HasLeft reports whether a replica's node has left in order or was declared lost, and has not
-// returned since.
+// HasLeft reports whether a replica's node has left or was declared lost, in that incarnation or a
+// later one.
 func (rt *Retired) HasLeft(id clock.Replica) bool {
 	t := rt.Of(id.Node)
 	return t != nil && id.Epoch <= t.Gone
 }
 
-// Final returns the last version of a replica that counts, if it never writes again and
-// that is known.
+// Final returns the final version of a retired replica, if that is known.
 func (rt *Retired) Final(id clock.Replica) (clock.Version, bool) {
 	if t := rt.Of(id.Node); t != nil && t.Gone == id.Epoch {
 		return t.Final, true
@@ -202,7 +200,7 @@ func (rt *Retired) Final(id clock.Replica) (clock.Version, bool) {
 	return 0, false
 }
 
-// Check returns the first invariant that is broken, nil if all hold.
+// Check returns an error for the first broken invariant, or nil.
 func (rt *Retired) Check(h *updates.Hasher) error {
 	var sum uint64
 	var gone message.Hash

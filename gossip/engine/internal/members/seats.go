@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// phase says in which electorates a node counts. While any node is leaving or returning there are
-// two, the old and the new one, and a majority must be one of both, as in joint consensus.
+// A phase says in which electorates a node counts. While any node is leaving or returning, the old
+// and the new electorate differ, and a majority is needed in both, as in joint consensus.
 type phase uint8
 
 const (
@@ -28,7 +28,7 @@ func (p phase) electorates() [2]int {
 	return [2]int{count(p == voter || p == leaving), count(p == voter || p == returning)}
 }
 
-// seatsPerMessage is how many seats a message usually carries: those that changed last.
+// seatsPerMessage is the number of recently changed seats that a message usually carries.
 const seatsPerMessage = 32
 
 // Seats holds the seats of all nodes that have one. The zero value is empty.
@@ -53,7 +53,7 @@ func (s *Seats) Sum() uint64 { return s.sum }
 // Stamp returns the hash of all seats for a report. It is never 0, which stands for an earlier release.
 func (s *Seats) Stamp() uint64 { return s.sum | 1 }
 
-// Pinned returns the highest epoch that must not vanish.
+// Pinned returns the highest epoch that must not be pruned.
 func (s *Seats) Pinned() uint64 { return s.pinned }
 
 // Of returns the seat of a node. A node without one is a voter.
@@ -64,7 +64,7 @@ func (s *Seats) Of(node string) message.Seat {
 	return message.Seat{Node: node}
 }
 
-// advanced returns the seat of a node, so many phases later.
+// advanced returns the seat of a node, advanced by the given number of phases.
 func (s *Seats) advanced(node string, turns uint64) message.Seat {
 	seat := s.Of(node)
 	seat.Turn += turns
@@ -76,7 +76,7 @@ func (s *Seats) phaseOf(node string) phase { return phase(s.Of(node).Turn % uint
 // IsExcluded reports whether a node does not count toward the majority.
 func (s *Seats) IsExcluded(node string) bool { return s.phaseOf(node) == excluded }
 
-// All returns all seats, ascending by node.
+// All returns all seats, sorted by node.
 func (s *Seats) All() []message.Seat {
 	all := s.latest(s.Len())
 	slices.SortFunc(all, func(a, b message.Seat) int { return strings.Compare(a.Node, b.Node) })
@@ -90,7 +90,8 @@ func (s *Seats) latest(n int) (all []message.Seat) {
 	return all
 }
 
-// Take merges a seat, and reports whether anything changed. It adds no seat beyond limit.
+// Merge merges a seat, and reports whether anything changed. It ignores a new node if there are
+// already limit seats.
 func (s *Seats) Take(h *updates.Hasher, t message.Seat, limit int) bool {
 	before, slot := s.Of(t.Node), s.slots[t.Node]
 	t.Turn, t.Failed, t.Pinned = max(t.Turn, before.Turn), max(t.Failed, before.Failed), max(t.Pinned, before.Pinned)
@@ -116,8 +117,8 @@ func hashOfSeat(h *updates.Hasher, t message.Seat) uint64 {
 	return h.Member(clock.Dot{Replica: clock.Replica{Node: t.Node, Epoch: t.Pinned}, Version: clock.Version(t.Failed)}, t.Turn).Lo
 }
 
-// Choose returns seats for a peer that has others. Usually these are the ones that changed last. Now
-// and then, or if the peer has none, they are all seats in random order.
+// Choose returns seats for a peer whose seats differ. Usually these are the most recently changed
+// ones. Sometimes, and whenever the peer has none, they are all seats in random order.
 func (s *Seats) Choose(peerHasNone bool, rng *rand.Rand) []message.Seat {
 	if !peerHasNone && rng.Intn(4) > 0 {
 		return s.latest(seatsPerMessage)

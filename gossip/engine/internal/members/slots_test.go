@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// The newest report of each node stays, in whatever order they come.
+// The newest report of each node is kept, whatever the order of arrival.
 func TestNewestReportStays(t *testing.T) {
 	type at struct {
 		epoch uint64
@@ -46,7 +46,8 @@ func TestNewestReportStays(t *testing.T) {
 	}
 }
 
-// Who has reported is a member until that is too long ago, or membership says that it is gone.
+// A node that has reported is a member until the report is too old, or membership says that the
+// node is gone.
 func TestDistant(t *testing.T) {
 	k := newKnown()
 	c := k.census()
@@ -66,7 +67,7 @@ func TestDistant(t *testing.T) {
 	}
 }
 
-// A message mostly has the reports that changed last, and in the long run all have their turn.
+// A message usually has the most recently changed reports, and every report is sent eventually.
 func TestChoose(t *testing.T) {
 	var rs Reports
 	for i := range 301 {
@@ -85,10 +86,11 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// However many lives of a node vanish, few are named, and all have vanished.
+// However many incarnations of a node are pruned, its retirement lists few of them and still covers
+// them all.
 func TestShorten(t *testing.T) {
 	var rt Retired
-	const kept = 7 // something is retained of it
+	const kept = 7 // this incarnation retains updates
 	for epoch := uint64(1); epoch < 500; epoch++ {
 		if epoch == kept {
 			continue
@@ -107,7 +109,7 @@ func TestShorten(t *testing.T) {
 	}
 }
 
-// Check sees every invariant that it names broken.
+// Check detects each broken invariant.
 func TestCheckSees(t *testing.T) {
 	for want, spoil := range map[string]func(*Reports, *Retired){
 		"reports are out of order":     func(rs *Reports, _ *Retired) { rs.slots[0].Member.Node = "z" },

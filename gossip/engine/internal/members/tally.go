@@ -9,53 +9,54 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// tally is all that a view needs to know of some nodes. Tallies add up; the zero value is that of no node.
+// A tally summarizes a set of nodes for a view. Tallies can be added, and the zero value stands for
+// no nodes.
 type tally struct {
-	others     int    // members beside this node
-	complete   int    // … that have reported, and of which all is here that they had written then
-	confirming int    // … that count when writes are confirmed
+	others     int    // members other than this node
+	complete   int    // other members that have reported, and whose reported updates have all arrived
+	confirming int    // other members that count when writes are confirmed
 	voters     [2]int // the sizes of the old and the new electorate
 	votes      [2]int // the members in each
 	traits     Trait
 
-	members message.Hash  // of their names and epochs
-	outside message.Hash  // of the vector over replicas that are no member's
-	lacking clock.Replica // the first of those of which something is missing
+	members message.Hash  // the hash of the members' names and epochs
+	outside message.Hash  // the hash of the vector, without the members' current incarnations
+	lacking clock.Replica // the first replica in outside of which updates are missing
 
-	reported clock.Timestamp         // of the earliest complete report
-	safe     clock.Timestamp         // the least that those say to be safe
+	reported clock.Timestamp         // the time of the earliest complete report
+	safe     clock.Timestamp         // the lowest Safe of the complete reports
 	views    common[[2]message.Hash] // their View and Outside
-	waits    time.Time               // when the latest report arrived in which another node says that it waits
+	waits    time.Time               // the arrival of the latest report in which another node asks for reports
 	seats    common[uint64]          // their Seats, unless that is 0
 
-	// Time alone changes a tally, when a failure or a report becomes older than RemoveAfter. If a clock is set
-	// back, one may become younger again.
+	// A tally also changes with time, when a failure or a report becomes older than RemoveAfter. If
+	// a clock is set back, one may become younger again.
 	local   ages[int64]           // failures and arrivals of reports, in nanoseconds since Census.origin
 	reports ages[clock.Timestamp] // timestamps of reports
 }
 
-// Trait is something that holds for a node.
+// A Trait is a property of a node.
 type Trait uint16
 
-// The traits.
+// Values of [Trait].
 const (
-	Idle     Trait = 1 << iota // one of its lives may vanish
-	Former                     // … which is not the present one of a member
-	Missing                    // more is known to exist of one of its lives than is here; a steady life does not count
+	Idle     Trait = 1 << iota // one of its incarnations may be pruned
+	Former                     // the same, for an incarnation that is not a member's current one
+	Missing                    // updates of one of its incarnations are known to be missing; a steady one does not count
 	Distant                    // it is a member with which this node does not gossip
 	Absent                     // it was a member less than RemoveAfter ago
 	away                       // it is a voter, and not a member
-	failed                     // … and was seen to fail or to be removed
+	failed                     // it is away, and was seen to fail or to be removed
 	returned                   // it is excluded, and a member
 	changing                   // it is leaving or returning
 	legacy                     // it is a member whose report says nothing about seats
 )
 
-// common is the value that several have in common.
+// common tracks whether a set of values are all equal.
 type common[T comparable] struct {
 	value T
-	some  bool // there is at least one
-	mixed bool // they differ
+	some  bool
+	mixed bool // the values differ
 }
 
 func only[T comparable](v T) common[T] { return common[T]{value: v, some: true} }
@@ -68,10 +69,10 @@ func (c *common[T]) add(o common[T]) {
 	}
 }
 
-// is reports whether none of them has another value.
+// is reports whether all values equal v. That is true of an empty set.
 func (c common[T]) is(v T) bool { return !c.some || !c.mixed && c.value == v }
 
-// ages are the two events that are nearest to a limit of age, on either side of it.
+// ages holds the two events that are nearest to an age limit, one on each side of it.
 type ages[T cmp.Ordered] struct {
 	young, old       T
 	hasYoung, hasOld bool
@@ -94,12 +95,12 @@ func (a *ages[T]) add(o ages[T]) {
 	}
 }
 
-// hold reports whether all events are on the same side of another limit.
+// validFor reports whether a new limit leaves every event on the same side.
 func (a ages[T]) hold(limit T) bool {
 	return (!a.hasYoung || a.young > limit) && (!a.hasOld || a.old <= limit)
 }
 
-// add adds the tally of nodes that come later by name.
+// add adds the tally of nodes whose names sort after those in t.
 func (t *tally) add(o *tally) {
 	if t.complete == 0 {
 		t.reported, t.safe = o.reported, o.safe
@@ -125,7 +126,7 @@ func (t *tally) add(o *tally) {
 	t.reports.add(o.reports)
 }
 
-// note adds a trait, if it holds.
+// addTrait adds a trait if holds is true.
 func (t *tally) note(trait Trait, holds bool) {
 	if holds {
 		t.traits |= trait
@@ -190,7 +191,7 @@ func (c *Census) mayBeAlive(s *standing) bool {
 	return latest.Epoch > 0 && !c.Retired.HasLeft(latest)
 }
 
-// tallyOfLives returns what the replicas of a node add to its tally.
+// tallyOfReplicas returns the part of a node's tally that depends on its replicas.
 func (c *Census) tallyOfLives(s *standing, h *updates.Hasher) (t tally) {
 	steady := s.steady(c.Retired)
 	for _, r := range s.Replicas {

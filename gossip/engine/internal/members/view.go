@@ -5,13 +5,13 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// View is what a node takes for the cluster at one moment: the members, and what is known of the replicas of
-// all others (R6, R10). Its methods may be called until the next look.
+// A View is a node's picture of the cluster at one moment: the members, and the versions of all
+// other replicas (R6, R10). It is valid until the next call to [Census.View].
 type View struct {
-	Hash       message.Hash // of names and epochs, this node's own included
-	Outside    message.Hash // of the vector over replicas that are no member's
-	Others     int          // members beside this node
-	Confirming int          // … that count when writes are confirmed
+	Hash       message.Hash // of the members' names and epochs, including this node's
+	Outside    message.Hash // the hash of the vector, without the members' current incarnations
+	Others     int          // members other than this node
+	Confirming int          // other members that count when writes are confirmed
 
 	census *Census
 	tally  *tally
@@ -24,13 +24,14 @@ func (c *Census) viewOf(t *tally) View {
 	}
 }
 
-// Proof names what Hash and Outside are.
+// Proof returns a hash of Hash and Outside, which identifies the view in a retirement.
 func (v View) Proof() uint64 { return v.census.Hasher.Proof(v.Hash, v.Outside) }
 
 // Has reports whether some node has a trait.
 func (v View) Has(trait Trait) bool { return v.tally.traits&trait != 0 }
 
-// With returns the names of the nodes that have a trait, ascending. No node may have been touched since the look.
+// With returns the sorted names of the nodes that have a trait. No node may have been touched since
+// the view was computed.
 func (v View) With(trait Trait) (names []string) {
 	c := v.census
 	c.walk(&c.root, trait, func(s *standing) {
@@ -41,7 +42,8 @@ func (v View) With(trait Trait) (names []string) {
 	return names
 }
 
-// IdleOf returns the epochs of a node that may vanish, once all members know what is known of them here.
+// PrunableEpochs returns the epochs of a node that may be pruned once all members agree on their
+// versions.
 func (v View) IdleOf(node string) (epochs []uint64) {
 	s := v.census.standing(node)
 	for _, r := range s.Replicas {
@@ -52,8 +54,8 @@ func (v View) IdleOf(node string) (epochs []uint64) {
 	return epochs
 }
 
-// Waits reports whether another node has asked for reports since self wrote its last one. It compares
-// arrival times, because one node's timestamps can be far ahead of the others'.
+// ReportRequested reports whether another node has asked for reports since self wrote its last one.
+// It compares arrival times, because one node's timestamps can be far ahead of the others'.
 func (v View) Waits(self clock.Replica) bool {
 	if v.tally.waits.IsZero() {
 		return false
@@ -62,8 +64,8 @@ func (v View) Waits(self clock.Replica) bool {
 	return own == nil || own.Member != self || v.tally.waits.After(own.arrived)
 }
 
-// Safe returns what a clean node reports to be safe to collect: a time up to which it has everything
-// that the members wrote. That is the earliest of the others' reports, or now if there are no others
+// Safe returns the safe time for a clean node's report: a time up to which it has everything that
+// the members wrote. That is the earliest of the others' reports, or now if there are no others
 // (R6). It is 0 if a report or an update is missing, or if the members are not a majority.
 func (v View) Safe(now clock.Timestamp) clock.Timestamp {
 	switch {
@@ -75,9 +77,9 @@ func (v View) Safe(now clock.Timestamp) clock.Timestamp {
 	return min(now, v.tally.reported)
 }
 
-// Stable returns the time up to which every member knows everything (R7), or 0 if something stands
-// against that. A clean node may ask, at a time now. While a node is absent, the result is at least
-// RemoveAfter old, so that the node needs no resync if it returns.
+// Stable returns the time up to which every member has every update (R7), or 0 if there is an
+// obstacle. This node must be clean. While a node is absent, the result is at least RemoveAfter
+// old, so that the node needs no resync if it returns.
 func (v View) Stable(now clock.Timestamp) clock.Timestamp {
 	stable := v.Safe(now)
 	switch {
@@ -107,8 +109,8 @@ func (v View) awaited() clock.Replica {
 	return v.lacking()
 }
 
-// lacking returns the first replica that is no member's, and of which something is known to exist and is not
-// here; zero: there is none.
+// firstIncomplete returns the first replica that is not a member's current incarnation, and of
+// which updates are known to be missing. It returns zero if there is none.
 func (v View) lacking() clock.Replica {
 	first := v.tally.lacking
 	for id := range v.census.Heads { // order: the first by name is taken

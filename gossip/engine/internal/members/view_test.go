@@ -11,8 +11,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// known is a cluster of a, b and c, seen by a, of which all have reported at 10 that they know
-// everything up to 5; c has lived before.
+// cluster is node a's state for a cluster of a, b, and c. Node c has an earlier incarnation.
 type known struct {
 	members  []clock.Replica
 	replicas []Replica
@@ -33,7 +32,8 @@ func newKnown() *known {
 	return k
 }
 
-// report lets all have reported with the present view, but for what spoil changes.
+// report stores a report from each member, written at 10 with a safe time of 5 and the current
+// view. If edit is not nil, it modifies each report first.
 func (k *known) report(spoil func(*message.Report)) {
 	v := k.look()
 	for _, m := range k.members {
@@ -45,10 +45,10 @@ func (k *known) report(spoil func(*message.Report)) {
 	}
 }
 
-// hasher is for one test at a time: none that uses it is parallel.
+// hasher is not safe for concurrent use, so tests that use it must not be parallel.
 var hasher = updates.NewHasher("test")
 
-// census returns one that has heard of everything.
+// census returns a census in which every node has been touched.
 func (k *known) census() *Census {
 	nodes := map[string]Node{"a": {Epoch: 1}}
 	for _, m := range k.members {
@@ -76,15 +76,15 @@ func (k *known) census() *Census {
 
 func (k *known) look() View { return k.census().Look(Moment{}) }
 
-// A time is stable when all members have reported, with the same view, to know everything up to it,
-// and nothing is missing. Each row spoils one of these.
+// A time is stable if all members have reported it as safe, with the same view, and no update is
+// missing.
 func TestStable(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		before func(*known) // they report
+		before func(*known) // runs before the members report
 		report func(*message.Report)
 		after  func(*known)
-		why    string // "": 5 is stable
+		why    string // the expected obstacle, or "" if 5 is stable
 	}{
 		{name: "all agree"},
 		{name: "silent", after: func(k *known) { k.members = append(k.members, id("d", 1)) }, why: "d has not reported"},
@@ -142,7 +142,7 @@ func TestStable(t *testing.T) {
 	}
 }
 
-// Who knows of what others may not have heard of reports that nothing is safe.
+// The safe time is 0 without a majority, or while an awaited update is missing.
 func TestSafe(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -162,7 +162,7 @@ func TestSafe(t *testing.T) {
 	}
 }
 
-// A life may vanish when nothing is retained of it, nothing is missing, and it never writes again.
+// An incarnation is prunable if it retains nothing, lacks nothing, and never writes again.
 func TestIsIdle(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -212,7 +212,7 @@ func TestSeatsMove(t *testing.T) {
 	move("d is back", k.look().BeginMoves(0), message.Seat{Node: "d", Turn: 3})
 }
 
-// The oldest report makes room for a newer one only.
+// The oldest report is evicted only for a newer one.
 func TestEvict(t *testing.T) {
 	var rs Reports
 	for i, node := range []string{"b", "a", "c"} {

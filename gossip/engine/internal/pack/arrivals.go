@@ -7,31 +7,29 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Arrivals remembers when the versions of a replica arrived here, in runs of
-// versions: exactly (to the next exchange) for the latest runs, more coarsely the
-// longer ago. It takes no memory per update: at most maxArrivals runs, however
-// many versions.
+// Arrivals records when the versions of a replica arrived at this node, in at most maxArrivals
+// ranges. Recent arrivals are accurate to the next exchange, and older ones are coarser.
 type Arrivals []arrival
 
-// arrival is a run of versions, from the end of the run before it.
+// An arrival is a range of versions, which starts after the previous range.
 type arrival struct {
 	through      clock.Version
-	since, until clock.Timestamp // when the first and the last of the run arrived
+	since, until clock.Timestamp // when its first and last versions arrived
 }
 
-// maxArrivals bounds the runs of one replica. With 16, under steady writes every
-// second for an hour, a run takes about as long as it is ago, or less.
+// maxArrivals limits the ranges of one replica. With 16, and a write every second for an hour, no
+// range spans much more time than its age.
 const maxArrivals = 16
 
-// Note says that everything up to version is known now. It is called before
-// every exchange, so that nothing is sent of which the arrival is not noted.
+// Record records that all updates up to version have arrived by now. It is called before every
+// exchange, so that every update that is sent has an arrival time.
 func (a *Arrivals) Note(version clock.Version, now time.Time) {
 	n := len(*a)
 	if n > 0 && (*a)[n-1].through == version || version == 0 {
 		return
 	}
 	if n > 0 && (*a)[n-1].through > version {
-		*a, n = nil, 0 // a fork made the replica start again (R1)
+		*a, n = nil, 0 // a fork has reset the replica (R1)
 	}
 	at := clock.TimestampOf(now)
 	if n > 0 && (*a)[n-1].until > at { // the clock was set back
@@ -45,8 +43,7 @@ func (a *Arrivals) Note(version clock.Version, now time.Time) {
 	*a = append(*a, arrival{version, at, at})
 }
 
-// merge joins the two neighbours that take the least time together, compared
-// with how long they are ago.
+// merge joins the two adjacent ranges that span the least time relative to their age.
 func (a *Arrivals) merge(now clock.Timestamp) {
 	all := *a
 	best, least := 0, 0.0
@@ -60,8 +57,7 @@ func (a *Arrivals) merge(now clock.Timestamp) {
 	*a = append(all[:best], all[best+1:]...)
 }
 
-// clamp returns t as far as it can be believed of an update that arrived here:
-// not after its arrival, and not more than slack before it.
+// clamp limits t, the timestamp of an update, to between slack before its arrival and its arrival.
 func (a Arrivals) clamp(version clock.Version, t, slack clock.Timestamp) clock.Timestamp {
 	i := sort.Search(len(a), func(i int) bool { return a[i].through >= version })
 	if i == len(a) {

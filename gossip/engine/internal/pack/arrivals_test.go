@@ -9,8 +9,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Whatever arrives when, the arrival of each version lies within its run, and
-// there are at most maxArrivals runs.
+// Each version's arrival time lies within its range, and there are at most maxArrivals ranges.
 func TestArrivals(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -36,8 +35,7 @@ func TestArrivals(t *testing.T) {
 	})
 }
 
-// With updates every second the latest arrivals are exact, and older ones known
-// to about as much as they are ago.
+// With an update every second, no range spans much more time than its age.
 func TestArrivalsStayFine(t *testing.T) {
 	t.Parallel()
 	var a Arrivals
@@ -66,7 +64,7 @@ func TestArrivalsClamp(t *testing.T) {
 	if got := a.clamp(1, at(-99), believed); got != at(-99) {
 		t.Errorf("nothing noted: %v", got)
 	}
-	a.Note(0, start) // nothing is known of it
+	a.Note(0, start) // version 0 is ignored
 	a.Note(3, start)
 	a.Note(3, start.Add(time.Minute))
 	a.Note(5, start.Add(2*time.Minute))
@@ -83,7 +81,7 @@ func TestArrivalsClamp(t *testing.T) {
 		{4, at(-3600), at(90)},
 		{5, at(119), at(119)},
 		{5, at(3600), at(120)},
-		{6, at(-3600), at(-3600)}, // not noted yet
+		{6, at(-3600), at(-3600)}, // not recorded yet
 	} {
 		if got := a.clamp(tt.version, tt.at, believed); got != tt.want {
 			t.Errorf("version %d of %v counts as of %v, want %v", tt.version, tt.at, got, tt.want)
@@ -93,7 +91,7 @@ func TestArrivalsClamp(t *testing.T) {
 	if got, want := a.clamp(5, at(3600), believed), at(60); got != want {
 		t.Errorf("after the clock was set back: %v, want %v", got, want)
 	}
-	a.Note(2, start.Add(time.Minute)) // the replica started again
+	a.Note(2, start.Add(time.Minute)) // the replica was reset
 	if len(a) != 1 || a.clamp(1, 0, 0) != at(60) {
 		t.Errorf("after a new start: %v", a)
 	}

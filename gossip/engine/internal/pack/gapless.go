@@ -8,20 +8,21 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Room is what a batch may take.
+// Room holds the limits for a batch from [Packer.Gapless].
 type Room struct {
-	Bytes   int  // if it can be cut
-	Whole   int  // if it cannot be, because its holes are closed by what follows them
-	First   bool // it takes one write whatever Bytes says, if that fits into Whole
-	Closing bool // it may have closed holes
+	Bytes   int  // the limit for a batch without holes, which can be cut
+	Whole   int  // the limit for a batch that cannot be cut, because its later updates close its holes
+	First   bool // the first write may exceed Bytes, up to MaxBytes
+	Closing bool // the batch may have closed holes
 }
 
-// Gapless returns a batch without open holes for a receiver that has a candidate's replica up to
-// where the candidate begins. It is empty if there is none. size is how many bytes it has at most.
+// Gapless returns a batch that starts at c.From and has no open holes, and an upper bound on its
+// size in bytes. The batch is empty if there is no such batch.
 //
-// A hole is closed by an update in the same message. All that a replica has replaced itself is,
-// if the batch reaches up to its last version. What others have replaced is for a receiver that
-// knows that: Gapless adds it to needs, which is ascending by replica.
+// A hole that a later update of the same replica superseded is closed if the batch reaches the
+// replica's last version. A hole that another replica superseded is closed only for a receiver that
+// has that update. Gapless adds those updates to needs, which is sorted by replica, and returns the
+// result.
 func (p *Packer) Gapless(c *Candidate, room Room, needs []message.DigestEntry) (b message.Batch, size int, _ []message.DigestEntry) {
 	g := gatherer{packer: p, Candidate: c, room: room}
 	b = message.Batch{Replica: c.Replica, From: c.From, Through: c.From, Floor: c.Floor}
@@ -37,16 +38,16 @@ func (p *Packer) Gapless(c *Candidate, room Room, needs []message.DigestEntry) (
 	return prefix, size, needs
 }
 
-// gatherer makes one batch.
+// batchBuilder builds one batch for Gapless.
 type gatherer struct {
 	packer *Packer
 	*Candidate
 	room Room
-	size int // bytes, at most
+	size int // an upper bound, in bytes
 }
 
-// take adds what follows in the log, up to a hole if it must be gapless, as far as it fits into
-// room. It returns the first update that it leaves out, nil if there is none.
+// fill appends the next updates of the log to b while they fit in room. With gapless set, it stops
+// at the first hole. It returns the first update that it left out, or nil.
 func (g *gatherer) take(b *message.Batch, room int, gapless bool) *model.Update {
 	for en := range g.Log.After(b.Through) {
 		u := en.Update
@@ -65,7 +66,8 @@ func (g *gatherer) take(b *message.Batch, room int, gapless bool) *model.Update 
 	return nil
 }
 
-// before returns a batch without the write of next, which cannot come along, and its size.
+// trimWrite removes the updates that belong to the same write as next, which was left out. It
+// returns the shorter batch and its size.
 func (g *gatherer) before(b message.Batch, next *model.Update) (message.Batch, int) {
 	if next == nil || g.packer.Parts {
 		return b, g.size
@@ -79,13 +81,13 @@ func (g *gatherer) before(b message.Batch, next *model.Update) (message.Batch, i
 	return b, size
 }
 
-// hole reports whether the version after a batch is not retained.
+// endsAtHole reports whether the version after a batch is a hole.
 func (g *gatherer) hole(b *message.Batch) bool {
 	return !g.Log.Has(b.Through+1) && b.Through < g.Version
 }
 
-// needs adds what closes the holes that are not closed by later updates of the same
-// replica; false if that is not remembered.
+// addNeeds adds the updates of other replicas that close the candidate's holes. It returns false if
+// one of them is unknown.
 func (g *gatherer) needs(needs []message.DigestEntry) ([]message.DigestEntry, bool) {
 	if g.From >= g.Elsewhere {
 		return needs, true

@@ -11,8 +11,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Whatever the backlog and the room, a batch for a link has all that is retained between its ends,
-// and what replaced the rest is in it, or named (R3).
+// A batch from Gapless has every retained update in its range. The superseder of each hole is in
+// the batch or listed in needs (R3).
 func TestGapless(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
@@ -62,8 +62,8 @@ func TestGapless(t *testing.T) {
 	}
 }
 
-// A hole is closed when what replaced the update is in the same message, or known to the
-// receiver; else it is open (R3).
+// A hole is closed if its superseder is in the same message or known to the receiver, and open
+// otherwise (R3).
 func TestClosedHoles(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

@@ -7,17 +7,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// MaxHoles bounds how many holes of one batch are looked up to find out whether
-// they are closed; a batch with more counts as open.
+// MaxHoles limits how many holes of one batch are examined. In a batch with more, they count as
+// open.
 const MaxHoles = 1024
 
-// Known returns up to where the receiver of a message knows a replica.
+// Known returns the receiver's version of a replica.
 type Known func(clock.Replica) clock.Version
 
-// closeHoles flags the batches whose holes are all closed (R3): superseded by
-// an update that is in the same message, or that the receiver covers already.
+// closeHoles flags the batches whose holes are all closed (R3). A closed hole was superseded by an
+// update that is in the same message, or that the receiver already covers.
 func (p *Packer) closeHoles(m *message.Message, theirs Known) {
-	var ends map[clock.Replica]clock.Version // of the batches
+	var ends map[clock.Replica]clock.Version // the last version of each replica's batches
 	for i := range m.Batches {
 		b := &m.Batches[i]
 		holes := b.Through - b.From - clock.Version(len(b.Updates))
@@ -63,8 +63,8 @@ func HasHole(b *message.Batch, known, through clock.Version) bool {
 	return through > known && clock.Version(n) != through-known
 }
 
-// CutHoles ends all batches before their first holes if one has an open hole, and reports whether
-// it did: what was closed by a part that is cut off is no longer closed.
+// CutHoles ends every batch before its first hole if any batch has an open hole, and reports
+// whether it did. Closed holes go too, because their superseders may have been cut off.
 func CutHoles(m *message.Message) bool {
 	if !slices.ContainsFunc(m.Batches, func(b message.Batch) bool { return !b.Closed && HasHole(&b, b.From, b.Through) }) {
 		return false
@@ -76,8 +76,8 @@ func CutHoles(m *message.Message) bool {
 	return true
 }
 
-// BeforeHole cuts a batch before the first hole after a version, and before the write in which that
-// is.
+// BeforeHole cuts a batch before the first hole after the version known. If that hole is inside an
+// atomic write, it cuts before the write.
 func BeforeHole(b message.Batch, known clock.Version) message.Batch {
 	n, through := 0, known
 	for ; n < len(b.Updates) && b.Updates[n].Version <= through+1; n++ {

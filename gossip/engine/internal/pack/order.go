@@ -10,27 +10,24 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Order says which updates come first in a message that cannot carry all that
-// the peer lacks. Each replica's are sent in version order whatever the order
-// (Paper §3); ties are broken at random, anew for every message.
+// Order selects which updates are sent first when a message cannot carry everything that the peer
+// lacks. Each replica's updates are always sent in version order (paper, §3). Ties are broken at
+// random for each message.
 type Order uint8
 
 const (
-	// Hybrid gives half of the bytes to the replicas whose first pending update is
-	// oldest, and half to those whose newest pending update is newest, each replica
-	// run to completion; what one half cannot use goes to the other. Nobody waits
-	// for ever, and news is not stuck behind a backlog. Ages are told by the
-	// updates' times, which count for at most 30 s before their arrival here.
+	// Hybrid gives half of the bytes to the replicas whose first pending update is oldest, and half
+	// to those whose last pending update is newest. Either half can use the other's leftover room.
+	// No update starves, and new ones don't wait behind a backlog.
 	Hybrid Order = iota
-	// Span sends the replica first of which the most versions are missing, retained
-	// or not, each run to completion. It looks at no update.
+	// Span starts with the replica of which the peer lacks the most versions, whether or not they
+	// are retained. It does not need to examine updates.
 	Span
-	// Depth sends the replica first of which the most retained updates are missing,
-	// each run to completion (Paper §3, scuttle-depth). A replica that writes little
-	// waits while others write a lot.
+	// Depth starts with the replica of which the peer lacks the most retained updates. It is the
+	// paper's scuttle-depth. A replica that writes little must wait while others write a lot.
 	Depth
-	// Breadth sends one update of every replica, then the second of every replica,
-	// and so on (Paper §3, scuttle-breadth).
+	// Breadth sends the first pending update of every replica, then the second, and so on. It is
+	// the paper's scuttle-breadth.
 	Breadth
 )
 
@@ -42,25 +39,25 @@ func (o Order) String() string {
 	return [...]string{"hybrid", "span", "depth", "breadth"}[o]
 }
 
-// turn is a candidate's turn to be packed into a message.
+// A turn is the state of one candidate while a message is packed.
 type turn struct {
 	*Candidate
-	most int           // updates that one batch may have
-	sent clock.Version // what the message has of it ends here
-	open bool          // the message has a batch of it that can go on
-	done bool          // the message gets nothing more of it
+	most int           // the limit for its batch
+	sent clock.Version // the last version that is in the message
+	open bool          // the message has a batch of it that can be extended
+	done bool          // nothing more of it is added
 }
 
-// phase is a part of an order: turns to take one after the other, each to its
-// end, until the first update that would make the message longer than limit.
+// A phase packs its turns in order, each to completion. It ends at the first update that would make
+// the message exceed limit.
 type phase struct {
 	turns []*turn
-	limit int  // bytes of the whole message
-	fresh bool // leave out those that are open
+	limit int  // for the whole message, in bytes
+	fresh bool // skip the turns that an earlier phase has started
 }
 
-// plan puts candidates into the order for a message that has base bytes without them and may
-// have limit.
+// plan orders the candidates for a message whose size is base bytes without batches, and at most
+// limit with them.
 func (p *Packer) plan(m *message.Message, all []Candidate, base, limit int) []phase {
 	turns := make([]*turn, len(all))
 	for i := range all {
@@ -76,20 +73,20 @@ func (p *Packer) plan(m *message.Message, all []Candidate, base, limit int) []ph
 		turns = descending(turns, func(c *Candidate) int { return min(c.pending(), 1) })
 		p.allot(m, turns, limit)
 	default:
-		// What the first half has begun does not use the second one up as well: the
-		// replica of a writer without pause is first in both.
+		// The second half skips the replicas that the first has started. Otherwise a continuous
+		// writer would come first in both.
 		oldest := descending(turns, func(c *Candidate) clock.Timestamp { return ^c.FirstTime() })
 		newest := descending(turns, (*Candidate).newestTime)
 		return []phase{
 			{turns: oldest, limit: base + (limit-base)/2},
 			{turns: newest, limit: limit, fresh: true},
-			{turns: oldest, limit: limit}, // what is left
+			{turns: oldest, limit: limit}, // uses the leftover room
 		}
 	}
 	return []phase{{turns: turns, limit: limit}}
 }
 
-// descending returns turns with the largest keys first and equal ones as they were.
+// descending returns a copy of turns, stably sorted by descending key.
 func descending[K cmp.Ordered](turns []*turn, key func(*Candidate) K) []*turn {
 	type keyed struct {
 		key  K
@@ -107,9 +104,9 @@ func descending[K cmp.Ordered](turns []*turn, key func(*Candidate) K) []*turn {
 	return sorted
 }
 
-// allot cuts each turn down to what Breadth gives it: as many whole ranks as fit,
-// and the next one as far as it fits. Only that one's random order matters, so
-// the turns' own serves for all ranks. A replica of which nothing is retained
+// allot sets the limit of each turn for Breadth. Rank k consists of every replica's kth pending
+// update. The message gets as many whole ranks as fit, and part of the next. Only the order within
+// that last rank matters, so one random order serves for all. A replica without retained updates
 // has its empty batch at the end of the first rank.
 func (p *Packer) allot(m *message.Message, turns []*turn, limit int) {
 	ranks := 1
@@ -119,7 +116,7 @@ func (p *Packer) allot(m *message.Message, turns []*turn, limit int) {
 	trial := *m
 	trial.Batches = make([]message.Batch, 0, len(turns))
 	peeked := make([][]*model.Update, len(turns))
-	size := func(n int) int { // of the message with the first n turns, counted round and round
+	size := func(n int) int { // of the message with the first n updates, taken round-robin
 		trial.Batches = trial.Batches[:0]
 		for i, t := range turns {
 			if t.allow(n, i, len(turns)); t.most > 0 {
@@ -132,11 +129,11 @@ func (p *Packer) allot(m *message.Message, turns []*turn, limit int) {
 	}
 	n := largest(len(turns)*ranks, limit, size)
 	for i, t := range turns {
-		t.allow(max(n, 1), i, len(turns)) // one update, whatever the limit (R2)
+		t.allow(max(n, 1), i, len(turns)) // at least one update, whatever the limit (R2)
 	}
 }
 
-// allow lets the turn, the i-th of all, have its part of the first n.
+// allow gives the turn, which has index i among all, its round-robin share of n updates.
 func (t *turn) allow(n, i, all int) {
 	t.most = n / all
 	if i < n%all {
@@ -144,10 +141,9 @@ func (t *turn) allow(n, i, all int) {
 	}
 }
 
-// largest returns the largest n, from 0 to top, of which size(n) is at most
-// limit. size grows with n, mostly evenly: guesses by proportion are good, and
-// every other one halves what is left, whatever they are. None is more than twice
-// what fits, however large top is.
+// largest returns the largest n in [0, top] for which size(n) is at most limit. size must grow with
+// n, and usually does so linearly. The search doubles n until it does not fit, so its cost does not
+// depend on top. It then alternates between interpolation and bisection.
 func largest(top, limit int, size func(int) int) int {
 	low, high := 0, top+1 // low fits, high does not
 	lowSize, highSize := size(0), 0

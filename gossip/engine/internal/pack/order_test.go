@@ -29,14 +29,14 @@ func TestOrderString(t *testing.T) {
 	}
 }
 
-// arrived is when a run of versions came to be known.
+// arrived records when a range of versions arrived.
 type arrived struct {
 	through clock.Version
 	at      clock.Timestamp
 }
 
-// behind is a replica of which a peer lacks something, told without logs,
-// arrivals and candidates.
+// naiveCandidate is a replica of which a peer lacks updates, described without the types under
+// test.
 type behind struct {
 	id       clock.Replica
 	from     clock.Version
@@ -45,8 +45,8 @@ type behind struct {
 	arrivals []arrived
 }
 
-// time is what is believed of an update's time: not after its arrival, nor more
-// than 30 s before; the arrival itself if there is no update.
+// time returns an update's timestamp, clamped to the 30 s before its arrival. If u is nil, it
+// returns the arrival time.
 func (b behind) time(u *model.Update, version clock.Version) clock.Timestamp {
 	i := slices.IndexFunc(b.arrivals, func(a arrived) bool { return a.through >= version })
 	at := b.arrivals[i].at
@@ -71,20 +71,19 @@ func (b behind) newest() clock.Timestamp {
 	return b.time(u, u.Version)
 }
 
-// slowly packs by adding one update at a time and encoding the whole message
-// each time.
+// naivePacker adds one update at a time, and encodes the whole message each time.
 type slowly struct {
 	codec     *wire.Codec
 	base      message.Message
 	max       int
 	batches   []message.Batch
 	updates   int
-	encoded   []byte // the last try
-	unordered bool   // a batch that goes on becomes the last one
+	encoded   []byte // the last attempt
+	unordered bool   // a batch that is extended moves to the end
 }
 
-// try adds the next update of b if that fits into limit, and reports whether it
-// did; a replica of which nothing is retained has one empty batch instead.
+// try adds the next update of b if it fits within limit, and reports whether it did. A replica
+// without retained updates gets one empty batch instead.
 func (s *slowly) try(b behind, limit int) bool {
 	next := slices.Clone(s.batches)
 	i := slices.IndexFunc(next, func(o message.Batch) bool { return o.Replica == b.id })
@@ -122,7 +121,7 @@ func (s *slowly) try(b behind, limit int) bool {
 	return true
 }
 
-// run adds all that fits of the replicas, one after the other.
+// run packs the replicas in order until an update does not fit.
 func (s *slowly) run(all []behind, limit int) {
 	for _, b := range all {
 		done := 0
@@ -140,12 +139,12 @@ func (s *slowly) run(all []behind, limit int) {
 	}
 }
 
-// begun reports whether the message has something of b.
+// begun reports whether the message has a batch of b.
 func (s *slowly) begun(b behind) bool {
 	return slices.ContainsFunc(s.batches, func(o message.Batch) bool { return o.Replica == b.id })
 }
 
-// pack packs in the given order. all are in the order of ties.
+// pack packs in the given order. The order of all breaks ties.
 func (s *slowly) pack(o pack.Order, all []behind, room int) []message.Batch {
 	base := s.codec.Size(&s.base)
 	limit := min(base+room, s.max)
@@ -186,7 +185,7 @@ func (s *slowly) pack(o pack.Order, all []behind, room int) []message.Batch {
 	return s.batches
 }
 
-// check packs one message and compares it with the slow version.
+// check packs one message, and compares it with the result of naivePacker.
 func (s *stock) check(t rapid.TB, o pack.Order, room int) {
 	m := newMessage()
 	base := s.codec.Size(m)
@@ -213,8 +212,7 @@ func (s *stock) check(t rapid.TB, o pack.Order, room int) {
 	}
 }
 
-// Whatever the backlog and the room, each order packs exactly what its slow
-// version does.
+// For any backlog and room, each order packs the same batches as naivePacker.
 func TestOrdersAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -228,7 +226,7 @@ func TestOrdersAgainstObvious(t *testing.T) {
 	})
 }
 
-// The same for every room up to 100 bytes, and every hundredth more, on a few backlogs.
+// The same holds on a few backlogs for every room up to 100 bytes, and in steps of 1% above that.
 func TestOrdersForEveryRoom(t *testing.T) {
 	t.Parallel()
 	stocks := rapid.Custom(drawStock)
@@ -266,7 +264,7 @@ func TestBreadthIsFair(t *testing.T) {
 	}
 }
 
-// Ties are broken anew for every message: over many, everybody is first.
+// Ties are broken at random for each message, so every replica sometimes comes first.
 func TestTiesAreRandom(t *testing.T) {
 	t.Parallel()
 	s := equalBacklogs(pack.Hybrid, 4, 1)

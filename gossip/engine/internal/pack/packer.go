@@ -9,18 +9,18 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Config is what a Packer works with. All fields are needed, but Order.
+// Config configures a [Packer]. All fields except Order and SplitWrites are required.
 type Config struct {
 	Order  Order
 	Codec  message.Codec   // measures messages
-	Hasher *updates.Hasher // finds damage
+	Hasher *updates.Hasher // detects damaged updates
 	Rand   *rand.Rand      // breaks ties
-	Most   int             // bytes of one message, but for one whose only write is longer
-	Parts  bool            // writes may be sent in parts: for tests that show what R15 is for
+	Most   int             // in bytes; a message with a single larger write may exceed it
+	Parts  bool            // disables R15, for tests
 
-	// Successor returns the retained update that made another one redundant, if that is known.
+	// Successor returns the retained update that superseded a given one, if that is known.
 	Successor func(clock.Dot) (clock.Dot, bool)
-	// Drop is given updates that were found damaged: they are not passed on.
+	// Drop is called with the damaged updates that were left out of a message.
 	Drop func([]updates.Entry)
 }
 
@@ -28,28 +28,27 @@ type Config struct {
 type Packer struct {
 	Config
 
-	size   float64 // bytes of one update in a message, smoothed; 0: not known
+	size   float64 // the moving average of an update's encoded size, or 0 if unknown
 	sent   uint64
 	spares spares
 }
 
-// usualUpdate is for how many bytes an update is taken before one was seen.
+// defaultUpdateSize is the assumed size of an update, in bytes, until one has been measured.
 const usualUpdate = 128
 
-// Packed is what became of a message.
+// Packed holds the sizes of a filled message.
 type Packed struct {
 	Used int // bytes of batches
 	Size int // bytes of the whole message
 }
 
-// Fits reports whether a message may have so many bytes if so many of them are those of its only
-// write.
+// Fits reports whether a message of the given size may be sent, if its only write takes write
+// bytes.
 type Fits func(bytes, write int) bool
 
-// Fill fills m with batches for a receiver that lacks what the candidates say, in the order of
-// the configuration: as much as fits into room bytes of batches and Most bytes of message, but
-// always one write or one empty batch, whatever the room (R2). theirs is the receiver's digest;
-// it may be partial.
+// Fill adds batches of the candidates to m, in the configured order. The batches take at most room
+// bytes, and the message at most MaxMessage. However small room is, m gets one write or one empty
+// batch (R2). theirs is the receiver's vector, and may be partial.
 func (p *Packer) Fill(m *message.Message, all []Candidate, theirs Known, room int, fits Fits) Packed {
 	pk := p.Begin(m, fits)
 	limit := min(pk.base+room, p.Most)
@@ -59,27 +58,27 @@ func (p *Packer) Fill(m *message.Message, all []Candidate, theirs Known, room in
 	return pk.Finish(theirs)
 }
 
-// Begin begins to fill a message whose batches are added one by one.
+// Begin returns a builder that adds batches to m one at a time.
 func (p *Packer) Begin(m *message.Message, fits Fits) *Packing {
 	size := p.Codec.Size(m)
 	return &Packing{packer: p, fits: fits, usual: cmp.Or(int(p.size), usualUpdate), m: m, base: size, size: size}
 }
 
-// Sent returns how many updates were put into messages, but by Gapless.
+// Sent returns the number of updates that were put into messages, except by Gapless.
 func (p *Packer) Sent() uint64 { return p.sent }
 
-// UpdateSize returns how many bytes an update takes in a message, smoothed over some hundred; 0
-// while that is not known.
+// UpdateSize returns the encoded size of an update in bytes, averaged over the last few hundred, or
+// 0 if it is unknown.
 func (p *Packer) UpdateSize() float64 { return p.size }
 
-// Expect says how many bytes an update has, for as long as none was sent.
+// Expect sets the initial result of UpdateSize. It has no effect once that is known.
 func (p *Packer) Expect(bytes int) {
 	if p.size == 0 {
 		p.size = float64(bytes)
 	}
 }
 
-// weigh notes the size of updates as they are sent.
+// recordSize adds the updates of a message to the average size.
 func (p *Packer) weigh(bytes, updates int) {
 	if updates == 0 {
 		return

@@ -9,26 +9,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Packing is a message that is being filled.
+// A Builder fills one message.
 type Packing struct {
 	packer  *Packer
 	fits    Fits
-	usual   int              // bytes of an update
+	usual   int              // the expected bytes per update
 	m       *message.Message // without batches
-	base    int              // its bytes
+	base    int              // the size of m
 	batches []message.Batch
-	sizer   message.Sizer   // of both; nil: to be made when it is needed
-	size    int             // bytes of both
-	updates int             // in batches
-	damaged []updates.Entry // left out of them
+	sizer   message.Sizer   // measures m with the batches; nil until it is needed
+	size    int             // the size of m with the batches
+	updates int             // the number of updates in the batches
+	damaged []updates.Entry // updates that were left out
 }
 
 // Updates returns how many updates the message has.
 func (p *Packing) Updates() int { return p.updates }
 
-// Add adds what c lacks, up to a number of updates, while the batches of the message have no more
-// than room bytes and it no more than Most. It returns where the batch ends, and whether all fits
-// that was asked for.
+// Add adds a batch with up to maxUpdates updates of c. All batches together take at most room
+// bytes, and the message at most MaxMessage. Add returns the last version of the batch, and whether
+// all requested updates fit.
 func (p *Packing) Add(c *Candidate, most, room int) (through clock.Version, fits bool) {
 	t := turn{Candidate: c, most: most, sent: c.From}
 	begun := len(p.batches)
@@ -39,7 +39,7 @@ func (p *Packing) Add(c *Candidate, most, room int) (through clock.Version, fits
 	return c.From, fits
 }
 
-// Finish gives the message its batches, for a receiver with this digest.
+// Finish puts the batches into the message, for a receiver with the vector theirs.
 func (p *Packing) Finish(theirs Known) Packed {
 	p.m.Batches = p.batches
 	p.packer.sent += uint64(p.updates)
@@ -51,7 +51,7 @@ func (p *Packing) Finish(theirs Known) Packed {
 	return Packed{Used: p.size - p.base, Size: p.size}
 }
 
-// serve takes the turns of a phase until one does not fit.
+// runPhase runs the turns of a phase until one does not fit.
 func (p *Packing) serve(ph phase) {
 	for _, t := range ph.turns {
 		if t.done || t.most == 0 || ph.fresh && t.open {
@@ -63,8 +63,8 @@ func (p *Packing) serve(ph phase) {
 	}
 }
 
-// run puts what is still to come of t into the message while that fits into
-// limit, and reports whether all of it did.
+// run adds the remaining updates of t while the message stays within limit, and reports whether all
+// of them fit.
 func (p *Packing) run(t *turn, limit int) bool {
 	if p.tooLong(t, limit) {
 		return false
@@ -101,16 +101,15 @@ func (p *Packing) run(t *turn, limit int) bool {
 	return true
 }
 
-// tooLong reports whether the next update of t is so large that it need not be
-// measured: an update takes more than its key and value, by more than another
-// sequence of the batches can save.
+// tooLong reports whether the next update of t is clearly too large, without measuring it. An
+// update's overhead beyond its key and value exceeds any saving from reordering the batches.
 func (p *Packing) tooLong(t *turn, limit int) bool {
 	u := t.Log.Next(t.sent)
 	return u != nil && p.updates > 0 && p.size+len(u.Key)+len(u.Value) > limit
 }
 
-// last returns the batch of t, a new one if need be, as the last one of the
-// message: that is where a Sizer goes on.
+// moveToEnd returns the batch of t, and creates it if necessary. It makes that batch the last one,
+// because a Sizer can extend only that.
 func (p *Packing) last(t *turn, limit int) *message.Batch {
 	n := len(p.batches) - 1
 	if t.open && p.batches[n].Replica != t.Replica {
@@ -134,7 +133,7 @@ func (p *Packing) last(t *turn, limit int) *message.Batch {
 	return &p.batches[len(p.batches)-1]
 }
 
-// add adds u to b, the last batch, if it fits or the message has nothing but its write (R2).
+// add adds u to b, the last batch, if it fits or its write is the only one in the message (R2).
 func (p *Packing) add(b *message.Batch, u *model.Update, limit int) bool {
 	n := p.sizer.Add(u)
 	if n > limit && !(p.isAlone(b, u) && p.fits(n, WriteSize(p.packer.Codec, b.Updates, u))) {
@@ -148,8 +147,7 @@ func (p *Packing) add(b *message.Batch, u *model.Update, limit int) bool {
 	return true
 }
 
-// restore makes the message what it was before a batch was begun, or moved, to
-// which nothing could be added.
+// restore undoes the creation or move of a batch to which nothing could be added.
 func (p *Packing) restore(before Packing) {
 	*p = before
 	p.sizer = nil

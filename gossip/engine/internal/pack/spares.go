@@ -5,20 +5,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// spares are slices of messages that were given back. The zero value has none.
+// slicePool holds the update slices of messages that were passed to Reuse. The zero value is empty.
 type spares [][]*model.Update
 
 const (
-	// spareLeast and spareMost are for how many updates a slice has room that is worth keeping:
-	// no fewer and no more than messages have to one who catches up.
+	// minPooledCap and maxPooledCap bound the capacity of a pooled slice. They match the messages
+	// of a catch-up.
 	spareLeast = 256
 	spareMost  = 2048
-	// sparesKept is how many are kept, about as many as messages are under way to one who
-	// catches up.
+	// maxPooled limits the number of slices to about the messages in flight during a catch-up.
 	sparesKept = 8
 )
 
-// take returns an empty slice with room for n.
+// get returns an empty slice with a capacity of at least n.
 func (s *spares) take(n int) []*model.Update {
 	if last := len(*s) - 1; n >= spareLeast && last >= 0 {
 		b := (*s)[last]
@@ -30,8 +29,8 @@ func (s *spares) take(n int) []*model.Update {
 	return make([]*model.Update, 0, n)
 }
 
-// Reuse takes back a message that Fill or Finish has filled, to make others of it: nobody may
-// need it any more. It need not be called.
+// Reuse recycles the memory of a message that Fill or Finish has filled. The message must not be
+// used afterward. Calling Reuse is optional.
 func (p *Packer) Reuse(m *message.Message) {
 	for i := range m.Batches {
 		b := &m.Batches[i]

@@ -17,7 +17,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// writer is a replica as a node retains it.
+// writer is a node's state for one replica.
 type writer struct {
 	id        clock.Replica
 	version   clock.Version
@@ -31,7 +31,7 @@ func (w *writer) lackedFrom(from clock.Version) pack.Candidate {
 	return pack.Candidate{Replica: w.id, From: from, Version: w.version, Log: &w.log, Arrivals: w.arrivals, Elsewhere: w.elsewhere}
 }
 
-// stock is a packer, and a backlog of which a peer knows a part.
+// fixture is a packer with a backlog, part of which a peer already has.
 type stock struct {
 	pack.Packer
 	codec  *wire.Codec
@@ -41,7 +41,7 @@ type stock struct {
 
 	writers map[clock.Replica]*writer
 	latest  map[string]clock.Dot    // by key
-	next    map[clock.Dot]clock.Dot // what replaced an update
+	next    map[clock.Dot]clock.Dot // the superseder of each update
 }
 
 func newStock(most int) *stock {
@@ -50,7 +50,6 @@ func newStock(most int) *stock {
 	return s
 }
 
-// add adds a writer.
 func (s *stock) add(node string) *writer {
 	w := &writer{id: clock.Replica{Node: node, Epoch: 1_700_000_000_000}}
 	s.writers[w.id] = w
@@ -81,7 +80,7 @@ func (s *stock) successor(d clock.Dot) (clock.Dot, bool) {
 	return by, ok
 }
 
-// pack packs a message, breaks ties by seed, and returns its size.
+// pack packs a message and returns its size. The seed breaks ties.
 func (s *stock) pack(seed int64, m *message.Message, room int) int {
 	s.Rand = ties(seed)
 	theirs := func(id clock.Replica) clock.Version {
@@ -96,10 +95,11 @@ func (s *stock) pack(seed int64, m *message.Message, room int) int {
 
 func ties(seed int64) *rand.Rand { return rand.New(rand.NewSource(seed)) }
 
-// drawStock draws a backlog, of writes of one update each.
+// drawFixture draws a backlog in which each write has one update.
 func drawStock(t *rapid.T) *stock { return drawWrites(t, rapid.Just(false)) }
 
-// drawWrites draws a backlog, and of each update whether it belongs to the write of the last one.
+// drawWrites draws a backlog. joined decides whether an update belongs to the previous update's
+// write.
 func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *stock {
 	s := newStock(rapid.SampledFrom([]int{2100, 4000, 20000}).Draw(t, "most"))
 	writers := make([]*writer, rapid.IntRange(1, 7).Draw(t, "replicas"))
@@ -148,8 +148,8 @@ func drawWrites(t *rapid.T, joined *rapid.Generator[bool]) *stock {
 	return s
 }
 
-// equalBacklogs returns a packer with as many updates of each of some replicas, of 20 bytes of
-// key and 100 of value, of which a peer knows nothing.
+// equalBacklogs returns a fixture in which the peer lacks count updates of each replica. Each
+// update has a 20-byte key and a 100-byte value.
 func equalBacklogs(o pack.Order, replicas, count int) *stock {
 	s := newStock(1 << 20)
 	s.Order = o
@@ -173,7 +173,7 @@ func newMessage() *message.Message {
 	return &message.Message{Kind: message.Push, From: clock.Replica{Node: "node", Epoch: 1}, To: 1_700_000_000_000, Exchange: 9, MaxUpdate: 1 << 20}
 }
 
-// sameBatches reports whether two deltas carry the same, in the same order.
+// sameBatches reports whether two lists have the same ranges and updates, in the same order.
 func sameBatches(a, b []message.Batch) bool {
 	return slices.EqualFunc(a, b, func(a, b message.Batch) bool {
 		return a.Replica == b.Replica && a.From == b.From && a.Through == b.Through && slices.Equal(a.Updates, b.Updates)

@@ -7,12 +7,11 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// IsJoined reports whether two updates of one replica belong to one write that is to show as a
-// whole (R15). Such updates share a timestamp; all others of a replica have different ones.
+// IsJoined reports whether two updates of one replica belong to the same atomic write (R15). Only
+// such updates share a timestamp.
 func IsJoined(a, b *model.Update) bool { return a.Time == b.Time }
 
-// WriteSize returns how many bytes a write has at most, of which u is the last update, and those
-// before it are given.
+// WriteSize returns an upper bound on the encoded size of a write that consists of before and u.
 func WriteSize(codec message.Codec, before []*model.Update, u *model.Update) int {
 	size := codec.UpdateSize(u)
 	for _, u := range before {
@@ -21,8 +20,8 @@ func WriteSize(codec message.Codec, before []*model.Update, u *model.Update) int
 	return size
 }
 
-// WholeBefore returns how many of some updates of a replica can be sent if next, the one that
-// follows them, cannot: the updates of its write stay with it.
+// WholeBefore returns how many of a replica's updates can be sent without next, the update that
+// follows them. It excludes those that belong to the same write as next.
 func WholeBefore(updates []*model.Update, next *model.Update) int {
 	n := len(updates)
 	for n > 0 && IsJoined(updates[n-1], next) {
@@ -31,20 +30,20 @@ func WholeBefore(updates []*model.Update, next *model.Update) int {
 	return n
 }
 
-// goesOn reports whether u belongs to the write of the last update of a batch.
+// continuesWrite reports whether u belongs to the same write as the last update of b.
 func (p *Packing) goesOn(b *message.Batch, u *model.Update) bool {
 	n := len(b.Updates)
 	return n > 0 && n < message.MaxBatch && !p.packer.Parts && IsJoined(b.Updates[n-1], u)
 }
 
-// isAlone reports whether the message has nothing but the write of u: that is sent whatever the
-// budget is (R2).
+// isAlone reports whether the message holds only the write of u, which is then sent regardless of
+// the budget (R2).
 func (p *Packing) isAlone(b *message.Batch, u *model.Update) bool {
 	return p.updates == 0 || p.updates == len(b.Updates) && !p.packer.Parts && IsJoined(b.Updates[0], u)
 }
 
-// withdraw takes what b, the last batch, has of the write of u out of the message again, because u
-// does not fit. If there is nothing else in the message it stays: what fits into none goes in parts.
+// removeWrite removes the earlier updates of u's write from b, the last batch, because u does not
+// fit. They stay if the message holds nothing else: a write that fits in no message is split.
 func (p *Packing) withdraw(b *message.Batch, u *model.Update) {
 	if p.packer.Parts || len(p.batches) == 1 && p.isAlone(b, u) {
 		return

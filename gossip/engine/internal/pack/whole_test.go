@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// parted returns the first update that a message leaves out of a write of which it has a part.
+// splitAt returns the first missing update of a write that m contains only in part, or nil.
 func (s *stock) parted(m *message.Message) *model.Update {
 	for _, b := range m.Batches {
 		if n := len(b.Updates); n > 0 {
@@ -24,7 +24,7 @@ func (s *stock) parted(m *message.Message) *model.Update {
 	return nil
 }
 
-// fitsAlone reports whether a message may have the whole write of u, as far as the peer lacks it.
+// fitsAlone reports whether the part of u's write that the peer lacks fits in one message.
 func (s *stock) fitsAlone(u *model.Update) bool {
 	m := newMessage()
 	b := message.Batch{Replica: u.Replica, Through: u.Version}
@@ -42,11 +42,10 @@ func (s *stock) fitsAlone(u *model.Update) bool {
 	return s.codec.Size(m) <= s.Most
 }
 
-// often draws updates of which most belong to the write of the one before.
+// oftenJoined joins most updates to the previous one.
 var often = rapid.SampledFrom([]bool{true, true, true, true, false})
 
-// Whatever the backlog, the order and the room, no message has a part of a write, but of one that
-// fits into no message; and each has something (R2, R15).
+// A message is never empty, and splits a write only if that write fits in no message (R2, R15).
 func TestWritesAreWhole(t *testing.T) {
 	t.Parallel()
 	cut := 0
@@ -68,7 +67,7 @@ func TestWritesAreWhole(t *testing.T) {
 	}
 }
 
-// checkWhole packs a message and looks for a part of a write.
+// checkWhole packs a message, and fails if it splits a write needlessly.
 func (s *stock) checkWhole(t *rapid.T, room int) {
 	s.Parts = false
 	m := newMessage()
@@ -90,7 +89,7 @@ func (s *stock) checkWhole(t *rapid.T, room int) {
 	}
 }
 
-// A write that fits into no message goes in parts: else nothing that follows it would ever go.
+// A write that fits in no message is split, so that it does not block later writes.
 func TestWriteThatFitsNowhere(t *testing.T) {
 	t.Parallel()
 	s := newStock(2000)
@@ -112,7 +111,7 @@ func TestWriteThatFitsNowhere(t *testing.T) {
 	}
 }
 
-// Nor has a batch for a link.
+// A batch from Gapless never splits a write.
 func TestGaplessIsWhole(t *testing.T) {
 	t.Parallel()
 	cut := 0

@@ -7,34 +7,34 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Two nodes find what differs in their logs by hashes of runs of versions. A run whose
-// hashes differ is cut into shorter ones, until one has so few updates that the nodes tell
-// each other what they retain of it.
+// Two nodes find the differences between their logs by hashing ranges of versions. A range whose
+// hashes differ is split until it has few enough updates to list.
 const (
-	// fewDots is how many updates a run has at most that is not cut: a chunk of a log has
-	// fewer, so that runs can end where chunks do.
+	// maxListed is the largest number of updates in a range that is not split. It exceeds the size
+	// of a log's chunk, so that ranges can end where chunks do.
 	fewDots = updates.ChunkLen + 1
-	// cuts is into how many runs of about as many updates a longer one is cut.
+	// fanout is the number of roughly equal parts into which a range is split.
 	cuts = 16
 )
 
-// Replica is what a node has of one replica.
+// Replica is a node's state for one replica.
 type Replica struct {
 	ID      clock.Replica
 	Version clock.Version // everything up to here is known
 	Floor   clock.Version // the highest version that was collected
-	Log     *updates.Log  // only read
+	Log     *updates.Log  // read-only
 }
 
-// Comparer compares what this node and another one retain of a space. It changes nothing.
+// Comparer compares the updates that this node and a peer retain in a space. It does not modify the
+// logs.
 type Comparer struct {
 	Space  string
 	Hasher *updates.Hasher
 	Lookup func(clock.Replica) (Replica, bool)
 }
 
-// hashOf returns the hash of what is retained of r in the space in a run of versions, and how
-// many updates of r are retained there in all.
+// hashOf returns the hash of the updates of r in (from, through] that belong to the space. n counts
+// the updates in that range, in all spaces.
 func (c *Comparer) hashOf(r *Replica, from, through clock.Version) (sum message.Hash, n int) {
 	for part := range r.Log.Stretches(from, through, c.Hasher) {
 		sum = sum.Plus(part.Sums.Of(c.Space))
@@ -43,13 +43,14 @@ func (c *Comparer) hashOf(r *Replica, from, through clock.Version) (sum message.
 	return sum, n
 }
 
-// Hash returns the hash of all that is retained of r up to a version, tombstones included.
+// Hash returns the hash of the retained updates of r up to a version, including tombstones.
 func (c *Comparer) Hash(r *Replica, through clock.Version) message.ReplicaHash {
 	sum, _ := c.hashOf(r, 0, through)
 	return message.ReplicaHash{Replica: r.ID, Through: through, Floor: r.Floor, Hash: sum}
 }
 
-// Differing returns the runs whose hash differs here.
+// Differing returns this node's hashes for the ranges in which its hash differs from the peer's, or
+// its floor is higher.
 func (c *Comparer) Differing(theirs []message.ReplicaHash) []message.ReplicaHash {
 	var differ []message.ReplicaHash
 	for i, h := range theirs {
@@ -64,15 +65,15 @@ func (c *Comparer) Differing(theirs []message.ReplicaHash) []message.ReplicaHash
 	return differ
 }
 
-// follows reports whether a run comes after another one.
+// follows reports whether the range b comes after a.
 func follows(a, b message.ReplicaHash) bool {
 	c := a.Replica.Compare(b.Replica)
 	return c < 0 || c == 0 && a.Through <= b.From
 }
 
-// Narrow goes on with runs whose hash differs at a peer: it returns the hashes of parts of them,
-// and the runs that are short enough to be compared one by one. Whole: the peer can compare only
-// all of a replica.
+// Narrow handles the ranges whose hashes differ at the peer. It returns the hashes of the parts of
+// the long ranges, and the ranges that are short enough to list. With whole set, it splits no
+// range, because the peer can compare only whole replicas.
 func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []message.ReplicaHash, short []message.Range) {
 	for _, h := range theirs {
 		own, ok := c.Lookup(h.Replica)
@@ -80,7 +81,7 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []mes
 			continue
 		}
 		switch sum, n := c.hashOf(&own, h.From, h.Through); {
-		case sum == h.Hash: // by now
+		case sum == h.Hash: // they are equal by now
 		case n > fewDots && !whole:
 			parts = c.cut(parts, &own, h.From, h.Through, n)
 		default:
@@ -90,7 +91,7 @@ func (c *Comparer) Narrow(theirs []message.ReplicaHash, whole bool) (parts []mes
 	return parts, short
 }
 
-// cut appends the hashes of the parts of a run that has n updates.
+// split appends the hashes of the parts of a range that has n updates.
 func (c *Comparer) cut(parts []message.ReplicaHash, r *Replica, from, through clock.Version, n int) []message.ReplicaHash {
 	part, left := message.ReplicaHash{Replica: r.ID, From: from, Floor: r.Floor}, (n+cuts-1)/cuts
 	for some := range r.Log.Stretches(from, through, c.Hasher) {
@@ -106,8 +107,9 @@ func (c *Comparer) cut(parts []message.ReplicaHash, r *Replica, from, through cl
 	return append(parts, part)
 }
 
-// Dots lists what is retained in a run, or in its beginning: at most so many updates, and about so
-// many bytes of them. It leaves out what is damaged, and returns that; no step if the run is none.
+// Dots lists the retained updates in a range. It shortens the range to at most limit updates, with
+// about the given bytes of keys and values. Damaged updates are left out, and returned separately.
+// The step is nil if the range is empty or beyond this node's vector.
 func (c *Comparer) Dots(g message.Range, most, bytes int) (step *message.RepairStep, damaged []updates.Entry) {
 	r, ok := c.Lookup(g.Replica)
 	if !ok || r.Version < g.Through || g.From >= g.Through {
@@ -139,7 +141,7 @@ func (c *Comparer) Dots(g message.Range, most, bytes int) (step *message.RepairS
 	return step, damaged
 }
 
-// Damaged returns what is retained in a run whose content is no longer what it was.
+// Damaged returns the updates in a range that no longer match their content hashes.
 func (c *Comparer) Damaged(r *Replica, g message.Range) []updates.Entry {
 	var damaged []updates.Entry
 	for en := range r.Log.After(g.From) {
@@ -153,8 +155,8 @@ func (c *Comparer) Damaged(r *Replica, g message.Range) []updates.Entry {
 	return damaged
 }
 
-// Difference compares a run of r with what a peer lists of it: of forks here the larger, what only
-// this node retains, and what is wanted from the peer.
+// Difference compares a range of r with the peer's list of it. send has the forks that this node
+// wins, only has the updates that the peer lacks, and want has the dots to request from the peer.
 func (c *Comparer) Difference(r *Replica, step *message.RepairStep) (send, only []*model.Update, want []message.RepairDot) {
 	theirs := make(map[clock.Version]uint64, len(step.Dots))
 	for _, d := range step.Dots {
@@ -187,7 +189,7 @@ func (c *Comparer) Difference(r *Replica, step *message.RepairStep) (send, only 
 	return send, only, want
 }
 
-// Wanted returns the updates that a step asks for, at most so many.
+// Wanted returns up to limit of the updates that a step requests.
 func (c *Comparer) Wanted(step *message.RepairStep, most int) []*model.Update {
 	r, ok := c.Lookup(step.Range.Replica)
 	if !ok {

@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// side is what one of two nodes retains.
+// side holds the logs of one of two nodes.
 type side struct {
 	Comparer
 	replicas map[clock.Replica]*Replica
@@ -30,7 +30,7 @@ func newSide(space string) *side {
 	return s
 }
 
-// take retains updates; of two contents the one with the larger hash stays.
+// add retains updates. In a fork, the larger content hash wins.
 func (s *side) take(all ...*model.Update) {
 	for _, u := range all {
 		r := s.replicas[u.Replica]
@@ -50,10 +50,10 @@ func (s *side) take(all ...*model.Update) {
 	}
 }
 
-// cost is what a repair has sent.
+// cost counts the items that a repair has sent.
 type cost struct{ hashes, dots, updates int }
 
-// mend lets a drive a repair with b to its end.
+// runRepair runs a whole repair, which a drives and b serves.
 func mend(a, b *side, whole bool) (c cost) {
 	var u Union
 	var asked []message.RepairStep
@@ -64,7 +64,7 @@ func mend(a, b *side, whole bool) (c cost) {
 		}
 	}
 	ids := make([]clock.Replica, 0, len(a.replicas))
-	for id := range a.replicas { // order: they are sorted
+	for id := range a.replicas { // order: sorted below
 		ids = append(ids, id)
 	}
 	slices.SortFunc(ids, clock.Replica.Compare)
@@ -105,7 +105,7 @@ func write(id clock.Replica, version clock.Version, space, value string) *model.
 	return &model.Update{Dot: clock.Dot{Replica: id, Version: version}, Space: space, Key: fmt.Append(nil, version), Value: []byte(value)}
 }
 
-// Whatever each of two nodes has lost or holds with another content, both have the union afterwards.
+// After a repair, both nodes have the union of their updates, despite losses and forks.
 func TestUnion(t *testing.T) {
 	t.Parallel()
 	for seed := range int64(40) {
@@ -132,7 +132,7 @@ func TestUnion(t *testing.T) {
 		}
 		whole := rng.Intn(3) == 0
 		mend(a, b, whole)
-		for id, r := range want.replicas { // order: each is judged alone
+		for id, r := range want.replicas { // order: each is checked independently
 			for _, s := range []*side{a, b} {
 				if got, should := s.Hash(s.replicas[id], r.Version), want.Hash(r, r.Version); got != should {
 					t.Fatalf("seed %d, whole %t: %v retains %d updates with hash %v, want %d with %v", seed, whole, id, s.replicas[id].Log.Len(), got.Hash, r.Log.Len(), should.Hash)
@@ -142,7 +142,6 @@ func TestUnion(t *testing.T) {
 	}
 }
 
-// One lost update among many costs little.
 func TestOneLostUpdateIsCheap(t *testing.T) {
 	t.Parallel()
 	a, b := newSide("s"), newSide("s")
@@ -160,7 +159,7 @@ func TestOneLostUpdateIsCheap(t *testing.T) {
 	}
 }
 
-// Answers that come twice, or late, count once.
+// Duplicate and unexpected answers are ignored.
 func TestAnswersCountOnce(t *testing.T) {
 	t.Parallel()
 	var u Union

@@ -9,17 +9,17 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Union is how far a node has come with a space that it compares with a peer's. Answers may be lost,
-// repeated or late: each counts once. The zero value has nothing to do.
+// Progress tracks the comparison of one space on the node that drives it. Answers may be lost,
+// duplicated, or late, and each counts once. The zero value has nothing to do.
 type Union struct {
-	parts  map[clock.Version][]message.ReplicaHash // messages of hashes that are not answered yet, by number
-	number clock.Version                           // of the latest of them
-	todo   []message.Range                         // what is still to be compared one by one
-	wanted map[clock.Dot]message.Range             // asked for and not here yet, with the run that it is in
-	judged map[clock.Dot]message.Range             // submitted to the peer, whose verdict is not here yet
+	parts  map[clock.Version][]message.ReplicaHash // unanswered requests with hashes, by number
+	number clock.Version                           // of the latest such request
+	todo   []message.Range                         // ranges that are still to be listed
+	wanted map[clock.Dot]message.Range             // requested updates that have not arrived, and their ranges
+	judged map[clock.Dot]message.Range             // updates that await the peer's verdict, and their ranges
 }
 
-// Ask returns the number for a message of hashes, which the answer repeats.
+// Request records a request with hashes, and returns its number, which the answer repeats.
 func (u *Union) Ask(hashes []message.ReplicaHash) clock.Version {
 	if u.parts == nil {
 		u.parts = map[clock.Version][]message.ReplicaHash{}
@@ -30,15 +30,15 @@ func (u *Union) Ask(hashes []message.ReplicaHash) clock.Version {
 	return u.number
 }
 
-// Answered notes the answer to a message of hashes, and reports whether it is the first.
+// Answered records the answer to a request with hashes, and reports whether it was outstanding.
 func (u *Union) Answered(number clock.Version) bool {
 	_, first := u.parts[number]
 	delete(u.parts, number)
 	return first
 }
 
-// Retry gives up on all outstanding answers. The runs with a missing update or verdict are to be
-// compared again. It returns the messages of hashes that must be sent again.
+// Retry gives up on all outstanding answers. It queues the ranges with a missing update or verdict
+// again, and returns the hashes that must be sent again.
 func (u *Union) Retry() (hashes [][]message.ReplicaHash) {
 	for _, number := range slices.Sorted(maps.Keys(u.parts)) {
 		hashes = append(hashes, u.parts[number])
@@ -55,14 +55,13 @@ func (u *Union) Retry() (hashes [][]message.ReplicaHash) {
 	return hashes
 }
 
-// Add adds runs that are to be compared one by one, and reports whether the first of them is next.
+// Add queues ranges to be listed, and reports whether Next now returns the first of them.
 func (u *Union) Add(runs []message.Range) bool {
 	u.todo = append(u.todo, runs...)
 	return len(runs) > 0 && len(u.todo) == len(runs)
 }
 
-// Next returns the run that is to be compared now, or what is left of it; ok is false if there is
-// none.
+// Next returns the rest of the first queued range. ok is false if there is none.
 func (u *Union) Next() (g message.Range, ok bool) {
 	if len(u.todo) == 0 {
 		return message.Range{}, false
@@ -70,7 +69,8 @@ func (u *Union) Next() (g message.Range, ok bool) {
 	return u.todo[0], true
 }
 
-// Compared notes that Next was compared up to a version, and that these versions are wanted.
+// Compared records that the range from Next was compared up to a version, and that the updates in
+// want were requested.
 func (u *Union) Compared(through clock.Version, want []message.RepairDot) {
 	g := &u.todo[0]
 	for _, d := range want {
@@ -81,17 +81,17 @@ func (u *Union) Compared(through clock.Version, want []message.RepairDot) {
 	}
 }
 
-// Got notes updates that have come.
+// Received records the arrival of updates.
 func (u *Union) Got(all []*model.Update) {
 	for _, one := range all {
 		delete(u.wanted, one.Dot)
 	}
 }
 
-// Submit notes that the peer is asked whether an update is dead.
+// Submit records that the peer was asked whether an update in a range is dead.
 func (u *Union) Submit(d clock.Dot, run message.Range) { u.judged[d] = run }
 
-// Judged notes the peer's verdict on an update, and reports whether it is the first.
+// Judged records the peer's verdict on an update, and reports whether it was outstanding.
 func (u *Union) Judged(d clock.Dot) bool {
 	_, first := u.judged[d]
 	delete(u.judged, d)

@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// Neighbours is to which of the others a node wants links. It follows who comes and goes without going
-// through all of them.
+// Neighbors chooses the nodes to which a node wants links. A membership change does not require a
+// scan of all nodes.
 type Neighbours struct {
 	self   string
 	hash   Hash
-	begin  uint64  // the node's place on the ring
-	others int     // how many there are
-	ring   nearest // who comes next on the ring
-	chosen nearest // whom hashes of both names choose
+	begin  uint64  // this node's position on the ring
+	others int     // the number of other nodes
+	ring   nearest // by distance on the ring
+	chosen nearest // by the hash of both names
 }
 
-// NewNeighbours returns the neighbours of a node that knows nobody yet.
+// NewNeighbors returns the neighbors of a node that knows no others yet.
 func NewNeighbours(self string, hash Hash) *Neighbours {
 	return &Neighbours{self: self, hash: hash, begin: hash(self, "")}
 }
@@ -25,22 +25,22 @@ func NewNeighbours(self string, hash Hash) *Neighbours {
 func (n *Neighbours) onRing(name string) place   { return place{name, n.hash(name, "") - n.begin} }
 func (n *Neighbours) byChoice(name string) place { return place{name, n.hash(n.self, name)} }
 
-// Add notes that another node has come.
+// Add adds another node.
 func (n *Neighbours) Add(name string) {
 	n.ring.add(n.onRing(name))
 	n.chosen.add(n.byChoice(name))
 	n.others++
 }
 
-// Remove notes that one has gone.
+// Remove removes a node that was added.
 func (n *Neighbours) Remove(name string) {
 	n.ring.remove(n.onRing(name))
 	n.chosen.remove(n.byChoice(name))
 	n.others--
 }
 
-// Wanted returns to whom the node wants links, by name. There must be another node. With those that want one
-// to it, it has about log2 N + 3.
+// Wanted returns the sorted names of the nodes to which this one wants links. There must be at
+// least one other node. With incoming links, a node has about log2(N) + 3.
 func (n *Neighbours) Wanted() []string {
 	want := min((bits.Len(uint(n.others))+2)/2, n.others)
 	names := []string{n.ring.first(1, n.onRing)[0].name}
@@ -53,7 +53,7 @@ func (n *Neighbours) Wanted() []string {
 	return names
 }
 
-// place is where a name stands.
+// A rankedName is a node name and its sort key.
 type place struct {
 	name string
 	at   uint64
@@ -61,8 +61,9 @@ type place struct {
 
 func compare(a, b place) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.name, b.name)) }
 
-// nearest is all names, in sets by the leading zeros of their places. Places are spread evenly, so each set has
-// about half as many as the one before: the first places are in the last few sets, and these are small.
+// buckets groups names by the number of leading zeros in their ranks. Ranks are uniform, so each
+// bucket has about half as many names as the previous one. The lowest ranks are in the last few
+// buckets, which are small.
 type nearest []map[string]struct{}
 
 func (l *nearest) add(p place) {
@@ -75,7 +76,7 @@ func (l *nearest) add(p place) {
 
 func (l *nearest) remove(p place) { delete((*l)[bits.LeadingZeros64(p.at)], p.name) }
 
-// first returns the first n places, ascending. There must be so many.
+// first returns the n names with the lowest ranks, in order. There must be at least n.
 func (l *nearest) first(n int, placeOf func(name string) place) []place {
 	var all []place
 	for i := len(*l) - 1; len(all) < n; i-- {

@@ -5,11 +5,12 @@ import (
 	"strconv"
 )
 
-// Hash hashes two names. All nodes of a cluster must have the same.
+// Hash hashes two names. All nodes of a cluster must use the same function.
 type Hash func(a, b string) uint64
 
-// Partner returns to whom a node turns in a round, or in one so many further on in the same cycle. All
-// nodes are numbered by name, from 0 to n-1; there are two at least. It takes the same time for any n.
+// Partner returns the node that self contacts in a round, or ahead rounds later in the same cycle.
+// Nodes are numbered from 0 to n-1 in order of name, and n must be at least 2. Partner does not
+// scan the nodes.
 func Partner(round, ahead uint64, self, n int, hash Hash) int {
 	rounds, stride := uint64(1), 1
 	for reach := 3; reach < n; reach *= 3 {
@@ -22,11 +23,11 @@ func Partner(round, ahead uint64, self, n int, hash Hash) int {
 	return ring.at((ring.find(self) + stride) % n)
 }
 
-// shuffle is an order of the numbers below n, drawn by a key: a cipher of a few bits (a Feistel network).
-// What it makes of a number is enciphered again until it is below n.
+// A shuffle is a keyed permutation of the numbers below n. It is a small Feistel network, applied
+// repeatedly until the result is below n (cycle walking).
 type shuffle struct {
 	n    int
-	half int // bits of each half of a number
+	half int // the number of bits in each half
 	key  uint64
 }
 
@@ -36,13 +37,13 @@ func newShuffle(n int, key uint64) shuffle {
 	return shuffle{n, max(2, (bits.Len(uint(n-1))+1)/2), key}
 }
 
-// at returns the number at a place.
+// at returns the number at a position.
 func (s shuffle) at(place int) int { return s.walk(place, 0, 1) }
 
-// find returns the place of a number.
+// find returns the position of a number.
 func (s shuffle) find(number int) int { return s.walk(number, shuffleRounds-1, -1) }
 
-// walk applies the rounds of the cipher, from the first one on, in one direction.
+// walk runs the network from the round first, forward if step is 1 and backward if it is -1.
 func (s shuffle) walk(x, first, step int) int {
 	mask := uint64(1)<<s.half - 1
 	for {
@@ -60,7 +61,7 @@ func (s shuffle) walk(x, first, step int) int {
 	}
 }
 
-// mix hashes one half in a round.
+// mix is the round function.
 func (s shuffle) mix(x, round uint64) uint64 {
 	x += s.key + (round+1)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

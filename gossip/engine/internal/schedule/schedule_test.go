@@ -15,7 +15,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/engine/internal/schedule"
 )
 
-// hash hashes two names: FNV, whose high bits need some mixing.
+// hash is FNV, with extra mixing for the high bits.
 func hash(a, b string) uint64 {
 	h := fnv.New64a()
 	io.WriteString(h, a+"/"+b)
@@ -36,13 +36,13 @@ func without(names []string, self string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == self })
 }
 
-// In each round each node turns to one and is turned to by one, and three times as many know
-// what was new to one: a cycle of log3 N rounds is enough for all.
+// In each round, each node contacts one node and is contacted by one. An update reaches all nodes
+// in one cycle of log3(N) rounds.
 func TestPartnersSpread(t *testing.T) {
 	t.Parallel()
 	for n, rounds := range map[int]uint64{2: 1, 3: 1, 4: 2, 9: 2, 10: 3, 27: 3, 40: 4, 81: 4} {
 		names := namesOf(n)
-		knows := map[string]map[string]bool{} // of each node, whose news
+		knows := map[string]map[string]bool{} // by node, the writers whose updates it has
 		for _, name := range names {
 			knows[name] = map[string]bool{name: true}
 		}
@@ -75,7 +75,7 @@ func TestPartnersSpread(t *testing.T) {
 	}
 }
 
-// The order changes with every cycle: each node turns to each other one about as often.
+// Over many cycles, a node contacts all others about equally often.
 func TestPartnersChange(t *testing.T) {
 	t.Parallel()
 	for n := 2; n < 40; n++ {
@@ -91,7 +91,7 @@ func TestPartnersChange(t *testing.T) {
 	}
 }
 
-// obvious returns the neighbours of a node among others, found by looking at all.
+// naiveNeighbors computes a node's neighbors by sorting all other nodes.
 func obvious(self string, others []string) []string {
 	by := func(at func(name string) uint64) []string {
 		return slices.SortedFunc(slices.Values(others), func(a, b string) int { return cmp.Compare(at(a), at(b)) })
@@ -103,7 +103,7 @@ func obvious(self string, others []string) []string {
 	return slices.Compact(want)
 }
 
-// Whoever comes and goes, a node has the neighbours that it would find by looking at all others.
+// Wanted agrees with naiveNeighbors under random membership changes.
 func TestNeighboursAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -128,7 +128,7 @@ func TestNeighboursAgainstObvious(t *testing.T) {
 	})
 }
 
-// No node has many more links than others, with those that others want to it.
+// No node has many more links than the average, counting incoming ones.
 func TestMostLinks(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{20, 200, 1000} {
@@ -157,7 +157,7 @@ func TestMostLinks(t *testing.T) {
 	}
 }
 
-// All nodes are connected, each by a few links, of which few change when a node goes.
+// A few links per node connect all nodes, and few links change when a node leaves.
 func TestNeighbours(t *testing.T) {
 	t.Parallel()
 	names := namesOf(200)

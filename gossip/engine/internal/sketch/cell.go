@@ -7,22 +7,22 @@ import (
 )
 
 const (
-	// CellSize is how many bytes a cell takes.
+	// CellSize is the encoded size of a cell in bytes.
 	CellSize = 16
-	// Most is how many cells a sketch has at most.
+	// MaxCells is the largest number of cells in a sketch.
 	Most = 2048
-	// prime is the modulus of ids, so that one can divide by versions: 2^61 − 1.
+	// prime is the modulus for IDs, 2^61 − 1. A prime allows division by versions.
 	prime = 1<<61 - 1
 )
 
-// cell is the sums over the replicas that count in it.
+// A cell holds sums over the replicas that map to it.
 type cell struct {
 	ids      uint64 // of version · id, modulo prime
 	versions uint32 // of versions, modulo 2^32
 	checks   uint32 // of version · mix(id), modulo 2^32
 }
 
-// of returns what a replica adds to each of its cells.
+// cellOf returns the value that a replica adds to each of its cells.
 func of(id, version uint64) cell {
 	return cell{times(id, version%prime), uint32(version), uint32(version) * uint32(mix(id))}
 }
@@ -35,7 +35,8 @@ func (c *cell) add(o cell) {
 
 func (c *cell) subtract(o cell) { c.add(cell{reduce(prime - o.ids), -o.versions, -o.checks}) }
 
-// only returns the replica that is alone in a difference of cells, and by how many versions it differs.
+// single returns the ID and the version difference of the replica in a cell, if exactly one
+// remains.
 func (c cell) only() (id uint64, by int64, ok bool) {
 	by = int64(int32(c.versions))
 	if by == 0 {
@@ -59,9 +60,9 @@ func decode(b []byte) cell {
 	return cell{binary.BigEndian.Uint64(b) % prime, binary.BigEndian.Uint32(b[8:]), binary.BigEndian.Uint32(b[12:])}
 }
 
-// places iterates over the cells, of the first n, in which a replica counts: all nodes must agree on
-// them, whatever their processors. So no product is added to anything here, which some of them would
-// round only once.
+// forEachIndex calls yield with each index below n to which a replica maps. All processors must
+// compute the same indexes. So no floating-point product is added to anything here, because some
+// would use a fused multiply-add and round differently.
 func places(id uint64, n int, yield func(i int)) {
 	r := mix(id) | 1
 	for at := 0.0; at < float64(n); {
@@ -81,7 +82,7 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// reduce returns a number below 2·prime modulo prime.
+// reduce returns a modulo prime, for a below 2·prime.
 func reduce(a uint64) uint64 {
 	if a >= prime {
 		a -= prime
@@ -89,7 +90,7 @@ func reduce(a uint64) uint64 {
 	return a
 }
 
-// times multiplies modulo prime.
+// mulMod multiplies modulo prime.
 func times(a, b uint64) uint64 {
 	hi, lo := bits.Mul64(a, b)
 	return reduce(lo&prime + (hi<<3 | lo>>61))
@@ -107,7 +108,8 @@ func inverse(a uint64) uint64 {
 	return r
 }
 
-// Cells returns how many cells are mostly enough for so many differences, as a mean of late.
+// Cells returns a number of cells that is usually enough for the given average number of
+// differences.
 func Cells(differences float64) int {
 	return min(max(2, int(1.5*differences+3*math.Sqrt(differences))), Most)
 }

@@ -18,7 +18,7 @@ func replica(i int) clock.Replica {
 	return clock.Replica{Node: fmt.Sprint("node-", i), Epoch: uint64(i)}
 }
 
-// vectorOf returns the vector with these versions of the replicas 0, 1, 2, …
+// vectorOf returns a vector in which replica i has versions[i].
 func vectorOf(versions ...clock.Version) *Vector {
 	v := New(updates.NewHasher("test"), Bits{})
 	for i, n := range versions {
@@ -27,7 +27,7 @@ func vectorOf(versions ...clock.Version) *Vector {
 	return v
 }
 
-// A sketch tells what a comparison of the two vectors tells, or says that it cannot.
+// A sketch either decodes to the exact difference between two vectors, or fails to decode.
 func TestReadAgainstObvious(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -40,7 +40,7 @@ func TestReadAgainstObvious(t *testing.T) {
 		own, other := vectorOf(), vectorOf()
 		want, unknown := []clock.Entry{}, []uint64{}
 		for i := range here {
-			own.Set(clock.Entry{Replica: replica(i), Version: clock.Version(here[i] / 2)}) // by way of another one
+			own.Set(clock.Entry{Replica: replica(i), Version: clock.Version(here[i] / 2)}) // exercise overwriting
 			own.Set(clock.Entry{Replica: replica(i), Version: clock.Version(here[i])})
 			e := clock.Entry{Replica: replica(i), Version: clock.Version(there[i])}
 			other.Set(e)
@@ -71,7 +71,7 @@ func TestReadAgainstObvious(t *testing.T) {
 	})
 }
 
-// One and a half cells for each difference are enough, but for a few of them more.
+// The length from Cells is usually enough to decode a sketch.
 func TestLengthFollowsDifferences(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewSource(1))
@@ -99,7 +99,8 @@ func TestLengthFollowsDifferences(t *testing.T) {
 	}
 }
 
-// All nodes count a replica in the same cells, and hash alike, whatever their processors and releases.
+// Cell indexes and hashes are part of the wire format, so they must not depend on the processor or
+// the release.
 func TestSketchesAreTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	v := vectorOf(1, 1<<40, 3)
@@ -114,7 +115,7 @@ func TestSketchesAreTheSameEverywhere(t *testing.T) {
 	}
 }
 
-// Two replicas with one id make a vector ambiguous: sketches of it could be taken for others.
+// Two replicas with the same ID make a vector ambiguous.
 func TestAmbiguousVector(t *testing.T) {
 	t.Parallel()
 	v := New(updates.NewHasher("test"), Bits{ID: 2})
@@ -126,7 +127,7 @@ func TestAmbiguousVector(t *testing.T) {
 	}
 }
 
-// Whatever comes as a sketch, reading it ends soon, and what is read has the sum that came with it.
+// Decode terminates on any input, and a result that it accepts matches the given sum.
 func FuzzRead(f *testing.F) {
 	own, other := vectorOf(3, 4, 5, 0, 7), vectorOf(3, 9, 5, 1)
 	f.Add(own.Sketch(2), true)

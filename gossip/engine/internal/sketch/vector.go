@@ -10,7 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Vector is a version vector of which sketches can be made. It is not safe for concurrent use.
+// Vector is a version vector that maintains its own sketch. It is not safe for concurrent use.
 type Vector struct {
 	hasher    *updates.Hasher
 	bits      Bits
@@ -20,7 +20,7 @@ type Vector struct {
 	ambiguous bool
 }
 
-// Bits says how many bits hashes have, so that tests see equal ones. 0 means all.
+// Bits truncates hashes, so that tests can force collisions. Zero means no truncation.
 type Bits struct{ ID, Sum int }
 
 // New returns an empty vector.
@@ -28,7 +28,7 @@ func New(h *updates.Hasher, bits Bits) *Vector {
 	return &Vector{hasher: h, bits: bits, cells: make([]cell, Most), known: map[uint64]clock.Entry{}}
 }
 
-// id returns the number that stands for a replica, which is not 0.
+// id returns the ID of a replica, which is never 0.
 func (v *Vector) id(r clock.Replica) uint64 {
 	id := v.hasher.Member(clock.Dot{Replica: r}, math.MaxUint64).Lo % prime
 	if v.bits.ID > 0 {
@@ -37,7 +37,7 @@ func (v *Vector) id(r clock.Replica) uint64 {
 	return max(id, 1)
 }
 
-// Hash returns what a replica adds to the sum of a vector.
+// Hash returns the value that an entry adds to [Vector.Sum].
 func (v *Vector) Hash(e clock.Entry) message.Hash {
 	if e.Version == 0 {
 		return message.Hash{}
@@ -49,7 +49,7 @@ func (v *Vector) Hash(e clock.Entry) message.Hash {
 	return h
 }
 
-// Set sets the version of a replica; 0 takes it out.
+// Set sets the version of a replica. Version 0 removes it.
 func (v *Vector) Set(e clock.Entry) {
 	id := v.id(e.Replica)
 	old, ok := v.known[id]
@@ -69,20 +69,20 @@ func (v *Vector) Set(e clock.Entry) {
 	places(id, len(v.cells), func(i int) { v.cells[i].add(change) })
 }
 
-// Named returns the replica with an id.
+// Lookup returns the replica with an ID.
 func (v *Vector) Named(id uint64) (clock.Replica, bool) {
 	e, ok := v.known[id]
 	return e.Replica, ok
 }
 
-// IsAmbiguous reports whether two replicas have had the same id: then there are no sketches of the
-// vector, and it reads none. That never happens but with hashes of few bits.
+// IsAmbiguous reports whether two replicas have had the same ID. The vector then cannot encode or
+// decode sketches. In practice, this happens only with truncated hashes.
 func (v *Vector) IsAmbiguous() bool { return v.ambiguous }
 
 // Sum returns the hash of the vector.
 func (v *Vector) Sum() message.Hash { return v.sum }
 
-// Sketch returns the first n cells, at most Most.
+// Sketch returns the first n cells, encoded. n must not exceed MaxCells.
 func (v *Vector) Sketch(n int) []byte {
 	b := make([]byte, 0, n*CellSize)
 	for _, c := range v.cells[:n] {
@@ -91,20 +91,22 @@ func (v *Vector) Sketch(n int) []byte {
 	return b
 }
 
-// Difference is how the vector of a sketch differs from this one.
+// Difference describes how a peer's vector differs from this one.
 type Difference struct {
-	Entries  []clock.Entry // versions there, ascending by replica; 0: nothing is known there
-	Unknown  []uint64      // ids of replicas of which nothing is known here; ascending
-	Versions uint64        // how many there are of those
-	Sum      message.Hash  // of the vector there without them
+	Entries  []clock.Entry // the peer's differing versions, sorted by replica; 0 if it lacks the replica
+	Unknown  []uint64      // the sorted IDs of replicas that only the peer knows
+	Versions uint64        // the total of their versions
+	Sum      message.Hash  // the hash of the peer's vector without them
 }
 
 // Len returns how many replicas differ.
 func (d *Difference) Len() int { return len(d.Entries) + len(d.Unknown) }
 
-// Read compares a vector, of which this is a sketch and the sum, with this one. Some of its entries may
-// be listed. !ok: more differ than the sketch can tell. The sum proves what was read, unless there are
-// unknown replicas: then only who sent the sketch can tell whether all of it is right.
+// Decode compares this vector with a peer's, given the peer's sketch and sum. listed has entries
+// that the peer sent as well, which identify replicas that may be unknown here.
+//
+// ok is false if the sketch is invalid or too short for the differences. The sum verifies the
+// result, unless there are unknown replicas. In that case, only the peer can verify it.
 func (v *Vector) Read(sketch []byte, sum message.Hash, listed []clock.Entry) (d Difference, ok bool) {
 	n := len(sketch) / CellSize
 	if v.ambiguous || n == 0 || n > len(v.cells) || len(sketch)%CellSize != 0 {
@@ -149,7 +151,7 @@ func (v *Vector) Read(sketch []byte, sum message.Hash, listed []clock.Entry) (d 
 	return d, len(d.Unknown) > 0 || d.Sum == sum
 }
 
-// peel finds the replicas that add up to a row of cells, and their versions.
+// peel returns the version difference of each replica in a row of subtracted cells, by ID.
 func peel(row []cell) (found map[uint64]int64, ok bool) {
 	todo := make([]int, len(row))
 	for i := range todo {

@@ -39,7 +39,7 @@ type node struct {
 	horizon    set   // the part of H above V
 	replaced   set   // holes above A whose superseder this node can name
 	buried     set   // updates above A that a peer has declared dead
-	surveyed   group // the peers that the present survey has joined
+	surveyed   group // the peers that the current survey has joined
 	overdue    set   // the horizon when that survey began
 	unsure     bool
 	collecting bool // this node has heard that something was collected
@@ -49,7 +49,7 @@ type node struct {
 
 func (n *node) clean() bool { return n.horizon == 0 && !n.unsure }
 
-// dead returns the updates that n can prove to be dead. This is the rule.
+// dead returns the updates that n can prove to be dead.
 func (n *node) dead() set {
 	if !n.collecting {
 		return 0
@@ -57,10 +57,10 @@ func (n *node) dead() set {
 	return (n.accounted | n.buried) &^ n.retained
 }
 
-// doubt makes n unsure, and starts its survey again.
+// requireResync makes n need a resync, and restarts its survey.
 func (n *node) doubt() { n.unsure, n.surveyed, n.overdue = true, 0, 0 }
 
-// lift raises the floors of n.
+// raiseFloor raises the floors of n.
 func (n *node) lift(floor set) {
 	n.floor |= floor
 	n.collecting = n.collecting || floor != 0
@@ -116,8 +116,8 @@ func (s *state) write(i, t int, tombstone bool) {
 	s.apply(n, u)
 }
 
-// take makes node i apply a batch from node j: what j retains of these updates, and a hole for each
-// of the others. All holes are open.
+// applyBatch makes node i apply a batch from node j: the given updates that j retains, and a hole
+// for each of the others. All holes are open.
 func (s *state) take(i, j int, batch set) {
 	n, p := &s.node[i], &s.node[j]
 	batch &^= n.vector
@@ -149,7 +149,8 @@ func (s *state) join(i, j int) {
 	mine, theirs := n.retained&p.vector&^p.retained, p.retained&^n.retained
 	dead, refused := mine&p.dead(), theirs&n.dead()
 
-	// Each takes what only the other retains, unless it knows that to be dead.
+	// Each node applies the updates that only the other retains, unless it knows that they are
+	// dead.
 	if s.apply(p, mine&^dead) && !wasClean && p.collecting {
 		p.doubt()
 	}
@@ -216,14 +217,14 @@ func (s *state) collect(i int) {
 // design selects the bounds of the model, and the safeguards to leave out.
 type design struct {
 	ops        int  // the number of writes and deletes
-	doubts     bool // a node that knows of a collection may become unsure at any time
+	doubts     bool // a node that knows of a collection may need a resync at any time
 	cutBatches bool // a batch may end before the last update that its sender knows of the replica
 
 	noAccounts bool // only a clean node can tell that an update is dead
 	noMajority bool // any group of members may collect
 }
 
-// closeAccounts ends each step. It advances A to V on the clean nodes.
+// advanceAccounted ends each step. It advances A to V on the clean nodes.
 func (d design) closeAccounts(s *state) {
 	for i := range s.node {
 		n := &s.node[i]
@@ -242,8 +243,8 @@ func (d design) closeAccounts(s *state) {
 type step struct {
 	action  action
 	node    int
-	peer    int   // take, fetch, join
-	batch   set   // take
+	peer    int   // applyBatch, fetch, join
+	batch   set   // applyBatch
 	time    int   // write, remove
 	members group // conclude, collect
 }

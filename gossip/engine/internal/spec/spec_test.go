@@ -81,8 +81,8 @@ func TestDesign(t *testing.T) {
 	if *ops < 3 || *ops > maxOps {
 		t.Fatalf("-ops=%d, want 3 to %d", *ops, maxOps)
 	}
-	// A node can become unsure for reasons outside the model, such as attaching a space. That multiplies
-	// the states, so it is explored with one operation less.
+	// A node can need a resync for reasons outside the model, such as attaching a space. That
+	// multiplies the states, so it is explored with one operation fewer.
 	for name, d := range map[string]design{
 		"exchanges": {ops: *ops, cutBatches: *cut},
 		"doubts":    {ops: *ops - 1, cutBatches: *cut, doubts: true},

@@ -6,19 +6,19 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// ChunkLen is the largest number of entries in one chunk of a log. It bounds
-// what an insertion or removal moves. So many fill, with 8 bytes of the runtime's, a size
-// class of 4 KiB; one more would take almost a fifth more memory.
+// ChunkLen is the largest number of entries in a chunk, which bounds how many an insertion or
+// removal moves. With the runtime's 8-byte header, 255 entries fill the 4 KiB size class. One more
+// would take almost a fifth more memory.
 const ChunkLen = 255
 
-// chunks holds updates in version order, in pieces: so finding, dropping and inserting by version costs
-// O(log n) and a bounded move, appending O(1), and iterating from a version O(log n + k).
+// chunks holds updates in version order. Finding, removing, or inserting a version takes O(log n)
+// and a bounded move. Appending takes O(1), and iterating over k updates O(log n + k).
 type chunks struct {
 	list  []chunk // none empty; versions ascend within and across
 	count int
 }
 
-// chunk is some of the entries that follow each other in a log.
+// A chunk holds consecutive entries of a log.
 type chunk struct {
 	entries []Entry
 	sums    Sums
@@ -31,14 +31,14 @@ func (c *chunk) last() clock.Version { return c.entries[len(c.entries)-1].Update
 func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
 	end := len(l.list)
 	if version == 0 {
-		return 0, 0, false // nothing need be looked at
+		return 0, 0, false
 	}
-	if end > 0 { // often it is the oldest
+	if end > 0 { // a fast path for the oldest update
 		if first := l.list[0].entries[0].Update.Version; first >= version {
 			return 0, 0, first == version
 		}
 	}
-	for i < end { // the first chunk whose last version is not smaller; often the first of all
+	for i < end { // find the first chunk that ends at or after version, trying chunk 0 first
 		mid := i + (end-i)/2
 		if i == 0 && end == len(l.list) {
 			mid = 0
@@ -56,12 +56,12 @@ func (l *chunks) find(version clock.Version) (i, j int, ok bool) {
 	return i, j, ok
 }
 
-// guesses is how often place guesses.
+// interpolationSteps is how many times searchChunk interpolates before it bisects.
 const guesses = 3
 
-// place returns where version is in a chunk, or would be inserted; it is not above the
-// last one. Versions are spread evenly, more or less: so it guesses where it is a few times
-// before it halves what is left.
+// searchChunk returns the index at which version is in a chunk, or would be inserted. The version
+// must not exceed the chunk's last. Versions are spread fairly evenly, so it starts with
+// interpolation search.
 func place(c []Entry, version clock.Version) (int, bool) {
 	low, high := c[0].Update.Version, c[len(c)-1].Update.Version
 	switch {
@@ -70,7 +70,7 @@ func place(c []Entry, version clock.Version) (int, bool) {
 	case high == version:
 		return len(c) - 1, true
 	}
-	i, j := 1, len(c)-1 // before i all are smaller, low the last of them; from j on larger, high the first
+	i, j := 1, len(c)-1 // low is the version at i-1, and high the one at j
 	for try := 0; i < j; try++ {
 		mid := i + (j-i)/2
 		if try < guesses {
@@ -89,7 +89,7 @@ func place(c []Entry, version clock.Version) (int, bool) {
 	return i, false
 }
 
-// insert adds an update whose version is not there.
+// insert adds an update whose version is not retained.
 func (l *chunks) insert(o Owned) {
 	e := o.Entry
 	l.count++
@@ -99,7 +99,7 @@ func (l *chunks) insert(o Owned) {
 	}
 	last := &l.list[len(l.list)-1]
 	if last.last() < e.Update.Version {
-		if len(last.entries) == ChunkLen { // one that has filled a chunk is likely to fill another
+		if len(last.entries) == ChunkLen { // a replica that has filled one chunk is likely to fill another
 			l.list = append(l.list, chunk{append(make([]Entry, 0, ChunkLen), e), Sums{{e.Update.Space, o.Member}}})
 			return
 		}
@@ -142,8 +142,8 @@ func (l *chunks) remove(version clock.Version, h *Hasher) (Owned, bool) {
 	return o, true
 }
 
-// without returns a chunk without an entry, in the same memory: it moves what is on the
-// shorter side. What is superseded is the oldest, more often than not.
+// without removes entry j in place, by moving the shorter side. Superseded updates are usually the
+// oldest.
 func without(c []Entry, j int) []Entry {
 	if j >= len(c)/2 {
 		return slices.Delete(c, j, j+1)
@@ -153,7 +153,7 @@ func without(c []Entry, j int) []Entry {
 	return c[1:]
 }
 
-// merge joins chunk i and the next one when they fill half of one together.
+// merge joins chunk i and the next one if together they fill at most half a chunk.
 func (l *chunks) merge(i int) {
 	if i >= 0 && i+1 < len(l.list) && len(l.list[i].entries)+len(l.list[i+1].entries) <= ChunkLen/2 {
 		l.list[i] = chunk{entries: append(l.list[i].entries, l.list[i+1].entries...)}
@@ -161,8 +161,7 @@ func (l *chunks) merge(i int) {
 	}
 }
 
-// Fit returns a slice with as much room as what is in it may need soon: one that had
-// many more gives its memory back.
+// Shrink returns s, or a smaller copy if s uses less than a quarter of its capacity.
 func Fit[S ~[]E, E any](s S) S {
 	if cap(s) <= 8 || len(s) >= cap(s)/4 {
 		return s
@@ -181,7 +180,7 @@ func (l *chunks) above(version clock.Version) (i, j int) {
 	return i, j
 }
 
-// countAfter returns how many updates have a larger version: O(log n + chunks).
+// countAfter returns how many updates have a larger version. It takes O(log n + chunks).
 func (l *chunks) countAfter(version clock.Version) int {
 	i, n := l.above(version)
 	n = -n

@@ -10,26 +10,26 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Hasher hashes updates with the cluster name as seed, so that equal content in
-// different clusters does not hash alike. It reuses its buffers, and remembers what it
-// hashed last of what updates have in common.
+// Hasher hashes updates and other replicated records. The cluster name is the seed, so different
+// clusters get different hashes. A Hasher reuses buffers and caches seeds, so it is not safe for
+// concurrent use.
 type Hasher struct {
 	seed  uint64
 	buf   []byte
 	fixed [24]byte
 
-	space   string        // of the last content …
-	inSpace uint64        // … and the seed of its space; 0: none
-	replica clock.Replica // of the last member …
-	writes  uint64        // … and the seed of what it writes; 0: none
+	space   string        // from the last call to Content
+	inSpace uint64        // the seed for space, or 0
+	replica clock.Replica // from the last call to Member
+	writes  uint64        // the seed for replica, or 0
 }
 
 func NewHasher(cluster string) *Hasher {
 	return &Hasher{seed: xxh3.HashString(cluster)}
 }
 
-// Content is the hash of everything in u but its dot: two updates of one dot
-// with different content are a fork (R1). The hash of each part is the seed of the next.
+// Content returns the hash of everything in u except its dot. Two updates with the same dot and
+// different content are a fork (R1). The hash of each field seeds the next.
 func (h *Hasher) Content(u *model.Update) uint64 {
 	if h.inSpace == 0 || h.space != u.Space {
 		h.space, h.inSpace = u.Space, xxh3.HashStringSeed(u.Space, h.seed)
@@ -55,7 +55,8 @@ func (h *Hasher) Content(u *model.Update) uint64 {
 	return xxh3.HashSeed(b, sum)
 }
 
-// Member is the hash of one retained update: of replica, version and content.
+// Member returns the hash of a dot and a content hash. It represents an update as a member of a
+// set, whose hash is the sum.
 func (h *Hasher) Member(d clock.Dot, content uint64) message.Hash {
 	if h.writes == 0 || h.replica != d.Replica {
 		h.buf = appendDot(h.buf[:0], clock.Dot{Replica: d.Replica})
@@ -68,12 +69,12 @@ func (h *Hasher) Member(d clock.Dot, content uint64) message.Hash {
 	return message.Hash{Hi: sum.Hi, Lo: sum.Lo}
 }
 
-// Report identifies a report: of one member no two have the same time.
+// Report returns a hash that identifies a report. No two reports of one member have the same time.
 func (h *Hasher) Report(r *message.Report) uint64 {
 	return h.Member(clock.Dot{Replica: r.Member}, uint64(r.HLC)).Lo
 }
 
-// Retirement identifies what is over of a node.
+// Retirement returns the hash of a retirement.
 func (h *Hasher) Retirement(t *message.Retirement) uint64 {
 	b := appendDot(h.buf[:0], clock.Dot{Replica: clock.Replica{Node: t.Node, Epoch: t.Gone}, Version: t.Final})
 	b = binary.LittleEndian.AppendUint64(b, t.Before)
@@ -88,7 +89,8 @@ func (h *Hasher) Retirement(t *message.Retirement) uint64 {
 	return xxh3.HashSeed(b, h.seed)
 }
 
-// Gone identifies the last life of a node that is gone; nothing if none is.
+// Final returns the hash of a node's last retired incarnation and its final version, or zero if
+// there is none.
 func (h *Hasher) Gone(t *message.Retirement) message.Hash {
 	if t.Gone == 0 {
 		return message.Hash{}
@@ -102,7 +104,7 @@ func (h *Hasher) Names(a, b string) uint64 {
 	return xxh3.HashSeed(h.buf, h.seed)
 }
 
-// Proof names what members agree on.
+// Proof returns a hash that identifies the view on which members have agreed.
 func (h *Hasher) Proof(view, outside message.Hash) uint64 {
 	a, b := view.Bytes(), outside.Bytes()
 	h.buf = append(append(h.buf[:0], a[:]...), b[:]...)
@@ -120,14 +122,14 @@ func appendSized[T string | []byte](b []byte, s T) []byte {
 	return append(b, s...)
 }
 
-// Owned is an update of which the engine may keep the memory, and its hashes.
+// Hashed is an update that the engine may retain, with both of its hashes.
 type Owned struct {
 	Entry
-	Member message.Hash // what it adds to sums
+	Member message.Hash // the value that it adds to sums
 }
 
-// Take returns the i-th update of a batch as it is to be retained: a copy, unless it was
-// prepared.
+// FromBatch returns update i of a batch, with its hashes. It copies the update, unless the batch
+// was hashed in advance and so belongs to the engine.
 func (h *Hasher) Take(b *message.Batch, i int) Owned {
 	u := b.Updates[i]
 	if i < len(b.Hashed) && b.Hashed[i].Update == u {
@@ -137,16 +139,16 @@ func (h *Hasher) Take(b *message.Batch, i int) Owned {
 	return h.Own(u.Clone())
 }
 
-// Own returns an update with its hashes.
+// Hash returns u with its hashes, without copying it.
 func (h *Hasher) Own(u *model.Update) Owned { return h.OfEntry(Entry{u, h.Content(u)}) }
 
-// OfEntry returns what is retained with its hashes.
+// HashEntry returns an entry with its member hash.
 func (h *Hasher) OfEntry(en Entry) Owned { return Owned{en, h.Member(en.Update.Dot, en.Content)} }
 
-// IsDamaged reports whether an update is not any more what it was when it came.
+// IsDamaged reports whether an update no longer matches its content hash.
 func (h *Hasher) IsDamaged(en Entry) bool { return h.Content(en.Update) != en.Content }
 
-// Key is the hash of what an update writes to.
+// Key returns the hash of a space and a key.
 func (h *Hasher) Key(space string, key []byte) uint64 {
 	h.buf = appendSized(appendSized(h.buf[:0], space), key)
 	return xxh3.HashSeed(h.buf, h.seed)

@@ -7,8 +7,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// BenchmarkHash hashes an update of a 20-byte key and a 100-byte value, as each write does once
-// for what it adds and, but for the content, once for what it supersedes.
+// BenchmarkHash hashes an update with a 20-byte key and a 100-byte value. Each write computes both
+// hashes for the new update, and the member hash for the one that it supersedes.
 func BenchmarkHash(b *testing.B) {
 	h := NewHasher("bench")
 	u := &model.Update{

@@ -10,8 +10,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// Whatever differs in two updates but their dots shows in their hashes, also what
-// one field has more of and the next one less; the dot shows in that of a member.
+// The content hash depends on every field except the dot, and on the boundaries between fields.
 func TestContentOfEveryField(t *testing.T) {
 	t.Parallel()
 	h := NewHasher("test")
@@ -59,8 +58,7 @@ func TestContentOfEveryField(t *testing.T) {
 	}
 }
 
-// A member's hash depends on all of its dot, on its content and on the cluster, and on
-// nothing that was hashed before.
+// The member hash depends on the whole dot, the content, and the cluster, but not on earlier calls.
 func TestMemberOfEveryPart(t *testing.T) {
 	t.Parallel()
 	h := NewHasher("test")
@@ -90,7 +88,7 @@ func TestMemberOfEveryPart(t *testing.T) {
 	}
 }
 
-// A set's hash depends on its members alone, however they came and went.
+// The hash of a set does not depend on the order of additions and removals.
 func TestHashIsOfTheSet(t *testing.T) {
 	t.Parallel()
 	member := rapid.Custom(func(t *rapid.T) message.Hash {

@@ -13,11 +13,11 @@ type Entry struct {
 	Content uint64
 }
 
-// Log holds one replica's retained updates in version order. In a large cluster most logs have one update:
-// it takes no memory beside the log.
+// Log holds one replica's retained updates in version order. The zero value is empty. In a large
+// cluster most logs have one update, which needs no allocation.
 type Log struct {
-	one  Entry   // the only update, unless there are chunks; zero: there is none
-	many *chunks // nil: there has been at most one since the log was empty
+	one  Entry   // the only update, or zero; unused if there are chunks
+	many *chunks // nil if the log has had at most one update since it was last empty
 }
 
 // Len returns the number of retained updates.
@@ -28,7 +28,7 @@ func (l *Log) Len() int {
 	return l.countOne(0)
 }
 
-// countOne returns how many updates have a larger version, if there is at most one.
+// countSingle is CountAfter for a log without chunks.
 func (l *Log) countOne(version clock.Version) int {
 	if u := l.one.Update; u != nil && (version == 0 || u.Version > version) {
 		return 1
@@ -107,8 +107,8 @@ func (l *Log) After(version clock.Version) iter.Seq[Entry] {
 	}
 }
 
-// Peek returns the first n updates, or all, with a larger version; some is what it
-// returned for a smaller n, or nil.
+// Peek returns up to n updates with a larger version. prefix is nil, or the result of an earlier
+// call with the same version, which Peek extends and never shortens.
 func (l *Log) Peek(version clock.Version, n int, some []*model.Update) []*model.Update {
 	if len(some) >= n {
 		return some
@@ -124,7 +124,7 @@ func (l *Log) Peek(version clock.Version, n int, some []*model.Update) []*model.
 	return some
 }
 
-// Next returns the first update with a larger version, nil if there is none.
+// Next returns the first update with a larger version, or nil.
 func (l *Log) Next(version clock.Version) *model.Update {
 	if l.many != nil {
 		if i, j := l.many.above(version); i < len(l.many.list) {
@@ -136,7 +136,7 @@ func (l *Log) Next(version clock.Version) *model.Update {
 	return nil
 }
 
-// CountAfter returns how many updates have a larger version: O(log n + chunks).
+// CountAfter returns how many updates have a larger version. It takes O(log n + chunks).
 func (l *Log) CountAfter(version clock.Version) int {
 	if l.many != nil {
 		return l.many.countAfter(version)
@@ -144,7 +144,7 @@ func (l *Log) CountAfter(version clock.Version) int {
 	return l.countOne(version)
 }
 
-// Latest returns the last update, nil if there is none.
+// Latest returns the last update, or nil.
 func (l *Log) Latest() *model.Update {
 	if l.many == nil {
 		return l.one.Update

@@ -9,8 +9,8 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// BenchmarkLogReplace overwrites keys, in turn or at random: for each write one update comes
-// and another goes.
+// BenchmarkLogReplace overwrites keys, in turn or at random. Each write removes one update and
+// inserts another.
 func BenchmarkLogReplace(b *testing.B) {
 	for _, keys := range []int{1000, 50_000} {
 		for _, order := range []string{"turn", "random"} {

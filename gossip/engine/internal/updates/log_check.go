@@ -6,7 +6,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/clock"
 )
 
-// Check returns what is wrong with the log of a replica that is known up to a version.
+// Check returns an error if the log is not valid for a replica whose vector entry is known.
 func (l *Log) Check(of clock.Replica, known clock.Version) error {
 	var last clock.Version
 	n := 0
@@ -29,7 +29,7 @@ func (l *Log) Check(of clock.Replica, known clock.Version) error {
 	return nil
 }
 
-// CheckSums Sums up what is retained, chunk by chunk.
+// CheckSums returns an error if the sums of a chunk don't match its updates.
 func (l *Log) CheckSums(of clock.Replica, h *Hasher) error {
 	if l.many == nil {
 		return nil

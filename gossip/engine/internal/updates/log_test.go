@@ -12,7 +12,7 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/model"
 )
 
-// The log against a sorted slice, under random insertions and removals.
+// A log behaves like a sorted slice under random insertions and removals.
 func TestLogAgainstSlice(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -85,7 +85,7 @@ func TestLogAgainstSlice(t *testing.T) {
 	})
 }
 
-// Removing almost everything leaves no crowd of tiny chunks behind.
+// Small chunks are merged after removals.
 func TestLogGivesMemoryBack(t *testing.T) {
 	t.Parallel()
 	var l Log
@@ -104,7 +104,7 @@ func TestLogGivesMemoryBack(t *testing.T) {
 	}
 }
 
-// The list of chunks, and each of them, is about as large as what is in it.
+// The list of chunks and the chunks themselves shrink after removals.
 func TestRoomForChunksIsGivenBack(t *testing.T) {
 	t.Parallel()
 	var l Log
@@ -121,7 +121,7 @@ func TestRoomForChunksIsGivenBack(t *testing.T) {
 	}
 }
 
-// check sees versions that are out of order, and a wrong count.
+// Check detects versions that are out of order, and a wrong count.
 func TestCheckSeesTheLog(t *testing.T) {
 	t.Parallel()
 	h := NewHasher("test")
@@ -141,8 +141,7 @@ func TestCheckSeesTheLog(t *testing.T) {
 	}
 }
 
-// Where nodes are many, most have written little: a log has no chunks for one update, however often another
-// takes its place.
+// A log with one update allocates no chunks, however often that update is replaced.
 func TestLogOfOneUpdateHasNoChunks(t *testing.T) {
 	t.Parallel()
 	var l Log

@@ -8,18 +8,15 @@ import (
 	"github.com/insecure-scuttlebutt/scuttlebutt/gossip/message"
 )
 
-// Sums are the hashes of what one chunk of a log retains, by space, tombstones included:
-// with them two nodes compare a million updates without looking at each. nil: it changed
-// in a way that takes summing up anew, which the next comparison does.
+// Sums holds, for each space, the hash of a chunk's updates, including tombstones. A nil Sums is
+// outdated, and the next comparison recomputes it.
 type Sums []sum
 
-// sum is the hash of what a chunk retains of a space.
 type sum struct {
 	space string
 	hash  message.Hash
 }
 
-// add adds an update.
 func (s *Sums) add(o Owned) {
 	if *s == nil {
 		return
@@ -33,7 +30,6 @@ func (s *Sums) add(o Owned) {
 	*s = append(*s, sum{o.Update.Space, o.Member})
 }
 
-// take takes an update out.
 func (s *Sums) take(o Owned) {
 	for i := range *s {
 		if one := &(*s)[i]; one.space == o.Update.Space {
@@ -60,7 +56,7 @@ func (s Sums) equal(o Sums) bool {
 	return len(s) == len(o) && !slices.ContainsFunc(s, func(one sum) bool { return o.Of(one.space) != one.hash })
 }
 
-// sumsOf sums up some updates.
+// sumsOf computes the sums of some entries.
 func (h *Hasher) sumsOf(entries []Entry) Sums {
 	s := make(Sums, 0, 1)
 	for _, en := range entries {
@@ -69,14 +65,14 @@ func (h *Hasher) sumsOf(entries []Entry) Sums {
 	return s
 }
 
-// Stretch is the updates of one chunk of a log that are in a run of versions.
+// A Segment is the part of one chunk that lies in a range of versions.
 type Stretch struct {
 	Entries []Entry
-	Sums    Sums // of these
+	Sums    Sums // of Entries
 }
 
-// Stretches iterates over the updates in (from, through]. What is in whole chunks costs
-// nothing but that: it is not looked at.
+// Segments iterates over the updates in (from, through]. For whole chunks it uses the cached sums,
+// without visiting the updates.
 func (l *Log) Stretches(from, through clock.Version, h *Hasher) iter.Seq[Stretch] {
 	return func(yield func(Stretch) bool) {
 		if l.many == nil {
@@ -87,7 +83,7 @@ func (l *Log) Stretches(from, through clock.Version, h *Hasher) iter.Seq[Stretch
 			return
 		}
 		i, begin := l.many.above(from)
-		last, end := l.many.above(through) // what is there comes after the last one
+		last, end := l.many.above(through) // the first entry after the range
 		for ; i < last || i == last && begin < end; i, begin = i+1, 0 {
 			c := &l.many.list[i]
 			all := c.entries
